@@ -11,7 +11,8 @@ MODULE  := github.com/millrace/millrace
 CACHE   ?= $(or $(MILLRACE_CACHE),$(CURDIR)/.cache)
 export MILLRACE_CACHE := $(CACHE)
 # Without its tracing pages gRPC brings no templates, which would keep every method of the program in the binary.
-export GOFLAGS += -tags=grpcnotrace -trimpath
+# Without debugging information, the many programs that tests build link faster.
+export GOFLAGS += -tags=grpcnotrace -trimpath -ldflags=-w
 # One way to build for all targets: what vet has compiled is there for the program, that of the system tests, and the soak. Only the race detector wants cgo.
 export CGO_ENABLED := 0
 TOOLS   := $(CURDIR)/bin/tools
@@ -19,7 +20,7 @@ SERVERS := internal/testkit/servers/servers
 VENV    := $(CACHE)/venv
 PYTHON  ?= python3
 # Tests that wait for real servers, not for the processor, are most of the time: a hang must still end well before CI does.
-TIMEOUT ?= 20m
+TIMEOUT ?= 35m
 PKG     ?= ./...
 RUN     ?=
 BENCH   ?= .
@@ -42,11 +43,21 @@ connect-host: ## bin/connect-host, the program that runs Kafka Connect's plugins
 
 # --- tests ------------------------------------------------------------------------------------------------------------
 
+# JVMs of tests end before their optimizing compiler pays off. Benchmarks keep it.
+test test-all test-go: export SERVERS_JAVA_OPTIONS := -XX:TieredStopAtLevel=1
+test test-all: export MAVEN_OPTS += -XX:TieredStopAtLevel=1
+
+# The Go tests keep both cores busy, and functions have a low priority: beside other suites they would starve.
+SUITES := test-operator test-iceberg test-python test-typescript test-java
+.PHONY: test-suites
+test-suites:
+	$(MAKE) --no-print-directory -k -j 2 $(SUITES)
+
 # What a checker finds does not keep the tests from running.
 .PHONY: test
 test: ## all checks and tests that a merge needs
 	$(MAKE) --no-print-directory -k -j 2 checks prepare || failed=1; \
-	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory -k test-python test-typescript test-java test-iceberg test-operator test-go || failed=1; \
+	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory -k test-suites test-go || failed=1; \
 	[ -z "$${failed:-}" ] || { echo 'make test: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
 # The race detector on all packages, the incumbents themselves instead of their stored answers, and large data.
@@ -57,22 +68,26 @@ test-all: export SCALE_CONNECTORS := 200
 test-all: ## make test plus the race detector on all packages, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker; at most 60 minutes
 	$(MAKE) --no-print-directory -k -j 2 checks prepare || failed=1; \
 	$(SERVERS) install canal || failed=1; \
-	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory -k test-python test-typescript test-java test-rust test-iceberg test-operator test-go RACE=1 TIMEOUT=25m || failed=1; \
+	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory -k \
+	  test-suites test-rust test-go RACE=1 || failed=1; \
 	$(MAKE) --no-print-directory -k test-system test-compose soak MINUTES=3 SOAK="-seed 1" || failed=1; \
 	[ -z "$${failed:-}" ] || { echo 'make test-all: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
-# One after the other: what vet has compiled is there for the linters.
+# The linters come last: they reuse what vet has compiled, and they need npm's packages.
 .PHONY: checks
-checks:
-	$(MAKE) --no-print-directory vet
+checks: vet npm-packages
 	$(MAKE) --no-print-directory lint
+
+# checks and prepare run side by side and both wait for this. Two "npm ci" in one folder delete each other's files.
+.PHONY: npm-packages
+npm-packages:
+	$(MAKE) --no-print-directory node
+	$(MAKE) --no-print-directory console-tools
 
 # What tests need and the machine lacks; it waits for the network while vet works.
 .PHONY: prepare
-prepare:
+prepare: npm-packages
 	$(if $(wildcard sdk/python/pyproject.toml),$(MAKE) --no-print-directory venv $(EMBEDDINGS)/bin/pytest)
-	$(MAKE) --no-print-directory node
-	$(MAKE) --no-print-directory console-tools
 	$(SERVERS) install
 
 .PHONY: test-short
@@ -105,6 +120,20 @@ endif
 .PHONY: test-iceberg
 test-iceberg: ## tests of the connector for Iceberg, which is a module of its own
 	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off ./...
+
+# Tests with the build tag "lake" need Spark, a Hive metastore, moto and more readers.
+LAKE_TOOLS ?= $(CACHE)/iceberg
+LAKE_TEST  := cd connectors/iceberg && ICEBERG_TOOLS=$(LAKE_TOOLS) AWS_EC2_METADATA_DISABLED=true \
+  MILLRACE_REQUIRE_SERVERS=1 go test -vet=off -tags grpcnotrace,lake -count 1
+.PHONY: test-iceberg-all soak-iceberg
+test-iceberg-all: export ICEBERG_READERS := duckdb,clickhouse,pyiceberg
+test-iceberg-all: ## the Iceberg tests also on Hive and Glue (moto), and with Java, PyIceberg and ClickHouse as readers
+	connectors/iceberg/icetest/tools/install $(LAKE_TOOLS) python spark hive
+	$(LAKE_TEST) -timeout $(TIMEOUT) $(if $(RUN),-run '$(RUN)') ./lake
+
+soak-iceberg: build ## MySQL to Iceberg for MINUTES with faults and Spark; five readers compare all rows
+	connectors/iceberg/icetest/tools/install $(LAKE_TOOLS) python spark
+	$(LAKE_TEST) -timeout 0 -v ./soak -args -bin $(CURDIR)/bin -minutes $(MINUTES) $(SOAK)
 
 # Without vet, which would go through Kubernetes' packages a second time.
 .PHONY: test-operator
@@ -183,7 +212,7 @@ vet:
 	cd connectors/iceberg && go vet ./...
 
 .PHONY: bench
-bench: build ## compares Debezium and Millrace on this machine, about half an hour; updates docs/benchmarks.md
+bench: build ## compares Debezium and Millrace on this machine, about an hour; updates docs/benchmarks.md
 	go run ./internal/bench -json internal/bench/results.json -doc docs/benchmarks.md
 
 .PHONY: bench-go

@@ -55,7 +55,7 @@ bin/release-tools/%: $(RELEASE_TOOLS)/go.sum
 # What takes minutes and root: the same bytes from a fresh clone, packages in clean systems, the chart's schemas, and a
 # rolling upgrade.
 .PHONY: release-test test-chart test-packages test-upgrade
-release-test: release test-packages test-chart test-upgrade ## build a release twice, install its packages, check the chart, and upgrade a cluster of the first release
+release-test: release test-packages test-chart test-upgrade ## test a release: same bytes, packages, chart, upgrade
 	rm -rf bin/again && git clone -q . bin/again && ln -s $(CURDIR)/sdk/typescript/node_modules bin/again/sdk/typescript/node_modules
 	$(MAKE) --no-print-directory -C bin/again release COMMIT=$(COMMIT)
 	diff $(DIST)/SHA256SUMS bin/again/$(DIST)/SHA256SUMS

@@ -99,6 +99,11 @@ type Plugin struct {
 	// task go on from the position. A nil position forgets the partition. config has its secrets resolved. Optional: anything goes.
 	CheckOffset func(config map[string]string, o Offset) error
 
+	// AlterOffsets is called before a user's change of offsets is stored, with all offsets of the change. It may apply
+	// them to another system, or refuse them. A nil position forgets a partition. The offsets of a sink have the keys
+	// kafka_topic, kafka_partition and kafka_offset. config has its secrets resolved. Optional.
+	AlterOffsets func(ctx context.Context, config map[string]string, offsets []Offset) error
+
 	// OffsetsEnd: the source's tasks forget offsets (a nil position) when they are done with what these are of. That a
 	// connector has none at all is then no sign that they were lost.
 	OffsetsEnd bool

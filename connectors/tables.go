@@ -9,7 +9,8 @@ import (
 
 // Database is how to reach one.
 type Database struct {
-	// URL is mysql://host:port/database or postgres://host:port/database?parameters.
+	// URL is mysql://host:port/database or postgres://host:port/database?parameters; of a sink
+	// also clickhouse://host:port/database?parameters.
 	URL            string
 	User, Password string
 	// SSLMode is disabled, preferred, required, verify_ca or verify_identity; the others are files.

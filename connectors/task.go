@@ -140,8 +140,17 @@ type Batch struct {
 	// Durable, if set, is called once the records and offsets of the batch are committed, also where there are
 	// none. Its rules are those of SourceTask.Committed.
 	Durable func()
+	// Written, if set, is called before Durable with the place of each record. It makes the worker slower.
+	Written func([]Written)
 	// Release, if set, gives the batch's memory back. The worker calls it once, when the records were turned into bytes.
 	Release func()
+}
+
+// Written is where a record is in Kafka. Records that became one message share a place. A dropped record has no Topic.
+type Written struct {
+	TopicPartition
+	Offset      int64
+	TimestampMS int64
 }
 
 // SinkTask writes to a target. The worker calls Open once, then Put and Flush, then Close.
@@ -189,6 +198,13 @@ type Looper interface {
 	// End lets the task finish what it has begun, and returns the offsets up to which all is durable. It is called
 	// before Close, also after a failure, and must return when ctx ends.
 	End(ctx context.Context) map[TopicPartition]int64
+}
+
+// Member is a Looper whose task may join the connector's consumer group itself.
+type Member interface {
+	// Joins reports whether the task does so with this config. It then stores the group's offsets itself, and Begin
+	// returns them: Kafka rejects the worker's commits while a group has members. Joins is called before Open.
+	Joins(config map[string]string) bool
 }
 
 // Input is what a Looper learns of its input.

@@ -292,7 +292,10 @@ func (c *Coordinator) lead(ctx context.Context) error {
 					case <-time.After(100 * time.Millisecond):
 					}
 				}
-				l := &reconcile.Loop{View: c.fsm.View, Raft: c.raft, Sessions: c.sessions, Wake: c.wake, MovesMax: c.opts.MovesMax, Observe: c.rounds.observe, Logger: c.opts.Logger.With("component", "reconcile")}
+				l := &reconcile.Loop{
+					View: c.fsm.View, Raft: c.raft, Sessions: c.sessions, Wake: c.wake, MovesMax: c.opts.MovesMax,
+					Observe: c.rounds.observe, Logger: c.opts.Logger.With("part", "reconcile"),
+				}
 				c.loop.Store(l)
 				_ = l.Run(run)
 			})

@@ -7,6 +7,8 @@ lint:
     - SERVICE_SUFFIX
     - RPC_REQUEST_STANDARD_NAME # streams of messages that have names of their own
     - RPC_RESPONSE_STANDARD_NAME
+  ignore:
+    - keda # its names are KEDA's
 breaking:
   # WIRE_JSON: what is stored and sent keeps its meaning; names of Go symbols may change.
   use:

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -77,6 +78,9 @@ func (w *Worker) task(
 			return err
 		}
 		p, v, resolved := c.plugin, c.values, c.resolved
+		live.RestartWhen(config.WatchSecrets(raw, resolved, d.Logger))
+		start, stop := smt.Plugins(ctx, d.Connector, d.Logger, func() func() { return live.Call(runner.WaitPlugin) })
+		defer stop()
 		d.Live, d.Throttle = live, runner.NewThrottle(int(v.Int(config.MaxRecordsPerSecond)))
 		d.Settings.Retry.Note = noteRetries(live, d.Progress, secrets, d.Logger)
 		if t := sourceOffsetsTopic(p, v); t != "" {
@@ -94,7 +98,7 @@ func (w *Worker) task(
 		}
 		if p.Converts && p.Delegated != nil {
 			if own := p.Delegated(resolved); own != nil {
-				return runMixed(ctx, d, p, own, inline)
+				return runMixed(ctx, d, p, own, start, inline)
 			}
 		}
 		switch p.Kind {
@@ -106,7 +110,9 @@ func (w *Worker) task(
 			if err != nil {
 				return err
 			}
-			if d.Settings.Transform, err = transforms(resolved, sourceOptions(p, v, enc.NamesSchemas())); err != nil {
+			o := sourceOptions(p, v, enc.NamesSchemas())
+			o.Start = start
+			if d.Settings.Transform, err = transforms(resolved, o); err != nil {
 				return err
 			}
 			dead, err := convert.NewEncoder(convert.Config{Key: convert.JSON, Value: convert.CanalJSON})
@@ -122,7 +128,7 @@ func (w *Worker) task(
 			if err != nil {
 				return err
 			}
-			var o smt.Options
+			o := smt.Options{Start: start}
 			if dec.Debezium() || p.Rows {
 				o.Fold = (&convert.Folder{Rows: p.Rows}).Fold
 			}
@@ -333,6 +339,8 @@ type planner struct {
 	log   *slog.Logger
 	// offset reads a source offset of a connector with the config raw.
 	offset func(ctx context.Context, raw map[string]string, partition map[string]any) (map[string]any, error)
+	// revision counts the plans of all attempts, so that the leader also takes the first plan after a restart.
+	revision atomic.Uint64
 
 	mu sync.Mutex // guards: a
 	a  *clusterv1.Assignment
@@ -452,7 +460,7 @@ func plan(ctx context.Context, raw map[string]string) ([]map[string]string, erro
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("plan tasks: %w", config.NewRedactor(raw).Error(err))
-	case len(out) > limit:
+	case len(out) > limit && c.values.Bool(config.TasksMaxEnforce):
 		return nil, tooMany(len(out), limit)
 	case len(out) == 0:
 		return nil, errors.New("the connector has no work: it returned no task config")

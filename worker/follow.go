@@ -16,10 +16,10 @@ import (
 // follow is plan for a connector whose planning half lives as long as its tasks.
 func (p *planner) follow(ctx context.Context, live *runner.Live) error {
 	defer p.status.plan(p.current().Unit.Connector, nil)
-	for revision := uint64(1); ctx.Err() == nil; {
+	for ctx.Err() == nil {
 		a := p.current()
 		if a.TargetState == clusterv1.TargetState_TARGET_STATE_RUNNING || a.PlanWanted {
-			if err := p.accompany(ctx, live, a, &revision); err != nil {
+			if err := p.accompany(ctx, live, a); err != nil {
 				return err
 			}
 		}
@@ -37,11 +37,12 @@ func (p *planner) follow(ctx context.Context, live *runner.Live) error {
 // accompany runs the planning half for as long as the connector has the same config and runs. Each plan has a
 // revision, by which the leader sees that it is new; it keeps the tasks that it has if their configs are the
 // same.
-func (p *planner) accompany(ctx context.Context, live *runner.Live, a *clusterv1.Assignment, revision *uint64) error {
+func (p *planner) accompany(ctx context.Context, live *runner.Live, a *clusterv1.Assignment) error {
 	c, err := usable(a.Config)
 	if err != nil {
 		return err
 	}
+	live.RestartWhen(config.WatchSecrets(a.Config, c.resolved, p.log))
 	half := c.plugin.NewPlanner()
 	defer live.Close(half)
 	limit := int(c.values.Int(config.TasksMax))
@@ -57,14 +58,15 @@ func (p *planner) accompany(ctx context.Context, live *runner.Live, a *clusterv1
 		switch {
 		case err != nil:
 			return fmt.Errorf("plan tasks: %w", hide(err))
-		case len(tasks) > limit:
+		case len(tasks) > limit && c.values.Bool(config.TasksMaxEnforce):
 			return tooMany(len(tasks), limit)
 		}
-		m := &clusterv1.Planned{Connector: a.Unit.Connector, ConfigIndex: a.ConfigIndex, Epoch: a.Epoch, Revision: *revision}
+		m := &clusterv1.Planned{
+			Connector: a.Unit.Connector, ConfigIndex: a.ConfigIndex, Epoch: a.Epoch, Revision: p.revision.Add(1),
+		}
 		for _, t := range tasks {
 			m.Configs = append(m.Configs, &clusterv1.TaskConfig{Config: t})
 		}
-		*revision++
 		p.status.plan(a.Unit.Connector, m)
 		live.Started()
 		for again := false; !again; {

@@ -14,15 +14,17 @@ import (
 )
 
 // runMixed runs the task of a plugin that leaves its converters and some transforms to the worker. own has their keys.
-func runMixed(ctx context.Context, d runner.Deps, p *connectors.Plugin, own map[string]string, fn *pipe.Options) error {
+func runMixed(
+	ctx context.Context, d runner.Deps, p *connectors.Plugin, own map[string]string, start smt.Starter, fn *pipe.Options,
+) error {
 	if p.Kind == connectors.KindSource {
-		return runMixedSource(ctx, d, p.NewSource(), own, fn)
+		return runMixedSource(ctx, d, p.NewSource(), own, start, fn)
 	}
 	dec, err := convert.NewDecoder(convert.PluginConfig(own))
 	if err != nil {
 		return err
 	}
-	chain, err := transforms(own, smt.Options{})
+	chain, err := transforms(own, smt.Options{Start: start})
 	if err != nil {
 		return err
 	}
@@ -41,7 +43,8 @@ func runMixed(ctx context.Context, d runner.Deps, p *connectors.Plugin, own map[
 
 // runMixedSource is runMixed for a source.
 func runMixedSource(
-	ctx context.Context, d runner.Deps, task connectors.SourceTask, own map[string]string, fn *pipe.Options,
+	ctx context.Context, d runner.Deps, task connectors.SourceTask, own map[string]string, start smt.Starter,
+	fn *pipe.Options,
 ) error {
 	conv := convert.PluginConfig(own)
 	enc, err := convert.NewEncoder(conv)
@@ -52,7 +55,7 @@ func runMixedSource(
 	if err != nil {
 		return err
 	}
-	o := smt.Options{Source: true, NoTombstones: d.Config["tombstones.on.delete"] == "false"}
+	o := smt.Options{Source: true, NoTombstones: d.Config["tombstones.on.delete"] == "false", Start: start}
 	if conv.Value == convert.CanalJSON { // it writes change events; the others write the plugin's structs as they are
 		o.Fold = (&convert.Folder{}).Fold
 	}

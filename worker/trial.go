@@ -73,10 +73,11 @@ func plainSink(ctx context.Context, raw map[string]string, records []kafka.Fetch
 		return k == smt.Transforms ||
 			strings.HasPrefix(k, smt.Transforms+".")
 	})
-	s, err := newSinkTrial(plain)
+	s, err := newSinkTrial(ctx, plain)
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "%v", config.NewRedactor(raw).Error(err))
 	}
+	defer s.stop()
 	return s.Apply(ctx, records)
 }
 
@@ -101,12 +102,13 @@ func (w *Worker) open(ctx context.Context, run *api.NodeRun) (pipe.Function, err
 	if p.Kind == connectors.KindSource || p.Converts {
 		return nil, fmt.Errorf("connectors of class %s cannot be tried on records of a topic", p.Class)
 	}
-	s, err := newSinkTrial(run.Config)
+	s, err := newSinkTrial(ctx, run.Config)
 	if err != nil {
 		return nil, err
 	}
 	if stage := smt.Stage(run.Config); stage != nil {
 		if s.stage, err = transform.OpenTrial(ctx, run.Name, version, stage, d, w.code.Use); err != nil {
+			s.stop()
 			return nil, err
 		}
 	}
@@ -119,9 +121,10 @@ type sinkTrial struct {
 	dec   *convert.Decoder
 	apply func(*record.Record) (bool, error) // nil: nothing
 	enc   *convert.Encoder
+	stop  func() // closes the classes of plugins
 }
 
-func newSinkTrial(raw map[string]string) (*sinkTrial, error) {
+func newSinkTrial(ctx context.Context, raw map[string]string) (*sinkTrial, error) {
 	c, err := usable(raw)
 	if err != nil {
 		return nil, err
@@ -140,11 +143,15 @@ func newSinkTrial(raw map[string]string) (*sinkTrial, error) {
 	if s.dec.Debezium() || p.Rows {
 		o.Fold = (&convert.Folder{Rows: p.Rows}).Fold
 	}
-	if s.apply, err = transforms(c.resolved, o); err != nil {
+	if s.enc, err = convert.NewEncoder(convert.Config{Key: convert.JSON, Value: convert.CanalJSON}); err != nil {
 		return nil, err
 	}
-	s.enc, err = convert.NewEncoder(convert.Config{Key: convert.JSON, Value: convert.CanalJSON})
-	return s, err
+	o.Start, s.stop = smt.Plugins(ctx, raw[config.Name], nil, nil)
+	if s.apply, err = transforms(c.resolved, o); err != nil {
+		s.stop()
+		return nil, err
+	}
+	return s, nil
 }
 
 // Apply implements pipe.Function.
@@ -208,6 +215,7 @@ func (s *sinkTrial) one(in *kafka.Fetched, m kafka.Message) (out []kafka.Message
 
 // Close implements pipe.Function.
 func (s *sinkTrial) Close() error {
+	s.stop()
 	if s.stage != nil {
 		return s.stage.Close()
 	}

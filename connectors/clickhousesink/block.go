@@ -16,10 +16,11 @@ type buffer struct {
 	ends, nulls []byte
 	data        []byte
 	rows        int
-	items       *buffer
-	nulled      bool // null becomes the type's default where the column takes none
-	zeroNull    bool // MySQL's zero dates become null
-	exact       bool // no part of a time is cut off: it tells rows apart
+	items       *buffer   // of an array, and the pairs of a map
+	fields      []*buffer // of a tuple
+	nulled      bool      // null becomes the type's default where the column takes none
+	zeroNull    bool      // MySQL's zero dates become null
+	exact       bool      // no part of a time is cut off: it tells rows apart
 	scratch     []byte
 }
 
@@ -29,6 +30,11 @@ func (b *buffer) reset(t coltype, o options) {
 	if t.item != nil {
 		b.items = &buffer{}
 		b.items.reset(*t.item, o)
+	}
+	for _, of := range t.fields {
+		field := &buffer{}
+		field.reset(of, o)
+		b.fields = append(b.fields, field)
 	}
 }
 
@@ -40,7 +46,11 @@ func (b *buffer) appendTo(dst []byte) []byte {
 	if b.items != nil {
 		return b.items.appendTo(append(dst, b.ends...))
 	}
-	return append(append(dst, b.nulls...), b.data...)
+	dst = append(append(dst, b.nulls...), b.data...)
+	for _, field := range b.fields {
+		dst = field.appendTo(dst)
+	}
+	return dst
 }
 
 // appendColumn writes the column's head; its values follow.
@@ -58,7 +68,11 @@ func (b *buffer) none() {
 	switch b.typ.kind {
 	case kindString, kindOther:
 		b.data = append(b.data, 0)
-	case kindArray:
+	case kindTuple:
+		for _, field := range b.fields {
+			field.none()
+		}
+	case kindArray, kindMap:
 		b.ends = binary.LittleEndian.AppendUint64(b.ends, uint64(b.items.rows))
 	case kindEnum:
 		b.data = appendSized(b.data, b.typ.size, uint64(b.typ.first))
@@ -76,7 +90,7 @@ var errNull = errors.New("the value is null, but the column is not Nullable: mak
 func (b *buffer) add(from *record.Column, d record.Datum) error {
 	switch {
 	case d.Kind > record.KindNull:
-	case b.typ.nullable || b.nulled || b.typ.kind == kindArray: // which no list is null to
+	case b.typ.nullable || b.nulled || b.typ.item != nil: // an array or a map cannot be Nullable
 		b.none()
 		return nil
 	default:
@@ -99,6 +113,10 @@ func (b *buffer) add(from *record.Column, d record.Datum) error {
 		err = b.addTime(from, d)
 	case kindArray:
 		err = b.addArray(from, d)
+	case kindMap:
+		err = b.addMap(from, d)
+	case kindTuple:
+		err = b.addTuple(from, d)
 	default:
 		err = b.addRare(from, d)
 	}

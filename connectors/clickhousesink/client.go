@@ -60,7 +60,7 @@ func connect(ctx context.Context, v configdef.Values) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := url.URL{Scheme: "http", Host: net.JoinHostPort(v.String(keyHost), strconv.FormatInt(v.Int(keyPort), 10)), Path: "/"}
+	u := url.URL{Scheme: "http", Host: hostPort(v), Path: "/"}
 	if v.Bool(keySSL) {
 		u.Scheme = "https"
 	}
@@ -153,7 +153,8 @@ func (c *client) insert(ctx context.Context, q, token string, block []byte) erro
 	return err
 }
 
-func (c *client) send(ctx context.Context, params url.Values, body []byte) ([]byte, error) {
+// post sends a request. The caller closes the response's body.
+func (c *client) post(ctx context.Context, params url.Values, body []byte) (*http.Response, error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url+"?"+params.Encode(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -169,6 +170,14 @@ func (c *client) send(ctx context.Context, params url.Values, body []byte) ([]by
 			return nil, fmt.Errorf("the server at %s does not use TLS on this port: set %s=false, or use its TLS port, usually 8443", c.url, keySSL)
 		}
 		return nil, connectors.Retriable(fmt.Errorf("the server at %s does not answer: %w", c.url, err))
+	}
+	return resp, nil
+}
+
+func (c *client) send(ctx context.Context, params url.Values, body []byte) ([]byte, error) {
+	resp, err := c.post(ctx, params, body)
+	if err != nil {
+		return nil, err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, answerMax+1))

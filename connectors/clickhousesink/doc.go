@@ -10,5 +10,6 @@
 // HTTP and not the TCP protocol: the bytes of a block are the same, every version of the server speaks it (ch-go, the official client of the TCP
 // protocol, leaves out settings, and with them the token, before version 20), and so do proxies, load balancers and ClickHouse Cloud.
 //
-// types.go reads the server's types, block.go writes values as such, table.go finds and changes tables, client.go is the wire.
+// types.go reads the server's types, block.go and nested.go write values as such,
+// table.go finds and changes tables, client.go is the wire.
 package clickhousesink

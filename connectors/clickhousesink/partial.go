@@ -37,7 +37,9 @@ func (r *row) lacks(tgt *target, update bool) (bool, error) {
 		}
 		some = true
 		from := &r.shape.src.Columns[at]
-		if k := tgt.columns[to].typ.kind; !update || k == kindArray || k == kindOther || from.Family == record.FamilyGeometry || slices.Contains(r.shape.identity, to) {
+		typ := &tgt.columns[to].typ
+		if !update || typ.nested() || typ.kind == kindOther || from.Family == record.FamilyGeometry ||
+			slices.Contains(r.shape.identity, to) {
 			return true, errLacks(from.Name)
 		}
 	}

@@ -60,6 +60,10 @@ func ignored() (out []configdef.Key) {
 		{"bypassSchemaValidation", "schema.evolution replaces it"},
 		{"bypassFieldCleanup", "schema.evolution replaces it"},
 		{"ignorePartitionsWhenBatching", "each batch always contains records of all partitions"},
+		{"bufferCount", "batch.max.records replaces it"},
+		{"bufferFlushTime", "linger.ms replaces it"},
+		{"clickhouseClientInsertTimeoutMs", "task.hang.timeout.ms limits the time of a call"},
+		{"reportInsertedOffsets", "the sink commits only offsets of stored rows"},
 		{"clientVersion", "the sink has only one client"},
 	} {
 		out = append(out, configdef.Key{Name: k[0], Type: configdef.String, NoDefault: true, Hidden: true, Importance: configdef.Low, Group: "Accepted without effect", Doc: "Accepted without effect: " + k[1] + "."})
@@ -118,7 +122,7 @@ func init() {
 	connectors.Register(connectors.Plugin{
 		Class: "clickhouse", Aliases: []string{official}, Kind: connectors.KindSink, Version: "0.1.0", Rows: true,
 		Doc: "Loads change events and rows into ClickHouse: the newest version of each key, or each change as a row. Creates tables and follows the source's columns.", Spec: spec,
-		Validate: validate, NewSink: func() connectors.SinkTask { return &task{} },
+		Validate: validate, Tables: places, NewSink: func() connectors.SinkTask { return &task{} },
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -39,7 +40,14 @@ type target struct {
 	// told is how the server describes the columns; reads counts how often that was news.
 	told  [][]string
 	reads int
+	// seen is when the columns were read. loses: a field had no column since they last changed.
+	seen  time.Time
+	loses bool
 }
+
+// lookAge is how long the sink leaves out a field before it checks whether somebody has added the
+// column.
+const lookAge = 5 * time.Second
 
 // shape is a source's table as it fits a target.
 type shape struct {
@@ -77,11 +85,13 @@ func (t *task) read(ctx context.Context, tgt *target) error {
 			return errors.New("the server's response is not in the format that the query requested")
 		}
 	}
+	tgt.seen = time.Now()
 	if tgt.reads > 0 && slices.EqualFunc(rows, tgt.told, slices.Equal) {
 		return nil
 	}
 	tgt.columns, tgt.shapes, tgt.places, tgt.sorted, tgt.told = nil, map[*record.Table]*shape{}, map[*record.Table]*shape{}, false, rows
 	tgt.reads++
+	tgt.loses = false
 	for _, r := range rows {
 		c := column{name: r[0], text: r[1], typ: parseType(r[1]), sorting: r[3] == "1", fixed: r[4] == "1", generated: r[2] == "MATERIALIZED" || r[2] == "ALIAS"}
 		tgt.sorted = tgt.sorted || c.sorting
@@ -99,13 +109,17 @@ func (t *task) read(ctx context.Context, tgt *target) error {
 
 // target finds the table; with create it makes it when it is missing, else it returns nil.
 func (t *task) target(ctx context.Context, name string, src *record.Table, create bool) (*target, error) {
-	if tgt := t.targets[name]; tgt != nil {
+	tgt := t.targets[name]
+	if tgt != nil && (!tgt.loses || time.Since(tgt.seen) < lookAge) {
 		return tgt, nil
 	}
-	tgt := &target{name: name}
+	if tgt == nil {
+		tgt = &target{name: name}
+	}
 	if err := t.read(ctx, tgt); err != nil {
 		return nil, err
 	}
+	delete(t.targets, name) // until the checks below have passed
 	if len(tgt.columns) == 0 {
 		if !create {
 			return nil, nil
@@ -227,7 +241,7 @@ func (t *task) locate(tgt *target, src *record.Table, key []int) (*shape, error)
 		to := tgt.find(src.Columns[i].Name)
 		if to < 0 || tgt.columns[to].generated {
 			if to < 0 {
-				s.lost = append(s.lost, i)
+				s.lost, tgt.loses = append(s.lost, i), true
 			}
 			continue
 		}

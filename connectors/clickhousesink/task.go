@@ -326,7 +326,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 		guilty = append(guilty, found...)
 	}
 	if len(guilty) > 0 {
-		return blame(guilty)
+		return t.confirm(ctx, guilty)
 	}
 	if t.tc.Report != nil && t.valuesLeft != t.shown {
 		t.shown = t.valuesLeft
@@ -354,6 +354,23 @@ func (t *task) try(ctx context.Context) (guilty []error, err error) {
 		guilty = append(guilty, found...)
 	}
 	return guilty, nil
+}
+
+// confirm blames records only if their tables still have the columns that the sink knew. Somebody
+// may have widened a column for just these values.
+func (t *task) confirm(ctx context.Context, guilty []error) error {
+	for _, name := range t.order {
+		tgt := t.pending[name].t
+		known := tgt.reads
+		if err := t.read(ctx, tgt); err != nil {
+			return err
+		}
+		if tgt.reads != known {
+			delete(t.targets, name)
+			return connectors.Retriable(fmt.Errorf("table %s has changed: the sink writes the batch again", name))
+		}
+	}
+	return blame(guilty)
 }
 
 // blame joins the blames of records, one for each: an update may have made two rows.

@@ -1,7 +1,9 @@
 package clickhousesink
 
 import (
+	"bytes"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -27,6 +29,8 @@ const (
 	kindIPv4
 	kindIPv6
 	kindArray
+	kindMap
+	kindTuple
 	kindOther // whatever the server makes of text
 )
 
@@ -40,9 +44,15 @@ type coltype struct {
 	digits, scale int
 	nullable      bool
 	members       map[string]int64
-	first         int64 // the least member of an enum, which stands for no value
-	item          *coltype
+	first         int64    // the least member of an enum, which stands for no value
+	item          *coltype // of an array; of a map it is the tuple of key and value
+	// fields are the elements of a tuple. Their names are empty if the tuple has none.
+	fields []coltype
+	names  []string
 }
+
+// nested reports whether values of the type consist of other values.
+func (t *coltype) nested() bool { return t.item != nil || t.kind == kindTuple }
 
 var simple = map[string]coltype{
 	"Int8": {size: 1, signed: true}, "Int16": {size: 2, signed: true}, "Int32": {size: 4, signed: true}, "Int64": {size: 8, signed: true}, "Int128": {size: 16, signed: true}, "Int256": {size: 32, signed: true},
@@ -74,6 +84,23 @@ func parseType(text string) coltype {
 		item := parseType(args)
 		t.kind, t.item, t.wire = kindArray, &item, "Array("+item.wire+")"
 		return t
+	case "SimpleAggregateFunction": // it stores plain values of the type
+		if parts := splitOutside([]byte(args), ','); len(parts) == 2 {
+			return parseType(string(parts[1]))
+		}
+	case "Map":
+		if pair := parseTuple(args); len(pair.fields) == 2 {
+			t.kind, t.item, t.wire = kindMap, &pair, "Map"+strings.TrimPrefix(pair.wire, "Tuple")
+			return t
+		}
+	case "Tuple":
+		if args != "" {
+			return parseTuple(args)
+		}
+	case "Nested":
+		return parseType("Array(Tuple(" + args + "))")
+	case "Point":
+		return parseTuple("Float64, Float64")
 	case "FixedString":
 		t.kind, t.size = kindFixedString, n
 		return t
@@ -110,40 +137,38 @@ func parseType(text string) coltype {
 // maxDigits are those that a decimal of so many bytes has.
 var maxDigits = map[int]int{4: 9, 8: 18, 16: 38, 32: 76}
 
+// elementName matches the name before the type of a tuple's element.
+var elementName = regexp.MustCompile("^(\\w+|`(?:[^`\\\\]|\\\\.)*`)\\s+")
+
+// parseTuple reads the elements of a tuple: a Int8, b String.
+func parseTuple(args string) coltype {
+	t := coltype{kind: kindTuple}
+	var wires []string
+	for _, part := range splitOutside([]byte(args), ',') {
+		head := elementName.Find(part)
+		name, _ := unquote(bytes.TrimSpace(head))
+		field := parseType(string(part[len(head):]))
+		t.fields, t.names = append(t.fields, field), append(t.names, string(name))
+		wires = append(wires, string(head)+field.wire)
+	}
+	t.wire = "Tuple(" + strings.Join(wires, ", ") + ")"
+	return t
+}
+
 // parseEnum reads 'a' = 1, 'it\'s' = 2.
 func parseEnum(s string) (map[string]int64, bool) {
 	out := map[string]int64{}
-	for s = strings.TrimSpace(s); s != ""; s = strings.TrimSpace(strings.TrimPrefix(s, ",")) {
-		if s[0] != '\'' {
+	for _, member := range splitOutside([]byte(s), ',') {
+		pair := splitOutside(member, '=')
+		if len(pair) != 2 {
 			return nil, false
 		}
-		var name []byte
-		i := 1
-		for ; i < len(s) && s[i] != '\''; i++ {
-			if s[i] == '\\' {
-				if i++; i == len(s) {
-					return nil, false
-				}
-			}
-			name = append(name, s[i])
-		}
-		if i >= len(s) {
+		name, quoted := unquote(pair[0])
+		v, err := strconv.ParseInt(string(pair[1]), 10, 32)
+		if !quoted || err != nil {
 			return nil, false
 		}
-		rest, ok := strings.CutPrefix(strings.TrimSpace(s[i+1:]), "=")
-		if !ok {
-			return nil, false
-		}
-		rest = strings.TrimSpace(rest)
-		end := strings.IndexByte(rest, ',')
-		if end < 0 {
-			end = len(rest)
-		}
-		v, err := strconv.ParseInt(strings.TrimSpace(rest[:end]), 10, 32)
-		if err != nil {
-			return nil, false
-		}
-		out[string(name)], s = v, rest[end:]
+		out[string(name)] = v
 	}
 	return out, len(out) > 0
 }

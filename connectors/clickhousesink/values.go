@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -77,6 +78,9 @@ func (b *buffer) addFloat(d record.Datum) error {
 		f = floatOf(d)
 	}
 	if b.typ.size == 4 {
+		if math.IsInf(float64(float32(f)), 0) && !math.IsInf(f, 0) {
+			return errRange(f, &b.typ)
+		}
 		b.data = binary.LittleEndian.AppendUint32(b.data, math.Float32bits(float32(f)))
 		return nil
 	}
@@ -277,6 +281,10 @@ func (b *buffer) addRare(from *record.Column, d record.Datum) error {
 		b.data = binary.LittleEndian.AppendUint64(b.data, binary.BigEndian.Uint64(u[8:]))
 	case kindEnum:
 		v, ok := t.members[string(text)]
+		if !ok && d.Kind == record.KindInt { // the member's number
+			v = d.Int()
+			ok = slices.Contains(slices.Collect(maps.Values(t.members)), v)
+		}
 		if !ok {
 			return fmt.Errorf("%.100q is not a member of the column's enum: add it, or make the column String", text)
 		}
@@ -297,50 +305,6 @@ func (b *buffer) addRare(from *record.Column, d record.Datum) error {
 		return fmt.Errorf("unknown type %s", t.wire)
 	}
 	return nil
-}
-
-// addArray reads PostgreSQL's arrays, JSON's, and MySQL's vectors.
-func (b *buffer) addArray(from *record.Column, d record.Datum) error {
-	item := record.Column{Type: "text"}
-	if from.Items != nil {
-		item = *from.Items
-	}
-	add := func(text []byte, null bool) error {
-		if null {
-			return b.items.add(&item, record.Null())
-		}
-		return b.items.add(&item, record.Text(text))
-	}
-	var err error
-	switch {
-	case from.Family == record.FamilyVector && d.Kind == record.KindBytes:
-		for v := d.B; len(v) >= 4 && err == nil; v = v[4:] {
-			err = b.items.add(&item, record.Float32(math.Float32frombits(binary.LittleEndian.Uint32(v))))
-		}
-	case bytes.HasPrefix(d.B, []byte("[")) && json.Valid(d.B):
-		var list []json.RawMessage
-		if err = json.Unmarshal(d.B, &list); err != nil {
-			return err
-		}
-		for _, v := range list {
-			var s string
-			if json.Unmarshal(v, &s) == nil && string(v) != "null" {
-				v = []byte(s)
-			}
-			if err = add(v, string(v) == "null" && s == ""); err != nil {
-				break
-			}
-		}
-	default:
-		err = record.PostgresArray(d.B, func(element []byte, null, nested bool) error {
-			if nested && b.typ.item.kind != kindArray {
-				return fmt.Errorf("an array of arrays does not fit %s: make the column String", b.typ.wire)
-			}
-			return add(element, null)
-		})
-	}
-	b.ends = binary.LittleEndian.AppendUint64(b.ends, uint64(b.items.rows))
-	return err
 }
 
 // text is a value as a String column has it. What it returns is valid until the next call.

@@ -8,14 +8,34 @@ import (
 	"io"
 )
 
-// isDocument reports whether JSON goes over several lines, as tools save it for people: an array of records, or one
-// record behind the other.
-func isDocument(head []byte) bool {
-	line, _, more := bytes.Cut(bytes.TrimLeft(bytes.TrimPrefix(head, mark), " \t\r\n"), []byte{'\n'})
-	line = bytes.TrimSpace(line)
-	return more &&
-		(string(line) == "[" || string(line) == "{" || bytes.HasPrefix(line, []byte{'['}) &&
-			bytes.HasSuffix(line, []byte{','}))
+const blanks = " \t\r\n"
+
+// isDocument reports whether JSON is something else than one value a line: an array of records, records over several
+// lines, or records without line ends between them. An array in a single line is a valid file of JSON lines, too. It
+// counts as a document only if it holds objects and namedJSON is true.
+func isDocument(head []byte, namedJSON bool) bool {
+	b := bytes.TrimLeft(bytes.TrimPrefix(head, mark), blanks)
+	line, more := b, false
+	if end := bytes.IndexAny(b, "\r\n"); end >= 0 {
+		line, more = bytes.TrimSpace(b[:end]), true
+	}
+	if inside, array := bytes.CutPrefix(line, []byte{'['}); array {
+		inside = bytes.TrimLeft(inside, blanks)
+		objects := bytes.HasPrefix(inside, []byte{'{'})
+		if namedJSON && (objects || string(inside) == "]") && len(bytes.TrimLeft(b[len(line):], blanks)) == 0 {
+			return true
+		}
+		return more && (len(inside) == 0 || string(inside) == "{" || bytes.HasSuffix(line, []byte{','}) ||
+			objects && valueEnd(line) == 0 && json.Valid(b[:valueEnd(b)]))
+	}
+	if string(line) == "{" {
+		return more
+	}
+	n := valueEnd(b)
+	if !bytes.HasPrefix(b, []byte{'{'}) || !json.Valid(b[:n]) {
+		return false
+	}
+	return n > len(line) || bytes.HasPrefix(bytes.TrimLeft(line[n:], blanks), []byte{'{'})
 }
 
 // document reads the values of such a file: the elements of an array, or what is there without one.

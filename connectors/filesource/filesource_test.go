@@ -237,7 +237,11 @@ func TestResumeAnywhere(t *testing.T) {
 				s := opened(t, k, append([]string{BatchSize, "30", AtOnce, "3"}, config...)...)
 				var batches []*connectors.Batch
 				for range 1 + rng.IntN(12) {
-					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					wait := time.Second
+					if len(batches) == 0 { // a batch must come
+						wait = time.Minute
+					}
+					ctx, cancel := context.WithTimeout(t.Context(), wait)
 					b, err := s.Poll(ctx)
 					cancel()
 					if errors.Is(err, context.DeadlineExceeded) && len(batches) > 0 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
 )
 
 // form is what was recognised of a file's text when its first record was read. It is stored with the offset: a
@@ -78,6 +79,9 @@ func (j *job) openNew(quotes bool) (*text, *form, error) {
 		return nil, nil, err
 	}
 	if err = t.more(); err == nil {
+		err = checkText(t.rest())
+	}
+	if err == nil {
 		if f.Encoding = j.encodingOf(t.rest()); f.wide() {
 			t.close()
 			if t, err = j.openText(0, f); err != nil {
@@ -130,7 +134,7 @@ func (j *job) openLines(kind string) (reader, error) {
 	}
 	j.p.Form = f
 	if kind != formatCSV {
-		if f.Document = f.Document || j.p.At == 0 && isDocument(l.rest()); f.Document {
+		if f.Document = f.Document || j.p.At == 0 && isDocument(l.rest(), j.namedJSON()); f.Document {
 			return &document{lines: l, began: j.p.At > 0}, nil
 		}
 		return &l, nil
@@ -141,6 +145,11 @@ func (j *job) openLines(kind string) (reader, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// namedJSON reports whether the file's name says that it is JSON, and the config does not say that it is JSON lines.
+func (j *job) namedJSON() bool {
+	return j.format == formatAuto && strings.HasSuffix(unpackedName(j.name), ".json")
 }
 
 // ended reports whether all of a text was read, and no more is awaited.

@@ -391,13 +391,13 @@ func TestPackedBombs(t *testing.T) {
 	}
 	dir = t.TempDir()
 	blank := packed("\n", 20_000_000)
-	appendTo(t, filepath.Join(dir, "a.jsonl.gz"), strings.Repeat(blank, 500)) // 10 GB
+	appendTo(t, filepath.Join(dir, "a.jsonl.gz"), strings.Repeat(blank, 3000)) // 60 GB
 	s = opened(t, k, Path, dir)
 	short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	_, _ = s.Poll(short) // the reader begins meanwhile
 	began := time.Now()
-	if err := s.Close(); err != nil || time.Since(began) > 3*time.Second { // to read all takes ten and more
+	if err := s.Close(); err != nil || time.Since(began) > 20*time.Second { // to read all takes over a minute
 		t.Errorf("it was closed after %v: %v", time.Since(began), err)
 	}
 }

@@ -121,7 +121,7 @@ func (s *source) json(line []byte) (any, error) {
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.UseNumber()
 	var v any
-	if err := d.Decode(&v); err != nil || d.More() {
+	if err := d.Decode(&v); err != nil || len(bytes.TrimSpace(line[d.InputOffset():])) > 0 {
 		return nil, notJSON(line)
 	}
 	return v, nil

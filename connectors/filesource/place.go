@@ -89,14 +89,18 @@ func (d directory) look(context.Context) error {
 }
 
 func (d directory) list(ctx context.Context, each func(found) error) error {
-	return filepath.WalkDir(string(d), func(at string, e fs.DirEntry, err error) error {
+	root, err := filepath.EvalSymlinks(string(d)) // WalkDir does not enter a link
+	if err != nil {
+		return err
+	}
+	return filepath.WalkDir(root, func(at string, e fs.DirEntry, err error) error {
 		if err == nil {
 			err = ctx.Err()
 		}
-		if errors.Is(err, fs.ErrNotExist) && at != string(d) {
+		if errors.Is(err, fs.ErrNotExist) && at != root {
 			return nil // gone since it was listed
 		}
-		if err != nil || at == string(d) {
+		if err != nil || at == root {
 			return err
 		}
 		if passedOver(e.Name()) {
@@ -112,7 +116,7 @@ func (d directory) list(ctx context.Context, each func(found) error) error {
 		if err != nil || !st.Mode().IsRegular() {
 			return err
 		}
-		name, err := filepath.Rel(string(d), at)
+		name, err := filepath.Rel(root, at)
 		if err != nil {
 			return err
 		}

@@ -425,6 +425,8 @@ func (s *source) formatOf(name string) (string, error) {
 	switch end := name[strings.LastIndexByte(name, '.')+1:]; end {
 	case formatCSV, formatParquet, formatAvro:
 		return end, nil
+	case "tsv":
+		return formatCSV, nil
 	case formatJSON, "json", "ndjson":
 		return formatJSON, nil
 	}

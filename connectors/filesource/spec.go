@@ -54,7 +54,9 @@ const (
 var spec = configdef.New(append([]configdef.Key{
 	{
 		Name: Path, Type: configdef.String, Required: true, Importance: configdef.High, Group: "Files", Width: configdef.WidthLong, Example: "/srv/incoming",
-		Doc: "Place of the files: a directory that the worker can read, with its subdirectories, or s3://bucket/prefix. The source ignores names that begin with a dot or an underscore, and names that end in .part or .tmp.",
+		Doc: "Place of the files: a directory that the worker can read, with its subdirectories, or " +
+			"s3://bucket/prefix. The source ignores links to directories below it, names that begin with a dot or an " +
+			"underscore, and names that end in .part or .tmp.",
 	},
 	{Name: Topic, Type: configdef.String, Required: true, Importance: configdef.High, Group: "Records", Example: "orders", Doc: "Topic for the records."},
 	{
@@ -63,7 +65,9 @@ var spec = configdef.New(append([]configdef.Key{
 	},
 	{
 		Name: Format, Type: configdef.String, Default: formatAuto, OneOf: []string{formatAuto, formatJSON, formatCSV, formatParquet, formatAvro}, Importance: configdef.High, Group: "Files",
-		Doc: "Format of the files. auto: by the file name's ending .jsonl, .json, .ndjson, .csv, .parquet or .avro; other files are an error. JSON lines and CSV may be compressed, with .gz or .zst added to the name. The first line of a CSV file names its columns.",
+		Doc: "Format of the files. auto: by the file name's ending .jsonl, .json, .ndjson, .csv, .tsv, .parquet or " +
+			".avro; other files are an error. JSON lines and CSV may be compressed, with .gz, .bz2 or .zst added to the " +
+			"name. The first line of a CSV file names its columns.",
 	},
 	{Name: Order, Type: configdef.String, Default: "name", OneOf: []string{"name", "time"}, Importance: configdef.Medium, Group: "Files", Doc: "Order in which the source starts new files: by name, or by time of the last change."},
 	{Name: AtOnce, Type: configdef.Int, Default: "4", HasMin: true, Min: 1, HasMax: true, Max: 100, Importance: configdef.Medium, Group: "Files", Doc: "Number of files to read in parallel. Records of one file always keep their order; records of several files keep it only with 1."},

@@ -2,13 +2,9 @@ package filesource
 
 import (
 	"bytes"
-	"compress/gzip"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
-
-	"github.com/klauspost/compress/zstd"
 )
 
 // errPartial: the last row has no end yet. To ask again takes it as it is.
@@ -192,29 +188,6 @@ func (t *text) drop(l *long, quotes bool) error {
 			return err
 		}
 	}
-}
-
-// unpacked undoes a file's compression.
-func unpacked(name string, r io.Reader) (io.Reader, func(), error) {
-	switch name = strings.ToLower(name); {
-	case strings.HasSuffix(name, ".gz"):
-		z, err := gzip.NewReader(r)
-		return z, func() {}, err
-	case strings.HasSuffix(name, ".zst"):
-		z, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(256<<20))
-		if err != nil {
-			return nil, nil, err
-		}
-		return z, z.Close, nil
-	}
-	return r, func() {}, nil
-}
-
-func packed(name string) bool { return unpackedName(name) != strings.ToLower(name) }
-
-// unpackedName is a file's name in lower case, without what compression adds to it.
-func unpackedName(name string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(name), ".gz"), ".zst")
 }
 
 // stoppable ends the reading of unpacked text when the task ends. One read of packed bytes can hold millions of lines.

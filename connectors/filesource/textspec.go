@@ -76,7 +76,7 @@ func separator(text string) (byte, error) {
 	case text == "tab" || text == `\t`:
 		return '\t', nil
 	case len(text) != 1 || text[0] >= 0x80 || text == `"` || strings.ContainsAny(text, "\n\r\x00"):
-		return 0, errors.New("the value must be one ASCII character, tab or auto")
+		return 0, errors.New("the value must be tab, auto, or one ASCII character other than a quote, a line end or NUL")
 	}
 	return text[0], nil
 }

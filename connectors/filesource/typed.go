@@ -235,7 +235,7 @@ type blocks struct {
 }
 
 func (s *source) openAvro(c io.Reader, at int64) (reader, error) {
-	r, err := ocf.NewReader(c)
+	r, err := ocf.NewReader(c, ocf.WithCodec(avroBzip2{}))
 	if err != nil {
 		return nil, err
 	}

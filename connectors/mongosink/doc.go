@@ -5,7 +5,7 @@
 //
 // Exactly once is by idempotence: whole documents are replaced by their key, deletes may come twice, and a partial update sets the same again. It
 // needs no transactions, so that it works on a single server too. After a crash the documents may go back in time for a moment, until the
-// repeated records have been written.
+// repeated records have been written. A write that arrives late is rejected (see fence).
 //
 // A task belongs to one goroutine; the driver's end with Close.
 package mongosink

@@ -23,6 +23,7 @@ type task struct {
 	strategy string
 	values   converter
 	client   *mongo.Client
+	fence    *fence
 	pending  map[target]*pending
 	order    []target
 	events   tables.Reader
@@ -60,7 +61,10 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.values = converter{plain: v.String(keyTypes) == "plain", idDocument: v.String(keyID) == "document"}
 	t.pending, t.own, t.events = map[target]*pending{}, map[target]bool{}, tables.Reader{Sink: "mongodb-sink"}
 	var err error
-	t.client, err = connect(ctx, v)
+	if t.client, err = connect(ctx, v); err != nil {
+		return err
+	}
+	t.fence, err = newFence(t.client, tc)
 	return err
 }
 
@@ -274,6 +278,7 @@ func (t *task) Flush(ctx context.Context) error {
 		}
 		guilty = append(guilty, found...)
 	}
+	t.fence.owns = t.fence.owns || len(t.order) > 0
 	return errors.Join(guilty...)
 }
 
@@ -309,7 +314,10 @@ func (t *task) write(ctx context.Context, tgt target, writes []write, all bool) 
 func (t *task) bulk(ctx context.Context, tgt target, models []mongo.WriteModel, index []int) (guilty []error, err error) {
 	coll := t.client.Database(tgt.db).Collection(tgt.coll)
 	write := func(models []mongo.WriteModel) (at int, refusal, err error) {
-		_, err = coll.BulkWrite(ctx, models, options.BulkWrite().SetOrdered(true))
+		err = t.fence.write(ctx, func(ctx context.Context) error {
+			_, err := coll.BulkWrite(ctx, models, options.BulkWrite().SetOrdered(true))
+			return err
+		})
 		var be mongo.BulkWriteException
 		if err == nil || !errors.As(err, &be) || len(be.WriteErrors) == 0 {
 			return 0, nil, explain(err)
@@ -353,6 +361,9 @@ func passes(code int) bool {
 
 // Close implements connectors.SinkTask.
 func (t *task) Close() error {
+	if t.fence != nil {
+		t.fence.session.EndSession(context.Background())
+	}
 	if t.client != nil {
 		hangUp(context.Background(), t.client)
 		t.client = nil

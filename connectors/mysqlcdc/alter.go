@@ -1,6 +1,7 @@
 package mysqlcdc
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,13 +31,14 @@ func (h *history) alter(n *ast.AlterTableStmt, db string) ([]tableChange, error)
 	if t != nil && !t.sure && reshapes(n) {
 		t = nil // the server may have shown it with this change already
 	}
-	change := tableChange{kind: "ALTER", id: id, table: t}
+	change := tableChange{kind: "ALTER", id: id, table: t, unfilled: h.unfilled(n.Specs, t != nil)}
 	var before []string
 	if t != nil {
 		for i := range t.columns {
 			before = append(before, t.columns[i].Name)
 		}
 	}
+	converted := t != nil && t.alterOptions(n.Specs, h.charsets[id.db])
 	var out []tableChange
 	for _, s := range n.Specs {
 		switch s.Tp {
@@ -66,12 +68,46 @@ func (h *history) alter(n *ast.AlterTableStmt, db string) ([]tableChange, error)
 			return nil, fmt.Errorf("table %s: %w", id, err)
 		}
 	}
+	for i := 0; converted && i < len(t.columns); i++ { // also new columns that name another character set
+		if c := &t.columns[i]; c.Charset != "" {
+			c.Charset = t.charset
+			asBinary(c)
+		}
+	}
 	if t != nil {
 		if change.renamed, change.reused, err = t.rename(before); err != nil {
 			return nil, fmt.Errorf("table %s: %w", id, err)
 		}
 	}
 	return append(out, change), nil
+}
+
+// alterOptions applies the table options of a statement. They apply to its new columns whatever the order of the
+// clauses. dbCharset is what CHARACTER SET DEFAULT means. It reports whether the statement has CONVERT TO.
+func (c *catalogTable) alterOptions(specs []*ast.AlterTableSpec, dbCharset string) (converted bool) {
+	for _, s := range specs {
+		if s.Tp != ast.AlterTableOption {
+			continue
+		}
+		c.options(s.Options)
+		c.charset = cmp.Or(c.charset, dbCharset)
+		if !slices.ContainsFunc(s.Options, converts) {
+			continue
+		}
+		converted = true
+		for i := range c.columns { // a TEXT column gets a type with room for as many characters as before
+			col := &c.columns[i]
+			if size := textBytes[col.Type]; size > 0 && widthOf(c.charset) > widthOf(col.Charset) {
+				col.Type = sizePrefix(size/widthOf(col.Charset)*widthOf(c.charset)) + "text"
+			}
+		}
+	}
+	return converted
+}
+
+// converts reports whether an option is CONVERT TO CHARACTER SET.
+func converts(o *ast.TableOption) bool {
+	return o.Tp == ast.TableOptionCharset && o.UintValue == ast.TableOptionCharsetWithConvertTo
 }
 
 func (h *history) spec(t *catalogTable, s *ast.AlterTableSpec) error {
@@ -98,8 +134,6 @@ func (h *history) spec(t *catalogTable, s *ast.AlterTableSpec) error {
 		}
 	}
 	switch s.Tp {
-	case ast.AlterTableOption:
-		t.options(s.Options)
 	case ast.AlterTableAddColumns:
 		for _, d := range s.NewColumns {
 			if s.IfNotExists && t.index(d.Name.Name.O) >= 0 {
@@ -192,9 +226,7 @@ func (h *history) spec(t *catalogTable, s *ast.AlterTableSpec) error {
 		t.columns[at].KeepFilled()
 		t.columns[at].Default, t.columns[at].HasDefault = "", false
 		for _, o := range d.Options {
-			if o.Tp == ast.ColumnOptionDefaultValue {
-				setDefault(&t.columns[at], o.Expr)
-			}
+			setDefault(&t.columns[at], o.Expr) // the parser gives this option no type
 		}
 	case ast.AlterTableAddConstraint:
 		t.constrain(s.Constraint)
@@ -209,16 +241,6 @@ func (h *history) spec(t *catalogTable, s *ast.AlterTableSpec) error {
 			}
 		}
 	default: // partitions, locks and what else leaves columns and keys alone
-	}
-	// CONVERT TO CHARACTER SET comes as an option that all columns follow.
-	for _, o := range s.Options {
-		if o.Tp == ast.TableOptionCharset && o.UintValue == ast.TableOptionCharsetWithConvertTo {
-			for i := range t.columns {
-				if t.columns[i].Charset != "" {
-					t.columns[i].Charset = t.charset
-				}
-			}
-		}
 	}
 	return nil
 }

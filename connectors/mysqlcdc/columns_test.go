@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pingcap/tidb/pkg/parser/ast"
+
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/testkit"
 )
@@ -32,6 +34,59 @@ func TestReadsRenamedColumns(t *testing.T) {
 			})
 		}
 	})
+}
+
+// Columns whose values the server computes for existing rows: no event has these values, so the table is read again.
+func TestReadsComputedColumns(t *testing.T) {
+	each(t, func(t *testing.T, srv testkit.Server) {
+		db, name := testkit.Database(t, srv)
+		run := session(t, db)
+		run("CREATE TABLE o (id INT PRIMARY KEY)", "INSERT INTO o VALUES (1)")
+		task := open(t, config(srv, name, "database.include.list", "", "table.include.list", name+"\\.o"), nil)
+		until(t, task, snapshotDone)
+		for _, c := range []struct{ change, want string }{
+			{"ALTER TABLE o ADD g INT AS (id+1) VIRTUAL", " g=i2"},
+			{"ALTER TABLE o MODIFY g INT AS (id+2) VIRTUAL", " g=i3"},
+			{"ALTER TABLE o ADD e INT DEFAULT (id*2+2)", " e=i4"},
+			{"ALTER TABLE o ADD at DATETIME DEFAULT CURRENT_TIMESTAMP", ` at="2`},
+			{"CREATE TABLE _o_gho LIKE o;ALTER TABLE _o_gho ADD h INT AS (id+4) STORED;INSERT INTO _o_gho (id) VALUES (1);" +
+				"RENAME TABLE o TO _o_del, _o_gho TO o", " h=i5"},
+		} {
+			run(strings.Split(c.change, ";")...)
+			until(t, task, func(s step) bool {
+				return slices.ContainsFunc(s.events, func(e event) bool {
+					return e.Op == "read" && strings.Contains(e.After, c.want)
+				})
+			})
+		}
+	})
+}
+
+// A table is read again only if copies cannot know a column's values.
+func TestUnfilled(t *testing.T) {
+	for _, c := range []struct {
+		clauses        string
+		known, unknown bool // is it read again if its definition is known, and if it is not?
+	}{
+		{"ADD a INT, ADD b TEXT DEFAULT NULL, MODIFY c INT NOT NULL, CHANGE d D BIGINT, ALTER e SET DEFAULT 1", false, false},
+		{"ADD a INT DEFAULT -5", false, true},
+		{"ADD a INT NOT NULL", false, true},
+		{"RENAME COLUMN a TO b", false, true},
+		{"CHANGE a b INT", false, true},
+		{"ADD a SERIAL", true, true},
+		{"ADD a JSON NOT NULL", true, true},
+		{"ADD a CHAR(36) DEFAULT (UUID())", true, true},
+	} {
+		nodes, err := parseText("ALTER TABLE o " + c.clauses)
+		if err != nil {
+			t.Fatal(err)
+		}
+		specs, h := nodes[0].(*ast.AlterTableStmt).Specs, &history{}
+		known, unknown := h.unfilled(specs, true), h.unfilled(specs, false)
+		if len(known) > 0 != c.known || len(unknown) > 0 != c.unknown {
+			t.Errorf("%s: %q of a known table, %q of an unknown one", c.clauses, known, unknown)
+		}
+	}
 }
 
 // TestAddedColumns: the first row behind a new column tells what the rows have that were there before it. That is the

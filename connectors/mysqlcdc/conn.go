@@ -312,6 +312,7 @@ func (c *conn) catalogs(ctx context.Context, where string, keep func(tableID) bo
 			out[id] = t
 		}
 		r = r[2:]
+		r[1] = strings.TrimSuffix(r[1], hiresMark)
 		col := record.Column{Name: r[0], Type: r[1], Family: families[strings.ToLower(r[2])], Nullable: r[3] == "YES", Charset: r[4]}
 		col.Unsigned = strings.Contains(strings.ToLower(r[1]), " unsigned")
 		switch col.Family {

@@ -303,6 +303,9 @@ func big(p []byte) uint64 {
 }
 
 func (c *codec) temporal(p []byte, b *cdc.Batch) (record.Datum, int, error) {
+	if c.scale > 0 && isOldTemporal(c.typ) {
+		return c.hires(p, b)
+	}
 	fracBytes := (c.scale + 1) / 2
 	switch c.typ {
 	case mysql.MYSQL_TYPE_DATE, mysql.MYSQL_TYPE_NEWDATE:

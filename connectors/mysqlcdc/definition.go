@@ -62,11 +62,36 @@ func (h *history) column(t *catalogTable, d *ast.ColumnDef) record.Column {
 		default:
 		}
 	}
+	if n := d.Tp.GetFlen(); d.Tp.GetType() == pmysql.TypeBlob && (n > 0 || n == 0 && h.flavor != "mariadb") {
+		c.Type = sizePrefix(n*widthOf(c.Charset)) + c.Type // TEXT(n) and BLOB(n) select a type by size
+	}
+	asBinary(&c)
 	describePrinted(&c) // whatever the table's character set is
 	if len(c.Values) > 0 {
 		t.storeMembers(&c, d)
 	}
 	return c
+}
+
+// asBinary gives a text column with the character set binary its type of bytes, as the server does.
+func asBinary(c *record.Column) {
+	if c.Charset == "binary" && printedTypes[c.Type] == nil {
+		c.Type = strings.NewReplacer("char", "binary", "text", "blob").Replace(c.Type)
+		c.Family, c.Charset = parseType(c.Type).Family, ""
+	}
+}
+
+// textBytes are the sizes of the TEXT types that have a larger one.
+var textBytes = map[string]int{"tinytext": 1<<8 - 1, "text": 1<<16 - 1, "mediumtext": 1<<24 - 1}
+
+// sizePrefix returns the prefix of the smallest TEXT or BLOB type that holds so many bytes.
+func sizePrefix(bytes int) string {
+	for _, prefix := range []string{"tiny", "", "medium"} {
+		if bytes <= textBytes[prefix+"text"] {
+			return prefix
+		}
+	}
+	return "long"
 }
 
 // storeMembers makes the names of an ENUM's or SET's members what the server keeps of them in the column's character
@@ -176,6 +201,9 @@ func setDefault(c *record.Column, e ast.ExprNode) {
 		case "current_timestamp", "now", "localtime", "localtimestamp":
 			c.Default, c.HasDefault = record.DefaultNow, true
 		}
+		return
+	}
+	if _, ok := e.(*ast.BinaryOperationExpr); ok {
 		return
 	}
 	var b strings.Builder

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
@@ -283,6 +284,24 @@ func parseEvent(p *replication.BinlogParser, raw []byte) (*replication.BinlogEve
 		return nil, fmt.Errorf("cannot decode the header of a binlog event: %w", err)
 	}
 	return &replication.BinlogEvent{RawData: raw, Header: h, Event: opaque}, nil
+}
+
+// consistent reports whether the lists of a table map match its columns. go-mysql does not check that when it parses
+// the event, and its methods panic if a list is too short.
+func consistent(m *replication.TableMapEvent) (ok bool) {
+	n := m.ColumnCount
+	if n == 0 || uint64(len(m.ColumnType)) != n || len(m.ColumnName) > 0 && uint64(len(m.ColumnName)) != n ||
+		len(m.PrimaryKey) > 0 && slices.Max(m.PrimaryKey) >= n {
+		return false
+	}
+	defer func() { ok = recover() == nil }()
+	m.UnsignedMap()
+	m.EnumStrValueMap()
+	m.SetStrValueMap()
+	m.EnumSetCollationMap()
+	m.Nullable(int(n) - 1)
+	collationsOf(m)
+	return true
 }
 
 // parseWhole has go-mysql parse an event. A damaged one can make it panic, on a goroutine where that would end the process (I9).

@@ -77,6 +77,7 @@ func (s *stream) begin(e *replication.BinlogEvent) error {
 	s.serverID = e.Header.ServerID
 	s.thread, s.timeUS, s.stmt, s.unwritten = 0, 0, "", ""
 	s.txn.Reset()
+	s.undo.reset()
 	return nil
 }
 
@@ -92,6 +93,7 @@ func (s *stream) commit() {
 	s.txn.End(s.batch, s.txnTime())
 	s.inTxn, s.explicit, s.xa, s.delivered, s.addGTID = false, false, false, false, nil
 	s.event, s.row, s.seen = 0, 0, 0
+	s.undo.reset()
 	clear(s.maps)
 }
 

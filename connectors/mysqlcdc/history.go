@@ -22,6 +22,8 @@ type tableChange struct {
 	gains    bool
 	// reused are columns whose names others had before, and renamed those that have got a new one.
 	reused, renamed []string
+	// unfilled are other columns whose values in existing rows no event contains.
+	unfilled []string
 	// before is the table whose place this one has taken by a RENAME; nil: there was none, or it is not known.
 	before *catalogTable
 }
@@ -80,10 +82,11 @@ func (h *history) node(n ast.StmtNode, db string) ([]tableChange, error) {
 		}
 		id := h.nameOf(n.Table, db)
 		t, err := h.create(n, db, id)
-		// With IF NOT EXISTS it is logged also where the table is there, whose columns may have other names and places by now. Where a table map could not
-		// tell the two apart, what is known stays; else the next one shows which it is.
+		// MySQL logs IF NOT EXISTS also if the table exists. The known definition stays if it is certain, or if a table
+		// map could not tell the two apart. Otherwise the next table map shows which one is right.
+		sameFamily := func(a, b record.Column) bool { return a.Family == b.Family }
 		if old := h.known[id]; n.IfNotExists && old != nil && !old.later && t != nil &&
-			slices.EqualFunc(old.columns, t.columns, func(a, b record.Column) bool { return a.Family == b.Family }) {
+			(old.sure && h.flavor != "mariadb" || slices.EqualFunc(old.columns, t.columns, sameFamily)) {
 			return nil, nil
 		}
 		return []tableChange{{kind: "CREATE", id: id, table: t}}, err
@@ -390,9 +393,7 @@ func (c *catalogTable) options(list []*ast.TableOption) {
 		case ast.TableOptionCharset:
 			c.charset = strings.ToLower(o.StrValue)
 		case ast.TableOptionCollate:
-			if c.charset == "" {
-				c.charset, _, _ = strings.Cut(strings.ToLower(o.StrValue), "_")
-			}
+			c.charset, _, _ = strings.Cut(strings.ToLower(o.StrValue), "_")
 		case ast.TableOptionComment:
 			c.comment = o.StrValue
 		case ast.TableOptionEngine:

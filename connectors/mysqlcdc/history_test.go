@@ -134,3 +134,20 @@ func TestHashedKeys(t *testing.T) {
 		}
 	}
 }
+
+// ALTER COLUMN … SET DEFAULT gives a column a default, unless it is an expression.
+func TestSetDefault(t *testing.T) {
+	t.Parallel()
+	sc := &schema{filter: all, charsets: map[string]string{"d": "utf8mb4"}, tables: map[tableID]*catalogTable{}}
+	for _, sql := range []string{
+		"CREATE TABLE t (a INT, b INT DEFAULT 1, c INT DEFAULT 1)",
+		"ALTER TABLE t ALTER a SET DEFAULT -5, ALTER b SET DEFAULT (1+2), ALTER c DROP DEFAULT",
+	} {
+		if _, err := sc.change(statementOf(sql, "d")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if c := sc.tables[tableID{"d", "t"}].columns; c[0].Default != "-5" || c[1].HasDefault || c[2].HasDefault {
+		t.Errorf("the columns are %+v", c)
+	}
+}

@@ -16,7 +16,14 @@ import (
 // tried again without what does not matter for columns; then it
 // is an error.
 func (s *statement) parse() ([]ast.StmtNode, error) {
-	tokens := tokensOf(s.sql, s.dialect)
+	var tokens []token
+	c := newCursor(s.sql, s.db, s.dialect)
+	for c.skipSettings(); c.at.kind != tokenEnd; c.step() {
+		if s.realAsFloat && c.at.is("REAL") {
+			c.at.text = "FLOAT"
+		}
+		tokens = append(tokens, c.at)
+	}
 	if n := len(tokens); n > 2 && tokens[n-2].is("START") && tokens[n-1].is("TRANSACTION") {
 		// so MySQL ends a CREATE TABLE … SELECT in its log, where the rows follow in the same transaction
 		tokens = tokens[:n-2]

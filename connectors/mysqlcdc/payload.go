@@ -53,10 +53,10 @@ func (p *payload) each(parser *replication.BinlogParser, e *replication.BinlogEv
 			return fmt.Errorf("cannot unpack: %w", err)
 		}
 		size := binary.LittleEndian.Uint32(h[9:])
-		if size < headerSize || size > maxEvent {
+		total += uint64(size)
+		if size < headerSize || size > maxEvent || total > body.size {
 			return fmt.Errorf("the binlog has a truncated event of %d bytes", size)
 		}
-		total += uint64(size)
 		raw := append(make([]byte, 0, size), h[:]...)[:size]
 		if _, err := io.ReadFull(r, raw[headerSize:]); err != nil {
 			return fmt.Errorf("cannot unpack: %w", err)

@@ -109,8 +109,8 @@ func (s *stream) query(ctx context.Context, e *replication.BinlogEvent, ev *repl
 		move()
 		s.commit()
 	case queryRollback:
-		if s.delivered {
-			return fmt.Errorf("the server rolled back the transaction at %s in the binlog after the connector had delivered rows of it (the transaction mixes transactional and other tables)", s.txnStart)
+		if err := s.rollBack(ctx, e, &q); err != nil {
+			return err
 		}
 		move()
 		if !q.partial {
@@ -119,6 +119,9 @@ func (s *stream) query(ctx context.Context, e *replication.BinlogEvent, ev *repl
 	case querySavepoint:
 		if s.xa && q.xid != "" { // MariaDB has no XA START
 			s.xid = q.xid
+		}
+		if q.savepoint != "" {
+			s.undo.setSavepoint(q.savepoint)
 		}
 		move()
 	case queryDML:
@@ -208,16 +211,22 @@ func (s *stream) noteChanges(changes []tableChange, known bool) {
 	}
 }
 
-// noteColumns has a table read again where columns have got other names: the log has no change of its rows, so copies
-// would have nothing under a new name, and another column's values under one that was in use before.
+// noteColumns has a table read again where columns have got other names, or values that the server has computed: the
+// log has no change of its rows, so copies would have nothing under a new name, and another column's values under one
+// that was in use before.
 func (s *stream) noteColumns(c *tableChange) {
-	if len(c.renamed)+len(c.reused) == 0 || !s.set.filter.table(c.id) {
+	unfilled := slices.DeleteFunc(slices.Clone(c.unfilled), func(name string) bool {
+		return !s.set.filter.Column(c.id.db, c.id.name, name)
+	})
+	columns := slices.Concat(c.renamed, c.reused, unfilled)
+	if len(columns) == 0 || !s.set.filter.table(c.id) {
 		return
 	}
-	s.log.Warn("columns were renamed; copies lack the values of the new columns until the connector has read the table again",
-		"table", c.id, "renamed", c.renamed, "reused", c.reused, "read", s.set.ReadsNew())
+	slices.Sort(columns)
+	s.log.Warn("columns were renamed or computed; copies lack their values until the connector has read the table again",
+		"table", c.id, "columns", slices.Compact(columns), "read", s.set.ReadsNew())
 	if s.set.ReadsNew() {
-		s.snap.Ask(c.id, "")
+		s.snap.Anew(c.id)
 	}
 }
 
@@ -231,9 +240,13 @@ func (s *stream) noteCopy(c *tableChange) {
 	}
 	now.keepAdded(c.before)
 	var come, gone []string
+	change := tableChange{id: c.id}
 	for i := range now.columns {
 		if col := &now.columns[i]; c.before.index(col.Name) < 0 {
 			come, col.Added = append(come, col.Name), true
+			if computed(*col) {
+				change.unfilled = append(change.unfilled, col.Name)
+			}
 		}
 	}
 	for i := range c.before.columns {
@@ -242,8 +255,9 @@ func (s *stream) noteCopy(c *tableChange) {
 		}
 	}
 	if len(gone) > 0 {
-		s.noteColumns(&tableChange{id: c.id, renamed: come})
+		change.renamed = come
 	}
+	s.noteColumns(&change)
 }
 
 // setAside reports whether an online schema change has put a table out of its copy's way: gh-ost as _t_del,

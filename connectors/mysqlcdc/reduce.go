@@ -136,7 +136,9 @@ func (r *reducer) dropWait() bool {
 
 // name keeps [db.]name.
 func (r *reducer) name() {
-	r.drop(".") // .name is one of the session's database
+	if r.drop(".") && len(r.in) > 0 { // .name is one of the session's database
+		r.in[0].gap = true
+	}
 	for r.take(1); r.at(0).is("."); {
 		r.take(2)
 	}
@@ -347,6 +349,7 @@ func (r *reducer) defaultValue() {
 	}
 	if call > 0 && !now || value.kind == tokenSymbol {
 		r.skip(n + call)
+		r.add("DEFAULT", "(", "UUID", "(", ")", ")") // stands for any expression; unfilled looks for one
 		return
 	}
 	r.take(n + call)

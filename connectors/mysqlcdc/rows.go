@@ -174,6 +174,21 @@ func (s *stream) rows(ctx context.Context, e *replication.BinlogEvent) error {
 	if body.end {
 		defer clear(s.maps)
 	}
+	if sh.captured && !s.xa {
+		if len(body.present) != (len(sh.codecs)+7)/8 {
+			return s.errColumnCount(sh)
+		}
+		s.undo.add(sh, &body) // also if it was delivered before a restart
+	}
+	return s.deliver(ctx, e, sh, &body)
+}
+
+func (s *stream) errColumnCount(sh *shape) error {
+	return fmt.Errorf("row event of %s after %s does not have the same number of columns as its table map", sh.id, s.read)
+}
+
+// deliver counts a row event and emits its rows. e gives the events their time and server.
+func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *shape, body *rowsBody) error {
 	s.ownCount()
 	done := func() { s.event++; s.row = 0 }
 	stmt := s.unwritten
@@ -190,13 +205,18 @@ func (s *stream) rows(ctx context.Context, e *replication.BinlogEvent) error {
 		return nil
 	}
 	if len(body.present) != (len(sh.codecs)+7)/8 {
-		return fmt.Errorf("row event of %s after %s does not have the same number of columns as its table map", sh.id, s.read)
+		return s.errColumnCount(sh)
 	}
+	if len(body.rows) == 0 && body.op == record.OpCreate { // INSERT INTO t VALUES (), (): not even the number of rows
+		return fmt.Errorf("the row event of %s after %s has no column of the inserted rows: binlog_row_image must be FULL "+
+			"(run SET GLOBAL binlog_row_image='FULL'), then make a new snapshot (reset the connector's offsets)", sh.id, s.read)
+	}
+	size := max(len(e.RawData), len(body.rows))
 	var from int64
 	if s.skipping && s.event == s.skipEvent && (s.skipTxn == "" || s.skipTxn == s.txnGTID) {
 		from = s.skipRow
 	}
-	if s.batch.Size+len(e.RawData) > batchBytes { // the rows of an event stay in one batch, for converters that write them together
+	if s.batch.Size+size > batchBytes { // the rows of an event stay in one batch, for converters that write them together
 		if err := s.Flush(ctx, false); err != nil {
 			return err
 		}
@@ -205,9 +225,9 @@ func (s *stream) rows(ctx context.Context, e *replication.BinlogEvent) error {
 		// With its first rows, in one batch: a restart between the two would write it twice.
 		addStatement(s.batch, s.set.Prefix, sh.id, stmt, s.source(e, 0), s.server.flavor)
 	}
-	s.batch.Size += len(e.RawData)
+	s.batch.Size += size
 	s.snap.Told(sh.id)
-	if err := s.emitRows(ctx, e, sh, &body, from); err != nil {
+	if err := s.emitRows(ctx, e, sh, body, from); err != nil {
 		return err
 	}
 	done()

@@ -91,7 +91,13 @@ func ownKeys() []configdef.Key {
 				return nil
 			},
 		},
-		{Name: keyNewTables, Type: configdef.String, Default: "parallel", OneOf: []string{"parallel", "off"}, Group: cdc.GroupSnapshot, Doc: "What to do with existing rows of tables that match after a filter change or a rename, or whose columns get other names. parallel: the connector reads them while it follows the binlog. off: it only streams their changes. It has no effect with snapshot.mode=no_data."},
+		{
+			Name: keyNewTables, Type: configdef.String, Default: "parallel", OneOf: []string{"parallel", "off"},
+			Group: cdc.GroupSnapshot,
+			Doc: "What to do with existing rows of tables that match after a filter change or a rename, or whose " +
+				"columns get other names or computed values. parallel: the connector reads them while it follows the " +
+				"binlog. off: it only streams their changes. It has no effect with snapshot.mode=no_data.",
+		},
 		{Name: keyOverrides, Type: configdef.List, Default: "", Group: cdc.GroupSnapshot, Doc: "Tables, as db.table, that the snapshot reads with their own SELECT. Set it in snapshot.select.statement.overrides.db.table; it must select all captured columns."},
 		cdc.OverrideKey,
 		cdc.ThreadsKey,

@@ -27,9 +27,11 @@ type statement struct {
 	dialect
 	kind    queryKind
 	verb    string
-	partial bool   // ROLLBACK TO a savepoint
-	xid     string // of an XA statement
-	ddlType string // Canal's word for it; empty for what Canal has no message for
+	partial bool // ROLLBACK TO a savepoint
+	// savepoint is the one that it sets or rolls back to.
+	savepoint string
+	xid       string // of an XA statement
+	ddlType   string // Canal's word for it; empty for what Canal has no message for
 	// tables are those that it names, the one that Canal names first. A statement on a database has only that one's name.
 	tables []tableID
 	// apart: it leaves all tables as they are. Where that is not certain it is false.
@@ -87,12 +89,26 @@ func (c *cursor) table() (id tableID, ok bool) {
 	return id, true
 }
 
+// skipSettings passes over MariaDB's SET STATEMENT … FOR, which can precede any statement.
+func (c *cursor) skipSettings() {
+	for next := c.lexer; c.at.is("SET") && next.next().is("STATEMENT"); next = c.lexer {
+		for depth := 0; c.at.kind != tokenEnd && (depth > 0 || !c.word("FOR")); c.step() {
+			if c.at.is("(") {
+				depth++
+			} else if c.at.is(")") {
+				depth--
+			}
+		}
+	}
+}
+
 // classify reads a statement of a session in database db.
 func classify(sql, db string, d dialect) statement {
 	if sql == "BEGIN" { // nearly every transaction has it
 		return statement{sql: sql, kind: queryBegin, verb: sql}
 	}
 	c := newCursor(sql, db, d)
+	c.skipSettings()
 	s := statement{sql: sql, db: db, dialect: d, verb: strings.ToUpper(c.at.text)}
 	c.step()
 	switch s.verb {
@@ -107,8 +123,13 @@ func classify(sql, db string, d dialect) statement {
 	case "ROLLBACK":
 		s.kind = queryRollback
 		c.word("WORK")
-		s.partial = c.word("TO")
-	case "SAVEPOINT", "RELEASE":
+		if s.partial = c.word("TO"); s.partial {
+			c.word("SAVEPOINT")
+			s.savepoint = c.at.text
+		}
+	case "SAVEPOINT":
+		s.kind, s.savepoint = querySavepoint, c.at.text
+	case "RELEASE":
 		s.kind = querySavepoint
 	case "XA":
 		s.kind = querySavepoint // XA END, XA PREPARE

@@ -54,6 +54,7 @@ type stream struct {
 	event, row    int64      // what of the transaction was delivered
 	seen          int64      // events of the transaction that were handled whole, as Debezium counts them
 	delivered     bool       // a row of the transaction in progress was emitted
+	undo          undoLog
 	// What of the first transaction was delivered before the restart.
 	skipEvent, skipRow int64
 	skipTxn            string

@@ -327,11 +327,11 @@ func fits(c *record.Column, typ byte, meta uint16, width int) bool {
 	case record.FamilyDate:
 		return typ == mysql.MYSQL_TYPE_DATE || typ == mysql.MYSQL_TYPE_NEWDATE
 	case record.FamilyTime:
-		return typ == mysql.MYSQL_TYPE_TIME2 && int(meta) == c.Scale || typ == mysql.MYSQL_TYPE_TIME && c.Scale == 0
+		return typ == mysql.MYSQL_TYPE_TIME2 && int(meta) == c.Scale || typ == mysql.MYSQL_TYPE_TIME
 	case record.FamilyDateTime:
-		return typ == mysql.MYSQL_TYPE_DATETIME2 && int(meta) == c.Scale || typ == mysql.MYSQL_TYPE_DATETIME && c.Scale == 0
+		return typ == mysql.MYSQL_TYPE_DATETIME2 && int(meta) == c.Scale || typ == mysql.MYSQL_TYPE_DATETIME
 	case record.FamilyTimestamp:
-		return typ == mysql.MYSQL_TYPE_TIMESTAMP2 && int(meta) == c.Scale || typ == mysql.MYSQL_TYPE_TIMESTAMP && c.Scale == 0
+		return typ == mysql.MYSQL_TYPE_TIMESTAMP2 && int(meta) == c.Scale || typ == mysql.MYSQL_TYPE_TIMESTAMP
 	case record.FamilyYear:
 		return typ == mysql.MYSQL_TYPE_YEAR
 	case record.FamilyUnknown:
@@ -347,6 +347,9 @@ func (s *schema) make(m *replication.TableMapEvent) (*shape, error) {
 	sh := &shape{id: id, captured: s.filter.table(id), signals: id == s.signals}
 	if !sh.captured && !sh.signals {
 		return sh, nil
+	}
+	if !consistent(m) {
+		return nil, fmt.Errorf("the binlog is damaged: the description of table %s does not match its number of columns", id)
 	}
 	_, known := s.tables[id]
 	out, err := s.fit(sh, m)
@@ -423,6 +426,16 @@ func (s *schema) fit(sh *shape, m *replication.TableMapEvent) (*shape, error) {
 		switch {
 		case ok:
 			columns[i] = *c
+		case full && isOldTemporal(typ) && s.flavor == mysql.MariaDBFlavor: // the event lacks the fraction digits
+			name, at := string(m.ColumnName[i]), -1
+			if cat != nil {
+				at = cat.index(name)
+			}
+			if at < 0 || !fits(&cat.columns[at], typ, meta, 0) {
+				return nil, fmt.Errorf("column %s of table %s has MariaDB's old format of times, which the connector cannot "+
+					"read because the column has changed since; make a new snapshot (reset the connector's offsets)", name, id)
+			}
+			columns[i] = cat.columns[at]
 		case full:
 			// The event is older than the last change of the table: its own metadata says what it is.
 			columns[i] = s.describe(m, i, sign, collation[i], enum, set)
@@ -596,12 +609,14 @@ func newCodec(c *record.Column, typ byte, meta uint16, out int) (codec, error) {
 		}
 	case mysql.MYSQL_TYPE_TIME2, mysql.MYSQL_TYPE_DATETIME2, mysql.MYSQL_TYPE_TIMESTAMP2:
 		k.scale = int(meta)
+		fallthrough
+	case mysql.MYSQL_TYPE_TIME, mysql.MYSQL_TYPE_DATETIME, mysql.MYSQL_TYPE_TIMESTAMP:
 		if k.scale > 6 {
 			return k, fmt.Errorf("column %s has an invalid number of fraction digits: %d", c.Name, k.scale)
 		}
 	case 0, mysql.MYSQL_TYPE_TINY, mysql.MYSQL_TYPE_SHORT, mysql.MYSQL_TYPE_INT24, mysql.MYSQL_TYPE_LONG, mysql.MYSQL_TYPE_LONGLONG,
-		mysql.MYSQL_TYPE_FLOAT, mysql.MYSQL_TYPE_DOUBLE, mysql.MYSQL_TYPE_YEAR, mysql.MYSQL_TYPE_DATE, mysql.MYSQL_TYPE_NEWDATE,
-		mysql.MYSQL_TYPE_TIME, mysql.MYSQL_TYPE_DATETIME, mysql.MYSQL_TYPE_TIMESTAMP:
+		mysql.MYSQL_TYPE_FLOAT, mysql.MYSQL_TYPE_DOUBLE, mysql.MYSQL_TYPE_YEAR, mysql.MYSQL_TYPE_DATE,
+		mysql.MYSQL_TYPE_NEWDATE:
 	default:
 		// Widths of unknown types are unknown: the columns after it could not be found.
 		return k, fmt.Errorf("column %s has the unsupported binlog type %d (compressed columns are not supported)", c.Name, real)

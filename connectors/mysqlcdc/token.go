@@ -46,6 +46,7 @@ type dialect struct {
 	mariadb          bool // /*M! … */ is executed
 	ansiQuotes       bool // "x" is a name
 	plainBackslashes bool // a backslash in text stands for itself
+	realAsFloat      bool // the type REAL is FLOAT, not DOUBLE
 	client, server   uint64
 }
 
@@ -53,6 +54,7 @@ type dialect struct {
 const (
 	statusFlags, statusMode, statusCatalog, statusIncrement, statusCharset, statusCatalogName = 0, 1, 2, 3, 4, 6
 
+	modeRealAsFloat        = 1 << 0
 	modeANSIQuotes         = 1 << 2
 	modeNoBackslashEscapes = 1 << 20
 )
@@ -89,6 +91,7 @@ func sessionOf(vars []byte, mariadb bool) dialect {
 		case statusMode:
 			mode := binary.LittleEndian.Uint64(vars)
 			d.ansiQuotes, d.plainBackslashes = mode&modeANSIQuotes != 0, mode&modeNoBackslashEscapes != 0
+			d.realAsFloat = mode&modeRealAsFloat != 0
 		case statusCharset:
 			d.client, d.server = little(vars[:2]), little(vars[4:6])
 		}

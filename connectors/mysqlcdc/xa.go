@@ -71,6 +71,7 @@ func (s *stream) replay(ctx context.Context, from logPos) error {
 	}()
 	s.maps, s.unpack, s.xa, s.read = map[uint64]*shape{}, payload{}, false, from
 	s.log.Debug("an XA transaction has committed; the connector reads its rows from the log again", slog.String("from", from.String()))
+	s.undo.reset()
 	over := false
 	one := func(e *replication.BinlogEvent) error {
 		over = over || e.Header.EventType == replication.XA_PREPARE_LOG_EVENT
@@ -79,6 +80,14 @@ func (s *stream) replay(ctx context.Context, from logPos) error {
 			return s.tableMap(e)
 		case opaqueRows:
 			return s.rows(ctx, e)
+		}
+		if ev, ok := e.Event.(*replication.QueryEvent); ok {
+			switch q := s.statement(ev); {
+			case q.partial:
+				return s.rollBack(ctx, e, &q)
+			case q.savepoint != "":
+				s.undo.setSavepoint(q.savepoint)
+			}
 		}
 		return nil
 	}

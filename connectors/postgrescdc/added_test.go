@@ -2,6 +2,9 @@ package postgrescdc
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -48,6 +51,34 @@ func TestAddedColumn(t *testing.T) {
 	}
 }
 
+// A new column with a value of its own in each row: no event has these values, so the table is read again.
+func TestReadsComputedColumns(t *testing.T) {
+	t.Parallel()
+	srv := testkit.PostgreSQL(t)
+	db, name := srv.Database(t)
+	run := runner(t, db)
+	run("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
+	task := open(t, config(srv, name), nil)
+	until(t, task, snapshotDone)
+	await := func(op, value string) {
+		t.Helper()
+		until(t, task, func(s step) bool {
+			return slices.ContainsFunc(s.events, func(e event) bool {
+				return e.Op == op && strings.HasPrefix(e.After, "id=i1") && strings.Contains(e.After, value)
+			})
+		})
+	}
+	run("UPDATE a SET id=id")
+	await("update", "")
+	for i, c := range []struct{ definition, value string }{
+		{"n int GENERATED ALWAYS AS IDENTITY (START 7)", "n=i7"},
+		{"r int DEFAULT 8 + floor(random())", "r=i8"},
+	} {
+		run("ALTER TABLE a ADD "+c.definition, fmt.Sprintf("INSERT INTO a (id) VALUES (%d)", 2+i))
+		await("read", c.value)
+	}
+}
+
 // TestRenamedColumns: a column is the same one by its number, whatever names the others have got.
 func TestRenamedColumns(t *testing.T) {
 	t.Parallel()
@@ -81,6 +112,12 @@ func TestRenamedColumns(t *testing.T) {
 	run("ALTER TABLE a RENAME v TO x", "ALTER TABLE a ADD v int", "ALTER TABLE a DROP w")
 	if diff := cmp.Diff([]string{"v to x"}, look().renamed(before)); diff != "" {
 		t.Error(diff)
+	}
+	// Only computed values need the table to be read again. An explicit DEFAULT NULL does not (CockroachDB 37948).
+	before = look()
+	run("ALTER TABLE a ADD n varchar(9) DEFAULT NULL, ADD k int NOT NULL DEFAULT 5, ADD at timestamptz DEFAULT now()")
+	if names := look().unfilled(before); len(names) > 0 {
+		t.Errorf("the table is read again for %q", names)
 	}
 }
 

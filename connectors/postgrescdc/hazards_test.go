@@ -318,7 +318,7 @@ func TestRefusals(t *testing.T) {
 	}{
 		"password":       {[]string{"database.password", "no"}, keyUser, "refuses user"},
 		"password, TLS":  {[]string{"database.password", "no", "database.sslmode", "prefer"}, keyUser, "refuses user"},
-		"host":           {[]string{"database.port", "1"}, keyHost, "Cannot connect"},
+		"host":           {[]string{"database.port", "1"}, keyHost, ":1 (connection refused); check the host and the port"},
 		"unknown host":   {[]string{"database.hostname", "nowhere.invalid"}, keyHost, "Unknown host"},
 		"database":       {[]string{"database.dbname", "nowhere"}, keyDatabase, "no database"},
 		"no publication": {[]string{"publication.autocreate.mode", "disabled"}, keyPublication, "CREATE PUBLICATION"},

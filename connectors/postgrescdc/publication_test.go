@@ -166,7 +166,7 @@ func TestRowSecurity(t *testing.T) {
 
 // TestWaitsForWriters: a new connector waits for transactions that write, however long they take: the worker hears that it is well, and people whom it waits for.
 func TestWaitsForWriters(t *testing.T) {
-	t.Parallel()
+	// Not parallel: it changes sessionParams, which every connection reads.
 	srv := testkit.PostgreSQL(t)
 	db, name := srv.Database(t)
 	run := runner(t, db)

@@ -1,12 +1,15 @@
 package postgrescdc
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/testkit"
 )
 
@@ -192,5 +195,98 @@ func TestReportedCatalog(t *testing.T) {
 	cat, err := c.catalog(t.Context(), tableID{"public", "a_b"}, 0)
 	if err != nil || cat.columns[1].Default != want {
 		t.Errorf("columns %+v, %v; want the default %q", cat, err, want)
+	}
+}
+
+// Each table has one row, which the snapshot reads and the log then deletes. Debezium's envelope has the same row both
+// times, unless the log has only the key.
+func TestReportedEnvelopes(t *testing.T) {
+	t.Parallel()
+	srv := testkit.PostgreSQL(t)
+	db, name := srv.Database(t)
+	run := runner(t, db)
+	run("CREATE EXTENSION hstore", "CREATE DOMAIN n AS numeric(5,2)", "CREATE DOMAIN nn AS n",
+		"CREATE DOMAIN list AS int[]")
+	tables := map[string]struct{ columns, values, row, deleted string }{
+		"none":      {"", "", `{}`, ""},
+		`a\b"c.d e`: {`"""id""" int PRIMARY KEY, "x\y,z" int`, "1, 2", `{"\"id\"":1,"x\\y,z":2}`, ""},
+		"domains":   {"a nn, b nn[], c list", "1.5, '{1.5}', '{1}'", `{"a":"AJY=","b":["AJY="],"c":[1]}`, ""},
+		"arrays": {
+			"a bytea[], b timetz[], c time[], d hstore[]", `'{"\\x00ff"}', '{24:00+02}', '{24:00}', '{a=>NULL}'`,
+			`{"a":["AP8="],"b":["22:00:00Z"],"c":[86400000000],"d":["{\"a\":null}"]}`, "",
+		},
+		"no_commas": {
+			"a box[], b int2vector, c oidvector", "'{(1,1),(0,0);(3,3),(2,2)}', '1 2', '3 4'",
+			`{"a":"{(1,1),(0,0);(3,3),(2,2)}","b":"1 2","c":"3 4"}`, "",
+		},
+		"required": {
+			"id int PRIMARY KEY, n numeric NOT NULL, i interval NOT NULL, m money NOT NULL", "1, 1, '1 s', -5",
+			`{"id":1,"n":{"scale":0,"value":"AQ=="},"i":1000000,"m":"/gw="}`,
+			`{"id":1,"n":{"scale":0,"value":"AA=="},"i":0,"m":"AA=="}`,
+		},
+	}
+	want, got := map[string][]string{}, map[string][]string{}
+	for table, c := range tables {
+		quoted, values := quoteName(table), "VALUES ("+c.values+")"
+		if c.values == "" {
+			values = "DEFAULT VALUES"
+		}
+		run("CREATE TABLE "+quoted+" ("+c.columns+")", "INSERT INTO "+quoted+" "+values)
+		if c.deleted == "" {
+			c.deleted = c.row
+			run("ALTER TABLE " + quoted + " REPLICA IDENTITY FULL")
+		}
+		want[table] = []string{"null " + c.row, c.deleted + " null"}
+	}
+	enc, err := convert.NewEncoder(convert.Config{
+		Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": "false"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	task := open(t, config(srv, name), nil)
+	for n, deleted := 0, false; n < 2*len(tables); {
+		b, err := task.Poll(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range b.Records {
+			ev, ok := r.Value.(*record.ChangeEvent)
+			if !ok {
+				continue
+			}
+			var rows struct{ Before, After json.RawMessage }
+			text, _, err := enc.Value(nil, r.Topic, ev)
+			if err != nil || json.Unmarshal(text, &rows) != nil {
+				t.Fatalf("%s: %s, %v", r.Topic, text, err)
+			}
+			got[ev.Table.Name] = append(got[ev.Table.Name], string(rows.Before)+" "+string(rows.After))
+			n++
+		}
+		if !deleted && b.Offset.Position["snapshot_completed"] == true {
+			deleted = true
+			for table := range tables {
+				run("DELETE FROM " + quoteName(table))
+			}
+		}
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
+// A unique index with an expression is no key: its plain columns alone are not unique. The slot's name is a number.
+func TestIndexOnExpression(t *testing.T) {
+	t.Parallel()
+	srv := testkit.PostgreSQL(t)
+	db, name := srv.Database(t)
+	run := runner(t, db)
+	run("CREATE TABLE t (a int NOT NULL, b text NOT NULL)", "CREATE UNIQUE INDEX ON t (a, lower(b))",
+		"ALTER TABLE t REPLICA IDENTITY FULL")
+	digits := strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r < '0' || r > '9' }), "")
+	task := open(t, config(srv, name, "snapshot.mode", "no_data", "slot.name", digits), nil)
+	run("INSERT INTO t VALUES (1, 'x')")
+	if got := flat(until(t, task, sees("t"))); got[0].Key != "" {
+		t.Errorf("the key is %s", got[0].Key)
 	}
 }

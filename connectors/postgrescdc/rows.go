@@ -24,7 +24,7 @@ func (s *stream) rowChange(kind byte) error {
 	}
 	var before, after record.Row
 	var err error
-	if m.old != nil {
+	if m.old != nil || m.whole { // a table may have no columns
 		if before, err = sh.decode(m.old, nil, !m.whole, s.batch); err != nil {
 			return err
 		}
@@ -43,7 +43,7 @@ func (s *stream) rowChange(kind byte) error {
 		s.emitRow(sh, record.OpUpdate, before, after, &src)
 		s.lacking(sh, after, from)
 	default:
-		if before == nil {
+		if m.old == nil && !m.whole {
 			return fmt.Errorf("a delete of table %s lacks the old row, because its replica identity is NOTHING; run ALTER TABLE %s REPLICA IDENTITY DEFAULT", sh.id, sh.id.quoted())
 		}
 		s.emitRow(sh, record.OpDelete, before, nil, &src)

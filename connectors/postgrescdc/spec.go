@@ -119,7 +119,14 @@ func captureKeys() []configdef.Key {
 				return nil
 			},
 		},
-		{Name: keyNewTables, Type: configdef.String, Default: "parallel", OneOf: []string{"parallel", "off"}, Group: cdc.GroupSnapshot, Doc: "What to do with existing rows of tables that match after a filter change, that are created while the connector manages the publication, or whose columns get other names. parallel: the connector reads them while it follows the log. off: it only streams their changes. It has no effect with snapshot.mode=no_data."},
+		{
+			Name: keyNewTables, Type: configdef.String, Default: "parallel", OneOf: []string{"parallel", "off"},
+			Group: cdc.GroupSnapshot,
+			Doc: "What to do with existing rows of tables that match after a filter change, that are created while the " +
+				"connector manages the publication, or whose columns get other names or computed values. parallel: " +
+				"the connector reads them while it follows the log. off: it only streams their changes. It has no " +
+				"effect with snapshot.mode=no_data.",
+		},
 		{Name: keyOverrides, Type: configdef.List, Default: "", Group: cdc.GroupSnapshot, Doc: "Tables, as schema.table, that the snapshot reads with their own SELECT. Set it in snapshot.select.statement.overrides.schema.table; it must select all captured columns."},
 		cdc.OverrideKey,
 		cdc.ThreadsKey,

@@ -441,11 +441,12 @@ func (s *stream) relation(ctx context.Context, body []byte) error {
 		}
 		s.names[m.id] = sh.id
 		if old != nil {
-			if names := sh.renamed(old); len(names) > 0 {
-				s.log.Warn("columns were renamed; copies lack the values of the new columns until the connector has read the table again",
-					"table", sh.id, "renamed", names, "read", s.set.ReadsNew())
+			if names := append(sh.renamed(old), sh.unfilled(old)...); len(names) > 0 {
+				s.log.Warn(
+					"columns were renamed or computed; copies lack their values until the connector has read the table again",
+					"table", sh.id, "columns", names, "read", s.set.ReadsNew())
 				if s.set.ReadsNew() {
-					s.snap.Ask(sh.id, "")
+					s.snap.Anew(sh.id)
 				}
 			}
 		}

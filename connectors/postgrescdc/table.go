@@ -33,6 +33,8 @@ type column struct {
 	key  bool // part of the replica identity
 	// number is the catalog's, which a column keeps when it is renamed; 0: the catalog has it no more.
 	number int
+	// computed: see catalogTable.
+	computed bool
 }
 
 // datum decodes the text of a value that is not null.
@@ -64,10 +66,12 @@ type wireColumn struct {
 
 // catalogTable is a table as the catalog has it.
 type catalogTable struct {
-	id       tableID
-	oid      uint32
-	columns  []record.Column
-	numbers  []int // of the columns
+	id      tableID
+	oid     uint32
+	columns []record.Column
+	numbers []int // of the columns
+	// computed are columns for which the catalog cannot tell which value existing rows got when the column was added.
+	computed []string
 	identity byte
 	// key holds the primary key's columns, unique those of the first unique index without nullable columns, index those of the replica
 	// identity's index.
@@ -123,6 +127,10 @@ func (c *conn) catalog(ctx context.Context, id tableID, oid uint32) (*catalogTab
 			col.Default, col.HasDefault = constant(r[5])
 		}
 		if r[6] != "t" {
+			expression := r[5] != "" && !col.HasDefault && !strings.HasPrefix(r[5], "NULL::")
+			if !col.Nullable || expression {
+				t.computed = append(t.computed, col.Name)
+			}
 			continue
 		}
 		d, err := record.PostgresDatum(col, []byte(r[7]), func(n int) []byte { return make([]byte, n) })
@@ -238,7 +246,7 @@ chain(ord, typ, mod, depth) AS (SELECT ord, typ, mod, 0 FROM given
 	UNION ALL SELECT c.ord, t.typbasetype, CASE WHEN t.typtypmod<>-1 THEN t.typtypmod ELSE c.mod END, c.depth+1 FROM chain c JOIN pg_type t ON t.oid=c.typ WHERE t.typtype='d'),
 base AS (SELECT DISTINCT ON (ord) ord, typ, mod FROM chain ORDER BY ord, depth DESC)
 SELECT g.ord, format_type(g.typ, g.mod), format_type(b.typ, b.mod), t.typname, t.typtype,
-	CASE WHEN t.typcategory='A' AND t.typelem<>0 THEN t.typelem ELSE 0 END,
+	CASE WHEN t.typoutput='pg_catalog.array_out'::regproc AND t.typdelim=',' THEN t.typelem ELSE 0 END,
 	(SELECT string_agg(quote_ident(e.enumlabel), ',' ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid=t.oid), b.mod,
 	(SELECT format('%%I.%%I', n.nspname, y.typname) FROM pg_type y JOIN pg_namespace n ON n.oid=y.typnamespace WHERE y.oid=g.typ)
 FROM given g JOIN base b USING (ord) JOIN pg_type t ON t.oid=b.typ ORDER BY g.ord`
@@ -265,7 +273,14 @@ func (c *conn) describe(ctx context.Context, wire []wireColumn) ([]record.Column
 	for _, r := range rows {
 		at := int(atoi(r[0])) - 1
 		col := record.ParsePostgresType(r[2])
-		if elem := uint32(atoi(r[5])); elem != 0 {
+		elem := uint32(atoi(r[5]))
+		if elem == 0 && col.Family == record.FamilyArray {
+			// Arrays of box and of PostGIS types have no commas between their elements, so they are text. Readers of
+			// Canal JSON would split a type whose name ends in [].
+			out[at].Type = r[8]
+			continue
+		}
+		if elem != 0 {
 			col.Family = record.FamilyArray
 			items, arrays = append(items, wireColumn{"", elem, int32(atoi(r[7]))}), append(arrays, at)
 		}
@@ -371,6 +386,7 @@ func (s *schema) build(sh *shape, cat *catalogTable, columns []record.Column, m 
 	for i := range columns {
 		isKey := slices.Contains(keyNames, columns[i].Name)
 		sh.columns[i] = column{col: columns[i], out: -1, key: m.columns[i].key, number: numbers[columns[i].Name]}
+		sh.columns[i].computed = cat != nil && slices.Contains(cat.computed, columns[i].Name)
 		if !isKey && !s.set.filter.Column(sh.id.schema, sh.id.name, columns[i].Name) && !sh.signals {
 			continue
 		}
@@ -409,6 +425,18 @@ func (sh *shape) renamed(before *shape) (out []string) {
 			if old := &before.columns[j]; c.number != 0 && c.number == old.number && c.col.Name != old.col.Name {
 				out = append(out, old.col.Name+" to "+c.col.Name)
 			}
+		}
+	}
+	return out
+}
+
+// unfilled lists the new captured columns whose values in existing rows no event contains.
+func (sh *shape) unfilled(before *shape) (out []string) {
+	for i := range sh.columns {
+		c := &sh.columns[i]
+		was := func(old column) bool { return old.number == c.number || old.col.Name == c.col.Name }
+		if c.computed && c.out >= 0 && !slices.ContainsFunc(before.columns, was) {
+			out = append(out, c.col.Name)
 		}
 	}
 	return out

@@ -17,7 +17,7 @@ import (
 // generated columns. Rows have the same columns in the snapshot and in the log.
 func TestGeneratedIdentity(t *testing.T) {
 	t.Parallel()
-	srv := testkit.PostgreSQL(t).Since(t, 18, "published generated columns")
+	srv := testkit.PostgresInstance(t, testkit.PostgresLatest)
 	const (
 		stored  = "CREATE TABLE t (id int PRIMARY KEY, a int, g int GENERATED ALWAYS AS (a+1) STORED)"
 		virtual = "CREATE TABLE t (id int PRIMARY KEY, a int, g int GENERATED ALWAYS AS (a+1) VIRTUAL)"
@@ -86,13 +86,13 @@ func TestGeneratedIdentity(t *testing.T) {
 // With the settings of the guide, a standby keeps the slot, and the connector continues there after a failover.
 func TestFailoverSlot(t *testing.T) {
 	t.Parallel()
-	testkit.PostgreSQL(t).Since(t, 17, "failover slots")
-	old := testkit.PostgresInstance(t)
+	old := testkit.PostgresInstance(t, testkit.PostgresLatest)
 	admin := handle(t, old.URL)
 	runner(t, admin)("CREATE DATABASE shop", "SELECT pg_create_physical_replication_slot('standby', true)")
 	next, _ := testkit.PostgresStandby(t, old, "sync_replication_slots = on", "hot_standby_feedback = on",
-		"primary_slot_name = 'standby'")
+		"primary_slot_name = 'standby'", testkit.PostgresLatest)
 	standby := handle(t, next.URL)
+	standby.SetMaxIdleConns(0) // Without new connections, the server starts its worker for slots only after a minute.
 	runner(t, standby)("ALTER SYSTEM SET primary_conninfo='"+old.WithDatabase("postgres")+"'", "SELECT pg_reload_conf()")
 	runner(t, admin)("ALTER SYSTEM SET synchronized_standby_slots='standby'", "SELECT pg_reload_conf()")
 	cfg := config(old, "shop", "snapshot.mode", "no_data", keySlotFailover, "true", "heartbeat.interval.ms", "100")
@@ -117,7 +117,7 @@ func TestFailoverSlot(t *testing.T) {
 	})
 	_ = task.Close()
 	run(fmt.Sprintf("INSERT INTO a VALUES (%d)", last+1))
-	testkit.StopPostgres(t)
+	testkit.StopPostgres(t, testkit.PostgresLatest)
 	promote(t, standby)
 	runner(t, handle(t, next.WithDatabase("shop")))(fmt.Sprintf("INSERT INTO a VALUES (%d)", last+2))
 	cfg["database.port"] = next.Port()

@@ -144,7 +144,8 @@ type Column struct {
 	Charset string
 	// Values are the members of ENUM and SET, and the labels of PostgreSQL's enums.
 	Values []string
-	// Items is what an array holds; nil for what is no array.
+	// Items is what an array holds; nil for what is no array. A JSON column has it only if its
+	// items are bytes, which are Base64 there.
 	Items *Column
 	// Default is the declared default as plain text, and HasDefault if there is one that is no expression. The current time as default
 	// is DefaultNow.

@@ -143,23 +143,25 @@ func benchTarget(b *testing.B) (server, *task) {
 	return s, k
 }
 
-// BenchmarkUpsert is the same for two columns into MariaDB.
+// BenchmarkUpsert writes the same rows into MariaDB.
 func BenchmarkUpsert(b *testing.B) {
 	k := mysqlServer(b, testkit.MariaDB).sink(b, 1)
-	tab := simple()
-	list := make([]record.Record, 5000)
-	at := int64(0)
-	for b.Loop() {
+	tab := orders()
+	list := make([]record.Record, batchRows)
+	n := 0
+	measure(b, func() {
+		b.StopTimer()
 		for i := range list {
-			at++
-			list[i] = record.Record{Topic: "t", Offset: at, Value: ev(tab, record.OpCreate, at%1000000, "some text")}
+			n++
+			event := &record.ChangeEvent{Table: tab, Op: record.OpCreate, After: order(n)}
+			list[i] = record.Record{Topic: "t", Offset: int64(n), Value: event}
 		}
+		b.StartTimer()
 		if err := k.Put(b.Context(), list); err != nil {
 			b.Fatal(err)
 		}
 		if err := k.Flush(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-	}
-	b.ReportMetric(5000*float64(b.N)/b.Elapsed().Seconds(), "rows/s")
+	})
 }

@@ -54,8 +54,12 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 		return nil, err
 	}
 	defer db.close()
+	t := &task{dialect: d, db: db, shown: c.shown(), unquoted: unquoted(config, v, d)}
+	if name, err = t.existing(ctx, name); err != nil {
+		return nil, err
+	}
 	tgt, out := &target{name: name}, &connectors.Found{Table: c.shown() + " " + name}
-	if err := (&task{dialect: d, db: db, shown: c.shown()}).columns(ctx, tgt); err != nil {
+	if err := t.columns(ctx, tgt); err != nil {
 		return nil, err
 	}
 	if len(tgt.read) == 0 {

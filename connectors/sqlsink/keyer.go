@@ -150,6 +150,10 @@ func (k *keyer) event(r *record.Record, c *record.ChangeEvent) (*record.ChangeEv
 	case c.Op == record.OpDelete && !c.Table.HasKey() && len(c.Table.MessageKey) > 0:
 		return k.picked(c), nil // a tombstone's key is the sink's to judge
 	}
+	if k.mode == "kafka" && !k.inserts && r.Nth > 0 {
+		return nil, errors.New("the message has several rows, and with pk.mode=kafka they would replace each other: " +
+			"set pk.mode=record_key")
+	}
 	if k.mode == "record_key" && c.Table.Database != "" {
 		k.events[r.Topic] = true
 	}

@@ -532,12 +532,24 @@ func (m *mysqlTransaction) apply(ctx context.Context, do action, tgt *target, s 
 	if do == doUpdate {
 		return m.update(ctx, tgt, s, list)
 	}
-	q, args, err := mysqlStatement(do, tgt, s, list)
-	if err != nil {
-		return 0, err
+	if do == doUpsert && tgt.fresh.likely(list) {
+		// What the source has just made is seldom in the target, and a plain INSERT is less work for the server.
+		// If a row is there, the server undoes the statement.
+		err := m.run(ctx, doInsert, tgt, s, list)
+		if me, ok := errors.AsType[*mysql.MySQLError](err); !ok || me.Number != 1062 {
+			return -1, err
+		}
+		tgt.fresh.wrong()
 	}
-	_, err = m.tx.ExecContext(ctx, q, args...)
-	return -1, err
+	return -1, m.run(ctx, do, tgt, s, list)
+}
+
+func (m *mysqlTransaction) run(ctx context.Context, do action, tgt *target, s *shape, list []change) error {
+	q, args, err := mysqlStatement(do, tgt, s, list)
+	if err == nil {
+		_, err = m.tx.ExecContext(ctx, q, args...)
+	}
+	return err
 }
 
 // update changes row after row, for there is no statement for many. What a failed one leaves behind is the same when it is done again.

@@ -1,8 +1,10 @@
 package sqlsink
 
 import (
+	"context"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
@@ -53,4 +55,42 @@ func namer(format string, d dialect) tables.Namer {
 		n.Part = namePart
 	}
 	return n
+}
+
+// unquoted reports whether a JDBC sink with this config would not quote names. PostgreSQL has then
+// put the names of that sink's tables into lower case.
+func unquoted(config map[string]string, v configdef.Values, d dialect) bool {
+	_, postgres := d.(pgDialect)
+	_, debezium := naming(config, v)
+	return postgres && (strings.EqualFold(v.String("quote.sql.identifiers"), "never") ||
+		debezium && !strings.EqualFold(v.String("quote.identifiers"), "true"))
+}
+
+// existing returns the name in lower case if the config does not quote names, and only that table
+// exists. Otherwise it returns the name.
+func (t *task) existing(ctx context.Context, name string) (string, error) {
+	if !t.unquoted {
+		return name, nil
+	}
+	if known, ok := t.spellings[name]; ok {
+		return known, nil
+	}
+	lower := strings.ToLower(name)
+	if lower == name {
+		return name, nil
+	}
+	for _, spelling := range []string{name, lower} {
+		list, err := t.db.columns(ctx, spelling)
+		if err != nil {
+			return "", t.failure("read columns of "+spelling, err)
+		}
+		if len(list) > 0 {
+			if t.spellings == nil {
+				t.spellings = map[string]string{}
+			}
+			t.spellings[name] = spelling
+			return spelling, nil
+		}
+	}
+	return name, nil
 }

@@ -219,9 +219,11 @@ func appendText(dst []byte, f *field, b []byte, zeroNull bool) ([]byte, error) {
 		return appendHex(dst, b), nil
 	case strings.HasSuffix(f.to.text, "[]") && len(b) > 0 && b[0] == '[' && !hasBounds(b):
 		var err error
-		if b, err = arrayOf(b); err != nil {
+		if b, err = arrayOf(b, f.to.text == "bytea[]" && tables.Base64Items(f.from)); err != nil {
 			return dst, err
 		}
+	case f.to.typ.Base == "hstore" || strings.HasSuffix(f.to.typ.Base, ".hstore"):
+		b = hstoreOf(b)
 	case len(b) > 0 && b[0] == '[' && tables.PGVector(f.to.typ.Base) == "sparsevec":
 		list, err := numbersOf(b)
 		if err != nil {
@@ -247,8 +249,11 @@ func timeOfDay(b []byte) bool {
 // appendEscaped writes text as COPY reads it.
 func appendEscaped(dst, b []byte) []byte {
 	for len(b) > 0 {
-		i := bytes.IndexAny(b, "\\\t\n\r")
-		if i < 0 {
+		i := 0 // bytes.IndexAny would build its set anew for each short value
+		for i < len(b) && b[i] != '\\' && b[i] != '\t' && b[i] != '\n' && b[i] != '\r' {
+			i++
+		}
+		if i == len(b) {
 			return append(dst, b...)
 		}
 		dst = append(dst, b[:i]...)
@@ -277,6 +282,9 @@ func appendBytes(dst []byte, f *field, b []byte) ([]byte, error) {
 		if err != nil {
 			return dst, err
 		}
+		if f.to.typ.Base == "point" {
+			return appendPoint(dst, b[4:]) // behind the SRID
+		}
 		if f.to.typ.Base == "bytea" {
 			return appendHex(dst, wkb), nil
 		}
@@ -296,6 +304,20 @@ func appendBytes(dst []byte, f *field, b []byte) ([]byte, error) {
 		return dst, fmt.Errorf("binary data does not fit %s: make the column bytea", f.to.text)
 	}
 	return appendEscaped(dst, b), nil
+}
+
+// appendPoint writes a WKB point as PostgreSQL's own type point.
+func appendPoint(dst, wkb []byte) ([]byte, error) {
+	var order binary.ByteOrder = binary.LittleEndian
+	if len(wkb) > 0 && wkb[0] == 0 {
+		order = binary.BigEndian
+	}
+	if len(wkb) != 21 || order.Uint32(wkb[1:]) != 1 {
+		return dst, errors.New("the geometry is not a point with two coordinates: make the column geometry or bytea")
+	}
+	dst = appendFloat(append(dst, '('), math.Float64frombits(order.Uint64(wkb[5:])), 64)
+	dst = appendFloat(append(dst, ','), math.Float64frombits(order.Uint64(wkb[13:])), 64)
+	return append(dst, ')'), nil
 }
 
 // appendVector writes little-endian float32 values as a vector of pgvector's type. Without one it writes an array.
@@ -356,46 +378,4 @@ func appendSparse(dst []byte, list []float64) []byte {
 		dst = appendFloat(append(strconv.AppendInt(dst, int64(i+1), 10), ':'), v, 32)
 	}
 	return strconv.AppendInt(append(dst, "}/"...), int64(len(list)), 10)
-}
-
-// hasBounds reports whether an array is PostgreSQL's own text with the bounds of its indexes,
-// such as [0:1]={1,2}. It has them where the first index is not 1.
-func hasBounds(b []byte) bool {
-	rest := bytes.TrimLeft(b[1:], "-0123456789")
-	return len(rest) > 0 && rest[0] == ':'
-}
-
-// arrayOf writes a JSON array, as messages have it, as PostgreSQL's.
-func arrayOf(b []byte) ([]byte, error) {
-	var list []any
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.UseNumber()
-	if err := d.Decode(&list); err != nil {
-		return nil, fmt.Errorf("the array is not valid JSON: %w", err)
-	}
-	return appendArray(nil, list), nil
-}
-
-func appendArray(dst []byte, list []any) []byte {
-	dst = append(dst, '{')
-	for i, v := range list {
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		switch v := v.(type) {
-		case nil:
-			dst = append(dst, "NULL"...)
-		case []any:
-			dst = appendArray(dst, v)
-		default:
-			text := fmt.Sprint(v)
-			if m, ok := v.(map[string]any); ok { // an array of JSON
-				if b, err := json.Marshal(m); err == nil {
-					text = string(b)
-				}
-			}
-			dst = append(append(append(dst, '"'), strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text)...), '"')
-		}
-	}
-	return append(dst, '}')
 }

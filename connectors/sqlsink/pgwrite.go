@@ -78,10 +78,11 @@ func (t *pgTransaction) kept(ctx context.Context, statement string) error {
 // apply implements transaction.
 func (t *pgTransaction) apply(ctx context.Context, do action, tgt *target, s *shape, list []change) (int64, error) {
 	table, w := pgDialect{}.quote(tgt.name), work{s, list, do == doDelete}
-	if do == doInsert {
+	direct := !slices.ContainsFunc(s.fields, func(f field) bool { return f.to.staged })
+	if do == doInsert && direct {
 		return t.guarded(ctx, table, "", w)
 	}
-	if do == doUpsert && tgt.fresh.likely(list) {
+	if do == doUpsert && direct && tgt.fresh.likely(list) {
 		// What the source has just made is not in the target, but for what comes again: then the table says so, and it is
 		// merged.
 		n, err := t.guarded(ctx, table, "", w)
@@ -197,7 +198,10 @@ func mergeSQL(do action, tgt *target, s *shape, stage string) string {
 			rest = append(rest, f)
 		}
 	}
+	insert := "INSERT INTO " + table + " (" + all + ") OVERRIDING SYSTEM VALUE SELECT " + all + " FROM " + stage
 	switch do {
+	case doInsert:
+		return insert
 	case doDelete:
 		return "DELETE FROM " + table + " t USING " + stage + " s WHERE " + same
 	case doUpdate:
@@ -206,14 +210,13 @@ func mergeSQL(do action, tgt *target, s *shape, stage string) string {
 			return "SELECT FROM " + table + " t JOIN " + stage + " s ON " + same + " FOR UPDATE OF t"
 		}
 		return "UPDATE " + table + " t SET " + set + " FROM " + stage + " s WHERE " + same
-	case doUpsert, doInsert:
+	case doUpsert:
 	}
 	then := "NOTHING"
 	if len(rest) > 0 {
 		then = "UPDATE SET " + names(d.column, rest, ", ", "%[1]s = excluded.%[1]s")
 	}
-	q := "INSERT INTO " + table + " (" + all + ") OVERRIDING SYSTEM VALUE SELECT " + all + " FROM " + stage +
-		" ON CONFLICT (" + names(d.column, s.keys, ",", "%s") + ") DO " + then
+	q := insert + " ON CONFLICT (" + names(d.column, s.keys, ",", "%s") + ") DO " + then
 	if len(fixed) > 0 { // the server changes no number that it has given, so a row that has another one is made anew
 		q = "DELETE FROM " + table + " t USING " + stage + " s WHERE " + same + " AND (" + names(
 			d.column,

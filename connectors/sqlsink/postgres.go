@@ -262,20 +262,23 @@ func (p *pgDatabase) columns(ctx context.Context, table string) ([]column, error
 	defer p.rest()
 	rows, err := p.conn.Query(
 		ctx,
-		`SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey), false), NOT coalesce(i.indisvalid AND i.indimmediate, true), a.attgenerated <> '', a.attidentity = 'a'
-		FROM pg_attribute a LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
+		`SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey), false),
+		NOT coalesce(i.indisvalid AND i.indimmediate, true), a.attgenerated <> '', a.attidentity = 'a',
+		c.relkind = 'v' AND NOT c.relhastriggers OR row_security_active(c.oid)
+		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
+		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, pgDialect{}.quote(table))
 	if err != nil {
 		return nil, err
 	}
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
-		err = row.Scan(&c.name, &c.text, &c.key, &c.loose, &c.generated, &c.always)
+		err = row.Scan(&c.name, &c.text, &c.key, &c.loose, &c.generated, &c.always, &c.staged)
 		return c, err
 	})
 }
 
 // unique implements database. ON CONFLICT would miss the index, but rows that are copied straight into the table never get there. It takes none of several indexes when one
-// is deferrable. A view has those of the table behind it, and COPY refuses it.
+// is deferrable. A view has those of the table behind it.
 func (p *pgDatabase) unique(ctx context.Context, table string, columns []string) (there bool, err error) {
 	if err := p.ensure(ctx); err != nil {
 		return false, err

@@ -117,7 +117,7 @@ func crossCheck(v configdef.Values) []configdef.Problem {
 		if v.Bool(DeleteEnabled) && v.IsSet(DeleteEnabled) {
 			out = append(out, configdef.Problem{Key: DeleteEnabled, Value: "true", Message: "Deletes need a key to find their rows: set pk.mode=record_key, or delete.enabled=false."})
 		}
-		if m := v.String(InsertMode); m != "insert" {
+		if m := v.String(InsertMode); m != "insert" && (mode == "none" || m != "upsert") {
 			out = append(out, configdef.Problem{Key: InsertMode, Value: m, Message: "insert.mode=" + m + " needs a key to find rows: set pk.mode=record_key, or insert.mode=insert."})
 		}
 	}

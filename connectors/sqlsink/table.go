@@ -33,6 +33,8 @@ type column struct {
 	generated, always bool
 	// astray: the table has a further unique index, or one on the beginnings of values, by which MySQL may take another row for the one that is written.
 	astray bool
+	// staged: PostgreSQL refuses to COPY into the table, which is a view or has row-level security.
+	staged bool
 	// stays: it could not be widened, and need not be.
 	stays bool
 }
@@ -43,6 +45,7 @@ func (c column) same(o column) bool {
 		c.generated == o.generated &&
 		c.always == o.always &&
 		c.astray == o.astray &&
+		c.staged == o.staged &&
 		c.attributes == o.attributes
 }
 

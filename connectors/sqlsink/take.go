@@ -24,7 +24,10 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	if t.underscores {
 		topic = strings.ReplaceAll(topic, ".", "_")
 	}
-	name := t.namer.Name(c.Table, topic)
+	name, err := t.existing(ctx, t.namer.Name(c.Table, topic))
+	if err != nil {
+		return err
+	}
 	switch {
 	case c.Op == record.OpTruncate:
 		return t.truncated(ctx, c, name, index)
@@ -235,7 +238,7 @@ func (p *pending) put(key string, c change) {
 // keyOf makes a row's key comparable. It never is empty. The kind of a value does not count, for the key of a tombstone
 // may have another one than its row had: 5 and "5" are one value in whatever column they are written to.
 func keyOf(keys []field, row record.Row) string {
-	var b, own []byte
+	b, own := make([]byte, 0, 64), make([]byte, 0, 32)
 	for i := range keys {
 		d, from := &row[keys[i].at], keys[i].from
 		text := own[:0]

@@ -31,6 +31,9 @@ type task struct {
 	keyer   keyer
 	// underscores: topics have them for points in tables' names.
 	underscores bool
+	// unquoted: a table can have its name in lower case. spellings are the names that were found.
+	unquoted  bool
+	spellings map[string]string
 
 	batch   []record.Record     // that were put since the last flush
 	pending map[string]*pending // by target table
@@ -104,6 +107,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return err
 	}
 	t.dialect, t.shown, t.size, t.namer = d, c.shown(), d.atOnce(int(v.Int(BatchSize))), namer(format, d)
+	t.unquoted = unquoted(tc.Config, v, d)
 	if t.db, err = c.connect(ctx); err != nil {
 		return err
 	}

@@ -64,6 +64,17 @@ func changeOf(c *commandv1.Change) api.Change {
 		Kind: cmp.Or(kinds[c.Kind], "other"), Name: c.Name, Diff: config.Diff(c.Before, c.After), Detail: c.Detail,
 		Undoes: a.GetUndoes(), Undoable: undoable(c),
 	}
+	if c.Kind == commandv1.ChangeKind_CHANGE_KIND_FUNCTION || c.Kind == commandv1.ChangeKind_CHANGE_KIND_FUNCTION_DELETED {
+		// Diff hides unknown keys. The state records only a function's versions and scale, never its settings.
+		for _, d := range out.Diff {
+			if d.Old != nil {
+				*d.Old = c.Before[d.Key]
+			}
+			if d.New != nil {
+				*d.New = c.After[d.Key]
+			}
+		}
+	}
 	if c.StateBefore != c.StateAfter && c.Kind == commandv1.ChangeKind_CHANGE_KIND_STATE {
 		before, after := targetName(c.StateBefore), targetName(c.StateAfter)
 		out.Diff = []api.KeyChange{{Key: "state", Old: &before, New: &after}}

@@ -19,21 +19,8 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-const (
-	// eventsEvery is how often the leader stores new events. After failures it waits up to eventsBackoffMax.
-	eventsEvery      = 250 * time.Millisecond
-	eventsBackoffMax = 8 * time.Second
-	// eventsTimeout bounds one attempt to read or store events.
-	eventsTimeout = time.Minute
-	// detailRunesMax bounds the stored text of an event.
-	detailRunesMax = 1000
-)
-
-// eventsTopic names the topic for events after the topic for offsets, so clusters that share Kafka can keep both apart.
-// Because of the underscores, topics.regex never matches it, also on workers of older versions.
-func eventsTopic(offsetsTopic string) string {
-	return "__" + strings.TrimSuffix(cmp.Or(offsetsTopic, kafka.OffsetsTopic), "-offsets") + "-events"
-}
+// detailRunesMax bounds the stored text of an event.
+const detailRunesMax = 1000
 
 // eventsTopicConfig bounds the topic. A connector reuses session.MaxEvents keys, so compaction removes its older events
 // and never those of a quiet connector. Retention removes the events of deleted connectors after 30 days.
@@ -67,43 +54,17 @@ type storedEvent struct {
 }
 
 // eventStore copies the leader's events to Kafka and back. It belongs to the goroutine of keepEvents.
-type eventStore struct {
-	h        *Herder
-	topic    string
-	producer *kafka.Producer // nil until there is something to store, and after an error
-}
+type eventStore struct{ topicWriter }
 
 // keepEvents reads the events of earlier leaders and stores new ones, while this node leads. It returns when ctx ends.
 // Nothing waits for it: without Kafka, events stay in the leader's memory until Kafka is back.
 func (h *Herder) keepEvents(ctx context.Context, log *slog.Logger) {
-	s := &eventStore{h: h, topic: eventsTopic(h.kafka.OffsetsTopic)}
-	defer s.closeProducer()
-	for failures := 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(min(eventsEvery<<min(failures, 8), eventsBackoffMax)):
-		}
-		err := s.sync(ctx)
-		if err == nil {
-			failures = 0
-			continue
-		}
-		s.closeProducer()
-		// A single failure is normal: brokers close idle connections.
-		if failures++; failures == 3 && ctx.Err() == nil {
-			log.Warn("cannot keep the events of tasks in Kafka, so the next leader will not know them. "+
-				"Check that the brokers run, and that this node may create, read and write the topic",
-				"topic", s.topic, "err", err)
-		}
-	}
-}
-
-func (s *eventStore) closeProducer() {
-	if s.producer != nil {
-		_ = s.producer.Close() // everything that counts as stored was acknowledged
-		s.producer = nil
-	}
+	s := &eventStore{topicWriter{h: h, topic: h.ownTopic("events"), config: eventsTopicConfig()}}
+	s.run(ctx, s.sync, func(err error) {
+		log.Warn("cannot keep the events of tasks in Kafka, so the next leader will not know them. "+
+			"Check that the brokers run, and that this node may create, read and write the topic",
+			"topic", s.topic, "err", err)
+	})
 }
 
 // sync restores the events once in a leadership, and stores the new ones.
@@ -114,8 +75,6 @@ func (s *eventStore) sync(ctx context.Context) error {
 		s.closeProducer()
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
-	defer cancel()
 	if !term.Restored {
 		stored, err := s.read(ctx)
 		if err != nil {
@@ -134,31 +93,11 @@ func (s *eventStore) sync(ctx context.Context) error {
 	if fresh = events.Unstored(term); len(fresh) == 0 {
 		return nil
 	}
-	if err := s.producer.Send(ctx, s.encode(fresh)); err != nil {
-		return err
-	}
-	if err := s.producer.Commit(ctx); err != nil {
+	if err := s.write(ctx, s.encode(fresh)); err != nil {
 		return err
 	}
 	events.MarkStored(term, fresh)
 	return nil
-}
-
-func (s *eventStore) openProducer(ctx context.Context) error {
-	if s.producer != nil {
-		return nil
-	}
-	k := s.h.brokers()
-	a, err := kafka.NewAdmin(ctx, k)
-	if err != nil {
-		return err
-	}
-	defer a.Close()
-	if err := a.EnsureTopic(ctx, s.topic, eventsTopicConfig()); err != nil {
-		return err
-	}
-	s.producer, err = kafka.NewProducer(ctx, k, "", kafka.ProducerOptions{})
-	return err
 }
 
 // connectors returns the cluster's id and its connectors by name.
@@ -234,9 +173,7 @@ func (s *eventStore) encode(events map[string][]session.Event) (out []kafka.Mess
 				if hide == nil {
 					hide = passwordHider(append(earlier[name], c.Config))
 				}
-				if e.Detail = hide.Replace(e.Detail); len([]rune(e.Detail)) > detailRunesMax {
-					e.Detail = string([]rune(e.Detail)[:detailRunesMax]) + "…"
-				}
+				e.Detail = cutText(hide.Replace(e.Detail), detailRunesMax)
 			}
 			// Strings and numbers always encode.
 			key, _ := json.Marshal(eventKey{cluster, name, e.Number % session.MaxEvents})

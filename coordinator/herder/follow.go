@@ -291,8 +291,10 @@ func (h *Herder) target(ctx context.Context, c *state.Connector, p *connectors.P
 	if err != nil {
 		return err
 	}
+	start, stop := smt.Plugins(ctx, c.Name, nil, nil)
+	defer stop()
 	chain, err := smt.New(smt.WithoutStage(resolved),
-		smt.Options{Unfold: convert.NewUnfolder(), Fold: (&convert.Folder{Rows: p.Rows}).Fold})
+		smt.Options{Unfold: convert.NewUnfolder(), Fold: (&convert.Folder{Rows: p.Rows}).Fold, Start: start})
 	if err != nil {
 		return err
 	}

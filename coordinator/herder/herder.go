@@ -195,13 +195,13 @@ func problemsOf(ctx context.Context, p *connectors.Plugin, given map[string]stri
 	if problems := tooLong(p, given); len(problems) > 0 { // the other checks would take long
 		return config.HideLogins(problems, given), nil
 	}
+	problems := config.HideLogins(config.CheckParts(ctx, p, given), given)
 	limit := cmp.Or(p.ValidateTime, config.ValidateLimit)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var problems []configdef.Problem
 	if !p.Converts {
 		v, _ := config.Full(p).Parse(given)
-		problems = config.HideLogins(convert.Check(convertersOf(p, v)), given)
+		problems = append(problems, config.HideLogins(convert.Check(convertersOf(p, v)), given)...)
 	}
 	type result struct {
 		problems []configdef.Problem
@@ -230,11 +230,7 @@ func problemsOf(ctx context.Context, p *connectors.Plugin, given map[string]stri
 					r.problems[i].Message = fmt.Sprintf("Invalid value for configuration %s: %s", x.Key, x.Message)
 				}
 			}
-			if problems = append(problems, r.problems...); !p.Converts {
-				problems = config.ExplainPluginClasses(problems, "only connectors of Java plugins can use such classes. "+
-					"Run the connector from its plugin (java:CLASS), or use a built-in class or a function")
-			}
-			return problems, r.keys
+			return append(problems, r.problems...), r.keys
 		case <-over: // the request is gone, or its time; a check that heeds ctx says at once what it was at
 			over, late = nil, time.After(100*time.Millisecond)
 		case <-late:

@@ -303,6 +303,9 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 					config.NewRedactor(c.Config).Error(err))
 			}
 		}
+		if err := s.tell(ctx, c, in); err != nil {
+			return err
+		}
 		if err := s.source.Alter(ctx, list); err != nil {
 			return fault.New(fault.Internal, "Failed to alter offsets for source connector %s: %v", name, err)
 		}
@@ -312,6 +315,9 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 		return h.void(ctx, s.plugin, &commandv1.VoidOffsets{Connector: name}) // it may have none now
 	}
 	wanted, err := sinkOffsets(in)
+	if err == nil {
+		err = s.tell(ctx, c, in)
+	}
 	if err != nil {
 		return err
 	}
@@ -326,6 +332,22 @@ func (h *Herder) alterOffsets(ctx context.Context, name string, in api.Offsets) 
 		void.Partitions = append(void.Partitions, &commandv1.TopicPartition{Topic: tp.Topic, Partition: tp.Partition})
 	}
 	return h.void(ctx, s.plugin, void)
+}
+
+// tell passes a change of offsets to a connector that wants to know, before the change is stored.
+func (s *stored) tell(ctx context.Context, c *state.Connector, change api.Offsets) error {
+	if s.plugin.AlterOffsets == nil {
+		return nil
+	}
+	list := make([]connectors.Offset, len(change.Offsets))
+	for i, o := range change.Offsets {
+		list[i] = connectors.Offset{Partition: o.Partition, Position: o.Offset}
+	}
+	if err := s.plugin.AlterOffsets(ctx, s.resolved, list); err != nil {
+		return fault.New(fault.Invalid, "The offsets of connector %s cannot be stored: %v", c.Name,
+			config.NewRedactor(c.Config).Error(err))
+	}
+	return nil
 }
 
 // ResetOffsets forgets all offsets of a stopped connector.
@@ -348,6 +370,18 @@ func (h *Herder) resetOffsets(ctx context.Context, name string) error {
 	s, err := h.storedBy(c)
 	if err != nil {
 		return err
+	}
+	if s.plugin.AlterOffsets != nil {
+		all, err := h.Offsets(ctx, name)
+		if err != nil {
+			return err
+		}
+		for i := range all.Offsets {
+			all.Offsets[i].Offset = nil
+		}
+		if err := s.tell(ctx, c, *all); err != nil {
+			return err
+		}
 	}
 	if s.source != nil {
 		if err := s.source.Reset(ctx); err != nil {

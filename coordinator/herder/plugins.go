@@ -146,6 +146,29 @@ func (f form) keyInfo(k configdef.Key) api.ConfigKey {
 	return i
 }
 
+// Form returns the keys of a class as Validate does, but checks nothing: it reaches no server and starts no function.
+func Form(class string) (*api.ConfigInfos, error) {
+	given := map[string]string{config.ConnectorClass: class}
+	p, err := requested(given)
+	if err != nil {
+		return nil, err
+	}
+	spec := config.Full(p)
+	out := &api.ConfigInfos{Name: class, Groups: spec.Groups(), Configs: []api.ConfigInfo{}}
+	keys := spec.Keys()
+	f := formOf(keys)
+	for _, k := range keys {
+		if k.Hidden || k.Prefix || k.Pattern != nil {
+			continue
+		}
+		d := f.keyInfo(k)
+		out.Configs = append(out.Configs, api.ConfigInfo{Definition: &d, Value: &api.ConfigValue{
+			Name: k.Name, Value: d.DefaultValue, RecommendedValues: recommended(k, given), Errors: []string{}, Visible: true,
+		}})
+	}
+	return out, nil
+}
+
 // Validate looks at a config without changing anything: every key with its value and all that is wrong with it. nulls are keys that
 // were given no value.
 func (h *Herder) Validate(ctx context.Context, path string, given map[string]string, nulls []string) (*api.ConfigInfos, error) {

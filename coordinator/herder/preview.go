@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -51,9 +52,15 @@ func (h *Herder) Preview(ctx context.Context, given map[string]string) (*api.Pre
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
-	chain, err := smt.New(resolved, smt.Options{Source: true, Unfold: convert.NewUnfolder()})
+	start, stop := smt.Plugins(ctx, given[config.Name], nil, nil)
+	defer stop()
+	unconverted := maps.Clone(resolved) // a plugin's converter could register schemas
+	maps.DeleteFunc(unconverted, func(k, _ string) bool {
+		return k == config.KeyConverter || k == config.ValueConverter || k == config.HeaderConverter
+	})
+	chain, err := smt.New(unconverted, smt.Options{Source: true, Unfold: convert.NewUnfolder(), Start: start})
 	if err != nil {
-		return nil, fault.New(fault.Invalid, "%v", err)
+		return nil, fault.New(fault.Invalid, "%v", config.NewRedactor(given).Error(err))
 	}
 	if smt.Stage(given) != nil {
 		out.Remarks = append(out.Remarks, "The records are shown as they are before the config's function or mapping processes them.")

@@ -127,6 +127,7 @@ func (h *Herder) Run(ctx context.Context, log *slog.Logger) {
 	others.Go(func() { h.renewStopped(ctx, log) })
 	others.Go(func() { h.keepHistory(ctx) })
 	others.Go(func() { h.keepEvents(ctx, log) })
+	others.Go(func() { h.keepChanges(ctx, log) })
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {

@@ -2,6 +2,8 @@ package rest
 
 import (
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/internal/console"
@@ -25,13 +27,25 @@ func pageRoutes() []route {
 
 // consolePage sends the page. Its links are relative, so that it works behind a proxy that puts a path before ours:
 // without a slash at the end the browser would look for them in the wrong place.
-func consolePage(_ *Server, w http.ResponseWriter, r *http.Request) {
+func consolePage(s *Server, w http.ResponseWriter, r *http.Request) {
 	if !strings.HasSuffix(r.URL.Path, "/") {
 		toConsole(w)
 		return
 	}
-	console.Serve(w, r, "")
+	console.Serve(w, r, "", s.opts.CORS.framers()...)
 }
+
+// framers returns the origins that may show the console in a frame: those that may send changes anyway. "*" names
+// nobody, because any page could then trick a user into a click.
+func (c CORS) framers() []string {
+	if !slices.Contains(c.Methods, http.MethodPost) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(c.Origins), func(origin string) bool { return !plainOrigin.MatchString(origin) })
+}
+
+// plainOrigin matches an origin without wildcards, and without characters that have a meaning in a policy.
+var plainOrigin = regexp.MustCompile(`^https?://[\w.-]+(:\d+)?$`)
 
 func consoleFile(_ *Server, w http.ResponseWriter, r *http.Request) {
 	if !console.Serve(w, r, seg(r, 1)) {

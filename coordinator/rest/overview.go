@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +41,10 @@ func consoleRoutes() []route {
 			method: get, path: api.Prefix + "/classes", handle: classes, local: true,
 			about: "Connector classes with short descriptions, for a selection list.", out: ok([]api.Class{}),
 		},
+		{
+			method: get, path: api.Prefix + "/classes/{plugin}", handle: form, local: true, out: ok(api.ConfigInfos{}),
+			about: "The keys of a class with their recommended values, for a form. Nothing is validated.",
+		},
 		{method: get, path: api.Prefix + "/overview", handle: overview, about: "All connectors with their states, and the topics that connect them.", out: ok(api.Overview{})},
 		{
 			method: get, path: api.Prefix + "/overview/stream", raw: watchOverview, media: "text/event-stream",
@@ -48,6 +53,7 @@ func consoleRoutes() []route {
 			query: []param{
 				{name: "connector", about: "Also send the progress and the revisions of this connector."},
 				{name: "logs", about: "true: the revisions also tell when this connector has new log lines."},
+				{name: "function", about: "The revisions also tell when this function, its shadow or its canary changes."},
 			},
 		},
 		{
@@ -68,6 +74,11 @@ func me(s *Server, r *http.Request) (int, any, error) {
 
 func classes(*Server, *http.Request) (int, any, error) {
 	return http.StatusOK, herder.Classes(), nil
+}
+
+func form(_ *Server, r *http.Request) (int, any, error) {
+	infos, err := herder.Form(seg(r, 3))
+	return http.StatusOK, infos, err
 }
 
 func overview(s *Server, _ *http.Request) (int, any, error) {
@@ -123,7 +134,7 @@ func watchOverview(s *Server, w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events back
-	connector := &watched{name: r.URL.Query().Get("connector")}
+	connector := &watched{name: r.URL.Query().Get("connector"), functionName: r.URL.Query().Get("function")}
 	if connector.name != "" && r.URL.Query().Get("logs") == "true" {
 		ctx, stop := context.WithCancel(r.Context())
 		var tail sync.WaitGroup
@@ -169,25 +180,27 @@ func watchOverview(s *Server, w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// watched is the connector that a stream tells more about, with what the stream has sent of it.
+// watched is the connector and the function that a stream tells more about, with what the stream has sent of them.
 type watched struct {
 	name      string
 	progress  *api.Progress
 	revisions api.Revisions
 	logs      atomic.Value // the revision, a string; written by watchLogs
+
+	functionName string
+	function     *api.Function
 }
 
-// addTo adds the connector's news to an event, which may be nil. It returns nil if there is nothing to send.
+// addTo adds the news to an event, which may be nil. It returns nil if there is nothing to send.
 func (w *watched) addTo(change *api.OverviewChange, h *herder.Herder) *api.OverviewChange {
-	if w.name == "" {
-		return change
+	progress, revisions := w.progress, w.revisions
+	if w.name != "" {
+		if now, err := h.Progress(w.name); err == nil {
+			progress, revisions = now, h.Revisions(w.name)
+			revisions.Logs, _ = w.logs.Load().(string)
+		}
 	}
-	progress, err := h.Progress(w.name)
-	if err != nil {
-		return change
-	}
-	revisions := h.Revisions(w.name)
-	revisions.Logs, _ = w.logs.Load().(string)
+	revisions.Function = w.functionRevision(h)
 	progressed, revised := !reflect.DeepEqual(progress, w.progress), revisions != w.revisions
 	if change == nil && (progressed || revised) {
 		change = &api.OverviewChange{Connectors: []api.Brief{}, Gone: []string{}}
@@ -199,6 +212,20 @@ func (w *watched) addTo(change *api.OverviewChange, h *herder.Herder) *api.Overv
 		w.revisions, change.Revisions = revisions, &revisions
 	}
 	return change
+}
+
+// functionRevision returns the time at which this stream last saw the function change. A hash would be derived from
+// settings and records that readers may not see.
+func (w *watched) functionRevision(h *herder.Herder) string {
+	if w.functionName == "" {
+		return ""
+	}
+	now, _ := h.Function(w.functionName) // nil if it does not exist, which is news, too
+	if w.revisions.Function != "" && reflect.DeepEqual(now, w.function) {
+		return w.revisions.Function
+	}
+	w.function = now
+	return strconv.FormatInt(time.Now().UnixMilli(), 10)
 }
 
 // watchLogs updates the revision of the logs until the request ends. It has its own goroutine, because a node that is

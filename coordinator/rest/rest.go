@@ -125,9 +125,13 @@ func New(l net.Listener, o Options) *Server {
 		s.local = a.IP.IsLoopback()
 	}
 	s.http = &http.Server{
-		Handler: s.Handler(), ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: 120 * time.Second,
+		Handler: withScaler(s.Handler()), Protocols: &http.Protocols{},
+		ReadHeaderTimeout: 10 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: 120 * time.Second,
 		IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 64 << 10, ErrorLog: slog.NewLogLogger(o.Logger.Handler(), slog.LevelDebug),
 	}
+	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetHTTP2(true)
+	s.http.Protocols.SetUnencryptedHTTP2(true) // for the scaler's gRPC
 	if o.TLS != nil {
 		s.scheme, s.http.TLSConfig = "https", o.TLS.Server(o.ClientAuth, "h2", "http/1.1")
 		s.toNodes = transport(o.TLS.DialContext)

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.."
 say() { printf '\033[1m%s\033[0m\n' "== $*"; }
 skip() { printf 'SKIP: %s\n' "$*" >&2; exit 0; }
 [ "$(id -u)" = 0 ] || skip "only root can set up a system"
-if ! command -v debootstrap systemd-nspawn rpm >/dev/null; then
+if ! hash debootstrap systemd-nspawn rpm 2>/dev/null; then
   apt-get -qq -o DPkg::Lock::Timeout=300 update
   apt-get -qq -y -o DPkg::Lock::Timeout=300 install --no-install-recommends debootstrap systemd-container rpm >/dev/null
 fi
@@ -59,8 +59,15 @@ done
 [ -n "$init" ] || { tail -n 5 "$work/boot.log" >&2; skip "systemd-nspawn does not work here"; }
 eventually inside systemctl is-active dbus
 
+# block SECTION LANGUAGE [PAGE] prints the code of a section of a page, by default of the README.
+block() {
+  awk -v section="## $1" -v begins="\`\`\`$2" \
+    '/^## /{on = $0 == section} /^```/{code = on && $0 == begins; next} code' "${3:-README.md}"
+}
+guide() { block 'Packages and systemd' sh docs/guides/deploy.md | sed "s/_amd64/_$arch/"; }
+
 say "installing $deb"
-inside dpkg -i "/packages/$(basename "$deb")"
+inside sh -ec "cd /packages; $(guide | grep '^apt ')"
 inside millrace version
 if inside systemctl is-active --quiet millrace; then
   echo "it runs before anybody has set it up" >&2
@@ -68,14 +75,12 @@ if inside systemctl is-active --quiet millrace; then
 fi
 inside systemd-analyze verify /usr/lib/systemd/system/millrace.service
 inside sh -c 'echo SHOP_PASSWORD=secret >/etc/millrace/node.env'
-inside systemctl enable --now millrace
+inside sh -ec "$(guide | grep '^systemctl enable')"
 eventually inside millrace health
 [ "$(inside stat -c %U:%a /var/lib/millrace)" = millrace:700 ]
 
 say "the README's first connector and function"
 inside sh -c 'printf "[mysqld]\nlog_bin\nbinlog_format=ROW\nserver_id=1\n" >/etc/mysql/mariadb.conf.d/99-log.cnf && systemctl restart mariadb'
-# block SECTION LANGUAGE prints the code of a section of the README.
-block() { awk -v section="## $1" -v begins="\`\`\`$2" '/^## /{on = $0 == section} /^```/{code = on && $0 == begins; next} code' README.md; }
 block 'First connector' sql | inside mariadb
 block 'First connector' sh | sed -n '/^curl/,/}'"'"'$/p' | inside sh -e
 echo
@@ -83,6 +88,12 @@ eventually inside sh -c 'millrace topic tail shop.shop.orders --from-beginning -
 block 'First function' sh | sed 's#bin/millrace#millrace#' |
   inside env GOFLAGS='-mod=mod -trimpath' GOPROXY=file:///modules/cache/download GOSUMDB=off GOMODCACHE=/root/modules GOCACHE=/build CGO_ENABLED=0 sh -e
 eventually inside sh -c 'millrace topic tail orders.masked --from-beginning --follow=false | grep "\*\*\*"'
+
+say "allowing another directory"
+guide | sed -n '/^install /,$p' | inside sh -e
+eventually inside millrace connector create outside connector.class=file topics=orders.masked file.path=/srv/archive \
+  rotate.interval.ms=1000
+eventually inside grep -r '\*\*\*' /srv/archive
 
 say "upgrading to the same version"
 before=$(inside systemctl show -P MainPID millrace)

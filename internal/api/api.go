@@ -182,7 +182,7 @@ type Cluster struct {
 	// OffsetsTopic has the source offsets, and the notes of connectors and replays.
 	OffsetsTopic string `json:"offsets_topic"`
 	Nodes        []Node `json:"nodes"`
-	// WorkersWanted is how many workers the lag of the tasks asks for; 1 when none is behind.
+	// WorkersWanted is how many workers the lag of the tasks asks for; 1 when none is behind, 0 without tasks.
 	WorkersWanted int `json:"workers_wanted"`
 }
 

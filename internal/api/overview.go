@@ -44,11 +44,11 @@ type OverviewChange struct {
 	Links        []Link   `json:"links" api:"nullable"`
 	// Progress is that of the connector which the request names, if it names one.
 	Progress *Progress `json:"progress,omitempty"`
-	// Revisions are those of the same connector, if one has changed.
+	// Revisions are those of the connector and the function that the request names, if one has changed.
 	Revisions *Revisions `json:"revisions,omitempty"`
 }
 
-// Revisions tell a client when to read an endpoint of a connector again. A value has no meaning except that it changes
+// Revisions tell a client when to read an endpoint again. A value has no meaning except that it changes
 // with the response of its endpoint.
 type Revisions struct {
 	Events      string `json:"events"`
@@ -56,6 +56,8 @@ type Revisions struct {
 	Comparisons string `json:"comparisons"`
 	// Logs is empty unless the request has logs=true.
 	Logs string `json:"logs"`
+	// Function is empty unless the request names a function.
+	Function string `json:"function,omitempty"`
 }
 
 // Brief is a connector in a few words. Numbers are sums over its tasks, rounded to two digits, so that a steady flow is

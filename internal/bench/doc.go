@@ -1,7 +1,7 @@
 // Command bench compares Millrace with Kafka Connect and Debezium from outside: one machine, one database, one table and one broker for
 // both, each alone, in turn, round after round. What counts is what a consumer of the topic gets, never what a system says of itself.
 //
-//	make bench                     the whole comparison, about half an hour; docs/benchmarks.md gets the table
+//	make bench                     the whole comparison, about an hour; docs/benchmarks.md gets the tables
 //	go run ./internal/bench -help  parts of it
 //
 // A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is noise. For each system and
@@ -13,7 +13,8 @@
 //	cpu        processor time of the process for a row, both parts together
 //	latency    from before the INSERT was sent until a consumer of committed records has it, at a given rate
 //
-// and checks that each row came exactly once. With -parts sink it measures the sql sink into PostgreSQL instead, beside a loader that does nothing but COPY the same rows.
+// and checks that each row came exactly once. The part sink measures the sql sink beside Debezium's JDBC sink and the
+// target's own loader. The part decoder measures PostgreSQL's decoding of its log, which limits the postgres source.
 //
 // With -parts function it measures records of 550 bytes on their way from a full topic through a function that passes them on into another topic, exactly once: how many a
 // second, and the processor time that each takes. With -parts call it measures what the function adds to the latency of a single record, in less than a minute. "none" is a

@@ -95,7 +95,7 @@ func failover(ctx context.Context, e *env, o options) error {
 func kill(ctx context.Context, e *env, start func(context.Context) (*group, error), sh shape, leads bool) (took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 12*time.Minute)
 	defer cancel()
-	db, err := sh.create(ctx, e.dsn)
+	db, err := sh.create(ctx, e)
 	if err != nil {
 		return 0, err
 	}

@@ -35,12 +35,18 @@ type way struct {
 	config map[string]string
 }
 
+// testPython returns the Python that has the libraries of make venv.
+func testPython(top string) string {
+	cache := cmp.Or(os.Getenv("MILLRACE_CACHE"), filepath.Join(top, ".cache"))
+	return cmp.Or(os.Getenv("MILLRACE_PYTHON"), filepath.Join(cache, "venv/bin/python"))
+}
+
 func (e *env) ways(ctx context.Context, o options, top string) ([]way, error) {
 	pass := filepath.Join(e.dir, "pass")
 	if out, err := exec.CommandContext(ctx, "go", "build", "-o", pass, filepath.Join(top, "internal/bench/pass")).CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the function: %w: %s", err, out)
 	}
-	python := cmp.Or(os.Getenv("MILLRACE_PYTHON"), filepath.Join(cmp.Or(os.Getenv("MILLRACE_CACHE"), filepath.Join(top, ".cache")), "venv/bin/python"))
+	python := testPython(top)
 	if _, err := exec.LookPath(python); err != nil && slices.Contains(o.functions, "python") {
 		return nil, fmt.Errorf("no Python with the SDK's libraries (make venv, or MILLRACE_PYTHON; -functions none,go goes without): %w", err)
 	}

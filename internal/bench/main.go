@@ -16,8 +16,9 @@ import (
 )
 
 type options struct {
+	against                            string
 	rounds, rows, rate, seconds, kills int
-	tables, parts, functions           []string
+	tables, parts, functions, targets  []string
 	alone                              bool
 	out, doc                           string
 	format, profile, functionProfile   string
@@ -25,16 +26,20 @@ type options struct {
 
 func main() {
 	var o options
-	var tables, parts, langs string
+	var tables, parts, langs, targets string
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds")
 	flag.IntVar(&o.rows, "rows", 0, "rows of a table, instead of each table's own number")
 	flag.IntVar(&o.rate, "rate", 200, "rows/s of the latency's load")
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
-	flag.StringVar(&tables, "tables", "orders,tiny,wide", "tables to measure")
-	flag.StringVar(&parts, "parts", "rates,latency", "what to measure: rates, latency, failover, sink, function, call; plugin: Debezium in Kafka Connect and in Millrace")
+	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
+	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
+	flag.StringVar(&parts, "parts", "rates,latency,sink,decoder",
+		"what to measure: rates, latency, sink, decoder, iceberg, failover, function, call; "+
+			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
 	flag.BoolVar(&o.alone, "alone", false, "measure Millrace only")
+	flag.StringVar(&o.against, "against", "", "rates, latency, sink: another millrace binary to compare with")
 	flag.StringVar(&o.format, "format", "canal-json", "what Millrace writes: canal-json, its default, or debezium-json as Debezium does")
 	flag.StringVar(&o.profile, "profile", "", "address for Millrace's profiles while it is measured")
 	flag.StringVar(&o.functionProfile, "function-profile", "", "function: address for the Go function's profiles")
@@ -42,6 +47,7 @@ func main() {
 	flag.StringVar(&o.doc, "doc", "", "write the table into this page, between its bench comments")
 	flag.Parse()
 	o.tables, o.parts, o.functions = strings.Split(tables, ","), strings.Split(parts, ","), strings.Split(langs, ",")
+	o.targets = strings.Split(targets, ",")
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	if err := run(ctx, o); err != nil {
@@ -62,7 +68,7 @@ func run(ctx context.Context, o options) (err error) {
 	}
 	top := strings.TrimSpace(string(root))
 	e := &env{scripts: filepath.Join(top, "internal/testkit/servers/servers"), bin: filepath.Join(top, "bin/millrace"), dir: dir, profile: o.profile}
-	if err := e.up(ctx, slices.ContainsFunc(o.parts, func(p string) bool { return p != "function" && p != "call" })); err != nil {
+	if err := e.up(ctx); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.down(context.WithoutCancel(ctx))) }()
@@ -72,7 +78,21 @@ func run(ctx context.Context, o options) (err error) {
 		}
 	}
 	if slices.Contains(o.parts, "sink") {
-		if err := sinks(ctx, e, o); err != nil {
+		results, err := sinks(ctx, e, o)
+		if err == nil {
+			err = show(o, "sinks", heading(ctx)+sinkTable(o, results))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if slices.Contains(o.parts, "decoder") {
+		if err := decoder(ctx, e, o); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(o.parts, "iceberg") {
+		if err := lake(ctx, e, o, top); err != nil {
 			return err
 		}
 	}
@@ -127,7 +147,7 @@ func (o options) shapes() []shape {
 // warmUp has the broker and the database do once what they will be measured with: a broker's first seconds are slow.
 func warmUp(ctx context.Context, e *env) error {
 	sh := shapes[0]
-	db, err := sh.create(ctx, e.dsn)
+	db, err := sh.create(ctx, e)
 	if err != nil {
 		return err
 	}
@@ -148,7 +168,7 @@ type variant struct {
 func one(ctx context.Context, e *env, o options, sh shape, round int) ([]result, error) {
 	ours := map[string]string{}
 	if o.format == "canal-json" {
-		ours = map[string]string{"connector.class": "mysql", "key.converter": "", "value.converter": "", "key.converter.schemas.enable": "", "value.converter.schemas.enable": ""}
+		ours = canalJSON
 	}
 	atLeastOnce := maps.Clone(ours)
 	atLeastOnce["exactly.once.support"] = "disabled"
@@ -157,6 +177,11 @@ func one(ctx context.Context, e *env, o options, sh shape, round int) ([]result,
 		{name: "Debezium", start: e.debezium},
 		{name: "Millrace again", start: e.millrace, extra: ours},
 		{name: "Millrace at least once", start: e.millrace, extra: atLeastOnce, once: true},
+	}
+	if o.against != "" {
+		other := *e
+		other.bin = o.against
+		all[2] = variant{name: "other build", start: other.millrace, extra: ours}
 	}
 	if o.alone {
 		all = slices.DeleteFunc(all, func(v variant) bool { return v.name == "Debezium" })
@@ -167,7 +192,7 @@ func one(ctx context.Context, e *env, o options, sh shape, round int) ([]result,
 	var out []result
 	for _, v := range all {
 		r := result{}
-		db, err := sh.create(ctx, e.dsn)
+		db, err := sh.create(ctx, e)
 		if err != nil {
 			return out, err
 		}

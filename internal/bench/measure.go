@@ -38,7 +38,7 @@ func rates(ctx context.Context, e *env, start func(context.Context) (*system, er
 	}
 	defer func() { err = errors.Join(err, s.stop()) }()
 	prefix := fmt.Sprintf("b%d", time.Now().UnixNano())
-	topic := prefix + "." + sh.database() + "." + sh.name
+	topic := sh.topic(prefix)
 	var have int
 	if err := db.QueryRowContext(ctx, "select count(*) from "+sh.name).Scan(&have); err != nil {
 		return r, err
@@ -120,7 +120,7 @@ func settle(ctx context.Context, e *env, topic string, db *sql.DB, sh shape) err
 	if err != nil {
 		return err
 	}
-	if _, err := db.ExecContext(ctx, "insert into "+sh.name+" ("+sh.insert+") select "+sh.values+" from seq_1_to_1, (select @base := 0) b"); err != nil {
+	if _, err := db.ExecContext(ctx, sh.inserting(sh.values, 0, 1)); err != nil {
 		return err
 	}
 	_, err = e.watch(ctx, topic, from, 1)
@@ -218,7 +218,7 @@ func latency(ctx context.Context, e *env, start func(context.Context) (*system, 
 	}
 	defer func() { err = errors.Join(err, s.stop()) }()
 	prefix := fmt.Sprintf("l%d", time.Now().UnixNano())
-	topic := prefix + "." + sh.database() + "." + sh.name
+	topic := sh.topic(prefix)
 	config := s.config(e, sh, prefix, extra)
 	config["snapshot.mode"] = "no_data"
 	if err := s.call(ctx, "POST", "/connectors", map[string]any{"name": prefix, "config": config}, 201); err != nil {
@@ -226,7 +226,7 @@ func latency(ctx context.Context, e *env, start func(context.Context) (*system, 
 	}
 	// The topic comes with the first row; rows from before the connector's start do not count.
 	for n := int64(0); n == 0; {
-		if _, err := db.ExecContext(ctx, "insert into "+sh.name+" ("+sh.insert+") select "+sh.values+" from seq_1_to_1, (select @base := 0) b"); err != nil {
+		if _, err := db.ExecContext(ctx, sh.inserting(sh.values, 0, 1)); err != nil {
 			return r, err
 		}
 		time.Sleep(200 * time.Millisecond)
@@ -252,7 +252,7 @@ func latency(ctx context.Context, e *env, start func(context.Context) (*system, 
 	var got []float64
 	ended := make(chan error, 1)
 	go func() { ended <- collect(read, c, total, &got) }()
-	insert := "insert into " + sh.name + " (" + sh.insert + ") select " + stamped(sh) + " from seq_1_to_1, (select @base := 0) b"
+	insert := sh.inserting(stamped(sh), 0, 1)
 	tick := time.NewTicker(time.Second / time.Duration(rate))
 	defer tick.Stop()
 	for range total {

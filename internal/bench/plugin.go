@@ -35,7 +35,7 @@ func plugins(ctx context.Context, e *env, o options) error {
 				all[0], all[1] = all[1], all[0]
 			}
 			for _, v := range all {
-				db, err := sh.create(ctx, e.dsn)
+				db, err := sh.create(ctx, e)
 				if err != nil {
 					return err
 				}

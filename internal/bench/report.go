@@ -22,11 +22,20 @@ type report struct {
 	Results []result `json:"results"`
 }
 
+func newReport(ctx context.Context, results []result) report {
+	out, _ := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty").Output()
+	commit := strings.TrimSpace(string(out))
+	return report{time.Now().UTC().Format(time.DateOnly), commit, runtime.Version(), runtime.NumCPU(), results}
+}
+
+// heading says when and on what a table was measured.
+func heading(ctx context.Context) string {
+	r := newReport(ctx, nil)
+	return fmt.Sprintf("%s, commit %s, %s, %d cores.\n\n", r.When, r.Commit, r.Go, r.Cores)
+}
+
 func write(ctx context.Context, o options, results []result) error {
-	commit, _ := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty").Output()
-	r := report{time.Now().UTC().Format(time.DateOnly), strings.TrimSpace(string(commit)), runtime.Version(), runtime.NumCPU(), results}
-	table := tableOf(r)
-	fmt.Fprintln(os.Stdout, table)
+	r := newReport(ctx, results)
 	if o.out != "" {
 		b, err := json.MarshalIndent(r, "", " ")
 		if err != nil {
@@ -36,6 +45,12 @@ func write(ctx context.Context, o options, results []result) error {
 			return err
 		}
 	}
+	return show(o, "bench", heading(ctx)+tableOf(r))
+}
+
+// show prints a table, and writes it into the page between the comments with its name.
+func show(o options, name, table string) error {
+	fmt.Fprintln(os.Stdout, table)
 	if o.doc == "" {
 		return nil
 	}
@@ -43,23 +58,49 @@ func write(ctx context.Context, o options, results []result) error {
 	if err != nil {
 		return err
 	}
+	begin, finish := "<!-- "+name+" -->", "<!-- /"+name+" -->"
 	head, rest, ok := strings.Cut(string(b), begin)
 	_, tail, ok2 := strings.Cut(rest, finish)
 	if !ok || !ok2 {
-		return errors.New(o.doc + " has no place for the table")
+		return errors.New(o.doc + " has no place for the table " + name)
 	}
 	return os.WriteFile(o.doc, []byte(head+begin+"\n"+table+finish+tail), 0o644)
 }
 
-const (
-	begin  = "<!-- bench -->"
-	finish = "<!-- /bench -->"
-)
+// sinkTable shows medians with their ranges. A share is the median of the rounds' own ratios to the loader.
+func sinkTable(o options, results []loaded) string {
+	var b strings.Builder
+	b.WriteString("| target | sink | new rows/s | of the loader | changed rows/s | of the loader | loader, rows/s |\n")
+	b.WriteString("|---|---|---|---|---|---|---|\n")
+	for _, target := range o.targets {
+		for _, system := range []string{"Millrace", "other build", "Debezium"} {
+			get := func(figure func(loaded) float64) (v []float64) {
+				for _, r := range results {
+					if r.Target == target && r.System == system {
+						v = append(v, figure(r))
+					}
+				}
+				slices.Sort(v)
+				return v
+			}
+			limits := get(func(r loaded) float64 { return r.Limit })
+			if len(limits) == 0 {
+				continue
+			}
+			fmt.Fprintf(&b, "| %s | %s | %s | %.0f %% | %s | %.0f %% | %s |\n", target, system,
+				spread(get(func(r loaded) float64 { return r.New })),
+				median(get(func(r loaded) float64 { return 100 * r.New / r.Limit })),
+				spread(get(func(r loaded) float64 { return r.Changed })),
+				median(get(func(r loaded) float64 { return 100 * r.Changed / r.Limit })), spread(limits))
+		}
+	}
+	return b.String()
+}
 
 // tableOf shows medians with the smallest and the largest of the rounds, and what Millrace's median is to Debezium's.
 func tableOf(r report) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s, commit %s, %s, %d cores.\n\n| table | figure | Debezium | Millrace | ratio | Millrace again |\n|---|---|---|---|---|---|\n", r.When, r.Commit, r.Go, r.Cores)
+	b.WriteString("| table | figure | Debezium | Millrace | ratio | Millrace again |\n|---|---|---|---|---|---|\n")
 	figures := []struct {
 		name string
 		of   func(result) float64

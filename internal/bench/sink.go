@@ -1,199 +1,283 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"context"
+	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// loaded are the figures of the sql sink into PostgreSQL in one round, rows a second, beside a loader that does nothing but COPY.
+// loaded are the figures of one sink and one target in one round. Rates are rows a second.
 type loaded struct {
-	Table string `json:"table"`
-	Round int    `json:"round"`
-	// Copy is the limit: the same rows, ready as text, by COPY into the same table, 10,000 in a transaction.
-	Copy float64 `json:"copy_rows_per_second"`
-	// New and Again are the sink's: from the topic into a table that lacks the rows, and into one that has them. Exactly once, upserts, one task.
-	New       float64 `json:"sink_new_rows_per_second"`
-	Again     float64 `json:"sink_again_rows_per_second"`
-	CPUPerRow float64 `json:"sink_cpu_microseconds_per_row"`
+	System string `json:"system"`
+	Target string `json:"target"`
+	Round  int    `json:"round"`
+	// Limit is the rate of the target's own loader, right after the sink's run.
+	Limit     float64 `json:"loader_rows_per_second"`
+	New       float64 `json:"new_rows_per_second"`
+	Changed   float64 `json:"changed_rows_per_second"`
+	CPUPerRow float64 `json:"cpu_microseconds_per_row"`
 }
 
-// sinks measures each table.
-func sinks(ctx context.Context, e *env, o options) error {
-	out, err := e.servers(ctx, "postgres", "up", "--instance", instance)
-	if err != nil {
-		return err
+// sinkUnderTest is a sink with its input, in the format that it reads best.
+type sinkUnderTest struct {
+	name   string
+	start  func(context.Context) (*system, error)
+	format map[string]string // settings of the source that writes the input
+	config map[string]string
+	// inserts is a topic with the table's rows, updates one with a change of each row.
+	inserts, updates string
+}
+
+// changedNote begins the column note of a changed row.
+const changedNote = "changed"
+
+// sinks measures the sql sink and Debezium's JDBC sink with the first table, on each target.
+func sinks(ctx context.Context, e *env, o options) (results []loaded, err error) {
+	sh := shapes[0]
+	if o.rows > 0 {
+		sh.rows = o.rows
 	}
-	defer func() { _, _ = e.servers(context.WithoutCancel(ctx), "postgres", "drop", "--instance", instance) }()
-	url := strings.TrimPrefix(out, "POSTGRES_URL=")
-	for _, sh := range o.shapes() {
-		if err := sinkOf(ctx, e, o, sh, url); err != nil {
-			return fmt.Errorf("sink, %s: %w", sh.name, err)
+	all := []*sinkUnderTest{{
+		name: "Millrace", start: e.millrace, format: canalJSON, config: map[string]string{"connector.class": "sql"},
+	}}
+	if !o.alone {
+		peer, err := jdbcSink(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, peer)
+	}
+	if o.against != "" {
+		other := *e
+		other.bin = o.against
+		all = append(all, &sinkUnderTest{
+			name: "other build", start: other.millrace, format: canalJSON, config: all[0].config,
+		})
+	}
+	var ids []int64
+	for _, k := range all {
+		if ids, err = k.prepare(ctx, e, sh); err != nil {
+			return nil, fmt.Errorf("input of %s: %w", k.name, err)
 		}
 	}
-	return nil
+	for _, kind := range o.targets {
+		t, err := e.target(ctx, kind, sh)
+		if err != nil {
+			return results, err
+		}
+		for round := 1; round <= o.rounds; round++ {
+			for _, k := range all {
+				r, err := k.measure(ctx, t, ids)
+				if err != nil {
+					return results, errors.Join(fmt.Errorf("%s into %s: %w", k.name, kind, err), t.db.Close())
+				}
+				r.Round = round
+				results = append(results, r)
+				b, _ := json.Marshal(r)
+				fmt.Fprintln(os.Stdout, string(b))
+			}
+			slices.Reverse(all)
+		}
+		if err := t.db.Close(); err != nil {
+			return results, err
+		}
+	}
+	return results, nil
 }
 
-// sinkOf fills a topic with the table's rows, and loads it round after round.
-func sinkOf(ctx context.Context, e *env, o options, sh shape, url string) (err error) {
-	db, err := sh.create(ctx, e.dsn)
+// jdbcSink is Debezium's sink in Kafka Connect. It needs schemas in its records.
+func jdbcSink(ctx context.Context, e *env) (*sinkUnderTest, error) {
+	out, err := e.servers(ctx, "plugins")
 	if err != nil {
-		return err
+		return nil, err
+	}
+	_, path, _ := strings.Cut(out, "\n")
+	const converter = "org.apache.kafka.connect.json.JsonConverter"
+	return &sinkUnderTest{
+		name:   "Debezium",
+		start:  func(ctx context.Context) (*system, error) { return e.connect(ctx, "--opt", "plugin.path="+path) },
+		format: map[string]string{"key.converter.schemas.enable": "true", "value.converter.schemas.enable": "true"},
+		config: map[string]string{
+			"connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector", "insert.mode": "upsert",
+			"primary.key.mode": "record_key", "batch.size": "5000", "consumer.override.max.poll.records": "5000",
+			"collection.name.format": shapes[0].name,
+			"key.converter":          converter, "key.converter.schemas.enable": "true",
+			"value.converter": converter, "value.converter.schemas.enable": "true",
+		},
+	}, nil
+}
+
+// prepare fills the sink's two topics from a new table, and returns the table's ids in the order of both.
+func (k *sinkUnderTest) prepare(ctx context.Context, e *env, sh shape) (ids []int64, err error) {
+	db, err := sh.create(ctx, e)
+	if err != nil {
+		return nil, err
 	}
 	defer db.Close()
-	var rows int
-	if err := db.QueryRowContext(ctx, "select count(*) from "+sh.name).Scan(&rows); err != nil {
-		return err
-	}
 	s, err := e.millrace(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, s.stop()) }()
-	prefix := fmt.Sprintf("k%d", time.Now().UnixNano())
-	topic := prefix + "." + sh.database() + "." + sh.name
-	config := s.config(e, sh, prefix, map[string]string{"connector.class": "mysql", "key.converter": "", "value.converter": "", "key.converter.schemas.enable": "", "value.converter.schemas.enable": ""})
-	if err := s.call(ctx, "POST", "/connectors", map[string]any{"name": prefix, "config": config}, 201); err != nil {
-		return err
+	name := fmt.Sprintf("k%d", time.Now().UnixNano())
+	k.inserts, k.updates = sh.topic(name), sh.topic(name+"u")
+	config := s.config(e, sh, name, k.format)
+	if err := s.call(ctx, "PUT", "/connectors/"+name+"/config", config, 201); err != nil {
+		return nil, err
 	}
-	next, err := e.committed(ctx, topic, rows)
-	if err != nil {
-		return err
+	if err := e.committed(ctx, k.inserts, sh.rows); err != nil {
+		return nil, err
 	}
-	if err := s.call(ctx, "DELETE", "/connectors/"+prefix, nil, 204); err != nil {
-		return err
+	// The connector keeps its offset, and routes what follows to the second topic.
+	maps.Copy(config, map[string]string{
+		"transforms": "route", "transforms.route.type": "org.apache.kafka.connect.transforms.RegexRouter",
+		"transforms.route.regex": ".*", "transforms.route.replacement": k.updates,
+	})
+	if err := s.call(ctx, "PUT", "/connectors/"+name+"/config", config, 200); err != nil {
+		return nil, err
 	}
-	time.Sleep(2 * time.Second)
-	pg, err := pgx.Connect(ctx, url)
-	if err != nil {
-		return err
+	time.Sleep(2 * time.Second) // for the task's restart; else the topic lacks rows, and committed says so
+	if ids, err = idsOf(ctx, db, sh.name); err != nil {
+		return nil, err
 	}
-	defer pg.Close(ctx)
-	for round := 1; round <= o.rounds; round++ {
-		r := loaded{Table: sh.name, Round: round}
-		if _, err := pg.Exec(ctx, "drop table if exists "+sh.name+"; drop table if exists limit_of_it; checkpoint"); err != nil {
-			return err
+	update := "update " + sh.name + " set note = concat('" + changedNote + " ', note) where id between ? and ?"
+	for part := range slices.Chunk(ids, 1000) {
+		if _, err := db.ExecContext(ctx, update, part[0], part[len(part)-1]); err != nil {
+			return nil, err
 		}
-		_, before, err := s.usage()
-		if err != nil {
-			return err
-		}
-		for i, figure := range []*float64{&r.New, &r.Again} {
-			name := fmt.Sprintf("%s-%d-%d", prefix, round, i)
-			if *figure, err = load(ctx, s, pg, name, topic, url, next); err != nil {
-				return err
-			}
-		}
-		_, after, err := s.usage()
-		if err != nil {
-			return err
-		}
-		r.CPUPerRow = float64((after - before).Microseconds()) / float64(2*rows)
-		var have int
-		if err := pg.QueryRow(ctx, "select count(*) from "+sh.name).Scan(&have); err != nil || have != rows {
-			return fmt.Errorf("the table has %d rows of %d: %w", have, rows, err)
-		}
-		if r.Copy, err = copyRate(ctx, pg, sh.name, rows); err != nil {
-			return err
-		}
-		b, _ := json.Marshal(r)
-		fmt.Fprintln(os.Stdout, string(b))
 	}
-	return nil
+	if err := e.committed(ctx, k.updates, sh.rows); err != nil {
+		return nil, err
+	}
+	return ids, s.call(ctx, "DELETE", "/connectors/"+name, nil, 204)
 }
 
-// committed waits until the topic holds that many committed records, and returns the offset behind the last.
-func (e *env) committed(ctx context.Context, topic string, rows int) (next int64, err error) {
+func idsOf(ctx context.Context, db *sql.DB, table string) (ids []int64, err error) {
+	rows, err := db.QueryContext(ctx, "select id from "+table+" order by id")
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var id int64
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		ids = append(ids, id)
+	}
+	return ids, rows.Err()
+}
+
+// committed waits until the topic holds that many committed records.
+func (e *env) committed(ctx context.Context, topic string, rows int) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	if _, err := e.watch(ctx, topic, 0, int64(rows)); err != nil {
-		return 0, err
+		return err
 	}
 	c := kafka.Config{Brokers: []string{e.brokers}, ClientID: "bench"}
 	a, err := kafka.NewAdmin(ctx, c)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer a.Close()
-	for n := 0; n < rows; time.Sleep(100 * time.Millisecond) {
+	for n := 0; n < rows && err == nil; time.Sleep(100 * time.Millisecond) {
 		n = 0
-		err := kafka.ReadToEnd(ctx, c, a, topic, nil, func(m kafka.Fetched) error {
-			n, next = n+1, m.Offset+1
-			return nil
-		})
-		if err != nil {
-			return 0, err
-		}
+		err = kafka.ReadToEnd(ctx, c, a, topic, nil, func(kafka.Fetched) error { n++; return nil })
 	}
-	return next, nil
+	return err
 }
 
-// load runs a sink until it has the records below an offset, and returns the rate of the last four fifths.
-func load(ctx context.Context, s *system, pg *pgx.Conn, name, topic, url string, last int64) (float64, error) {
-	config := map[string]string{"connector.class": "sql", "topics": topic, "connection.url": url}
+// measure loads both topics into an empty table, with a fresh process.
+func (k *sinkUnderTest) measure(ctx context.Context, t *target, ids []int64) (r loaded, err error) {
+	r = loaded{System: k.name, Target: t.kind}
+	if err := t.empty(ctx, t.table); err != nil {
+		return r, err
+	}
+	s, err := k.start(ctx)
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, s.stop()) }()
+	_, before, err := s.usage()
+	if err != nil {
+		return r, err
+	}
+	if r.New, err = k.load(ctx, s, t, k.inserts, "true", ids); err != nil {
+		return r, fmt.Errorf("new rows: %w", err)
+	}
+	if r.Changed, err = k.load(ctx, s, t, k.updates, "note like '"+changedNote+"%'", ids); err != nil {
+		return r, fmt.Errorf("changed rows: %w", err)
+	}
+	_, after, err := s.usage()
+	if err != nil {
+		return r, err
+	}
+	r.CPUPerRow = float64((after - before).Microseconds()) / float64(2*len(ids))
+	r.Limit, err = t.limit(ctx)
+	return r, err
+}
+
+// load runs the sink until the condition holds for all rows, and returns the rate of about the last four fifths.
+func (k *sinkUnderTest) load(
+	ctx context.Context, s *system, t *target, topic, condition string, ids []int64,
+) (float64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
+	defer cancel()
+	name := fmt.Sprintf("s%d", time.Now().UnixNano())
+	config := map[string]string{
+		"topics": topic, "connection.url": t.jdbc, "connection.username": "cdc", "connection.password": "cdc",
+		"table.name.format": t.table,
+	}
+	maps.Copy(config, k.config)
 	if err := s.call(ctx, "POST", "/connectors", map[string]any{"name": name, "config": config}, 201); err != nil {
 		return 0, err
 	}
-	var began time.Time
-	var at int64
-	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(5 * time.Millisecond) {
-		var next int64
-		err := pg.QueryRow(ctx, "select coalesce(max(next_offset), 0) from millrace_offsets where connector=$1", name).Scan(&next)
-		switch {
-		case err != nil && !strings.Contains(err.Error(), "42P01"): // the table is not there yet
-			return 0, err
-		case began.IsZero() && next >= last/5:
-			began, at = time.Now(), next
-		case next >= last:
-			took := time.Since(began)
-			return float64(next-at) / max(took.Seconds(), 1e-9), s.call(ctx, "DELETE", "/connectors/"+name, nil, 204)
-		case time.Now().After(deadline):
-			return 0, fmt.Errorf("the sink is at offset %d of %d", next, last)
-		}
+	count := func(from, to int) (n int, err error) {
+		const query = "select count(*) from %s where id between %d and %d and %s"
+		err = t.db.QueryRowContext(ctx, fmt.Sprintf(query, t.table, ids[from], ids[to], condition)).Scan(&n)
+		return n, err
 	}
-}
-
-// copyRate loads the table's rows into another one like it.
-func copyRate(ctx context.Context, pg *pgx.Conn, table string, rows int) (float64, error) {
-	var text bytes.Buffer
-	if _, err := pg.PgConn().CopyTo(ctx, &text, "copy "+table+" to stdout"); err != nil {
-		return 0, err
-	}
-	if _, err := pg.Exec(ctx, "create table limit_of_it (like "+table+" including all); checkpoint"); err != nil {
-		return 0, err
-	}
-	var batches []string
-	lines := bufio.NewReader(&text)
-	for end := false; !end; {
-		var b strings.Builder
-		for range 10_000 {
-			line, err := lines.ReadString('\n')
-			if errors.Is(err, io.EOF) {
-				end = true
-				break
+	await := func(row int) error {
+		for polls := 1; ; polls++ {
+			if n, err := count(row, row); err != nil || n == 1 {
+				return err
 			}
-			b.WriteString(line)
+			if polls%500 == 0 {
+				if err := s.failure(ctx, name); err != nil {
+					return err
+				}
+			}
+			time.Sleep(5 * time.Millisecond)
 		}
-		if b.Len() > 0 {
-			batches = append(batches, b.String())
-		}
+	}
+	fifth, last := len(ids)/5, len(ids)-1
+	if err := await(fifth); err != nil {
+		return 0, err
 	}
 	began := time.Now()
-	for _, b := range batches { // each is a transaction
-		if _, err := pg.PgConn().CopyFrom(ctx, strings.NewReader(b), "copy limit_of_it from stdin"); err != nil {
-			return 0, err
-		}
+	ahead, err := count(fifth, 2*fifth) // the rest of that row's batch
+	if err == nil {
+		err = await(last)
 	}
-	return float64(rows) / time.Since(began).Seconds(), nil
+	took := time.Since(began)
+	if err != nil {
+		return 0, err
+	}
+	if n, err := count(0, last); err != nil || n != len(ids) {
+		return 0, errors.Join(fmt.Errorf("the table has %d rows of %d", n, len(ids)), err)
+	}
+	if ahead > fifth {
+		return 0, errors.New("the table has too few rows to measure this sink")
+	}
+	return float64(len(ids)-fifth-ahead) / took.Seconds(), s.call(ctx, "DELETE", "/connectors/"+name, nil, 204)
 }

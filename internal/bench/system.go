@@ -7,15 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	_ "github.com/go-sql-driver/mysql" // the driver of the tables
 
 	"github.com/millrace/millrace/internal/testkit/fleet"
 )
@@ -30,7 +30,7 @@ type system struct {
 
 // env is what both systems share.
 type env struct {
-	dsn, addr string // of MariaDB
+	databases map[string]server // by kind
 	brokers   string
 	scripts   string // the servers script
 	bin       string // the millrace binary
@@ -55,34 +55,27 @@ func (e *env) servers(ctx context.Context, args ...string) (string, error) {
 	return strings.TrimSpace(stdout.String()), nil
 }
 
-// up starts the broker, and the database if something needs it.
-func (e *env) up(ctx context.Context, database bool) error {
-	if database {
-		out, err := e.servers(ctx, "mariadb", "up", "--instance", instance, "--opt", "innodb_buffer_pool_size=1G",
-			"--opt", "net_write_timeout=3600") // a busy machine reads slowly
-		if err != nil {
-			return err
-		}
-		e.dsn = strings.TrimPrefix(out, "MARIADB_DSN=")
-		_, rest, _ := strings.Cut(e.dsn, "tcp(")
-		e.addr, _, _ = strings.Cut(rest, ")")
-	}
+// up starts the broker. Databases start when something needs them.
+func (e *env) up(ctx context.Context) error {
 	out, err := e.servers(ctx, "kafka", "up", "--instance", instance)
-	e.brokers = strings.TrimPrefix(out, "KAFKA_BROKERS=")
+	e.brokers, e.databases = strings.TrimPrefix(out, "KAFKA_BROKERS="), map[string]server{}
 	return err
 }
 
 func (e *env) down(ctx context.Context) error {
 	var all []error
-	for _, kind := range []string{"connect", "kafka", "mariadb"} {
+	for _, kind := range slices.AppendSeq([]string{"connect", "kafka"}, maps.Keys(e.databases)) {
 		_, err := e.servers(ctx, kind, "drop", "--instance", instance)
 		all = append(all, err)
 	}
 	return errors.Join(all...)
 }
 
-func (e *env) debezium(ctx context.Context) (*system, error) {
-	url, err := e.servers(ctx, "connect", "up", "--instance", instance)
+func (e *env) debezium(ctx context.Context) (*system, error) { return e.connect(ctx) }
+
+// connect starts a worker of Kafka Connect.
+func (e *env) connect(ctx context.Context, options ...string) (*system, error) {
+	url, err := e.servers(ctx, append([]string{"connect", "up", "--instance", instance}, options...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -128,12 +121,12 @@ func (e *env) node(ctx context.Context, args ...string) (*system, error) {
 
 // config of the connector: the same for both but for what only one of them knows.
 func (s *system) config(e *env, sh shape, prefix string, extra map[string]string) map[string]string {
-	host, port, _ := strings.Cut(e.addr, ":")
+	host, port, _ := strings.Cut(e.databases[sh.server()].addr, ":")
 	c := map[string]string{
 		"connector.class": "io.debezium.connector.mariadb.MariaDbConnector", "tasks.max": "1",
 		"database.hostname": host, "database.port": port, "database.user": "cdc", "database.password": "cdc",
 		"database.server.id": strconv.FormatInt(time.Now().UnixNano()%1_000_000+1000, 10), "topic.prefix": prefix,
-		"database.include.list": sh.database(), "table.include.list": sh.database() + "." + sh.name, "include.schema.changes": "false",
+		"database.include.list": sh.database(), "table.include.list": sh.qualified(), "include.schema.changes": "false",
 		"key.converter": "org.apache.kafka.connect.json.JsonConverter", "value.converter": "org.apache.kafka.connect.json.JsonConverter",
 		"key.converter.schemas.enable": "false", "value.converter.schemas.enable": "false",
 		"topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
@@ -144,13 +137,52 @@ func (s *system) config(e *env, sh shape, prefix string, extra map[string]string
 		c["database.ssl.mode"] = "disable"
 		c["max.batch.size"], c["max.queue.size"] = "8192", "32768"
 	}
+	if sh.server() == postgres {
+		maps.DeleteFunc(c, func(key, _ string) bool {
+			return strings.HasPrefix(key, "schema.history.") || slices.Contains(onlyMySQL, key)
+		})
+		c["connector.class"] = "io.debezium.connector.postgresql.PostgresConnector"
+		c["database.dbname"], c["slot.name"], c["plugin.name"] = sh.database(), prefix, "pgoutput"
+	}
 	for k, v := range extra {
 		c[k] = v
 		if v == "" {
 			delete(c, k)
 		}
 	}
+	if c["connector.class"] == builtIn {
+		c["connector.class"] = map[string]string{mariadb: "mysql", postgres: "postgres"}[sh.server()]
+	}
 	return c
+}
+
+var onlyMySQL = []string{"database.server.id", "database.include.list", "database.ssl.mode", "include.schema.changes"}
+
+// builtIn stands for the class of Millrace's own connector for the table's server.
+const builtIn = "built in"
+
+// canalJSON are the settings that give a source Millrace's defaults.
+var canalJSON = map[string]string{
+	"connector.class": builtIn, "key.converter": "", "value.converter": "",
+	"key.converter.schemas.enable": "", "value.converter.schemas.enable": "",
+}
+
+// failure returns the error of a connector's failed task, if there is one.
+func (s *system) failure(ctx context.Context, connector string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/connectors/"+connector+"/status", nil)
+	if err != nil {
+		return err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	status, err := io.ReadAll(resp.Body)
+	if bytes.Contains(status, []byte(`"FAILED"`)) {
+		return fmt.Errorf("%s: the connector has failed: %s", s.name, status)
+	}
+	return err
 }
 
 // call does a REST request; want is the status that is right.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 // shape is a table to measure with. Its column note is free for the latency's clock.
 type shape struct {
 	name    string
+	kind    string // of the server; empty: MariaDB
 	columns string
 	insert  string // columns of the generator
 	values  string // expressions over seq (1…1000) and @base
@@ -35,6 +37,20 @@ var shapes = []shape{
 		insert:  "v, note", values: "seq * 7, concat('n', @base+seq)",
 	},
 	wide(),
+	ordersInPostgres,
+}
+
+var ordersInPostgres = shape{
+	name: "postgres", kind: postgres, rows: 300_000,
+	columns: `id bigserial primary key, customer_id int not null, sku varchar(32) not null, qty int not null,
+		price decimal(12,2) not null, status varchar(8) not null, note varchar(200), created_at timestamp not null,
+		updated_at timestamptz(3) not null default now(), payload json, flag smallint not null, weight float8`,
+	insert: "customer_id, sku, qty, price, status, note, created_at, payload, flag, weight",
+	values: `seq % 10007, concat('SKU-', lpad((seq % 5003)::text, 8, '0')), seq % 17 + 1, (seq % 100000)/100.0,
+		(array['new','paid','shipped','done'])[1 + seq % 4],
+		concat('note number ', @base+seq, ' some text that is of medium length'),
+		timestamp '2026-01-01' + (@base+seq) * interval '1 second',
+		json_build_object('a', @base+seq, 'b', concat('x', @base+seq)), seq % 2, (@base+seq)/3.0`,
 }
 
 // wide has 50 columns of the usual kinds.
@@ -49,45 +65,51 @@ func wide() shape {
 	return s
 }
 
+// inserting is the statement that inserts n rows with these values, numbered from base+1.
+func (s shape) inserting(values string, base, n int) string {
+	numbers := fmt.Sprintf("seq_1_to_%d", n)
+	if s.server() == postgres {
+		numbers = fmt.Sprintf("generate_series(1, %d) seq", n)
+	}
+	values = strings.ReplaceAll(values, "@base", strconv.Itoa(base))
+	return "insert into " + s.name + " (" + s.insert + ") select " + values + " from " + numbers
+}
+
 // fill appends rows, a thousand in a transaction.
 func (s shape) fill(ctx context.Context, db *sql.DB, rows int) error {
-	c, err := db.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	insert := "insert into " + s.name + " (" + s.insert + ") select " + s.values + " from seq_1_to_1000"
 	for done := 0; done < rows; done += 1000 {
-		if _, err := c.ExecContext(ctx, fmt.Sprintf("set @base = %d", done)); err != nil {
+		if err := execute(ctx, db, s.inserting(s.values, done, 1000)); err != nil {
 			return err
-		}
-		if _, err := c.ExecContext(ctx, insert); err != nil {
-			return fmt.Errorf("fill %s: %w", s.name, err)
 		}
 	}
 	return nil
 }
 
 // create makes the table anew with its rows, in a database of its own so that neither system has to read other tables.
-func (s shape) create(ctx context.Context, dsn string) (*sql.DB, error) {
-	admin, err := sql.Open("mysql", dsn)
+func (s shape) create(ctx context.Context, e *env) (*sql.DB, error) {
+	server, err := e.database(ctx, s.server())
 	if err != nil {
 		return nil, err
 	}
-	defer admin.Close()
-	for _, q := range []string{
-		"drop database if exists " + s.database(), "create database " + s.database(),
-		"create table " + s.database() + "." + s.name + " (" + s.columns + ")",
-	} {
-		if _, err := admin.ExecContext(ctx, q); err != nil {
-			return nil, fmt.Errorf("%s: %w", strings.SplitN(q, "(", 2)[0], err)
-		}
-	}
-	db, err := sql.Open("mysql", dsn+s.database())
+	db, err := server.create(ctx, s.database())
 	if err != nil {
 		return nil, err
+	}
+	if err := execute(ctx, db, "create table "+s.name+" ("+s.columns+")"); err != nil {
+		return db, err
 	}
 	return db, s.fill(ctx, db, s.rows)
 }
 
+func (s shape) server() string   { return cmp.Or(s.kind, mariadb) }
 func (s shape) database() string { return "bench_" + s.name }
+
+// qualified is the table's name in filters and topics.
+func (s shape) qualified() string {
+	if s.server() == postgres {
+		return "public." + s.name
+	}
+	return s.database() + "." + s.name
+}
+
+func (s shape) topic(prefix string) string { return prefix + "." + s.qualified() }

@@ -48,6 +48,20 @@ func written(ctx context.Context, t *testing.T, n int) (kafka.Config, *kafka.Adm
 			}
 		}
 	}
+	// Kafka writes the markers a moment after the commit. Until then, pages lack the last transaction.
+	testkit.Eventually(t, 30*time.Second, "the markers of the last transaction", func() error {
+		written, err := a.ListOffsets(ctx, topic, kafka.Latest)
+		if err != nil {
+			return err
+		}
+		committed, err := a.CommittedEnds(ctx, topic)
+		for tp, end := range written {
+			if err == nil && committed[tp] < end {
+				err = fmt.Errorf("committed up to %v of %v", committed, written)
+			}
+		}
+		return err
+	})
 	return k, a, topic
 }
 
@@ -137,14 +151,7 @@ func TestEmptyTopics(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	k, a, topic := written(ctx, t, 12)
-	// Of 12 records, 8 are in partition 1, in 4 transactions. Kafka writes the last marker a moment after the commit.
-	testkit.Eventually(t, 10*time.Second, "the marker of the last transaction", func() error {
-		end, err := a.CommittedEnds(ctx, topic)
-		if err == nil && end[kafka.TopicPartition{Topic: topic, Partition: 1}] != 12 {
-			err = fmt.Errorf("%v", end)
-		}
-		return err
-	})
+	// Of 12 records, 8 are in partition 1, in 4 transactions.
 	// One partition never had a record, one holds nothing any more, and one only a marker.
 	before := map[int32]int64{0: 8, 1: 11}
 	if err := a.DeleteRecords(ctx, topic, before); err != nil {

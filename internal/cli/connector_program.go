@@ -102,7 +102,7 @@ func connectorTestCommand(c *client) *cobra.Command {
 				return err
 			}
 			if !kept {
-				return errors.New("the program breaks the connector contract")
+				return errors.New("the program or its --config fails the checks marked BROKEN")
 			}
 			return nil
 		},

@@ -30,7 +30,7 @@ func TestNewConnectorIsRight(t *testing.T) {
 					cmd := exec.CommandContext(t.Context(), name, args...)
 					cmd.Dir = dir
 					cmd.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(dir, "millrace-sdk/src"),
-						"PYTHONDONTWRITEBYTECODE=1", "GOFLAGS=-mod=mod", "GOWORK=off")
+						"PYTHONDONTWRITEBYTECODE=1", "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GOWORK=off")
 					if out, err := cmd.CombinedOutput(); err != nil {
 						t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 					}

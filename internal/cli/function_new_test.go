@@ -29,7 +29,7 @@ func TestNewFunctionIsRight(t *testing.T) {
 				cmd := exec.CommandContext(t.Context(), name, args...)
 				cmd.Dir = dir
 				cmd.Env = append(os.Environ(), "PYTHONPATH="+filepath.Join(dir, "millrace-sdk/src"),
-					"PYTHONDONTWRITEBYTECODE=1", "GOFLAGS=-mod=mod", "GOWORK=off", "NODE_TEST_CONTEXT=")
+					"PYTHONDONTWRITEBYTECODE=1", "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"), "GOWORK=off", "NODE_TEST_CONTEXT=")
 				if out, err := cmd.CombinedOutput(); err != nil {
 					t.Fatalf("%s %v: %v\n%s", name, args, err, out)
 				}

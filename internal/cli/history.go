@@ -17,7 +17,10 @@ func (c *client) history() *cobra.Command {
 	var q api.ChangesQuery
 	cmd := &cobra.Command{
 		Use: "history", Short: "Show who changed what and when", Args: cobra.NoArgs,
-		Long: "Show the changes that users made by REST, the console or this command line, with the changed\nkeys. The newest change is the last one. Secrets are hidden. The cluster keeps the latest\n2,000 changes, or fewer if their configs are large. `millrace cluster undo` undoes a change.",
+		Long: "Show the changes that users made by REST, the console or this command line, with the changed\n" +
+			"keys. The newest change is the last one. Secrets are hidden. The cluster keeps the latest\n" +
+			"2,000 changes, or fewer if their configs are large; the topic __millrace-history also has\n" +
+			"older ones. `millrace cluster undo` undoes a change.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			list, err := c.api().Changes(cmd.Context(), q)
 			if err != nil {

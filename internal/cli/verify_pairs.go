@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/clickhousesink"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink"
@@ -56,7 +57,11 @@ type end struct {
 	connector string // empty: a URL was given
 	v         configdef.Values
 	tables    *connectors.Tables
-	db        *sqlsink.Database
+	// db is nil for ClickHouse. at is the database as a place without a table. Its Schema is the one
+	// of tables that name none.
+	db    *sqlsink.Database
+	at    verify.Place
+	close func() error
 	// catalog is the database as the connector's records name it beside the schema; Canal's messages have no room for it.
 	catalog string
 }
@@ -85,14 +90,34 @@ func (c *pairing) endOf(ctx context.Context, given string, kind connectors.Kind)
 			return nil, fault.New(fault.Invalid, "connector %s: %v", given, err)
 		}
 	}
-	var err error
-	if e.db, err = sqlsink.Open(ctx, e.tables.Database); err != nil {
+	if err := e.connect(ctx, kind); err != nil {
 		return nil, fault.New(fault.Unavailable, "--%s: %v", kind, err)
 	}
-	if e.db.Postgres && converter != "canal-json" {
+	if e.at.Postgres && converter != "canal-json" {
 		e.catalog = e.db.Name
 	}
 	return e, nil
+}
+
+// connect opens the database. Only a copy can be in ClickHouse.
+func (e *end) connect(ctx context.Context, kind connectors.Kind) (err error) {
+	if kind == connectors.KindSink && strings.HasPrefix(e.tables.Database.URL, clickhousesink.Scheme+"://") {
+		db, err := clickhousesink.Open(ctx, e.tables.Database)
+		if err != nil {
+			return err
+		}
+		e.close, e.at = db.Close, verify.Place{Server: db.Server, Schema: db.Name}
+		e.at.ClickHouse = &verify.ClickHouse{Query: db.Query, Version: db.VersionColumn, Deleted: db.DeletedColumn}
+		return nil
+	}
+	if e.db, err = sqlsink.Open(ctx, e.tables.Database); err != nil {
+		return err
+	}
+	e.close, e.at = e.db.Close, verify.Place{DB: e.db.DB, Postgres: e.db.Postgres, Server: e.db.Server}
+	if !e.db.Postgres {
+		e.at.Schema = e.db.Name
+	}
+	return nil
 }
 
 // tablePairs finds the tables to compare. closeAll closes what they use.
@@ -117,12 +142,12 @@ func (c *pairing) tablePairs(ctx context.Context, f *tableFlags, names []string)
 	if err != nil {
 		return nil, nil, err
 	}
-	open = append(open, src.db.Close)
+	open = append(open, src.close)
 	dst, err := c.endOf(ctx, f.sink, connectors.KindSink)
 	if err != nil {
 		return nil, nil, err
 	}
-	open = append(open, dst.db.Close)
+	open = append(open, dst.close)
 	if f.repair && (src.connector == "" || dst.connector == "" || !dst.tables.Repairs) {
 		return nil, nil, fault.New(fault.Invalid, "--repair sends rows through the pipeline again: --source and --sink must be connectors, and the sink must have insert.mode=upsert")
 	}
@@ -181,13 +206,9 @@ func matchTables(ctx context.Context, src, dst *end, sinkTable string, names []s
 		return nil, fault.New(fault.Invalid, "--sink-table needs exactly one table, but the comparison has %d", len(list))
 	}
 	for _, t := range list {
-		if !src.db.Postgres && t[0] == "" {
-			t[0] = src.db.Name
-		}
-		p := &tablePair{
-			source: verify.Place{DB: src.db.DB, Postgres: src.db.Postgres, Server: src.db.Server, Schema: t[0], Table: t[1]},
-			copy:   verify.Place{DB: dst.db.DB, Postgres: dst.db.Postgres, Server: dst.db.Server, Table: t[1]}, zeroNull: dst.tables.ZeroNull,
-		}
+		t[0] = cmp.Or(t[0], src.at.Schema)
+		p := &tablePair{source: src.at, copy: dst.at, zeroNull: dst.tables.ZeroNull}
+		p.source.Schema, p.source.Table, p.copy.Table = t[0], t[1], t[1]
 		if src.connector != "" {
 			p.captures = func(column string) bool { return src.tables.Captures(t[0], t[1], column) }
 		}
@@ -205,9 +226,7 @@ func matchTables(ctx context.Context, src, dst *end, sinkTable string, names []s
 			}
 			p.copy.Schema, p.copy.Table = dst.tables.Target(&record.Table{Catalog: src.catalog, Database: t[0], Name: t[1]}, topic)
 		}
-		if !dst.db.Postgres && p.copy.Schema == "" {
-			p.copy.Schema = dst.db.Name
-		}
+		p.copy.Schema = cmp.Or(p.copy.Schema, dst.at.Schema)
 		pairs = append(pairs, p)
 	}
 	return pairs, nil
@@ -342,9 +361,7 @@ func (e *end) leads(topic string, to verify.Place) bool {
 		from.Database = parts[len(parts)-2]
 	}
 	schema, table := e.tables.Target(from, topic)
-	if !e.db.Postgres && schema == "" {
-		schema = e.db.Name
-	}
+	schema = cmp.Or(schema, e.at.Schema)
 	return table == to.Table && (schema == to.Schema || schema == "" || to.Schema == "")
 }
 

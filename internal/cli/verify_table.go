@@ -34,7 +34,18 @@ func verifyTableCommand(c *client) *cobra.Command {
 	f := &tableFlags{}
 	cmd := &cobra.Command{
 		Use: "table --source NAME --sink NAME [TABLE…]", Short: "Compare tables with their copies in another database",
-		Long: "Compare tables of MySQL, MariaDB or PostgreSQL with their copies, while both change.\n--source and --sink are connectors, or URLs: mysql://user:password@host:port/database,\npostgres://user:password@host:port/database. For a connector, the command takes the\ndatabase from its config and resolves references to secrets on this machine. If a row\ndiffers, the command reads it again until the change has had time to arrive. It sends both\ndatabases only short statements without locks. Exit code: 1 if there are differences; the\ncommand lists them.\n\n  millrace verify table --source shop --sink warehouse\n  millrace verify table --source mysql://cdc@db/shop --sink postgres://loader@wh/copies \\\n    orders customers",
+		Long: `Compare tables of MySQL, MariaDB or PostgreSQL with their copies, while both change.
+--source and --sink are connectors, or URLs: mysql://user:password@host:port/database,
+postgres://user:password@host:port/database. A copy can also be in ClickHouse:
+clickhouse://user:password@host:port/database, with ?ssl=false for a port without TLS.
+For a connector, the command takes the database from its config and resolves references to
+secrets on this machine. If a row differs, the command reads it again until the change has
+had time to arrive. It sends both databases only short statements without locks. Exit code:
+1 if there are differences; the command lists them.
+
+  millrace verify table --source shop --sink warehouse
+  millrace verify table --source mysql://cdc@db/shop --sink postgres://loader@wh/copies \
+    orders customers`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()

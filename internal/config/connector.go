@@ -42,6 +42,7 @@ const (
 	PlacementLabels     = "placement.labels"
 	TasksWeight         = "tasks.weight"
 	Linger              = "linger.ms"
+	TasksMaxEnforce     = "tasks.max.enforce"
 	BatchMaxRecords     = "batch.max.records"
 	MaxBytesInFlight    = "max.bytes.in.flight"
 	MaxRecordsPerSecond = "max.records.per.second"
@@ -109,12 +110,13 @@ func common() []configdef.Key {
 		},
 		{Name: "header.converter.", Type: configdef.String, Prefix: true, Importance: configdef.Low, Group: "Common", Doc: "Settings of the header converter json: schemas.enable (default true for the class name JsonConverter, else false), decimal.format and replace.null.with.default."},
 		{
-			Name: "config.action.reload", Type: configdef.String, Default: "restart", OneOf: []string{"none", "restart"}, Importance: configdef.Low, Group: "Common", Hidden: true,
-			Doc: "Accepted for existing configs. A task always resolves references to secrets when it starts.",
+			Name: ActionReload, Type: configdef.String, Default: "restart", OneOf: []string{"none", "restart"},
+			Importance: configdef.Low, Group: "Common", Hidden: true,
+			Doc: "Whether the connector restarts when a secret of a plugin's config provider expires and has a new value.",
 		},
 		{
-			Name: "tasks.max.enforce", Type: configdef.Boolean, Default: "true", Importance: configdef.Low, Group: "Common", Hidden: true,
-			Doc: "Accepted for existing configs. The limit always applies.",
+			Name: TasksMaxEnforce, Type: configdef.Boolean, Default: "true", Importance: configdef.Low, Group: "Common",
+			Hidden: true, Doc: "Whether a connector fails if it plans more tasks than tasks.max.",
 		},
 		{
 			Name: "connector.plugin.version", Type: configdef.String, Default: "", Importance: configdef.Low,

@@ -1,27 +1,25 @@
 package config
 
 import (
-	"fmt"
-	"slices"
-	"strings"
+	"context"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/smt"
 )
 
-// ExplainPluginClasses rewrites the problems that call a converter, transform or predicate unknown although a Java
-// plugin has it. why says why Java cannot run it in this config, and what to do.
-func ExplainPluginClasses(problems []configdef.Problem, why string) []configdef.Problem {
-	for i, p := range problems {
-		if !strings.Contains(p.Message, ": unknown c") { // class, converter
-			continue
-		}
-		if slices.ContainsFunc(connectors.Parts(), func(part connectors.Part) bool {
-			return part.Class == p.Value || strings.HasSuffix(part.Class, "."+p.Value)
-		}) {
-			problems[i].Message = fmt.Sprintf(
-				"Invalid value %s for configuration %s: the class is in a Java plugin, but %s", p.Value, p.Key, why)
-		}
+// partsLimit is how long CheckParts may take. It may have to start Java.
+const partsLimit = 2 * time.Minute
+
+// CheckParts has the plugins check the settings of their converters, transforms and predicates in a config. It starts
+// nothing for a config without such classes.
+func CheckParts(ctx context.Context, p *connectors.Plugin, given map[string]string) []configdef.Problem {
+	if p.Converts || p.Kind == connectors.KindTransform || len(connectors.Parts()) == 0 {
+		return nil
 	}
-	return problems
+	ctx, cancel := context.WithTimeout(ctx, partsLimit)
+	defer cancel()
+	resolved, _ := Resolve(given) // Inspect reports these problems
+	return NewRedactor(given).dynamic(smt.CheckPlugins(ctx, resolved, p.Kind == connectors.KindSource))
 }

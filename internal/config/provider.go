@@ -10,8 +10,9 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
-// Provider returns the secret of a reference ${name:path:key}. It may block, but must have a time limit.
-type Provider func(path, key string) (string, error)
+// Provider returns the secret of a reference ${name:path:key}, and its lifetime; 0: it does not expire. It may block,
+// but must have a time limit.
+type Provider func(path, key string) (value string, ttl time.Duration, err error)
 
 const (
 	// providedFor is how long a provider's answer counts. One start of a task resolves its config several times.
@@ -31,6 +32,7 @@ type answer struct {
 	value string
 	err   error
 	at    time.Time
+	ttl   time.Duration
 }
 
 var providers sync.Map // name → *provided
@@ -57,10 +59,10 @@ func (p *provided) last(path, key string) answer {
 // get returns a secret, and asks the provider unless it has just answered.
 func (p *provided) get(path, key string) (string, error) {
 	a := p.last(path, key)
-	if time.Since(a.at) < providedFor {
+	if age := time.Since(a.at); age < providedFor && (a.ttl == 0 || age < a.ttl) {
 		return a.value, a.err
 	}
-	a.value, a.err = p.ask(path, key)
+	a.value, a.ttl, a.err = p.ask(path, key)
 	a.at = time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

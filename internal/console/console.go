@@ -19,8 +19,8 @@ import (
 //go:embed dist web/src/index.html web/src/icon.svg
 var built embed.FS
 
-// policy lets the pages load nothing from elsewhere, and no other page show them.
-const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'; object-src 'none'"
+// policy lets the pages load nothing from elsewhere, and no other page show them. It ends with the list of ancestors.
+const policy = "default-src 'self'; base-uri 'none'; form-action 'none'; object-src 'none'; frame-ancestors 'self'"
 
 // file is one file of the console, ready to be sent.
 type file struct {
@@ -50,7 +50,8 @@ var files = sync.OnceValue(func() map[string]file {
 })
 
 // Serve sends a file of the console; an empty name is its page. It reports whether there is such a file.
-func Serve(w http.ResponseWriter, r *http.Request, name string) bool {
+// Pages of the origins in framers may show the console in a frame.
+func Serve(w http.ResponseWriter, r *http.Request, name string, framers ...string) bool {
 	if name == "" {
 		name = "index.html"
 	}
@@ -59,7 +60,10 @@ func Serve(w http.ResponseWriter, r *http.Request, name string) bool {
 		return false
 	}
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", strings.Join(append([]string{policy}, framers...), " "))
+	if len(framers) > 0 {
+		h.Del("X-Frame-Options") // it cannot name origins
+	}
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cache-Control", "no-cache") // ask each time: after an upgrade the page and its script must fit

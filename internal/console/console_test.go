@@ -31,7 +31,8 @@ func TestPageIsWhole(t *testing.T) {
 			t.Errorf("%s is empty or has no type", m[1])
 		}
 	}
-	if Serve(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil), "../go.mod") {
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
+	if Serve(httptest.NewRecorder(), r, "../go.mod") {
 		t.Error("a file outside is served")
 	}
 }

@@ -37,15 +37,18 @@ func NewBridge() *Bridge {
 // FromPlugin replaces the bytes that a plugin has written for a record's key and value by their values.
 func (b *Bridge) FromPlugin(r *record.Record) (err error) {
 	key, _ := r.Key.([]byte)
-	if r.Key, err = b.dec.connectJSON(&bridged, key); err != nil {
+	if r.Key, err = b.Read(key); err != nil {
 		return fmt.Errorf("the plugin's key: %w", err)
 	}
 	value, _ := r.Value.([]byte)
-	if r.Value, err = b.dec.connectJSON(&bridged, value); err != nil {
+	if r.Value, err = b.Read(value); err != nil {
 		return fmt.Errorf("the plugin's value: %w", err)
 	}
 	return nil
 }
+
+// Read returns the value of bytes that a plugin has written.
+func (b *Bridge) Read(data []byte) (any, error) { return b.dec.connectJSON(&bridged, data) }
 
 // ToPlugin replaces a record's key and value by the bytes that a plugin reads. A change event becomes Debezium's
 // envelope.
@@ -59,8 +62,17 @@ func (b *Bridge) ToPlugin(r *record.Record) (err error) {
 	return nil
 }
 
-// write returns the bytes of a key or value, or nil for null.
-func (b *Bridge) write(topic string, v any) (_ any, err error) {
+// write is Write for a record's field, in which null must be a plain nil.
+func (b *Bridge) write(topic string, v any) (any, error) {
+	out, err := b.Write(topic, v)
+	if out == nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// Write returns the bytes that a plugin reads of a key or value, or nil for null. Schemas are named after topic.
+func (b *Bridge) Write(topic string, v any) (_ []byte, err error) {
 	switch x := v.(type) {
 	case *record.KeyRow:
 		v, err = b.unfold.Key(topic, x)

@@ -105,6 +105,8 @@ type settings struct {
 	keyJSON, valueJSON, headerJSON connectOptions
 	// debezium: it is for a class of Debezium's.
 	debezium bool
+	// plugins: some converters are those of plugins.
+	plugins bool
 	// registry are the settings of the converters that have a schema registry, by the prefix of their keys.
 	registry map[string]configdef.Values
 }
@@ -118,6 +120,7 @@ type canalOptions struct {
 
 func parse(c Config) (settings, []configdef.Problem) {
 	var s settings
+	s.plugins = c.withoutPlugins()
 	var problems []configdef.Problem
 	pick := func(key, given, fallback, last string) string {
 		name := given
@@ -201,7 +204,7 @@ func (e *Encoder) NamesSchemas() bool {
 }
 
 // Registers reports whether encoding a value may add a schema to a registry.
-func (e *Encoder) Registers() bool { return len(e.coders) > 0 }
+func (e *Encoder) Registers() bool { return len(e.coders) > 0 || e.s.plugins }
 
 // Key appends a key's bytes to dst; false means null.
 func (e *Encoder) Key(dst []byte, topic string, key any) ([]byte, bool, error) {

@@ -294,6 +294,9 @@ func (f *Folder) row(from origin, row, key fields, tombstone bool) (*record.Tabl
 		if c.Untyped {
 			shape = append(shape, 4)
 		}
+		if c.Items != nil {
+			shape = append(shape, 5)
+		}
 		shape = append(shape, c.Least...)
 	}
 	t := f.tables[string(shape)]
@@ -346,7 +349,11 @@ func (f *Folder) setDefault(c *record.Column, s *record.Schema) {
 	if err != nil {
 		return // no reason to refuse a row
 	}
-	if text, ok := textOf(c, d); ok {
+	text, ok := textOf(c, d)
+	if d.Kind == record.KindBytes && c.Family == record.FamilyBlob {
+		text, ok = string(d.B), true
+	}
+	if ok {
 		c.Default, c.HasDefault, c.Added = text, true, true
 	}
 }
@@ -486,7 +493,12 @@ func columnFrom(s *record.Schema, key bool) record.Column {
 		}
 		return declared("longblob")
 	case record.TypeArray, record.TypeMap, record.TypeStruct:
-		return declared("json")
+		c := declared("json")
+		if nestsBytes(s) {
+			items := declared("longblob")
+			c.Items = &items
+		}
+		return c
 	default:
 		if c := record.ParseCanalType(strings.ToLower(params[sourceType])); asText(c.Family) {
 			c.Nullable = true
@@ -555,61 +567,13 @@ func (f *fields) datum(i int, c *record.Column) (record.Datum, error) {
 		if d, ok, err := timeDatum(c, f.schemas[i].Name, f.values[i]); ok {
 			return d, err
 		}
-		if list, ok := f.values[i].([]any); ok && f.schemas[i].Items != nil {
-			b, err := appendItems(nil, f.schemas[i].Items, list)
+		if t := f.schemas[i].Type; c.Family == record.FamilyJSON &&
+			(t == record.TypeArray || t == record.TypeMap || t == record.TypeStruct) {
+			b, err := appendNested(nil, f.schemas[i], f.values[i])
 			return record.Text(b), err
 		}
 	}
 	return datumFrom(c, f.values[i])
-}
-
-// appendItems writes an array as JSON. Items whose schema gives them a meaning are written as that: decimals as
-// numbers and days as dates, not as what is beneath them.
-func appendItems(dst []byte, s *record.Schema, list []any) ([]byte, error) {
-	column := columnFrom(s, false)
-	dst = append(dst, '[')
-	for i, item := range list {
-		dst = comma(dst, i)
-		inner, nested := item.([]any)
-		_, object := item.(*record.Struct)
-		switch {
-		case item == nil:
-			dst = append(dst, "null"...)
-			continue
-		case nested && s.Items != nil:
-			var err error
-			if dst, err = appendItems(dst, s.Items, inner); err != nil {
-				return dst, err
-			}
-			continue
-		case s.Name == "" || object && column.Family != record.FamilyNumeric:
-			b, err := json.Marshal(item)
-			if err != nil {
-				return dst, err
-			}
-			dst = append(dst, b...)
-			continue
-		}
-		one := fields{values: []any{item}, schemas: []*record.Schema{s}}
-		d, err := one.datum(0, &column)
-		if err != nil {
-			return dst, fmt.Errorf("item %d: %w", i, err)
-		}
-		text, ok := textOf(&column, d)
-		switch {
-		case !ok:
-			b, err := json.Marshal(item)
-			if err != nil {
-				return dst, err
-			}
-			dst = append(dst, b...)
-		case (column.Family == record.FamilyDecimal || column.Family == record.FamilyNumeric) && json.Valid([]byte(text)):
-			dst = append(dst, text...)
-		default:
-			dst = appendJSONString(dst, text)
-		}
-	}
-	return append(dst, ']'), nil
 }
 
 // datumFrom reads a value as the column's.

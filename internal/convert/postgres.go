@@ -194,6 +194,8 @@ func (e *dbzColumn) nothing() []byte {
 		return []byte(`"1970-01-01Z"`)
 	case "io.debezium.time.ZonedTime", "io.debezium.time.IsoTime":
 		return []byte(`"00:00:00Z"`)
+	case "io.debezium.data.VariableScaleDecimal":
+		return []byte(`{"scale":0,"value":"AA=="}`)
 	case record.LogicalDecimal:
 		if e.form == formNumber {
 			return []byte("0")

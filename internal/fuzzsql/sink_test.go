@@ -186,6 +186,8 @@ func (r *run) unlike(m *message, want, got image) (string, error) {
 	return "", nil
 }
 
+var withMicros = regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{6}$`)
+
 // alike compares the texts by which two servers show one value. event is the value's text in the topic.
 func (r *run) alike(typ, source, copied string, event *string) bool {
 	if source == copied || typ == "" && json.Valid([]byte(source)) && commonJSON(source) == commonJSON(copied) {
@@ -193,6 +195,10 @@ func (r *run) alike(typ, source, copied string, event *string) bool {
 	}
 	if n, err := strconv.ParseUint(source, 2, 64); err == nil && typ == "text" && copied == strconv.FormatUint(n, 10) {
 		return true // a bit column has become text at the source only, and images shows the copy's bits as a number
+	}
+	short := strings.TrimSuffix(strings.TrimRight(copied, "0"), ".")
+	if typ == "text" && withMicros.MatchString(copied) && source == short {
+		return true // the same for a time, which MySQL shows with all digits of its column
 	}
 	c := record.ParseCanalType(typ)
 	if from, to := r.srv.kind() == "postgres", r.target.kind() == "postgres"; from != to {

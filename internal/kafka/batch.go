@@ -25,6 +25,8 @@ type batcher struct {
 	// counted are the runs with records in the transaction, when they are tallied.
 	counted []*run
 	sums    []Tally
+	// watched has, for each unacknowledged batch, the messages that wait for their place.
+	watched map[*sarama.RecordBatch][]*Written
 }
 
 // run is what one call of Send has for a partition.
@@ -192,6 +194,10 @@ func (p *Producer) add(m *Message, now int64) (*run, int64, error) {
 		Key: m.Key, Value: m.Value, Headers: k.encode(m.Headers), OffsetDelta: int64(len(b.Records) - 1), TimestampDelta: delta,
 	}
 	b.LastOffsetDelta = int32(len(b.Records) - 1)
+	if m.Written != nil {
+		*m.Written = Written{TopicPartition: r.tp, Offset: rec.OffsetDelta, TimestampMS: ts}
+		k.watch(b, m.Written)
+	}
 	return r, ts, nil
 }
 

@@ -260,6 +260,8 @@ type Message struct {
 	Headers    []Header
 	// TimestampMS since the Unix epoch; 0: now.
 	TimestampMS int64
+	// Written, if set, receives the message's place. It is valid once Commit has returned nil.
+	Written *Written
 }
 
 const (

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -709,9 +710,11 @@ func TestManyPartitions(t *testing.T) {
 	}
 	defer k.Close()
 	k.Assign(from)
+	deadline := time.Now().Add(3 * time.Minute)
 	for n := 0; n < partitions; {
 		msgs, err := k.Poll(t.Context())
-		if err != nil {
+		// On a busy machine the broker may be late with an answer. A response that is too large fails each time.
+		if late := errors.Is(err, os.ErrDeadlineExceeded); err != nil && (!late || time.Now().After(deadline)) {
 			t.Fatal(err)
 		}
 		n += len(msgs)

@@ -246,7 +246,11 @@ func readToEnd(ctx context.Context, c Config, o ConsumerOptions, a *Admin, topic
 			from[tp] = at
 		}
 	}
-	return ReadRange(ctx, c, o, from, end, each)
+	err = ReadRange(ctx, c, o, from, end, each)
+	if errors.Is(err, ErrOutOfRange) { // the next read begins at the new start
+		return fmt.Errorf("the broker has cleaned up topic %s while it was read: %w", topic, ErrUnavailable)
+	}
+	return err
 }
 
 // ReadRange calls each for the records of partitions, from an offset to before another. It waits until the transactions in there are decided.

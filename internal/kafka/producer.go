@@ -439,6 +439,7 @@ func (p *Producer) take(a ack) error {
 		behind := slices.ContainsFunc(p.refused, func(y sent) bool { return y.tp == x.tp })
 		switch block.Err {
 		case sarama.ErrNoError:
+			p.batcher.written(x.b, block)
 			p.batcher.recycle(x.b)
 			continue
 		case sarama.ErrNotLeaderForPartition, sarama.ErrLeaderNotAvailable, sarama.ErrUnknownTopicOrPartition, sarama.ErrReplicaNotAvailable, sarama.ErrNotEnoughReplicas:

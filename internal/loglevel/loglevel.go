@@ -1,7 +1,8 @@
 // Package loglevel gives each part of a node a log level of its own that can be changed while it runs.
 //
-// A logger's name is made of the values of its component and connector attributes, joined by dots: "coordinator.reconcile",
-// "worker.orders". A level that is set for a name holds for all names below it, those that come later included; "root" stands for all.
+// A logger's name is made of the values of its component, part and connector attributes, joined by dots:
+// "coordinator.reconcile", "worker.orders". A level that is set for a name holds for all names below it, those that
+// come later included; "root" stands for all.
 // A Levels is safe for concurrent use. Asking for a level, which every log line does, takes no lock.
 package loglevel
 
@@ -201,7 +202,7 @@ func (h *handler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	out := *h
 	out.next = h.next.WithAttrs(attrs)
 	for _, a := range attrs {
-		if a.Key != "component" && a.Key != "connector" {
+		if a.Key != "component" && a.Key != "part" && a.Key != "connector" {
 			continue
 		}
 		out.name = strings.TrimPrefix(out.name+"."+fmt.Sprint(a.Value.Any()), ".")

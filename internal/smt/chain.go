@@ -32,28 +32,53 @@ type Options struct {
 	Fold func(r *record.Record) error
 	// NamesSchemas: the converter writes schemas that are named for the topic, which a router must not rename.
 	NamesSchemas bool
+	// Start starts the classes of plugins; nil: a config with such a class is an error.
+	Start Starter
 }
 
-// Chain is a connector's transforms in order.
+// Chain is a connector's transforms in order. It also runs the converters that belong to plugins: last in a source, and
+// first in a sink.
 type Chain struct {
-	steps []step
-	opts  Options
+	steps      []step
+	converters []*plugged
+	opts       Options
 }
 
 type step struct {
 	alias     string
 	transform transform
 	when      predicate // nil: always
-	negate    bool
+	// whenPlugin replaces when if the predicate belongs to a plugin.
+	whenPlugin *plugged
+	negate     bool
 }
 
-// New makes the chain of a config; nil where it has no transforms. Its problems are those of Check.
+// applies reports whether the step's predicate selects a record.
+func (s *step) applies(r *record.Record) (bool, error) {
+	if s.whenPlugin != nil {
+		holds, err := s.whenPlugin.run(r)
+		return holds != s.negate, err
+	}
+	return s.when == nil || s.when.holds(r) != s.negate, nil
+}
+
+// New makes the chain of a config; nil where it has nothing to run. Its problems are those of Check and CheckPlugins.
 func New(given map[string]string, o Options) (*Chain, error) {
 	steps, problems := parse(given, o)
-	if len(problems) > 0 || len(steps) == 0 {
+	c := &Chain{steps: steps, converters: converters(given, o.Source), opts: o}
+	if len(problems) > 0 || len(steps)+len(c.converters) == 0 {
 		return nil, configdef.AsError(problems)
 	}
-	return &Chain{steps: steps, opts: o}, nil
+	for _, p := range pluginsOf(steps, c.converters) {
+		if o.Start == nil {
+			return nil, fmt.Errorf("%s: the class %s of a plugin cannot run here", p.key, p.part.Class)
+		}
+		var err error
+		if p.run, err = o.Start(p.part, p.config); err != nil {
+			return nil, fmt.Errorf("%s: %w", p.key, err)
+		}
+	}
+	return c, nil
 }
 
 // Check returns what is wrong with the transforms and predicates of a config, each problem with its key.
@@ -64,10 +89,26 @@ func Check(given map[string]string, source bool) []configdef.Problem {
 
 // Apply runs the transforms on r, in place; false: it is dropped. After an error r is of no use.
 func (c *Chain) Apply(r *record.Record) (bool, error) {
+	if !c.opts.Source {
+		if err := c.convert(r); err != nil {
+			return false, err
+		}
+	}
+	keep, err := c.transform(r)
+	if keep && err == nil && c.opts.Source {
+		err = c.convert(r)
+	}
+	return keep, err
+}
+
+// transform is Apply without the converters.
+func (c *Chain) transform(r *record.Record) (bool, error) {
 	topic := r.Topic
 	for i := range c.steps {
 		s := &c.steps[i]
-		if s.when != nil && s.when.holds(r) == s.negate {
+		if applies, err := s.applies(r); err != nil {
+			return false, fmt.Errorf("predicate of transform %s: %w", s.alias, err)
+		} else if !applies {
 			continue
 		}
 		keep, err := s.transform.apply(r)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
@@ -36,6 +37,8 @@ type class struct {
 	build func(b builder) (transform, []configdef.Problem)
 	// test makes the predicate.
 	test func(v configdef.Values) predicate
+	// plugin, if set, runs the class, which then has neither build nor test.
+	plugin *connectors.Part
 }
 
 // builder is what a transform is made of.
@@ -132,6 +135,7 @@ type item struct {
 	class         *class
 	part          part
 	values        configdef.Values
+	given         map[string]string // of a plugin's class: all of its settings
 	ok            bool
 }
 
@@ -140,12 +144,9 @@ func parse(given map[string]string, o Options) ([]step, []configdef.Problem) {
 	predicates, problems := items(given, Predicates, predicateClasses, predicateFramework)
 	transforms, more := items(given, Transforms, transformClasses, framework)
 	problems = append(problems, more...)
-	byName := map[string]predicate{}
+	byName := map[string]item{}
 	for _, p := range predicates {
-		byName[p.alias] = nil
-		if p.ok {
-			byName[p.alias] = p.class.test(p.values)
-		}
+		byName[p.alias] = p
 	}
 	var steps []step
 	for i, t := range transforms {
@@ -158,16 +159,23 @@ func parse(given map[string]string, o Options) ([]step, []configdef.Problem) {
 			continue
 		}
 		s := step{alias: t.alias, negate: t.values.Bool("negate")}
-		made, bad := t.class.build(builder{t.values, t.part, o})
-		problems = append(problems, prefixed(bad, t.prefix)...)
-		s.transform = made
+		if t.class.plugin != nil {
+			s.transform = t.plug(o.Source)
+		} else {
+			made, bad := t.class.build(builder{t.values, t.part, o})
+			s.transform, problems = made, append(problems, prefixed(bad, t.prefix)...)
+		}
 		if name := t.values.String("predicate"); name != "" {
 			p, known := byName[name]
 			if !known {
 				problems = append(problems, configdef.Problem{Key: t.prefix + "predicate", Value: name, Message: fmt.Sprintf(
 					"Invalid value %s for configuration %spredicate: unknown predicate; predicates lists %v", name, t.prefix, slices.Sorted(maps.Keys(byName)))})
 			}
-			s.when = p
+			if p.ok && p.class.plugin != nil {
+				s.whenPlugin = p.plug(o.Source)
+			} else if p.ok {
+				s.when = p.class.test(p.values)
+			}
 		} else if s.negate {
 			problems = append(problems, prefixed(wrong("negate", "true", "there is no predicate to negate; set %spredicate", t.prefix), t.prefix)...)
 		}
@@ -212,7 +220,7 @@ func items(given map[string]string, list string, classes []*class, common *confi
 	}
 	var out []item
 	for _, a := range aliases {
-		it, bad := read(own[a], list+"."+a+".", a, classes, common)
+		it, bad := read(own[a], list, a, classes, common)
 		out = append(out, it)
 		problems = append(problems, bad...)
 	}
@@ -220,13 +228,19 @@ func items(given map[string]string, list string, classes []*class, common *confi
 }
 
 // read reads one transform or predicate by its own settings.
-func read(own map[string]string, prefix, alias string, classes []*class, common *configdef.Spec) (item,
+func read(own map[string]string, list, alias string, classes []*class, common *configdef.Spec) (item,
 	[]configdef.Problem,
 ) {
+	prefix := list + "." + alias + "."
 	it := item{alias: alias, prefix: prefix}
 	name, typed := own["type"]
 	c, p, ok := find(classes, name)
 	if !ok {
+		if c, ok := pluginClass(list, name); ok { // the plugin checks its own settings
+			v, bad := common.Parse(own)
+			it.class, it.values, it.given, it.ok = c, v, own, len(bad) == 0
+			return it, prefixed(bad, prefix)
+		}
 		if !typed {
 			return it, prefixed([]configdef.Problem{{Key: "type", Message: `Missing required configuration "type" which has no default value.`}}, prefix)
 		}

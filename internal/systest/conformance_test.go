@@ -159,7 +159,10 @@ func connectPeer(t *testing.T, id string, db testkit.Server) *peer {
 }
 
 func placeholders(id string, db testkit.Server) map[string]string {
-	return map[string]string{"{c}": id + "-sink", "{s}": id + "-source", "{t}": id + "-topic", "{p}": id + "-prefix", "{user}": db.User}
+	return map[string]string{
+		"{c}": id + "-sink", "{s}": id + "-source", "{t}": id + "-topic", "{p}": id + "-prefix",
+		"{hostname}": db.Host(), "{port}": db.Port(), "{user}": db.User, "{password}": db.Password,
+	}
 }
 
 func sourceMembers(id string, db testkit.Server) string {
@@ -368,8 +371,14 @@ func errorsByKey(t *testing.T, v any) any {
 }
 
 // ownKeysOut takes out of a config what only this system has.
+// ownKeysOut removes the settings that only this system has, and puts the placeholders of the database back.
 func (p *peer) ownKeysOut(config map[string]any) {
 	maps.DeleteFunc(config, func(k string, _ any) bool { return slices.Contains(p.private, k) })
+	for _, name := range []string{"hostname", "port", "user", "password"} {
+		if key, placeholder := "database."+name, "{"+name+"}"; config[key] == p.texts[placeholder] {
+			config[key] = placeholder
+		}
+	}
 }
 
 // shapeOf is a body with types for values. Of a list it is what all members have, taken together.

@@ -81,7 +81,8 @@ func TestConsoleAtScale(t *testing.T) {
 	var open errgroup.Group
 	for range consoles {
 		open.Go(func() error {
-			r, err := http.NewRequestWithContext(watch, http.MethodGet, f.Nodes[0].REST+"/millrace/v1/overview/stream", nil)
+			stream := f.Nodes[0].REST + "/millrace/v1/overview/stream"
+			r, err := http.NewRequestWithContext(watch, http.MethodGet, stream, nil)
 			if err != nil {
 				return err
 			}
@@ -111,7 +112,8 @@ func TestConsoleAtScale(t *testing.T) {
 	}
 	if measures {
 		with := busy()
-		t.Logf("%d connectors, %d tasks: the node uses %d MB and %.1f %% of a core, with %d open consoles %d MB and %.1f %%",
+		t.Logf("%d connectors, %d tasks: the node uses %d MB and %.1f %% of a core, "+
+			"with %d open consoles %d MB and %.1f %%",
 			n, n*per, before, idle, consoles, memory(), with)
 		run := exec.CommandContext(ctx, "node", "test/firstview.js")
 		run.Dir, run.Env = "../console/web", append(os.Environ(), "CONSOLE_URL="+f.Nodes[0].REST+"/ui/")

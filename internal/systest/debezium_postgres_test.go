@@ -34,12 +34,13 @@ func TestDebeziumPostgres(t *testing.T) {
 	for _, v := range slices.Sorted(maps.Keys(postgresVariants)) {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
-			likeDebeziumPostgres(t, v, "io.debezium.connector.postgresql.PostgresConnector", postgresJustifications)
+			const class = "io.debezium.connector.postgresql.PostgresConnector"
+			likeDebeziumPostgres(t, newDebeziumNode(t), v, class, postgresJustifications)
 		})
 	}
 }
 
-func likeDebeziumPostgres(t *testing.T, variant, class string, justifications []justification, args ...string) {
+func likeDebeziumPostgres(t *testing.T, node debeziumNode, variant, class string, justifications []justification) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
 	srv := testkit.PostgreSQL(t)
@@ -67,9 +68,7 @@ func likeDebeziumPostgres(t *testing.T, variant, class string, justifications []
 		"key.converter.schemas.enable": "false", "value.converter.schemas.enable": "false", "poll.interval.ms": "50", "publication.autocreate.mode": "filtered",
 	}
 	maps.Copy(config, postgresVariants[variant])
-	broker := embeddedBroker(t)
-	_, cluster := nodes(t, 1, append(args, "--brokers", broker)...)
-	ours := system{prefix: "p" + name, brokers: []string{broker}, post: func(c map[string]string) { create(ctx, t, cluster, "dbz", c) }}
+	ours := node.system(ctx, t, name)
 	all := []*system{&ours}
 	if url := testkit.Connect(t); url != "" {
 		all = append(all, connect(t, url, name, "postgres"))
@@ -79,6 +78,9 @@ func likeDebeziumPostgres(t *testing.T, variant, class string, justifications []
 	for _, s := range all {
 		c := maps.Clone(config)
 		c["topic.prefix"], c["slot.name"], c["publication.name"] = s.prefix, s.prefix[:1]+name, s.prefix[:1]+name
+		if s != &ours { // Kafka Connect has only plugins.
+			c["connector.class"] = strings.TrimPrefix(class, "java:")
+		}
 		s.post(c)
 	}
 	for _, s := range all {

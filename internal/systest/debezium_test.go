@@ -25,6 +25,7 @@ import (
 
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/testkit"
+	"github.com/millrace/millrace/internal/testkit/fleet"
 )
 
 var rewriteDebezium = flag.Bool("debezium", false, "write the expectations of TestDebezium anew from the real Debezium")
@@ -60,18 +61,46 @@ func TestDebezium(t *testing.T) {
 		for _, v := range slices.Sorted(maps.Keys(variants)) {
 			t.Run(kind+"/"+v, func(t *testing.T) {
 				t.Parallel()
-				likeDebezium(t, kind, v)
+				srv := testkit.MySQL
+				if kind == "mariadb" {
+					srv = testkit.MariaDB
+				}
+				likeDebezium(t, newDebeziumNode(t), srv(t), kind, v, "", justifications)
 			})
 		}
 	}
 }
 
-func likeDebezium(t *testing.T, kind, variant string) {
+// debeziumNode is Millrace's side of comparisons with Debezium.
+type debeziumNode struct {
+	cluster fleet.Cluster
+	broker  string
+}
+
+func newDebeziumNode(t *testing.T, args ...string) debeziumNode {
+	t.Helper()
+	broker := embeddedBroker(t)
+	_, cluster := nodes(t, 1, append(args, "--brokers", broker)...)
+	return debeziumNode{cluster, broker}
+}
+
+// system returns the node as the system that captures the database db. Its connector is deleted when the test ends.
+func (n debeziumNode) system(ctx context.Context, t *testing.T, db string) system {
+	return system{prefix: "p" + db, brokers: []string{n.broker}, post: func(c map[string]string) {
+		create(ctx, t, n.cluster, db, c)
+		t.Cleanup(func() { _ = n.cluster.Delete(context.WithoutCancel(ctx), db) })
+	}}
+}
+
+// likeDebezium compares the events of MySQL or MariaDB. With the prefix "java:", the node runs Debezium's plugin.
+func likeDebezium(
+	t *testing.T, node debeziumNode, srv testkit.Server, kind, variant, prefix string, justifications []justification,
+) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
-	srv, class := testkit.MySQL(t), "io.debezium.connector.mysql.MySqlConnector"
+	class := "io.debezium.connector.mysql.MySqlConnector"
 	if kind == "mariadb" {
-		srv, class = testkit.MariaDB(t), "io.debezium.connector.mariadb.MariaDbConnector"
+		class = "io.debezium.connector.mariadb.MariaDbConnector"
 	}
 	db, name := testkit.Database(t, srv)
 	conn, err := db.Conn(ctx)
@@ -89,9 +118,7 @@ func likeDebezium(t *testing.T, kind, variant string) {
 		"snapshot.new.tables": "off", // Debezium does not read a renamed table again
 	}
 	maps.Copy(config, variants[variant])
-	broker := embeddedBroker(t)
-	_, cluster := nodes(t, 1, "--brokers", broker)
-	ours := system{prefix: "p" + name, brokers: []string{broker}, post: func(c map[string]string) { create(ctx, t, cluster, "dbz", c) }}
+	ours := node.system(ctx, t, name)
 	all := []*system{&ours}
 	if url := testkit.Connect(t); url != "" {
 		all = append(all, connect(t, url, name, kind))
@@ -101,6 +128,10 @@ func likeDebezium(t *testing.T, kind, variant string) {
 	for _, s := range all {
 		c := maps.Clone(config)
 		c["topic.prefix"] = s.prefix
+		if s == &ours && prefix != "" {
+			c["connector.class"] = prefix + class
+			s.binlogSettings(c, kind)
+		}
 		s.post(c)
 	}
 	for _, s := range all {
@@ -122,7 +153,13 @@ func likeDebezium(t *testing.T, kind, variant string) {
 		compareTopics(t, theirs, got, justifications)
 		return
 	}
-	compareTopics(t, loadExpected(t, path), got, justifications)
+	want := loadExpected(t, path)
+	// The end of the last transaction follows the last row, on a busy machine much later.
+	const ends = "PREFIX.transaction"
+	for deadline := time.Now().Add(time.Minute); len(got[ends]) < len(want[ends]) && time.Now().Before(deadline); {
+		got = ours.read(ctx, t, name)
+	}
+	compareTopics(t, want, got, justifications)
 }
 
 // expected is a file of what Debezium gave. Schemas stand in it once.
@@ -261,14 +298,7 @@ func connect(t *testing.T, url, db, kind string) *system {
 			postConnector(t, url, name, c)
 			return
 		}
-		c["schema.history.internal.kafka.bootstrap.servers"], c["schema.history.internal.kafka.topic"] = s.brokers[0], "history."+s.prefix
-		// Else it reads the tables of the tests beside this one, and fails for good when one of them goes.
-		c["schema.history.internal.store.only.captured.databases.ddl"] = "true"
-		c["database.server.id"] = fmt.Sprint(50000 + time.Now().UnixNano()%100000)
-		if c["database.ssl.mode"] = "disabled"; kind == "mariadb" {
-			c["database.ssl.mode"] = "disable"
-		}
-		c["database.allowPublicKeyRetrieval"] = "true"
+		s.binlogSettings(c, kind)
 		postConnector(t, url, name, c)
 	}
 	t.Cleanup(func() {
@@ -278,6 +308,19 @@ func connect(t *testing.T, url, db, kind string) *system {
 		}
 	})
 	return s
+}
+
+// binlogSettings adds what Debezium's own connectors for MySQL and MariaDB need.
+func (s *system) binlogSettings(c map[string]string, kind string) {
+	c["schema.history.internal.kafka.bootstrap.servers"] = s.brokers[0]
+	c["schema.history.internal.kafka.topic"] = "history." + s.prefix
+	// Else it reads the tables of the tests beside this one, and fails for good when one of them goes.
+	c["schema.history.internal.store.only.captured.databases.ddl"] = "true"
+	c["database.server.id"] = fmt.Sprint(50000 + time.Now().UnixNano()%100000)
+	if c["database.ssl.mode"] = "disabled"; kind == "mariadb" {
+		c["database.ssl.mode"] = "disable"
+	}
+	c["database.allowPublicKeyRetrieval"] = "true"
 }
 
 func postConnector(t *testing.T, url, name string, config map[string]string) {

@@ -63,7 +63,7 @@ func throughKills(t *testing.T, server testkit.Server, broker string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, cluster := nodes(t, 3, "--brokers", broker)
+	f, cluster := nodes(t, 3, "--brokers", broker, "--offsets-topic", testkit.UniqueName("offsets"))
 
 	writing, stopWriting := context.WithCancel(ctx)
 	defer stopWriting()
@@ -151,7 +151,9 @@ func create(ctx context.Context, t *testing.T, c fleet.Cluster, name string, con
 
 func running(ctx context.Context, t *testing.T, c fleet.Cluster) {
 	t.Helper()
-	took, err := c.WaitRunning(ctx, 40*time.Second)
+	// On a shared topic of offsets, a source waits for the open transaction of another test's killed node. The broker
+	// ends that after a minute.
+	took, err := c.WaitRunning(ctx, 100*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

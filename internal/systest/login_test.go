@@ -113,6 +113,14 @@ func TestLogins(t *testing.T) {
 	}
 	crossOrigin(t, f, reader)
 	commandLogin(ctx, t, f.Nodes[1].REST)
+	idle := `{"connector.class":"file","topics.regex":"none","file.path":"` + t.TempDir() + `"}`
+	if status, _, body := ask(t, f.Nodes[0].REST, "PUT", "/connectors/idle/config", idle,
+		"Authorization", admin); status != http.StatusCreated {
+		t.Fatal(body)
+	}
+	for _, n := range f.Nodes {
+		checkScaler(t, n.REST, strings.TrimPrefix(reader, "Bearer "))
+	}
 }
 
 // crossOrigin: browsers are told which pages may use REST, once, also where the leader answers.

@@ -46,62 +46,60 @@ var notRun = []struct{ page, begins, reason string }{
 	{"queues.md", "{\n  \"name\": \"orders-", "TestGuideQueues runs the connectors"},
 	{"oracle.md", "", "no Oracle server can be had"},
 	{"go-connectors.md", "", "TestGoConnectorGuide builds and runs the page"},
-	{"kafka-connect-plugins.md", "", "TestPlugins builds the Java program and runs plugins"},
-	{"migrate.md", "", "TestMigrateFromKafkaConnect and TestShadow run the command on a real Kafka Connect"},
+	{"kafka-connect-plugins.md", "", "TestPlugins runs the page"},
+	{"migrate.md", "", "TestMigrateFromKafkaConnect runs the page"},
 	{"getting-started.md", "make build && docker", "make test-compose runs it"},
-	{"deploy.md", "apt install", "make test-packages installs the packages in a system of its own"},
-	{"deploy.md", "install -d", "it changes the machine"},
-	{"kubernetes.md", "", "it needs a cluster; make test-chart renders and checks the chart"},
+	{"deploy.md", "apt install", "make test-packages runs it in a system of its own"},
+	{"deploy.md", "install -d", "make test-packages runs it in a system of its own"},
+	{"kubernetes.md", "", "TestGuideKubernetes runs the page"},
 }
 
-// exitsWith1 stands for a line that may also exit with 1.
-const exitsWith1 = "{ LINE\n} || [ $? = 1 ]"
+// elsewhere are lines of shell blocks that another test runs.
+var elsewhere = []struct{ line, test string }{
+	{"make demo", "make test-all"},
+	{"make test ", "CI"},
+	{"make build", "make test-all"},
+}
 
-// standIns are lines of shell blocks that something else stands for, with the reason. LINE is the line itself.
-var standIns = []struct{ line, run, reason string }{
-	{"make demo", "", "make test-all runs it"},
-	{"make test ", "", "it runs this test"},
-	{"make build", "", "TestMain has built the binary"},
-	{"bin/millrace node &", "", "the nodes run already, on free ports"},
+const (
+	mayExitWith1 = "{ LINE\n} || [ $? = 1 ]"
+	untilItWorks = "until LINE\ndo sleep 0.1; done"
+	// ownNode starts a node on free ports, for the rest of its block.
+	ownNode = "export $OWN_NODE MILLRACE_DATA=$(mktemp -dp .)\nLINE\nnode=$!; trap 'kill $node; wait' EXIT\n" +
+		"until millrace connector list; do kill -0 $node; sleep 0.1; done"
+)
+
+// aroundLines wraps lines of shell blocks: to wait, to prepare, or to accept exit code 1. LINE is the unchanged line.
+var aroundLines = []struct{ line, run, reason string }{
 	{"bin/millrace topic tail ", "until LINE | grep ann@example.com; do sleep 0.1; done", "the first rows take a moment"},
+	{`psql "postgres://loader:secret`, untilItWorks, "the table takes a moment"},
 	{
-		"(cd mask-emails && go mod tidy && go test", "(cd mask-emails && go mod tidy && go build .)",
-		"TestNewFunctionIsRight runs the test, too",
+		"millrace connector create mask ",
+		"LINE\nuntil millrace topic tail orders.hidden --from-beginning --follow=false | grep Ann; do sleep 0.1; done",
+		"the first records take a moment",
 	},
-	{"millrace connector edit ", "EDITOR=true millrace connector edit shop", "nobody types here"},
-	{"millrace function new ", "", "the README has made it"},
-	{"go mod tidy && go test", "", "the README has built it"},
-	{"millrace function dev ", "", "it builds the function once more; internal/cli tests it"},
-	{"millrace function test ", "", "TestNewFunctionIsRight runs it"},
-	{"millrace connector create mask-emails ", "", "the README has created it"},
+	{"millrace function replay mask --version 2 --topic shop.shop.orders --against", mayExitWith1, "the versions differ"},
+	{"millrace function replay mask --version 2 --connector", mayExitWith1, "the versions differ"},
+	{"millrace doctor source -f sales.json", mayExitWith1, "the tables' default replica identity is a warning"},
+	{"SHOP_PASSWORD=secret bin/millrace node &", ownNode, "the default ports may be in use"},
+	{"millrace node --plugin.path /", ownNode, "the default ports may be in use"},
 	{
-		"millrace function replay mask-emails --version 2 --topic shop.shop.orders --against", exitsWith1,
-		"the versions differ",
+		"millrace cluster restore ",
+		"for c in $(curl -s $MILLRACE_URL/connectors | tr '[],\"' ' '); do millrace connector delete $c; done\nLINE",
+		"a backup is for a cluster without connectors",
 	},
-	{"millrace function replay mask-emails --version 2 --connector", exitsWith1, "the versions differ"},
-	{"millrace doctor source -f sales.json", exitsWith1, "the tables' default replica identity is a warning"},
-	{
-		"cd tides && ", "cd tides && go mod tidy && go build -o millrace-tides .",
-		"TestNewConnectorIsRight runs the test, too",
-	},
-	{"millrace connector create tides ", "", "TestPrograms runs such a connector"},
-	{
-		`psql "postgres://loader:secret`, "until psql $WAREHOUSE -c 'SELECT count(*) FROM orders'; do sleep 0.1; done",
-		"the table takes a moment",
-	},
-	{"millrace cluster restore ", "millrace cluster restore state.json --force", "this cluster has connectors"},
 }
 
 var codeBlock = regexp.MustCompile("(?ms)^```([a-z]*)\n(.*?)^```$")
 
-// Docs: the code blocks of the README and of all guides work as they stand, but for addresses. notRun and standIns have
-// the exceptions.
+// Docs: the code blocks of the README and of all guides work as they stand, but for addresses. notRun and elsewhere
+// name the other tests that run some of them.
 func TestManual(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs servers; make test runs it")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	r := prepare(ctx, t)
 	pages, err := filepath.Glob("../../docs/guides/*.md")
@@ -122,6 +120,7 @@ func TestManual(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		r.cwd = r.dir
 		if name == "errors.md" {
 			r.failAtRecord(ctx, t)
 		}
@@ -136,6 +135,7 @@ func TestManual(t *testing.T) {
 type reader struct {
 	cluster     fleet.Cluster
 	broker, dir string
+	cwd         string // where the page's last command has left the reader
 	env         []string
 	addresses   *strings.Replacer
 	databases   map[string]*sql.DB // by the page whose statements are for it
@@ -172,10 +172,13 @@ func prepare(ctx context.Context, t *testing.T) *reader {
 	if err := os.Symlink(bin, filepath.Join(r.dir, "bin/millrace")); err != nil {
 		t.Fatal(err)
 	}
+	rest := testkit.FreePort(t)
+	own := fmt.Sprintf("MILLRACE_URL=http://%s MILLRACE_REST=%[1]s MILLRACE_CLUSTER=%s MILLRACE_EMBEDDED_KAFKA=%s",
+		rest, testkit.FreePort(t), testkit.FreePort(t))
 	r.env = slices.Concat(os.Environ(), secrets, []string{
 		"PATH=" + filepath.Join(r.dir, "bin") + ":" + os.Getenv("PATH"), "MILLRACE_URL=" + r.cluster.URL,
-		"GOFLAGS=-mod=mod", "GOWORK=off", "PASSWORD=correct horse battery",
-		"WAREHOUSE=postgres://loader:secret@" + pg.Addr + "/warehouse",
+		"GOFLAGS=-mod=mod " + os.Getenv("GOFLAGS"), "GOWORK=off", "PASSWORD=correct horse battery",
+		"EDITOR=true", "OWN_NODE=" + own,
 	})
 	mysql := fmt.Sprintf(`%q, "database.port": %q`, maria.Host(), maria.Port())
 	r.addresses = strings.NewReplacer(
@@ -183,7 +186,7 @@ func prepare(ctx context.Context, t *testing.T) *reader {
 		"/srv/incoming", filepath.Join(r.dir, "incoming"), "/srv/done", filepath.Join(r.dir, "done"),
 		`"127.0.0.1", "database.port": "3306"`, mysql, `"mysql.example", "database.port": "3306"`, mysql,
 		`"postgres.example", "database.port": "5432"`, fmt.Sprintf(`%q, "database.port": %q`, pg.Host(), pg.Port()),
-		"postgres.example:5432", pg.Addr,
+		"postgres.example:5432", pg.Addr, "/opt/connectors", filepath.Join(r.dir, "plugins"),
 		"kafka.example:9092", r.broker, "https://api.sms.example", r.cluster.URL,
 		// The tests' MariaDB has a cdc already, who may do everything.
 		"USER cdc", "USER IF NOT EXISTS reader", "TO cdc", "TO reader", `"database.user": "cdc"`, `"database.user": "reader"`,
@@ -211,7 +214,9 @@ func (r *reader) block(ctx context.Context, t *testing.T, page, language, text s
 		if err := json.Unmarshal([]byte(text), &c); err != nil {
 			t.Fatalf("%s: %v\n%s", page, err, text)
 		}
-		r.write(t, filepath.Join("connectors", c.Name+".json"), text)
+		if page == "getting-started.md" {
+			r.write(t, filepath.Join("connectors", c.Name+".json"), text)
+		}
 		r.write(t, c.Name+".json", text)
 		r.shell(ctx, t, page, "millrace connector validate -f "+c.Name+".json")
 	case "properties": // a part of a connector's settings
@@ -260,20 +265,31 @@ func (r *reader) shell(ctx context.Context, t *testing.T, page, text string) {
 	t.Helper()
 	lines := strings.Split(strings.ReplaceAll(text, "\\\n", " "), "\n")
 	for i, line := range lines {
-		if flags, ok := strings.CutPrefix(line, "millrace node "); ok {
+		if flags, ok := strings.CutPrefix(line, "millrace node "); ok && !strings.HasSuffix(line, "&") {
 			checkFlags(t, page, strings.Fields(flags))
 			lines[i] = ""
 		}
-		for _, s := range standIns {
-			if strings.HasPrefix(line, s.line) {
-				lines[i] = strings.ReplaceAll(s.run, "LINE", line)
+		for _, e := range elsewhere {
+			if strings.HasPrefix(line, e.line) {
+				lines[i] = ""
+			}
+		}
+		for _, a := range aroundLines {
+			if strings.HasPrefix(line, a.line) {
+				lines[i] = strings.ReplaceAll(a.run, "LINE", line)
 			}
 		}
 	}
+	cwd := filepath.Join(r.dir, "cwd")
+	lines = append(lines, `printf %s "$PWD" >`+cwd)
 	cmd := exec.CommandContext(ctx, "bash", "-exo", "pipefail", "-c", strings.Join(lines, "\n"))
-	cmd.Dir, cmd.Env = r.dir, r.env
+	cmd.Dir, cmd.Env = r.cwd, r.env
+	cmd.WaitDelay = time.Minute
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%s: %v\n%s", page, err, out)
+	}
+	if b, err := os.ReadFile(cwd); err == nil {
+		r.cwd = string(b)
 	}
 }
 
@@ -313,7 +329,7 @@ func (r *reader) statements(ctx context.Context, t *testing.T, page, text string
 
 func (r *reader) write(t *testing.T, name, text string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(r.cwd, name), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -339,8 +355,8 @@ func inExamples(t *testing.T, page, text string) {
 // and the README's function has failed at a record.
 func (r *reader) failAtRecord(ctx context.Context, t *testing.T) {
 	t.Helper()
-	// PostgreSQL has no text with a NUL byte. The function masks one of the two columns, whichever version is current.
-	const order = `INSERT INTO shop.orders (customer, email, price) VALUES ('a\0b', 'a\0b', 1)`
+	// PostgreSQL has no text with a NUL byte.
+	const order = `INSERT INTO shop.orders (customer, email, price) VALUES ('a\0b', 'a@example.com', 1)`
 	if _, err := r.databases["README.md"].ExecContext(ctx, order); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -69,7 +70,15 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 	}
 	reached("by Debezium")
 
-	apply := []string{"migrate", "kafka-connect", url, connector, "--apply"}
+	report, shadow, apply, back := migrateCommands(t, url, connector)
+	if kind == "mysql" { // Once is enough, and TestShadow covers the other databases.
+		report := exec.CommandContext(ctx, bin, append([]string{"--url", c.URL}, report...)...)
+		// The exit code depends on the connectors of other tests.
+		if out, err := report.CombinedOutput(); !strings.Contains(string(out), connector) {
+			t.Errorf("the report lacks the connector: %v\n%s", err, out)
+		}
+		millrace(ctx, t, c, append(shadow, "--records", "5")...)
+	}
 	m := &migrate.Migration{There: api.NewClient(url), Here: c.Client, Set: map[string]string{}}
 	if class != "" {
 		m.Set["connector.class"] = class
@@ -87,7 +96,7 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 		t.Fatalf("at Kafka Connect: %+v, %v", s, err)
 	}
 	reached("by Millrace")
-	millrace(ctx, t, c, "migrate", "kafka-connect", url, connector, "--back")
+	millrace(ctx, t, c, back...)
 	reached("by Debezium again")
 	total := w.stop(t)
 	testkit.Eventually(t, time.Minute, "the last change", func() error {
@@ -98,6 +107,27 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 	})
 	time.Sleep(time.Second) // what is doubled may come late
 	eachOnce(t, orders.read(ctx, t), total)
+}
+
+// migrateCommands returns the arguments of the four commands of migrate.md, for this Kafka Connect and connector.
+func migrateCommands(t *testing.T, url, connector string) (report, shadow, apply, back []string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/guides/migrate.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	local := strings.NewReplacer("http://connect:8083", url, " shop ", " "+connector+" ")
+	var commands [][]string
+	for _, block := range codeBlock.FindAllStringSubmatch(string(page), -1) {
+		for line := range strings.Lines(local.Replace(block[2])) {
+			command, _, _ := strings.Cut(line, "#")
+			commands = append(commands, strings.Fields(command)[1:])
+		}
+	}
+	if len(commands) != 4 {
+		t.Fatalf("the guide has %d commands, and the test runs 4", len(commands))
+	}
+	return commands[0], commands[1], commands[2], commands[3]
 }
 
 // debeziumSource is a new database and the config of Debezium's connector for it, without topic.prefix. namespace is what its topics have behind that.

@@ -91,45 +91,24 @@ func TestPluginsWithCanal(t *testing.T) {
 	if !strings.Contains(string(first.Value), `"pkNames":["id"]`) || string(first.Key) != `{"id":1}` {
 		t.Errorf("the first message is not Canal JSON with its key: %s %s", first.Key, first.Value)
 	}
-
-	const class = "io.debezium.transforms.SchemaChangeEventFilter"
-	rejectsConfig(ctx, t, cluster, "only connectors of Java plugins", map[string]string{
-		"connector.class": "FileStreamSink", "topics": "x", "transforms": "x", "transforms.x.type": class,
-	})
-	source["key.converter"] = "io.debezium.converters.BinaryDataConverter"
-	rejectsConfig(ctx, t, cluster, "so Millrace runs both converters", source)
 }
 
-// TestPluginsWithOwnParts runs Kafka's file connectors on a node whose plugins have no converters and transforms, so
-// Millrace runs those of Confluent and Debezium. Another plugin is a config provider.
+// TestPluginsWithOwnParts runs Kafka's file connectors on a node without the plugins of Confluent and Debezium, so
+// Millrace runs their converters and transforms. Another plugin has a config provider, and parts for built-in
+// connectors.
 func TestPluginsWithOwnParts(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
 	dir, broker := t.TempDir(), embeddedBroker(t)
 	args := append(filePluginAndProvider(ctx, t, dir), "--brokers", broker)
 	_, cluster := nodes(t, 1, args...)
-	write := func(name, text string) string {
-		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return filepath.Join(dir, name)
-	}
-	has := func(t *testing.T, name, want string) {
-		t.Helper()
-		testkit.Eventually(t, time.Minute, "the sink writes "+name, func() error {
-			if got, _ := os.ReadFile(filepath.Join(dir, name)); string(got) != want {
-				return fmt.Errorf("it has %q, want %q", got, want)
-			}
-			return nil
-		})
-	}
+	n := partsNode{cluster, broker, dir}
 
 	t.Run("avro", func(t *testing.T) {
 		registry := testkit.Registry(t, "", "")
 		create(ctx, t, cluster, "to-avro", map[string]string{
-			"connector.class": javaFileSource, "file": write("lines", "one\ntwo\n"), "topic": "avro",
+			"connector.class": javaFileSource, "file": n.write(t, "lines", "one\ntwo\n"), "topic": "avro",
 			"transforms": "wrap", "transforms.wrap.type": "HoistField$Value", "transforms.wrap.field": "line",
 			"value.converter": "avro", "value.converter.schema.registry.url": registry.URL,
 		})
@@ -137,7 +116,7 @@ func TestPluginsWithOwnParts(t *testing.T) {
 			"connector.class": javaFileSink, "file": filepath.Join(dir, "avro"), "topics": "avro",
 			"value.converter": "io.confluent.connect.avro.AvroConverter", "value.converter.schema.registry.url": registry.URL,
 		})
-		has(t, "avro", "Struct{line=one}\nStruct{line=two}\n")
+		n.has(t, "avro", "Struct{line=one}\nStruct{line=two}\n")
 		if got := topicMessages(ctx, t, broker, "avro")[0].Value; string(got[5:]) != "\x06one" {
 			t.Errorf("the message is not Avro: %q", got)
 		}
@@ -154,28 +133,32 @@ func TestPluginsWithOwnParts(t *testing.T) {
 			canal("UPDATE", `{"id":"5","v":"20"}`, `{"id":"2"}`),
 		}
 		create(ctx, t, cluster, "to-canal", map[string]string{
-			"connector.class": javaFileSource, "file": write("canal", strings.Join(lines, "\n")+"\n"), "topic": "canal",
+			"connector.class": javaFileSource, "file": n.write(t, "canal", strings.Join(lines, "\n")+"\n"), "topic": "canal",
 			"value.converter": "string",
 		})
 		create(ctx, t, cluster, "from-canal", map[string]string{
 			"connector.class": javaFileSink, "file": filepath.Join(dir, "rows"), "topics": "canal",
-			"value.converter": "canal-json", "transforms": "route,unwrap,cast,topic",
-			"transforms.route.type": "RegexRouter", "transforms.route.regex": ".*", "transforms.route.replacement": "new",
+			"value.converter": "canal-json", "transforms": "route,add,unwrap,cast,topic",
+			"transforms.route.type": "RegexRouter", "transforms.route.regex": ".*", "transforms.route.replacement": "old",
+			"transforms.add.type": "Parts$Append", "transforms.add.suffix": "", "transforms.add.topic": "new",
 			"transforms.unwrap.type": "ExtractNewRecordState", "transforms.unwrap.delete.tombstone.handling.mode": "rewrite",
 			"transforms.cast.type": "Cast$Value", "transforms.cast.spec": "v:int8",
 			"transforms.topic.type": "InsertField$Value", "transforms.topic.topic.field": "at",
 			"errors.tolerance": "all", "errors.deadletterqueue.topic.name": "dead",
 			"errors.deadletterqueue.topic.replication.factor": "1",
 		})
-		has(t, "rows", "Struct{id=1,v=10,__deleted=false,at=new}\nStruct{id=2,v=20,__deleted=false,at=new}\n"+
+		n.has(t, "rows", "Struct{id=1,v=10,__deleted=false,at=new}\nStruct{id=2,v=20,__deleted=false,at=new}\n"+
 			"Struct{id=2,v=20,__deleted=true,at=new}\nStruct{id=5,v=20,__deleted=false,at=new}\n")
-		if dead := topicMessages(ctx, t, broker, "dead"); len(dead) != 1 || string(dead[0].Value) != bad {
-			t.Errorf("want the original message as the only dead letter, got %d: %+v", len(dead), dead)
-		}
+		testkit.Eventually(t, time.Minute, "the original message is the only dead letter", func() error {
+			if dead := topicMessages(ctx, t, broker, "dead"); len(dead) != 1 || string(dead[0].Value) != bad {
+				return fmt.Errorf("%d dead letters: %+v", len(dead), dead)
+			}
+			return nil
+		})
 	})
 
 	t.Run("provider", func(t *testing.T) {
-		write("secret-in", "hello\n")
+		n.write(t, "secret-in", "hello\n")
 		create(ctx, t, cluster, "built-in", map[string]string{
 			"connector.class": "FileStreamSource", "file": "${vault:files:in}", "topic": "secret", "value.converter": "string",
 		})
@@ -183,7 +166,7 @@ func TestPluginsWithOwnParts(t *testing.T) {
 			"connector.class": javaFileSink, "file": "${vault:files:out}", "topics": "secret", "value.converter": "string",
 		}
 		create(ctx, t, cluster, "plugin", sink)
-		has(t, "secret-out", "hello\n")
+		n.has(t, "secret-out", "hello\n")
 		var tasks any
 		err := cluster.Do(ctx, "GET", "/connectors/plugin/tasks", nil, &tasks)
 		if text := fmt.Sprint(tasks); err != nil || strings.Contains(text, "secret-out") {
@@ -192,10 +175,14 @@ func TestPluginsWithOwnParts(t *testing.T) {
 		sink["file"] = "${vault:files:other}"
 		rejectsConfig(ctx, t, cluster, `the config provider vault has no key "other"`, sink)
 	})
+	t.Run("expiring secrets", func(t *testing.T) { n.expiry(ctx, t) })
+	t.Run("parts in built-in connectors", func(t *testing.T) { n.chain(ctx, t) })
+	t.Run("tasks and offsets of a sink", func(t *testing.T) { n.keeper(ctx, t) })
+	t.Run("parts that hang and crash", func(t *testing.T) { n.failures(ctx, t) }) // last: it ends the provider, too
 }
 
-// filePluginAndProvider returns the flags of a node with two plugins: Kafka's file connectors, and the config provider
-// vault. The provider's secrets are the paths of two files in dir.
+// filePluginAndProvider returns the flags of a node with two plugins: Kafka's file connectors, and testdata/plugin
+// with the config provider vault. The provider's secrets are the paths of two files in dir.
 func filePluginAndProvider(ctx context.Context, t *testing.T, dir string) []string {
 	t.Helper()
 	args := testkit.ConnectPlugins(t)
@@ -205,18 +192,29 @@ func filePluginAndProvider(ctx context.Context, t *testing.T, dir string) []stri
 		settings += fmt.Sprintf("config.providers.vault.param.files/%s=%s/secret-%[1]s\n", key, dir)
 	}
 	services := filepath.Join(classes, "META-INF", "services")
+	manifest := func(service, classes string) error {
+		return os.WriteFile(services+"/org.apache.kafka."+service, []byte(classes+"\n"), 0o600)
+	}
 	for _, err := range []error{
 		os.Symlink(filepath.Join(args[1], "file"), filepath.Join(path, "file")),
 		os.WriteFile(filepath.Join(dir, "providers"), []byte(settings), 0o600),
 		os.MkdirAll(services, 0o700),
-		os.WriteFile(services+"/org.apache.kafka.common.config.provider.ConfigProvider", []byte("example.Vault\n"), 0o600),
+		manifest("common.config.provider.ConfigProvider", "example.Vault"),
+		manifest("connect.transforms.Transformation", "example.Parts$Broken\nexample.Parts$Append"),
+		manifest("connect.transforms.predicates.Predicate", "example.Parts$Quiet"),
+		manifest("connect.sink.SinkConnector", "example.Keeper"),
+		manifest("connect.storage.Converter", "example.Parts$Reversed"),
+		manifest("connect.storage.HeaderConverter", "example.Parts$Reversed"),
 	} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, c := range [][]string{
-		{"javac", "-proc:none", "-cp", host + "/*", "-d", classes, "testdata/provider/Vault.java"},
+		{
+			"javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", host + "/*", "-d", classes,
+			"testdata/plugin/Vault.java", "testdata/plugin/Parts.java", "testdata/plugin/Keeper.java",
+		},
 		{"jar", "cf", filepath.Join(path, "vault.jar"), "-C", classes, "."},
 	} {
 		if out, err := exec.CommandContext(ctx, c[0], c[1:]...).CombinedOutput(); err != nil {

@@ -19,13 +19,13 @@ import (
 )
 
 // TestPlugins runs connectors of Kafka Connect's own jars: their keys and checks come by REST, a source writes
-// each line once though its node is killed again and again, and a sink loses none.
+// each line once though its node is killed again and again, and a sink loses none. Then it runs the guide.
 func TestPlugins(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	broker := embeddedBroker(t)
-	f, cluster := nodes(t, 1, append(testkit.ConnectPlugins(t), "--brokers", broker)...)
+	broker, guide := embeddedBroker(t), readPluginGuide(t)
+	f, cluster := nodes(t, 1, append(guide.nodeFlags(t), "--brokers", broker)...)
 	const prefix = "java:org.apache.kafka.connect.file.FileStream"
 	const source, sink = prefix + "SourceConnector", prefix + "SinkConnector"
 	dir := t.TempDir()
@@ -110,13 +110,21 @@ func TestPlugins(t *testing.T) {
 	if err != nil || n != written {
 		t.Errorf("the topic has %d records, want each of %d lines once: %v", n, written, err)
 	}
+	guide.run(ctx, t, cluster, broker)
 }
 
-// TestDebeziumPlugin compares what Debezium's own connector writes from here with what it wrote from Kafka Connect.
+// TestDebeziumPlugin compares what Debezium's own connectors write from here with what they wrote from Kafka Connect.
+// Both run in one Java program.
 func TestDebeziumPlugin(t *testing.T) {
 	t.Parallel()
-	const class = "java:io.debezium.connector.postgresql.PostgresConnector"
-	likeDebeziumPostgres(t, "schemas", class, nil, testkit.ConnectPlugins(t)...)
+	node := newDebeziumNode(t, testkit.ConnectPlugins(t)...)
+	t.Run("postgres", func(t *testing.T) {
+		likeDebeziumPostgres(t, node, "schemas", "java:io.debezium.connector.postgresql.PostgresConnector", nil)
+	})
+	t.Run("mysql", func(t *testing.T) {
+		// On the shared server, Debezium would lock the tables of all tests, and parse their binlog.
+		likeDebezium(t, node, testkit.Instance(t, "mysql"), "mysql", "schemas", "java:", nil)
+	})
 }
 
 // lists looks for what REST tells of plugins beside the connectors: converters and transforms with their keys, and

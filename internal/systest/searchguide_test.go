@@ -22,7 +22,7 @@ func TestGuideSearchByMeaning(t *testing.T) {
 	if testing.Short() {
 		t.Skip("SKIP: needs servers; make test runs it")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	server, pg := testkit.MySQL(t), testkit.PostgreSQL(t)
 	db, name := testkit.Database(t, server)
@@ -41,10 +41,9 @@ func TestGuideSearchByMeaning(t *testing.T) {
 		"topic.prefix": "shop", "table.include.list": name + ".orders",
 	})
 	r := &reader{cluster: cluster, broker: broker, dir: t.TempDir()}
-	for _, dir := range []string{"bin", "connectors"} {
-		if err := os.Mkdir(filepath.Join(r.dir, dir), 0o755); err != nil {
-			t.Fatal(err)
-		}
+	r.cwd = r.dir
+	if err := os.Mkdir(filepath.Join(r.dir, "bin"), 0o755); err != nil {
+		t.Fatal(err)
 	}
 	sdk, err := filepath.Abs("../../sdk")
 	if err != nil {

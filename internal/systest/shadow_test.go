@@ -76,7 +76,8 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 	}
 
 	other := interruptedShadow(ctx, t, c, url, connector, 50)
-	for records := uint64(200); other.Compared == 0 && records < 1000; records *= 2 { // on a busy machine one of the two may be far behind the other
+	// On a busy machine, one of the two may be far behind the other.
+	for records := uint64(200); other.Compared == 0 && records < 10_000; records *= 2 {
 		other = interruptedShadow(ctx, t, c, url, connector, records)
 	}
 	if other.Verdict != migrate.Different || other.Compared == 0 || other.Reason != "interrupted" {

@@ -7,7 +7,7 @@ import (
 
 // ConnectPlugins returns the settings of a node that runs the plugins of Kafka Connect: connect-file and
 // Debezium's connectors, those that the real Kafka Connect of the tests has. The test is skipped where there is
-// no Java. With the argument "mongo", the node has MongoDB's connectors instead.
+// no Java. With the argument "mongo", "iceberg" or "mirror", the node has that plugin instead.
 func ConnectPlugins(t testing.TB, other ...string) []string {
 	t.Helper()
 	short(t, "connect")

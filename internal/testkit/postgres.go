@@ -23,24 +23,6 @@ func PostgreSQL(t testing.TB) Postgres {
 	return postgres(t, start(t, "postgres"))
 }
 
-// Since skips the test on a server before the major version that introduced the feature.
-func (s Postgres) Since(t testing.TB, major int, feature string) Postgres {
-	t.Helper()
-	db, err := sql.Open("pgx", s.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	var version int
-	if err := db.QueryRowContext(t.Context(), "SHOW server_version_num").Scan(&version); err != nil {
-		t.Fatal(err)
-	}
-	if version < major*10000 {
-		t.Skipf("SKIP: PostgreSQL before %d has no %s; make test-versions runs this test", major, feature)
-	}
-	return s
-}
-
 // PostgresInstance starts a private PostgreSQL with more lines for its postgresql.conf, such as "wal_level = replica", and removes it when the
 // test ends.
 func PostgresInstance(t testing.TB, options ...string) Postgres {
@@ -68,6 +50,10 @@ func PostgresStandby(t testing.TB, primary Postgres, options ...string) (standby
 	options = append([]string{"testkit.primary=" + primary.Port()}, options...)
 	return PostgresInstance(t, options...), func() { RestartPostgres(t, options...) }
 }
+
+// PostgresLatest is an option of [PostgresInstance] for tests of features that the shared server lacks. The version
+// comes from conda-forge.
+const PostgresLatest = "testkit.version=18"
 
 // StopPostgres stops a private PostgreSQL for good. Its standbys get all that it has written.
 func StopPostgres(t testing.TB, options ...string) {

@@ -45,22 +45,23 @@ func Golden(t testing.TB, path, got string) {
 // patience is how much longer than on an idle machine a test waits for what must come. It costs nothing where it comes.
 const patience = 3
 
-// Eventually waits until cond returns nil, trying every 10 ms, and fails with its last error when timeout has passed
-// several times over: the machine may have other work. It is for what happens outside of the process or on another
-// goroutine without a signal; prefer a channel where there is one.
+// Eventually waits until cond returns nil, and fails with its last error when timeout has passed several times over:
+// the machine may have other work. It tries every 10 ms, and less often in a long wait, down to every 100 ms. It is for
+// what happens outside of the process or on another goroutine without a signal; prefer a channel where there is one.
 func Eventually(t testing.TB, timeout time.Duration, what string, cond func() error) {
 	t.Helper()
 	timeout *= patience
-	deadline := time.Now().Add(timeout)
+	began := time.Now()
 	for {
 		err := cond()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		waited := time.Since(began)
+		if waited > timeout {
 			t.Fatalf("%s: not within %s: %v", what, timeout, err)
 		}
-		time.Sleep(10 * time.Millisecond)
+		time.Sleep(min(max(waited/20, 10*time.Millisecond), 100*time.Millisecond))
 	}
 }
 

@@ -74,6 +74,9 @@ func (c *column) filled() bool { return c.pg && strings.HasPrefix(c.Type, "chara
 
 // pair says how a column of the source and its copy are compared.
 func (c *Comparison) pair(a, b *column) pair {
+	if b.clickhouse {
+		return c.pairClickHouse(a, b)
+	}
 	p := pair{scale: -1}
 	either := func(f ...record.Family) bool { return a.is(f...) || b.is(f...) }
 	both := func(f ...record.Family) bool { return a.is(f...) && b.is(f...) }
@@ -138,6 +141,9 @@ func (c *Comparison) pair(a, b *column) pair {
 
 // read is the expression that selects the column's value as text or, of asBytes and asGeometry, as bytes.
 func (c *column) read(p pair, source bool) string {
+	if c.clickhouse {
+		return c.readClickHouse(p)
+	}
 	if c.pg {
 		return c.readPostgres(p, source)
 	}
@@ -303,6 +309,9 @@ var plain = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?$`)
 
 // literal writes a value of the key, as read selects it, into a condition.
 func (c *column) literal(p pair, v string) string {
+	if c.clickhouse {
+		return c.literalClickHouse(v)
+	}
 	if c.pg {
 		if p.kind != asBytes && strings.IndexByte(v, 0) >= 0 {
 			return "NULL" // which equals nothing: PostgreSQL's text has no NUL byte
@@ -352,6 +361,9 @@ func (c *column) member(v string) (string, bool) {
 
 // alike reports whether both databases order the values of the columns in the same way.
 func alike(a, b *column, p pair) bool {
+	if b.clickhouse {
+		return p.kind == asNumber && p.fold[0] == nil && b.is(record.FamilyBigInt, record.FamilyDecimal)
+	}
 	if p.trim && p.kind == asText || p.nullDates || p.scale >= 0 {
 		return false
 	}

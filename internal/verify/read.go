@@ -19,6 +19,8 @@ type row struct {
 	// values and parts are there only if they were asked for: what people see of each column, and its sum.
 	values []*string
 	parts  []sum
+	// repeats is the number of further rows with this key.
+	repeats int
 }
 
 // id makes a key comparable.
@@ -47,9 +49,23 @@ func (s *side) reads(n int) string {
 func (s *side) order() string {
 	out := make([]string, s.keys)
 	for i := range out {
-		out[i] = s.quote(s.Table) + "." + s.columns[i].quoted
+		if out[i] = s.columns[i].quoted; s.ClickHouse == nil {
+			out[i] = s.quote(s.Table) + "." + out[i]
+		}
 	}
 	return strings.Join(out, ", ")
+}
+
+// selects is the statement that reads the first n columns of the rows that meet a condition.
+func (s *side) selects(n int, where string) string {
+	from := s.quoted()
+	if s.final {
+		from += " FINAL"
+	}
+	if s.alive != "" {
+		where += " AND " + s.alive
+	}
+	return "SELECT " + s.reads(n) + " FROM " + from + " WHERE " + where
 }
 
 func (s *side) literal(i int, v string) string { return s.columns[i].literal(s.pairs[i], v) }
@@ -105,11 +121,8 @@ func (s *side) among(keys [][]string) string {
 
 // bound returns the key of the nth row that meets the condition, nil where there are fewer.
 func (s *side) bound(ctx context.Context, where string, n int) (key []string, err error) {
-	err = s.query(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT 1 OFFSET %d", s.reads(s.keys), s.quoted(), where, s.order(), n-1), func(v []sql.RawBytes) {
-		for i := range s.keys {
-			key = append(key, string(v[i]))
-		}
-	})
+	q := fmt.Sprintf("%s ORDER BY %s LIMIT 1 OFFSET %d", s.selects(s.keys, where), s.order(), n-1)
+	err = s.query(ctx, q, func(v []sql.RawBytes) { key = s.row(v, false).key })
 	return key, err
 }
 
@@ -134,8 +147,12 @@ func (s *side) total(ctx context.Context, where string) (t total, err error) {
 // rows reads what meets the condition, with values for people if they are to be kept.
 func (s *side) rows(ctx context.Context, where string, keep bool) (map[string]*row, error) {
 	out := map[string]*row{}
-	err := s.query(ctx, "SELECT "+s.reads(len(s.columns))+" FROM "+s.quoted()+" WHERE "+where, func(v []sql.RawBytes) {
+	err := s.query(ctx, s.selects(len(s.columns), where), func(v []sql.RawBytes) {
 		r := s.row(v, keep)
+		if other := out[id(r.key)]; other != nil && s.ClickHouse != nil { // it has no unique indexes
+			r.repeats = other.repeats + 1
+			r.sum = sum{0: 1, 15: byte(r.repeats)} // equal to no row, in whatever order they come
+		}
 		out[id(r.key)] = r
 	})
 	return out, err
@@ -147,7 +164,8 @@ func (s *side) first(ctx context.Context, where string, n int, keysOnly bool) (o
 	if keysOnly {
 		columns = s.keys
 	}
-	err = s.query(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d", s.reads(columns), s.quoted(), where, s.order(), n), func(v []sql.RawBytes) {
+	q := fmt.Sprintf("%s ORDER BY %s LIMIT %d", s.selects(columns, where), s.order(), n)
+	err = s.query(ctx, q, func(v []sql.RawBytes) {
 		out = append(out, s.row(v, false))
 	})
 	return out, err
@@ -203,6 +221,9 @@ func shown(p pair, text []byte) *string {
 
 // query runs a statement, each in a transaction of its own.
 func (s *side) query(ctx context.Context, q string, each func([]sql.RawBytes)) error {
+	if s.ClickHouse != nil {
+		return s.queryClickHouse(ctx, q, each)
+	}
 	rows, err := s.DB.QueryContext(ctx, q)
 	if err != nil {
 		return fmt.Errorf("%s: %w", s.Place, err)

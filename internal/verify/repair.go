@@ -40,9 +40,8 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 			}
 		}
 		for keys := range slices.Chunk(extra, lookupRows) {
-			b := c.sides[1]
-			if _, err := b.DB.ExecContext(ctx, "DELETE FROM "+b.quoted()+" WHERE "+b.among(keys)); err != nil {
-				return fmt.Errorf("%s: %w", b.Place, err)
+			if err := c.sides[1].deleteRows(ctx, keys); err != nil {
+				return err
 			}
 		}
 		if len(lost) > 0 {
@@ -58,8 +57,21 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 	return nil
 }
 
+// deleteRows deletes rows by their keys. ClickHouse does it in the background. It removes all
+// versions: a version that only marks the delete could hide the sink's later ones.
+func (s *side) deleteRows(ctx context.Context, keys [][]string) error {
+	if s.ClickHouse != nil {
+		return s.queryClickHouse(ctx, "ALTER TABLE "+s.quoted()+" DELETE WHERE "+s.among(keys), nil)
+	}
+	if _, err := s.DB.ExecContext(ctx, "DELETE FROM "+s.quoted()+" WHERE "+s.among(keys)); err != nil {
+		return fmt.Errorf("%s: %w", s.Place, err)
+	}
+	return nil
+}
+
 // mended waits until rows are equal, and returns those that are not in the end, as they are then.
 func (c *Comparison) mended(ctx context.Context, open []*Difference) ([]*Difference, error) {
+	awaited := func(d *Difference) bool { return d.Kind != Extra || c.o.Copy.ClickHouse != nil }
 	for end := time.Now().Add(repairWait); ; {
 		var left []*Difference
 		for part := range slices.Chunk(open, lookupRows) {
@@ -84,7 +96,7 @@ func (c *Comparison) mended(ctx context.Context, open []*Difference) ([]*Differe
 				}
 			}
 		}
-		if open = left; len(open) == 0 || time.Now().After(end) || !slices.ContainsFunc(open, func(d *Difference) bool { return d.Kind != Extra }) {
+		if open = left; len(open) == 0 || time.Now().After(end) || !slices.ContainsFunc(open, awaited) {
 			return open, nil
 		}
 		if err := rest(ctx, lookFirst); err != nil {

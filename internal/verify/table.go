@@ -3,6 +3,7 @@ package verify
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,6 +17,8 @@ type Place struct {
 	DB *sql.DB
 	// Postgres: it speaks PostgreSQL's SQL, otherwise MySQL's.
 	Postgres bool
+	// ClickHouse is set instead of DB for a copy there.
+	ClickHouse *ClickHouse
 	// Schema is the table's schema, on MySQL its database; empty: the connection's own.
 	Schema, Table string
 	// Server says where that is, for people.
@@ -31,6 +34,9 @@ func (p Place) String() string {
 
 // quote quotes a name.
 func (p Place) quote(name string) string {
+	if p.ClickHouse != nil {
+		return "`" + strings.NewReplacer(`\`, `\\`, "`", "\\`").Replace(name) + "`"
+	}
 	if p.Postgres {
 		return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 	}
@@ -51,6 +57,8 @@ type column struct {
 	collation string
 	place     int // in the primary key, from 1; 0: not in it
 	quoted    string
+	// clickhouse: quoted may be an expression, see pairClickHouse.
+	clickhouse bool
 }
 
 const mysqlColumns = `SELECT c.column_name, c.column_type, COALESCE(c.collation_name,''), COALESCE(s.seq_in_index,0)
@@ -93,9 +101,29 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 		return nil, fmt.Errorf("%s: %w", p.Server, err)
 	}
 	if len(out) == 0 {
-		return nil, &TableError{fmt.Sprintf("table %s does not exist, or the user has no access to it", p)}
+		return nil, p.missing()
 	}
 	return out, nil
+}
+
+func (p Place) missing() error {
+	return &TableError{fmt.Sprintf("table %s does not exist, or the user has no access to it", p)}
+}
+
+// describeCopy reads what the copy is made of.
+func (c *Comparison) describeCopy(ctx context.Context) ([]*column, versioned, error) {
+	p := c.o.Copy
+	if p.ClickHouse != nil {
+		return p.describeClickHouse(ctx)
+	}
+	columns, err := p.columns(ctx)
+	if p.Postgres && errors.As(err, new(*TableError)) { // the sql sink also uses tables made without quotes
+		p.Schema, p.Table = strings.ToLower(p.Schema), strings.ToLower(p.Table)
+		if lower, lerr := p.columns(ctx); lerr == nil {
+			c.o.Copy, c.report.Copy, columns, err = p, p.String(), lower, nil
+		}
+	}
+	return columns, versioned{}, err
 }
 
 // find returns the column of that name, else one that differs only in case, as the sql sink does.
@@ -136,6 +164,7 @@ func keyOf(columns []*column) []string {
 // side is one of the two tables, with what is read of it.
 type side struct {
 	Place
+	versioned
 	columns []*column // those that are compared, the key's first
 	pairs   []pair
 	keys    int // how many of them are the key's
@@ -145,11 +174,18 @@ type side struct {
 // match finds the columns that both have, the key's first, and names the others.
 func (c *Comparison) match(ctx context.Context) error {
 	var all [2][]*column
-	for i, p := range []Place{c.o.Source, c.o.Copy} {
-		var err error
-		if all[i], err = p.columns(ctx); err != nil {
-			return err
-		}
+	var v versioned
+	var err error
+	if all[0], err = c.o.Source.columns(ctx); err != nil {
+		return err
+	}
+	if all[1], v, err = c.describeCopy(ctx); err != nil {
+		return err
+	}
+	clickhouse := c.o.Copy.ClickHouse != nil
+	c.sums = c.sums && !clickhouse // its SQL cannot write all values in the source's form
+	if v.replicated {
+		c.o.Mark = nil // the sink's progress says nothing about the replica that answers
 	}
 	key := c.o.Key
 	if len(key) == 0 {
@@ -158,12 +194,12 @@ func (c *Comparison) match(ctx context.Context) error {
 			return &TableError{fmt.Sprintf("table %s has no primary key: name columns that are unique and not null with --key-columns, and check that both tables have an index on them", c.o.Source)}
 		}
 		there := keyOf(all[1])
-		if !slices.EqualFunc(sorted(key), sorted(there), strings.EqualFold) {
+		if !slices.Equal(sorted(key), sorted(there)) && !(clickhouse && orderedBy(there, key)) {
 			return &TableError{fmt.Sprintf("the primary key of %s is (%s), but that of %s is (%s): name the columns to compare by with --key-columns, and check that both tables have an index on them",
 				c.o.Source, strings.Join(key, ", "), c.o.Copy, strings.Join(there, ", "))}
 		}
 	}
-	c.sides = [2]*side{{Place: c.o.Source, keys: len(key)}, {Place: c.o.Copy, keys: len(key), at: 1}}
+	c.sides = [2]*side{{Place: c.o.Source, keys: len(key)}, {Place: c.o.Copy, versioned: v, keys: len(key), at: 1}}
 	for _, name := range key {
 		a, b := find(all[0], name), find(all[1], name)
 		if a == nil || b == nil {
@@ -182,7 +218,7 @@ func (c *Comparison) match(ctx context.Context) error {
 		b := find(all[1], a.Name)
 		switch {
 		case isKey(a.Name):
-		case b == nil || c.o.Skip != nil && c.o.Skip(a.Name):
+		case b == nil || !canCompare(a, b) || c.o.Skip != nil && c.o.Skip(a.Name):
 			c.report.NotCompared = append(c.report.NotCompared, a.Name)
 		default:
 			c.add(a, b, c.pair(a, b))

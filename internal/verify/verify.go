@@ -327,5 +327,5 @@ func passes(err error) bool {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return strings.HasPrefix(e.Code, "57P") || strings.HasPrefix(e.Code, "080") || strings.HasPrefix(e.Code, "53") || strings.HasPrefix(e.Code, "40")
 	}
-	return !errors.Is(err, errEnough)
+	return !errors.Is(err, errEnough) && !errors.As(err, new(refusal))
 }

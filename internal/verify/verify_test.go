@@ -210,6 +210,7 @@ func TestNamesByCase(t *testing.T) {
 	src.exec(`CREATE TABLE t (id int PRIMARY KEY, "V" int, v int)`, "INSERT INTO t VALUES (1,2,3)")
 	dst.exec(`CREATE TABLE t (id int PRIMARY KEY, "V" int, v int)`, "INSERT INTO t VALUES (1,2,3),(2,0,0)")
 	expect(t, run(t, Options{Source: src.place("t"), Copy: dst.place("t"), Settle: time.Millisecond}), 1, "extra id=2")
+	expect(t, run(t, Options{Source: src.place("t"), Copy: dst.place("T")}), 1, "extra id=2") // made without quotes
 	_, err := New(Options{Source: src.place("t"), Copy: dst.place("gone")}).Run(t.Context())
 	if !errors.As(err, new(*TableError)) {
 		t.Errorf("a table that is not there: %v", err)

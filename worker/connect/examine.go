@@ -33,6 +33,9 @@ func (h *Hosts) registerParts() {
 				connectors.RegisterPart(connectors.Part{
 					Class: c.Name, Kind: kind, Version: known(c.Version),
 					Spec: specOf(c.Config),
+					Open: func(ctx context.Context, config connectors.PartConfig) (connectors.PartInstance, error) {
+						return h.openPart(ctx, c, config)
+					},
 				})
 			}
 		}
@@ -45,13 +48,6 @@ func known(version string) string {
 		return ""
 	}
 	return version
-}
-
-// cannotRun says why some plugins do not work here. They would show no error, but do nothing.
-var cannotRun = map[string]string{
-	"org.apache.iceberg.connect.IcebergSinkConnector": "this plugin would write no rows: it chooses the task that " +
-		"commits among the members of its consumer group, and Millrace's tasks are not members; " +
-		"use Millrace's connector iceberg",
 }
 
 // className returns the full name of a config's connector class.
@@ -68,11 +64,6 @@ func (h *Hosts) examine(ctx context.Context, config map[string]string) ([]config
 		text := fmt.Sprintf("The plugin cannot check the config: %v", err)
 		return []configdef.Problem{{Key: "connector.class", Value: config["connector.class"], Message: text}}, nil
 	}
-	if why := cannotRun[strings.TrimPrefix(className(config), Prefix)]; why != "" {
-		class := config["connector.class"]
-		text := fmt.Sprintf("Invalid value %s for configuration connector.class: %s", class, why)
-		return []configdef.Problem{{Key: "connector.class", Value: class, Message: text}}, nil
-	}
 	x, release, err := h.acquire(ctx, h.needed(config))
 	if err != nil {
 		return bad(err)
@@ -83,7 +74,7 @@ func (h *Hosts) examine(ctx context.Context, config map[string]string) ([]config
 	if err != nil {
 		return bad(plain(err))
 	}
-	problems := m.check()
+	problems := append(m.check(ctx), checkMember(config)...)
 	var keys []connectors.KeyState
 	for _, k := range r.Keys {
 		for _, e := range k.Errors {

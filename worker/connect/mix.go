@@ -2,6 +2,7 @@ package connect
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/smt"
 )
@@ -19,7 +19,8 @@ import (
 //	source:  task ─► Java's transforms ─┼─► the worker's transforms ─► the worker's converters
 //	sink:    the worker's converters ─► the worker's transforms ─┼─► Java's transforms ─► task
 //
-// Java runs every class that it has, so a config from Kafka Connect gives the same bytes here.
+// Java runs every class that it has, so a config from Kafka Connect gives the same bytes here. A plugin's class on the
+// worker's side runs as a part.
 type mix struct {
 	java map[string]string
 	// own has the keys of the worker's converters and transforms; nil: Java runs them all.
@@ -120,7 +121,7 @@ func (h *Hosts) has(name string) bool {
 }
 
 // check returns the problems of the keys that the worker runs.
-func (m *mix) check() []configdef.Problem {
+func (m *mix) check(ctx context.Context) []configdef.Problem {
 	if m.own == nil {
 		return nil
 	}
@@ -132,11 +133,7 @@ func (m *mix) check() []configdef.Problem {
 			"Invalid value %s for configuration %s: Millrace runs the transforms %s for this plugin, and they need "+
 				"headers as text; use simple or string", header, headerConverter, m.own[smt.Transforms])})
 	}
-	why := "this config has a converter or transform that only Millrace has, so Millrace runs both converters"
-	if names := m.own[smt.Transforms]; names != "" {
-		why += " and the transforms " + names
-	}
-	return config.ExplainPluginClasses(problems, why+". Use only classes of plugins, or replace this one")
+	return append(problems, smt.CheckPlugins(ctx, m.own, m.source)...)
 }
 
 // list returns the items of a comma-separated list.

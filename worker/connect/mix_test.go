@@ -36,16 +36,7 @@ func TestSplitConverters(t *testing.T) {
 	if m := confluent.split(config); m.own != nil || m.java["value.converter"] != avro {
 		t.Errorf("with the plugin: %+v", m)
 	}
-	if m := (&Hosts{}).split(config); m.own["value.converter"] != avro || len(m.check()) > 0 {
-		t.Errorf("without the plugin: %+v, %v", m, m.check())
-	}
-}
-
-func TestIcebergPluginIsRefused(t *testing.T) {
-	t.Parallel()
-	config := map[string]string{"connector.class": "java:org.apache.iceberg.connect.IcebergSinkConnector"}
-	problems, _ := (&Hosts{}).examine(t.Context(), config)
-	if len(problems) != 1 || !strings.Contains(problems[0].Message, "consumer group") {
-		t.Errorf("got %v", problems)
+	if m := (&Hosts{}).split(config); m.own["value.converter"] != avro || len(m.check(t.Context())) > 0 {
+		t.Errorf("without the plugin: %+v, %v", m, m.check(t.Context()))
 	}
 }

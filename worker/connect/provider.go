@@ -3,7 +3,6 @@ package connect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/config"
@@ -13,14 +12,16 @@ import (
 // secretLimit is how long a config provider may take for one secret.
 const secretLimit = 15 * time.Second
 
+// The bounds of a secret's lifetime. Without the lower one, a task could restart for ever before it has started. The
+// upper one prevents an overflow: some providers say Long.MAX_VALUE.
+const ttlMinMS, ttlMaxMS = 1000, 1 << 40
+
 // Provide lets the references of all configs use config providers of plugins. It starts each provider once, so that
 // wrong settings show when the node starts. Their hosts run until Close, because a check of a built-in connector
 // cannot wait for Java to start.
 func (h *Hosts) Provide(ctx context.Context, providers []config.ProviderClass) error {
 	for _, p := range providers {
-		folders := slices.DeleteFunc(slices.Clone(h.folders), func(f *folder) bool {
-			return !f.has(map[string]bool{p.Class: true})
-		})
+		folders := h.having(map[string]bool{p.Class: true})
 		start, cancel := context.WithTimeout(ctx, checkLimit)
 		_, err := h.readSecret(start, folders, &connectorv1.ReadSecretRequest{Provider: p.Class, Config: p.Params})
 		cancel()
@@ -34,7 +35,7 @@ func (h *Hosts) Provide(ctx context.Context, providers []config.ProviderClass) e
 
 // provider returns the function that asks p for a secret.
 func (h *Hosts) provider(p config.ProviderClass, folders []*folder) config.Provider {
-	return func(path, key string) (string, error) {
+	return func(path, key string) (string, time.Duration, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), secretLimit)
 		defer cancel()
 		r, err := h.readSecret(ctx, folders, &connectorv1.ReadSecretRequest{
@@ -42,11 +43,13 @@ func (h *Hosts) provider(p config.ProviderClass, folders []*folder) config.Provi
 		})
 		switch {
 		case err != nil:
-			return "", fmt.Errorf("the config provider %s failed: %w", p.Name, err)
+			return "", 0, fmt.Errorf("the config provider %s failed: %w", p.Name, err)
 		case r.Value == nil:
-			return "", fmt.Errorf("the config provider %s has no key %q at the path %q", p.Name, key, path)
+			return "", 0, fmt.Errorf("the config provider %s has no key %q at the path %q", p.Name, key, path)
+		case r.TtlMs == nil:
+			return *r.Value, 0, nil
 		}
-		return *r.Value, nil
+		return *r.Value, time.Duration(min(max(*r.TtlMs, ttlMinMS), ttlMaxMS)) * time.Millisecond, nil
 	}
 }
 

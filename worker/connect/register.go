@@ -157,8 +157,9 @@ func (h *Hosts) plugin(c *connectorv1.Class) connectors.Plugin {
 		Delegated:  func(config map[string]string) map[string]string { return h.split(config).own },
 		NewPlanner: func() connectors.Planner { return &planner{home: home{hosts: h}} },
 	}
+	p.AlterOffsets = h.alterOffsets
 	if c.Kind == connectorv1.Kind_KIND_SOURCE {
-		p.Kind, p.Transactions, p.CheckOffset = connectors.KindSource, true, h.checkOffset
+		p.Kind, p.Transactions = connectors.KindSource, true
 		p.NewSource = func() connectors.SourceTask { return &source{home: home{hosts: h}} }
 		return p
 	}
@@ -217,13 +218,12 @@ func (h *Hosts) needed(config map[string]string) []*folder {
 			named[strings.TrimSpace(v)] = true
 		}
 	}
-	var out []*folder
-	for _, f := range h.folders {
-		if f.has(named) {
-			out = append(out, f)
-		}
-	}
-	return out
+	return h.having(named)
+}
+
+// having returns the plugins that have a class with one of the names.
+func (h *Hosts) having(named map[string]bool) []*folder {
+	return slices.DeleteFunc(slices.Clone(h.folders), func(f *folder) bool { return !f.has(named) })
 }
 
 // has reports whether the plugin has a class with one of the names, in full or short.
@@ -279,22 +279,22 @@ func (h *Hosts) validate(ctx context.Context, config map[string]string) []config
 	return problems
 }
 
-// checkOffset asks the plugin whether it would go on from an offset.
-func (h *Hosts) checkOffset(config map[string]string, o connectors.Offset) error {
-	ctx, cancel := context.WithTimeout(context.Background(), checkLimit)
-	defer cancel()
+// alterOffsets calls the plugin's method of that name.
+func (h *Hosts) alterOffsets(ctx context.Context, config map[string]string, offsets []connectors.Offset) error {
 	x, release, err := h.acquire(ctx, h.needed(config))
 	if err != nil {
 		return err
 	}
 	defer release()
-	m, err := offsetMessage(o)
-	if err != nil {
-		return err
+	q := &connectorv1.CheckOffsetsRequest{Config: h.split(config).java}
+	for _, o := range offsets {
+		m, err := offsetMessage(o)
+		if err != nil {
+			return err
+		}
+		q.Offsets = append(q.Offsets, m)
 	}
-	r, err := x.CheckOffsets(ctx, &connectorv1.CheckOffsetsRequest{
-		Config: h.split(config).java, Offsets: []*connectorv1.SourceOffset{m},
-	})
+	r, err := x.CheckOffsets(ctx, q)
 	if err != nil {
 		return plain(err)
 	}

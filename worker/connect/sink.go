@@ -43,6 +43,9 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return err
 	}
 	config := s.hosts.split(tc.Config).java
+	if s.Joins(tc.Config) {
+		config[memberClientKey] = icebergClient
+	}
 	s.stream.send(&connectorv1.SinkRequest{Kind: &connectorv1.SinkRequest_Open{Open: opening(tc, config)}})
 	_, err = s.await(ctx, func(a *connectorv1.SinkResponse) bool { return a.GetOpened() != nil })
 	return err

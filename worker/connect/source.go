@@ -25,6 +25,9 @@ type source struct {
 	every  time.Duration   // how often the program promises to send something; 0: no promise
 	run    context.Context // ends with the task, for questions that the program asks between two calls
 	cancel context.CancelFunc
+
+	wantsWritten bool
+	written      []*connectorv1.Written // since the last Committed; owned by the worker's committer
 }
 
 // sourceMessage is what a program sends: the bytes of a batch, or any other message.
@@ -70,6 +73,7 @@ func (s *source) Open(ctx context.Context, sc connectors.SourceContext) error {
 		}
 		if o := a.GetOpened(); o != nil {
 			s.every = time.Duration(o.ProgressEveryMs) * time.Millisecond
+			s.wantsWritten = o.WantsWritten
 			return nil
 		}
 		if _, err := s.take(a); err != nil {
@@ -146,14 +150,33 @@ func (s *source) batch(body []byte) (*connectors.Batch, error) {
 		return nil, fmt.Errorf("the plugin sent an invalid batch: %w", err)
 	}
 	out.Records = records
+	if s.wantsWritten {
+		out.Written = s.noteWritten
+	}
 	if !out.Within {
 		out.Durable = func() {
-			s.stream.send(&connectorv1.SourceRequest{
-				Kind: &connectorv1.SourceRequest_Committed{Committed: &connectorv1.Committed{Id: id}},
-			})
+			c := &connectorv1.Committed{Id: id, Written: s.written}
+			s.written = nil
+			s.stream.send(&connectorv1.SourceRequest{Kind: &connectorv1.SourceRequest_Committed{Committed: c}})
 		}
 	}
 	return out, nil
+}
+
+// noteWritten adds the places of a batch's records to the next Committed.
+func (s *source) noteWritten(places []connectors.Written) {
+	var run *connectorv1.Written
+	var next connectors.Written // the place that would continue run
+	for _, p := range places {
+		if run == nil || p != next {
+			run = &connectorv1.Written{Topic: p.Topic, Partition: p.Partition, Offset: p.Offset, TimestampMs: p.TimestampMS}
+			s.written = append(s.written, run)
+		}
+		run.Count++
+		if next = p; p.Topic != "" {
+			next.Offset++
+		}
+	}
 }
 
 // Committed has nothing to tell: batches have a Durable of their own.

@@ -51,6 +51,12 @@ const (
 	StageProduce   = "KAFKA_PRODUCE"
 )
 
+// staged is an error that knows its stage better than the caller: plugins' converters run among the transforms.
+type staged interface {
+	error
+	Stage() string
+}
+
 // Prefix of the headers that carry reason and place, in Kafka Connect's names.
 const Prefix = "__connect.errors."
 
@@ -58,6 +64,9 @@ const Prefix = "__connect.errors."
 // task; or nil, and the message for the dead letter queue, if there is one, which must be durable before the record counts as
 // done.
 func (p Policy) Handle(r kafka.Fetched, stage string, cause error) (*kafka.Message, error) {
+	if s, ok := errors.AsType[staged](cause); ok {
+		stage = s.Stage()
+	}
 	if p.Counter != nil {
 		p.Counter.RecordError(stage)
 	}

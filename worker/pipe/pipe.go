@@ -180,6 +180,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 			return l.changedOutside(ctx, admin)
 		})
 	}))
+	g.Go(runner.Guard(d.Logger, func() error { return d.WatchPausedLag(run, admin, mine) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.read(run, batches) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.write(run, batches) }))
 	hands.run(run, g)

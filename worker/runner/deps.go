@@ -454,52 +454,6 @@ func (d Deps) StartOffsets(ctx context.Context, a *kafka.Admin, mine []kafka.Top
 	return out, a.CommitGroup(ctx, d.Settings.Group, list)
 }
 
-// behindEvery is how often Behind asks, at most.
-const behindEvery = time.Minute
-
-// Behind tells how much input there is behind the group's offsets. A task whose target or function is down may fail before it has read any, again and again, and who
-// watches over it has to know that there is something to do.
-func (d Deps) Behind(ctx context.Context, a *kafka.Admin, mine []kafka.TopicPartition) error {
-	if len(mine) == 0 {
-		d.Progress.Lag(0)
-		return nil
-	}
-	if time.Since(time.UnixMilli(d.Progress.lagAt.Load())) < behindEvery {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	stored, err := a.GroupOffsets(ctx, d.Settings.Group)
-	if err != nil {
-		return err
-	}
-	var sum int64
-	ends, firsts := map[kafka.TopicPartition]int64{}, map[kafka.TopicPartition]int64{}
-	for _, tp := range mine {
-		if _, known := ends[tp]; !known {
-			all, err := a.CommittedEnds(ctx, tp.Topic)
-			if err != nil {
-				return fmt.Errorf("cannot read the end of topic %s: %w", tp.Topic, err)
-			}
-			maps.Copy(ends, all)
-		}
-		at, ok := stored[tp]
-		if !ok && d.Settings.FromLatest {
-			continue
-		}
-		if _, known := firsts[tp]; !ok && !known {
-			all, err := a.ListOffsets(ctx, tp.Topic, kafka.Earliest)
-			if err != nil {
-				return fmt.Errorf("cannot read the start of topic %s: %w", tp.Topic, err)
-			}
-			maps.Copy(firsts, all)
-		}
-		sum += max(0, ends[tp]-max(at, firsts[tp]))
-	}
-	d.Progress.Lag(sum)
-	return nil
-}
-
 // Explain adds the way out to an error of reading the input.
 func (d Deps) Explain(err error) error {
 	if errors.Is(err, kafka.ErrOutOfRange) {
@@ -597,16 +551,4 @@ func (d Deps) WatchInput(ctx context.Context, a *kafka.Admin, mine []kafka.Topic
 		}
 		wait = min(2*wait, lookEvery)
 	}
-}
-
-// Lag sums what the consumer has still to read; -1 when a partition has not been asked yet.
-func Lag(positions map[kafka.TopicPartition]kafka.Position) int64 {
-	var sum int64
-	for _, p := range positions {
-		if p.Lag < 0 {
-			return -1
-		}
-		sum += p.Lag
-	}
-	return sum
 }

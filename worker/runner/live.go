@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -27,6 +28,7 @@ const (
 	WaitInput    Wait = "topic read"
 	WaitBroker   Wait = "broker ack"
 	WaitFunction Wait = "function"
+	WaitPlugin   Wait = "plugin's transform or converter"
 	WaitLimit    Wait = "rate limit"
 )
 
@@ -68,6 +70,8 @@ func Guard(log *slog.Logger, f func() error) func() error {
 // Safe for concurrent use.
 type Live struct {
 	up func()
+	// restartWhen is RestartWhen; nil: nobody restarts the attempt.
+	restartWhen func(outdated func(context.Context) bool)
 
 	gone sync.Mutex // guards: left; taken before all other locks
 	// left: cut off, and without effect from now on.
@@ -105,6 +109,14 @@ func (l *Live) Started() {
 	defer l.gone.Unlock()
 	if !l.left {
 		l.up()
+	}
+}
+
+// RestartWhen starts the unit again when outdated reports true, even if this attempt has failed by then. outdated runs
+// on its own goroutine, and must return when its context ends. It replaces that of an earlier call; nil removes it.
+func (l *Live) RestartWhen(outdated func(context.Context) bool) {
+	if l != nil && l.restartWhen != nil {
+		l.restartWhen(outdated)
 	}
 }
 

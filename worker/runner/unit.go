@@ -97,20 +97,43 @@ func (u *Unit) Run(ctx context.Context, attempt Attempt) {
 		u.report(func(s *clusterv1.UnitStatus) {
 			s.State, s.RetryAtUnixMs, s.Move = clusterv1.State_STATE_RESTARTING, 0, false
 		})
-		err := u.once(ctx, attempt)
-		if ctx.Err() != nil {
+		begun = u.round(ctx, attempt)
+	}
+}
+
+// round runs an attempt and, if that fails, waits until the next one is due or ctx ends. It reports whether the attempt
+// has asked for the next one itself.
+func (u *Unit) round(ctx context.Context, attempt Attempt) (again bool) {
+	round, end := context.WithCancel(ctx)
+	defer end()
+	unwatch := func() {} // owned by the attempt's goroutine
+	live := newLive(u.Up)
+	live.restartWhen = func(outdated func(context.Context) bool) {
+		if unwatch(); outdated == nil {
 			return
 		}
-		if begun = errors.Is(err, ErrAgain); begun {
-			continue
+		var watch context.Context
+		watch, unwatch = context.WithCancel(round)
+		go func() { // ends with the round
+			if outdated(watch) {
+				end()
+			}
+		}()
+	}
+	err := u.once(round, live, attempt)
+	if round.Err() == nil {
+		if errors.Is(err, ErrAgain) {
+			return true
 		}
 		if err == nil {
 			err = errors.New("the task ended unexpectedly")
 		}
-		if !u.fail(ctx, err) {
-			return
-		}
+		u.fail(round, err)
 	}
+	if round.Err() != nil {
+		u.anew()
+	}
+	return false
 }
 
 // hold returns when the task is to run, or ctx ends. One that is paused before it has begun takes nothing until then: no connection, no memory. Planning
@@ -142,8 +165,8 @@ func (u *Unit) hold(ctx context.Context) {
 }
 
 // fail is the ladder of repair as far as it goes here: another try after a while, word to the leader that another worker should
-// try, and at the limit quarantine: the unit stays failed until somebody acts. It returns false when ctx ended first.
-func (u *Unit) fail(ctx context.Context, err error) bool {
+// try, and at the limit quarantine: the unit stays failed until somebody acts. It also returns when ctx ends.
+func (u *Unit) fail(ctx context.Context, err error) {
 	kind := crash(err)
 	u.Progress.follow(nil, 0, u.Gate) // what has failed does not stall, though input waits
 	u.mu.Lock()
@@ -167,11 +190,11 @@ func (u *Unit) fail(ctx context.Context, err error) bool {
 			case <-ctx.Done():
 			case <-u.Mended:
 				u.anew()
-				return true
+				return
 			case <-time.After(RenewFailed):
 			}
 		}
-		return false
+		return
 	}
 	wait := backoff(u.Policy, failures)
 	u.Logger.Warn("task failed; it will restart", "err", err, "attempt", n, "limit", limit, "in",
@@ -182,13 +205,10 @@ func (u *Unit) fail(ctx context.Context, err error) bool {
 	})
 	select {
 	case <-ctx.Done():
-		return false
 	case <-u.Mended:
 		u.anew()
-		return true
 	case <-time.After(wait):
 		u.renew(ctx)
-		return true
 	}
 }
 
@@ -242,10 +262,9 @@ func backoff(p Policy, failures int) time.Duration {
 }
 
 // once runs one attempt on its own goroutine, catches its panic, and leaves it behind when it hangs or does not end (I9).
-func (u *Unit) once(ctx context.Context, attempt Attempt) error {
+func (u *Unit) once(ctx context.Context, live *Live, attempt Attempt) error {
 	run, cancel := context.WithCancel(ctx)
 	defer cancel()
-	live := newLive(u.Up)
 	u.Progress.follow(live, u.Policy.Stall, u.Gate)
 	u.Gate.begin(live.Started) // a paused task is up again when the last that it had begun is written, and says so
 	done := make(chan error, 1)

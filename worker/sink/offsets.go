@@ -13,8 +13,11 @@ import (
 )
 
 // begin stores the task's start offsets if the group has none (I5). It runs before the target is asked, because that
-// can take long.
+// can take long. It fails unless the task is alone.
 func begin(ctx context.Context, d runner.Deps, admin *kafka.Admin, mine []kafka.TopicPartition) error {
+	if err := alone(ctx, admin, d.Settings.Group); err != nil {
+		return err
+	}
 	stored, err := d.Stored(ctx, admin)
 	if err == nil {
 		_, err = d.StartOffsets(ctx, admin, mine, stored, nil)
@@ -105,7 +108,9 @@ func storedOffsets(
 
 // commit stores the group's offsets of what was flushed (I2), also in the middle of what was polled.
 func (l *loop) commit(ctx context.Context) error {
-	l.last = time.Now()
+	if l.last = time.Now(); l.joins {
+		return nil
+	}
 	l.storing.Lock()
 	defer l.storing.Unlock()
 	fresh := map[kafka.TopicPartition]kafka.Committed{}

@@ -57,10 +57,12 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err != nil {
 		return err
 	}
-	if err := alone(ctx, admin, d.Settings.Group); err != nil {
-		return err
-	}
-	if err := begin(ctx, d, admin, mine); err != nil {
+	member, ok := task.(connectors.Member)
+	joins := ok && member.Joins(d.Config)
+	var store func(map[kafka.TopicPartition]int64) error // nil: the worker stores start offsets
+	if joins {
+		store = func(map[kafka.TopicPartition]int64) error { return nil }
+	} else if err := begin(ctx, d, admin, mine); err != nil {
 		return err
 	}
 	if err := d.Behind(ctx, admin, mine); err != nil {
@@ -84,7 +86,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err != nil {
 		return err
 	}
-	from, err := d.StartOffsets(ctx, admin, mine, stored, nil)
+	from, err := d.StartOffsets(ctx, admin, mine, stored, store)
 	if err != nil {
 		return err
 	}
@@ -99,7 +101,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 		Deps: d, task: task, function: inline, dec: dec, admin: admin,
 		reader: reader{consumer: consumer, settings: d.Settings}, own: own, noted: maps.Clone(own),
 		first: map[kafka.TopicPartition]int64{}, done: from, stored: map[kafka.TopicPartition]int64{},
-		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}),
+		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins,
 	}
 	defer l.close()
 	if err := l.begin(ctx); err != nil {
@@ -122,8 +124,11 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 			return err
 		}
 	}))
-	g.Go(runner.Guard(d.Logger, func() error { return l.keep(run, mine) }))
+	if !joins { // Kafka keeps the offsets of a group with members
+		g.Go(runner.Guard(d.Logger, func() error { return l.keep(run, mine) }))
+	}
 	g.Go(runner.Guard(d.Logger, func() error { return d.WatchOutside(run, outsideEvery, l.changedOutside) }))
+	g.Go(runner.Guard(d.Logger, func() error { return d.WatchPausedLag(run, admin, mine) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.run(run) }))
 	inline.Run(run, g)
 	err = g.Wait()
@@ -141,6 +146,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 type loop struct {
 	runner.Deps
 	task     connectors.SinkTask
+	joins    bool         // the task is a connectors.Member and stores the group's offsets itself
 	function *pipe.Inline // nil: there is none
 	dec      Decoder
 	admin    *kafka.Admin

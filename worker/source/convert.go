@@ -21,11 +21,13 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	}
 	b.bytes, b.newest, b.offset, b.notes, b.within, b.topics = 0, 0, batch.Offset, batch.Notes, batch.Within, b.topics[:0]
 	b.more, b.done = batch.Offsets, batch.Durable
-	if l.Settings.Transform == nil {
-		if err := l.addAll(ctx, b, batch.Records); err != nil {
-			return nil, err
-		}
-	} else if err := l.transformAll(ctx, b, batch.Records); err != nil {
+	var err error
+	if batch.Written == nil {
+		err = l.convertAll(ctx, b, batch.Records)
+	} else {
+		err = l.convertWatched(ctx, b, batch)
+	}
+	if err != nil {
 		return nil, err
 	}
 	l.Progress.In(len(batch.Records))
@@ -33,6 +35,14 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 		batch.Release()
 	}
 	return b, nil
+}
+
+// convertAll adds records to a bundle, through the transforms if there are any.
+func (l *loop) convertAll(ctx context.Context, b *bundle, records []record.Record) error {
+	if l.Settings.Transform == nil {
+		return l.addAll(ctx, b, records)
+	}
+	return l.transformAll(ctx, b, records)
 }
 
 // addAll converts records into a bundle's messages.
@@ -74,6 +84,9 @@ func (l *loop) transform(ctx context.Context, b *bundle, r *record.Record) (bool
 	r.Headers = append(r.Headers, commonOf(r)...)
 	was := *r
 	keep, err := l.Settings.Transform(r)
+	if connectors.IsRetriable(err) {
+		return false, err // not the record's fault
+	}
 	if err != nil {
 		return false, l.refuse(ctx, b, &was, deadletter.StageTransform, err)
 	}

@@ -32,6 +32,7 @@ type counter struct {
 	within []bool // which batches end within a transaction; nil: none
 	err    error
 	each   func(*record.Record) // if set, makes a record what a test wants
+	places func([]connectors.Written)
 	next   int
 	seq    int
 	stored map[string]any
@@ -56,7 +57,7 @@ func (c *counter) Poll(ctx context.Context) (*connectors.Batch, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	b := &connectors.Batch{Within: c.within != nil && c.within[c.next]}
+	b := &connectors.Batch{Within: c.within != nil && c.within[c.next], Written: c.places}
 	for _, width := range c.widths[c.next] {
 		c.seq++
 		b.Records = append(b.Records, record.Record{

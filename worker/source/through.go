@@ -43,7 +43,11 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 		case pipe.Drop:
 			l.Progress.Dropped(1)
 		case pipe.Keep, pipe.Replace:
-			if err := l.made(ctx, b, from, pipe.Made(from, o)); err != nil {
+			list := pipe.Made(from, o)
+			if len(list) > 0 {
+				list[0].Written = m.Written
+			}
+			if err := l.made(ctx, b, from, list); err != nil {
 				return err
 			}
 		}

@@ -10,7 +10,9 @@ from decimal import Decimal
 
 
 def newest(folder):
-    """Finds the newest metadata file."""
+    """Finds the newest metadata file. With a catalog, only the catalog knows it: then folder is that file."""
+    if folder.endswith(".metadata.json"):
+        return folder
 
     def version(path):
         return int(re.search(r"v?(\d+)", os.path.basename(path)).group(1))
@@ -23,6 +25,7 @@ def duckdb(folder, columns):
     import duckdb
 
     c = duckdb.connect(config={"autoinstall_known_extensions": "false", "autoload_known_extensions": "false"})
+    c.execute("SET enable_progress_bar = false")  # a slow query would print it among the rows
     for name in ("avro", "iceberg"):
         package = __import__("duckdb_extension_" + name)
         (path,) = glob.glob(f"{os.path.dirname(package.__file__)}/extensions/*/{name}.duckdb_extension")
@@ -38,14 +41,27 @@ def clickhouse(folder, columns):
     import chdb
 
     os.chdir("/")  # it reads below the current folder only
-    text = chdb.query(f"SELECT {', '.join(columns)} FROM icebergLocal('{folder}')", "JSONCompactEachRow").bytes()
+    settings = ""
+    if folder.endswith(".metadata.json"):
+        folder, _, name = folder.rpartition("/metadata/")
+        settings = f", SETTINGS iceberg_metadata_file_path = 'metadata/{name}'"
+    query = f"SELECT {', '.join(columns)} FROM icebergLocal('{folder}'{settings})"
+    text = chdb.query(query, "JSONCompactEachRow").bytes()
     return [json.loads(line) for line in text.splitlines()]
 
 
 def pyiceberg(folder, columns):
+    from pyiceberg.catalog import load_catalog
     from pyiceberg.table import StaticTable
 
-    rows = StaticTable.from_metadata(newest(folder)).scan(selected_fields=tuple(columns)).to_arrow()
+    if folder.startswith("["):
+        properties, name = json.loads(folder)
+        catalog = load_catalog("iceberg", **properties)
+        assert name in [".".join(found) for found in catalog.list_tables(name.split(".")[0])]
+        table = catalog.load_table(name)
+    else:
+        table = StaticTable.from_metadata(newest(folder))
+    rows = table.scan(selected_fields=tuple(columns)).to_arrow()
     return list(zip(*(rows.column(c).to_pylist() for c in columns)))
 
 

@@ -6,38 +6,103 @@ import (
 	"fmt"
 	"io/fs"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
-	_ "github.com/apache/iceberg-go/catalog/hadoop" // the types of catalogs
+	_ "github.com/apache/iceberg-go/catalog/hadoop" // registers its type
 	"github.com/apache/iceberg-go/catalog/rest"
-	_ "github.com/apache/iceberg-go/io/gocloud/s3" // the stores
+	"github.com/apache/iceberg-go/io"
+	"github.com/apache/iceberg-go/table"
 )
 
-// Catalog knows where tables are.
+// Catalog knows where tables are. It is safe for concurrent use.
 type Catalog struct{ catalog.Catalog }
 
-// Connect makes a client of a catalog. props are Iceberg's: type, uri, warehouse, …
+// Connect makes a client of a catalog. props are Iceberg's: type, uri, warehouse, and so on. A JDBC
+// catalog also needs its name there. Errors never contain the password of the URI.
 func Connect(ctx context.Context, props map[string]string) (*Catalog, error) {
-	if props["type"] == "hadoop" && !strings.Contains(props["warehouse"], "://") {
-		props["warehouse"] = (&url.URL{Scheme: "file", Path: props["warehouse"]}).String()
+	props = storeProperties(props)
+	if w := props["warehouse"]; props["type"] != "rest" && w != "" && !strings.Contains(w, ":/") {
+		props["warehouse"] = (&url.URL{Scheme: "file", Path: w}).String()
 	}
-	// The name keeps a file of the library's own, ~/.iceberg-go.yaml, from having a say.
-	cat, err := catalog.Load(ctx, "millrace", iceberg.Properties(props))
+	cat, err := connect(ctx, props)
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to the catalog: %w", err)
 	}
 	return &Catalog{cat}, nil
 }
 
-// Look returns an error if the catalog does not answer, or refuses the login.
+func connect(ctx context.Context, props iceberg.Properties) (catalog.Catalog, error) {
+	if err := CheckURI(props["type"], props["uri"]); err != nil {
+		return nil, lastingError{err}
+	}
+	switch props["type"] {
+	case "jdbc":
+		return connectJDBC(ctx, props)
+	case "hive":
+		return connectHive(props)
+	case "glue":
+		return connectGlue(ctx, props)
+	}
+	// The name keeps a file of the library's own, ~/.iceberg-go.yaml, from having a say.
+	return catalog.Load(ctx, "millrace", props)
+}
+
+// CheckURI returns an error if a type of catalog cannot use a URI. The error does not quote the URI.
+func CheckURI(kind, uri string) (err error) {
+	switch kind {
+	case "jdbc":
+		_, err = parseJDBC(uri)
+	case "hive":
+		_, err = parseMetastores(uri)
+	case "rest":
+		if _, ok := parseURL(uri, "http", "https"); !ok {
+			err = errors.New("the URI must have the form https://host:port/path")
+		}
+	}
+	return err
+}
+
+// parseURL parses a URL with a host and one of the schemes. It drops the parser's error, which
+// quotes the password. An @ in the path is the end of a password with an unescaped slash.
+func parseURL(text string, schemes ...string) (*url.URL, bool) {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" || !slices.Contains(schemes, u.Scheme) {
+		return nil, false
+	}
+	_, port, _ := strings.Cut(u.Host, ":")
+	cut := u.User == nil && port != "" && strings.Contains(u.EscapedPath()+u.Fragment, "@")
+	return u, !cut
+}
+
+// Look returns an error if the catalog does not answer, or refuses the login. It changes nothing.
 func (c *Catalog) Look(ctx context.Context) error {
+	if j, ok := c.Catalog.(*jdbcCatalog); ok {
+		return j.db.PingContext(ctx)
+	}
 	_, err := c.ListNamespaces(ctx, nil)
 	if errors.Is(err, fs.ErrNotExist) { // a folder that is yet to be made
 		return nil
 	}
 	return err
+}
+
+// Prepare is Look for writers: it also creates the missing tables of a JDBC catalog.
+func (c *Catalog) Prepare(ctx context.Context) error {
+	if j, ok := c.Catalog.(*jdbcCatalog); ok {
+		return j.createOwnTables(ctx)
+	}
+	return c.Look(ctx)
+}
+
+// LoadTable implements catalog.Catalog.
+func (c *Catalog) LoadTable(ctx context.Context, ident table.Identifier) (*table.Table, error) {
+	if kind := c.CatalogType(); (kind == catalog.Hive || kind == catalog.Glue) && len(ident) != 2 {
+		return nil, lastingError{fmt.Errorf("names in a %s catalog must be database.table: change table.name.format", kind)}
+	}
+	return c.Catalog.LoadTable(ctx, ident)
 }
 
 // Close frees the client.
@@ -48,16 +113,21 @@ func (c *Catalog) Close() error {
 	return nil
 }
 
+// lastingError is an error that no retry mends.
+type lastingError struct{ error }
+
+func (e lastingError) Unwrap() error { return e.error }
+
 // Passes reports whether an error may pass by itself, as when a server is away.
 func Passes(err error) bool {
 	for _, lasting := range []error{
 		rest.ErrUnauthorized, rest.ErrForbidden, rest.ErrBadRequest, rest.ErrOAuthError,
 		fs.ErrPermission, iceberg.ErrInvalidSchema, iceberg.ErrInvalidArgument, catalog.ErrCatalogNotFound,
-		catalog.ErrInvalidIdentifier, ErrFenced,
+		catalog.ErrInvalidIdentifier, io.ErrIOSchemeNotFound, ErrFenced,
 	} {
 		if errors.Is(err, lasting) {
 			return false
 		}
 	}
-	return true
+	return !errors.As(err, &lastingError{}) && !refusedByDatabase(err) && !refusedByAWS(err) && !refusedByHive(err)
 }

@@ -29,6 +29,7 @@ const attempts = 8
 // the offsets of next. After an error other than ErrFenced, ErrMoved and ErrLost, the changes are
 // still there, and Commit may be called again.
 func (t *Table) Commit(ctx context.Context, next map[connectors.TopicPartition]int64) error {
+	t.next = next
 	if t.unsure {
 		landed, err := t.settle(ctx)
 		if landed || err != nil {
@@ -49,8 +50,8 @@ func (t *Table) Commit(ctx context.Context, next map[connectors.TopicPartition]i
 	}
 	for n := 1; ; n++ {
 		err := t.try(ctx, next)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, ErrLost) {
+			return err
 		}
 		t.opts.Logger.Debug("a commit has failed", "table", t.name, "attempt", n, "err", err)
 		landed, serr := t.settle(ctx)
@@ -79,6 +80,12 @@ func (t *Table) settle(ctx context.Context) (landed bool, err error) {
 	}
 	t.unsure = false
 	landed = t.marks != nil && t.marks.Commit == t.commit && t.commit != ""
+	for tp, offset := range t.next {
+		// Other offsets: an attempt of an earlier call has landed late, without the changes since then.
+		if m, _ := t.marks.get(tp); m.Next != offset {
+			landed = false
+		}
+	}
 	if landed {
 		for _, f := range t.news {
 			f.upTo = 0
@@ -146,6 +153,9 @@ func (t *Table) try(ctx context.Context, next map[connectors.TopicPartition]int6
 		return nil
 	}
 	t.opts.Moved()
+	if err := t.checkAge(); err != nil {
+		return err
+	}
 	if err := t.send(ctx, txn); err != nil {
 		return err
 	}

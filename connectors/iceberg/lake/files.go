@@ -48,7 +48,9 @@ func newFile(df iceberg.DataFile, upTo uint32) *dataFile {
 func (t *Table) look(ctx context.Context) error {
 	t.head = headOf(t.tbl)
 	if t.head != 0 && t.finds() {
-		return t.plan(ctx)
+		err := t.plan(ctx)
+		t.unsure = t.unsure || err != nil // a commit with some files missing would leave old rows
+		return err
 	}
 	t.forget(t.files)
 	t.files = map[string]*dataFile{}
@@ -58,11 +60,20 @@ func (t *Table) look(ctx context.Context) error {
 // finds reports whether the table has to find old rows in committed files.
 func (t *Table) finds() bool { return t.keyer != nil && t.opts.Deletes != Equality }
 
+// wholeFiles returns one task for each data file. The library splits large files into several tasks,
+// and a rewrite of one of them would replace the file with a part of its rows.
+func (t *Table) wholeFiles(ctx context.Context) ([]table.FileScanTask, error) {
+	tasks, err := t.tbl.Scan().PlanFiles(ctx)
+	tasks = slices.DeleteFunc(tasks, func(task table.FileScanTask) bool { return task.Start != 0 })
+	for i := range tasks {
+		tasks[i].Length = tasks[i].File.FileSizeBytes()
+	}
+	return tasks, err
+}
+
 // plan reads which files the table has.
 func (t *Table) plan(ctx context.Context) error {
-	had := t.files
-	t.files = map[string]*dataFile{}
-	tasks, err := t.tbl.Scan().PlanFiles(ctx)
+	tasks, err := t.wholeFiles(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot read the manifests of table %s: %w", t.name, err)
 	}
@@ -70,6 +81,8 @@ func (t *Table) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	had := t.files
+	t.files = map[string]*dataFile{}
 	var g errgroup.Group
 	g.SetLimit(atOnce)
 	var byFile []iceberg.DataFile // position delete files, which may be about several data files
@@ -94,7 +107,9 @@ func (t *Table) plan(ctx context.Context) error {
 			continue
 		}
 		g.Go(func() (err error) {
-			f.dead, err = dv.ReadDV(fs, f.vector)
+			if f.dead, err = dv.ReadDV(fs, f.vector); err != nil {
+				f.vector = nil // the next call must read it again
+			}
 			return err
 		})
 	}

@@ -29,20 +29,25 @@ var sizes = []int64{64, 8, 1}
 // Maintenance says what Maintain may do.
 type Maintenance struct {
 	Compact bool
+	// Until is the time after which compaction begins no further file: changes wait meanwhile. It
+	// continues in a later call. Zero: no limit.
+	Until time.Time
 	// MaxAge of snapshots. 0: they stay.
 	MaxAge time.Duration
 }
 
-// Maintain compacts files and expires snapshots, when it is time. The table has nothing to commit
+func (m Maintenance) timeIsUp() bool { return !m.Until.IsZero() && !time.Now().Before(m.Until) }
+
+// Maintain compacts, expires snapshots and removes orphans when due. The table has nothing to commit
 // then: what it would find in old files would no longer be there. Its errors are of no consequence
 // for the changes, but for those that Commit has, too.
 func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 	if t.unsure || t.Pending() || t.head == 0 {
 		return nil
 	}
-	if m.Compact && t.commits >= lookEvery {
+	if m.Compact && t.commits >= lookEvery && !m.timeIsUp() {
 		t.commits = 0
-		if err := t.compact(ctx); err != nil {
+		if err := t.compact(ctx, m.timeIsUp); err != nil {
 			return fmt.Errorf("cannot compact table %s: %w", t.name, err)
 		}
 	}
@@ -52,35 +57,58 @@ func (t *Table) Maintain(ctx context.Context, m Maintenance) error {
 			return fmt.Errorf("cannot expire snapshots of table %s: %w", t.name, err)
 		}
 	}
+	t.sweep()
 	return nil
 }
 
-// planCompaction chooses the files to write anew: those with many deleted rows, and small ones if
-// there are several.
-func planCompaction(tbl *table.Table, tasks []table.FileScanTask) (compaction.Plan, error) {
+// planCompaction chooses the files to write anew: small ones if there are several, and those with
+// many deleted rows.
+func planCompaction(tbl *table.Table, tasks []table.FileScanTask) (groups []compaction.Group, err error) {
 	full := int64(tbl.Properties().GetInt(table.WriteTargetFileSizeBytesKey, table.WriteTargetFileSizeBytesDefault))
+	var configs []compaction.Config
 	for _, share := range sizes {
 		cfg := compaction.DefaultConfig()
 		cfg.TargetFileSizeBytes, cfg.MinFileSizeBytes, cfg.MaxFileSizeBytes = full, full*3/4/share, full*9/5
 		cfg.MinInputFiles = together
-		plan, err := cfg.PlanCompaction(tasks)
-		if err != nil || len(plan.Groups) > 0 {
-			return plan, err
-		}
+		configs = append(configs, cfg)
 	}
 	// Single files, for the sake of their deleted rows.
 	cfg := compaction.DefaultConfig()
 	cfg.TargetFileSizeBytes, cfg.MinFileSizeBytes, cfg.MaxFileSizeBytes, cfg.MinInputFiles = full, 0, 1<<62, 1
-	return cfg.PlanCompaction(tasks)
+	for _, cfg := range append(configs, cfg) {
+		plan, err := cfg.PlanCompaction(tasks)
+		if err != nil {
+			return nil, err
+		}
+		taken := map[string]bool{}
+		for _, g := range plan.Groups {
+			for _, task := range g.Tasks {
+				taken[task.File.FilePath()] = true
+			}
+		}
+		groups = append(groups, plan.Groups...)
+		tasks = slices.DeleteFunc(tasks, func(task table.FileScanTask) bool { return taken[task.File.FilePath()] })
+	}
+	// Files with the most delete files go first: those can be removed only after their oldest data file.
+	slices.SortStableFunc(groups, func(a, b compaction.Group) int { return mostDeleteFiles(b) - mostDeleteFiles(a) })
+	return groups, nil
 }
 
-func (t *Table) compact(ctx context.Context) error {
-	tasks, err := t.tbl.Scan().PlanFiles(ctx)
+func mostDeleteFiles(g compaction.Group) (n int) {
+	for _, task := range g.Tasks {
+		n = max(n, len(task.DeleteFiles)+len(task.EqualityDeleteFiles))
+	}
+	return n
+}
+
+// compact rewrites groups of files, at least one, until timeIsUp. If some are left, it stays due.
+func (t *Table) compact(ctx context.Context, timeIsUp func() bool) error {
+	tasks, err := t.wholeFiles(ctx)
 	if err != nil {
 		return err
 	}
-	plan, err := planCompaction(t.tbl, tasks)
-	if err != nil || len(plan.Groups) == 0 {
+	left, err := planCompaction(t.tbl, tasks)
+	if err != nil || len(left) == 0 {
 		return err
 	}
 	store, err := t.fs(ctx)
@@ -95,7 +123,9 @@ func (t *Table) compact(ctx context.Context) error {
 	}
 	rewrite := txn.NewRewrite(summary)
 	gone, done := map[string]struct{}{}, map[string]bool{}
-	for _, g := range plan.Groups {
+	for len(left) > 0 && (len(gone) == 0 || !timeIsUp()) {
+		g := left[0]
+		left = left[1:]
 		r, err := table.ExecuteCompactionGroup(
 			ctx, t.tbl, table.CompactionTaskGroup{
 				PartitionKey: g.PartitionKey, Tasks: g.Tasks, TotalSizeBytes: g.TotalSizeBytes,
@@ -109,7 +139,9 @@ func (t *Table) compact(ctx context.Context) error {
 		for _, df := range r.OldDataFiles {
 			gone[df.FilePath()] = struct{}{}
 		}
-		for _, d := range append(r.SafeDeletionVectors, r.SafePosDeletes...) {
+		// Despite their name, these can also delete rows of files that stay. The dead ones are collected below.
+		r.SafePosDeletes = nil
+		for _, d := range r.SafeDeletionVectors {
 			done[d.FilePath()] = true
 		}
 		rewrite.ApplyResult(r)
@@ -141,8 +173,11 @@ func (t *Table) compact(ctx context.Context) error {
 	}
 	t.opts.Logger.Info(
 		"compacted a table", "table", t.name, "files", len(gone), "deletes", len(done), "took",
-		time.Since(began).Round(time.Millisecond),
+		time.Since(began).Round(time.Millisecond), "groups_left", len(left),
 	)
+	if len(left) > 0 {
+		t.commits = lookEvery
+	}
 	return t.look(ctx)
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -51,7 +50,7 @@ func TestReaders(t *testing.T) {
 						continue // it refuses them, and says so
 					}
 					got := map[string]string{}
-					for _, r := range icetest.Read(t, reader, filepath.Join(s.Folder, "shop", "orders"), "id", "region", "note") {
+					for _, r := range icetest.Read(t, reader, s.folder(t), "id", "region", "note") {
 						got[fmt.Sprint(r[0])] = fmt.Sprint(r[1], " ", r[2])
 					}
 					bad := 0

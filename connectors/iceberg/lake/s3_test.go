@@ -2,40 +2,35 @@ package lake
 
 import (
 	"fmt"
-	"log/slog"
+	"maps"
 	"testing"
-
-	"github.com/apache/iceberg-go"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/iceberg/icetest"
 	"github.com/millrace/millrace/internal/testkit"
 )
 
-// Tables in a store with S3's protocol: changes, deletion vectors, compaction and expiry.
+// Tables in a store with S3's protocol: changes, deletion vectors, compaction, expiry and orphans.
 func TestS3(t *testing.T) {
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	for _, scheme := range []string{"s3", "gs"} {
+		t.Run(scheme, func(t *testing.T) { testS3(t, scheme) })
+	}
+}
+
+func testS3(t *testing.T, scheme string) {
 	server := testkit.S3Server(t)
-	cat, err := Connect(t.Context(), map[string]string{
-		"type": "hadoop", "allow-unsafe-commits": "true", "warehouse": "s3://" + server.Bucket(t) + "/lake",
-		"s3.endpoint": "http://" + server.Addr,
-		"s3.region":   server.Region, "s3.access-key-id": server.AccessKey, "s3.secret-access-key": server.SecretKey,
+	c := icetest.Postgres(t)
+	maps.Copy(c.Props, map[string]string{
+		"warehouse": scheme + "://" + server.Bucket(t) + "/lake", "s3.endpoint": "http://" + server.Addr,
+		"s3.region": server.Region, "s3.access-key-id": server.AccessKey, "s3.secret-access-key": server.SecretKey,
 	})
-	must(t, err)
-	defer cat.Close()
-	s := &shop{REST: &icetest.REST{}, cat: cat}
-	must(t, Create(t.Context(), cat, orders, []Column{
-		{
-			Name: "id", Type: iceberg.Int64Type{}, Key: true,
-		}, {Name: "region", Type: iceberg.StringType{}}, {Name: "note", Type: iceberg.StringType{}},
-	}, "", iceberg.Properties{"format-version": "3"}))
-	tbl, err := Open(t.Context(), cat, orders, Options{
-		Connector: "test", Epoch: 1, Deletes: Positions, Memory: &Memory{Max: 1 << 20}, Logger: slog.New(slog.DiscardHandler),
-		Mine: func(connectors.TopicPartition) bool { return true },
-	})
-	must(t, err)
-	defer tbl.Close()
-	must(t, tbl.SetKey(t.Context(), []string{"id"}))
+	if scheme == "s3" {
+		c.Props["type"], c.Props["allow-unsafe-commits"], c.Props["uri"] = "hadoop", "true", ""
+	}
+	s := newShopIn(t, c, "", "3")
+	tbl := s.open(t, 1, Positions)
 	want := map[int64]string{}
 	for n := range int64(4) {
 		for id := range int64(20) {
@@ -54,4 +49,35 @@ func TestS3(t *testing.T) {
 	must(t, tbl.Maintain(t.Context(), Maintenance{Compact: true, MaxAge: 1}))
 	tbl.cleaning.Wait()
 	s.check(t, want)
+
+	killed := s.open(t, 1, Positions)
+	must(t, killed.Upsert(t.Context(), row(99, "x", "")))
+	must(t, killed.seal(t.Context()))
+	must(t, killed.closeStream(t.Context()))
+	for _, c := range []struct {
+		cutoff time.Duration
+		want   int
+	}{{-time.Hour, 0}, {time.Hour, 1}} {
+		n, err := tbl.removeOrphans(t.Context(), tbl.tbl, time.Now().Add(c.cutoff))
+		if err != nil || n != c.want {
+			t.Errorf("removed %d orphans before %v, want %d: %v", n, c.cutoff, c.want, err)
+		}
+	}
+	s.check(t, want)
+}
+
+func TestStoreProperties(t *testing.T) {
+	for _, c := range []struct{ endpoint, pathStyle, inHost, compatible string }{
+		{"", "", "", ""},
+		{"http://minio.example:9000", "", "", "true"},
+		{"http://minio.example:9000", "false", "true", "true"},
+		{"https://s3.eu-central-1.amazonaws.com", "", "true", ""},
+		{"https://oss-cn-hangzhou.aliyuncs.com", "", "true", "true"},
+		{"https://cos.ap-guangzhou.myqcloud.com:443", "true", "false", "true"},
+	} {
+		got := storeProperties(map[string]string{"s3.endpoint": c.endpoint, pathStyle: c.pathStyle})
+		if got["s3.force-virtual-addressing"] != c.inHost || got["s3.compat-mode"] != c.compatible {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/iceberg-go"
@@ -30,6 +31,9 @@ func (t *Table) openStream(first uint32) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &stream{first: first, last: first, in: make(chan arrow.RecordBatch), cancel: cancel, done: make(chan struct{})}
 	t.stream = s
+	if len(t.news) == 0 {
+		t.firstWrite = time.Now()
+	}
 	tbl, schema := t.tbl, t.arrow
 	go func() {
 		defer close(s.done)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -49,6 +50,8 @@ type Options struct {
 	// Memory is for the keys of data files. The tables of a task share it.
 	Memory *Memory
 	Logger *slog.Logger
+	// OrphanAge is the age at which Maintain removes files that no snapshot uses. 0: never.
+	OrphanAge time.Duration
 	// Moved is called after each step of a long call, from any goroutine.
 	Moved func()
 }
@@ -79,16 +82,21 @@ type Table struct {
 	old      *oldKeys // with Equality
 	emptied  bool     // the table was truncated before them
 	commit   string   // identifies the next snapshot, over all attempts
+	// next has the offsets of that snapshot. firstWrite is when the oldest new file was begun.
+	next       map[connectors.TopicPartition]int64
+	firstWrite time.Time
 
-	// For Maintain: commits since it looked, when it has expired snapshots, and what still deletes
-	// their files.
+	// For Maintain: commits since it looked, when it has expired snapshots and removed orphans, and
+	// what still deletes files.
 	commits  int
 	expired  time.Time
+	swept    time.Time
+	sweeping atomic.Bool
 	cleaning sync.WaitGroup
 	life     context.Context //nolint:containedctx // ends with Close
 	end      context.CancelFunc
 
-	// unsure: a commit may have happened, and the table could not be asked.
+	// unsure: a commit may have happened and the table could not be asked, or files is incomplete.
 	unsure bool
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -22,13 +23,29 @@ var orders = table.Identifier{"shop", "orders"}
 
 // shop is a catalog with a table orders (id, region, note).
 type shop struct {
-	*icetest.REST
+	icetest.Catalog
 	cat *Catalog
 }
 
 func newShop(t testing.TB, partitions, version string) *shop {
 	t.Helper()
-	s := &shop{REST: icetest.NewREST(t)}
+	return newShopIn(t, icetest.Catalogs["rest"](t), partitions, version)
+}
+
+// onCatalogs runs a test on each kind of catalog.
+func onCatalogs(t *testing.T, test func(*testing.T, *shop)) {
+	t.Helper()
+	for name, start := range icetest.Catalogs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, newShopIn(t, start(t), "", "3"))
+		})
+	}
+}
+
+func newShopIn(t testing.TB, c icetest.Catalog, partitions, version string) *shop {
+	t.Helper()
+	s := &shop{Catalog: c}
 	s.cat = s.connect(t)
 	must(t, Create(t.Context(), s.cat, orders, []Column{
 		{
@@ -40,10 +57,24 @@ func newShop(t testing.TB, partitions, version string) *shop {
 
 func (s *shop) connect(t testing.TB) *Catalog {
 	t.Helper()
-	cat, err := Connect(t.Context(), map[string]string{"type": "rest", "uri": s.URL})
+	cat, err := Connect(t.Context(), s.Props)
 	must(t, err)
 	t.Cleanup(func() { _ = cat.Close() })
+	must(t, cat.Prepare(t.Context()))
 	return cat
+}
+
+func (s *shop) load(t testing.TB) *table.Table {
+	t.Helper()
+	tbl, err := s.cat.LoadTable(t.Context(), orders)
+	must(t, err)
+	return tbl
+}
+
+// folder returns the table's folder on this machine.
+func (s *shop) folder(t testing.TB) string {
+	t.Helper()
+	return strings.TrimPrefix(s.load(t).Location(), "file://")
 }
 
 var tp = connectors.TopicPartition{Topic: "orders"}
@@ -187,9 +218,7 @@ func TestUnknownOutcomes(t *testing.T) {
 	for name, fault := range map[string]icetest.Fault{
 		"busy": icetest.Busy, "busy after": icetest.BusyAfter, "cut": icetest.Cut,
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := newShop(t, "", "3")
+		test := func(t *testing.T, s *shop) {
 			tbl := s.open(t, 1, Positions)
 			want := map[int64]string{}
 			for n := range int64(4) {
@@ -205,6 +234,10 @@ func TestUnknownOutcomes(t *testing.T) {
 					want[id+n] = fmt.Sprintf("x %d", n)
 				}
 				must(t, tbl.Commit(t.Context(), map[connectors.TopicPartition]int64{tp: n}))
+				s.SetFault(nil)
+				if n > 0 && left == int(n) {
+					t.Fatal("no commit has failed")
+				}
 				s.check(t, want)
 			}
 			snapshots := 0
@@ -216,13 +249,15 @@ func TestUnknownOutcomes(t *testing.T) {
 			if snapshots != 4 {
 				t.Errorf("there are %d snapshots for 4 intervals", snapshots)
 			}
-		})
+		}
+		t.Run(name, func(t *testing.T) { onCatalogs(t, test) })
 	}
 }
 
 // A catalog that is away for longer than Commit tries: the changes are still there when it is back.
-func TestLongOutage(t *testing.T) {
-	s := newShop(t, "", "3")
+func TestLongOutage(t *testing.T) { onCatalogs(t, testLongOutage) }
+
+func testLongOutage(t *testing.T, s *shop) {
 	tbl := s.open(t, 1, Positions)
 	must(t, tbl.Upsert(t.Context(), row(1, "x", "1")))
 	s.SetFault(func(string) icetest.Fault { return icetest.Busy })
@@ -238,8 +273,9 @@ func TestLongOutage(t *testing.T) {
 
 // I1: an older owner writes nothing once a newer one has, whatever the table's settings say on
 // retries. Before that, the newer one notices what the older has written.
-func TestFencing(t *testing.T) {
-	s := newShop(t, "", "3")
+func TestFencing(t *testing.T) { onCatalogs(t, testFencing) }
+
+func testFencing(t *testing.T, s *shop) {
 	props := table.NewSetPropertiesUpdate(
 		iceberg.Properties{"commit.retry.num-retries": "4", "write.delete.isolation-level": "snapshot"},
 	)
@@ -267,8 +303,9 @@ func TestFencing(t *testing.T) {
 
 // Two writers of different partitions, and one that compacts, get into each other's way and lose
 // nothing.
-func TestConflicts(t *testing.T) {
-	s := newShop(t, "", "3")
+func TestConflicts(t *testing.T) { onCatalogs(t, testConflicts) }
+
+func testConflicts(t *testing.T, s *shop) {
 	want := map[int64]string{}
 	var writers []*Table
 	for p := range int32(2) {

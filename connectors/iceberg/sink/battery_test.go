@@ -70,6 +70,11 @@ func TestBattery(t *testing.T) {
 		Wrong: []connectortest.Wrong{
 			{Key: CatalogType, Config: map[string]string{CatalogType: "oracle"}, Says: "rest"},
 			{Key: CatalogURI, Config: map[string]string{CatalogURI: ""}, Says: "must be set"},
+			{Key: CatalogURI, Config: map[string]string{CatalogType: "jdbc", Warehouse: "/lake"}, Says: "jdbc:postgresql"},
+			{
+				Key: CatalogImpl, Says: "contradicts",
+				Config: map[string]string{CatalogType: "hadoop", CatalogImpl: "org.apache.iceberg.rest.RESTCatalog"},
+			},
 			{Key: TableFormat, Config: map[string]string{TableFormat: "${table}"}, Says: "namespace"},
 			{Key: Partitions, Config: map[string]string{Partitions: "week(at)"}, Says: "week(at)"},
 			{Key: DeleteMode, Config: map[string]string{DeleteMode: "merge"}, Says: "positions"},

@@ -8,9 +8,11 @@
 package sink
 
 import (
-	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -21,6 +23,10 @@ import (
 // The keys. Where the sink of the Iceberg project has a key for it, it is that one.
 const (
 	CatalogType     = "iceberg.catalog.type"
+	CatalogImpl     = "iceberg.catalog.catalog-impl"
+	CatalogName     = "iceberg.catalog"
+	JDBCUser        = "iceberg.catalog.jdbc.user"
+	JDBCPassword    = "iceberg.catalog.jdbc.password"
 	CatalogURI      = "iceberg.catalog.uri"
 	Warehouse       = "iceberg.catalog.warehouse"
 	Credential      = "iceberg.catalog.credential"
@@ -41,6 +47,7 @@ const (
 	IndexMemory     = "index.memory"
 	Compaction      = "compaction.enabled"
 	SnapshotAge     = "snapshot.max.age.ms"
+	OrphanAge       = "orphan.min.age.ms"
 )
 
 var evolution = func() configdef.Key {
@@ -51,19 +58,39 @@ var evolution = func() configdef.Key {
 
 var spec = configdef.New(
 	configdef.Key{
-		Name: CatalogType, Type: configdef.String, Default: "rest", OneOf: []string{"rest", "hadoop"},
+		Name: CatalogType, Type: configdef.String, Default: "rest", OneOf: []string{"rest", "jdbc", "hive", "glue", "hadoop"},
 		Importance: configdef.High, Group: "Catalog",
-		Doc: "Kind of the catalog. rest: a server with Iceberg's REST protocol. hadoop: no server, only the folder iceberg.catalog.warehouse; for a single machine.",
+		Doc: "Kind of the catalog. rest: a server with Iceberg's REST protocol. jdbc: tables in PostgreSQL or MySQL. " +
+			"hive: a Hive metastore. glue: AWS Glue. hadoop: no server, only the folder iceberg.catalog.warehouse; for a " +
+			"single machine.",
+	},
+	configdef.Key{
+		Name: CatalogImpl, Type: configdef.String, NoDefault: true, OneOf: slices.Sorted(maps.Keys(typeOfClass)),
+		Importance: configdef.Low, Group: "Catalog", Doc: "Java class of the catalog, instead of iceberg.catalog.type.",
 	},
 	configdef.Key{
 		Name: CatalogURI, Type: configdef.String, Default: "", Importance: configdef.High, Group: "Catalog",
-		Width: configdef.WidthLong, Begin: true,
-		Example: "https://catalog.example/api/catalog", Doc: "URL of the REST catalog.",
+		Width: configdef.WidthLong, Begin: true, Example: "https://catalog.example/api/catalog",
+		Doc: "Address of the catalog. rest: its URL. jdbc: jdbc:postgresql://host:port/database or " +
+			"jdbc:mysql://host:port/database. hive: thrift://host:port, or several with commas.",
 	},
 	configdef.Key{
 		Name: Warehouse, Type: configdef.String, Default: "", Importance: configdef.High, Group: "Catalog",
-		Width: configdef.WidthLong, Begin: true,
-		Example: "lake", Doc: "Name of the warehouse in a REST catalog, or the folder of a hadoop catalog, such as file:///data/lake.",
+		Width: configdef.WidthLong, Begin: true, Example: "lake",
+		Doc: "Name of the warehouse in a REST catalog. For other catalogs, the folder of new tables, such as " +
+			"s3://bucket/lake or file:///data/lake.",
+	},
+	configdef.Key{
+		Name: CatalogName, Type: configdef.String, Default: "iceberg", Importance: configdef.Medium, Group: "Catalog",
+		Doc: "Name of a jdbc catalog. Readers find the tables only under the same name.",
+	},
+	configdef.Key{
+		Name: JDBCUser, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: "Catalog",
+		Doc: "User of a jdbc catalog, if it is not in the URI.",
+	},
+	configdef.Key{
+		Name: JDBCPassword, Type: configdef.Password, Default: "", Importance: configdef.Medium, Group: "Catalog",
+		Example: "${env:CATALOG_PASSWORD}", Doc: "Password of a jdbc catalog, if it is not in the URI.",
 	},
 	configdef.Key{
 		Name: Credential, Type: configdef.Password, Default: "", Importance: configdef.High, Group: "Catalog",
@@ -81,7 +108,8 @@ var spec = configdef.New(
 	},
 	configdef.Key{
 		Name: catalogPrefix, Type: configdef.Password, Prefix: true, Importance: configdef.Medium, Group: "Catalog",
-		Doc: "Any other property of the catalog or its store, in Iceberg's words: iceberg.catalog.s3.endpoint, iceberg.catalog.s3.region, iceberg.catalog.scope, and so on.",
+		Doc: "Any other property of the catalog or its store, in Iceberg's words: s3.endpoint, s3.path-style-access, " +
+			"client.region, scope, glue.id, glue.endpoint, glue.access-key-id, glue.secret-access-key, and so on.",
 	},
 	configdef.Key{
 		Name: TableFormat, Type: configdef.String, Default: "${database}.${table}", Importance: configdef.Medium,
@@ -136,16 +164,22 @@ var spec = configdef.New(
 		Name: SnapshotAge, Type: configdef.Long, Default: "86400000", HasMin: true, Min: 0, Importance: configdef.Medium, Group: "Maintenance",
 		Doc: "Age in ms at which the sink deletes old snapshots, with the files that only they use. 0: never.",
 	},
-).Cross(func(v configdef.Values) []configdef.Problem {
-	var out []configdef.Problem
-	if v.OK(CatalogType) && v.OK(CatalogURI) && v.String(CatalogType) == "rest" && v.String(CatalogURI) == "" {
-		out = append(out, configdef.Problem{Key: CatalogURI, Message: "iceberg.catalog.uri must be set: the URL of the REST catalog."})
+	configdef.Key{
+		Name: OrphanAge, Type: configdef.Long, Default: "259200000", HasMin: true, Min: 0,
+		Importance: configdef.Low, Group: "Maintenance",
+		Doc: "Age in ms at which the sink deletes files in a table's folder that no snapshot uses, such as those of a " +
+			"killed task. It must be longer than any write of any program to the table. The sink waits at least four " +
+			"commit intervals, and at least a minute. 0: never.",
+	},
+).Cross(checkCatalog)
+
+// orphanAge returns the age of orphans. A task commits no file that is older than half of it.
+func orphanAge(v configdef.Values) time.Duration {
+	if v.Duration(OrphanAge) == 0 {
+		return 0
 	}
-	if v.OK(CatalogType) && v.OK(Warehouse) && v.String(CatalogType) == "hadoop" && v.String(Warehouse) == "" {
-		out = append(out, configdef.Problem{Key: Warehouse, Message: "iceberg.catalog.warehouse must be set: the folder of the hadoop catalog."})
-	}
-	return out
-})
+	return max(v.Duration(OrphanAge), 4*v.Duration(CommitInterval), time.Minute)
+}
 
 func checkName(format string) error {
 	parts := strings.Split(format, ".")
@@ -163,45 +197,6 @@ func checkName(format string) error {
 func checkPartitions(text string) error {
 	_, err := lake.ParsePartitions(text, nil)
 	return err
-}
-
-// catalogOf returns the properties of the catalog, as Iceberg's libraries know them.
-func catalogOf(v configdef.Values) map[string]string {
-	props := map[string]string{}
-	for name, value := range v.Given() {
-		if name, ok := strings.CutPrefix(name, catalogPrefix); ok && value != "" {
-			props[name] = value
-		}
-	}
-	props["type"] = v.String(CatalogType)
-	return props
-}
-
-// validate asks the catalog for its namespaces.
-func validate(ctx context.Context, config map[string]string) []configdef.Problem {
-	v, problems := spec.Parse(config)
-	if len(problems) > 0 {
-		return problems
-	}
-	cat, err := lake.Connect(ctx, catalogOf(v))
-	if err == nil {
-		defer cat.Close()
-		err = cat.Look(ctx)
-	}
-	if err == nil {
-		return nil
-	}
-	key := CatalogURI
-	if v.String(CatalogType) == "hadoop" {
-		key = Warehouse
-	}
-	return []configdef.Problem{
-		{
-			Key: key, Value: v.String(key), Message: fmt.Sprintf(
-				"Invalid value %s for configuration %s: %v", v.String(key), key, err,
-			),
-		},
-	}
 }
 
 // Plugin is the connector.

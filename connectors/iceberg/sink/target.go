@@ -62,6 +62,7 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 	opts := lake.Options{
 		Connector: t.tc.Connector, Epoch: t.tc.Epoch, Deletes: lake.Deletes(t.v.String(DeleteMode)), Memory: &t.memory,
 		Mine: func(tp connectors.TopicPartition) bool { return t.mine[tp] }, Logger: t.tc.Logger, Moved: t.tc.Moved,
+		OrphanAge: orphanAge(t.v),
 	}
 	tbl, err := lake.Open(ctx, t.cat, ident, opts)
 	if lake.IsMissing(err) {
@@ -85,9 +86,11 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 }
 
 // defaults are properties of new tables. A snapshot each minute would else leave more than a
-// thousand metadata files a day.
+// thousand metadata files a day. Files have a quarter of Iceberg's default size, because changes
+// wait while the sink rewrites one.
 var defaults = map[string]string{
 	table.MetadataDeleteAfterCommitEnabledKey: "true",
+	table.WriteTargetFileSizeBytesKey:         strconv.Itoa(128 << 20),
 	"write.parquet.compression-codec":         "zstd",
 	"write.parquet.row-group-size-bytes":      strconv.Itoa(32 << 20),
 }
@@ -285,8 +288,10 @@ func (tgt *target) commit(ctx context.Context, next map[connectors.TopicPartitio
 }
 
 // maintain keeps the table quick to read. What fails there is tried again later.
-func (tgt *target) maintain(ctx context.Context, t *task) error {
-	err := tgt.Maintain(ctx, lake.Maintenance{Compact: t.v.Bool(Compaction), MaxAge: t.v.Duration(SnapshotAge)})
+func (tgt *target) maintain(ctx context.Context, t *task, until time.Time) error {
+	err := tgt.Maintain(ctx, lake.Maintenance{
+		Compact: t.v.Bool(Compaction), Until: until, MaxAge: t.v.Duration(SnapshotAge),
+	})
 	if err == nil || ctx.Err() != nil || errors.Is(err, lake.ErrFenced) || errors.Is(err, lake.ErrMoved) {
 		return err
 	}

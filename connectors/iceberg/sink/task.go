@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -36,6 +34,9 @@ type task struct {
 	// taken is the last record of each partition that was put.
 	taken  map[connectors.TopicPartition]place
 	finish bool // the next Flush commits all
+	// waited is how long the last commits have kept changes waiting. It counts towards their interval.
+	waited time.Duration
+	rested time.Time // when compaction may continue
 	items  []item
 	cells  []record.Datum // of items
 }
@@ -72,7 +73,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if t.cat, err = lake.Connect(ctx, catalogOf(v)); err != nil {
 		return failure(err)
 	}
-	return failure(t.cat.Look(ctx))
+	return failure(t.cat.Prepare(ctx))
 }
 
 // namePart keeps a dot in a table's name from leading into another namespace.
@@ -295,7 +296,7 @@ func (t *task) take(ctx context.Context, it *item) (err error) {
 	tgt := it.tgt
 	if _, ok := tgt.first[it.tp]; !ok {
 		if len(tgt.first) == 0 {
-			tgt.since = time.Now()
+			tgt.since = time.Now().Add(-t.waited)
 		}
 		tgt.first[it.tp] = it.offset
 	}
@@ -317,8 +318,7 @@ func (t *task) Flush(ctx context.Context) error {
 	for _, tgt := range t.tables {
 		held += tgt.Held()
 	}
-	for _, name := range slices.Sorted(maps.Keys(t.tables)) {
-		tgt := t.tables[name]
+	for _, tgt := range t.tables { // in no fixed order, so that each table gets time for compaction
 		if len(tgt.first) > 0 && (t.finish || held > t.buffer || time.Since(tgt.since) >= t.interval) {
 			due = append(due, tgt)
 		}
@@ -327,22 +327,41 @@ func (t *task) Flush(ctx context.Context) error {
 		t.finish = false
 		return nil
 	}
-	next := t.next()
-	var g errgroup.Group
-	g.SetLimit(4)
-	for _, tgt := range due {
-		g.Go(func() error {
-			if err := tgt.commit(ctx, next); err != nil {
-				return err
-			}
-			return tgt.maintain(ctx, t)
-		})
-	}
-	if err := g.Wait(); err != nil {
+	began, next := time.Now(), t.next()
+	if err := each(due, func(tgt *target) error { return tgt.commit(ctx, next) }); err != nil {
 		return failure(err)
 	}
-	t.finish = false
+	if err := t.maintain(ctx, due); err != nil {
+		return failure(err)
+	}
+	t.finish, t.waited = false, min(time.Since(began), t.interval/2)
 	return nil
+}
+
+// shortestCompaction is the time for compaction between commits that follow each other closely.
+const shortestCompaction = 2 * time.Second
+
+// maintain gives compaction half an interval. Then it rests for twice as long as it has taken, so
+// that the task catches up with the changes that have waited.
+func (t *task) maintain(ctx context.Context, tables []*target) error {
+	began := time.Now()
+	if began.Before(t.rested) {
+		return each(tables, func(tgt *target) error { return tgt.maintain(ctx, t, began) })
+	}
+	until := began.Add(max(t.interval/2, shortestCompaction))
+	err := each(tables, func(tgt *target) error { return tgt.maintain(ctx, t, until) })
+	t.rested = time.Now().Add(2 * time.Since(began))
+	return err
+}
+
+// each calls f for the tables, four at a time.
+func each(tables []*target, f func(*target) error) error {
+	var g errgroup.Group
+	g.SetLimit(4)
+	for _, tgt := range tables {
+		g.Go(func() error { return f(tgt) })
+	}
+	return g.Wait()
 }
 
 // next returns where the task stands in its partitions.

@@ -269,6 +269,9 @@ func NoConnection(host, addr string, err error) []configdef.Problem {
 	msg := fmt.Sprintf("Cannot connect to %s: %v.", addr, err)
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
 		msg = fmt.Sprintf("Unknown host %q; check the name.", host)
+	} else if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
+		msg = fmt.Sprintf("Cannot connect to %s (%s); check the host and the port, and that the server runs.",
+			addr, strings.TrimPrefix(dial.Err.Error(), "connect: "))
 	}
 	return []configdef.Problem{{Key: KeyHost, Value: host, Message: msg}}
 }

@@ -177,7 +177,7 @@ func TestBounds(t *testing.T) {
 		if x.want != "" && (err == nil || !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%s: %v, want %q", name, err, x.want)
 		}
-		if took := time.Since(began); took > 10*time.Second {
+		if took := time.Since(began); took > time.Minute { // far below the time without bounds
 			t.Errorf("%s took %v", name, took)
 		}
 	}

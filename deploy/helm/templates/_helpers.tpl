@@ -133,6 +133,11 @@ spec:
         - {name: MILLRACE_ROLES, value: {{ ternary "coordinator,worker" .role (and (eq .role "coordinator") $v.coordinators.runTasks) | quote }}}
         - {name: MILLRACE_REST, value: ":8083"}
         - {name: MILLRACE_REST_ADVERTISE, value: "$(MILLRACE_ID).{{ $domain }}:8083"}
+        {{- if and (eq .role "worker") $v.workers.autoscaling.enabled $v.workers.autoscaling.tokenSecretName }}
+        {{- /* KEDA passes secrets to an external scaler only from the variables of the pods that it scales. */}}
+        - name: KEDA_TOKEN
+          valueFrom: {secretKeyRef: {name: {{ $v.workers.autoscaling.tokenSecretName }}, key: token}}
+        {{- end }}
         {{- if eq .role "coordinator" }}
         - {name: MILLRACE_CLUSTER, value: ":8084"}
         - {name: MILLRACE_CLUSTER_ADVERTISE, value: "$(MILLRACE_ID).{{ $domain }}:8084"}

@@ -28,20 +28,17 @@ spec:
       metricType: Utilization
       metadata: {value: {{ .cpu | quote }}}
     # The number of workers that the leader wants: more than there are while tasks fall behind.
-    - type: metrics-api
+    - type: external
       metricType: AverageValue
       metadata:
-        url: "{{ ternary "https" "http" (ne $tls "") }}://{{ $name }}.{{ $.Release.Namespace }}.svc:{{ $.Values.rest.service.port }}/millrace/v1/cluster"
-        valueLocation: workers_wanted
-        targetValue: "1"
-        {{- $modes := compact (list (ternary "tls" "" (ne $tls "")) (ternary "bearer" "" (ne .tokenSecretName ""))) }}
-        {{- with $modes }}
-        authMode: {{ join "," . | quote }}
+        scalerAddress: "{{ $name }}.{{ $.Release.Namespace }}.svc:{{ $.Values.rest.service.port }}"
+        {{- if .tokenSecretName }}
+        tokenFromEnv: KEDA_TOKEN
         {{- end }}
-      {{- if or .tokenSecretName $tls }}
+      {{- if $tls }}
       authenticationRef: {name: {{ $name }}-worker}
       {{- end }}
-{{- if or .tokenSecretName $tls }}
+{{- if $tls }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
@@ -51,14 +48,10 @@ metadata:
     {{- include "millrace.labels" $ | nindent 4 }}
 spec:
   secretTargetRef:
-    {{- with .tokenSecretName }}
-    - {parameter: token, name: {{ . }}, key: token}
-    {{- end }}
-    {{- with $tls }}
-    # KEDA wants a certificate of its own wherever it is to check the node's.
-    - {parameter: ca, name: {{ . }}, key: ca.crt}
-    - {parameter: cert, name: {{ . }}, key: tls.crt}
-    - {parameter: key, name: {{ . }}, key: tls.key}
+    - {parameter: caCert, name: {{ $tls }}, key: ca.crt}
+    {{- if eq $.Values.rest.tls.clientAuth "required" }}
+    - {parameter: tlsClientCert, name: {{ $tls }}, key: tls.crt}
+    - {parameter: tlsClientKey, name: {{ $tls }}, key: tls.key}
     {{- end }}
 {{- end }}
 {{- end }}

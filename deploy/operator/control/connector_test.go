@@ -185,6 +185,28 @@ func TestConnectorLives(t *testing.T) {
 	}
 }
 
+// A task restarts between two polls, and only the loop sees that. The resource does not keep this state.
+func TestPassingState(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t).start()
+	c := p.source("orders")
+	p.create(c)
+	p.until(c, v1alpha1.Ready, metav1.ConditionTrue, "Running")
+	looks := p.gate.count("GET /connectors")
+	eventually(t, "the watch has seen it run", func() error {
+		if n := p.gate.count("GET /connectors") - looks; n < 15 { // and the loop's own second look is over
+			return fmt.Errorf("%d polls", n)
+		}
+		return nil
+	})
+	const restarting = `{"connector":{"state":"RUNNING"},"tasks":[{"id":0,"state":"RESTARTING"}]}`
+	p.gate.mu.Lock()
+	p.gate.passing = map[string][]string{"/connectors/" + c.Target() + "/status": {restarting, restarting}} // one round
+	p.gate.mu.Unlock()
+	edit(p, c, func(c *v1alpha1.Connector) { c.Spec.OnDelete = v1alpha1.Keep }) // wakes the loop
+	p.until(c, v1alpha1.Ready, metav1.ConditionTrue, "Running")
+}
+
 // REST's own words are in the condition, and the operator asks again at growing pauses only.
 func TestWrongConfig(t *testing.T) {
 	t.Parallel()
@@ -401,6 +423,26 @@ func TestFailedTaskAndRestart(t *testing.T) {
 		t.Errorf("last request %+v", r)
 	}
 	p.until(c, v1alpha1.Ready, metav1.ConditionTrue, "Running")
+}
+
+// A connector whose task has failed can be stopped. A change to a class that does not exist is refused.
+func TestStopFailed(t *testing.T) {
+	t.Parallel()
+	p := newPlace(t).start()
+	c := p.source("failed")
+	file := filepath.Join(fmt.Sprint(c.Spec.Config["file.path"]), "a.json")
+	if err := os.WriteFile(file, []byte("{\"id\": 1}\nnot JSON\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p.create(c)
+	p.until(c, v1alpha1.Ready, metav1.ConditionFalse, "TasksFailed")
+	edit(p, c, func(c *v1alpha1.Connector) { c.Spec.State = "stopped" })
+	p.until(c, v1alpha1.Ready, metav1.ConditionTrue, "Stopped")
+	if s, err := node.Status(t.Context(), c.Target()); err != nil || len(s.Tasks) != 0 {
+		t.Errorf("the stopped connector has tasks: %+v, %v", s, err)
+	}
+	edit(p, c, func(c *v1alpha1.Connector) { c.Spec.Class = "no-such-class" })
+	mention(t, p.until(c, v1alpha1.Ready, metav1.ConditionFalse, reasonInvalid), "no-such-class")
 }
 
 // answer waits until an annotation is gone, and returns what came of it.

@@ -92,6 +92,8 @@ type loop struct {
 	events events.EventRecorder
 	// down returns why the cluster can't be reached, as far as the last look at all of it tells.
 	down func() error
+	// every is the interval of the watch's polls.
+	every time.Duration
 	// patience is for how long a deleted resource waits for the cluster, from began on: while no operator ran, nobody
 	// tried.
 	patience time.Duration
@@ -145,6 +147,11 @@ func (l *loop) apply(ctx context.Context, o resource) (time.Duration, error) {
 	l.judge(o, v, err)
 	if saveErr := l.save(ctx, before, o); saveErr != nil {
 		return 0, saveErr
+	}
+	if err == nil && v.again == 0 && !equality.Semantic.DeepEqual(before, o) {
+		// The new status may show a state that began and ended between two polls, such as a restart. The watch then
+		// sees no change, and would never wake the loop.
+		return 2 * l.every, nil
 	}
 	return v.again, err
 }

@@ -50,7 +50,7 @@ func Add(m ctrl.Manager, o Options) error {
 	base := func() *loop {
 		return &loop{
 			kube: m.GetClient(), live: m.GetAPIReader(), events: m.GetEventRecorder("millrace-operator"), down: w.down,
-			patience: o.Patience,
+			every: o.Every, patience: o.Patience,
 		}
 	}
 	c := &connectors{loop: base(), rest: o.Rest}

@@ -299,6 +299,8 @@ type gate struct {
 	mu    sync.Mutex
 	cut   bool
 	calls map[string]int
+	// passing are answers by path. Each is given once, instead of the node's.
+	passing map[string][]string
 }
 
 func newGate(t testing.TB) *gate {
@@ -314,7 +316,16 @@ func newGate(t testing.TB) *gate {
 		g.mu.Lock()
 		cut := g.cut
 		g.calls[r.Method+" "+r.URL.Path]++
+		answers := g.passing[r.URL.Path]
+		if len(answers) > 0 {
+			g.passing[r.URL.Path] = answers[1:]
+		}
 		g.mu.Unlock()
+		if len(answers) > 0 {
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write([]byte(answers[0]))
+			return
+		}
 		if cut {
 			panic(http.ErrAbortHandler)
 		}

@@ -169,6 +169,7 @@ func checkEnvironment(t *testing.T, env []corev1.EnvVar) {
 		t.Fatal(err)
 	}
 	known := []string{"MILLRACE_URL", "MILLRACE_CACERT", "MILLRACE_CERT", "MILLRACE_KEY"} // of commands
+	known = append(known, "KEDA_TOKEN")                                                   // KEDA reads it
 	for _, m := range variable.FindAllStringSubmatch(string(page), -1) {
 		known = append(known, m[1])
 	}

@@ -1253,8 +1253,10 @@ type Opened struct {
 	// Of a source: the program promises to send something at least this often, Progress if nothing else. Millrace kills a
 	// program that stays silent for a minute longer, and starts its tasks again. 0: no promise.
 	ProgressEveryMs int32 `protobuf:"varint,1,opt,name=progress_every_ms,json=progressEveryMs,proto3" json:"progress_every_ms,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Of a source: the program wants Committed.written.
+	WantsWritten  bool `protobuf:"varint,2,opt,name=wants_written,json=wantsWritten,proto3" json:"wants_written,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Opened) Reset() {
@@ -1292,6 +1294,13 @@ func (x *Opened) GetProgressEveryMs() int32 {
 		return x.ProgressEveryMs
 	}
 	return 0
+}
+
+func (x *Opened) GetWantsWritten() bool {
+	if x != nil {
+		return x.WantsWritten
+	}
+	return false
 }
 
 // Progress shows that the task is alive. Millrace restarts a sink task that is silent for longer than
@@ -2294,8 +2303,10 @@ func (x *SourceBatch) GetId() uint64 {
 // Committed confirms that all batches up to an id are durable. A source that keeps its log until then, such as a replication
 // slot, can delete it now. Millrace need not confirm each batch by itself.
 type Committed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// With Opened.wants_written: where the records since the last Committed are, in the order in which the program sent them.
+	Written       []*Written `protobuf:"bytes,2,rep,name=written,proto3" json:"written,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2333,6 +2344,94 @@ func (*Committed) Descriptor() ([]byte, []int) {
 func (x *Committed) GetId() uint64 {
 	if x != nil {
 		return x.Id
+	}
+	return 0
+}
+
+func (x *Committed) GetWritten() []*Written {
+	if x != nil {
+		return x.Written
+	}
+	return nil
+}
+
+// Written is the place of consecutive records, which have consecutive offsets and the same time.
+type Written struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of records.
+	Count int32 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	// Empty: the records were not written, because a transform, a function or errors.tolerance dropped them.
+	Topic     string `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition int32  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Of the first record.
+	Offset int64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	// In ms since the Unix epoch.
+	TimestampMs   int64 `protobuf:"varint,5,opt,name=timestamp_ms,json=timestampMs,proto3" json:"timestamp_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Written) Reset() {
+	*x = Written{}
+	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Written) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Written) ProtoMessage() {}
+
+func (x *Written) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Written.ProtoReflect.Descriptor instead.
+func (*Written) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *Written) GetCount() int32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Written) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Written) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Written) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *Written) GetTimestampMs() int64 {
+	if x != nil {
+		return x.TimestampMs
 	}
 	return 0
 }
@@ -2375,7 +2474,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	mi := &file_connector_v1_connector_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2486,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	mi := &file_connector_v1_connector_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2499,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{25}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Record) GetTopic() string {
@@ -2520,7 +2619,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_connector_v1_connector_proto_msgTypes[26]
+	mi := &file_connector_v1_connector_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2631,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[26]
+	mi := &file_connector_v1_connector_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2644,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{26}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Header) GetKey() string {
@@ -2590,7 +2689,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_connector_v1_connector_proto_msgTypes[27]
+	mi := &file_connector_v1_connector_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2701,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[27]
+	mi := &file_connector_v1_connector_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2714,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{27}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Change) GetOp() Op {
@@ -2677,7 +2776,7 @@ type Row struct {
 
 func (x *Row) Reset() {
 	*x = Row{}
-	mi := &file_connector_v1_connector_proto_msgTypes[28]
+	mi := &file_connector_v1_connector_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2788,7 @@ func (x *Row) String() string {
 func (*Row) ProtoMessage() {}
 
 func (x *Row) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[28]
+	mi := &file_connector_v1_connector_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2801,7 @@ func (x *Row) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Row.ProtoReflect.Descriptor instead.
 func (*Row) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{28}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Row) GetCells() []*Cell {
@@ -2731,7 +2830,7 @@ type Cell struct {
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_connector_v1_connector_proto_msgTypes[29]
+	mi := &file_connector_v1_connector_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2842,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[29]
+	mi := &file_connector_v1_connector_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2855,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{29}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Cell) GetKind() isCell_Kind {
@@ -2888,7 +2987,7 @@ type RowKey struct {
 
 func (x *RowKey) Reset() {
 	*x = RowKey{}
-	mi := &file_connector_v1_connector_proto_msgTypes[30]
+	mi := &file_connector_v1_connector_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +2999,7 @@ func (x *RowKey) String() string {
 func (*RowKey) ProtoMessage() {}
 
 func (x *RowKey) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[30]
+	mi := &file_connector_v1_connector_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +3012,7 @@ func (x *RowKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowKey.ProtoReflect.Descriptor instead.
 func (*RowKey) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{30}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RowKey) GetTable() uint32 {
@@ -2958,7 +3057,7 @@ type ChangeSource struct {
 
 func (x *ChangeSource) Reset() {
 	*x = ChangeSource{}
-	mi := &file_connector_v1_connector_proto_msgTypes[31]
+	mi := &file_connector_v1_connector_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2970,7 +3069,7 @@ func (x *ChangeSource) String() string {
 func (*ChangeSource) ProtoMessage() {}
 
 func (x *ChangeSource) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[31]
+	mi := &file_connector_v1_connector_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2983,7 +3082,7 @@ func (x *ChangeSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSource.ProtoReflect.Descriptor instead.
 func (*ChangeSource) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{31}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeSource) GetTimeMs() int64 {
@@ -3121,7 +3220,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_connector_v1_connector_proto_msgTypes[32]
+	mi := &file_connector_v1_connector_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3232,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[32]
+	mi := &file_connector_v1_connector_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3245,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{32}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Table) GetId() uint32 {
@@ -3252,7 +3351,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_connector_v1_connector_proto_msgTypes[33]
+	mi := &file_connector_v1_connector_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3363,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[33]
+	mi := &file_connector_v1_connector_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3376,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{33}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Column) GetName() string {
@@ -3439,7 +3538,7 @@ type SinkRequest struct {
 
 func (x *SinkRequest) Reset() {
 	*x = SinkRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[34]
+	mi := &file_connector_v1_connector_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3451,7 +3550,7 @@ func (x *SinkRequest) String() string {
 func (*SinkRequest) ProtoMessage() {}
 
 func (x *SinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[34]
+	mi := &file_connector_v1_connector_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3464,7 +3563,7 @@ func (x *SinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRequest.ProtoReflect.Descriptor instead.
 func (*SinkRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{34}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SinkRequest) GetKind() isSinkRequest_Kind {
@@ -3591,7 +3690,7 @@ type SinkResponse struct {
 
 func (x *SinkResponse) Reset() {
 	*x = SinkResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[35]
+	mi := &file_connector_v1_connector_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3603,7 +3702,7 @@ func (x *SinkResponse) String() string {
 func (*SinkResponse) ProtoMessage() {}
 
 func (x *SinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[35]
+	mi := &file_connector_v1_connector_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3616,7 +3715,7 @@ func (x *SinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkResponse.ProtoReflect.Descriptor instead.
 func (*SinkResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{35}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SinkResponse) GetKind() isSinkResponse_Kind {
@@ -3765,7 +3864,7 @@ type Assigned struct {
 
 func (x *Assigned) Reset() {
 	*x = Assigned{}
-	mi := &file_connector_v1_connector_proto_msgTypes[36]
+	mi := &file_connector_v1_connector_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3876,7 @@ func (x *Assigned) String() string {
 func (*Assigned) ProtoMessage() {}
 
 func (x *Assigned) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[36]
+	mi := &file_connector_v1_connector_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3889,7 @@ func (x *Assigned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assigned.ProtoReflect.Descriptor instead.
 func (*Assigned) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{36}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Assigned) GetPartitions() []*AssignedPartition {
@@ -3815,7 +3914,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_connector_v1_connector_proto_msgTypes[37]
+	mi := &file_connector_v1_connector_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +3926,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[37]
+	mi := &file_connector_v1_connector_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +3939,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{37}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AssignedPartition) GetTopic() string {
@@ -3880,7 +3979,7 @@ type TopicOffsets struct {
 
 func (x *TopicOffsets) Reset() {
 	*x = TopicOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[38]
+	mi := &file_connector_v1_connector_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +3991,7 @@ func (x *TopicOffsets) String() string {
 func (*TopicOffsets) ProtoMessage() {}
 
 func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[38]
+	mi := &file_connector_v1_connector_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4004,7 @@ func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffsets.ProtoReflect.Descriptor instead.
 func (*TopicOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{38}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TopicOffsets) GetOffsets() []*TopicOffset {
@@ -3927,7 +4026,7 @@ type TopicOffset struct {
 
 func (x *TopicOffset) Reset() {
 	*x = TopicOffset{}
-	mi := &file_connector_v1_connector_proto_msgTypes[39]
+	mi := &file_connector_v1_connector_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3939,7 +4038,7 @@ func (x *TopicOffset) String() string {
 func (*TopicOffset) ProtoMessage() {}
 
 func (x *TopicOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[39]
+	mi := &file_connector_v1_connector_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3952,7 +4051,7 @@ func (x *TopicOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffset.ProtoReflect.Descriptor instead.
 func (*TopicOffset) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{39}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TopicOffset) GetTopic() string {
@@ -3989,7 +4088,7 @@ type SinkRecords struct {
 
 func (x *SinkRecords) Reset() {
 	*x = SinkRecords{}
-	mi := &file_connector_v1_connector_proto_msgTypes[40]
+	mi := &file_connector_v1_connector_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4100,7 @@ func (x *SinkRecords) String() string {
 func (*SinkRecords) ProtoMessage() {}
 
 func (x *SinkRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[40]
+	mi := &file_connector_v1_connector_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4113,7 @@ func (x *SinkRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRecords.ProtoReflect.Descriptor instead.
 func (*SinkRecords) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{40}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SinkRecords) GetRecords() []*Record {
@@ -4053,7 +4152,7 @@ type Put struct {
 
 func (x *Put) Reset() {
 	*x = Put{}
-	mi := &file_connector_v1_connector_proto_msgTypes[41]
+	mi := &file_connector_v1_connector_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4065,7 +4164,7 @@ func (x *Put) String() string {
 func (*Put) ProtoMessage() {}
 
 func (x *Put) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[41]
+	mi := &file_connector_v1_connector_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4078,7 +4177,7 @@ func (x *Put) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Put.ProtoReflect.Descriptor instead.
 func (*Put) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{41}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Put) GetBad() []*BadRecord {
@@ -4106,7 +4205,7 @@ type BadRecord struct {
 
 func (x *BadRecord) Reset() {
 	*x = BadRecord{}
-	mi := &file_connector_v1_connector_proto_msgTypes[42]
+	mi := &file_connector_v1_connector_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4217,7 @@ func (x *BadRecord) String() string {
 func (*BadRecord) ProtoMessage() {}
 
 func (x *BadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[42]
+	mi := &file_connector_v1_connector_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4230,7 @@ func (x *BadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BadRecord.ProtoReflect.Descriptor instead.
 func (*BadRecord) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{42}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BadRecord) GetIndex() int32 {
@@ -4158,7 +4257,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_connector_v1_connector_proto_msgTypes[43]
+	mi := &file_connector_v1_connector_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4170,7 +4269,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[43]
+	mi := &file_connector_v1_connector_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4183,7 +4282,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{43}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Flush) GetFinish() bool {
@@ -4210,7 +4309,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[44]
+	mi := &file_connector_v1_connector_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4222,7 +4321,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[44]
+	mi := &file_connector_v1_connector_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4235,7 +4334,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{44}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Flushed) GetOffsets() []*TopicOffset {
@@ -4285,7 +4384,7 @@ type Rejected struct {
 
 func (x *Rejected) Reset() {
 	*x = Rejected{}
-	mi := &file_connector_v1_connector_proto_msgTypes[45]
+	mi := &file_connector_v1_connector_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4396,7 @@ func (x *Rejected) String() string {
 func (*Rejected) ProtoMessage() {}
 
 func (x *Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[45]
+	mi := &file_connector_v1_connector_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4409,7 @@ func (x *Rejected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejected.ProtoReflect.Descriptor instead.
 func (*Rejected) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{45}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Rejected) GetId() uint64 {
@@ -4357,7 +4456,7 @@ type Skipped struct {
 
 func (x *Skipped) Reset() {
 	*x = Skipped{}
-	mi := &file_connector_v1_connector_proto_msgTypes[46]
+	mi := &file_connector_v1_connector_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4369,7 +4468,7 @@ func (x *Skipped) String() string {
 func (*Skipped) ProtoMessage() {}
 
 func (x *Skipped) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[46]
+	mi := &file_connector_v1_connector_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4382,7 +4481,7 @@ func (x *Skipped) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skipped.ProtoReflect.Descriptor instead.
 func (*Skipped) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{46}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Skipped) GetId() uint64 {
@@ -4403,7 +4502,7 @@ type CheckOffsetsRequest struct {
 
 func (x *CheckOffsetsRequest) Reset() {
 	*x = CheckOffsetsRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[47]
+	mi := &file_connector_v1_connector_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4415,7 +4514,7 @@ func (x *CheckOffsetsRequest) String() string {
 func (*CheckOffsetsRequest) ProtoMessage() {}
 
 func (x *CheckOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[47]
+	mi := &file_connector_v1_connector_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4428,7 +4527,7 @@ func (x *CheckOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CheckOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{47}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CheckOffsetsRequest) GetConfig() map[string]string {
@@ -4455,7 +4554,7 @@ type CheckOffsetsResponse struct {
 
 func (x *CheckOffsetsResponse) Reset() {
 	*x = CheckOffsetsResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[48]
+	mi := &file_connector_v1_connector_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4566,7 @@ func (x *CheckOffsetsResponse) String() string {
 func (*CheckOffsetsResponse) ProtoMessage() {}
 
 func (x *CheckOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[48]
+	mi := &file_connector_v1_connector_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4579,7 @@ func (x *CheckOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CheckOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{48}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CheckOffsetsResponse) GetError() string {
@@ -4505,7 +4604,7 @@ type ReadSecretRequest struct {
 
 func (x *ReadSecretRequest) Reset() {
 	*x = ReadSecretRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[49]
+	mi := &file_connector_v1_connector_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4517,7 +4616,7 @@ func (x *ReadSecretRequest) String() string {
 func (*ReadSecretRequest) ProtoMessage() {}
 
 func (x *ReadSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[49]
+	mi := &file_connector_v1_connector_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4530,7 +4629,7 @@ func (x *ReadSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{49}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReadSecretRequest) GetProvider() string {
@@ -4564,14 +4663,16 @@ func (x *ReadSecretRequest) GetKey() string {
 type ReadSecretResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent: the provider has no such secret.
-	Value         *string `protobuf:"bytes,1,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	Value *string `protobuf:"bytes,1,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	// How long the value is valid, in ms. Millrace then asks again. Absent: it does not expire.
+	TtlMs         *int64 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadSecretResponse) Reset() {
 	*x = ReadSecretResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[50]
+	mi := &file_connector_v1_connector_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4583,7 +4684,7 @@ func (x *ReadSecretResponse) String() string {
 func (*ReadSecretResponse) ProtoMessage() {}
 
 func (x *ReadSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[50]
+	mi := &file_connector_v1_connector_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4596,7 +4697,7 @@ func (x *ReadSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{50}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReadSecretResponse) GetValue() string {
@@ -4604,6 +4705,535 @@ func (x *ReadSecretResponse) GetValue() string {
 		return *x.Value
 	}
 	return ""
+}
+
+func (x *ReadSecretResponse) GetTtlMs() int64 {
+	if x != nil && x.TtlMs != nil {
+		return *x.TtlMs
+	}
+	return 0
+}
+
+type PartRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Kind:
+	//
+	//	*PartRequest_Open
+	//	*PartRequest_Record
+	//	*PartRequest_Stop
+	Kind          isPartRequest_Kind `protobuf_oneof:"kind"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartRequest) Reset() {
+	*x = PartRequest{}
+	mi := &file_connector_v1_connector_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartRequest) ProtoMessage() {}
+
+func (x *PartRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartRequest.ProtoReflect.Descriptor instead.
+func (*PartRequest) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *PartRequest) GetKind() isPartRequest_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return nil
+}
+
+func (x *PartRequest) GetOpen() *OpenPart {
+	if x != nil {
+		if x, ok := x.Kind.(*PartRequest_Open); ok {
+			return x.Open
+		}
+	}
+	return nil
+}
+
+func (x *PartRequest) GetRecord() *PartRecord {
+	if x != nil {
+		if x, ok := x.Kind.(*PartRequest_Record); ok {
+			return x.Record
+		}
+	}
+	return nil
+}
+
+func (x *PartRequest) GetStop() *Stop {
+	if x != nil {
+		if x, ok := x.Kind.(*PartRequest_Stop); ok {
+			return x.Stop
+		}
+	}
+	return nil
+}
+
+type isPartRequest_Kind interface {
+	isPartRequest_Kind()
+}
+
+type PartRequest_Open struct {
+	Open *OpenPart `protobuf:"bytes,1,opt,name=open,proto3,oneof"`
+}
+
+type PartRequest_Record struct {
+	// The program answers with result. Millrace sends no other record before that.
+	Record *PartRecord `protobuf:"bytes,2,opt,name=record,proto3,oneof"`
+}
+
+type PartRequest_Stop struct {
+	Stop *Stop `protobuf:"bytes,3,opt,name=stop,proto3,oneof"`
+}
+
+func (*PartRequest_Open) isPartRequest_Kind() {}
+
+func (*PartRequest_Record) isPartRequest_Kind() {}
+
+func (*PartRequest_Stop) isPartRequest_Kind() {}
+
+type PartResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Kind:
+	//
+	//	*PartResponse_Opened
+	//	*PartResponse_Result
+	//	*PartResponse_Failure
+	Kind          isPartResponse_Kind `protobuf_oneof:"kind"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartResponse) Reset() {
+	*x = PartResponse{}
+	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartResponse) ProtoMessage() {}
+
+func (x *PartResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartResponse.ProtoReflect.Descriptor instead.
+func (*PartResponse) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *PartResponse) GetKind() isPartResponse_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return nil
+}
+
+func (x *PartResponse) GetOpened() *Opened {
+	if x != nil {
+		if x, ok := x.Kind.(*PartResponse_Opened); ok {
+			return x.Opened
+		}
+	}
+	return nil
+}
+
+func (x *PartResponse) GetResult() *PartResult {
+	if x != nil {
+		if x, ok := x.Kind.(*PartResponse_Result); ok {
+			return x.Result
+		}
+	}
+	return nil
+}
+
+func (x *PartResponse) GetFailure() *Failure {
+	if x != nil {
+		if x, ok := x.Kind.(*PartResponse_Failure); ok {
+			return x.Failure
+		}
+	}
+	return nil
+}
+
+type isPartResponse_Kind interface {
+	isPartResponse_Kind()
+}
+
+type PartResponse_Opened struct {
+	Opened *Opened `protobuf:"bytes,1,opt,name=opened,proto3,oneof"`
+}
+
+type PartResponse_Result struct {
+	Result *PartResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
+}
+
+type PartResponse_Failure struct {
+	Failure *Failure `protobuf:"bytes,3,opt,name=failure,proto3,oneof"`
+}
+
+func (*PartResponse_Opened) isPartResponse_Kind() {}
+
+func (*PartResponse_Result) isPartResponse_Kind() {}
+
+func (*PartResponse_Failure) isPartResponse_Kind() {}
+
+type OpenPart struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Connector string                 `protobuf:"bytes,1,opt,name=connector,proto3" json:"connector,omitempty"`
+	// Class.name and Class.kind.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Kind Kind   `protobuf:"varint,3,opt,name=kind,proto3,enum=millrace.connector.v1.Kind" json:"kind,omitempty"`
+	// The part's settings without their prefix, with secrets resolved.
+	Config map[string]string `protobuf:"bytes,4,rep,name=config,proto3" json:"config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The connector is a source, so a converter writes bytes. Otherwise it reads them.
+	Source bool `protobuf:"varint,5,opt,name=source,proto3" json:"source,omitempty"`
+	// A converter converts keys, not values.
+	Key           bool `protobuf:"varint,6,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenPart) Reset() {
+	*x = OpenPart{}
+	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenPart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenPart) ProtoMessage() {}
+
+func (x *OpenPart) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenPart.ProtoReflect.Descriptor instead.
+func (*OpenPart) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *OpenPart) GetConnector() string {
+	if x != nil {
+		return x.Connector
+	}
+	return ""
+}
+
+func (x *OpenPart) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *OpenPart) GetKind() Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return Kind_KIND_UNSPECIFIED
+}
+
+func (x *OpenPart) GetConfig() map[string]string {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *OpenPart) GetSource() bool {
+	if x != nil {
+		return x.Source
+	}
+	return false
+}
+
+func (x *OpenPart) GetKey() bool {
+	if x != nil {
+		return x.Key
+	}
+	return false
+}
+
+// PartRecord is a part's input or output. Key and value are Kafka Connect's JSON with schemas. On the topic's
+// side of a converter they are the bytes of the message.
+type PartRecord struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Topic       string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition   *int32                 `protobuf:"varint,2,opt,name=partition,proto3,oneof" json:"partition,omitempty"`
+	Offset      int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	TimestampMs *int64                 `protobuf:"varint,4,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
+	// Absent means null.
+	Key           []byte        `protobuf:"bytes,5,opt,name=key,proto3,oneof" json:"key,omitempty"`
+	Value         []byte        `protobuf:"bytes,6,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	Headers       []*PartHeader `protobuf:"bytes,7,rep,name=headers,proto3" json:"headers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartRecord) Reset() {
+	*x = PartRecord{}
+	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartRecord) ProtoMessage() {}
+
+func (x *PartRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
+func (*PartRecord) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *PartRecord) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *PartRecord) GetPartition() int32 {
+	if x != nil && x.Partition != nil {
+		return *x.Partition
+	}
+	return 0
+}
+
+func (x *PartRecord) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *PartRecord) GetTimestampMs() int64 {
+	if x != nil && x.TimestampMs != nil {
+		return *x.TimestampMs
+	}
+	return 0
+}
+
+func (x *PartRecord) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *PartRecord) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *PartRecord) GetHeaders() []*PartHeader {
+	if x != nil {
+		return x.Headers
+	}
+	return nil
+}
+
+type PartHeader struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// The value as bytes. Absent means null.
+	Value []byte `protobuf:"bytes,2,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	// The value as JSON with its schema. Absent where only the bytes count.
+	Json []byte `protobuf:"bytes,3,opt,name=json,proto3,oneof" json:"json,omitempty"`
+	// In a result, instead of all other fields: the index of an unchanged header of the request.
+	Same          *int32 `protobuf:"varint,4,opt,name=same,proto3,oneof" json:"same,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartHeader) Reset() {
+	*x = PartHeader{}
+	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartHeader) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartHeader) ProtoMessage() {}
+
+func (x *PartHeader) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartHeader.ProtoReflect.Descriptor instead.
+func (*PartHeader) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *PartHeader) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *PartHeader) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *PartHeader) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *PartHeader) GetSame() int32 {
+	if x != nil && x.Same != nil {
+		return *x.Same
+	}
+	return 0
+}
+
+type PartResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Absent: a transform drops the record, or a predicate is false.
+	Record *PartRecord `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	// The key or value is unchanged, and record lacks it.
+	SameKey   bool `protobuf:"varint,2,opt,name=same_key,json=sameKey,proto3" json:"same_key,omitempty"`
+	SameValue bool `protobuf:"varint,3,opt,name=same_value,json=sameValue,proto3" json:"same_value,omitempty"`
+	// The part rejects this record, and takes further ones.
+	Failure       *Failure `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartResult) Reset() {
+	*x = PartResult{}
+	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartResult) ProtoMessage() {}
+
+func (x *PartResult) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartResult.ProtoReflect.Descriptor instead.
+func (*PartResult) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *PartResult) GetRecord() *PartRecord {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *PartResult) GetSameKey() bool {
+	if x != nil {
+		return x.SameKey
+	}
+	return false
+}
+
+func (x *PartResult) GetSameValue() bool {
+	if x != nil {
+		return x.SameValue
+	}
+	return false
+}
+
+func (x *PartResult) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
 }
 
 var File_connector_v1_connector_proto protoreflect.FileDescriptor
@@ -4696,9 +5326,10 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fTaskConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"4\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Y\n" +
 	"\x06Opened\x12*\n" +
-	"\x11progress_every_ms\x18\x01 \x01(\x05R\x0fprogressEveryMs\"\x8a\x01\n" +
+	"\x11progress_every_ms\x18\x01 \x01(\x05R\x0fprogressEveryMs\x12#\n" +
+	"\rwants_written\x18\x02 \x01(\bR\fwantsWritten\"\x8a\x01\n" +
 	"\bProgress\x12C\n" +
 	"\x06detail\x18\x01 \x03(\v2+.millrace.connector.v1.Progress.DetailEntryR\x06detail\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
@@ -4760,9 +5391,16 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\aoffsets\x18\x02 \x03(\v2#.millrace.connector.v1.SourceOffsetR\aoffsets\x12\x12\n" +
 	"\x04ends\x18\x03 \x01(\bR\x04ends\x124\n" +
 	"\x06tables\x18\x04 \x03(\v2\x1c.millrace.connector.v1.TableR\x06tables\x12\x0e\n" +
-	"\x02id\x18\x05 \x01(\x04R\x02id\"\x1b\n" +
+	"\x02id\x18\x05 \x01(\x04R\x02id\"U\n" +
 	"\tCommitted\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xec\x04\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x128\n" +
+	"\awritten\x18\x02 \x03(\v2\x1e.millrace.connector.v1.WrittenR\awritten\"\x8e\x01\n" +
+	"\aWritten\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x05R\x05count\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12!\n" +
+	"\ftimestamp_ms\x18\x05 \x01(\x03R\vtimestampMs\"\xec\x04\n" +
 	"\x06Record\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
 	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
@@ -4948,10 +5586,62 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x06\n" +
-	"\x04_key\"9\n" +
+	"\x04_key\"`\n" +
 	"\x12ReadSecretResponse\x12\x19\n" +
-	"\x05value\x18\x01 \x01(\tH\x00R\x05value\x88\x01\x01B\b\n" +
-	"\x06_value*\xb2\x01\n" +
+	"\x05value\x18\x01 \x01(\tH\x00R\x05value\x88\x01\x01\x12\x1a\n" +
+	"\x06ttl_ms\x18\x02 \x01(\x03H\x01R\x05ttlMs\x88\x01\x01B\b\n" +
+	"\x06_valueB\t\n" +
+	"\a_ttl_ms\"\xbc\x01\n" +
+	"\vPartRequest\x125\n" +
+	"\x04open\x18\x01 \x01(\v2\x1f.millrace.connector.v1.OpenPartH\x00R\x04open\x12;\n" +
+	"\x06record\x18\x02 \x01(\v2!.millrace.connector.v1.PartRecordH\x00R\x06record\x121\n" +
+	"\x04stop\x18\x03 \x01(\v2\x1b.millrace.connector.v1.StopH\x00R\x04stopB\x06\n" +
+	"\x04kind\"\xc8\x01\n" +
+	"\fPartResponse\x127\n" +
+	"\x06opened\x18\x01 \x01(\v2\x1d.millrace.connector.v1.OpenedH\x00R\x06opened\x12;\n" +
+	"\x06result\x18\x02 \x01(\v2!.millrace.connector.v1.PartResultH\x00R\x06result\x12:\n" +
+	"\afailure\x18\x03 \x01(\v2\x1e.millrace.connector.v1.FailureH\x00R\afailureB\x06\n" +
+	"\x04kind\"\x97\x02\n" +
+	"\bOpenPart\x12\x1c\n" +
+	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
+	"\x04kind\x18\x03 \x01(\x0e2\x1b.millrace.connector.v1.KindR\x04kind\x12C\n" +
+	"\x06config\x18\x04 \x03(\v2+.millrace.connector.v1.OpenPart.ConfigEntryR\x06config\x12\x16\n" +
+	"\x06source\x18\x05 \x01(\bR\x06source\x12\x10\n" +
+	"\x03key\x18\x06 \x01(\bR\x03key\x1a9\n" +
+	"\vConfigEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa5\x02\n" +
+	"\n" +
+	"PartRecord\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12!\n" +
+	"\tpartition\x18\x02 \x01(\x05H\x00R\tpartition\x88\x01\x01\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12&\n" +
+	"\ftimestamp_ms\x18\x04 \x01(\x03H\x01R\vtimestampMs\x88\x01\x01\x12\x15\n" +
+	"\x03key\x18\x05 \x01(\fH\x02R\x03key\x88\x01\x01\x12\x19\n" +
+	"\x05value\x18\x06 \x01(\fH\x03R\x05value\x88\x01\x01\x12;\n" +
+	"\aheaders\x18\a \x03(\v2!.millrace.connector.v1.PartHeaderR\aheadersB\f\n" +
+	"\n" +
+	"_partitionB\x0f\n" +
+	"\r_timestamp_msB\x06\n" +
+	"\x04_keyB\b\n" +
+	"\x06_value\"\x87\x01\n" +
+	"\n" +
+	"PartHeader\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x19\n" +
+	"\x05value\x18\x02 \x01(\fH\x00R\x05value\x88\x01\x01\x12\x17\n" +
+	"\x04json\x18\x03 \x01(\fH\x01R\x04json\x88\x01\x01\x12\x17\n" +
+	"\x04same\x18\x04 \x01(\x05H\x02R\x04same\x88\x01\x01B\b\n" +
+	"\x06_valueB\a\n" +
+	"\x05_jsonB\a\n" +
+	"\x05_same\"\xbb\x01\n" +
+	"\n" +
+	"PartResult\x129\n" +
+	"\x06record\x18\x01 \x01(\v2!.millrace.connector.v1.PartRecordR\x06record\x12\x19\n" +
+	"\bsame_key\x18\x02 \x01(\bR\asameKey\x12\x1d\n" +
+	"\n" +
+	"same_value\x18\x03 \x01(\bR\tsameValue\x128\n" +
+	"\afailure\x18\x04 \x01(\v2\x1e.millrace.connector.v1.FailureR\afailure*\xb2\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vKIND_SOURCE\x10\x01\x12\r\n" +
@@ -5020,7 +5710,7 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\vFAMILY_UUID\x10!\x12\x0e\n" +
 	"\n" +
 	"FAMILY_XML\x10\"\x12\x10\n" +
-	"\fFAMILY_ARRAY\x10#2\x96\x05\n" +
+	"\fFAMILY_ARRAY\x10#2\xeb\x05\n" +
 	"\tConnector\x12[\n" +
 	"\bDescribe\x12&.millrace.connector.v1.DescribeRequest\x1a'.millrace.connector.v1.DescribeResponse\x12[\n" +
 	"\bValidate\x12&.millrace.connector.v1.ValidateRequest\x1a'.millrace.connector.v1.ValidateResponse\x12S\n" +
@@ -5029,7 +5719,8 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x04Sink\x12\".millrace.connector.v1.SinkRequest\x1a#.millrace.connector.v1.SinkResponse(\x010\x01\x12g\n" +
 	"\fCheckOffsets\x12*.millrace.connector.v1.CheckOffsetsRequest\x1a+.millrace.connector.v1.CheckOffsetsResponse\x12a\n" +
 	"\n" +
-	"ReadSecret\x12(.millrace.connector.v1.ReadSecretRequest\x1a).millrace.connector.v1.ReadSecretResponseBY\n" +
+	"ReadSecret\x12(.millrace.connector.v1.ReadSecretRequest\x1a).millrace.connector.v1.ReadSecretResponse\x12S\n" +
+	"\x04Part\x12\".millrace.connector.v1.PartRequest\x1a#.millrace.connector.v1.PartResponse(\x010\x01BY\n" +
 	"\x18io.millrace.connector.v1P\x01Z;github.com/millrace/millrace/proto/connector/v1;connectorv1b\x06proto3"
 
 var (
@@ -5045,7 +5736,7 @@ func file_connector_v1_connector_proto_rawDescGZIP() []byte {
 }
 
 var file_connector_v1_connector_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_connector_v1_connector_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_connector_v1_connector_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
 var file_connector_v1_connector_proto_goTypes = []any{
 	(Kind)(0),                    // 0: millrace.connector.v1.Kind
 	(Planning)(0),                // 1: millrace.connector.v1.Planning
@@ -5077,51 +5768,59 @@ var file_connector_v1_connector_proto_goTypes = []any{
 	(*SourceResponse)(nil),       // 27: millrace.connector.v1.SourceResponse
 	(*SourceBatch)(nil),          // 28: millrace.connector.v1.SourceBatch
 	(*Committed)(nil),            // 29: millrace.connector.v1.Committed
-	(*Record)(nil),               // 30: millrace.connector.v1.Record
-	(*Header)(nil),               // 31: millrace.connector.v1.Header
-	(*Change)(nil),               // 32: millrace.connector.v1.Change
-	(*Row)(nil),                  // 33: millrace.connector.v1.Row
-	(*Cell)(nil),                 // 34: millrace.connector.v1.Cell
-	(*RowKey)(nil),               // 35: millrace.connector.v1.RowKey
-	(*ChangeSource)(nil),         // 36: millrace.connector.v1.ChangeSource
-	(*Table)(nil),                // 37: millrace.connector.v1.Table
-	(*Column)(nil),               // 38: millrace.connector.v1.Column
-	(*SinkRequest)(nil),          // 39: millrace.connector.v1.SinkRequest
-	(*SinkResponse)(nil),         // 40: millrace.connector.v1.SinkResponse
-	(*Assigned)(nil),             // 41: millrace.connector.v1.Assigned
-	(*AssignedPartition)(nil),    // 42: millrace.connector.v1.AssignedPartition
-	(*TopicOffsets)(nil),         // 43: millrace.connector.v1.TopicOffsets
-	(*TopicOffset)(nil),          // 44: millrace.connector.v1.TopicOffset
-	(*SinkRecords)(nil),          // 45: millrace.connector.v1.SinkRecords
-	(*Put)(nil),                  // 46: millrace.connector.v1.Put
-	(*BadRecord)(nil),            // 47: millrace.connector.v1.BadRecord
-	(*Flush)(nil),                // 48: millrace.connector.v1.Flush
-	(*Flushed)(nil),              // 49: millrace.connector.v1.Flushed
-	(*Rejected)(nil),             // 50: millrace.connector.v1.Rejected
-	(*Skipped)(nil),              // 51: millrace.connector.v1.Skipped
-	(*CheckOffsetsRequest)(nil),  // 52: millrace.connector.v1.CheckOffsetsRequest
-	(*CheckOffsetsResponse)(nil), // 53: millrace.connector.v1.CheckOffsetsResponse
-	(*ReadSecretRequest)(nil),    // 54: millrace.connector.v1.ReadSecretRequest
-	(*ReadSecretResponse)(nil),   // 55: millrace.connector.v1.ReadSecretResponse
-	nil,                          // 56: millrace.connector.v1.ValidateRequest.ConfigEntry
-	nil,                          // 57: millrace.connector.v1.Open.ConfigEntry
-	nil,                          // 58: millrace.connector.v1.Open.TaskConfigEntry
-	nil,                          // 59: millrace.connector.v1.Progress.DetailEntry
-	nil,                          // 60: millrace.connector.v1.TaskConfig.ConfigEntry
-	nil,                          // 61: millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
-	nil,                          // 62: millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	(*Written)(nil),              // 30: millrace.connector.v1.Written
+	(*Record)(nil),               // 31: millrace.connector.v1.Record
+	(*Header)(nil),               // 32: millrace.connector.v1.Header
+	(*Change)(nil),               // 33: millrace.connector.v1.Change
+	(*Row)(nil),                  // 34: millrace.connector.v1.Row
+	(*Cell)(nil),                 // 35: millrace.connector.v1.Cell
+	(*RowKey)(nil),               // 36: millrace.connector.v1.RowKey
+	(*ChangeSource)(nil),         // 37: millrace.connector.v1.ChangeSource
+	(*Table)(nil),                // 38: millrace.connector.v1.Table
+	(*Column)(nil),               // 39: millrace.connector.v1.Column
+	(*SinkRequest)(nil),          // 40: millrace.connector.v1.SinkRequest
+	(*SinkResponse)(nil),         // 41: millrace.connector.v1.SinkResponse
+	(*Assigned)(nil),             // 42: millrace.connector.v1.Assigned
+	(*AssignedPartition)(nil),    // 43: millrace.connector.v1.AssignedPartition
+	(*TopicOffsets)(nil),         // 44: millrace.connector.v1.TopicOffsets
+	(*TopicOffset)(nil),          // 45: millrace.connector.v1.TopicOffset
+	(*SinkRecords)(nil),          // 46: millrace.connector.v1.SinkRecords
+	(*Put)(nil),                  // 47: millrace.connector.v1.Put
+	(*BadRecord)(nil),            // 48: millrace.connector.v1.BadRecord
+	(*Flush)(nil),                // 49: millrace.connector.v1.Flush
+	(*Flushed)(nil),              // 50: millrace.connector.v1.Flushed
+	(*Rejected)(nil),             // 51: millrace.connector.v1.Rejected
+	(*Skipped)(nil),              // 52: millrace.connector.v1.Skipped
+	(*CheckOffsetsRequest)(nil),  // 53: millrace.connector.v1.CheckOffsetsRequest
+	(*CheckOffsetsResponse)(nil), // 54: millrace.connector.v1.CheckOffsetsResponse
+	(*ReadSecretRequest)(nil),    // 55: millrace.connector.v1.ReadSecretRequest
+	(*ReadSecretResponse)(nil),   // 56: millrace.connector.v1.ReadSecretResponse
+	(*PartRequest)(nil),          // 57: millrace.connector.v1.PartRequest
+	(*PartResponse)(nil),         // 58: millrace.connector.v1.PartResponse
+	(*OpenPart)(nil),             // 59: millrace.connector.v1.OpenPart
+	(*PartRecord)(nil),           // 60: millrace.connector.v1.PartRecord
+	(*PartHeader)(nil),           // 61: millrace.connector.v1.PartHeader
+	(*PartResult)(nil),           // 62: millrace.connector.v1.PartResult
+	nil,                          // 63: millrace.connector.v1.ValidateRequest.ConfigEntry
+	nil,                          // 64: millrace.connector.v1.Open.ConfigEntry
+	nil,                          // 65: millrace.connector.v1.Open.TaskConfigEntry
+	nil,                          // 66: millrace.connector.v1.Progress.DetailEntry
+	nil,                          // 67: millrace.connector.v1.TaskConfig.ConfigEntry
+	nil,                          // 68: millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
+	nil,                          // 69: millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	nil,                          // 70: millrace.connector.v1.OpenPart.ConfigEntry
 }
 var file_connector_v1_connector_proto_depIdxs = []int32{
 	7,  // 0: millrace.connector.v1.DescribeResponse.classes:type_name -> millrace.connector.v1.Class
 	0,  // 1: millrace.connector.v1.Class.kind:type_name -> millrace.connector.v1.Kind
 	8,  // 2: millrace.connector.v1.Class.config:type_name -> millrace.connector.v1.ConfigKey
 	1,  // 3: millrace.connector.v1.Class.planning:type_name -> millrace.connector.v1.Planning
-	56, // 4: millrace.connector.v1.ValidateRequest.config:type_name -> millrace.connector.v1.ValidateRequest.ConfigEntry
+	63, // 4: millrace.connector.v1.ValidateRequest.config:type_name -> millrace.connector.v1.ValidateRequest.ConfigEntry
 	11, // 5: millrace.connector.v1.ValidateResponse.keys:type_name -> millrace.connector.v1.CheckedKey
 	8,  // 6: millrace.connector.v1.CheckedKey.definition:type_name -> millrace.connector.v1.ConfigKey
-	57, // 7: millrace.connector.v1.Open.config:type_name -> millrace.connector.v1.Open.ConfigEntry
-	58, // 8: millrace.connector.v1.Open.task_config:type_name -> millrace.connector.v1.Open.TaskConfigEntry
-	59, // 9: millrace.connector.v1.Progress.detail:type_name -> millrace.connector.v1.Progress.DetailEntry
+	64, // 7: millrace.connector.v1.Open.config:type_name -> millrace.connector.v1.Open.ConfigEntry
+	65, // 8: millrace.connector.v1.Open.task_config:type_name -> millrace.connector.v1.Open.TaskConfigEntry
+	66, // 9: millrace.connector.v1.Progress.detail:type_name -> millrace.connector.v1.Progress.DetailEntry
 	17, // 10: millrace.connector.v1.StoredOffsets.offsets:type_name -> millrace.connector.v1.SourceOffset
 	13, // 11: millrace.connector.v1.PlanRequest.open:type_name -> millrace.connector.v1.Open
 	21, // 12: millrace.connector.v1.PlanRequest.make:type_name -> millrace.connector.v1.MakePlan
@@ -5133,7 +5832,7 @@ var file_connector_v1_connector_proto_depIdxs = []int32{
 	18, // 18: millrace.connector.v1.PlanResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
 	12, // 19: millrace.connector.v1.PlanResponse.failure:type_name -> millrace.connector.v1.Failure
 	25, // 20: millrace.connector.v1.TaskPlan.tasks:type_name -> millrace.connector.v1.TaskConfig
-	60, // 21: millrace.connector.v1.TaskConfig.config:type_name -> millrace.connector.v1.TaskConfig.ConfigEntry
+	67, // 21: millrace.connector.v1.TaskConfig.config:type_name -> millrace.connector.v1.TaskConfig.ConfigEntry
 	13, // 22: millrace.connector.v1.SourceRequest.open:type_name -> millrace.connector.v1.Open
 	19, // 23: millrace.connector.v1.SourceRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
 	29, // 24: millrace.connector.v1.SourceRequest.committed:type_name -> millrace.connector.v1.Committed
@@ -5143,71 +5842,85 @@ var file_connector_v1_connector_proto_depIdxs = []int32{
 	28, // 28: millrace.connector.v1.SourceResponse.batch:type_name -> millrace.connector.v1.SourceBatch
 	12, // 29: millrace.connector.v1.SourceResponse.failure:type_name -> millrace.connector.v1.Failure
 	15, // 30: millrace.connector.v1.SourceResponse.progress:type_name -> millrace.connector.v1.Progress
-	30, // 31: millrace.connector.v1.SourceBatch.records:type_name -> millrace.connector.v1.Record
+	31, // 31: millrace.connector.v1.SourceBatch.records:type_name -> millrace.connector.v1.Record
 	17, // 32: millrace.connector.v1.SourceBatch.offsets:type_name -> millrace.connector.v1.SourceOffset
-	37, // 33: millrace.connector.v1.SourceBatch.tables:type_name -> millrace.connector.v1.Table
-	31, // 34: millrace.connector.v1.Record.headers:type_name -> millrace.connector.v1.Header
-	2,  // 35: millrace.connector.v1.Record.key_form:type_name -> millrace.connector.v1.Form
-	2,  // 36: millrace.connector.v1.Record.value_form:type_name -> millrace.connector.v1.Form
-	32, // 37: millrace.connector.v1.Record.change:type_name -> millrace.connector.v1.Change
-	35, // 38: millrace.connector.v1.Record.row_key:type_name -> millrace.connector.v1.RowKey
-	2,  // 39: millrace.connector.v1.Header.form:type_name -> millrace.connector.v1.Form
-	3,  // 40: millrace.connector.v1.Change.op:type_name -> millrace.connector.v1.Op
-	33, // 41: millrace.connector.v1.Change.before:type_name -> millrace.connector.v1.Row
-	33, // 42: millrace.connector.v1.Change.after:type_name -> millrace.connector.v1.Row
-	36, // 43: millrace.connector.v1.Change.source:type_name -> millrace.connector.v1.ChangeSource
-	34, // 44: millrace.connector.v1.Row.cells:type_name -> millrace.connector.v1.Cell
-	33, // 45: millrace.connector.v1.RowKey.row:type_name -> millrace.connector.v1.Row
-	38, // 46: millrace.connector.v1.Table.columns:type_name -> millrace.connector.v1.Column
-	4,  // 47: millrace.connector.v1.Column.family:type_name -> millrace.connector.v1.Family
-	38, // 48: millrace.connector.v1.Column.items:type_name -> millrace.connector.v1.Column
-	34, // 49: millrace.connector.v1.Column.filled:type_name -> millrace.connector.v1.Cell
-	13, // 50: millrace.connector.v1.SinkRequest.open:type_name -> millrace.connector.v1.Open
-	41, // 51: millrace.connector.v1.SinkRequest.assigned:type_name -> millrace.connector.v1.Assigned
-	45, // 52: millrace.connector.v1.SinkRequest.records:type_name -> millrace.connector.v1.SinkRecords
-	48, // 53: millrace.connector.v1.SinkRequest.flush:type_name -> millrace.connector.v1.Flush
-	51, // 54: millrace.connector.v1.SinkRequest.skipped:type_name -> millrace.connector.v1.Skipped
-	16, // 55: millrace.connector.v1.SinkRequest.stop:type_name -> millrace.connector.v1.Stop
-	14, // 56: millrace.connector.v1.SinkResponse.opened:type_name -> millrace.connector.v1.Opened
-	43, // 57: millrace.connector.v1.SinkResponse.positions:type_name -> millrace.connector.v1.TopicOffsets
-	46, // 58: millrace.connector.v1.SinkResponse.put:type_name -> millrace.connector.v1.Put
-	49, // 59: millrace.connector.v1.SinkResponse.flushed:type_name -> millrace.connector.v1.Flushed
-	50, // 60: millrace.connector.v1.SinkResponse.rejected:type_name -> millrace.connector.v1.Rejected
-	43, // 61: millrace.connector.v1.SinkResponse.rewind:type_name -> millrace.connector.v1.TopicOffsets
-	12, // 62: millrace.connector.v1.SinkResponse.failure:type_name -> millrace.connector.v1.Failure
-	15, // 63: millrace.connector.v1.SinkResponse.progress:type_name -> millrace.connector.v1.Progress
-	42, // 64: millrace.connector.v1.Assigned.partitions:type_name -> millrace.connector.v1.AssignedPartition
-	44, // 65: millrace.connector.v1.TopicOffsets.offsets:type_name -> millrace.connector.v1.TopicOffset
-	30, // 66: millrace.connector.v1.SinkRecords.records:type_name -> millrace.connector.v1.Record
-	37, // 67: millrace.connector.v1.SinkRecords.tables:type_name -> millrace.connector.v1.Table
-	47, // 68: millrace.connector.v1.Put.bad:type_name -> millrace.connector.v1.BadRecord
-	12, // 69: millrace.connector.v1.Put.failure:type_name -> millrace.connector.v1.Failure
-	44, // 70: millrace.connector.v1.Flushed.offsets:type_name -> millrace.connector.v1.TopicOffset
-	47, // 71: millrace.connector.v1.Flushed.bad:type_name -> millrace.connector.v1.BadRecord
-	12, // 72: millrace.connector.v1.Flushed.failure:type_name -> millrace.connector.v1.Failure
-	30, // 73: millrace.connector.v1.Rejected.record:type_name -> millrace.connector.v1.Record
-	61, // 74: millrace.connector.v1.CheckOffsetsRequest.config:type_name -> millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
-	17, // 75: millrace.connector.v1.CheckOffsetsRequest.offsets:type_name -> millrace.connector.v1.SourceOffset
-	62, // 76: millrace.connector.v1.ReadSecretRequest.config:type_name -> millrace.connector.v1.ReadSecretRequest.ConfigEntry
-	5,  // 77: millrace.connector.v1.Connector.Describe:input_type -> millrace.connector.v1.DescribeRequest
-	9,  // 78: millrace.connector.v1.Connector.Validate:input_type -> millrace.connector.v1.ValidateRequest
-	20, // 79: millrace.connector.v1.Connector.Plan:input_type -> millrace.connector.v1.PlanRequest
-	26, // 80: millrace.connector.v1.Connector.Source:input_type -> millrace.connector.v1.SourceRequest
-	39, // 81: millrace.connector.v1.Connector.Sink:input_type -> millrace.connector.v1.SinkRequest
-	52, // 82: millrace.connector.v1.Connector.CheckOffsets:input_type -> millrace.connector.v1.CheckOffsetsRequest
-	54, // 83: millrace.connector.v1.Connector.ReadSecret:input_type -> millrace.connector.v1.ReadSecretRequest
-	6,  // 84: millrace.connector.v1.Connector.Describe:output_type -> millrace.connector.v1.DescribeResponse
-	10, // 85: millrace.connector.v1.Connector.Validate:output_type -> millrace.connector.v1.ValidateResponse
-	22, // 86: millrace.connector.v1.Connector.Plan:output_type -> millrace.connector.v1.PlanResponse
-	27, // 87: millrace.connector.v1.Connector.Source:output_type -> millrace.connector.v1.SourceResponse
-	40, // 88: millrace.connector.v1.Connector.Sink:output_type -> millrace.connector.v1.SinkResponse
-	53, // 89: millrace.connector.v1.Connector.CheckOffsets:output_type -> millrace.connector.v1.CheckOffsetsResponse
-	55, // 90: millrace.connector.v1.Connector.ReadSecret:output_type -> millrace.connector.v1.ReadSecretResponse
-	84, // [84:91] is the sub-list for method output_type
-	77, // [77:84] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	38, // 33: millrace.connector.v1.SourceBatch.tables:type_name -> millrace.connector.v1.Table
+	30, // 34: millrace.connector.v1.Committed.written:type_name -> millrace.connector.v1.Written
+	32, // 35: millrace.connector.v1.Record.headers:type_name -> millrace.connector.v1.Header
+	2,  // 36: millrace.connector.v1.Record.key_form:type_name -> millrace.connector.v1.Form
+	2,  // 37: millrace.connector.v1.Record.value_form:type_name -> millrace.connector.v1.Form
+	33, // 38: millrace.connector.v1.Record.change:type_name -> millrace.connector.v1.Change
+	36, // 39: millrace.connector.v1.Record.row_key:type_name -> millrace.connector.v1.RowKey
+	2,  // 40: millrace.connector.v1.Header.form:type_name -> millrace.connector.v1.Form
+	3,  // 41: millrace.connector.v1.Change.op:type_name -> millrace.connector.v1.Op
+	34, // 42: millrace.connector.v1.Change.before:type_name -> millrace.connector.v1.Row
+	34, // 43: millrace.connector.v1.Change.after:type_name -> millrace.connector.v1.Row
+	37, // 44: millrace.connector.v1.Change.source:type_name -> millrace.connector.v1.ChangeSource
+	35, // 45: millrace.connector.v1.Row.cells:type_name -> millrace.connector.v1.Cell
+	34, // 46: millrace.connector.v1.RowKey.row:type_name -> millrace.connector.v1.Row
+	39, // 47: millrace.connector.v1.Table.columns:type_name -> millrace.connector.v1.Column
+	4,  // 48: millrace.connector.v1.Column.family:type_name -> millrace.connector.v1.Family
+	39, // 49: millrace.connector.v1.Column.items:type_name -> millrace.connector.v1.Column
+	35, // 50: millrace.connector.v1.Column.filled:type_name -> millrace.connector.v1.Cell
+	13, // 51: millrace.connector.v1.SinkRequest.open:type_name -> millrace.connector.v1.Open
+	42, // 52: millrace.connector.v1.SinkRequest.assigned:type_name -> millrace.connector.v1.Assigned
+	46, // 53: millrace.connector.v1.SinkRequest.records:type_name -> millrace.connector.v1.SinkRecords
+	49, // 54: millrace.connector.v1.SinkRequest.flush:type_name -> millrace.connector.v1.Flush
+	52, // 55: millrace.connector.v1.SinkRequest.skipped:type_name -> millrace.connector.v1.Skipped
+	16, // 56: millrace.connector.v1.SinkRequest.stop:type_name -> millrace.connector.v1.Stop
+	14, // 57: millrace.connector.v1.SinkResponse.opened:type_name -> millrace.connector.v1.Opened
+	44, // 58: millrace.connector.v1.SinkResponse.positions:type_name -> millrace.connector.v1.TopicOffsets
+	47, // 59: millrace.connector.v1.SinkResponse.put:type_name -> millrace.connector.v1.Put
+	50, // 60: millrace.connector.v1.SinkResponse.flushed:type_name -> millrace.connector.v1.Flushed
+	51, // 61: millrace.connector.v1.SinkResponse.rejected:type_name -> millrace.connector.v1.Rejected
+	44, // 62: millrace.connector.v1.SinkResponse.rewind:type_name -> millrace.connector.v1.TopicOffsets
+	12, // 63: millrace.connector.v1.SinkResponse.failure:type_name -> millrace.connector.v1.Failure
+	15, // 64: millrace.connector.v1.SinkResponse.progress:type_name -> millrace.connector.v1.Progress
+	43, // 65: millrace.connector.v1.Assigned.partitions:type_name -> millrace.connector.v1.AssignedPartition
+	45, // 66: millrace.connector.v1.TopicOffsets.offsets:type_name -> millrace.connector.v1.TopicOffset
+	31, // 67: millrace.connector.v1.SinkRecords.records:type_name -> millrace.connector.v1.Record
+	38, // 68: millrace.connector.v1.SinkRecords.tables:type_name -> millrace.connector.v1.Table
+	48, // 69: millrace.connector.v1.Put.bad:type_name -> millrace.connector.v1.BadRecord
+	12, // 70: millrace.connector.v1.Put.failure:type_name -> millrace.connector.v1.Failure
+	45, // 71: millrace.connector.v1.Flushed.offsets:type_name -> millrace.connector.v1.TopicOffset
+	48, // 72: millrace.connector.v1.Flushed.bad:type_name -> millrace.connector.v1.BadRecord
+	12, // 73: millrace.connector.v1.Flushed.failure:type_name -> millrace.connector.v1.Failure
+	31, // 74: millrace.connector.v1.Rejected.record:type_name -> millrace.connector.v1.Record
+	68, // 75: millrace.connector.v1.CheckOffsetsRequest.config:type_name -> millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
+	17, // 76: millrace.connector.v1.CheckOffsetsRequest.offsets:type_name -> millrace.connector.v1.SourceOffset
+	69, // 77: millrace.connector.v1.ReadSecretRequest.config:type_name -> millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	59, // 78: millrace.connector.v1.PartRequest.open:type_name -> millrace.connector.v1.OpenPart
+	60, // 79: millrace.connector.v1.PartRequest.record:type_name -> millrace.connector.v1.PartRecord
+	16, // 80: millrace.connector.v1.PartRequest.stop:type_name -> millrace.connector.v1.Stop
+	14, // 81: millrace.connector.v1.PartResponse.opened:type_name -> millrace.connector.v1.Opened
+	62, // 82: millrace.connector.v1.PartResponse.result:type_name -> millrace.connector.v1.PartResult
+	12, // 83: millrace.connector.v1.PartResponse.failure:type_name -> millrace.connector.v1.Failure
+	0,  // 84: millrace.connector.v1.OpenPart.kind:type_name -> millrace.connector.v1.Kind
+	70, // 85: millrace.connector.v1.OpenPart.config:type_name -> millrace.connector.v1.OpenPart.ConfigEntry
+	61, // 86: millrace.connector.v1.PartRecord.headers:type_name -> millrace.connector.v1.PartHeader
+	60, // 87: millrace.connector.v1.PartResult.record:type_name -> millrace.connector.v1.PartRecord
+	12, // 88: millrace.connector.v1.PartResult.failure:type_name -> millrace.connector.v1.Failure
+	5,  // 89: millrace.connector.v1.Connector.Describe:input_type -> millrace.connector.v1.DescribeRequest
+	9,  // 90: millrace.connector.v1.Connector.Validate:input_type -> millrace.connector.v1.ValidateRequest
+	20, // 91: millrace.connector.v1.Connector.Plan:input_type -> millrace.connector.v1.PlanRequest
+	26, // 92: millrace.connector.v1.Connector.Source:input_type -> millrace.connector.v1.SourceRequest
+	40, // 93: millrace.connector.v1.Connector.Sink:input_type -> millrace.connector.v1.SinkRequest
+	53, // 94: millrace.connector.v1.Connector.CheckOffsets:input_type -> millrace.connector.v1.CheckOffsetsRequest
+	55, // 95: millrace.connector.v1.Connector.ReadSecret:input_type -> millrace.connector.v1.ReadSecretRequest
+	57, // 96: millrace.connector.v1.Connector.Part:input_type -> millrace.connector.v1.PartRequest
+	6,  // 97: millrace.connector.v1.Connector.Describe:output_type -> millrace.connector.v1.DescribeResponse
+	10, // 98: millrace.connector.v1.Connector.Validate:output_type -> millrace.connector.v1.ValidateResponse
+	22, // 99: millrace.connector.v1.Connector.Plan:output_type -> millrace.connector.v1.PlanResponse
+	27, // 100: millrace.connector.v1.Connector.Source:output_type -> millrace.connector.v1.SourceResponse
+	41, // 101: millrace.connector.v1.Connector.Sink:output_type -> millrace.connector.v1.SinkResponse
+	54, // 102: millrace.connector.v1.Connector.CheckOffsets:output_type -> millrace.connector.v1.CheckOffsetsResponse
+	56, // 103: millrace.connector.v1.Connector.ReadSecret:output_type -> millrace.connector.v1.ReadSecretResponse
+	58, // 104: millrace.connector.v1.Connector.Part:output_type -> millrace.connector.v1.PartResponse
+	97, // [97:105] is the sub-list for method output_type
+	89, // [89:97] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_connector_v1_connector_proto_init() }
@@ -5244,9 +5957,9 @@ func file_connector_v1_connector_proto_init() {
 		(*SourceResponse_Failure)(nil),
 		(*SourceResponse_Progress)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[25].OneofWrappers = []any{}
 	file_connector_v1_connector_proto_msgTypes[26].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[29].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[27].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[30].OneofWrappers = []any{
 		(*Cell_IntValue)(nil),
 		(*Cell_UintValue)(nil),
 		(*Cell_FloatValue)(nil),
@@ -5255,8 +5968,8 @@ func file_connector_v1_connector_proto_init() {
 		(*Cell_BytesValue)(nil),
 		(*Cell_Absent)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[33].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[34].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[34].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[35].OneofWrappers = []any{
 		(*SinkRequest_Open)(nil),
 		(*SinkRequest_Assigned)(nil),
 		(*SinkRequest_Records)(nil),
@@ -5264,7 +5977,7 @@ func file_connector_v1_connector_proto_init() {
 		(*SinkRequest_Skipped)(nil),
 		(*SinkRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[35].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[36].OneofWrappers = []any{
 		(*SinkResponse_Opened)(nil),
 		(*SinkResponse_Positions)(nil),
 		(*SinkResponse_Put)(nil),
@@ -5274,16 +5987,28 @@ func file_connector_v1_connector_proto_init() {
 		(*SinkResponse_Failure)(nil),
 		(*SinkResponse_Progress)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[37].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[49].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[38].OneofWrappers = []any{}
 	file_connector_v1_connector_proto_msgTypes[50].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[51].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[52].OneofWrappers = []any{
+		(*PartRequest_Open)(nil),
+		(*PartRequest_Record)(nil),
+		(*PartRequest_Stop)(nil),
+	}
+	file_connector_v1_connector_proto_msgTypes[53].OneofWrappers = []any{
+		(*PartResponse_Opened)(nil),
+		(*PartResponse_Result)(nil),
+		(*PartResponse_Failure)(nil),
+	}
+	file_connector_v1_connector_proto_msgTypes[55].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[56].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_connector_v1_connector_proto_rawDesc), len(file_connector_v1_connector_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   58,
+			NumMessages:   66,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -63,6 +63,7 @@ const (
 	Connector_Sink_FullMethodName         = "/millrace.connector.v1.Connector/Sink"
 	Connector_CheckOffsets_FullMethodName = "/millrace.connector.v1.Connector/CheckOffsets"
 	Connector_ReadSecret_FullMethodName   = "/millrace.connector.v1.Connector/ReadSecret"
+	Connector_Part_FullMethodName         = "/millrace.connector.v1.Connector/Part"
 )
 
 // ConnectorClient is the client API for Connector service.
@@ -80,10 +81,13 @@ type ConnectorClient interface {
 	Source(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SourceRequest, SourceResponse], error)
 	// Sink runs one task of a sink.
 	Sink(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SinkRequest, SinkResponse], error)
-	// CheckOffsets judges source offsets that a user wants to store for a stopped connector.
+	// CheckOffsets judges offsets that a user wants to store for a stopped source, or for a sink in Java.
 	CheckOffsets(ctx context.Context, in *CheckOffsetsRequest, opts ...grpc.CallOption) (*CheckOffsetsResponse, error)
 	// ReadSecret resolves a reference in a config. Only for programs with a class of KIND_CONFIG_PROVIDER.
 	ReadSecret(ctx context.Context, in *ReadSecretRequest, opts ...grpc.CallOption) (*ReadSecretResponse, error)
+	// Part runs one converter, transform or predicate for a task that runs elsewhere. Only the host of Kafka
+	// Connect's plugins is asked.
+	Part(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PartRequest, PartResponse], error)
 }
 
 type connectorClient struct {
@@ -173,6 +177,19 @@ func (c *connectorClient) ReadSecret(ctx context.Context, in *ReadSecretRequest,
 	return out, nil
 }
 
+func (c *connectorClient) Part(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PartRequest, PartResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Connector_ServiceDesc.Streams[3], Connector_Part_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PartRequest, PartResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Connector_PartClient = grpc.BidiStreamingClient[PartRequest, PartResponse]
+
 // ConnectorServer is the server API for Connector service.
 // All implementations must embed UnimplementedConnectorServer
 // for forward compatibility.
@@ -188,10 +205,13 @@ type ConnectorServer interface {
 	Source(grpc.BidiStreamingServer[SourceRequest, SourceResponse]) error
 	// Sink runs one task of a sink.
 	Sink(grpc.BidiStreamingServer[SinkRequest, SinkResponse]) error
-	// CheckOffsets judges source offsets that a user wants to store for a stopped connector.
+	// CheckOffsets judges offsets that a user wants to store for a stopped source, or for a sink in Java.
 	CheckOffsets(context.Context, *CheckOffsetsRequest) (*CheckOffsetsResponse, error)
 	// ReadSecret resolves a reference in a config. Only for programs with a class of KIND_CONFIG_PROVIDER.
 	ReadSecret(context.Context, *ReadSecretRequest) (*ReadSecretResponse, error)
+	// Part runs one converter, transform or predicate for a task that runs elsewhere. Only the host of Kafka
+	// Connect's plugins is asked.
+	Part(grpc.BidiStreamingServer[PartRequest, PartResponse]) error
 	mustEmbedUnimplementedConnectorServer()
 }
 
@@ -222,6 +242,9 @@ func (UnimplementedConnectorServer) CheckOffsets(context.Context, *CheckOffsetsR
 }
 func (UnimplementedConnectorServer) ReadSecret(context.Context, *ReadSecretRequest) (*ReadSecretResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSecret not implemented")
+}
+func (UnimplementedConnectorServer) Part(grpc.BidiStreamingServer[PartRequest, PartResponse]) error {
+	return status.Error(codes.Unimplemented, "method Part not implemented")
 }
 func (UnimplementedConnectorServer) mustEmbedUnimplementedConnectorServer() {}
 func (UnimplementedConnectorServer) testEmbeddedByValue()                   {}
@@ -337,6 +360,13 @@ func _Connector_ReadSecret_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Connector_Part_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ConnectorServer).Part(&grpc.GenericServerStream[PartRequest, PartResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Connector_PartServer = grpc.BidiStreamingServer[PartRequest, PartResponse]
+
 // Connector_ServiceDesc is the grpc.ServiceDesc for Connector service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -377,6 +407,12 @@ var Connector_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Sink",
 			Handler:       _Connector_Sink_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Part",
+			Handler:       _Connector_Part_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
 		},

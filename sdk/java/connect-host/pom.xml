@@ -68,6 +68,8 @@
         <executions><execution><goals><goal>generate</goal></goals></execution></executions>
       </plugin>
       <plugin><artifactId>maven-compiler-plugin</artifactId><version>3.14.0</version></plugin>
+      <!-- Maven 3.8's own version ignores outputTimestamp, so two builds of a release would differ. -->
+      <plugin><artifactId>maven-jar-plugin</artifactId><version>3.4.2</version></plugin>
       <!--
         Plugins see the host's classes where they bring none of their own, and its service files always. So gRPC, protobuf and Guava go into the
         host's own jar, under other names or without their service files. Jackson's blackbird is there for its service file alone: with it,

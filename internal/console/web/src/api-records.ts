@@ -144,7 +144,7 @@ export interface Tried {
 export const topicPath = (topic: string, rest = ''): string => `${own}/records/${encodeURIComponent(topic)}${rest}`
 
 /** recordsOf asks for a page of a topic. */
-export const recordsOf = (topic: string, query: Record<string, string>): Promise<Records> => {
+export const recordsOf = (topic: string, query: Record<string, string>, signal: AbortSignal): Promise<Records> => {
   const given = new URLSearchParams(Object.entries(query).filter(([, value]) => value !== ''))
-  return get(`${topicPath(topic)}?${given}`)
+  return get(`${topicPath(topic)}?${given}`, signal)
 }

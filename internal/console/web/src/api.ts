@@ -1,6 +1,8 @@
 // The bodies of the REST API that the console uses, and how it asks. The page lies below the API, so all paths are
 // relative: the console works behind a proxy that puts a path of its own before ours.
 
+import { texts } from './texts.ts'
+
 export type State = 'FAILED' | 'STALLED' | 'UNASSIGNED' | 'RESTARTING' | 'RUNNING' | 'PAUSED' | 'STOPPED'
 
 export interface Brief {
@@ -39,12 +41,13 @@ export interface OverviewChange {
   revisions?: Revisions
 }
 
-/** Revisions change with the responses of a connector's endpoints. */
+/** Revisions change with the responses of the endpoints of a connector or function. */
 export interface Revisions {
   events: string
   history: string
   comparisons: string
   logs: string
+  function?: string
 }
 
 export interface Progress {
@@ -273,6 +276,7 @@ export interface ConfigInfo {
 }
 
 export interface ConfigInfos {
+  name: string
   error_count: number
   groups: string[]
   configs: ConfigInfo[]
@@ -333,7 +337,7 @@ export interface Me {
 
 export type Config = Record<string, string>
 
-/** Failure is an answer that is an error; its message is the server's own. */
+/** Failure is an answer that is an error; its message is the server's own. Status 0: no answer came. */
 export class Failure extends Error {
   constructor(
     readonly status: number,
@@ -343,12 +347,17 @@ export class Failure extends Error {
   }
 }
 
-/** exchange sends text to the node that served the page and returns its answer as text: numbers keep all their digits. */
-export async function exchange(method: string, path: string, body?: string): Promise<string> {
+/**
+ * exchange sends text to the node that served the page and returns its answer as text: numbers keep all their digits.
+ */
+export async function exchange(method: string, path: string, body?: string, signal?: AbortSignal): Promise<string> {
   const response = await fetch('..' + path, {
     method,
     headers: { Accept: 'application/json', ...(body === undefined ? {} : { 'Content-Type': 'application/json' }) },
     body,
+    signal,
+  }).catch(() => {
+    throw new Failure(0, texts.value.noAnswer)
   })
   const text = await response.text()
   if (response.ok) return text
@@ -362,14 +371,17 @@ export async function exchange(method: string, path: string, body?: string): Pro
 }
 
 /** ask sends a request and returns the answer's body. */
-export async function ask<T>(method: string, path: string, body?: unknown): Promise<T> {
-  const text = await exchange(method, path, body === undefined ? undefined : JSON.stringify(body))
+export async function ask<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
+  const text = await exchange(method, path, body === undefined ? undefined : JSON.stringify(body), signal)
   return (text === '' ? undefined : JSON.parse(text)) as T
 }
 
-export const get = <T>(path: string): Promise<T> => ask<T>('GET', path)
+export const get = <T>(path: string, signal?: AbortSignal): Promise<T> => ask<T>('GET', path, undefined, signal)
 
 export const own = '/millrace/v1'
 
 /** connectorPath is where the API has a connector. */
 export const connectorPath = (name: string, rest = ''): string => `/connectors/${encodeURIComponent(name)}${rest}`
+
+/** formOf asks for the keys of a class. Unlike a validation, this reaches no database and starts no function. */
+export const formOf = (kind: string): Promise<ConfigInfos> => get(`${own}/classes/${encodeURIComponent(kind)}`)

@@ -1,17 +1,17 @@
 // What somebody should look at first: the connectors in trouble and those behind, each with its cause in a line.
 
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
 import type { Brief } from './api.ts'
 import { late } from './lagging.tsx'
 import { Badge, duration, number } from './parts.tsx'
 import { worst } from './pipelines.ts'
-import { to } from './route.ts'
+import { refine, route, to } from './route.ts'
+import { Said } from './said.tsx'
 import { texts } from './texts.ts'
 
 export function Attention({ connectors }: { connectors: Brief[] }): JSX.Element | null {
   const t = texts.value
-  const [shown, show] = useState(5)
+  const shown = route.value.query.has('trouble') ? Infinity : 5
   const ill = connectors.filter((c) => ['FAILED', 'STALLED', 'UNASSIGNED', 'RESTARTING'].includes(c.state))
   const slow = connectors.filter((c) => c.state === 'RUNNING' && late(c))
   ill.sort((a, b) => worst([a]) - worst([b]) || a.name.localeCompare(b.name))
@@ -25,12 +25,12 @@ export function Attention({ connectors }: { connectors: Brief[] }): JSX.Element 
           <li key={c.name}>
             <a href={to(['connectors', c.name])}>{c.name}</a>
             <Badge state={c.state === 'RUNNING' ? 'LATE' : c.state} />
-            <span class="why">{c.state === 'RUNNING' ? behind(c) : c.problem}</span>
+            <span class="why">{c.state === 'RUNNING' ? behind(c) : <Said text={c.problem} />}</span>
           </li>
         ))}
       </ul>
       {all.length > shown && (
-        <button class="small" onClick={() => show(all.length)}>
+        <button class="small" onClick={() => refine({ trouble: 'all' })}>
           {t.moreInTrouble(number(all.length - shown))}
         </button>
       )}
@@ -42,5 +42,5 @@ export function Attention({ connectors }: { connectors: Brief[] }): JSX.Element 
 export function behind(c: Brief): string {
   const t = texts.value
   const parts = [c.lag_ms >= 1000 ? duration(c.lag_ms) : '', c.lag_records > 0 ? t.toDo(number(c.lag_records)) : '']
-  return parts.filter(Boolean).join(', ')
+  return parts.filter(Boolean).join(t.comma)
 }

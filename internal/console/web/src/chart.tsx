@@ -7,7 +7,12 @@ import 'uplot/dist/uPlot.min.css'
 import type { Moment } from './api.ts'
 import { language, texts } from './texts.ts'
 
-export function Curve(p: { title: string; points: Moment[]; value: (m: Moment) => number; show: (n: number) => string }): JSX.Element {
+export function Curve(p: {
+  title: string
+  points: Moment[]
+  value: (m: Moment) => number
+  show: (n: number) => string
+}): JSX.Element {
   const place = useRef<HTMLDivElement>(null)
   const t = texts.value
   useEffect(() => {
@@ -18,7 +23,12 @@ export function Curve(p: { title: string; points: Moment[]; value: (m: Moment) =
       plot?.destroy()
       const style = getComputedStyle(element)
       const color = (name: string): string => style.getPropertyValue(name).trim()
-      const axis = { stroke: color('--soft'), grid: { stroke: color('--line'), width: 1 }, ticks: { show: false }, font: '12px system-ui' }
+      const axis = {
+        stroke: color('--soft'),
+        grid: { stroke: color('--line'), width: 1 },
+        ticks: { show: false },
+        font: '12px system-ui',
+      }
       plot = new uPlot(
         {
           width: element.clientWidth,
@@ -31,7 +41,17 @@ export function Curve(p: { title: string; points: Moment[]; value: (m: Moment) =
             y: { range: (_, __, max) => [0, max > 0 ? max * 1.1 : 1] },
           },
           axes: [
-            { ...axis, values: (_, ticks) => ticks.map((s) => new Date(s * 1000).toLocaleTimeString(language.value, { hour: '2-digit', minute: '2-digit', hourCycle: 'h23' })) },
+            {
+              ...axis,
+              values: (_, ticks) =>
+                ticks.map((s) =>
+                  new Date(s * 1000).toLocaleTimeString(language.value, {
+                    hour: '2-digit',
+                    minute: '2-digit',
+                    hourCycle: 'h23',
+                  }),
+                ),
+            },
             { ...axis, size: 64, values: (_, ticks) => ticks.map(p.show) },
           ],
           series: [{}, { stroke: color('--accent'), width: 2, fill: color('--flow'), points: { show: false } }],

@@ -1,11 +1,11 @@
 // The cluster: its nodes and what each one runs, who changed what, and log levels.
 
 import type { JSX } from 'preact'
-import { useEffect } from 'preact/hooks'
+
 import { ask, get, own, type Cluster, type Node } from './api.ts'
 import { History } from './history.tsx'
 import { me, overview } from './live.ts'
-import { Answered, attempt, Badge, number, question, Table, useAnswer } from './parts.tsx'
+import { Answered, attempt, Badge, number, question, Table, useAnswer, useChange } from './parts.tsx'
 import { route, to } from './route.ts'
 import { texts } from './texts.ts'
 
@@ -17,7 +17,7 @@ const tabs: Record<string, () => JSX.Element> = {
 
 export function ClusterPage(): JSX.Element {
   const t = texts.value
-  const chosen = route.value.path[1] ?? 'nodes'
+  const chosen = Object.keys(tabs).find((tab) => tab === route.value.path[1]) ?? 'nodes'
   const failed = [...(overview.value?.connectors.values() ?? [])].filter((c) => c.failed > 0 || c.state === 'FAILED')
   return (
     <>
@@ -49,7 +49,7 @@ export function ClusterPage(): JSX.Element {
           </a>
         ))}
       </nav>
-      {(tabs[chosen] ?? tabs['nodes'])?.()}
+      {tabs[chosen]?.()}
       <p class="soft">
         <a href="licenses.txt">{t.licenses}</a>
       </p>
@@ -61,7 +61,9 @@ function Nodes(): JSX.Element {
   const t = texts.value
   const answer = useAnswer(() => get<Cluster>(`${own}/cluster`), '')
   const known = overview.value
-  useEffect(() => answer.again(), [known?.leader, known?.workers, known?.workersAlive])
+  // Tasks move after a drain, and the overview shows that only as states that change.
+  const running = [...(known?.connectors.values() ?? [])].reduce((sum, c) => sum + c.running, 0)
+  useChange([known?.leader, known?.workers, known?.workersAlive, known?.connectors.size, running].join(), answer.again)
   const change = async (method: string, path: string, body?: unknown): Promise<void> => {
     await ask(method, `${own}/cluster/${path}`, body)
     answer.again()
@@ -132,11 +134,11 @@ function Nodes(): JSX.Element {
                 name: t.roles,
                 show: (n) =>
                   [
-                    n.coordinator && (n.leader ? `${t.coordinator} (${t.leads})` : t.coordinator),
+                    n.coordinator && (n.leader ? t.coordinator + t.brackets(t.leads) : t.coordinator),
                     n.worker && t.worker.toLowerCase(),
                   ]
                     .filter(Boolean)
-                    .join(', '),
+                    .join(t.comma),
               },
               {
                 name: t.state,
@@ -164,7 +166,10 @@ function Nodes(): JSX.Element {
   )
 }
 
-/** Units names what a node runs: connectors with the numbers of their tasks there. A name without any is a connector's planning half. */
+/**
+ * Units names what a node runs: connectors with the numbers of their tasks there. A name without any is a connector's
+ * planning half.
+ */
 function Units({ units }: { units: string[] }): JSX.Element {
   const t = texts.value
   const known = overview.value?.connectors
@@ -197,10 +202,9 @@ function Levels(): JSX.Element {
   const t = texts.value
   const answer = useAnswer(() => get<Record<string, { level: string }>>('/admin/loggers'), '')
   const set = (logger: string, level: string): void =>
-    void attempt(async () => {
-      await ask('PUT', `/admin/loggers/${encodeURIComponent(logger)}?scope=cluster`, { level })
-      answer.again()
-    })
+    void attempt(() => ask('PUT', `/admin/loggers/${encodeURIComponent(logger)}?scope=cluster`, { level })).then(
+      answer.again,
+    )
   return (
     <>
       <p>{t.levelsText}</p>

@@ -2,13 +2,14 @@
 
 import type { JSX } from 'preact'
 import { useEffect } from 'preact/hooks'
-import { ask, connectorPath, get, own, type Config, type LogLine } from './api.ts'
+import { ask, connectorPath, Failure, get, own, type Config, type LogLine } from './api.ts'
 import { Editor } from './editor.tsx'
 import { me, overview, progress, tail, useRevision, watch } from './live.ts'
 import { Offsets } from './offsets.tsx'
-import { Answered, attempt, Badge, Problem, question, useAnswer } from './parts.tsx'
+import { Answered, attempt, Badge, LogTime, Problem, question, useAnswer } from './parts.tsx'
 import { Proof } from './proof.tsx'
-import { go, refine, route, to } from './route.ts'
+import { go, refine, refiner, route, to } from './route.ts'
+import { failedAt } from './said.tsx'
 import { Tasks } from './tasks.tsx'
 import { texts } from './texts.ts'
 import { Timeline } from './timeline.tsx'
@@ -20,26 +21,19 @@ export function Connector({ name }: { name: string }): JSX.Element {
     return () => watch('')
   }, [name])
   const brief = overview.value?.connectors.get(name)
-  if (overview.value && !brief) {
-    return (
-      <>
-        <p>
-          {t.gone(name)} <a href={to([])}>{t.toFlow}</a>
-        </p>
-        <Timeline name={name} />
-      </>
-    )
-  }
-  const chosen = route.value.path[2] ?? 'tasks'
+  if (overview.value && !brief) return <Unlisted name={name} />
+  const live = progress.value?.name === name ? progress.value : undefined
+
   const tabs: Record<string, () => JSX.Element> = {
     tasks: () => <Tasks name={name} />,
     config: () => <ConfigTab name={name} />,
-    offsets: () => <Offsets name={name} stopped={brief?.state === 'STOPPED'} />,
+    offsets: () => <Offsets key={route.value.visit} name={name} stopped={brief?.state === 'STOPPED'} />,
     events: () => <Timeline name={name} />,
     logs: () => <Logs name={name} />,
     proof: () => <Proof name={name} />,
   }
-  const failure = progress.value?.tasks.find((task) => task.error)?.error
+  const chosen = Object.keys(tabs).find((tab) => tab === route.value.path[2]) ?? 'tasks'
+  const failure = live?.tasks.find((task) => task.error)?.error
   return (
     <>
       <header class="title">
@@ -48,12 +42,18 @@ export function Connector({ name }: { name: string }): JSX.Element {
           <p class="soft">
             {brief?.class} {brief && <Badge state={brief.state} />}
           </p>
+          <Neighbours name={name} />
         </div>
         {me.value.role === 'admin' && brief && <Actions name={name} state={brief.state} />}
       </header>
-      {brief?.problem && <Problem text={failure ?? brief.problem} />}
-      {progress.value?.notices?.map((notice) => (
-        <p key={notice} class="notice">
+      {brief?.problem && (
+        <Problem
+          text={failure ?? brief.problem}
+          action={brief.state === 'FAILED' && <WayOut name={name} error={failure ?? brief.problem} />}
+        />
+      )}
+      {live?.notices?.map((notice) => (
+        <p key={notice} class="notice" lang="en">
           {notice}
         </p>
       ))}
@@ -64,8 +64,73 @@ export function Connector({ name }: { name: string }): JSX.Element {
           </a>
         ))}
       </nav>
-      {(tabs[chosen] ?? tabs['tasks'])?.()}
+      {tabs[chosen]?.()}
     </>
+  )
+}
+
+/** WayOut says what helps a failed connector. If a record is the cause, it leads to that record and to the lab. */
+function WayOut({ name, error }: { name: string; error: string }): JSX.Element {
+  const t = texts.value
+  const [, topic = '', partition = '', from = ''] = /(.+)-(\d+)@(\d+)/.exec(failedAt.exec(error)?.[1] ?? '') ?? []
+  return (
+    <p class="way">
+      <span>{topic ? t.wayOutOfRecord : t.wayOut}</span>
+      {topic && me.value.records && (
+        <a href={to(['records', topic], { partition, from, at: `${partition}@${from}` })}>{t.showRecord}</a>
+      )}
+      {topic && me.value.role === 'admin' && <a href={to(['lab'], { connector: name, topic })}>{t.tryChange}</a>}
+    </p>
+  )
+}
+
+/** Unlisted asks for a connector that the overview lacks. A new one appears there only after a moment. */
+function Unlisted({ name }: { name: string }): JSX.Element {
+  const t = texts.value
+  const found = useAnswer(() => get(connectorPath(name, '/status')), name)
+  if (!(found.error instanceof Failure && found.error.status === 404)) {
+    return <Answered of={found}>{() => <p class="soft">{t.loading}</p>}</Answered>
+  }
+  return (
+    <>
+      <div>
+        <h1>{t.gone(name)}</h1>
+        <a href={to([])}>{t.toFlow}</a>
+      </div>
+      <Timeline name={name} />
+    </>
+  )
+}
+
+/** Neighbours leads to the topics that a connector reads and writes, and to its place on the map. */
+function Neighbours({ name }: { name: string }): JSX.Element | null {
+  const t = texts.value
+  const sides = (['to', 'from'] as const).flatMap((end) => {
+    const links = overview.value?.links.filter((link) => link[end] === name) ?? []
+    const topics = [...new Set(links.flatMap((link) => link.names))]
+    const many = topics.length > 2 || links.some((link) => link.topics > link.names.length)
+    return topics.length > 0 ? [{ label: end === 'to' ? t.reads : t.writes, topics, many }] : []
+  })
+  if (sides.length === 0) return null
+  return (
+    <p class="soft fine neighbours">
+      {sides.map(({ label, topics, many }) => (
+        <span key={label}>
+          {label}{' '}
+          {many ? (
+            <a href={to(['records'], { q: name })}>{t.severalTopics}</a>
+          ) : (
+            topics.map((topic, i) => (
+              <>
+                {i > 0 && t.comma}
+                <a href={to(['records', topic])}>{topic}</a>
+              </>
+            ))
+          )}
+        </span>
+      ))}
+      <a href={to([], { q: name })}>{t.onMap}</a>
+    </p>
   )
 }
 
@@ -128,13 +193,15 @@ function Actions({ name, state }: { name: string; state: string }): JSX.Element 
 function ConfigTab({ name }: { name: string }): JSX.Element {
   const t = texts.value
   const edits = route.value.query.has('edit') && me.value.role === 'admin'
-  const edit = (on: boolean): void => refine({ edit: on ? 'true' : '' })
+  const here = refiner()
+  const edit = (on: boolean): void => here({ edit: on ? 'true' : '', draft: '', omitted: '' })
   const answer = useAnswer(() => get<Config>(connectorPath(name, '/config')), name)
   return (
     <Answered of={answer}>
       {(config) =>
         edits ? (
           <Editor
+            key={route.value.visit}
             old={config}
             done={() => {
               edit(false)
@@ -153,6 +220,12 @@ function ConfigTab({ name }: { name: string }): JSX.Element {
                   </div>
                 ))}
             </dl>
+            <details>
+              <summary>{t.json}</summary>
+              <pre class="raw" tabIndex={0}>
+                {JSON.stringify(config, null, 2)}
+              </pre>
+            </details>
             {me.value.role === 'admin' && <button onClick={() => edit(true)}>{t.changeConfig}</button>}
           </>
         )
@@ -165,7 +238,7 @@ const levels = ['DEBUG', 'INFO', 'WARN', 'ERROR']
 
 function Logs({ name }: { name: string }): JSX.Element {
   const t = texts.value
-  const level = route.value.query.get('level') ?? 'INFO'
+  const level = levels.find((l) => l === route.value.query.get('level')) ?? 'INFO'
   const follows = !route.value.query.has('paused')
   const follow = (on: boolean): void => refine({ paused: on ? '' : 'true' })
   const answer = useAnswer(() => get<{ lines: LogLine[] }>(own + connectorPath(name, '/logs')), name)
@@ -198,11 +271,8 @@ function Logs({ name }: { name: string }): JSX.Element {
             <ol class="log" tabIndex={0} aria-label={t.tabs['logs']}>
               {shown.map((line) => (
                 <li key={`${line.node} ${line.seq}`} class={line.level.toLowerCase()}>
-                  <time dateTime={new Date(line.at_unix_ms).toISOString()}>
-                    {new Date(line.at_unix_ms).toISOString().slice(11, 23)}
-                  </time>{' '}
-                  {line.level} {line.node}
-                  {line.task === undefined ? '' : ` ${t.task} ${line.task}`} {line.text}
+                  <LogTime at={line.at_unix_ms} /> {line.level} {line.node}
+                  {line.task === undefined ? '' : ` ${t.task} ${line.task}`} <span lang="en">{line.text}</span>
                 </li>
               ))}
             </ol>

@@ -1,23 +1,18 @@
 // Create and edit connectors: a form made of the class's own settings, and the same config as JSON beside it.
 
-import { signal } from '@preact/signals'
-import type { ComponentChildren, JSX } from 'preact'
+import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import {
-  ask,
-  connectorPath,
-  get,
-  own,
-  type Class,
-  type Config,
-  type ConfigInfo,
-  type ConfigInfos,
-  type KeyChange,
-} from './api.ts'
+import { Missing, Omitted, useAddress, useMissing } from './address.tsx'
+import { ask, connectorPath, formOf, get, own, type Class, type Config, type ConfigInfos } from './api.ts'
+import { ClassCards } from './classes.tsx'
 import { Diff } from './diff.tsx'
+import { changes, patched, patchOf, share } from './draft.ts'
+import { Field, Fields, nameField } from './form.tsx'
+import { parseExactly } from './json.ts'
+import { me } from './live.ts'
 import { Answered, attempt, Problem, question, useAnswer } from './parts.tsx'
 import { go, route, to } from './route.ts'
-import { Events, tableList, Tables } from './source.tsx'
+import { Events } from './source.tsx'
 import { texts } from './texts.ts'
 
 /** parseProperties reads the lines of a .properties file, as connect-standalone has them. */
@@ -34,10 +29,13 @@ function parseProperties(text: string): Config {
   return config
 }
 
-/** parseConfig reads a config as people paste it: JSON, flat or with name and config as POST /connectors wants it, or lines of a .properties file. */
+/**
+ * parseConfig reads a config as people paste it: JSON, flat or with name and config as POST /connectors wants it, or
+ * lines of a .properties file.
+ */
 export function parseConfig(text: string): Config {
   if (!/^\s*[[{"]/.test(text)) return parseProperties(text)
-  const given = JSON.parse(text) as unknown
+  const given = parseExactly(text)
   if (typeof given !== 'object' || given === null || Array.isArray(given)) throw new Error('{…}')
   const { name, config } = given as { name?: unknown; config?: unknown }
   const inner =
@@ -47,64 +45,35 @@ export function parseConfig(text: string): Config {
   )
 }
 
-/** changes lists what differs between two configs. */
-export function changes(old: Config, now: Config): KeyChange[] {
-  return [...new Set([...Object.keys(old), ...Object.keys(now)])]
-    .sort()
-    .filter((key) => old[key] !== now[key])
-    .map((key) => ({ key, old: old[key] ?? null, new: now[key] ?? null }))
-}
-
-/** pasted is the config that somebody has pasted for a new connector. It may hold secrets, so it is no part of the address. */
-const pasted = signal<Config | undefined>(undefined)
+/** pasted hands a pasted config to the editor. It may have secrets, so it cannot travel in the address. */
+let pasted: Config | undefined
 
 export function New(): JSX.Element {
   const t = texts.value
-  const chosen = route.value.path[1]
+  const { path, visit } = route.value
+  const chosen = path[1]
   const classes = useAnswer(() => get<Class[]>(`${own}/classes`), '')
-  const first = route.value.query.get('kind')
   const start = (config: Config): void => {
-    pasted.value = config
+    pasted = config
     go(['new', config['connector.class'] ?? ''])
   }
+  if (me.value.role !== 'admin') {
+    return (
+      <>
+        <h1>{t.newConnector}</h1>
+        <p class="notice">{t.mayRead}</p>
+      </>
+    )
+  }
   if (chosen) {
-    const old = pasted.value?.['connector.class'] === chosen ? pasted.value : { 'connector.class': chosen }
     const source = classes.answer?.some((c) => c.kind === 'source' && [c.class, ...c.aliases].includes(chosen))
-    return <Editor key={chosen} old={old} created source={source} done={() => undefined} />
+    return <Editor key={visit} old={{ 'connector.class': chosen }} created source={source} done={() => undefined} />
   }
   return (
     <>
       <h1>{t.chooseClass}</h1>
-      <Answered of={classes}>
-        {(list) =>
-          ['source', 'transform', 'sink']
-            .sort((a, b) => Number(b === first) - Number(a === first))
-            .map((kind) => (
-              <section key={kind} class="classes">
-                <h2>{t.kinds[kind]}</h2>
-                <ul>
-                  {list
-                    .filter((c) => c.kind === kind)
-                    .sort((a, b) => Number(a.class.includes('.')) - Number(b.class.includes('.'))) // names from Kafka Connect last
-                    .map((c) => (
-                      <li key={c.class}>
-                        <a
-                          class="button"
-                          title={c.class}
-                          href={to(['new', c.class])}
-                          onClick={() => (pasted.value = undefined)}
-                        >
-                          {c.class.split('.').pop()}
-                        </a>{' '}
-                        <span>{c.doc}</span>
-                      </li>
-                    ))}
-                </ul>
-              </section>
-            ))
-        }
-      </Answered>
       <Paste take={start} />
+      <Answered of={classes}>{(list) => <ClassCards classes={list} />}</Answered>
     </>
   )
 }
@@ -112,28 +81,38 @@ export function New(): JSX.Element {
 function Paste({ take }: { take: (config: Config) => void }): JSX.Element {
   const t = texts.value
   const [error, fail] = useState('')
+  const read = (text: string): void => {
+    fail('')
+    if (text.trim() === '') return
+    try {
+      const config = parseConfig(text)
+      if (config['connector.class']) take(config)
+      else fail(t.noClass)
+    } catch (reason) {
+      fail(t.jsonBad((reason as Error).message))
+    }
+  }
   return (
-    <section>
+    <details class="paste">
+      <summary>{t.haveConfig}</summary>
       <label>
         {t.jsonHint}
-        <textarea
-          rows={5}
-          spellcheck={false}
-          onInput={(e) => {
-            fail('')
-            if (e.currentTarget.value.trim() === '') return
-            try {
-              const config = parseConfig(e.currentTarget.value)
-              if (config['connector.class']) take(config)
-              else fail(t.noClass)
-            } catch (reason) {
-              fail(t.jsonBad((reason as Error).message))
-            }
-          }}
+        <textarea rows={5} spellcheck={false} onInput={(e) => read(e.currentTarget.value)} />
+      </label>
+      <label>
+        {t.openFile}{' '}
+        <input
+          type="file"
+          accept=".json,.properties"
+          onChange={(e) => void e.currentTarget.files?.[0]?.text().then(read, (reason: Error) => fail(reason.message))}
         />
       </label>
-      {error && <p class="cause">{error}</p>}
-    </section>
+      {error && (
+        <p class="cause" role="alert">
+          {error}
+        </p>
+      )}
+    </details>
   )
 }
 
@@ -146,37 +125,77 @@ interface EditorProps {
   done: () => void
 }
 
-export function Editor({ old, created, source, done }: EditorProps): JSX.Element {
-  const t = texts.value
-  const [config, set] = useState<Config>(old)
-  const [json, write] = useState<string>()
-  const [jsonError, failJSON] = useState('')
-  const [checked, check] = useState<{ infos?: ConfigInfos; error?: string; of?: Config }>({})
-  const [touched, touch] = useState<ReadonlySet<string>>(new Set())
-  const name = config['name'] ?? ''
-  const kind = config['connector.class'] ?? ''
+/** Origin says where the first config of an editor is from. A damaged address has a draft that cannot be read. */
+type Origin = 'stored' | 'pasted' | 'address' | 'damaged'
 
-  // The node checks what was typed, a moment after the last key.
+function firstConfig(old: Config): { config: Config; origin: Origin } {
+  const config = pasted
+  pasted = undefined
+  if (config && config['connector.class'] === old['connector.class']) return { config, origin: 'pasted' }
+  const draft = patched(old, route.value.query.get('draft') ?? '')
+  if (!draft) return { config: old, origin: 'damaged' }
+  return { config: draft, origin: changes(old, draft).length > 0 ? 'address' : 'stored' }
+}
+
+/** useCheck has the node validate a config a moment after its last change; undefined: nothing. */
+function useCheck(config: Config | undefined): { infos?: ConfigInfos; error?: string; of?: Config } {
+  const [checked, check] = useState<ReturnType<typeof useCheck>>({})
   useEffect(() => {
-    let current = true
+    if (!config) return undefined
+    const outdated = new AbortController()
+    const { signal } = outdated
     const timer = setTimeout(() => {
-      const given = { ...config, name: name || 'new' } // a missing name is said at its field
-      ask<ConfigInfos>('PUT', `/connector-plugins/${encodeURIComponent(kind)}/config/validate`, given).then(
-        (infos) => current && check({ infos, of: config }),
-        (error: Error) => current && check((was) => ({ infos: was.infos, error: error.message, of: config })),
+      const given = { ...config, name: config['name'] || 'new' } // a missing name is said at its field
+      const path = `/connector-plugins/${encodeURIComponent(config['connector.class'] ?? '')}/config/validate`
+      ask<ConfigInfos>('PUT', path, given, signal).then(
+        (infos) => signal.aborted || check({ infos, of: config }),
+        (error: Error) => signal.aborted || check((was) => ({ infos: was.infos, error: error.message, of: config })),
       )
     }, 400)
     return () => {
-      current = false
+      outdated.abort()
       clearTimeout(timer)
     }
   }, [config])
+  return checked
+}
 
+export function Editor({ old, created, source, done }: EditorProps): JSX.Element {
+  const t = texts.value
+  const [first] = useState(() => firstConfig(old))
+  const [config, set] = useState(first.config)
+  // A validation connects to servers with the node's secrets, and starts functions. Anybody can write a link, so its
+  // draft is not validated until the user has seen it and agreed.
+  const [unconfirmed, setUnconfirmed] = useState(first.origin === 'address')
+  const [json, write] = useState<string>()
+  const [jsonError, failJSON] = useState('')
+  const [touched, touch] = useState<ReadonlySet<string>>(new Set())
+  const [asked, setAsked] = useState(first.origin === 'pasted') // for all problems, also of untouched fields
+  const [busy, work] = useState(false)
+  const name = config['name'] ?? ''
+  const kind = config['connector.class'] ?? ''
+  const form = useAnswer(() => formOf(kind), kind)
+  const checks = !unconfirmed && (config !== first.config || first.origin === 'pasted')
+  const checked = useCheck(checks ? config : undefined)
+  const infos = checked.infos?.name === kind ? checked.infos : form.answer
+
+  const differ = changes(old, config)
+  const { kept, omitted } = share(differ, infos)
+  const missing = useMissing(differ)
+  const draft = kept.length > 0 ? JSON.stringify(patchOf(kept)) : ''
+  const handlers = useAddress(infos && checks ? { draft, omitted: [...omitted, ...missing].join() } : undefined)
+
+  const checkNow = (): void => {
+    setUnconfirmed(false)
+    setAsked(true)
+    set({ ...config })
+  }
   const change = (key: string, value: string): void => {
     const next = { ...config }
     if (value === '') delete next[key]
     else next[key] = value
     write(undefined)
+    failJSON('')
     touch(new Set([...touched, key]))
     set(next)
   }
@@ -189,10 +208,17 @@ export function Editor({ old, created, source, done }: EditorProps): JSX.Element
       failJSON(t.jsonBad((reason as Error).message))
     }
   }
-  const differ = changes(created ? {} : old, config)
-  const fresh = checked.of === config
-  const ready =
-    fresh && !checked.error && checked.infos?.error_count === 0 && name !== '' && !jsonError && differ.length > 0
+  const fresh = checks && checked.of === config
+  const valid = fresh && !checked.error && checked.infos?.error_count === 0
+  const wrongName = name === '' ? t.noName : !created && name !== old['name'] ? t.nameStays : ''
+  const ready = valid && !wrongName && !jsonError && differ.length > 0 && !busy
+  const status = (): string => {
+    if (!checks || jsonError) return ''
+    if (!fresh) return t.checking
+    if (checked.error) return t.notChecked
+    if (!valid) return t.problems(checked.infos?.error_count ?? 0)
+    return wrongName || (differ.length === 0 ? t.noChange : t.problems(0))
+  }
   const review = (): void =>
     void (question.value = {
       title: t.reviewTitle,
@@ -200,70 +226,75 @@ export function Editor({ old, created, source, done }: EditorProps): JSX.Element
       action: t.applyIt,
       detail: <Diff changes={differ} />,
       run: async () => {
-        await ask('PUT', connectorPath(name, '/config'), config)
+        // Only the reviewed keys change, so that a colleague's change since the page was opened stays.
+        await ask('PATCH', connectorPath(name, '/config'), patchOf(differ))
         done()
       },
     })
-  const create = (): void =>
-    void attempt(async () => {
-      await ask('POST', '/connectors', { name, config })
-      go(['connectors', name])
-    })
+  const create = async (): Promise<void> => {
+    const { visit } = route.value
+    work(true)
+    const made = await attempt(() => ask('POST', '/connectors', { name, config }))
+    work(false)
+    if (made && route.value.visit === visit) go(['connectors', name])
+  }
+  const error = checked.error ?? form.error?.message
   return (
     <form
       class="editor"
+      {...handlers}
       onSubmit={(e) => {
         e.preventDefault()
-        if (created) create()
+        if (created) void create()
         else review()
       }}
     >
       {created && (
         <header class="title">
-          <h1>{kind}</h1>
+          <h1>{kind || t.newConnector}</h1>
           <a class="button" href={to(['new'])}>
             {t.otherClass}
           </a>
         </header>
       )}
-      {checked.error && <Problem text={checked.error} />}
+      {first.origin === 'damaged' && !checks && <p class="notice">{t.draftDamaged}</p>}
+      {unconfirmed && (
+        <div class="notice draft">
+          <p>{t.draftFromAddress}</p>
+          <Diff changes={differ} />
+          <button type="button" onClick={checkNow}>
+            {t.useDraft}
+          </button>
+        </div>
+      )}
+      <Missing keys={missing} />
+      {error && <Problem text={error} />}
       <div class="sides">
         <div>
-          {created && (
-            <Field
-              info={{
-                definition: {
-                  name: 'name',
-                  type: 'STRING',
-                  required: true,
-                  default_value: null,
-                  importance: 'HIGH',
-                  documentation: t.nameHint,
-                  group: null,
-                  display_name: t.name,
-                },
-                value: { name: 'name', value: name, recommended_values: [], errors: [], visible: true },
-              }}
-              value={name}
-              change={change}
-            />
-          )}
-          {checked.infos && <Fields infos={checked.infos} config={config} touched={touched} change={change} />}
+          {created && <Field info={nameField(name)} value={name} change={change} />}
+          {infos && <Fields infos={infos} config={config} touched={touched} allErrors={asked} change={change} />}
+          {!infos && !error && <p class="soft">{t.loading}</p>}
         </div>
-        <label class="json">
-          {t.json}
-          <textarea
-            spellcheck={false}
-            value={json ?? JSON.stringify(config, null, 2)}
-            onInput={(e) => typed(e.currentTarget.value)}
-          />
-          {jsonError && <span class="cause">{jsonError}</span>}
-        </label>
+        <div>
+          <label class="json">
+            {t.json}
+            <textarea
+              spellcheck={false}
+              value={json ?? JSON.stringify(config, null, 2)}
+              onInput={(e) => typed(e.currentTarget.value)}
+            />
+            {jsonError && <span class="cause">{jsonError}</span>}
+          </label>
+          {infos && <Omitted keys={omitted} />}
+        </div>
       </div>
-      {source && <Events config={config} ready={fresh && checked.infos?.error_count === 0} />}
+      {source && <Events config={config} ready={valid} />}
       <div class="actions bar">
         <button class="primary" disabled={!ready}>
           {created ? t.createIt : t.saveConfig}
+        </button>
+        <button type="button" disabled={unconfirmed} onClick={checkNow}>
+          {t.check}
         </button>
         {!created && (
           <button type="button" onClick={done}>
@@ -271,116 +302,10 @@ export function Editor({ old, created, source, done }: EditorProps): JSX.Element
           </button>
         )}
         <span class="soft" role="status">
-          {!fresh ? t.checking : differ.length === 0 ? t.noChange : t.problems(checked.infos?.error_count ?? 0)}
+          {status()}
         </span>
       </div>
     </form>
-  )
-}
-
-/** hidden settings are not in the form: others show them, or they are set by what was chosen. */
-const hidden = new Set(['name', 'connector.class'])
-
-interface FieldsProps {
-  infos: ConfigInfos
-  config: Config
-  touched: ReadonlySet<string>
-  change: (key: string, value: string) => void
-}
-
-function Fields(p: FieldsProps): JSX.Element {
-  const t = texts.value
-  const fields = p.infos.configs.filter((info) => !hidden.has(info.value.name) && info.value.visible)
-  // An empty field that nobody came to yet is no mistake.
-  const early = (name: string): boolean => !(name in p.config) && !p.touched.has(name)
-  const matters = (info: ConfigInfo): boolean =>
-    info.definition.required ||
-    info.value.name === tableList ||
-    info.value.errors.length > 0 ||
-    info.value.name in p.config ||
-    (info.definition.importance === 'HIGH' && info.definition.group !== 'Common')
-  const rest = fields.filter((info) => !matters(info))
-  const field = (info: ConfigInfo): JSX.Element => (
-    <Field
-      key={info.value.name}
-      info={info}
-      early={early(info.value.name)}
-      value={p.config[info.value.name] ?? ''}
-      change={p.change}
-    >
-      {info.value.name === tableList && <Tables config={p.config} pick={(list) => p.change(tableList, list)} />}
-    </Field>
-  )
-  return (
-    <>
-      {fields.filter(matters).map(field)}
-      <details>
-        <summary>{t.allSettings(rest.length)}</summary>
-        {[...new Set(rest.map((info) => info.definition.group ?? ''))].map((group) => (
-          <fieldset key={group}>
-            <legend>{group}</legend>
-            {rest.filter((info) => (info.definition.group ?? '') === group).map(field)}
-          </fieldset>
-        ))}
-      </details>
-    </>
-  )
-}
-
-function Field(p: {
-  info: ConfigInfo
-  early?: boolean
-  value: string
-  change: (key: string, value: string) => void
-  children?: ComponentChildren
-}): JSX.Element {
-  const t = texts.value
-  const { definition: d, value: v } = p.info
-  const errors = p.early ? [] : v.errors
-  const id = `field ${v.name}`
-  const choices = d.type === 'BOOLEAN' ? ['true', 'false'] : v.recommended_values
-  const secret = d.type === 'PASSWORD'
-  const props = {
-    id,
-    value: p.value,
-    'aria-invalid': errors.length > 0,
-    'aria-describedby': `${id} about`,
-    onInput: (e: JSX.TargetedEvent<HTMLInputElement | HTMLSelectElement>) => p.change(v.name, e.currentTarget.value),
-  }
-  return (
-    <div class="field">
-      <label for={id}>
-        <code>{v.name}</code> {d.required && <span class="soft">{t.required}</span>}
-      </label>
-      {choices.length > 0 &&
-      choices.length < 30 &&
-      d.type !== 'LIST' &&
-      (p.value === '' || choices.includes(p.value)) ? (
-        <select {...props}>
-          <option value="">{d.default_value ? t.default(d.default_value) : ''}</option>
-          {choices.map((choice) => (
-            <option key={choice}>{choice}</option>
-          ))}
-        </select>
-      ) : (
-        <input
-          {...props}
-          type={secret && !p.value.startsWith('${') ? 'password' : 'text'}
-          autocomplete="off"
-          spellcheck={false}
-          placeholder={secret ? t.secretHint : d.default_value ? t.default(d.default_value) : ''}
-        />
-      )}
-      {errors.map((error) => (
-        <p key={error} class="cause">
-          {error}
-        </p>
-      ))}
-      <p id={`${id} about`} class="soft">
-        {d.documentation}
-      </p>
-      {p.children}
-    </div>
   )
 }
 

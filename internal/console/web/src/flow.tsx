@@ -4,17 +4,22 @@ import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { Brief, Link } from './api.ts'
 import { Attention } from './attention.tsx'
+import { EdgeFigures, lagOf, rateOf, trafficOf } from './figures.tsx'
 import { late } from './lagging.tsx'
 import { me, overview } from './live.ts'
-import { Badge, Clock, duration, number } from './parts.tsx'
-import { draw, pipelines, type Drawing, type Pipeline, type Spot } from './pipelines.ts'
+import { Badge, Clock, number } from './parts.tsx'
+import { around, draw, pipelines, worstOf, type Drawing, type Pipeline, type Spot } from './pipelines.ts'
 import { refine, route, to } from './route.ts'
 import { language, texts } from './texts.ts'
 
 /** Sizes of the drawing: boxes and gaps become narrower, down to the second value, before the drawing scrolls. */
-const box = { width: [204, 132], height: 58, gapX: [132, 44], gapY: 14 } as const
-/** Narrower gaps have no room for the names of topics, and narrower boxes none for the class beside a delay. */
+const box = { width: [196, 140], height: 74, gapX: [156, 56], gapY: 14 } as const
+/** growth is how much wider boxes and gaps become where the page has room, so that fewer names are cut. */
+const growth = 1.3
+/** Narrower gaps have no room for the names of topics, and narrower boxes none for the class beside the state. */
 const [readableGap, readableBox] = [80, 180]
+/** roomyGap has room for the lag beside the rate. */
+const roomyGap = 120
 
 /** turn is the width in which an edge changes its row. The rest of the gap is straight and has the edge's labels. */
 const turn = 20
@@ -32,6 +37,8 @@ function useRoom(): number {
 }
 /** shownAtFirst keeps a page of a thousand pipelines quick. */
 const shownAtFirst = 40
+/** drawnAtFirst does the same for one pipeline with hundreds of connectors. */
+const drawnAtFirst = 20
 
 /** topicsOf names the topics of a link in a few words. */
 const topicsOf = (link: Link): string => (link.topics === 1 ? (link.names[0] ?? '') : texts.value.topics(link.topics))
@@ -57,13 +64,14 @@ export function Flow(): JSX.Element {
   if (connectors.length === 0) return <FirstSteps />
   const { query } = route.value
   const words = (query.get('q') ?? '').toLowerCase()
-  const filter = query.get('state') ?? ''
+  const filter = Object.keys(filters).find((name) => name === query.get('state')) ?? ''
   const linked = new Map<string, string>()
   for (const link of known.links) {
     for (const name of [link.from, link.to]) linked.set(name, `${linked.get(name) ?? ''} ${link.names.join(' ')}`)
   }
   const matches = (c: Brief): boolean =>
-    (filters[filter]?.(c) ?? true) && `${c.name} ${c.class} ${c.function ?? ''} ${linked.get(c.name) ?? ''}`.toLowerCase().includes(words)
+    (filters[filter]?.(c) ?? true) &&
+    `${c.name} ${c.class} ${c.function ?? ''} ${linked.get(c.name) ?? ''}`.toLowerCase().includes(words)
   const groups = pipelines(connectors, known.links).filter((p) => p.connectors.some(matches))
   const shown = query.has('all') ? groups : groups.slice(0, shownAtFirst)
   const rate = connectors.reduce((sum, c) => sum + (c.kind === 'source' ? c.records_per_second : 0), 0)
@@ -75,7 +83,9 @@ export function Flow(): JSX.Element {
           <Filter name="" label={t.all} count={connectors.length} chosen={filter} />
           {Object.entries(filters).map(([name, belongs]) => {
             const count = connectors.filter(belongs).length
-            return count > 0 || filter === name ? <Filter key={name} name={name} label={t.filters[name] ?? name} count={count} chosen={filter} /> : null
+            return count > 0 || filter === name ? (
+              <Filter key={name} name={name} label={t.filters[name] ?? name} count={count} chosen={filter} />
+            ) : null
           })}
         </div>
         <input
@@ -99,9 +109,15 @@ export function Flow(): JSX.Element {
         </p>
       )}
       {shown.map((pipeline) => (
-        <Drawn key={pipeline.connectors[0]?.name} pipeline={pipeline} room={room} />
+        <Drawn
+          key={pipeline.connectors[0]?.name}
+          whole={words || filter ? around(pipeline, matches) : pipeline}
+          room={room}
+        />
       ))}
-      {groups.length > shown.length && <button onClick={() => refine({ all: 'true' })}>{t.showMore(groups.length - shown.length)}</button>}
+      {groups.length > shown.length && (
+        <button onClick={() => refine({ all: 'true' })}>{t.showMore(groups.length - shown.length)}</button>
+      )}
     </>
   )
 }
@@ -132,76 +148,93 @@ function FirstSteps(): JSX.Element {
   )
 }
 
-/** Drawn shows a pipeline as boxes and lines. On a narrow page the boxes stand below each other, and say where data goes. */
-function Drawn({ pipeline, room }: { pipeline: Pipeline; room: number }): JSX.Element {
+/**
+ * Drawn shows a pipeline as boxes and lines. On a narrow page the boxes stand below each other, and say where data
+ * goes.
+ */
+function Drawn({ whole, room }: { whole: Pipeline; room: number }): JSX.Element {
   const t = texts.value
+  const pipeline = route.value.query.has('all') ? whole : worstOf(whole, drawnAtFirst)
+  const hidden = whole.connectors.length - pipeline.connectors.length
   const drawing = draw(pipeline)
-  const fit = Math.min(1, room / (drawing.layers * (box.width[0] + box.gapX[0]) - box.gapX[0]))
+  const fit = Math.min(growth, room / (drawing.layers * (box.width[0] + box.gapX[0]) - box.gapX[0]))
   const wide = Math.floor(Math.max(box.width[1], box.width[0] * fit))
   const left = (room - drawing.layers * wide) / Math.max(1, drawing.layers - 1)
-  const gap = Math.floor(Math.min(box.gapX[0], Math.max(box.gapX[1], left)))
+  const gap = Math.floor(Math.min(box.gapX[0] * growth, Math.max(box.gapX[1], left)))
   const x = (spot: Spot): number => spot.layer * (wide + gap)
   const y = (spot: Spot): number => spot.row * (box.height + box.gapY)
   const width = drawing.layers * (wide + gap) - gap
   const height = drawing.rows * (box.height + box.gapY) - box.gapY
   // Edges that leave one box turn first, and edges that meet in one box turn last, so that their labels stay apart.
-  const course = ({ from, to }: Drawing['edges'][number]): { d: string; left: number; right: number; top: number } => {
+  const course = ({ from, to }: Drawing['steps'][number]): { d: string; left: number; right: number; top: number } => {
     const [x1, y1, x2, y2] = [x(from) + wide, y(from) + box.height / 2, x(to), y(to) + box.height / 2]
-    const curve = (a: number, b: number, bend = (b - a) / 2): string => `C${a + bend} ${y1} ${b - bend} ${y2} ${b} ${y2}`
+    const curve = (a: number, b: number, bend = (b - a) / 2): string =>
+      `C${a + bend} ${y1} ${b - bend} ${y2} ${b} ${y2}`
     const start = `M${x1} ${y1}`
     if (x1 < x2 && y1 !== y2) {
-      if (drawing.edges.filter((e) => e.to === to).length === 1)
+      if (drawing.steps.filter((e) => e.to === to).length === 1)
         return { d: `${start}${curve(x1, x1 + turn, turn)}H${x2}`, left: x1 + turn, right: x2, top: y2 }
-      if (drawing.edges.filter((e) => e.from === from).length === 1)
+      if (drawing.steps.filter((e) => e.from === from).length === 1)
         return { d: `${start}H${x2 - turn}${curve(x2 - turn, x2, turn)}`, left: x1, right: x2 - turn, top: y1 }
     }
-    const siblings = y1 === y2 && drawing.edges.some((e) => e.from === from && e.to !== to)
+    const siblings = y1 === y2 && drawing.steps.some((e) => e.from === from && e.to !== to)
     const d = start + curve(x1, x2, x1 < x2 ? undefined : 60)
     return { d, left: siblings ? x1 + turn : x1, right: x2, top: (y1 + y2) / 2 }
   }
-  const edges = drawing.edges.map((edge) => ({ ...edge, ...course(edge) }))
+  const edges = drawing.edges.map((edge) => {
+    const { from, to, via } = edge
+    const traffic = trafficOf(edge, drawing.edges)
+    if (!via[0]) return { ...edge, ...course(edge), traffic }
+    const parts = [...via, to].map((next, i) => course({ from: via[i - 1] ?? from, to: next }).d)
+    const d = parts.join(`h${wide}`)
+    return { ...edge, d, left: x(via[0]), right: x(via[0]) + wide, top: y(via[0]) + box.height / 2, traffic }
+  })
   return (
     <section class="pipeline" aria-label={pipeline.connectors.map((c) => c.name).join(', ')}>
       <div class="canvas" style={{ width: `${width}px`, height: `${height}px` }}>
         <svg width={width} height={height} aria-hidden="true">
-          {edges.map(({ link, from, to, d }) => {
-            const rate = link.to ? (to.connector?.records_per_second ?? 0) : (from.connector?.records_per_second ?? 0)
-            return (
-              <path
-                key={`${link.from}>${link.to}`}
-                class={from.connector?.state === 'FAILED' || to.connector?.state === 'FAILED' ? 'broken' : rate > 0 ? 'flows' : ''}
-                stroke-width={1.5 + Math.min(6, Math.log10(1 + rate) * 1.5)}
-                d={d}
-              />
-            )
-          })}
+          {edges.map(({ link, traffic, d }) => (
+            <path
+              key={`${link.from}>${link.to}`}
+              class={traffic.tone}
+              stroke-width={1.5 + Math.min(6, Math.log10(1 + (traffic.of?.records_per_second ?? 0)) * 1.5)}
+              d={d}
+            />
+          ))}
         </svg>
-        {edges.map(({ link, from, left, right, top }) => {
+        {edges.map(({ link, from, traffic, left, right, top }) => {
           const span = left < right ? right - left : gap
           return (
-            from.connector && (
-              <div
-                key={`${link.from}>${link.to}`}
-                class={span >= readableGap ? 'edge' : 'edge tight'}
-                style={{ left: `${(left + right) / 2}px`, top: `${top}px`, width: `${span}px` }}
-              >
-                {link.to && gap >= readableGap && (
-                  <a
-                    class="topics"
-                    href={recordsOf(link)}
-                    title={link.names.join('\n') + (link.topics > link.names.length ? '\n…' : '')}
-                  >
-                    {topicsOf(link)}
-                  </a>
-                )}
-                <Verdict writer={from.connector} />
-              </div>
-            )
+            <div
+              key={`${link.from}>${link.to}`}
+              class={span >= readableGap ? 'edge' : 'edge tight'}
+              style={{ left: `${(left + right) / 2}px`, top: `${top}px`, width: `${span}px` }}
+            >
+              {link.from && link.to && (gap >= readableGap || span >= readableGap) && (
+                <a
+                  class="topics"
+                  href={recordsOf(link)}
+                  title={link.names.join('\n') + (link.topics > link.names.length ? '\n…' : '')}
+                >
+                  <bdi>{topicsOf(link)}</bdi>
+                </a>
+              )}
+              <EdgeFigures traffic={traffic} withLag={!!link.to && span >= roomyGap} />
+              {from.connector && <Verdict writer={from.connector} />}
+            </div>
           )
         })}
         {drawing.spots.map((spot) => (
-          <div key={spot.id} class="spot" style={{ left: `${x(spot)}px`, top: `${y(spot)}px`, width: `${wide}px`, height: `${box.height}px` }}>
-            {spot.connector ? <Box connector={spot.connector} tight={wide < readableBox} /> : spot.ends && <Ends link={spot.ends} />}
+          <div
+            key={spot.id}
+            class="spot"
+            style={{ left: `${x(spot)}px`, top: `${y(spot)}px`, width: `${wide}px`, height: `${box.height}px` }}
+          >
+            {spot.connector ? (
+              <Box connector={spot.connector} tight={wide < readableBox} />
+            ) : (
+              spot.ends && <Ends link={spot.ends} />
+            )}
           </div>
         ))}
       </div>
@@ -212,18 +245,34 @@ function Drawn({ pipeline, room }: { pipeline: Pipeline; room: number }): JSX.El
           .map((spot) => (
             <li key={spot.id}>
               {spot.connector && <Box connector={spot.connector} />}
-              {pipeline.links
-                .filter((link) => link.from === spot.id && link.to)
-                .map((link) => (
-                  <p key={link.to} class="soft">
-                    {t.passes(link.from, topicsOf(link), link.to)}
-                  </p>
-                ))}
-              {spot.connector && pipeline.links.some((link) => link.from === spot.id) && <Verdict writer={spot.connector} />}
+              <Outputs links={pipeline.links.filter((link) => link.from === spot.id)} />
+              {spot.connector && pipeline.links.some((link) => link.from === spot.id) && (
+                <Verdict writer={spot.connector} />
+              )}
             </li>
           ))}
       </ul>
+      {hidden > 0 && <button onClick={() => refine({ all: 'true' })}>{t.moreConnectors(number(hidden))}</button>}
     </section>
+  )
+}
+
+/** Outputs says which topics a connector writes, and which connectors read them. */
+function Outputs({ links }: { links: Link[] }): JSX.Element {
+  const byTopics = new Map<string, Link[]>()
+  for (const link of links) byTopics.set(link.names.join(), [...(byTopics.get(link.names.join()) ?? []), link])
+  return (
+    <>
+      {[...byTopics].map(([names, same]) => {
+        const readers = same.map((link) => link.to).filter(Boolean)
+        return (
+          <p key={names} class="soft">
+            {same[0] && <a href={recordsOf(same[0])}>{topicsOf(same[0])}</a>}
+            {readers.length > 0 && ` → ${readers.join(texts.value.comma)}`}
+          </p>
+        )
+      })}
+    </>
   )
 }
 
@@ -252,15 +301,17 @@ function Verdict({ writer }: { writer: Brief }): JSX.Element | null {
 }
 
 function Box({ connector: c, tight }: { connector: Brief; tight?: boolean }): JSX.Element {
-  const t = texts.value
-  const quiet = c.state === 'RUNNING'
-  const lag = !late(c) ? '' : t.behind(c.lag_ms >= 10_000 ? duration(c.lag_ms) : number(c.lag_records))
+  const running = c.state === 'RUNNING'
   return (
     <a class={`box ${c.state.toLowerCase()}`} href={to(['connectors', c.name])} title={c.problem || c.name}>
       <strong>{c.name}</strong>
       <span>
-        {!quiet ? <Badge state={c.state} /> : tight && lag ? '' : c.class.split('.').pop()}
-        {quiet && <span class={lag ? 'late' : 'soft'}>{lag || t.perSecond(number(c.records_per_second))}</span>}
+        <Badge state={c.state} />
+        {!tight && c.state !== 'UNASSIGNED' && <span class="class soft">{c.class.split('.').pop()}</span>}
+      </span>
+      <span class="soft">
+        <span>{rateOf(c)}</span>
+        <span class={running && late(c) ? 'late' : ''}>{lagOf(c)}</span>
       </span>
     </a>
   )

@@ -1,10 +1,22 @@
 // Functions that are deployed: who uses them, their versions, and how a new one is brought in with care.
 
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import { ask, connectorPath, get, own, type Fn, type FunctionUsage, type LogLine, type Progress } from './api.ts'
-import { me } from './live.ts'
-import { Ago, Answered, Badge, duration, number, Problem, question, Table, useAnswer } from './parts.tsx'
+import { me, useRevision, watchFunction } from './live.ts'
+import {
+  Ago,
+  Answered,
+  attempt,
+  Badge,
+  duration,
+  LogTime,
+  number,
+  Problem,
+  question,
+  Table,
+  useAnswer,
+} from './parts.tsx'
 import { Connectors } from './records.tsx'
 import { route, to } from './route.ts'
 import { texts } from './texts.ts'
@@ -42,7 +54,7 @@ export function Functions(): JSX.Element {
                 columns={[
                   { name: t.name, show: (f) => <a href={to(['functions', f.name])}>{f.name}</a> },
                   { name: t.version, show: (f) => f.current },
-                  { name: t.usedBy, show: (f) => <Connectors names={f.connectors} /> },
+                  { name: t.usedBy, wide: true, show: (f) => <Connectors names={f.connectors} /> },
                   {
                     name: t.instances,
                     number: true,
@@ -72,6 +84,11 @@ const pathOf = (f: Fn): string => `${own}/functions/${encodeURIComponent(f.name)
 function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
   const t = texts.value
   const admin = me.value.role === 'admin'
+  useEffect(() => {
+    watchFunction(f.name)
+    return () => watchFunction('')
+  }, [f.name])
+  useRevision('function', again)
   const errors = [...new Set(f.tasks.map((task) => task.error).filter((error) => error !== undefined))]
   const change = (title: string, text: string, action: string, run: () => Promise<unknown>): void =>
     void (question.value = {
@@ -133,15 +150,22 @@ function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
       <div>
         <h1>{f.name}</h1>
         <p class="soft">
-          <a href={to(['functions'])}>{t.functions}</a> · {t.usedBy}: <Connectors names={f.connectors} />
+          <a href={to(['functions'])}>{t.functions}</a> · {t.usedBy}
+          {t.colon}
+          <Connectors names={f.connectors} />
         </p>
       </div>
       {errors.map((error) => (
         <Problem key={error} text={error} />
       ))}
-      {f.shadow && <Shadow f={f} shadow={f.shadow} admin={admin} again={again} change={change} />}
-      {canary && <Canary f={f} canary={canary} admin={admin} again={again} change={change} />}
-      {f.canary?.ended && <p class="notice">{t.canaryEnded(f.canary.version, f.canary.ended)}</p>}
+      {f.shadow && <Shadow f={f} shadow={f.shadow} admin={admin} change={change} />}
+      {canary && <Canary f={f} canary={canary} admin={admin} change={change} />}
+      {f.canary?.ended && (
+        <p class="notice">
+          {t.canaryEnded(f.canary.version)}
+          <span lang="en">{f.canary.ended}</span>
+        </p>
+      )}
       <section>
         <h2>{t.versions}</h2>
         <Table
@@ -154,17 +178,19 @@ function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
               name: t.state,
               show: (v) =>
                 v.version === f.current ? (
-                  <Badge state={t.current} />
+                  <Badge text={t.current} />
                 ) : f.shadow?.version === v.version ? (
-                  <Badge state={t.shadow} />
+                  <Badge text={t.shadow.toLowerCase()} />
                 ) : canary?.version === v.version ? (
-                  <Badge state={t.canaryWord} />
+                  <Badge text={t.canaryWord.toLowerCase()} />
                 ) : (
                   '–'
                 ),
             },
             { name: t.deployed, show: (v) => <Ago at={v.created_unix_ms} /> },
-            ...(admin ? [{ name: t.actionsWord, show: (v: Fn['versions'][number]) => actions(v.version) }] : []),
+            ...(admin
+              ? [{ name: t.actionsWord, wide: true, show: (v: Fn['versions'][number]) => actions(v.version) }]
+              : []),
           ]}
         />
       </section>
@@ -177,12 +203,11 @@ function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
 interface TrialProps {
   f: Fn
   admin: boolean
-  again: () => void
   change: (title: string, text: string, action: string, run: () => Promise<unknown>) => void
 }
 
 /** Shadow shows how a version that runs beside the current one compares with it. */
-function Shadow({ f, shadow, admin, again, change }: TrialProps & { shadow: NonNullable<Fn['shadow']> }): JSX.Element {
+function Shadow({ f, shadow, admin, change }: TrialProps & { shadow: NonNullable<Fn['shadow']> }): JSX.Element {
   const t = texts.value
   return (
     <section>
@@ -192,12 +217,13 @@ function Shadow({ f, shadow, admin, again, change }: TrialProps & { shadow: NonN
         <ul class="chips" aria-label={t.changedFields}>
           {shadow.differences.map((d) => (
             <li key={d.field}>
-              <code>{d.field}</code> {number(d.records)} {d.accepted && <span class="soft">{t.accepted}</span>}
+              <code>{d.field}</code> <span class="soft count">{number(d.records)}</span>{' '}
+              {d.accepted && <span class="soft">{t.accepted}</span>}
               {admin && !d.accepted && (
                 <button
                   class="small"
                   aria-label={t.acceptField(d.field)}
-                  onClick={() => void ask('POST', `${pathOf(f)}/accept`, { fields: [d.field] }).then(again, again)}
+                  onClick={() => void attempt(() => ask('POST', `${pathOf(f)}/accept`, { fields: [d.field] }))}
                 >
                   {t.accept}
                 </button>
@@ -206,87 +232,79 @@ function Shadow({ f, shadow, admin, again, change }: TrialProps & { shadow: NonN
           ))}
         </ul>
       )}
-      <div class="actions">
-        <button onClick={again}>{t.refresh}</button>
-        {admin && (
-          <>
-            <button
-              class="primary"
-              onClick={() =>
-                change(t.makeCurrentTitle(shadow.version), t.makeCurrentText, t.promote, () =>
-                  ask('POST', `${pathOf(f)}/promote`),
-                )
-              }
-            >
-              {t.promote}
-            </button>
-            <button
-              onClick={() => change(t.endShadow, t.endShadowText, t.end, () => ask('DELETE', `${pathOf(f)}/shadow`))}
-            >
-              {t.end}
-            </button>
-          </>
-        )}
-      </div>
+      {admin && (
+        <div class="actions">
+          <button
+            class="primary"
+            onClick={() =>
+              change(t.makeCurrentTitle(shadow.version), t.makeCurrentText, t.promote, () =>
+                ask('POST', `${pathOf(f)}/promote`),
+              )
+            }
+          >
+            {t.promote}
+          </button>
+          <button
+            onClick={() => change(t.endShadow, t.endShadowText, t.end, () => ask('DELETE', `${pathOf(f)}/shadow`))}
+          >
+            {t.end}
+          </button>
+        </div>
+      )}
     </section>
   )
 }
 
 /** Canary shows how a version does that some keys go through, and changes their share. */
-function Canary({ f, canary, admin, again, change }: TrialProps & { canary: NonNullable<Fn['canary']> }): JSX.Element {
+function Canary({ f, canary, admin, change }: TrialProps & { canary: NonNullable<Fn['canary']> }): JSX.Element {
   const t = texts.value
   const [share, set] = useState(String(canary.share_percent))
   return (
     <section>
       <h2>{t.canary(canary.version, canary.share_percent)}</h2>
       <p>{t.canaryRecords(number(canary.records), number(canary.worse))}</p>
-      <form
-        class="actions"
-        onSubmit={(e) => {
-          e.preventDefault()
-          change(t.shareTitle(share), t.canaryText, t.applyIt, () =>
-            ask('PUT', `${pathOf(f)}/canary`, { share_percent: Number(share) }),
-          )
-        }}
-      >
-        <button type="button" onClick={again}>
-          {t.refresh}
-        </button>
-        {admin && (
-          <>
-            <label>
-              {t.share}{' '}
-              <input
-                type="number"
-                min="0.01"
-                max="99.99"
-                step="any"
-                required
-                value={share}
-                onInput={(e) => set(e.currentTarget.value)}
-              />
-            </label>
-            <button>{t.applyIt}</button>
-            <button
-              type="button"
-              class="primary"
-              onClick={() =>
-                change(t.makeCurrentTitle(canary.version), t.makeCurrentText, t.promote, () =>
-                  ask('POST', `${pathOf(f)}/promote`),
-                )
-              }
-            >
-              {t.promote}
-            </button>
-            <button
-              type="button"
-              onClick={() => change(t.endCanary, t.endCanaryText, t.end, () => ask('DELETE', `${pathOf(f)}/canary`))}
-            >
-              {t.end}
-            </button>
-          </>
-        )}
-      </form>
+      {admin && (
+        <form
+          class="actions"
+          onSubmit={(e) => {
+            e.preventDefault()
+            change(t.shareTitle(share), t.canaryText, t.applyIt, () =>
+              ask('PUT', `${pathOf(f)}/canary`, { share_percent: Number(share) }),
+            )
+          }}
+        >
+          <label>
+            {t.share}{' '}
+            <input
+              type="number"
+              min="0.01"
+              max="99.99"
+              step="any"
+              required
+              value={share}
+              onInput={(e) => set(e.currentTarget.value)}
+            />
+          </label>
+          <button>{t.applyIt}</button>
+          <button
+            type="button"
+            class="primary"
+            onClick={() =>
+              change(t.makeCurrentTitle(canary.version), t.makeCurrentText, t.promote, () =>
+                ask('POST', `${pathOf(f)}/promote`),
+              )
+            }
+          >
+            {t.promote}
+          </button>
+          <button
+            type="button"
+            onClick={() => change(t.endCanary, t.endCanaryText, t.end, () => ask('DELETE', `${pathOf(f)}/canary`))}
+          >
+            {t.end}
+          </button>
+        </form>
+      )}
     </section>
   )
 }
@@ -308,7 +326,7 @@ function Usage({ connectors }: { connectors: string[] }): JSX.Element {
             rows={list}
             id={(p) => p.name}
             columns={[
-              { name: t.connectorWord, show: (p) => <a href={to(['connectors', p.name])}>{p.name}</a> },
+              { name: t.connectorWord, wide: true, show: (p) => <a href={to(['connectors', p.name])}>{p.name}</a> },
               ...usages.map(({ name, of, show }) => ({
                 name: t[name],
                 number: true,
@@ -349,10 +367,7 @@ function FunctionLogs({ f }: { f: Fn }): JSX.Element {
             <ol class="log" tabIndex={0} aria-label={t.tabs['logs']}>
               {[...lines].reverse().map((line) => (
                 <li key={`${line.node} ${line.seq}`} class={line.level.toLowerCase()}>
-                  <time dateTime={new Date(line.at_unix_ms).toISOString()}>
-                    {new Date(line.at_unix_ms).toISOString().slice(11, 23)}
-                  </time>{' '}
-                  {line.level} {line.node} {line.text}
+                  <LogTime at={line.at_unix_ms} /> {line.level} {line.node} <span lang="en">{line.text}</span>
                 </li>
               ))}
             </ol>

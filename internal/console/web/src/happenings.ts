@@ -57,7 +57,8 @@ export function happenings(changes: Change[], events: Event[]): Happening[] {
     const from = event.event === 'RUNNING' && before && before !== event.worker ? before : undefined
     workers.set(task, event.worker)
     const kind = kindOf(event, from)
-    const fails = kind === 'failures' || open.some((h) => h.kind === 'failures' && h.times > 1 && h.tasks.includes(task))
+    const fails =
+      kind === 'failures' || open.some((h) => h.kind === 'failures' && h.times > 1 && h.tasks.includes(task))
     const same = open.find(
       (h) =>
         h.event?.event === event.event &&
@@ -73,7 +74,15 @@ export function happenings(changes: Change[], events: Event[]): Happening[] {
       same.event = event
       continue
     }
-    const line: Happening = { at: event.at_unix_ms, since: event.at_unix_ms, kind, event, tasks: [task], times: 1, from }
+    const line: Happening = {
+      at: event.at_unix_ms,
+      since: event.at_unix_ms,
+      kind,
+      event,
+      tasks: [task],
+      times: 1,
+      from,
+    }
     out.push(line)
     open.unshift(line)
     open.length = Math.min(open.length, 8)

@@ -10,7 +10,10 @@ import { texts } from './texts.ts'
 
 export const historyPath = `${own}/cluster/history`
 
-/** undo shows what taking a change back means, and does it when that is confirmed. back returns to the config that the change left. */
+/**
+ * undo shows what taking a change back means, and does it when that is confirmed. back returns to the config that the
+ * change left.
+ */
 function undo(change: Change, back: boolean, done: () => void): void {
   const t = texts.value
   const path = `${historyPath}/${change.id}/${back ? 'return' : 'undo'}`
@@ -24,10 +27,12 @@ function undo(change: Change, back: boolean, done: () => void): void {
       detail: (
         <>
           {preview.text.map((line) => (
-            <p key={line}>{line}</p>
+            <p key={line} lang="en">
+              {line}
+            </p>
           ))}
           {preview.problems.map((problem) => (
-            <p key={problem} class="cause">
+            <p key={problem} class="cause" lang="en">
               {problem}
             </p>
           ))}
@@ -75,7 +80,7 @@ export function ChangeItem(p: { change: Change; named: boolean; current: boolean
         )}{' '}
         <span class="soft">
           {state && `${t.states[state.old ?? '']} → ${t.states[state.new ?? '']} `}
-          {change.detail} {change.undoes ? t.undid : ''}
+          <span lang="en">{change.detail}</span> {change.undoes ? t.undid : ''}
         </span>
       </p>
       {state || change.diff.length === 0 ? null : long ? (

@@ -1,13 +1,17 @@
 // The lab: real records go through a function, a mapping or a changed config, and nothing is written.
 
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
-import { ask, connectorPath, get, own, type Config, type Fn } from './api.ts'
+import { useState } from 'preact/hooks'
+import { Missing, Omitted, useAddress, useMissing } from './address.tsx'
+import { ask, connectorPath, formOf, get, own, type Config, type ConfigInfos, type Fn, type KeyChange } from './api.ts'
 import type { Counts, FieldValue, Outcome, Run, Topic, TopicRecord, Tried } from './api-records.ts'
+import { Diff } from './diff.tsx'
+import { patchOf, share } from './draft.ts'
 import { me, overview } from './live.ts'
-import { Answered, attempt, Badge, number, Problem, question, useAnswer } from './parts.tsx'
+import { Answered, Badge, number, Problem, question, useAnswer } from './parts.tsx'
 import { exactTime, Fields, place, type Line } from './record.tsx'
 import { refine, route, to } from './route.ts'
+import { Said } from './said.tsx'
 import { texts } from './texts.ts'
 
 /** parseChanges reads settings as people write them: one a line, key=value; an empty value removes the key. */
@@ -24,6 +28,7 @@ interface Lab {
   functions: Fn[]
   topics: Topic[]
   config: Config
+  form?: ConfigInfos
 }
 
 /** known is what the form offers, with the config of the connector that is chosen. */
@@ -31,9 +36,9 @@ async function known(connector: string): Promise<Lab> {
   const [functions, topics, config] = await Promise.all([
     get<Fn[]>(`${own}/functions`),
     get<Topic[]>(`${own}/topics`),
-    connector ? get<Config>(connectorPath(connector, '/config')) : Promise.resolve({}),
+    connector ? get<Config>(connectorPath(connector, '/config')) : Promise.resolve<Config>({}),
   ])
-  return { functions, topics, config }
+  return { functions, topics, config, form: connector ? await formOf(config['connector.class'] ?? '') : undefined }
 }
 
 export function LabPage(): JSX.Element {
@@ -47,7 +52,7 @@ export function LabPage(): JSX.Element {
         <p class="soft">{t.labText}</p>
       </div>
       {me.value.role === 'admin' ? (
-        <Answered of={answer}>{(lab) => <Bench key={connector} lab={lab} />}</Answered>
+        <Answered of={answer}>{(lab) => <Bench key={`${route.value.visit} ${connector}`} lab={lab} />}</Answered>
       ) : (
         <p class="notice">{t.mayRead}</p>
       )}
@@ -68,19 +73,20 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
   const connector = at('connector')
   const key = mappingKey(lab.config)
   const subject = connector ? `connector ${connector}` : at('function') ? `function ${at('function')}` : 'mapping'
-  const mapping = query.get('mapping') ?? (connector && key ? (lab.config[key] ?? '') : connector ? '' : 'keep')
+  const firstMapping = connector ? (lab.config[key ?? ''] ?? '') : 'keep'
+  const [mapping, writeMapping] = useState(at('mapping') || firstMapping)
+  const [settings, writeSettings] = useState(at('changes'))
   const fn = lab.functions.find((f) => f.name === at('function'))
   const versions = [...(fn?.versions ?? [])].reverse().map((v) => v.version)
   const version = at('version') || (fn?.current ?? '')
-  const [result, set] = useState<Tried>()
-  const [error, fail] = useState('')
+  const [last, set] = useState<{ of: string; result?: Tried; error?: string }>()
   const [busy, work] = useState(false)
   const inputs = lab.topics.filter((topic) => topic.dead_letters_of.length === 0)
   const topic =
     at('topic') || (connector ? (lab.config['topics'] ?? '').split(',')[0]?.trim() : '') || topicOf(fn, inputs)
 
   const changes: Config = {
-    ...parseChanges(at('changes')),
+    ...parseChanges(settings),
     ...(key && mapping !== lab.config[key] ? { [key]: mapping } : {}),
   }
   const run: Run = connector ? { connector, changes } : fn ? { function: fn.name, version } : { mapping }
@@ -92,26 +98,29 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
       ? { function: fn.name, version: at('against') }
       : undefined
 
-  // A result belongs to what was asked for.
-  useEffect(() => set(undefined), [query.toString()])
+  const listed = (config: Config): KeyChange[] =>
+    Object.entries(config).map(([name, value]) => ({ key: name, old: lab.config[name] ?? null, new: value || null }))
+  const { kept, omitted } = share(listed(parseChanges(settings)), lab.form)
+  const missing = useMissing(listed(changes))
+  const handlers = useAddress({
+    mapping: fn || mapping === firstMapping ? '' : mapping,
+    changes: kept.map((c) => `${c.key}=${c.new ?? ''}`).join('\n'),
+    omitted: [...omitted, ...missing].join(),
+  })
 
+  // A result belongs to what was asked for, also if the form changes while the trial runs.
+  const trial = { topic, run, against, cause: at('cause'), from: at('from') }
+  const of = JSON.stringify(trial)
+  const { result, error } = last?.of === of ? last : { result: undefined, error: undefined }
   const start = async (cursor = ''): Promise<void> => {
     work(true)
-    fail('')
+    const before = cursor ? result : undefined
     try {
-      const body = {
-        topic,
-        run,
-        against,
-        cause: at('cause'),
-        from: at('from'),
-        cursor,
-        limit: cursor || at('from') ? 1000 : 100,
-      }
-      const next = await ask<Tried>('POST', `${own}/trials`, body)
-      set(cursor && result ? together(result, next) : next)
+      const limit = cursor || trial.from ? 1000 : 100
+      const next = await ask<Tried>('POST', `${own}/trials`, { ...trial, cursor, limit })
+      set({ of, result: before ? together(before, next) : next })
     } catch (reason) {
-      fail((reason as Error).message)
+      set({ of, result: before, error: (reason as Error).message })
     }
     work(false)
   }
@@ -120,32 +129,18 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
       title: t.applyTo(connector),
       text: t.reviewText,
       action: t.applyIt,
-      detail: (
-        <table class="diff">
-          <tbody>
-            {Object.entries(changes).map(([name, value]) => (
-              <tr key={name}>
-                <th scope="row">{name}</th>
-                <td>{lab.config[name] !== undefined && <del>{lab.config[name]}</del>}</td>
-                <td>{value === '' ? t.removed : <ins>{value}</ins>}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      ),
+      detail: <Diff changes={listed(changes)} />,
       run: async () => {
-        await ask(
-          'PATCH',
-          connectorPath(connector, '/config'),
-          Object.fromEntries(Object.entries(changes).map(([name, value]) => [name, value === '' ? null : value])),
-        )
+        await ask('PATCH', connectorPath(connector, '/config'), patchOf(listed(changes)))
         location.hash = at('cause') ? to(['letters', at('topic'), at('cause')]) : to(['connectors', connector])
       },
     })
   return (
     <>
+      <Missing keys={missing} />
       <form
         class="bench"
+        {...handlers}
         onSubmit={(e) => {
           e.preventDefault()
           void start()
@@ -164,6 +159,7 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
                 against: '',
                 mapping: '',
                 changes: '',
+                omitted: '',
                 cause: '',
                 [kind]: kind === 'mapping' ? '' : name.join(' '),
               })
@@ -247,7 +243,7 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
               rows={4}
               spellcheck={false}
               value={mapping}
-              onInput={(e) => refine({ mapping: e.currentTarget.value })}
+              onInput={(e) => writeMapping(e.currentTarget.value)}
             />
           </label>
         )}
@@ -259,11 +255,12 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
               rows={2}
               spellcheck={false}
               placeholder="errors.tolerance=all"
-              value={at('changes')}
-              onInput={(e) => refine({ changes: e.currentTarget.value })}
+              value={settings}
+              onInput={(e) => writeSettings(e.currentTarget.value)}
             />
           </label>
         )}
+        <Omitted keys={omitted} />
         <div class="actions">
           <button class="primary" disabled={busy || !topic}>
             {busy ? t.running : t.run}
@@ -273,13 +270,14 @@ function Bench({ lab }: { lab: Lab }): JSX.Element {
               {t.applyTo(connector)}
             </button>
           )}
+          {!topic && <span class="soft">{t.noTopicsText}</span>}
           {fn && version !== fn.current && <a href={to(['functions', fn.name])}>{t.rollOut}</a>}
         </div>
       </form>
       {error && <Problem text={error} />}
       {result && <Result result={result} run={run} against={against} />}
       {result?.next && (
-        <button disabled={busy} onClick={() => void attempt(() => start(result.next))}>
+        <button disabled={busy} onClick={() => void start(result.next)}>
           {busy ? t.running : t.tryMore}
         </button>
       )}
@@ -327,19 +325,15 @@ function Result({ result: r, run, against }: { result: Tried; run: Run; against?
     (['changed', 'kept', 'dropped', 'failed'] as const)
       .filter((what) => c[what] > 0)
       .map((what) => `${number(c[what])} ${t.outcomes[what]}`)
-      .join(', ')
+      .join(t.comma)
   return (
     <>
       <section role="status">
         <h2>{t.tried(number(r.records))}</h2>
-        <p>
-          {nameOf(run)}: {say(r.run)}
-        </p>
+        <p>{nameOf(run) + t.colon + say(r.run)}</p>
         {against && r.against && (
           <>
-            <p>
-              {against.connector ? t.asItIs : nameOf(against)}: {say(r.against)}
-            </p>
+            <p>{(against.connector ? t.asItIs : nameOf(against)) + t.colon + say(r.against)}</p>
             <p>{r.different === 0 ? t.allEqual : t.differIn(number(r.different))}</p>
           </>
         )}
@@ -348,7 +342,7 @@ function Result({ result: r, run, against }: { result: Tried; run: Run; against?
         <ul class="chips" aria-label={t.changedFields}>
           {fields.slice(0, 30).map((f) => (
             <li key={f.field}>
-              <code>{f.field}</code> {number(f.records)}
+              <code>{f.field}</code> <span class="soft count">{number(f.records)}</span>
             </li>
           ))}
         </ul>
@@ -359,8 +353,8 @@ function Result({ result: r, run, against }: { result: Tried; run: Run; against?
             <summary>
               <time dateTime={new Date(s.input.timestamp_ms).toISOString()}>{exactTime(s.input.timestamp_ms)}</time>
               <code class="key">{s.input.key.null ? t.noKey : s.input.key.text}</code>
-              <Badge state={t.actions[s.run.action]} />
-              <span class="about">{s.run.reason ?? s.different.join(', ')}</span>
+              <Badge state={s.run.action === 'fail' ? 'FAILED' : ''} text={t.actions[s.run.action]} />
+              <span class="about">{s.run.reason ? <Said text={s.run.reason} /> : s.different.join(', ')}</span>
             </summary>
             <SideBySide
               sample={s}
@@ -418,7 +412,7 @@ function SideBySide({ sample: s, names }: { sample: Tried['samples'][number]; na
   return (
     <div class="whole single">
       {[...new Set(outcomes.map((o) => o.reason).filter(Boolean))].map((reason) => (
-        <p key={reason} class="cause">
+        <p key={reason} class="cause" lang="en">
           {reason}
         </p>
       ))}

@@ -4,12 +4,15 @@ import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
 import type { Brief, Moment, TaskProgress } from './api.ts'
 import { duration, number } from './parts.tsx'
+import { waitOf } from './said.tsx'
 import { texts } from './texts.ts'
 
 /** late tells of a connector, or of a task, whether it is so far behind that somebody should know. */
 export const late = (c: Pick<Brief, 'lag_ms' | 'lag_records'>): boolean => c.lag_ms >= 10_000 || c.lag_records >= 1000
 
-/** trend is how fast the records to do become fewer, each second, over the last two minutes; undefined: not known yet. */
+/**
+ * trend is how fast the records to do become fewer, each second, over the last two minutes; undefined: not known yet.
+ */
 export function trend(points: Moment[]): number | undefined {
   const last = points.at(-1)
   const first = points.find((p) => last && last.at_unix_ms - p.at_unix_ms <= 120_000 && p.lag_records >= 0)
@@ -39,21 +42,30 @@ export function Lagging({ tasks, points }: { tasks: TaskProgress[]; points: Mome
   const gains = trend(points)
   const stalled = slow.find((task) => task.stalled)?.stalled
   const retrying = slow.find((task) => task.retrying)?.retrying
-  const why = stalled
-    ? t.lateWaits(stalled.waits_for)
-    : retrying
-      ? t.lateRetries(retrying)
-      : busy !== undefined && busy > 0.7
-        ? t.lateFunction(number(Math.min(100, Math.round(busy * 100))))
-        : records > 0
-          ? t.lateRate(number(Math.round(rate)))
-          : ''
+  const why = stalled ? (
+    t.lateWaits(waitOf(stalled.waits_for))
+  ) : retrying ? (
+    <>
+      {t.lateRetries}
+      <span lang="en">{retrying}</span>
+      {t.period}
+    </>
+  ) : busy !== undefined && busy > 0.7 ? (
+    t.lateFunction(number(Math.min(100, Math.round(busy * 100))))
+  ) : records > 0 ? (
+    t.lateRate(number(Math.round(rate)))
+  ) : (
+    ''
+  )
   return (
     <div class="notice" role="status">
       <p>
         <strong>{t.behind(duration(Math.max(...slow.map((task) => task.lag_ms), 0)))}</strong>
-        {records > 0 && `, ${t.toDo(number(records))}`}
-        {slow.length < tasks.length && ` (${t.task} ${slow.map((task) => task.id).join(', ')})`}. {why}{' '}
+        {records > 0 && t.comma + t.toDo(number(records))}
+        {slow.length < tasks.length && t.brackets(`${t.task} ${slow.map((task) => task.id).join(', ')}`)}
+        {t.period}
+        {why}
+        {t.space}
         {gains !== undefined &&
           records > 0 &&
           (gains > 0.5 ? t.catchesUp(duration((records / gains) * 1000)) : t.fallsBack)}

@@ -6,9 +6,10 @@ import { ask, get, own } from './api.ts'
 import { recordsOf, type Cause, type Queue, type TopicRecord } from './api-records.ts'
 import { me } from './live.ts'
 import { Ago, Answered, gist, number, Problem, question, useAnswer } from './parts.tsx'
-import { place, Record as Shown } from './record.tsx'
+import { ListedRecord, place } from './record.tsx'
 import { Connectors } from './records.tsx'
-import { refine, route, to } from './route.ts'
+import { refine, refiner, route, to } from './route.ts'
+import { Said } from './said.tsx'
 import { texts } from './texts.ts'
 
 export function LettersPage(): JSX.Element {
@@ -60,16 +61,18 @@ function QueueSection({ queue: q, again }: { queue: Queue; again: () => void }):
           {done}
         </p>
       )}
-      <ul class="causes">
+      <ul class="records causes" hidden={q.causes.length === 0}>
         {q.causes.map((c) => (
           <li key={c.cause}>
             <strong class="count">{number(c.records)}</strong>
             <div>
-              {c.cause ? <a href={to(['letters', q.topic, c.cause])}>{gist(c.reason) || t.noReason}</a> : t.otherCauses}
+              {c.cause ? (
+                <a href={to(['letters', q.topic, c.cause])}>{c.reason ? <Said text={gist(c.reason)} /> : t.noReason}</a>
+              ) : (
+                t.otherCauses
+              )}
               <p class="soft">
-                {c.connector} {c.stage && t.stages[c.stage]} · {t.first} <Ago at={c.first_unix_ms} /> · {t.last}{' '}
-                <Ago at={c.last_unix_ms} />
-                {c.replayed > 0 && ` · ${t.replayedCount(number(c.replayed))}`}
+                {c.connector} {c.stage && t.stages[c.stage]} · <Times cause={c} />
               </p>
             </div>
             {me.value.role === 'admin' && c.cause && c.records > 0 && (
@@ -89,6 +92,16 @@ function QueueSection({ queue: q, again }: { queue: Queue; again: () => void }):
         ))}
       </ul>
     </section>
+  )
+}
+
+function Times({ cause }: { cause: Cause }): JSX.Element {
+  const t = texts.value
+  return (
+    <>
+      {t.first} <Ago at={cause.first_unix_ms} /> · {t.last} <Ago at={cause.last_unix_ms} />
+      {cause.replayed > 0 && ` · ${t.replayedCount(number(cause.replayed))}`}
+    </>
   )
 }
 
@@ -124,8 +137,10 @@ function CausePage({ queue, cause, again }: { queue: Queue; cause: Cause; again:
   const t = texts.value
   const [done, say] = useState('')
   const admin = me.value.role === 'admin'
+  const here = refiner()
   const send = (count: number, choice: Choice): void =>
     askToReplay(queue.topic, count, choice, (text) => {
+      here({ chosen: '' })
       say(text)
       again()
     })
@@ -135,9 +150,7 @@ function CausePage({ queue, cause, again }: { queue: Queue; cause: Cause; again:
         <div>
           <h1>{t.causeTitle(number(cause.records))}</h1>
           <p class="soft">
-            <a href={to(['letters'])}>{t.letters}</a> · {queue.topic} · {t.first} <Ago at={cause.first_unix_ms} /> ·{' '}
-            {t.last} <Ago at={cause.last_unix_ms} />
-            {cause.replayed > 0 && ` · ${t.replayedCount(number(cause.replayed))}`}
+            <a href={to(['letters'])}>{t.letters}</a> · {queue.topic} · <Times cause={cause} />
           </p>
         </div>
         {admin && (
@@ -163,9 +176,10 @@ function CausePage({ queue, cause, again }: { queue: Queue; cause: Cause; again:
           {done}
         </p>
       )}
-      <Problem text={cause.reason || t.noReason} />
+      <Problem text={cause.reason || t.noReason} own={!cause.reason} />
       <p>
-        {t.failedIn} <Connectors names={cause.connector ? [cause.connector] : []} /> {t.stages[cause.stage]}
+        {t.connector} <Connectors names={cause.connector ? [cause.connector] : []} />{' '}
+        {t.failedAt(t.stages[cause.stage] ?? '')}
       </p>
       {me.value.records ? (
         <Letters queue={queue} cause={cause} send={send} />
@@ -176,21 +190,17 @@ function CausePage({ queue, cause, again }: { queue: Queue; cause: Cause; again:
   )
 }
 
-function Letters(p: {
-  queue: Queue
-  cause: Cause
-  send: (count: number, choice: Choice) => void
-}): JSX.Element {
+function Letters(p: { queue: Queue; cause: Cause; send: (count: number, choice: Choice) => void }): JSX.Element {
   const t = texts.value
-  const [chosen, choose] = useState<ReadonlySet<string>>(new Set())
+  const chosen = new Set((route.value.query.get('chosen') ?? '').split(',').filter((at) => /^\d+@\d+$/.test(at)))
   const cursor = route.value.query.get('cursor') ?? ''
   const state = `${p.cause.cause} ${cursor} ${p.cause.replayed}`
-  const answer = useAnswer(() => recordsOf(p.queue.topic, { cause: p.cause.cause, cursor }), state)
+  const answer = useAnswer((signal) => recordsOf(p.queue.topic, { cause: p.cause.cause, cursor }, signal), state)
   const mark = (r: TopicRecord, on: boolean): void => {
     const next = new Set(chosen)
     if (on) next.add(place(r))
     else next.delete(place(r))
-    choose(next)
+    refine({ chosen: [...next].join() })
   }
   return (
     <Answered of={answer}>
@@ -207,14 +217,14 @@ function Letters(p: {
                     onChange={(e) => mark(r, e.currentTarget.checked)}
                   />
                 )}
-                <Shown record={r} />
+                <ListedRecord record={r} />
               </div>
             ))}
           </div>
           <div class="actions">
             {page.next && <button onClick={() => refine({ cursor: page.next })}>{t.nextPage}</button>}
             {cursor && <button onClick={() => refine({ cursor: '' })}>{t.firstPage}</button>}
-            {chosen.size > 0 && (
+            {chosen.size > 0 && me.value.role === 'admin' && (
               <button
                 onClick={() =>
                   p.send(chosen.size, {

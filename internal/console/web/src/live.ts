@@ -3,6 +3,7 @@
 import { signal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { get, own, type Brief, type Link, type Me, type OverviewChange, type Progress, type Revisions } from './api.ts'
+import { useChange } from './parts.tsx'
 
 export interface Overview {
   leader: string
@@ -16,16 +17,20 @@ export interface Overview {
 export const overview = signal<Overview | undefined>(undefined)
 /** progress is that of the connector that is looked at. */
 export const progress = signal<Progress | undefined>(undefined)
-/** revisions are those of the same connector. */
+/** revisions are those of the same connector, or of the function that is looked at. */
 const revisions = signal<Revisions | undefined>(undefined)
 /** unrevised: the leader has an older version, which sends no revisions. */
 const unrevised = signal(false)
 /** away: the node does not answer; what the page shows is old. */
 export const away = signal(false)
 export const me = signal<Me>({ user: '', role: 'read', records: false })
+/** identified: the node has said who the user is. */
+export const identified = signal(false)
 
 let source: EventSource | undefined
+let opening: ReturnType<typeof setTimeout> | undefined
 let watched = ''
+let watchedFunction = ''
 let tailed = false
 
 /** apply adds an event to what is known. */
@@ -42,17 +47,26 @@ export function apply(old: Overview | undefined, change: OverviewChange): Overvi
   }
 }
 
-function open(): void {
+/** reopen ends the stream, and opens one that fits the view. Several calls of one navigation open only one stream. */
+function reopen(delayMS = 0): void {
   source?.close()
-  const query = watched ? `?connector=${encodeURIComponent(watched)}${tailed ? '&logs=true' : ''}` : ''
+  clearTimeout(opening)
+  opening = setTimeout(() => document.hidden || open(), delayMS)
+}
+
+function open(): void {
+  if (!identified.value) identify()
+  const wanted = { connector: watched, logs: watched && tailed ? 'true' : '', function: watchedFunction }
+  const query = new URLSearchParams(Object.entries(wanted).filter(([, value]) => value))
   let first = true
-  source = new EventSource(`..${own}/overview/stream${query}`)
+  source = new EventSource(`..${own}/overview/stream?${query}`)
   source.onmessage = (event: MessageEvent<string>) => {
     const change = JSON.parse(event.data) as OverviewChange
     overview.value = apply(first ? undefined : overview.value, change)
     if (change.progress) progress.value = change.progress
     if (change.revisions) revisions.value = change.revisions
-    if (first) unrevised.value = !!change.progress && !change.revisions
+    if (first) unrevised.value = !!(change.progress || watchedFunction) && !change.revisions
+    if (away.value) identify() // the node may have been away for this request, too, or have other logins now
     first = false
     away.value = false
   }
@@ -60,33 +74,35 @@ function open(): void {
     away.value = true
     first = true
     // The browser tries again by itself, unless the answer was no stream at all.
-    if (source?.readyState === EventSource.CLOSED) setTimeout(() => document.hidden || open(), 2000)
+    if (source?.readyState === EventSource.CLOSED) reopen(2000)
   }
 }
 
 /** watch has the stream bring the progress of a connector, too; an empty name: of none. */
 export function watch(connector: string): void {
-  if (source && connector === watched) return
+  if (connector === watched) return
   watched = connector
   progress.value = undefined
-  if (!document.hidden) open()
+  reopen()
+}
+
+/** watchFunction has the stream tell of changes of a function; an empty name: of none. */
+export function watchFunction(name: string): void {
+  if (name === watchedFunction) return
+  watchedFunction = name
+  reopen()
 }
 
 /** tail has the stream tell of new log lines of the watched connector, or ends that. */
 export function tail(on: boolean): void {
   if (on === tailed) return
   tailed = on
-  if (watched && !document.hidden) open()
+  if (watched) reopen()
 }
 
-/** useRevision calls again whenever the stream says that an endpoint of the watched connector has news. */
+/** useRevision calls again whenever the stream says that an endpoint of the watched connector or function has news. */
 export function useRevision(endpoint: keyof Revisions, again: () => void): void {
-  const revision = revisions.value?.[endpoint]
-  const seen = useRef(revision)
-  useEffect(() => {
-    if (revision !== seen.current) again()
-    seen.current = revision
-  }, [revision])
+  useChange(revisions.value?.[endpoint], again)
   const latest = useRef(again)
   latest.current = again
   useEffect(() => {
@@ -96,13 +112,20 @@ export function useRevision(endpoint: keyof Revisions, again: () => void): void 
   }, [unrevised.value])
 }
 
-export function start(): void {
-  document.addEventListener('visibilitychange', () => {
-    if (document.hidden) source?.close()
-    else open()
-  })
+function identify(): void {
   get<Me>(`${own}/me`).then(
-    (answer) => (me.value = answer),
-    () => undefined, // the stream says that the node is away
+    (answer) => {
+      me.value = answer
+      identified.value = true
+    },
+    () => {
+      away.value = true
+      reopen(2000)
+    },
   )
+}
+
+export function start(): void {
+  document.addEventListener('visibilitychange', () => reopen())
+  if (!document.hidden) open()
 }

@@ -1,5 +1,6 @@
+import { computed } from '@preact/signals'
 import { render, type JSX } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hooks'
 import { ClusterPage } from './cluster.tsx'
 import { Connector } from './connector.tsx'
 import { New, NewLink } from './editor.tsx'
@@ -7,7 +8,7 @@ import { Flow } from './flow.tsx'
 import { Functions } from './functions.tsx'
 import { LabPage } from './lab.tsx'
 import { LettersPage } from './letters.tsx'
-import { away, me, overview, start, watch } from './live.ts'
+import { away, identified, me, overview, start } from './live.ts'
 import { Dialog, Problem, trouble } from './parts.tsx'
 import { RecordsPage } from './records.tsx'
 import { route, to } from './route.ts'
@@ -17,6 +18,10 @@ import { language, setLanguage, texts } from './texts.ts'
 
 function View(): JSX.Element {
   const [section = '', name = ''] = route.value.path
+  const [error] = useErrorBoundary() as [unknown, unknown]
+  if (error) return <Problem own text={texts.value.broken(String(error))} />
+  // Pages differ by role, and an admin must not first be told that the login is read-only.
+  if (section && !identified.value) return <p class="soft">{texts.value.loading}</p>
   switch (section) {
     case 'connectors':
       return <Connector key={name} name={name} />
@@ -37,15 +42,36 @@ function View(): JSX.Element {
   }
 }
 
+const failed = computed(
+  () => [...(overview.value?.connectors.values() ?? [])].filter((c) => c.state === 'FAILED').length,
+)
+
 function App(): JSX.Element {
   const t = texts.value
   const [section = '', name = ''] = route.value.path
+  const main = useRef<HTMLElement>(null)
+  const titles = new Map([
+    ['new', t.newConnector],
+    ['records', name || t.records],
+    ['letters', t.letters],
+    ['functions', name || t.functions],
+    ['lab', t.lab],
+    ['cluster', t.cluster],
+    ['connectors', name],
+  ])
+  const title = `${failed.value ? `(${failed.value}) ` : ''}${titles.get(section) ?? t.flow} · Millrace`
   useEffect(() => {
     document.documentElement.lang = language.value
-    const failed = [...(overview.value?.connectors.values() ?? [])].filter((c) => c.state === 'FAILED').length
-    document.title = `${failed ? `(${failed}) ` : ''}${name || t[(section || 'flow') as 'flow'] || 'Millrace'} · Millrace`
-  })
-  useEffect(() => void (trouble.value = ''), [section, name])
+    document.title = title
+  }, [title, language.value])
+  // The browser does none of this for a new address behind #.
+  const page = section === 'cluster' ? section : `${section} ${name}`
+  useLayoutEffect(() => {
+    trouble.value = ''
+    if (route.value.visit === 0) return
+    scrollTo(0, 0)
+    main.current?.focus({ preventScroll: true })
+  }, [page])
   const link = (path: string, text: string): JSX.Element => (
     <a
       href={to(path ? [path] : [])}
@@ -70,7 +96,9 @@ function App(): JSX.Element {
           {link('letters', t.letters)}
           {link('functions', t.functions)}
           {link('cluster', t.cluster)}
-          <a href="../docs">{t.api}</a>
+          <a class="api" href="../docs">
+            {t.api}
+          </a>
         </nav>
         <div class="end">
           {me.value.user && <span class="soft">{me.value.user}</span>}
@@ -84,12 +112,18 @@ function App(): JSX.Element {
           {me.value.role === 'admin' && section !== 'new' && <NewLink />}
         </div>
       </header>
-      <main>
-        {away.value && <Problem text={t.away} />}
+      <main ref={main} tabIndex={-1}>
+        {away.value && <Problem own text={t.away} />}
         {trouble.value && (
-          <Problem text={trouble.value} action={<button onClick={() => (trouble.value = '')}>{t.close}</button>} />
+          <div class="trouble">
+            <Problem
+              text={trouble.value}
+              own={trouble.value === t.noAnswer}
+              action={<button onClick={() => (trouble.value = '')}>{t.close}</button>}
+            />
+          </div>
         )}
-        <View />
+        <View key={page} />
       </main>
       <Dialog />
     </>
@@ -97,5 +131,4 @@ function App(): JSX.Element {
 }
 
 start()
-watch('')
 render(<App />, document.body)

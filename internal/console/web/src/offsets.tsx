@@ -2,35 +2,44 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { useAddress } from './address.tsx'
 import { connectorPath, exchange, own, type Offset, type OffsetsPreview } from './api.ts'
+import { parseExactly } from './json.ts'
 import { me } from './live.ts'
 import { Answered, attempt, number, question, Table, useAnswer } from './parts.tsx'
+import { route } from './route.ts'
 import { texts } from './texts.ts'
 
 /** compact writes a partition or position without JSON's noise. */
-const compact = (value: Record<string, unknown> | null): string =>
-  value === null
-    ? '–'
-    : 'kafka_topic' in value
-      ? `${String(value['kafka_topic'])}-${String(value['kafka_partition'])}`
-      : 'kafka_offset' in value
-        ? number(Number(value['kafka_offset']))
-        : Object.entries(value)
-            .map(([key, v]) => `${key}: ${typeof v === 'string' ? v : JSON.stringify(v)}`)
-            .join(', ')
+function compact(value: Record<string, unknown> | null): JSX.Element | string {
+  if (value === null) return '–'
+  if ('kafka_topic' in value) return `${String(value['kafka_topic'])}-${String(value['kafka_partition'])}`
+  const offset = JSON.stringify(value['kafka_offset'])
+  if (/^\d+$/.test(offset)) return number(BigInt(offset))
+  return (
+    <>
+      {Object.entries(value).map(([key, v]) => (
+        <div key={key}>
+          <span class="soft">{key}</span> {typeof v === 'string' ? v : JSON.stringify(v)}
+        </div>
+      ))}
+    </>
+  )
+}
 
 export function Offsets({ name, stopped }: { name: string; stopped: boolean }): JSX.Element {
   const t = texts.value
-  const [draft, edit] = useState<string>()
+  const [draft, edit] = useState(route.value.query.get('draft') ?? undefined)
+  const handlers = useAddress({ draft: draft ?? '' })
   // Positions can have more digits than JavaScript's numbers, so the text itself is edited and sent.
   const answer = useAnswer(async () => {
     const text = await exchange('GET', connectorPath(name, '/offsets'))
-    return { text, offsets: (JSON.parse(text) as { offsets: Offset[] }).offsets }
+    return { text, offsets: (parseExactly(text) as { offsets: Offset[] }).offsets }
   }, name)
   /** confirm shows what new offsets mean; none: that all are deleted. */
   const confirm = (offsets?: string): void =>
     void attempt(async () => {
-      const preview = JSON.parse(
+      const preview = parseExactly(
         await exchange('POST', own + connectorPath(name, '/offsets/preview'), offsets ?? '{"offsets":[]}'),
       ) as OffsetsPreview
       question.value = {
@@ -41,7 +50,9 @@ export function Offsets({ name, stopped }: { name: string; stopped: boolean }): 
         detail: (
           <>
             {preview.text.map((line) => (
-              <p key={line}>{line}</p>
+              <p key={line} lang="en">
+                {line}
+              </p>
             ))}
             <Moves preview={preview} />
           </>
@@ -85,13 +96,13 @@ export function Offsets({ name, stopped }: { name: string; stopped: boolean }): 
                 )}
               </div>
             ) : (
-              <section class="json">
+              <section class="json" {...handlers}>
                 <label>
                   {t.offsetsHint}
                   <textarea spellcheck={false} value={draft} onInput={(e) => edit(e.currentTarget.value)} />
                 </label>
                 <div class="actions">
-                  <button class="primary" onClick={() => confirm(draft)}>
+                  <button class="primary" disabled={draft.trim() === ''} onClick={() => confirm(draft)}>
                     {t.saveConfig}
                   </button>
                   <button onClick={() => edit(undefined)}>{t.cancel}</button>
@@ -121,7 +132,8 @@ function Moves({ preview }: { preview: OffsetsPreview }): JSX.Element | null {
               {
                 name: t.records,
                 number: true,
-                show: (m: OffsetsPreview['moves'][0]) => (m.records === null ? '–' : number(m.records)),
+                show: (m: OffsetsPreview['moves'][0]) =>
+                  m.records === null ? '–' : number(BigInt(JSON.stringify(m.records))),
               },
             ]
           : []),

@@ -1,13 +1,21 @@
 // Small pieces that several views share.
 
-import { signal } from '@preact/signals'
+import { computed, signal } from '@preact/signals'
 import { type ComponentChildren, type JSX } from 'preact'
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Failure, type State } from './api.ts'
+import { route } from './route.ts'
+import { Said } from './said.tsx'
 import { language, texts } from './texts.ts'
 
+/** formats are kept, because making one takes much longer than using it. */
+const formats = computed(() => ({
+  number: new Intl.NumberFormat(language.value),
+  relative: new Intl.RelativeTimeFormat(language.value, { numeric: 'auto', style: 'short' }),
+}))
+
 /** number writes a number as people of the chosen language do. */
-export const number = (n: number): string => new Intl.NumberFormat(language.value).format(n)
+export const number = (n: number | bigint): string => formats.value.number.format(n)
 
 /** duration writes milliseconds in the largest unit that fits. */
 export function duration(ms: number): string {
@@ -27,6 +35,8 @@ export function duration(ms: number): string {
 const now = signal(Date.now())
 setInterval(() => document.hidden || (now.value = Date.now()), 1000)
 
+const today = computed(() => new Date(now.value).toDateString())
+
 /** Ago shows a time as its distance from now, and exactly when pointed at. */
 export function Ago({ at }: { at: number }): JSX.Element {
   const seconds = Math.round((at - now.value) / 1000)
@@ -41,10 +51,7 @@ export function Ago({ at }: { at: number }): JSX.Element {
   const date = new Date(at)
   return (
     <time dateTime={date.toISOString()} title={date.toLocaleString(language.value)}>
-      {new Intl.RelativeTimeFormat(language.value, { numeric: 'auto', style: 'short' }).format(
-        Math.round(amount),
-        unit,
-      )}
+      {formats.value.relative.format(Math.round(amount), unit)}
     </time>
   )
 }
@@ -52,10 +59,10 @@ export function Ago({ at }: { at: number }): JSX.Element {
 /** Clock shows a time as clocks do, with the date where that is not today. */
 export function Clock({ at }: { at: number }): JSX.Element {
   const date = new Date(at)
-  const today = date.toDateString() === new Date(now.value).toDateString()
-  const style: Intl.DateTimeFormatOptions = today
-    ? { timeStyle: 'medium' }
-    : { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' }
+  const style: Intl.DateTimeFormatOptions =
+    date.toDateString() === today.value
+      ? { timeStyle: 'medium' }
+      : { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' }
   return (
     <time class="clock" dateTime={date.toISOString()}>
       {date.toLocaleString(language.value, { ...style, hourCycle: 'h23' })}
@@ -63,25 +70,60 @@ export function Clock({ at }: { at: number }): JSX.Element {
   )
 }
 
-/** Badge names a state. Only what needs attention has a colour. */
-export function Badge({ state }: { state: State | string }): JSX.Element {
-  return <span class={`badge ${state.toLowerCase()}`}>{texts.value.states[state] ?? state.toLowerCase()}</span>
+/** LogTime shows the time of a log line with milliseconds, in the browser's time zone like all other times. */
+export function LogTime({ at }: { at: number }): JSX.Element {
+  const date = new Date(at)
+  return <time dateTime={date.toISOString()}>{date.toTimeString().slice(0, 8) + date.toISOString().slice(19, 23)}</time>
 }
 
-/** useAnswer asks the node and shows what it says. It asks again when the key changes or again is called. */
-export function useAnswer<T>(fetcher: () => Promise<T>, key: string): { answer?: T; error?: Error; again: () => void } {
+/** Badge names a state, or says a text in the colour of that state. Only what needs attention has a colour. */
+export function Badge({ state = '', text }: { state?: State | string; text?: string }): JSX.Element {
+  return <span class={`badge ${state.toLowerCase()}`}>{text ?? texts.value.states[state] ?? state.toLowerCase()}</span>
+}
+
+/**
+ * useAnswer asks the node and shows what it says. It asks again when the key changes or again is called. The signal
+ * ends a request whose view is gone. One request runs at a time, so that frequent news cannot starve a slow answer.
+ */
+export function useAnswer<T>(
+  fetcher: (signal: AbortSignal) => Promise<T>,
+  key: string,
+): { answer?: T; error?: Error; again: () => void } {
   const [state, set] = useState<{ key: string; answer?: T; error?: Error }>({ key: '' })
-  const [round, next] = useState(0)
-  useEffect(() => {
-    let current = true
-    fetcher().then(
-      (answer) => current && set({ key, answer }),
-      (error: Error) => current && set((old) => ({ key, answer: old.key === key ? old.answer : undefined, error })),
-    )
-    return () => void (current = false)
-  }, [key, round])
+  const latest = useRef(fetcher)
+  latest.current = fetcher
+  const again = useRef<() => void>()
+  useLayoutEffect(() => {
+    const gone = new AbortController()
+    let [running, wanted] = [false, false]
+    const load = async (): Promise<void> => {
+      wanted = true
+      if (running) return
+      for (running = true; wanted && !gone.signal.aborted;) {
+        wanted = false
+        const result = await latest.current(gone.signal).then(
+          (answer) => ({ answer }),
+          (error: Error) => ({ error }),
+        )
+        if (!gone.signal.aborted) set((old) => ({ key, answer: old.key === key ? old.answer : undefined, ...result }))
+      }
+      running = false
+    }
+    again.current = () => void load()
+    again.current()
+    return () => gone.abort()
+  }, [key])
   const fresh = state.key === key ? state : undefined
-  return { answer: fresh?.answer, error: fresh?.error, again: () => next((n) => n + 1) }
+  return { answer: fresh?.answer, error: fresh?.error, again: () => again.current?.() }
+}
+
+/** useChange calls react when a value differs from the one before, but not for the first value. */
+export function useChange(value: unknown, react: () => void): void {
+  const seen = useRef(value)
+  useEffect(() => {
+    if (value !== seen.current) react()
+    seen.current = value
+  }, [value])
 }
 
 /** Answered shows what a request brings, or why there is nothing. */
@@ -92,7 +134,13 @@ export function Answered<T>(p: {
   const { answer, error, again } = p.of
   return (
     <>
-      {error && <Problem text={error.message} action={<button onClick={again}>{texts.value.retry}</button>} />}
+      {error && (
+        <Problem
+          text={error.message}
+          own={error instanceof Failure && error.status === 0}
+          action={<button onClick={again}>{texts.value.retry}</button>}
+        />
+      )}
       {answer === undefined ? !error && <p class="soft">{texts.value.loading}</p> : p.children(answer)}
     </>
   )
@@ -105,16 +153,19 @@ export function gist(text: string): string {
   return lines.length > 1 && first.endsWith(':') ? `${first} ${lines.at(-1)?.trim()}` : first
 }
 
-/** Problem shows what is wrong: in a line at once, the rest on demand. */
-export function Problem({ text, action }: { text: string; action?: ComponentChildren }): JSX.Element {
+/** Problem shows what is wrong: in a line at once, the rest on demand. own: the text is not the node's. */
+export function Problem(p: { text: string; own?: boolean; action?: ComponentChildren }): JSX.Element {
+  const { text, own, action } = p
   const line = gist(text)
   return (
     <div class="problem" role="alert">
-      <p>{line}</p>
+      <p>{own ? line : <Said text={line} />}</p>
       {line !== text.trim() && (
         <details>
           <summary>{texts.value.fullError}</summary>
-          <pre>{text.trim()}</pre>
+          <pre lang="en" tabIndex={0}>
+            {text.trim()}
+          </pre>
         </details>
       )}
       {action}
@@ -145,7 +196,7 @@ export async function attempt(change: () => Promise<unknown>): Promise<boolean> 
     await change()
     return true
   } catch (error) {
-    trouble.value = error instanceof Failure || error instanceof Error ? error.message : String(error)
+    trouble.value = error instanceof Error ? error.message : String(error)
     return false
   }
 }
@@ -153,20 +204,23 @@ export async function attempt(change: () => Promise<unknown>): Promise<boolean> 
 /** Dialog shows the question. */
 export function Dialog(): JSX.Element | null {
   const element = useRef<HTMLDialogElement>(null)
-  const [busy, setBusy] = useState(false)
+  const [running, setRunning] = useState<Question>()
   const asked = question.value
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (asked && !element.current?.open) element.current?.showModal()
   }, [asked])
-  if (!asked) return null
+  // Closing gives the focus back to the button that asked; removing the element would not.
   const end = (): void => {
-    setBusy(false)
+    element.current?.close()
     question.value = undefined
   }
+  useLayoutEffect(end, [route.value.visit]) // a question belongs to its view
+  if (!asked) return null
+  const busy = running === asked
   const run = async (): Promise<void> => {
-    setBusy(true)
+    setRunning(asked)
     await attempt(asked.run)
-    end()
+    if (question.value === asked) end()
   }
   return (
     <dialog ref={element} onClose={end} aria-labelledby="question">
@@ -179,7 +233,7 @@ export function Dialog(): JSX.Element | null {
             {asked.action}
           </button>
         )}
-        <button onClick={() => element.current?.close()}>
+        <button autofocus={asked.danger} onClick={end}>
           {asked.impossible ? texts.value.close : texts.value.cancel}
         </button>
       </div>
@@ -194,8 +248,10 @@ export function Table<T>(p: {
   columns: { name: string; show: (row: T) => ComponentChildren; number?: boolean; wide?: boolean }[]
   label: string
 }): JSX.Element {
+  // A name with one short value fits every page as a row.
+  const fits = p.columns.length === 2 && !p.columns[1]?.wide
   return (
-    <div class="scroll cards" role="region" aria-label={p.label} tabIndex={0}>
+    <div class={fits ? 'scroll' : 'scroll cards'} role="region" aria-label={p.label} tabIndex={0}>
       <table>
         <thead>
           <tr>

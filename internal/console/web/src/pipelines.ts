@@ -19,7 +19,7 @@ export function pipelines(connectors: Iterable<Brief>, links: Link[]): Pipeline[
   const find = (name: string): string => {
     let at = name
     while (root.get(at) !== at) at = root.get(at) ?? at
-    for (let next = name; next !== at; ) {
+    for (let next = name; next !== at;) {
       const following = root.get(next) ?? at
       root.set(next, at)
       next = following
@@ -39,11 +39,53 @@ export function pipelines(connectors: Iterable<Brief>, links: Link[]): Pipeline[
   for (const link of links) groups.get(find(root.has(link.from) ? link.from : link.to))?.links.push(link)
   for (const group of groups.values()) group.connectors.sort((a, b) => a.name.localeCompare(b.name))
   return [...groups.values()].sort(
-    (a, b) => worst(a.connectors) - worst(b.connectors) || (a.connectors[0]?.name ?? '').localeCompare(b.connectors[0]?.name ?? ''),
+    (a, b) =>
+      worst(a.connectors) - worst(b.connectors) ||
+      (a.connectors[0]?.name ?? '').localeCompare(b.connectors[0]?.name ?? ''),
   )
 }
 
-/** Spot is a connector, or topics at an end that no connector has, with its place in the drawing. */
+/** wholeMax is the size up to which a search shows a whole pipeline. */
+const wholeMax = 12
+
+/** reached returns the connectors with these names, and all that links lead to from them in one direction. */
+function reached(links: Link[], names: Iterable<string>, direction: 'from' | 'to'): Set<string> {
+  const found = new Set(names)
+  const back = direction === 'to' ? 'from' : 'to'
+  for (const name of found)
+    for (const link of links) if (link[back] === name && link[direction]) found.add(link[direction])
+  return found
+}
+
+/** upTo cuts a pipeline down to some connectors and all that feed them. */
+function upTo({ connectors, links }: Pipeline, names: Iterable<string>): Pipeline {
+  const kept = reached(links, names, 'from')
+  // Without its siblings, an edge that nobody reads would seem to carry all records of its writer.
+  const cut = new Set(links.filter((link) => link.to && !kept.has(link.to)).map((link) => link.from))
+  return {
+    connectors: connectors.filter((c) => kept.has(c.name)),
+    links: links.filter((link) => (link.to ? kept.has(link.to) : kept.has(link.from) && !cut.has(link.from))),
+  }
+}
+
+/** around cuts a large pipeline down to the connectors that match, all that they feed, and all that feed those. */
+export function around(pipeline: Pipeline, matches: (c: Brief) => boolean): Pipeline {
+  if (pipeline.connectors.length <= wholeMax) return pipeline
+  const names = pipeline.connectors.filter(matches).map((c) => c.name)
+  return upTo(pipeline, reached(pipeline.links, names, 'to'))
+}
+
+/** worstOf cuts a pipeline down to its n worst connectors and all that feed them. */
+export function worstOf(pipeline: Pipeline, n: number): Pipeline {
+  if (pipeline.connectors.length <= n) return pipeline
+  const sorted = [...pipeline.connectors].sort((a, b) => worst([a]) - worst([b]) || b.lag_ms - a.lag_ms)
+  return upTo(
+    pipeline,
+    sorted.slice(0, n).map((c) => c.name),
+  )
+}
+
+/** Spot is a place in the drawing: a connector, topics at an end that no connector has, or room for a passing edge. */
 export interface Spot {
   id: string
   connector?: Brief
@@ -54,10 +96,19 @@ export interface Spot {
 
 export interface Drawing {
   spots: Spot[]
-  edges: { link: Link; from: Spot; to: Spot }[]
+  /** via are the spots of an edge in the columns between its ends. They keep it and its label clear of boxes. */
+  edges: { link: Link; from: Spot; to: Spot; via: Spot[] }[]
+  /** steps are the parts of all edges, each from one spot to the next. */
+  steps: { from: Spot; to: Spot }[]
   layers: number
   rows: number
 }
+
+/**
+ * centeredMax is the height in rows within which short columns are centered, so that a source stays on the first
+ * screen.
+ */
+const centeredMax = 5
 
 /** draw places a pipeline's connectors in columns, so that topics lead from left to right. */
 export function draw(pipeline: Pipeline): Drawing {
@@ -70,7 +121,7 @@ export function draw(pipeline: Pipeline): Drawing {
       spots.set(id, spot)
       return spot
     }
-    return { link, from: end(link.from, 'before'), to: end(link.to, 'after') }
+    return { link, from: end(link.from, 'before'), to: end(link.to, 'after'), via: [] as Spot[] }
   })
   // The longest way from a beginning. A ring would push its members on for ever, so the rounds are limited.
   for (let round = 0, moved = true; moved && round < spots.size; round++) {
@@ -85,18 +136,26 @@ export function draw(pipeline: Pipeline): Drawing {
   const columns: Spot[][] = []
   for (const spot of spots.values()) (columns[spot.layer] ??= []).push(spot)
   const used = columns.filter(Boolean)
+  used.forEach((column, layer) => column.forEach((spot) => (spot.layer = layer)))
+  const steps = edges.flatMap(({ from, to, via }) => {
+    for (let layer = from.layer + 1; layer < to.layer; layer++) {
+      const spot = { id: to.id, layer, row: 0 }
+      via.push(spot)
+      used[layer]?.push(spot)
+    }
+    return [...via, to].map((next, i) => ({ from: via[i - 1] ?? from, to: next }))
+  })
   const rows = Math.max(...used.map((column) => column.length))
-  used.forEach((column, layer) => {
+  used.forEach((column) => {
     // Beside those that it gets its topics from, lines cross less.
     const center = (spot: Spot): number => {
-      const before = edges.filter((e) => e.to === spot).map((e) => e.from.row)
+      const before = steps.filter((e) => e.to === spot).map((e) => e.from.row)
       return before.length ? before.reduce((a, b) => a + b, 0) / before.length : 0
     }
-    const order = column.map((spot) => ({ spot, at: center(spot) })).sort((a, b) => a.at - b.at || a.spot.id.localeCompare(b.spot.id))
-    order.forEach(({ spot }, i) => {
-      spot.layer = layer
-      spot.row = i + (rows - column.length) / 2
-    })
+    const order = column
+      .map((spot) => ({ spot, at: center(spot), rank: spot.connector ? worst([spot.connector]) : severity.length }))
+      .sort((a, b) => a.at - b.at || a.rank - b.rank || a.spot.id.localeCompare(b.spot.id))
+    order.forEach(({ spot }, i) => (spot.row = i + Math.max(0, Math.min(rows, centeredMax) - column.length) / 2))
   })
-  return { spots: [...spots.values()], edges, layers: used.length, rows }
+  return { spots: [...spots.values()], edges, steps, layers: used.length, rows }
 }

@@ -1,7 +1,7 @@
 // What proves that a connector's data is right: its ledger, and comparisons of tables with their copies.
 
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+
 import {
   ask,
   connectorPath,
@@ -14,15 +14,27 @@ import {
   type TableReport,
 } from './api.ts'
 import { me, overview, useRevision } from './live.ts'
-import { Ago, Answered, attempt, Badge, duration, number, Problem, question, Table, useAnswer } from './parts.tsx'
-import { refine, route, to } from './route.ts'
+import {
+  Ago,
+  Answered,
+  attempt,
+  Badge,
+  duration,
+  number,
+  Problem,
+  question,
+  Table,
+  useAnswer,
+  useChange,
+} from './parts.tsx'
+import { refine, refiner, route, to } from './route.ts'
 import { language, texts } from './texts.ts'
 
 export function Proof({ name }: { name: string }): JSX.Element {
   const t = texts.value
   const audit = useAnswer(() => get<Audit>(own + connectorPath(name, '/audit')), name)
   const brief = overview.value?.connectors.get(name)
-  useEffect(() => audit.again(), [brief?.ledger, brief?.verified_unix_ms])
+  useChange(`${brief?.ledger} ${brief?.verified_unix_ms}`, audit.again)
   return (
     <>
       <p class="print">
@@ -60,9 +72,13 @@ function Ledger({ audit }: { audit: Audit }): JSX.Element {
     <>
       <p class={differs ? 'problem' : ''}>
         {audit.at_unix_ms === 0 ? t.proofNone : differs ? t.proofBad : t.proofGood}{' '}
-        {audit.at_unix_ms > 0 && <Ago at={audit.at_unix_ms} />}
+        {audit.at_unix_ms > 0 && (
+          <span class="soft">
+            <Ago at={audit.at_unix_ms} />
+          </span>
+        )}
       </p>
-      <dl class="details">
+      <dl class="details short">
         {(Object.keys(figures) as (keyof typeof figures)[]).map((key) => (
           <div key={key}>
             <dt>{t[key]}</dt>
@@ -81,7 +97,7 @@ function Ledger({ audit }: { audit: Audit }): JSX.Element {
             { name: t.from, number: true, show: (d) => number(d.from_offset) },
             { name: t.until, number: true, show: (d) => number(d.to_offset) },
             { name: t.records, number: true, show: (d) => number(d.records) },
-            { name: t.detail, wide: true, show: (d) => d.detail },
+            { name: t.detail, wide: true, show: (d) => <span lang="en">{d.detail}</span> },
           ]}
         />
       )}
@@ -89,7 +105,9 @@ function Ledger({ audit }: { audit: Audit }): JSX.Element {
   )
 }
 
-/** reach lists the connectors with tables that topics lead to from one, directly or over others, forwards or backwards. */
+/**
+ * reach lists the connectors with tables that topics lead to from one, directly or over others, forwards or backwards.
+ */
 function reach(name: string, forwards: boolean): string[] {
   const found = new Set([name])
   for (const at of found) {
@@ -146,19 +164,19 @@ function Comparisons({ name }: { name: string }): JSX.Element | null {
 /** compare starts a comparison and shows it. */
 const compare = (asked: CompareTables, started: () => void): Promise<boolean> =>
   attempt(async () => {
+    const here = refiner()
     const { id } = await ask<Comparison>('POST', `${own}/comparisons`, asked)
-    refine({ comparison: id })
+    here({ comparison: id })
     started()
   })
 
 function Start({ name, forwards, started }: { name: string; forwards: boolean; started: () => void }): JSX.Element {
   const t = texts.value
   const others = reach(name, forwards)
-  const [chosen, choose] = useState('')
-  const [tables, write] = useState('')
-  const [copy, rename] = useState('')
+  const { query } = route.value
+  const [tables, copy] = [query.get('tables') ?? '', query.get('copy') ?? '']
   const list = tables.split(/[\s,]+/).filter(Boolean)
-  const other = chosen || others[0]
+  const other = others.find((o) => o === query.get('with')) ?? others[0]
   if (!other) return <p class="soft">{forwards ? t.noCopy : t.noOriginal}</p>
   return (
     <form
@@ -178,7 +196,7 @@ function Start({ name, forwards, started }: { name: string; forwards: boolean; s
     >
       <label>
         {forwards ? t.withCopy : t.withOriginal}{' '}
-        <select value={other} onChange={(e) => choose(e.currentTarget.value)}>
+        <select value={other} onChange={(e) => refine({ with: e.currentTarget.value })}>
           {others.map((o) => (
             <option key={o}>{o}</option>
           ))}
@@ -188,14 +206,14 @@ function Start({ name, forwards, started }: { name: string; forwards: boolean; s
         aria-label={t.tables}
         placeholder={t.allTables}
         value={tables}
-        onInput={(e) => write(e.currentTarget.value)}
+        onInput={(e) => refine({ tables: e.currentTarget.value })}
       />
       {list.length === 1 && (
         <input
           aria-label={t.copyName}
           placeholder={t.copyName}
           value={copy}
-          onInput={(e) => rename(e.currentTarget.value)}
+          onInput={(e) => refine({ copy: e.currentTarget.value })}
         />
       )}
       <button class="primary">{t.compare}</button>
@@ -215,13 +233,13 @@ function One({ id, again }: { id: string; again: () => void }): JSX.Element {
         return (
           <>
             <p role="status">
-              <Badge state={t.comparisonStates[c.state] ?? c.state} /> {c.asked.source} → {c.asked.sink}
+              <Badge state={c.state} text={t.comparisonStates[c.state]} /> {c.asked.source} → {c.asked.sink}
               {c.table && `, ${c.table}: ${t.rowsCompared(number(c.rows))}`}
               {c.ended_unix_ms && `, ${duration(c.ended_unix_ms - c.started_unix_ms)}`}
             </p>
             {c.error && <Problem text={c.error} />}
             {c.remarks.map((remark) => (
-              <p key={remark} class="notice">
+              <p key={remark} class="notice" lang="en">
                 {remark}
               </p>
             ))}
@@ -276,7 +294,9 @@ function Report({ report }: { report: TableReport }): JSX.Element {
       <h3>
         {report.source} → {report.copy}
       </h3>
-      <p class={report.differences.some((d) => !d.repaired) ? 'cause' : ''}>{report.summary}</p>
+      <p class={report.differences.some((d) => !d.repaired) ? 'cause' : ''} lang="en">
+        {report.summary}
+      </p>
       {report.columns_not_compared.length > 0 && (
         <p class="soft">{t.notCompared(report.columns_not_compared.join(', '))}</p>
       )}
@@ -298,7 +318,7 @@ function Report({ report }: { report: TableReport }): JSX.Element {
               show: (d) =>
                 d.columns.map((c) => (
                   <div key={c.column}>
-                    {c.column}{' '}
+                    <span class="soft">{c.column}</span>{' '}
                     {!c.hidden && (
                       <>
                         {value(c.source)} → <span class="cause">{value(c.copy)}</span>

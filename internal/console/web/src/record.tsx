@@ -2,7 +2,10 @@
 
 import type { ComponentChildren, JSX } from 'preact'
 import type { Cell, FieldValue, RowChange, TopicRecord } from './api-records.ts'
+import { pretty } from './json.ts'
 import { Badge } from './parts.tsx'
+import { refine, route } from './route.ts'
+import { Said } from './said.tsx'
 import { language, texts } from './texts.ts'
 
 /** place names a record as people and the command line do. */
@@ -40,7 +43,7 @@ function summary(row: RowChange): ComponentChildren {
 }
 
 export const exactTime = (ms: number): string =>
-  new Date(ms).toLocaleString(language.value, { dateStyle: 'short', timeStyle: 'medium' } as Intl.DateTimeFormatOptions)
+  new Date(ms).toLocaleString(language.value, { dateStyle: 'short', timeStyle: 'medium', hourCycle: 'h23' })
 
 interface RecordProps {
   record: TopicRecord
@@ -50,9 +53,10 @@ interface RecordProps {
   before?: ComponentChildren
 }
 
-export function Record({ record: r, open, toggled, before }: RecordProps): JSX.Element {
+function Record({ record: r, open, toggled, before }: RecordProps): JSX.Element {
   const t = texts.value
   const row = r.rows[0]
+  const problem = r.failure?.reason.split('\n')[0] || r.error
   return (
     <details class="record" open={open} onToggle={(e) => toggled?.(e.currentTarget.open)}>
       <summary>
@@ -60,18 +64,25 @@ export function Record({ record: r, open, toggled, before }: RecordProps): JSX.E
         <time dateTime={new Date(r.timestamp_ms).toISOString()}>{exactTime(r.timestamp_ms)}</time>
         <code class="key">{r.key.null ? t.noKey : short(r.key)}</code>
         {row?.op ? (
-          <Badge state={t.operations[row.op] ?? row.op} />
+          <Badge text={t.operations[row.op] ?? row.op} />
         ) : r.format === 'null' ? (
-          <Badge state={t.tombstone} />
+          <Badge text={t.tombstone} />
         ) : null}
-        <span class="about">
-          {r.failure ? r.failure.reason.split('\n')[0] : r.error ? r.error : row && summary(row)}
-        </span>
+        <span class="about">{problem ? <Said text={problem} /> : row && summary(row)}</span>
         {r.rows.length > 1 && <span class="soft">{t.moreRows(r.rows.length - 1)}</span>}
       </summary>
       <Whole record={r} />
     </details>
   )
+}
+
+/** ListedRecord is a record in a list. The address says which one is open. */
+export function ListedRecord({ record, id = place(record), before }: RecordProps & { id?: string }): JSX.Element {
+  const at = (): string | null => route.value.query.get('at')
+  const toggled = (open: boolean): void => {
+    if (open || at() === id) refine({ at: open ? id : '' })
+  }
+  return <Record record={record} before={before} open={at() === id} toggled={toggled} />
 }
 
 /** Whole shows everything of a record: decoded, and as it is beside it. */
@@ -82,17 +93,21 @@ export function Whole({ record: r }: { record: TopicRecord }): JSX.Element {
       <div>
         {r.failure && (
           <p class="cause">
-            {r.failure.reason} {r.failure.replayed && <Badge state={t.replayed} />}
+            <Said text={r.failure.reason} /> {r.failure.replayed && <Badge text={t.replayed} />}
           </p>
         )}
-        {r.error && <p class="cause">{r.error}</p>}
+        {r.error && (
+          <p class="cause" lang="en">
+            {r.error}
+          </p>
+        )}
         {r.rows.map((row, i) => (
           <Row key={i} row={row} />
         ))}
         {r.format === 'null' && <p>{t.tombstoneText}</p>}
       </div>
       <div>
-        <dl class="details">
+        <dl class="details short">
           <div>
             <dt>{t.place}</dt>
             <dd>
@@ -169,7 +184,7 @@ export function Fields(p: { label: string; columns: ComponentChildren[]; rows: L
   const t = texts.value
   return (
     <div class="scroll" role="region" aria-label={p.label} tabIndex={0}>
-      <table class="fields">
+      <table class="fields" style={{ '--columns': p.columns.length }}>
         <thead>
           <tr>
             <th scope="col">{t.field}</th>
@@ -199,34 +214,4 @@ export function Fields(p: { label: string; columns: ComponentChildren[]; rows: L
       </table>
     </div>
   )
-}
-
-/** pretty indents JSON without reading its numbers, which JavaScript would round. */
-export function pretty(text: string): string {
-  if (!/^\s*[[{]/.test(text)) return text
-  let out = ''
-  let depth = 0
-  let quoted = false
-  const line = (): string => `\n${'  '.repeat(depth)}`
-  for (let i = 0; i < text.length; i++) {
-    const c = text[i] ?? ''
-    if (quoted) {
-      out += c
-      if (c === '\\') out += text[++i] ?? ''
-      else if (c === '"') quoted = false
-    } else if (c === '"') {
-      quoted = true
-      out += c
-    } else if (c === '{' || c === '[') {
-      const next = /\S/.exec(text.slice(i + 1, i + 200))?.[0]
-      depth++
-      out += next === '}' || next === ']' ? c : c + line()
-    } else if (c === '}' || c === ']') {
-      depth--
-      out += /[[{]$/.test(out) ? c : line() + c
-    } else if (c === ',') out += c + line()
-    else if (c === ':') out += ': '
-    else if (!/\s/.test(c)) out += c
-  }
-  return out
 }

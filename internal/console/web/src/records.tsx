@@ -5,8 +5,8 @@ import { useState } from 'preact/hooks'
 import { get, own } from './api.ts'
 import { recordsOf, type Records, type Topic } from './api-records.ts'
 import { me } from './live.ts'
-import { Answered, number, Problem, Table, useAnswer } from './parts.tsx'
-import { exactTime, place, Record } from './record.tsx'
+import { Answered, number, Table, useAnswer } from './parts.tsx'
+import { exactTime, ListedRecord, place } from './record.tsx'
 import { refine, route, to } from './route.ts'
 import { texts } from './texts.ts'
 import { TrailPage } from './trail.tsx'
@@ -62,8 +62,13 @@ function Topics(): JSX.Element {
           const found = all.filter((topic) =>
             [topic.name, ...topic.written_by, ...topic.read_by].join(' ').toLowerCase().includes(words),
           )
-          return found.length === 0 ? (
-            <p>{all.length === 0 ? t.noTopics : t.noTopicMatches}</p>
+          return all.length === 0 ? (
+            <section class="first">
+              <h2>{t.noTopics}</h2>
+              <p>{t.noTopicsText}</p>
+            </section>
+          ) : found.length === 0 ? (
+            <p>{t.noTopicMatches}</p>
           ) : (
             <>
               <Table
@@ -71,10 +76,15 @@ function Topics(): JSX.Element {
                 rows={found.slice(0, shownAtFirst)}
                 id={(topic) => topic.name}
                 columns={[
-                  { name: t.topic, show: (topic) => <a href={to(['records', topic.name])}>{topic.name}</a> },
+                  {
+                    name: t.topic,
+                    wide: true,
+                    show: (topic) => <a href={to(['records', topic.name])}>{topic.name}</a>,
+                  },
                   { name: t.partitions, number: true, show: (topic) => number(topic.partitions) },
                   {
                     name: t.writtenBy,
+                    wide: true,
                     show: (topic) =>
                       topic.dead_letters_of.length > 0 ? (
                         <>
@@ -84,7 +94,7 @@ function Topics(): JSX.Element {
                         <Connectors names={topic.written_by} />
                       ),
                   },
-                  { name: t.readBy, show: (topic) => <Connectors names={topic.read_by} /> },
+                  { name: t.readBy, wide: true, show: (topic) => <Connectors names={topic.read_by} /> },
                 ]}
               />
               {found.length > shownAtFirst && <p class="soft">{t.moreTopics(found.length - shownAtFirst)}</p>}
@@ -104,7 +114,7 @@ function TopicPage({ topic }: { topic: string }): JSX.Element {
   const given = Object.fromEntries(
     ['key', 'from', 'partition', 'cursor', 'connector'].map((name) => [name, query.get(name) ?? '']),
   )
-  const answer = useAnswer(() => recordsOf(topic, given), `${topic} ${JSON.stringify(given)}`)
+  const answer = useAnswer((signal) => recordsOf(topic, given, signal), `${topic} ${JSON.stringify(given)}`)
   return (
     <>
       <h1>{topic}</h1>
@@ -123,6 +133,7 @@ function Search(p: {
   const from = p.given['from'] ?? ''
   const kind = starts.includes(from) ? from : /^\d+$/.test(from) ? 'offset' : 'time'
   const [start, choose] = useState(kind)
+  const [partition, pick] = useState(p.given['partition'])
   const exact = start === 'time' || start === 'offset'
   return (
     <form
@@ -148,7 +159,7 @@ function Search(p: {
         <input
           name="key"
           type="search"
-          value={p.given['key']}
+          defaultValue={p.given['key']}
           placeholder={t.keyHint}
           autocomplete="off"
           spellcheck={false}
@@ -173,14 +184,15 @@ function Search(p: {
             type={start === 'time' ? 'datetime-local' : 'number'}
             min={start === 'offset' ? 0 : undefined}
             step={1}
-            value={kind !== start ? '' : start === 'time' ? localTime(from) : from}
+            key={start}
+            defaultValue={kind !== start ? '' : start === 'time' ? localTime(from) : from}
           />
         </label>
       )}
       {p.partitions.length > 1 && (
         <label>
           {t.partition}
-          <select name="partition" value={p.given['partition']}>
+          <select name="partition" value={partition} onChange={(e) => pick(e.currentTarget.value)}>
             <option value="">{t.all}</option>
             {p.partitions.map((x) => (
               <option key={x.partition} value={x.partition}>
@@ -206,7 +218,7 @@ function localTime(iso: string): string {
 
 function Page({ page }: { page: Records }): JSX.Element {
   const t = texts.value
-  const open = route.value.query.get('at') ?? ''
+
   const cursor = route.value.query.get('cursor')
   return (
     <>
@@ -214,15 +226,7 @@ function Page({ page }: { page: Records }): JSX.Element {
       {page.records.length > 0 && (
         <div class="records">
           {page.records.map((r) => (
-            <Record
-              key={place(r)}
-              record={r}
-              open={open === place(r)}
-              toggled={(now) => {
-                if (now) refine({ at: place(r) })
-                else if (route.value.query.get('at') === place(r)) refine({ at: '' })
-              }}
-            />
+            <ListedRecord key={place(r)} record={r} />
           ))}
         </div>
       )}
@@ -243,7 +247,7 @@ function Page({ page }: { page: Records }): JSX.Element {
         </span>
       </div>
       {page.records.some((r) => r.format === 'bytes' && r.raw.text.startsWith('0x00')) && (
-        <Problem text={t.needsRegistry} />
+        <p class="notice">{t.needsRegistry}</p>
       )}
     </>
   )

@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact'
 import { connectorPath, get, type Offset, type TaskProgress } from './api.ts'
-import { Answered, number, Table, useAnswer } from './parts.tsx'
+import { Answered, number, Table, useAnswer, useChange } from './parts.tsx'
 import { texts } from './texts.ts'
 
 export function Snapshot({ name, tasks }: { name: string; tasks: TaskProgress[] }): JSX.Element | null {
@@ -22,16 +22,17 @@ export function Snapshot({ name, tasks }: { name: string; tasks: TaskProgress[] 
       </p>
       <details>
         <summary>{t.byTable}</summary>
-        <Tables key={tables} name={name} />
+        <Tables name={name} commit={Math.max(...reading.map((task) => task.last_commit_unix_ms))} />
       </details>
     </section>
   )
 }
 
 /** Tables come from the stored offset: true is a table that is done, a list the key up to which one has been read. */
-function Tables({ name }: { name: string }): JSX.Element {
+function Tables({ name, commit }: { name: string; commit: number }): JSX.Element {
   const t = texts.value
   const answer = useAnswer(() => get<{ offsets: Offset[] }>(connectorPath(name, '/offsets')), name)
+  useChange(commit, answer.again)
   return (
     <Answered of={answer}>
       {({ offsets }) => {

@@ -2,7 +2,8 @@
 
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { ask, own, type Config, type Preview, type SourceTable } from './api.ts'
+import { ask, exchange, own, type Config, type Preview, type SourceTable } from './api.ts'
+import { parseExactly } from './json.ts'
 import { number, Problem } from './parts.tsx'
 import { texts } from './texts.ts'
 
@@ -84,8 +85,8 @@ export function Events({ config, ready }: { config: Config; ready: boolean }): J
   const [state, set] = useState<{ preview?: Preview; of?: Config; error?: string; busy?: boolean }>({})
   const look = (): void => {
     set({ busy: true })
-    ask<Preview>('POST', `${own}/preview`, config).then(
-      (preview) => set({ preview, of: config }),
+    exchange('POST', `${own}/preview`, JSON.stringify(config)).then(
+      (text) => set({ preview: parseExactly(text) as Preview, of: config }),
       (error: Error) => set({ error: error.message }),
     )
   }
@@ -101,7 +102,7 @@ export function Events({ config, ready }: { config: Config; ready: boolean }): J
       {state.error && <Problem text={state.error} />}
       {preview && state.of !== config && <p class="soft">{t.outdated}</p>}
       {preview?.remarks.map((remark) => (
-        <p key={remark} class="soft">
+        <p key={remark} class="soft" lang="en">
           {remark}
         </p>
       ))}

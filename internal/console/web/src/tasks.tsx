@@ -6,6 +6,7 @@ import { Curve } from './chart.tsx'
 import { Lagging } from './lagging.tsx'
 import { me, progress, useRevision } from './live.ts'
 import { Ago, Answered, attempt, Badge, duration, gist, number, question, Table, useAnswer } from './parts.tsx'
+import { failedAt, Said, waitOf } from './said.tsx'
 import { Snapshot } from './snapshot.tsx'
 import { texts } from './texts.ts'
 
@@ -26,7 +27,7 @@ export function Tasks({ name }: { name: string }): JSX.Element {
       ) : (
         <Table
           label={t.tabs['tasks'] ?? ''}
-          rows={tasks}
+          rows={[...tasks].sort((a, b) => Number(b.state === 'FAILED') - Number(a.state === 'FAILED'))}
           id={(task) => task.id}
           columns={[
             { name: t.task, show: (task) => task.id },
@@ -55,9 +56,6 @@ export function Tasks({ name }: { name: string }): JSX.Element {
     </>
   )
 }
-
-/** failedAt is how the error of a task begins that a record of a topic has ended. */
-const failedAt = /^record ([\w.-]+-\d+@\d+): /
 
 /** TaskActions restarts one task, or takes it past the record that it fails at. */
 function TaskActions({ name, task }: { name: string; task: TaskProgress }): JSX.Element {
@@ -101,9 +99,18 @@ function TaskState({ task, alone }: { task: TaskProgress; alone: boolean }): JSX
   return (
     <>
       <Badge state={task.stalled ? 'STALLED' : task.state} />{' '}
-      {task.stalled && <span class="soft">{t.waitsFor(task.stalled.waits_for)}</span>}
-      {task.retrying && <span class="soft"> {task.retrying}</span>}
-      {task.error && !alone && <div class="cause">{gist(task.error)}</div>}
+      {task.stalled && <span class="soft">{t.waitsFor(waitOf(task.stalled.waits_for))}</span>}
+      {task.retrying && (
+        <span class="soft" lang="en">
+          {' '}
+          {task.retrying}
+        </span>
+      )}
+      {task.error && !alone && (
+        <div class="cause">
+          <Said text={gist(task.error)} />
+        </div>
+      )}
       {task.retry_at_unix_ms ? (
         <span class="soft">
           <Ago at={task.retry_at_unix_ms} />
@@ -129,7 +136,7 @@ function Details({ tasks }: { tasks: TaskProgress[] }): JSX.Element | null {
         shown(task).map(([key, value]) => (
           <div key={`${task.id} ${key}`}>
             <dt>{tasks.length > 1 ? `${texts.value.task} ${task.id}: ${key}` : key}</dt>
-            <dd>{value}</dd>
+            <dd lang="en">{value}</dd>
           </div>
         )),
       )}

@@ -7,6 +7,7 @@ import { ChangeItem, historyPath, Item, newest } from './history.tsx'
 import { overview, useRevision } from './live.ts'
 import { Answered, Clock, number, useAnswer } from './parts.tsx'
 import { refine, route } from './route.ts'
+import { Said } from './said.tsx'
 import { texts } from './texts.ts'
 
 interface Past {
@@ -59,23 +60,25 @@ export function Timeline({ name }: { name: string }): JSX.Element {
           )
         return (
           <>
-            <div class="filters" role="group" aria-label={t.tabs['events']}>
-              {['', ...kinds].map((kind) => {
-                const count = kind ? lines.filter((x) => x.kind === kind).length : lines.length
-                return (
-                  <button
-                    key={kind}
-                    class="filter"
-                    aria-pressed={kind === chosen}
-                    disabled={count === 0 && kind !== chosen}
-                    onClick={() => refine({ only: kind })}
-                  >
-                    {kind ? t.only[kind] : t.all} <span class="count">{number(count)}</span>
-                  </button>
-                )
-              })}
-            </div>
-            {shown.length === 0 && <p>{t.noEvents}</p>}
+            {lines.length > 0 && (
+              <div class="filters" role="group" aria-label={t.tabs['events']}>
+                {['', ...kinds].map((kind) => {
+                  const count = kind ? lines.filter((x) => x.kind === kind).length : lines.length
+                  return (
+                    <button
+                      key={kind}
+                      class="filter"
+                      aria-pressed={kind === chosen}
+                      disabled={count === 0 && kind !== chosen}
+                      onClick={() => refine({ only: kind })}
+                    >
+                      {kind ? t.only[kind] : t.all} <span class="count">{number(count)}</span>
+                    </button>
+                  )
+                })}
+              </div>
+            )}
+            {shown.length === 0 && lines.length > 0 && <p>{t.noEvents}</p>}
             <ol class="timeline">
               {later.map(line)}
               {since > 0 && chosen !== 'changes' && (
@@ -107,7 +110,9 @@ function EventItem({ line }: { line: Happening }): JSX.Element | null {
   return (
     <Item at={line.at} tone={bad ? 'bad' : ''}>
       <p>
-        {who} {from ? t.movedFrom(from, event.worker) : (t.happened[event.event] ?? event.event.toLowerCase())}{' '}
+        {who}
+        {tasks.includes(-1) ? t.space : ' '}
+        {from ? t.movedFrom(from, event.worker) : (t.happened[event.event] ?? event.event.toLowerCase())}{' '}
         <span class="soft">
           {from ? '' : t.on(event.worker)}
           {times > 1 && (
@@ -117,7 +122,11 @@ function EventItem({ line }: { line: Happening }): JSX.Element | null {
           )}
         </span>
       </p>
-      {event.detail && <p class={bad ? 'cause' : 'soft'}>{event.detail}</p>}
+      {event.detail && (
+        <p class={bad ? 'cause' : 'soft'}>
+          <Said text={event.detail} />
+        </p>
+      )}
     </Item>
   )
 }

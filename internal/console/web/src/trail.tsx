@@ -4,8 +4,9 @@ import type { JSX } from 'preact'
 import { get } from './api.ts'
 import { topicPath, type FieldValue, type Trail } from './api-records.ts'
 import { Answered, duration, number, useAnswer } from './parts.tsx'
-import { exactTime, Fields, place, Record, type Line } from './record.tsx'
+import { exactTime, Fields, ListedRecord, place, type Line } from './record.tsx'
 import { refine, route, to } from './route.ts'
+import { Said } from './said.tsx'
 import { texts } from './texts.ts'
 
 export function TrailPage({ topic }: { topic: string }): JSX.Element {
@@ -13,7 +14,7 @@ export function TrailPage({ topic }: { topic: string }): JSX.Element {
   const key = route.value.query.get('key') ?? ''
   const query = new URLSearchParams({ key, quick: String(!route.value.query.has('all')) })
   const answer = useAnswer(
-    () => (key ? get<Trail>(topicPath(topic, `/trail?${query}`)) : Promise.resolve(undefined)),
+    (signal) => (key ? get<Trail>(topicPath(topic, `/trail?${query}`), signal) : Promise.resolve(undefined)),
     `${topic} ${query}`,
   )
   return (
@@ -42,7 +43,7 @@ export function TrailPage({ topic }: { topic: string }): JSX.Element {
             name="key"
             type="search"
             required
-            value={key}
+            defaultValue={key}
             placeholder={t.keyHint}
             autocomplete="off"
             spellcheck={false}
@@ -119,8 +120,15 @@ function Found({ trail }: { trail: Trail }): JSX.Element {
       {trail.rows.map((row) => (
         <p key={row.connector} class={row.error ? 'notice' : 'soft'}>
           <a href={to(['connectors', row.connector])}>{row.connector}</a>:{' '}
-          {row.error ??
-            (row.behind > 0 ? t.sinkBehind(number(row.behind)) : row.fields.length === 0 ? t.noRow : t.rowNow)}
+          {row.error ? (
+            <Said text={row.error} />
+          ) : row.behind > 0 ? (
+            t.sinkBehind(number(row.behind))
+          ) : row.fields.length === 0 ? (
+            t.noRow
+          ) : (
+            t.rowNow
+          )}
         </p>
       ))}
       {trail.steps.length > 0 && (
@@ -128,8 +136,9 @@ function Found({ trail }: { trail: Trail }): JSX.Element {
           <h2>{t.inOrder}</h2>
           <div class="records trail">
             {trail.steps.map((step) => (
-              <Record
+              <ListedRecord
                 key={`${step.record.topic} ${place(step.record)}`}
+                id={`${step.record.topic} ${place(step.record)}`}
                 record={step.record}
                 before={
                   <span class="hop">
@@ -151,7 +160,13 @@ function Found({ trail }: { trail: Trail }): JSX.Element {
       {short.map((hop) => (
         <p key={hop.topic} class="soft">
           {hop.topic}:{' '}
-          {hop.error ?? (hop.reached_unix_ms ? t.searchedBack(exactTime(hop.reached_unix_ms)) : t.notSearched)}
+          {hop.error ? (
+            <Said text={hop.error} />
+          ) : hop.reached_unix_ms ? (
+            t.searchedBack(exactTime(hop.reached_unix_ms))
+          ) : (
+            t.notSearched
+          )}
         </p>
       ))}
       {trail.hops.some((hop) => hop.only_partition !== undefined) && (

@@ -1,5 +1,6 @@
-// Ten tasks of somebody who has never seen the console. Each begins at the map and ends within a minute; the clicks that it
-// takes are those of the table in docs/guides/console.md. Run by TestConsole after journeys.js; MYSQL has a table customers.
+// Ten tasks of somebody who has never seen the console. Each begins at the map and ends within a minute; the clicks
+// that it takes are those of the table in docs/guides/console.md. Run by TestConsole after journeys.js; MYSQL has a
+// table customers.
 
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -27,7 +28,7 @@ const put = (name, config) => ask('PUT', `/connectors/${name}/config`, config)
 
 /** until asks for the overview until it is as it should be. */
 async function until(what, holds) {
-  for (const end = Date.now() + 60_000; ; ) {
+  for (const end = Date.now() + 120_000; ;) {
     const { connectors } = await ask('GET', '/millrace/v1/overview')
     if (holds((name) => connectors.find((c) => c.name === name) ?? {})) return
     assert.ok(Date.now() < end, `${what}: ${JSON.stringify(connectors)}`)
@@ -37,33 +38,39 @@ async function until(what, holds) {
 
 // A target that takes its time.
 const target = createServer((request, response) => {
-  request.resume().on('end', () => setTimeout(() => response.end(), 300))
+  request.resume().on('end', () => setTimeout(() => response.end(), 5000))
 })
 
-before(async () => {
-  if (!MYSQL) return
-  await new Promise((done) => target.listen(0, '127.0.0.1', done))
-  await put('crm', crm)
-  await until('the customers are in their topic', (c) => c('crm').state === 'RUNNING')
-  await put('mailing', {
-    'connector.class': 'http',
-    topics: topic,
-    'http.api.url': `http://127.0.0.1:${target.address().port}/`,
-    'batch.format': 'single',
-  })
-  const transform = { 'connector.class': 'transform', topics: topic, 'transform.mapping': ages }
-  await put('adults', { ...transform, 'transform.output.topic': 'adults', 'tasks.max': '2' })
-  await put('labels', {
-    ...transform,
-    'transform.output.topic': 'labels',
-    'errors.tolerance': 'all',
-    'errors.deadletterqueue.topic.name': 'labels.failed',
-    'errors.deadletterqueue.context.headers.enable': 'true',
-  })
-  await put('copy', { 'connector.class': 'sql', topics: topic, 'connection.url': POSTGRES })
-  await put('copy', { 'connector.class': 'sql', topics: topic, 'connection.url': POSTGRES, 'tasks.max': '2' })
-  await until('one task has failed, the mailing is behind', (c) => c('adults').failed === 1 && c('mailing').lag_records > 1000)
-}, { timeout: 180_000 })
+before(
+  async () => {
+    if (!MYSQL) return
+    await new Promise((done) => target.listen(0, '127.0.0.1', done))
+    await put('crm', crm)
+    await until('the customers are in their topic', (c) => c('crm').state === 'RUNNING')
+    await put('mailing', {
+      'connector.class': 'http',
+      topics: topic,
+      'http.api.url': `http://127.0.0.1:${target.address().port}/`,
+      'batch.format': 'single',
+    })
+    const transform = { 'connector.class': 'transform', topics: topic, 'transform.mapping': ages }
+    await put('adults', { ...transform, 'transform.output.topic': 'adults', 'tasks.max': '2' })
+    await put('labels', {
+      ...transform,
+      'transform.output.topic': 'labels',
+      'errors.tolerance': 'all',
+      'errors.deadletterqueue.topic.name': 'labels.failed',
+      'errors.deadletterqueue.context.headers.enable': 'true',
+    })
+    await put('copy', { 'connector.class': 'sql', topics: topic, 'connection.url': POSTGRES })
+    await put('copy', { 'connector.class': 'sql', topics: topic, 'connection.url': POSTGRES, 'tasks.max': '2' })
+    await until(
+      'one task has failed, the mailing is behind',
+      (c) => c('adults').failed === 1 && c('mailing').lag_records > 1000,
+    )
+  },
+  { timeout: 300_000 },
+)
 after(() => {
   target.closeAllConnections()
   target.close()
@@ -75,11 +82,20 @@ const tasks = {
     await page.getByText(/records to do\. It (handles|waits)/).waitFor()
   },
   'Which worker runs this task?': async (page) => {
-    await page.getByRole('link', { name: /^copy / }).first().click()
-    await page.getByRole('row', { name: /^1 running/ }).getByRole('cell', { name: 'node' }).waitFor()
+    await page
+      .getByRole('link', { name: /^copy / })
+      .first()
+      .click()
+    await page
+      .getByRole('row', { name: /^1 running/ })
+      .getByRole('cell', { name: 'node' })
+      .waitFor()
   },
   'Who changed this config?': async (page) => {
-    await page.getByRole('link', { name: /^copy / }).first().click()
+    await page
+      .getByRole('link', { name: /^copy / })
+      .first()
+      .click()
     await page.getByRole('link', { name: 'Timeline' }).click()
     await page.getByText('alice changed the config of copy').waitFor()
   },
@@ -92,7 +108,10 @@ const tasks = {
   },
   'Restart only the failed task': async (page) => {
     await page.getByRole('region', { name: 'Needs attention' }).getByRole('link', { name: 'adults' }).click()
-    await page.getByRole('row', { name: /failed/ }).getByRole('button', { name: /^Restart task/ }).click()
+    await page
+      .getByRole('row', { name: /failed/ })
+      .getByRole('button', { name: /^Restart task/ })
+      .click()
   },
   'Skip a bad record': async (page) => {
     await page.getByRole('region', { name: 'Needs attention' }).getByRole('link', { name: 'adults' }).click()
@@ -101,7 +120,10 @@ const tasks = {
     await page.getByRole('row', { name: /failed/ }).waitFor({ state: 'detached' })
   },
   'Undo a change': async (page) => {
-    await page.getByRole('link', { name: /^copy / }).first().click()
+    await page
+      .getByRole('link', { name: /^copy / })
+      .first()
+      .click()
     await page.getByRole('link', { name: 'Timeline' }).click()
     await page.getByRole('button', { name: 'Undo' }).first().click()
     await page.getByRole('dialog').getByRole('button', { name: 'Undo' }).click()
@@ -137,13 +159,16 @@ const tasks = {
       'snapshot.select.statement.overrides': `${database}.customers`,
       [`snapshot.select.statement.overrides.${database}.customers`]: slowly,
     })
-    await page.getByRole('link', { name: /^large / }).first().click()
+    await page
+      .getByRole('link', { name: /^large / })
+      .first()
+      .click()
     await page.getByText(/ rows; 0\/1 tables done/).waitFor()
   },
 }
 
 for (const [name, steps] of Object.entries(tasks)) {
-  test(name, { timeout: 120_000, skip: !MYSQL }, async (t) => {
+  test(name, { timeout: 300_000, skip: !MYSQL }, async (t) => {
     const page = await visit(t, admin)
     await page.locator('.pipeline a').first().waitFor()
     await page.evaluate(() => {

@@ -58,14 +58,15 @@ const webp = (png) =>
 
 mkdirSync(folder, { recursive: true })
 for (const [name, view, ready, height] of [
-  ['console-flow', '', 'main:has(.attention li:nth-child(2)) .flows', 580],
+  ['console-flow', '', 'main:has(.attention li:nth-child(2)) .flows', 640],
   ['console-connector', 'connectors/mailing', '.notice', 560],
   ['console-timeline', 'connectors/discounts/events', '.timeline li:nth-child(4)', 620],
 ]) {
   await page.bringToFront()
   await page.setViewportSize({ width: name === 'console-flow' ? 1344 : 1180, height })
   await page.goto(`${url}#/${view}`)
-  await page.waitForSelector(ready, { timeout: 120_000 })
+  // A horizontal edge has no height, and would never count as visible.
+  await page.waitForSelector(ready, { state: 'attached', timeout: 120_000 })
   // The name of the other language needs a font that many machines lack.
   await page.addStyleTag({ content: '.top .plain { visibility: hidden }' })
   await page.waitForTimeout(name === 'console-connector' ? 20_000 : 1500) // its curves need some points

@@ -277,7 +277,15 @@ def _bytes(v: Any) -> Any:
         return bytes(v), pb.FORM_UNSPECIFIED
     if isinstance(v, str):
         return v.encode("utf-8", "replace"), pb.FORM_TEXT
-    return json.dumps(v, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace"), pb.FORM_JSON
+    text = json.dumps(v, ensure_ascii=False, separators=(",", ":"), default=_not_json)
+    return text.encode("utf-8", "replace"), pb.FORM_JSON
+
+
+def _not_json(v: Any) -> Any:
+    raise TypeError(
+        f"a record's key or value contains a {type(v).__name__}, which JSON cannot hold; "
+        "convert it to text or a number, for example with str()"
+    )
 
 
 class _SinkRun(_Run):

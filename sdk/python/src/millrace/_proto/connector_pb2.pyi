@@ -303,10 +303,12 @@ class Open(_message.Message):
     def __init__(self, connector: _Optional[str] = ..., task: _Optional[int] = ..., tasks: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., task_config: _Optional[_Mapping[str, str]] = ..., epoch: _Optional[int] = ..., whole_transactions: bool = ...) -> None: ...
 
 class Opened(_message.Message):
-    __slots__ = ("progress_every_ms",)
+    __slots__ = ("progress_every_ms", "wants_written")
     PROGRESS_EVERY_MS_FIELD_NUMBER: _ClassVar[int]
+    WANTS_WRITTEN_FIELD_NUMBER: _ClassVar[int]
     progress_every_ms: int
-    def __init__(self, progress_every_ms: _Optional[int] = ...) -> None: ...
+    wants_written: bool
+    def __init__(self, progress_every_ms: _Optional[int] = ..., wants_written: bool = ...) -> None: ...
 
 class Progress(_message.Message):
     __slots__ = ("detail",)
@@ -447,10 +449,26 @@ class SourceBatch(_message.Message):
     def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., offsets: _Optional[_Iterable[_Union[SourceOffset, _Mapping]]] = ..., ends: bool = ..., tables: _Optional[_Iterable[_Union[Table, _Mapping]]] = ..., id: _Optional[int] = ...) -> None: ...
 
 class Committed(_message.Message):
-    __slots__ = ("id",)
+    __slots__ = ("id", "written")
     ID_FIELD_NUMBER: _ClassVar[int]
+    WRITTEN_FIELD_NUMBER: _ClassVar[int]
     id: int
-    def __init__(self, id: _Optional[int] = ...) -> None: ...
+    written: _containers.RepeatedCompositeFieldContainer[Written]
+    def __init__(self, id: _Optional[int] = ..., written: _Optional[_Iterable[_Union[Written, _Mapping]]] = ...) -> None: ...
+
+class Written(_message.Message):
+    __slots__ = ("count", "topic", "partition", "offset", "timestamp_ms")
+    COUNT_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    count: int
+    topic: str
+    partition: int
+    offset: int
+    timestamp_ms: int
+    def __init__(self, count: _Optional[int] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ...) -> None: ...
 
 class Record(_message.Message):
     __slots__ = ("topic", "partition", "offset", "key", "value", "headers", "timestamp_ms", "key_form", "value_form", "change", "row_key", "nth", "read_from", "keep_time", "unreadable")
@@ -823,7 +841,94 @@ class ReadSecretRequest(_message.Message):
     def __init__(self, provider: _Optional[str] = ..., config: _Optional[_Mapping[str, str]] = ..., path: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
 
 class ReadSecretResponse(_message.Message):
-    __slots__ = ("value",)
+    __slots__ = ("value", "ttl_ms")
     VALUE_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
     value: str
-    def __init__(self, value: _Optional[str] = ...) -> None: ...
+    ttl_ms: int
+    def __init__(self, value: _Optional[str] = ..., ttl_ms: _Optional[int] = ...) -> None: ...
+
+class PartRequest(_message.Message):
+    __slots__ = ("open", "record", "stop")
+    OPEN_FIELD_NUMBER: _ClassVar[int]
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    STOP_FIELD_NUMBER: _ClassVar[int]
+    open: OpenPart
+    record: PartRecord
+    stop: Stop
+    def __init__(self, open: _Optional[_Union[OpenPart, _Mapping]] = ..., record: _Optional[_Union[PartRecord, _Mapping]] = ..., stop: _Optional[_Union[Stop, _Mapping]] = ...) -> None: ...
+
+class PartResponse(_message.Message):
+    __slots__ = ("opened", "result", "failure")
+    OPENED_FIELD_NUMBER: _ClassVar[int]
+    RESULT_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    opened: Opened
+    result: PartResult
+    failure: Failure
+    def __init__(self, opened: _Optional[_Union[Opened, _Mapping]] = ..., result: _Optional[_Union[PartResult, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+
+class OpenPart(_message.Message):
+    __slots__ = ("connector", "name", "kind", "config", "source", "key")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    CONNECTOR_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    connector: str
+    name: str
+    kind: Kind
+    config: _containers.ScalarMap[str, str]
+    source: bool
+    key: bool
+    def __init__(self, connector: _Optional[str] = ..., name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., config: _Optional[_Mapping[str, str]] = ..., source: bool = ..., key: bool = ...) -> None: ...
+
+class PartRecord(_message.Message):
+    __slots__ = ("topic", "partition", "offset", "timestamp_ms", "key", "value", "headers")
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TIMESTAMP_MS_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    HEADERS_FIELD_NUMBER: _ClassVar[int]
+    topic: str
+    partition: int
+    offset: int
+    timestamp_ms: int
+    key: bytes
+    value: bytes
+    headers: _containers.RepeatedCompositeFieldContainer[PartHeader]
+    def __init__(self, topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ..., timestamp_ms: _Optional[int] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[PartHeader, _Mapping]]] = ...) -> None: ...
+
+class PartHeader(_message.Message):
+    __slots__ = ("key", "value", "json", "same")
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    JSON_FIELD_NUMBER: _ClassVar[int]
+    SAME_FIELD_NUMBER: _ClassVar[int]
+    key: str
+    value: bytes
+    json: bytes
+    same: int
+    def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ..., json: _Optional[bytes] = ..., same: _Optional[int] = ...) -> None: ...
+
+class PartResult(_message.Message):
+    __slots__ = ("record", "same_key", "same_value", "failure")
+    RECORD_FIELD_NUMBER: _ClassVar[int]
+    SAME_KEY_FIELD_NUMBER: _ClassVar[int]
+    SAME_VALUE_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    record: PartRecord
+    same_key: bool
+    same_value: bool
+    failure: Failure
+    def __init__(self, record: _Optional[_Union[PartRecord, _Mapping]] = ..., same_key: bool = ..., same_value: bool = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...

@@ -69,6 +69,11 @@ class ConnectorStub(object):
                 request_serializer=millrace_dot___proto_dot_connector__pb2.ReadSecretRequest.SerializeToString,
                 response_deserializer=millrace_dot___proto_dot_connector__pb2.ReadSecretResponse.FromString,
                 _registered_method=True)
+        self.Part = channel.stream_stream(
+                '/millrace.connector.v1.Connector/Part',
+                request_serializer=millrace_dot___proto_dot_connector__pb2.PartRequest.SerializeToString,
+                response_deserializer=millrace_dot___proto_dot_connector__pb2.PartResponse.FromString,
+                _registered_method=True)
 
 
 class ConnectorServicer(object):
@@ -111,7 +116,7 @@ class ConnectorServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def CheckOffsets(self, request, context):
-        """CheckOffsets judges source offsets that a user wants to store for a stopped connector.
+        """CheckOffsets judges offsets that a user wants to store for a stopped source, or for a sink in Java.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -119,6 +124,14 @@ class ConnectorServicer(object):
 
     def ReadSecret(self, request, context):
         """ReadSecret resolves a reference in a config. Only for programs with a class of KIND_CONFIG_PROVIDER.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Part(self, request_iterator, context):
+        """Part runs one converter, transform or predicate for a task that runs elsewhere. Only the host of Kafka
+        Connect's plugins is asked.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -161,6 +174,11 @@ def add_ConnectorServicer_to_server(servicer, server):
                     servicer.ReadSecret,
                     request_deserializer=millrace_dot___proto_dot_connector__pb2.ReadSecretRequest.FromString,
                     response_serializer=millrace_dot___proto_dot_connector__pb2.ReadSecretResponse.SerializeToString,
+            ),
+            'Part': grpc.stream_stream_rpc_method_handler(
+                    servicer.Part,
+                    request_deserializer=millrace_dot___proto_dot_connector__pb2.PartRequest.FromString,
+                    response_serializer=millrace_dot___proto_dot_connector__pb2.PartResponse.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -352,6 +370,33 @@ class Connector(object):
             '/millrace.connector.v1.Connector/ReadSecret',
             millrace_dot___proto_dot_connector__pb2.ReadSecretRequest.SerializeToString,
             millrace_dot___proto_dot_connector__pb2.ReadSecretResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Part(request_iterator,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.stream_stream(
+            request_iterator,
+            target,
+            '/millrace.connector.v1.Connector/Part',
+            millrace_dot___proto_dot_connector__pb2.PartRequest.SerializeToString,
+            millrace_dot___proto_dot_connector__pb2.PartResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -7,6 +7,8 @@ import io.millrace.connector.v1.CheckOffsetsResponse;
 import io.millrace.connector.v1.ConnectorGrpc;
 import io.millrace.connector.v1.DescribeRequest;
 import io.millrace.connector.v1.DescribeResponse;
+import io.millrace.connector.v1.PartRequest;
+import io.millrace.connector.v1.PartResponse;
 import io.millrace.connector.v1.PlanRequest;
 import io.millrace.connector.v1.PlanResponse;
 import io.millrace.connector.v1.ReadSecretRequest;
@@ -19,6 +21,7 @@ import io.millrace.connector.v1.ValidateRequest;
 import io.millrace.connector.v1.ValidateResponse;
 import java.util.concurrent.Callable;
 import org.apache.kafka.connect.runtime.Host;
+import org.apache.kafka.connect.runtime.PartStream;
 import org.apache.kafka.connect.runtime.PlanStream;
 import org.apache.kafka.connect.runtime.SinkStream;
 import org.apache.kafka.connect.runtime.SourceStream;
@@ -61,6 +64,11 @@ final class ConnectorService extends ConnectorGrpc.ConnectorImplBase {
         }
         to.onNext(result);
         to.onCompleted();
+    }
+
+    @Override
+    public StreamObserver<PartRequest> part(StreamObserver<PartResponse> to) {
+        return new PartStream(host, to);
     }
 
     @Override

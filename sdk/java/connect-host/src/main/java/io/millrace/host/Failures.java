@@ -12,6 +12,9 @@ import java.sql.SQLRecoverableException;
 import java.sql.SQLTransientException;
 import java.util.LinkedHashSet;
 import java.util.Set;
+import org.apache.kafka.clients.consumer.CommitFailedException;
+import org.apache.kafka.common.errors.FencedInstanceIdException;
+import org.apache.kafka.common.errors.RebalanceInProgressException;
 
 /** Failures turns exceptions into what Millrace shows and decides by. */
 public final class Failures {
@@ -49,6 +52,8 @@ public final class Failures {
         for (Throwable t = error; t != null; t = t.getCause()) {
             if (t instanceof org.apache.kafka.connect.errors.RetriableException
                 || t instanceof org.apache.kafka.common.errors.RetriableException
+                || t instanceof CommitFailedException || t instanceof RebalanceInProgressException
+                || t instanceof FencedInstanceIdException
                 || t instanceof SocketException || t instanceof SocketTimeoutException || t instanceof UnknownHostException
                 || t instanceof SQLTransientException || t instanceof SQLRecoverableException || t instanceof SQLNonTransientConnectionException
                 || t instanceof SQLException s && s.getSQLState() != null && (s.getSQLState().startsWith("08") || s.getSQLState().startsWith("57P"))) {

@@ -33,6 +33,7 @@ import org.apache.kafka.connect.runtime.rest.entities.ConfigInfos;
 import org.apache.kafka.connect.runtime.rest.entities.ConfigKeyInfo;
 import org.apache.kafka.connect.runtime.standalone.StandaloneConfig;
 import org.apache.kafka.connect.runtime.standalone.StandaloneHerder;
+import org.apache.kafka.connect.sink.SinkConnector;
 import org.apache.kafka.connect.source.ConnectorTransactionBoundaries;
 import org.apache.kafka.connect.source.ExactlyOnceSupport;
 import org.apache.kafka.connect.source.SourceConnector;
@@ -41,6 +42,7 @@ import org.apache.kafka.connect.storage.MemoryOffsetBackingStore;
 import org.apache.kafka.connect.storage.MemoryStatusBackingStore;
 import org.apache.kafka.connect.storage.StatusBackingStore;
 import org.apache.kafka.connect.util.FutureCallback;
+import org.apache.kafka.connect.util.SinkUtils;
 
 /**
  * Host is what all connectors and tasks of the process share: the plugins, and a worker of Kafka Connect's that runs nothing itself.
@@ -192,19 +194,22 @@ public final class Host {
         return providers.read(request);
     }
 
-    /** Asks a source whether it would go on from offsets that somebody wants to store. */
+    /** Passes offsets that somebody wants to store to the connector, which may refuse them. */
     public CheckOffsetsResponse checkOffsets(CheckOffsetsRequest request) throws Exception {
         Map<String, String> props = new HashMap<>(request.getConfigMap());
         Map<Map<String, ?>, Map<String, ?>> offsets = new HashMap<>();
         for (SourceOffset o : request.getOffsetsList()) {
             offsets.put(map(o.getPartition()), o.hasPosition() ? map(o.getPosition()) : null);
         }
-        if (connector(props) instanceof SourceConnector source) {
-            try (LoaderSwap swap = plugins.withClassLoader(source.getClass().getClassLoader())) {
+        var connector = connector(props);
+        try (LoaderSwap swap = plugins.withClassLoader(connector.getClass().getClassLoader())) {
+            if (connector instanceof SourceConnector source) {
                 source.alterOffsets(props, offsets); // false means that it has no opinion
-            } catch (Exception e) {
-                return CheckOffsetsResponse.newBuilder().setError(Failures.message(e)).build();
+            } else if (connector instanceof SinkConnector sink) {
+                sink.alterOffsets(props, SinkUtils.parseSinkConnectorOffsets(offsets));
             }
+        } catch (Exception e) {
+            return CheckOffsetsResponse.newBuilder().setError(Failures.message(e)).build();
         }
         return CheckOffsetsResponse.getDefaultInstance();
     }

@@ -7,6 +7,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import org.apache.kafka.common.config.ConfigData;
 import org.apache.kafka.common.config.provider.ConfigProvider;
 import org.apache.kafka.connect.runtime.isolation.LoaderSwap;
 import org.apache.kafka.connect.runtime.isolation.PluginDesc;
@@ -38,7 +39,11 @@ final class Providers {
         ReadSecretResponse.Builder out = ReadSecretResponse.newBuilder();
         if (request.hasKey()) {
             try (LoaderSwap swap = plugins.withClassLoader(provider.getClass().getClassLoader())) {
-                String value = provider.get(request.getPath(), Set.of(request.getKey())).data().get(request.getKey());
+                ConfigData data = provider.get(request.getPath(), Set.of(request.getKey()));
+                String value = data.data().get(request.getKey());
+                if (data.ttl() != null) {
+                    out.setTtlMs(data.ttl());
+                }
                 if (value != null) {
                     out.setValue(value);
                 }

@@ -25,6 +25,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.function.Supplier;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
@@ -52,7 +53,7 @@ final class SinkInput {
     private final Map<TopicPartition, Long> durable = new LinkedHashMap<>();
     private ConsumerRebalanceListener listener;
     private Runnable requestCommit;
-    private String group = "";
+    private Supplier<ConsumerGroupMetadata> group;
     private List<TopicPartition> fresh; // partitions that the task has not heard of yet
     private boolean opening; // the task hears of them now
     private boolean opened; // Millrace knows where the task begins
@@ -67,8 +68,12 @@ final class SinkInput {
         this.out = out;
     }
 
-    synchronized void group(String name) {
-        group = name;
+    synchronized void group(Supplier<ConsumerGroupMetadata> metadata) {
+        group = metadata;
+    }
+
+    synchronized long position(TopicPartition tp) {
+        return positions.get(tp);
     }
 
     synchronized void commits(Runnable request) {
@@ -194,7 +199,10 @@ final class SinkInput {
                     ((OffsetCommitCallback) args[1]).onComplete((Map<TopicPartition, OffsetAndMetadata>) args[0], null);
                 }
                 case "groupMetadata" -> {
-                    return new ConsumerGroupMetadata(group);
+                    return group.get();
+                }
+                case "committed" -> {
+                    return Map.of(); // Iceberg's task asks in close, to seek there. Here the next task reads the offsets itself
                 }
                 case "wakeup" -> {
                     woken = true;

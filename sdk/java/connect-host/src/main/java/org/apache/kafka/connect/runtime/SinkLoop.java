@@ -17,9 +17,9 @@ final class SinkLoop extends WorkerSinkTask {
     private final SinkInput input;
 
     SinkLoop(
-        Host host, Parts<ConsumerRecord<byte[], byte[]>, SinkRecord> p, TaskStatus.Listener listener, SinkInput input,
+        Host host, Parts<ConsumerRecord<byte[], byte[]>, SinkRecord> p, SinkTask task, TaskStatus.Listener listener, SinkInput input,
         WorkerErrantRecordReporter reporter, Supplier<List<ErrorReporter<ConsumerRecord<byte[], byte[]>>>> reporters) {
-        super(p.id, (SinkTask) p.task, listener, TargetState.STARTED, host.config, p.state, host.metrics, p.key, p.value, p.errors, p.header,
+        super(p.id, task, listener, TargetState.STARTED, host.config, p.state, host.metrics, p.key, p.value, p.errors, p.header,
             p.transforms, input.consumer(), p.loader, Time.SYSTEM, p.retry, reporter, host.statuses, reporters, p.metadata,
             host.plugins.safeLoaderSwapper());
         this.input = input;

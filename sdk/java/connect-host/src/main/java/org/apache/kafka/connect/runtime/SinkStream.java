@@ -18,6 +18,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
+import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.connect.errors.ConnectException;
@@ -91,11 +92,18 @@ public final class SinkStream implements StreamObserver<SinkRequest>, ErrorRepor
     private WorkerSinkTask task(Open open) throws Exception {
         Parts<ConsumerRecord<byte[], byte[]>, org.apache.kafka.connect.sink.SinkRecord> p = new Parts<>(host, open);
         SinkConnectorConfig config = new SinkConnectorConfig(host.plugins, p.connector);
-        input.group(p.connector.getOrDefault("consumer.override.group.id", "connect-" + p.id.connector()));
+        String group = p.connector.getOrDefault("consumer.override.group.id", "connect-" + p.id.connector());
+        SinkTask plugin = (SinkTask) p.task;
+        input.group(() -> new ConsumerGroupMetadata(group));
+        if (p.connector.containsKey(Member.CLIENT_PREFIX)) {
+            Member member = new Member(p.connector, group, p.id.task(), input::position, run::stopped);
+            plugin = new MemberTask(plugin, member);
+            input.group(member::metadata);
+        }
         WorkerErrantRecordReporter reporter = config.enableErrantRecordReporter()
             ? new WorkerErrantRecordReporter(p.retry, p.key.get(), p.value.get(), p.header.get())
             : null;
-        SinkLoop task = new SinkLoop(host, p, run, input, reporter, () -> List.of(this));
+        SinkLoop task = new SinkLoop(host, p, plugin, run, input, reporter, () -> List.of(this));
         task.initialize(p.taskConfig);
         input.commits(task::requestCommit);
         return task;

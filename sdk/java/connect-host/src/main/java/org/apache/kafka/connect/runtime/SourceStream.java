@@ -3,6 +3,7 @@ package org.apache.kafka.connect.runtime;
 import com.google.protobuf.ByteString;
 import com.google.protobuf.UnsafeByteOperations;
 import io.grpc.stub.StreamObserver;
+import io.millrace.connector.v1.Committed;
 import io.millrace.connector.v1.Header;
 import io.millrace.connector.v1.Open;
 import io.millrace.connector.v1.Opened;
@@ -11,10 +12,13 @@ import io.millrace.connector.v1.SourceBatch;
 import io.millrace.connector.v1.SourceOffset;
 import io.millrace.connector.v1.SourceRequest;
 import io.millrace.connector.v1.SourceResponse;
+import io.millrace.connector.v1.Written;
 import io.millrace.host.Failures;
 import io.millrace.host.Out;
 import java.lang.reflect.Method;
 import java.lang.reflect.Proxy;
+import java.util.ArrayList;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.producer.Callback;
@@ -25,6 +29,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.utils.Time;
 import org.apache.kafka.connect.errors.ConnectException;
 import org.apache.kafka.connect.runtime.errors.LogReporter;
+import org.apache.kafka.connect.source.SourceRecord;
 import org.apache.kafka.connect.source.SourceTask;
 import org.apache.kafka.connect.storage.ConnectorOffsetBackingStore;
 import org.apache.kafka.connect.storage.OffsetStorageReaderImpl;
@@ -48,6 +53,12 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
     /** The connector may abort a transaction, so nothing of it may leave before its end. */
     private boolean mayAbort;
 
+    /** The records of the transaction, if the task wants to know where they were written; otherwise null. */
+    private List<Unplaced> unplaced;
+
+    private record Unplaced(Callback done, String topic, int keyBytes, int valueBytes) {}
+
+    private final List<Written> written = new ArrayList<>(); // of the transaction; guarded by this
     private long sent; // id of the last batch; guarded by this
     private long committed; // id of the last durable batch; guarded by this
 
@@ -57,7 +68,7 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
         offsets = new Offsets(q -> out.post(SourceResponse.newBuilder().setReadOffsets(q).build()), this::store);
         run = new TaskRun(
             host,
-            () -> out.send(SourceResponse.newBuilder().setOpened(Opened.getDefaultInstance()).build()),
+            () -> out.send(SourceResponse.newBuilder().setOpened(Opened.newBuilder().setWantsWritten(unplaced != null)).build()),
             e -> out.post(SourceResponse.newBuilder().setFailure(Failures.of(e)).build()),
             out::end) {
             @Override
@@ -72,7 +83,7 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
         switch (r.getKindCase()) {
             case OPEN -> run.start(r.getOpen());
             case OFFSETS -> offsets.answer(r.getOffsets());
-            case COMMITTED -> committed(r.getCommitted().getId());
+            case COMMITTED -> committed(r.getCommitted());
             case STOP -> stop();
             case KIND_NOT_SET -> { }
         }
@@ -96,15 +107,19 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
         }
     }
 
-    private synchronized void committed(long id) {
-        committed = id;
+    private synchronized void committed(Committed c) {
+        committed = c.getId();
+        written.addAll(c.getWrittenList());
         notifyAll();
     }
 
     private ExactlyOnceWorkerSourceTask task(Open open) throws Exception {
-        Parts<org.apache.kafka.connect.source.SourceRecord, org.apache.kafka.connect.source.SourceRecord> p = new Parts<>(host, open);
+        Parts<SourceRecord, SourceRecord> p = new Parts<>(host, open);
         SourceConnectorConfig config = new SourceConnectorConfig(host.plugins, p.connector, false);
         mayAbort = config.transactionBoundary() == SourceTask.TransactionBoundary.CONNECTOR;
+        if (p.task.getClass().getMethod("commitRecord", SourceRecord.class, RecordMetadata.class).getDeclaringClass() != SourceTask.class) {
+            unplaced = new ArrayList<>();
+        }
         ConnectorOffsetBackingStore store = offsets.of(p.id.connector());
         ExactlyOnceWorkerSourceTask task = new ExactlyOnceWorkerSourceTask(
             p.id, (SourceTask) p.task, run, TargetState.STARTED, p.key, p.value, p.header, p.transforms, producer(), null, null,
@@ -124,7 +139,7 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
                 switch (m.getName()) {
                     case "send" -> send((ProducerRecord<byte[], byte[]>) args[0], (Callback) args[1]);
                     case "commitTransaction" -> commit();
-                    case "abortTransaction" -> clear();
+                    case "abortTransaction" -> abort();
                     case "initTransactions", "beginTransaction", "flush", "close" -> { }
                     default -> throw new UnsupportedOperationException("Producer." + m.getName());
                 }
@@ -158,8 +173,11 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
         });
         batch.addRecords(b);
         bytes += 50; // what an empty record takes
-        // Connect tells the task only after the commit. Where in the topic the record will be, nobody knows yet.
-        done.onCompletion(new RecordMetadata(new TopicPartition(r.topic(), r.partition() == null ? -1 : r.partition()), -1, -1, -1, -1, -1), null);
+        if (unplaced != null) {
+            unplaced.add(new Unplaced(done, r.topic(), r.key() == null ? -1 : r.key().length, r.value() == null ? -1 : r.value().length));
+        } else {
+            done.onCompletion(nowhere(r.topic()), null); // Connect tells the task only after the commit
+        }
         if (bytes >= FRAME_BYTES && !mayAbort) {
             flush(false);
         }
@@ -172,6 +190,18 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
 
     private void store(List<SourceOffset> places) {
         batch.addAllOffsets(places);
+    }
+
+    private static RecordMetadata nowhere(String topic) {
+        return new RecordMetadata(new TopicPartition(topic, -1), -1, -1, -1, -1, -1);
+    }
+
+    private void abort() {
+        clear();
+        if (unplaced != null) {
+            unplaced.forEach(r -> r.done.onCompletion(nowhere(r.topic), null));
+            unplaced.clear();
+        }
     }
 
     private void clear() {
@@ -197,6 +227,24 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
             if (committed < sent) {
                 throw new ConnectException("the task was stopped before its last records were committed; they will be read again");
             }
+            if (unplaced != null) {
+                place();
+            }
         }
+    }
+
+    /** Tells Connect's loop where the transaction's records are. It calls commitRecord with that after the commit. */
+    private void place() {
+        Iterator<Unplaced> records = unplaced.iterator();
+        for (Written w : written) {
+            TopicPartition tp = new TopicPartition(w.getTopic(), w.getPartition());
+            for (int i = 0; i < w.getCount(); i++) {
+                Unplaced r = records.next();
+                r.done.onCompletion(
+                    w.getTopic().isEmpty() ? null : new RecordMetadata(tp, w.getOffset(), i, w.getTimestampMs(), r.keyBytes, r.valueBytes), null);
+            }
+        }
+        written.clear();
+        unplaced.clear();
     }
 }

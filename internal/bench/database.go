@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// The kinds of databases, as the script of the servers names them. MySQL is only a target.
+const (
+	mariadb  = "mariadb"
+	postgres = "postgres"
+)
+
+// server is a running database server.
+type server struct {
+	kind, addr string
+}
+
+// database returns the server of that kind, and starts it at the first call.
+func (e *env) database(ctx context.Context, kind string) (server, error) {
+	if s, ok := e.databases[kind]; ok {
+		return s, nil
+	}
+	args := []string{kind, "up", "--instance", instance}
+	if kind != postgres {
+		args = append(args, "--opt", "innodb_buffer_pool_size=1G", "--opt", "local_infile=1",
+			"--opt", "net_write_timeout=3600") // a busy machine reads slowly
+	}
+	out, err := e.servers(ctx, args...)
+	if err != nil {
+		return server{}, err
+	}
+	_, addr, _ := strings.Cut(out, "@") // …@tcp(HOST:PORT)/ or …@HOST:PORT/postgres
+	addr, _, _ = strings.Cut(strings.TrimPrefix(addr, "tcp("), "/")
+	e.databases[kind] = server{kind, strings.TrimSuffix(addr, ")")}
+	return e.databases[kind], nil
+}
+
+func (s server) open(database string) (*sql.DB, error) {
+	if s.kind == postgres {
+		return sql.Open("pgx", "postgres://cdc:cdc@"+s.addr+"/"+database)
+	}
+	return sql.Open("mysql", "cdc:cdc@tcp("+s.addr+")/"+database)
+}
+
+// create makes a database anew, and connects to it.
+func (s server) create(ctx context.Context, database string) (*sql.DB, error) {
+	first, statements := "", []string{"drop database if exists " + database, "create database " + database}
+	if s.kind == postgres { // which drops the database's replication slots with it
+		first, statements[0] = "postgres", statements[0]+" with (force)"
+	}
+	admin, err := s.open(first)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(execute(ctx, admin, statements...), admin.Close()); err != nil {
+		return nil, err
+	}
+	return s.open(database)
+}
+
+func execute(ctx context.Context, db *sql.DB, statements ...string) error {
+	for _, statement := range statements {
+		if _, err := db.ExecContext(ctx, statement); err != nil {
+			begin, _, _ := strings.Cut(statement, "(")
+			return fmt.Errorf("%s: %w", begin, err)
+		}
+	}
+	return nil
+}
