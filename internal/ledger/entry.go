@@ -105,21 +105,52 @@ func EntriesSince(ctx context.Context, c kafka.Config, a *kafka.Admin, topic, co
 	if err != nil {
 		return fmt.Errorf("ledger: %w", err)
 	}
-	end, err := a.CommittedEnds(ctx, topic)
-	if err != nil {
-		return fmt.Errorf("ledger: %w", err)
-	}
 	tp := kafka.TopicPartition{Topic: topic, Partition: partitionOf(connector, int32(len(first)))}
 	if first[tp] < 0 {
 		return nil // nothing is as young
 	}
-	return kafka.ReadRange(ctx, c, kafka.ConsumerOptions{}, map[kafka.TopicPartition]int64{tp: first[tp]}, map[kafka.TopicPartition]int64{tp: end[tp]}, func(m kafka.Fetched) error {
+	end, err := endOf(ctx, c, a, tp, connector)
+	if err != nil {
+		return fmt.Errorf("ledger: %w", err)
+	}
+	from, to := only(tp, first[tp]), only(tp, end)
+	return kafka.ReadRange(ctx, c, kafka.ConsumerOptions{}, from, to, func(m kafka.Fetched) error {
 		e, err := parse(m)
 		if err != nil || e.Connector != connector {
 			return err
 		}
 		return each(e)
 	})
+}
+
+// endOf returns an offset before which all entries of a connector are. Connectors share partitions, and an open
+// transaction hides all later entries, committed or not. The end is behind it only if the connector has entries there:
+// the reader then waits for that transaction, which can take until its timeout if its node has died.
+func endOf(
+	ctx context.Context, c kafka.Config, a *kafka.Admin, tp kafka.TopicPartition, connector string,
+) (int64, error) {
+	decided, err := a.CommittedEnds(ctx, tp.Topic)
+	if err != nil {
+		return 0, err
+	}
+	latest, err := a.ListOffsets(ctx, tp.Topic, kafka.Latest)
+	if err != nil {
+		return 0, err
+	}
+	end := decided[tp]
+	err = kafka.ReadRange(ctx, c, kafka.ConsumerOptions{ReadUncommitted: true}, only(tp, end), latest,
+		func(m kafka.Fetched) error {
+			e, err := parse(m)
+			if err == nil && e.Connector == connector {
+				end = m.Offset + 1
+			}
+			return err
+		})
+	return end, err
+}
+
+func only(tp kafka.TopicPartition, offset int64) map[kafka.TopicPartition]int64 {
+	return map[kafka.TopicPartition]int64{tp: offset}
 }
 
 // Input reads the place of a transform: what InputPlace made.

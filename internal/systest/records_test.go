@@ -34,12 +34,14 @@ func TestRecords(t *testing.T) {
 	topic, clean, dead := name+"."+name+".customers", name+".clean", name+".dead"
 	source := sourceConfig(server, name, name)
 	source["table.include.list"] = name + ".customers"
+	// In the shared ledger, the nodes that other tests kill leave transactions open, which hide the times of commits.
+	source["ledger.topic"] = name + ".ledger"
 	create(ctx, t, c, name, source)
 	masking := `{'value': value.rows(r, r.change('email', '***'))}`
 	mask := map[string]string{
 		"connector.class": "transform", "topics": topic, "transform.output.topic": clean,
 		"transform.mapping": `double(value.data[0].credit) < 0.0 ? fail('negative credit') : ` + masking,
-		"errors.tolerance":  "all", "errors.deadletterqueue.topic.name": dead,
+		"errors.tolerance":  "all", "errors.deadletterqueue.topic.name": dead, "ledger.topic": source["ledger.topic"],
 	}
 	create(ctx, t, c, name+"-mask", mask)
 	create(ctx, t, c, name+"-copy", map[string]string{
