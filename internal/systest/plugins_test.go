@@ -117,7 +117,8 @@ func TestPlugins(t *testing.T) {
 // Both run in one Java program.
 func TestDebeziumPlugin(t *testing.T) {
 	t.Parallel()
-	node := newDebeziumNode(t, testkit.ConnectPlugins(t)...)
+	// A long lease: Debezium may write a transaction's BEGIN again when a busy machine makes its task restart.
+	node := newDebeziumNode(t, append(testkit.ConnectPlugins(t), "--lease-ms", "20000")...)
 	t.Run("postgres", func(t *testing.T) {
 		likeDebeziumPostgres(t, node, "schemas", "java:io.debezium.connector.postgresql.PostgresConnector", nil)
 	})
