@@ -523,7 +523,8 @@ func (s *schema) build(sh *shape, cat *catalogTable, columns []record.Column, ke
 	}
 	for _, k := range key {
 		if k >= len(columns) {
-			return nil, fmt.Errorf("table map of %s names column %d in its primary key", sh.id, k)
+			return nil, fmt.Errorf("the table map of %s has %d columns, but its primary key refers to column %d",
+				sh.id, len(columns), k+1)
 		}
 		table.Key = append(table.Key, out[k])
 	}
