@@ -331,7 +331,7 @@ func (d *Decoder) datumOf(c *record.Column, text string) (record.Datum, error) {
 		case "-infinity":
 			return record.Int(record.InfinityMin), nil
 		}
-		v, err := parseTimestamp(text, d.s.canal.zone)
+		v, err := parseTimestamp([]byte(text), d.s.canal.zone)
 		return record.Int(v), err
 	case record.FamilyUnknown, record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyJSON,
 		record.FamilyDate, record.FamilyTime, record.FamilyDateTime:

@@ -3,7 +3,6 @@ package convert
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -72,16 +71,8 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 		case record.OpUpdate:
 			c.After, c.Before = row, d.slab.row(len(row))
 			copy(c.Before, row)
-			if hasOld {
-				was, ok := d.fastRow(t, &old)
-				if !ok || !old.more(']') {
-					return dst[:before], false
-				}
-				for at := range was {
-					if was[at].Kind != record.KindAbsent {
-						c.Before[at] = was[at]
-					}
-				}
+			if hasOld && (!d.fastRow(t, &old, c.Before) || !old.more(']')) {
+				return dst[:before], false
 			}
 		default:
 			c.After = row
@@ -142,8 +133,8 @@ func (d *Decoder) fastRows(t *record.Table, s *scanner) ([]record.Row, bool) {
 	}
 	d.rows = d.rows[:0]
 	for !s.take(']') {
-		row, ok := d.fastRow(t, s)
-		if !ok || !s.more(']') {
+		row := d.slab.row(len(t.Columns))
+		if !d.fastRow(t, s, row) || !s.more(']') {
 			return nil, false
 		}
 		d.rows = append(d.rows, row)
@@ -173,58 +164,76 @@ func (d *Decoder) learn(value []byte) bool {
 	return err == nil
 }
 
-// fastRow reads an object of a table's columns. They mostly come in the table's order.
-func (d *Decoder) fastRow(t *record.Table, s *scanner) (record.Row, bool) {
+// fastRow reads an object of a table's columns into row. They mostly come in the table's order.
+func (d *Decoder) fastRow(t *record.Table, s *scanner, row record.Row) bool {
 	if !s.take('{') {
-		return nil, false
+		return false
 	}
-	row := d.slab.row(len(t.Columns))
-	next := 0
-	for !s.take('}') {
-		name, ok := plainString(s.value())
-		if !ok || !s.take(':') {
-			return nil, false
+	for next := 0; !s.take('}'); next++ {
+		name, ok := s.member()
+		if !ok {
+			return false
 		}
 		if next >= len(t.Columns) || t.Columns[next].Name != string(name) {
-			if next = slices.IndexFunc(t.Columns, func(c record.Column) bool { return c.Name == string(name) }); next < 0 {
-				return nil, false
+			if next = columnNamed(t, name); next < 0 {
+				return false
 			}
 		}
-		raw := s.value()
-		if raw == nil || !s.more('}') {
-			return nil, false
+		if text, plain := s.plain(); plain {
+			row[next], ok = d.plainDatum(&t.Columns[next], text)
+		} else {
+			row[next], ok = d.otherDatum(&t.Columns[next], s.value())
 		}
-		if row[next], ok = d.fastDatum(&t.Columns[next], raw); !ok {
-			return nil, false
+		if !ok || !s.more('}') {
+			return false
 		}
-		next++
 	}
-	return row, true
+	return true
 }
 
-// fastDatum reads the values that most columns have without copying them; the rest as datum does.
-func (d *Decoder) fastDatum(c *record.Column, raw []byte) (record.Datum, bool) {
-	text, plain := plainString(raw)
-	if plain {
-		switch c.Family {
-		case record.FamilyTinyInt, record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt:
-			if c.Unsigned {
-				v, err := strconv.ParseUint(string(text), 10, 64)
-				return record.Uint(v), err == nil
-			}
-			v, err := strconv.ParseInt(string(text), 10, 64)
-			return record.Int(v), err == nil
-		case record.FamilyUnknown, record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyJSON, record.FamilyDate, record.FamilyTime, record.FamilyDateTime:
-			return record.Text(text), true
-		case record.FamilyDecimal:
-			if point := bytes.IndexByte(text, '.'); point >= 0 && len(text)-point-1 >= c.Scale {
-				return record.Text(text), true
-			}
-		default:
+// columnNamed returns the index of a column, or -1. slices.IndexFunc would copy each column.
+func columnNamed(t *record.Table, name []byte) int {
+	for i := range t.Columns {
+		if t.Columns[i].Name == string(name) {
+			return i
 		}
-		v, err := d.datumOf(c, string(text))
-		return v, err == nil
 	}
+	return -1
+}
+
+// plainDatum reads the text of a string without escapes as datumOf does, for most types without a copy.
+func (d *Decoder) plainDatum(c *record.Column, text []byte) (record.Datum, bool) {
+	switch c.Family {
+	case record.FamilyTinyInt, record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt:
+		if c.Unsigned {
+			v, err := strconv.ParseUint(string(text), 10, 64)
+			return record.Uint(v), err == nil
+		}
+		v, err := strconv.ParseInt(string(text), 10, 64)
+		return record.Int(v), err == nil
+	case record.FamilyDouble:
+		v, err := strconv.ParseFloat(string(text), 64)
+		return record.Float64(v), err == nil
+	case record.FamilyUnknown, record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyJSON,
+		record.FamilyDate, record.FamilyTime, record.FamilyDateTime:
+		return record.Text(text), true
+	case record.FamilyDecimal:
+		if point := bytes.IndexByte(text, '.'); point >= 0 && len(text)-point-1 >= c.Scale {
+			return record.Text(text), true
+		}
+	case record.FamilyTimestamp:
+		if len(text) > len("-infinity") {
+			v, err := parseTimestamp(text, d.s.canal.zone)
+			return record.Int(v), err == nil
+		}
+	default:
+	}
+	v, err := d.datumOf(c, string(text))
+	return v, err == nil
+}
+
+// otherDatum reads any other value as datum does: null and texts with escapes faster.
+func (d *Decoder) otherDatum(c *record.Column, raw []byte) (record.Datum, bool) {
 	if string(raw) == "null" {
 		return record.Null(), true
 	}
@@ -256,8 +265,8 @@ func (m *canalFields) read(value []byte, d *Decoder) bool {
 		return false
 	}
 	for !s.take('}') {
-		name, ok := plainString(s.value())
-		if !ok || !s.take(':') {
+		name, ok := s.member()
+		if !ok {
 			return false
 		}
 		var raw []byte
@@ -307,108 +316,4 @@ func (m *canalFields) read(value []byte, d *Decoder) bool {
 		m.gtid = []byte(`""`)
 	}
 	return s.at == len(s.b) && m.data != nil && m.mysqlType != nil
-}
-
-// plainString returns the text of a JSON string without escapes; false: it is something else.
-func plainString(raw []byte) ([]byte, bool) {
-	if len(raw) < 2 || raw[0] != '"' || bytes.IndexByte(raw, '\\') >= 0 {
-		return nil, false
-	}
-	return raw[1 : len(raw)-1], true
-}
-
-// scanner walks over JSON that is taken to be right: where it is not, it stops early and what it found is not used.
-type scanner struct {
-	b  []byte
-	at int
-}
-
-func (s *scanner) space() {
-	for s.at < len(s.b) {
-		switch s.b[s.at] {
-		case ' ', '\t', '\n', '\r':
-			s.at++
-		default:
-			return
-		}
-	}
-}
-
-// take passes over c if it comes next.
-func (s *scanner) take(c byte) bool {
-	s.space()
-	if s.at < len(s.b) && s.b[s.at] == c {
-		s.at++
-		return true
-	}
-	return false
-}
-
-// more passes over a comma, and reports whether what follows may go on: another element, or the end.
-func (s *scanner) more(end byte) bool {
-	if s.take(',') {
-		s.space()
-		return s.at < len(s.b) && s.b[s.at] != end
-	}
-	return s.at < len(s.b) && s.b[s.at] == end
-}
-
-// ends are the bytes that a number or a word ends before.
-var ends = [256]bool{',': true, ':': true, '{': true, '}': true, '[': true, ']': true, '"': true, ' ': true, '\t': true, '\n': true, '\r': true}
-
-// value passes over a value and returns its bytes; nil: there is none.
-func (s *scanner) value() []byte {
-	s.space()
-	from, depth := s.at, 0
-	for s.at < len(s.b) {
-		switch s.b[s.at] {
-		case '"':
-			if !s.text() {
-				return nil
-			}
-		case '{', '[':
-			depth++
-			s.at++
-		case '}', ']':
-			if depth == 0 {
-				return nil
-			}
-			depth--
-			s.at++
-		case ',', ':', ' ', '\t', '\n', '\r':
-			if depth == 0 {
-				return nil
-			}
-			s.at++
-			continue
-		default:
-			for s.at < len(s.b) && !ends[s.b[s.at]] {
-				s.at++
-			}
-		}
-		if depth == 0 {
-			return s.b[from:s.at]
-		}
-	}
-	return nil
-}
-
-// text passes over a string.
-func (s *scanner) text() bool {
-	s.at++
-	for {
-		i := bytes.IndexByte(s.b[s.at:], '"')
-		if i < 0 {
-			return false
-		}
-		end := s.at + i
-		back := end
-		for back > s.at && s.b[back-1] == '\\' {
-			back--
-		}
-		s.at = end + 1
-		if (end-back)%2 == 0 {
-			return true
-		}
-	}
 }

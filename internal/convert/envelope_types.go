@@ -388,7 +388,7 @@ func defaultDatum(c *record.Column) (record.Datum, bool) {
 		if s == record.DefaultNow {
 			return record.Int(0), !c.Nullable // as Debezium has it
 		}
-		us, err := parseTimestamp(s, time.UTC)
+		us, err := parseTimestamp([]byte(s), time.UTC)
 		return record.Int(us), err == nil
 	case record.FamilyBinary, record.FamilyVarbinary:
 		b := []byte(s)

@@ -148,11 +148,11 @@ func appendFraction(dst []byte, us, scale int) []byte {
 
 // parseTimestamp is the inverse of appendTimestamp and appendInstant. It also reads what other writers put, who may
 // name an offset.
-func parseTimestamp(s string, zone *time.Location) (int64, error) {
-	if len(s) >= 10 && s[:10] == "0000-00-00" {
+func parseTimestamp(s []byte, zone *time.Location) (int64, error) {
+	if bytes.HasPrefix(s, []byte("0000-00-00")) {
 		return 0, nil
 	}
-	t, err := record.ParseTime([]byte(s))
+	t, err := record.ParseTime(s)
 	if err != nil || t.Zoned || t.End != 0 || zone == time.UTC {
 		return t.Micros(), err
 	}
