@@ -82,6 +82,12 @@ type transaction interface {
 	rollback()
 }
 
+// expecter is a transaction that can prepare a statement while the server works on the one before.
+type expecter interface {
+	// expect announces the apply after the next one. It does not block, and the list is in use until the transaction ends.
+	expect(do action, list []change)
+}
+
 // claim names an offset: whose, and of which topic partition.
 type claim struct {
 	table, connector string

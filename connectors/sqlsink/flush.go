@@ -190,37 +190,53 @@ func (t *task) write(ctx context.Context, tx transaction, p *pending) (guilty []
 			return nil, t.failure(what, err)
 		}
 	}
-	p.t.rows = len(p.keys)
-	var deletes []change
-	rows := make([]change, 0, len(p.rows))
-	for _, k := range p.keys {
-		if k == "" {
-			continue
+	p.t.rows = len(p.changes)
+	deletes, rows := p.split(t.mode)
+	for _, list := range [][]change{deletes, rows} {
+		for part := t.statement(list); len(part) > 0; {
+			list = list[len(part):]
+			next := t.statement(list)
+			if e, ok := tx.(expecter); ok && len(next) > 0 {
+				e.expect(t.actionFor(next[0]), next)
+			}
+			found, err := t.apply(ctx, tx, p.t, t.actionFor(part[0]), part)
+			if err != nil {
+				return nil, err
+			}
+			guilty, part = append(guilty, found...), next
 		}
-		if c := p.rows[k]; c.row == nil {
+	}
+	return guilty, nil
+}
+
+// split returns the deletes and the rows to write.
+func (p *pending) split(mode action) (deletes, rows []change) {
+	if !p.replaced && !p.deletes {
+		return nil, p.changes
+	}
+	rows = make([]change, 0, len(p.last))
+	for _, c := range p.changes {
+		switch {
+		case c.shape == nil: // replaced
+		case c.row == nil:
 			deletes = append(deletes, c)
-		} else {
+		default:
 			rows = append(rows, c)
-			if t.mode == doInsert && c.gone != nil {
+			if mode == doInsert && c.gone != nil {
 				deletes = append(deletes, *c.gone)
 			}
 		}
 	}
-	for _, list := range [][]change{deletes, rows} {
-		for len(list) > 0 {
-			n := 1
-			for n < len(list) && n < t.size && list[n].joins(list[0]) {
-				n++
-			}
-			found, err := t.apply(ctx, tx, p.t, t.actionFor(list[0]), list[:n])
-			if err != nil {
-				return nil, err
-			}
-			guilty = append(guilty, found...)
-			list = list[n:]
-		}
+	return deletes, rows
+}
+
+// statement returns the first changes of a list that go into one statement.
+func (t *task) statement(list []change) []change {
+	n := min(1, len(list))
+	for n < len(list) && n < t.size && list[n].joins(list[0]) {
+		n++
 	}
-	return guilty, nil
+	return list[:n]
 }
 
 // joins reports whether two changes can be in one statement: it has the same columns for all of its rows. Those of

@@ -360,7 +360,7 @@ func (m *mysqlDatabase) begin(ctx context.Context) (transaction, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &mysqlTransaction{tx}, nil
+	return &mysqlTransaction{tx: tx}, nil
 }
 
 // judge implements database.
@@ -495,10 +495,17 @@ func (m *mysqlDatabase) explain(err error) error {
 	return fmt.Errorf("the database at %s: %w", c.Addr, err)
 }
 
-type mysqlTransaction struct{ tx *sql.Tx }
+type mysqlTransaction struct {
+	tx *sql.Tx
+	valuesAhead
+}
 
 func (m *mysqlTransaction) commit(context.Context) error { return m.tx.Commit() }
-func (m *mysqlTransaction) rollback()                    { _ = m.tx.Rollback() }
+
+func (m *mysqlTransaction) rollback() {
+	_ = m.tx.Rollback()
+	m.writing.Wait()
+}
 
 func (m *mysqlTransaction) store(ctx context.Context, o claim, next int64) (bool, error) {
 	res, err := m.tx.ExecContext(ctx, "UPDATE "+mysqlDialect{}.quote(o.table)+" SET next_offset=?, epoch=? WHERE connector=? AND topic=? AND kpartition=? AND epoch<=? AND next_offset>=?",
@@ -545,6 +552,11 @@ func (m *mysqlTransaction) apply(ctx context.Context, do action, tgt *target, s 
 }
 
 func (m *mysqlTransaction) run(ctx context.Context, do action, tgt *target, s *shape, list []change) error {
+	if values := m.valuesOf(list); values != nil {
+		head, tail := insertAround(do, tgt, s)
+		_, err := m.tx.ExecContext(ctx, head+string(values)+tail)
+		return err
+	}
 	q, args, err := mysqlStatement(do, tgt, s, list)
 	if err == nil {
 		_, err = m.tx.ExecContext(ctx, q, args...)
@@ -591,7 +603,7 @@ func (m *mysqlTransaction) update(ctx context.Context, tgt *target, s *shape, li
 func mysqlStatement(do action, tgt *target, s *shape, list []change) (string, []any, error) {
 	q := mysqlDialect{}.quote
 	var b strings.Builder
-	fields := s.fields
+	fields, tail := s.fields, ")"
 	marks := "(" + strings.TrimSuffix(strings.Repeat("?,", len(fields)), ",") + ")"
 	switch {
 	case do == doDelete && len(list) == 1: // MariaDB uses no index for an IN with one key of several columns
@@ -605,7 +617,9 @@ func mysqlStatement(do action, tgt *target, s *shape, list []change) (string, []
 		}
 		marks = "(" + strings.Join(parts, ",") + ")"
 	default:
-		fmt.Fprintf(&b, "INSERT INTO %s (%s) VALUES ", q(tgt.name), names(q, fields, ",", "%s"))
+		var head string
+		head, tail = insertAround(do, tgt, s)
+		b.WriteString(head)
 	}
 	args := make([]any, 0, len(list)*len(fields))
 	var bad valueErrors
@@ -630,14 +644,16 @@ func mysqlStatement(do action, tgt *target, s *shape, list []change) (string, []
 	if len(bad) > 0 {
 		return "", nil, bad
 	}
-	switch do {
-	case doDelete:
-		b.WriteByte(')')
-	case doUpsert:
-		b.WriteString(" ON DUPLICATE KEY UPDATE " + s.updates())
-	case doInsert, doUpdate:
+	return b.String() + tail, args, nil
+}
+
+// insertAround returns what an INSERT has before and behind its rows.
+func insertAround(do action, tgt *target, s *shape) (head, tail string) {
+	q := mysqlDialect{}.quote
+	if do == doUpsert {
+		tail = " ON DUPLICATE KEY UPDATE " + s.updates()
 	}
-	return b.String(), args, nil
+	return "INSERT INTO " + q(tgt.name) + " (" + names(q, s.fields, ",", "%s") + ") VALUES ", tail
 }
 
 // mark is where the value of a key goes that is compared. Text beside a decimal is taken for a double, to which neighbours are one.

@@ -119,7 +119,10 @@ func appendInstant(dst []byte, us int64) []byte {
 	}
 	t := time.UnixMicro(us).UTC()
 	if t.Year() > 0 {
-		return t.AppendFormat(dst, "2006-01-02 15:04:05.999999+00")
+		from := len(dst)
+		dst = t.AppendFormat(dst, time.RFC3339Nano) // the one layout that package time does not interpret
+		dst[from+bytes.IndexByte(dst[from:], 'T')] = ' '
+		return append(dst[:len(dst)-len("Z")], "+00"...)
 	}
 	dst = fmt.Appendf(dst, "%04d", 1-t.Year())
 	return append(t.AppendFormat(dst, "-01-02 15:04:05.999999+00"), " BC"...)
@@ -246,11 +249,13 @@ func timeOfDay(b []byte) bool {
 	return len(hours) <= 2 && (string(hours) < "24" || string(bytes.TrimRight(b, "0.")) == "24:00:")
 }
 
+var copyEscapes = [256]bool{'\\': true, '\t': true, '\n': true, '\r': true}
+
 // appendEscaped writes text as COPY reads it.
 func appendEscaped(dst, b []byte) []byte {
 	for len(b) > 0 {
 		i := 0 // bytes.IndexAny would build its set anew for each short value
-		for i < len(b) && b[i] != '\\' && b[i] != '\t' && b[i] != '\n' && b[i] != '\r' {
+		for i < len(b) && !copyEscapes[b[i]] {
 			i++
 		}
 		if i == len(b) {

@@ -80,7 +80,7 @@ func (t *task) pendingOf(ctx context.Context, name string, src *record.Table) (*
 	if err != nil {
 		return nil, err
 	}
-	p := &pending{t: tgt, rows: make(map[string]change, tgt.rows), keys: make([]string, 0, tgt.rows)}
+	p := &pending{t: tgt, last: make(map[string]int, tgt.rows), changes: make([]change, 0, tgt.rows)}
 	t.pending[name] = p
 	t.order = append(t.order, name)
 	return p, nil
@@ -109,7 +109,7 @@ func (t *task) truncated(ctx context.Context, c *record.ChangeEvent, name string
 		t.pending[name] = p
 		t.order = append(t.order, name)
 	}
-	p.rows, p.keys, p.emptied, p.deletes, p.index = map[string]change{}, nil, true, true, index
+	p.last, p.changes, p.emptied, p.deletes, p.index = map[string]int{}, nil, true, true, index
 	t.did = deed{changes: true, from: p.t}
 	return nil
 }
@@ -148,7 +148,7 @@ func (t *task) takeRow(ctx context.Context, p *pending, c *record.ChangeEvent, i
 		if lacks := absent(s, ch.row); lacks != "" {
 			return lacksColumn(lacks)
 		}
-		p.put("#"+strconv.Itoa(len(p.keys)), ch) // each row counts
+		p.put("#"+strconv.Itoa(len(p.changes)), ch) // each row counts
 		return nil
 	}
 	key := keyOf(s.keys, c.After)
@@ -199,10 +199,11 @@ func (p *pending) complete(key string, c change) record.Row {
 	if absent(c.shape, c.row) == "" {
 		return c.row
 	}
-	old, ok := p.rows[key]
-	if !ok || old.row == nil {
+	last, ok := p.last[key]
+	if !ok || p.changes[last].row == nil {
 		return c.row
 	}
+	old := &p.changes[last]
 	row := slices.Clone(c.row)
 	for i := range row {
 		if row[i].Kind != record.KindAbsent {
@@ -221,8 +222,9 @@ func (p *pending) complete(key string, c change) record.Row {
 }
 
 func (p *pending) put(key string, c change) {
-	if old, ok := p.rows[key]; ok {
-		p.keys[old.at] = "" // its place is taken by the later change
+	if at, ok := p.last[key]; ok {
+		old := p.changes[at]
+		p.changes[at] = change{}
 		p.replaced = true
 		c.fresh = old.fresh && c.row != nil
 		if c.gone = old.gone; old.row == nil {
@@ -230,13 +232,12 @@ func (p *pending) put(key string, c change) {
 		}
 	}
 	p.deletes, p.writes = p.deletes || c.row == nil, p.writes || c.row != nil
-	c.at = len(p.keys)
-	p.keys = append(p.keys, key)
-	p.rows[key] = c
+	p.last[key] = len(p.changes)
+	p.changes = append(p.changes, c)
 }
 
-// keyOf makes a row's key comparable. It never is empty. The kind of a value does not count, for the key of a tombstone
-// may have another one than its row had: 5 and "5" are one value in whatever column they are written to.
+// keyOf makes a row's key comparable. The kind of a value does not count, for the key of a tombstone may have another
+// one than its row had: 5 and "5" are one value in whatever column they are written to.
 func keyOf(keys []field, row record.Row) string {
 	b, own := make([]byte, 0, 64), make([]byte, 0, 32)
 	for i := range keys {

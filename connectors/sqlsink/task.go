@@ -62,10 +62,10 @@ var _ connectors.Durable = (*task)(nil)
 
 // pending are the changes of one table since the last flush: the last of each key.
 type pending struct {
-	t    *target
-	rows map[string]change
-	// keys in order of their last change.
-	keys []string
+	t *target
+	// changes are in the order of their records. One that a later change of its key has replaced is the zero value.
+	changes []change
+	last    map[string]int // of each key, in changes
 	// replaced: a key has had more than one change.
 	replaced bool
 	// deletes and writes: there are, or were, such among them.
@@ -80,7 +80,6 @@ type change struct {
 	shape *shape     // of a delete: its keys alone count
 	row   record.Row // nil: delete
 	key   record.Row // of a delete: the row that holds the key
-	at    int        // position in keys
 	index int        // of its record in the batch
 	// partial: the row lacks columns, and its shape is without them.
 	partial bool
