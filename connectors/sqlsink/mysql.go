@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 	"unsafe"
 
 	"github.com/go-sql-driver/mysql"
@@ -734,6 +735,9 @@ func mysqlValue(f field, d record.Datum) (any, error) {
 	case record.KindBytes:
 		if d.B == nil { // an empty value out of Protobuf; to the driver nil is NULL
 			return []byte{}, nil
+		}
+		if f.to.typ.Base == "json" && utf8.Valid(d.B) { // MySQL refuses a binary string there
+			return textOf(d.B), nil
 		}
 		return d.B, nil
 	case record.KindAbsent, record.KindNull:

@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -63,6 +64,8 @@ func TestReportedValues(t *testing.T) {
 		},
 		{"an array of decimals as JSON", array(decimal), []any{[]byte{0x30, 0x39}}, "json", "json", "[123.45]"},
 		{"JSON as text", of(record.TypeString, "io.debezium.data.Json"), `{"a":"é"}`, "jsonb", "json", `{"a":"é"}`},
+		{"JSON as bytes", of(record.TypeBytes, ""), []byte(`{"a":"é"}`), "jsonb", "json", `{"a":"é"}`},
+		{"the largest float", of(record.TypeFloat, ""), float64(math.MaxFloat32), "", "float", "3.40282e38"},
 		{"a struct within the row", inner.Schema, inner, "json", "json", `{"city":"Köln \"K\""}`},
 		{"null where the schema has a default", defaulted, nil, "text", "varchar(9)", "NULL"},
 		{
