@@ -16,6 +16,7 @@ import (
 	"syscall"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/dirlock"
 )
 
 // files keep each chain in a directory, <path>/<topic>/<partition>/, in files that are named by the number of their first entry.
@@ -28,7 +29,7 @@ type files struct {
 
 type file struct {
 	dir  string
-	lock *os.File
+	lock *dirlock.Lock
 	f    *os.File // the last one; nil: the next entry begins one
 	size int64
 }
@@ -57,14 +58,11 @@ func (s *files) enter(p *file, published int64) (*Entry, error) {
 	if err := os.MkdirAll(p.dir, 0o750); err != nil {
 		return nil, err
 	}
-	lock, err := os.OpenFile(filepath.Join(p.dir, ".lock"), os.O_CREATE|os.O_RDWR, 0o640)
+	lock, err := dirlock.Acquire(p.dir, 0o640)
 	if err != nil {
 		return nil, err
 	}
 	p.lock = lock
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, connectors.Retriable(fmt.Errorf("another task is writing to this directory: %w", err))
-	}
 	names, err := chainFiles(p.dir)
 	for len(names) > 0 && err == nil {
 		name := names[len(names)-1]
@@ -232,9 +230,8 @@ func (s *files) close() {
 }
 
 func (p *file) close() {
-	for _, f := range []*os.File{p.f, p.lock} {
-		if f != nil {
-			_ = f.Close() // it releases the lock
-		}
+	if p.f != nil {
+		_ = p.f.Close()
 	}
+	p.lock.Release()
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/dirlock"
 )
 
 // disk is a directory. A file in the making ends in .part.
@@ -37,15 +38,11 @@ func (d *disk) claim(_ context.Context, dir string) (ledger, []byte, error) {
 	if err := os.MkdirAll(at, 0o755); err != nil {
 		return nil, nil, err
 	}
-	lock, err := os.OpenFile(filepath.Join(at, ".lock"), os.O_CREATE|os.O_RDWR, 0o644)
+	lock, err := dirlock.Acquire(at, 0o644)
 	if err != nil {
 		return nil, nil, err
 	}
 	l := &diskLedger{dir: at, name: d.state, lock: lock}
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		l.close()
-		return nil, nil, connectors.Retriable(fmt.Errorf("another task is writing to this directory: %w", err))
-	}
 	b, err := l.read()
 	if err != nil {
 		l.close()
@@ -56,7 +53,7 @@ func (d *disk) claim(_ context.Context, dir string) (ledger, []byte, error) {
 
 type diskLedger struct {
 	dir, name string
-	lock      *os.File
+	lock      *dirlock.Lock
 }
 
 // read returns the state of the last owner: under the other name, if the format was another one then.
@@ -108,7 +105,7 @@ func (l *diskLedger) save(_ context.Context, b []byte) error {
 	return syncDir(l.dir)
 }
 
-func (l *diskLedger) close() { _ = l.lock.Close() } // releases the lock
+func (l *diskLedger) close() { l.lock.Release() }
 
 func (d *disk) exists(_ context.Context, name string) (bool, error) {
 	_, err := os.Stat(d.path(name))
