@@ -47,17 +47,13 @@ connect-host: ## bin/connect-host, the program that runs Kafka Connect's plugins
 test test-all test-go: export SERVERS_JAVA_OPTIONS := -XX:TieredStopAtLevel=1
 test test-all: export MAVEN_OPTS += -XX:TieredStopAtLevel=1
 
-# The Go tests keep both cores busy, and functions have a low priority: beside other suites they would starve.
 SUITES := test-operator test-iceberg test-python test-typescript test-java
-.PHONY: test-suites
-test-suites:
-	$(MAKE) --no-print-directory -k -j 2 $(SUITES)
 
 # What a checker finds does not keep the tests from running.
 .PHONY: test
 test: ## all checks and tests that a merge needs
 	$(MAKE) --no-print-directory -k -j 2 checks prepare || failed=1; \
-	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory -k test-suites test-go || failed=1; \
+	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory test-go WITH='$(SUITES)' || failed=1; \
 	[ -z "$${failed:-}" ] || { echo 'make test: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
 # The race detector on all packages, the incumbents themselves instead of their stored answers, and large data.
@@ -68,8 +64,8 @@ test-all: export SCALE_CONNECTORS := 200
 test-all: ## make test plus the race detector on all packages, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker; at most 60 minutes
 	$(MAKE) --no-print-directory -k -j 2 checks prepare || failed=1; \
 	$(SERVERS) install canal || failed=1; \
-	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory -k \
-	  test-suites test-rust test-go RACE=1 || failed=1; \
+	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory \
+	  test-go RACE=1 WITH='$(SUITES) test-rust' || failed=1; \
 	$(MAKE) --no-print-directory -k test-system test-compose soak MINUTES=3 SOAK="-seed 1" || failed=1; \
 	[ -z "$${failed:-}" ] || { echo 'make test-all: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
@@ -94,32 +90,25 @@ prepare: npm-packages
 test-short: ## tests that need no server, about a minute
 	CGO_ENABLED=1 go test -race -short -shuffle=on -timeout 5m $(PKG)
 
-# Most tests wait for servers and timers, so more of them run than there are cores. Each package has its own time limit, which begins with its
-# turn (see internal/testkit/turn).
 RACE  ?=
 TIMES := $(CACHE)/test-times.tsv
-# go_test FLAGS PACKAGES
-go_test = $(if $(findstring -race,$(1)),CGO_ENABLED=1) go test -json -vet=off $(1) -shuffle=on -p 4 -parallel 4 $(if $(RUN),-run '$(RUN)') \
-  $(if $(shell command -v flock),-exec '$(CURDIR)/internal/testkit/turn $(CACHE)/test-go.lock') -timeout 0 $(2) -args -test.timeout=$(TIMEOUT)
 # Where goroutines of ours share memory, make test has the race detector. It doubles what must be built, and makes the simulated cluster
 # ten times slower; make test-all has it everywhere.
-RACED := worker coordinator internal/kafka
-empty :=
-UNRACED = $$(go list ./... | grep -vE '/millrace/($(subst $(empty) ,|,$(RACED)))(/|$$)')
+RACED = $(if $(RACE),.,$(if $(filter ./...,$(PKG)),/millrace/(worker|coordinator|internal/kafka)(/|$$)))
+# Targets that run before the packages, beside the system tests.
+WITH ?=
 
 .PHONY: test-go
 test-go: ## Go tests, and a list of the slowest; PKG=./connectors/sqlsink RUN=Snapshot selects some, RACE=1 adds the race detector
 	@mkdir -p $(CACHE)
 	@go build -o $(CACHE)/report ./internal/testkit/report
-ifeq ($(PKG)$(RACE),./...)
-	{ $(call go_test,-race,$(RACED:%=./%/...)) || failed=1; $(call go_test,,$(UNRACED)) || failed=1; [ -z "$${failed:-}" ]; } | $(CACHE)/report -times $(TIMES)
-else
-	$(call go_test,$(if $(RACE),-race),$(PKG)) | $(CACHE)/report -times $(TIMES)
-endif
+	RACED='$(RACED)' RUN='$(RUN)' TIMEOUT=$(TIMEOUT) FIRST='$(if $(WITH),$(MAKE) --no-print-directory -k -j 2 $(WITH))' \
+	  internal/testkit/lanes $(PKG) | $(CACHE)/report -times $(TIMES)
 
+# Go's cache of results knows nothing of the programs and servers that a test starts: hence -count 1, also for the operator.
 .PHONY: test-iceberg
 test-iceberg: ## tests of the connector for Iceberg, which is a module of its own
-	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off ./...
+	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off -count 1 ./...
 
 # Tests with the build tag "lake" need Spark, a Hive metastore, moto and more readers.
 LAKE_TOOLS ?= $(CACHE)/iceberg
@@ -138,7 +127,7 @@ soak-iceberg: build ## MySQL to Iceberg for MINUTES with faults and Spark; five 
 # Without vet, which would go through Kubernetes' packages a second time.
 .PHONY: test-operator
 test-operator: ## tests of the Kubernetes operator, which is a module of its own, with a real API server and node
-	cd deploy/operator && go test -vet=off ./...
+	cd deploy/operator && go test -vet=off -count 1 ./...
 
 .PHONY: times
 times: ## packages that took 5 s or more in the last test run, with wall time and processor time
