@@ -193,6 +193,11 @@ func (t *task) write(ctx context.Context, tx transaction, p *pending) (guilty []
 	p.t.rows = len(p.changes)
 	deletes, rows := p.split(t.mode)
 	for _, list := range [][]change{deletes, rows} {
+		loaded, err := t.load(ctx, tx, p.t, list)
+		if err != nil {
+			return nil, err
+		}
+		list = list[loaded:]
 		for part := t.statement(list); len(part) > 0; {
 			list = list[len(part):]
 			next := t.statement(list)

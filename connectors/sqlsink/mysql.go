@@ -358,7 +358,7 @@ func (m *mysqlDatabase) begin(ctx context.Context) (transaction, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &mysqlTransaction{tx: tx}, nil
+	return &mysqlTransaction{db: m, tx: tx}, nil
 }
 
 // judge implements database.
@@ -494,6 +494,7 @@ func (m *mysqlDatabase) explain(err error) error {
 }
 
 type mysqlTransaction struct {
+	db *mysqlDatabase
 	tx *sql.Tx
 	valuesAhead
 }

@@ -42,10 +42,8 @@ func (t *task) cuts(ctx context.Context) (cuts []int, err error) {
 	if t.mode == doInsert || len(t.runs) < 2 || !slices.ContainsFunc(t.runs, func(r run) bool { return r.from != nil }) {
 		return nil, nil
 	}
-	if time.Since(t.looked) > lookAge {
-		if err := t.look(ctx); err != nil {
-			return nil, err
-		}
+	if err := t.look(ctx); err != nil {
+		return nil, err
 	}
 	before := false
 	for i, r := range t.runs {
@@ -58,8 +56,11 @@ func (t *task) cuts(ctx context.Context) (cuts []int, err error) {
 	return cuts, nil
 }
 
-// look asks for the parents. A server that can't tell, or not in good time, has none.
+// look asks for the parents if it is time. A server that can't tell, or not in good time, has none.
 func (t *task) look(ctx context.Context) error {
+	if time.Since(t.looked) <= lookAge {
+		return nil
+	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	names, err := t.db.parents(short)

@@ -36,6 +36,7 @@ const (
 	AutoEvolve      = "auto.evolve"
 	ZeroDates       = "zero.dates"
 	BatchSize       = "batch.size"
+	LoadData        = "load.data.enabled"
 	OffsetsTable    = "offsets.table"
 	KeyMode         = "pk.mode"
 	KeyFields       = "pk.fields"
@@ -94,7 +95,12 @@ func ownKeys() []configdef.Key {
 			Name: ZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"}, Importance: configdef.Medium, Group: "Schema",
 			Doc: "How the sink writes dates that PostgreSQL does not support: MySQL's 0000-00-00 and dates with month or day zero. fail: an error of the record. null: NULL. MySQL and MariaDB get these dates unchanged.",
 		},
-		{Name: BatchSize, Type: configdef.Int, Default: "500", HasMin: true, Min: 1, HasMax: true, Max: 5000, Importance: configdef.Low, Group: "Table", Doc: "Largest number of rows in one statement on MySQL and MariaDB. On PostgreSQL, the sink writes all rows of a table in a flush at once."},
+		{Name: BatchSize, Type: configdef.Int, Default: "500", HasMin: true, Min: 1, HasMax: true, Max: 5000, Importance: configdef.Low, Group: "Table", Doc: "Largest number of rows in one INSERT or DELETE on MySQL and MariaDB. On PostgreSQL, the sink writes all rows of a table in a flush at once."},
+		{
+			Name: LoadData, Type: configdef.Boolean, Default: "true", Importance: configdef.Low, Group: "Table",
+			Doc: "Whether the sink writes 500 or more rows with LOAD DATA LOCAL on MySQL and MariaDB, where that has the " +
+				"same result as INSERT. It needs local_infile=ON on the server.",
+		},
 		{Name: OffsetsTable, Type: configdef.String, Default: "millrace_offsets", Importance: configdef.Low, Group: "Table", Doc: "Table in the target database for the consumer offsets. The sink writes them in the same transaction as the rows. It creates the table if it is missing."},
 		{
 			Name: KeyMode, Type: configdef.String, NoDefault: true, OneOf: []string{"none", "kafka", "record_key", "record_value"}, Importance: configdef.Medium, Group: "Table",

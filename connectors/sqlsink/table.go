@@ -58,19 +58,25 @@ type target struct {
 	shapes  map[*record.Table]*shape // of the source, that were found to fit
 	parts   map[part]*shape          // for rows that lack columns
 	fresh   guess
+	loading loading
 	rows    int       // changes in the last batch: room for the next
 	seen    time.Time // when the columns were read
 	// tombstone is the last shape of a tombstone's key that was found to be the table's key.
 	tombstone *owned
 }
 
-// guess says whether to try rows as new ones. Each time that this was wrong it waits twice as long, for what is tried in vain leaves dead rows behind.
+// guess says whether to try a faster way, such as taking rows for new ones. Each time that this was wrong it waits
+// twice as long: a try in vain costs time, and leaves dead rows behind.
 type guess struct{ wait, step int }
 
-func (g *guess) likely(list []change) bool {
-	if slices.ContainsFunc(list, func(c change) bool { return !c.fresh }) {
-		return false
-	}
+func (g *guess) likely(list []change) bool { return allFresh(list) && g.due() }
+
+func allFresh(list []change) bool {
+	return !slices.ContainsFunc(list, func(c change) bool { return !c.fresh })
+}
+
+// due reports whether the wait is over, and shortens it otherwise.
+func (g *guess) due() bool {
 	if g.wait > 0 {
 		g.wait--
 		return false

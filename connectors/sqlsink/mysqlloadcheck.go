@@ -1,0 +1,127 @@
+package sqlsink
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+// suits returns an unloaded unless LOAD DATA does the same to the table as INSERT. It asks anew in each transaction,
+// whose lock keeps the table as it is.
+func (m *mysqlTransaction) suits(ctx context.Context, tgt *target, replace bool) error {
+	var local bool
+	var version string
+	if err := m.tx.QueryRowContext(ctx, "SELECT @@local_infile, VERSION()").Scan(&local, &version); err != nil {
+		return m.refusal(err)
+	}
+	if lookalike.MatchString(version) {
+		return unloaded("the server is neither MySQL nor MariaDB")
+	}
+	if !local {
+		return unloaded("the server has local_infile=OFF")
+	}
+	lock := "SELECT 1 FROM " + mysqlDialect{}.quote(tgt.name) + " LIMIT 0 FOR UPDATE"
+	if _, err := m.tx.ExecContext(ctx, lock); err != nil {
+		return m.refusal(err)
+	}
+	const its = " table_schema=DATABASE() AND table_name=?"
+	var innodb, triggers, oneKey bool
+	var database string
+	err := m.tx.QueryRowContext(ctx, "SELECT DATABASE(), "+
+		"EXISTS (SELECT 1 FROM information_schema.tables WHERE table_type='BASE TABLE' AND engine='InnoDB' AND"+its+"), "+
+		"EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema=DATABASE() AND event_object_table=?), "+
+		"(SELECT COUNT(DISTINCT index_name)=1 AND COUNT(sub_part)=0 FROM information_schema.statistics "+
+		"WHERE non_unique=0 AND"+its+")", tgt.name, tgt.name, tgt.name).Scan(&database, &innodb, &triggers, &oneKey)
+	switch {
+	case err != nil:
+		return m.refusal(err)
+	case !innodb:
+		return unloaded("the table is not a plain InnoDB table")
+	case triggers:
+		return unloaded("the table has triggers")
+	case replace && !oneKey:
+		return unloaded("the table has a second unique index")
+	}
+	if err := m.seesTriggers(ctx, database, tgt.name); err != nil {
+		return err
+	}
+	return m.sameColumns(ctx, tgt)
+}
+
+// lookalike matches the versions of other servers that speak MySQL's protocol. Some commit within LOAD DATA.
+var lookalike = regexp.MustCompile(`(?i)tidb|oceanbase|vitess|planetscale|matrixone|tddl|doris|starrocks`)
+
+// grant matches a line of SHOW GRANTS with the privilege to see triggers, and finds its object.
+var grant = regexp.MustCompile(`^GRANT (?:[A-Z_ ]+, ?)*(?:ALL PRIVILEGES|TRIGGER)(?:, ?[A-Z_ ]+)* ON (.+?) TO `)
+
+// seesTriggers returns an unloaded if the table may have triggers that the server hides from the user.
+func (m *mysqlTransaction) seesTriggers(ctx context.Context, database, table string) error {
+	lines, err := m.texts(ctx, "SHOW GRANTS")
+	if err != nil {
+		return err
+	}
+	q := mysqlDialect{}.quote
+	objects := []string{"*.*", q(database) + ".*", strings.ReplaceAll(q(database), "_", `\_`) + ".*"}
+	objects = append(objects, q(database)+"."+q(table))
+	granted := slices.ContainsFunc(lines, func(line string) bool {
+		found := grant.FindStringSubmatch(line)
+		return found != nil && slices.Contains(objects, found[1])
+	})
+	if !granted || slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "REVOKE ") }) {
+		return unloaded("the user lacks the privilege TRIGGER, and so can't see whether the table has triggers")
+	}
+	return nil
+}
+
+// sameColumns returns an unloaded if the columns are not those that the sink knows: REPLACE would reset a new one.
+func (m *mysqlTransaction) sameColumns(ctx context.Context, tgt *target) error {
+	now, err := m.texts(ctx, "SELECT CONCAT(column_name, ' ', column_type) FROM information_schema.columns "+
+		"WHERE table_schema=DATABASE() AND table_name=?", tgt.name)
+	if err != nil {
+		return err
+	}
+	known := make([]string, len(tgt.read))
+	for i := range tgt.read {
+		known[i] = tgt.read[i].name + " " + tgt.read[i].text
+	}
+	slices.Sort(now)
+	if slices.Sort(known); !slices.Equal(now, known) {
+		return unloaded("the table's columns have changed")
+	}
+	return nil
+}
+
+// texts returns the one column of a query's result.
+func (m *mysqlTransaction) texts(ctx context.Context, query string, args ...any) ([]string, error) {
+	rows, err := m.tx.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, m.refusal(err)
+	}
+	defer rows.Close()
+	var out []string
+	for rows.Next() {
+		var text string
+		if err := rows.Scan(&text); err != nil {
+			return nil, err
+		}
+		out = append(out, text)
+	}
+	return out, rows.Err()
+}
+
+// refusal turns a server's refusal to answer a check into an unloaded. Errors that may have ended the transaction stay.
+func (m *mysqlTransaction) refusal(err error) error {
+	if errors.Is(err, sql.ErrNoRows) {
+		return unloaded("the server is neither MySQL nor MariaDB")
+	}
+	if me, ok := errors.AsType[*mysql.MySQLError](err); ok && m.db.judge(err) == lasting {
+		return unloaded(fmt.Sprintf("the server answers a check with error %d: %s", me.Number, me.Message))
+	}
+	return err
+}
