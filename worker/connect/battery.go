@@ -329,7 +329,8 @@ func (x *bench) read(ctx context.Context) error {
 // after starts a task behind the transaction at, and compares what it reads with what came there before.
 func (x *bench) after(ctx context.Context, at int) error {
 	if len(x.seen) < at+2 {
-		return skipped(fmt.Sprintf("the source returned only %d transactions", len(x.seen)))
+		return skipped(fmt.Sprintf("it needs %d transactions, but the source returned %d: provide more data",
+			at+2, len(x.seen)))
 	}
 	task, err := x.source(ctx, x.seen[at].offsets)
 	if err != nil {
