@@ -246,13 +246,22 @@ func (l *loop) run(ctx context.Context) error {
 			at += n
 		}
 		l.settled(in)
-		if time.Since(l.last) >= commitEvery || l.Gate.Paused() {
+		if time.Since(l.last) >= l.commitAfter(in) || l.Gate.Paused() {
 			if err := l.commit(ctx); err != nil {
 				return err
 			}
 		}
 		l.Gate.Done(1)
 	}
+}
+
+// commitAfter is how old the group's offsets may be after an input. A target with offsets of its own does not depend
+// on them, so it waits for the broker less often while it catches up.
+func (l *loop) commitAfter(in *input) time.Duration {
+	if l.own != nil && (in.more > 0 || runner.Lag(in.passed) > 0) {
+		return time.Second
+	}
+	return commitEvery
 }
 
 // endWithin is how long a task may take to finish what it does when its input has changed; then it is cut off, as at any other end.
