@@ -26,7 +26,8 @@ func (e *env) database(ctx context.Context, kind string) (server, error) {
 	}
 	args := []string{kind, "up", "--instance", instance}
 	if kind != postgres {
-		args = append(args, "--opt", "innodb_buffer_pool_size=1G", "--opt", "net_write_timeout=3600") // a busy machine reads slowly
+		args = append(args, "--opt", "innodb_buffer_pool_size=1G",
+			"--opt", "net_write_timeout=3600") // a busy machine reads slowly
 	}
 	out, err := e.servers(ctx, args...)
 	if err != nil {

@@ -247,27 +247,32 @@ func (k *sinkUnderTest) load(
 		err = t.db.QueryRowContext(ctx, fmt.Sprintf(query, t.table, ids[from], ids[to], condition)).Scan(&n)
 		return n, err
 	}
-	await := func(row int) error {
+	// Each look takes processor time that the loader does not lose. So looks are frequent only near the clock's ends.
+	await := func(row int, every time.Duration) error {
 		for polls := 1; ; polls++ {
 			if n, err := count(row, row); err != nil || n == 1 {
 				return err
 			}
-			if polls%500 == 0 {
+			if polls%100 == 0 {
 				if err := s.failure(ctx, name); err != nil {
 					return err
 				}
 			}
-			time.Sleep(5 * time.Millisecond)
+			time.Sleep(every)
 		}
 	}
+	const often, seldom = 5 * time.Millisecond, 50 * time.Millisecond
 	fifth, last := len(ids)/5, len(ids)-1
-	if err := await(fifth); err != nil {
+	if err := await(fifth, often); err != nil {
 		return 0, err
 	}
 	began := time.Now()
 	ahead, err := count(fifth, 2*fifth) // the rest of that row's batch
 	if err == nil {
-		err = await(last)
+		err = await(last-len(ids)/10, seldom)
+	}
+	if err == nil {
+		err = await(last, often)
 	}
 	took := time.Since(began)
 	if err != nil {
