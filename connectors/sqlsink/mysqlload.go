@@ -57,12 +57,15 @@ func (t *task) load(ctx context.Context, tx transaction, tgt *target, list []cha
 		if again = &tgt.loading.replace; do == doInsert || !again.due() {
 			return 0, nil
 		}
-		// REPLACE would delete the rows that refer to a parent's, if only until the sink undoes it.
-		if err := t.look(ctx); err != nil || t.parents[strings.ToLower(tgt.name)] {
+		if err := t.look(ctx); err != nil {
 			return 0, err
 		}
 	}
-	n, err := m.load(ctx, tgt, list, replace)
+	// REPLACE would delete the rows that refer to a parent's, if only until the sink undoes it.
+	n, err := 0, error(unloaded("a foreign key refers to the table"))
+	if !replace || !t.parents[strings.ToLower(tgt.name)] {
+		n, err = m.load(ctx, tgt, list, replace)
+	}
 	if err == nil {
 		*again = guess{}
 		return n, nil

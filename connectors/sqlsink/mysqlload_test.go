@@ -1,10 +1,13 @@
 package sqlsink
 
 import (
+	"database/sql"
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
@@ -104,7 +107,8 @@ func TestLoadEqualsInsert(t *testing.T) {
 	})
 }
 
-// LOAD DATA LOCAL cuts or skips invalid rows with a warning (pingcap/tidb 26054, ubccr/xdmod 402). The sink blames them.
+// LOAD DATA LOCAL cuts or skips invalid rows with a warning (pingcap/tidb 26054, ubccr/xdmod 402).
+// The sink blames them.
 func TestLoadHidesNoInvalidRow(t *testing.T) {
 	mysqlServers(t, func(t *testing.T, s server) {
 		s.exec(t, "CREATE TABLE known (v varchar(20) PRIMARY KEY)", "INSERT INTO known VALUES ('1')")
@@ -215,7 +219,47 @@ func TestLoadNeedsRights(t *testing.T) {
 		s.exec(t, c.statement)
 		loads(t, s.sink(t, 1), c.reason, many(record.OpCreate, i*loadLeast, "a"))
 	}
-	if n := s.value(t, "SELECT COUNT(*) FROM orders"); n != fmt.Sprint(3*loadLeast) {
-		t.Errorf("%s rows", n)
+	// A server that refuses the statement, as ProxySQL does (sysown/proxysql 833): REPLACE needs DELETE.
+	s.exec(t, "SET GLOBAL local_infile=1", "REVOKE DELETE"+strings.Replace(on, " TO ", " FROM ", 1))
+	loads(t, s.sink(t, 1), "error 1142", many(record.OpUpdate, 0, "b"))
+	if got := s.value(t, "SELECT CONCAT(COUNT(*), ' ', SUM(v LIKE 'b%')) FROM orders"); got != "1500 500" {
+		t.Errorf("rows, and changed ones: %s", got)
 	}
+}
+
+// A deadlock in LOAD DATA ends the whole transaction. INSERT must not go on without the offsets and earlier rows.
+func TestLoadDeadlock(t *testing.T) {
+	mysqlServers(t, func(t *testing.T, s server) {
+		k := s.sink(t, 1)
+		loads(t, k, "", append(many(record.OpCreate, 0, "a"), many(record.OpCreate, 500, "a")...))
+		other, err := s.db.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = other.Rollback() }()
+		update := func(where string) {
+			if _, err := other.ExecContext(t.Context(), "UPDATE orders SET v='other' WHERE "+where); err != nil {
+				t.Fatal(err)
+			}
+		}
+		update("id >= 10") // the server rolls back the transaction with fewer changes
+		done := make(chan error, 1)
+		go func() { done <- put(t, k, many(record.OpUpdate, 0, "b")...) }()
+		dirty, err := s.db.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadUncommitted})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = dirty.Rollback() }()
+		testkit.Eventually(t, time.Minute, "the sink has written its first rows", func() error {
+			return dirty.QueryRowContext(t.Context(), "SELECT id FROM orders WHERE id=9 AND v='b9'").Scan(new(int))
+		})
+		update("id = 0")
+		if err := errors.Join(other.Commit(), <-done); err != nil {
+			t.Fatal(err)
+		}
+		got := s.value(t, "SELECT CONCAT(SUM(v LIKE 'b%'), ' ', (SELECT next_offset FROM millrace_offsets)) FROM orders")
+		if got != "500 500" || k.tables["orders"].loading.replace.step == 0 {
+			t.Errorf("changed rows and offset: %s; %+v", got, k.tables["orders"].loading)
+		}
+	})
 }

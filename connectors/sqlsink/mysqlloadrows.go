@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"bytes"
 	"encoding/hex"
 	"fmt"
 	"io"
@@ -8,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // loadForm is how LOAD DATA reads the values of a column.
@@ -108,20 +111,18 @@ func (r *loadRows) Read(p []byte) (int, error) {
 // appendRow returns nil if the row has no text. A large row has none, since LOAD DATA ignores max_allowed_packet.
 func (r *loadRows) appendRow(dst []byte, c *change) []byte {
 	from := len(dst)
-	for i, f := range c.shape.fields {
+	for i := range c.shape.fields {
+		f := &c.shape.fields[i]
+		d := &c.row[f.at]
 		if i == len(r.forms) {
 			r.forms = append(r.forms, formOf(f.to))
 		}
-		if len(dst)-from+len(c.row[f.at].B) > aheadBytes {
+		if len(dst)-from+len(d.B) > aheadBytes {
 			return nil
 		}
-		value, err := mysqlArgument(f, c.row[f.at])
-		if err != nil {
-			return nil
-		}
-		if value == nil {
-			dst = append(dst, `\N`...)
-		} else if dst = appendLoaded(dst, r.forms[i], f.to, value); dst == nil {
+		if longer := appendCommon(dst, f, d); longer != nil {
+			dst = longer
+		} else if dst = appendLoaded(dst, r.forms[i], f, d); dst == nil {
 			return nil
 		}
 		dst = append(dst, '\t')
@@ -130,16 +131,41 @@ func (r *loadRows) appendRow(dst []byte, c *change) []byte {
 	return dst
 }
 
-// appendLoaded writes a result of mysqlArgument with the meaning that it has in INSERT; nil: it can't.
-func appendLoaded(dst []byte, form loadForm, to *column, value any) []byte {
+// appendCommon is appendLoaded without allocations, for the values that most tables have; nil: it is another one.
+func appendCommon(dst []byte, f *field, d *record.Datum) []byte {
+	instant := f.from.Family == record.FamilyTimestamp || f.from.Family == record.FamilyInstant
+	switch {
+	case d.Kind == record.KindInt && !instant && f.to.kind == "whole":
+		return strconv.AppendInt(dst, d.Int(), 10)
+	case d.Kind == record.KindUint && f.to.kind == "whole":
+		return strconv.AppendUint(dst, d.Uint(), 10)
+	case d.Kind == record.KindInt && instant && f.to.times == moments && d.Int() > 0 && d.Int() != record.InfinityMax:
+		return bytes.TrimSuffix(appendInstant(dst, d.Int()), []byte("+00"))
+	case d.Kind != record.KindText:
+	case f.to.times == moments && plainMoment(d.B), f.to.kind == "text", f.to.typ.Base == "json":
+		if utf8.Valid(d.B) {
+			return appendLoadedText(dst, d.B)
+		}
+	}
+	return nil
+}
+
+// appendLoaded writes a value with the meaning that it has in INSERT; nil: it can't.
+func appendLoaded(dst []byte, form loadForm, f *field, d *record.Datum) []byte {
+	value, err := mysqlArgument(*f, *d)
+	if err != nil {
+		return nil
+	}
 	switch v := value.(type) {
+	case nil:
+		return append(dst, `\N`...)
 	case int, int64, uint64:
 		if form != loadInteger && form != loadFloat && form != loadBits {
 			return nil
 		}
 		from := len(dst)
 		dst = appendLiteral(dst, v)
-		if to.typ.Base == "year" && len(dst)-from != 4 { // the number 0 is the year 0000, and the text is 2000
+		if f.to.typ.Base == "year" && len(dst)-from != 4 { // the number 0 is the year 0000, and the text is 2000
 			return nil
 		}
 		return dst
@@ -162,7 +188,7 @@ func appendLoaded(dst []byte, form loadForm, to *column, value any) []byte {
 	return nil
 }
 
-func appendLoadedText(dst []byte, text string) []byte {
+func appendLoadedText[T string | []byte](dst []byte, text T) []byte {
 	from := 0
 	for i := range len(text) {
 		if c := text[i]; c == '\\' || c == '\t' || c == '\n' {

@@ -153,7 +153,7 @@ func (t *task) takeRow(ctx context.Context, p *pending, c *record.ChangeEvent, i
 	}
 	key := keyOf(s.keys, c.After)
 	moved := false
-	if c.Op == record.OpUpdate && c.Before != nil {
+	if c.Op == record.OpUpdate && c.Before != nil && !sameKey(s.keys, c.Before, c.After) {
 		// A changed key that came as one update: the old row goes.
 		if old := keyOf(s.keys, c.Before); old != key {
 			moved = true
@@ -234,6 +234,11 @@ func (p *pending) put(key string, c change) {
 	p.deletes, p.writes = p.deletes || c.row == nil, p.writes || c.row != nil
 	p.last[key] = len(p.changes)
 	p.changes = append(p.changes, c)
+}
+
+// sameKey is a quick test of whether two rows have one key. False says nothing: keyOf decides.
+func sameKey(keys []field, a, b record.Row) bool {
+	return !slices.ContainsFunc(keys, func(f field) bool { return !a[f.at].Equal(b[f.at]) })
 }
 
 // keyOf makes a row's key comparable. The kind of a value does not count, for the key of a tombstone may have another
