@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -107,6 +108,92 @@ func TestLoadEqualsInsert(t *testing.T) {
 	})
 }
 
+// In tables of users, a column's type and default may differ from the source's. LOAD DATA gives INSERT's result there
+// too: the same value, or the same error.
+func TestLoadIntoOtherTypes(t *testing.T) {
+	type value struct {
+		from string
+		is   record.Datum
+	}
+	values := []value{
+		{"int", record.Null()}, {"int", record.Int(0)}, {"int", record.Int(2)}, {"int", record.Int(20240229)},
+		{"double", record.Float64(2.5)}, {"double", record.Float64(1e21)}, {"float", record.Float32(0.1)},
+		{"text", text("")}, {"text", text("2")}, {"text", text("1e1")}, {"text", text("a  ")},
+		{"text", text("2024-02-29 10:11:12.9")}, {"blob", record.Bytes([]byte("2"))},
+		{"timestamp(6)", record.Int(1709201472999999)},
+	}
+	definitions := []string{
+		"int DEFAULT 7", "decimal(9,1)", "float", "bit(8)", "year", "char(2)", "varchar(30) DEFAULT 'x'", "binary(3)",
+		"enum('2','a')", "set('a','2')", "json", "date", "time", "datetime",
+		"timestamp NULL DEFAULT '2001-01-01' ON UPDATE CURRENT_TIMESTAMP",
+		"varchar(30), g varchar(31) AS (CONCAT(v, 'g')) STORED",
+	}
+	mysqlServers(t, func(t *testing.T, s server) {
+		for i, definition := range definitions {
+			by := map[string]*task{}
+			for _, on := range []string{"true", "false"} {
+				name := fmt.Sprint("t", i, on)
+				s.exec(t, "CREATE TABLE "+name+" (id int PRIMARY KEY, v "+definition+")")
+				by[name] = s.sink(t, 1, LoadData, on, TableFormat, name, OffsetsTable, name+"_at", Evolution, "none")
+			}
+			for _, v := range values {
+				table := &record.Table{Database: "d", Name: "t", Key: []int{0}}
+				table.Columns = []record.Column{col("id", "int"), col("v", v.from)}
+				var events []*record.ChangeEvent
+				for id := range loadLeast {
+					row := record.Row{record.Int(int64(id)), record.Null()}
+					events = append(events, &record.ChangeEvent{Table: table, Op: record.OpUpdate, After: row})
+				}
+				events[0].After[1] = v.is
+				results := map[string]bool{}
+				for name, k := range by {
+					if tgt := k.tables[name]; tgt != nil {
+						tgt.loading = loading{}
+					}
+					failed := put(t, k, events...) != nil
+					const stored = "SELECT GROUP_CONCAT(id, '=', HEX(CAST(v AS BINARY))) FROM "
+					results[fmt.Sprint(failed, " ", s.value(t, stored+name))] = true
+				}
+				if len(results) != 1 {
+					t.Errorf("%s %v into %s: %v", v.from, v.is, definition, results)
+				}
+			}
+			for _, k := range by {
+				_ = k.Close()
+			}
+		}
+	})
+}
+
+// Tasks that replace rows of one table with AUTO_INCREMENT wait for each other (pingcap/tiflow 3589), and all finish.
+func TestLoadByTwoTasks(t *testing.T) {
+	mysqlServers(t, func(t *testing.T, s server) {
+		s.exec(t, "CREATE TABLE orders (id int PRIMARY KEY AUTO_INCREMENT, v varchar(20))")
+		var both sync.WaitGroup
+		for n := range 2 {
+			k := s.sink(t, 1, OffsetsTable, fmt.Sprint("offsets", n))
+			both.Go(func() {
+				for round := range 10 {
+					events := many(record.OpUpdate, 0, "")
+					for i, e := range events { // half of them are new, and between those of the other task
+						e.After = record.Row{record.Int(int64(2*(i+round*loadLeast/2) + n)), text(fmt.Sprint(round))}
+						e.Before = nil
+					}
+					if err := put(t, k, events...); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		both.Wait()
+		const want = "5500 5500"
+		got := s.value(t, "SELECT CONCAT(COUNT(*), ' ', SUM(v = LEAST(id DIV 500, 9))) FROM orders")
+		if got != want {
+			t.Errorf("rows, and those of the last round that wrote them: %s, want %s", got, want)
+		}
+	})
+}
+
 // LOAD DATA LOCAL cuts or skips invalid rows with a warning (pingcap/tidb 26054, ubccr/xdmod 402).
 // The sink blames them.
 func TestLoadHidesNoInvalidRow(t *testing.T) {
@@ -185,7 +272,7 @@ func TestLoadKeepsWhatReplaceWouldLose(t *testing.T) {
 	})
 }
 
-// Rows that come again are replaced. A large row, and those after it, go by INSERT.
+// Rows that come again are replaced. A large row, and those after it, go by INSERT, even if LOAD DATA gets no row.
 func TestLoadThenInsert(t *testing.T) {
 	mysqlServers(t, func(t *testing.T, s server) {
 		s.exec(t, "CREATE TABLE orders (id int PRIMARY KEY, v longtext)")
@@ -195,6 +282,7 @@ func TestLoadThenInsert(t *testing.T) {
 		large := many(record.OpCreate, 750, "b")
 		large[300].After[1] = text("b" + strings.Repeat("x", aheadBytes))
 		loads(t, k, "too large", large)
+		loads(t, k, "too large", append(large[300:], many(record.OpUpdate, 250, "b")...)) // go-sql-driver/mysql 539
 		if got := s.value(t, "SELECT CONCAT(COUNT(*), ' ', SUM(v LIKE 'b%')) FROM orders"); got != "1250 1000" {
 			t.Errorf("rows, and those of the later batches: %s", got)
 		}
