@@ -116,10 +116,19 @@ func TestLoadIntoOtherTypes(t *testing.T) {
 		is   record.Datum
 	}
 	values := []value{
-		{"int", record.Null()}, {"int", record.Int(0)}, {"int", record.Int(2)}, {"int", record.Int(20240229)},
-		{"double", record.Float64(2.5)}, {"double", record.Float64(1e21)}, {"float", record.Float32(0.1)},
-		{"text", text("")}, {"text", text("2")}, {"text", text("1e1")}, {"text", text("a  ")},
-		{"text", text("2024-02-29 10:11:12.9")}, {"blob", record.Bytes([]byte("2"))},
+		{"int", record.Null()},
+		{"int", record.Int(0)},
+		{"int", record.Int(2)},
+		{"int", record.Int(20240229)},
+		{"double", record.Float64(2.5)},
+		{"double", record.Float64(1e21)},
+		{"float", record.Float32(0.1)},
+		{"text", text("")},
+		{"text", text("2")},
+		{"text", text("1e1")},
+		{"text", text("a  ")},
+		{"text", text("2024-02-29 10:11:12.9")},
+		{"blob", record.Bytes([]byte("2"))},
 		{"timestamp(6)", record.Int(1709201472999999)},
 	}
 	definitions := []string{

@@ -81,14 +81,15 @@ func (m *mysqlTransaction) seesTriggers(ctx context.Context, database, table str
 
 // sameColumns returns an unloaded if the columns are not those that the sink knows: REPLACE would reset a new one.
 func (m *mysqlTransaction) sameColumns(ctx context.Context, tgt *target) error {
-	now, err := m.texts(ctx, "SELECT CONCAT(column_name, ' ', column_type) FROM information_schema.columns "+
-		"WHERE table_schema=DATABASE() AND table_name=?", tgt.name)
+	now, err := m.texts(ctx, "SELECT CONCAT_WS(' ', column_name, column_type, IF(is_nullable='NO', 'true', 'false')) "+
+		"FROM information_schema.columns WHERE table_schema=DATABASE() AND table_name=?", tgt.name)
 	if err != nil {
 		return err
 	}
 	known := make([]string, len(tgt.read))
 	for i := range tgt.read {
-		known[i] = tgt.read[i].name + " " + tgt.read[i].text
+		c := &tgt.read[i]
+		known[i] = fmt.Sprint(c.name, " ", c.text, " ", notNull(c))
 	}
 	slices.Sort(now)
 	if slices.Sort(known); !slices.Equal(now, known) {

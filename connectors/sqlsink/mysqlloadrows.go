@@ -48,6 +48,8 @@ func formOf(c *column) loadForm {
 	return notLoaded
 }
 
+func notNull(c *column) bool { return strings.Contains(c.attributes, " NOT NULL") }
+
 // loadColumns returns the end of a LOAD DATA for rows of a shape, or an unloaded.
 func loadColumns(tgt *target, s *shape) (string, error) {
 	for i := range tgt.read {
@@ -158,7 +160,10 @@ func appendLoaded(dst []byte, form loadForm, f *field, d *record.Datum) []byte {
 	}
 	switch v := value.(type) {
 	case nil:
-		return append(dst, `\N`...)
+		// After LOAD DATA has failed at a NULL, MySQL 8.0 takes the column's values in later statements for NULL too.
+		if !notNull(f.to) {
+			return append(dst, `\N`...)
+		}
 	case int, int64, uint64:
 		if form != loadInteger && form != loadFloat && form != loadBits {
 			return nil
