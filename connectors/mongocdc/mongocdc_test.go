@@ -34,7 +34,7 @@ func each(t *testing.T, f func(t *testing.T, mode string)) {
 
 func config(srv testkit.Mongo, db, mode string, extra ...string) map[string]string {
 	c := map[string]string{
-		keyURI: srv.URL, keyPrefix: "t", keyDBInclude: db, keyCapture: mode, keyAwait: "50", keySelection: "5000",
+		keyURI: srv.URL, keyPrefix: "t", keyDBInclude: db, keyCapture: mode, keyAwait: "50",
 	}
 	for i := 0; i < len(extra); i += 2 {
 		c[extra[i]] = extra[i+1]

@@ -292,7 +292,7 @@ func TestElection(t *testing.T) {
 	each(t, func(t *testing.T, mode string) {
 		db := srv.Database(t)
 		a, admin := db.Collection("a"), db.Client().Database("admin")
-		task := open(t, config(srv, db.Name(), mode, keySnapshotMode, "no_data", keySelection, "30000"), nil)
+		task := open(t, config(srv, db.Name(), mode, keySnapshotMode, "no_data"), nil)
 		for i := range 2 {
 			insert(t.Context(), t, a, i)
 			if got, _ := take(t, task, 1); len(got) != 1 || got[0].Key != fmt.Sprintf("int %d", i) {
