@@ -676,10 +676,12 @@ func (s Source) testBackPressure(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.at("opened")
-		grown := 0
-		for range 6 {
-			time.Sleep(100 * time.Millisecond) // it reads what it will
-			grown = max(grown, heap()-before)
+		time.Sleep(600 * time.Millisecond) // it reads what it will
+		// A task that still works makes garbage during a collection, which counts too. What it holds does not go away.
+		grown := heap() - before
+		for until := time.Now().Add(5 * time.Second); grown > most && time.Now().Before(until); {
+			time.Sleep(100 * time.Millisecond)
+			grown = heap() - before
 		}
 		if grown > most {
 			t.Errorf("nobody polls, and the task holds %d MB of %d", grown>>20, size*rows>>20)
