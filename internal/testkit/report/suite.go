@@ -147,7 +147,7 @@ func (s *suite) end(p *pkg) {
 }
 
 // reason is a line that says why a test failed or was skipped, among the logs of its nodes.
-var reason = regexp.MustCompile(`^\s*[a-z0-9_]+_test\.go:[0-9]+: |^panic: |WARNING: DATA RACE`)
+var reason = regexp.MustCompile(`^\s*[a-z0-9_]+\.go:[0-9]+: |^panic: |WARNING: DATA RACE`)
 
 func reasons(output []string) string {
 	var out []string
