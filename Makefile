@@ -105,7 +105,8 @@ test-go: ## Go tests, and a list of the slowest; PKG=./connectors/sqlsink RUN=Sn
 	RACED='$(RACED)' RUN='$(RUN)' TIMEOUT=$(TIMEOUT) FIRST='$(if $(WITH),$(MAKE) --no-print-directory -k -j 2 $(WITH))' \
 	  internal/testkit/lanes $(PKG) | $(CACHE)/report -times $(TIMES)
 
-# Go's cache of results knows nothing of the programs and servers that a test starts: hence -count 1, also for the operator.
+# Go's cache of results knows nothing of the programs and servers that a test starts.
+# Hence -count 1, also for the operator.
 .PHONY: test-iceberg
 test-iceberg: ## tests of the connector for Iceberg, which is a module of its own
 	cd connectors/iceberg && AWS_EC2_METADATA_DISABLED=true go test -vet=off -count 1 ./...
