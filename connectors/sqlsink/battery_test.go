@@ -41,6 +41,7 @@ func TestBattery(t *testing.T) {
 					{Key: URL, Config: map[string]string{URL: "oracle://db/x"}, Says: "mysql, mariadb or postgres"},
 					{Key: InsertMode, Config: map[string]string{InsertMode: "merge"}, Says: "upsert"},
 					{Key: AutoEvolve, Config: map[string]string{Evolution: "evolve", AutoEvolve: "true"}, Says: "remove one"},
+					{Key: ConnectionsMax, Config: map[string]string{ConnectionsMax: "2", InsertMode: "insert"}, Says: "upsert"},
 					{Key: SSLKey, Config: map[string]string{SSLCert: "/x"}, Says: "must be set together"},
 					{Key: URL, Config: map[string]string{Password: "wrong-secret"}, Login: true, Says: "refuses the login"},
 				},

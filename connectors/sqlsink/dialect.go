@@ -52,12 +52,16 @@ type database interface {
 	unique(ctx context.Context, table string, columns []string) (bool, error)
 	// parents returns the tables whose deletes the server carries on to rows that refer to theirs, as ON DELETE CASCADE has it.
 	parents(ctx context.Context) ([]string, error)
+	// ties returns what makes the changes of one row of a table matter to other rows, such as a trigger; empty: nothing.
+	ties(ctx context.Context, table string) (string, error)
 	// define runs a statement that changes tables, in a transaction of its own. That somebody else was faster is no error.
 	define(ctx context.Context, statement string) error
 	// claim takes a partition's offset over for an epoch, unless a later one has it, and returns both as they are then. An offset that was
 	// stored under an epoch below void counts no more: -1.
 	claim(ctx context.Context, o claim) (next int64, epoch uint64, err error)
 	begin(ctx context.Context) (transaction, error)
+	// beginSlice begins a transaction that runs beside others of the task, and sees what they commit meanwhile.
+	beginSlice(ctx context.Context) (transaction, error)
 	judge(err error) verdict
 	// clash reports a row that was refused because of another one.
 	clash(err error) bool

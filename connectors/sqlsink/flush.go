@@ -29,6 +29,15 @@ func (t *task) Flush(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(cuts) == 0 {
+		all, err := t.writeSlices(ctx)
+		if all {
+			t.flushed()
+		}
+		if all || err != nil {
+			return err
+		}
+	}
 	together, inOrder := len(t.batch), !t.mixes()
 	for n := 1; ; n++ {
 		err := t.flush(ctx, together, cuts)
@@ -36,8 +45,7 @@ func (t *task) Flush(ctx context.Context) error {
 			return t.whose(ctx, tp.TopicPartition)
 		}
 		if err == nil {
-			maps.Copy(t.known, t.offsets)
-			t.report()
+			t.flushed()
 			return nil
 		}
 		if !inOrder && together > 1 && t.clashes(err) {
@@ -78,8 +86,9 @@ func (t *task) whose(ctx context.Context, tp connectors.TopicPartition) error {
 	return cmp.Or(t.lost(tp, next), connectors.Restart(notMine{tp}))
 }
 
-// report shows in status what the config had passed over.
-func (t *task) report() {
+// flushed notes the committed offsets, and shows in status what the config had passed over.
+func (t *task) flushed() {
+	maps.Copy(t.known, t.offsets)
 	now := [2]int64{t.valuesLeft, t.rowsGone}
 	if t.tc.Report != nil && now != t.reported {
 		t.reported = now
@@ -99,17 +108,8 @@ func (t *task) flush(ctx context.Context, together int, cuts []int) error {
 	defer tx.rollback()
 	gone := t.rowsGone
 	// The offsets' rows first: their locks keep two owners apart, and a fenced one writes nothing.
-	tps := slices.SortedFunc(maps.Keys(t.offsets), func(a, b connectors.TopicPartition) int {
-		return strings.Compare(fmt.Sprintf("%s-%08d", a.Topic, a.Partition), fmt.Sprintf("%s-%08d", b.Topic, b.Partition))
-	})
-	for _, tp := range tps {
-		mine, err := tx.store(ctx, t.claim(tp, 0), t.offsets[tp])
-		if err != nil {
-			return t.failure("store offsets", err)
-		}
-		if !mine {
-			return notMine{tp}
-		}
+	if err := t.store(ctx, tx); err != nil {
+		return err
 	}
 	var guilty []error
 	var refusing []*target
@@ -155,13 +155,30 @@ func (t *task) flush(ctx context.Context, together int, cuts []int) error {
 	return nil
 }
 
+// store writes the offsets, in an order that all tasks share.
+func (t *task) store(ctx context.Context, tx transaction) error {
+	tps := slices.SortedFunc(maps.Keys(t.offsets), func(a, b connectors.TopicPartition) int {
+		return strings.Compare(fmt.Sprintf("%s-%08d", a.Topic, a.Partition), fmt.Sprintf("%s-%08d", b.Topic, b.Partition))
+	})
+	for _, tp := range tps {
+		mine, err := tx.store(ctx, t.claim(tp, 0), t.offsets[tp])
+		if err != nil {
+			return t.failure("store offsets", err)
+		}
+		if !mine {
+			return notMine{tp}
+		}
+	}
+	return nil
+}
+
 // retake has only the changes of some records pending.
 func (t *task) retake(ctx context.Context, from, to int) error {
 	t.forget()
 	defer func(n int64) { t.valuesLeft = n }(t.valuesLeft) // they are counted
 	for i := from; i < to; i++ {
 		r := &t.batch[i]
-		if r.Offset < t.behind[connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}] {
+		if r.Offset < t.behind[partitionOf(r)] {
 			continue
 		}
 		if err := t.take(ctx, r, i); err != nil {
@@ -222,7 +239,7 @@ func (p *pending) split(mode action) (deletes, rows []change) {
 	rows = make([]change, 0, len(p.last))
 	for _, c := range p.changes {
 		switch {
-		case c.shape == nil: // replaced
+		case c.until > 0: // replaced
 		case c.row == nil:
 			deletes = append(deletes, c)
 		default:

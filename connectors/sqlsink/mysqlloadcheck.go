@@ -16,12 +16,8 @@ import (
 // whose lock keeps the table as it is.
 func (m *mysqlTransaction) suits(ctx context.Context, tgt *target, replace bool) error {
 	var local bool
-	var version string
-	if err := m.tx.QueryRowContext(ctx, "SELECT @@local_infile, VERSION()").Scan(&local, &version); err != nil {
+	if err := m.tx.QueryRowContext(ctx, "SELECT @@local_infile").Scan(&local); err != nil {
 		return m.refusal(err)
-	}
-	if lookalike.MatchString(version) {
-		return unloaded("the server is neither MySQL nor MariaDB")
 	}
 	if !local {
 		return unloaded("the server has local_infile=OFF")
@@ -30,28 +26,36 @@ func (m *mysqlTransaction) suits(ctx context.Context, tgt *target, replace bool)
 	if _, err := m.tx.ExecContext(ctx, lock); err != nil {
 		return m.refusal(err)
 	}
+	if err := m.plain(ctx, tgt.name, replace); err != nil {
+		return err
+	}
+	return m.sameColumns(ctx, tgt)
+}
+
+// plain returns an unloaded unless the table is InnoDB's and has no triggers, and with needsOneKey no second unique
+// index either.
+func (m *mysqlTransaction) plain(ctx context.Context, table string, needsOneKey bool) error {
 	const its = " table_schema=DATABASE() AND table_name=?"
 	var innodb, triggers, oneKey bool
-	var database string
-	err := m.tx.QueryRowContext(ctx, "SELECT DATABASE(), "+
+	var version, database string
+	err := m.tx.QueryRowContext(ctx, "SELECT VERSION(), DATABASE(), "+
 		"EXISTS (SELECT 1 FROM information_schema.tables WHERE table_type='BASE TABLE' AND engine='InnoDB' AND"+its+"), "+
 		"EXISTS (SELECT 1 FROM information_schema.triggers WHERE event_object_schema=DATABASE() AND event_object_table=?), "+
 		"(SELECT COUNT(DISTINCT index_name)=1 AND COUNT(sub_part)=0 FROM information_schema.statistics "+
-		"WHERE non_unique=0 AND"+its+")", tgt.name, tgt.name, tgt.name).Scan(&database, &innodb, &triggers, &oneKey)
+		"WHERE non_unique=0 AND"+its+")", table, table, table).Scan(&version, &database, &innodb, &triggers, &oneKey)
 	switch {
 	case err != nil:
 		return m.refusal(err)
+	case lookalike.MatchString(version):
+		return unloaded("the server is neither MySQL nor MariaDB")
 	case !innodb:
 		return unloaded("the table is not a plain InnoDB table")
 	case triggers:
 		return unloaded("the table has triggers")
-	case replace && !oneKey:
+	case needsOneKey && !oneKey:
 		return unloaded("the table has a second unique index")
 	}
-	if err := m.seesTriggers(ctx, database, tgt.name); err != nil {
-		return err
-	}
-	return m.sameColumns(ctx, tgt)
+	return m.seesTriggers(ctx, database, table)
 }
 
 // lookalike matches the versions of other servers that speak MySQL's protocol. Some commit within LOAD DATA.

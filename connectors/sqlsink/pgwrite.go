@@ -77,15 +77,15 @@ func (t *pgTransaction) kept(ctx context.Context, statement string) error {
 
 // apply implements transaction.
 func (t *pgTransaction) apply(ctx context.Context, do action, tgt *target, s *shape, list []change) (int64, error) {
-	table, w := pgDialect{}.quote(tgt.name), work{s, list, do == doDelete}
+	table, w := pgDialect{}.quote(tgt.name), work{shape: s, list: list, deletes: do == doDelete}
 	direct := !slices.ContainsFunc(s.fields, func(f field) bool { return f.to.staged })
 	if do == doInsert && direct {
-		return t.guarded(ctx, table, "", w)
+		return t.write(ctx, tgt, table, "", w)
 	}
 	if do == doUpsert && direct && tgt.fresh.likely(list) {
 		// What the source has just made is not in the target, but for what comes again: then the table says so, and it is
 		// merged.
-		n, err := t.guarded(ctx, table, "", w)
+		n, err := t.write(ctx, tgt, table, "", w)
 		pe, _ := errors.AsType[*pgconn.PgError](err)
 		if pe == nil || pe.Code != "23505" {
 			return n, err
@@ -96,7 +96,7 @@ func (t *pgTransaction) apply(ctx context.Context, do action, tgt *target, s *sh
 	if err != nil {
 		return 0, err
 	}
-	n, err := t.guarded(ctx, stage, mergeSQL(do, tgt, s, stage), w)
+	n, err := t.write(ctx, tgt, stage, mergeSQL(do, tgt, s, stage), w)
 	t.full[stage] = t.full[stage] || err == nil
 	return n, err
 }
@@ -106,6 +106,26 @@ type work struct {
 	shape   *shape
 	list    []change
 	deletes bool
+	types   []uint32 // of the columns, for COPY's binary form; nil: text
+}
+
+// write tries the binary form for many rows. Text follows if a value has none, or if the server does not know it.
+func (t *pgTransaction) write(ctx context.Context, tgt *target, into, merge string, w work) (int64, error) {
+	if len(w.list) < binaryLeast || w.deletes || !tgt.binary.due() {
+		return t.guarded(ctx, into, merge, w)
+	}
+	if w.types = binaryTypesOf(w.shape); w.types != nil {
+		n, err := t.guarded(ctx, into, merge, w)
+		if err == nil {
+			tgt.binary = guess{}
+		}
+		if err == nil || !errors.Is(err, errOnlyText) && t.p.judge(err) != lasting {
+			return n, err
+		}
+		tgt.binary.wrong()
+		w.types = nil
+	}
+	return t.guarded(ctx, into, merge, w)
 }
 
 // guarded runs within a savepoint, which keeps the transaction when the server refuses something.

@@ -5,7 +5,8 @@
 //
 // What differs between databases is behind dialect, database and transaction (dialect.go): MySQL's and MariaDB's is mysql.go, with statements of many
 // rows; PostgreSQL's is postgres.go, which copies rows into a temporary table and merges that. connectors/internal/tables has the one table of which
-// type becomes which, and ladder.go which types widen. A task belongs to one goroutine; its connections are closed with it.
+// type becomes which, and ladder.go which types widen. parallel.go writes a large batch with several connections.
+// A task belongs to one goroutine; its connections are closed with it.
 package sqlsink
 
 import (
@@ -27,6 +28,7 @@ const (
 	SSLCA           = "connection.ssl.ca"
 	SSLCert         = "connection.ssl.cert"
 	SSLKey          = "connection.ssl.key"
+	ConnectionsMax  = "connections.max"
 	TableFormat     = "table.name.format"
 	InsertMode      = "insert.mode"
 	DeleteEnabled   = "delete.enabled"
@@ -74,6 +76,13 @@ func ownKeys() []configdef.Key {
 		{
 			Name: SSLKey, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: "Connection",
 			DependsOn: []string{SSLCert}, Doc: "PEM file with the private key of connection.ssl.cert.",
+		},
+		{
+			Name: ConnectionsMax, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true, Max: 16,
+			Importance: configdef.Medium, Group: "Connection",
+			Doc: "Largest number of connections with which a task writes a backlog at the same time. Their transactions " +
+				"commit in the order of the records, exactly once. It needs insert.mode=upsert, and applies to tables " +
+				"without triggers, foreign keys and a second unique index.",
 		},
 		{
 			Name: TableFormat, Type: configdef.String, Default: "${table}", Importance: configdef.Medium, Group: "Table", Example: "${database}_${table}",
@@ -126,6 +135,12 @@ func crossCheck(v configdef.Values) []configdef.Problem {
 		if m := v.String(InsertMode); m != "insert" && (mode == "none" || m != "upsert") {
 			out = append(out, configdef.Problem{Key: InsertMode, Value: m, Message: "insert.mode=" + m + " needs a key to find rows: set pk.mode=record_key, or insert.mode=insert."})
 		}
+	}
+	if v.OK(ConnectionsMax) && v.OK(InsertMode) && v.Int(ConnectionsMax) > 1 && v.String(InsertMode) != "upsert" {
+		out = append(out, configdef.Problem{
+			Key: ConnectionsMax, Value: v.Given()[ConnectionsMax],
+			Message: "Several connections need insert.mode=upsert: set it, or remove " + ConnectionsMax + ".",
+		})
 	}
 	for _, key := range []string{AutoCreate, AutoEvolve} {
 		if v.IsSet(Evolution) && v.IsSet(key) {

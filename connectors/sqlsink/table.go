@@ -57,12 +57,25 @@ type target struct {
 	key     []string                 // lower-case names of the primary key's columns, sorted
 	shapes  map[*record.Table]*shape // of the source, that were found to fit
 	parts   map[part]*shape          // for rows that lack columns
-	fresh   guess
-	loading loading
-	rows    int       // changes in the last batch: room for the next
-	seen    time.Time // when the columns were read
+	guesses
+	rows int       // changes in the last batch: room for the next
+	seen time.Time // when the columns were read
+	// ties is why its changes must be written in order; empty: they need not. tiesSeen is when that was read.
+	ties     string
+	tiesSeen time.Time
 	// tombstone is the last shape of a tombstone's key that was found to be the table's key.
 	tombstone *owned
+}
+
+// guesses are what the sink has learnt of the faster ways into a table.
+type guesses struct {
+	fresh, binary guess
+	loading       loading
+}
+
+// waits is how long they are not tried, together.
+func (g *guesses) waits() int {
+	return g.fresh.wait + g.binary.wait + g.loading.insert.wait + g.loading.replace.wait
 }
 
 // guess says whether to try a faster way, such as taking rows for new ones. Each time that this was wrong it waits

@@ -222,9 +222,10 @@ func (p *pending) complete(key string, c change) record.Row {
 }
 
 func (p *pending) put(key string, c change) {
+	c.since = c.index
 	if at, ok := p.last[key]; ok {
 		old := p.changes[at]
-		p.changes[at] = change{}
+		p.changes[at].until, c.since = c.index, old.since
 		p.replaced = true
 		c.fresh = old.fresh && c.row != nil
 		if c.gone = old.gone; old.row == nil {

@@ -17,18 +17,19 @@ import (
 var ErrFenced = errors.New("a newer task has taken over these partitions")
 
 type task struct {
-	tc      connectors.TaskContext
-	v       configdef.Values
-	dialect dialect
-	db      database
-	shown   string // where the database is
-	policy  tables.Policy
-	mode    action
-	size    int // rows of one statement
-	tables  map[string]*target
-	unfit   map[string]unfit
-	namer   tables.Namer
-	keyer   keyer
+	tc       connectors.TaskContext
+	v        configdef.Values
+	dialect  dialect
+	db       database
+	parallel parallel
+	shown    string // where the database is
+	policy   tables.Policy
+	mode     action
+	size     int // rows of one statement
+	tables   map[string]*target
+	unfit    map[string]unfit
+	namer    tables.Namer
+	keyer    keyer
 	// underscores: topics have them for points in tables' names.
 	underscores bool
 	// unquoted: a table can have its name in lower case. spellings are the names that were found.
@@ -63,7 +64,7 @@ var _ connectors.Durable = (*task)(nil)
 // pending are the changes of one table since the last flush: the last of each key.
 type pending struct {
 	t *target
-	// changes are in the order of their records. One that a later change of its key has replaced is the zero value.
+	// changes are in the order of their records. Those that a later change of their key has replaced stay.
 	changes []change
 	last    map[string]int // of each key, in changes
 	// replaced: a key has had more than one change.
@@ -81,6 +82,8 @@ type change struct {
 	row   record.Row // nil: delete
 	key   record.Row // of a delete: the row that holds the key
 	index int        // of its record in the batch
+	// since is the index of the key's first change, until that of its next one; 0: there is none.
+	since, until int
 	// partial: the row lacks columns, and its shape is without them.
 	partial bool
 	// fresh: the source has just made the row.
@@ -107,6 +110,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	}
 	t.dialect, t.shown, t.size, t.namer = d, c.shown(), d.atOnce(int(v.Int(BatchSize))), namer(format, d)
 	t.unquoted = unquoted(tc.Config, v, d)
+	t.parallel.connector = c
 	if t.db, err = c.connect(ctx); err != nil {
 		return err
 	}
@@ -171,12 +175,12 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 	}
 	for i := range records {
 		r := &records[i]
-		tp := connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}
+		tp, index := partitionOf(r), len(t.batch)-len(records)+i
 		if r.Offset < t.behind[tp] {
-			continue // committed, though the answer was lost
+			continue // committed by a slice, or though the answer was lost
 		}
 		t.did = deed{}
-		if err := t.take(ctx, r, i); err != nil {
+		if err := t.take(ctx, r, index); err != nil {
 			t.reset()
 			if se, ok := errors.AsType[*serverError](err); ok && se.verdict != refused || connectors.IsRetriable(err) {
 				return err // not this record's fault
@@ -185,7 +189,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		}
 		t.offsets[tp] = max(t.offsets[tp], r.Offset+1)
 		if n := len(t.runs); t.did.changes && (n == 0 || t.runs[n-1].deed != t.did) {
-			t.runs = append(t.runs, run{t.did, len(t.batch) - len(records) + i})
+			t.runs = append(t.runs, run{t.did, index})
 		}
 	}
 	return nil
@@ -299,5 +303,5 @@ func (t *task) Close() error {
 	if t.db == nil {
 		return nil
 	}
-	return t.db.close()
+	return errors.Join(t.db.close(), t.parallel.close())
 }

@@ -82,6 +82,7 @@ func throughKills(t *testing.T, server testkit.Server, broker string) {
 	})
 	create(ctx, t, cluster, prefix+"-sink", map[string]string{
 		"connector.class": "sql", "tasks.max": "2", "topics": topic, "connection.url": fmt.Sprintf("mysql://%s:%s@%s/%s", server.User, server.Password, server.Addr, copyName),
+		"connections.max": "2",
 	})
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -87,7 +87,7 @@ func TestPostgresThroughKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	create(ctx, t, cluster, prefix+"-sink", map[string]string{
-		"connector.class": "sql", "topics": prefix + ".public.orders", "connection.url": u.String(),
+		"connector.class": "sql", "topics": prefix + ".public.orders", "connection.url": u.String(), "connections.max": "3",
 	})
 	running(ctx, t, cluster)
 	if err := cluster.WaitCommitted(ctx, prefix); err != nil {

@@ -1,0 +1,197 @@
+package sqlsink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+)
+
+// One connection keeps the server on one core. So a large batch is cut into slices of records that follow each other.
+// Their transactions write at the same time and commit in order, each with its offsets. The target goes through the
+// same states as with smaller batches (I3).
+//
+//	slice 0: write ──► offsets, commit
+//	slice 1: write ──► wait ─────────► keys that slice 0 has too, offsets, commit
+//
+// Slices handle no errors. One that meets any rolls back, as do those behind it, and Flush writes the rest alone.
+
+// sliceLeast is the least number of records that is worth a transaction of its own.
+const sliceLeast = 500
+
+// slicePatience is the least time that a slice waits for its turn. It must give up some time: the slice before it may
+// wait for one of its locks, and the server can't see that deadlock. Tests change it.
+var slicePatience = 250 * time.Millisecond
+
+// connectWithin bounds the wait for a further connection: a full pooler accepts it, and then does not answer.
+const connectWithin = 5 * time.Second
+
+var (
+	errBehindFailed = errors.New("an earlier transaction of the batch has failed")
+	errNoTurn       = errors.New("a transaction of the batch was slow, or waited for the locks of a later one")
+	errRefusedRows  = errors.New("the server refuses some rows")
+)
+
+// parallel is what a task keeps for writing slices.
+type parallel struct {
+	connector connector
+	further   []database // the connections beside the task's own
+	// connect and write say when to try again after a failure.
+	connect, write guess
+	reported       string // the last reason for fewer connections in the log
+}
+
+func (p *parallel) close() (err error) {
+	for _, db := range p.further {
+		err = errors.Join(err, db.close())
+	}
+	p.further = nil
+	return err
+}
+
+// writeSlices commits as much of the batch as goes in parallel, and reports whether that was all. Otherwise the rest is
+// pending.
+func (t *task) writeSlices(ctx context.Context) (all bool, err error) {
+	n := min(int(t.v.Int(ConnectionsMax)), len(t.batch)/sliceLeast)
+	if n < 2 || !t.parallel.write.due() {
+		return false, nil
+	}
+	why, err := t.needsOrder(ctx)
+	if why != "" {
+		t.fewer(why)
+	}
+	if why != "" || err != nil {
+		return false, err
+	}
+	list := t.slices(t.connections(ctx, n))
+	if len(list) < 2 {
+		return false, nil
+	}
+	var running sync.WaitGroup
+	for _, s := range list {
+		running.Go(func() { s.run(ctx) })
+	}
+	running.Wait()
+	for _, s := range list {
+		s.teach(t.pending)
+	}
+	for i, s := range list {
+		if s.err != nil {
+			return false, t.resume(ctx, list[:i], s)
+		}
+	}
+	t.parallel.write = guess{}
+	return true, nil
+}
+
+// connections returns at most n connections, with the task's own first.
+func (t *task) connections(ctx context.Context, n int) []database {
+	p := &t.parallel
+	for len(p.further) < n-1 && p.connect.due() {
+		short, cancel := context.WithTimeout(ctx, connectWithin)
+		db, err := p.connector.connect(short)
+		if err == nil && short.Err() != nil {
+			_, err = db.close(), short.Err()
+		}
+		cancel()
+		if err != nil {
+			p.connect.wrong()
+			t.fewer("cannot connect: " + err.Error())
+			break
+		}
+		p.further = append(p.further, db)
+	}
+	return append([]database{t.db}, p.further[:min(n-1, len(p.further))]...)
+}
+
+// fewer logs a reason for not using all connections, unless it was the last one too.
+func (t *task) fewer(why string) {
+	if t.parallel.reported != why {
+		t.parallel.reported = why
+		t.tc.Logger.Info("writing with fewer connections than "+ConnectionsMax+" allows", "reason", why)
+	}
+}
+
+// resume leaves the records pending that no slice has committed. If the batch is put again, the others are passed over.
+func (t *task) resume(ctx context.Context, committed []*slice, failed *slice) error {
+	t.parallel.write.wrong()
+	if !failed.begun {
+		_ = t.parallel.close() // the next batch takes as many as it can get
+	}
+	for _, s := range committed {
+		maps.Copy(t.known, s.offsets)
+		maps.Copy(t.behind, s.offsets)
+	}
+	if failed.committing && t.db.judge(failed.err) != gaveWay {
+		t.unsure = true
+		return t.failure("cannot commit", failed.err)
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	t.fewer(failed.err.Error())
+	return t.retake(ctx, 0, len(t.batch))
+}
+
+// run writes and commits the slice, or leaves the reason in err.
+func (s *slice) run(ctx context.Context) {
+	defer close(s.done)
+	defer func() {
+		if v := recover(); v != nil { // here a panic would end the node; the task's own goroutine meets it again
+			s.err = fmt.Errorf("panic: %v", v)
+		}
+	}()
+	s.err = s.transact(ctx)
+}
+
+func (s *slice) transact(ctx context.Context) error {
+	began := time.Now()
+	tx, err := s.db.beginSlice(ctx)
+	if err != nil {
+		return s.failure("begin", err)
+	}
+	defer tx.rollback()
+	s.begun = true
+	if err := s.writeAll(ctx, tx, s.early); err != nil {
+		return err
+	}
+	if err := s.turn(slicePatience + time.Duration(s.place+1)*time.Since(began)); err != nil {
+		return err
+	}
+	if err := s.writeAll(ctx, tx, s.late); err != nil {
+		return err
+	}
+	if err := s.store(ctx, tx); err != nil {
+		return err
+	}
+	s.committing = true
+	return tx.commit(ctx)
+}
+
+func (s *slice) writeAll(ctx context.Context, tx transaction, tables []*pending) error {
+	for _, p := range tables {
+		if guilty, err := s.write(ctx, tx, p); err != nil || len(guilty) > 0 {
+			return cmp.Or(err, errRefusedRows)
+		}
+	}
+	return nil
+}
+
+// turn waits until the slice before this one has committed.
+func (s *slice) turn(patience time.Duration) error {
+	if s.before == nil {
+		return nil
+	}
+	select {
+	case <-s.before.done:
+		if s.before.err != nil {
+			return errBehindFailed
+		}
+		return nil
+	case <-time.After(patience):
+		return errNoTurn
+	}
+}

@@ -1,0 +1,417 @@
+package sqlsink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/testkit"
+)
+
+// patient keeps slices from giving up on a busy machine.
+func patient(t *testing.T) {
+	t.Helper()
+	was := slicePatience
+	slicePatience = time.Minute
+	t.Cleanup(func() { slicePatience = was })
+}
+
+func putAll(t *testing.T, k *task, records []record.Record) error {
+	t.Helper()
+	if err := k.Put(t.Context(), records); err != nil {
+		return err
+	}
+	return k.Flush(t.Context())
+}
+
+func mustPutAll(t *testing.T, k *task, records []record.Record) {
+	t.Helper()
+	if err := putAll(t, k, records); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// backlog returns records for so many slices. Each updates the row whose id is its offset.
+func backlog(table *record.Table, first, count int, v string) (out []record.Record) {
+	for id := first; id < first+count*sliceLeast; id++ {
+		out = append(out, record.Record{Topic: "t", Offset: int64(id), Value: ev(table, record.OpUpdate, int64(id), v)})
+	}
+	return out
+}
+
+func (s server) shows(t *testing.T, query string, want any) {
+	t.Helper()
+	if got := s.value(t, query); got != fmt.Sprint(want) {
+		t.Fatalf("%s: %s, want %v", query, got, want)
+	}
+}
+
+const storedOffset = "SELECT next_offset FROM millrace_offsets"
+
+// I3: what each transaction commits is the source's state at the offset that it stores. A trigger on the offsets notes
+// what the server holds at that moment.
+func TestSlicesCommitStatesOfTheSource(t *testing.T) {
+	const batches, connections = 2, 3
+	patient(t)
+	servers(t, func(t *testing.T, s server) {
+		s.exec(t, "CREATE TABLE states (next_offset bigint, n bigint, total bigint)")
+		source := newRandomSource()
+		// To delete many rows of a small table, MariaDB reads all, and meets the locks of the other slices.
+		k := s.sink(t, 1, ConnectionsMax, fmt.Sprint(connections), BatchSize, "1")
+		for _, table := range source.tables {
+			s.exec(t, "CREATE TABLE "+table.Name+" (id int PRIMARY KEY, a int, b int)")
+		}
+		const note = "INSERT INTO states SELECT NEW.next_offset, COUNT(*), SUM(id*(a+3*b)) " +
+			"FROM (SELECT * FROM t0 UNION ALL SELECT id+10000, a, b FROM t1) x"
+		const trigger = "CREATE TRIGGER note AFTER UPDATE ON millrace_offsets FOR EACH ROW "
+		if s.kind == "postgres" {
+			s.exec(t, "CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN "+note+"; RETURN NEW; END$$",
+				trigger+"EXECUTE FUNCTION note()")
+		} else {
+			s.exec(t, trigger+note)
+		}
+		for range batches {
+			mustPutAll(t, k, source.next(connections*4*sliceLeast))
+		}
+		rows, err := s.db.QueryContext(t.Context(), "SELECT * FROM states")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var next int
+			var got digest
+			if err := rows.Scan(&next, &got.rows, &got.total); err != nil {
+				t.Fatal(err)
+			}
+			if want := source.states[next-1]; got != want {
+				t.Errorf("at offset %d the target had %+v, and the source %+v", next, got, want)
+			}
+		}
+		if err := rows.Err(); err != nil || k.parallel.reported != "" {
+			t.Fatal(err, k.parallel.reported)
+		}
+		s.shows(t, "SELECT COUNT(*) FROM states", batches*connections)
+		s.shows(t, storedOffset, len(source.states))
+	})
+}
+
+type digest struct{ rows, total int64 }
+
+// randomSource changes two tables. Its ids are those of t0, and from 10000 on those of t1.
+type randomSource struct {
+	*rand.Rand
+	tables [2]*record.Table
+	rows   map[int64][2]int64
+	now    digest
+	states []digest // after each message
+}
+
+func newRandomSource() *randomSource {
+	s := &randomSource{Rand: rand.New(rand.NewPCG(1, 2)), rows: map[int64][2]int64{}}
+	for i := range s.tables {
+		s.tables[i] = &record.Table{Database: "d", Name: fmt.Sprint("t", i), Key: []int{0}, Columns: []record.Column{
+			col("id", "int"), col("a", "int"), col("b", "int"),
+		}}
+	}
+	return s
+}
+
+// next returns messages of up to four rows.
+func (s *randomSource) next(n int) (out []record.Record) {
+	for len(out) < n {
+		for nth := range 1 + s.Int32N(4) {
+			out = append(out, record.Record{Topic: "t", Offset: int64(len(s.states)), Nth: nth, Value: s.change()})
+		}
+		s.states = append(s.states, s.now)
+	}
+	return out
+}
+
+func (s *randomSource) change() *record.ChangeEvent {
+	base := 10000 * s.Int64N(2)
+	id, other := base+1+s.Int64N(2000), base+1+s.Int64N(2000)
+	values := [2]int64{s.Int64N(100), s.Int64N(100)}
+	e := &record.ChangeEvent{Table: s.tables[base/10000], Op: record.OpUpdate}
+	old, there := s.rows[id]
+	if !there {
+		e.Op, e.After = record.OpCreate, s.count(id, values, 1)
+		return e
+	}
+	e.Before = s.count(id, old, -1)
+	_, taken := s.rows[other]
+	switch n := s.IntN(100); {
+	case n < 20:
+		e.Op = record.OpDelete
+	case n < 25 && !taken:
+		e.After = s.count(other, values, 1)
+	case n == 99: // without the column that stays
+		e.After = s.count(id, [2]int64{values[0], old[1]}, 1)
+		e.After[2] = record.Datum{}
+	default:
+		e.After = s.count(id, values, 1)
+	}
+	return e
+}
+
+// count adds a row, or removes it with the sign -1.
+func (s *randomSource) count(id int64, v [2]int64, sign int64) record.Row {
+	if s.rows[id] = v; sign < 0 {
+		delete(s.rows, id)
+	}
+	s.now = digest{s.now.rows + sign, s.now.total + sign*id*(v[0]+3*v[1])}
+	return record.Row{record.Int(id % 10000), record.Int(v[0]), record.Int(v[1])}
+}
+
+// The slices before a refused row stay. They are not written again, whatever the worker puts next.
+func TestSliceWithRefusedRow(t *testing.T) {
+	patient(t)
+	servers(t, func(t *testing.T, s server) {
+		k, table := s.sink(t, 1, ConnectionsMax, "3"), simple()
+		records := backlog(table, 0, 3, "v")
+		const bad = sliceLeast + 7
+		records[bad].Value = ev(table, record.OpUpdate, bad, strings.Repeat("long", 10))
+		err := putAll(t, k, records)
+		if guilty := connectors.Blamed(err); len(guilty) != 1 || guilty[0].Index != bad {
+			t.Fatalf("%v, want the blame of record %d", err, bad)
+		}
+		s.shows(t, storedOffset, sliceLeast)
+		s.shows(t, "SELECT COUNT(*) FROM orders", sliceLeast)
+		s.exec(t, "UPDATE orders SET v='seen'")
+		mustPutAll(t, k, records[:10])
+		s.shows(t, storedOffset, sliceLeast)
+		k.parallel.write = guess{}
+		mustPutAll(t, k, slices.Delete(records, bad, bad+1))
+		s.shows(t, storedOffset, 3*sliceLeast)
+		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='seen'", sliceLeast)
+		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='v'", 2*sliceLeast-1)
+	})
+}
+
+// I1: an older owner commits no slice.
+func TestSlicesAreFenced(t *testing.T) {
+	servers(t, func(t *testing.T, s server) {
+		old := s.sink(t, 1, ConnectionsMax, "2")
+		s.sink(t, 2)
+		if err := putAll(t, old, backlog(simple(), 0, 2, "v")); !errors.Is(err, ErrFenced) {
+			t.Fatal(err)
+		}
+		s.shows(t, "SELECT COUNT(*) FROM orders", 0)
+	})
+}
+
+// hooked runs functions before the transaction of a slice, and after its commit.
+type hooked struct {
+	database
+	begins    func()
+	committed func() error
+}
+
+type hookedTransaction struct {
+	transaction
+	committed func() error
+}
+
+func (h hooked) beginSlice(ctx context.Context) (transaction, error) {
+	if h.begins != nil {
+		h.begins()
+	}
+	tx, err := h.database.beginSlice(ctx)
+	if h.committed == nil {
+		return tx, err
+	}
+	return hookedTransaction{tx, h.committed}, err
+}
+
+func (h hookedTransaction) commit(ctx context.Context) error {
+	return errors.Join(h.transaction.commit(ctx), h.committed())
+}
+
+func TestSliceCommitWithoutAnswer(t *testing.T) {
+	patient(t)
+	servers(t, func(t *testing.T, s server) {
+		k := s.sink(t, 1, ConnectionsMax, "3")
+		second := k.connections(t.Context(), 3)[1]
+		k.parallel.further[0] = hooked{database: second, committed: func() error { return errors.New("connection reset") }}
+		records := backlog(simple(), 0, 3, "v")
+		if err := putAll(t, k, records); !connectors.IsRetriable(err) {
+			t.Fatalf("%v, want an error that may pass", err)
+		}
+		s.shows(t, storedOffset, 2*sliceLeast)
+		s.exec(t, "UPDATE orders SET v='seen'")
+		mustPutAll(t, k, records)
+		s.shows(t, storedOffset, 3*sliceLeast)
+		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='v'", sliceLeast)
+	})
+}
+
+// If the server loses a slice's commit, as in a failover, the next slice must not store an offset beyond it.
+func TestSliceLostByTheServer(t *testing.T) {
+	patient(t)
+	servers(t, func(t *testing.T, s server) {
+		k := s.sink(t, 1, ConnectionsMax, "2")
+		k.db = hooked{database: k.db, committed: func() error {
+			_, err := s.db.ExecContext(t.Context(), "UPDATE millrace_offsets SET next_offset=-1")
+			return err
+		}}
+		if err := putAll(t, k, backlog(simple(), 0, 2, "v")); err == nil || !strings.Contains(err.Error(), "has lost") {
+			t.Fatal(err)
+		}
+		s.shows(t, storedOffset, -1)
+	})
+}
+
+// spelled is a table whose keys the server takes for one where the sink does not: 1.0 and 1.00.
+func spelled() (*record.Table, func(op record.Op, key, v string) *record.ChangeEvent) {
+	table := simple()
+	table.Columns[0] = col("id", "decimal(10,2)")
+	return table, func(op record.Op, key, v string) *record.ChangeEvent {
+		row := record.Row{text(key), text(v)}
+		if op == record.OpDelete {
+			return &record.ChangeEvent{Table: table, Op: op, Before: row}
+		}
+		return &record.ChangeEvent{Table: table, Op: op, After: row}
+	}
+}
+
+// The second slice waits for its turn with a lock that the first one needs. No server sees that deadlock.
+func TestSliceGivesWay(t *testing.T) {
+	servers(t, func(t *testing.T, s server) {
+		table, change := spelled()
+		k := s.sink(t, 1, ConnectionsMax, "2")
+		records := backlog(table, 1, 2, "v")
+		records[0].Value = change(record.OpUpdate, "0.5", "first")
+		records[sliceLeast].Value = change(record.OpUpdate, "0.50", "last")
+		second := k.connections(t.Context(), 2)[1]
+		written := make(chan struct{})
+		k.parallel.further[0] = telling{second, written}
+		k.db = hooked{database: k.db, begins: func() { <-written }}
+		mustPutAll(t, k, records)
+		if k.parallel.reported != errNoTurn.Error() {
+			t.Errorf("the reason is %q", k.parallel.reported)
+		}
+		s.shows(t, "SELECT v FROM orders WHERE id=0.5", "last")
+		s.shows(t, "SELECT COUNT(*) FROM orders", 2*sliceLeast-1)
+	})
+}
+
+// telling closes a channel after the one statement of its slice.
+type telling struct {
+	database
+	written chan struct{}
+}
+
+type tellingTransaction struct {
+	transaction
+	written chan struct{}
+}
+
+func (d telling) beginSlice(ctx context.Context) (transaction, error) {
+	tx, err := d.database.beginSlice(ctx)
+	return tellingTransaction{tx, d.written}, err
+}
+
+func (d tellingTransaction) apply(ctx context.Context, do action, to *target, s *shape, l []change) (int64, error) {
+	defer close(d.written)
+	return d.transaction.apply(ctx, do, to, s, l)
+}
+
+// A key changes its spelling, like 'a' to 'A', right after its row was made.
+func TestSlicesKeepDeleteBeforeInsert(t *testing.T) {
+	patient(t)
+	servers(t, func(t *testing.T, s server) {
+		table, change := spelled()
+		k := s.sink(t, 1, ConnectionsMax, "2")
+		records := backlog(table, 1, 2, "v")
+		records[0].Value = change(record.OpCreate, "0.5", "first")
+		records[sliceLeast].Value = change(record.OpDelete, "0.5", "first")
+		records[sliceLeast+1].Value = change(record.OpCreate, "0.50", "last")
+		second := k.connections(t.Context(), 2)[1]
+		first := make(chan struct{})
+		k.db = hooked{database: k.db, committed: func() error { close(first); return nil }}
+		k.parallel.further[0] = hooked{database: second, begins: func() { <-first }}
+		mustPutAll(t, k, records)
+		s.shows(t, "SELECT MAX(v) FROM orders WHERE id=0.5", "last")
+	})
+}
+
+// Where rows depend on each other, one transaction writes the batch, and the log says why.
+func TestSlicesNeedIndependentRows(t *testing.T) {
+	const plain = "CREATE TABLE orders (id int PRIMARY KEY, v varchar(20))"
+	const function = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RETURN NEW; END$$"
+	const onOrders = "CREATE TRIGGER f BEFORE INSERT ON orders FOR EACH ROW "
+	type tied struct {
+		reason     string
+		statements []string
+	}
+	patient(t)
+	servers(t, func(t *testing.T, s server) {
+		cases := map[string]tied{
+			"index":  {"", []string{plain, "CREATE INDEX i ON orders (v)"}},
+			"parent": {"", []string{plain, "CREATE TABLE other (id int, FOREIGN KEY (id) REFERENCES orders (id))"}},
+			"unique": {"second unique index", []string{plain, "CREATE UNIQUE INDEX i ON orders (v, id)"}},
+			"child": {"foreign key", []string{
+				plain, "ALTER TABLE orders ADD boss int", "ALTER TABLE orders ADD FOREIGN KEY (boss) REFERENCES orders (id)",
+			}},
+			"trigger": {"triggers", []string{plain, onOrders + "SET NEW.v=NEW.v"}},
+		}
+		if s.kind == "mariadb" { // with GTIDs, MySQL refuses such a table in a transaction
+			cases["engine"] = tied{"not a plain", []string{plain + " ENGINE=MyISAM"}}
+		}
+		if s.kind == "postgres" {
+			s.exec(t, function)
+			parts := []string{plain + " PARTITION BY RANGE (id)", "CREATE TABLE other PARTITION OF orders DEFAULT"}
+			onPart := strings.Replace(onOrders, "orders", "other", 1) + "EXECUTE FUNCTION f()"
+			maps.Copy(cases, map[string]tied{
+				"trigger":              {"triggers", []string{plain, onOrders + "EXECUTE FUNCTION f()"}},
+				"inheritance":          {"not a plain", []string{plain, "CREATE TABLE other () INHERITS (orders)"}},
+				"partitions":           {"", parts},
+				"trigger of partition": {"triggers", append(slices.Clone(parts), onPart)},
+			})
+		}
+		for name, c := range cases {
+			t.Run(name, func(t *testing.T) {
+				s.exec(t, "DROP TABLE IF EXISTS other, millrace_offsets", "DROP TABLE IF EXISTS orders")
+				s.exec(t, c.statements...)
+				k := s.sink(t, 1, ConnectionsMax, "2")
+				mustPutAll(t, k, backlog(simple(), 0, 2, "v"))
+				s.shows(t, "SELECT COUNT(*) FROM orders", 2*sliceLeast)
+				why, alone := k.parallel.reported, len(k.parallel.further) == 0
+				if !strings.Contains(why, c.reason) || alone != (c.reason != "") || !alone && why != "" {
+					t.Errorf("alone: %t, reason %q, want %q", alone, why, c.reason)
+				}
+			})
+		}
+	})
+}
+
+// A user may have too few logins, and the server may end a further connection while it is idle.
+func TestSlicesWithoutTheirConnections(t *testing.T) {
+	patient(t)
+	s, table, user := pgServer(t), simple(), strings.ReplaceAll(testkit.UniqueName("few"), "-", "_")
+	s.exec(t, "CREATE ROLE "+user+" LOGIN PASSWORD 'p' CONNECTION LIMIT 2", "GRANT ALL ON SCHEMA public TO "+user)
+	t.Cleanup(func() { _, _ = s.db.ExecContext(context.Background(), "DROP OWNED BY "+user+"; DROP ROLE "+user) })
+	_, at, _ := strings.Cut(s.url, "@")
+	k := s.sink(t, 1, ConnectionsMax, "3", URL, "postgres://"+user+":p@"+at)
+	mustPutAll(t, k, backlog(table, 0, 3, "v"))
+	if p := k.parallel; len(p.further) != 1 || !strings.Contains(p.reported, "too many connections") {
+		t.Fatalf("%d further connections: %s", len(p.further), p.reported)
+	}
+	pid := k.parallel.further[0].(*pgDatabase).conn.PgConn().PID()
+	s.exec(t, fmt.Sprintf("SELECT pg_terminate_backend(%d, 60000)", pid))
+	for batch := 1; batch <= 3; batch++ {
+		mustPutAll(t, k, backlog(table, batch*3*sliceLeast, 3, "v"))
+	}
+	s.shows(t, "SELECT COUNT(*) FROM orders", 12*sliceLeast)
+	if k.parallel.write != (guess{}) {
+		t.Errorf("the sink has not returned to slices: %s", k.parallel.reported)
+	}
+}

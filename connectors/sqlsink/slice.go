@@ -1,0 +1,123 @@
+package sqlsink
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// slice is a part of a batch with a transaction of its own (parallel.go). It shares nothing that it changes.
+type slice struct {
+	// task is a copy with the slice's connection and offsets, which knows the offsets of the slices before it.
+	task
+	// early are the changes that it writes at once; late must wait until the slices before it have committed.
+	early, late []*pending
+	place, from int // among the slices, and of its first record in the batch
+	before      *slice
+
+	done       chan struct{} // closed when the fields below are final
+	err        error
+	begun      bool // its connection works
+	committing bool // err is that of the commit
+}
+
+// slices cuts the batch into a slice for each connection, or fewer. The rows of one message stay together.
+func (t *task) slices(connections []database) (list []*slice) {
+	if len(connections) < 2 {
+		return nil
+	}
+	for from := 0; from < len(t.batch); {
+		place := len(list)
+		to := from + max(1, (len(t.batch)-from)/(len(connections)-place))
+		for to < len(t.batch) && sameMessage(&t.batch[to-1], &t.batch[to]) {
+			to++
+		}
+		s := &slice{task: *t, place: place, from: from, done: make(chan struct{})}
+		s.db, s.offsets = connections[place], t.offsetsAfter(t.batch[from:to])
+		if place > 0 {
+			s.before = list[place-1]
+			s.known = maps.Clone(s.before.known)
+			maps.Copy(s.known, s.before.offsets)
+		}
+		for _, name := range t.order {
+			s.add(t.pending[name], to)
+		}
+		list, from = append(list, s), to
+	}
+	return list
+}
+
+func partitionOf(r *record.Record) connectors.TopicPartition {
+	return connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}
+}
+
+func sameMessage(a, b *record.Record) bool {
+	return a.Offset == b.Offset && partitionOf(a) == partitionOf(b)
+}
+
+// offsetsAfter returns the next offset of each partition of which some of the records are not committed yet.
+func (t *task) offsetsAfter(records []record.Record) map[connectors.TopicPartition]int64 {
+	out := map[connectors.TopicPartition]int64{}
+	for i := range records {
+		tp := partitionOf(&records[i])
+		lastOfRun := i == len(records)-1 || partitionOf(&records[i+1]) != tp
+		if lastOfRun && records[i].Offset >= t.behind[tp] {
+			out[tp] = max(out[tp], records[i].Offset+1)
+		}
+	}
+	return out
+}
+
+// add takes over a table's last change of each key among its records, which end before to.
+func (s *slice) add(p *pending, to int) {
+	at := func(index int) int {
+		i, _ := slices.BinarySearchFunc(p.changes, index, func(c change, index int) int { return c.index - index })
+		return i
+	}
+	changes := p.changes[at(s.from):at(to)]
+	if len(changes) == 0 {
+		return
+	}
+	own := *p.t // for its guesses
+	early, late := &pending{t: &own, deletes: p.deletes}, &pending{t: &own, deletes: p.deletes}
+	s.early, s.late = append(s.early, early), append(s.late, late)
+	if !p.replaced {
+		early.changes = changes
+		return
+	}
+	early.changes = make([]change, 0, len(changes))
+	inOrder := false
+	for _, c := range changes {
+		if c.until > 0 && c.until < to {
+			continue // replaced within the slice
+		}
+		if c.until = 0; c.since >= s.from {
+			early.changes = append(early.changes, c)
+			continue
+		}
+		c.fresh = false
+		late.changes = append(late.changes, c)
+		// To the server, 'a' and 'A' may be one key. Then the delete of one must not follow the insert of the other.
+		inOrder = inOrder || c.row == nil && !integers(c.shape.keys)
+	}
+	if inOrder {
+		early.changes, late.changes = nil, append(early.changes, late.changes...)
+	}
+}
+
+func integers(keys []field) bool {
+	return !slices.ContainsFunc(keys, func(f field) bool { return f.to.kind != "whole" || isDecimal(f.to.typ) })
+}
+
+// teach hands the slice's guesses on to the tables. Those of a table's first slice count, unless a later one has learnt
+// to wait longer.
+func (s *slice) teach(tables map[string]*pending) {
+	for _, p := range s.early {
+		table := tables[p.t.name]
+		if table.changes[0].index >= s.from || p.t.waits() > table.t.waits() {
+			table.t.guesses = p.t.guesses
+		}
+	}
+}
