@@ -73,7 +73,7 @@ func sinkTable(o options, results []loaded) string {
 	b.WriteString("| target | sink | new rows/s | of the loader | changed rows/s | of the loader | loader, rows/s |\n")
 	b.WriteString("|---|---|---|---|---|---|---|\n")
 	for _, target := range o.targets {
-		for _, system := range []string{"Millrace", "other build", "Debezium"} {
+		for _, system := range []string{"Millrace", twoConnections, "other build", "Debezium"} {
 			get := func(figure func(loaded) float64) (v []float64) {
 				for _, r := range results {
 					if r.Target == target && r.System == system {

@@ -37,6 +37,9 @@ type sinkUnderTest struct {
 	inserts, updates string
 }
 
+// twoConnections names the sql sink with a connection for each core of the benchmark's machine.
+const twoConnections = "Millrace, `connections.max=2`"
+
 // changedNote begins the column note of a changed row.
 const changedNote = "changed"
 
@@ -48,6 +51,9 @@ func sinks(ctx context.Context, e *env, o options) (results []loaded, err error)
 	}
 	all := []*sinkUnderTest{{
 		name: "Millrace", start: e.millrace, format: canalJSON, config: map[string]string{"connector.class": "sql"},
+	}, {
+		name: twoConnections, start: e.millrace, format: canalJSON,
+		config: map[string]string{"connector.class": "sql", "connections.max": "2"},
 	}}
 	if !o.alone {
 		peer, err := jdbcSink(ctx, e)
@@ -65,6 +71,10 @@ func sinks(ctx context.Context, e *env, o options) (results []loaded, err error)
 	}
 	var ids []int64
 	for _, k := range all {
+		if k != all[0] && maps.Equal(k.format, all[0].format) {
+			k.inserts, k.updates = all[0].inserts, all[0].updates
+			continue
+		}
 		if ids, err = k.prepare(ctx, e, sh); err != nil {
 			return nil, fmt.Errorf("input of %s: %w", k.name, err)
 		}

@@ -26,7 +26,8 @@ type target struct {
 // target starts a server, and creates an empty database in it.
 func (e *env) target(ctx context.Context, kind string, sh shape) (*target, error) {
 	const database = "bench_target"
-	t := &target{kind: kind, table: sh.name, columns: sh.columns}
+	// Like the tables that sinks create. With AUTO_INCREMENT, MariaDB runs one LOAD DATA into a table at a time.
+	t := &target{kind: kind, table: sh.name, columns: strings.ReplaceAll(sh.columns, " auto_increment", "")}
 	server, err := e.database(ctx, kind)
 	if err != nil {
 		return nil, err
