@@ -56,6 +56,10 @@ type Plugin struct {
 	// delete that was a tombstone is in Table.MessageKey: it need not be the table's own.
 	Rows bool
 
+	// Lean, of a sink, says that it reads neither the Key of a record with a change event, nor an update's old values
+	// outside the table's key. The worker may then leave Key nil, and give After as Before.
+	Lean bool
+
 	// Converts says that the tasks run the config's converters and transforms themselves, as those of another
 	// program do. Keys and values of records are then the bytes of messages, and Validate answers for all keys that
 	// are not the framework's.
@@ -65,7 +69,8 @@ type Plugin struct {
 	// none. Keys and values of the task's records are then Kafka Connect's JSON with schemas. It does no I/O. Optional.
 	Delegated func(config map[string]string) map[string]string
 
-	// Adapt, of a sink, is for what ValueConverter and Rows are only with some configs: it changes them in a copy of the plugin. Optional.
+	// Adapt, of a sink, is for what ValueConverter, Rows and Lean are only with some configs: it changes them
+	// in a copy of the plugin. Optional.
 	Adapt func(p *Plugin, config map[string]string)
 
 	// Validate looks at what the spec alone can't: does the server answer, are the privileges there. It gets a config whose

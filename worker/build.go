@@ -128,6 +128,9 @@ func (w *Worker) task(
 			if err != nil {
 				return err
 			}
+			if p.Lean && !smt.Any(resolved) { // transforms may read all of a record
+				dec.Lean()
+			}
 			o := smt.Options{Start: start}
 			if dec.Debezium() || p.Rows {
 				o.Fold = (&convert.Folder{Rows: p.Rows}).Fold

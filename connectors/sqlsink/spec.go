@@ -170,9 +170,15 @@ func init() {
 	} {
 		connectors.Register(connectors.Plugin{
 			Class: class, Kind: connectors.KindSink, Version: "1.2.0", Rows: true, Doc: doc, Spec: newSpec(jdbcDefaults[class]),
-			Validate: validate, Tables: places, Find: find, NewSink: func() connectors.SinkTask { return &task{} },
+			Adapt: adapt, Validate: validate, Tables: places, Find: find, NewSink: func() connectors.SinkTask { return &task{} },
 		})
 	}
+}
+
+// adapt: with the source's own key, only that says which row has changed.
+func adapt(p *connectors.Plugin, config map[string]string) {
+	v, problems := parseConfig(config)
+	p.Lean = len(problems) == 0 && v.String(KeyMode) == ""
 }
 
 func checkURL(text string) error {

@@ -30,14 +30,13 @@ type canalMessage struct {
 	Added     json.RawMessage              `json:"added"` // of Millrace's: appendAdded
 }
 
-// canal appends the records of a message: one for each row. A value that is JSON but no Canal message passes as it is.
+// canal appends the records of a message that canalKnown has not read: one for each row. A value that is JSON but no
+// Canal message passes as it is.
 func (d *Decoder) canal(dst []record.Record, r record.Record, value []byte) ([]record.Record, error) {
-	out, ok := d.canalKnown(dst, r, value)
-	if !ok && len(value) >= largeValue && d.learn(value) {
-		out, ok = d.canalKnown(dst, r, value)
-	}
-	if ok {
-		return out, nil
+	if len(value) >= largeValue && d.learn(value) {
+		if out, ok := d.canalKnown(dst, r, value); ok {
+			return out, nil
+		}
 	}
 	var m canalMessage
 	err := json.Unmarshal(value, &m)

@@ -69,7 +69,11 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 		case record.OpDelete:
 			c.Before = row
 		case record.OpUpdate:
-			c.After, c.Before = row, d.slab.row(len(row))
+			if c.After = row; d.lean && hasOld && d.keepsKey(t, &old) {
+				c.Before = row
+				break
+			}
+			c.Before = d.slab.row(len(row))
 			copy(c.Before, row)
 			if hasOld && (!d.fastRow(t, &old, c.Before) || !old.more(']')) {
 				return dst[:before], false

@@ -469,6 +469,8 @@ type Decoder struct {
 	mysqlType, sqlType []byte // of the last Canal message
 	rows               []record.Row
 	slab               slab
+	lean               bool
+	old                record.Row // where a lean decoder reads old values
 }
 
 // NewDecoder makes a decoder; its problems are those of Check.
@@ -493,6 +495,12 @@ func (d *Decoder) Decode(dst []record.Record, m kafka.Fetched) ([]record.Record,
 		}
 		r.Headers = append(r.Headers, record.Header{Key: h.Key, Value: value})
 	}
+	keyless := d.lean && m.Value != nil && flatMembers(m.Key, nil)
+	if keyless {
+		if out, ok := d.canalKnown(dst, r, m.Value); ok {
+			return out, nil
+		}
+	}
 	var err error
 	if r.Key, err = d.half(keyPrefix, m.Key); err != nil {
 		return dst, fmt.Errorf("key: %w", err)
@@ -501,6 +509,11 @@ func (d *Decoder) Decode(dst []record.Record, m kafka.Fetched) ([]record.Record,
 		return append(dst, r), nil
 	}
 	if d.s.value == CanalJSON {
+		if !keyless {
+			if out, ok := d.canalKnown(dst, r, m.Value); ok {
+				return out, nil
+			}
+		}
 		return d.canal(dst, r, m.Value)
 	}
 	if r.Value, err = d.half(valuePrefix, m.Value); err != nil {

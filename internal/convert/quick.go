@@ -48,32 +48,35 @@ func unquote(raw []byte) ([]byte, bool) {
 
 // flatObject reads an object of integers and plain strings, as keys of records are; false: it is something else.
 func flatObject(b []byte) (map[string]any, bool) {
+	out := make(map[string]any, 1)
+	return out, flatMembers(b, out)
+}
+
+// flatMembers is flatObject into a map. With a nil one it only checks.
+func flatMembers(b []byte, out map[string]any) bool {
 	s := scanner{b: b}
 	if !s.take('{') || !utf8.Valid(b) {
-		return nil, false
+		return false
 	}
-	out := make(map[string]any, 1)
 	for !s.take('}') {
 		name, ok := plainText(s.value())
 		if !ok || !s.take(':') {
-			return nil, false
+			return false
 		}
 		raw := s.value()
 		text, ok := plainText(raw)
 		switch {
+		case !ok && !isInteger(raw), !s.more('}'):
+			return false
+		case out == nil:
 		case ok:
 			out[string(name)] = string(text)
-		case isInteger(raw):
-			out[string(name)] = json.Number(string(raw))
 		default:
-			return nil, false
-		}
-		if !s.more('}') {
-			return nil, false
+			out[string(name)] = json.Number(string(raw))
 		}
 	}
 	s.space()
-	return out, s.at == len(b)
+	return s.at == len(b)
 }
 
 // plainText is plainString for texts that nobody has checked.

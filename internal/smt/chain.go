@@ -62,6 +62,11 @@ func (s *step) applies(r *record.Record) (bool, error) {
 	return s.when == nil || s.when.holds(r) != s.negate, nil
 }
 
+// Any reports whether a config has transforms, or converters that run in their chain.
+func Any(given map[string]string) bool {
+	return given[Transforms] != "" || len(converters(given, false)) > 0
+}
+
 // New makes the chain of a config; nil where it has nothing to run. Its problems are those of Check and CheckPlugins.
 func New(given map[string]string, o Options) (*Chain, error) {
 	steps, problems := parse(given, o)

@@ -10,6 +10,6 @@
 // Millrace finds the program beside the millrace binary if its name begins with millrace-, or in a folder of
 // --plugin.path. The same package can instead be built into a millrace binary of one's own: see package millrace.
 //
-// Differences from a connector that is built in: Plugin.Adapt, Diagnose, Leaves and Tables have no effect,
+// Differences from a connector that is built in: Plugin.Adapt, Lean, Diagnose, Leaves and Tables have no effect,
 // SourceContext.Cluster and TaskContext.Notes are nil, and tasks get no signals.
 package connector
