@@ -84,10 +84,18 @@ func appendDirect(dst []byte, typ uint32, f *field, d *record.Datum) []byte {
 		return binary.BigEndian.AppendUint64(dst, math.Float64bits(d.Float64()))
 	case d.Kind == record.KindFloat32 && typ == pgtype.Float4OID:
 		return binary.BigEndian.AppendUint32(dst, math.Float32bits(d.Float32()))
+	case d.Kind == record.KindText && isText(typ) && family != record.FamilyDate && family != record.FamilyDateTime:
+		if bytes.IndexByte(d.B, 0) < 0 {
+			return append(dst, d.B...)
+		}
 	case d.Kind == record.KindBytes && typ == pgtype.ByteaOID && family != record.FamilyGeometry:
 		return append(dst, d.B...)
 	}
 	return nil
+}
+
+func isText(typ uint32) bool {
+	return typ == pgtype.TextOID || typ == pgtype.VarcharOID || typ == pgtype.BPCharOID || typ == pgtype.JSONOID
 }
 
 func isTimestamp(typ uint32) bool { return typ == pgtype.TimestampOID || typ == pgtype.TimestamptzOID }
@@ -107,9 +115,10 @@ func appendInteger(dst []byte, typ uint32, v int64) []byte {
 
 // appendParsed writes what the server would make of a value's text for COPY; nil: only the server knows.
 func appendParsed(dst []byte, typ uint32, text []byte) []byte {
-	switch typ {
-	case pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.JSONOID:
+	if isText(typ) {
 		return appendUnescaped(dst, text)
+	}
+	switch typ {
 	case pgtype.JSONBOID:
 		return appendUnescaped(append(dst, 1), text) // the version of its form
 	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID:

@@ -110,6 +110,7 @@ func TestBinaryAtTheEdges(t *testing.T) {
 		value{"timestamp(6)", record.Int(record.InfinityMin), false}, value{"bigint", record.Int(20240229), true})
 	words := append(texts(true, "", `\N`, `\.`, "a\\\tb\r\n", "é🎁 ", "a     "), texts(false, "a\x00", "\xff")...)
 	words = append(words, value{"double", record.Float64(1e21), true}, value{"blob", record.Bytes([]byte(`\x`)), true})
+	words = append(words, value{"blob", record.Bytes([]byte("\t\r\n")), true}, value{"date", text("0"), true})
 	documents := append(texts(true, `{"b": "\n\\", "a": 1.10}`, "null"), texts(false, `{"a": `, "")...)
 	floats := []value{
 		{"double", record.Float64(math.Copysign(0, -1)), true},
