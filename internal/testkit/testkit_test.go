@@ -161,6 +161,21 @@ func TestInstance(t *testing.T) {
 	}
 }
 
+// Another program may have a server's default port, for example the servers of another MILLRACE_SERVERS.
+func TestDefaultPortIsTaken(t *testing.T) {
+	Queue(t, "redis")
+	t.Setenv("MILLRACE_SERVERS", t.TempDir())
+	t.Setenv("REDIS_PORT", "")
+	t.Cleanup(func() { _, _ = script("redis", "down") })
+	first, err := script("redis", "up")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again, err := script("redis", "up"); err != nil || again != first {
+		t.Errorf("first %q, then %q, %v", first, again, err)
+	}
+}
+
 func TestKafka(t *testing.T) {
 	if addr := Kafka(t); !listening(addr) {
 		t.Errorf("nobody listens at %s", addr)
