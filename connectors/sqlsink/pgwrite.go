@@ -92,6 +92,11 @@ func (t *pgTransaction) apply(ctx context.Context, do action, tgt *target, s *sh
 		}
 		tgt.fresh.wrong()
 	}
+	if do == doUpsert && direct {
+		if done, err := t.upsertApart(ctx, tgt, w); done || err != nil {
+			return int64(len(list)), err
+		}
+	}
 	stage, err := t.stage(ctx, tgt, s)
 	if err != nil {
 		return 0, err

@@ -69,13 +69,13 @@ type target struct {
 
 // guesses are what the sink has learnt of the faster ways into a table.
 type guesses struct {
-	fresh, binary guess
-	loading       loading
+	fresh, binary, apart guess
+	loading              loading
 }
 
 // waits is how long they are not tried, together.
 func (g *guesses) waits() int {
-	return g.fresh.wait + g.binary.wait + g.loading.insert.wait + g.loading.replace.wait
+	return g.fresh.wait + g.binary.wait + g.apart.wait + g.loading.insert.wait + g.loading.replace.wait
 }
 
 // guess says whether to try a faster way, such as taking rows for new ones. Each time that this was wrong it waits

@@ -1,0 +1,91 @@
+package sqlsink
+
+import (
+	"context"
+	"errors"
+	"slices"
+)
+
+// INSERT … ON CONFLICT costs more than a COPY of the new rows and an UPDATE of the others. The source says which are
+// which. If the table disagrees, or anything else fails, the sink undoes both and takes the general way.
+
+// apartLeast is the number of rows from which on that is worth the checks.
+const apartLeast = 500
+
+// The planner would read the whole table to hash it, or compile the statement.
+const (
+	byIndex   = "SET LOCAL enable_hashjoin=off; SET LOCAL enable_mergejoin=off; SET LOCAL jit=off"
+	byDefault = "SET LOCAL enable_hashjoin TO DEFAULT; SET LOCAL enable_mergejoin TO DEFAULT; SET LOCAL jit TO DEFAULT"
+)
+
+var errNotApart = errors.New("the rows need ON CONFLICT")
+
+// upsertApart reports whether it has written the rows. Otherwise the transaction is as before.
+func (t *pgTransaction) upsertApart(ctx context.Context, tgt *target, w work) (bool, error) {
+	rest := w.shape.rest()
+	numbered := slices.ContainsFunc(rest, func(f field) bool { return f.to.always }) // UPDATE can't set it
+	if len(w.list) < apartLeast || allFresh(w.list) || len(rest) == 0 || numbered || !tgt.apart.due() {
+		return false, nil
+	}
+	stage, err := t.stage(ctx, tgt, w.shape)
+	if err != nil {
+		return false, err
+	}
+	if _, err := t.tx.Exec(ctx, "SAVEPOINT apart"); err != nil {
+		return false, err
+	}
+	if err = t.writeApart(ctx, tgt, stage, w); err == nil {
+		tgt.apart = guess{}
+		return true, nil
+	}
+	tgt.apart.wrong()
+	if _, undo := t.tx.Exec(ctx, "ROLLBACK TO SAVEPOINT apart; RELEASE SAVEPOINT apart"); undo != nil {
+		return false, errors.Join(err, undo)
+	}
+	return false, nil
+}
+
+func (t *pgTransaction) writeApart(ctx context.Context, tgt *target, stage string, w work) error {
+	if err := t.suitsApart(ctx, tgt); err != nil {
+		return err
+	}
+	fresh, known := work{shape: w.shape}, w
+	if slices.ContainsFunc(w.list, func(c change) bool { return c.fresh }) {
+		known.list = nil
+		for _, c := range w.list {
+			if c.fresh {
+				fresh.list = append(fresh.list, c)
+			} else {
+				known.list = append(known.list, c)
+			}
+		}
+	}
+	n, err := t.write(ctx, tgt, stage, byIndex+"; "+mergeSQL(doUpdate, tgt, w.shape, stage), known)
+	t.full[stage] = true
+	if err == nil && n != int64(len(known.list)) {
+		return errNotApart
+	}
+	if err == nil && len(fresh.list) > 0 {
+		_, err = t.write(ctx, tgt, pgDialect{}.quote(tgt.name), "", fresh)
+	}
+	if err == nil {
+		_, err = t.tx.Exec(ctx, byDefault+"; RELEASE SAVEPOINT apart")
+	}
+	return err
+}
+
+// suitsApart returns errNotApart if triggers or constraints could tell the difference. So it does if the statistics
+// take the table, or maybe a partition, for nearly empty: the planner would compare each of its rows with each change.
+func (t *pgTransaction) suitsApart(ctx context.Context, tgt *target) error {
+	ties, err := t.p.ties(ctx, tgt.name)
+	if err != nil {
+		return err
+	}
+	var planned bool
+	err = t.tx.QueryRow(ctx, "SELECT relkind = 'r' AND (relpages = 0 OR reltuples >= 1000) FROM pg_class "+
+		"WHERE oid = to_regclass($1)", pgDialect{}.quote(tgt.name)).Scan(&planned)
+	if err == nil && (ties != "" || !planned) {
+		return errNotApart
+	}
+	return err
+}
