@@ -308,9 +308,9 @@ func TestSnapshotModes(t *testing.T) {
 			defer task.Close()
 			n := 0
 			for {
-				s, err := poll(t, task, 10*time.Second)
+				s, err := poll(t, task, time.Minute)
 				if err != nil {
-					return n, offset
+					t.Fatalf("%v, after %d rows: %v", extra, n, err)
 				}
 				offset = s.offset
 				for _, e := range s.events {
@@ -330,6 +330,7 @@ func TestSnapshotModes(t *testing.T) {
 		if n, offset = count(offset, "snapshot.mode", "always"); n != 10 {
 			t.Errorf("always, again: %d rows", n)
 		}
+		run("UPDATE a SET v='changed' WHERE id=1") // so that there is an answer
 		if n, _ := count(offset, "snapshot.mode", "recovery"); n != 0 {
 			t.Errorf("recovery: %d rows", n)
 		}

@@ -209,6 +209,7 @@ test('from a database over a function into another, and proof', { ...patient, sk
 
   await page.getByRole('link', { name: 'Proof' }).click()
   await page.getByLabel('Tables', { exact: true }).fill('items')
+  await page.waitForURL(/tables=items/) // else the browser may load the address before
   await page.reload() // the form is in the address
   assert.equal(await page.getByLabel('Tables', { exact: true }).inputValue(), 'items')
   await page.getByRole('button', { name: 'Compare' }).click()
