@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,8 +169,8 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(n.Threads)
 	for _, id := range tables {
-		if ctx.Err() != nil {
-			break
+		if ctx.Err() != nil { // tables are left, also if all before them were read
+			return cmp.Or(g.Wait(), ctx.Err())
 		}
 		g.Go(cdc.Guard(func() error {
 			if err := n.patiently(ctx, id); err != nil {

@@ -513,3 +513,13 @@ func TestTouchPart(t *testing.T) {
 		}
 	}
 }
+
+// A task that ends before it has begun a table must not take its snapshot for complete.
+func TestEndBeforeATable(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	n := &Snapshot[name, place, name]{Options: Options{Threads: 1}}
+	if err := n.read(ctx, []name{"d.a"}); !errors.Is(err, context.Canceled) {
+		t.Fatalf("%v, although the table is not read", err)
+	}
+}
