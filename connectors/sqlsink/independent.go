@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Slices (parallel.go) don't see each other's rows. So they are only for tables where a change has no effect but on the
-// row of its key.
+// Slices (parallel.go) don't see each other's rows. So they are only for tables in which a change affects only its own
+// row.
 
 // needsOrder returns why the batch must be written by one transaction; empty: it need not.
 func (t *task) needsOrder(ctx context.Context) (string, error) {
@@ -31,7 +31,7 @@ func (t *task) needsOrder(ctx context.Context) (string, error) {
 			return "table " + name + ": " + p.t.ties, nil
 		}
 	}
-	return "", t.look(ctx) // else each slice would, for LOAD DATA
+	return "", t.look(ctx) // LOAD DATA needs the foreign keys: read them once, not in each slice
 }
 
 // ties implements database. A partitioned table has those of its partitions too.

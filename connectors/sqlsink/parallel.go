@@ -17,12 +17,12 @@ import (
 //	slice 0: write ──► offsets, commit
 //	slice 1: write ──► wait ─────────► keys that slice 0 has too, offsets, commit
 //
-// Slices handle no errors. One that meets any rolls back, as do those behind it, and Flush writes the rest alone.
+// A slice that meets an error rolls back, as do those after it. Flush then writes the rest with one connection.
 
 // sliceLeast is the least number of records that is worth a transaction of its own.
 const sliceLeast = 500
 
-// slicePatience is the least time that a slice waits for its turn. It must give up some time: the slice before it may
+// slicePatience is the least time that a slice waits for its turn. It must not wait for ever: the slice before it may
 // wait for one of its locks, and the server can't see that deadlock. Tests change it.
 var slicePatience = 250 * time.Millisecond
 

@@ -12,7 +12,7 @@ import (
 // apartLeast is the number of rows from which on that is worth the checks.
 const apartLeast = 500
 
-// The planner would read the whole table to hash it, or compile the statement.
+// byIndex keeps the planner from reading the whole table, and from compiling the statement. byDefault undoes it.
 const (
 	byIndex   = "SET LOCAL enable_hashjoin=off; SET LOCAL enable_mergejoin=off; SET LOCAL jit=off"
 	byDefault = "SET LOCAL enable_hashjoin TO DEFAULT; SET LOCAL enable_mergejoin TO DEFAULT; SET LOCAL jit TO DEFAULT"
@@ -74,8 +74,8 @@ func (t *pgTransaction) writeApart(ctx context.Context, tgt *target, stage strin
 	return err
 }
 
-// suitsApart returns errNotApart if triggers or constraints could tell the difference. So it does if the statistics
-// take the table, or maybe a partition, for nearly empty: the planner would compare each of its rows with each change.
+// suitsApart returns errNotApart if triggers or constraints could change the result. It also does for partitioned
+// tables, and if the statistics show a nearly empty table: the planner might then compare each row with each change.
 func (t *pgTransaction) suitsApart(ctx context.Context, tgt *target) error {
 	ties, err := t.p.ties(ctx, tgt.name)
 	if err != nil {

@@ -97,6 +97,7 @@ func TestBinaryAtTheEdges(t *testing.T) {
 	}
 	numbers := append(texts(true, "0", "0.0000", "-0.00", "1", "-1.5", "10000", "9999.9999", "0.00001", "007.10",
 		"123456789012345678901234567890.123456789"), texts(false, "1E+1", "NaN", ".5", "", "1.2.3", "1,5", "--1")...)
+	tiny := texts(true, "0.00000000000000006938893903907228") // pgcopydb 552
 	integers := append(texts(true, "-32768", "+7"), texts(false, " 7", "7.0", "")...)
 	integers = append(integers, value{"int", record.Int(math.MinInt16), true},
 		value{"int unsigned", record.Uint(math.MaxInt16), true}, value{"bigint unsigned", record.Uint(1 << 63), false},
@@ -132,6 +133,12 @@ func TestBinaryAtTheEdges(t *testing.T) {
 		"bytea":   {{"blob", record.Bytes(nil), true}, {"blob", record.Bytes([]byte{0, '\\'}), true}, texts(false, "a")[0]},
 		"uuid": append(texts(true, uuid, strings.ReplaceAll(uuid, "-", "")),
 			texts(false, "{"+uuid+"}", uuid[1:], "-"+uuid[1:], strings.Replace(uuid, "-9", "9-", 1))...),
+		// An enum's number into text (dbconvert-streams 32); NULL beside JSON's null (spiceai 13956).
+		"varchar(8)": {{"enum('PROPERTY')", record.Uint(1), true}},
+		"jsonb CHECK (v <> '0')": append(texts(true, `{"a": {"é": [null]}}`, `"🎁"`, "null"),
+			value{"json", record.Null(), true}),
+		"numeric CHECK (v > 0)": tiny,
+
 		"integer[]": texts(false, "{1}"),
 	} {
 		name := strings.ReplaceAll(testkit.UniqueName("t"), "-", "_")

@@ -175,7 +175,7 @@ func init() {
 	}
 }
 
-// adapt: with the source's own key, only that says which row has changed.
+// adapt asks for lean records, unless pk.mode takes the key from other columns or from the record's key.
 func adapt(p *connectors.Plugin, config map[string]string) {
 	v, problems := parseConfig(config)
 	p.Lean = len(problems) == 0 && v.String(KeyMode) == ""

@@ -177,7 +177,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		r := &records[i]
 		tp, index := partitionOf(r), len(t.batch)-len(records)+i
 		if r.Offset < t.behind[tp] {
-			continue // committed by a slice, or though the answer was lost
+			continue // already committed: by a slice, or by a commit whose answer was lost
 		}
 		t.did = deed{}
 		if err := t.take(ctx, r, index); err != nil {

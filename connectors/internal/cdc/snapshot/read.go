@@ -169,7 +169,7 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(n.Threads)
 	for _, id := range tables {
-		if ctx.Err() != nil { // tables are left, also if all before them were read
+		if ctx.Err() != nil { // this table is not read, so the result must be an error
 			return cmp.Or(g.Wait(), ctx.Err())
 		}
 		g.Go(cdc.Guard(func() error {
