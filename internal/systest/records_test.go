@@ -85,10 +85,18 @@ func TestRecords(t *testing.T) {
 		t.Errorf("on the command line:\n%s", out)
 	}
 
-	trail, err := c.Follow(ctx, topic, "17", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	// The sink tells its group of a record after the row is in the target.
+	var trail *api.Trail
+	testkit.Eventually(t, 20*time.Second, "the sink is not behind", func() error {
+		trail, err = c.Follow(ctx, topic, "17", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(trail.Rows) == 1 && trail.Rows[0].Behind != 0 {
+			return fmt.Errorf("by %d records", trail.Rows[0].Behind)
+		}
+		return nil
+	})
 	var at []string
 	for _, s := range trail.Steps {
 		at = append(at, strings.TrimPrefix(s.Record.Topic, name+"."))
@@ -101,7 +109,7 @@ func TestRecords(t *testing.T) {
 	if len(at) != 4 || at[3] != "clean" || trail.Steps[3].Record.Rows[0].Fields[1].After.Text != "***" {
 		t.Errorf("steps at %q", at)
 	}
-	if len(trail.Rows) != 1 || trail.Rows[0].Behind != 0 || len(trail.Rows[0].Fields) != 3 ||
+	if len(trail.Rows) != 1 || len(trail.Rows[0].Fields) != 3 ||
 		trail.Rows[0].Fields[2].After.Text != "12.50" || trail.Rows[0].Error != "" {
 		t.Errorf("in the target: %+v", trail.Rows)
 	}
