@@ -103,7 +103,7 @@ func likeDebeziumPostgres(t *testing.T, node debeziumNode, variant, class string
 		compareTopics(t, theirs, got, justifications)
 		return
 	}
-	compareTopics(t, loadExpected(t, path), got, justifications)
+	ours.compareWithStored(ctx, t, name, path, got, justifications)
 }
 
 var postgresJustifications = []justification{

@@ -153,13 +153,21 @@ func likeDebezium(
 		compareTopics(t, theirs, got, justifications)
 		return
 	}
-	want := loadExpected(t, path)
-	// The end of the last transaction follows the last row, on a busy machine much later.
+	ours.compareWithStored(ctx, t, name, path, got, justifications)
+}
+
+// compareWithStored compares what was read from the database db with Debezium's records in a file. It reads again while
+// the end of the last transaction is missing: that follows the last row, on a busy machine much later.
+func (s *system) compareWithStored(
+	ctx context.Context, t *testing.T, db, path string, got map[string][]captured, on []justification,
+) {
+	t.Helper()
 	const ends = "PREFIX.transaction"
+	want := loadExpected(t, path)
 	for deadline := time.Now().Add(time.Minute); len(got[ends]) < len(want[ends]) && time.Now().Before(deadline); {
-		got = ours.read(ctx, t, name)
+		got = s.read(ctx, t, db)
 	}
-	compareTopics(t, want, got, justifications)
+	compareTopics(t, want, got, on)
 }
 
 // expected is a file of what Debezium gave. Schemas stand in it once.

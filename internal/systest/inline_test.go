@@ -81,20 +81,23 @@ func TestFunctionInSink(t *testing.T) {
 			t.Fatalf("number %d is missing, or %d is there twice", want, v)
 		}
 	}
-	dead, k := 0, kafka.Config{Brokers: []string{broker}}
+	k := kafka.Config{Brokers: []string{broker}}
 	a, err := kafka.NewAdmin(ctx, k)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	letters := map[string]bool{} // a sink's are at least once
-	if err := kafka.ReadToEnd(ctx, k, a, topic+"-dead", nil, func(m kafka.Fetched) error {
-		letters[string(m.Value)] = true
-		dead++
-		return nil
-	}); err != nil || len(letters) != (n+999)/1000 {
-		t.Errorf("%d dead letters for %d of %d records, %v", dead, len(letters), n, err)
-	}
+	testkit.Eventually(t, 20*time.Second, "each failed record is a dead letter", func() error {
+		letters := map[string]bool{} // a sink's are at least once
+		err := kafka.ReadToEnd(ctx, k, a, topic+"-dead", nil, func(m kafka.Fetched) error {
+			letters[string(m.Value)] = true
+			return nil
+		})
+		if err == nil && len(letters) != (n+999)/1000 {
+			err = fmt.Errorf("%d of %d records are", len(letters), n)
+		}
+		return err
+	})
 }
 
 // numbersIn reads what the files hold.

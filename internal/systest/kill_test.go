@@ -161,6 +161,25 @@ func running(ctx context.Context, t *testing.T, c fleet.Cluster) {
 	t.Logf("all tasks run after %v", took.Round(time.Millisecond))
 }
 
+// ownerOf returns the node that runs a connector's first task. While the task moves, there is none, and ownerOf waits.
+func ownerOf(ctx context.Context, t *testing.T, f *fleet.Fleet, c fleet.Cluster, name string) (owner *fleet.Node) {
+	t.Helper()
+	testkit.Eventually(t, time.Minute, "the first task of "+name+" runs", func() error {
+		p, err := c.Progress(ctx, name)
+		if err != nil {
+			return err
+		}
+		for _, n := range f.Nodes {
+			if len(p.Tasks) > 0 && p.Tasks[0].State == "RUNNING" && p.Tasks[0].Worker == n.ID {
+				owner = n
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", p.Tasks)
+	})
+	return owner
+}
+
 // killOne kills the leader, or a worker that does not lead (the source's, if it can), waits until all tasks run again, and starts the node again.
 func killOne(ctx context.Context, t *testing.T, f *fleet.Fleet, c fleet.Cluster, what, source string) {
 	t.Helper()

@@ -44,9 +44,7 @@ func TestLedger(t *testing.T) {
 	for range 3 {
 		cluster = killOwner(ctx, t, f, cluster, name+"-source")
 	}
-	if err := cluster.Stop(ctx, name+"-source"); err != nil {
-		t.Fatal(err)
-	}
+	stop(ctx, t, cluster, name+"-source")
 
 	k := kafka.Config{Brokers: []string{broker}}
 	a, err := kafka.NewAdmin(ctx, k)
@@ -126,36 +124,16 @@ func TestLedger(t *testing.T) {
 // killOwner kills the worker that runs a connector's task, waits until the task does more on another one, and starts the worker again.
 func killOwner(ctx context.Context, t *testing.T, f *fleet.Fleet, c fleet.Cluster, name string) fleet.Cluster {
 	t.Helper()
-	p, err := c.Progress(ctx, name)
-	if err != nil || len(p.Tasks) != 1 {
-		t.Fatalf("progress: %+v, %v", p, err)
-	}
-	for _, n := range f.Nodes {
-		if n.ID != p.Tasks[0].Worker {
-			c = fleet.Cluster{Client: api.NewClient(n.REST)}
+	n := ownerOf(ctx, t, f, c, name)
+	n.Kill()
+	c = clusterOf(f, n)
+	testkit.Eventually(t, 40*time.Second, "the task goes on without "+n.ID, func() error {
+		now, err := c.Progress(ctx, name)
+		if err == nil && (len(now.Tasks) != 1 || now.Tasks[0].Worker == n.ID || now.Tasks[0].RecordsOut == 0) {
+			err = fmt.Errorf("%+v", now)
 		}
-	}
-	for _, n := range f.Nodes {
-		if n.ID != p.Tasks[0].Worker {
-			continue
-		}
-		n.Kill()
-		testkit.Eventually(t, 40*time.Second, "the task goes on without "+n.ID, func() error {
-			now, err := c.Progress(ctx, name)
-			if err != nil {
-				return err
-			}
-			if len(now.Tasks) != 1 || now.Tasks[0].Worker == n.ID || now.Tasks[0].RecordsOut == 0 {
-				return fmt.Errorf("%+v", now)
-			}
-			return nil
-		})
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if err := n.WaitReady(ctx); err != nil {
-			t.Fatal(err)
-		}
-	}
+		return err
+	})
+	restart(ctx, t, n)
 	return c
 }

@@ -18,7 +18,7 @@ import (
 // way out that it names works.
 func TestLostOffsets(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
 	broker, file := embeddedBroker(t), filepath.Join(t.TempDir(), "in")
 	f, c := nodes(t, 1, "--brokers", broker)

@@ -45,9 +45,7 @@ func TestMetrics(t *testing.T) {
 	create(ctx, t, cluster, "file", map[string]string{
 		"connector.class": "file", "topics": masked + "," + prefix + ".junk", "file.path": dir, "value.converter": "canal-json", "errors.tolerance": "all", "errors.deadletterqueue.topic.name": prefix + ".dead",
 	})
-	if _, err := cluster.WaitRunning(ctx, 30*time.Second); err != nil {
-		t.Fatal(err)
-	}
+	running(ctx, t, cluster)
 	junk(ctx, t, cluster, prefix+".junk")
 	// Somebody without a certificate knocks.
 	_, _ = exec.CommandContext(ctx, "curl", "-s", "-m", "2", "http://"+node.Cluster).CombinedOutput()

@@ -17,7 +17,6 @@ import (
 	"go.mongodb.org/mongo-driver/bson/primitive"
 	"go.mongodb.org/mongo-driver/mongo"
 
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/testkit"
 	"github.com/millrace/millrace/internal/testkit/fleet"
 )
@@ -152,18 +151,8 @@ func TestMongoDB(t *testing.T) {
 // killSource kills the worker of the connector source, waits until all runs without it, and starts it again.
 func killSource(ctx context.Context, t *testing.T, f *fleet.Fleet, c fleet.Cluster) fleet.Cluster {
 	t.Helper()
-	p, err := c.Progress(ctx, "source")
-	if err != nil || len(p.Tasks) == 0 {
-		t.Fatalf("%+v, %v", p, err)
-	}
-	var victim *fleet.Node
-	for _, n := range f.Nodes {
-		if n.ID == p.Tasks[0].Worker {
-			victim = n
-		} else {
-			c = fleet.Cluster{Client: api.NewClient(n.REST)}
-		}
-	}
+	victim := ownerOf(ctx, t, f, c, "source")
+	c = clusterOf(f, victim)
 	victim.Kill()
 	testkit.Eventually(t, 40*time.Second, "all tasks run without "+victim.ID, func() error {
 		place, err := c.TasksByWorker(ctx)

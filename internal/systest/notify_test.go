@@ -152,7 +152,7 @@ func TestNotifyDigest(t *testing.T) {
 	tell := teller(ctx, t, broker)
 	create(ctx, t, c, "digest", map[string]string{
 		"connector.class": "notify", "topics": "events", "value.converter": "json", "channel": "webhook", "http.api.url": srv.URL, "message.template": "{{count}}",
-		"digest.mode": "always", "linger.ms": "4000", "task.stall.after.ms": "500",
+		"digest.mode": "always", "linger.ms": "12000", "task.stall.after.ms": "500",
 	})
 	running(ctx, t, c)
 	for i := range 10 {

@@ -20,12 +20,25 @@ import (
 	"github.com/millrace/millrace/internal/testkit/fleet"
 )
 
-// stop stops a connector and waits until nothing of it runs.
+// stop stops a connector and waits until its tasks have ended. The status drops them earlier than the workers' metrics.
 func stop(ctx context.Context, t *testing.T, c fleet.Cluster, name string) {
 	t.Helper()
 	if err := c.Stop(ctx, name); err != nil {
 		t.Fatal(err)
 	}
+	series := fmt.Sprintf("millrace_task_records_out_total{connector=%q,", name)
+	testkit.Eventually(t, 30*time.Second, "the tasks of "+name+" end", func() error {
+		k, err := c.Cluster(ctx)
+		if err != nil {
+			return err
+		}
+		for _, n := range k.Nodes {
+			if strings.Contains(metricsOf(t, "http://"+n.REST), series) {
+				return fmt.Errorf("%s still runs one", n.ID)
+			}
+		}
+		return nil
+	})
 }
 
 func resume(ctx context.Context, t *testing.T, c fleet.Cluster, name string) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/testkit"
-	"github.com/millrace/millrace/internal/testkit/fleet"
 )
 
 // TestIcebergPlugin runs Apache Iceberg's own sink while records arrive. The number of tasks changes, and the node of
@@ -84,20 +82,6 @@ func TestIcebergPlugin(t *testing.T) {
 		})
 		t.Logf("%s: after %v", what, time.Since(began).Round(time.Second))
 	}
-	// committer returns the node of task 0, which has the first partition.
-	committer := func() *fleet.Node {
-		t.Helper()
-		at := -1
-		testkit.Eventually(t, time.Minute, "task 0 runs", func() error {
-			p, err := cluster.Progress(ctx, name)
-			if err != nil || len(p.Tasks) == 0 || p.Tasks[0].State != "RUNNING" {
-				return errors.Join(fmt.Errorf("%+v", p), err)
-			}
-			at = slices.IndexFunc(f.Nodes, func(n *fleet.Node) bool { return n.ID == p.Tasks[0].Worker })
-			return nil
-		})
-		return f.Nodes[at]
-	}
 	reaches("rows arrive", batch*(w.count()+20))
 
 	// The old committer must stop, or it keeps the control topic from the new one.
@@ -107,14 +91,14 @@ func TestIcebergPlugin(t *testing.T) {
 	}
 	reaches("rows arrive with fewer tasks", batch*(w.count()+50))
 
-	killed := committer()
+	killed := ownerOf(ctx, t, f, cluster, name) // the first task has the first partition, so it commits
 	killed.Kill()
 	reaches("rows arrive after the kill", batch*(w.count()+50))
 	if err := errors.Join(killed.Start(), killed.WaitReady(ctx)); err != nil {
 		t.Fatal(err)
 	}
 
-	suspended := committer()
+	suspended := ownerOf(ctx, t, f, cluster, name)
 	if err := suspended.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}

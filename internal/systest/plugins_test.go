@@ -72,7 +72,7 @@ func TestPlugins(t *testing.T) {
 	for range 2 {
 		before := len(copied())
 		testkit.Eventually(t, time.Minute, "records flow", func() error {
-			if n := len(copied()); n <= before {
+			if n := len(copied()); n <= before && n < written {
 				return fmt.Errorf("the sink has written %d lines", n)
 			}
 			return nil

@@ -128,6 +128,7 @@ func TestPostgresThroughKills(t *testing.T) {
 		for i := range last {
 			last[i] = -1
 		}
+		gone := map[int]bool{} // rows whose first message is a delete: only their next message shows which of their deletes
 		total := 0
 		for _, m := range reader.fetch(ctx, t)[topic] {
 			var c change
@@ -148,9 +149,12 @@ func TestPostgresThroughKills(t *testing.T) {
 				if last[id] = slices.Index(history[id], state); last[id] < 0 {
 					t.Fatalf("row %d: %s is no state of it", id, m.Value)
 				}
+				if gone[id] && history[id][last[id]-1] != "" {
+					t.Fatalf("row %d: after a delete of %q comes %s", id, history[id], m.Value)
+				}
 			case c.Type == "INSERT" && history[id][at] == state: // read by the snapshot after the log had told of it
-			case c.Type == "DELETE" && at < 0 && slices.Contains(history[id], ""): // of a row that was not read before it went
-				last[id] = slices.Index(history[id], "")
+			case c.Type == "DELETE" && at < 0 && !gone[id] && slices.Contains(history[id], ""): // before the row was read
+				gone[id] = true
 			default:
 				t.Fatalf("row %d: after state %d of %q comes %s", id, at, history[id], m.Value)
 			}

@@ -69,14 +69,14 @@ func TestPrograms(t *testing.T) {
 		before, _, _ := stored()
 		testkit.Eventually(t, time.Minute, "records flow", func() error {
 			rows, _, err := stored()
-			if err == nil && rows <= before {
+			if err == nil && rows <= before && rows < written {
 				err = fmt.Errorf("the sink has written %d rows", rows)
 			}
 			return err
 		})
 		write(20_000)
 		if i%2 == 0 {
-			killPrograms(t, f.Nodes[0].PID(), program)
+			killPrograms(t, program)
 			continue
 		}
 		f.Nodes[0].Kill()
@@ -112,27 +112,38 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// killPrograms kills the processes of a program that a node has launched.
-func killPrograms(t *testing.T, node int, program string) {
+// killPrograms kills the processes of a program, when the source and the sink both have theirs.
+func killPrograms(t *testing.T, program string) {
 	t.Helper()
-	all, err := filepath.Glob("/proc/[0-9]*/exe")
-	if err != nil {
-		t.Fatal(err)
-	}
+	var pids []int
+	testkit.Eventually(t, time.Minute, "each connector has a process", func() error {
+		all, err := filepath.Glob("/proc/[0-9]*/exe")
+		if err != nil {
+			return err
+		}
+		pids = nil
+		for _, link := range all {
+			if exe, err := os.Readlink(link); err != nil || exe != program {
+				continue // of another test, or gone
+			}
+			var pid int
+			if _, err := fmt.Sscanf(link, "/proc/%d/exe", &pid); err != nil {
+				return err
+			}
+			pids = append(pids, pid)
+		}
+		if len(pids) < 2 {
+			return fmt.Errorf("%d processes", len(pids))
+		}
+		return nil
+	})
 	killed := 0
-	for _, link := range all {
-		if exe, err := os.Readlink(link); err != nil || exe != program {
-			continue // of another test, or gone
-		}
-		var pid int
-		if _, err := fmt.Sscanf(link, "/proc/%d/exe", &pid); err != nil {
-			t.Fatal(err)
-		}
+	for _, pid := range pids {
 		if p, err := os.FindProcess(pid); err == nil && p.Kill() == nil {
 			killed++
 		}
 	}
 	if killed < 2 {
-		t.Errorf("node %d runs %d processes of the program, want one for each connector", node, killed)
+		t.Errorf("%d of the processes %v were killed, want one for each connector", killed, pids)
 	}
 }

@@ -50,9 +50,7 @@ func TestSecretsStay(t *testing.T) {
 		}
 		create(ctx, t, c, x.name, configs[x.name])
 	}
-	if _, err := c.WaitRunning(ctx, 30*time.Second); err != nil {
-		t.Fatal(err)
-	}
+	running(ctx, t, c)
 	isConfig := func(path string) bool {
 		return path == "/connectors?expand=info" || path == "/connectors/clear" || strings.HasSuffix(path, "/clear/config") || strings.HasSuffix(path, "/clear/tasks") || strings.HasSuffix(path, "/clear/tasks-config")
 	}

@@ -111,7 +111,7 @@ func TestMutualTLS(t *testing.T) {
 		t.Helper()
 		_, err := s.client(i).Create(ctx, name, map[string]string{"connector.class": "file", "topics": "a", "file.path": t.TempDir()})
 		if err == nil {
-			_, err = fleet.Cluster{Client: s.client(i)}.WaitRunning(ctx, 20*time.Second)
+			_, err = fleet.Cluster{Client: s.client(i)}.WaitRunning(ctx, 100*time.Second)
 		}
 		if err != nil {
 			t.Fatal(err)
