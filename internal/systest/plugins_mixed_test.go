@@ -149,12 +149,7 @@ func TestPluginsWithOwnParts(t *testing.T) {
 		})
 		n.has(t, "rows", "Struct{id=1,v=10,__deleted=false,at=new}\nStruct{id=2,v=20,__deleted=false,at=new}\n"+
 			"Struct{id=2,v=20,__deleted=true,at=new}\nStruct{id=5,v=20,__deleted=false,at=new}\n")
-		testkit.Eventually(t, time.Minute, "the original message is the only dead letter", func() error {
-			if dead := topicMessages(ctx, t, broker, "dead"); len(dead) != 1 || string(dead[0].Value) != bad {
-				return fmt.Errorf("%d dead letters: %+v", len(dead), dead)
-			}
-			return nil
-		})
+		waitForMessages(ctx, t, broker, "dead", showValue, bad) // once, for both of its rows
 	})
 
 	t.Run("provider", func(t *testing.T) {
