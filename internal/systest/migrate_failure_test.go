@@ -160,9 +160,13 @@ func TestMigrateBreaksOff(t *testing.T) {
 	eachOnce(t, orders.read(ctx, t), total)
 }
 
-// stateAt is a connector's state, or none.
+// stateAt is a connector's state once a worker has it, or none.
 func stateAt(ctx context.Context, c *api.Client, name string) string {
 	s, err := c.Status(ctx, name)
+	for err == nil && s.Connector.State == "UNASSIGNED" {
+		time.Sleep(20 * time.Millisecond)
+		s, err = c.Status(ctx, name)
+	}
 	if fault.KindOf(err) == fault.NotFound {
 		return "none"
 	}
