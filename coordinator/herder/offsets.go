@@ -92,10 +92,14 @@ func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
 	return out, nil
 }
 
-// Offsets returns what a connector has stored of its progress.
+// Offsets returns what a connector has stored of its progress. For a stopped connector it first waits for the end of
+// its tasks, up to stopLimit: the status drops them at once, but they may still commit.
 func (h *Herder) Offsets(ctx context.Context, name string) (*api.Offsets, error) {
 	c, err := h.connector(name)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := h.waitEnded(ctx, name); err != nil {
 		return nil, err
 	}
 	s, err := h.storedBy(c)
@@ -177,17 +181,35 @@ func (h *Herder) waitStopped(ctx context.Context, name string) (*state.Connector
 	if c.Target != commandv1.TargetState_TARGET_STATE_STOPPED {
 		return nil, fault.New(fault.Invalid, "Connectors must be in the STOPPED state before their offsets can be modified. This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", name)
 	}
-	for deadline := time.Now().Add(stopLimit); h.c.Running(name); {
-		if time.Now().After(deadline) {
-			return nil, fault.New(fault.Unavailable, "The tasks of connector %s haven't stopped completely yet; nothing was changed. This operation can be safely retried.", name)
+	ended, err := h.waitEnded(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	if !ended {
+		return nil, fault.New(fault.Unavailable, "The tasks of connector %s haven't stopped completely yet; nothing was "+
+			"changed. This operation can be safely retried.", name)
+	}
+	return c, nil
+}
+
+// waitEnded waits until a stopped connector has no tasks on any worker. It returns false after stopLimit, and at once
+// for a connector that is not stopped.
+func (h *Herder) waitEnded(ctx context.Context, name string) (bool, error) {
+	for deadline := time.Now().Add(stopLimit); time.Now().Before(deadline); {
+		c, err := h.connector(name)
+		if err != nil || c.Target != commandv1.TargetState_TARGET_STATE_STOPPED {
+			return false, err
+		}
+		if !h.c.Running(name) {
+			return true, nil
 		}
 		select {
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return false, ctx.Err()
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-	return c, nil
+	return false, nil
 }
 
 // RenewEvery is how often offsets of stopped connectors are stored again: Kafka forgets those of a group in which nothing happens after offsets.retention.minutes, a

@@ -64,7 +64,11 @@ func (s *Server) routes() []route {
 		{method: put, path: "/connectors/{connector}/pause", handle: s.setTarget(commandv1.TargetState_TARGET_STATE_PAUSED, http.StatusAccepted), about: "Pause a connector: its tasks stay on their workers but process nothing.", out: none(http.StatusAccepted)},
 		{method: put, path: "/connectors/{connector}/resume", handle: s.setTarget(commandv1.TargetState_TARGET_STATE_RUNNING, http.StatusAccepted), about: "Resume a paused or stopped connector.", out: none(http.StatusAccepted)},
 		{method: put, path: "/connectors/{connector}/stop", handle: s.setTarget(commandv1.TargetState_TARGET_STATE_STOPPED, http.StatusNoContent), about: "Stop a connector: its tasks end.", out: none(http.StatusNoContent)},
-		{method: get, path: "/connectors/{connector}/offsets", handle: getOffsets, about: "Stored offsets of a source, or of the consumer group of a sink or transform.", out: ok(api.Offsets{})},
+		{
+			method: get, path: "/connectors/{connector}/offsets", handle: getOffsets, out: ok(api.Offsets{}),
+			about: "Stored offsets of a source, or of the consumer group of a sink or transform. " +
+				"For a stopped connector, the node first waits up to 15 s for its tasks to end.",
+		},
 		{method: patch, path: "/connectors/{connector}/offsets", handle: patchOffsets, about: "Change offsets of a stopped connector. null deletes the offset of a partition; partitions that are not listed keep theirs.", in: api.Offsets{}, out: ok(api.Message{})},
 		{
 			method: del, path: "/connectors/{connector}/offsets", handle: deleteOffsets,

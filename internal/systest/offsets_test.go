@@ -20,25 +20,15 @@ import (
 	"github.com/millrace/millrace/internal/testkit/fleet"
 )
 
-// stop stops a connector and waits until its tasks have ended. The status drops them earlier than the workers' metrics.
+// stop stops a connector and waits until its tasks have ended, which a request for its offsets does.
 func stop(ctx context.Context, t *testing.T, c fleet.Cluster, name string) {
 	t.Helper()
 	if err := c.Stop(ctx, name); err != nil {
 		t.Fatal(err)
 	}
-	series := fmt.Sprintf("millrace_task_records_out_total{connector=%q,", name)
-	testkit.Eventually(t, 30*time.Second, "the tasks of "+name+" end", func() error {
-		k, err := c.Cluster(ctx)
-		if err != nil {
-			return err
-		}
-		for _, n := range k.Nodes {
-			if strings.Contains(metricsOf(t, "http://"+n.REST), series) {
-				return fmt.Errorf("%s still runs one", n.ID)
-			}
-		}
-		return nil
-	})
+	if _, err := c.Offsets(ctx, name); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func resume(ctx context.Context, t *testing.T, c fleet.Cluster, name string) {
@@ -70,17 +60,7 @@ func TestStoppedSinkCommitsWhatIsFlushed(t *testing.T) {
 	produceNumbers(ctx, t, broker, topic, 0, 6)
 	config := map[string]string{"connector.class": "chaos-sink", "topics": topic, "chaos.mode": "wait"}
 	create(ctx, t, c, "out", config)
-	reached := func(want uint64) {
-		t.Helper()
-		testkit.Eventually(t, 20*time.Second, "the records are taken", func() error {
-			p, err := c.Progress(ctx, "out")
-			if err == nil && (len(p.Tasks) != 1 || p.Tasks[0].RecordsIn != want) {
-				err = fmt.Errorf("%+v", p.Tasks)
-			}
-			return err
-		})
-	}
-	reached(6)
+	waitTaken(ctx, t, c, 6)
 	stop(ctx, t, c, "out")
 	if next := groupOffset(ctx, t, c); next > 0 {
 		t.Fatalf("the group is at %d, and nothing was flushed", next)
@@ -90,12 +70,24 @@ func TestStoppedSinkCommitsWhatIsFlushed(t *testing.T) {
 		t.Fatal(err)
 	}
 	resume(ctx, t, c, "out")
-	reached(6)
+	waitTaken(ctx, t, c, 6)
 	testkit.Eventually(t, 20*time.Second, "the group's offset follows", func() error {
 		if next := groupOffset(ctx, t, c); next < 6 {
 			return fmt.Errorf("it is at %d", next)
 		}
 		return nil
+	})
+}
+
+// waitTaken waits until the task of the connector out has taken n records since it started.
+func waitTaken(ctx context.Context, t *testing.T, c fleet.Cluster, n uint64) {
+	t.Helper()
+	testkit.Eventually(t, 20*time.Second, "the records are taken", func() error {
+		p, err := c.Progress(ctx, "out")
+		if err == nil && (len(p.Tasks) != 1 || p.Tasks[0].RecordsIn != n) {
+			err = fmt.Errorf("%+v", p.Tasks)
+		}
+		return err
 	})
 }
 
