@@ -111,14 +111,20 @@ func TestLedger(t *testing.T) {
 		}
 		return fmt.Errorf("%+v", r)
 	})
-	r, err := cluster.Audit(ctx, name+"-mask")
-	if err != nil || !r.Ledger || r.Missing+r.Extra+r.Changed != 0 {
-		t.Errorf("audit of the function: %+v, %v", r, err)
-	}
-	progress, err := cluster.Progress(ctx, name+"-mask")
-	if err != nil || len(progress.Tasks) != 1 || progress.Tasks[0].TransactionProtocol == "none" {
-		t.Errorf("transaction protocol of the function: %+v, %v", progress, err)
-	}
+	testkit.Eventually(t, 30*time.Second, "the function has a ledger and transactions", func() error { // it may be moving
+		r, err := cluster.Audit(ctx, name+"-mask")
+		if err != nil || !r.Ledger {
+			return fmt.Errorf("%+v, %w", r, err)
+		}
+		if r.Missing+r.Extra+r.Changed != 0 {
+			t.Fatalf("audit of the function: %+v", r)
+		}
+		p, err := cluster.Progress(ctx, name+"-mask")
+		if err == nil && (len(p.Tasks) != 1 || p.Tasks[0].TransactionProtocol == "none") {
+			err = fmt.Errorf("%+v", p)
+		}
+		return err
+	})
 }
 
 // killOwner kills the worker that runs a connector's task, waits until the task does more on another one, and starts the worker again.
