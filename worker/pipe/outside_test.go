@@ -15,9 +15,10 @@ import (
 // kafka-consumer-groups --reset-offsets works on the group of a running function, for it has no members. The task says
 // that this has no effect, and keeps it so.
 func TestOffsetsSetFromOutside(t *testing.T) {
-	oldEvery, oldRenew := outsideEvery, renewEvery
-	outsideEvery, renewEvery = 100*time.Millisecond, 200*time.Millisecond
-	defer func() { outsideEvery, renewEvery = oldEvery, oldRenew }()
+	// Not renewEvery: a renewal could replace the other offsets before the task has seen them.
+	oldOutside, oldPass := outsideEvery, passEvery
+	outsideEvery, passEvery = 100*time.Millisecond, 200*time.Millisecond
+	defer func() { outsideEvery, passEvery = oldOutside, oldPass }()
 	d, a := bench(t)
 	write(t, d, true, "a", "b", "c")
 	ctx, cancel := context.WithCancel(t.Context())
