@@ -34,8 +34,11 @@ func TestShadow(t *testing.T) {
 	}
 }
 
+// otherPrices is a setting with which a shadow writes the column price differently.
+const otherPrices = "decimal.handling.mode=string"
+
 func shadowWhileWriting(t *testing.T, url, kind string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	db, name, config, namespace := debeziumSource(t, kind)
 	if _, err := db.ExecContext(ctx, "CREATE TABLE orders (id int PRIMARY KEY, price decimal(8,2) NOT NULL, note varchar(20)); INSERT INTO orders VALUES (-1, 1, 'old')"); err != nil {
@@ -75,13 +78,9 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 		t.Errorf("exit code %d, %s", code, report)
 	}
 
-	other := interruptedShadow(ctx, t, c, url, connector, 50)
-	// On a busy machine, one of the two may be far behind the other.
-	for records := uint64(200); other.Compared == 0 && records < 10_000; records *= 2 {
-		other = interruptedShadow(ctx, t, c, url, connector, records)
-	}
-	if other.Verdict != migrate.Different || other.Compared == 0 || other.Reason != "interrupted" {
-		t.Fatalf("%+v", other)
+	other, code := shadowRun(ctx, t, c, url, connector, "--set", otherPrices, "--records", "20")
+	if code != 4 || other.Verdict != migrate.Different || other.Compared < 20 {
+		t.Fatalf("exit code %d, %+v", code, other)
 	}
 	for _, d := range other.Differences {
 		if !strings.Contains(d.Path, "price") || d.Topic != topic {
@@ -94,6 +93,16 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 		t.Errorf("the planted difference is not named: %+v", other.Differences)
 	}
 	nothingLeft(ctx, t, c, theirs.brokers, connector, other.Prefix)
+
+	// On a busy machine, the command may still read Debezium's older records when it is interrupted.
+	cut, want := interruptedShadow(ctx, t, c, url, connector), migrate.Different
+	if cut.Compared == 0 {
+		want = migrate.Unproven
+	}
+	if cut.Verdict != want || cut.Reason != "interrupted" {
+		t.Errorf("%+v", cut)
+	}
+	nothingLeft(ctx, t, c, theirs.brokers, connector, cut.Prefix)
 	// Nobody else has written to the old topics.
 	w.stop(t)
 	seen := map[string]bool{}
@@ -136,9 +145,9 @@ func shadowRun(ctx context.Context, t *testing.T, c fleet.Cluster, url, connecto
 }
 
 // interruptedShadow runs it with a setting that changes a column, and presses Ctrl-C once it has written some records.
-func interruptedShadow(ctx context.Context, t *testing.T, c fleet.Cluster, url, connector string, records uint64) *migrate.Equivalence {
+func interruptedShadow(ctx context.Context, t *testing.T, c fleet.Cluster, url, connector string) *migrate.Equivalence {
 	t.Helper()
-	cmd := shadowCommand(ctx, c, url, connector, "--set", "decimal.handling.mode=string")
+	cmd := shadowCommand(ctx, c, url, connector, "--set", otherPrices)
 	said, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +166,7 @@ func interruptedShadow(ctx context.Context, t *testing.T, c fleet.Cluster, url, 
 		if err == nil && len(p.Tasks) > 0 && before == nil {
 			before = &p.Tasks[0].RecordsOut
 		}
-		if err == nil && (before == nil || len(p.Tasks) == 0 || p.Tasks[0].RecordsOut < *before+records) {
+		if err == nil && (before == nil || len(p.Tasks) == 0 || p.Tasks[0].RecordsOut < *before+50) {
 			err = fmt.Errorf("%+v", p.Tasks)
 		}
 		return err
