@@ -334,11 +334,17 @@ func (m *mysqlDatabase) define(ctx context.Context, statement string) error {
 		}
 		statement += " COLLATE=" + collation
 	}
-	_, err := m.db.ExecContext(ctx, statement)
-	if me, ok := errors.AsType[*mysql.MySQLError](err); ok && me.Number == 1060 { // the column is there
-		return nil
+	for attempt := 1; ; attempt++ {
+		_, err := m.db.ExecContext(ctx, statement)
+		me, ok := errors.AsType[*mysql.MySQLError](err)
+		switch {
+		case ok && me.Number == 1060: // the column is there
+			return nil
+		case ok && me.Number == 1213 && attempt < 5: // a deadlock with a task that creates the same table
+		default:
+			return err
+		}
 	}
-	return err
 }
 
 func (m *mysqlDatabase) claim(ctx context.Context, o claim) (next int64, epoch uint64, err error) {
