@@ -92,8 +92,8 @@ func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
 	return out, nil
 }
 
-// Offsets returns what a connector has stored of its progress. For a stopped connector it first waits for the end of
-// its tasks, up to stopLimit: the status drops them at once, but they may still commit.
+// Offsets returns what a connector has stored of its progress. For a stopped connector it first waits up to stopLimit
+// for its tasks to end. They may still commit after the status has stopped listing them.
 func (h *Herder) Offsets(ctx context.Context, name string) (*api.Offsets, error) {
 	c, err := h.connector(name)
 	if err != nil {

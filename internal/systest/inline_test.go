@@ -88,7 +88,7 @@ func TestFunctionInSink(t *testing.T) {
 	}
 	defer a.Close()
 	testkit.Eventually(t, 20*time.Second, "each failed record is a dead letter", func() error {
-		letters := map[string]bool{} // a sink's are at least once
+		letters := map[string]bool{} // a sink may write a dead letter twice
 		err := kafka.ReadToEnd(ctx, k, a, topic+"-dead", nil, func(m kafka.Fetched) error {
 			letters[string(m.Value)] = true
 			return nil

@@ -34,8 +34,8 @@ func (*lateSink) End(context.Context) map[connectors.TopicPartition]int64 {
 	return map[connectors.TopicPartition]int64{{Topic: "numbers"}: 1}
 }
 
-// The offsets of a stopped connector include its last commit, however soon they are read. Whoever continues from
-// earlier ones, as millrace migrate would, repeats records.
+// The offsets of a stopped connector include its last commit, even if they are read right after the stop.
+// With older offsets, millrace migrate would repeat records.
 func TestOffsetsOfStoppedConnectorAreFinal(t *testing.T) {
 	t.Parallel()
 	broker := embeddedBroker(t)

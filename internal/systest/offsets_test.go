@@ -20,7 +20,7 @@ import (
 	"github.com/millrace/millrace/internal/testkit/fleet"
 )
 
-// stop stops a connector and waits until its tasks have ended, which a request for its offsets does.
+// stop stops a connector and waits until its tasks have ended. The request for its offsets does the waiting.
 func stop(ctx context.Context, t *testing.T, c fleet.Cluster, name string) {
 	t.Helper()
 	if err := c.Stop(ctx, name); err != nil {

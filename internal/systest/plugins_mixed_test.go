@@ -149,7 +149,7 @@ func TestPluginsWithOwnParts(t *testing.T) {
 		})
 		n.has(t, "rows", "Struct{id=1,v=10,__deleted=false,at=new}\nStruct{id=2,v=20,__deleted=false,at=new}\n"+
 			"Struct{id=2,v=20,__deleted=true,at=new}\nStruct{id=5,v=20,__deleted=false,at=new}\n")
-		waitForMessages(ctx, t, broker, "dead", showValue, bad) // once, for both of its rows
+		waitForMessages(ctx, t, broker, "dead", showValue, bad) // one dead letter for both rows
 	})
 
 	t.Run("provider", func(t *testing.T) {

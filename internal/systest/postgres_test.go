@@ -128,7 +128,7 @@ func TestPostgresThroughKills(t *testing.T) {
 		for i := range last {
 			last[i] = -1
 		}
-		gone := map[int]bool{} // rows whose first message is a delete: only their next message shows which of their deletes
+		gone := map[int]bool{} // rows whose first message is a delete; their state is known only from the next message
 		total := 0
 		for _, m := range reader.fetch(ctx, t)[topic] {
 			var c change

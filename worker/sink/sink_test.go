@@ -295,7 +295,7 @@ func TestOffsetsAreRenewedInRetries(t *testing.T) {
 		return nil
 	})
 	stands(2, "it is what it was")
-	// A renewal that has read the offset just before its deletion writes it back, so one deletion may not do.
+	// A renewal may read the offset just before the deletion, and write it back. The test then deletes it again.
 	testkit.Eventually(t, 10*time.Second, "it is gone, and stays so", func() error {
 		if err := a.DeleteGroupOffset(t.Context(), d.Settings.Group, in); err != nil {
 			return err
