@@ -24,21 +24,7 @@ import (
 // One node with no flag but its addresses: REST answers within 300 ms, a task runs within 1 s of its creation, and it
 // stays under 80 MB. The time in which the node could work, but others had the processor, does not count.
 func TestSingleNode(t *testing.T) {
-	for try := 1; ; try++ {
-		slow := singleNode(t)
-		if slow == "" {
-			return
-		}
-		if t.Log(slow); try == 3 { // the disk may still be at work for the tests before
-			t.Fatal("it was slow each time")
-		}
-	}
-}
-
-// singleNode returns what took too long.
-func singleNode(t *testing.T) (slow string) {
-	t.Helper()
-	f := &fleet.Fleet{Bin: bin, Dir: t.TempDir()}
+	f := &fleet.Fleet{Bin: bin, Dir: dirInMemory(t)}
 	t.Cleanup(f.Close)
 	n, err := f.Add("solo", "--embedded-kafka", "127.0.0.1:0")
 	if err != nil {
@@ -52,7 +38,7 @@ func singleNode(t *testing.T) (slow string) {
 		t.Fatal(err)
 	}
 	if d := time.Since(began) - queued(t, n); d > 300*time.Millisecond {
-		slow = fmt.Sprintf("REST answered after %v, want 300 ms. ", d)
+		t.Errorf("REST answered after %v, want 300 ms", d)
 	} else {
 		t.Logf("REST answers after %v", d)
 	}
@@ -66,7 +52,7 @@ func singleNode(t *testing.T) (slow string) {
 		t.Fatal(err)
 	}
 	if d := time.Since(began) - queued(t, n); d > time.Second {
-		slow += fmt.Sprintf("The task ran after %v, want 1 s.", d)
+		t.Errorf("the task ran after %v, want 1 s", d)
 	} else {
 		t.Logf("task runs after %v", d)
 	}
@@ -81,7 +67,18 @@ func singleNode(t *testing.T) (slow string) {
 	if err := n.Stop(10 * time.Second); err != nil {
 		t.Errorf("stop: %v", err)
 	}
-	return slow
+}
+
+// dirInMemory returns a temporary directory in memory, if the system has one. On a disk, each sync also waits for
+// what other tests have written.
+func dirInMemory(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/dev/shm", "millrace-test-") //nolint:usetesting // t.TempDir is on the disk
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
 }
 
 // queued is how long the threads of a node have waited for a processor since it started, all together.
