@@ -250,7 +250,7 @@ func (h *Herder) putBack(
 		u.Text = append(u.Text, fmt.Sprintf("Later changes of the config are undone, too: %d.", later))
 	}
 	u.run = func(ctx context.Context) error {
-		if err := h.free(u.Name); err != nil {
+		if err := h.claims.free(ctx, u.Name); err != nil {
 			return err
 		}
 		put := &commandv1.PutConnector{Name: u.Name, Config: wanted, ExpectedConfigIndex: now.ConfigIndex}

@@ -70,12 +70,11 @@ type Herder struct {
 	// previews has room for those who look into sources.
 	previews chan struct{}
 
-	mu sync.Mutex // guards: altering, notes
-	// altering are the connectors whose offsets are being changed: nothing else may happen to them meanwhile.
-	altering map[string]bool
+	mu sync.Mutex // guards: notes
 	// notes are sentences for status, by connector.
 	notes map[string]string
 
+	claims      claims
 	comparisons comparisons
 
 	history history
@@ -89,7 +88,6 @@ func New(c Cluster, k Kafka) *Herder {
 	return &Herder{
 		c:        c,
 		kafka:    k,
-		altering: map[string]bool{},
 		notes:    map[string]string{},
 		looks:    make(chan struct{}, earlierMost),
 		reads:    make(chan struct{}, readersMost),
@@ -316,7 +314,7 @@ func (h *Herder) Put(ctx context.Context, name string, given map[string]string) 
 	if err := h.check(ctx, given); err != nil {
 		return nil, false, err
 	}
-	if err := h.free(name); err != nil {
+	if err := h.claims.free(ctx, name); err != nil {
 		return nil, false, err
 	}
 	left := ""
@@ -609,7 +607,7 @@ func (h *Herder) Expand(withStatus, withInfo bool) map[string]api.Expanded {
 
 // SetTarget pauses, resumes or stops.
 func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetState) error {
-	if err := h.free(name); err != nil {
+	if err := h.claims.free(ctx, name); err != nil {
 		return err
 	}
 	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_SetTargetState{SetTargetState: &commandv1.SetTargetState{Name: name, State: t}}})
@@ -621,7 +619,7 @@ func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetS
 
 // Delete deletes a connector. Its topics, offsets and consumer group stay.
 func (h *Herder) Delete(ctx context.Context, name string) error {
-	if err := h.free(name); err != nil {
+	if err := h.claims.free(ctx, name); err != nil {
 		return err
 	}
 	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_DeleteConnector{DeleteConnector: &commandv1.DeleteConnector{Name: name}}})

@@ -131,42 +131,12 @@ func (h *Herder) Offsets(ctx context.Context, name string) (*api.Offsets, error)
 	return out, nil
 }
 
-// free refuses what must not happen while a connector's offsets are being changed.
-func (h *Herder) free(name string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.freeLocked(name)
-}
-
-func (h *Herder) freeLocked(name string) error {
-	if h.altering[name] {
-		return fault.New(fault.Conflict, "Cannot complete request because of a conflicting operation: the offsets of connector %s are being changed", name)
-	}
-	return nil
-}
-
-func (h *Herder) claim(name string) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if err := h.freeLocked(name); err != nil {
-		return err
-	}
-	h.altering[name] = true
-	return nil
-}
-
-func (h *Herder) release(name string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.altering, name)
-}
-
 // stopped claims a connector for a change of its offsets: it is stopped, none of its tasks runs any more, and it stays so until release.
 func (h *Herder) stopped(ctx context.Context, name string) (c *state.Connector, release func(), err error) {
-	if err := h.claim(name); err != nil {
+	if err := h.claims.forChange(ctx, name); err != nil {
 		return nil, nil, err
 	}
-	release = func() { h.release(name) }
+	release = func() { h.claims.release(name) }
 	if c, err = h.waitStopped(ctx, name); err != nil {
 		release()
 	}
@@ -250,10 +220,10 @@ func hasNoTasks(c *state.Connector) bool {
 
 // renew stores the offsets of a connector without tasks again, as they are.
 func (h *Herder) renew(ctx context.Context, name string) error {
-	if h.claim(name) != nil {
+	if !h.claims.forRenewal(name) {
 		return nil // somebody is changing them
 	}
-	defer h.release(name)
+	defer h.claims.release(name)
 	ctx, cancel := context.WithTimeout(ctx, offsetsLimit)
 	defer cancel()
 	c, err := h.connector(name)

@@ -72,6 +72,11 @@ func TestIdleSinksKeepTheirPlace(t *testing.T) {
 			return err
 		})
 	}
+	for end := time.Now().Add(time.Second); time.Now().Before(end); { // several renewals: none refuses a request
+		if err := c.Stop(ctx, stopped); err != nil {
+			t.Fatal(err)
+		}
+	}
 	if _, err := c.PutConfig(ctx, failed, map[string]string{"connector.class": "chaos-sink", "topics": topic, chaosMode: "fail"}); err != nil {
 		t.Fatal(err)
 	}
