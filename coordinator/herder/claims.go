@@ -28,7 +28,7 @@ func (c *claims) free(ctx context.Context, name string) error {
 	return c.enter(ctx, name, nil)
 }
 
-// forChange claims a connector for a request that changes its offsets. Call release when it has succeeded.
+// forChange claims a connector for a request that changes its offsets. Unless it fails, call release later.
 func (c *claims) forChange(ctx context.Context, name string) error {
 	return c.enter(ctx, name, &claim{released: make(chan struct{})})
 }
@@ -45,7 +45,7 @@ func (c *claims) release(name string) {
 	delete(c.held, name)
 }
 
-// enter is try, but waits for a renewal to end.
+// enter calls try until the connector is free. It waits for a renewal, but returns a conflict if a request holds it.
 func (c *claims) enter(ctx context.Context, name string, own *claim) error {
 	const conflict = "Cannot complete request because of a conflicting operation: the offsets of connector %s are being "
 	ctx, cancel := context.WithTimeout(ctx, renewalWait)
@@ -66,7 +66,7 @@ func (c *claims) enter(ctx context.Context, name string, own *claim) error {
 	}
 }
 
-// try returns the claim that holds a connector. If there is none, it returns nil and stores own, unless that is nil.
+// try returns the claim that holds a connector, or nil if it is free. A free connector goes to own, if own is set.
 func (c *claims) try(name string, own *claim) *claim {
 	c.mu.Lock()
 	defer c.mu.Unlock()
