@@ -88,7 +88,13 @@ func kill(t *testing.T, step string, job any) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", strings.Join(name, "/"), "-test.timeout", "60s")
-	cmd.Env = append(os.Environ(), childJob+"="+string(b))
+	// A killed child cannot delete its temporary files.
+	temporary, err := os.MkdirTemp("", "child") //nolint:usetesting // a socket's path must be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(temporary)
+	cmd.Env = append(os.Environ(), childJob+"="+string(b), "TMPDIR="+temporary)
 	out, err := cmd.CombinedOutput()
 	killed := cmd.ProcessState != nil && cmd.ProcessState.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL
 	if killed != (step != "") || err != nil && !killed {
