@@ -592,7 +592,8 @@ func TestReplacedUnderItsID(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := dead.opts
-	o.DataDir = filepath.Join(t.TempDir(), "new")
+	// At the old address, a last heartbeat to the removed member would succeed, and hide the fault.
+	o.DataDir, o.ListenAddr = filepath.Join(t.TempDir(), "new"), testkit.FreePort(t)
 	back := start(t, o)
 	whole(t, append(others(ms, dead), back)...)
 	testkit.Eventually(t, 20*time.Second, "the leader hears it", func() error { return away(false) })

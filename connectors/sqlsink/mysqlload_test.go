@@ -1,9 +1,11 @@
 package sqlsink
 
 import (
+	"bytes"
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"strings"
 	"sync"
@@ -232,6 +234,24 @@ func TestLoadHidesNoInvalidRow(t *testing.T) {
 				}
 				_ = k.Close()
 			}
+		}
+	})
+}
+
+// LOAD DATA gets no NULL for a NOT NULL column: after that error, MySQL 8.0 refuses valid rows too.
+func TestLoadSendsNoForbiddenNull(t *testing.T) {
+	mysqlServers(t, func(t *testing.T, s server) {
+		s.exec(t, "CREATE TABLE orders (id int PRIMARY KEY, v varchar(9) NOT NULL)")
+		var log bytes.Buffer
+		k := s.sink(t, 1, Evolution, "none")
+		k.tc.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		events := many(record.OpCreate, 0, "a")
+		events[77].After[1] = record.Null()
+		if err := put(t, k, events...); err == nil {
+			t.Error("the sink accepts the NULL")
+		}
+		if !strings.Contains(log.String(), "has no form in it") {
+			t.Errorf("the sink has sent the NULL by LOAD DATA; its log: %s", &log)
 		}
 	})
 }

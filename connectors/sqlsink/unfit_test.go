@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/testkit"
 )
 
 // TestTablesThatDoNotFit: a table that the server can't have is the fault of its own records, whose error names the way
@@ -129,4 +130,16 @@ func TestKeyRenamed(t *testing.T) {
 			t.Errorf("the sum is %s", got)
 		}
 	})
+}
+
+// MySQL 8 answers the type VECTOR with a syntax error. Newer servers give the same error if the word is misplaced.
+func TestVectorAsSyntaxError(t *testing.T) {
+	s := mysqlServer(t, testkit.MySQL)
+	k := s.sink(t, 1)
+	for word, lacking := range map[string]bool{"vector(2)": true, "victor(2)": false} {
+		_, err := s.db.ExecContext(t.Context(), "CREATE TABLE v (e int "+word+")")
+		if way := k.db.unfit(err); strings.Contains(way, "lacks the type") != lacking {
+			t.Errorf("the sink explains %v with %q", err, way)
+		}
+	}
 }
