@@ -247,7 +247,12 @@ func TestFunctionVersions(t *testing.T) {
 	victim.Kill()
 	c = clusterOf(f, victim)
 	passed(ctx, t, c, topic, 2000)
-	via(ctx, t, alive(f), "function", "deploy", "stamp", "--file", function, "--config", "by=v5")
+	// The remaining majority is enough to deploy code that no coordinator has yet.
+	changed := filepath.Join(t.TempDir(), "changed")
+	if err := os.WriteFile(changed, append(b, '\n'), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	via(ctx, t, alive(f), "function", "deploy", "stamp", "--file", changed, "--config", "by=v5")
 	passed(ctx, t, c, topic, 1000)
 	n := load.end(t)
 	for key, got := range versionsOf(ctx, t, broker, topic+"-out", n) {
