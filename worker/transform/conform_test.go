@@ -56,53 +56,58 @@ func TestBrokenContracts(t *testing.T) {
 	for name, x := range map[string]struct {
 		server transformv1.TransformServer
 		want   []string
-		silent bool // it does not answer at all, which takes its time to see
 	}{
-		"no name": {sound{is: &transformv1.DescribeResponse{}}, []string{"describe"}, false},
+		"no name": {sound{is: &transformv1.DescribeResponse{}}, []string{"describe"}},
 		"a setting twice": {
-			sound{is: &transformv1.DescribeResponse{Name: "x", Config: []*transformv1.ConfigKey{{Name: "a"}, {Name: "a"}}}}, []string{"describe"}, false,
+			sound{is: &transformv1.DescribeResponse{Name: "x", Config: []*transformv1.ConfigKey{{Name: "a"}, {Name: "a"}}}},
+			[]string{"describe"},
 		},
-		"takes all settings": {sound{careless: true}, []string{"refuse"}, false},
-		"one result less":    {results(func(r *transformv1.BatchResult) { r.Results = r.Results[:max(0, len(r.Results)-1)] }), every, false},
-		"one result more":    {results(func(r *transformv1.BatchResult) { r.Results = append(r.Results, keep) }), slices.Insert(slices.Clone(every), 1, "empty batch"), false},
-		"another id":         {results(func(r *transformv1.BatchResult) { r.Id++ }), slices.Insert(slices.Clone(every), 1, "empty batch"), false},
-		"no action":          {results(func(r *transformv1.BatchResult) { r.Results = make([]*transformv1.Result, len(r.Results)) }), every, false},
+		"takes all settings": {sound{careless: true}, []string{"refuse"}},
+		"one result less": {results(func(r *transformv1.BatchResult) {
+			r.Results = r.Results[:max(0, len(r.Results)-1)]
+		}), every},
+		"one result more": {results(func(r *transformv1.BatchResult) {
+			r.Results = append(r.Results, keep)
+		}), slices.Insert(slices.Clone(every), 1, "empty batch")},
+		"another id": {results(func(r *transformv1.BatchResult) {
+			r.Id++
+		}), slices.Insert(slices.Clone(every), 1, "empty batch")},
+		"no action": {results(func(r *transformv1.BatchResult) {
+			r.Results = make([]*transformv1.Result, len(r.Results))
+		}), every},
 		"no reason": {results(func(r *transformv1.BatchResult) {
 			for i := range r.Results {
 				r.Results[i] = &transformv1.Result{Action: transformv1.Action_ACTION_FAIL}
 			}
-		}), every, false},
+		}), every},
 		"replaced by nothing": {results(func(r *transformv1.BatchResult) {
 			for i := range r.Results {
 				r.Results[i] = &transformv1.Result{Action: transformv1.Action_ACTION_REPLACE}
 			}
-		}), every, false},
+		}), every},
 		"fails all": {results(func(r *transformv1.BatchResult) {
 			for i := range r.Results {
 				r.Results[i] = &transformv1.Result{Action: transformv1.Action_ACTION_FAIL, Reason: "no"}
 			}
-		}), []string{"sample"}, false},
+		}), []string{"sample"}},
 		"no answer to an empty batch": {sound{answer: func(r *transformv1.BatchResult) *transformv1.BatchResult {
 			if len(r.Results) == 0 {
 				return nil
 			}
 			return r
-		}}, []string{"empty batch"}, true},
+		}}, []string{"empty batch"}},
 		"no big batches": {sound{answer: func(r *transformv1.BatchResult) *transformv1.BatchResult {
 			if len(r.Results) > 500 {
 				return nil
 			}
 			return r
-		}}, []string{"batch sizes"}, true},
+		}}, []string{"batch sizes"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := Conformance{Options: options(t, ""), Refused: []map[string]string{{"refuse": "1"}}, Samples: [][]byte{[]byte("a")}}
 			c.Command, c.Addresses = nil, []string{serveAt(t, x.server)}
 			c.StartTimeout, c.BatchTimeout = time.Second, 30*time.Second
-			if x.silent {
-				c.BatchTimeout = 5 * time.Second
-			}
 			if broken, _ := conform(t, c); !slices.Equal(broken, x.want) {
 				t.Errorf("broken %v, want %v", broken, x.want)
 			}

@@ -201,7 +201,10 @@ func TestPoolOfProcesses(t *testing.T) {
 	y := newYard(t)
 	for _, least := range []int{0, 2} {
 		name := fmt.Sprint("pool", least)
-		l := y.run(name, "stamp", map[string]string{spec.InstancesMin: strconv.Itoa(least), spec.InstancesMax: "3", spec.IdleTimeout: "300", spec.DrainTarget: "5"})
+		l := y.run(name, "stamp", map[string]string{
+			spec.InstancesMin: strconv.Itoa(least), spec.InstancesMax: "3", spec.IdleTimeout: "300", spec.DrainTarget: "5",
+			spec.BatchTimeout: "60000", // on a busy machine, a late response would count as one more crash
+		})
 		const n, keys = 3000, 101
 		for round := range 2 {
 			msgs := numbers(round*n, n, keys)

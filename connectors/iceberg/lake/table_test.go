@@ -169,9 +169,13 @@ func TestChanges(t *testing.T) {
 			tbl := s.open(t, 1, way.deletes)
 			want, offset := map[int64]string{}, int64(0)
 			for n := range 12 {
+				var kept int64 // the first row of a batch stays: a batch without an effect makes no snapshot
 				for i := range 1 + r.IntN(120) {
 					id, region, note := int64(r.IntN(60)), string("abc"[r.IntN(3)]), fmt.Sprint(offset)
-					if offset++; i > 0 && r.IntN(4) == 0 { // a delete of nothing alone makes no snapshot
+					if i == 0 {
+						kept = id
+					}
+					if offset++; i > 0 && r.IntN(4) == 0 && id != kept {
 						must(t, tbl.Delete(row(id, "", "")))
 						delete(want, id)
 						continue
