@@ -592,7 +592,7 @@ func TestReplacedUnderItsID(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := dead.opts
-	// At the old address, a last heartbeat to the removed member would succeed, and hide the fault.
+	// A new address: at the old one, a last heartbeat to the removed member would clear its mark as away.
 	o.DataDir, o.ListenAddr = filepath.Join(t.TempDir(), "new"), testkit.FreePort(t)
 	back := start(t, o)
 	whole(t, append(others(ms, dead), back)...)

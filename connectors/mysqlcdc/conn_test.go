@@ -8,7 +8,7 @@ import (
 	"github.com/millrace/millrace/internal/testkit"
 )
 
-// MySQL writes an ALTER to the binlog before it shows the new columns. The server's option stretches that moment.
+// MySQL writes an ALTER to the binlog before it shows the new columns. A delay of commits widens that gap.
 func TestCatalogWaitsForAlter(t *testing.T) {
 	t.Parallel()
 	srv := testkit.Instance(t, "mysql")

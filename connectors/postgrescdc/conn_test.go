@@ -23,7 +23,7 @@ func (c countedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// After an error, pgx ends the connection in the background. A write by close would race with that for pgx's buffer.
+// After an error, pgx ends the connection in the background. close must not write then: both would use one buffer.
 func TestCloseAfterError(t *testing.T) {
 	cfg, err := pgconn.ParseConfig(testkit.PostgreSQL(t).URL)
 	if err != nil {

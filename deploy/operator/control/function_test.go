@@ -3,6 +3,7 @@ package control
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
@@ -39,10 +40,21 @@ func TestQuickRollback(t *testing.T) {
 		}
 		return nil
 	})
+	look := func() any {
+		all, err := askFunctions(node)(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all[f.Target()]
+	}
+	before := look()
 	edit(p, f, func(f *v1alpha1.Function) { f.Spec.Settings["function.address"] = "127.0.0.1:2" })
 	p.until(f, v1alpha1.Ready, metav1.ConditionTrue, "Deployed")
 	if _, err := node.RollbackFunction(t.Context(), f.Target(), ""); err != nil {
 		t.Fatal(err)
+	}
+	if reflect.DeepEqual(before, look()) {
+		t.Errorf("the watch sees no change: %v", before)
 	}
 	p.until(f, v1alpha1.Ready, metav1.ConditionTrue, "OtherVersion")
 }

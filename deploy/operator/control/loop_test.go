@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"reflect"
 	"testing"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -25,7 +24,7 @@ func (c outdatedCache) Get(_ context.Context, _ client.ObjectKey, o client.Objec
 	return nil
 }
 
-// A round corrects the status, even if the cache still shows the correct one of an earlier round.
+// The operator corrects a wrong status, even if its cache has an older copy in which the status is right.
 func TestOutdatedCache(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t).start()
@@ -47,29 +46,4 @@ func TestOutdatedCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.until(f, v1alpha1.Ready, metav1.ConditionTrue, "Deployed")
-}
-
-// The watch sees a change if a deployment and its rollback both happen between two looks.
-func TestRollbackBetweenLooks(t *testing.T) {
-	t.Parallel()
-	p := newPlace(t).start()
-	f := p.function("between")
-	look := func() any {
-		all, err := askFunctions(node)(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return all[f.Target()]
-	}
-	p.create(f)
-	p.until(f, v1alpha1.Ready, metav1.ConditionTrue, "Deployed")
-	before := look()
-	edit(p, f, func(f *v1alpha1.Function) { f.Spec.Settings["function.address"] = "127.0.0.1:2" })
-	p.until(f, v1alpha1.Ready, metav1.ConditionTrue, "Deployed")
-	if _, err := node.RollbackFunction(t.Context(), f.Target(), ""); err != nil {
-		t.Fatal(err)
-	}
-	if reflect.DeepEqual(before, look()) {
-		t.Errorf("both looks show %v", before)
-	}
 }
