@@ -710,14 +710,20 @@ func TestManyPartitions(t *testing.T) {
 	}
 	defer k.Close()
 	k.Assign(from)
-	deadline := time.Now().Add(3 * time.Minute)
+	deadline, answers := time.Now().Add(3*time.Minute), 0
 	for n := 0; n < partitions; {
 		msgs, err := k.Poll(t.Context())
 		// On a busy machine the broker may be late with an answer. A response that is too large fails each time.
 		if late := errors.Is(err, os.ErrDeadlineExceeded); err != nil && (!late || time.Now().After(deadline)) {
 			t.Fatal(err)
 		}
-		n += len(msgs)
+		if len(msgs) > 0 {
+			n, answers = n+len(msgs), answers+1
+		}
+	}
+	// If a partition's share is smaller than its record, an answer contains only one record.
+	if answers > partitions/100 {
+		t.Errorf("%d records came in %d answers", partitions, answers)
 	}
 }
 
