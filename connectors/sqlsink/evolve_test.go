@@ -524,6 +524,27 @@ func TestDefineTogether(t *testing.T) {
 	})
 }
 
+// MySQL may end one of two simultaneous CREATE TABLE with a deadlock. That is too rare for TestDefineTogether, so a
+// procedure gives the same error.
+func TestDefineAfterDeadlock(t *testing.T) {
+	t.Parallel()
+	s := mysqlServer(t, testkit.MySQL)
+	s.exec(t, "CREATE TABLE calls (n int)", "INSERT INTO calls VALUES (0)", `CREATE PROCEDURE fails(times int) BEGIN
+		UPDATE calls SET n = n + 1;
+		IF (SELECT n FROM calls) <= times THEN
+			SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = 'deadlock';
+		END IF;
+	END`)
+	k := s.sink(t, 1)
+	defer k.Close()
+	if err := k.db.define(t.Context(), "CALL fails(2)"); err != nil {
+		t.Errorf("two deadlocks: %v", err)
+	}
+	if err := k.db.define(t.Context(), "CALL fails(100)"); err == nil || !strings.Contains(err.Error(), "1213") {
+		t.Errorf("deadlocks that go on: got %v, want the server's error", err)
+	}
+}
+
 // URLs of both forms lead to one place, and a login in the URL counts.
 func TestURLs(t *testing.T) {
 	t.Parallel()

@@ -52,5 +52,11 @@ func TestQuietIsNotBehind(t *testing.T) {
 		behind(backlogLast, false, "it gives nothing again")
 		task.deaf.Store(true)
 		behind(backlogLast+runner.PollSlice, true, "it does not answer")
+		for quiet := range 20 { // so that the server stops at each second between two questions
+			task.deaf.Store(false)
+			behind(time.Duration(60+quiet)*time.Second, false, "it is quiet for a long time")
+			task.deaf.Store(true)
+			behind(5*time.Second+runner.PollSlice, true, "it stops answering after that")
+		}
 	})
 }
