@@ -163,7 +163,11 @@ func (m *moves) copying(ctx context.Context, f found) error {
 		return nil
 	}
 	k := m.files[log.name]
-	if f.size > log.size || m.whole(f) || !m.grows(f.name) || !k.begun() && k.reading == nil {
+	if k.reading != nil && !k.begun() { // the log has no position to compare with until its first read ends
+		m.later[f.name] = true
+		return nil
+	}
+	if f.size > log.size || m.whole(f) || !m.grows(f.name) || !k.begun() {
 		return nil
 	}
 	same, err := m.sameHead(ctx, f, log)

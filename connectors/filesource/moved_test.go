@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/testkit"
+
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -172,5 +174,29 @@ func TestStrayFile(t *testing.T) {
 		if bad, ok := v.(*record.Unreadable); ok && !strings.Contains(bad.Err.Error(), Format) {
 			t.Errorf("%v names no way out", bad.Err)
 		}
+	}
+}
+
+// A log is copied and truncated during its first read, before the task knows a position in it.
+func TestCopyTruncateDuringFirstRead(t *testing.T) {
+	t.Parallel()
+	l, k := &logDir{TB: t, dir: t.TempDir()}, &topic{}
+	l.write(5)
+	s := opened(t, k, Path, l.dir, MinimumAge, "300")
+	testkit.Eventually(t, 10*time.Second, "the reader waits for Poll", func() error {
+		if s.records.Load() == 0 {
+			return errors.New("it has no batch")
+		}
+		return nil
+	})
+	l.write(2)
+	b, err := os.ReadFile(l.path("app.jsonl"))
+	l.must(err)
+	l.must(os.WriteFile(l.path("app.jsonl.1"), b, 0o644))
+	l.must(os.Truncate(l.path("app.jsonl"), 0))
+	time.Sleep(500 * time.Millisecond) // the task lists the directory meanwhile
+	until(t, s, k, func() bool { return strings.Contains(strings.Join(texts(k.values), ""), `"line":7,`) })
+	if len(k.values) != l.line {
+		t.Errorf("%d lines gave %d records", l.line, len(k.values))
 	}
 }
