@@ -721,7 +721,7 @@ func TestManyPartitions(t *testing.T) {
 			n, answers = n+len(msgs), answers+1
 		}
 	}
-	// If a partition's share is smaller than its record, an answer contains only one record.
+	// If a partition's share is smaller than its record, a response contains only one record.
 	if answers > partitions/100 {
 		t.Errorf("%d records came in %d answers", partitions, answers)
 	}

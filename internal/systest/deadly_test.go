@@ -46,6 +46,9 @@ func TestDeadlyTask(t *testing.T) {
 	) // the answer may be lost with the node
 	deaths(3)
 	testkit.Eventually(t, 30*time.Second, "it is quarantined, and the other runs", func() error {
+		if !f.Nodes[0].Alive() {
+			t.Fatalf("the worker died once more:\n%s", f.Nodes[0].Log(20000))
+		}
 		s, err := c.Status(ctx, "deadly")
 		if err != nil {
 			return err

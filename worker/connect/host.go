@@ -184,8 +184,8 @@ func javaOptions(given string) []string {
 		"-Dorg.slf4j.simpleLogger.log.io.grpc=error",
 	}
 	// With two collectors the JVM does not start. It also takes options from these variables.
-	users := given + os.Getenv("JAVA_TOOL_OPTIONS") + os.Getenv("JDK_JAVA_OPTIONS") + os.Getenv("_JAVA_OPTIONS")
-	if !strings.Contains(users, "GC") {
+	chosen := given + os.Getenv("JAVA_TOOL_OPTIONS") + os.Getenv("JDK_JAVA_OPTIONS") + os.Getenv("_JAVA_OPTIONS")
+	if !strings.Contains(chosen, "GC") {
 		own = append(own, "-XX:+UseSerialGC")
 	}
 	return append(own, strings.Fields(given)...)

@@ -4,14 +4,13 @@ import (
 	"os/exec"
 	"regexp"
 	"testing"
+
+	"github.com/millrace/millrace/internal/testkit"
 )
 
-// Java starts with the options, and reports that those of the user count.
+// The user's options override Millrace's, and Java starts with both.
 func TestJavaOptions(t *testing.T) {
-	java, err := exec.LookPath("java")
-	if err != nil {
-		t.Skip("SKIP: there is no Java")
-	}
+	java := testkit.Program(t, "java")
 	const parallel, isParallel = "-XX:+UseParallelGC", `UseParallelGC += true`
 	for _, c := range []struct{ name, given, variable, want string }{
 		{"none", "", "", `UseSerialGC += true .*command line`},

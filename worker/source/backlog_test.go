@@ -52,7 +52,7 @@ func TestQuietIsNotBehind(t *testing.T) {
 		behind(backlogLast, false, "it gives nothing again")
 		task.deaf.Store(true)
 		behind(backlogLast+runner.PollSlice, true, "it does not answer")
-		for quiet := range 20 { // so that the server stops at each second between two questions
+		for quiet := range 20 { // the server hangs at a different moment between two checks
 			task.deaf.Store(false)
 			behind(time.Duration(60+quiet)*time.Second, false, "it is quiet for a long time")
 			task.deaf.Store(true)
