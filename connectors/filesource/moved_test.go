@@ -61,6 +61,28 @@ func (l *logDir) compress(name string) {
 	l.must(os.Remove(l.path(name)))
 }
 
+// eachLineOnce writes a last line, reads up to it, and checks that the topic has each line of the log once.
+func (l *logDir) eachLineOnce(s *source, k *topic) {
+	l.Helper()
+	time.Sleep(400 * time.Millisecond) // what is read twice comes when the files count as whole
+	l.write(1)
+	until(l, s, k, func() bool {
+		return strings.Contains(texts(k.values[len(k.values)-1:])[0], fmt.Sprintf(`"line":%d,`, l.line))
+	})
+	seen := map[string]int{}
+	for _, v := range texts(k.values) {
+		seen[strings.Split(v, ",")[0]]++
+	}
+	for n := 1; n <= l.line; n++ {
+		if got := seen[fmt.Sprintf(`{"line":%d`, n)]; got != 1 {
+			l.Fatalf("line %d came %d times", n, got)
+		}
+	}
+	if len(k.values) != l.line {
+		l.Errorf("%d lines gave %d records", l.line, len(k.values))
+	}
+}
+
 // Each line of a log is in the topic once, however its files are rotated, and whether the task runs meanwhile.
 func TestRotation(t *testing.T) {
 	t.Parallel()
@@ -108,20 +130,7 @@ func TestRotation(t *testing.T) {
 				}
 				l.write(1)
 				until(t, s, k, func() bool { return len(k.values) >= l.line })
-				time.Sleep(400 * time.Millisecond) // what is read twice comes when the files count as whole
-				l.write(1)
-				until(t, s, k, func() bool {
-					return strings.Contains(texts(k.values)[len(k.values)-1], fmt.Sprintf(`"line":%d,`, l.line))
-				})
-				seen := map[string]int{}
-				for _, v := range texts(k.values) {
-					seen[strings.Split(v, ",")[0]]++
-				}
-				for n := 1; n <= l.line; n++ {
-					if got := seen[fmt.Sprintf(`{"line":%d`, n)]; got != 1 {
-						t.Errorf("line %d came %d times", n, got)
-					}
-				}
+				l.eachLineOnce(s, k)
 			})
 		}
 	}
@@ -198,5 +207,30 @@ func TestCopyTruncateDuringFirstRead(t *testing.T) {
 	until(t, s, k, func() bool { return strings.Contains(strings.Join(texts(k.values), ""), `"line":7,`) })
 	if len(k.values) != l.line {
 		t.Errorf("%d lines gave %d records", l.line, len(k.values))
+	}
+}
+
+// A log is copied and truncated between two batches of one read. The program may have written much to it since.
+func TestCopyTruncateBetweenBatches(t *testing.T) {
+	t.Parallel()
+	for name, lines := range map[string]struct{ before, after int }{
+		"all lines are in the reader's buffer": {5, 1},
+		"the log is longer than the buffer":    {3000, 1},
+		"the log has grown again":              {3000, 3100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l, k := &logDir{TB: t, dir: t.TempDir()}, &topic{}
+			l.write(lines.before)
+			s := opened(t, k, Path, l.dir, MinimumAge, "300", BatchSize, "1")
+			until(t, s, k, func() bool { return len(k.values) == 2 })
+			b, err := os.ReadFile(l.path("app.jsonl"))
+			l.must(err)
+			l.must(os.WriteFile(l.path("app.jsonl.1"), b, 0o644))
+			l.must(os.Truncate(l.path("app.jsonl"), 0))
+			l.write(lines.after)
+			until(t, s, k, func() bool { return len(k.values) >= l.line })
+			l.eachLineOnce(s, k)
+		})
 	}
 }

@@ -59,6 +59,10 @@ type job struct {
 	c     *heard
 	p     *position
 	grows bool
+	// openedMark is the mark of the whole file when the job began.
+	openedMark string
+	// handed is the position behind the last batch that was handed on.
+	handed position
 }
 
 // read hands a file's records on, from p on, and moves p.
@@ -101,8 +105,7 @@ func (s *source) read(ctx context.Context, f found, p *position, show *progress)
 			return j.end(ctx, b)
 		case errors.Is(err, errPartial): // it is being written
 			if len(b.Records) == 0 { // what was passed over needs no offset, but a mark that goes with it
-				p.Mark, err = j.mark()
-				return err
+				return j.markPosition()
 			}
 			return j.hand(ctx, b)
 		default:
@@ -185,11 +188,32 @@ func (j *job) mark() (string, error) {
 	return markOf(j.found, j.c.content, j.size)
 }
 
+// markPosition gives the position its mark. If the file was cut or overwritten since the job began, what was read since
+// the last batch can't be trusted. The position then goes back, and the next look finds out where the content is now.
+func (j *job) markPosition() error {
+	mark, err := j.mark()
+	if err != nil {
+		return err
+	}
+	now, err := markOf(j.found, j.c.content, j.size) // after the mark, so that it covers that read, too
+	if err != nil {
+		return err
+	}
+	if now != j.openedMark {
+		*j.p = j.handed
+		return fs.ErrNotExist
+	}
+	j.p.Mark = mark
+	return nil
+}
+
 // begin finds out whether the file is the one that the position is of; otherwise it is read from its beginning.
-func (j *job) begin() error {
+func (j *job) begin() (err error) {
+	if j.openedMark, err = markOf(j.found, j.c.content, j.size); err != nil {
+		return err
+	}
 	mark := ""
 	if !j.grows || j.size >= j.p.At { // else it is shorter than it was
-		var err error
 		if mark, err = j.mark(); err != nil {
 			return err
 		}
@@ -200,13 +224,13 @@ func (j *job) begin() error {
 	if mark != j.p.Mark && j.p.Mark != "" {
 		j.log.Warn("a file was replaced; the source reads the new one from its beginning", "file", j.name, "read", j.p.At)
 		*j.p = position{}
-		var err error
 		if mark, err = j.mark(); err != nil {
 			return err
 		}
 	}
 	j.p.Mark, j.p.Inode, j.p.Time, j.p.Size = mark, j.inode, 0, 0
 	j.p.Kept = j.p.Kept && j.p.At > 0
+	j.handed = *j.p
 	return nil
 }
 
@@ -222,12 +246,15 @@ func (j *job) reader(kind string) (reader, error) {
 }
 
 // hand hands a batch on, which ends at the position.
-func (j *job) hand(ctx context.Context, b *connectors.Batch) (err error) {
+func (j *job) hand(ctx context.Context, b *connectors.Batch) error {
 	if len(b.Records) == 0 && j.p.Time == 0 {
 		return nil
 	}
-	if j.p.Mark, err = j.mark(); err != nil {
+	if err := j.markPosition(); err != nil {
 		return err
+	}
+	if j.handed = *j.p; j.p.Time != 0 {
+		j.files.Add(1)
 	}
 	j.records.Add(int64(len(b.Records)))
 	b.Offset = j.offset(j.name, j.p)
@@ -237,7 +264,6 @@ func (j *job) hand(ctx context.Context, b *connectors.Batch) (err error) {
 // end hands the last batch of a file on.
 func (j *job) end(ctx context.Context, b *connectors.Batch) error {
 	j.p.Size, j.p.Time = j.size, max(j.changed.UnixMicro(), 1)
-	j.files.Add(1)
 	return j.hand(ctx, b)
 }
 
