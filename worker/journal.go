@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// suspectGap is how long a suspected task has the worker to itself, as far as other suspects go: if the process dies,
-	// it was most likely that one.
+	// suspectGap is how long a suspected task runs before the next suspect starts. If the process dies meanwhile, that
+	// task is most likely the cause.
 	suspectGap = 30 * time.Second
 	// journalEvery is how often memory is looked at, and how late the journal may note the end of a task. The kernel keeps
 	// what was written when it kills the process.
@@ -35,7 +35,7 @@ type journal struct {
 	path   string // empty: there is none
 	memory *cgroup.Memory
 	log    *slog.Logger
-	turn   chan struct{} // taken by the suspect that has just begun
+	turn   chan struct{} // taken by the suspect that is on probation
 
 	file sync.Mutex // held while the file is written; taken before mu
 
@@ -51,7 +51,7 @@ type journalFile struct {
 	Kills   int64         `json:"kills"`
 	Pressed bool          `json:"pressed"`
 	Units   []journalUnit `json:"units"`
-	// Suspect is the suspected task that has just begun.
+	// Suspect is the suspected task that is on probation.
 	Suspect *journalUnit `json:"suspect,omitempty"`
 }
 
@@ -121,8 +121,12 @@ func (j *journal) change(f func()) {
 	j.dirty = true
 }
 
-// await returns when a suspected task may begin: a while after the one before.
-func (j *journal) await(ctx context.Context, k unitKey) error {
+// probation waits until no other suspect is on probation, and then puts an attempt of the task k on it. The probation
+// ends with ctx. Or it ends suspectGap after started is closed, and then calls passed.
+//
+// The task's start does not count, because it can take any time. A source may even wait for the open transaction of the
+// next suspect, and so crash just when that one starts.
+func (j *journal) probation(ctx context.Context, k unitKey, started <-chan struct{}, passed func()) error {
 	select {
 	case j.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -130,10 +134,22 @@ func (j *journal) await(ctx context.Context, k unitKey) error {
 	}
 	j.change(func() { j.now.Suspect = &journalUnit{k.connector, k.task} })
 	j.write()
-	time.AfterFunc(suspectGap, func() {
-		j.change(func() { j.now.Suspect = nil })
-		<-j.turn
-	})
+	go func() {
+		defer func() {
+			j.change(func() { j.now.Suspect = nil })
+			<-j.turn
+		}()
+		select {
+		case <-started:
+		case <-ctx.Done():
+			return
+		}
+		select {
+		case <-time.After(suspectGap):
+			passed()
+		case <-ctx.Done():
+		}
+	}()
 	return nil
 }
 

@@ -407,18 +407,17 @@ func (w *Worker) forget(units map[unitKey]*running, k unitKey) {
 }
 
 // permitted keeps a task that workers have died with from what else runs here: one in quarantine fails at once, and
-// one that is suspected begins when it is its turn.
+// each attempt of a suspected one waits for its turn, until one attempt has passed its probation.
 func (w *Worker) permitted(k unitKey, a *clusterv1.Assignment, attempt runner.Attempt) runner.Attempt {
 	if a.Quarantine != "" {
 		return func(context.Context, *runner.Live) error { return errors.New(a.Quarantine) }
 	}
-	waits := a.Suspected
+	var passed atomic.Bool
 	return func(ctx context.Context, live *runner.Live) error {
-		if waits {
-			if err := w.journal.await(ctx, k); err != nil {
+		if a.Suspected && !passed.Load() {
+			if err := w.journal.probation(ctx, k, live.HasStarted(), func() { passed.Store(true) }); err != nil {
 				return err
 			}
-			waits = false
 		}
 		w.journal.begin(k)
 		return attempt(ctx, live)

@@ -25,7 +25,8 @@ func TestDeadlyTask(t *testing.T) {
 	deaths := func(want int) {
 		t.Helper()
 		for n := range want {
-			testkit.Eventually(t, 30*time.Second, fmt.Sprintf("worker %d dies", n+1), func() error {
+			// The task may wait a minute for the timeout of a transaction that the other one left open.
+			testkit.Eventually(t, time.Minute, fmt.Sprintf("worker %d dies", n+1), func() error {
 				if f.Nodes[0].Alive() {
 					return fmt.Errorf("it lives:\n%s", f.Nodes[0].Log(2000))
 				}

@@ -70,6 +70,9 @@ func Guard(log *slog.Logger, f func() error) func() error {
 // Safe for concurrent use.
 type Live struct {
 	up func()
+	// started is closed by the first call of Started.
+	started   chan struct{}
+	startOnce sync.Once
 	// restartWhen is RestartWhen; nil: nobody restarts the attempt.
 	restartWhen func(outdated func(context.Context) bool)
 
@@ -97,7 +100,7 @@ type op struct {
 }
 
 func newLive(up func()) *Live {
-	return &Live{up: up, ops: map[int]op{}, cuts: map[int]func(){}, calm: time.Now()}
+	return &Live{up: up, started: make(chan struct{}), ops: map[int]op{}, cuts: map[int]func(){}, calm: time.Now()}
 }
 
 // Started reports that the unit is up.
@@ -108,9 +111,13 @@ func (l *Live) Started() {
 	l.gone.Lock()
 	defer l.gone.Unlock()
 	if !l.left {
+		l.startOnce.Do(func() { close(l.started) })
 		l.up()
 	}
 }
+
+// HasStarted returns a channel that is closed when the unit is up.
+func (l *Live) HasStarted() <-chan struct{} { return l.started }
 
 // RestartWhen starts the unit again when outdated reports true, even if this attempt has failed by then. outdated runs
 // on its own goroutine, and must return when its context ends. It replaces that of an earlier call; nil removes it.
