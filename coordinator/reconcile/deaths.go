@@ -68,6 +68,12 @@ func another(old *commandv1.Deaths, d *clusterv1.Death, u *clusterv1.Unit, nowMS
 	return out
 }
 
+// suspected reports whether a task must start apart from other suspects. That ends when a further death would not count
+// as the next in a row.
+func suspected(d *commandv1.Deaths) bool {
+	return state.Suspected(d) && time.Since(time.UnixMilli(d.LastUnixMs)) < inARow
+}
+
 // quarantine is why a task must not run, and what to do about it; empty: it may.
 func quarantine(d *commandv1.Deaths) string {
 	if !state.Quarantined(d) {

@@ -115,10 +115,8 @@ func message(c *state.Connector, a state.Assignment, of sight) *clusterv1.Assign
 		return x
 	}
 	x.Config, x.TopicsSince = c.TaskConfigs[a.Unit.Task], c.TopicsSince
-	x.HasOffsets, x.Suspected, x.Quarantine = state.HasOffsets(
-		c,
-		of.voids,
-	), state.Suspected(of.deaths), quarantine(of.deaths)
+	x.HasOffsets = state.HasOffsets(c, of.voids)
+	x.Suspected, x.Quarantine = suspected(of.deaths), quarantine(of.deaths)
 	x.Function = functionMessage(of.function)
 	for _, v := range of.voids {
 		x.VoidOffsets = append(x.VoidOffsets, &clusterv1.VoidOffset{Topic: v.Topic, Partition: v.Partition, Below: v.Below})

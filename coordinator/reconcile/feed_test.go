@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -46,6 +47,21 @@ func TestFeed(t *testing.T) {
 			if len(want) != len(has) {
 				t.Fatalf("seed %d, index %d: %d units, want %d", seed, index, len(has), len(want))
 			}
+		}
+	}
+}
+
+// Crashes of long ago do not slow down each later start of their tasks. A quarantine does not end by itself.
+func TestSuspicionEnds(t *testing.T) {
+	t.Parallel()
+	c := &state.Connector{Name: "a", TaskConfigs: []map[string]string{{}}}
+	for age, want := range map[time.Duration]bool{inARow / 2: true, 2 * inARow: false} {
+		d := &commandv1.Deaths{
+			Unit: &commandv1.Unit{Connector: "a"}, Count: 3, Alone: 1, LastUnixMs: time.Now().Add(-age).UnixMilli(),
+		}
+		m := message(c, state.Assignment{Unit: state.UnitID{Connector: "a"}}, sight{deaths: d})
+		if m.Suspected != want || m.Quarantine == "" {
+			t.Errorf("%v after the last crash: suspected %v, quarantine %q", age, m.Suspected, m.Quarantine)
 		}
 	}
 }
