@@ -4,9 +4,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -79,12 +81,27 @@ func nodesWithEnv(t *testing.T, env []string, n int, args ...string) (*fleet.Fle
 	return begin(t, n, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: args, Env: env})
 }
 
+// firstProblems returns the first warnings and errors of a log: the cause of a failure is often far from the log's end.
+// It leaves out the warnings of plugins, which are many.
+func firstProblems(log string) string {
+	const most = 40
+	var found []string
+	for line := range strings.Lines(log) {
+		warning := strings.Contains(line, " level=WARN ") && !strings.Contains(line, `msg="plugin output"`)
+		if len(found) < most && (warning || strings.Contains(line, " level=ERROR ")) {
+			found = append(found, line)
+		}
+	}
+	return strings.Join(found, "")
+}
+
 func begin(t *testing.T, n int, f *fleet.Fleet) (*fleet.Fleet, fleet.Cluster) {
 	t.Helper()
 	t.Cleanup(func() {
 		f.Close()
 		if t.Failed() {
 			for _, n := range f.Nodes {
+				t.Logf("--- first warnings and errors of %s\n%s", n.ID, firstProblems(n.Log(math.MaxInt64)))
 				t.Logf("--- log of %s\n%s", n.ID, n.Log(20000))
 			}
 		}
