@@ -2,8 +2,11 @@ package systest
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -37,6 +40,26 @@ func TestDebeziumPostgres(t *testing.T) {
 			const class = "io.debezium.connector.postgresql.PostgresConnector"
 			likeDebeziumPostgres(t, newDebeziumNode(t), v, class, postgresJustifications)
 		})
+	}
+}
+
+// checkStop deletes the connector of the database db, and checks that its task frees the slot by itself.
+// Debezium's task reads its offsets while it stops.
+func (n debeziumNode) checkStop(ctx context.Context, t *testing.T, conn *sql.Conn, db string) {
+	t.Helper()
+	if err := n.cluster.Delete(ctx, db); err != nil {
+		t.Fatal(err)
+	}
+	testkit.Eventually(t, time.Minute, "the task frees its slot", func() error {
+		const query = "select exists(select from pg_replication_slots where slot_name = $1 and active)"
+		var active bool
+		if err := conn.QueryRowContext(ctx, query, "p"+db).Scan(&active); err != nil || !active {
+			return err
+		}
+		return errors.New("the slot is active")
+	})
+	if strings.Contains(n.process.Log(math.MaxInt64), "the worker kills the plugin's program") {
+		t.Error("the task did not stop, so the worker killed the program of all plugins")
 	}
 }
 
@@ -95,6 +118,7 @@ func likeDebeziumPostgres(t *testing.T, node debeziumNode, variant, class string
 	}
 	path := filepath.Join("testdata", "debezium-postgres", variant+".json")
 	got := ours.read(ctx, t, name)
+	defer node.checkStop(ctx, t, conn, name)
 	if len(all) > 1 {
 		theirs := all[1].read(ctx, t, name)
 		if *rewriteDebezium {

@@ -75,13 +75,14 @@ func TestDebezium(t *testing.T) {
 type debeziumNode struct {
 	cluster fleet.Cluster
 	broker  string
+	process *fleet.Node
 }
 
 func newDebeziumNode(t *testing.T, args ...string) debeziumNode {
 	t.Helper()
 	broker := embeddedBroker(t)
-	_, cluster := nodes(t, 1, append(args, "--brokers", broker)...)
-	return debeziumNode{cluster, broker}
+	f, cluster := nodes(t, 1, append(args, "--brokers", broker)...)
+	return debeziumNode{cluster, broker, f.Nodes[0]}
 }
 
 // system returns the node as the system that captures the database db. Its connector is deleted when the test ends.

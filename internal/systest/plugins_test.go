@@ -117,7 +117,7 @@ func TestPlugins(t *testing.T) {
 // Both run in one Java program.
 func TestDebeziumPlugin(t *testing.T) {
 	t.Parallel()
-	// A long lease: Debezium may write a transaction's BEGIN again when a busy machine makes its task restart.
+	// A long lease: after a restart of its task, Debezium's records about the last transaction may differ.
 	node := newDebeziumNode(t, append(testkit.ConnectPlugins(t), "--lease-ms", "20000")...)
 	t.Run("postgres", func(t *testing.T) {
 		likeDebeziumPostgres(t, node, "schemas", "java:io.debezium.connector.postgresql.PostgresConnector", nil)

@@ -34,6 +34,9 @@ func stored(
 	ctx context.Context, q *connectorv1.ReadOffsets,
 	read func(ctx context.Context, partition map[string]any) (map[string]any, error),
 ) *connectorv1.StoredOffsets {
+	if ctx.Err() != nil {
+		return &connectorv1.StoredOffsets{Id: q.Id, Error: "the connector is stopping"}
+	}
 	out := &connectorv1.StoredOffsets{Id: q.Id}
 	for _, text := range q.Partitions {
 		o := &connectorv1.SourceOffset{Partition: text}

@@ -106,14 +106,19 @@ func (s *source) take(a *sourceMessage) (*connectors.Batch, error) {
 	}
 	switch k := a.Kind.(type) {
 	case *connectorv1.SourceResponse_ReadOffsets:
-		answer := stored(s.run, k.ReadOffsets, s.sc.Offset)
-		s.stream.send(&connectorv1.SourceRequest{Kind: &connectorv1.SourceRequest_Offsets{Offsets: answer}})
+		s.answer(s.run, k.ReadOffsets)
 	case *connectorv1.SourceResponse_Failure:
 		return nil, failure(k.Failure, s.sc.Logger)
 	case *connectorv1.SourceResponse_Progress:
 		progress(s.sc.TaskContext, k.Progress)
 	}
 	return nil, nil
+}
+
+// answer sends the stored offsets that the program has asked for.
+func (s *source) answer(ctx context.Context, q *connectorv1.ReadOffsets) {
+	offsets := stored(ctx, q, s.sc.Offset)
+	s.stream.send(&connectorv1.SourceRequest{Kind: &connectorv1.SourceRequest_Offsets{Offsets: offsets}})
 }
 
 // progress passes on what a task tells of itself.
@@ -182,12 +187,17 @@ func (s *source) noteWritten(places []connectors.Written) {
 // Committed has nothing to tell: batches have a Durable of their own.
 func (s *source) Committed(context.Context, connectors.Offset) error { return nil }
 
-// Close stops the task.
+// Close stops the task. Debezium's task for PostgreSQL reads its offsets meanwhile, to confirm them to the server.
 func (s *source) Close() error {
 	if s.cancel != nil {
 		s.cancel()
 	}
 	if s.stream != nil {
+		s.stream.whileStopping = func(ctx context.Context, a *sourceMessage) {
+			if q := a.GetReadOffsets(); q != nil {
+				s.answer(ctx, q)
+			}
+		}
 		s.stream.close(&connectorv1.SourceRequest{Kind: &connectorv1.SourceRequest_Stop{Stop: &connectorv1.Stop{}}})
 	}
 	return nil

@@ -40,6 +40,9 @@ type stream[Q, A any] struct {
 	err error
 	// heard is when the last message came.
 	heard atomic.Pointer[time.Time]
+	// whileStopping, if set, gets each message that comes after close was called. Its context ends after stopLimit; from
+	// then on, it must not use the task's clients.
+	whileStopping func(context.Context, *A)
 }
 
 // open takes over the host's use. Q's first message is the caller's.
@@ -154,15 +157,20 @@ func (s *stream[Q, A]) close(stop *Q) {
 		s.cancel()
 		s.release()
 	}
-	if s.end(ctx, stop, func(*A) {}) {
+	each := func(a *A) {
+		if s.whileStopping != nil {
+			s.whileStopping(ctx, a)
+		}
+	}
+	if s.end(ctx, stop, each) {
 		free()
 		return
 	}
 	go func() { // ends after leftLimit
 		defer free()
-		ctx, cancel := context.WithTimeout(context.Background(), leftLimit)
+		left, cancel := context.WithTimeout(context.Background(), leftLimit)
 		defer cancel()
-		if !s.end(ctx, nil, func(*A) {}) {
+		if !s.end(left, nil, each) {
 			s.host.hosts.log.Warn("a plugin's task does not stop; the worker kills the plugin's program and restarts its other tasks", "pid", s.host.proc.PID())
 			s.host.proc.Stop(0)
 		}

@@ -31,6 +31,7 @@ final class Offsets implements OffsetBackingStore {
     private final Consumer<List<SourceOffset>> store;
     private final AtomicLong ids = new AtomicLong();
     private final Map<Long, Question> open = new ConcurrentHashMap<>();
+    private volatile boolean closed;
 
     private record Question(List<ByteBuffer> keys, CompletableFuture<Map<ByteBuffer, ByteBuffer>> answer) {}
 
@@ -53,6 +54,9 @@ final class Offsets implements OffsetBackingStore {
         ReadOffsets.Builder r = ReadOffsets.newBuilder().setId(id);
         q.keys.forEach(k -> r.addPartitions(partition(k)));
         ask.accept(r.build());
+        if (closed) {
+            close();
+        }
         return q.answer;
     }
 
@@ -76,10 +80,13 @@ final class Offsets implements OffsetBackingStore {
         q.answer.complete(found);
     }
 
-    /** Lets those go who wait for answers that will not come. */
+    /** Lets those go who wait for answers that will not come, now and later. */
     void close() {
-        open.values().forEach(q -> q.answer.completeExceptionally(new ConnectException("the task was stopped while it read its offsets")));
-        open.clear();
+        closed = true;
+        open.values().removeIf(q -> {
+            q.answer.completeExceptionally(new ConnectException("the task was stopped while it read its offsets"));
+            return true;
+        });
     }
 
     @Override

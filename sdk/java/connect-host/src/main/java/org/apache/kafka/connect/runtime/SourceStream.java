@@ -64,7 +64,7 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
 
     public SourceStream(Host host, StreamObserver<SourceResponse> to) {
         this.host = host;
-        out = new Out<>(to, this::stop);
+        out = new Out<>(to, this::abandon);
         offsets = new Offsets(q -> out.post(SourceResponse.newBuilder().setReadOffsets(q).build()), this::store);
         run = new TaskRun(
             host,
@@ -91,17 +91,23 @@ public final class SourceStream implements StreamObserver<SourceRequest> {
 
     @Override
     public void onError(Throwable e) {
-        stop();
+        abandon();
     }
 
     @Override
     public void onCompleted() {
-        stop();
+        abandon();
     }
 
+    /** Stops the task when Millrace has left, so that no more answers come. */
+    private void abandon() {
+        stop();
+        offsets.close();
+    }
+
+    /** Asks the task to stop. Millrace still answers its questions for offsets. */
     private void stop() {
         run.stop();
-        offsets.close();
         synchronized (this) {
             notifyAll();
         }
