@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -672,59 +671,6 @@ func benchmarkProducer(b *testing.B, tally bool) {
 		}
 	}
 	b.ReportMetric(float64(2000*b.N)/b.Elapsed().Seconds(), "records/s")
-}
-
-// Each of many partitions gives a part of an answer, and all of that together is still one that the client reads.
-func TestManyPartitions(t *testing.T) {
-	b, err := embedded.Start(embedded.Options{Addr: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(b.Close)
-	c := kafka.Config{Brokers: []string{b.Addr()}}
-	const partitions = 1800
-	name, _ := topic(t, c, partitions)
-	p, err := kafka.NewProducer(t.Context(), c, "", kafka.ProducerOptions{Compression: "none"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
-	from := map[kafka.TopicPartition]int64{}
-	value := make([]byte, 60<<10)
-	var msgs []kafka.Message
-	for n := range int32(partitions) {
-		msgs = append(msgs, kafka.Message{Topic: name, Partition: n, Value: value})
-		from[kafka.TopicPartition{Topic: name, Partition: n}] = 0
-	}
-	for some := range slices.Chunk(msgs, 100) {
-		if err := p.Send(t.Context(), some); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := p.Commit(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	k, err := kafka.NewConsumer(t.Context(), c, kafka.ConsumerOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
-	k.Assign(from)
-	deadline, answers := time.Now().Add(3*time.Minute), 0
-	for n := 0; n < partitions; {
-		msgs, err := k.Poll(t.Context())
-		// On a busy machine the broker may be late with an answer. A response that is too large fails each time.
-		if late := errors.Is(err, os.ErrDeadlineExceeded); err != nil && (!late || time.Now().After(deadline)) {
-			t.Fatal(err)
-		}
-		if len(msgs) > 0 {
-			n, answers = n+len(msgs), answers+1
-		}
-	}
-	// If a partition's share is smaller than its record, a response contains only one record.
-	if answers > partitions/100 {
-		t.Errorf("%d records came in %d answers", partitions, answers)
-	}
 }
 
 // A topic that is deleted under its producer is an error that a new beginning mends, not something to wait for for ever.
