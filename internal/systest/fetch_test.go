@@ -1,3 +1,5 @@
+//go:build !race
+
 package systest
 
 import (
@@ -9,8 +11,8 @@ import (
 )
 
 // Each of many partitions gives a part of an answer, and all of that together is still one that the client reads.
-// This test of package kafka is here because make test runs that package with the race detector. With it, a slow
-// machine needs longer for one answer than a request may take.
+// With the race detector, a slow machine needs longer for one answer than a request may take. So this test of package
+// kafka is here, where make test runs it without the detector.
 func TestFetchFromManyPartitions(t *testing.T) {
 	b, err := embedded.Start(embedded.Options{Addr: "127.0.0.1:0"})
 	if err != nil {
