@@ -121,8 +121,8 @@ func (j *journal) change(f func()) {
 	j.dirty = true
 }
 
-// probation waits until no other suspect is on probation, and then puts an attempt of the task k on it. The probation
-// ends with ctx. Or it ends suspectGap after started is closed, and then calls passed.
+// probation waits until no other task is on probation. Then it notes that task k is to blame for a crash. The probation
+// ends when ctx ends, or suspectGap after started is closed. Only in the second case it calls passed.
 //
 // The task's start does not count, because it can take any time. A source may even wait for the open transaction of the
 // next suspect, and so crash just when that one starts.

@@ -195,7 +195,8 @@ func (j *job) markPosition() error {
 	if err != nil {
 		return err
 	}
-	now, err := markOf(j.found, j.c.content, j.size) // after the mark, so that it covers that read, too
+	// This check comes last, so that it also detects a cut while the mark was computed.
+	now, err := markOf(j.found, j.c.content, j.size)
 	if err != nil {
 		return err
 	}

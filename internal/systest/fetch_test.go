@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka/embedded"
 )
 
-// Each of many partitions gives a part of an answer, and all of that together is still one that the client reads.
+// A consumer of many partitions with a backlog never gets a response that is too large for the client.
 // With the race detector, a slow machine needs longer for one answer than a request may take. So this test of package
 // kafka is here, where make test runs it without the detector.
 func TestFetchFromManyPartitions(t *testing.T) {
