@@ -630,7 +630,8 @@ func BenchmarkConsumer(b *testing.B) {
 	if err := p.Commit(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	r, err := kafka.NewConsumer(b.Context(), c, kafka.ConsumerOptions{MaxBytes: 2 << 20})
+	// Each round begins when the broker has answered the last request, which it holds for MaxWait.
+	r, err := kafka.NewConsumer(b.Context(), c, kafka.ConsumerOptions{MaxBytes: 2 << 20, MaxWait: time.Millisecond})
 	if err != nil {
 		b.Fatal(err)
 	}
