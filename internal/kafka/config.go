@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -42,7 +40,8 @@ type Config struct {
 
 // Timeouts of a single request on the wire. Waits are bounded by the caller's context.
 const (
-	dialTimeout    = 5 * time.Second
+	dialTimeout = 5 * time.Second
+	// requestTimeout is for how long a request or its answer may get no further.
 	requestTimeout = 15 * time.Second
 )
 
@@ -120,80 +119,6 @@ func (c cuttable) LeastLoadedBroker() *sarama.Broker { return c.awake(c.Client.L
 func (c cuttable) Close() error {
 	c.dialer.close()
 	return c.Client.Close()
-}
-
-// dialer keeps the connections of a client, and refuses more once it is closed. It is a proxy.Dialer, as sarama wants it.
-type dialer struct {
-	dial    func(ctx context.Context, network, addr string) (net.Conn, error)
-	idleMax time.Duration
-
-	mu     sync.Mutex // guards: conns, closed
-	conns  map[*tracked]struct{}
-	closed bool
-}
-
-// Dial implements proxy.Dialer.
-func (d *dialer) Dial(network, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), dialTimeout)
-	defer cancel()
-	c, err := d.dial(ctx, network, addr)
-	if err != nil {
-		return nil, err
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.closed {
-		return nil, errors.Join(net.ErrClosed, c.Close())
-	}
-	t := &tracked{Conn: c, d: d, addr: addr}
-	t.used.Store(time.Now().UnixNano())
-	d.conns[t] = struct{}{}
-	return t, nil
-}
-
-// tracked is a connection that its dialer forgets when it is closed.
-type tracked struct {
-	net.Conn
-	d    *dialer
-	addr string
-	used atomic.Int64 // ns since the Unix epoch
-}
-
-// Write implements net.Conn.
-func (t *tracked) Write(b []byte) (int, error) {
-	t.used.Store(time.Now().UnixNano())
-	return t.Conn.Write(b)
-}
-
-// idle reports whether there are connections to an address, and nothing was asked on any of them for too long.
-func (d *dialer) idle(addr string) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	last := int64(0)
-	for t := range d.conns {
-		if t.addr == addr {
-			last = max(last, t.used.Load())
-		}
-	}
-	return last > 0 && time.Since(time.Unix(0, last)) > d.idleMax
-}
-
-// Close implements net.Conn.
-func (t *tracked) Close() error {
-	t.d.mu.Lock()
-	delete(t.d.conns, t)
-	t.d.mu.Unlock()
-	return t.Conn.Close()
-}
-
-func (d *dialer) close() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.closed = true
-	for t := range d.conns {
-		_ = t.Conn.Close()
-	}
-	clear(d.conns)
 }
 
 // client makes a client. One that is to know all topics connects at once; another one when it is used: it asks for the topics that it is used for, so that a

@@ -39,3 +39,6 @@ func (a *Admin) CreateOwn(ctx context.Context, topic string, c TopicConfig) erro
 
 // BatchBytes is how large batches of a topic may be now.
 func BatchBytes(topic string) int { return batchBytes(topic) }
+
+// RequestTimeout is for how long a request or its answer may get no further.
+const RequestTimeout = requestTimeout

@@ -43,7 +43,7 @@ type ProducerOptions struct {
 //
 // It belongs to one goroutine; only Close may be called from another, to cut it off.
 type Producer struct {
-	client sarama.Client
+	client cuttable
 	id     string // "" when not transactional
 	pid    int64
 	epoch  int16
@@ -305,7 +305,13 @@ func (p *Producer) produce(ctx context.Context, list []sent) error {
 		if err := p.await(ctx, maxInFlight-1); err != nil {
 			return err
 		}
-		err := b.AsyncProduce(req, func(resp *sarama.ProduceResponse, err error) { p.acks <- ack{resp, err, batches} })
+		addr := b.Addr()
+		err := b.AsyncProduce(req, func(resp *sarama.ProduceResponse, err error) {
+			if err == nil && resp.ThrottleTime > 0 {
+				p.client.dialer.mute(addr, resp.ThrottleTime)
+			}
+			p.acks <- ack{resp, err, batches}
+		})
 		if err != nil {
 			return fmt.Errorf("cannot produce: %w", classify(err))
 		}
