@@ -1,10 +1,10 @@
 package plugin
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -25,15 +25,7 @@ func TestSweep(t *testing.T) {
 			t.Fatal(err)
 		}
 		if socket {
-			l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(at, socketName)})
-			if err != nil {
-				t.Fatal(err)
-			}
-			l.SetUnlinkOnClose(false)
-			if !answers {
-				_ = l.Close()
-			}
-			t.Cleanup(func() { _ = l.Close() })
+			bindSocket(t, filepath.Join(at, socketName), answers)
 		}
 		if err := os.Chtimes(at, now.Add(-age), now.Add(-age)); err != nil {
 			t.Fatal(err)
@@ -54,5 +46,23 @@ func TestSweep(t *testing.T) {
 	}
 	if want := []string{"new", "starts", "works"}; !slices.Equal(left, want) {
 		t.Errorf("left are %v, want %v", left, want)
+	}
+}
+
+// bindSocket creates a Unix socket. One that must refuse connections never listens. Closing a listener is not enough: a
+// process that another test is starting holds a copy of it until its exec.
+func bindSocket(t *testing.T, path string, listens bool) {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Close(fd) })
+	err = syscall.Bind(fd, &syscall.SockaddrUnix{Name: path})
+	if err == nil && listens {
+		err = syscall.Listen(fd, 1)
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }
