@@ -59,7 +59,7 @@ func (s *stream) ownCount() {
 		if s.seen > s.skipSeen { // it was between two: no row of this one was delivered
 			s.skipRow = 0
 		}
-		s.skipSeen, s.skipTxn, s.foreign = s.seen, s.txnGTID, false
+		s.skipSeen, s.skipTxn, s.foreign, s.takenOver = s.seen, s.txnGTID, false, true
 	}
 }
 
@@ -84,7 +84,7 @@ func (s *stream) begin(e *replication.BinlogEvent) error {
 // commit ends the transaction. The offset moves past it only now (I2).
 func (s *stream) commit() {
 	if s.skipping && (s.skipTxn == "" || s.skipTxn == s.txnGTID) && (s.explicit || !s.foreign) {
-		s.skipping, s.foreign = false, false
+		s.skipping, s.foreign, s.takenOver = false, false, false
 	}
 	if s.addGTID != nil && s.gtids != nil {
 		s.addGTID()

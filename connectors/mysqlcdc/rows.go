@@ -274,9 +274,10 @@ func (s *stream) emitRows(ctx context.Context, e *replication.BinlogEvent, sh *s
 				return err
 			}
 		}
-		if i < from {
+		if i < from && (i < from-1 || !s.takenOver || !s.splits(sh, body.op, first, second)) {
 			continue
 		}
+		s.takenOver = false
 		src.Row = int32(i)
 		s.emitRow(sh, body.op, first, second, &src)
 		s.row = i + 1
@@ -304,10 +305,15 @@ func (s *stream) emitRows(ctx context.Context, e *replication.BinlogEvent, sh *s
 	return nil
 }
 
+// splits reports whether a row change becomes several records.
+func (s *stream) splits(sh *shape, op record.Op, first, second record.Row) bool {
+	return sh.captured && s.set.Splits(op, op == record.OpUpdate && keyChanged(sh.table.RecordKey(), first, second))
+}
+
 // leaveSkip ends skipping: the event that was delivered in part is delivered whole.
 func (s *stream) leaveSkip() {
 	if s.skipping && s.event >= s.skipEvent && (s.skipTxn == "" || s.skipTxn == s.txnGTID) {
-		s.skipping = false
+		s.skipping, s.takenOver = false, false
 	}
 }
 

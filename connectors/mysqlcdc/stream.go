@@ -61,6 +61,7 @@ type stream struct {
 	skipping           bool
 	skipSeen           int64
 	foreign            bool // skipSeen alone tells it: skipEvent is still being found
+	takenOver          bool // skipRow is Debezium's, so its last row may be incomplete; see cdc.Options.Splits
 
 	serverID uint32
 	batch    *cdc.Batch

@@ -2,6 +2,7 @@ package mysqlcdc
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,4 +80,50 @@ func keysUntil(t *testing.T, task *tested, last string, keys *[]string) []reache
 		out = append(out, reachedOffset{s.offset, len(*keys)})
 	}
 	return out
+}
+
+// Debezium gives all records of a row change the same offset, and can stop between them (dbz 2549). So the last change
+// before its offset is repeated if it has several records. After an offset of ours, nothing is repeated.
+func TestDebeziumStoppedWithinChange(t *testing.T) {
+	t.Parallel()
+	for kind, server := range map[string]func(testing.TB) testkit.Server{
+		"mysql": testkit.MySQL, "mariadb": testkit.MariaDB,
+	} {
+		t.Run(kind, func(t *testing.T) {
+			srv := server(t)
+			db, name := testkit.Database(t, srv)
+			run := session(t, db)
+			run("CREATE TABLE a (id INT PRIMARY KEY, v INT)", "INSERT INTO a VALUES (1,0), (2,0), (3,0), (4,0)")
+			cfg := config(srv, name, "snapshot.mode", "no_data", "tombstones.on.delete", "true", "max.batch.size", "1")
+			task := open(t, cfg, nil)
+			run("INSERT INTO a VALUES (5,0)", // the position in the log is known from here on
+				"BEGIN", "UPDATE a SET id=id+10 WHERE id<3", "UPDATE a SET v=1 WHERE id=3", "DELETE FROM a WHERE id=4",
+				"COMMIT", "INSERT INTO a VALUES (40,0)")
+			var all []string
+			steps := keysUntil(t, task, "id=i40", &all)
+			_ = task.Close()
+			// The records up to the second key change, the update and the delete, and how many of them are repeated.
+			for count, repeated := range map[int]int{7: 3, 8: 0, 10: 2} {
+				ours := steps[slices.IndexFunc(steps, func(s reachedOffset) bool { return s.count == count })].offset
+				// Ours names the event after a complete one. Debezium's names the last one, and its rows.
+				theirs := map[string]any{"event": ours["event"].(float64) - 1, "row": 1.0}
+				if count == 7 {
+					theirs["row"] = 2.0
+				}
+				for _, k := range []string{"server_id", "gtids", "file", "pos", "ts_sec"} {
+					theirs[k] = ours[k]
+				}
+				check := func(offset map[string]any, want []string) {
+					again := open(t, cfg, offset)
+					defer again.Close()
+					var got []string
+					if keysUntil(t, again, "id=i40", &got); !slices.Equal(got, want) {
+						t.Errorf("from %v:\ngot  %q\nwant %q", offset, got, want)
+					}
+				}
+				check(theirs, all[count-repeated:])
+				check(ours, all[count:])
+			}
+		})
+	}
 }

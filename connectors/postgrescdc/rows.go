@@ -51,6 +51,26 @@ func (s *stream) rowChange(kind byte) error {
 	return nil
 }
 
+// splits reports whether the change that parseRow has read becomes several records. It also says yes to a damaged
+// update, so that rowChange reports the damage.
+func (s *stream) splits(kind byte) bool {
+	if kind != 'U' {
+		return kind == 'D' && s.set.Splits(record.OpDelete, false)
+	}
+	m := &s.row
+	sh := s.shapes[m.relation]
+	if sh == nil || !sh.captured || m.old == nil {
+		return false
+	}
+	if len(m.old) != len(sh.columns) || len(m.new) != len(sh.columns) {
+		return true
+	}
+	before, errBefore := sh.decode(m.old, nil, !m.whole, s.batch)
+	after, errAfter := sh.decode(m.new, m.old, false, s.batch)
+	return errBefore != nil || errAfter != nil ||
+		s.set.Splits(record.OpUpdate, keyChanged(sh.table.RecordKey(), before, after))
+}
+
 // decode makes a row of a tuple. Values that are not in it come from old, where that has them. keyOnly: what is no part of the replica
 // identity is not known, though the tuple says null.
 func (sh *shape) decode(t, old tuple, keyOnly bool, b *cdc.Batch) (record.Row, error) {

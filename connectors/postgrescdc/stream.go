@@ -68,6 +68,8 @@ type stream struct {
 	// What of the first transaction was delivered before the restart.
 	skipping bool
 	muted    bool // what is handled was delivered already
+	// takenOver: skip is Debezium's, so its last change may be incomplete; see cdc.Options.Splits.
+	takenOver bool
 	// hurry: the server wants to hear how far we are. One that shuts down waits until all it has sent is confirmed.
 	hurry      bool
 	skip       position
@@ -359,13 +361,13 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 		if err := parseRow(kind, body, &s.row); err != nil {
 			return err
 		}
-		return s.onChange(ctx, start, func() error { return s.rowChange(kind) }, len(body))
+		return s.onChange(ctx, start, kind, func() error { return s.rowChange(kind) }, len(body))
 	case 'T':
 		m, err := parseTruncate(body)
 		if err != nil {
 			return err
 		}
-		return s.onChange(ctx, start, func() error { return s.truncate(m) }, len(body))
+		return s.onChange(ctx, start, kind, func() error { return s.truncate(m) }, len(body))
 	case 'O', 'Y', 'M', 'A': // where it came from, a type, a message, and what PostgreSQL 18 says of transactions that were broken off
 		return nil
 	}
@@ -382,7 +384,7 @@ func (s *stream) begin(ctx context.Context, m beginMsg) error {
 	s.inTxn, s.delivered, s.txn, s.change, s.count = true, false, m, 0, 0
 	s.counts.Reset()
 	if s.skipping && s.skip.foreign && m.xid == s.skip.xid {
-		s.skip.txn, s.skip.foreign = m.final, false
+		s.skip.txn, s.skip.foreign, s.takenOver = m.final, false, true
 	}
 	if s.skipping && !s.skip.foreign && m.final > s.skip.txn { // it does not come again: nothing of it is published any more
 		s.skipping = false
@@ -403,7 +405,7 @@ func (s *stream) commit(ctx context.Context, m commitMsg) error {
 		return fmt.Errorf("the log has a commit of %s inside the transaction of %s", m.at, s.txn.final)
 	}
 	if s.partial() || s.skip.foreign {
-		s.skipping, s.skip = false, position{}
+		s.skipping, s.skip, s.takenOver = false, position{}, false
 	}
 	s.counts.End(s.batch, s.txn.timeUS/1000)
 	s.inTxn, s.delivered = false, false
@@ -462,7 +464,7 @@ func (s *stream) relation(ctx context.Context, body []byte) error {
 }
 
 // onChange handles a change, unless it was delivered before a restart.
-func (s *stream) onChange(ctx context.Context, at lsn, f func() error, size int) error {
+func (s *stream) onChange(ctx context.Context, at lsn, kind byte, f func() error, size int) error {
 	if !s.inTxn {
 		return errors.New("the log has a change outside a transaction")
 	}
@@ -475,10 +477,11 @@ func (s *stream) onChange(ctx context.Context, at lsn, f func() error, size int)
 	}
 	s.count++
 	if s.partial() {
-		if at < s.skip.change || at == s.skip.change && s.count <= s.skip.count {
+		order := cmp.Or(cmp.Compare(at, s.skip.change), cmp.Compare(s.count, s.skip.count))
+		if order < 0 || order == 0 && (!s.takenOver || !s.splits(kind)) {
 			return s.mute(f)
 		}
-		s.skipping = false
+		s.skipping, s.takenOver = false, false
 		s.emitted() // a part was delivered: a place within the transaction must go on saying so
 	}
 	if err := f(); err != nil {

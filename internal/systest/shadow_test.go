@@ -5,12 +5,14 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,7 +54,9 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 	}
 	theirs.post(config)
 	connector, topic := "diff-"+name, theirs.prefix+"."+namespace+".orders"
-	w := writeOn(50*time.Millisecond, func(n int) error { return changeOrders(ctx, db, n) })
+	// Debezium loses records if it restarts within a key change or a delete (dbz 2549), and the shadow reports that.
+	var restarted atomic.Bool
+	w := writeOn(50*time.Millisecond, func(n int) error { return changeOrders(ctx, db, n, restarted.Load()) })
 	there := api.NewClient(url)
 	testkit.Eventually(t, time.Minute, "changes by Debezium", func() error {
 		if n := len(theirs.fetch(ctx, t)[topic]); n < 5 {
@@ -70,6 +74,13 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 			err = fmt.Errorf("%+v", o)
 		}
 		return err
+	})
+	restarted.Store(true)
+	testkit.Eventually(t, time.Minute, "a tombstone by Debezium", func() error {
+		if !slices.ContainsFunc(theirs.fetch(ctx, t)[topic], func(m kafka.Fetched) bool { return m.Value == nil }) {
+			return errors.New("there is none")
+		}
+		return nil
 	})
 
 	equal, code := shadowRun(ctx, t, c, url, connector, "--caught-up")
@@ -127,10 +138,14 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 	}
 }
 
-// changeOrders is a transaction with all that changes a row, a changed key too.
-func changeOrders(ctx context.Context, db *sql.DB, n int) error {
-	_, err := db.ExecContext(ctx, fmt.Sprintf(`BEGIN; INSERT INTO orders VALUES (%d, %d.25, 'a'), (%d, 7, NULL); UPDATE orders SET price=price+0.5 WHERE id IN (%[1]d, %[3]d);
-		UPDATE orders SET id=%d WHERE id=%[3]d; DELETE FROM orders WHERE id=%[1]d; COMMIT`, 3*n, n%1000, 3*n+1, 3*n+2))
+// changeOrders is a transaction with inserts and an update. With deletes, it also changes a key and deletes a row.
+func changeOrders(ctx context.Context, db *sql.DB, n int, deletes bool) error {
+	changes := fmt.Sprintf(`INSERT INTO orders VALUES (%d, %d.25, 'a'), (%d, 7, NULL);
+		UPDATE orders SET price=price+0.5 WHERE id IN (%[1]d, %[3]d);`, 3*n, n%1000, 3*n+1)
+	if deletes {
+		changes += fmt.Sprintf("UPDATE orders SET id=%d WHERE id=%d; DELETE FROM orders WHERE id=%d;", 3*n+2, 3*n+1, 3*n)
+	}
+	_, err := db.ExecContext(ctx, "BEGIN; "+changes+" COMMIT")
 	return err
 }
 

@@ -130,6 +130,12 @@ func (o *Options) AddDelete(b *Batch, topic string, t *record.Table, row record.
 	}
 }
 
+// Splits reports whether a row change becomes several records. Debezium gives them one offset, and can stop between
+// them. So a connector that continues from Debezium's offset repeats such a change.
+func (o *Options) Splits(op record.Op, keyChanged bool) bool {
+	return op == record.OpDelete && o.Tombstones || op == record.OpUpdate && keyChanged
+}
+
 // AddMove appends an update of the key as a delete and a create (I4): the old key's partition learns that the row is
 // gone, the new key's that it has come. place runs before each of them, to note in src which change of its transaction
 // it is.
