@@ -165,6 +165,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	d.Live.Started()
 
 	l := &loop{Deps: d, opts: o, producer: producer, consumer: consumer, topics: topics, crew: hands, room: semaphore.NewWeighted(int64(d.Settings.MaxBytes)), at: maps.Clone(from), renewed: time.Now()}
+	l.backlog = runner.NewBacklog(d.Progress)
 	l.stored.at = map[kafka.TopicPartition]int64{}
 	if l.book, err = d.Book(ctx, admin, ""); err != nil {
 		return err
@@ -180,7 +181,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 			return l.changedOutside(ctx, admin)
 		})
 	}))
-	g.Go(runner.Guard(d.Logger, func() error { return d.WatchPausedLag(run, admin, mine) }))
+	g.Go(runner.Guard(d.Logger, func() error { return d.WatchLag(run, admin, mine, l.backlog) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.read(run, batches) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.write(run, batches) }))
 	hands.run(run, g)
@@ -198,8 +199,7 @@ type loop struct {
 	book     *ledger.Book                   // nil: the task keeps no ledger
 	from     map[kafka.TopicPartition]int64 // where the transaction to come begins, for the ledger
 	msgs     []kafka.Message                // memory of a transaction's messages
-	// behind is how much input there is behind what was read, -1 where that is not known, and doing how much of what was read is not committed.
-	behind, doing atomic.Int64
+	backlog  *runner.Backlog
 	// at is up to where each partition is done, and renewed when all of it was stored last. passed: control records were, since then. Owned by write.
 	at      map[kafka.TopicPartition]int64
 	renewed time.Time
@@ -249,9 +249,7 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 		}
 		positions := l.consumer.Positions()
 		lag := runner.Lag(positions)
-		l.doing.Add(int64(len(msgs))) // first: in between there is rather too much to do than nothing
-		l.behind.Store(lag)
-		l.did(0)
+		l.backlog.Took(positions, len(msgs))
 		if late {
 			continue
 		}
@@ -305,13 +303,6 @@ func (l *loop) poll(ctx context.Context) (msgs []kafka.Fetched, late bool, err e
 		return nil, true, nil
 	}
 	return msgs, false, err
-}
-
-// did tells how much there is to do when n more records of input are committed.
-func (l *loop) did(n int) {
-	if doing, behind := l.doing.Add(-int64(n)), l.behind.Load(); behind >= 0 {
-		l.Progress.Lag(doing + behind)
-	}
 }
 
 // pass has the writer know of control records and aborted ones behind what it got: an offset that stays before them is out of range when retention has
@@ -564,7 +555,7 @@ func (l *loop) commit(ctx context.Context, run []*batch) error {
 		l.Progress.Used(slices.Collect(maps.Keys(r.used))...)
 		l.Progress.Dropped(r.dropped)
 		l.Progress.Newest(r.newest)
-		l.did(r.in)
+		l.backlog.Did(r.in)
 	}
 	clear(r.msgs) // their bytes are not held until the next transaction
 	l.msgs = r.msgs[:0]

@@ -12,8 +12,10 @@ import (
 const (
 	// behindEvery is how often Behind asks Kafka, at most.
 	behindEvery = time.Minute
-	// pausedLagEvery is how often a paused task measures its lag.
-	pausedLagEvery = 3 * time.Second
+	// watchLagEvery is how often a task that fetches nothing measures its lag.
+	watchLagEvery = 3 * time.Second
+	// measureWithin limits one measurement.
+	measureWithin = 30 * time.Second
 )
 
 // Lag sums the records that a consumer has not read yet. It returns -1 if a partition has not been fetched yet.
@@ -37,10 +39,10 @@ func (d Deps) Behind(ctx context.Context, a *kafka.Admin, mine []kafka.TopicPart
 	return d.measureLag(ctx, a, mine)
 }
 
-// WatchPausedLag reports the lag while the task is paused, because its consumer then fetches nothing. It returns nil
-// when ctx ends.
-func (d Deps) WatchPausedLag(ctx context.Context, a *kafka.Admin, mine []kafka.TopicPartition) error {
-	tick := time.NewTicker(pausedLagEvery)
+// WatchLag reports the lag while the task's consumer fetches nothing: the task is paused, or waits for its target or
+// function. It returns nil when ctx ends.
+func (d Deps) WatchLag(ctx context.Context, a *kafka.Admin, mine []kafka.TopicPartition, b *Backlog) error {
+	tick := time.NewTicker(watchLagEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -48,13 +50,35 @@ func (d Deps) WatchPausedLag(ctx context.Context, a *kafka.Admin, mine []kafka.T
 			return nil
 		case <-tick.C:
 		}
-		if !d.Gate.Paused() {
-			continue
+		var err error
+		switch {
+		case d.Gate.Paused():
+			err = d.measureLag(ctx, a, mine)
+		case b.stands():
+			err = b.measureEnd(ctx, a, mine)
 		}
-		if err := d.measureLag(ctx, a, mine); err != nil { // no reason to fail a paused task
-			d.Logger.Debug("cannot measure the lag of the paused task", "err", err)
+		if err != nil { // no reason to fail the task
+			d.Logger.Debug("cannot measure the lag", "err", err)
 		}
 	}
+}
+
+// inputEnds returns the ends of all partitions of the task's topics.
+func inputEnds(
+	ctx context.Context, a *kafka.Admin, mine []kafka.TopicPartition,
+) (map[kafka.TopicPartition]int64, error) {
+	ends := map[kafka.TopicPartition]int64{}
+	for _, tp := range mine {
+		if _, known := ends[tp]; known {
+			continue
+		}
+		all, err := a.CommittedEnds(ctx, tp.Topic)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the end of topic %s: %w", tp.Topic, err)
+		}
+		maps.Copy(ends, all)
+	}
+	return ends, nil
 }
 
 // measureLag reports how much input follows the group's offsets.
@@ -63,22 +87,19 @@ func (d Deps) measureLag(ctx context.Context, a *kafka.Admin, mine []kafka.Topic
 		d.Progress.Lag(0)
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, measureWithin)
 	defer cancel()
 	stored, err := a.GroupOffsets(ctx, d.Settings.Group)
 	if err != nil {
 		return err
 	}
+	ends, err := inputEnds(ctx, a, mine)
+	if err != nil {
+		return err
+	}
 	var sum int64
-	ends, firsts := map[kafka.TopicPartition]int64{}, map[kafka.TopicPartition]int64{}
+	firsts := map[kafka.TopicPartition]int64{}
 	for _, tp := range mine {
-		if _, known := ends[tp]; !known {
-			all, err := a.CommittedEnds(ctx, tp.Topic)
-			if err != nil {
-				return fmt.Errorf("cannot read the end of topic %s: %w", tp.Topic, err)
-			}
-			maps.Copy(ends, all)
-		}
 		at, ok := stored[tp]
 		if !ok && d.Settings.FromLatest {
 			continue

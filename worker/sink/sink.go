@@ -98,7 +98,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	undo := d.Live.OnCut(func() { _ = errors.Join(consumer.Close(), admin.Close()) })
 	defer undo()
 	l := &loop{
-		Deps: d, task: task, function: inline, dec: dec, admin: admin,
+		Deps: d, task: task, function: inline, dec: dec, admin: admin, backlog: runner.NewBacklog(d.Progress),
 		reader: reader{consumer: consumer, settings: d.Settings}, own: own, noted: maps.Clone(own),
 		first: map[kafka.TopicPartition]int64{}, done: from, stored: map[kafka.TopicPartition]int64{},
 		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins,
@@ -128,7 +128,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 		g.Go(runner.Guard(d.Logger, func() error { return l.keep(run, mine) }))
 	}
 	g.Go(runner.Guard(d.Logger, func() error { return d.WatchOutside(run, outsideEvery, l.changedOutside) }))
-	g.Go(runner.Guard(d.Logger, func() error { return d.WatchPausedLag(run, admin, mine) }))
+	g.Go(runner.Guard(d.Logger, func() error { return d.WatchLag(run, admin, mine, l.backlog) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.run(run) }))
 	inline.Run(run, g)
 	err = g.Wait()
@@ -152,6 +152,7 @@ type loop struct {
 	admin    *kafka.Admin
 	dead     *kafka.Producer // nil until there is a dead letter
 	topics   *runner.Topics  // knows how large one may be
+	backlog  *runner.Backlog
 
 	reader   reader
 	ahead    chan *input // the next input, while lookAhead reads it; nil: nothing is read ahead
@@ -233,9 +234,7 @@ func (l *loop) run(ctx context.Context) error {
 		}
 		for at := 0; at < len(in.msgs); {
 			rest := in.msgs[at:]
-			if behind := runner.Lag(in.passed); behind >= 0 {
-				l.Progress.Lag(behind + int64(in.more+len(rest)))
-			}
+			l.backlog.Holds(in.passed, in.more+len(rest))
 			n := l.Throttle.Cut(l.function.Cut(len(rest)))
 			if err := l.Throttle.Wait(ctx, l.Live, n); err != nil {
 				return err
@@ -334,9 +333,7 @@ func (l *loop) settled(in *input) {
 			l.done[tp] = max(o, p.Next)
 		}
 	}
-	if behind := runner.Lag(in.passed); behind >= 0 {
-		l.Progress.Lag(behind + int64(in.more))
-	}
+	l.backlog.Holds(in.passed, in.more)
 }
 
 // idle lets a Gatherer finish what is due, though nothing comes.

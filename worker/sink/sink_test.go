@@ -347,6 +347,13 @@ func TestLagWhileAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	lag(3, "none can be put")
+	for i := range 2 {
+		more := []kafka.Message{{Topic: "in", Value: []byte("more")}}
+		if err := errors.Join(p.Send(t.Context(), more), p.Commit(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		lag(int64(4+i), "a record arrives while the task waits")
+	}
 	s.puts.Store(false)
 	lag(0, "all is done again")
 }
