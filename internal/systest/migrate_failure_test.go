@@ -93,6 +93,7 @@ func TestMigrateBreaksOff(t *testing.T) {
 		}
 		return nil
 	})
+	before := len(orders.changes)
 	there, here := newProxy(t, connectURL), newProxy(t, c.URL)
 	m := &migrate.Migration{There: api.NewClient(there.URL), Here: api.NewClient(here.URL), Patience: time.Second}
 	run := func(what string, move migrate.Mover, wantThere, wantHere string, words ...string) {
@@ -157,7 +158,7 @@ func TestMigrateBreaksOff(t *testing.T) {
 		}
 		return nil
 	})
-	eachOnce(t, orders.read(ctx, t), total)
+	eachOnce(t, orders.read(ctx, t), before, total)
 }
 
 // stateAt is a connector's state once a worker has it, or none.

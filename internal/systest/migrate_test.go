@@ -68,7 +68,9 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 			return nil
 		})
 	}
+	reached("in the snapshot")
 	reached("by Debezium")
+	before := len(orders.changes)
 
 	report, shadow, apply, back := migrateCommands(t, url, connector)
 	if kind == "mysql" { // Once is enough, and TestShadow covers the other databases.
@@ -95,6 +97,8 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 	if s, err := m.There.Status(ctx, connector); err != nil || s.Connector.State != "STOPPED" {
 		t.Fatalf("at Kafka Connect: %+v, %v", s, err)
 	}
+	moved, err := m.There.Offsets(ctx, connector)
+	t.Logf("the offsets that moved: %+v, %v", moved, err)
 	reached("by Millrace")
 	millrace(ctx, t, c, back...)
 	reached("by Debezium again")
@@ -106,7 +110,7 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 		return nil
 	})
 	time.Sleep(time.Second) // what is doubled may come late
-	eachOnce(t, orders.read(ctx, t), total)
+	eachOnce(t, orders.read(ctx, t), before, total)
 }
 
 // migrateCommands returns the arguments of the four commands of migrate.md, for this Kafka Connect and connector.
@@ -238,8 +242,10 @@ func (w *writer) stop(t *testing.T) int {
 
 // orderChange is what this test needs of a Debezium event.
 type orderChange struct {
-	Op    string
-	After struct{ ID, V int }
+	Op     string
+	After  struct{ ID, V int }
+	Source struct{ Version string } // tells who wrote it
+	Offset int64                    `json:"-"`
 }
 
 // followed is the topic of the table orders, as far as it was read.
@@ -270,7 +276,7 @@ func (f *followed) read(ctx context.Context, t *testing.T) []orderChange {
 		f.next[tp] += 0
 	}
 	err = kafka.ReadRange(ctx, c, kafka.ConsumerOptions{}, f.next, end, func(m kafka.Fetched) error {
-		var change orderChange
+		change := orderChange{Offset: m.Offset}
 		if m.Value != nil {
 			if err := json.Unmarshal(m.Value, &change); err != nil {
 				return err
@@ -302,24 +308,30 @@ func lastOf(changes []orderChange) int {
 	return least
 }
 
-// eachOnce checks that each row came from one snapshot, and after it each of its changes once and in order.
-func eachOnce(t *testing.T, changes []orderChange, total int) {
+// eachOnce checks that each row came from one snapshot, and after it each of its changes once and in order. Debezium
+// wrote the first of them, as many as alone says, before any move: what it repeats there is not judged.
+func eachOnce(t *testing.T, changes []orderChange, alone, total int) {
 	t.Helper()
-	at := map[int]int{}
+	at := map[int]orderChange{}
 	for i, c := range changes {
 		before, seen := at[c.After.ID]
 		switch {
+		case i > 0 && c.Offset <= changes[i-1].Offset:
+			t.Fatalf("record %d: the consumer returns offset %d after %d", i, c.Offset, changes[i-1].Offset)
 		case !seen && c.Op == "r":
 		case c.Op == "r":
 			t.Fatalf("record %d: row %d is read a second time", i, c.After.ID)
-		case c.After.V != before+1:
-			t.Fatalf("record %d: row %d is %d after %d", i, c.After.ID, c.After.V, before)
+		case i < alone && seen && c.After.V <= before.After.V:
+			t.Logf("record %d: Debezium repeats %+v after %+v", i, c, before)
+			continue
+		case c.After.V != before.After.V+1:
+			t.Fatalf("record %d: %+v follows %+v", i, c, before)
 		}
-		at[c.After.ID] = c.After.V
+		at[c.After.ID] = c
 	}
 	for id := range migrated {
-		if at[id] != total {
-			t.Errorf("row %d ends at %d of %d", id, at[id], total)
+		if last := at[id].After.V; last != total {
+			t.Errorf("row %d ends at %d of %d", id, last, total)
 		}
 	}
 	t.Logf("%d transactions of %d rows", total, migrated)
