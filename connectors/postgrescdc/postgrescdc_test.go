@@ -367,6 +367,10 @@ func TestResumeFromEveryOffset(t *testing.T) {
 	n := 0
 	for i, s := range all[:len(all)-1] {
 		n += len(s.events)
+		// Other tests' writes can cause any number of offsets without events. The first and last in a row suffice.
+		if i > 0 && len(all[i-1].events)+len(s.events)+len(all[i+1].events) == 0 {
+			continue
+		}
 		task := open(t, cfg, s.offset)
 		var rest []event
 		for len(rest) < len(want)-n {

@@ -395,12 +395,12 @@ func TestJoinUnderKills(t *testing.T) {
 		}
 		return out
 	}
-	for deadline := time.Now().Add(2 * time.Minute); len(missing()) > 0; kills++ {
-		if time.Now().After(deadline) {
+	for began := time.Now(); len(missing()) > 0; kills++ {
+		if time.Since(began) > 2*time.Minute {
 			t.Fatalf("%v after %d kills", missing(), kills)
 		}
 		task = open(t, cfg, offset)
-		life := 400 + 40*kills // longer and longer, so that slow machines get on
+		life := 400 + int(time.Since(began).Milliseconds()/8) // grows, so that slow machines make progress
 		for end := time.Now().Add(time.Duration(rand.IntN(life)) * time.Millisecond); ; {
 			s, err := poll(t, task, time.Until(end))
 			if errors.Is(err, context.DeadlineExceeded) {
