@@ -56,12 +56,13 @@ test: ## all checks and tests that a merge needs
 	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory test-go WITH='$(SUITES)' || failed=1; \
 	[ -z "$${failed:-}" ] || { echo 'make test: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
-# The race detector on all packages, the incumbents themselves instead of their stored answers, and large data.
+# With the race detector, the system tests alone need more than half an hour, and the simulation ten times its time.
 .PHONY: test-all
 test-all: export MILLRACE_INCUMBENTS := 1
 test-all: export SYSTEST_ROWS := 200000
 test-all: export SCALE_CONNECTORS := 200
-test-all: ## make test plus the race detector on all packages, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker; at most 60 minutes
+test-all: export UNRACED := /internal/(systest|sim)$$
+test-all: ## make test plus the race detector, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker
 	$(MAKE) --no-print-directory -k -j 2 checks prepare || failed=1; \
 	$(SERVERS) install canal || failed=1; \
 	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run $(MAKE) --no-print-directory \
@@ -92,8 +93,7 @@ test-short: ## tests that need no server, about a minute
 
 RACE  ?=
 TIMES := $(CACHE)/test-times.tsv
-# Where goroutines of ours share memory, make test has the race detector. It doubles what must be built, and makes the simulated cluster
-# ten times slower; make test-all has it everywhere.
+# The race detector doubles what must be built. So make test has it only where our goroutines share memory.
 RACED = $(if $(RACE),.,$(if $(filter ./...,$(PKG)),/millrace/(worker|coordinator|internal/kafka)(/|$$)))
 # Targets that run before the packages, beside the system tests.
 WITH ?=
