@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,11 +41,11 @@ func TestLeaderIsGone(t *testing.T) {
 			}
 			defer l.Close()
 			for method, want := range map[string]int{http.MethodGet: http.StatusOK, http.MethodPost: http.StatusConflict} {
-				began := time.Now()
+				began := sync.OnceValue(time.Now) // at the first question: building the server can take longer than 300 ms
 				h := rest.New(l, rest.Options{
 					Advertise: "example.com:80", // as httptest has it
 					Leader: func(context.Context) (string, bool) {
-						if time.Since(began) < 300*time.Millisecond {
+						if time.Since(began()) < 300*time.Millisecond {
 							return old.Addr().String(), false
 						}
 						return next.Listener.Addr().String(), false
@@ -56,7 +57,7 @@ func TestLeaderIsGone(t *testing.T) {
 					r.Body, r.ContentLength = http.NoBody, 0
 				}
 				h.ServeHTTP(w, r)
-				if took := time.Since(began); w.Code != want || took > 4*time.Second {
+				if took := time.Since(began()); w.Code != want || took > 4*time.Second {
 					t.Errorf("%s: %d %s after %v", method, w.Code, w.Body, took)
 				}
 			}
