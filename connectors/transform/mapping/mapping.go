@@ -73,10 +73,17 @@ type Mapping struct{ program cel.Program }
 
 var language = sync.OnceValues(func() (*cel.Env, error) {
 	dyn := cel.DynType
-	return environment(
+	env, err := environment(
 		cel.Variable("keep", dyn), cel.Variable("drop", dyn), cel.Variable("value", dyn), cel.Variable("value_text", dyn), cel.Variable("key", dyn), cel.Variable("headers", dyn),
 		cel.Variable("topic", cel.StringType), cel.Variable("partition", cel.IntType), cel.Variable("offset", cel.IntType), cel.Variable("timestamp", cel.TimestampType),
 	)
+	if err != nil {
+		return nil, err
+	}
+	// CEL builds its catalog of hints at the first unknown name, while other goroutines read it without a lock.
+	// So that must happen before they share the environment.
+	_, _ = env.Compile("unknown")
+	return env, nil
 })
 
 // Compile checks an expression and makes it ready. costMax bounds the steps of one evaluation. An error says what is wrong and where, all of it.
