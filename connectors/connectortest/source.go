@@ -238,15 +238,20 @@ func follow(t *testing.T, f *feed, w *writer) *reading {
 // all waits until all that was written has come.
 func (r *reading) all() {
 	r.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; {
+	began := time.Now()
+	progress, before := began, "" // a slow task gets more time than one that hangs
+	for {
 		missing, err := r.w.compare(r.f.j.all())
+		if missing != before {
+			progress, before = time.Now(), missing
+		}
 		switch {
 		case err != nil:
 			r.end()
 			r.t.Fatal(err)
 		case missing == "":
 			return
-		case time.Now().After(deadline):
+		case time.Since(progress) > time.Minute, time.Since(began) > 5*time.Minute:
 			r.end()
 			r.t.Fatal(missing)
 		}
