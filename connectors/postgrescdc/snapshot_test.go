@@ -617,12 +617,13 @@ func TestBigValuesDuringSnapshot(t *testing.T) {
 	written := make(chan error, 1)
 	go func() {
 		var err error
-		for n := 1; ctx.Err() == nil && err == nil; n++ {
+		// Each chunk waits for the log. So the writes must end, or a reader on a busy machine never finishes.
+		for n := 1; n <= 500 && ctx.Err() == nil && err == nil; n++ {
 			_, err = db.ExecContext(t.Context(), fmt.Sprintf("UPDATE a SET v=%d WHERE id%%50=%d", n, n%50))
 			if n == 30 && err == nil { // rows that go, and get another key, meanwhile
 				_, err = db.ExecContext(t.Context(), "DELETE FROM a WHERE id%100=7; UPDATE a SET id=id+10000 WHERE id%100=8")
 			}
-			time.Sleep(20 * time.Millisecond) // the reader of the log has to keep up, with the race detector, too
+			time.Sleep(20 * time.Millisecond)
 		}
 		written <- err
 	}()
