@@ -309,7 +309,7 @@ func lastOf(changes []orderChange) int {
 }
 
 // eachOnce checks that each row came from one snapshot, and after it each of its changes once and in order. Debezium
-// wrote the first of them, as many as alone says, before any move: what it repeats there is not judged.
+// wrote changes[:alone] before the migration, so repeats in that part are only logged.
 func eachOnce(t *testing.T, changes []orderChange, alone, total int) {
 	t.Helper()
 	at := map[int]orderChange{}
