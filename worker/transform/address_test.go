@@ -39,7 +39,7 @@ func TestAddresses(t *testing.T) {
 	var calls [2]atomic.Int64
 	var servers [2]*grpc.Server
 	o := options(t, "")
-	o.Command, o.Env, o.StartTimeout, o.BatchTimeout = nil, nil, 10*time.Second, 30*time.Second // nothing here is to be slow
+	o.Command, o.Env, o.StartTimeout = nil, nil, 10*time.Second
 	for i := range servers {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

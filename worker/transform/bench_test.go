@@ -161,7 +161,7 @@ func (y yard) badCompany() (end func()) {
 	bads := []evil{
 		{"flood", "x", nil},
 		{"none", "die", nil},
-		{"none", "hang", nil},
+		{"none", "hang", map[string]string{spec.BatchTimeout: "2000"}},
 		{"none", "leak", map[string]string{spec.MemoryMax: "200"}},
 		{"burn", "x", map[string]string{spec.CPUMax: "0.2"}},
 		{"burn", "x", nil},

@@ -35,7 +35,6 @@ func conform(t *testing.T, c Conformance) (broken, skipped []string) {
 func TestConformingFunction(t *testing.T) {
 	t.Parallel()
 	c := Conformance{Options: options(t, "none"), Refused: []map[string]string{{"refuse": "1"}}, Samples: [][]byte{[]byte("a")}}
-	c.StartTimeout, c.BatchTimeout = 30*time.Second, 30*time.Second
 	if broken, skipped := conform(t, c); len(broken) > 0 || len(skipped) > 0 {
 		t.Errorf("broken %v, skipped %v", broken, skipped)
 	}

@@ -33,8 +33,6 @@ var evils = map[string]struct {
 	"starts slowly":        {evil: "slow start"},
 	"dies at each 1,000th": {evil: "thousandth", more: map[string]string{spec.BatchMax: "5000"}},
 	"dies of a record":     {evil: "none", special: "die", reason: "exit status 7"},
-	"hangs on a record":    {evil: "none", special: "hang", reason: "function.batch.timeout.ms", more: map[string]string{spec.BatchTimeout: "500"}},
-	"takes all memory":     {evil: "none", special: "leak", reason: "function.memory.max.mb", more: map[string]string{spec.MemoryMax: "200", spec.BatchTimeout: "60000"}},
 	"panics":               {evil: "none", special: "panic", reason: "panic: oops"},
 	"opens all files":      {evil: "none", special: "files", reason: "too many open files", more: map[string]string{spec.FilesMax: "100"}},
 	"forks without end":    {evil: "none", special: "fork", reason: "resource temporarily unavailable", more: map[string]string{spec.ProcessesMax: "150", spec.User: "64123"}, root: true},
@@ -42,6 +40,12 @@ var evils = map[string]struct {
 	"exits":                {evil: "exits", fails: "no licence found"},
 	"never answers":        {evil: "silent", fails: "function.start.timeout.ms", more: map[string]string{spec.StartTimeout: "700"}},
 	"writes garbage":       {evil: "garbage", fails: "function.start.timeout.ms", more: map[string]string{spec.StartTimeout: "700"}},
+	"hangs on a record": {
+		evil: "none", special: "hang", reason: spec.BatchTimeout, more: map[string]string{spec.BatchTimeout: "2000"},
+	},
+	"takes all memory": {
+		evil: "none", special: "leak", reason: spec.MemoryMax, more: map[string]string{spec.MemoryMax: "200"},
+	},
 }
 
 // I9: each of them hurts only its own records or its own task, and a pipeline beside them all goes on, with nothing lost, doubled or failed.
@@ -142,11 +146,14 @@ func (y yard) suffer(evil, special, reason, fails string, more map[string]string
 	l.send(msgs...)
 	l.await(uint64(len(msgs)))
 	out := slices.DeleteFunc(l.read(l.name+"-out"), func(m kafka.Fetched) bool { return string(m.Value) == special })
-	dead := l.read(l.name + "-dead")
+	var dead []string
+	for _, m := range l.read(l.name + "-dead") {
+		dead = append(dead, header(m, "exception.message"))
+	}
 	switch {
 	case special == "" && (len(out) != n || len(dead) > 0):
 		y.Errorf("%d records came out, %d are dead, want %d and none", len(out), len(dead), n)
-	case special != "" && (len(out) != len(msgs)-1 || len(dead) != 1 || !strings.Contains(header(dead[0], "exception.message"), reason)):
-		y.Errorf("%d records came out, dead are %+v; want all but one, and that for %q", len(out), dead, reason)
+	case special != "" && (len(out) != len(msgs)-1 || len(dead) != 1 || !strings.Contains(dead[0], reason)):
+		y.Errorf("%d records came out, dead letters are %q; want one dead letter for %q", len(out), dead, reason)
 	}
 }

@@ -68,7 +68,9 @@ func (y yard) run(name, evil string, more map[string]string) *line {
 		y.Fatal(err)
 	}
 	raw := map[string]string{
-		spec.Output: name + "-out", spec.Command: self, spec.EnvPrefix + "EVIL": evil, spec.EnvPrefix + "LINE": mark(y, name), spec.EnvPrefix + "MARK": y.TempDir() + "/mark", spec.BatchTimeout: "2000", spec.Crashes: "2",
+		spec.Output: name + "-out", spec.Command: self, spec.Crashes: "2",
+		spec.StartTimeout: fmt.Sprint(ample.Milliseconds()), spec.BatchTimeout: fmt.Sprint(ample.Milliseconds()),
+		spec.EnvPrefix + "EVIL": evil, spec.EnvPrefix + "LINE": mark(y, name), spec.EnvPrefix + "MARK": y.TempDir() + "/mark",
 		spec.EnvPrefix + "GORACE": "atexit_sleep_ms=0", // under the race detector a process takes a second to end
 	}
 	maps.Copy(raw, more)
@@ -203,7 +205,6 @@ func TestPoolOfProcesses(t *testing.T) {
 		name := fmt.Sprint("pool", least)
 		l := y.run(name, "stamp", map[string]string{
 			spec.InstancesMin: strconv.Itoa(least), spec.InstancesMax: "3", spec.IdleTimeout: "300", spec.DrainTarget: "5",
-			spec.BatchTimeout: "60000", // on a busy machine, a late response would count as one more crash
 		})
 		const n, keys = 3000, 101
 		for round := range 2 {

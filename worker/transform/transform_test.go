@@ -181,6 +181,10 @@ func (miscount) Apply(s transformv1.Transform_ApplyServer) error {
 	}
 }
 
+// ample is the timeout of a function that should answer. Functions have a low priority, so a busy machine delays them
+// for seconds. Only a test that expects a timeout sets a shorter one.
+const ample = time.Minute
+
 func options(t *testing.T, evil string) Options {
 	t.Helper()
 	self, err := os.Executable()
@@ -189,7 +193,8 @@ func options(t *testing.T, evil string) Options {
 	}
 	return Options{
 		Command: []string{self}, Env: map[string]string{"EVIL": evil, "MARK": filepath.Join(t.TempDir(), "mark")}, Config: map[string]string{},
-		StartTimeout: 5 * time.Second, BatchTimeout: 700 * time.Millisecond, MaxRecords: 1000, MaxCrashes: 2, Connector: "c", Logger: slog.New(slog.DiscardHandler),
+		StartTimeout: ample, BatchTimeout: ample, MaxRecords: 1000, MaxCrashes: 2, Connector: "c",
+		Logger: slog.New(slog.DiscardHandler),
 	}
 }
 
@@ -233,10 +238,12 @@ func TestOutcomes(t *testing.T) {
 // One record that crashes or hangs the function is found among the others, which all pass, in order.
 func TestPoison(t *testing.T) {
 	t.Parallel()
-	for _, evil := range []string{"die", "hang"} {
+	for evil, timeout := range map[string]time.Duration{"die": ample, "hang": 2 * time.Second} {
 		t.Run(evil, func(t *testing.T) {
 			t.Parallel()
-			f, err := Open(t.Context(), options(t, "none"))
+			o := options(t, "none")
+			o.BatchTimeout = timeout
+			f, err := Open(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -326,7 +333,7 @@ func TestCallAfterOneThatBrokeOff(t *testing.T) {
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
 	o := options(t, "")
-	o.Command, o.Env, o.Addresses, o.StartTimeout, o.BatchTimeout, o.Usage = nil, nil, []string{l.Addr().String()}, 30*time.Second, 30*time.Second, &runner.Usage{}
+	o.Command, o.Env, o.Addresses, o.Usage = nil, nil, []string{l.Addr().String()}, &runner.Usage{}
 	f, err := Open(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
@@ -362,8 +369,8 @@ func TestWillNotStart(t *testing.T) {
 		"slow init": {"function.start.timeout.ms"},
 	} {
 		o := options(t, evil)
-		if o.StartTimeout = time.Second; evil == "exits" { // which it may do late on a busy machine
-			o.StartTimeout = 30 * time.Second
+		if evil != "exits" {
+			o.StartTimeout = time.Second
 		}
 		_, err := Open(t.Context(), o)
 		if err == nil || !connectors.IsRetriable(err) {
@@ -396,15 +403,12 @@ func TestCloseLeavesNothing(t *testing.T) {
 	}
 	pid, dir := f.proc.PID(), filepath.Dir(strings.TrimPrefix(f.proc.Addr(), "unix://"))
 	_ = f.Close()
-	for range 100 {
-		if !group(pid) {
-			break
+	testkit.Eventually(t, 10*time.Second, "the process group ends", func() error {
+		if group(pid) {
+			return errors.New("processes are left")
 		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	if group(pid) {
-		t.Error("processes of the group are left")
-	}
+		return nil
+	})
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("its directory is left: %v", err)
 	}
