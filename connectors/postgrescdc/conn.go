@@ -113,6 +113,7 @@ const (
 	stateDuplicate     = "42710"
 	stateDatatype      = "42804"
 	stateNoFile        = "58P01"
+	stateCannotConnect = "57P03" // the server starts or shuts down
 )
 
 func stateOf(err error) string {

@@ -31,6 +31,8 @@ type receiver struct {
 	received    atomic.Uint64 // the furthest end of the log seen
 	kick        chan bool     // has room for one: write a status now; true: and ask for an answer
 	durable     *atomic.Uint64
+	requested   atomic.Uint64 // the last position that the server asked to have confirmed
+	full        atomic.Bool   // a message waits for room in the mailbox
 }
 
 // errPromoted ends a task whose server is another one since, be it by a failover: the places of offsets that are still under way are not that server's, so
@@ -64,13 +66,19 @@ func (s *stream) receive(ctx context.Context, from lsn) (r *receiver, wait func(
 		room: make(chan struct{}, 1), kick: make(chan bool, 1), durable: &s.durable,
 	}
 	r.received.Store(uint64(from))
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { r.lost <- r.read(ctx) })
+	wg.Go(func() {
+		cancel(r.read(ctx))
+		r.lost <- context.Cause(ctx)
+	})
+	wg.Go(func() {
+		cancel(r.awaitShutdown(ctx))
+		r.c.abandon() // ends a read that waits
+	})
 	wg.Go(func() { r.report(ctx, s.set.status) })
 	return r, func() {
-		cancel()
-		r.c.abandon() // ends a read that waits
+		cancel(nil)
 		wg.Wait()
 		c.close()
 	}, nil
@@ -130,7 +138,7 @@ const (
 // read fills the mailbox until the connection is lost.
 func (r *receiver) read(ctx context.Context) error {
 	for {
-		msg, err := r.c.c.Frontend().Receive() // waits until wait closes the connection
+		msg, err := r.c.c.Frontend().Receive() // waits until the connection is closed
 		if err != nil {
 			return r.c.set.explain("cannot read the log", err)
 		}
@@ -139,6 +147,7 @@ func (r *receiver) read(ctx context.Context) error {
 			if len(msg.Data) > maxMessage {
 				return fmt.Errorf("the server sent a message with an invalid length of %d bytes", len(msg.Data))
 			}
+			r.noteRequest(msg.Data)
 			if err := r.put(ctx, msg.Data); err != nil {
 				return err
 			}
@@ -172,8 +181,10 @@ func (r *receiver) put(ctx context.Context, data []byte) error {
 			signal(r.ready)
 			return nil
 		}
+		r.full.Store(true)
 		select {
 		case <-r.room:
+			r.full.Store(false)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
