@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -39,7 +40,7 @@ func TestPassed(t *testing.T) {
 		t.Error(err)
 	}
 	want := `# what go test prints beside its events
-ok  	shop/a	113.0s
+ok  	shop/a	53.000s
 
 slowest tests:
     3.0 s  shop/a TestSlow
@@ -54,10 +55,36 @@ slowest tests:
 	}
 }
 
+// The two subtests wait for 40 s. Then they run for 3 and 4 s, and overlap for 2 s.
+func TestWaitingSubtestsDoNotCount(t *testing.T) {
+	var in strings.Builder
+	for _, e := range [][3]string{
+		{"00", "run", "TestA"},
+		{"01", "run", "TestA/x"},
+		{"01", "pause", "TestA/x"},
+		{"01", "run", "TestA/x/y"},
+		{"01", "pause", "TestA/x/y"},
+		{"41", "cont", "TestA/x"},
+		{"42", "cont", "TestA/x/y"},
+		{"44", "pass", "TestA/x"},
+		{"46", "pass", "TestA/x/y"},
+		{"47", "pass", "TestA"},
+		{"47", "pass", ""},
+	} {
+		fmt.Fprintf(&in, `{"Time":"2026-01-01T00:00:%sZ","Action":%q,"Package":"a","Test":%q}`+"\n", e[0], e[1], e[2])
+	}
+	_, times, err := report(t, in.String())
+	want := "\n7.0\t\ta\tTestA\n4.0\t\ta\tTestA/x/y\n3.0\t\ta\tTestA/x\n"
+	if err != nil || !strings.HasSuffix(times, want) {
+		t.Errorf("times %q, %v; want %q", times, err, want)
+	}
+}
+
 func TestFailuresCount(t *testing.T) {
 	event := func(rest string) string { return `{"Time":"2026-01-01T00:02:00Z","Package":"shop/b",` + rest + "}\n" }
 	began := event(`"Action":"run","Test":"TestB"`)
-	said := event(`"Action":"output","Test":"TestB","Output":"    b_test.go:9: no rows\n"`)
+	said := event(`"Action":"output","Test":"TestB","Output":"    testkit.go:1: time=07:48:04 level=INFO msg=x\n"`) +
+		event(`"Action":"output","Test":"TestB","Output":"    b_test.go:9: no rows\n"`)
 	for name, c := range map[string]struct{ in, prints, fails string }{
 		"a failed test": {
 			began + said + event(`"Action":"fail","Test":"TestB"`) + event(`"Action":"fail"`),

@@ -34,6 +34,7 @@ type suite struct {
 type pkg struct {
 	name   string
 	began  time.Time // of its first test: before that the package may have waited for its turn
+	last   time.Time // of the last event that advanced the clocks of its tests
 	took   time.Duration
 	cpu    time.Duration // processor time of its tests and of the programs that they ran
 	output []string      // what belongs to no test
@@ -44,7 +45,9 @@ type pkg struct {
 
 type test struct {
 	name   string
-	began  time.Time // or went on after t.Parallel had held it back
+	parent *test
+	open   int  // subtests that have not ended
+	paused bool // t.Parallel holds it back
 	took   time.Duration
 	output []string
 	result string // pass, fail or skip; empty while it runs
@@ -93,25 +96,31 @@ func (s *suite) add(e event) {
 }
 
 func (p *pkg) add(e event) {
+	if e.Action != "output" {
+		p.advance(e.Time)
+	}
 	t := p.byName[e.Test]
 	if t == nil {
 		if len(p.tests) == 0 {
 			p.began = e.Time
 		}
-		t = &test{name: e.Test, began: e.Time}
+		t = &test{name: e.Test, parent: p.parentOf(e.Test)}
+		if t.parent != nil {
+			t.parent.open++
+		}
 		p.tests, p.byName[e.Test] = append(p.tests, t), t
 	}
 	switch e.Action {
-	case "pause":
-		t.took += e.Time.Sub(t.began)
-	case "cont":
-		t.began = e.Time
+	case "pause", "cont":
+		t.paused = e.Action == "pause"
 	case "output":
 		if !strings.HasPrefix(e.Output, "=== ") {
 			t.output = append(t.output, e.Output)
 		}
 	case "pass", "fail", "skip":
-		t.took += e.Time.Sub(t.began)
+		if t.parent != nil {
+			t.parent.open--
+		}
 		t.result = e.Action
 		if t.result == "pass" {
 			t.output = nil
@@ -119,15 +128,39 @@ func (p *pkg) add(e event) {
 	}
 }
 
+// parentOf returns the test that runs a subtest, or nil. The subtest's own name may contain slashes.
+func (p *pkg) parentOf(name string) *test {
+	for i := strings.LastIndexByte(name, '/'); i >= 0; i = strings.LastIndexByte(name[:i], '/') {
+		if t := p.byName[name[:i]]; t != nil && t.result == "" && !t.paused {
+			return t
+		}
+	}
+	return nil
+}
+
+// advance adds the time since the last event to the tests that ran. A test does not run while all its subtests wait
+// for their turn, which can take minutes.
+func (p *pkg) advance(now time.Time) {
+	counted := map[*test]bool{}
+	for _, t := range p.tests {
+		if t.result != "" || t.paused || t.open > 0 {
+			continue
+		}
+		for ; t != nil && !counted[t]; t = t.parent {
+			counted[t] = true
+			t.took += now.Sub(p.last)
+		}
+	}
+	p.last = now
+}
+
 // end prints what a package had to say.
 func (s *suite) end(p *pkg) {
 	delete(s.running, p.name)
 	s.ended = append(s.ended, p)
 	if !p.failed {
-		for _, line := range p.output {
-			if strings.HasPrefix(line, "ok") {
-				fmt.Fprint(s.out, line)
-			}
+		if len(p.tests) > 0 { // go test's own line counts the wait for the package's turn
+			fmt.Fprintf(s.out, "ok  \t%s\t%.3fs\n", p.name, p.took.Seconds())
 		}
 		return
 	}
@@ -149,10 +182,13 @@ func (s *suite) end(p *pkg) {
 // reason is a line that says why a test failed or was skipped, among the logs of its nodes.
 var reason = regexp.MustCompile(`^\s*[a-z0-9_]+\.go:[0-9]+: |^panic: |WARNING: DATA RACE`)
 
+// logged is a line that passes on the product's log.
+var logged = regexp.MustCompile(`\.go:[0-9]+: (--- |time=\S+ level=)`)
+
 func reasons(output []string) string {
 	var out []string
 	for _, line := range output {
-		if reason.MatchString(line) && !strings.Contains(line, "--- log of") {
+		if reason.MatchString(line) && !logged.MatchString(line) {
 			out = append(out, "    "+strings.TrimSpace(line[:min(len(line), 400)]))
 		}
 	}
