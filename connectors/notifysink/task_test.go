@@ -189,7 +189,10 @@ func TestDigest(t *testing.T) {
 	for mode, want := range map[string]string{digestNever: "0|1|2|3|4|5|6|7|8|9", digestBusy: "0|1|2345|6789", digestAlways: "0123|4567|89"} {
 		times = nil
 		k := opened(t, configOf("slack", url, map[string]string{Template: "{{for e in events}}{{e.row.id}}{{end}}", Digest: mode, DigestMax: "4"}), nil)
-		const per = 500 * time.Millisecond
+		per := 500 * time.Millisecond
+		if mode == digestBusy {
+			per = 5 * time.Second // the third message must meet the limit, also on a busy machine
+		}
 		k.limits = []limit{{2, per}}
 		put(t, k, records...)
 		if got := strings.Join(texts(), "|"); got != want {

@@ -45,7 +45,8 @@ func (r *reader) add(id string, values ...any) {
 }
 
 // read opens a task, takes all that is there, and returns the values. What has come is durable, but for an error.
-func (r *reader) read() (values []string, err error) {
+// It waits long for a first offset and the expected number of values, and then briefly for more.
+func (r *reader) read(expected int) (values []string, err error) {
 	r.t.Helper()
 	s := &source{}
 	defer s.Close()
@@ -57,7 +58,11 @@ func (r *reader) read() (values []string, err error) {
 		return nil, err
 	}
 	for {
-		ctx, cancel := context.WithTimeout(r.t.Context(), 300*time.Millisecond)
+		wait := 300 * time.Millisecond
+		if len(values) < expected || r.stored == nil {
+			wait = 30 * time.Second
+		}
+		ctx, cancel := context.WithTimeout(r.t.Context(), wait)
 		b, err := s.Poll(ctx)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -78,7 +83,7 @@ func (r *reader) read() (values []string, err error) {
 
 func (r *reader) want(want ...string) {
 	r.t.Helper()
-	got, err := r.read()
+	got, err := r.read(len(want))
 	if err != nil || strings.Join(got, " ") != strings.Join(want, " ") {
 		r.t.Fatalf("read %q, %v; want %q", got, err, want)
 	}
@@ -102,7 +107,7 @@ func TestMissingEntries(t *testing.T) {
 	r.add("7-0", "v", "7")
 	r.add("8-0", "v", "8")
 	r.c.XTrimMaxLen(t.Context(), r.stream, 1)
-	if got, err := r.read(); err == nil || connectors.IsRetriable(err) || !strings.Contains(err.Error(), "1 entries after 6-0") {
+	if got, err := r.read(1); err == nil || connectors.IsRetriable(err) || !strings.Contains(err.Error(), "1 entries after 6-0") {
 		t.Fatalf("an entry was trimmed unread: %q, %v", got, err)
 	}
 	r.config[queue.Gap] = queue.GapContinue
@@ -114,7 +119,7 @@ func TestMissingEntries(t *testing.T) {
 	r.c.Del(t.Context(), r.stream)
 	r.want()
 	r.add("1-0", "v", "a")
-	if _, err := r.read(); err == nil || !strings.Contains(err.Error(), "created again") {
+	if _, err := r.read(1); err == nil || !strings.Contains(err.Error(), "created again") {
 		t.Fatalf("the stream was made anew: %v", err)
 	}
 	r.config[queue.Gap] = queue.GapContinue
@@ -143,20 +148,9 @@ func TestStartLatestAndTrim(t *testing.T) {
 func TestStartLatestOfNothing(t *testing.T) {
 	t.Parallel()
 	r := newReader(t, map[string]string{ValueField: "v", Start: "latest"})
-	var got []string
-	until := func(what string, done func() bool) {
-		t.Helper()
-		testkit.Eventually(t, 20*time.Second, what, func() error {
-			values, err := r.read()
-			if got = append(got, values...); err == nil && !done() {
-				err = errors.New("not yet")
-			}
-			return err
-		})
-	}
-	until("the place is stored", func() bool { return r.stored != nil })
+	r.want()
 	r.add("1-0", "v", "first")
-	until("it comes", func() bool { return len(got) > 0 })
+	r.want("first")
 }
 
 // slowLine leads to a server, whose answers come at 16 KB each 5 ms at most.

@@ -29,13 +29,14 @@ func (c slowLink) Read(b []byte) (int, error) {
 }
 
 func (c slowLink) Write(b []byte) (int, error) {
-	written := 0
+	written, began := 0, time.Now()
 	for piece := range slices.Chunk(b, slowPiece) {
 		n, err := c.Conn.Write(piece)
 		if written += n; err != nil {
 			return written, err
 		}
-		time.Sleep(slowPause * time.Duration(n) / slowPiece)
+		// Paced from the start, so that the delays of a busy machine do not add up.
+		time.Sleep(slowPause*time.Duration(written)/slowPiece - time.Since(began))
 	}
 	return written, nil
 }

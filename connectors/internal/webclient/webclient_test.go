@@ -305,7 +305,7 @@ func TestLimits(t *testing.T) {
 			<-q.Context().Done()
 		}
 	})
-	c := client(t, map[string]string{RequestTimeout: "300"})
+	c := client(t, map[string]string{RequestTimeout: "60000"})
 	if _, err := c.Do(t.Context(), Request{Method: http.MethodGet, URL: endpoint}); !errors.Is(err, ErrTooLarge) || c.Passing(nil, err) {
 		t.Errorf("%v", err)
 	}
