@@ -21,7 +21,7 @@ func TestSourceTransactionsAreWhole(t *testing.T) {
 	defer cancel()
 	const rows = 500
 	broker := testkit.Kafka(t)
-	_, c := nodes(t, 1, "--brokers", broker)
+	_, c := nodes(t, 1, on(broker)...)
 	pg := testkit.PostgreSQL(t)
 	pgDB, pgName := pg.Database(t)
 	my := testkit.MySQL(t)

@@ -20,7 +20,8 @@ import (
 	"github.com/millrace/millrace/internal/testkit/shop"
 )
 
-// on gives nodes a broker, and an offsets topic of their own: the one that all tests share is long, and a task that moves reads it.
+// on gives nodes a broker and their own offsets topic. On a shared topic, a killed node leaves an open transaction,
+// which delays the sources of other tests for up to a minute.
 func on(broker string) []string {
 	return []string{"--brokers", broker, "--offsets-topic", testkit.UniqueName("offsets")}
 }

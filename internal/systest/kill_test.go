@@ -152,8 +152,7 @@ func create(ctx context.Context, t *testing.T, c fleet.Cluster, name string, con
 
 func running(ctx context.Context, t *testing.T, c fleet.Cluster) {
 	t.Helper()
-	// On a shared topic of offsets, a source waits for the open transaction of another test's killed node. The broker
-	// ends that after a minute.
+	// A source may wait for the open transaction of another, killed task. The broker ends that after a minute.
 	took, err := c.WaitRunning(ctx, 100*time.Second)
 	if err != nil {
 		t.Fatal(err)

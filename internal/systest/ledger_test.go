@@ -23,7 +23,7 @@ func TestLedger(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()
 	broker := testkit.Kafka(t)
-	f, cluster := sickNodes(t, 3, "--brokers", broker)
+	f, cluster := sickNodes(t, 3, on(broker)...)
 	name := testkit.UniqueName("ledger")
 	topic, kept := name+".numbers", name+".kept"
 	common := map[string]string{

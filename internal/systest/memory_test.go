@@ -41,7 +41,7 @@ func transactionBytes(t *testing.T) (size int, whole bool) {
 func limited(t *testing.T, broker string) (fleet.Cluster, func(what string)) {
 	t.Helper()
 	t.Setenv("GOMEMLIMIT", memoryTarget)
-	f, c := nodes(t, 1, "--brokers", broker)
+	f, c := nodes(t, 1, on(broker)...)
 	var peak, failed int64
 	done, ended := make(chan struct{}), make(chan struct{})
 	go func() {

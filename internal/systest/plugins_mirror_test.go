@@ -39,7 +39,7 @@ func TestMirrorMakerPlugin(t *testing.T) {
 	must(admin.DeleteRecords(ctx, topic, map[int32]int64{0: first}))
 	must(admin.CommitGroupOffsets(ctx, topic, map[kafka.TopicPartition]int64{{Topic: topic}: next}))
 
-	_, cluster := nodes(t, 1, append(testkit.ConnectPlugins(t, "mirror"), "--brokers", broker)...)
+	_, cluster := nodes(t, 1, append(testkit.ConnectPlugins(t, "mirror"), on(broker)...)...)
 	const mirror = "org.apache.kafka.connect.mirror.Mirror"
 	for class, config := range map[string]map[string]string{
 		"java:" + mirror + "SourceConnector": { // Millrace has a connector for this class
