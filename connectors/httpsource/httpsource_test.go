@@ -246,7 +246,7 @@ func TestEachItemOnce(t *testing.T) {
 				a.grow(rng.IntN(20))
 				r := &run{}
 				const total = 120
-				deadline := time.Now().Add(30 * time.Second)
+				deadline := testkit.Deadline(30 * time.Second)
 				for len(r.committed) < total && time.Now().Before(deadline) {
 					s := r.open(t, configOf(a.URL, mode))
 					for range 1 + rng.IntN(6) {

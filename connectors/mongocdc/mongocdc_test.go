@@ -144,7 +144,7 @@ func poll(t *testing.T, task *source, wait time.Duration) (step, error) {
 func until(t *testing.T, task *source, done func(step) bool) []step {
 	t.Helper()
 	var out []step
-	deadline := time.Now().Add(40 * time.Second)
+	deadline := testkit.Deadline(40 * time.Second)
 	for {
 		s, err := poll(t, task, time.Until(deadline))
 		if err != nil {
@@ -388,7 +388,7 @@ func TestSnapshotUnderLoadAndKills(t *testing.T) {
 		var wg sync.WaitGroup
 		var inserted, deleted atomic.Int64
 		wg.Go(func() {
-			for i := 0; !stop.Load(); i++ {
+			for i := 0; !stop.Load() && t.Context().Err() == nil; i++ {
 				id := key(rand.IntN(n + 200))
 				_, _ = a.UpdateOne(t.Context(), d("_id", id), d("$set", d("v", fmt.Sprintf("w%d", i))), options.Update().SetUpsert(true))
 				if res, err := a.DeleteOne(t.Context(), d("_id", key(rand.IntN(n)))); err == nil {
@@ -425,7 +425,7 @@ func TestSnapshotUnderLoadAndKills(t *testing.T) {
 			offset = s.offset
 			done = done || completed(s)
 		}
-		for deadline := time.Now().Add(60 * time.Second); !done; {
+		for deadline := testkit.Deadline(60 * time.Second); !done; {
 			for range 1 + rand.IntN(16) {
 				if time.Now().After(deadline) {
 					t.Fatalf("the snapshot does not end: %v", offset)
@@ -476,7 +476,7 @@ func TestChangedFieldsDuringSnapshot(t *testing.T) {
 		var stop atomic.Bool
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			for i := 0; !stop.Load(); i++ {
+			for i := 0; !stop.Load() && t.Context().Err() == nil; i++ {
 				_, _ = a.UpdateOne(t.Context(), d("_id", key(i*7%n)), d("$set", d("v", "changed")))
 			}
 		})

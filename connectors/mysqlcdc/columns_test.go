@@ -123,7 +123,7 @@ func TestAddedColumns(t *testing.T) {
 // filledIn waits for a new row, and returns what old rows have in its columns by their definition.
 func filledIn(t *testing.T, task *tested) string {
 	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
+	for deadline := testkit.Deadline(30 * time.Second); time.Now().Before(deadline); {
 		b, err := task.Poll(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -157,7 +157,7 @@ func poll(t *testing.T, task *tested, wait time.Duration) (step, error) {
 func until(t *testing.T, task *tested, done func(step) bool) []step {
 	t.Helper()
 	var out []step
-	deadline := time.Now().Add(40 * time.Second)
+	deadline := testkit.Deadline(40 * time.Second)
 	for {
 		s, err := poll(t, task, time.Until(deadline))
 		if err != nil {
@@ -371,7 +371,7 @@ func TestSnapshotUnderLoad(t *testing.T) {
 		for w := range 3 {
 			wg.Go(func() {
 				rng := rand.New(rand.NewPCG(uint64(w), 1))
-				for i := 0; !stop.Load(); i++ {
+				for i := 0; !stop.Load() && t.Context().Err() == nil; i++ {
 					id := rng.IntN(rows + 500)
 					for _, s := range []string{
 						fmt.Sprintf("INSERT INTO a VALUES (%d,'w%d') ON DUPLICATE KEY UPDATE v='w%d'", id, i%1000, i%1000),
@@ -420,7 +420,7 @@ func TestSnapshotUnderLoad(t *testing.T) {
 		var offset map[string]any
 		keyless := 0
 		kills, done := 0, false
-		for deadline := time.Now().Add(60 * time.Second); !done; {
+		for deadline := testkit.Deadline(60 * time.Second); !done; {
 			if time.Now().After(deadline) {
 				t.Fatal("the snapshot does not end")
 			}

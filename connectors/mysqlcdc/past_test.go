@@ -125,7 +125,7 @@ func plainRow(t *record.Table, row record.Row) (id, text string) {
 // read polls until it has so many of the witness's rows, or the task fails, and compares each.
 func (w *witness) read(task *tested, n int) (got int, offset map[string]any, err error) {
 	w.t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
+	deadline := testkit.Deadline(30 * time.Second)
 	for got < n && time.Now().Before(deadline) {
 		b, err := task.Poll(w.t.Context())
 		if err != nil {

@@ -93,7 +93,7 @@ func TestReadOnDemand(t *testing.T) {
 		var stop atomic.Bool
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			for i := 0; !stop.Load(); i++ {
+			for i := 0; !stop.Load() && t.Context().Err() == nil; i++ {
 				id := rand.IntN(4200)
 				_, _ = db.ExecContext(t.Context(), fmt.Sprintf("INSERT INTO a VALUES (%d,'w%d') ON DUPLICATE KEY UPDATE v='w%d'", id, i, i))
 				_, _ = db.ExecContext(t.Context(), fmt.Sprintf("DELETE FROM a WHERE id=%d", rand.IntN(4000)))
@@ -116,7 +116,7 @@ func TestReadOnDemand(t *testing.T) {
 		}
 		offset := steps[len(steps)-1].offset
 		finish := func() {
-			deadline := time.Now().Add(30 * time.Second)
+			deadline := testkit.Deadline(30 * time.Second)
 			for begun := false; !begun || offset["snapshot_requested"] != nil; {
 				for n := 3 + rand.IntN(12); n > 0 || kills >= 5; n-- {
 					if time.Now().After(deadline) {
@@ -183,7 +183,7 @@ func TestTablesJoin(t *testing.T) {
 		cfg["table.include.list"] = name + "\\.a," + name + "\\.b," + name + "\\.y"
 		task = open(t, cfg, steps[len(steps)-1].offset)
 		state := map[string]string{}
-		for deadline := time.Now().Add(20 * time.Second); len(state) < 1200 && time.Now().Before(deadline); {
+		for deadline := testkit.Deadline(20 * time.Second); len(state) < 1200 && time.Now().Before(deadline); {
 			s, err := poll(t, task, 20*time.Second)
 			if err != nil {
 				t.Fatal(err)
@@ -197,7 +197,7 @@ func TestTablesJoin(t *testing.T) {
 		run("RENAME TABLE a TO _a_del, _a_gho TO a", "RENAME TABLE x TO y", "INSERT INTO a VALUES (2,'two')")
 		state = map[string]string{}
 		var swapped []event
-		for deadline := time.Now().Add(20 * time.Second); len(state) < 700 && time.Now().Before(deadline); {
+		for deadline := testkit.Deadline(20 * time.Second); len(state) < 700 && time.Now().Before(deadline); {
 			s, err := poll(t, task, 20*time.Second)
 			if err != nil {
 				t.Fatal(err)
@@ -410,7 +410,7 @@ func TestSnapshotWithFewRights(t *testing.T) {
 			write := session(t, db)
 			write("SET SESSION binlog_row_image='MINIMAL'")
 			wg.Go(func() {
-				for i := w; !stop.Load(); i += 2 {
+				for i := w; !stop.Load() && t.Context().Err() == nil; i += 2 {
 					id := (i*7919 + w) % rows // each writer has its own rows, so that there are no deadlocks
 					id -= (id + w) % 2
 					write(fmt.Sprintf("UPDATE a SET v='w%d' WHERE id=%d", i, max(id, 0)), fmt.Sprintf("UPDATE a SET w=%d WHERE id=%d", i, max(id, 0)))

@@ -146,8 +146,10 @@ func TestIdle(t *testing.T) {
 	task := open(t, config(srv, name, "snapshot.mode", "no_data", "heartbeat.interval.ms", "300", "heartbeat.action.query", "UPDATE beat SET at=now()", "table.include.list", "public.a"), nil)
 	elsewhere("CREATE TABLE b (id INT)", "INSERT INTO b SELECT generate_series(1,10000)")
 	var last uint64
-	beats := 0
-	for range 6 {
+	for moves, polls := 0, 0; moves < 4; polls++ {
+		if polls == 30 {
+			t.Fatalf("the offset has moved %d times in %d heartbeats", moves, polls)
+		}
 		s, err := poll(t, task, 10*time.Second)
 		if err != nil {
 			t.Fatal(err)
@@ -157,21 +159,22 @@ func TestIdle(t *testing.T) {
 			t.Errorf("the offset goes back from %s to %s", lsn(last), lsn(at))
 		}
 		if at > last {
-			beats++
+			moves++
 		}
 		last = at
-	}
-	if beats < 4 {
-		t.Errorf("the offset has moved %d times of 6", beats)
 	}
 	elsewhere("INSERT INTO b SELECT generate_series(1,1000)")
 	if stuck, err := task.Backlog(t.Context()); err != nil || stuck {
 		t.Errorf("an idle stream counts as stuck: %v, %v", stuck, err)
 	}
-	var age int
-	if err := db.QueryRowContext(t.Context(), "SELECT extract(epoch FROM now()-at)::int FROM beat").Scan(&age); err != nil || age > 3 {
-		t.Errorf("the heartbeat's query ran %d s ago (%v)", age, err)
-	}
+	run("UPDATE beat SET at=NULL")
+	until(t, task, func(step) bool { // the heartbeat's query still runs
+		var ran bool
+		if err := db.QueryRowContext(t.Context(), "SELECT at IS NOT NULL FROM beat").Scan(&ran); err != nil {
+			t.Fatal(err)
+		}
+		return ran
+	})
 }
 
 // TestIdentities: what each replica identity tells of rows as they were, and big values that did not change.

@@ -145,7 +145,7 @@ func poll(t *testing.T, task *source, wait time.Duration) (step, error) {
 func until(t *testing.T, task *source, done func(step) bool) []step {
 	t.Helper()
 	var out []step
-	deadline := time.Now().Add(40 * time.Second)
+	deadline := testkit.Deadline(40 * time.Second)
 	for {
 		s, err := poll(t, task, time.Until(deadline))
 		if err != nil {

@@ -64,7 +64,7 @@ func writers(t *testing.T, db *sql.DB, rows int) (stop func()) {
 	for w := range 3 {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(w), 1))
-			for i := 0; !end.Load(); i++ {
+			for i := 0; !end.Load() && t.Context().Err() == nil; i++ {
 				id := rng.IntN(rows + 500)
 				for _, s := range []string{
 					fmt.Sprintf("INSERT INTO a VALUES (%d,'w%d') ON CONFLICT (id) DO UPDATE SET v='w%d'", id, i%1000, i%1000),
@@ -131,7 +131,7 @@ func TestSnapshotUnderLoad(t *testing.T) {
 	cfg := config(srv, name, "incremental.snapshot.chunk.size", "300")
 	var offset map[string]any
 	keyless, kills, done := 0, 0, false
-	for deadline := time.Now().Add(60 * time.Second); !done; {
+	for deadline := testkit.Deadline(60 * time.Second); !done; {
 		if time.Now().After(deadline) {
 			t.Fatal("the snapshot does not end")
 		}
@@ -217,7 +217,7 @@ func TestReadOnDemand(t *testing.T) {
 	}
 	offset := steps[len(steps)-1].offset
 	finish := func() {
-		deadline := time.Now().Add(30 * time.Second)
+		deadline := testkit.Deadline(30 * time.Second)
 		for begun := false; !begun || offset["snapshot_requested"] != nil; {
 			for n := 3 + rand.IntN(12); n > 0 || kills >= 5; n-- {
 				if time.Now().After(deadline) {

@@ -69,7 +69,7 @@ func TestCLIFiles(t *testing.T) {
 	}
 	has(run(0, "apply", "-f", dir), "a: create done", "c: create done")
 	has(run(0, "apply", "-f", dir), "0 to create, 0 to change, 0 to delete, 3 unchanged")
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := testkit.Deadline(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		s, err := c.Client.Status(t.Context(), "a") // UNASSIGNED until a worker has it
 		if err == nil && s.Connector.State == "STOPPED" {
 			break

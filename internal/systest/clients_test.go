@@ -143,7 +143,7 @@ func (p *peer) pythonClient(t *testing.T, kc string) []any {
 	var steps []any
 	for _, c := range clientCommands {
 		line, until := c[0], p.fill(c[1])
-		for deadline := time.Now().Add(40 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+		for deadline := testkit.Deadline(40 * time.Second); ; time.Sleep(100 * time.Millisecond) {
 			var out []byte
 			for one := range strings.SplitSeq(line, " && ") {
 				name, data, given := strings.Cut(one, " -d ")

@@ -228,7 +228,7 @@ func (p *peer) run(t *testing.T) []answered {
 // do asks until the answer is the awaited one. Connect answers 409 while its workers agree on who does what: that passes.
 func (p *peer) do(t *testing.T, r request) answered {
 	t.Helper()
-	for deadline := time.Now().Add(40 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := testkit.Deadline(40 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		status, header, body := p.once(t, r)
 		passing := status == http.StatusConflict && strings.Contains(body, "rebalance") || strings.Contains(body, "stale configuration")
 		// Connect takes a connector's new config up as an end and a beginning; between them nobody has it.

@@ -251,7 +251,7 @@ func (r *restarter) lever(t *testing.T, how string) {
 func (r *restarter) ask(t *testing.T, step, body string) {
 	t.Helper()
 	method, path, _ := strings.Cut(step, " ")
-	for deadline := time.Now().Add(40 * time.Second); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := testkit.Deadline(40 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		status, _, answer := r.once(t, request{method: method, path: "/connectors/{c}" + path, body: body})
 		switch {
 		case status != http.StatusConflict && status != http.StatusNotFound:

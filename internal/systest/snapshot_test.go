@@ -56,7 +56,7 @@ func TestSnapshotKilled(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 2 {
 		wg.Go(func() {
-			for i := 1; !stop.Load(); i++ {
+			for i := 1; !stop.Load() && t.Context().Err() == nil; i++ {
 				j := rand.IntN(rows)
 				key := fmt.Sprintf("a='k%d' AND b=UNHEX(LPAD(HEX(%d),8,'0'))", j%97, j)
 				for _, s := range []string{"UPDATE t SET v=v+1 WHERE " + key, "DELETE FROM t WHERE " + key + " AND v%3=0", fmt.Sprintf("UPDATE IGNORE t SET a='moved%d' WHERE %s", j%7, key)} {

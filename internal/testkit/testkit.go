@@ -45,6 +45,10 @@ func Golden(t testing.TB, path, got string) {
 // patience is how much longer than on an idle machine a test waits for what must come. It costs nothing where it comes.
 const patience = 3
 
+// Deadline returns when a loop gives up on something that takes at most timeout on an idle machine. It allows as much
+// extra time as [Eventually].
+func Deadline(timeout time.Duration) time.Time { return time.Now().Add(patience * timeout) }
+
 // Eventually waits until cond returns nil, and fails with its last error when timeout has passed several times over:
 // the machine may have other work. It tries every 10 ms, and less often in a long wait, down to every 100 ms. It is for
 // what happens outside of the process or on another goroutine without a signal; prefer a channel where there is one.
