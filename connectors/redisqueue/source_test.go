@@ -107,7 +107,8 @@ func TestMissingEntries(t *testing.T) {
 	r.add("7-0", "v", "7")
 	r.add("8-0", "v", "8")
 	r.c.XTrimMaxLen(t.Context(), r.stream, 1)
-	if got, err := r.read(1); err == nil || connectors.IsRetriable(err) || !strings.Contains(err.Error(), "1 entries after 6-0") {
+	got, err := r.read(1)
+	if err == nil || connectors.IsRetriable(err) || !strings.Contains(err.Error(), "1 entries after 6-0") {
 		t.Fatalf("an entry was trimmed unread: %q, %v", got, err)
 	}
 	r.config[queue.Gap] = queue.GapContinue
