@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
 
@@ -24,8 +25,8 @@ func Exceeds(m *Message, compression string, limit int) (bool, error) {
 	if err != nil || codec == sarama.CompressionNone || codec == sarama.CompressionLZ4 && m.size() > largeBytes && !packs(m.Value) {
 		return true, err
 	}
-	var size counter
-	w, err := packer(codec, &size)
+	left := budget(limit)
+	w, err := packer(codec, &left)
 	if err != nil {
 		return false, err
 	}
@@ -34,14 +35,14 @@ func Exceeds(m *Message, compression string, limit int) (bool, error) {
 		parts = append(parts, []byte(h.Key), h.Value)
 	}
 	for _, part := range parts {
-		if _, err := w.Write(part); err != nil {
-			return false, fmt.Errorf("cannot compress a message: %w", err)
+		if _, err = w.Write(part); err != nil {
+			break
 		}
 	}
-	if err := w.Close(); err != nil {
+	if err = errors.Join(err, w.Close()); err != nil && left >= 0 {
 		return false, fmt.Errorf("cannot compress a message: %w", err)
 	}
-	return int(size) > limit, nil
+	return left < 0, nil
 }
 
 func packer(codec sarama.CompressionCodec, to io.Writer) (io.WriteCloser, error) {
@@ -57,11 +58,14 @@ func packer(codec sarama.CompressionCodec, to io.Writer) (io.WriteCloser, error)
 	}
 }
 
-// counter counts what is written to it.
-type counter int
+// budget is the number of bytes that may still be written. Writes beyond it fail, which ends the compression of a
+// huge message early.
+type budget int
 
 // Write implements io.Writer.
-func (c *counter) Write(b []byte) (int, error) {
-	*c += counter(len(b))
-	return len(b), nil
+func (b *budget) Write(p []byte) (int, error) {
+	if *b -= budget(len(p)); *b < 0 {
+		return 0, io.ErrShortWrite
+	}
+	return len(p), nil
 }
