@@ -50,13 +50,14 @@ const patience = 3
 func Deadline(timeout time.Duration) time.Time { return time.Now().Add(patience * timeout) }
 
 // Eventually waits until cond returns nil, and fails with its last error when timeout has passed several times over:
-// the machine may have other work. It tries every 10 ms, and less often in a long wait, down to every 100 ms. It is for
+// the machine may have other work. It tries every 10 ms, and less often in a long wait or if cond is slow. It is for
 // what happens outside of the process or on another goroutine without a signal; prefer a channel where there is one.
 func Eventually(t testing.TB, timeout time.Duration, what string, cond func() error) {
 	t.Helper()
 	timeout *= patience
 	began := time.Now()
 	for {
+		tried := time.Now()
 		err := cond()
 		if err == nil {
 			return
@@ -65,7 +66,9 @@ func Eventually(t testing.TB, timeout time.Duration, what string, cond func() er
 		if waited > timeout {
 			t.Fatalf("%s: not within %s: %v", what, timeout, err)
 		}
-		time.Sleep(min(max(waited/20, 10*time.Millisecond), 100*time.Millisecond))
+		pause := min(max(waited/20, 10*time.Millisecond), 100*time.Millisecond)
+		// A costly check, such as a comparison of tables, must leave processor time for the work that it waits for.
+		time.Sleep(max(pause, min(time.Since(tried), time.Second)))
 	}
 }
 
