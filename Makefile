@@ -70,8 +70,9 @@ test-all: ## make test plus the race detector, live Debezium, Canal and Kafka Co
 	$(MAKE) --no-print-directory -k test-system test-compose soak MINUTES=3 SOAK="-seed 1" || failed=1; \
 	[ -z "$${failed:-}" ] || { echo 'make test-all: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
-# Go's compiler needs a fifth less processor time if it collects less garbage. Tests keep the default.
-vet prepare: export GOGC := 400
+# Fewer garbage collections save a sixth of the compiler's processor time, and a third of golangci-lint's.
+vet lint prepare: export GOGC := 400
+vet lint prepare: export GOMEMLIMIT := 4GiB
 
 # The linters come last: they reuse what vet has compiled, and they need npm's packages.
 .PHONY: checks
