@@ -25,6 +25,9 @@ const (
 	TableReloadEnded TableEventKind = "reload-ended"
 	// TableDropped says that the table was dropped or renamed.
 	TableDropped TableEventKind = "dropped"
+	// StreamSynced answers a SyncSignal. It follows all changes that the source had committed before the signal,
+	// and the reloads that they need. It has no table, and only the workers read it.
+	StreamSynced TableEventKind = "synced"
 )
 
 // TableEvent is a step in the life of a source's table. A source returns a *TableEvent as the Value of a record with
@@ -37,6 +40,10 @@ type TableEvent struct {
 	// Cause, of a TableReloadEnded, says why copies may have extra rows. It completes the sentence "table t …". It is
 	// empty if the source knows of no extra rows.
 	Cause string `json:"cause,omitempty"`
+	// Definition is the table's declaration. It is nil if the source has none. With TableDropped it has only the ID.
+	Definition *TableDefinition `json:"definition,omitempty"`
+	// Token, of a StreamSynced, is that of the signal.
+	Token int64 `json:"token,omitempty"`
 	// Table is set by the source, and is nil for sinks. With TableDropped it needs no columns.
 	Table *record.Table `json:"-"`
 

@@ -374,6 +374,10 @@ type TaskProgress struct {
 	TransactionProtocol string            `json:"transaction_protocol"`
 	Detail              map[string]string `json:"detail,omitempty"`
 	Function            *FunctionUsage    `json:"function,omitempty"`
+	// Tables lists the tables of a sink that reads stream topics.
+	Tables []TableProgress `json:"tables,omitempty"`
+	// Synced has the highest sync token that the sink has made durable, for each source connector.
+	Synced map[string]int64 `json:"synced,omitempty"`
 }
 
 // FunctionUsage is what a transform task's function has used since the task started on its worker.

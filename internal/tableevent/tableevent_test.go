@@ -47,7 +47,11 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if again, err := Decode(&kafka.Fetched{Headers: headers}); err != nil || again.TableEvent != e.TableEvent {
+		again, err := Decode(&kafka.Fetched{Headers: headers})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if second, err := again.Encode(); err != nil || !reflect.DeepEqual(second, headers) {
 			t.Fatalf("%+v becomes %+v, %v", e, again, err)
 		}
 	})

@@ -1,0 +1,62 @@
+package connectors
+
+import (
+	"context"
+
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// The methods in this file are called on a task that was never opened. Their config has its secrets resolved. They
+// must return when ctx ends.
+
+// Surveyor is a source task that can describe the tables of a config.
+type Surveyor interface {
+	// Survey reads the source's catalog, and changes nothing.
+	Survey(ctx context.Context, config map[string]string) (*Survey, error)
+}
+
+// Survey is the present state of a source's captured tables.
+type Survey struct {
+	Tables []SurveyedTable
+	// Findings are the problems that a running task would report.
+	Findings []Finding
+	// Notes describe special handling that still gives a right copy, such as repeated reloads of a table.
+	Notes []Finding
+}
+
+// SurveyedTable is a captured table.
+type SurveyedTable struct {
+	Table      *record.Table
+	Definition *TableDefinition
+	Topic      string
+	// Rows and Bytes are estimates. They are negative if unknown.
+	Rows, Bytes int64
+}
+
+// TargetPlanner is a sink task that can predict how it stores a source's tables.
+type TargetPlanner interface {
+	// PlanTargets returns one plan for each table, in the same order. It reads the target, and changes nothing.
+	PlanTargets(ctx context.Context, config map[string]string, tables []SurveyedTable) ([]TargetPlan, error)
+}
+
+// TargetPlan describes the target of one table.
+type TargetPlan struct {
+	Name    string
+	Exists  bool
+	Columns []ColumnPlan
+	// Findings are the problems that would suspend the table.
+	Findings []Finding
+}
+
+// ColumnPlan describes the target of one column.
+type ColumnPlan struct {
+	Name, SourceType, TargetType string
+	// Loss names the values that the target cannot store, and their replacement. It is empty if all values fit.
+	Loss string
+}
+
+// Cleaner is a task that can remove the objects that Plugin.Leaves lists, such as a replication slot.
+type Cleaner interface {
+	// Clean removes the objects of a deleted connector, but never copied data. It can be repeated.
+	Clean(ctx context.Context, config map[string]string) error
+}
