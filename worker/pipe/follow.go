@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -35,18 +36,17 @@ func fork(ctx context.Context, from <-chan struct{}, to ...chan struct{}) error 
 
 // patience says when something that failed is tried again: later each time.
 type patience struct {
-	with string // what failed last
-	wait time.Duration
+	with     string // what failed last
+	failures int
 }
 
 // after notes that something failed, and returns how long to wait.
 func (p *patience) after(what string) time.Duration {
-	if p.with != what || p.wait == 0 {
-		p.with, p.wait = what, switchAgain
-		return p.wait
+	if p.with != what {
+		*p = patience{with: what}
 	}
-	p.wait = min(2*p.wait, switchAgainMax)
-	return p.wait
+	p.failures++
+	return backoff.Policy{Min: switchAgain, Max: switchAgainMax}.Delay(p.failures - 1)
 }
 
 // follow makes the crew what the deployed function says, whenever that changes. A version that can't take over leaves the old one at work.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/internal/backoff"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -72,16 +73,16 @@ func (s *shadow) skip(n int) {
 
 // run compares until ctx ends. A version that can't be started, or ends for good, is tried again later; what comes meanwhile is skipped.
 func (s *shadow) run(ctx context.Context) error {
-	wait := switchAgain
-	for {
+	for attempt := 0; ; attempt++ {
 		began := time.Now()
 		err := s.compare(ctx)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // it was told to end, and what was under way broke off
 		}
 		if time.Since(began) > switchAgainMax {
-			wait = switchAgain
+			attempt = 0
 		}
+		wait := backoff.Policy{Min: switchAgain, Max: switchAgainMax}.Delay(attempt)
 		s.mu.Lock()
 		s.why = err
 		s.mu.Unlock()
@@ -99,7 +100,6 @@ func (s *shadow) run(ctx context.Context) error {
 				waiting = false
 			}
 		}
-		wait = min(2*wait, switchAgainMax)
 	}
 }
 
