@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
@@ -198,7 +198,7 @@ func (u *Unit) fail(ctx context.Context, err error) {
 		}
 		return
 	}
-	wait := backoff(u.Policy, failures)
+	wait := backoff.Policy{Min: u.Policy.Min, Max: max(u.Policy.Min, u.Policy.Max)}.Jittered(failures - 1)
 	u.Logger.Warn("task failed; it will restart", "err", err, "attempt", n, "limit", limit, "in",
 		wait.Round(time.Millisecond))
 	u.report(func(s *clusterv1.UnitStatus) {
@@ -250,17 +250,6 @@ func crash(err error) string {
 		return "panic"
 	}
 	return ""
-}
-
-func backoff(p Policy, failures int) time.Duration {
-	d := p.Min
-	for range failures - 1 {
-		if d *= 2; d >= p.Max {
-			d = p.Max
-			break
-		}
-	}
-	return d/2 + rand.N(d/2+1)
 }
 
 // once runs one attempt on its own goroutine, catches its panic, and leaves it behind when it hangs or does not end (I9).
