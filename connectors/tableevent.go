@@ -57,6 +57,14 @@ type TableEvent struct {
 	Origin string `json:"origin"`
 	// Partitions is the number of partitions that have received the event.
 	Partitions int32 `json:"partitions"`
+	// Approximate is set if a transform or function has not returned the sample row. The sample then lacks the effect
+	// of that step, so it is no reason to change the type of a column, or to drop one.
+	Approximate bool `json:"approximate,omitempty"`
+	// Stream is set if the event comes from a stream topic. There is then only one copy of it.
+	Stream bool `json:"-"`
+	// Within is set if a Stager has staged records. It applies the event in that transaction, which Flush commits.
+	// If the target cannot do that, it commits the staged records with the event.
+	Within bool `json:"-"`
 }
 
 // Unapplied returns the finding of a task that does not apply the event, or nil if nothing is known to be wrong. why

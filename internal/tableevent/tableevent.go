@@ -46,14 +46,15 @@ func (e *Event) Encode() ([]kafka.Header, error) {
 	return []kafka.Header{{Key: Header, Value: value}}, err
 }
 
-// Decode reads a message for which Is reports true.
+// Decode reads a message for which Is reports true and IsCommit false.
 func Decode(m *kafka.Fetched) (*Event, error) {
 	var e Event
 	if err := json.Unmarshal(m.Headers[slices.IndexFunc(m.Headers, isHeader)].Value, &e); err != nil {
 		return nil, fmt.Errorf("header %s is not a table event: %w", Header, err)
 	}
 	switch e.Kind {
-	case connectors.TableDescribed, connectors.TableReloadBegun, connectors.TableReloadEnded, connectors.TableDropped:
+	case connectors.TableDescribed, connectors.TableReloadBegun, connectors.TableReloadEnded, connectors.TableDropped,
+		connectors.StreamSynced:
 		return &e, nil
 	}
 	return nil, fmt.Errorf("the table event has the unknown kind %q: upgrade this node", e.Kind)

@@ -12,23 +12,14 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// blocked is a table's error, with the first message of a topic partition that it keeps from being written.
-type blocked struct {
-	partition connectors.TopicPartition
-	offset    int64
-	err       error
-}
-
-func (b *blocked) Error() string { return b.err.Error() }
-func (b *blocked) Unwrap() error { return b.err }
-
-// Blocks notes in a *TableError which message cannot be written, so that a Suspender can hold it back. It returns
+// Blocks notes in a *TableError which message cannot be written, so that the worker can hold it back. It returns
 // other errors unchanged, and also those that a retry can fix.
 func Blocks(partition connectors.TopicPartition, offset int64, err error) error {
-	if _, ofTable := errors.AsType[*TableError](err); !ofTable || transient(err) {
+	cause, ofTable := errors.AsType[*TableError](err)
+	if !ofTable || transient(err) {
 		return err
 	}
-	return &blocked{partition, offset, err}
+	return &connectors.BlockedError{TopicPartition: partition, Offset: offset, Table: cause.Table, Err: err}
 }
 
 // BlameRecord is Blame for the record r. A table's error also names the record, as Blocks does.
@@ -89,8 +80,8 @@ func (s *Suspender) Flush(ctx context.Context, tc connectors.TaskContext, task c
 			}
 			return errors.Join(blames...)
 		}
-		b, ok := errors.AsType[*blocked](err)
-		if !ok || s.holds(b.partition, b.offset) {
+		b, ok := errors.AsType[*connectors.BlockedError](err)
+		if !ok || s.holds(b.TopicPartition, b.Offset) {
 			return err
 		}
 		s.suspend(tc, b)
@@ -118,15 +109,15 @@ func (s *Suspender) filter(batch []record.Record) (records []record.Record, plac
 	return records, places
 }
 
-func (s *Suspender) suspend(tc connectors.TaskContext, b *blocked) {
+func (s *Suspender) suspend(tc connectors.TaskContext, b *connectors.BlockedError) {
 	if s.held == nil {
 		s.held, s.findings = map[connectors.TopicPartition]int64{}, map[string]connectors.Finding{}
 	}
-	s.held[b.partition] = b.offset
-	cause, _ := errors.AsType[*TableError](b.err)
-	s.findings[b.partition.Topic] = connectors.Finding{
+	s.held[b.TopicPartition] = b.Offset
+	cause, _ := errors.AsType[*TableError](b.Err)
+	s.findings[b.TopicPartition.Topic] = connectors.Finding{
 		Table:   cause.Table,
-		Message: fmt.Sprintf("The sink has suspended topic %s: %v", b.partition.Topic, cause),
+		Message: fmt.Sprintf("The sink has suspended topic %s: %v", b.TopicPartition.Topic, cause),
 		Fix:     "Correct the cause and restart the connector before Kafka deletes the topic's records.",
 	}
 	var all []connectors.Finding
