@@ -1,0 +1,120 @@
+package tables
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+)
+
+// The keys that have the same meaning in all table sinks. A sink declares those that it implements.
+const (
+	TruncateEnabled = "truncate.enabled"
+	DropEnabled     = "drop.enabled"
+	RenameEnabled   = "rename.enabled"
+	RetypeEnabled   = "retype.enabled"
+	KeylessEnabled  = "keyless.enabled"
+	TableShape      = "table.shape"
+	ShardColumn     = "shard.column"
+	ZeroDates       = "zero.dates"
+	NULBytes        = "nul.bytes"
+)
+
+// The keys in a task's detail that count replaced values.
+const (
+	ReplacedZeroDates = "replaced.zero.dates"
+	ReplacedNULBytes  = "replaced.nul.bytes"
+)
+
+const needsStream = " The source needs " + connectors.StreamTopicKey + "."
+
+func switchKey(name, doc string) configdef.Key {
+	return configdef.Key{
+		Name: name, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Schema", Doc: doc,
+	}
+}
+
+// DropKey declares DropEnabled.
+func DropKey() configdef.Key {
+	return switchKey(DropEnabled, "Whether the sink drops the tables and columns that the source has dropped. "+
+		"Otherwise they stay. The source needs "+connectors.TableEventsKey+"=true.")
+}
+
+// RenameKey declares RenameEnabled.
+func RenameKey() configdef.Key {
+	return switchKey(RenameEnabled, "Whether the sink renames the tables and columns that the source has renamed. "+
+		"Otherwise it adds the new name, which a reload must fill."+needsStream)
+}
+
+// RetypeKey declares RetypeEnabled.
+func RetypeKey() configdef.Key {
+	return switchKey(RetypeEnabled, "Whether the sink follows every change of a column's type or a table's key. The "+
+		"source's reload replaces values that the target cannot convert. Otherwise the sink only widens types."+needsStream)
+}
+
+// KeylessKey declares KeylessEnabled.
+func KeylessKey() configdef.Key {
+	return switchKey(KeylessEnabled, "Whether the sink copies tables without a key. A delete removes one equal row, "+
+		"and a reload replaces all rows."+needsStream)
+}
+
+// ShapeKey declares TableShape with Mirror and the other shapes that a sink implements.
+func ShapeKey(others ...Shape) configdef.Key {
+	k := configdef.Key{
+		Name: TableShape, Type: configdef.String, Default: string(Mirror), OneOf: []string{string(Mirror)},
+		Importance: configdef.Medium, Group: "Schema",
+	}
+	docs := []string{"Rows that the target keeps. mirror: those of the source."}
+	for _, s := range others {
+		switch s {
+		case Mirror:
+			continue
+		case SoftDelete:
+			docs = append(docs, "soft-delete: also deleted rows, with the time in "+DeletedAt+".")
+		case History:
+			docs = append(docs, "history: each version of a row, with "+ValidFrom+" and "+ValidTo+".")
+		}
+		k.OneOf = append(k.OneOf, string(s))
+	}
+	k.Doc = strings.Join(docs, " ") + needsStream
+	return k
+}
+
+// ShardKey declares ShardColumn.
+func ShardKey() configdef.Key {
+	return configdef.Key{
+		Name: ShardColumn, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Schema",
+		Doc: "Key column that names a row's shard, as set in the source. Reloads and drops then affect only the rows " +
+			"of their shard." + needsStream,
+	}
+}
+
+// NULKey declares NULBytes.
+func NULKey() configdef.Key {
+	return configdef.Key{
+		Name: NULBytes, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "replace"},
+		Importance: configdef.Medium, Group: "Schema",
+		Doc: "How the sink writes text with NUL bytes if the target does not support them. fail: an error of the " +
+			"record. replace: each becomes U+FFFD, and the status counts the values as " + ReplacedNULBytes + ".",
+	}
+}
+
+// Following says which changes of the source's tables a sink applies.
+type Following struct {
+	Truncate, Drop, Rename, Retype, Keyless, Merge bool
+	Shape                                          Shape
+	// Shard is the name of the shard column, or "".
+	Shard string
+}
+
+// FollowingOf reads the shared keys of a valid config.
+func FollowingOf(config map[string]string) Following {
+	word := func(key string) string { return strings.ToLower(strings.TrimSpace(config[key])) }
+	on := func(key string) bool { return word(key) == "true" }
+	return Following{
+		Truncate: on(TruncateEnabled), Drop: on(DropEnabled), Rename: on(RenameEnabled), Retype: on(RetypeEnabled),
+		Keyless: on(KeylessEnabled), Merge: on(Merge),
+		Shape: cmp.Or(Shape(word(TableShape)), Mirror), Shard: strings.TrimSpace(config[ShardColumn]),
+	}
+}
