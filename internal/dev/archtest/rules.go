@@ -25,6 +25,10 @@ var (
 		"millrace", "internal/cli/...", "internal/node", "internal/verify/pipeline", "internal/replay",
 		"internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
 	}
+	forConnectors = []string{
+		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
+		"internal/backoff", "internal/httpclient", "internal/dbaccess",
+	}
 	forTests = []string{
 		"internal/dev/testkit/...", "internal/dev/bench/...", "internal/dev/soak", "connectors/connectortest/...",
 		"deploy/...",
@@ -57,12 +61,12 @@ var rules = []rule{
 	{
 		from: []string{"connectors/*/..."}, except: []string{"connectors/all", "connectors/connectortest/...", "connectors/record/...", "connectors/configdef/...", "connectors/kafkamirror"},
 		// connectors/transform/mapping is no connector but the language of expressions, which worker/transform runs, too.
-		allow: []string{"std", "other", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...", "connectors/transform/mapping", "self"},
+		allow: slices.Concat(forConnectors, []string{"connectors/transform/mapping"}),
 		why:   "a connector is the contract and a driver: it could live in another repository, and knows no other connector",
 	},
 	{
 		from:  []string{"connectors/kafkamirror"},
-		allow: []string{"std", "other", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...", "internal/kafka", "self"},
+		allow: slices.Concat(forConnectors, []string{"internal/kafka", "internal/kafkaconf"}),
 		why:   "the mirror's driver is internal/kafka, which knows how sarama must be driven; a second Kafka client in the binary would have its own bugs",
 	},
 	{
