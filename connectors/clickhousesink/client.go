@@ -8,18 +8,17 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // server is what a task needs of ClickHouse.
@@ -64,12 +63,9 @@ func connect(ctx context.Context, v configdef.Values) (*client, error) {
 	if v.Bool(keySSL) {
 		u.Scheme = "https"
 	}
-	dialer := &net.Dialer{Timeout: 10 * time.Second, KeepAlive: 15 * time.Second}
 	c := &client{
-		http: &http.Client{Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: dialer.DialContext, TLSClientConfig: secure, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second,
-		}},
-		url: u.String(), user: v.String(keyUser), password: v.String(keyPassword), settings: settings, compress: compressors[v.String(keyCompression)],
+		http: httpclient.New(0, httpclient.Options{TLS: secure}),
+		url:  u.String(), user: v.String(keyUser), password: v.String(keyPassword), settings: settings, compress: compressors[v.String(keyCompression)],
 	}
 	c.settings.Set("database", v.String(keyDatabase))
 	rows, err := c.query(ctx, "SELECT version()")

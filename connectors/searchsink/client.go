@@ -8,15 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // client speaks to a cluster over HTTP.
@@ -39,12 +38,8 @@ func connect(ctx context.Context, v configdef.Values) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := &net.Dialer{Timeout: 10 * time.Second, KeepAlive: 15 * time.Second}
 	c := &client{
-		http: &http.Client{Timeout: v.Duration(keyTimeout), Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: dialer.DialContext, TLSClientConfig: secure,
-			TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: 30 * time.Second,
-		}},
+		http: httpclient.New(v.Duration(keyTimeout), httpclient.Options{TLS: secure}),
 		user: v.String(keyUser), password: v.String(keyPassword), apiKey: v.String(keyAPIKey),
 	}
 	for u := range strings.SplitSeq(v.String(keyURL), ",") {

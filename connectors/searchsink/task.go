@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 type task struct {
@@ -289,17 +290,16 @@ func (w *write) append(dst []byte) []byte {
 
 // patiently repeats what the server has too much load for.
 func (t *task) patiently(ctx context.Context, try func() error) error {
-	wait := t.v.Duration(keyBackoff)
+	retry := backoff.Policy{Min: t.v.Duration(keyBackoff), Max: max(t.v.Duration(keyBackoff), time.Minute)}
 	for n := int64(0); ; n++ {
 		err := try()
 		if !connectors.IsRetriable(err) || n == t.v.Int(keyRetries) {
 			return err
 		}
 		t.tc.Logger.Debug("a request failed; the sink sends it again", "err", err, "attempt", n+1)
-		if err := webclient.SleepMoving(ctx, wait, t.moved); err != nil {
+		if err := webclient.SleepMoving(ctx, retry.Delay(int(n)), t.moved); err != nil {
 			return err
 		}
-		wait = min(2*wait, time.Minute)
 	}
 }
 

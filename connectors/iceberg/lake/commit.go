@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 var (
@@ -62,10 +62,9 @@ func (t *Table) Commit(ctx context.Context, next map[connectors.TopicPartition]i
 		if n == attempts || ctx.Err() != nil {
 			return fmt.Errorf("cannot commit to table %s: %w", t.name, err)
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(rand.N(20 * time.Millisecond << n)):
+		retry := backoff.Policy{Min: 20 * time.Millisecond, Max: 10 * time.Second}
+		if err := retry.Wait(ctx, n); err != nil {
+			return err
 		}
 	}
 }

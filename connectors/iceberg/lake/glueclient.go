@@ -20,6 +20,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/smithy-go"
+
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // glueClient sends signed requests to AWS Glue. It never repeats one.
@@ -53,7 +55,7 @@ func newGlueClient(ctx context.Context, props map[string]string) (*glueClient, e
 	endpoint = cmp.Or(props["glue.endpoint"], endpoint)
 	c := &glueClient{endpoint, found.Region, props["glue.id"], found.Credentials, found.HTTPClient}
 	if c.http == nil {
-		c.http = http.DefaultClient
+		c.http = httpclient.New(0, httpclient.Options{})
 	}
 	return c, nil
 }

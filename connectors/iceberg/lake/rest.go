@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -20,6 +19,8 @@ import (
 	"github.com/apache/iceberg-go/io"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
+
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // Properties of Java's RESTCatalog.
@@ -61,12 +62,11 @@ func connectREST(ctx context.Context, props iceberg.Properties) (catalog.Catalog
 		rest.WithAudience(props["audience"]), rest.WithResource(props["resource"]),
 		rest.WithTLSConfig(&tls.Config{InsecureSkipVerify: strings.EqualFold(props[skipVerify], "true")}),
 		rest.WithTransportFactory(func(secure *tls.Config) (http.RoundTripper, func()) {
-			dialer := &net.Dialer{Timeout: time.Duration(props.GetInt(dialTimeout, 30_000)) * time.Millisecond}
-			t := &http.Transport{
-				Proxy: http.ProxyFromEnvironment, DialContext: dialer.DialContext, TLSClientConfig: secure,
-				TLSHandshakeTimeout:   dialer.Timeout,
-				ResponseHeaderTimeout: time.Duration(props.GetInt(responseTimeout, 120_000)) * time.Millisecond,
-			}
+			t := httpclient.Transport(httpclient.Options{
+				TLS:            secure,
+				ConnectTimeout: time.Duration(props.GetInt(dialTimeout, 30_000)) * time.Millisecond,
+				HeaderTimeout:  time.Duration(props.GetInt(responseTimeout, 120_000)) * time.Millisecond,
+			})
 			return loginWatcher{t}, t.CloseIdleConnections
 		}),
 	}
