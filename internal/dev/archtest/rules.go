@@ -117,8 +117,9 @@ var rules = []rule{
 		why: "generated code knows the wire only",
 	},
 	{
-		from: []string{"proto/connector/codec"}, allow: []string{"std", "other", "proto/connector/v1", "connectors/record"},
-		why: "the codec makes records of messages, for the worker and for the SDK of connectors",
+		from:  []string{"proto/connector/codec"},
+		allow: []string{"std", "other", "proto/connector/v1", "connectors", "connectors/record"},
+		why:   "the codec makes records of messages, for the worker and for the SDK of connectors",
 	},
 	{
 		from: []string{"sdk/..."}, except: []string{"sdk/go/connector/..."},
