@@ -14,6 +14,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // change is one change of a document, or of a collection.
@@ -652,15 +653,7 @@ func closeCursor(ctx context.Context, c interface{ Close(context.Context) error 
 }
 
 func pause(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	_ = backoff.Sleep(ctx, d) // callers check ctx
 }
 
 // feedBytes bounds what one answer of a feed holds (I8).

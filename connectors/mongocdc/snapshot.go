@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // chunkBytes is how many bytes of documents a chunk has at the most (I8).
@@ -97,7 +98,7 @@ func (n *snapshot) patiently(ctx context.Context, c collection) error {
 		if !connectors.IsRetriable(err) || attempt >= reconnects {
 			return err
 		}
-		pause(ctx, min(100*time.Millisecond<<attempt, 10*time.Second))
+		pause(ctx, backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second}.Delay(attempt))
 	}
 }
 

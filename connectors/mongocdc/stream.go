@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // feed is where changes come from: a change stream or the oplog.
@@ -71,7 +72,7 @@ func (s *stream) read(ctx context.Context, f feed) error {
 				return err
 			}
 			s.log.Warn("cannot read the server's log; trying again", "err", err, "attempt", attempt)
-			pause(ctx, min(100*time.Millisecond<<attempt, 5*time.Second))
+			pause(ctx, backoff.Policy{Min: 100 * time.Millisecond, Max: 5 * time.Second}.Delay(attempt))
 			continue
 		}
 		attempt = 0

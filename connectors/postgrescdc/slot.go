@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // failoverSince is the first version with failover slots.
@@ -187,7 +188,8 @@ func (t *source) release(ctx context.Context, s *settings, log *slog.Logger) err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for wait := 50 * time.Millisecond; ; wait = min(2*wait, time.Minute) {
+	for attempt := 0; ; attempt++ {
+		wait := backoff.Policy{Min: 50 * time.Millisecond, Max: time.Minute}.Delay(attempt)
 		err := s.dropSlot(ctx, at)
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
@@ -201,10 +203,8 @@ func (t *source) release(ctx context.Context, s *settings, log *slog.Logger) err
 				err,
 			)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := backoff.Sleep(ctx, wait); err != nil {
+			return err
 		}
 	}
 }

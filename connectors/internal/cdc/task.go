@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // Guard makes a panic an error of the task: the worker can't see into its goroutines (I9).
@@ -167,8 +167,7 @@ const Reconnects = 6
 
 // Backoff waits before a stream connects again; attempt counts from 0.
 func Backoff(ctx context.Context, attempt int) error {
-	wait := min(100*time.Millisecond<<attempt, 10*time.Second)
-	return sleep(ctx, wait/2+rand.N(wait))
+	return backoff.Policy{Min: 150 * time.Millisecond, Max: 10 * time.Second}.Wait(ctx, attempt)
 }
 
 // settleFor is how long a stream gets to read what the log had a moment ago.
@@ -188,18 +187,9 @@ func StandsStill[P interface {
 	if err != nil || before.Compare(last) >= 0 {
 		return false, err
 	}
-	if err := sleep(ctx, settleFor); err != nil {
+	if err := backoff.Sleep(ctx, settleFor); err != nil {
 		return false, err
 	}
 	now, err := place(ctx)
 	return now == before, err
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

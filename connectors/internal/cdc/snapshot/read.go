@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 const (
@@ -243,10 +244,9 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K) error {
 		default:
 			return err
 		}
-		select {
-		case <-time.After(min(100*time.Millisecond<<max(attempt, 0), 10*time.Second)):
-		case <-ctx.Done():
-			return ctx.Err()
+		retry := backoff.Policy{Min: 100 * time.Millisecond, Max: 10 * time.Second}
+		if err := retry.Wait(ctx, attempt); err != nil {
+			return err
 		}
 	}
 }
