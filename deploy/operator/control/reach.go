@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/httpclient"
 	"github.com/millrace/millrace/internal/tlsfile"
 )
 
@@ -42,14 +43,15 @@ func (r Reach) Client(log *slog.Logger) (*api.Client, error) {
 		return nil, errors.New("set --token-file, MILLRACE_TOKEN, or MILLRACE_USER=NAME:PASSWORD, but only one of them")
 	}
 	c.Token, c.User, c.Password = r.Token, name, password
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: 2 * parallel}
+	var options httpclient.Options
 	if files := (tlsfile.Files{CA: r.CA, Cert: r.Cert, Key: r.Key}); files.Set() {
 		s, err := tlsfile.Load(files, log)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read --cacert, --cert and --key: %w", err)
 		}
-		transport.DialTLSContext = s.DialContext
+		options.TLS, options.DialTLS = s.Client(), s.DialContext
 	}
+	transport := httpclient.Transport(options)
 	c.HTTP.Transport = transport
 	if r.TokenFile != "" {
 		if _, err := os.Stat(r.TokenFile); err != nil {
