@@ -8,7 +8,8 @@
 // (Comparison.lookups). forms.go has what makes values of different databases comparable: equal text means equal values, and where databases write the
 // same value differently it is brought into one form here. What the sql sink makes of a value is
 // the measure (internal/dev/systest TestVerifyTypes).
-// clickhouse.go and clickhouse_forms.go do the same for copies that the clickhouse sink writes.
+// clickhouse.go and clickhouse_forms.go do the same for copies that the clickhouse sink writes. scan.go compares tables
+// that cannot be read by key: those without a key, and copies in Iceberg.
 //
 // A Comparison belongs to the goroutine that runs it, but for Progress.
 package verify

@@ -32,6 +32,14 @@ func foldFloat(single bool) func([]byte) []byte {
 	}
 }
 
+// foldZeroDate writes a zero date as the sql sink writes it into a key of PostgreSQL.
+func foldZeroDate(text []byte) []byte {
+	if len(bytes.Trim(text, "0-: ")) == 0 {
+		return []byte("-infinity")
+	}
+	return text
+}
+
 var span = regexp.MustCompile(`^PT(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?$`)
 
 // foldSpan writes PostgreSQL's interval, as ISO 8601 has it, as MySQL writes its TIME: 30:01:02.5.

@@ -46,6 +46,8 @@ type pair struct {
 	dated bool
 	// nullDates: what is no date to the copy is NULL there.
 	nullDates bool
+	// replacesNUL means that fold[0] replaces NUL bytes.
+	replacesNUL bool
 	// fold brings each side's text into one form; nil: it is.
 	fold [2]func([]byte) []byte
 }
@@ -74,6 +76,9 @@ func (c *column) filled() bool { return c.pg && strings.HasPrefix(c.Type, "chara
 
 // pair says how a column of the source and its copy are compared.
 func (c *Comparison) pair(a, b *column) pair {
+	if c.o.Copy.Scan != nil {
+		return c.pairScanned(a, b)
+	}
 	if b.clickhouse {
 		return c.pairClickHouse(a, b)
 	}
@@ -135,6 +140,9 @@ func (c *Comparison) pair(a, b *column) pair {
 		}
 	default:
 		p.trim = a.filled() || b.filled()
+	}
+	if c.o.NULReplaced && b.pg {
+		p.replaceNUL()
 	}
 	return p
 }
@@ -264,6 +272,9 @@ func (c *column) readPostgres(p pair, source bool) string {
 		if source && p.scale >= 0 {
 			word = fmt.Sprintf("timestamp(%d)", p.scale)
 		}
+		if p.nullDates { // a NOT NULL column has -infinity for a zero date
+			q = "nullif(" + q + ",'-infinity')"
+		}
 		return q + "::" + word + "::text" // the session is in UTC
 	case asClock:
 		if source && p.scale >= 0 && c.is(record.FamilyTime) {
@@ -330,6 +341,8 @@ func (c *column) literal(p pair, v string) string {
 		}
 	case p.kind == asUUID && c.is(octets...):
 		return "0x" + strings.ReplaceAll(v, "-", "")
+	case p.kind == asMoment && v == "-infinity":
+		return "'0000-00-00'"
 	case v == "":
 		return "''"
 	case p.kind == asBytes:

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -16,11 +17,21 @@ type sum [16]byte
 type row struct {
 	key []string // as text that literal takes
 	sum sum
+	// stored is the key before the replacement of NUL bytes. It is nil if the key has none.
+	stored []string
 	// values and parts are there only if they were asked for: what people see of each column, and its sum.
 	values []*string
 	parts  []sum
 	// repeats is the number of further rows with this key.
 	repeats int
+}
+
+// position returns the key after which a walk through the row's table continues.
+func (r *row) position() []string {
+	if r.stored != nil {
+		return r.stored
+	}
+	return r.key
 }
 
 // id makes a key comparable.
@@ -38,6 +49,9 @@ func id(key []string) string {
 
 // reads lists what is selected of the first n columns.
 func (s *side) reads(n int) string {
+	if n == 0 {
+		return "1"
+	}
 	out := make([]string, n)
 	for i := range out {
 		out[i] = s.columns[i].read(s.pairs[i], s.at == 0)
@@ -58,6 +72,11 @@ func (s *side) order() string {
 
 // selects is the statement that reads the first n columns of the rows that meet a condition.
 func (s *side) selects(n int, where string) string {
+	return "SELECT " + s.reads(n) + " FROM " + s.from(where)
+}
+
+// from returns the table and the WHERE clause for its current rows that meet a condition.
+func (s *side) from(where string) string {
 	from := s.Quoted()
 	if s.final {
 		from += " FINAL"
@@ -65,7 +84,7 @@ func (s *side) selects(n int, where string) string {
 	if s.alive != "" {
 		where += " AND " + s.alive
 	}
-	return "SELECT " + s.reads(n) + " FROM " + from + " WHERE " + where
+	return from + " WHERE " + where
 }
 
 func (s *side) literal(i int, v string) string { return s.columns[i].literal(s.pairs[i], v) }
@@ -103,7 +122,7 @@ func (s *side) span(lo, hi []string) string {
 // among is the condition for rows by their keys.
 func (s *side) among(keys [][]string) string {
 	parts := make([]string, len(keys))
-	if s.keys == 1 {
+	if s.keys == 1 && !slices.ContainsFunc(keys, func(k []string) bool { return s.mayHaveNUL(0, k[0]) }) {
 		for i, k := range keys {
 			parts[i] = s.literal(0, k[0])
 		}
@@ -112,7 +131,7 @@ func (s *side) among(keys [][]string) string {
 	for i, k := range keys {
 		same := make([]string, len(k))
 		for j, v := range k {
-			same[j] = s.columns[j].quoted + "=" + s.literal(j, v)
+			same[j] = s.equals(j, v)
 		}
 		parts[i] = "(" + strings.Join(same, " AND ") + ")"
 	}
@@ -140,7 +159,7 @@ func (s *side) total(ctx context.Context, where string) (t total, err error) {
 	if s.Postgres {
 		q = "SELECT count(*), coalesce(sum(('x'||left(encode(sha256(convert_to(" + strings.Join(parts, "||'|'||") + ",'UTF8')),'hex'),15))::bit(60)::bigint),0) FROM "
 	}
-	err = s.query(ctx, q+s.Quoted()+" WHERE "+where, func(v []sql.RawBytes) { t = total{string(v[0]), string(v[1])} })
+	err = s.query(ctx, q+s.from(where), func(v []sql.RawBytes) { t = total{string(v[0]), string(v[1])} })
 	return t, err
 }
 
@@ -149,13 +168,19 @@ func (s *side) rows(ctx context.Context, where string, keep bool) (map[string]*r
 	out := map[string]*row{}
 	err := s.query(ctx, s.selects(len(s.columns), where), func(v []sql.RawBytes) {
 		r := s.row(v, keep)
-		if other := out[id(r.key)]; other != nil && s.ClickHouse != nil { // it has no unique indexes
-			r.repeats = other.repeats + 1
-			r.sum = sum{0: 1, 15: byte(r.repeats)} // equal to no row, in whatever order they come
-		}
-		out[id(r.key)] = r
+		s.collect(out, r)
 	})
 	return out, err
+}
+
+// collect adds a row to a result, and counts rows with the same key where no unique index prevents them.
+func (s *side) collect(rows map[string]*row, r *row) {
+	if other := rows[id(r.key)]; other != nil && (s.DB == nil || s.alive != "" || s.keys == 0) {
+		r.repeats = other.repeats + 1
+		r.sum = sum{0: 1} // equal to no single row, in whatever order they come
+		binary.BigEndian.PutUint64(r.sum[8:], uint64(r.repeats))
+	}
+	rows[id(r.key)] = r
 }
 
 // first reads the first n rows that meet the condition, in the order of the key; keysOnly: and nothing but their keys.
@@ -176,7 +201,7 @@ func (s *side) row(v []sql.RawBytes, keep bool) *row {
 	r := &row{key: make([]string, s.keys)}
 	h := sha256.New()
 	var head [9]byte
-	for i, text := range v {
+	for i, text := range v[:min(len(v), len(s.columns))] {
 		if f := s.pairs[i].fold[s.at]; f != nil && text != nil {
 			text = f(text)
 		}
@@ -197,6 +222,10 @@ func (s *side) row(v []sql.RawBytes, keep bool) *row {
 		}
 	}
 	r.sum = sum(h.Sum(nil)[:16])
+	r.stored = s.storedKey(r.key, v)
+	if s.keys == 0 {
+		r.key = []string{string(r.sum[:])}
+	}
 	return r
 }
 
@@ -219,6 +248,29 @@ func shown(p pair, text []byte) *string {
 	return &out
 }
 
+// cell scans a value. A plain sql.RawBytes can be nil for an empty text, which would equal NULL.
+type cell struct {
+	to     *sql.RawBytes
+	buffer []byte
+}
+
+// Scan implements sql.Scanner.
+func (c *cell) Scan(value any) error {
+	switch v := value.(type) {
+	case nil:
+		*c.to = nil
+		return nil
+	case []byte:
+		c.buffer = append(c.buffer[:0], v...)
+	case string:
+		c.buffer = append(c.buffer[:0], v...)
+	default:
+		c.buffer = fmt.Append(c.buffer[:0], v)
+	}
+	*c.to = c.buffer
+	return nil
+}
+
 // query runs a statement, each in a transaction of its own.
 func (s *side) query(ctx context.Context, q string, each func([]sql.RawBytes)) error {
 	if s.ClickHouse != nil {
@@ -235,7 +287,7 @@ func (s *side) query(ctx context.Context, q string, each func([]sql.RawBytes)) e
 	}
 	values, into := make([]sql.RawBytes, len(names)), make([]any, len(names))
 	for i := range values {
-		into[i] = &values[i]
+		into[i] = &cell{to: &values[i], buffer: []byte{}}
 	}
 	for rows.Next() {
 		if err := rows.Scan(into...); err != nil {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // repairs is how often rows are repaired that differ again, or still; repairWait how long one repair may take.
@@ -99,7 +101,7 @@ func (c *Comparison) mended(ctx context.Context, open []*Difference) ([]*Differe
 		if open = left; len(open) == 0 || time.Now().After(end) || !slices.ContainsFunc(open, awaited) {
 			return open, nil
 		}
-		if err := rest(ctx, lookFirst); err != nil {
+		if err := backoff.Sleep(ctx, lookFirst); err != nil {
 			return nil, err
 		}
 	}

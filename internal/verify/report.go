@@ -43,6 +43,8 @@ type Report struct {
 	Gaps        []string     `json:"gaps,omitempty"`
 	Differences []Difference `json:"differences"`
 	Seconds     float64      `json:"seconds"`
+	// Lacking lists the columns among Gaps that the copy does not have.
+	Lacking []string `json:"-"`
 }
 
 // Difference is a row that is not the same on both sides.
@@ -98,6 +100,9 @@ func (d *Difference) Name() string {
 func (c *Comparison) difference(key []string, a, b *row) Difference {
 	d := Difference{Kind: Changed, key: key}
 	s := c.sides[0]
+	if s.keys == 0 {
+		return s.countDifference(key, a, b)
+	}
 	for i, v := range key {
 		d.Key = append(d.Key, Cell{s.columns[i].Name, *shown(s.pairs[i], []byte(v))})
 	}

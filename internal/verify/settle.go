@@ -2,8 +2,11 @@ package verify
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // suspect is a row that differed when it was looked at. It may just be under way.
@@ -16,8 +19,10 @@ type suspect struct {
 	since, stuck time.Time
 	still        int
 	looks        int
-	due          time.Time
-	mark         *mark
+	// confirmed counts the consecutive marks at which the source's row had not changed.
+	confirmed int
+	due       time.Time
+	mark      *mark
 	// chunk is that in which it was found, which begins behind that key.
 	chunk  int
 	behind []string
@@ -126,7 +131,11 @@ func (c *Comparison) settle(ctx context.Context, most int) error {
 				next = s.due
 			}
 		}
-		for part := range slices.Chunk(list, lookupRows) {
+		size := lookupRows
+		if c.sides[1].scanOnly() {
+			size = suspectsMax // each look reads the whole copy
+		}
+		for part := range slices.Chunk(list, size) {
 			if err := c.patiently(ctx, func() error { return c.look(ctx, part) }); err != nil {
 				return err
 			}
@@ -137,7 +146,7 @@ func (c *Comparison) settle(ctx context.Context, most int) error {
 		if len(list) > 0 {
 			continue
 		}
-		if err := rest(ctx, time.Until(next)); err != nil {
+		if err := backoff.Sleep(ctx, time.Until(next)); err != nil {
 			return err
 		}
 	}
@@ -152,16 +161,19 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 	var rows [2]map[string]*row
 	for _, at := range []int{1, 0} {
 		var err error
-		if rows[at], err = c.sides[at].rows(ctx, c.sides[at].among(keys), true); err != nil {
+		if rows[at], err = c.fetch(ctx, c.sides[at], keys); err != nil {
 			return err
 		}
+	}
+	if err := c.sample(ctx, list, rows); err != nil {
+		return err
 	}
 	var next *mark
 	now := time.Now()
 	for _, s := range list {
 		k := id(s.key)
 		a, b := rows[0][k], rows[1][k]
-		switch s.judge(a.state(), b.state(), now, c.o.Settle) {
+		switch s.judge(a.state(), b.state(), now, &c.o) {
 		case fine:
 			delete(c.suspects, k)
 		case moving:
@@ -179,6 +191,39 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 			}
 			s.mark = next
 			s.due = now.Add(min(lookFirst<<min(s.looks, 10), lookLast, max(lookFirst, c.o.Settle/6)))
+			if c.o.Marks > 1 {
+				s.due = now.Add(lookFirst) // the mark sets the pace
+			}
+		}
+	}
+	return nil
+}
+
+// sample reads the source's rows a few more times before they count as different. A row that alternates between two
+// states can differ from its copy at every look by chance, but it soon has the copy's state again.
+func (c *Comparison) sample(ctx context.Context, list []*suspect, rows [2]map[string]*row) error {
+	const samples, pause = 16, 60 * time.Millisecond
+	var keys [][]string
+	for _, s := range list {
+		if k := id(s.key); c.o.Marks > 1 && s.looks+1 >= c.o.Marks && rows[1][k].state() == s.copy {
+			keys = append(keys, s.key)
+		}
+	}
+	if len(keys) == 0 || c.sides[0].scanOnly() && c.rows.Load() > int64(c.o.ChunkRows) {
+		return nil
+	}
+	for range samples {
+		if err := backoff.Sleep(ctx, rand.N(pause)); err != nil {
+			return err
+		}
+		now, err := c.fetch(ctx, c.sides[0], keys)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			if k := id(key); now[k].state() == rows[1][k].state() {
+				rows[0][k] = now[k]
+			}
 		}
 	}
 	return nil
@@ -202,7 +247,7 @@ const (
 )
 
 // judge says what a suspect is, by what source and copy have now.
-func (s *suspect) judge(source, copied sum, now time.Time, settle time.Duration) judgement {
+func (s *suspect) judge(source, copied sum, now time.Time, o *Options) judgement {
 	s.looks++
 	// The copy may show any state that the source was in: then the row is on its way.
 	if copied == source || slices.Contains(s.source, copied) {
@@ -222,13 +267,16 @@ func (s *suspect) judge(source, copied sum, now time.Time, settle time.Duration)
 	if moved || s.still == 0 {
 		s.since = now
 	}
+	if s.confirmed++; moved || !s.mark.done || s.still == 0 && o.Marks > 1 {
+		s.confirmed = 0
+	}
 	const often = 5 // looks at a copy that does not follow a source that changes
 	switch {
-	case s.mark.done && !moved, s.mark.done && s.still >= often:
+	case s.confirmed >= max(o.Marks, 1), s.mark.done && s.still >= often:
 		return proven
-	case !s.mark.done && (now.Sub(s.since) >= settle || now.Sub(s.stuck) >= 3*settle):
+	case !s.mark.done && (now.Sub(s.since) >= o.Settle || now.Sub(s.stuck) >= 3*o.Settle):
 		return proven
-	case s.looks >= looksMax && s.still < often:
+	case s.looks >= o.Looks && s.still < often:
 		return moving
 	}
 	return open

@@ -19,6 +19,10 @@ type Place struct {
 	Postgres bool
 	// ClickHouse is set instead of DB for a copy there.
 	ClickHouse *ClickHouse
+	// Scan is set instead of DB for a copy that can only be read as a whole.
+	Scan ScanFunc
+	// Filters select the rows of a copy that belong to the source table's present state.
+	Filters []Filter
 	// Schema is the table's schema, on MySQL its database; empty: the connection's own.
 	Schema, Table string
 	// Server says where that is, for people.
@@ -108,13 +112,17 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 }
 
 func (p Place) missing() error {
-	return &TableError{fmt.Sprintf("table %s does not exist, or the user has no access to it. "+
+	return &TableError{Absent: true, text: fmt.Sprintf("table %s does not exist, or the user has no access to it. "+
 		"A sink creates the copy of an empty table only if the source has table.events.enabled=true", p)}
 }
 
 // describeCopy reads what the copy is made of.
 func (c *Comparison) describeCopy(ctx context.Context) ([]*column, versioned, error) {
 	p := c.o.Copy
+	if p.Scan != nil {
+		columns, err := p.describeScanned(ctx)
+		return columns, versioned{}, err
+	}
 	if p.ClickHouse != nil {
 		return p.describeClickHouse(ctx)
 	}
@@ -143,7 +151,11 @@ func find(columns []*column, name string) *column {
 }
 
 // TableError says why a table cannot be compared. Other tables of the same databases can.
-type TableError struct{ text string }
+type TableError struct {
+	// Absent is set if the source table or the copy does not exist.
+	Absent bool
+	text   string
+}
 
 func (e *TableError) Error() string { return e.text }
 
@@ -186,18 +198,32 @@ func (c *Comparison) match(ctx context.Context) error {
 	}
 	clickhouse := c.o.Copy.ClickHouse != nil
 	c.sums = c.sums && !clickhouse // its SQL cannot write all values in the source's form
-	if v.replicated {
+	if v.replicated && c.o.Marks <= 1 {
 		c.o.Mark = nil // the sink's progress says nothing about the replica that answers
 	}
+	for _, a := range all[0] {
+		if c.o.CopyColumn == nil || c.o.CopyColumn(a.Name) == a.Name {
+			continue
+		}
+		if b := find(all[1], c.o.CopyColumn(a.Name)); b != nil {
+			b.Name = a.Name
+		}
+	}
+	if err := v.addFilters(c.o.Copy, all[1]); err != nil {
+		return err
+	}
 	key := c.o.Key
-	if len(key) == 0 {
+	if c.o.Multiset && slices.ContainsFunc(key, func(name string) bool { return !c.selectsBy(all, name) }) {
+		key = nil
+	}
+	if len(key) == 0 && !c.o.Multiset {
 		key = keyOf(all[0])
 		if len(key) == 0 {
-			return &TableError{fmt.Sprintf("table %s has no primary key: name columns that are unique and not null with --key-columns, and check that both tables have an index on them", c.o.Source)}
+			return &TableError{text: fmt.Sprintf("table %s has no primary key: name columns that are unique and not null with --key-columns, and check that both tables have an index on them", c.o.Source)}
 		}
 		there := keyOf(all[1])
 		if !slices.Equal(sorted(key), sorted(there)) && !(clickhouse && orderedBy(there, key)) {
-			return &TableError{fmt.Sprintf("the primary key of %s is (%s), but that of %s is (%s): name the columns to compare by with --key-columns, and check that both tables have an index on them",
+			return &TableError{text: fmt.Sprintf("the primary key of %s is (%s), but that of %s is (%s): name the columns to compare by with --key-columns, and check that both tables have an index on them",
 				c.o.Source, strings.Join(key, ", "), c.o.Copy, strings.Join(there, ", "))}
 		}
 	}
@@ -205,11 +231,14 @@ func (c *Comparison) match(ctx context.Context) error {
 	for _, name := range key {
 		a, b := find(all[0], name), find(all[1], name)
 		if a == nil || b == nil {
-			return &TableError{fmt.Sprintf("key column %s does not exist in both tables", name)}
+			return &TableError{text: fmt.Sprintf("key column %s does not exist in both tables", name)}
 		}
 		p := c.pair(a, b)
 		if !p.kind.keys() {
-			return &TableError{fmt.Sprintf("column %s cannot be used as the key: it is %s at the source and %s in the copy; name other columns with --key-columns", name, a.Type, b.Type)}
+			return &TableError{text: fmt.Sprintf("column %s cannot be used as the key: it is %s at the source and %s in the copy; name other columns with --key-columns", name, a.Type, b.Type)}
+		}
+		if p.nullDates && b.pg {
+			p.nullDates, p.fold[0] = false, foldZeroDate
 		}
 		c.add(a, b, p)
 	}
@@ -223,6 +252,7 @@ func (c *Comparison) match(ctx context.Context) error {
 		case c.o.Skip != nil && c.o.Skip(a.Name):
 			c.report.NotCompared = append(c.report.NotCompared, a.Name)
 		case b == nil:
+			c.report.Lacking = append(c.report.Lacking, a.Name)
 			c.report.addGap(a.Name, "the copy lacks column "+a.Name)
 		case !canCompare(a, b):
 			c.report.addGap(a.Name, fmt.Sprintf("column %s cannot be compared as %s", a.Name, b.Type))
@@ -236,6 +266,15 @@ func (c *Comparison) match(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// selectsBy reports whether conditions on both sides can select rows by a column.
+func (c *Comparison) selectsBy(all [2][]*column, name string) bool {
+	a, b := find(all[0], name), find(all[1], name)
+	if a == nil || b == nil || c.o.Skip != nil && c.o.Skip(name) {
+		return false
+	}
+	return c.pair(a, new(*b)).kind.keys() // pair may change the copy's column
 }
 
 func sorted(names []string) []string {

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/fault"
 )
 
@@ -20,6 +21,12 @@ type Options struct {
 	Source, Copy Place
 	// Key are the columns that tell rows apart; empty: those of the primary key.
 	Key []string
+	// Multiset compares whole rows and their numbers if Key is empty, or if no condition can select its values.
+	Multiset bool
+	// CopyColumn returns the copy's name for a column of the source. Optional.
+	CopyColumn func(name string) string
+	// NULReplaced means that the copy has U+FFFD in place of each NUL byte in text.
+	NULReplaced bool
 	// Skip names columns that are not compared. Optional.
 	Skip func(column string) bool
 	// ZeroNull: dates of MySQL that PostgreSQL has not are NULL in the copy.
@@ -39,6 +46,11 @@ type Options struct {
 
 	// Settle is how long a row may differ before it counts, where Mark does not tell more. 0: 30 seconds.
 	Settle time.Duration
+	// Marks is the number of consecutive marks at which a row must differ. More than one protects against a row that
+	// alternates between two states.
+	Marks int
+	// Looks is the number of reads after which a row that changes all the time counts as moving. 0: 30.
+	Looks int
 	// Mark returns a function that tells whether all that the source had when Mark was called has reached the copy. Optional; an error: it is
 	// not known.
 	Mark func(ctx context.Context) (reached func(context.Context) (bool, error), err error)
@@ -58,6 +70,8 @@ type Comparison struct {
 	behind []string
 	begun  time.Time
 	rows   atomic.Int64
+	// paced is the time at which RowsPerSecond allows the next read.
+	paced time.Time
 }
 
 // New prepares a comparison.
@@ -67,6 +81,9 @@ func New(o Options) *Comparison {
 	}
 	if o.Most == 0 {
 		o.Most = 1000
+	}
+	if o.Looks == 0 {
+		o.Looks = looksMax
 	}
 	if o.Settle == 0 {
 		o.Settle = 30 * time.Second
@@ -82,7 +99,7 @@ var errEnough = errors.New("enough")
 
 // Run compares the tables. Where it fails or is ended, the report says how far it came.
 func (c *Comparison) Run(ctx context.Context) (*Report, error) {
-	c.begun = time.Now()
+	c.begun, c.paced = time.Now(), time.Now()
 	c.report = &Report{Source: c.o.Source.String(), Copy: c.o.Copy.String(), NotCompared: []string{}, Differences: []Difference{}, UpTo: c.o.After}
 	err := c.match(ctx)
 	if err == nil && len(c.o.After) > 0 && len(c.o.After) != c.sides[0].keys {
@@ -90,9 +107,12 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 			len(c.o.After), c.sides[0].keys)
 	}
 	if err == nil {
-		if c.ordered() {
+		switch {
+		case c.sides[1].scanOnly():
+			err = c.scans(ctx)
+		case c.ordered():
 			err = c.spans(ctx)
-		} else {
+		default:
 			err = c.lookups(ctx)
 		}
 	}
@@ -130,15 +150,17 @@ func (c *Comparison) ordered() bool {
 func (c *Comparison) spans(ctx context.Context) error {
 	for lo := c.o.After; ; {
 		var hi []string
+		before := c.rows.Load()
 		c.chunk, c.behind = c.chunk+1, lo
 		if err := c.patiently(ctx, func() (err error) { hi, err = c.span(ctx, lo); return err }); err != nil {
 			return err
 		}
+		read := int(c.rows.Load() - before)
 		if hi == nil {
-			return nil
+			return c.pace(ctx, read)
 		}
 		lo = hi
-		if err := c.between(ctx, hi); err != nil {
+		if err := c.between(ctx, hi, read); err != nil {
 			return err
 		}
 	}
@@ -236,12 +258,12 @@ func (c *Comparison) lookups(ctx context.Context) error {
 			if len(list) == 0 {
 				break
 			}
-			lo = list[len(list)-1].key
+			lo = list[len(list)-1].position()
 			upTo := lo
 			if at == 1 {
 				upTo = nil
 			}
-			if err := c.between(ctx, upTo); err != nil {
+			if err := c.between(ctx, upTo, len(list)); err != nil {
 				return err
 			}
 		}
@@ -281,31 +303,27 @@ func (c *Comparison) lookup(ctx context.Context, s *side, lo []string) ([]*row, 
 }
 
 // between is what happens after a chunk: rest, and a look at suspects.
-func (c *Comparison) between(ctx context.Context, upTo []string) error {
+func (c *Comparison) between(ctx context.Context, upTo []string, read int) error {
 	if err := c.settle(ctx, suspectsMax); err != nil {
 		return err
 	}
 	if upTo != nil {
 		c.report.UpTo = upTo
 	}
-	if c.o.RowsPerSecond <= 0 {
-		return nil
-	}
-	return rest(ctx, time.Duration(float64(c.rows.Load())/float64(c.o.RowsPerSecond)*float64(time.Second))-time.Since(c.begun))
+	return c.pace(ctx, read)
 }
 
-func rest(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
+// pace waits as long as RowsPerSecond demands for a number of rows. Earlier idle time permits no burst.
+func (c *Comparison) pace(ctx context.Context, rows int) error {
+	if c.o.RowsPerSecond <= 0 {
 		return ctx.Err()
 	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
+	c.paced = c.paced.Add(time.Duration(rows) * time.Second / time.Duration(c.o.RowsPerSecond))
+	wait := time.Until(c.paced)
+	if wait < 0 {
+		c.paced = time.Now()
 	}
+	return backoff.Sleep(ctx, wait)
 }
 
 // patiently does a step again while a server is away.
@@ -315,7 +333,7 @@ func (c *Comparison) patiently(ctx context.Context, step func() error) error {
 		if err == nil || ctx.Err() != nil || !passes(err) || n == 9 {
 			return err
 		}
-		if err := rest(ctx, min(200*time.Millisecond<<n, 30*time.Second)); err != nil {
+		if err := (backoff.Policy{Min: 200 * time.Millisecond, Max: 30 * time.Second}).Wait(ctx, n); err != nil {
 			return err
 		}
 	}

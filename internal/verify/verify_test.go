@@ -297,7 +297,7 @@ func TestJudge(t *testing.T) {
 			got := open
 			for _, l := range c.looks[1:] {
 				now = now.Add(c.every)
-				got = s.judge(is(l[0]), is(l[1]), now, settle)
+				got = s.judge(is(l[0]), is(l[1]), now, &Options{Settle: settle, Looks: looksMax})
 			}
 			if got != c.want {
 				t.Errorf("judged %d, want %d", got, c.want)
@@ -308,7 +308,7 @@ func TestJudge(t *testing.T) {
 	s := &suspect{source: []sum{is(1)}, copy: is(100), since: now, stuck: now, mark: &mark{done: true}}
 	got := open
 	for i := byte(2); got == open && i < 100; i++ { // both change all the time, and are never seen equal
-		got = s.judge(is(i), is(i+100), now, settle)
+		got = s.judge(is(i), is(i+100), now, &Options{Settle: settle, Looks: looksMax})
 	}
 	if got != moving {
 		t.Errorf("a row that always changes on both sides is judged %d, want %d", got, moving)

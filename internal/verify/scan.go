@@ -1,0 +1,171 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/binary"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+// A table that cannot be read by key is compared in passes over all its rows. The first pass adds up the rows' sums in
+// buckets. Later passes keep the rows of the buckets that differ, and these rows become suspects as usual. Without a
+// key, a row's sum is its key, and the number of equal rows is its state.
+const (
+	bucketsMax = 1 << 18
+	// detailRows bounds the rows in memory, and detailPasses the passes that collect them.
+	detailRows   = 200_000
+	detailPasses = 4
+)
+
+var bucketSeed = maphash.MakeSeed()
+
+// bucket has the number of rows and the total of their sums, for each side.
+type bucket [2]struct{ rows, total uint64 }
+
+func (r *row) bucket() uint32 { return uint32(maphash.String(bucketSeed, id(r.key)) % bucketsMax) }
+
+// scanOnly reports whether the table cannot be read by key.
+func (s *side) scanOnly() bool { return s.keys == 0 || s.Scan != nil }
+
+// scans compares the tables through buckets.
+func (c *Comparison) scans(ctx context.Context) error {
+	buckets := map[uint32]bucket{}
+	for at, s := range c.sides {
+		err := c.scan(ctx, s, func(r *row, _ []sql.RawBytes) {
+			n := r.bucket()
+			b := buckets[n]
+			b[at].rows++
+			b[at].total += binary.BigEndian.Uint64(r.sum[:])
+			buckets[n] = b
+			if at == 0 {
+				c.rows.Add(1)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	maps.DeleteFunc(buckets, func(_ uint32, b bucket) bool { return b[0] == b[1] })
+	for pass := 0; pass < detailPasses && len(buckets) > 0; pass++ {
+		chosen, rows := map[uint32]bool{}, uint64(0)
+		for n, b := range buckets { // the random order lets repeated comparisons cover all buckets
+			chosen[n] = true
+			delete(buckets, n)
+			if rows += b[0].rows + b[1].rows; rows >= detailRows {
+				break
+			}
+		}
+		if err := c.compareBuckets(ctx, chosen); err != nil {
+			return err
+		}
+	}
+	c.report.Pending += int64(len(buckets))
+	return nil
+}
+
+func (c *Comparison) compareBuckets(ctx context.Context, chosen map[uint32]bool) error {
+	rows := [2]map[string]*row{{}, {}}
+	for at, s := range c.sides {
+		err := c.scan(ctx, s, func(r *row, _ []sql.RawBytes) {
+			if chosen[r.bucket()] {
+				s.collect(rows[at], r)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	c.compare(ctx, rows[0], rows[1])
+	for k := range c.suspects { // more suspects would need several passes for each look
+		if len(c.suspects) > suspectsMax {
+			delete(c.suspects, k)
+			c.report.Pending++
+		}
+	}
+	return c.settle(ctx, 0)
+}
+
+// scan passes each row of a table, with its values.
+func (c *Comparison) scan(ctx context.Context, s *side, each func(*row, []sql.RawBytes)) error {
+	var last *row
+	read := 0
+	visit := func(values []sql.RawBytes) {
+		last = s.row(values, false)
+		read++
+		each(last, values)
+	}
+	if s.Scan != nil {
+		return s.scanCopy(ctx, func(values []sql.RawBytes) error {
+			if visit(values); read%c.o.ChunkRows == 0 {
+				return c.pace(ctx, c.o.ChunkRows)
+			}
+			return nil
+		})
+	}
+	// The pause follows the statement, because an open statement would block the table's DDL.
+	for after := []string(nil); ; after, read = last.position(), 0 {
+		q := s.selects(len(s.columns), s.span(after, nil))
+		if s.keys > 0 {
+			q += " ORDER BY " + s.order() + " LIMIT " + strconv.Itoa(c.o.ChunkRows)
+		}
+		if err := s.query(ctx, q, visit); err != nil {
+			return err
+		}
+		if err := c.pace(ctx, read); err != nil || s.keys == 0 || read < c.o.ChunkRows {
+			return err
+		}
+	}
+}
+
+// fetch reads rows by their keys, with their values.
+func (c *Comparison) fetch(ctx context.Context, s *side, keys [][]string) (map[string]*row, error) {
+	found := map[string]*row{}
+	if s.scanOnly() {
+		wanted := make(map[string]bool, len(keys))
+		for _, key := range keys {
+			wanted[id(key)] = true
+		}
+		return found, c.scan(ctx, s, func(r *row, values []sql.RawBytes) {
+			if wanted[id(r.key)] {
+				s.collect(found, s.row(values, true))
+			}
+		})
+	}
+	for part := range slices.Chunk(keys, lookupRows) {
+		rows, err := s.rows(ctx, s.among(part), true)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(found, rows)
+	}
+	if s.at == 1 {
+		return found, nil
+	}
+	return found, c.pace(ctx, len(keys))
+}
+
+// count returns the number of equal rows. r may be nil.
+func (r *row) count() int {
+	if r == nil {
+		return 0
+	}
+	return r.repeats + 1
+}
+
+// countDifference describes a row without a key that one side has more often. Its first values stand for the key.
+func (s *side) countDifference(key []string, source, copied *row) Difference {
+	const shownColumns = 4
+	d := Difference{Kind: Missing, key: key}
+	if copied.count() > source.count() {
+		d.Kind = Extra
+	}
+	values := cmp.Or(source, copied).values
+	for i, v := range values[:min(len(values), shownColumns)] {
+		d.Key = append(d.Key, Cell{s.columns[i].Name, *cmp.Or(v, new("NULL"))})
+	}
+	return d
+}
