@@ -285,6 +285,12 @@ func sourceOnly() []configdef.Key {
 			Name: BoundaryInterval, Type: configdef.Long, Default: "60000", HasMin: true, HasMax: true, Max: 600_000, Importance: configdef.Low, Group: "Exactly Once Support",
 			Doc: "How long a transaction waits for more records with transaction.boundary=interval, in ms. linger.ms then has no effect.",
 		},
+		{
+			Name: connectors.StreamTopicKey, Type: configdef.String, Default: "", Importance: configdef.Medium,
+			Group: "Common",
+			Doc: "One topic for the records and events of all tables, in commit order. Sinks that read it apply whole " +
+				"transactions, and have a state for each table. Empty: each table has its own topic.",
+		},
 		{Name: OffsetsTopic, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "offsets.topic", Doc: "Topic for this connector's source offsets. Empty: the cluster's."},
 	}
 }
@@ -325,7 +331,11 @@ func declared(kind connectors.Kind) *configdef.Spec {
 	case connectors.KindTransform:
 		keys = slices.Concat(keys, input(), creation(), book())
 	default:
-		keys = slices.Concat(keys, input())
+		keys = append(slices.Concat(keys, input()), configdef.Key{
+			Name: connectors.PausedTablesKey, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Common",
+			Doc: "Tables of a stream topic that the sink does not write, as schema.table or source:schema.table. " +
+				"A table catches up from Kafka when you remove it from this list.",
+		})
 		for i := range keys {
 			if keys[i].Name == Linger {
 				keys[i].Max = 24 * 60 * 60 * 1000 // people may want one message a day
@@ -486,6 +496,11 @@ func checkBoundary(p *connectors.Plugin, given map[string]string) []configdef.Pr
 		return []configdef.Problem{{Key: Boundary, Value: given[Boundary], Message: fmt.Sprintf(format, args...)}}
 	}
 	switch {
+	case given[connectors.StreamTopicKey] != "" && given[ExactlyOnce] == "disabled":
+		return []configdef.Problem{{
+			Key: ExactlyOnce, Value: given[ExactlyOnce],
+			Message: "A stream topic needs transactions; remove this key or " + connectors.StreamTopicKey + ".",
+		}}
 	case p.Kind != connectors.KindSource || given[Boundary] != BoundaryConnector:
 		return nil
 	case !p.Transactions:
