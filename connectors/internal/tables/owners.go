@@ -78,7 +78,7 @@ func NewOwners(tc connectors.TaskContext, formatKey, format string) *Owners {
 	for _, key := range slices.Sorted(maps.Keys(tc.Config)) {
 		// Only the chain and the routers' own settings are hashed: other settings of transforms can be secrets.
 		routes := strings.HasSuffix(key, "regex") || strings.HasSuffix(key, "replacement") || strings.HasSuffix(key, "format")
-		if key == "transforms" || strings.HasPrefix(key, "transforms.") && routes {
+		if key == "transforms" || key == keyRoutes || strings.HasPrefix(key, "transforms.") && routes {
 			fmt.Fprintf(h, "%q%q", key, tc.Config[key])
 		}
 	}

@@ -50,6 +50,8 @@ func (r *Reader) Read(rec *record.Record) (*record.ChangeEvent, error) {
 // Namer fills a format of tables' names in: ${table}, ${database} and ${topic} are the record's, and ${catalog} is the database also where ${database} is a schema.
 type Namer struct {
 	Format string
+	// Routes replace Format for the topics that they match.
+	Routes Routes
 	// Part writes the name of a table or database where it becomes a part of another name; nil: as it is.
 	Part func(name string) string
 	// The last answer, and what it was for.
@@ -65,10 +67,11 @@ func (n *Namer) Name(src *record.Table, topic string) string {
 		if part == nil {
 			part = func(name string) string { return name }
 		}
-		n.name = strings.NewReplacer(
+		format, groups := n.Routes.choose(topic, n.Format, part)
+		n.name = strings.NewReplacer(append(groups,
 			"${table}", part(src.Name), "${database}", part(src.Database),
 			"${catalog}", part(cmp.Or(src.Catalog, src.Database)), "${topic}", topic,
-		).Replace(n.Format)
+		)...).Replace(format)
 	}
 	return n.name
 }
