@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // flushes is how often a transaction is tried that the server gave up for another one's sake.
@@ -69,10 +69,9 @@ func (t *task) flushBatch(ctx context.Context, persist bool) error {
 		}
 		t.tc.Logger.Debug("the database rolled back the transaction because of a conflict with another transaction",
 			"err", err, "attempt", n)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(rand.N(10 * time.Millisecond << n)):
+		retry := backoff.Policy{Min: 10 * time.Millisecond, Max: 10 * time.Second}
+		if err := retry.Wait(ctx, n); err != nil {
+			return err
 		}
 	}
 }
