@@ -23,7 +23,7 @@ const command = "millrace/cmd/millrace"
 var (
 	assembly = []string{
 		"millrace", "internal/cli/...", "internal/node", "internal/verify/pipeline", "internal/replay",
-		"internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
+		"internal/verify/proof", "internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
 	}
 	forConnectors = []string{
 		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
