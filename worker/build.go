@@ -57,6 +57,7 @@ func (w *Worker) task(
 		Turns:        w.turns,
 		Voids:        a.VoidOffsets,
 		Functions:    w.opts.Functions,
+		StateDir:     w.opts.CodeDir + "-state",
 		Faults:       w.opts.Faults,
 	}
 	raw := a.Config
@@ -92,6 +93,7 @@ func (w *Worker) task(
 			p = &own
 		}
 		conv := convertersOf(p, v)
+		d.Converters = conv
 		inline, err := transform.Inline(smt.Stage(raw), d, w.code.Use)
 		if err != nil {
 			return err
@@ -246,6 +248,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 	}
 	if p.Kind == connectors.KindSource {
 		s.AtLeastOnce, s.OffsetsEnd = v.String(config.ExactlyOnce) == "disabled", p.OffsetsEnd
+		s.Stream = strings.TrimSpace(d.Config[connectors.StreamTopicKey])
 		switch v.String(config.Boundary) {
 		case config.BoundaryConnector:
 			s.Whole = true

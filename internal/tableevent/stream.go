@@ -11,6 +11,8 @@ import (
 const (
 	// StreamHeader is the header that every message of a stream topic has. Its value is a Label.
 	StreamHeader = "millrace.stream"
+	// FormerStreamHeader replaces StreamHeader in a dead letter, because the queue is no stream topic.
+	FormerStreamHeader = "millrace.stream.former"
 	// SnapshotHeader marks the rows of a snapshot. Its value is "true".
 	SnapshotHeader = "snapshot"
 	// SampleMark is the header that tells a function that a row is invented. Its value is "true".
@@ -73,6 +75,15 @@ func Without(headers []kafka.Header, key string) []kafka.Header {
 		return headers[:at:at]
 	}
 	return slices.DeleteFunc(slices.Clone(headers), named)
+}
+
+// RenameHeader changes the key of headers in place.
+func RenameHeader(headers []kafka.Header, from, to string) {
+	for i := range headers {
+		if headers[i].Key == from {
+			headers[i].Key = to
+		}
+	}
 }
 
 // Has reports whether a header has the key.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Policy is errors.* of a connector's config.
@@ -73,7 +74,7 @@ func (p Policy) Handle(r kafka.Fetched, stage string, cause error) (*kafka.Messa
 	if p.Hide != nil {
 		cause = p.Hide(cause)
 	}
-	if !p.TolerateAll && !p.wasSetAside(r) {
+	if !p.Tolerates(r) {
 		if r.Offset < 0 {
 			return nil, fmt.Errorf("record for topic %s: %w", r.Topic, cause)
 		}
@@ -93,6 +94,7 @@ func (p Policy) Handle(r kafka.Fetched, stage string, cause error) (*kafka.Messa
 		p.Counter.DeadLetter()
 	}
 	m := &kafka.Message{Topic: p.Topic, Partition: -1, Key: r.Key, Value: r.Value, Headers: slices.Clone(r.Headers), TimestampMS: kafka.Recent(r.TimestampMS)}
+	tableevent.RenameHeader(m.Headers, tableevent.StreamHeader, tableevent.FormerStreamHeader)
 	if !p.Context {
 		return m, nil
 	}
@@ -114,15 +116,18 @@ func (p Policy) Handle(r kafka.Fetched, stage string, cause error) (*kafka.Messa
 	return m, nil
 }
 
-// replayedHeader marks a replayed record. Its value is the dead letter's place: topic-partition@offset.
-const replayedHeader = "millrace.replayed"
+// ReplayedHeader marks a replayed record. Its value is the dead letter's place: topic-partition@offset.
+const ReplayedHeader = "millrace.replayed"
+
+// Tolerates reports whether the task continues without a record that fails.
+func (p Policy) Tolerates(r kafka.Fetched) bool { return p.TolerateAll || p.wasSetAside(r) }
 
 // wasSetAside reports whether a record was replayed from this policy's queue. If it fails again, it
 // returns to the queue, even with errors.tolerance=none: a user has already decided to skip it.
 func (p Policy) wasSetAside(r kafka.Fetched) bool {
 	return slices.ContainsFunc(r.Headers, func(h kafka.Header) bool {
 		end := strings.LastIndexByte(string(h.Value), '-')
-		return h.Key == replayedHeader && end > 0 && string(h.Value[:end]) == p.Topic
+		return h.Key == ReplayedHeader && end > 0 && string(h.Value[:end]) == p.Topic
 	})
 }
 

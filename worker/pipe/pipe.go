@@ -206,6 +206,8 @@ type loop struct {
 	renewed time.Time
 	passed  bool
 	stored  stored
+	// streaming is true once the input has turned out to be a stream topic. Owned by write.
+	streaming bool
 }
 
 // batch is a run of input records with what the function makes of them.
@@ -421,6 +423,16 @@ func (l *loop) add(ctx context.Context, r *result, b *batch) error {
 		r.newest = max(r.newest, m.TimestampMS)
 		r.used[m.Topic] = struct{}{}
 		o := b.outcomes[i]
+		if err := l.checkStream(ctx, &m); err != nil {
+			return err
+		}
+		if !l.streaming && tableevent.Is(&m) {
+			if err := l.addPlainEvent(ctx, r, &m, &o); err != nil {
+				return err
+			}
+			r.in++
+			continue
+		}
 		switch o.Action {
 		case Keep:
 			r.msgs = append(r.msgs, kafka.Message{Topic: l.opts.Output, Partition: -1, Key: m.Key, Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS})
@@ -439,10 +451,6 @@ func (l *loop) add(ctx context.Context, r *result, b *batch) error {
 				r.msgs = append(r.msgs, x)
 			}
 		case Drop:
-			if tableevent.Is(&m) {
-				l.skipTableEvent(&m)
-				break
-			}
 			r.dropped++
 		case Fail:
 			dead, fatal := l.Settings.Dead.Handle(m, deadletter.StageTransform, o.Err())

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/ledger"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -30,6 +31,8 @@ type Settings struct {
 	MaxRecords, MaxBytes int
 	// Whole has transactions hold whole ones of the source.
 	Whole bool
+	// Stream is a source's stream topic; empty: each table has its own topic.
+	Stream string
 	// AtLeastOnce has a source write without transactions.
 	AtLeastOnce bool
 	// Topics or TopicsRegex are the input of sinks and transforms.
@@ -122,6 +125,10 @@ type Deps struct {
 
 	// Functions is what functions may do on this node.
 	Functions FunctionRights
+	// Converters are those of the connector.
+	Converters convert.Config
+	// StateDir is the node's folder for the state of functions.
+	StateDir string
 
 	Connector   string
 	Task, Tasks int
@@ -146,6 +153,7 @@ func (d Deps) TransactionalID() string {
 // VoidBelow is the epoch from which on a sink's own offset of a partition counts; see connectors.TaskContext.
 func (d Deps) VoidBelow(tp connectors.TopicPartition) uint64 {
 	var all uint64
+	tp.Partition = connectors.HomePartition(tp.Partition)
 	for _, v := range d.Voids {
 		switch {
 		case v.Topic == tp.Topic && v.Partition == tp.Partition:

@@ -25,6 +25,8 @@ type Progress struct {
 	commit                  atomic.Int64
 	protocol                atomic.Int32
 	offsets                 atomic.Bool // the source has stored some
+	streams                 atomic.Pointer[clusterv1.StreamProgress]
+	held, heldSince         atomic.Int64 // records of suspended partitions, and the time of the oldest in Unix ms
 	Counters
 	// Usage meters the function of a transform.
 	Usage Usage
@@ -179,6 +181,15 @@ func (p *Progress) Lag(n int64) {
 	}
 }
 
+// Suspended adds the records of suspended partitions to the lag. sinceMS is the time of the oldest.
+func (p *Progress) Suspended(records, sinceMS int64) {
+	p.heldSince.Store(sinceMS)
+	p.held.Store(records)
+}
+
+// Streams replaces the states of a sink's tables. The caller must not change s afterwards.
+func (p *Progress) Streams(s *clusterv1.StreamProgress) { p.streams.Store(s) }
+
 // LastCommit is when the task last committed, and before its first commit here since when it has had input: one whose target is down from the start is behind, too.
 // In ms since the Unix epoch; 0: neither.
 func (p *Progress) LastCommit() int64 { return cmp.Or(p.commit.Load(), p.waits.Load()) }
@@ -264,6 +275,10 @@ func (p *Progress) Message() *clusterv1.Progress {
 	if m.Stall != nil {
 		m.Stall.LastRecordUnixMs = p.newest.Load()
 	}
+	if held := p.held.Load(); held > 0 { // after the stall: the task does not wait for these records
+		m.LagRecords, m.LagMs = max(0, m.LagRecords)+held, max(m.LagMs, time.Now().UnixMilli()-p.heldSince.Load())
+	}
+	m.Streams = p.streams.Load()
 	m.Topics, m.TopicsSince = slices.Sorted(maps.Keys(p.topics)), p.since
 	return m
 }

@@ -22,8 +22,9 @@ const findingNote = "table-event/"
 // stored as a note. The next event of the same kind and partition replaces it. The methods are safe for concurrent use.
 type tableFindings struct {
 	runner.Deps
-	notes *notes
-	mine  []kafka.TopicPartition
+	notes   *notes
+	earlier *startNotes
+	mine    []kafka.TopicPartition
 
 	mu    sync.Mutex                    // guards: found, notes
 	found map[string]connectors.Finding // by the name of the note; nil: not loaded
@@ -46,7 +47,7 @@ func (f *tableFindings) load(ctx context.Context) {
 		return
 	}
 	f.found = map[string]connectors.Finding{}
-	stored, err := f.notes.Load(ctx)
+	stored, err := f.earlier.load(ctx, f.notes)
 	if err != nil {
 		f.Logger.Debug("cannot read the findings of earlier table events", "err", err)
 	}

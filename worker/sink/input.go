@@ -2,16 +2,18 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/runner"
 )
 
 // input is a part of one answer of the consumer: as much as may go to the target together.
 type input struct {
 	msgs []kafka.Fetched
+	// seams has the seam after each message. It is nil if the sink may commit anywhere.
+	seams []seam
 	// passed is the consumer's place behind the answer, of which more messages follow. Control records move it, too.
 	passed map[kafka.TopicPartition]kafka.Position
 	more   int
@@ -20,33 +22,18 @@ type input struct {
 	err  error
 }
 
-// reader cuts the consumer's answers into inputs. It belongs to the goroutine that reads: the loop, or that of
-// lookAhead.
-type reader struct {
-	consumer *kafka.Consumer
-	settings runner.Settings
-	rest     []kafka.Fetched // of the last answer
-	passed   map[kafka.TopicPartition]kafka.Position
-}
-
-func (r *reader) next(poll func() ([]kafka.Fetched, error)) (*input, error) {
-	if len(r.rest) == 0 {
-		msgs, err := poll()
-		if err != nil {
-			return nil, err
-		}
-		r.rest, r.passed = msgs, r.consumer.Positions()
+// event returns the table event of a message.
+func (in *input) event(at int) (*tableevent.Event, error) {
+	if in.rows != nil && in.rows.events[at] != nil {
+		return in.rows.events[at].event, nil
 	}
-	n := r.settings.Cut(r.rest)
-	in := &input{msgs: r.rest[:n], passed: r.passed, more: len(r.rest) - n}
-	r.rest = r.rest[n:]
-	return in, nil
+	return tableevent.Decode(&in.msgs[at])
 }
 
 // next waits for input for a short time. Without any, it returns an empty one.
 func (l *loop) next(ctx context.Context) (*input, error) {
 	if l.ahead == nil {
-		return l.reader.next(func() ([]kafka.Fetched, error) { return l.gather(ctx) })
+		return l.reader.next(ctx, func() ([]kafka.Fetched, error) { return l.gather(ctx) })
 	}
 	wait := runner.WaitInput
 	if l.decoding.Load() {
@@ -84,7 +71,7 @@ func (l *loop) lookAhead(ctx context.Context, in *input) {
 	l.reading.Go(func() {
 		var next *input
 		err := runner.Guard(l.Logger, func() (err error) {
-			next, err = l.reader.next(func() ([]kafka.Fetched, error) { return l.poll(ctx, commitEvery) })
+			next, err = l.reader.next(ctx, func() ([]kafka.Fetched, error) { return l.reader.poll(ctx, commitEvery) })
 			if err == nil && len(next.msgs) > 0 && kafka.Size(next.msgs) <= fetchBytes {
 				l.decoding.Store(true)
 				defer l.decoding.Store(false)
@@ -98,20 +85,4 @@ func (l *loop) lookAhead(ctx context.Context, in *input) {
 		}
 		ahead <- next
 	})
-}
-
-// poll waits for messages for so long, but no longer than offsets may wait to be stored.
-func (l *loop) poll(ctx context.Context, most time.Duration) ([]kafka.Fetched, error) {
-	wait, cancel := context.WithTimeout(ctx, min(most, commitEvery))
-	defer cancel()
-	msgs, err := l.reader.consumer.Poll(wait)
-	switch {
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
-	case errors.Is(err, context.DeadlineExceeded):
-		return nil, nil
-	case err != nil:
-		return nil, l.Explain(err)
-	}
-	return msgs, nil
 }

@@ -37,6 +37,14 @@ func alone(ctx context.Context, admin *kafka.Admin, group string) error {
 	return err
 }
 
+func groupOffsets(
+	ctx context.Context, d runner.Deps, admin *kafka.Admin,
+) (map[kafka.TopicPartition]kafka.Committed, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	return admin.GroupCommitted(ctx, d.Settings.Group)
+}
+
 // storedOffsets returns the offsets to continue from: the target's own if it stores any, otherwise the group's. own has
 // only the target's.
 //
@@ -45,14 +53,9 @@ func alone(ctx context.Context, admin *kafka.Admin, group string) error {
 // offset has a note of the target's offset at that time. If the target still has that offset, the group's offset
 // counts. Otherwise the target was reset, for example from a backup, and its own offset counts.
 func storedOffsets(
-	ctx context.Context, d runner.Deps, task connectors.SinkTask, admin *kafka.Admin, mine []kafka.TopicPartition,
+	ctx context.Context, d runner.Deps, task connectors.SinkTask, group map[kafka.TopicPartition]kafka.Committed,
+	mine []kafka.TopicPartition,
 ) (stored, own map[kafka.TopicPartition]int64, err error) {
-	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	group, err := admin.GroupCommitted(wait, d.Settings.Group)
-	if err != nil {
-		return nil, nil, err
-	}
 	stored = map[kafka.TopicPartition]int64{}
 	for tp, c := range group {
 		stored[tp] = c.Offset
@@ -115,9 +118,10 @@ func (l *loop) commit(ctx context.Context) error {
 	defer l.storing.Unlock()
 	fresh := map[kafka.TopicPartition]kafka.Committed{}
 	renew := time.Since(l.renewed) >= renewEvery
-	for tp, o := range l.done {
-		if first, ok := l.held[connectors.TopicPartition(tp)]; ok {
-			o = min(o, first)
+	for tp := range l.done {
+		o := l.durable(tp)
+		if t := l.tables.byName[tableKey{tp: tp}]; t != nil && t.openHold() != nil { // a suspended plain partition
+			o = min(o, t.openHold().Next)
 		}
 		if was, ok := l.stored[tp]; renew || was != o || !ok && l.own != nil {
 			c := kafka.Committed{Offset: o}

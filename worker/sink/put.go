@@ -1,44 +1,93 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
+// putAll takes the messages of an input through to the target, as fast as the throttle and the function allow.
+func (l *loop) putAll(ctx context.Context, in *input) error {
+	for at := 0; at < len(in.msgs); {
+		rest := len(in.msgs) - at
+		if !l.catching {
+			l.backlog.Holds(in.passed, in.more+rest+l.open.msgs)
+		}
+		n := l.Throttle.Cut(l.function.Cut(rest))
+		if err := l.Throttle.Wait(ctx, l.Live, n); err != nil {
+			return err
+		}
+		if err := l.put(ctx, in, at, n); err != nil {
+			return err
+		}
+		at += n
+	}
+	return nil
+}
+
 // put takes n messages of the input, from the first on, through to the target.
 func (l *loop) put(ctx context.Context, in *input, first, n int) error {
-	r, msgs := in.rows, in.msgs[first:first+n]
+	r, msgs, seams := in.rows, in.msgs[first:first+n], in.seams
+	if seams != nil {
+		seams = seams[first : first+n]
+	}
 	if r == nil {
+		outcomes, err := l.applyFunction(ctx, msgs)
+		if err != nil {
+			return err
+		}
 		leave := l.Live.Enter(runner.WaitPut)
 		r, first = &l.now, 0
-		var outcomes []pipe.Outcome // none: there is no function
-		if l.function != nil {
-			leave()
-			var err error
-			if outcomes, err = l.function.Apply(ctx, msgs); err != nil {
-				return err
-			}
-			leave = l.Live.Enter(runner.WaitPut)
-		}
 		l.decode(r, msgs, outcomes)
 		leave()
 	}
+	switch {
+	case len(r.ends) < first+n: // decode has ended at an error that is not the message's fault
+		return r.unread[len(r.unread)-1].err
+	case seams != nil || l.catching && isStream(&msgs[0]):
+		return l.passStream(ctx, msgs, seams, r, first)
+	}
 	return l.passAll(ctx, msgs, r, first)
+}
+
+// applyFunction returns nil if there is no function. The function sees the rows of held tables only in their catch-up.
+func (l *loop) applyFunction(ctx context.Context, msgs []kafka.Fetched) ([]pipe.Outcome, error) {
+	if l.function == nil {
+		return nil, nil
+	}
+	if len(l.tables.holding) == 0 {
+		return l.function.Apply(ctx, msgs)
+	}
+	held := func(m kafka.Fetched) bool { return !tableevent.Is(&m) && l.skipsMessage(&m) }
+	got, err := l.function.Apply(ctx, slices.DeleteFunc(slices.Clone(msgs), held))
+	if err != nil {
+		return nil, err
+	}
+	outcomes := make([]pipe.Outcome, len(msgs))
+	for i := range msgs {
+		if outcomes[i].Action = pipe.Replace; !held(msgs[i]) {
+			outcomes[i], got = got[0], got[1:]
+		}
+	}
+	return outcomes, nil
 }
 
 // passRows is pass, and also writes the records before one that ends the task.
 func (l *loop) passRows(ctx context.Context, msgs []kafka.Fetched, r *rows, first int) error {
 	err := l.pass(ctx, msgs, r, first)
 	// Whoever skips a record that ends the task goes on behind it, so what is before it must have been done.
-	for err != nil && l.refused != nil {
+	_, stages := l.task.(connectors.Stager)
+	for err != nil && l.refused != nil && (!stages || len(l.tables.streams) == 0) {
 		at := *l.refused
 		l.refused = nil
 		n := slices.IndexFunc(msgs, func(m kafka.Fetched) bool { return placeOf(m) == at })
@@ -56,9 +105,8 @@ func (l *loop) passRows(ctx context.Context, msgs []kafka.Fetched, r *rows, firs
 // pass takes messages to the target. Their rows are in r, from the message first on.
 func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first int) error {
 	defer l.Live.Enter(runner.WaitPut)()
-	bytes := 0
-	for _, m := range msgs {
-		bytes += len(m.Key) + len(m.Value)
+	if len(l.rejected) == 0 {
+		clear(l.failed)
 	}
 	for _, u := range r.unread {
 		if u.at < first || u.at >= first+len(msgs) {
@@ -70,67 +118,141 @@ func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first in
 		if u.passing {
 			u.err = connectors.Retriable(u.err) // not before: errors.tolerance=all passes over it
 		}
-		if err := l.fail(ctx, msgs[u.at-first], u.stage, u.err); err != nil {
+		if err := l.reject(ctx, &msgs[u.at-first], 0, u.stage, u.err); err != nil {
 			return err
 		}
 	}
 	l.records, l.from = r.of(first, len(msgs))
-	l.Progress.In(len(msgs))
-	l.Progress.BytesIn(bytes)
+	if !l.catching {
+		n, bytes := measure(msgs)
+		l.Progress.In(n)
+		l.Progress.BytesIn(bytes)
+	}
 	if err := l.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
-	clear(l.failed)
-	for len(l.records) > 0 {
-		if err := l.buried(ctx); err != nil { // first: a target that keeps offsets moves on with what it gets
-			return err
-		}
-		err := l.Settings.Retry.Do(ctx, func() error { return l.deliver(ctx) })
-		if err == nil {
-			for _, m := range l.from {
-				if tp := (kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}); l.own != nil {
-					l.own[tp] = max(l.own[tp], m.Offset+1)
-				}
-			}
-			break
-		}
-		guilty := connectors.Blamed(err)
-		if len(guilty) == 0 {
-			return err
-		}
-		if err := l.condemn(ctx, guilty); err != nil {
-			return err
-		}
+	if err := l.write(ctx); err != nil {
+		return err
 	}
 	if err := l.buried(ctx); err != nil {
 		return err
 	}
-	for i, m := range msgs {
-		tp := kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}
-		l.done[tp] = max(l.done[tp], m.Offset+1)
-		l.Progress.Newest(m.TimestampMS)
-		if i == 0 || m.Topic != msgs[i-1].Topic {
-			l.Progress.Used(m.Topic)
+	l.passed(msgs)
+	return nil
+}
+
+// measure counts messages without commit marks, and their bytes.
+func measure(msgs []kafka.Fetched) (n, bytes int) {
+	for i := range msgs {
+		if m := &msgs[i]; !tableevent.IsCommit(m) {
+			n, bytes = n+1, bytes+len(m.Key)+len(m.Value)
 		}
 	}
-	l.Progress.Committed(len(msgs), bytes)
+	return n, bytes
+}
+
+// write delivers the batch, without the records that are held back or tolerated as errors.
+func (l *loop) write(ctx context.Context) error {
+	for l.withhold(); len(l.records) > 0 || l.open.staged && !l.within; l.withhold() {
+		if err := l.buried(ctx); err != nil { // first: a target that keeps offsets moves on with what it gets
+			return err
+		}
+		err := l.retry(ctx, func() error { return l.deliver(ctx) })
+		if err == nil {
+			l.tables.count(l.records, l.from)
+			l.taken(l.from)
+			return nil
+		}
+		if guilty := connectors.Blamed(err); len(guilty) > 0 {
+			err = l.condemn(ctx, guilty)
+		} else {
+			err = l.suspendBlocked(ctx, err)
+		}
+		if err != nil || l.open.staged {
+			return cmp.Or(err, errRewind)
+		}
+	}
 	return nil
+}
+
+// retry applies errors.retry.timeout to a call of the sink, unless an error discards staged records.
+func (l *loop) retry(ctx context.Context, call func() error) error {
+	if l.open.staged {
+		return call()
+	}
+	return l.Settings.Retry.Do(ctx, call)
+}
+
+// taken notes that the target has got messages, whose offsets a Durable one stores.
+func (l *loop) taken(msgs []kafka.Fetched) {
+	if !l.catching {
+		if advance(l.open.own, msgs); !l.open.staged && l.own != nil {
+			for tp, o := range l.open.own {
+				l.own[tp] = max(l.own[tp], o)
+			}
+		}
+		return
+	}
+	for i := range msgs {
+		m, t := &msgs[i], l.tables.tableOf(&msgs[i])
+		h := t.openHold()
+		h.Next, h.Written, h.SinceMS, l.caught = m.Offset+1, m.Offset+1, m.TimestampMS, true
+		if l.tables.touch(t); t.Name == "" && l.own != nil {
+			l.own[t.tp] = h.Next
+		}
+	}
+}
+
+// passed notes that messages are done as soon as the target has no open transaction.
+func (l *loop) passed(msgs []kafka.Fetched) {
+	if l.catching {
+		return
+	}
+	n, bytes := measure(msgs)
+	l.open.msgs, l.open.bytes = l.open.msgs+n, l.open.bytes+bytes
+	for i := range msgs {
+		if !tableevent.IsCommit(&msgs[i]) { // its time is not the source's
+			l.open.newest = max(l.open.newest, msgs[i].TimestampMS)
+		}
+	}
+	if advance(l.open.done, msgs); l.open.staged {
+		l.Live.Moved()
+		return
+	}
+	for tp, o := range l.open.done {
+		l.done[tp] = max(l.done[tp], o)
+		l.Progress.Used(tp.Topic)
+	}
+	l.Progress.Newest(l.open.newest)
+	l.Progress.Committed(l.open.msgs, l.open.bytes)
+	l.open.reset()
+	maps.DeleteFunc(l.rejected, func(at recordPlace, _ bool) bool {
+		return at.offset < l.done[kafka.TopicPartition{Topic: at.topic, Partition: at.partition}]
+	})
 }
 
 // deliver writes the batch to the target. If ctx has ended meanwhile, another worker may own the task, so it does no
 // more.
 func (l *loop) deliver(ctx context.Context) error {
-	leave := l.Live.Call(runner.WaitPut)
-	err := l.task.Put(ctx, l.records)
-	leave()
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err != nil {
-		return err
+	if len(l.records) > 0 {
+		leave := l.Live.Call(runner.WaitPut)
+		err := l.task.Put(ctx, l.records)
+		leave()
+		if err = cmp.Or(ctx.Err(), err); err != nil {
+			return err
+		}
 	}
 	defer l.Live.Call(runner.WaitFlush)()
-	return l.flush(ctx)
+	end := l.flush
+	stager, stages := l.task.(connectors.Stager)
+	if stages = stages && l.within; stages {
+		end = stager.Stage
+	}
+	if err := end(ctx); err != nil {
+		return err
+	}
+	l.open.staged = stages
+	return nil
 }
 
 // flush notes what a Gatherer holds back: after a call that has failed, it may not know.
@@ -141,15 +263,10 @@ func (l *loop) flush(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if h, ok := l.task.(holder); ok {
+	if h, ok := l.task.(connectors.Gatherer); ok {
 		l.held = h.Held()
 	}
 	return nil
-}
-
-// holder is a task with unwritten records: a Gatherer, or a sink that has suspended a table.
-type holder interface {
-	Held() map[connectors.TopicPartition]int64
 }
 
 // condemn removes the guilty records from the batch and applies errors.tolerance to them. The others are put again; a
@@ -162,13 +279,7 @@ func (l *loop) condemn(ctx context.Context, guilty []*connectors.RecordError) er
 		}
 	}
 	for _, g := range guilty {
-		m := l.from[g.Index]
-		at := placeOf(m)
-		if l.failed[at] {
-			continue // another row of the same message
-		}
-		l.failed[at] = true
-		if err := l.fail(ctx, m, deadletter.StagePut, g.Err); err != nil {
+		if err := l.reject(ctx, &l.from[g.Index], l.records[g.Index].Nth, deadletter.StagePut, g.Err); err != nil {
 			return err
 		}
 	}
@@ -187,6 +298,24 @@ func (l *loop) condemn(ctx context.Context, guilty []*connectors.RecordError) er
 	return nil
 }
 
+// reject handles the error of a message's record: it suspends the table, or applies errors.tolerance.
+func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage string, cause error) error {
+	at := placeOf(*m)
+	switch {
+	case l.skipsMessage(m):
+		return nil
+	case l.suspendsAt(m):
+		return l.suspend(ctx, l.tables.tableOf(m), m, fmt.Errorf("record %v@%d: %w", partitionOf(m), m.Offset, cause))
+	case l.within || l.open.staged:
+		l.rejected[recordPlace{at, nth}] = true
+	}
+	if l.failed[at] {
+		return nil // another row of the same message
+	}
+	l.failed[at] = true
+	return l.fail(ctx, *m, stage, cause)
+}
+
 // buried waits until the dead letters are durable.
 func (l *loop) buried(ctx context.Context) error {
 	if l.dead == nil {
@@ -201,7 +330,12 @@ func (l *loop) buried(ctx context.Context) error {
 
 // fail hands a record to errors.tolerance and the dead letter queue.
 func (l *loop) fail(ctx context.Context, m kafka.Fetched, stage string, cause error) error {
-	dead, fatal := l.Settings.Dead.Handle(m, stage, cause)
+	policy := l.Settings.Dead
+	if !policy.TolerateAll && l.superseded(&m) {
+		l.Logger.Warn("the sink skips a rejected record, because a reload replaces it", "offset", m.Offset, "err", cause)
+		policy.TolerateAll, policy.Log = true, false
+	}
+	dead, fatal := policy.Handle(m, stage, cause)
 	if fatal != nil {
 		at := placeOf(m)
 		l.refused = &at

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/millrace/millrace/connectors"
@@ -32,14 +33,21 @@ type unread struct {
 // decode replaces the rows by those of msgs, and of what the function made of them if there is one. It ends early at an
 // error that is not the message's fault.
 func (l *loop) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outcome) {
+	l.decoder.Lock()
+	defer l.decoder.Unlock()
 	r.reset()
 	for i := range msgs {
 		before := len(r.records)
 		var stage string
 		var err error
 		switch {
+		case tableevent.IsCommit(&msgs[i]):
 		case tableevent.Is(&msgs[i]):
-			stage, err = deadletter.StageConverter, l.readTableEvent(r, &msgs[i], i)
+			m := msgs[i]
+			if outcomes != nil && len(outcomes[i].Records) > 0 {
+				m.Headers = outcomes[i].Records[0].Headers
+			}
+			stage, err = deadletter.StageConverter, l.readTableEvent(r, &m, i)
 		case outcomes == nil:
 			stage, err = l.read(r, msgs[i], msgs[i].Topic)
 		default:
@@ -85,6 +93,7 @@ func (r *rows) of(first, n int) ([]record.Record, []kafka.Fetched) {
 // read adds a message's records, or says what failed. It was read from the topic at.
 func (l *loop) read(r *rows, m kafka.Fetched, at string) (stage string, err error) {
 	before := len(r.records)
+	l.unwrap(&m)
 	if r.records, err = l.dec.Decode(r.records, m); err != nil {
 		return deadletter.StageConverter, err
 	}
@@ -97,6 +106,26 @@ func (l *loop) read(r *rows, m kafka.Fetched, at string) (stage string, err erro
 		r.records, err = l.transform(r.records, before)
 	}
 	return deadletter.StageTransform, err
+}
+
+// labelsMax bounds the cache of labels (I8).
+const labelsMax = 1 << 16
+
+// unwrap is tableevent.Unwrap without an allocation for each message.
+func (l *loop) unwrap(m *kafka.Fetched) {
+	raw, ok := tableevent.RawLabel(m.Headers)
+	if !ok {
+		return
+	}
+	topic, known := l.labels[string(raw)]
+	if !known {
+		if l.labels == nil || len(l.labels) == labelsMax {
+			l.labels = map[string]string{}
+		}
+		topic = tableevent.ParseLabel(raw).Topic
+		l.labels[string(raw)] = topic
+	}
+	m.Topic, m.Headers = cmp.Or(topic, m.Topic), tableevent.Without(m.Headers, tableevent.StreamHeader)
 }
 
 // readMade is read for what a function made of a message.

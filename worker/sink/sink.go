@@ -5,12 +5,16 @@
 //
 // One goroutine does it all, so a slow target slows the reading (I8). While it waits for the target, a second one
 // decodes the next answer of the consumer. Another one watches for new partitions.
+//
+// On a stream topic, the sink commits only between transactions of the source (sequence.go, stream.go). A table that
+// fails or is paused gets a hold (hold.go), and a catch-up later reads its records again (catchup.go).
 package sink
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -69,7 +73,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err := d.Behind(ctx, admin, mine); err != nil {
 		return err
 	}
-	findings := &tableFindings{Deps: d, notes: &notes{d: d, admin: admin}, mine: mine}
+	findings := &tableFindings{Deps: d, notes: &notes{d: d, admin: admin}, mine: mine, earlier: &startNotes{}}
 	defer findings.notes.close()
 	notes := &notes{d: d, admin: admin}
 	defer notes.close()
@@ -85,7 +89,11 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	}); err != nil {
 		return err
 	}
-	stored, own, err := storedOffsets(ctx, d, task, admin, mine)
+	group, err := groupOffsets(ctx, d, admin)
+	if err != nil {
+		return err
+	}
+	stored, own, err := storedOffsets(ctx, d, task, group, mine)
 	if err != nil {
 		return err
 	}
@@ -93,24 +101,23 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err != nil {
 		return err
 	}
-	consumer, err := kafka.NewConsumer(ctx, d.Kafka, kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes)})
-	if err != nil {
-		return err
-	}
-	defer consumer.Close()
-	undo := d.Live.OnCut(func() { _ = errors.Join(consumer.Close(), admin.Close()) })
+	undo := d.Live.OnCut(func() { _ = admin.Close() })
 	defer undo()
 	l := &loop{
 		Deps: d, task: task, function: inline, dec: dec, admin: admin, backlog: runner.NewBacklog(d.Progress),
-		reader: reader{consumer: consumer, settings: d.Settings}, own: own, noted: maps.Clone(own),
+		reader: reader{deps: d, sequencer: &sequencer{}}, own: own, noted: maps.Clone(own),
 		first: map[kafka.TopicPartition]int64{}, done: from, stored: map[kafka.TopicPartition]int64{},
 		failed: map[place]bool{}, renewed: time.Now(), changed: make(chan struct{}), joins: joins, findings: findings,
+		rejected: map[recordPlace]bool{}, tables: newCatalog(d, task, newStore(findings, from, group)),
 	}
+	l.open.reset()
 	defer l.close()
 	if err := l.begin(ctx); err != nil {
 		return err
 	}
-	consumer.Assign(l.done)
+	if err := l.reader.seek(ctx, l.done); err != nil {
+		return err
+	}
 	connected()
 	d.Live.Started()
 	g, run := errgroup.WithContext(ctx)
@@ -133,7 +140,8 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	g.Go(runner.Guard(d.Logger, func() error { return d.WatchOutside(run, outsideEvery, l.changedOutside) }))
 	g.Go(runner.Guard(d.Logger, func() error { return d.WatchLag(run, admin, mine, l.backlog) }))
 	g.Go(runner.Guard(d.Logger, func() error { return l.run(run) }))
-	if p, ok := connectors.Lookup(d.Config[config.ConnectorClass]); ok && p.Rows { // others read them with an event
+	// Other sinks read their notes with the first event.
+	if p, ok := connectors.Lookup(d.Config[config.ConnectorClass]); ok && p.Rows || l.tables.canHold {
 		g.Go(runner.Guard(d.Logger, func() error { findings.restore(run); return nil }))
 	}
 	inline.Run(run, g)
@@ -145,6 +153,11 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	defer cancel()
 	if err := l.commit(last); err != nil {
 		d.Logger.Debug("last commit of the group's offsets", "err", err)
+	}
+	if _, gathers := task.(connectors.Gatherer); !gathers || !l.catching {
+		if err := l.tables.save(last); err != nil {
+			d.Logger.Debug("cannot store the counters of tables", "err", err)
+		}
 	}
 	return err
 }
@@ -160,6 +173,17 @@ type loop struct {
 	topics   *runner.Topics  // knows how large one may be
 	backlog  *runner.Backlog
 	findings *tableFindings
+	tables   *catalog
+	catcher
+
+	// within is true if the messages that the sink gets, or has got last, end inside a transaction of the source.
+	within bool
+	open   uncommitted
+	// rejected are the tolerated records of an open transaction. They come again if the target discards it.
+	rejected map[recordPlace]bool
+
+	decoder sync.Mutex        // guards: dec, the transforms, labels
+	labels  map[string]string // the table's topic for each label of a stream
 
 	reader   reader
 	ahead    chan *input // the next input, while lookAhead reads it; nil: nothing is read ahead
@@ -194,7 +218,18 @@ type place struct {
 
 func placeOf(m kafka.Fetched) place { return place{m.Topic, m.Partition, m.Offset} }
 
+// recordPlace is where a record stands.
+type recordPlace struct {
+	place
+	nth int32
+}
+
 func (l *loop) close() {
+	l.reader.close()
+	l.tables.notes.close()
+	if l.behind != nil {
+		l.behind.close()
+	}
 	if l.dead != nil {
 		_ = l.dead.Close()
 	}
@@ -211,6 +246,9 @@ func (l *loop) run(ctx context.Context) error {
 	defer stop()
 	for {
 		for !l.Gate.Enter() && ctx.Err() == nil && !l.ends() {
+			if l.open.staged { // the target's transaction must not keep its locks during a pause
+				return runner.ErrAgain
+			}
 			if err := l.idle(ctx); err != nil {
 				return err
 			}
@@ -239,19 +277,9 @@ func (l *loop) run(ctx context.Context) error {
 		} else {
 			l.lookAhead(reading, in)
 		}
-		for at := 0; at < len(in.msgs); {
-			rest := in.msgs[at:]
-			l.backlog.Holds(in.passed, in.more+len(rest))
-			n := l.Throttle.Cut(l.function.Cut(len(rest)))
-			if err := l.Throttle.Wait(ctx, l.Live, n); err != nil {
-				return err
-			}
-			if err := l.put(ctx, in, at, n); err != nil {
-				return err
-			}
-			at += n
+		if err := l.process(ctx, in); err != nil {
+			return err
 		}
-		l.settled(in)
 		if time.Since(l.last) >= l.commitAfter(in) || l.Gate.Paused() {
 			if err := l.commit(ctx); err != nil {
 				return err
@@ -259,6 +287,25 @@ func (l *loop) run(ctx context.Context) error {
 		}
 		l.Gate.Done(1)
 	}
+}
+
+// process takes an input of the normal reading to the target.
+func (l *loop) process(ctx context.Context, in *input) error {
+	if in.seams != nil {
+		if err := l.tables.observe(ctx, in); err != nil {
+			return err
+		}
+	} else if len(in.msgs) > 0 && len(l.tables.paused) > 0 {
+		return fmt.Errorf("%s works only with a stream topic, which %s is not: remove the key",
+			connectors.PausedTablesKey, in.msgs[0].Topic)
+	}
+	if err := l.putAll(ctx, in); errors.Is(err, errRewind) {
+		return l.rewind(ctx)
+	} else if err != nil {
+		return err
+	}
+	l.settled(in)
+	return l.tendTables(ctx, in)
 }
 
 // commitAfter is how old the group's offsets may be after an input. A target with offsets of its own does not depend
@@ -298,7 +345,7 @@ func (l *loop) end(ctx context.Context) error {
 // gather waits for messages, and then for as long as linger.ms says for more to go with them, within what may go together (I8).
 func (l *loop) gather(ctx context.Context) ([]kafka.Fetched, error) {
 	leave := l.Live.Enter(runner.WaitInput)
-	msgs, err := l.poll(ctx, commitEvery)
+	msgs, err := l.reader.poll(ctx, commitEvery)
 	leave()
 	if err != nil || len(msgs) == 0 || l.Settings.Linger == 0 {
 		return msgs, err
@@ -315,7 +362,7 @@ func (l *loop) gather(ctx context.Context) ([]kafka.Fetched, error) {
 			return msgs, nil
 		}
 		leave := l.Live.Enter(runner.WaitInput)
-		fresh, err = l.poll(ctx, left)
+		fresh, err = l.reader.poll(ctx, left)
 		leave()
 		if err != nil {
 			return nil, err
@@ -336,16 +383,16 @@ func (l *loop) settled(in *input) {
 		return
 	}
 	for tp, p := range in.passed {
-		if o, ok := l.done[tp]; ok && in.more == 0 {
+		if o, ok := l.done[tp]; ok && in.more == 0 && !l.open.staged {
 			l.done[tp] = max(o, p.Next)
 		}
 	}
-	l.backlog.Holds(in.passed, in.more)
+	l.backlog.Holds(in.passed, in.more+l.open.msgs)
 }
 
 // idle lets a Gatherer finish what is due, though nothing comes.
 func (l *loop) idle(ctx context.Context) error {
-	if _, ok := l.task.(connectors.Gatherer); !ok {
+	if _, ok := l.task.(connectors.Gatherer); !ok || l.open.staged {
 		return nil
 	}
 	if err := l.Lease.Check(); err != nil {

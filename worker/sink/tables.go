@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -21,25 +20,22 @@ type tableEvent struct {
 	problem error
 }
 
-// follower returns the task if it gets table events. A function can change tables in any way, so a task behind one
-// gets none.
-func (l *loop) follower() connectors.TableFollower {
-	if f, ok := l.task.(connectors.TableFollower); ok && l.function == nil {
-		return f
-	}
-	return nil
-}
-
 // readTableEvent adds the event of message number at. Its sample row takes the way of real rows.
 func (l *loop) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 	event, err := tableevent.Decode(m)
 	if err != nil {
 		return err
 	}
-	e := &tableEvent{event: event, sample: record.Record{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset}}
-	if event.Sample != nil && l.follower() != nil {
+	inner := tableevent.Unwrap(*m)
+	e := &tableEvent{event: event, sample: record.Record{
+		Topic: inner.Topic, Partition: m.Partition, Offset: m.Offset, TimestampMS: m.TimestampMS,
+	}}
+	if inner.Topic != m.Topic {
+		e.sample.Origin = m.Topic
+	}
+	if _, follows := l.task.(connectors.TableFollower); follows && event.Sample != nil {
 		var own rows
-		_, e.problem = l.read(&own, event.Sample.Row(*m), m.Topic)
+		_, e.problem = l.read(&own, event.Sample.Row(inner), m.Topic)
 		if connectors.IsRetriable(e.problem) {
 			return e.problem
 		}
@@ -57,7 +53,7 @@ func (l *loop) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 // passAll is passRows for messages that may contain table events. An event follows the flush of the earlier records of
 // its partition. The records of different partitions stay together, because a foreign key may need that.
 func (l *loop) passAll(ctx context.Context, msgs []kafka.Fetched, r *rows, first int) error {
-	if len(r.events) == 0 || len(r.ends) < first+len(msgs) { // decode has ended at an error, which passRows returns
+	if len(r.events) == 0 {
 		return l.passRows(ctx, msgs, r, first)
 	}
 	todo := make([]int, len(msgs))
@@ -76,8 +72,8 @@ func (l *loop) passAll(ctx context.Context, msgs []kafka.Fetched, r *rows, first
 				waits[tp], later = true, append(later, i)
 				continue
 			case e != nil:
-				if err := l.followTable(ctx, &msgs[i], e); err != nil {
-					return fmt.Errorf("cannot apply the event %s of table %s: %w", e.event.Kind, e.event.Name, err)
+				if err := l.passEvent(ctx, &msgs[i], e); err != nil {
+					return err
 				}
 			default:
 				unflushed[tp] = true
@@ -106,27 +102,56 @@ func (r *rows) copyMessage(other *rows, at int) {
 	r.ends = append(r.ends, len(r.records))
 }
 
-func (l *loop) followTable(ctx context.Context, m *kafka.Fetched, e *tableEvent) error {
+// passEvent applies an event unless its table is held. A lasting error suspends the table.
+func (l *loop) passEvent(ctx context.Context, m *kafka.Fetched, e *tableEvent) error {
+	t := l.tables.tableOf(m)
+	if t == nil {
+		return nil
+	}
+	if err := l.holdRename(ctx, t, m); err != nil || l.skips(t, m.Offset) {
+		return err
+	}
+	err := l.followTable(ctx, t, m, e)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("cannot apply the event %s of table %s: %w", e.event.Kind, e.event.Name, err)
+	if ctx.Err() != nil || connectors.IsRetriable(err) || connectors.WantsRestart(err) || !l.canSuspend(m) {
+		return err
+	}
+	if err := l.suspend(ctx, t, m, err); err != nil {
+		return err
+	}
+	if err := l.holdRename(ctx, t, m); err != nil || !l.open.staged {
+		return err
+	}
+	return errRewind
+}
+
+func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *tableEvent) error {
 	if err := l.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
-	tp, event := kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}, &e.event.TableEvent
-	task := l.follower()
-	if task == nil {
+	tp, event := t.tp, &e.event.TableEvent
+	task, follows := l.task.(connectors.TableFollower)
+	if !follows {
 		return l.findings.set(ctx, tp, event, event.Unapplied("this sink does not apply table events"))
 	}
+	event.Stream, event.Within, e.sample.Partition = isStream(m), l.open.staged, l.partitionFor(m)
 	var found *connectors.Finding
-	if err := l.Settings.Retry.Do(ctx, func() (err error) {
+	if err := l.retry(ctx, func() (err error) {
 		defer l.Live.Call(runner.WaitFlush)()
 		found, err = task.FollowTable(ctx, *event, &e.sample)
 		return err
-	}); errors.Is(err, connectors.ErrEventHeld) {
-		return nil
-	} else if err != nil {
+	}); err != nil {
 		return err
 	}
-	if l.own != nil {
-		l.own[tp] = max(l.own[tp], m.Offset+1)
+	l.taken([]kafka.Fetched{*m})
+	if event.Stream && e.sample.Value != nil {
+		t.Topic = e.sample.Topic
+	}
+	if found == nil && t.Scattered {
+		found = event.Unapplied("a step sends its rows to other tables than its events")
 	}
 	if e.problem != nil {
 		found = &connectors.Finding{

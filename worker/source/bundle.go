@@ -12,6 +12,7 @@ import (
 type bundle struct {
 	blocks [][]byte
 	msgs   []kafka.Message
+	marks  int // commit marks among msgs, which do not count as records
 	bytes  int
 	newest int64
 	offset connectors.Offset

@@ -20,7 +20,7 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	default:
 	}
 	b.bytes, b.newest, b.offset, b.notes, b.within, b.topics = 0, 0, batch.Offset, batch.Notes, batch.Within, b.topics[:0]
-	b.more, b.done = batch.Offsets, batch.Durable
+	b.more, b.done, b.marks = batch.Offsets, batch.Durable, 0
 	var err error
 	if batch.Written == nil {
 		err = l.convertAll(ctx, b, batch.Records)
@@ -39,6 +39,13 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 
 // convertAll adds records to a bundle, through the transforms if there are any.
 func (l *loop) convertAll(ctx context.Context, b *bundle, records []record.Record) error {
+	if l.stream != nil {
+		return l.convertStream(ctx, b, records)
+	}
+	return l.convertRun(ctx, b, records)
+}
+
+func (l *loop) convertRun(ctx context.Context, b *bundle, records []record.Record) error {
 	if l.Settings.Transform == nil {
 		return l.addAll(ctx, b, records)
 	}
@@ -92,7 +99,8 @@ func (l *loop) transform(ctx context.Context, b *bundle, r *record.Record) (bool
 	if err != nil {
 		return false, l.refuse(ctx, b, &was, deadletter.StageTransform, err)
 	}
-	if keep && r.Topic != was.Topic && r.Partition >= 0 { // the source knows the partitions of the topic that it named
+	// The source knows only the partitions of the topic that it named.
+	if keep && r.Topic != was.Topic && r.Partition >= 0 && !l.stream.takes() {
 		if err := l.topics.Ensure(ctx, r.Topic); err != nil {
 			return false, err
 		}
@@ -112,9 +120,6 @@ func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 	m := kafka.Message{Topic: r.Topic, Partition: r.Partition, TimestampMS: r.TimestampMS}
 	if !r.KeepTime {
 		m.TimestampMS = kafka.Recent(r.TimestampMS)
-	}
-	if err := l.topics.Ensure(ctx, r.Topic); err != nil {
-		return err
 	}
 	key, ok, err := l.write(b, func(dst []byte) ([]byte, bool, error) { return l.enc.Key(dst, r.Topic, r.Key) })
 	if ok {
@@ -141,6 +146,9 @@ func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 		}
 		return l.refuse(ctx, b, r, stage, err)
 	}
+	if err := l.route(ctx, &m); err != nil {
+		return err
+	}
 	if err := l.topics.Fits(ctx, &m, l.Settings.Compression); err != nil {
 		if errors.Is(err, kafka.ErrTooLarge) { // its dead letter could be too large, too: it has no value
 			return l.bury(ctx, b, kafka.Fetched{
@@ -153,8 +161,8 @@ func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 	if change, _ := r.Value.(*record.ChangeEvent); change != nil {
 		b.newest = max(b.newest, change.Source.TimeMS)
 	}
-	if n := len(b.topics); n == 0 || b.topics[n-1] != r.Topic {
-		b.topics = append(b.topics, r.Topic)
+	if n := len(b.topics); n == 0 || b.topics[n-1] != m.Topic {
+		b.topics = append(b.topics, m.Topic)
 	}
 	b.bytes += len(m.Key) + len(m.Value)
 	b.msgs = append(b.msgs, m)

@@ -51,20 +51,20 @@ func (l *loop) addGroups(ctx context.Context, b *bundle, records []record.Record
 // addGroup converts the rows of one event into a bundle's next message.
 func (l *loop) addGroup(ctx context.Context, b *bundle, records []record.Record) error {
 	r := &records[0]
-	if err := l.topics.Ensure(ctx, r.Topic); err != nil {
-		return err
-	}
 	value, _, err := l.write(b, func(dst []byte) ([]byte, bool, error) {
 		out, err := l.group.Values(dst, records)
 		return out, true, err
 	})
-	if err == nil {
-		err = l.topics.Fits(ctx, &kafka.Message{Topic: r.Topic, Value: value}, l.Settings.Compression)
-	}
+	m := kafka.Message{Topic: r.Topic, Partition: r.Partition, TimestampMS: kafka.Recent(r.TimestampMS), Value: value}
 	c := r.Value.(*record.ChangeEvent)
-	var headers []kafka.Header
 	if e := c.Table.Envelope; err == nil && e != nil {
-		headers, err = l.common(r.Topic, e.Headers)
+		m.Headers, err = l.common(r.Topic, e.Headers)
+	}
+	if err == nil {
+		if err := l.route(ctx, &m); err != nil {
+			return err
+		}
+		err = l.topics.Fits(ctx, &m, l.Settings.Compression)
 	}
 	if err != nil { // a row of them is to blame: alone, each is taken or refused
 		for i := range records {
@@ -75,9 +75,6 @@ func (l *loop) addGroup(ctx context.Context, b *bundle, records []record.Record)
 		return nil
 	}
 	b.newest = max(b.newest, c.Source.TimeMS)
-	b.bytes += len(value)
-	b.msgs = append(b.msgs, kafka.Message{
-		Topic: r.Topic, Partition: r.Partition, TimestampMS: kafka.Recent(r.TimestampMS), Value: value, Headers: headers,
-	})
+	b.add(m)
 	return nil
 }

@@ -5,10 +5,11 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // SnapshotHeader marks rows that were read by an initial snapshot; its value is "true".
-const SnapshotHeader = "snapshot"
+const SnapshotHeader = tableevent.SnapshotHeader
 
 // headersOf are the record's own, and then those that it has in common with others.
 func (l *loop) headersOf(r *record.Record) (shared []kafka.Header, err error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // refuse applies errors.tolerance to a record that cannot be transformed or converted. Another converter, which accepts
@@ -34,7 +35,7 @@ func (l *loop) refuse(ctx context.Context, b *bundle, r *record.Record, stage st
 // bury applies errors.tolerance to a message, and adds its dead letter if there is a queue.
 func (l *loop) bury(ctx context.Context, b *bundle, at kafka.Fetched, stage string, cause error) error {
 	// I5: records are only skipped if the config allows it, and skipped ones are counted.
-	m, err := l.Settings.Dead.Handle(at, stage, cause)
+	m, err := l.Settings.Dead.Handle(tableevent.Unwrap(at), stage, cause)
 	if err != nil {
 		return err
 	}

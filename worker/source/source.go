@@ -35,9 +35,6 @@ type Encoder interface {
 
 // Run runs the task until ctx ends or it fails. Dead letters are written by dead, which takes anything. Messages go through the function, if there is one.
 func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, dead Encoder, function *pipe.Options) (err error) {
-	if function != nil && wantsTableEvents(d.Config) {
-		return errEventsAndFunction
-	}
 	connected, err := d.Connect(ctx)
 	if err != nil {
 		return err
@@ -70,6 +67,10 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	topics.Sizes = func(ctx context.Context) (map[string]int32, error) {
 		return d.Admins.TopicSizes(ctx, d.Kafka, admin, time.Minute)
 	}
+	stream, err := openStream(ctx, d, topics)
+	if err != nil {
+		return err
+	}
 	connected()
 	inline, err := pipe.NewInline(ctx, d, function)
 	if err != nil {
@@ -79,7 +80,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	defer d.Live.Close(task)
 	if err := d.Open(func(tc connectors.TaskContext) error {
 		return task.Open(ctx, connectors.SourceContext{
-			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole,
+			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole || stream != nil,
 			Offset: stored.of,
 		})
 	}); err != nil {
@@ -100,6 +101,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		producer: producer,
 		topics:   topics,
 		stored:   stored,
+		stream:   stream,
 		budget:   semaphore.NewWeighted(int64(d.Settings.MaxBytes)),
 		bundles:  make(chan *bundle, bundlesMax),
 		blocks:   make(chan []byte, max(1, d.Settings.MaxBytes/blockSize)),
@@ -156,6 +158,7 @@ type loop struct {
 	producer  *kafka.Producer
 	topics    *runner.Topics
 	stored    *offsets
+	stream    *stream // nil: each table has its own topic
 	// budget holds the bytes of bundles from their conversion until they are sent (I8).
 	budget  *semaphore.Weighted
 	bundles chan *bundle // to use again
@@ -210,7 +213,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		} else if err := l.Gate.Pass(ctx); err != nil {
 			return err
 		}
-		within = l.Settings.Whole && batch.Within
+		within = (l.Settings.Whole || l.stream != nil) && batch.Within
 		l.polls.Add(1)
 		if len(batch.Records) > 0 {
 			l.gave.Add(1)
@@ -226,6 +229,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		if err != nil {
 			return err
 		}
+		l.stream.markCommit(b)
 		b.weight = min(int64(b.bytes), int64(l.Settings.MaxBytes))
 		if err := l.budget.Acquire(ctx, b.weight); err != nil {
 			return err

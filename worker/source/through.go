@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 )
@@ -57,6 +58,9 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 
 // made adds what the function made of a message. errors.tolerance decides where that is larger than its topic takes.
 func (l *loop) made(ctx context.Context, b *bundle, from *kafka.Fetched, list []kafka.Message) error {
+	if l.stream == nil && tableevent.Is(from) {
+		return l.broadcastMade(ctx, b, from.Topic, &list[0])
+	}
 	for i := range list {
 		x := &list[i]
 		if x.Topic == "" {

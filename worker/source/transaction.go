@@ -128,7 +128,7 @@ func (l *loop) take(ctx context.Context, b *bundle) error {
 			l.used = append(l.used, t)
 		}
 	}
-	l.records += len(b.msgs)
+	l.records += len(b.msgs) - b.marks
 	l.bytes += b.bytes
 	within := l.Settings.Whole && b.within
 	if !within && (l.Settings.Linger == 0 || b.weight <= int64(l.Settings.MaxBytes)/2) {

@@ -3414,8 +3414,10 @@ type Progress struct {
 	// The current findings of the connector's checks; bounded.
 	Findings []*Finding `protobuf:"bytes,60,rep,name=findings,proto3" json:"findings,omitempty"`
 	// Records that the task could not process, and those of them that it sent to the dead letter queue.
-	RecordErrors  uint64 `protobuf:"varint,61,opt,name=record_errors,json=recordErrors,proto3" json:"record_errors,omitempty"`
-	DeadLetters   uint64 `protobuf:"varint,62,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	RecordErrors uint64 `protobuf:"varint,61,opt,name=record_errors,json=recordErrors,proto3" json:"record_errors,omitempty"`
+	DeadLetters  uint64 `protobuf:"varint,62,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
+	// Of a sink that reads stream topics.
+	Streams       *StreamProgress `protobuf:"bytes,70,opt,name=streams,proto3" json:"streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3597,6 +3599,165 @@ func (x *Progress) GetDeadLetters() uint64 {
 	return 0
 }
 
+func (x *Progress) GetStreams() *StreamProgress {
+	if x != nil {
+		return x.Streams
+	}
+	return nil
+}
+
+// StreamProgress is the state of a sink's tables at one moment.
+type StreamProgress struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tables []*TableProgress       `protobuf:"bytes,1,rep,name=tables,proto3" json:"tables,omitempty"`
+	// The highest durable sync token of each source connector. It does not cover tables that are held back.
+	Synced        map[string]int64 `protobuf:"bytes,2,rep,name=synced,proto3" json:"synced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StreamProgress) Reset() {
+	*x = StreamProgress{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StreamProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StreamProgress) ProtoMessage() {}
+
+func (x *StreamProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
+func (*StreamProgress) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *StreamProgress) GetTables() []*TableProgress {
+	if x != nil {
+		return x.Tables
+	}
+	return nil
+}
+
+func (x *StreamProgress) GetSynced() map[string]int64 {
+	if x != nil {
+		return x.Synced
+	}
+	return nil
+}
+
+// TableProgress is the state of one source table in a sink.
+type TableProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the source connector.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// The name at the source, as schema.name.
+	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// One of loading, reloading, streaming, paused, suspended and catching-up.
+	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	// The error that has suspended the table.
+	Cause      string `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`
+	RowsLoaded int64  `protobuf:"varint,5,opt,name=rows_loaded,json=rowsLoaded,proto3" json:"rows_loaded,omitempty"`
+	Changes    int64  `protobuf:"varint,6,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The time of the oldest change that is held back; 0: there is none.
+	HeldSinceUnixMs int64 `protobuf:"varint,7,opt,name=held_since_unix_ms,json=heldSinceUnixMs,proto3" json:"held_since_unix_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *TableProgress) Reset() {
+	*x = TableProgress{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableProgress) ProtoMessage() {}
+
+func (x *TableProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
+func (*TableProgress) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *TableProgress) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *TableProgress) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *TableProgress) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *TableProgress) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *TableProgress) GetRowsLoaded() int64 {
+	if x != nil {
+		return x.RowsLoaded
+	}
+	return 0
+}
+
+func (x *TableProgress) GetChanges() int64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+func (x *TableProgress) GetHeldSinceUnixMs() int64 {
+	if x != nil {
+		return x.HeldSinceUnixMs
+	}
+	return 0
+}
+
 // SchemaChange tells how the columns of a captured table changed.
 type SchemaChange struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3609,7 +3770,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3782,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3795,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -3672,7 +3833,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3684,7 +3845,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3697,7 +3858,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -3734,7 +3895,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3907,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3920,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Finding) GetTable() string {
@@ -4070,7 +4231,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x18\n" +
 	"\acurrent\x18\x05 \x01(\tR\acurrent\x12\x16\n" +
-	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xd7\a\n" +
+	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\x96\b\n" +
 	"\bProgress\x12\x1d\n" +
 	"\n" +
 	"records_in\x18\x01 \x01(\x04R\trecordsIn\x12\x1f\n" +
@@ -4097,10 +4258,26 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0eschema_changes\x182 \x03(\v2!.millrace.cluster.v1.SchemaChangeR\rschemaChanges\x128\n" +
 	"\bfindings\x18< \x03(\v2\x1c.millrace.cluster.v1.FindingR\bfindings\x12#\n" +
 	"\rrecord_errors\x18= \x01(\x04R\frecordErrors\x12!\n" +
-	"\fdead_letters\x18> \x01(\x04R\vdeadLetters\x1a9\n" +
+	"\fdead_letters\x18> \x01(\x04R\vdeadLetters\x12=\n" +
+	"\astreams\x18F \x01(\v2#.millrace.cluster.v1.StreamProgressR\astreams\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"Z\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd0\x01\n" +
+	"\x0eStreamProgress\x12:\n" +
+	"\x06tables\x18\x01 \x03(\v2\".millrace.cluster.v1.TableProgressR\x06tables\x12G\n" +
+	"\x06synced\x18\x02 \x03(\v2/.millrace.cluster.v1.StreamProgress.SyncedEntryR\x06synced\x1a9\n" +
+	"\vSyncedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xd1\x01\n" +
+	"\rTableProgress\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
+	"\x05table\x18\x02 \x01(\tR\x05table\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x1f\n" +
+	"\vrows_loaded\x18\x05 \x01(\x03R\n" +
+	"rowsLoaded\x12\x18\n" +
+	"\achanges\x18\x06 \x01(\x03R\achanges\x12+\n" +
+	"\x12held_since_unix_ms\x18\a \x01(\x03R\x0fheldSinceUnixMs\"Z\n" +
 	"\fSchemaChange\x12\x1c\n" +
 	"\n" +
 	"at_unix_ms\x18\x01 \x01(\x03R\batUnixMs\x12\x14\n" +
@@ -4147,7 +4324,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -4193,21 +4370,24 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*FieldDifference)(nil),  // 41: millrace.cluster.v1.FieldDifference
 	(*ShadowSample)(nil),     // 42: millrace.cluster.v1.ShadowSample
 	(*Progress)(nil),         // 43: millrace.cluster.v1.Progress
-	(*SchemaChange)(nil),     // 44: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 45: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 46: millrace.cluster.v1.Finding
-	nil,                      // 47: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 48: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 49: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 50: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 51: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 52: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 53: millrace.cluster.v1.Progress.DetailEntry
+	(*StreamProgress)(nil),   // 44: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 45: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 46: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 47: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 48: millrace.cluster.v1.Finding
+	nil,                      // 49: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 50: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 51: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 52: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 53: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 54: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 55: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 56: millrace.cluster.v1.StreamProgress.SyncedEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	10, // 0: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
 	9,  // 1: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	47, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	49, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
 	10, // 3: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
 	8,  // 4: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
 	19, // 5: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
@@ -4233,52 +4413,55 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	18, // 25: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
 	18, // 26: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
 	0,  // 27: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	48, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	50, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
 	30, // 29: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
 	27, // 30: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
 	28, // 31: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	49, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	51, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
 	28, // 33: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 34: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 35: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
-	50, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	52, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
 	29, // 37: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
 	32, // 38: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	51, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	53, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
 	18, // 40: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
 	1,  // 41: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
 	43, // 42: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
 	34, // 43: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
 	35, // 44: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
 	36, // 45: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	52, // 46: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	54, // 46: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
 	40, // 47: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
 	39, // 48: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
 	37, // 49: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
 	37, // 50: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
 	41, // 51: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
 	42, // 52: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	53, // 53: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	45, // 54: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	55, // 53: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	47, // 54: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
 	37, // 55: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
 	38, // 56: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	44, // 57: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	46, // 58: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	7,  // 59: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	11, // 60: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	13, // 61: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	2,  // 62: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	4,  // 63: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	8,  // 64: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	12, // 65: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	14, // 66: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	3,  // 67: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	5,  // 68: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	64, // [64:69] is the sub-list for method output_type
-	59, // [59:64] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	46, // 57: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	48, // 58: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	44, // 59: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	45, // 60: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	56, // 61: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	7,  // 62: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	11, // 63: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	13, // 64: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	2,  // 65: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	4,  // 66: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	8,  // 67: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	12, // 68: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	14, // 69: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	3,  // 70: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	5,  // 71: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	67, // [67:72] is the sub-list for method output_type
+	62, // [62:67] is the sub-list for method input_type
+	62, // [62:62] is the sub-list for extension type_name
+	62, // [62:62] is the sub-list for extension extendee
+	0,  // [0:62] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4303,7 +4486,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   52,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,263 @@
+package sink
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// table is a table of a stream topic, and is stored as a note. A partition of a plain topic counts as one table
+// without a name, and is not stored.
+//
+// The note is written before the target gets an event, so it has offsets and no states. Each is the offset after an
+// event; 0 means that there was none.
+type table struct {
+	tp     kafka.TopicPartition
+	Name   string `json:"table"`
+	Source string `json:"source,omitempty"`
+	ID     string `json:"id,omitempty"`
+	// Seen follows the last event, and Described the first one.
+	Seen      int64 `json:"seen,omitempty"`
+	Described int64 `json:"described,omitempty"`
+	// Begun and Ended follow the last events of reloads. Loaded follows the end of the first one, and Reloaded the
+	// beginning of the last complete one.
+	Begun    int64 `json:"begun,omitempty"`
+	Ended    int64 `json:"ended,omitempty"`
+	Loaded   int64 `json:"loaded,omitempty"`
+	Reloaded int64 `json:"reloaded,omitempty"`
+	// Gone follows the event that has dropped the table, or renamed it to Successor.
+	Gone      int64  `json:"gone,omitempty"`
+	Successor string `json:"successor,omitempty"`
+	// Formers has the earlier name for the offset of each event that has renamed a table to this one.
+	Formers map[int64]string `json:"formers,omitempty"`
+	// Parents are the tables that its unlogged foreign keys refer to.
+	Parents []string `json:"parents,omitempty"`
+	// Topic is that of the sample row. Scattered is true if real rows have had another one.
+	Topic     string `json:"topic,omitempty"`
+	Scattered bool   `json:"scattered,omitempty"`
+	// Rows and Changes count the records before the offset Counted.
+	Rows    int64 `json:"rows,omitempty"`
+	Changes int64 `json:"changes,omitempty"`
+	Counted int64 `json:"counted,omitempty"`
+	// Holds are in the order of their offsets. Only the last one can be open.
+	Holds []*hold `json:"holds,omitempty"`
+	// Epoch is that of the task that has written the note.
+	Epoch uint64 `json:"epoch"`
+}
+
+type tableKey struct {
+	tp   kafka.TopicPartition
+	name string
+}
+
+// catalog has the states of a task's tables. It belongs to the loop's goroutine.
+type catalog struct {
+	runner.Deps
+	store
+	// canHold is true if the sink accepts one table's records after later records of other tables.
+	canHold bool
+	paused  map[string]bool
+
+	byName, byID map[tableKey]*table
+	last         *table // the last result of tableOf
+	// holding are the tables that have holds.
+	holding map[*table]bool
+	// families caches the results of family; nil: outdated.
+	families map[*table][]*table
+	// streams are the input topics that have passed the check for stream topics.
+	streams map[string]bool
+
+	syncs  []pendingSync
+	synced map[string]int64
+	// stale and urgent say that the report is outdated; an urgent report does not wait.
+	stale, urgent bool
+	reported      time.Time
+}
+
+func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
+	c := &catalog{
+		Deps: d, store: s, paused: map[string]bool{}, byName: map[tableKey]*table{}, byID: map[tableKey]*table{},
+		holding: map[*table]bool{}, streams: map[string]bool{}, synced: map[string]int64{}, urgent: true,
+	}
+	switch task.(type) {
+	case connectors.Durable, connectors.TableFollower:
+		c.canHold = true
+	}
+	for name := range strings.SplitSeq(d.Config[connectors.PausedTablesKey], ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			c.paused[name] = true
+		}
+	}
+	return c
+}
+
+func (c *catalog) isPaused(t *table) bool {
+	return len(c.paused) > 0 && t.Name != "" && (c.paused[t.Name] || c.paused[t.Source+":"+t.Name])
+}
+
+// tableOf returns a message's table. It returns nil for the messages of a stream that have none.
+func (c *catalog) tableOf(m *kafka.Fetched) *table {
+	label, labelled := tableevent.RawLabel(m.Headers)
+	name := label[bytes.IndexByte(label, 0)+1:]
+	if len(name) == 0 && (labelled || c.streams[m.Topic]) {
+		return nil
+	}
+	if tp := partitionOf(m); c.last == nil || c.last.Name != string(name) || c.last.tp != tp {
+		if c.last = c.byName[tableKey{tp, string(name)}]; c.last == nil {
+			c.last = c.named(tp, string(name))
+		}
+	}
+	return c.last
+}
+
+// named returns a table, and adds it if it is new.
+func (c *catalog) named(tp kafka.TopicPartition, name string) *table {
+	t := c.byName[tableKey{tp, name}]
+	if t == nil {
+		t = &table{tp: tp, Name: name}
+		c.byName[tableKey{tp, name}] = t
+	}
+	return t
+}
+
+// observe notes the events among messages of streams, and holds paused tables. It stores both before the target gets
+// the messages, because they do not come again afterwards.
+func (c *catalog) observe(ctx context.Context, in *input) error {
+	changed := false
+	for i := range in.msgs {
+		m := &in.msgs[i]
+		if !isStream(m) {
+			continue
+		}
+		if err := c.admit(ctx, m.Topic); err != nil {
+			return err
+		}
+		if m.Value != nil && len(c.paused) == 0 {
+			continue
+		}
+		t := c.tableOf(m)
+		if t == nil {
+			continue
+		}
+		if tableevent.Is(m) && m.Offset >= t.Seen {
+			e, err := in.event(i)
+			if err != nil {
+				return err
+			}
+			c.noteEvent(t, e, m.Offset+1)
+			c.joinHeldFamily(t, m)
+			changed = true
+		}
+		if c.isPaused(t) && !t.withholds(m.Offset) {
+			c.hold(t, m)
+			c.holdFamily(t, m, false)
+			changed = true
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return c.save(ctx)
+}
+
+// noteEvent updates a table. next is the offset after the event.
+func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
+	c.touch(t)
+	if t.Described == 0 || t.Gone > 0 {
+		t.Described, t.Loaded, t.Gone, t.Successor = next, 0, 0, ""
+	}
+	t.Seen, t.Source = next, e.Connector
+	if e.Definition != nil && e.Definition.ID != "" && e.Kind != connectors.TableDropped {
+		c.identify(t, e.Definition.ID, next)
+		c.link(t, e.Definition)
+	}
+	switch e.Kind {
+	case connectors.TableReloadBegun:
+		t.Begun, t.Rows = next, 0
+	case connectors.TableReloadEnded:
+		if t.Ended, t.Reloaded = next, t.Begun; t.Loaded == 0 {
+			t.Loaded = next
+		}
+	case connectors.TableDropped:
+		if e.Definition == nil || t.ID == "" || e.Definition.ID == t.ID { // else another table has taken the name
+			t.Gone = next
+		}
+	case connectors.TableDescribed:
+		if e.Reload == "" && t.Begun > t.Ended { // the reload is abandoned
+			t.Ended = next
+		}
+	case connectors.StreamSynced:
+	}
+}
+
+// formersMax bounds the renames that a table remembers while no table is held.
+const formersMax = 16
+
+// identify gives a table its ID. If another name has had that ID, the event before next is a rename.
+func (c *catalog) identify(t *table, id string, next int64) {
+	former := c.byID[tableKey{t.tp, id}]
+	t.ID, c.byID[tableKey{t.tp, id}] = id, t
+	if former == nil || former == t {
+		return
+	}
+	if t.Formers == nil {
+		t.Formers = map[int64]string{}
+	} else if len(t.Formers) >= formersMax && len(c.holding) == 0 {
+		delete(t.Formers, slices.Min(slices.Collect(maps.Keys(t.Formers))))
+	}
+	t.Formers[next-1] = former.Name
+	c.relink(former, t)
+	if former.ID == id {
+		t.Begun, t.Ended, t.Loaded, t.Rows, t.Changes = former.Begun, former.Ended, former.Loaded, former.Rows, former.Changes
+		former.ID, former.Seen, former.Gone, former.Successor = "", next, next, t.Name
+		c.touch(former)
+	}
+}
+
+// count adds records that the target has taken to the counters of their tables. from has the message of each.
+func (c *catalog) count(records []record.Record, from []kafka.Fetched) {
+	var touched *table
+	for i := 0; i < len(from) && len(c.streams) > 0; {
+		m, first := &from[i], i
+		for i < len(from) && from[i].Offset == m.Offset && from[i].Topic == m.Topic {
+			i++
+		}
+		t := c.tableOf(m)
+		if t == nil || m.Offset < t.Counted {
+			continue
+		}
+		if !tableevent.Has(m.Headers, tableevent.SnapshotHeader) {
+			t.Changes += int64(i - first)
+		} else if m.Offset >= t.Begun {
+			t.Rows += int64(i - first)
+		}
+		t.Counted = m.Offset + 1
+		t.Scattered = t.Scattered || t.Topic != "" && (records[first].Topic != t.Topic || records[i-1].Topic != t.Topic)
+		if t != touched {
+			c.touch(t)
+			touched = t
+		}
+	}
+}
+
+// supersededBefore returns the offset before which the copy needs none of a table's records, because a complete reload
+// or a drop follows. It returns 0 if there is no such offset.
+func (c *catalog) supersededBefore(t *table) int64 {
+	if !strings.EqualFold(strings.TrimSpace(c.Config["truncate.enabled"]), "true") {
+		return 0 // the reload would leave the rows of skipped deletes
+	}
+	successor := c.byName[tableKey{t.tp, t.Successor}]
+	if t.Gone > 0 && (t.Successor == "" || successor == nil || c.supersededBefore(successor) >= t.Gone-1) {
+		return t.Gone - 1
+	}
+	return max(0, t.Reloaded-1)
+}

@@ -1,0 +1,242 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// retryDelay is the time between two catch-ups. Tests shorten it.
+var retryDelay = backoff.Policy{Min: time.Second, Max: 15 * time.Second}
+
+const (
+	// catchUpTurn is how long a catch-up and the normal reading each use the sink before the other gets it.
+	catchUpTurn = time.Second
+	// gathererTurn is the same for a Gatherer, which finishes its files after each turn of the catch-up.
+	gathererTurn = 10 * time.Second
+	// endless is the stop of a hold that has not failed in the current catch-up.
+	endless = math.MaxInt64
+)
+
+// catcher reads the records of held tables again, with a second consumer. One catch-up serves all held tables, so
+// their records keep their order, which foreign keys may need.
+type catcher struct {
+	// behind is the reader of the current catch-up; nil: there is none.
+	behind *reader
+	// catching is true while the sink gets the records of a catch-up. caught is true if it has got some in this turn.
+	catching, caught bool
+	retries          int
+	retryAt, turnAt  time.Time
+}
+
+// catchUp gives the held tables their turn if it is due. busy says that the normal reading has more input.
+func (l *loop) catchUp(ctx context.Context, busy bool) error {
+	if l.behind == nil && len(l.tables.holding) > 0 && time.Now().After(l.retryAt) {
+		l.retryAt = time.Now().Add(retryDelay.Delay(l.retries))
+		if err := l.beginCatchUp(ctx); err != nil {
+			return err
+		}
+	}
+	if l.behind == nil || busy && time.Now().Before(l.turnAt) {
+		return nil
+	}
+	began, turn := time.Now(), catchUpTurn
+	if _, gathers := l.task.(connectors.Gatherer); gathers {
+		turn = gathererTurn
+	}
+	l.catching, l.caught = true, false // catching stays set after an error: the holds may be ahead of the target then
+	more := true
+	for more && time.Since(began) < turn && !l.Gate.Paused() {
+		var err error
+		if more, err = l.readBehind(ctx); err != nil {
+			return err
+		}
+	}
+	if l.caught {
+		if err := l.finishGathered(ctx); err != nil {
+			return err
+		}
+		l.retries = 0
+	}
+	l.catching, l.turnAt = false, time.Now().Add(time.Since(began))
+	if !more {
+		l.behind.close()
+		l.behind, l.retryAt = nil, time.Now().Add(retryDelay.Delay(l.retries))
+		l.retries++
+	}
+	return l.tables.save(ctx)
+}
+
+// beginCatchUp opens a reader for the tables that can continue, if there are any.
+func (l *loop) beginCatchUp(ctx context.Context) error {
+	var held []*table
+	for t := range l.tables.holding {
+		if h := t.openHold(); h != nil {
+			if h.stop = 0; h.From < l.done[t.tp] {
+				held = append(held, t)
+			}
+		}
+	}
+	if err := l.locateHolds(ctx, held); err != nil {
+		return err
+	}
+	from, gathered := map[kafka.TopicPartition]int64{}, false
+	for _, t := range held {
+		if h := t.openHold(); !l.tables.mustWait(t) {
+			h.stop, gathered = endless, gathered || l.durable(t.tp) < h.From
+			if at, ok := from[t.tp]; !ok || h.Next < at {
+				from[t.tp] = h.Next
+			}
+		}
+	}
+	if len(from) == 0 {
+		l.retries++
+		return nil
+	}
+	// The records before a hold must never come again after those of its catch-up (I4).
+	if gathered {
+		if err := l.finishGathered(ctx); err != nil {
+			return err
+		}
+	}
+	if err := l.commit(ctx); err != nil {
+		return err
+	}
+	l.behind = &reader{deps: l.Deps}
+	return l.behind.seek(ctx, from)
+}
+
+// locateHolds asks the target how far each catch-up is, and Kafka whether it still has the records from there on.
+func (l *loop) locateHolds(ctx context.Context, held []*table) error {
+	virtual := func(t *table) kafka.TopicPartition {
+		return kafka.TopicPartition{Topic: t.tp.Topic, Partition: t.openHold().Partition}
+	}
+	var ask []kafka.TopicPartition
+	earliest := map[kafka.TopicPartition]int64{}
+	for _, t := range held {
+		if t.Name != "" && !l.tables.isPaused(t) {
+			ask = append(ask, virtual(t))
+		}
+		if _, known := earliest[t.tp]; !known {
+			bounded, cancel := context.WithTimeout(ctx, 30*time.Second)
+			first, err := l.admin.ListOffsets(bounded, t.tp.Topic, kafka.Earliest)
+			if cancel(); err != nil {
+				return fmt.Errorf("cannot read the start of topic %s: %w", t.tp.Topic, err)
+			}
+			maps.Copy(earliest, first)
+		}
+	}
+	written, err := l.targetOffsets(ctx, ask)
+	if err != nil {
+		return err
+	}
+	_, gathers := l.task.(connectors.Gatherer) // it stores no offset for records that leave nothing in its files
+	for _, t := range held {
+		h := t.openHold()
+		if at, ok := written[virtual(t)]; ok && (at > h.Next || at < h.Written && !gathers) {
+			h.Next, h.Written = max(h.From, at), at
+		}
+		l.checkRetention(t, earliest[t.tp])
+	}
+	return nil
+}
+
+// checkRetention marks a hold whose records Kafka has deleted, or moves it to a reload that replaces them.
+func (l *loop) checkRetention(t *table, earliest int64) {
+	h, healed := t.openHold(), l.tables.supersededBefore(t)
+	for _, member := range l.tables.family(t) {
+		healed = min(healed, l.tables.supersededBefore(member))
+	}
+	if h.Next < earliest && (healed >= earliest || t.Gone > 0 && healed == t.Gone-1) {
+		l.Logger.Warn("Kafka has deleted records of a held table; the sink continues at its reload or drop", "table", t.Name)
+		h.Next = max(healed, earliest)
+	}
+	if lost := h.Next < earliest; lost != h.lost {
+		h.lost, l.tables.urgent = lost, true
+	}
+}
+
+// readBehind delivers one input of the catch-up. It reports whether a table needs more.
+func (l *loop) readBehind(ctx context.Context) (more bool, err error) {
+	in, err := l.behind.next(ctx, func() ([]kafka.Fetched, error) { return l.behind.poll(ctx, commitEvery) })
+	if errors.Is(err, kafka.ErrOutOfRange) {
+		return false, nil // the next catch-up finds the tables that have lost records
+	} else if err != nil {
+		return false, err
+	}
+	reached := map[kafka.TopicPartition]int64{}
+	advance(reached, in.msgs)
+	if in.more == 0 {
+		for tp, p := range in.passed {
+			reached[tp] = p.Next
+		}
+	}
+	wanted := &input{}
+	for i := range in.msgs {
+		m := &in.msgs[i]
+		t := l.tables.tableOf(m)
+		if t != nil && m.Offset < l.done[t.tp] && (!l.skips(t, m.Offset) || tableevent.Is(m) && t.Formers[m.Offset] != "") {
+			wanted.msgs = append(wanted.msgs, *m)
+		}
+	}
+	if len(in.msgs) > 0 {
+		l.Live.Moved()
+	}
+	if err := l.putAll(ctx, wanted); err != nil {
+		return false, err
+	}
+	l.now.reset()
+	return l.advanceHolds(reached), nil
+}
+
+// advanceHolds notes that the catch-up has passed offsets. It closes the holds that have reached the normal reading,
+// and reports whether others are still on their way.
+func (l *loop) advanceHolds(reached map[kafka.TopicPartition]int64) (more bool) {
+	for t := range l.tables.holding {
+		h := t.openHold()
+		if h == nil || h.stop == 0 {
+			continue
+		}
+		if next := min(reached[t.tp], l.done[t.tp], h.stop); next > h.Next {
+			h.Next = next
+			l.tables.touch(t)
+		}
+		if h.Next > h.Failed {
+			h.Cause = ""
+		}
+		if h.stop == endless && h.Next >= l.done[t.tp] {
+			h.Closed, l.tables.urgent = true, true
+			l.tables.touch(t)
+			l.Logger.Info("a held table has caught up", "topic", t.tp.Topic, "table", t.Name)
+		}
+		more = more || h.stop == endless && !h.Closed
+	}
+	return more
+}
+
+// finishGathered waits until all records that the sink has got are durable.
+func (l *loop) finishGathered(ctx context.Context) error {
+	g, gathers := l.task.(connectors.Gatherer)
+	if !gathers {
+		return nil
+	}
+	defer l.Live.Call(runner.WaitFlush)()
+	for {
+		g.Finish()
+		if err := l.idle(ctx); err != nil || len(l.held) == 0 {
+			return err
+		}
+		if err := backoff.Sleep(ctx, commitEvery); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// hold takes a table out of the task's normal reading, from one offset on. A catch-up delivers these records instead.
+type hold struct {
+	From int64 `json:"from"`
+	// Next is the offset at which the catch-up continues.
+	Next int64 `json:"next"`
+	// Closed is true if the normal reading has the table again, from Next on.
+	Closed bool `json:"closed,omitempty"`
+	// Partition is the virtual partition of the catch-up. Written is the last offset that the target has stored there.
+	Partition int32 `json:"partition"`
+	Written   int64 `json:"written,omitempty"`
+	// Cause is the error of the message at offset Failed. It is empty if the table is paused or catching up.
+	Cause  string `json:"cause,omitempty"`
+	Failed int64  `json:"failed,omitempty"`
+	// SinceMS is the time of the message at Next, in Unix ms.
+	SinceMS int64 `json:"since_ms"`
+
+	// target is the table's name in the target, if the sink has reported it.
+	target string
+	// lost is true if Kafka has deleted the message at Next.
+	lost bool
+	// stop is the offset before which the current catch-up delivers records.
+	stop int64
+}
+
+// causeMax bounds a cause, in bytes. Errors may quote large values.
+const causeMax = 1000
+
+// openHold returns nil unless the table is paused, suspended or catching up.
+func (t *table) openHold() *hold {
+	if n := len(t.Holds); n > 0 && !t.Holds[n-1].Closed {
+		return t.Holds[n-1]
+	}
+	return nil
+}
+
+// withholds reports whether the normal reading must skip the table's message at an offset.
+func (t *table) withholds(offset int64) bool {
+	return slices.ContainsFunc(t.Holds, func(h *hold) bool { return offset >= h.From && !h.Closed }) || t.caughtUp(offset)
+}
+
+// caughtUp reports whether a finished catch-up has delivered the message. It began after all earlier ones were durable.
+func (t *table) caughtUp(offset int64) bool {
+	return slices.ContainsFunc(t.Holds, func(h *hold) bool { return offset < h.Next && (h.Closed || h.Next > h.From) })
+}
+
+// hold takes a table out of the normal reading, from message m on.
+func (c *catalog) hold(t *table, m *kafka.Fetched) *hold {
+	h := t.openHold()
+	if h == nil {
+		h = &hold{Partition: c.freePartition()}
+		t.Holds, c.holding[t] = append(t.Holds, h), true
+	}
+	h.From, h.Next, h.SinceMS, h.stop = m.Offset, m.Offset, m.TimestampMS, 0
+	c.touch(t)
+	c.urgent = true
+	return h
+}
+
+// freePartition returns an unused virtual partition. The target may have an offset there, which is before any new hold.
+func (c *catalog) freePartition() int32 {
+	free := int32(connectors.CatchUpPartitions)
+	for t := range c.holding {
+		for _, h := range t.Holds {
+			free = max(free, h.Partition+1)
+		}
+	}
+	return free
+}
+
+// skips reports whether the present reading, the normal one or a catch-up, leaves out a table's message. t may be nil.
+func (l *loop) skips(t *table, offset int64) bool {
+	if t == nil {
+		return l.catching
+	}
+	if !l.catching {
+		return t.withholds(offset)
+	}
+	h := t.openHold()
+	return h == nil || offset < h.Next || offset >= h.stop
+}
+
+func (l *loop) skipsMessage(m *kafka.Fetched) bool {
+	return len(l.tables.holding) > 0 && l.skips(l.tables.tableOf(m), m.Offset)
+}
+
+// partitionFor returns the partition in which the sink gets a message that is not skipped.
+func (l *loop) partitionFor(m *kafka.Fetched) int32 {
+	if l.catching && l.own != nil && isStream(m) {
+		return l.tables.tableOf(m).openHold().Partition
+	}
+	return m.Partition
+}
+
+// withhold removes the records that the target must not get from the batch. The rows stay as they are.
+func (l *loop) withhold() {
+	if len(l.tables.holding) == 0 && len(l.rejected) == 0 {
+		return
+	}
+	records, from := make([]record.Record, 0, len(l.records)), make([]kafka.Fetched, 0, len(l.from))
+	for i, r := range l.records {
+		if m := &l.from[i]; !l.skipsMessage(m) && !l.rejected[recordPlace{placeOf(*m), r.Nth}] {
+			r.Partition = l.partitionFor(m)
+			records, from = append(records, r), append(from, *m)
+		}
+	}
+	l.records, l.from = records, from
+}
+
+// canSuspend reports whether the other tables may continue after an error of a message's table.
+func (l *loop) canSuspend(m *kafka.Fetched) bool {
+	if l.tables.tableOf(m) == nil {
+		return false
+	}
+	if isStream(m) {
+		return l.tables.canHold
+	}
+	return l.Settings.Dead.TolerateAll
+}
+
+// suspend holds a table back from message m on.
+func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause error) error {
+	if l.skips(t, m.Offset) {
+		return nil
+	}
+	h := t.openHold()
+	if l.catching {
+		h.stop = m.Offset
+	} else {
+		h = l.tables.hold(t, m)
+		l.retries, l.retryAt = 0, time.Now().Add(retryDelay.Min)
+	}
+	if b, ok := errors.AsType[*connectors.BlockedError](cause); ok {
+		h.target = b.Table
+	}
+	if hide := l.Settings.Dead.Hide; hide != nil {
+		cause = hide(cause)
+	}
+	text := cause.Error()
+	if text = strings.ToValidUTF8(text[:min(len(text), causeMax)], "\uFFFD"); text != h.Cause || m.Offset != h.Failed {
+		h.Cause, h.Failed, h.SinceMS = text, m.Offset, m.TimestampMS
+		l.tables.touch(t)
+		l.tables.urgent = true
+	}
+	l.tables.holdFamily(t, m, l.catching)
+	if l.catching { // it stores its holds when its records are durable
+		return nil
+	}
+	return l.tables.save(ctx) // I2: before the offset moves past the message
+}
+
+// suspendBlocked suspends the table that an error of the batch names. It returns other errors.
+func (l *loop) suspendBlocked(ctx context.Context, err error) error {
+	if b, ok := errors.AsType[*connectors.BlockedError](err); ok {
+		at := place{b.Topic, connectors.HomePartition(b.Partition), b.Offset}
+		for i := range l.from {
+			if m := &l.from[i]; placeOf(*m) == at && l.canSuspend(m) {
+				return l.suspend(ctx, l.tables.tableOf(m), m, err)
+			}
+		}
+	}
+	return err
+}
+
+// suspendsAt reports whether an error of a message itself suspends its table. Otherwise errors.tolerance decides.
+func (l *loop) suspendsAt(m *kafka.Fetched) bool {
+	return isStream(m) && l.canSuspend(m) && !l.Settings.Dead.Tolerates(*m) && !l.superseded(m)
+}
+
+// superseded reports whether a later reload makes a held message unnecessary.
+func (l *loop) superseded(m *kafka.Fetched) bool {
+	return l.catching && isStream(m) && m.Offset < l.tables.supersededBefore(l.tables.tableOf(m))
+}
+
+// holdRename keeps the two names of a rename in order: if one of them is held at the event, so is the other.
+func (l *loop) holdRename(ctx context.Context, t *table, m *kafka.Fetched) error {
+	name, renamed := t.Formers[m.Offset]
+	if !renamed {
+		return nil
+	}
+	former := l.tables.named(t.tp, name)
+	for _, pair := range [][2]*table{{t, former}, {former, t}} {
+		first, second := pair[0], pair[1]
+		if h := first.openHold(); h != nil && h.Next <= m.Offset && l.skips(first, m.Offset) {
+			cause := fmt.Errorf("table %s was renamed to %s, and %s is not up to date", name, t.Name, first.Name)
+			return l.suspend(ctx, second, m, cause)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// reader cuts a consumer's answers into inputs. It belongs to the goroutine that reads: the loop, or that of lookAhead.
+type reader struct {
+	deps     runner.Deps
+	consumer *kafka.Consumer
+	undo     func()
+	// sequencer is nil if transactions need not stay whole.
+	sequencer *sequencer
+	// parked are the partitions that are not fetched while a large transaction passes.
+	parked map[kafka.TopicPartition]kafka.Position
+
+	rest   []kafka.Fetched // of the last answer
+	seams  []seam
+	passed map[kafka.TopicPartition]kafka.Position
+}
+
+// seek forgets all that was read, and continues at the offsets.
+func (r *reader) seek(ctx context.Context, from map[kafka.TopicPartition]int64) error {
+	r.rest, r.seams, r.parked = nil, nil, nil
+	if r.sequencer != nil {
+		*r.sequencer = sequencer{bytesMax: r.deps.Settings.MaxBytes}
+	}
+	return r.connect(ctx, from)
+}
+
+// connect replaces the consumer. The old one would first wait for the answer to its open request.
+func (r *reader) connect(ctx context.Context, from map[kafka.TopicPartition]int64) error {
+	r.close()
+	c, err := kafka.NewConsumer(ctx, r.deps.Kafka, kafka.ConsumerOptions{MaxBytes: r.deps.Settings.FetchBytes(fetchBytes)})
+	if err != nil {
+		return err
+	}
+	r.consumer, r.undo = c, r.deps.Live.OnCut(func() { _ = c.Close() })
+	c.Assign(from)
+	return nil
+}
+
+func (r *reader) close() {
+	if r.consumer != nil {
+		r.undo()
+		_ = r.consumer.Close()
+		r.consumer = nil
+	}
+}
+
+func (r *reader) next(ctx context.Context, poll func() ([]kafka.Fetched, error)) (*input, error) {
+	if len(r.rest) == 0 {
+		msgs, err := poll()
+		if err != nil {
+			return nil, err
+		}
+		r.rest, r.passed = msgs, r.consumer.Positions()
+		if r.sequencer != nil {
+			r.rest, r.seams = r.sequencer.order(msgs)
+			if err := r.park(ctx); err != nil {
+				return nil, err
+			}
+			r.sequencer.limit(r.passed)
+		}
+	}
+	in, n := &input{passed: r.passed}, r.deps.Settings.Cut(r.rest)
+	if r.seams != nil {
+		n = cutAtSeam(r.seams, n)
+		in.seams, r.seams = r.seams[:n], r.seams[n:]
+	}
+	in.msgs, in.more, r.rest = r.rest[:n], len(r.rest)-n, r.rest[n:]
+	return in, nil
+}
+
+// park fetches only the partition of a large transaction, and all partitions again after it (I8).
+func (r *reader) park(ctx context.Context) error {
+	large := r.sequencer.large
+	if large == nil && len(r.parked) == 0 {
+		return nil
+	}
+	maps.Copy(r.passed, r.parked)
+	from, parked := map[kafka.TopicPartition]int64{}, map[kafka.TopicPartition]kafka.Position{}
+	for tp, p := range r.passed {
+		if large == nil || tp == *large {
+			from[tp] = p.Next
+		} else {
+			parked[tp] = p
+		}
+	}
+	if maps.Equal(parked, r.parked) {
+		return nil
+	}
+	r.parked = parked
+	return r.connect(ctx, from)
+}
+
+// poll waits for messages for so long, but no longer than offsets may wait to be stored.
+func (r *reader) poll(ctx context.Context, most time.Duration) ([]kafka.Fetched, error) {
+	wait, cancel := context.WithTimeout(ctx, min(most, commitEvery))
+	defer cancel()
+	msgs, err := r.consumer.Poll(wait)
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case errors.Is(err, context.DeadlineExceeded):
+		return nil, nil
+	case err != nil:
+		return nil, r.deps.Explain(err)
+	}
+	return msgs, nil
+}

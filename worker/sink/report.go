@@ -1,0 +1,135 @@
+package sink
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+)
+
+// reportPerTable spaces the reports of many tables: with 10,000 tables there is one every two seconds.
+const reportPerTable = 200 * time.Microsecond
+
+const causeLost = "Kafka has deleted records that the sink had not written yet"
+
+// pendingSync is a sync event whose earlier records are not durable yet.
+type pendingSync struct {
+	tp            kafka.TopicPartition
+	offset, token int64
+	source        string
+}
+
+func (c *catalog) expectSync(m *kafka.Fetched, e *tableevent.Event) {
+	c.syncs = append(c.syncs, pendingSync{tp: partitionOf(m), offset: m.Offset, token: e.Token, source: e.Connector})
+}
+
+// report publishes the states of the tables together with the sync tokens, and the findings and lag of holds.
+func (c *catalog) report(durable func(kafka.TopicPartition) int64) {
+	c.syncs = slices.DeleteFunc(c.syncs, func(s pendingSync) bool {
+		passed := durable(s.tp) > s.offset
+		if passed {
+			c.synced[s.source], c.urgent = max(c.synced[s.source], s.token), true
+		}
+		return passed
+	})
+	due := time.Since(c.reported) >= max(commitEvery, time.Duration(len(c.byName))*reportPerTable)
+	if !c.urgent && (!c.stale || !due) {
+		return
+	}
+	c.stale, c.urgent, c.reported = false, false, time.Now()
+	c.reportHolds(durable)
+	out := &clusterv1.StreamProgress{Synced: maps.Clone(c.synced)}
+	for _, t := range c.byName {
+		at := durable(t.tp)
+		c.stale = c.stale || at < t.Seen
+		if t.Name != "" && (t.Gone == 0 || at < t.Gone || t.openHold() != nil) {
+			out.Tables = append(out.Tables, c.progressOf(t, at))
+		}
+	}
+	slices.SortFunc(out.Tables, func(a, b *clusterv1.TableProgress) int {
+		return cmp.Or(strings.Compare(a.Source, b.Source), strings.Compare(a.Table, b.Table))
+	})
+	if len(out.Tables) > 0 || len(c.streams) > 0 {
+		c.Progress.Streams(out)
+	}
+}
+
+// progressOf returns a table's progress when the target has committed the records before an offset.
+func (c *catalog) progressOf(t *table, at int64) *clusterv1.TableProgress {
+	p := &clusterv1.TableProgress{
+		Source: t.Source, Table: strings.ToValidUTF8(t.Name, "\uFFFD"), RowsLoaded: t.Rows, Changes: t.Changes,
+	}
+	h := t.openHold()
+	if h != nil {
+		p.Cause, p.HeldSinceUnixMs = h.Cause, h.SinceMS
+		if h.lost {
+			p.Cause = causeLost
+		}
+	}
+	loading := t.Begun > t.Ended || at < t.Ended
+	state := api.TableStreaming
+	switch {
+	case c.isPaused(t):
+		state = api.TablePaused
+	case p.Cause != "":
+		state = api.TableSuspended
+	case h != nil:
+		state = api.TableCatchingUp
+	case at < t.Described, loading && (t.Loaded == 0 || at < t.Loaded):
+		state = api.TableLoading
+	case loading:
+		state = api.TableReloading
+	}
+	p.State = string(state)
+	return p
+}
+
+func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
+	var found []connectors.Finding
+	var records int64
+	since := time.Now().UnixMilli()
+	for t := range c.holding {
+		h := t.openHold()
+		if h == nil {
+			continue
+		}
+		if t.Name == "" {
+			records, since, c.stale = records+max(1, durable(t.tp)-h.Next), min(since, h.SinceMS), true
+		}
+		if h.lost || h.Cause != "" && !c.isPaused(t) {
+			found = append(found, c.findingOf(t, h))
+		}
+	}
+	slices.SortFunc(found, func(a, b connectors.Finding) int { return strings.Compare(a.Message, b.Message) })
+	c.SetFindings("suspended tables", slices.Compact(found)...)
+	c.Progress.Suspended(records, since)
+}
+
+func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
+	what, cause := "table "+t.Name, h.Cause
+	fix := "correct the cause before Kafka deletes the records; the sink then continues by itself"
+	reload := fmt.Sprintf("reload the table (millrace connector snapshot %s %s; the sink needs truncate.enabled=true)",
+		cmp.Or(t.Source, "SOURCE"), t.Name)
+	switch {
+	case t.Name == "" && h.lost:
+		what, cause = "topic "+t.tp.Topic, causeLost
+		fix = "stop the connector, delete the topic's offsets (millrace connector offsets set), and load the table again"
+	case t.Name == "":
+		what = "topic " + t.tp.Topic
+	case h.lost:
+		cause, fix = causeLost, reload
+	default:
+		fix += ". If you correct a row at the source, " + reload
+	}
+	return connectors.Finding{
+		Table: cmp.Or(t.Name, h.target), Message: fmt.Sprintf("The sink has suspended %s: %s", what, cause), Fix: fix,
+	}
+}

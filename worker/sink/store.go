@@ -1,0 +1,198 @@
+package sink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+const (
+	// tableNote begins the names of the catalog's notes. The topic and the table follow.
+	tableNote = "stream-table/"
+	// tidyEvery is how often the catalog stores its counters, and forgets what is over.
+	tidyEvery = 30 * time.Second
+)
+
+// startNotes reads the notes that earlier tasks have left, once. It is safe for concurrent use.
+type startNotes struct {
+	once   sync.Once
+	found  map[string]json.RawMessage
+	err    error
+	loaded atomic.Bool
+}
+
+func (s *startNotes) load(ctx context.Context, n *notes) (map[string]json.RawMessage, error) {
+	s.once.Do(func() {
+		s.found, s.err = n.Load(ctx)
+		s.loaded.Store(s.err == nil)
+	})
+	return s.found, s.err
+}
+
+// store is the part of a catalog that reads and writes its notes.
+type store struct {
+	notes   *notes
+	earlier *startNotes
+	// start has the offsets at which the task has started. fresh are the partitions that no task has read before.
+	start map[kafka.TopicPartition]int64
+	fresh map[kafka.TopicPartition]bool
+
+	restored bool
+	unsaved  map[*table]bool
+	tidied   time.Time
+}
+
+// newStore shares the reading of the notes with the findings. group has the consumer group's offsets.
+func newStore(
+	f *tableFindings, start map[kafka.TopicPartition]int64, group map[kafka.TopicPartition]kafka.Committed,
+) store {
+	s := store{
+		notes: &notes{d: f.Deps, admin: f.notes.admin}, earlier: f.earlier, start: maps.Clone(start),
+		fresh: map[kafka.TopicPartition]bool{}, unsaved: map[*table]bool{},
+	}
+	for tp, offset := range start {
+		s.fresh[tp] = offset == 0 || strings.HasPrefix(group[tp].Note, runner.Untouched)
+	}
+	return s
+}
+
+func noteOf(t *table) string { return tableNote + t.tp.Topic + "/" + t.Name }
+
+// admit prepares the catalog for the messages of a stream topic.
+func (c *catalog) admit(ctx context.Context, topic string) error {
+	if c.streams[topic] {
+		return nil
+	}
+	if len(c.paused) > 0 && !c.canHold {
+		return fmt.Errorf("this sink cannot pause single tables: remove %s", connectors.PausedTablesKey)
+	}
+	if err := runner.CheckStream(ctx, c.notes.admin, topic); err != nil {
+		return err
+	}
+	c.streams[topic] = true
+	return c.restore(ctx)
+}
+
+// restoreIfLoaded restores the tables of idle streams. It never waits, because plain topics do not need the notes.
+func (c *catalog) restoreIfLoaded(ctx context.Context) error {
+	if !c.earlier.loaded.Load() {
+		return nil
+	}
+	return c.restore(ctx)
+}
+
+func (c *catalog) restore(ctx context.Context) error {
+	if c.restored {
+		return nil
+	}
+	found, err := c.earlier.load(ctx, c.notes)
+	if err != nil {
+		return err
+	}
+	c.restored, c.urgent = true, true
+	var obsolete []connectors.Note
+	for name, value := range found {
+		rest, ours := strings.CutPrefix(name, tableNote)
+		t := &table{}
+		t.tp.Topic, _, _ = strings.Cut(rest, "/")
+		if _, mine := c.start[t.tp]; !ours || !mine {
+			continue
+		}
+		if c.fresh[t.tp] { // the offsets were reset, or the topic was created again
+			obsolete = append(obsolete, connectors.Note{Name: name})
+			continue
+		}
+		if err := json.Unmarshal(value, t); err != nil || slices.Contains(t.Holds, nil) {
+			return fmt.Errorf("note %s in topic %s is damaged: reset the connector's offsets", name, c.OffsetsTopic)
+		}
+		c.adopt(t)
+	}
+	return c.save(ctx, obsolete...)
+}
+
+// adopt adds a stored table. If a user has moved the offset back before a hold, the task reads its records anyway.
+func (c *catalog) adopt(t *table) {
+	if t.Epoch < c.VoidBelow(connectors.TopicPartition(t.tp)) {
+		t.Holds = slices.DeleteFunc(t.Holds, func(h *hold) bool { return h.Closed || c.start[t.tp] <= h.Next })
+		c.touch(t)
+	}
+	c.byName[tableKey{t.tp, t.Name}] = t
+	if t.ID != "" {
+		c.byID[tableKey{t.tp, t.ID}] = t
+	}
+	if len(t.Holds) > 0 {
+		c.holding[t] = true
+	}
+}
+
+// touch notes that a table has changed.
+func (c *catalog) touch(t *table) {
+	if c.stale = true; t.Name != "" {
+		c.unsaved[t] = true
+	}
+}
+
+// save stores the changed tables, after the given notes.
+func (c *catalog) save(ctx context.Context, list ...connectors.Note) error {
+	for t := range c.unsaved {
+		t.Epoch = c.Epoch
+		value, err := json.Marshal(t)
+		if err != nil {
+			return err
+		}
+		list = append(list, connectors.Note{Name: noteOf(t), Value: value})
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	if err := c.Lease.Check(); err != nil {
+		return connectors.Retriable(err)
+	}
+	defer c.Live.Enter(runner.WaitBroker)()
+	if err := c.notes.Save(ctx, list...); err != nil {
+		return err
+	}
+	clear(c.unsaved)
+	return nil
+}
+
+// tidy stores the counters now and then. It forgets closed holds and dropped tables that no task can meet again.
+func (c *catalog) tidy(ctx context.Context, restartOffset func(kafka.TopicPartition) int64) error {
+	if time.Since(c.tidied) < tidyEvery {
+		return nil
+	}
+	c.tidied = time.Now()
+	for t := range c.holding {
+		for len(t.Holds) > 0 && t.Holds[0].Closed && t.Holds[0].Next <= restartOffset(t.tp) {
+			t.Holds = t.Holds[1:]
+			c.touch(t)
+		}
+		if len(t.Holds) == 0 {
+			delete(c.holding, t)
+		}
+	}
+	var obsolete []connectors.Note
+	for key, t := range c.byName {
+		if t.Gone > 0 && len(t.Holds) == 0 && t.Gone <= restartOffset(t.tp) {
+			delete(c.byName, key)
+			delete(c.unsaved, t)
+			c.last, c.families, obsolete = nil, nil, append(obsolete, connectors.Note{Name: noteOf(t)})
+		}
+	}
+	for key, t := range c.byID {
+		if c.byName[tableKey{t.tp, t.Name}] != t {
+			delete(c.byID, key)
+		}
+	}
+	return c.save(ctx, obsolete...)
+}

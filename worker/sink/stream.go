@@ -1,0 +1,153 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// errRewind says that the target has discarded staged records, and that the cause has been dealt with.
+var errRewind = errors.New("the staged records must be read again")
+
+// uncommitted is the progress that the target's next commit makes durable.
+type uncommitted struct {
+	// staged is true if the target has an open transaction.
+	staged      bool
+	done, own   map[kafka.TopicPartition]int64
+	msgs, bytes int
+	newest      int64
+}
+
+func (u *uncommitted) reset() {
+	*u = uncommitted{done: map[kafka.TopicPartition]int64{}, own: map[kafka.TopicPartition]int64{}}
+}
+
+// advance raises the offsets of partitions to those after the messages.
+func advance(offsets map[kafka.TopicPartition]int64, msgs []kafka.Fetched) {
+	for i := range msgs {
+		if tp := partitionOf(&msgs[i]); i+1 == len(msgs) || partitionOf(&msgs[i+1]) != tp {
+			offsets[tp] = max(offsets[tp], msgs[i].Offset+1)
+		}
+	}
+}
+
+// passStream is passRows for messages of stream topics, whose events keep their place among the records. seams is nil
+// if the sink may commit anywhere.
+func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []seam, r *rows, first int) error {
+	from := 0
+	passUntil := func(to int) error {
+		if to == from {
+			return nil
+		}
+		l.within = seams != nil && seams[to-1] != between
+		return l.passRows(ctx, msgs[from:to], r, first+from)
+	}
+	for _, at := range slices.Sorted(maps.Keys(r.events)) {
+		i, e := at-first, r.events[at]
+		if i < 0 || i >= len(msgs) {
+			continue
+		}
+		if e.event.Kind == connectors.StreamSynced {
+			l.tables.expectSync(&msgs[i], e.event)
+			continue
+		}
+		if err := passUntil(i); err != nil {
+			return err
+		}
+		if err := l.passEvent(ctx, &msgs[i], e); err != nil {
+			return err
+		}
+		from = i // the event's message counts as done with the next records
+	}
+	return passUntil(len(msgs))
+}
+
+// rewind continues at the last commit of the target. That can be a table event within the discarded transaction.
+func (l *loop) rewind(ctx context.Context) error {
+	if l.ahead != nil {
+		<-l.ahead
+		l.ahead = nil
+	}
+	l.open.reset()
+	l.within = false
+	kept, err := l.targetOffsets(ctx, slices.Collect(maps.Keys(l.done)))
+	if err != nil {
+		return err
+	}
+	for tp, o := range kept {
+		if o < l.own[tp] {
+			return runner.ErrAgain // the target has lost commits
+		}
+		l.own[tp], l.done[tp] = o, max(l.done[tp], o)
+	}
+	return l.reader.seek(ctx, l.done)
+}
+
+// targetOffsets returns the offsets that a Durable sink has stored. Other sinks have none.
+func (l *loop) targetOffsets(ctx context.Context, of []kafka.TopicPartition) (map[kafka.TopicPartition]int64, error) {
+	out := map[kafka.TopicPartition]int64{}
+	durable, ok := l.task.(connectors.Durable)
+	if !ok || len(of) == 0 {
+		return out, nil
+	}
+	ask := make([]connectors.TopicPartition, len(of))
+	for i, tp := range of {
+		ask[i] = connectors.TopicPartition(tp)
+	}
+	defer l.Live.Call(runner.WaitFlush)()
+	kept, err := durable.Offsets(ctx, ask)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the offsets stored in the target: %w", err)
+	}
+	for _, tp := range of {
+		if o, ok := kept[connectors.TopicPartition(tp)]; ok {
+			out[tp] = o
+		}
+	}
+	return out, nil
+}
+
+// durable returns the offset before which the target has committed all records that are not held back.
+func (l *loop) durable(tp kafka.TopicPartition) int64 {
+	if first, ok := l.held[connectors.TopicPartition(tp)]; ok {
+		return min(first, l.done[tp])
+	}
+	return l.done[tp]
+}
+
+// tendTables runs between two inputs. It answers sync events, retries held tables, and reports the states.
+func (l *loop) tendTables(ctx context.Context, in *input) error {
+	t := l.tables
+	if err := t.restoreIfLoaded(ctx); err != nil {
+		return err
+	}
+	if !l.within {
+		if g, ok := l.task.(connectors.Gatherer); ok && len(t.syncs) > 0 && len(l.held) > 0 {
+			g.Finish()
+			if err := l.idle(ctx); err != nil {
+				return err
+			}
+		}
+		if err := l.catchUp(ctx, in.more > 0 || runner.Lag(in.passed) > 0); err != nil {
+			return err
+		}
+	}
+	t.report(l.durable)
+	return t.tidy(ctx, l.restartOffset)
+}
+
+// restartOffset returns the lowest offset at which the next task can start.
+func (l *loop) restartOffset(tp kafka.TopicPartition) int64 {
+	l.storing.Lock()
+	defer l.storing.Unlock()
+	if own, ok := l.own[tp]; ok {
+		return min(own, l.stored[tp])
+	}
+	return l.stored[tp]
+}

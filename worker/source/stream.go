@@ -1,0 +1,138 @@
+package source
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// stream sends the records of all tables to one topic. It belongs to the poller's goroutine.
+type stream struct {
+	topic string
+	// prefix and heartbeats begin the source's topic names.
+	prefix, heartbeats string
+	// open is true if a change may have no commit mark after it. An earlier task may have left such changes.
+	open bool
+
+	// table and snapshot describe the records that are being converted. table is empty if they keep their own topic.
+	table    string
+	snapshot bool
+	// labelled and headers cache the headers of the last message; nil: there is none.
+	labelled string
+	headers  []kafka.Header
+}
+
+// openStream returns nil if the task has no stream topic.
+func openStream(ctx context.Context, d runner.Deps, topics *runner.Topics) (*stream, error) {
+	if d.Settings.Stream == "" {
+		return nil, nil
+	}
+	if d.Tasks > 1 {
+		return nil, fmt.Errorf("%s keeps the order of only one task: set tasks.max=1", connectors.StreamTopicKey)
+	}
+	return &stream{
+		topic: d.Settings.Stream, open: true, prefix: d.Config["topic.prefix"],
+		heartbeats: cmp.Or(d.Config["topic.heartbeat.prefix"], "__debezium-heartbeat"),
+	}, topics.EnsureStream(ctx, d.Settings.Stream)
+}
+
+// convertStream converts records in runs of one table. It notes the table first, because transforms can hide it.
+func (l *loop) convertStream(ctx context.Context, b *bundle, records []record.Record) error {
+	s := l.stream
+	for len(records) > 0 {
+		n := 1
+		for n < len(records) && sameRun(&records[0], &records[n]) {
+			n++
+		}
+		s.table, s.snapshot = s.tableOf(&records[0])
+		s.headers = nil
+		if err := l.convertRun(ctx, b, records[:n]); err != nil {
+			return err
+		}
+		records = records[n:]
+	}
+	return nil
+}
+
+func sameRun(a, b *record.Record) bool {
+	x, _ := a.Value.(*record.ChangeEvent)
+	y, _ := b.Value.(*record.ChangeEvent)
+	return x != nil && y != nil && x.Table == y.Table && x.Op == y.Op && x.Source.Snapshot == y.Source.Snapshot
+}
+
+func nameOf(t *record.Table) string { return t.Database + "." + t.Name }
+
+// tableOf returns a record's table, or "" for statements, heartbeats and other records about the source itself.
+func (s *stream) tableOf(r *record.Record) (table string, snapshot bool) {
+	switch v := r.Value.(type) {
+	case *connectors.TableEvent:
+		return "", false // it has its own label
+	case *record.ChangeEvent:
+		if v.Op == record.OpDDL || v.Op == record.OpStatement {
+			return "", false
+		}
+		return nameOf(v.Table), v.Source.Snapshot
+	}
+	if key, ok := r.Key.(*record.KeyRow); ok && key != nil {
+		return nameOf(key.Table), false
+	}
+	table, prefixed := strings.CutPrefix(r.Topic, s.prefix+".")
+	if r.Topic == s.prefix || prefixed && !strings.Contains(table, ".") || strings.HasPrefix(r.Topic, s.heartbeats) {
+		return "", false
+	}
+	return table, slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == SnapshotHeader })
+}
+
+// takes reports whether the current records go to the stream topic. s may be nil.
+func (s *stream) takes() bool { return s != nil && s.table != "" }
+
+// route moves a message of the current records to the stream topic, or else creates its own topic.
+func (l *loop) route(ctx context.Context, m *kafka.Message) error {
+	s := l.stream
+	if !s.takes() {
+		return l.topics.Ensure(ctx, m.Topic)
+	}
+	if s.headers == nil || s.labelled != m.Topic {
+		s.labelled, s.headers = m.Topic, []kafka.Header{tableevent.Label{Topic: m.Topic, Table: s.table}.Header()}
+		if s.snapshot {
+			s.headers = []kafka.Header{{Key: SnapshotHeader, Value: snapshotMark[0].Value}, s.headers[0]}
+		}
+	}
+	own := tableevent.Without(m.Headers, SnapshotHeader)
+	m.Topic, m.Partition, m.Headers = s.topic, 0, s.headers
+	if len(own) > 0 {
+		m.Headers = slices.Concat(own, s.headers)
+	}
+	s.open = s.open || !s.snapshot
+	return nil
+}
+
+// addEvent adds a table event whose table has the given topic.
+func (s *stream) addEvent(b *bundle, topic string, e *tableevent.Event) error {
+	e.Partitions = 1
+	headers, err := e.Encode()
+	if err != nil {
+		return err
+	}
+	b.bytes += len(headers[0].Value)
+	b.add(kafka.Message{Topic: s.topic, Headers: append(headers, tableevent.Label{Topic: topic, Table: e.Name}.Header())})
+	b.topics = append(b.topics, s.topic)
+	return nil
+}
+
+// markCommit ends a bundle with a commit mark if the bundle ends between two transactions. s may be nil.
+func (s *stream) markCommit(b *bundle) {
+	if s != nil && s.open && !b.within {
+		s.open = false
+		b.add(tableevent.Commit(s.topic))
+		b.marks = 1
+	}
+}
