@@ -1,0 +1,24 @@
+package herder
+
+import (
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+)
+
+// tableProgress returns the tables and sync tokens of a sink's task. A table that is not held has the task's lag.
+func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced map[string]int64) {
+	now := time.Now().UnixMilli()
+	for _, t := range p.GetStreams().GetTables() {
+		lag := p.GetLagMs()
+		if t.HeldSinceUnixMs > 0 {
+			lag = max(0, now-t.HeldSinceUnixMs)
+		}
+		tables = append(tables, api.TableProgress{
+			Source: t.Source, Table: t.Table, State: api.TableState(t.State), Cause: t.Cause,
+			RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: lag,
+		})
+	}
+	return tables, p.GetStreams().GetSynced()
+}
