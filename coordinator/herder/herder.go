@@ -548,6 +548,7 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 		}
 		if p != nil {
 			t.LagRecords, t.LagMS = p.LagRecords, p.LagMs
+			t.Tables, t.Synced = tableProgress(p)
 		}
 		out.Tasks = append(out.Tasks, t)
 	}
