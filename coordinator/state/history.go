@@ -65,6 +65,9 @@ func (s *State) record(c *commandv1.Command, was earlier, r Result) {
 
 func changesOf(c *commandv1.Command, was earlier, r Result) []*commandv1.Change {
 	one := func(x *commandv1.Change) []*commandv1.Change { return []*commandv1.Change{x} }
+	if change := pipelineChange(c); change != nil {
+		return one(change)
+	}
 	switch k := c.GetKind().(type) {
 	case *commandv1.Command_PutConnector:
 		now := r.Connector

@@ -104,6 +104,8 @@ type State struct {
 	drained map[string]bool
 	// functions by name. They are immutable: a change makes a new one.
 	functions map[string]*commandv1.Function
+	// pipelines by name. They are immutable too.
+	pipelines map[string]*commandv1.Pipeline
 	// deaths of workers with a task (see deaths.go).
 	deaths map[UnitID]*commandv1.Deaths
 	// history is what users changed, oldest first (see history.go).
@@ -121,6 +123,7 @@ func New() *State {
 		voided:      map[string][]Void{},
 		drained:     map[string]bool{},
 		functions:   map[string]*commandv1.Function{},
+		pipelines:   map[string]*commandv1.Pipeline{},
 		deaths:      map[UnitID]*commandv1.Deaths{},
 	}
 }
@@ -213,6 +216,9 @@ func (s *State) Protocol() uint32 {
 
 // Needs is the protocol that a command needs.
 func Needs(c *commandv1.Command) uint32 {
+	if pipelineChange(c) != nil {
+		return pipelineProtocol
+	}
 	if c.Author != nil {
 		return HistoryProtocol
 	}
@@ -251,9 +257,19 @@ func (s *State) Apply(index uint64, c *commandv1.Command) Result {
 	was := s.before(c)
 	switch k := c.GetKind().(type) {
 	case *commandv1.Command_PutConnector:
-		r.Connector, r.Err = s.putConnector(index, c.ProposedUnixMs, k.PutConnector)
+		if r.Err = s.checkNoMember(k.PutConnector.Name); r.Err == nil {
+			r.Connector, r.Err = s.putConnector(index, c.ProposedUnixMs, k.PutConnector)
+		}
 	case *commandv1.Command_DeleteConnector:
-		r.Err = s.deleteConnector(k.DeleteConnector.Name)
+		if r.Err = s.checkNoMember(k.DeleteConnector.Name); r.Err == nil {
+			r.Err = s.deleteConnector(k.DeleteConnector.Name)
+		}
+	case *commandv1.Command_PutPipeline:
+		r.Err = s.putPipeline(index, c.ProposedUnixMs, k.PutPipeline)
+	case *commandv1.Command_SetPipelineState:
+		r.Err = s.setPipelineState(c.ProposedUnixMs, k.SetPipelineState)
+	case *commandv1.Command_DeletePipeline:
+		r.Err = s.deletePipeline(k.DeletePipeline.Name)
 	case *commandv1.Command_SetTargetState:
 		r.Connector, r.Err = s.setTargetState(c.ProposedUnixMs, k.SetTargetState)
 	case *commandv1.Command_PutTaskConfigs:
@@ -405,7 +421,8 @@ const (
 	formatThird  = 3 // functions, a base of indexes
 	formatFourth = 4 // noted offsets, deaths, the nodes' key
 	formatFifth  = 5 // history
-	formatNewest = formatFifth
+	formatSixth  = 6 // pipelines
+	formatNewest = formatSixth
 )
 
 // Image returns the state as a message, in a fixed order.
@@ -420,6 +437,7 @@ func (s *State) Image() *commandv1.Image {
 		Functions: s.Functions(),
 		Deaths:    s.deathsImage(),
 		History:   s.history,
+		Pipelines: s.Pipelines(),
 	}
 	if len(img.Drained) > 0 || len(img.Voided) > 0 {
 		img.Format = formatSecond
@@ -448,6 +466,9 @@ func (s *State) Image() *commandv1.Image {
 	}
 	if len(img.History) > 0 {
 		img.Format = formatFifth
+	}
+	if len(img.Pipelines) > 0 {
+		img.Format = formatSixth
 	}
 	for _, a := range s.Assignments() {
 		img.Assignments = append(img.Assignments, &commandv1.AssignmentImage{
@@ -521,6 +542,9 @@ func FromImage(img *commandv1.Image) (*State, error) {
 	}
 	for _, f := range img.Functions {
 		s.functions[f.Name] = f
+	}
+	for _, p := range img.Pipelines {
+		s.pipelines[p.Name] = p
 	}
 	s.noteDeaths(&commandv1.NoteDeaths{Deaths: img.Deaths})
 	for _, c := range img.History {

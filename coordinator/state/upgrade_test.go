@@ -25,7 +25,7 @@ type stored struct {
 }
 
 // newest is the release that this code stores like; its file is made of everyCommand.
-const newest = "protocol-5.json"
+const newest = "protocol-6.json"
 
 // everyCommand has each kind of command, with each of its fields.
 func everyCommand() []*commandv1.Command {
@@ -119,6 +119,13 @@ func everyCommand() []*commandv1.Command {
 				Name: "a", State: commandv1.TargetState_TARGET_STATE_PAUSED,
 			}},
 		}),
+		at(29, putPipeline("gone", 0, "gone.source")),
+		at(30, deletePipeline("gone")),
+		at(31, putPipeline("shop", 0, "shop.source")),
+		at(32, putPipeline("shop", 31, "shop.source", "shop.target")),
+		at(33, &commandv1.Command{Protocol: 6, Kind: &commandv1.Command_SetPipelineState{
+			SetPipelineState: &commandv1.SetTargetState{Name: "shop", State: commandv1.TargetState_TARGET_STATE_PAUSED},
+		}}),
 	}
 }
 
@@ -288,7 +295,7 @@ func TestTransplant(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Index() != 28 || state.Transplant(from.Image(), into.Image(), 99, 0).Index != 99 {
+	if s.Index() != 33 || state.Transplant(from.Image(), into.Image(), 99, 0).Index != 99 {
 		t.Errorf("index %d is not above what was there on both sides", s.Index())
 	}
 	if k := s.Cluster(); k.ClusterId != "c1" || k.Brokers[0] != "new:9092" || k.EmbeddedBroker {
@@ -308,10 +315,10 @@ func TestTransplant(t *testing.T) {
 	}
 	// The cluster of the backup may have given many epochs since.
 	later.Apply(10, &commandv1.Command{Kind: &commandv1.Command_Assign{Assign: &commandv1.Assign{Assignments: []*commandv1.Assignment{{Unit: unit, Worker: "m1"}}}}})
-	if now, _ := later.Assignment(state.UnitID{Connector: "a", Task: -1}); now.Epoch != 5010 || later.Image().Format != 5 {
+	if now, _ := later.Assignment(state.UnitID{Connector: "a", Task: -1}); now.Epoch != 5010 || later.Image().Format != 6 {
 		t.Errorf("the next epoch is %d", now.Epoch)
 	}
-	if a.Worker != "" || a.Epoch != 7 || len(s.Connectors()) != 2 || len(s.Functions()) != 1 {
+	if a.Worker != "" || a.Epoch != 7 || len(s.Connectors()) != 4 || len(s.Functions()) != 1 || len(s.Pipelines()) != 1 {
 		t.Errorf("assignment %+v, %d connectors", a, len(s.Connectors()))
 	}
 }

@@ -47,6 +47,7 @@ const (
 	ChangeKind_CHANGE_KIND_UNDRAINED        ChangeKind = 10
 	ChangeKind_CHANGE_KIND_NODE_REMOVED     ChangeKind = 11
 	ChangeKind_CHANGE_KIND_RESTORED         ChangeKind = 12
+	ChangeKind_CHANGE_KIND_PIPELINE         ChangeKind = 13
 )
 
 // Enum value maps for ChangeKind.
@@ -65,6 +66,7 @@ var (
 		10: "CHANGE_KIND_UNDRAINED",
 		11: "CHANGE_KIND_NODE_REMOVED",
 		12: "CHANGE_KIND_RESTORED",
+		13: "CHANGE_KIND_PIPELINE",
 	}
 	ChangeKind_value = map[string]int32{
 		"CHANGE_KIND_UNSPECIFIED":      0,
@@ -80,6 +82,7 @@ var (
 		"CHANGE_KIND_UNDRAINED":        10,
 		"CHANGE_KIND_NODE_REMOVED":     11,
 		"CHANGE_KIND_RESTORED":         12,
+		"CHANGE_KIND_PIPELINE":         13,
 	}
 )
 
@@ -190,6 +193,9 @@ type Command struct {
 	//	*Command_NoteOffsets
 	//	*Command_NoteDeaths
 	//	*Command_NoteChange
+	//	*Command_PutPipeline
+	//	*Command_SetPipelineState
+	//	*Command_DeletePipeline
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -406,6 +412,33 @@ func (x *Command) GetNoteChange() *NoteChange {
 	return nil
 }
 
+func (x *Command) GetPutPipeline() *PutPipeline {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_PutPipeline); ok {
+			return x.PutPipeline
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetPipelineState() *SetTargetState {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetPipelineState); ok {
+			return x.SetPipelineState
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeletePipeline() *DeletePipeline {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DeletePipeline); ok {
+			return x.DeletePipeline
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -478,6 +511,18 @@ type Command_NoteChange struct {
 	NoteChange *NoteChange `protobuf:"bytes,52,opt,name=note_change,json=noteChange,proto3,oneof"`
 }
 
+type Command_PutPipeline struct {
+	PutPipeline *PutPipeline `protobuf:"bytes,60,opt,name=put_pipeline,json=putPipeline,proto3,oneof"`
+}
+
+type Command_SetPipelineState struct {
+	SetPipelineState *SetTargetState `protobuf:"bytes,61,opt,name=set_pipeline_state,json=setPipelineState,proto3,oneof"` // of all connectors of the named pipeline. Needs protocol 6.
+}
+
+type Command_DeletePipeline struct {
+	DeletePipeline *DeletePipeline `protobuf:"bytes,62,opt,name=delete_pipeline,json=deletePipeline,proto3,oneof"`
+}
+
 func (*Command_PutConnector) isCommand_Kind() {}
 
 func (*Command_DeleteConnector) isCommand_Kind() {}
@@ -511,6 +556,12 @@ func (*Command_NoteOffsets) isCommand_Kind() {}
 func (*Command_NoteDeaths) isCommand_Kind() {}
 
 func (*Command_NoteChange) isCommand_Kind() {}
+
+func (*Command_PutPipeline) isCommand_Kind() {}
+
+func (*Command_SetPipelineState) isCommand_Kind() {}
+
+func (*Command_DeletePipeline) isCommand_Kind() {}
 
 // Author is the user who asked for a command, and where.
 type Author struct {
@@ -592,7 +643,7 @@ type Change struct {
 	AtUnixMs int64      `protobuf:"varint,2,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"`
 	Author   *Author    `protobuf:"bytes,3,opt,name=author,proto3" json:"author,omitempty"`
 	Kind     ChangeKind `protobuf:"varint,4,opt,name=kind,proto3,enum=millrace.command.v1.ChangeKind" json:"kind,omitempty"`
-	// Connector, function or node.
+	// Connector, function, pipeline or node.
 	Name string `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
 	// Config of a connector, or the main settings of a function. Empty where there was or is none, or where they did not change.
 	Before map[string]string `protobuf:"bytes,6,rep,name=before,proto3" json:"before,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -2494,10 +2545,278 @@ func (x *DeleteFunction) GetName() string {
 	return ""
 }
 
+// Pipeline is a group of connectors that are created, changed and deleted together. Needs protocol 6.
+type Pipeline struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The user's definition, as JSON. Apply does not read it.
+	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
+	// Random part of the connectors' names.
+	Id      string            `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	Members []*PipelineMember `protobuf:"bytes,4,rep,name=members,proto3" json:"members,omitempty"`
+	// Apply sets both: the time at which the pipeline got its id, and the log index of the last change.
+	CreatedUnixMs int64  `protobuf:"varint,5,opt,name=created_unix_ms,json=createdUnixMs,proto3" json:"created_unix_ms,omitempty"`
+	Index         uint64 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pipeline) Reset() {
+	*x = Pipeline{}
+	mi := &file_command_v1_command_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pipeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pipeline) ProtoMessage() {}
+
+func (x *Pipeline) ProtoReflect() protoreflect.Message {
+	mi := &file_command_v1_command_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pipeline.ProtoReflect.Descriptor instead.
+func (*Pipeline) Descriptor() ([]byte, []int) {
+	return file_command_v1_command_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *Pipeline) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Pipeline) GetSpec() string {
+	if x != nil {
+		return x.Spec
+	}
+	return ""
+}
+
+func (x *Pipeline) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Pipeline) GetMembers() []*PipelineMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Pipeline) GetCreatedUnixMs() int64 {
+	if x != nil {
+		return x.CreatedUnixMs
+	}
+	return 0
+}
+
+func (x *Pipeline) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+// PipelineMember is a connector of a pipeline. PutConnector and DeleteConnector refuse it.
+type PipelineMember struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Connector string                 `protobuf:"bytes,1,opt,name=connector,proto3" json:"connector,omitempty"`
+	// source, step or target.
+	Role string `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`
+	// Name of the source or target in the spec.
+	Part          string `protobuf:"bytes,3,opt,name=part,proto3" json:"part,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PipelineMember) Reset() {
+	*x = PipelineMember{}
+	mi := &file_command_v1_command_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PipelineMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PipelineMember) ProtoMessage() {}
+
+func (x *PipelineMember) ProtoReflect() protoreflect.Message {
+	mi := &file_command_v1_command_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PipelineMember.ProtoReflect.Descriptor instead.
+func (*PipelineMember) Descriptor() ([]byte, []int) {
+	return file_command_v1_command_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *PipelineMember) GetConnector() string {
+	if x != nil {
+		return x.Connector
+	}
+	return ""
+}
+
+func (x *PipelineMember) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *PipelineMember) GetPart() string {
+	if x != nil {
+		return x.Part
+	}
+	return ""
+}
+
+// PutPipeline stores a pipeline with its connectors, or nothing. It deletes the connectors that are no longer members.
+type PutPipeline struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Pipeline *Pipeline              `protobuf:"bytes,1,opt,name=pipeline,proto3" json:"pipeline,omitempty"`
+	// index of the stored pipeline, or 0 for a new one. Any other value refuses the command.
+	ExpectedIndex uint64 `protobuf:"varint,2,opt,name=expected_index,json=expectedIndex,proto3" json:"expected_index,omitempty"`
+	// One for each member. create_only and expected_config_index are ignored.
+	Connectors []*PutConnector `protobuf:"bytes,3,rep,name=connectors,proto3" json:"connectors,omitempty"`
+	// Summary for the history, without secrets.
+	Detail        string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutPipeline) Reset() {
+	*x = PutPipeline{}
+	mi := &file_command_v1_command_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutPipeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutPipeline) ProtoMessage() {}
+
+func (x *PutPipeline) ProtoReflect() protoreflect.Message {
+	mi := &file_command_v1_command_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutPipeline.ProtoReflect.Descriptor instead.
+func (*PutPipeline) Descriptor() ([]byte, []int) {
+	return file_command_v1_command_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *PutPipeline) GetPipeline() *Pipeline {
+	if x != nil {
+		return x.Pipeline
+	}
+	return nil
+}
+
+func (x *PutPipeline) GetExpectedIndex() uint64 {
+	if x != nil {
+		return x.ExpectedIndex
+	}
+	return 0
+}
+
+func (x *PutPipeline) GetConnectors() []*PutConnector {
+	if x != nil {
+		return x.Connectors
+	}
+	return nil
+}
+
+func (x *PutPipeline) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+// DeletePipeline deletes a pipeline with its connectors.
+type DeletePipeline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletePipeline) Reset() {
+	*x = DeletePipeline{}
+	mi := &file_command_v1_command_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletePipeline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletePipeline) ProtoMessage() {}
+
+func (x *DeletePipeline) ProtoReflect() protoreflect.Message {
+	mi := &file_command_v1_command_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletePipeline.ProtoReflect.Descriptor instead.
+func (*DeletePipeline) Descriptor() ([]byte, []int) {
+	return file_command_v1_command_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *DeletePipeline) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 // Image is the whole replicated state: the body of a Raft snapshot.
 type Image struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Version of this layout, the lowest that can hold what is in it; a reader refuses what is newer than it knows. 2: drained, voided, topics. 3: functions. 4: noted offsets, deaths, the nodes' key. 5: history.
+	// Version of this layout, the lowest that can hold what is in it; a reader refuses what is newer than it knows. 2: drained, voided, topics. 3: functions. 4: noted offsets, deaths, the nodes' key. 5: history. 6: pipelines.
 	Format      uint32             `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	Cluster     *SetCluster        `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Nodes       []*Node            `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"`
@@ -2513,14 +2832,16 @@ type Image struct {
 	// Sorted by unit.
 	Deaths []*Deaths `protobuf:"bytes,50,rep,name=deaths,proto3" json:"deaths,omitempty"`
 	// Oldest first.
-	History       []*Change `protobuf:"bytes,60,rep,name=history,proto3" json:"history,omitempty"`
+	History []*Change `protobuf:"bytes,60,rep,name=history,proto3" json:"history,omitempty"`
+	// Sorted by name.
+	Pipelines     []*Pipeline `protobuf:"bytes,70,rep,name=pipelines,proto3" json:"pipelines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_command_v1_command_proto_msgTypes[31]
+	mi := &file_command_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2853,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_command_v1_command_proto_msgTypes[31]
+	mi := &file_command_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2866,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_command_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_command_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Image) GetFormat() uint32 {
@@ -2625,6 +2946,13 @@ func (x *Image) GetHistory() []*Change {
 	return nil
 }
 
+func (x *Image) GetPipelines() []*Pipeline {
+	if x != nil {
+		return x.Pipelines
+	}
+	return nil
+}
+
 type ConnectorImage struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Name        string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -2650,7 +2978,7 @@ type ConnectorImage struct {
 
 func (x *ConnectorImage) Reset() {
 	*x = ConnectorImage{}
-	mi := &file_command_v1_command_proto_msgTypes[32]
+	mi := &file_command_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2990,7 @@ func (x *ConnectorImage) String() string {
 func (*ConnectorImage) ProtoMessage() {}
 
 func (x *ConnectorImage) ProtoReflect() protoreflect.Message {
-	mi := &file_command_v1_command_proto_msgTypes[32]
+	mi := &file_command_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +3003,7 @@ func (x *ConnectorImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorImage.ProtoReflect.Descriptor instead.
 func (*ConnectorImage) Descriptor() ([]byte, []int) {
-	return file_command_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_command_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConnectorImage) GetName() string {
@@ -2774,7 +3102,7 @@ type VoidedImage struct {
 
 func (x *VoidedImage) Reset() {
 	*x = VoidedImage{}
-	mi := &file_command_v1_command_proto_msgTypes[33]
+	mi := &file_command_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +3114,7 @@ func (x *VoidedImage) String() string {
 func (*VoidedImage) ProtoMessage() {}
 
 func (x *VoidedImage) ProtoReflect() protoreflect.Message {
-	mi := &file_command_v1_command_proto_msgTypes[33]
+	mi := &file_command_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +3127,7 @@ func (x *VoidedImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidedImage.ProtoReflect.Descriptor instead.
 func (*VoidedImage) Descriptor() ([]byte, []int) {
-	return file_command_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_command_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *VoidedImage) GetConnector() string {
@@ -2834,7 +3162,7 @@ type AssignmentImage struct {
 
 func (x *AssignmentImage) Reset() {
 	*x = AssignmentImage{}
-	mi := &file_command_v1_command_proto_msgTypes[34]
+	mi := &file_command_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2846,7 +3174,7 @@ func (x *AssignmentImage) String() string {
 func (*AssignmentImage) ProtoMessage() {}
 
 func (x *AssignmentImage) ProtoReflect() protoreflect.Message {
-	mi := &file_command_v1_command_proto_msgTypes[34]
+	mi := &file_command_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2859,7 +3187,7 @@ func (x *AssignmentImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignmentImage.ProtoReflect.Descriptor instead.
 func (*AssignmentImage) Descriptor() ([]byte, []int) {
-	return file_command_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_command_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AssignmentImage) GetUnit() *Unit {
@@ -2887,8 +3215,7 @@ var File_command_v1_command_proto protoreflect.FileDescriptor
 
 const file_command_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x18command/v1/command.proto\x12\x13millrace.command.v1\"\xb8\n" +
-	"\n" +
+	"\x18command/v1/command.proto\x12\x13millrace.command.v1\"\xa4\f\n" +
 	"\aCommand\x12(\n" +
 	"\x10proposed_unix_ms\x18\x01 \x01(\x03R\x0eproposedUnixMs\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x123\n" +
@@ -2915,7 +3242,10 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\vnote_deaths\x183 \x01(\v2\x1f.millrace.command.v1.NoteDeathsH\x00R\n" +
 	"noteDeaths\x12B\n" +
 	"\vnote_change\x184 \x01(\v2\x1f.millrace.command.v1.NoteChangeH\x00R\n" +
-	"noteChangeB\x06\n" +
+	"noteChange\x12E\n" +
+	"\fput_pipeline\x18< \x01(\v2 .millrace.command.v1.PutPipelineH\x00R\vputPipeline\x12S\n" +
+	"\x12set_pipeline_state\x18= \x01(\v2#.millrace.command.v1.SetTargetStateH\x00R\x10setPipelineState\x12N\n" +
+	"\x0fdelete_pipeline\x18> \x01(\v2#.millrace.command.v1.DeletePipelineH\x00R\x0edeletePipelineB\x06\n" +
 	"\x04kind\"b\n" +
 	"\x06Author\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x12\n" +
@@ -3089,7 +3419,27 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\bfunction\x18\x01 \x01(\v2\x1d.millrace.command.v1.FunctionR\bfunction\x12%\n" +
 	"\x0eexpected_index\x18\x02 \x01(\x04R\rexpectedIndex\"$\n" +
 	"\x0eDeleteFunction\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xab\x04\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xbf\x01\n" +
+	"\bPipeline\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12=\n" +
+	"\amembers\x18\x04 \x03(\v2#.millrace.command.v1.PipelineMemberR\amembers\x12&\n" +
+	"\x0fcreated_unix_ms\x18\x05 \x01(\x03R\rcreatedUnixMs\x12\x14\n" +
+	"\x05index\x18\x06 \x01(\x04R\x05index\"V\n" +
+	"\x0ePipelineMember\x12\x1c\n" +
+	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x12\n" +
+	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
+	"\x04part\x18\x03 \x01(\tR\x04part\"\xca\x01\n" +
+	"\vPutPipeline\x129\n" +
+	"\bpipeline\x18\x01 \x01(\v2\x1d.millrace.command.v1.PipelineR\bpipeline\x12%\n" +
+	"\x0eexpected_index\x18\x02 \x01(\x04R\rexpectedIndex\x12A\n" +
+	"\n" +
+	"connectors\x18\x03 \x03(\v2!.millrace.command.v1.PutConnectorR\n" +
+	"connectors\x12\x16\n" +
+	"\x06detail\x18\x04 \x01(\tR\x06detail\"$\n" +
+	"\x0eDeletePipeline\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xe8\x04\n" +
 	"\x05Image\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x129\n" +
 	"\acluster\x18\x02 \x01(\v2\x1f.millrace.command.v1.SetClusterR\acluster\x12/\n" +
@@ -3103,7 +3453,8 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\adrained\x18\x1e \x03(\tR\adrained\x12;\n" +
 	"\tfunctions\x18( \x03(\v2\x1d.millrace.command.v1.FunctionR\tfunctions\x123\n" +
 	"\x06deaths\x182 \x03(\v2\x1b.millrace.command.v1.DeathsR\x06deaths\x125\n" +
-	"\ahistory\x18< \x03(\v2\x1b.millrace.command.v1.ChangeR\ahistory\"\xc9\x04\n" +
+	"\ahistory\x18< \x03(\v2\x1b.millrace.command.v1.ChangeR\ahistory\x12;\n" +
+	"\tpipelines\x18F \x03(\v2\x1d.millrace.command.v1.PipelineR\tpipelines\"\xc9\x04\n" +
 	"\x0eConnectorImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12G\n" +
 	"\x06config\x18\x02 \x03(\v2/.millrace.command.v1.ConnectorImage.ConfigEntryR\x06config\x12C\n" +
@@ -3129,7 +3480,7 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\x0fAssignmentImage\x12-\n" +
 	"\x04unit\x18\x01 \x01(\v2\x19.millrace.command.v1.UnitR\x04unit\x12\x16\n" +
 	"\x06worker\x18\x02 \x01(\tR\x06worker\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\x04R\x05epoch*\xe6\x02\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch*\x80\x03\n" +
 	"\n" +
 	"ChangeKind\x12\x1b\n" +
 	"\x17CHANGE_KIND_UNSPECIFIED\x10\x00\x12\x17\n" +
@@ -3145,7 +3496,8 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\x15CHANGE_KIND_UNDRAINED\x10\n" +
 	"\x12\x1c\n" +
 	"\x18CHANGE_KIND_NODE_REMOVED\x10\v\x12\x18\n" +
-	"\x14CHANGE_KIND_RESTORED\x10\f*x\n" +
+	"\x14CHANGE_KIND_RESTORED\x10\f\x12\x18\n" +
+	"\x14CHANGE_KIND_PIPELINE\x10\r*x\n" +
 	"\vTargetState\x12\x1c\n" +
 	"\x18TARGET_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14TARGET_STATE_RUNNING\x10\x01\x12\x17\n" +
@@ -3165,7 +3517,7 @@ func file_command_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_command_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_command_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_command_v1_command_proto_goTypes = []any{
 	(ChangeKind)(0),         // 0: millrace.command.v1.ChangeKind
 	(TargetState)(0),        // 1: millrace.command.v1.TargetState
@@ -3200,18 +3552,22 @@ var file_command_v1_command_proto_goTypes = []any{
 	(*FunctionCode)(nil),    // 30: millrace.command.v1.FunctionCode
 	(*PutFunction)(nil),     // 31: millrace.command.v1.PutFunction
 	(*DeleteFunction)(nil),  // 32: millrace.command.v1.DeleteFunction
-	(*Image)(nil),           // 33: millrace.command.v1.Image
-	(*ConnectorImage)(nil),  // 34: millrace.command.v1.ConnectorImage
-	(*VoidedImage)(nil),     // 35: millrace.command.v1.VoidedImage
-	(*AssignmentImage)(nil), // 36: millrace.command.v1.AssignmentImage
-	nil,                     // 37: millrace.command.v1.Change.BeforeEntry
-	nil,                     // 38: millrace.command.v1.Change.AfterEntry
-	nil,                     // 39: millrace.command.v1.PutConnector.ConfigEntry
-	nil,                     // 40: millrace.command.v1.TaskConfig.ConfigEntry
-	nil,                     // 41: millrace.command.v1.Node.LabelsEntry
-	nil,                     // 42: millrace.command.v1.Function.ScaleEntry
-	nil,                     // 43: millrace.command.v1.FunctionVersion.SettingsEntry
-	nil,                     // 44: millrace.command.v1.ConnectorImage.ConfigEntry
+	(*Pipeline)(nil),        // 33: millrace.command.v1.Pipeline
+	(*PipelineMember)(nil),  // 34: millrace.command.v1.PipelineMember
+	(*PutPipeline)(nil),     // 35: millrace.command.v1.PutPipeline
+	(*DeletePipeline)(nil),  // 36: millrace.command.v1.DeletePipeline
+	(*Image)(nil),           // 37: millrace.command.v1.Image
+	(*ConnectorImage)(nil),  // 38: millrace.command.v1.ConnectorImage
+	(*VoidedImage)(nil),     // 39: millrace.command.v1.VoidedImage
+	(*AssignmentImage)(nil), // 40: millrace.command.v1.AssignmentImage
+	nil,                     // 41: millrace.command.v1.Change.BeforeEntry
+	nil,                     // 42: millrace.command.v1.Change.AfterEntry
+	nil,                     // 43: millrace.command.v1.PutConnector.ConfigEntry
+	nil,                     // 44: millrace.command.v1.TaskConfig.ConfigEntry
+	nil,                     // 45: millrace.command.v1.Node.LabelsEntry
+	nil,                     // 46: millrace.command.v1.Function.ScaleEntry
+	nil,                     // 47: millrace.command.v1.FunctionVersion.SettingsEntry
+	nil,                     // 48: millrace.command.v1.ConnectorImage.ConfigEntry
 }
 var file_command_v1_command_proto_depIdxs = []int32{
 	3,  // 0: millrace.command.v1.Command.author:type_name -> millrace.command.v1.Author
@@ -3232,50 +3588,57 @@ var file_command_v1_command_proto_depIdxs = []int32{
 	22, // 15: millrace.command.v1.Command.note_offsets:type_name -> millrace.command.v1.NoteOffsets
 	23, // 16: millrace.command.v1.Command.note_deaths:type_name -> millrace.command.v1.NoteDeaths
 	5,  // 17: millrace.command.v1.Command.note_change:type_name -> millrace.command.v1.NoteChange
-	3,  // 18: millrace.command.v1.Change.author:type_name -> millrace.command.v1.Author
-	0,  // 19: millrace.command.v1.Change.kind:type_name -> millrace.command.v1.ChangeKind
-	37, // 20: millrace.command.v1.Change.before:type_name -> millrace.command.v1.Change.BeforeEntry
-	38, // 21: millrace.command.v1.Change.after:type_name -> millrace.command.v1.Change.AfterEntry
-	1,  // 22: millrace.command.v1.Change.state_before:type_name -> millrace.command.v1.TargetState
-	1,  // 23: millrace.command.v1.Change.state_after:type_name -> millrace.command.v1.TargetState
-	0,  // 24: millrace.command.v1.NoteChange.kind:type_name -> millrace.command.v1.ChangeKind
-	39, // 25: millrace.command.v1.PutConnector.config:type_name -> millrace.command.v1.PutConnector.ConfigEntry
-	1,  // 26: millrace.command.v1.PutConnector.initial_state:type_name -> millrace.command.v1.TargetState
-	1,  // 27: millrace.command.v1.SetTargetState.state:type_name -> millrace.command.v1.TargetState
-	10, // 28: millrace.command.v1.PutTaskConfigs.configs:type_name -> millrace.command.v1.TaskConfig
-	40, // 29: millrace.command.v1.TaskConfig.config:type_name -> millrace.command.v1.TaskConfig.ConfigEntry
-	13, // 30: millrace.command.v1.Assign.assignments:type_name -> millrace.command.v1.Assignment
-	11, // 31: millrace.command.v1.Assignment.unit:type_name -> millrace.command.v1.Unit
-	41, // 32: millrace.command.v1.Node.labels:type_name -> millrace.command.v1.Node.LabelsEntry
-	14, // 33: millrace.command.v1.PutNode.node:type_name -> millrace.command.v1.Node
-	25, // 34: millrace.command.v1.VoidOffsets.partitions:type_name -> millrace.command.v1.TopicPartition
-	24, // 35: millrace.command.v1.NoteDeaths.deaths:type_name -> millrace.command.v1.Deaths
-	11, // 36: millrace.command.v1.Deaths.unit:type_name -> millrace.command.v1.Unit
-	29, // 37: millrace.command.v1.Function.versions:type_name -> millrace.command.v1.FunctionVersion
-	42, // 38: millrace.command.v1.Function.scale:type_name -> millrace.command.v1.Function.ScaleEntry
-	28, // 39: millrace.command.v1.Function.trial:type_name -> millrace.command.v1.FunctionTrial
-	27, // 40: millrace.command.v1.Function.canary:type_name -> millrace.command.v1.FunctionCanary
-	43, // 41: millrace.command.v1.FunctionVersion.settings:type_name -> millrace.command.v1.FunctionVersion.SettingsEntry
-	30, // 42: millrace.command.v1.FunctionVersion.code:type_name -> millrace.command.v1.FunctionCode
-	26, // 43: millrace.command.v1.PutFunction.function:type_name -> millrace.command.v1.Function
-	18, // 44: millrace.command.v1.Image.cluster:type_name -> millrace.command.v1.SetCluster
-	14, // 45: millrace.command.v1.Image.nodes:type_name -> millrace.command.v1.Node
-	34, // 46: millrace.command.v1.Image.connectors:type_name -> millrace.command.v1.ConnectorImage
-	36, // 47: millrace.command.v1.Image.assignments:type_name -> millrace.command.v1.AssignmentImage
-	35, // 48: millrace.command.v1.Image.voided:type_name -> millrace.command.v1.VoidedImage
-	26, // 49: millrace.command.v1.Image.functions:type_name -> millrace.command.v1.Function
-	24, // 50: millrace.command.v1.Image.deaths:type_name -> millrace.command.v1.Deaths
-	4,  // 51: millrace.command.v1.Image.history:type_name -> millrace.command.v1.Change
-	44, // 52: millrace.command.v1.ConnectorImage.config:type_name -> millrace.command.v1.ConnectorImage.ConfigEntry
-	1,  // 53: millrace.command.v1.ConnectorImage.target_state:type_name -> millrace.command.v1.TargetState
-	10, // 54: millrace.command.v1.ConnectorImage.task_configs:type_name -> millrace.command.v1.TaskConfig
-	25, // 55: millrace.command.v1.VoidedImage.partition:type_name -> millrace.command.v1.TopicPartition
-	11, // 56: millrace.command.v1.AssignmentImage.unit:type_name -> millrace.command.v1.Unit
-	57, // [57:57] is the sub-list for method output_type
-	57, // [57:57] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	35, // 18: millrace.command.v1.Command.put_pipeline:type_name -> millrace.command.v1.PutPipeline
+	8,  // 19: millrace.command.v1.Command.set_pipeline_state:type_name -> millrace.command.v1.SetTargetState
+	36, // 20: millrace.command.v1.Command.delete_pipeline:type_name -> millrace.command.v1.DeletePipeline
+	3,  // 21: millrace.command.v1.Change.author:type_name -> millrace.command.v1.Author
+	0,  // 22: millrace.command.v1.Change.kind:type_name -> millrace.command.v1.ChangeKind
+	41, // 23: millrace.command.v1.Change.before:type_name -> millrace.command.v1.Change.BeforeEntry
+	42, // 24: millrace.command.v1.Change.after:type_name -> millrace.command.v1.Change.AfterEntry
+	1,  // 25: millrace.command.v1.Change.state_before:type_name -> millrace.command.v1.TargetState
+	1,  // 26: millrace.command.v1.Change.state_after:type_name -> millrace.command.v1.TargetState
+	0,  // 27: millrace.command.v1.NoteChange.kind:type_name -> millrace.command.v1.ChangeKind
+	43, // 28: millrace.command.v1.PutConnector.config:type_name -> millrace.command.v1.PutConnector.ConfigEntry
+	1,  // 29: millrace.command.v1.PutConnector.initial_state:type_name -> millrace.command.v1.TargetState
+	1,  // 30: millrace.command.v1.SetTargetState.state:type_name -> millrace.command.v1.TargetState
+	10, // 31: millrace.command.v1.PutTaskConfigs.configs:type_name -> millrace.command.v1.TaskConfig
+	44, // 32: millrace.command.v1.TaskConfig.config:type_name -> millrace.command.v1.TaskConfig.ConfigEntry
+	13, // 33: millrace.command.v1.Assign.assignments:type_name -> millrace.command.v1.Assignment
+	11, // 34: millrace.command.v1.Assignment.unit:type_name -> millrace.command.v1.Unit
+	45, // 35: millrace.command.v1.Node.labels:type_name -> millrace.command.v1.Node.LabelsEntry
+	14, // 36: millrace.command.v1.PutNode.node:type_name -> millrace.command.v1.Node
+	25, // 37: millrace.command.v1.VoidOffsets.partitions:type_name -> millrace.command.v1.TopicPartition
+	24, // 38: millrace.command.v1.NoteDeaths.deaths:type_name -> millrace.command.v1.Deaths
+	11, // 39: millrace.command.v1.Deaths.unit:type_name -> millrace.command.v1.Unit
+	29, // 40: millrace.command.v1.Function.versions:type_name -> millrace.command.v1.FunctionVersion
+	46, // 41: millrace.command.v1.Function.scale:type_name -> millrace.command.v1.Function.ScaleEntry
+	28, // 42: millrace.command.v1.Function.trial:type_name -> millrace.command.v1.FunctionTrial
+	27, // 43: millrace.command.v1.Function.canary:type_name -> millrace.command.v1.FunctionCanary
+	47, // 44: millrace.command.v1.FunctionVersion.settings:type_name -> millrace.command.v1.FunctionVersion.SettingsEntry
+	30, // 45: millrace.command.v1.FunctionVersion.code:type_name -> millrace.command.v1.FunctionCode
+	26, // 46: millrace.command.v1.PutFunction.function:type_name -> millrace.command.v1.Function
+	34, // 47: millrace.command.v1.Pipeline.members:type_name -> millrace.command.v1.PipelineMember
+	33, // 48: millrace.command.v1.PutPipeline.pipeline:type_name -> millrace.command.v1.Pipeline
+	6,  // 49: millrace.command.v1.PutPipeline.connectors:type_name -> millrace.command.v1.PutConnector
+	18, // 50: millrace.command.v1.Image.cluster:type_name -> millrace.command.v1.SetCluster
+	14, // 51: millrace.command.v1.Image.nodes:type_name -> millrace.command.v1.Node
+	38, // 52: millrace.command.v1.Image.connectors:type_name -> millrace.command.v1.ConnectorImage
+	40, // 53: millrace.command.v1.Image.assignments:type_name -> millrace.command.v1.AssignmentImage
+	39, // 54: millrace.command.v1.Image.voided:type_name -> millrace.command.v1.VoidedImage
+	26, // 55: millrace.command.v1.Image.functions:type_name -> millrace.command.v1.Function
+	24, // 56: millrace.command.v1.Image.deaths:type_name -> millrace.command.v1.Deaths
+	4,  // 57: millrace.command.v1.Image.history:type_name -> millrace.command.v1.Change
+	33, // 58: millrace.command.v1.Image.pipelines:type_name -> millrace.command.v1.Pipeline
+	48, // 59: millrace.command.v1.ConnectorImage.config:type_name -> millrace.command.v1.ConnectorImage.ConfigEntry
+	1,  // 60: millrace.command.v1.ConnectorImage.target_state:type_name -> millrace.command.v1.TargetState
+	10, // 61: millrace.command.v1.ConnectorImage.task_configs:type_name -> millrace.command.v1.TaskConfig
+	25, // 62: millrace.command.v1.VoidedImage.partition:type_name -> millrace.command.v1.TopicPartition
+	11, // 63: millrace.command.v1.AssignmentImage.unit:type_name -> millrace.command.v1.Unit
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_command_v1_command_proto_init() }
@@ -3301,6 +3664,9 @@ func file_command_v1_command_proto_init() {
 		(*Command_NoteOffsets)(nil),
 		(*Command_NoteDeaths)(nil),
 		(*Command_NoteChange)(nil),
+		(*Command_PutPipeline)(nil),
+		(*Command_SetPipelineState)(nil),
+		(*Command_DeletePipeline)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3308,7 +3674,7 @@ func file_command_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_v1_command_proto_rawDesc), len(file_command_v1_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   43,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
