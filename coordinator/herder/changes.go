@@ -36,6 +36,7 @@ var kinds = map[commandv1.ChangeKind]string{
 	commandv1.ChangeKind_CHANGE_KIND_UNDRAINED:        "undrained",
 	commandv1.ChangeKind_CHANGE_KIND_NODE_REMOVED:     "node_removed",
 	commandv1.ChangeKind_CHANGE_KIND_RESTORED:         "restored",
+	commandv1.ChangeKind_CHANGE_KIND_PIPELINE:         "pipeline",
 }
 
 // Changes returns what users changed, newest first.

@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/smt"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
@@ -79,11 +80,13 @@ type Herder struct {
 	links   links
 	audited audited
 	letters letters
+
+	pipelines *pipeline.Service
 }
 
 // New makes a herder.
 func New(c Cluster, k Kafka) *Herder {
-	return &Herder{
+	h := &Herder{
 		c:        c,
 		kafka:    k,
 		notes:    map[string]string{},
@@ -92,6 +95,8 @@ func New(c Cluster, k Kafka) *Herder {
 		letters:  letters{queues: map[string]*counted{}},
 		previews: make(chan struct{}, previewsMost),
 	}
+	h.pipelines = pipeline.NewService(pipelineCluster{h})
+	return h
 }
 
 func notFound(name string) error { return fault.New(fault.NotFound, "Connector %s not found", name) }
@@ -131,6 +136,9 @@ func javaMap(m map[string]string) string {
 
 // check validates a config whole; nothing is changed when it fails (I7).
 func (h *Herder) check(ctx context.Context, given map[string]string) error {
+	if err := refuseMember(h.c, given[config.Name]); err != nil {
+		return err
+	}
 	p, err := requested(given)
 	if err != nil {
 		return err
@@ -189,11 +197,17 @@ func tooLong(p *connectors.Plugin, given map[string]string) []configdef.Problem 
 func problemsOf(ctx context.Context, p *connectors.Plugin, given map[string]string) ([]configdef.Problem,
 	[]connectors.KeyState,
 ) {
+	return problemsWithin(ctx, p, given, cmp.Or(p.ValidateTime, config.ValidateLimit))
+}
+
+// problemsWithin is problemsOf with a time limit for the connector's own check.
+func problemsWithin(
+	ctx context.Context, p *connectors.Plugin, given map[string]string, limit time.Duration,
+) ([]configdef.Problem, []connectors.KeyState) {
 	if problems := tooLong(p, given); len(problems) > 0 { // the other checks would take long
 		return config.HideLogins(problems, given), nil
 	}
 	problems := config.HideLogins(config.CheckParts(ctx, p, given), given)
-	limit := cmp.Or(p.ValidateTime, config.ValidateLimit)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	if !p.Converts {
@@ -623,6 +637,9 @@ func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetS
 
 // Delete deletes a connector. Its topics, offsets and consumer group stay.
 func (h *Herder) Delete(ctx context.Context, name string) error {
+	if err := refuseMember(h.c, name); err != nil {
+		return err
+	}
 	if err := h.claims.free(ctx, name); err != nil {
 		return err
 	}

@@ -85,6 +85,7 @@ func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
 	if p, ok := connectors.Lookup(out.Class); ok {
 		out.Kind = string(p.Kind)
 	}
+	h.c.View(func(s *state.State) { out.Pipeline = s.PipelineOf(c.Name) })
 	out.Function, _ = state.FunctionOf(c.Config)
 	units := h.units(c)
 	head := units[state.PlanningHalf]

@@ -23,7 +23,7 @@ type Change struct {
 	User    string `json:"user"`
 	Node    string `json:"node"`
 	Address string `json:"address"`
-	Kind    string `json:"kind" enum:"created,config,deleted,state,restarted,offsets,function,function_deleted,drained,undrained,node_removed,restored,other"`
+	Kind    string `json:"kind" enum:"created,config,deleted,state,restarted,offsets,function,function_deleted,drained,undrained,node_removed,restored,pipeline,other"`
 	// Name of the connector, function or node.
 	Name string `json:"name"`
 	// Diff has the keys that differ. Secrets are hidden.

@@ -66,6 +66,8 @@ type Brief struct {
 	Name  string `json:"name"`
 	Class string `json:"class"`
 	Kind  string `json:"kind" enum:"source,sink,transform,unknown"`
+	// Pipeline is the name of the pipeline that the connector belongs to.
+	Pipeline string `json:"pipeline,omitempty"`
 	// State is the worst of the connector and its tasks. STALLED is a task that runs and does not move.
 	State   string `json:"state" enum:"FAILED,STALLED,UNASSIGNED,RESTARTING,RUNNING,PAUSED,STOPPED"`
 	Tasks   int    `json:"tasks"`

@@ -19,43 +19,32 @@ import (
 	"github.com/millrace/millrace/internal/fault"
 )
 
-// step is what apply does with one connector.
+// step is what apply does with one connector or pipeline.
 type step struct {
-	Connector string          `json:"connector"`
-	File      string          `json:"file,omitempty"`
-	Action    string          `json:"action"` // create, change, unchanged, delete
-	Changes   []api.KeyChange `json:"changes"`
+	Connector string                `json:"connector,omitempty"`
+	Pipeline  string                `json:"pipeline,omitempty"`
+	File      string                `json:"file,omitempty"`
+	Action    string                `json:"action"` // create, change, unchanged, delete; for a pipeline also reload
+	Changes   []api.KeyChange       `json:"changes"`
+	Problems  []api.PipelineProblem `json:"problems,omitempty"`
 	want      definition
+	spec      api.PipelineSpec
 }
+
+func (s step) subject() string { return cmp.Or(s.Connector, "pipeline "+s.Pipeline) }
 
 func newApplyCommand(c *client) *cobra.Command {
 	var path string
 	var dry, prune bool
 	cmd := &cobra.Command{
-		Use: "apply -f DIR|FILE", Short: "Create, change and delete connectors so that they match files", Args: cobra.NoArgs,
-		Long: "Create, change and delete connectors so that they match files: *.json as Kafka Connect\ntakes them for create, *.yaml, and *.properties, with one connector in each file.\nThe command shows each changed key, without secrets. It validates all configs before it\nchanges the first one. initial_state only applies when a connector is created.",
+		Use: "apply -f DIR|FILE", Short: "Make pipelines and connectors match files", Args: cobra.NoArgs,
+		Long: "Create, change and delete pipelines and connectors so that they match files: *.yaml,\n*.json and *.properties, with one pipeline or connector in each file.\nThe command shows each changed key, without secrets. It validates all configs before it\nchanges the first one. initial_state only applies when a connector is created.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			defs, files, bad, err := readAll(path, prune)
+			steps, bad, err := c.planFiles(cmd.Context(), path, prune)
 			if err != nil {
 				return err
 			}
-			have, err := c.api().Expanded(cmd.Context())
-			if err != nil {
-				return err
-			}
-			for _, d := range defs {
-				if i := have[d.name].Info; i != nil {
-					if err := whole(i); err != nil {
-						return err
-					}
-				}
-			}
-			steps := plan(defs, files, have, prune)
-			more, err := c.check(cmd.Context(), steps)
-			if err != nil {
-				return err
-			}
-			if bad = append(bad, more...); len(bad) > 0 {
+			if len(bad) > 0 {
 				return c.refuse(cmd.ErrOrStderr(), bad)
 			}
 			if err := c.show(cmd, steps, func(w io.Writer) { showPlan(w, steps) }); err != nil || dry {
@@ -64,18 +53,49 @@ func newApplyCommand(c *client) *cobra.Command {
 			return c.carryOut(cmd, steps)
 		},
 	}
-	cmd.Flags().StringVarP(&path, "file", "f", "", "Directory with connector files, or one file.")
+	cmd.Flags().StringVarP(&path, "file", "f", "", "Directory with files of pipelines and connectors, or one file.")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "Only validate, and show what would change.")
-	cmd.Flags().BoolVar(&prune, "prune", false, "Delete connectors that have no file in the directory.")
+	cmd.Flags().BoolVar(&prune, "prune", false, "Delete pipelines and connectors that have no file in the directory.")
 	_ = cmd.MarkFlagRequired("file")
 	return cmd
 }
 
-// readAll reads the files. What is wrong with them is returned as problems, all at once.
-func readAll(path string, prune bool) (defs []definition, files []string, bad []problem, err error) {
+// planFiles compares the files with the cluster, and returns the steps and all problems.
+func (c *client) planFiles(ctx context.Context, path string, prune bool) ([]step, []problem, error) {
+	list, err := listDefinitions(path, prune)
+	if err != nil {
+		return nil, nil, err
+	}
+	pipelineFiles, connectorFiles := splitFiles(list)
+	defs, files, badFiles := readAll(connectorFiles)
+	have, err := c.api().Expanded(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, d := range defs {
+		if i := have[d.name].Info; i != nil {
+			if err := whole(i); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	pipelines, badPipelines, err := c.planPipelines(ctx, pipelineFiles)
+	if err == nil && prune {
+		pipelines, err = c.prunePipelines(ctx, pipelines, have)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	steps := plan(defs, files, have, prune)
+	badConfigs, err := c.check(ctx, steps)
+	return append(steps, pipelines...), slices.Concat(badFiles, badConfigs, badPipelines), err
+}
+
+// listDefinitions returns the files that apply reads.
+func listDefinitions(path string, prune bool) ([]string, error) {
 	st, err := os.Stat(path)
 	if err != nil {
-		return nil, nil, nil, fault.New(fault.Invalid, "--file: %v", err)
+		return nil, fault.New(fault.Invalid, "--file: %v", err)
 	}
 	list := []string{path}
 	if st.IsDir() {
@@ -83,17 +103,22 @@ func readAll(path string, prune bool) (defs []definition, files []string, bad []
 		for _, ext := range []string{"json", "yaml", "yml", "properties"} {
 			more, err := filepath.Glob(filepath.Join(escapeGlob(path), "*."+ext))
 			if err != nil {
-				return nil, nil, nil, err
+				return nil, err
 			}
 			list = append(list, more...)
 		}
 		slices.Sort(list)
 	} else if prune {
-		return nil, nil, nil, fault.New(fault.Invalid, "--prune needs a directory: with one file it would delete every other connector")
+		return nil, fault.New(fault.Invalid, "--prune needs a directory: with one file it would delete every other connector")
 	}
 	if len(list) == 0 {
-		return nil, nil, nil, fault.New(fault.Invalid, "%s has no .json, .yaml or .properties file", path)
+		return nil, fault.New(fault.Invalid, "%s has no .json, .yaml or .properties file", path)
 	}
+	return list, nil
+}
+
+// readAll reads the files of connectors, and returns the problems of all of them.
+func readAll(list []string) (defs []definition, files []string, bad []problem) {
 	owner := map[string]string{}
 	for _, file := range list {
 		d, err := readDefinition(nil, file, nil)
@@ -119,7 +144,7 @@ func readAll(path string, prune bool) (defs []definition, files []string, bad []
 			defs, files = append(defs, d), append(files, file)
 		}
 	}
-	return defs, files, bad, nil
+	return defs, files, bad
 }
 
 // escapeGlob has a directory's name taken as it is.
@@ -192,11 +217,12 @@ func showPlan(w io.Writer, steps []step) {
 	count := map[string]int{}
 	for _, s := range steps {
 		count[s.Action]++
-		say(w, "%s %s\n", s.Action, s.Connector)
+		say(w, "%s %s\n", s.Action, s.subject())
 		showChanges(w, s.Changes)
+		showPipelineProblems(w, s.Problems)
 	}
 	say(
-		w, "%d to create, %d to change, %d to delete, %d unchanged\n", count["create"], count["change"],
+		w, "%d to create, %d to change, %d to delete, %d unchanged\n", count["create"], count["change"]+count[api.PlanReload],
 		count["delete"], count["unchanged"],
 	)
 }
@@ -207,21 +233,23 @@ func (c *client) carryOut(cmd *cobra.Command, steps []step) error {
 	var failed []error
 	for _, s := range steps {
 		var err error
-		switch s.Action {
-		case "unchanged":
+		switch {
+		case s.Action == "unchanged":
 			continue
-		case "create":
+		case s.Pipeline != "":
+			err = c.applyPipeline(cmd, s)
+		case s.Action == "create":
 			_, err = c.api().CreateIn(cmd.Context(), s.want.state, s.Connector, s.want.config)
-		case "change":
+		case s.Action == "change":
 			_, err = c.api().PutConfig(cmd.Context(), s.Connector, s.want.config)
-		case "delete":
+		case s.Action == "delete":
 			err = c.deleteConnector(cmd, s.Connector)
 		}
 		if err != nil {
-			failed = append(failed, fmt.Errorf("%s %s: %w", s.Action, s.Connector, err))
+			failed = append(failed, fmt.Errorf("%s %s: %w", s.Action, s.subject(), err))
 			continue
 		}
-		say(cmd.ErrOrStderr(), "%s: %s done\n", s.Connector, s.Action)
+		say(cmd.ErrOrStderr(), "%s: %s done\n", s.subject(), s.Action)
 	}
 	return errors.Join(failed...)
 }

@@ -1,0 +1,155 @@
+package herder
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline"
+	commandv1 "github.com/millrace/millrace/proto/command/v1"
+)
+
+// memberCheckTime limits the check of a pipeline's connector. It can be longer than Kafka Connect's clients wait.
+const memberCheckTime = 15 * time.Second
+
+// Pipelines returns the service that manages pipelines.
+func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
+
+// refuseMember returns a conflict if a connector belongs to a pipeline.
+func refuseMember(c Cluster, connector string) (err error) {
+	c.View(func(s *state.State) {
+		if name := s.PipelineOf(connector); name != "" {
+			err = fault.New(fault.Conflict, "Connector %s belongs to pipeline %s: change the pipeline with millrace "+
+				"apply, or delete it with millrace pipeline delete %[2]s", connector, name)
+		}
+	})
+	return err
+}
+
+// pipelineCluster implements pipeline.Cluster.
+type pipelineCluster struct{ h *Herder }
+
+func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
+	c.h.c.View(func(s *state.State) {
+		for _, stored := range s.Pipelines() {
+			if name != "" && stored.Name != name {
+				continue
+			}
+			p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
+			_ = json.Unmarshal([]byte(stored.Spec), &p.Spec) // a pipeline from a damaged backup can still be deleted
+			p.Spec.Name = stored.Name
+			for _, m := range stored.Members {
+				if connector, ok := s.Connector(m.Connector); ok {
+					p.Members = append(p.Members, pipeline.Member{
+						Name: m.Connector, Role: m.Role, Part: m.Part, Config: connector.Config, State: connector.Target,
+					})
+				}
+			}
+			list = append(list, p)
+		}
+	})
+	return list
+}
+
+func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
+	spec, err := json.Marshal(p.Spec)
+	if err != nil {
+		return err
+	}
+	stored := &commandv1.Pipeline{Name: p.Spec.Name, Spec: string(spec), Id: p.ID}
+	put := &commandv1.PutPipeline{Pipeline: stored, ExpectedIndex: p.Index, Detail: detail}
+	for _, m := range p.Members {
+		stored.Members = append(stored.Members, &commandv1.PipelineMember{Connector: m.Name, Role: m.Role, Part: m.Part})
+		connector := &commandv1.PutConnector{Name: m.Name, Config: m.Config, InitialState: m.State}
+		put.Connectors = append(put.Connectors, connector)
+	}
+	return c.propose(ctx, p.Spec.Name, &commandv1.Command{Kind: &commandv1.Command_PutPipeline{PutPipeline: put}})
+}
+
+func (c pipelineCluster) SetState(ctx context.Context, name string, target commandv1.TargetState) error {
+	set := &commandv1.SetTargetState{Name: name, State: target}
+	return c.propose(ctx, name, &commandv1.Command{Kind: &commandv1.Command_SetPipelineState{SetPipelineState: set}})
+}
+
+func (c pipelineCluster) Delete(ctx context.Context, name string) error {
+	remove := &commandv1.DeletePipeline{Name: name}
+	return c.propose(ctx, name, &commandv1.Command{Kind: &commandv1.Command_DeletePipeline{DeletePipeline: remove}})
+}
+
+// propose stores a command on a pipeline, unless the offsets of a member are being changed.
+func (c pipelineCluster) propose(ctx context.Context, name string, command *commandv1.Command) error {
+	for _, p := range c.Load(name) {
+		for _, m := range p.Members {
+			if err := c.h.claims.free(ctx, m.Name); err != nil {
+				return err
+			}
+		}
+	}
+	result, err := c.h.c.Propose(ctx, command)
+	if err == nil && result.Err != nil {
+		return fault.New(fault.Conflict, "Cannot change pipeline %s: %v", name, result.Err)
+	}
+	return err
+}
+
+func (c pipelineCluster) Check(ctx context.Context, given map[string]string) (messages []string) {
+	p, err := requested(given)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	problems, _ := problemsWithin(ctx, p, given, max(p.ValidateTime, memberCheckTime))
+	for _, problem := range append(problems, c.h.noFunction(p, given)...) {
+		messages = append(messages, problem.Message)
+	}
+	return messages
+}
+
+func (c pipelineCluster) Report(name string) pipeline.Report {
+	connector, err := c.h.connector(name)
+	if err != nil {
+		return pipeline.Report{}
+	}
+	progress, err := c.h.Progress(name)
+	if err != nil {
+		return pipeline.Report{}
+	}
+	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
+	return pipeline.Report{
+		Tasks: progress.Tasks, Problems: c.h.judge(connector, c.h.units(connector)),
+		Current: connector.PlannedIndex == connector.ConfigIndex && len(progress.Tasks) > 0 &&
+			!slices.ContainsFunc(progress.Tasks, outdated),
+	}
+}
+
+func (c pipelineCluster) Signal(ctx context.Context, name string, signal api.Signal) error {
+	return c.h.Signal(ctx, name, signal)
+}
+
+func (c pipelineCluster) RestartFailed(ctx context.Context, name string) error {
+	_, err := c.h.Restart(ctx, name, true, true)
+	return err
+}
+
+func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
+	ended, err := c.h.waitEnded(ctx, name)
+	if err == nil && !ended {
+		return fault.New(fault.Unavailable, "Connector %s has not stopped within %v: repeat the request", name, stopLimit)
+	}
+	return err
+}
+
+func (c pipelineCluster) TopicPrefix() string { return "millrace." }
+
+func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {
+	admin, err := kafka.NewAdmin(ctx, c.h.brokers())
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	return admin.DeleteTopic(ctx, topic)
+}

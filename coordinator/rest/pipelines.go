@@ -1,0 +1,157 @@
+package rest
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/fault"
+)
+
+func pipelineRoutes() []route {
+	const all, one = api.Prefix + "/pipelines", api.Prefix + "/pipelines/{pipeline}"
+	ok := func(body any) map[int]any { return map[int]any{http.StatusOK: body} }
+	accepted := map[int]any{http.StatusAccepted: nil}
+	return []route{
+		{method: http.MethodGet, path: all, handle: listPipelines, out: ok(api.Pipelines{}), about: "Pipelines."},
+		{
+			method: http.MethodPost, path: all, handle: createPipeline, in: api.PipelineSpec{},
+			out: map[int]any{http.StatusCreated: api.Pipeline{}}, about: "Create a pipeline with its connectors.",
+		},
+		{
+			method: http.MethodPost, path: api.Prefix + "/pipeline-plans", handle: planPipeline, in: api.PipelineSpec{},
+			out: ok(api.PipelinePlan{}), about: "Check a pipeline's sources and targets, and list its tables. Nothing changes.",
+		},
+		{
+			method: http.MethodPost, path: api.Prefix + "/pipeline-surveys", handle: surveySource, in: api.SurveyRequest{},
+			out: ok(api.PipelinePlan{}), about: "The plan of a new pipeline that has no target yet. Nothing changes.",
+		},
+		{
+			method: http.MethodGet, path: one, handle: getPipeline, out: ok(api.Pipeline{}),
+			about: "A pipeline's definition without secrets, and its connectors.",
+		},
+		{
+			method: http.MethodPut, path: one, handle: putPipeline, in: api.PipelineSpec{}, out: ok(api.Pipeline{}),
+			about: "Create or change a pipeline. Its plan says whether the change reloads all tables.",
+		},
+		{
+			method: http.MethodDelete, path: one, handle: deletePipeline, out: ok(api.DeletedPipeline{}),
+			query: []param{{name: "clean", boolean: true, about: "true: also remove its slots, publications and topics."}},
+			about: "Delete a pipeline with its connectors. The copied tables stay.",
+		},
+		{
+			method: http.MethodGet, path: one + "/status", handle: pipelineStatus, out: ok(api.PipelineStatus{}),
+			about: "State of a pipeline and of each table.",
+		},
+		{method: http.MethodPut, path: one + "/pause", handle: pausePipeline, out: accepted, about: "Pause a pipeline."},
+		{
+			method: http.MethodPut, path: one + "/resume", handle: resumePipeline, out: accepted,
+			about: "Resume a pipeline, and restart its failed tasks.",
+		},
+		{
+			method: http.MethodPost, path: one + "/tables", handle: changePipelineTable, in: api.TableAction{},
+			out: ok(api.TableAction{}), about: "Add, remove, pause, resume or reload one table.",
+		},
+		{
+			method: http.MethodPost, path: one + "/sync", handle: syncPipeline, in: api.SyncRequest{},
+			out:   ok(api.PipelineSync{}),
+			about: "Whether the targets have all changes committed before the first request. Repeat it with the token.",
+		},
+	}
+}
+
+func listPipelines(s *Server, _ *http.Request) (int, any, error) {
+	return http.StatusOK, s.opts.Herder.Pipelines().List(), nil
+}
+
+func createPipeline(s *Server, r *http.Request) (int, any, error) {
+	var spec api.PipelineSpec
+	if err := body(r, &spec); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Put(r.Context(), spec, true)
+	return http.StatusCreated, out, err
+}
+
+func planPipeline(s *Server, r *http.Request) (int, any, error) {
+	var spec api.PipelineSpec
+	if err := body(r, &spec); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Plan(r.Context(), spec)
+	return http.StatusOK, out, err
+}
+
+func surveySource(s *Server, r *http.Request) (int, any, error) {
+	var in api.SurveyRequest
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Survey(r.Context(), in)
+	return http.StatusOK, out, err
+}
+
+func getPipeline(s *Server, r *http.Request) (int, any, error) {
+	p, err := s.opts.Herder.Pipelines().Get(seg(r, 3))
+	if err != nil {
+		return 0, nil, err
+	}
+	return http.StatusOK, p.Describe(), nil
+}
+
+func putPipeline(s *Server, r *http.Request) (int, any, error) {
+	var spec api.PipelineSpec
+	if err := body(r, &spec); err != nil {
+		return 0, nil, err
+	}
+	if spec.Name = cmp.Or(spec.Name, seg(r, 3)); spec.Name != seg(r, 3) {
+		return 0, nil, fault.New(fault.Invalid, "The body names pipeline %s, but the path names %s", spec.Name, seg(r, 3))
+	}
+	out, err := s.opts.Herder.Pipelines().Put(r.Context(), spec, false)
+	return http.StatusOK, out, err
+}
+
+func deletePipeline(s *Server, r *http.Request) (int, any, error) {
+	clean := strings.EqualFold(r.URL.Query().Get("clean"), "true")
+	out, err := s.opts.Herder.Pipelines().Delete(r.Context(), seg(r, 3), clean)
+	return http.StatusOK, out, err
+}
+
+func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
+	out, err := s.opts.Herder.Pipelines().Status(seg(r, 3))
+	if err == nil && !s.seesRecords(r) {
+		for _, t := range out.Tables {
+			if t.Proof != nil {
+				t.Proof.Keys = nil
+			}
+		}
+	}
+	return http.StatusOK, out, err
+}
+
+func pausePipeline(s *Server, r *http.Request) (int, any, error) {
+	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Pause(r.Context(), seg(r, 3))
+}
+
+func resumePipeline(s *Server, r *http.Request) (int, any, error) {
+	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Resume(r.Context(), seg(r, 3))
+}
+
+func changePipelineTable(s *Server, r *http.Request) (int, any, error) {
+	var in api.TableAction
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().ChangeTable(r.Context(), seg(r, 3), in)
+	return http.StatusOK, out, err
+}
+
+func syncPipeline(s *Server, r *http.Request) (int, any, error) {
+	var in api.SyncRequest
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Sync(r.Context(), seg(r, 3), in.Token)
+	return http.StatusOK, out, err
+}

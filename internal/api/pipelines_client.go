@@ -1,0 +1,124 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/fault"
+)
+
+func pipelinePath(name string) string { return Prefix + "/pipelines/" + url.PathEscape(name) }
+
+// Pipelines lists all pipelines.
+func (c *Client) Pipelines(ctx context.Context) (out *Pipelines, err error) {
+	err = c.Do(ctx, http.MethodGet, Prefix+"/pipelines", nil, &out)
+	return out, err
+}
+
+// Pipeline describes a pipeline.
+func (c *Client) Pipeline(ctx context.Context, name string) (out *Pipeline, err error) {
+	err = c.Do(ctx, http.MethodGet, pipelinePath(name), nil, &out)
+	return out, err
+}
+
+// PlanPipeline checks a spec against its sources and targets. It changes nothing.
+func (c *Client) PlanPipeline(ctx context.Context, spec PipelineSpec) (out *PipelinePlan, err error) {
+	err = c.Do(ctx, http.MethodPost, Prefix+"/pipeline-plans", spec, &out)
+	return out, err
+}
+
+// CreatePipeline creates a pipeline. It fails if the name is taken.
+func (c *Client) CreatePipeline(ctx context.Context, spec PipelineSpec) (out *Pipeline, err error) {
+	err = c.Do(ctx, http.MethodPost, Prefix+"/pipelines", spec, &out)
+	return out, err
+}
+
+// PutPipeline creates or changes a pipeline.
+func (c *Client) PutPipeline(ctx context.Context, spec PipelineSpec) (out *Pipeline, err error) {
+	err = c.Do(ctx, http.MethodPut, pipelinePath(spec.Name), spec, &out)
+	return out, err
+}
+
+// DeletePipeline deletes a pipeline. With clean it also removes its slots, publications and topics.
+func (c *Client) DeletePipeline(ctx context.Context, name string, clean bool) (out *DeletedPipeline, err error) {
+	err = c.Do(ctx, http.MethodDelete, pipelinePath(name)+"?clean="+strconv.FormatBool(clean), nil, &out)
+	return out, err
+}
+
+// PipelineStatus returns the state of a pipeline and of its tables.
+func (c *Client) PipelineStatus(ctx context.Context, name string) (out *PipelineStatus, err error) {
+	err = c.Do(ctx, http.MethodGet, pipelinePath(name)+"/status", nil, &out)
+	return out, err
+}
+
+// PausePipeline pauses all connectors of a pipeline.
+func (c *Client) PausePipeline(ctx context.Context, name string) error {
+	return c.Do(ctx, http.MethodPut, pipelinePath(name)+"/pause", nil, nil)
+}
+
+// ResumePipeline resumes all connectors of a pipeline, and restarts failed tasks.
+func (c *Client) ResumePipeline(ctx context.Context, name string) error {
+	return c.Do(ctx, http.MethodPut, pipelinePath(name)+"/resume", nil, nil)
+}
+
+// ChangeTable adds, removes, pauses, resumes or reloads a table. The result has the table's full name.
+func (c *Client) ChangeTable(ctx context.Context, pipeline string, in TableAction) (out *TableAction, err error) {
+	err = c.Do(ctx, http.MethodPost, pipelinePath(pipeline)+"/tables", in, &out)
+	return out, err
+}
+
+// SyncPipeline makes one round of WaitForPipeline. It takes up to about a second.
+func (c *Client) SyncPipeline(ctx context.Context, name string, token int64) (out *PipelineSync, err error) {
+	err = c.Do(ctx, http.MethodPost, pipelinePath(name)+"/sync", SyncRequest{Token: token}, &out)
+	return out, err
+}
+
+const (
+	// obstaclePatience outlasts an election, and the back-off of a task or table whose problem was just fixed.
+	obstaclePatience = 45 * time.Second
+	// obstacleGap is the time without an obstacle after which it counts as removed. A failing task looks healthy for a
+	// moment after each restart.
+	obstacleGap = 10 * time.Second
+)
+
+// WaitForPipeline returns when the targets have all changes that the sources committed before the call. It fails if an
+// obstacle is final or lasts. progress may be nil.
+func (c *Client) WaitForPipeline(ctx context.Context, name string, progress func(*PipelineSync)) error {
+	var token int64
+	var firstSeen, lastSeen time.Time
+	for {
+		round, err := c.SyncPipeline(ctx, name, token)
+		if err != nil {
+			kind := fault.KindOf(err)
+			if kind == fault.NotFound || kind == fault.Invalid || kind == fault.Unavailable && token == 0 {
+				return err
+			}
+			if err := backoff.Sleep(ctx, time.Second); err != nil {
+				return err
+			}
+			round = &PipelineSync{Token: token, Obstacle: err.Error()}
+		}
+		if token = round.Token; progress != nil {
+			progress(round)
+		}
+		if round.Done {
+			return nil
+		}
+		if round.Obstacle == "" {
+			if time.Since(lastSeen) > obstacleGap {
+				firstSeen = time.Time{}
+			}
+			continue
+		}
+		if lastSeen = time.Now(); firstSeen.IsZero() {
+			firstSeen = lastSeen
+		}
+		if round.Final || time.Since(firstSeen) > obstaclePatience {
+			return fault.New(fault.Conflict, "pipeline %s cannot catch up: %s", name, round.Obstacle)
+		}
+	}
+}

@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/pipeline"
+)
+
+// specFlags define a pipeline on the command line.
+type specFlags struct {
+	file, shape               string
+	from, to, tables, exclude []string
+}
+
+func (f *specFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVarP(&f.file, "file", "f", "", "Pipeline file in YAML or JSON, instead of the other flags; - reads standard input.")
+	flags.StringArrayVar(&f.from, "from", nil, "URL of the source: mysql://, mariadb://, postgres:// or mongodb://, then user:password@host:port/database. Can be repeated.")
+	flags.StringArrayVar(&f.to, "to", nil, "URL of the target: postgres://, mysql://, clickhouse://, iceberg+https://, elasticsearch://, s3:// or file://. Can be repeated.")
+	flags.StringSliceVar(&f.tables, "tables", nil, "Tables to copy, as table or schema.table; * matches any text. Default: all.")
+	flags.StringSliceVar(&f.exclude, "exclude", nil, "Tables to leave out.")
+	flags.StringVar(&f.shape, "shape", "", "Shape of the copies: mirror (the default), soft-delete or history.")
+	for _, name := range []string{"from", "to", "tables", "exclude", "shape"} {
+		cmd.MarkFlagsMutuallyExclusive("file", name)
+	}
+}
+
+func (f *specFlags) spec(stdin io.Reader, args []string) (spec api.PipelineSpec, err error) {
+	if f.file != "" {
+		if spec, err = readPipeline(stdin, f.file); len(args) > 0 {
+			spec.Name = args[0]
+		}
+		return spec, err
+	}
+	if len(args) == 0 || len(f.from) == 0 || len(f.to) == 0 {
+		return spec, fault.New(fault.Invalid, "give NAME with --from URL and --to URL, or give --file")
+	}
+	spec = api.PipelineSpec{Name: args[0], Tables: f.tables, Exclude: f.exclude}
+	name := func(role string, i int) string {
+		if i == 0 {
+			return ""
+		}
+		return fmt.Sprint(role, i+1)
+	}
+	for i, url := range f.from {
+		spec.Sources = append(spec.Sources, api.PipelineSource{Name: name(api.RoleSource, i), URL: url})
+	}
+	for i, url := range f.to {
+		spec.Targets = append(spec.Targets, api.PipelineTarget{Name: name(api.RoleTarget, i), URL: url, Shape: f.shape})
+	}
+	if err := pipeline.Validate(spec); err != nil {
+		flags := strings.NewReplacer("sources[0].url", "--from", "targets[0].url", "--to", "targets[0].shape", "--shape")
+		return spec, fault.New(fault.Invalid, "%s", flags.Replace(err.Error()))
+	}
+	return spec, nil
+}
+
+func readPipeline(stdin io.Reader, file string) (spec api.PipelineSpec, err error) {
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return spec, fault.New(fault.Invalid, "cannot read the pipeline: %v", err)
+		}
+		defer f.Close()
+		stdin = f
+	}
+	text, err := io.ReadAll(io.LimitReader(stdin, pipeline.FileBytesMax+1))
+	if err == nil {
+		spec, err = pipeline.ParseFile(text)
+	}
+	if err != nil {
+		return spec, fault.New(fault.Invalid, "%s: %v", file, err)
+	}
+	return spec, nil
+}
+
+func pipelinePlanCommand(c *client) *cobra.Command {
+	var flags specFlags
+	var columns bool
+	cmd := &cobra.Command{
+		Use: "plan [NAME]", Args: cobra.MaximumNArgs(1),
+		Short: "Check a pipeline, and show its tables, types and problems; nothing changes",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			spec, err := flags.spec(cmd.InOrStdin(), args)
+			if err != nil {
+				return err
+			}
+			plan, err := c.api().PlanPipeline(cmd.Context(), spec)
+			if err != nil {
+				return err
+			}
+			err = c.show(cmd, plan, func(w io.Writer) { showPipelinePlan(w, plan, columns) })
+			return cmp.Or(err, pipeline.Refusal(plan))
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().BoolVar(&columns, "columns", false, "Show the type of each column, instead of each type once.")
+	return cmd
+}
+
+func pipelineCreateCommand(c *client) *cobra.Command {
+	var flags specFlags
+	var wait, yes bool
+	cmd := &cobra.Command{
+		Use: "create [NAME]", Short: "Copy a database, and follow its changes", Args: cobra.MaximumNArgs(1),
+		Long: "Copy a database, and follow its changes. The command shows the plan first, and changes\n" +
+			"nothing if the plan has errors. The load replaces the rows of target tables that exist.",
+		Example: "  millrace pipeline create shop --from mysql://cdc:secret@db/shop --to postgres://loader@dw/shop",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			spec, err := flags.spec(cmd.InOrStdin(), args)
+			if err != nil {
+				return err
+			}
+			attended := isTerminal(cmd.OutOrStdout()) && !c.json
+			plan, err := c.reviewPlan(cmd, spec, attended && !yes && isTerminal(cmd.InOrStdin()))
+			if err != nil {
+				return err
+			}
+			created, err := c.api().CreatePipeline(cmd.Context(), spec)
+			if err != nil {
+				return err
+			}
+			err = c.show(cmd, created, func(w io.Writer) { say(w, "\npipeline %s created\n", spec.Name) })
+			if err == nil && (wait || attended && !cmd.Flags().Changed("wait")) {
+				return c.followLoad(cmd, plan)
+			}
+			return err
+		},
+	}
+	flags.add(cmd)
+	cmd.Flags().BoolVar(&wait, "wait", false, "Wait for the first load. This is the default on a terminal.")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "On a terminal, do not ask before existing target tables are overwritten.")
+	return cmd
+}
+
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// reviewPlan shows the plan of a new pipeline. It fails if the plan has errors, or if the user declines it.
+func (c *client) reviewPlan(cmd *cobra.Command, spec api.PipelineSpec, ask bool) (*api.PipelinePlan, error) {
+	plan, err := c.api().PlanPipeline(cmd.Context(), spec)
+	if err != nil {
+		return nil, err
+	}
+	if plan.Action != api.PlanCreate {
+		return nil, fault.New(fault.Conflict, "pipeline %s already exists; to change it, use millrace apply", spec.Name)
+	}
+	if !c.json {
+		err = c.show(cmd, nil, func(w io.Writer) { showPipelinePlan(w, plan, false) })
+	}
+	if err = cmp.Or(err, pipeline.Refusal(plan)); err != nil {
+		return nil, err
+	}
+	overwrites := func(t api.PlannedTable) bool {
+		return slices.ContainsFunc(t.Copies, func(c api.PlannedCopy) bool { return c.Exists })
+	}
+	if ask && slices.ContainsFunc(plan.Tables, overwrites) {
+		say(cmd.ErrOrStderr(), "Replace the rows of the existing tables? [y/N] ")
+		answer, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n') // no answer means no
+		if !strings.HasPrefix(strings.ToLower(answer), "y") {
+			return nil, fault.New(fault.Conflict, "nothing was changed")
+		}
+	}
+	return plan, nil
+}
+
+func (c *client) followLoad(cmd *cobra.Command, plan *api.PipelinePlan) error {
+	meter := loadMeter{began: time.Now()}
+	for _, t := range plan.Tables {
+		meter.expectedRows += max(t.Rows, 0) * int64(len(t.Copies))
+	}
+	say(cmd.ErrOrStderr(), "loading; the pipeline continues if you press Ctrl-C\n")
+	err := during(cmd, meter.String, func() error { return c.api().WaitForPipeline(cmd.Context(), plan.Name, meter.update) })
+	if err == nil {
+		say(cmd.ErrOrStderr(), "loaded %s rows in %v; changes now follow\n",
+			humanize.Comma(meter.last.Load().RowsLoaded), time.Since(meter.began).Round(time.Second))
+	}
+	return err
+}
+
+// loadMeter describes the progress of a wait. It is safe for concurrent use.
+type loadMeter struct {
+	began        time.Time
+	expectedRows int64
+	last         atomic.Pointer[api.PipelineSync]
+}
+
+func (m *loadMeter) update(round *api.PipelineSync) { m.last.Store(round) }
+
+// cause says why the wait has not ended.
+func (m *loadMeter) cause() string {
+	last := cmp.Or(m.last.Load(), &api.PipelineSync{Waiting: "the cluster"})
+	return cmp.Or(last.Obstacle, "waiting for "+last.Waiting)
+}
+
+// String returns one line that fits a terminal.
+func (m *loadMeter) String() string {
+	last := m.last.Load()
+	if last == nil || last.RowsLoaded == 0 || last.RowsLoaded >= m.expectedRows || last.Obstacle != "" {
+		return saying("%.78s", m.cause())
+	}
+	share := float64(last.RowsLoaded) / float64(m.expectedRows)
+	left := time.Duration(float64(time.Since(m.began)) * (1 - share) / share)
+	return fmt.Sprintf("%s of about %s rows (%.0f %%), about %v left",
+		humanize.Comma(last.RowsLoaded), humanize.Comma(m.expectedRows), 100*share, left.Round(time.Second))
+}

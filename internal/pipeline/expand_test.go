@@ -1,0 +1,112 @@
+package pipeline
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+func defined(t *testing.T, spec api.PipelineSpec) *definition {
+	t.Helper()
+	d, err := define(spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func expanded(t *testing.T, spec api.PipelineSpec) *Pipeline {
+	t.Helper()
+	return &Pipeline{Spec: spec, Members: defined(t, spec).expand("id", "millrace.")}
+}
+
+// A change of a content key in this file reloads users' pipelines at their next change.
+func TestExpansion(t *testing.T) {
+	t.Parallel()
+	var b strings.Builder
+	for _, text := range []string{minimal, fullFile(t)} {
+		for _, m := range expanded(t, mustParse(t, text)).Members {
+			fmt.Fprintln(&b, m.Role, m.Part)
+			for _, key := range slices.Sorted(maps.Keys(m.Config)) {
+				fmt.Fprintf(&b, "  %s=%s\n", key, strings.ReplaceAll(m.Config[key], "\n", "\n    "))
+			}
+		}
+	}
+	testkit.Golden(t, "testdata/connectors.txt", b.String())
+}
+
+func TestTargetNames(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{
+		"postgres://dw/x":             "orders sales.orders old.2020",
+		"postgres://dw/x?schema=copy": "copy.orders copy.sales_orders copy.old_2020",
+		"mysql://dw/x":                "orders sales_orders old_2020",
+		"opensearch://dw/shop-":       "shop-orders shop-sales_orders shop-old_2020",
+		"iceberg+file:///x":           "public.orders sales.orders old.2020",
+		"file:///x":                   "public/orders sales/orders old_2020",
+	} {
+		text := edited("mysql", "postgres", "postgres://loader@dw/warehouse", url) + "routes: [{from: log_*, to: old.$1}]"
+		d := defined(t, mustParse(t, text))
+		var got []string
+		for _, table := range []string{"public.orders", "sales.orders", "sales.log_2020"} {
+			got = append(got, d.namingOf(d.targets[0]).name("source", table))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: %v, want %s", url, got, want)
+		}
+	}
+}
+
+func TestPatterns(t *testing.T) {
+	t.Parallel()
+	tables := []string{"a.tmp_1", "tmp_a.b", "a.Tmp_1", "a.x, (y)", "a.*", "a.b.c"}
+	for pattern, want := range map[string]string{
+		"tmp_*": "a.tmp_1", "tmp_*.*": "tmp_a.b", "x, (y)": "a.x, (y)", literal("*"): "a.*", "a.b.c": "a.b.c", "c": "",
+	} {
+		got := slices.DeleteFunc(slices.Clone(tables), func(table string) bool { return !matcher(pattern)(table) })
+		if strings.Join(got, "|") != want {
+			t.Errorf("%s matches %q, want %s", pattern, got, want)
+		}
+	}
+}
+
+func TestChangesThatReload(t *testing.T) {
+	t.Parallel()
+	old := expanded(t, mustParse(t, minimal))
+	check := func(want bool, texts ...string) {
+		for _, text := range texts {
+			if needsReload(old, expanded(t, mustParse(t, text)).Members) != want {
+				t.Errorf("reload is not %v for\n%s", want, text)
+			}
+		}
+	}
+	check(false, edited("s3cret", "new", "loader", "other"), minimal+"tables: [a]", minimal+"paused: [shop.a]",
+		minimal+"    on_drop: drop", minimal+"    config: {batch.size: 5}")
+	check(true, edited("@db", "@db2"), edited("warehouse", "other"), minimal+"    shape: history",
+		minimal+"  - {name: b, url: 'mysql://b/b'}", minimal+"steps: [{mapping: keep}]", minimal+"routes: [{from: a, to: b}]")
+}
+
+func TestSecrets(t *testing.T) {
+	t.Parallel()
+	spec := mustParse(t, fullFile(t))
+	shown := hideSecrets(spec)
+	changes := diff(spec, mustParse(t, strings.ReplaceAll(fullFile(t), "s3cret", "s3cret2")))
+	text, _ := json.Marshal([]any{shown, changes})
+	if strings.Contains(string(text), "s3cret") || !strings.Contains(string(text), "${file:") || len(changes) != 5 {
+		t.Errorf("shown: %s", text)
+	}
+	if restored, err := restoreSecrets(shown, spec); err != nil || !reflect.DeepEqual(restored, spec) {
+		t.Errorf("restored: %+v, %v", restored, err)
+	}
+	shown.Sources[0].URL = strings.Replace(shown.Sources[0].URL, "db1", "elsewhere", 1)
+	if _, err := restoreSecrets(shown, spec); err == nil {
+		t.Error("the password was restored for another host")
+	}
+}

@@ -1,0 +1,119 @@
+package pipeline
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// ownTables matches the tables in which sinks keep their progress. A source can be another pipeline's target.
+const ownTables = "millrace_*"
+
+// quote returns a regular expression for a literal text. It can be part of a list in a config, or of table.routes.
+func quote(text string) string {
+	return strings.NewReplacer(",", `\x2c`, " ", `\x20`, "\n", `\n`).Replace(regexp.QuoteMeta(text))
+}
+
+// literal returns the pattern that matches only this table.
+func literal(table string) string { return strings.ReplaceAll(table, "*", "[*]") }
+
+// expression returns the regular expression on schema.table for a pattern. Each wildcard is a group.
+func expression(pattern string) string {
+	glob := func(text, wildcard string) string {
+		return strings.NewReplacer(`\[\*\]`, `\*`, `\*`, wildcard).Replace(quote(text))
+	}
+	if schema, table, qualified := strings.Cut(pattern, "."); qualified {
+		return glob(schema, `([^.]*)`) + `\.` + glob(table, `(.*)`)
+	}
+	return `[^.]*\.` + glob(pattern, `(.*)`)
+}
+
+// anyOf returns one regular expression for all patterns. It respects case, although the sources' filters do not.
+func anyOf(patterns ...string) string {
+	if len(patterns) == 0 {
+		return ""
+	}
+	expressions := make([]string, len(patterns))
+	for i, p := range patterns {
+		expressions[i] = expression(p)
+	}
+	return "(?-i:" + strings.Join(expressions, "|") + ")"
+}
+
+// matcher returns a test of whether any valid pattern matches a schema.table.
+func matcher(patterns ...string) func(table string) bool {
+	return regexp.MustCompile("^" + anyOf(patterns...) + "$").MatchString
+}
+
+// rule gives the tables whose topics match a format of names. A table's topic is source.schema.table.
+type rule struct {
+	topics *regexp.Regexp
+	format string
+}
+
+// naming decides the names of tables in a target. The first matching rule applies, or else the fallback.
+type naming struct {
+	rules    []rule
+	fallback string
+}
+
+// namingOf returns the routes of a target, followed by its default names. A name never depends on the other tables, so
+// a new table cannot change it.
+func (d *definition) namingOf(t target) (n naming) {
+	add := func(s source, tables, format string) {
+		n.rules = append(n.rules, rule{regexp.MustCompile("^" + s.Name + `\.` + tables + "$"), format})
+	}
+	prefix, qualified := "", t.system.qualified
+	switch {
+	case t.Schema != "":
+		prefix, qualified = t.Schema+".", flatName
+	case t.system.class == classSearch:
+		prefix = t.path
+	}
+	for _, s := range d.sources {
+		for _, r := range d.spec.Routes {
+			if !slices.Contains([]string{"", s.Name}, r.Source) || !slices.Contains([]string{"", t.Name}, r.Target) {
+				continue
+			}
+			format := strings.NewReplacer("${schema}", "${database}", "${source}", s.Name).Replace(r.To)
+			switch hasSchema := strings.Contains(format, "."); {
+			case qualified != schemaName:
+				format = strings.ReplaceAll(format, ".", "_")
+			case t.system.class == classIceberg && !hasSchema:
+				format = "default." + format
+			}
+			add(s, expression(r.From), prefix+format)
+		}
+		if home := s.homeSchema(); home != "" && (prefix != "" || !t.system.alwaysQualified) {
+			add(s, quote(home)+`\..*`, prefix+"${table}")
+		}
+	}
+	n.fallback = prefix + qualified
+	return n
+}
+
+// routes returns the value of the sinks' key table.routes.
+func (n naming) routes() string {
+	lines := make([]string, len(n.rules))
+	for i, r := range n.rules {
+		lines[i] = r.topics.String() + " => " + r.format
+	}
+	return strings.Join(lines, "\n")
+}
+
+// name returns the name of a source's schema.table in the target, before the sink's own quoting and case folding.
+func (n naming) name(source, table string) string {
+	schema, name, _ := strings.Cut(table, ".")
+	format, values := n.fallback, []string{"${database}", schema, "${table}", name}
+	for _, r := range n.rules {
+		if match := r.topics.FindStringSubmatch(source + "." + table); match != nil {
+			for i, group := range match[1:] {
+				values = append(values, "$"+strconv.Itoa(i+1), group)
+			}
+			format = r.format
+			break
+		}
+	}
+	return strings.NewReplacer(values...).Replace(format)
+}

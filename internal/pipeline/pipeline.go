@@ -1,0 +1,101 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/health"
+	commandv1 "github.com/millrace/millrace/proto/command/v1"
+)
+
+// Pipeline is a stored pipeline. Its spec and configs contain secrets, and must not be changed.
+type Pipeline struct {
+	Spec api.PipelineSpec
+	ID   string
+	// Created is the time at which the pipeline got its ID.
+	Created time.Time
+	// Index is the Raft index of the last change, or 0 if the pipeline is not stored yet.
+	Index   uint64
+	Members []Member
+}
+
+// Member is a connector of a pipeline.
+type Member struct {
+	// Role is api.RoleSource, api.RoleStep or api.RoleTarget. Part is the name of the source or target in the spec.
+	Name, Role, Part string
+	Config           map[string]string
+	State            commandv1.TargetState
+}
+
+const (
+	running = commandv1.TargetState_TARGET_STATE_RUNNING
+	paused  = commandv1.TargetState_TARGET_STATE_PAUSED
+	stopped = commandv1.TargetState_TARGET_STATE_STOPPED
+)
+
+// Topic returns the stream topic that the member writes. It is empty for a target.
+func (m Member) Topic() string {
+	return cmp.Or(m.Config[connectors.StreamTopicKey], m.Config[keyOutputTopic])
+}
+
+// With returns the members that have a role, in the order of the spec.
+func (p *Pipeline) With(role string) []Member {
+	return slices.DeleteFunc(slices.Clone(p.Members), func(m Member) bool { return m.Role != role })
+}
+
+// StepsOf returns the steps that apply to a schema.table.
+func (p *Pipeline) StepsOf(table string) []api.PipelineStep {
+	return slices.DeleteFunc(slices.Clone(p.Spec.Steps), func(s api.PipelineStep) bool {
+		return len(s.Tables) > 0 && !matcher(s.Tables...)(table)
+	})
+}
+
+// member returns the member with a connector's name, or the zero Member.
+func (p *Pipeline) member(name string) Member {
+	if i := slices.IndexFunc(p.Members, func(m Member) bool { return m.Name == name }); i >= 0 {
+		return p.Members[i]
+	}
+	return Member{}
+}
+
+// Describe returns the pipeline without its secrets.
+func (p *Pipeline) Describe() *api.Pipeline {
+	out := &api.Pipeline{Spec: hideSecrets(p.Spec), ID: p.ID}
+	for _, m := range p.Members {
+		out.Connectors = append(out.Connectors, api.PipelineConnector{Name: m.Name, Role: m.Role, Part: m.Part})
+	}
+	return out
+}
+
+// Report is the present state of a connector.
+type Report struct {
+	// Current is true if the connector has tasks, and all of them were assigned with its latest config.
+	Current  bool
+	Tasks    []api.TaskProgress
+	Problems []health.Problem
+}
+
+// Cluster gives a Service access to the leader. Its methods are safe for concurrent use.
+type Cluster interface {
+	// Load returns the stored pipeline with a name, or all pipelines if the name is empty.
+	Load(name string) []*Pipeline
+	// Store stores a pipeline with its members, unless the stored one has another Index. Only new members get their State.
+	Store(ctx context.Context, p *Pipeline, detail string) error
+	SetState(ctx context.Context, pipeline string, state commandv1.TargetState) error
+	Delete(ctx context.Context, pipeline string) error
+
+	// Check returns the problems of a connector's config, without secrets.
+	Check(ctx context.Context, config map[string]string) []string
+	Report(connector string) Report
+	Signal(ctx context.Context, connector string, signal api.Signal) error
+	RestartFailed(ctx context.Context, connector string) error
+	// AwaitStop returns when no worker runs a task of a stopped connector.
+	AwaitStop(ctx context.Context, connector string) error
+
+	TopicPrefix() string
+	DeleteTopic(ctx context.Context, topic string) error
+}

@@ -1,0 +1,318 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/fault"
+)
+
+// planTime is below the timeouts of REST and its client.
+const planTime = 70 * time.Second
+
+// Plan checks a spec against its sources and targets, and predicts the copies. It changes nothing.
+func (s *Service) Plan(ctx context.Context, spec api.PipelineSpec) (*api.PipelinePlan, error) {
+	c, err := s.prepare(spec)
+	if err != nil {
+		return nil, err
+	}
+	return s.plan(ctx, c), nil
+}
+
+// Survey plans a new pipeline that has only a source so far.
+func (s *Service) Survey(ctx context.Context, in api.SurveyRequest) (*api.PipelinePlan, error) {
+	d := &definition{spec: api.PipelineSpec{Name: in.Name}}
+	if err := cmp.Or(checkName("pipeline", in.Name), d.addSource("source", in.Source)); err != nil {
+		return nil, fault.New(fault.Invalid, "%v", err)
+	}
+	if _, err := s.Get(in.Name); err == nil {
+		return nil, fault.New(fault.Conflict, "Pipeline %s already exists; choose another name", in.Name)
+	}
+	next := &Pipeline{Members: d.expand("survey", s.cluster.TopicPrefix())}
+	c := &change{definition: d, old: &Pipeline{}, next: next, action: api.PlanCreate, changes: []api.KeyChange{}}
+	return s.plan(ctx, c), nil
+}
+
+// Refusal returns the errors of a plan as one error, or nil if it has none.
+func Refusal(plan *api.PipelinePlan) error {
+	var lines []string
+	for _, p := range plan.Problems {
+		if p.Severity == api.SeverityError {
+			lines = append(lines, describeProblem(p))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return fault.New(fault.Invalid, "The plan of pipeline %s has errors; nothing was changed:\n%s",
+		plan.Name, strings.Join(lines, "\n"))
+}
+
+func describeProblem(p api.PipelineProblem) string {
+	if p.Fix == "" {
+		return p.Part + ": " + p.Message
+	}
+	return p.Part + ": " + strings.TrimSuffix(p.Message, ".") + ". Fix: " + p.Fix
+}
+
+// call runs f with the member's plugin and its resolved config. The error contains no resolved secret.
+func (m Member) call(f func(p *connectors.Plugin, resolved settings) error) error {
+	p, ok := connectors.Lookup(m.Config[config.ConnectorClass])
+	if !ok {
+		return fmt.Errorf("this node has no connector of the class %s", m.Config[config.ConnectorClass])
+	}
+	resolved, problems := config.Resolve(m.Config)
+	if len(problems) > 0 {
+		return configdef.AsError(problems)
+	}
+	return config.NewRedactor(m.Config).Error(f(p, resolved))
+}
+
+// planner collects a plan.
+type planner struct {
+	*change
+	out *api.PipelinePlan
+	// surveyed has one entry for each of out.Tables.
+	surveyed []connectors.SurveyedTable
+}
+
+func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
+	ctx, cancel := context.WithTimeout(ctx, planTime)
+	defer cancel()
+	p := &planner{change: c, out: &api.PipelinePlan{
+		Name: c.spec.Name, Action: c.action, Changes: c.changes,
+		Tables: []api.PlannedTable{}, Problems: []api.PipelineProblem{},
+	}}
+	for _, m := range c.next.Members {
+		problems := s.cluster.Check(ctx, m.Config)
+		for _, message := range problems {
+			p.add(api.SeverityError, m.Part, connectors.Finding{Message: message})
+		}
+		var err error
+		switch {
+		case len(problems) > 0:
+		case m.Role == api.RoleSource:
+			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.survey(ctx, m, plugin, resolved) })
+		case m.Role == api.RoleTarget:
+			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.place(ctx, m, plugin, resolved) })
+		}
+		if err != nil {
+			p.add(api.SeverityError, m.Part, connectors.Finding{Message: err.Error()})
+		}
+	}
+	if Refusal(p.out) == nil {
+		p.checkPatterns()
+		p.checkHostAliases(ctx)
+		p.checkCollisions(s.foreignCopies(c.spec.Name))
+	}
+	return p.out
+}
+
+func (p *planner) add(severity, part string, findings ...connectors.Finding) {
+	for _, f := range findings {
+		p.out.Problems = append(p.out.Problems, api.PipelineProblem{
+			Severity: severity, Part: part, Table: f.Table, Message: f.Message, Fix: f.Fix,
+		})
+	}
+}
+
+// addFrom adds the findings of a connector, which has seen resolved secrets.
+func (p *planner) addFrom(m Member, severity string, findings []connectors.Finding) {
+	for _, f := range findings {
+		redactor := config.NewRedactor(m.Config)
+		f.Message, f.Fix = redactor.Text(f.Message), redactor.Text(f.Fix)
+		p.add(severity, m.Part, f)
+	}
+}
+
+// survey adds the tables of a source.
+func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugin, resolved settings) error {
+	surveyor, ok := plugin.NewSource().(connectors.Surveyor)
+	if !ok {
+		p.add(api.SeverityWarning, m.Part, connectors.Finding{Message: "The connector cannot list its tables in advance."})
+		return nil
+	}
+	survey, err := surveyor.Survey(ctx, resolved)
+	if err != nil {
+		return fmt.Errorf("cannot list the tables: %w", err)
+	}
+	p.addFrom(m, api.SeverityWarning, survey.Findings)
+	p.addFrom(m, api.SeverityNote, survey.Notes)
+	if len(survey.Tables) == 0 {
+		p.add(api.SeverityWarning, m.Part, connectors.Finding{
+			Message: "The source has no matching table yet.",
+			Fix:     "Check the database's name, the table patterns, and the user's privileges.",
+		})
+	}
+	slices.SortFunc(survey.Tables, func(a, b connectors.SurveyedTable) int { return cmp.Compare(a.Topic, b.Topic) })
+	for _, t := range survey.Tables {
+		var columns []string
+		for _, column := range t.Table.Columns {
+			columns = append(columns, column.Name)
+		}
+		p.out.Tables = append(p.out.Tables, api.PlannedTable{
+			Source: m.Part, Table: t.Table.Database + "." + t.Table.Name, Rows: t.Rows, Bytes: t.Bytes,
+			Columns: columns, Copies: []api.PlannedCopy{},
+		})
+	}
+	p.surveyed = append(p.surveyed, survey.Tables...)
+	return nil
+}
+
+func (d *definition) target(name string) target {
+	return d.targets[slices.Index(d.targetNames(), name)]
+}
+
+// place adds the copies of all tables in a target.
+func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin, resolved settings) (err error) {
+	plans := make([]connectors.TargetPlan, len(p.surveyed))
+	if sink, ok := plugin.NewSink().(connectors.TargetPlanner); ok {
+		if plans, err = sink.PlanTargets(ctx, resolved, p.surveyed); err != nil {
+			return fmt.Errorf("cannot inspect the tables: %w", err)
+		}
+	}
+	names := p.namingOf(p.target(m.Part))
+	var existing []string
+	for i, plan := range plans {
+		table := &p.out.Tables[i]
+		planned := api.PlannedCopy{
+			Target: m.Part, Name: cmp.Or(plan.Name, names.name(table.Source, table.Table)), Exists: plan.Exists,
+		}
+		for _, column := range plan.Columns {
+			planned.Columns = append(planned.Columns, api.PlannedColumn(column))
+		}
+		table.Copies = append(table.Copies, planned)
+		p.addFrom(m, api.SeverityWarning, plan.Findings)
+		if plan.Exists {
+			existing = append(existing, planned.Name)
+		}
+	}
+	if len(existing) > 0 && (p.action == api.PlanCreate || p.action == api.PlanReload) {
+		p.add(api.SeverityWarning, m.Part, connectors.Finding{
+			Message: "These tables exist, and the load replaces their rows: " + enumerate(existing) + ".",
+			Fix:     "To keep them, choose another database or schema, or add routes.",
+		})
+	}
+	return nil
+}
+
+// enumerate lists the first few distinct names.
+func enumerate(names []string) string {
+	const most = 5
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// checkPatterns reports patterns that match no table. For a step that is an error, because a misspelled name would let
+// the table pass unmasked.
+func (p *planner) checkPatterns() {
+	check := func(severity, field string, patterns ...string) {
+		for _, pattern := range patterns {
+			matches := matcher(pattern)
+			if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return matches(t.Table) }) {
+				p.add(severity, field, connectors.Finding{
+					Message: fmt.Sprintf("No copied table matches %q.", pattern),
+					Fix:     "Check its spelling and case. Patterns are table or schema.table, and * is the only wildcard.",
+				})
+			}
+		}
+	}
+	check(api.SeverityWarning, "tables", p.spec.Tables...)
+	check(api.SeverityWarning, "paused", p.spec.Paused...)
+	for _, r := range p.spec.Routes {
+		check(api.SeverityWarning, "routes", r.From)
+	}
+	severity := api.SeverityError
+	if len(p.out.Tables) == 0 || p.next.ID == p.old.ID { // the table may not exist yet, or no longer
+		severity = api.SeverityWarning
+	}
+	for _, step := range p.spec.Steps {
+		check(severity, "steps", step.Tables...)
+	}
+}
+
+// checkHostAliases finds a target that is the source's database under another host name.
+func (p *planner) checkHostAliases(ctx context.Context) {
+	for _, s := range p.sources {
+		for _, t := range p.targets {
+			if !overlaps(s, t) || s.server() == t.server() {
+				continue
+			}
+			sockets := s.lookUp(ctx)
+			if slices.ContainsFunc(t.lookUp(ctx), func(socket string) bool { return slices.Contains(sockets, socket) }) {
+				p.add(api.SeverityError, t.Name, connectors.Finding{
+					Message: fmt.Sprintf("The target has the IP address, port and database of the source %q.", s.Name),
+					Fix:     "Choose another database, or write the host in the same way in both URLs.",
+				})
+			}
+		}
+	}
+}
+
+// lookUp returns the server's IP addresses with its port. It returns none for a name that only a tunnel can resolve.
+func (a *address) lookUp(ctx context.Context) []string {
+	resolved, _ := config.Resolve(settings{"host": a.host, "port": a.portOrDefault()}) // the connector's check reports errors
+	sockets, _ := net.DefaultResolver.LookupHost(ctx, resolved["host"])
+	for i, ip := range sockets {
+		sockets[i] = net.JoinHostPort(ip, resolved["port"])
+	}
+	return sockets
+}
+
+// locate identifies a table of a target across pipelines.
+func (t target) locate(name string) string {
+	if t.system == postgresTarget && !strings.Contains(name, ".") {
+		name = cmp.Or(t.params["search_path"], t.params["currentSchema"], "public") + "." + name
+	}
+	return fmt.Sprintf("%q", []string{t.system.class, t.server(), t.path, t.Config[catalogPrefix+"warehouse"], name})
+}
+
+// foreignCopies describes the tables that other pipelines write, by their locations.
+func (s *Service) foreignCopies(except string) map[string]string {
+	owners := map[string]string{}
+	for _, other := range s.All() {
+		d, err := define(other.Spec)
+		if err != nil || other.Spec.Name == except {
+			continue
+		}
+		tables := s.observe(other).tables()
+		for _, t := range d.targets {
+			names := d.namingOf(t)
+			for _, table := range tables {
+				owners[t.locate(names.name(table.Source, table.Table))] = table.Table + " of pipeline " + other.Spec.Name
+			}
+		}
+	}
+	return owners
+}
+
+// checkCollisions refuses two writers of one target table, unless they are shards. Each would delete the other's rows.
+func (p *planner) checkCollisions(owners map[string]string) {
+	for _, t := range p.targets {
+		names, shards := p.namingOf(t), map[string]bool{}
+		for _, table := range p.out.Tables {
+			name := names.name(table.Source, table.Table)
+			location, writer := t.locate(name), fmt.Sprintf("%s (%s to %s)", table.Table, table.Source, t.Name)
+			if owner, taken := owners[location]; taken && !shards[location] {
+				p.add(api.SeverityError, t.Name, connectors.Finding{
+					Table:   table.Table,
+					Message: fmt.Sprintf("%s and %s would both be written to %s.", owner, writer, name),
+					Fix:     "Add a route that renames one of them. To merge shards within one pipeline, set shard_column.",
+				})
+			}
+			owners[location], shards[location] = writer, p.spec.ShardColumn != ""
+		}
+	}
+}

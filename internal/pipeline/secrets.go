@@ -1,0 +1,136 @@
+package pipeline
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+)
+
+const hidden = "[hidden]"
+
+// rewriteSecrets returns a copy of a spec in which rewrite has replaced each value that can contain a secret. rewrite
+// gets the value's place, the value, and the value without its secrets.
+func rewriteSecrets(spec api.PipelineSpec, rewrite func(place, value, shown string) string) api.PipelineSpec {
+	rewriteConfig := func(place, class string, given settings) settings {
+		out := maps.Clone(given)
+		for key, shown := range config.ShownOf(class, given) {
+			out[key] = rewrite(place+" "+key, given[key], shown)
+		}
+		return out
+	}
+	rewritePart := func(name, url string, given settings, systems map[string]*system) (string, settings) {
+		class, shown := "", hidden
+		if a, err := parseAddress(url, systems); err == nil {
+			class, shown = a.system.class, a.shown()
+			if !strings.Contains(shown, hidden) {
+				shown = url // keep the user's spelling
+			}
+		}
+		return rewrite(name+" url", url, shown), rewriteConfig(name, class, given)
+	}
+	spec.Sources, spec.Targets = slices.Clone(spec.Sources), slices.Clone(spec.Targets)
+	spec.Steps = slices.Clone(spec.Steps)
+	for i := range spec.Sources {
+		s := &spec.Sources[i]
+		s.URL, s.Config = rewritePart(cmp.Or(s.Name, api.RoleSource), s.URL, s.Config, sourceSystems)
+	}
+	for i := range spec.Targets {
+		t := &spec.Targets[i]
+		t.URL, t.Config = rewritePart(cmp.Or(t.Name, api.RoleTarget), t.URL, t.Config, targetSystems)
+	}
+	for i, step := range spec.Steps {
+		spec.Steps[i].Config = rewriteConfig(fmt.Sprint("step ", i+1, " ", step.Function), classTransform, step.Config)
+	}
+	return spec
+}
+
+// shown returns the URL without its secrets.
+func (a *address) shown() string {
+	out := *a
+	if a.password != "" && !isReference(a.password) {
+		out.password = hidden
+	}
+	out.params = settings{}
+	show := config.Shower(settings{config.ConnectorClass: a.system.class})
+	for name, value := range a.params {
+		lower := strings.ToLower(name)
+		if key := a.system.keyOf(name); key != "" {
+			value = *show(key, value)
+		} else if !isReference(value) && (strings.Contains(lower, "password") || lower == "authmechanismproperties") {
+			value = hidden
+		}
+		out.params[name] = value
+	}
+	return strings.ReplaceAll(out.String(), escape(hidden), hidden)
+}
+
+func hideSecrets(spec api.PipelineSpec) api.PipelineSpec {
+	return rewriteSecrets(spec, func(_, _, shown string) string { return shown })
+}
+
+// restoreSecrets puts the stored secrets back into a spec that a user has read, edited and sent again. A URL must be
+// unchanged for that, so that a password never goes to another server.
+func restoreSecrets(spec, stored api.PipelineSpec) (_ api.PipelineSpec, err error) {
+	secrets := map[[2]string]string{}
+	rewriteSecrets(stored, func(place, value, shown string) string {
+		secrets[[2]string{place, shown}] = value
+		return value
+	})
+	spec = rewriteSecrets(spec, func(place, value, _ string) string {
+		if !strings.Contains(value, hidden) {
+			return value
+		}
+		secret, known := secrets[[2]string{place, value}]
+		if !known {
+			err = invalid(place, "replace %s with the secret, or with a reference such as ${env:PASSWORD}", hidden)
+		}
+		return secret
+	})
+	return spec, err
+}
+
+// diff lists the fields in which two specs differ, without secrets.
+func diff(before, after api.PipelineSpec) []api.KeyChange {
+	old, now := flatten(before), flatten(after)
+	oldShown, nowShown := flatten(hideSecrets(before)), flatten(hideSecrets(after))
+	paths := maps.Clone(old)
+	maps.Copy(paths, now)
+	changes := []api.KeyChange{}
+	for _, path := range slices.Sorted(maps.Keys(paths)) {
+		if old[path] == nil || now[path] == nil || *old[path] != *now[path] {
+			changes = append(changes, api.KeyChange{Key: path, Old: oldShown[path], New: nowShown[path]})
+		}
+	}
+	return changes
+}
+
+// flatten returns the values of a spec by their paths.
+func flatten(spec api.PipelineSpec) map[string]*string {
+	var tree any
+	text, _ := json.Marshal(spec) // a spec has only JSON's types
+	_ = json.Unmarshal(text, &tree)
+	values := map[string]*string{}
+	var walk func(path string, node any)
+	walk = func(path string, node any) {
+		switch node := node.(type) {
+		case map[string]any:
+			for key, child := range node {
+				walk(strings.TrimPrefix(path+"."+key, "."), child)
+			}
+		case []any:
+			for i, child := range node {
+				walk(item(path, i), child)
+			}
+		default:
+			values[path] = new(fmt.Sprint(node))
+		}
+	}
+	walk("", tree)
+	return values
+}

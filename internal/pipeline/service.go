@@ -1,0 +1,284 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/fault"
+)
+
+// cleanTime limits the removal of one slot or topic.
+const cleanTime = 15 * time.Second
+
+// Service manages the pipelines of a cluster. It is safe for concurrent use.
+type Service struct {
+	// Proofs returns the latest comparisons of a pipeline's tables. It is optional, and set before the first request.
+	Proofs func(pipeline string) []api.TableProof
+
+	cluster Cluster
+
+	mu        sync.Mutex               // guards: changing, lastToken
+	changing  map[string]chan struct{} // by pipeline; closed at the end of the change
+	lastToken int64
+}
+
+// NewService returns a service on a cluster.
+func NewService(c Cluster) *Service {
+	return &Service{cluster: c, changing: map[string]chan struct{}{}}
+}
+
+// All returns all pipelines, sorted by name.
+func (s *Service) All() []*Pipeline { return s.cluster.Load("") }
+
+// Get returns a pipeline.
+func (s *Service) Get(name string) (*Pipeline, error) {
+	if found := s.cluster.Load(name); name != "" && len(found) > 0 {
+		return found[0], nil
+	}
+	return nil, fault.New(fault.NotFound, "Pipeline %s not found; millrace pipeline list shows all pipelines", name)
+}
+
+// lock waits until no other request changes a pipeline.
+func (s *Service) lock(ctx context.Context, name string) (unlock func(), err error) {
+	for {
+		s.mu.Lock()
+		other := s.changing[name]
+		if other == nil {
+			s.changing[name] = make(chan struct{})
+			s.mu.Unlock()
+			return func() {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				close(s.changing[name])
+				delete(s.changing, name)
+			}, nil
+		}
+		s.mu.Unlock()
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// modify calls f with an existing pipeline, under its lock.
+func (s *Service) modify(ctx context.Context, name string, f func(p *Pipeline) error) error {
+	unlock, err := s.lock(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	p, err := s.Get(name)
+	if err != nil {
+		return err
+	}
+	return f(p)
+}
+
+// change leads from the stored pipeline to a new spec. For a new pipeline, old is the zero Pipeline.
+type change struct {
+	*definition
+	old, next *Pipeline
+	action    string
+	changes   []api.KeyChange
+}
+
+// prepare validates and expands a spec. It does no I/O.
+func (s *Service) prepare(spec api.PipelineSpec) (*change, error) {
+	old, err := s.Get(spec.Name)
+	if err != nil {
+		old = &Pipeline{}
+	}
+	c := &change{old: old, action: api.PlanChange, changes: []api.KeyChange{}}
+	if spec, err = restoreSecrets(spec, old.Spec); err == nil {
+		c.definition, err = define(spec)
+	}
+	if err != nil {
+		return nil, fault.New(fault.Invalid, "%v", err)
+	}
+	c.next = &Pipeline{Spec: spec, ID: old.ID, Index: old.Index, Members: c.expand(old.ID, s.cluster.TopicPrefix())}
+	if old.Index == 0 {
+		c.action = api.PlanCreate
+	} else if c.changes = diff(old.Spec, spec); len(c.changes) == 0 {
+		c.action, c.next = api.PlanUnchanged, old
+	} else if needsReload(old, c.next.Members) {
+		c.action = api.PlanReload
+	}
+	for (c.action == api.PlanCreate || c.action == api.PlanReload) && c.next.ID == old.ID {
+		c.next.ID = fmt.Sprintf("%06x", rand.N(1<<24))
+		c.next.Members = c.expand(c.next.ID, s.cluster.TopicPrefix())
+	}
+	return c, nil
+}
+
+// Put creates or changes a pipeline, unless its plan has errors. With createOnly it refuses an existing name.
+func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
+	unlock, err := s.lock(ctx, spec.Name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	c, err := s.prepare(spec)
+	switch {
+	case err != nil:
+		return nil, err
+	case createOnly && c.action != api.PlanCreate:
+		return nil, fault.New(fault.Conflict, "Pipeline %s already exists; to change it, use millrace apply", spec.Name)
+	case c.action == api.PlanUnchanged:
+		return c.old.Describe(), nil
+	}
+	if err := Refusal(s.plan(ctx, c)); err != nil {
+		return nil, err
+	}
+	out := c.next.Describe()
+	if c.action == api.PlanReload {
+		// A client that disconnects must not leave the pipeline stopped.
+		out.Leftovers, err = s.replace(context.WithoutCancel(ctx), c)
+		return out, err
+	}
+	return out, s.store(ctx, c)
+}
+
+func (s *Service) store(ctx context.Context, c *change) error {
+	if c.action == api.PlanCreate {
+		return s.cluster.Store(ctx, c.next, "created")
+	}
+	fields := map[string]bool{}
+	for _, x := range c.changes {
+		fields[x.Key[:strings.IndexAny(x.Key+".", ".[")]] = true
+	}
+	return s.cluster.Store(ctx, c.next, "changed: "+strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+}
+
+// replace swaps all connectors. The old ones stop first: a connector with another name cannot fence them.
+func (s *Service) replace(ctx context.Context, c *change) (left []api.Leftover, err error) {
+	state := running
+	if !slices.ContainsFunc(c.old.Members, func(m Member) bool { return m.State != paused }) {
+		state = paused
+	}
+	for i := range c.next.Members {
+		c.next.Members[i].State = state
+	}
+	if err = s.stop(ctx, c.old); err == nil {
+		for _, m := range c.old.With(api.RoleSource) {
+			if !slices.ContainsFunc(c.next.Members, m.sharesSlot) && cleanSource(ctx, m) != nil {
+				left = append(left, sourceLeftovers(m)...)
+			}
+		}
+		err = s.store(ctx, c)
+	}
+	if err != nil {
+		_ = s.cluster.SetState(ctx, c.spec.Name, state) // if this fails too, the status shows stopped connectors
+		return nil, err
+	}
+	return append(left, s.releaseTopics(ctx, c.old, true)...), nil
+}
+
+func (m Member) sharesSlot(other Member) bool {
+	return !slices.ContainsFunc([]string{keySlot, "database.hostname", "database.port", "database.dbname"},
+		func(key string) bool { return m.Config[key] != other.Config[key] })
+}
+
+func (s *Service) stop(ctx context.Context, p *Pipeline) error {
+	if err := s.cluster.SetState(ctx, p.Spec.Name, stopped); err != nil {
+		return err
+	}
+	for _, m := range p.Members {
+		if err := s.cluster.AwaitStop(ctx, m.Name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Delete deletes a pipeline, but never its copies. With clean it also removes its slots, publications and topics.
+func (s *Service) Delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
+	out := &api.DeletedPipeline{Name: name, Leftovers: []api.Leftover{}}
+	ctx = context.WithoutCancel(ctx)
+	return out, s.modify(ctx, name, func(p *Pipeline) error {
+		if err := s.stop(ctx, p); err != nil {
+			return err
+		}
+		for _, m := range p.With(api.RoleSource) {
+			if !clean {
+				out.Leftovers = append(out.Leftovers, sourceLeftovers(m)...)
+			} else if err := cleanSource(ctx, m); err != nil {
+				return fault.New(fault.Unavailable, "Pipeline %s is stopped but not deleted: cannot clean the source "+
+					"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
+			}
+		}
+		if err := s.cluster.Delete(ctx, name); err != nil {
+			return err
+		}
+		out.Leftovers = append(out.Leftovers, s.releaseTopics(ctx, p, clean)...)
+		return nil
+	})
+}
+
+func cleanSource(ctx context.Context, m Member) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanTime)
+	defer cancel()
+	return m.call(func(p *connectors.Plugin, resolved settings) error {
+		if cleaner, ok := p.NewSource().(connectors.Cleaner); ok {
+			return cleaner.Clean(ctx, resolved)
+		}
+		return nil
+	})
+}
+
+func sourceLeftovers(m Member) (left []api.Leftover) {
+	if p, ok := connectors.Lookup(m.Config[config.ConnectorClass]); ok && p.Leaves != nil {
+		for _, d := range p.Leaves(m.Config) {
+			left = append(left, api.Leftover(d))
+		}
+	}
+	return left
+}
+
+// releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics that remain.
+func (s *Service) releaseTopics(ctx context.Context, p *Pipeline, remove bool) (left []api.Leftover) {
+	ctx, cancel := context.WithTimeout(ctx, cleanTime)
+	defer cancel()
+	for _, m := range p.Members {
+		if m.Topic() == "" {
+			continue
+		}
+		message := fmt.Sprintf("Topic %s is no longer used.", m.Topic())
+		if remove {
+			err := s.cluster.DeleteTopic(ctx, m.Topic())
+			if err == nil {
+				continue
+			}
+			message += fmt.Sprintf(" Kafka has not deleted it: %v.", err)
+		}
+		left = append(left, api.Leftover{Message: message, Fix: "Delete it with Kafka's tools, or let its records expire."})
+	}
+	return left
+}
+
+// Pause pauses all connectors of a pipeline.
+func (s *Service) Pause(ctx context.Context, name string) error {
+	return s.modify(ctx, name, func(*Pipeline) error { return s.cluster.SetState(ctx, name, paused) })
+}
+
+// Resume resumes all connectors of a pipeline, and restarts their failed tasks.
+func (s *Service) Resume(ctx context.Context, name string) error {
+	return s.modify(ctx, name, func(p *Pipeline) error {
+		for _, m := range p.Members {
+			if err := s.cluster.RestartFailed(ctx, m.Name); err != nil {
+				return err
+			}
+		}
+		return s.cluster.SetState(ctx, name, running)
+	})
+}

@@ -1,0 +1,338 @@
+package pipeline
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/millrace/millrace/internal/api"
+)
+
+// fieldError is a problem in one field of a spec.
+type fieldError struct{ path, message string }
+
+func (e *fieldError) Error() string { return cmp.Or(e.path, "the pipeline") + ": " + e.message }
+
+func invalid(path, format string, args ...any) error {
+	return &fieldError{path, fmt.Sprintf(format, args...)}
+}
+
+func item(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
+
+// Limits of a spec.
+const (
+	partsMax        = 64
+	stepsMax        = 16
+	routesMax       = 1000
+	patternsMax     = 5000
+	patternBytesMax = 512
+)
+
+const shapeMirror = "mirror"
+
+// definition is a valid spec with its defaults and parsed URLs.
+type definition struct {
+	spec    api.PipelineSpec
+	sources []source
+	targets []target
+}
+
+// source and target have the config keys from their URL's parameters in Config.
+type source struct {
+	api.PipelineSource
+	*address
+}
+
+type target struct {
+	api.PipelineTarget
+	*address
+}
+
+// homeSchema returns the schema whose tables keep their plain names. It is empty if the source is a whole server.
+func (s source) homeSchema() string {
+	if s.system.class == classPostgres {
+		return "public"
+	}
+	return s.path
+}
+
+// Validate checks a spec without contacting any server. Its error names the field.
+func Validate(spec api.PipelineSpec) error {
+	_, err := define(spec)
+	return err
+}
+
+func define(spec api.PipelineSpec) (*definition, error) {
+	d := &definition{spec: spec}
+	if err := cmp.Or(
+		checkName("pipeline", spec.Name), checkCount("sources", len(spec.Sources), 1, partsMax),
+		checkCount("targets", len(spec.Targets), 1, partsMax), checkCount("steps", len(spec.Steps), 0, stepsMax),
+		checkCount("routes", len(spec.Routes), 0, routesMax), checkSelection("tables", spec.Tables),
+		checkPatterns("exclude", spec.Exclude), each("paused", spec.Paused, checkPaused),
+		checkText("shard_column", spec.ShardColumn), checkVerify(spec.Verify),
+	); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(
+		each("sources", spec.Sources, d.addSource), each("targets", spec.Targets, d.addTarget),
+		each("routes", spec.Routes, d.checkRoute), each("steps", spec.Steps, checkStep),
+	); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// each returns the first error of a list's entries.
+func each[T any](path string, list []T, check func(path string, entry T) error) error {
+	for i, entry := range list {
+		if err := check(item(path, i), entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
+
+func checkName(path, name string) error {
+	if !nameForm.MatchString(name) {
+		return invalid(path, "a name needs 1 to 63 ASCII letters, digits, - and _, and begins with a letter or digit")
+	}
+	return nil
+}
+
+func checkCount(path string, n, least, most int) error {
+	if n < least || n > most {
+		return invalid(path, "the list needs %d to %d entries, but has %d", least, most, n)
+	}
+	return nil
+}
+
+func checkChoice(path, value string, choices ...string) error {
+	if value != "" && !slices.Contains(choices, value) {
+		return invalid(path, "%q is unknown; %s", value, suggest(value, choices))
+	}
+	return nil
+}
+
+// checkText checks a name or pattern of tables or columns.
+func checkText(path, text string) error {
+	switch {
+	case len(text) > patternBytesMax:
+		return invalid(path, "the value is longer than %d bytes", patternBytesMax)
+	case !utf8.ValidString(text) || strings.ContainsFunc(text, unicode.IsControl):
+		return invalid(path, "the value contains a control character or invalid UTF-8")
+	case reference.MatchString(text):
+		return invalid(path, "a name cannot refer to a secret")
+	}
+	return nil
+}
+
+func checkPattern(path, pattern string) error {
+	if schema, table, qualified := strings.Cut(pattern, "."); schema == "" || qualified && table == "" {
+		return invalid(path, "write table or schema.table, where * matches any text; it is not a regular expression")
+	}
+	return checkText(path, pattern)
+}
+
+func checkPatterns(path string, patterns []string) error {
+	return cmp.Or(checkCount(path, len(patterns), 0, patternsMax), each(path, patterns, checkPattern))
+}
+
+func checkSelection(path string, patterns []string) error {
+	if patterns != nil && len(patterns) == 0 {
+		return invalid(path, "the list is empty; to select all tables, remove it")
+	}
+	return checkPatterns(path, patterns)
+}
+
+func checkPaused(path, table string) error {
+	if !strings.Contains(table, ".") || strings.ContainsAny(table, ",*") {
+		return invalid(path, "write one table as schema.table, without wildcards and commas")
+	}
+	return checkText(path, table)
+}
+
+func checkVerify(v *api.VerifySettings) error {
+	if v == nil {
+		return nil
+	}
+	if every, err := time.ParseDuration(v.Every); v.Every != "" && v.Every != "off" && (err != nil || every <= 0) {
+		return invalid("verify.every", "write a duration such as 10m or 24h, or off")
+	}
+	if v.RowsPerSecond < 0 {
+		return invalid("verify.rows_per_second", "the limit cannot be negative")
+	}
+	return checkPatterns("verify.except", v.Except)
+}
+
+func (d *definition) sourceNames() (names []string) {
+	for _, s := range d.sources {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+func (d *definition) targetNames() (names []string) {
+	for _, t := range d.targets {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// parsePart checks the name and the URL of a source or target.
+func (d *definition) parsePart(path, name, url string, systems map[string]*system) (*address, error) {
+	if slices.Contains(slices.Concat(d.sourceNames(), d.targetNames()), name) {
+		return nil, invalid(path+".name", "the name %s is taken; give each source and target its own name", name)
+	}
+	a, err := parseAddress(url, systems)
+	switch {
+	case err != nil:
+		return nil, invalid(path+".url", "%v", err)
+	case a.system.needsDatabase && a.path == "":
+		return nil, invalid(path+".url", "the URL needs a database, as in %s://user@host/shop", a.scheme)
+	case a.scheme == "s3" && a.port != "":
+		return nil, invalid(path+".url", "write s3://bucket/prefix, and name another server with ?store.url=")
+	}
+	return a, cmp.Or(checkName(path+".name", name), checkText(path+".url", a.path))
+}
+
+func (d *definition) addSource(path string, s api.PipelineSource) error {
+	s.Name = cmp.Or(s.Name, api.RoleSource)
+	a, err := d.parsePart(path, s.Name, s.URL, sourceSystems)
+	if err != nil {
+		return err
+	}
+	if s.Config, err = overrides(path, a, s.Config); err != nil {
+		return err
+	}
+	if a.system.dialect != "" && cmp.Or(a.user, s.Config["database.user"]) == "" {
+		return invalid(path+".url", "the URL needs a user, as in %s://user:password@host/shop", a.scheme)
+	}
+	d.sources = append(d.sources, source{s, a})
+	return nil
+}
+
+func (d *definition) addTarget(path string, given api.PipelineTarget) (err error) {
+	t := target{PipelineTarget: given}
+	t.Name, t.Shape = cmp.Or(t.Name, api.RoleTarget), cmp.Or(t.Shape, shapeMirror)
+	if t.address, err = d.parsePart(path, t.Name, t.URL, targetSystems); err != nil {
+		return err
+	}
+	t.Schema = cmp.Or(t.Schema, t.params["schema"], t.params["namespace"])
+	delete(t.params, "schema")
+	delete(t.params, "namespace")
+	if t.Config, err = overrides(path, t.address, t.Config); err != nil {
+		return err
+	}
+	switch {
+	case t.Schema != "" && t.system.qualified != schemaName:
+		return invalid(path+".schema", "only PostgreSQL and Iceberg have schemas")
+	case strings.ContainsAny(t.Schema, `$"`) || t.system.class == classSQL && strings.Contains(t.Schema, "."):
+		return invalid(path+".schema", "the name cannot contain a dot, a quote or $")
+	case t.system.class == classFile && (t.Shape != shapeMirror || t.OnDrop == "drop"):
+		return invalid(path, "files are a log of all changes, so shape and on_drop do not apply")
+	}
+	d.targets = append(d.targets, t)
+	return cmp.Or(
+		checkText(path+".schema", t.Schema), checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"),
+		checkChoice(path+".on_drop", t.OnDrop, "keep", "drop"), d.checkNoLoop(path, t),
+	)
+}
+
+// overlaps reports whether a source would read the target's database, if both are on one server.
+func overlaps(s source, t target) bool {
+	return s.system.dialect != "" && s.system.dialect == t.system.dialect && (s.path == t.path || s.path == "")
+}
+
+// checkNoLoop refuses a target whose tables a source cannot exclude.
+func (d *definition) checkNoLoop(path string, t target) error {
+	for _, s := range d.sources {
+		if !overlaps(s, t) || s.server() != t.server() {
+			continue
+		}
+		const loop = "the target is the database of the source %q, so the copies would overwrite their originals: %s"
+		if t.system == mysqlTarget && s.path != "" {
+			return invalid(path+".url", loop, s.Name, "choose another database")
+		}
+		if t.system == postgresTarget && (t.Schema == "" || t.Schema == s.homeSchema()) {
+			return invalid(path+".url", loop, s.Name, "choose another database, or a new schema with ?schema=copy")
+		}
+	}
+	return nil
+}
+
+// managedKeys are the config keys that cannot be overridden, each with the field to use instead, if there is one.
+var managedKeys = settings{
+	"name": "", "connector.class": "", "tasks.max": "", "topics": "", "topics.regex": "", "stream.topic": "",
+	"table.events.enabled": "", "transform.output.topic": "", "topic.delimiter": "", "topic.prefix": "name",
+	"database.hostname": "url", "database.port": "url", "database.dbname": "url", "connection.url": "url",
+	"table.include.list": "tables", "collection.include.list": "tables", "table.exclude.list": "exclude",
+	"collection.exclude.list": "exclude", "paused.tables": "paused", "shard.column": "shard_column",
+	"table.shape": "shape", "table.routes": "routes", "table.name.format": "routes", "index.name.format": "routes",
+	"topic.regex": "routes",
+}
+
+func checkOverrides(path string, config settings) error {
+	for _, key := range slices.Sorted(maps.Keys(config)) {
+		if field, managed := managedKeys[key]; field != "" {
+			return invalid(path+".config."+key, "the pipeline sets this key; use %s instead", field)
+		} else if managed {
+			return invalid(path+".config."+key, "the pipeline sets this key")
+		}
+	}
+	return nil
+}
+
+// overrides moves the parameters that are config keys out of the address, and returns them with the given keys.
+func overrides(path string, a *address, given settings) (settings, error) {
+	config := settings{}
+	for _, name := range slices.Sorted(maps.Keys(a.params)) {
+		if key := a.system.keyOf(name); key != "" {
+			config[key] = a.params[name]
+			delete(a.params, name)
+		} else if !a.system.passesParams {
+			known := append(slices.Sorted(maps.Keys(a.system.aliases)), "the connector's config keys")
+			return nil, invalid(path+".url", "the parameter %s is unknown; %s", name, suggest(name, known))
+		}
+	}
+	maps.Copy(config, given)
+	return config, checkOverrides(path, config)
+}
+
+var placeholder = regexp.MustCompile(`\$(\{[^}]*\}?|\d)`)
+
+func (d *definition) checkRoute(path string, r api.PipelineRoute) error {
+	if err := checkPattern(path+".from", r.From); err != nil {
+		return err
+	}
+	if slices.Contains(strings.Split(strings.TrimSpace(r.To), "."), "") || strings.ContainsAny(r.To, `*"`) {
+		return invalid(path+".to", "write the target's name, such as orders, archive.${table} or old_$1")
+	}
+	known := []string{"${table}", "${schema}", "${source}"}
+	for i := range min(regexp.MustCompile(expression(r.From)).NumSubexp(), 9) {
+		known = append(known, fmt.Sprint("$", i+1))
+	}
+	for _, used := range placeholder.FindAllString(r.To, -1) {
+		if err := checkChoice(path+".to", used, known...); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(
+		checkText(path+".to", r.To), checkChoice(path+".source", r.Source, d.sourceNames()...),
+		checkChoice(path+".target", r.Target, d.targetNames()...),
+	)
+}
+
+func checkStep(path string, s api.PipelineStep) error {
+	if s.Mapping != "" && s.Function != "" || s.Mapping == "" && s.Function == "" && len(s.Config) == 0 {
+		return invalid(path, "a step needs either a mapping or a function")
+	}
+	return cmp.Or(checkSelection(path+".tables", s.Tables), checkOverrides(path, s.Config))
+}

@@ -1,0 +1,243 @@
+package pipeline
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/health"
+)
+
+// observation is a pipeline with the reports of its connectors, by their names.
+type observation struct {
+	*Pipeline
+	reports map[string]Report
+	proofs  map[copyID]*api.TableProof
+}
+
+// copyID identifies the copy of a table by its two connectors.
+type copyID struct{ source, sink, table string }
+
+func (s *Service) observe(p *Pipeline) observation {
+	o := observation{p, map[string]Report{}, map[copyID]*api.TableProof{}}
+	if s.Proofs != nil {
+		for _, proof := range s.Proofs(p.Spec.Name) {
+			o.proofs[copyID{proof.Source, proof.Sink, proof.Table}] = &proof
+		}
+	}
+	for _, m := range p.Members {
+		o.reports[m.Name] = s.cluster.Report(m.Name)
+	}
+	return o
+}
+
+// Status returns the state of a pipeline and of its tables.
+func (s *Service) Status(name string) (*api.PipelineStatus, error) {
+	p, err := s.Get(name)
+	if err != nil {
+		return nil, err
+	}
+	return s.observe(p).status(), nil
+}
+
+// List sums up all pipelines.
+func (s *Service) List() *api.Pipelines {
+	out := &api.Pipelines{Pipelines: []api.PipelineSummary{}}
+	for _, p := range s.All() {
+		status, tables := s.observe(p).status(), map[[2]string]bool{}
+		for _, t := range status.Tables {
+			tables[[2]string{t.Source, t.Table}] = true
+		}
+		out.Pipelines = append(out.Pipelines, api.PipelineSummary{
+			Pipeline: *p.Describe(), State: status.State, Tables: len(tables), Problems: len(status.Problems),
+		})
+	}
+	return out
+}
+
+func (o observation) status() *api.PipelineStatus {
+	status := &api.PipelineStatus{Name: o.Spec.Name, Tables: o.tables(), Problems: o.problems()}
+	o.markFindings(status)
+	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
+	return status
+}
+
+// selection returns a test of whether the pipeline copies a table. Sinks remember tables that were removed.
+func selection(spec api.PipelineSpec) func(table string) bool {
+	included, excluded := matcher(spec.Tables...), matcher(spec.Exclude...)
+	return func(table string) bool { return (len(spec.Tables) == 0 || included(table)) && !excluded(table) }
+}
+
+// tables returns the tables as the sinks report them.
+func (o observation) tables() []api.PipelineTable {
+	tables, selected := []api.PipelineTable{}, selection(o.Spec)
+	for _, m := range o.With(api.RoleTarget) {
+		for _, task := range o.reports[m.Name].Tasks {
+			for _, t := range task.Tables {
+				if !selected(t.Table) {
+					continue
+				}
+				tables = append(tables, api.PipelineTable{
+					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
+					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: o.lag(t),
+					Proof:             o.proofs[copyID{t.Source, m.Name, t.Table}],
+					WholeTransactions: t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL,
+				})
+			}
+		}
+	}
+	slices.SortFunc(tables, func(a, b api.PipelineTable) int {
+		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Target, b.Target))
+	})
+	return tables
+}
+
+// lag returns the largest lag on a table's way. A sink has no lag of its own while its source is behind or down.
+func (o observation) lag(t api.TableProgress) int64 {
+	lag, part := t.LagMS, o.member(t.Source).Part
+	for _, m := range o.Members {
+		if m.Part != part {
+			continue
+		}
+		if lag < 0 || !o.runs(m) {
+			return -1
+		}
+		for _, task := range o.reports[m.Name].Tasks {
+			lag = max(lag, task.LagMS)
+		}
+	}
+	return lag
+}
+
+// runs reports whether all tasks of a member run with its latest config.
+func (o observation) runs(m Member) bool {
+	report := o.reports[m.Name]
+	return m.State == running && report.Current &&
+		!slices.ContainsFunc(report.Tasks, func(t api.TaskProgress) bool { return t.State != "RUNNING" })
+}
+
+func (o observation) allRun() bool {
+	return !slices.ContainsFunc(o.Members, func(m Member) bool { return !o.runs(m) })
+}
+
+func (o observation) isPaused() bool {
+	return !slices.ContainsFunc(o.Members, func(m Member) bool { return m.State == running })
+}
+
+func (o observation) resumeCommand() string { return "millrace pipeline resume " + o.Spec.Name }
+
+// concerns returns the problems of a member, except the normal wait for a worker and those of removed tables.
+func (o observation) concerns(m Member) []health.Problem {
+	removed := matcher(o.Spec.Exclude...)
+	return slices.DeleteFunc(slices.Clone(o.reports[m.Name].Problems), func(p health.Problem) bool {
+		return p.Kind == health.Unassigned && p.Severity == health.Warning || p.Table != "" && removed(p.Table)
+	})
+}
+
+func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
+	if p.Kind == health.Failed {
+		p.Fix = "Fix the cause, then run " + o.resumeCommand() + "."
+	}
+	return api.PipelineProblem{Severity: p.Severity, Part: m.Part, Table: p.Table, Message: p.Message, Fix: p.Fix}
+}
+
+func (o observation) problems() []api.PipelineProblem {
+	problems := []api.PipelineProblem{}
+	for _, m := range o.Members {
+		if m.State != running && !o.isPaused() {
+			problems = append(problems, api.PipelineProblem{
+				Severity: api.SeverityWarning, Part: m.Part, Fix: o.resumeCommand(),
+				Message: fmt.Sprintf("Connector %s is paused or stopped.", m.Name),
+			})
+		}
+		for _, p := range o.concerns(m) {
+			problems = append(problems, o.problemOf(m, p))
+		}
+	}
+	return problems
+}
+
+// markFindings gives each streaming table with a problem the state degraded, and shows a pause of the whole pipeline.
+func (o observation) markFindings(status *api.PipelineStatus) {
+	causes := map[[2]string]string{}
+	for _, p := range status.Problems {
+		if p.Table != "" || p.Severity == api.SeverityError {
+			causes[[2]string{p.Part, p.Table}] = p.Message
+		}
+	}
+	for i := range status.Tables {
+		t := &status.Tables[i]
+		own := cmp.Or(causes[[2]string{t.Source, t.Table}], causes[[2]string{t.Target, t.Table}])
+		t.Cause = cmp.Or(t.Cause, own, causes[[2]string{t.Source}], causes[[2]string{t.Target}])
+		t.WholeTransactions = t.WholeTransactions && own == ""
+		switch {
+		case t.State != api.TableStreaming:
+		case t.Cause != "":
+			t.State = api.TableDegraded
+		case o.isPaused():
+			t.State = api.TablePaused
+		}
+	}
+}
+
+func (o observation) judge(status *api.PipelineStatus) api.PipelineState {
+	hasTable := func(states ...api.TableState) bool {
+		return slices.ContainsFunc(status.Tables, func(t api.PipelineTable) bool { return slices.Contains(states, t.State) })
+	}
+	switch {
+	case o.isPaused():
+		return api.PipelinePaused
+	case slices.ContainsFunc(status.Problems, func(p api.PipelineProblem) bool { return p.Severity == api.SeverityError }):
+		return api.PipelineFailed
+	case len(status.Problems) > 0 || hasTable(api.TableSuspended, api.TablePaused):
+		return api.PipelineDegraded
+	case !o.allRun() || !o.allConnected(status.Tables):
+		return api.PipelineStarting
+	case hasTable(api.TableLoading, api.TableReloading, api.TableCatchingUp):
+		return api.PipelineLoading
+	}
+	return api.PipelineStreaming
+}
+
+// allConnected reports whether each target has received a table or a sync token from each source.
+func (o observation) allConnected(tables []api.PipelineTable) bool {
+	for _, target := range o.With(api.RoleTarget) {
+		for _, source := range o.With(api.RoleSource) {
+			between := func(t api.PipelineTable) bool { return t.Source == source.Part && t.Target == target.Part }
+			if o.synced(source, target) == 0 && !slices.ContainsFunc(tables, between) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (o observation) notes(tables []api.PipelineTable) []string {
+	notes := []string{}
+	for _, m := range o.With(api.RoleTarget) {
+		var outside []string
+		for _, t := range tables {
+			if t.Target == m.Part && !t.WholeTransactions {
+				outside = append(outside, t.Table)
+			}
+		}
+		if m.Config[config.ConnectorClass] != classSQL {
+			notes = append(notes, m.Part+": Readers can see parts of a transaction. Only SQL targets apply whole transactions.")
+		} else if len(outside) > 0 {
+			notes = append(notes, m.Part+": These tables are outside the promise of whole transactions: "+enumerate(outside))
+		}
+		for _, task := range o.reports[m.Name].Tasks {
+			for _, key := range slices.Sorted(maps.Keys(task.Detail)) {
+				if kind, ok := strings.CutPrefix(key, "replaced."); ok && task.Detail[key] != "0" {
+					notes = append(notes, fmt.Sprintf("%s: Values with %s replaced since the task started: %s",
+						m.Part, strings.ReplaceAll(kind, ".", " "), task.Detail[key]))
+				}
+			}
+		}
+	}
+	return notes
+}

@@ -1,0 +1,142 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/fault"
+)
+
+// ChangeTable adds, removes, pauses, resumes or reloads one table. The result has the table's full name.
+func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableAction) (*api.TableAction, error) {
+	if err := cmp.Or(
+		checkChoice("action", cmp.Or(in.Action, "none"), "add", "remove", "pause", "resume", "reload"),
+		checkPattern("table", in.Table),
+	); err != nil {
+		return nil, fault.New(fault.Invalid, "%v", err)
+	}
+	return &in, s.modify(ctx, name, func(p *Pipeline) (err error) {
+		if in.Action == "add" {
+			in.Table, err = s.addTable(ctx, p.Spec, in.Table)
+			return err
+		}
+		o := s.observe(p)
+		if in.Table, err = resolveTable(in.Table, o.knownTables()); err != nil {
+			return err
+		}
+		if in.Action == "reload" {
+			return s.reloadTable(ctx, o, in.Table)
+		}
+		spec := p.Spec
+		spec.Paused = slices.DeleteFunc(slices.Clone(spec.Paused), matcher(literal(in.Table)))
+		switch in.Action {
+		case "pause":
+			spec.Paused = slices.Sorted(slices.Values(append(spec.Paused, in.Table)))
+		case "remove":
+			spec.Exclude = append(slices.Clone(spec.Exclude), literal(in.Table))
+		}
+		// These changes need no plan, so they work while a database is down.
+		c, err := s.prepare(spec)
+		if err != nil {
+			return err
+		}
+		return s.storeInPlace(ctx, c)
+	})
+}
+
+func (s *Service) storeInPlace(ctx context.Context, c *change) error {
+	switch c.action {
+	case api.PlanUnchanged:
+		return nil
+	case api.PlanReload:
+		return fault.New(fault.Conflict, "This version of Millrace must reload all tables of pipeline %s to change it: "+
+			"use millrace apply", c.spec.Name)
+	}
+	return s.store(ctx, c)
+}
+
+// knownTables includes the tables that have a problem at the source, and have never reached a target.
+func (o observation) knownTables() []string {
+	known := slices.Clone(o.Spec.Paused)
+	for _, t := range o.tables() {
+		known = append(known, t.Table)
+	}
+	for _, m := range o.With(api.RoleSource) {
+		for _, p := range o.concerns(m) {
+			known = append(known, p.Table)
+		}
+	}
+	return known
+}
+
+// resolveTable returns the one known schema.table that a name means.
+func resolveTable(name string, known []string) (string, error) {
+	matches := matcher(literal(name))
+	found := slices.DeleteFunc(slices.Sorted(slices.Values(known)), func(table string) bool { return !matches(table) })
+	switch found = slices.Compact(found); len(found) {
+	case 0:
+		return "", fault.New(fault.NotFound, "Table %s not found; check its spelling and case", name)
+	case 1:
+		return found[0], nil
+	}
+	return "", fault.New(fault.Invalid, "Several schemas have a table %s: write %s", name, strings.Join(found, " or "))
+}
+
+func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name string) (table string, err error) {
+	probe := spec
+	probe.Tables, probe.Exclude = []string{literal(name)}, nil
+	plan, err := s.Plan(ctx, probe)
+	if err != nil {
+		return "", err
+	}
+	var known []string
+	for _, t := range plan.Tables {
+		known = append(known, t.Table)
+	}
+	if table, err = resolveTable(name, known); err != nil {
+		return "", cmp.Or(Refusal(plan), err)
+	}
+	spec.Exclude = slices.DeleteFunc(slices.Clone(spec.Exclude), func(pattern string) bool {
+		return pattern == literal(table) || pattern == literal(name)
+	})
+	if i := slices.IndexFunc(spec.Exclude, func(pattern string) bool { return matcher(pattern)(table) }); i >= 0 {
+		return "", fault.New(fault.Conflict, "The pattern %q excludes %s: change it with millrace apply",
+			spec.Exclude[i], table)
+	}
+	if !selection(spec)(table) {
+		spec.Tables = append(slices.Clone(spec.Tables), literal(table))
+	}
+	c, err := s.prepare(spec)
+	if err != nil {
+		return "", err
+	}
+	if err := Refusal(s.plan(ctx, c)); err != nil {
+		return "", err
+	}
+	return table, s.storeInPlace(ctx, c)
+}
+
+func (s *Service) reloadTable(ctx context.Context, o observation, table string) error {
+	data, err := json.Marshal(map[string][]string{"data-collections": {anyOf(literal(table))}})
+	if err != nil {
+		return err
+	}
+	sources, tables := o.With(api.RoleSource), o.tables()
+	for _, m := range sources {
+		ofSource := func(t api.PipelineTable) bool { return t.Table == table && t.Source == m.Part }
+		if len(sources) > 1 && !slices.ContainsFunc(tables, ofSource) {
+			continue
+		}
+		if !o.runs(m) {
+			return fault.New(fault.Conflict, "The source %q is not running; try again when it runs", m.Part)
+		}
+		if err := s.cluster.Signal(ctx, m.Name, api.Signal{Type: "execute-snapshot", Data: data}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
