@@ -124,6 +124,7 @@ func (s *Server) routes() []route {
 			media: "text/html", out: ok(""),
 		},
 	}
+	list = append(list, pipelineRoutes()...)
 	list = append(list, clusterRoutes()...)
 	list = append(list, functionRoutes()...)
 	list = append(list, consoleRoutes()...)

@@ -83,7 +83,7 @@ func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:          "millrace",
 		Short:        "Change data capture, Kafka Connect's API and functions between topics, in one binary",
-		Long:         "Millrace moves changes from databases through Kafka topics and your functions to other\nsystems, exactly once.\n\n  millrace node                        run a node; without flags, a complete system\n  millrace connector create -f x.json  create a connector\n  millrace cluster status              show the cluster",
+		Long:         "Millrace moves changes from databases through Kafka topics and your functions to other\nsystems, exactly once.\n\n  millrace node                        run a node; without flags, a complete system\n  millrace pipeline create --help      copy a whole database\n  millrace connector create -f x.json  create a connector\n  millrace cluster status              show the cluster",
 		SilenceUsage: true, SilenceErrors: true,
 	}
 	root.Version = Version + " (" + Commit + ")"
@@ -104,6 +104,7 @@ func newRoot() *cobra.Command {
 		return err
 	}
 	root.PersistentFlags().BoolVar(&c.json, "json", false, "Print JSON instead of tables.")
+	root.AddCommand(newPipelineCommand(c))
 	root.AddCommand(newNodeCommand(), newConnectorCommand(c), newClusterCommand(c), newWorkerCommand(c), newTopicCommand(c), newDLQCommand(c), newFunctionCommand(c), newVerifyCommand(c), newApplyCommand(c), newLoggersCommand(c), newLoginCommand(), newDoctorCommand(c), newMigrateCommand(c), newHealthCommand(c), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
