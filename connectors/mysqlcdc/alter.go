@@ -31,7 +31,7 @@ func (h *history) alter(n *ast.AlterTableStmt, db string) ([]tableChange, error)
 	if t != nil && !t.sure && reshapes(n) {
 		t = nil // the server may have shown it with this change already
 	}
-	change := tableChange{kind: "ALTER", id: id, table: t, unfilled: h.unfilled(n.Specs, t != nil)}
+	change := tableChange{kind: "ALTER", id: id, table: t, unfilled: h.unfilled(n.Specs, t != nil), names: newNames(n.Specs)}
 	var before []string
 	var was *catalogTable
 	if t != nil {

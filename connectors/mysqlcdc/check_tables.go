@@ -122,7 +122,7 @@ func (k *checker) checkTables(
 	for _, id := range slices.SortedFunc(maps.Keys(k.tables), compareTables) {
 		t := k.tables[id]
 		if !t.current || !shown[id] || t.access != accessAll {
-			if err := t.refresh(ctx, c, id); err != nil && errorCode(err) != mysql.ER_LOCK_WAIT_TIMEOUT {
+			if err := t.refresh(ctx, k.set, c, id); err != nil && errorCode(err) != mysql.ER_LOCK_WAIT_TIMEOUT {
 				return err
 			}
 		}
@@ -148,7 +148,7 @@ func (k *checker) checkTables(
 }
 
 // refresh checks a table again. After an error, the earlier result stays.
-func (t *tableCheck) refresh(ctx context.Context, c *conn, id tableID) error {
+func (t *tableCheck) refresh(ctx context.Context, s *settings, c *conn, id tableID) error {
 	a, err := c.access(ctx, id)
 	if err != nil {
 		return err
@@ -163,33 +163,16 @@ func (t *tableCheck) refresh(ctx context.Context, c *conn, id tableID) error {
 		case err != nil:
 			return err
 		case len(row) > 1:
-			t.cascades = cascadesOf(row[1])
+			t.cascades = s.unfollowed(parseDefinition(row[1], id.db).ForeignKeys)
 		}
 	}
 	t.access, t.current = a, true
 	return nil
 }
 
-// cascadesOf returns the names of the foreign keys that change rows, from the output of SHOW CREATE TABLE.
-func cascadesOf(definition string) (names []string) {
-	var name string
-	for c := newCursor(definition, "", dialect{}); c.at.kind != tokenEnd; {
-		switch {
-		case c.word("CONSTRAINT"):
-			name = c.at.text
-		case c.word("ON"):
-			if c.word("DELETE", "UPDATE") && c.at.is("CASCADE", "SET") && !slices.Contains(names, name) {
-				names = append(names, name)
-			}
-		default:
-			c.step()
-		}
-	}
-	return names
-}
-
 func cascadeFinding(id tableID, keys []string, info *serverInfo) connectors.Finding {
-	fix := "remove CASCADE and SET NULL from the foreign keys, and change these rows in the application or by triggers"
+	fix := "capture the parent tables and set " + cascadeKey.Name + "=reload, or " +
+		"remove CASCADE and SET NULL from the foreign keys, and change these rows in the application or by triggers"
 	if info.flavor == mysql.MySQLFlavor {
 		fix += ", or use MySQL 9.6 or later with innodb_native_foreign_keys=OFF"
 	}

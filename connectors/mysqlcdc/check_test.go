@@ -339,7 +339,7 @@ func TestReplacedTables(t *testing.T) {
 func FuzzCascadesOf(f *testing.F) {
 	f.Add("CREATE TABLE `a` (CONSTRAINT `f` FOREIGN KEY (`p`) REFERENCES `p` (`id`) ON DELETE SET NULL)")
 	f.Fuzz(func(_ *testing.T, text string) {
-		cascadesOf(text)
+		parseDefinition(text, "shop")
 		literalTable(text)
 	})
 }

@@ -274,17 +274,16 @@ func (c *conn) variables(ctx context.Context, names ...string) (map[string]strin
 
 // catalog reads a table's columns and key, nil when there is no such table.
 func (c *conn) catalog(ctx context.Context, id tableID) (*catalogTable, error) {
-	// A statement is in the binlog before information_schema shows what it has made. SHOW CREATE TABLE waits for its end.
-	if _, err := c.query(ctx, "SHOW CREATE TABLE "+id.quoted()); err != nil {
-		if _, refused := errors.AsType[*mysql.MyError](err); !refused { // no such table, or no right to see it
-			return nil, err
-		}
+	declared, err := c.showCreate(ctx, id)
+	if err != nil {
+		return nil, err
 	}
 	all, err := c.catalogs(ctx, "table_schema="+quoteText(id.db)+" AND table_name="+quoteText(id.name), func(tableID) bool { return true })
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range all { // one at most; its name may be written in another case
+		t.declared = declared
 		return t, nil
 	}
 	return nil, nil

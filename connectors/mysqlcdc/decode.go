@@ -40,6 +40,7 @@ type codec struct {
 // shape is a table as the binlog describes it: how to decode its row images, and the Table that the events carry.
 // Immutable once made.
 type shape struct {
+	handle   string // id.quoted()
 	table    *record.Table
 	topic    string
 	captured bool

@@ -30,6 +30,10 @@ type tableChange struct {
 	reordered bool
 	// before is the table whose place this one has taken by a RENAME; nil: there was none, or it is not known.
 	before *catalogTable
+	// names is the result of newNames.
+	names map[string]string
+	// swap means that the rename is part of an online schema change. noteStatement sets it.
+	swap bool
 }
 
 // uniqueKey is a unique index, by the names of its columns.

@@ -23,6 +23,41 @@ func workingCopyOf(id tableID) (tableID, bool) {
 	return tableID{}, false
 }
 
+// workingCopiesAmong returns the tables of online schema changes that are in progress.
+func workingCopiesAmong[V any](tables map[tableID]V) (out []tableID) {
+	for id := range tables {
+		base, named := workingCopyOf(id)
+		if _, exists := tables[base]; named && exists {
+			out = append(out, id)
+		}
+	}
+	return out
+}
+
+// isSentry reports whether a table has the name under which a running online schema change sets its original aside.
+// gh-ost creates an empty table with that name before the swap.
+func (s *stream) isSentry(id tableID) bool {
+	return slices.ContainsFunc(s.schema.workingCopies, func(other tableID) bool {
+		base, ok := workingCopyOf(other)
+		return ok && base.db == id.db && setAside(base.name, id.name)
+	})
+}
+
+// noteSwaps marks the renames with which an online schema change ends.
+func (s *stream) noteSwaps(changes []tableChange) {
+	for i := range changes {
+		c := &changes[i]
+		if !setAside(c.old.name, c.id.name) {
+			c.swap = c.swap || copied(c.old.name, c.id.name) && s.isToolTable(c.old)
+			continue
+		}
+		next := slices.IndexFunc(changes, func(n tableChange) bool { return n.id == c.old && copied(n.old.name, n.id.name) })
+		if c.swap = next >= 0 || s.isSentry(c.id); next >= 0 {
+			changes[next].swap = true
+		}
+	}
+}
+
 // setWorkingCopy begins or ends leaving out the rows of a table.
 func (s *stream) setWorkingCopy(id tableID, is bool) {
 	list := s.schema.workingCopies
@@ -42,6 +77,9 @@ func (s *stream) setWorkingCopy(id tableID, is bool) {
 func (s *stream) reportWorkingCopies() {
 	var found []connectors.Finding
 	for _, id := range s.schema.workingCopies {
+		if _, ok := workingCopyOf(id); !ok { // an original that was set aside
+			continue
+		}
 		found = append(found, connectors.Finding{
 			Table:   id.String(),
 			Message: fmt.Sprintf("The connector leaves out table %s as the working copy of an online schema change", id),

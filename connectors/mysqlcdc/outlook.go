@@ -363,6 +363,10 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 		return nil, err
 	}
 	if a, found := s.outlook.of(id, s.read); found {
+		if s.set.TableEvents && s.set.ReadsNew() && !s.set.ReadsPart(id.String()) {
+			s.snap.Replace(id, "has changes whose columns the connector does not know")
+			return nil, errReadLater
+		}
 		if s.snap.Postpone(id) {
 			s.log.Info("a new table was altered after the current binlog position; the connector reads the current rows of the table", "table", id, "statement", a.sql)
 			return nil, errReadLater

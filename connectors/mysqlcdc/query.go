@@ -149,6 +149,7 @@ func (s *stream) query(ctx context.Context, e *replication.BinlogEvent, ev *repl
 		s.ownCount()
 		// A DDL statement counts as one row event, so that a restart neither repeats nor forgets its record (I3).
 		if s.count() {
+			s.announceStatement(&q, changes, perr == nil)
 			if err := s.ddl(e, &q, changes, perr == nil); err != nil {
 				return err
 			}

@@ -21,35 +21,8 @@ import (
 func (c *snapshotConn) visible(ctx context.Context, from logPos, gtids string) (string, error) {
 	switch {
 	case c.s.server.flavor == mysql.MariaDBFlavor:
-		for {
-			if err := c.exec(ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT"); err != nil {
-				return "", err
-			}
-			rows, err := c.query(ctx, "SHOW STATUS LIKE 'binlog_snapshot_%'")
-			if err != nil {
-				return "", err
-			}
-			var at logPos
-			for _, r := range rows {
-				switch strings.ToLower(r[0]) {
-				case "binlog_snapshot_file":
-					at.file = r[1]
-				case "binlog_snapshot_position":
-					at.pos, _ = strconv.ParseUint(r[1], 10, 64)
-				}
-			}
-			if at.Compare(from) >= 0 {
-				return "", nil
-			}
-			if err := c.exec(ctx, "ROLLBACK"); err != nil {
-				return "", err
-			}
-			select {
-			case <-time.After(2 * time.Millisecond):
-			case <-ctx.Done():
-				return "", ctx.Err()
-			}
-		}
+		_, err := c.snapshotAfter(ctx, from)
+		return "", err
 	case c.s.server.gtid && gtids != "":
 		row, err := c.one(ctx, "SELECT WAIT_FOR_EXECUTED_GTID_SET("+quoteText(gtids)+", 30)")
 		if err != nil {
@@ -62,6 +35,39 @@ func (c *snapshotConn) visible(ctx context.Context, from logPos, gtids string) (
 	}
 	// Without GTIDs: a locking read waits for the transactions that are about to commit.
 	return " LOCK IN SHARE MODE", c.exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+}
+
+// snapshotAfter begins a transaction on MariaDB that sees all commits up to from, and returns its exact position.
+func (c *snapshotConn) snapshotAfter(ctx context.Context, from logPos) (logPos, error) {
+	for {
+		if err := c.exec(ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT"); err != nil {
+			return logPos{}, err
+		}
+		rows, err := c.query(ctx, "SHOW STATUS LIKE 'binlog_snapshot_%'")
+		if err != nil {
+			return logPos{}, err
+		}
+		var at logPos
+		for _, r := range rows {
+			switch strings.ToLower(r[0]) {
+			case "binlog_snapshot_file":
+				at.file = r[1]
+			case "binlog_snapshot_position":
+				at.pos, _ = strconv.ParseUint(r[1], 10, 64)
+			}
+		}
+		if at.Compare(from) >= 0 {
+			return at, nil
+		}
+		if err := c.exec(ctx, "ROLLBACK"); err != nil {
+			return logPos{}, err
+		}
+		select {
+		case <-time.After(2 * time.Millisecond):
+		case <-ctx.Done():
+			return logPos{}, ctx.Err()
+		}
+	}
 }
 
 func (r *reader) orderBy() string {

@@ -27,9 +27,12 @@ func (s *stream) Epoch(id tableID) uint64 { return s.epoch + s.epochs[id] }
 
 // Named reads what tableID's String has written.
 func (s *stream) Named(name string) tableID {
-	for id := range s.schema.tables { // a database's name may have a dot
-		if id.String() == name {
-			return id
+	for i, c := range name { // a database's name may have a dot
+		if c != '.' {
+			continue
+		}
+		if _, ok := s.schema.tables[tableID{name[:i], name[i+1:]}]; ok {
+			return tableID{name[:i], name[i+1:]}
 		}
 	}
 	db, table, _ := strings.Cut(name, ".")
@@ -70,6 +73,7 @@ type snapshotConn struct {
 	// suffix ends the next SELECT, and open says that it is in a transaction.
 	suffix string
 	open   bool
+	loaded map[tableID]*catalogTable
 }
 
 var _ snapshot.Conn[tableID, logPos, *reader] = (*snapshotConn)(nil)
@@ -104,8 +108,17 @@ func (c *snapshotConn) See(ctx context.Context, begin func(note func()) error) e
 	return err
 }
 
-// Freeze implements snapshot.Conn: a lock keeps writers out for the moment.
+// Freeze implements snapshot.Conn. MariaDB tells the position of a snapshot. Otherwise a lock keeps writers out for the
+// moment.
 func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (logPos, error) {
+	if c.s.server.flavor == mysql.MariaDBFlavor && r.innoDB {
+		end, err := c.End(ctx)
+		if err != nil {
+			return end, err
+		}
+		c.suffix, c.open = "", true
+		return c.snapshotAfter(ctx, end)
+	}
 	lock, err := c.s.set.dial(ctx)
 	if err != nil {
 		return logPos{}, err
@@ -210,7 +223,35 @@ type reader struct {
 	// keySel and from select keys alone.
 	keySel, from string
 	// whole is the table with all its columns, captured or not.
-	whole *record.Table
+	whole  *record.Table
+	innoDB bool
+}
+
+// lookUp returns a table from the catalog, or nil if it has no rows to read.
+func (c *snapshotConn) lookUp(ctx context.Context, id tableID, partial bool) (cat *catalogTable, err error) {
+	if cat = c.loaded[id]; cat == nil {
+		cat, err = c.catalog(ctx, id)
+	}
+	if delete(c.loaded, id); err != nil || cat == nil || cat.sequence {
+		return nil, err
+	}
+	if cat.versioned {
+		return nil, errVersioned(id.String())
+	}
+	if c.s.snap == nil { // a preview or a survey
+		return cat, nil
+	}
+	if err := c.s.snap.Do(ctx, func() {
+		if partial { // only the binlog tells which columns were added
+			cat.keepAdded(c.s.schema.tables[id])
+		}
+		if c.s.snap.Reading(id) {
+			c.s.setWorkingCopy(id, false)
+		}
+	}); err != nil {
+		return nil, err
+	}
+	return cat, nil
 }
 
 // Table implements snapshot.Conn.
@@ -219,29 +260,16 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 	if !set.filter.table(id) { // it was asked for, and then taken off the list
 		return nil, nil
 	}
-	cat, err := c.catalog(ctx, id)
-	if err != nil || cat == nil || cat.sequence {
+	cat, err := c.lookUp(ctx, id, partial)
+	if cat == nil {
 		return nil, err
-	}
-	if cat.versioned {
-		return nil, errVersioned(id.String())
-	}
-	if partial { // only the binlog tells which columns were added
-		if err := c.s.snap.Do(ctx, func() { cat.keepAdded(c.s.schema.tables[id]) }); err != nil {
-			return nil, err
-		}
-	}
-	if c.s.snap != nil { // a preview has no snapshot
-		if err := c.s.snap.Do(ctx, func() { c.s.setWorkingCopy(id, false) }); err != nil {
-			return nil, err
-		}
 	}
 	sc := &schema{filter: set.filter, prefix: set.Prefix, shaping: &set.Shape, envelope: c.s.schema.envelope}
 	sh, err := sc.build(&shape{id: id, captured: true}, cat, cat.columns, cat.key, nil)
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{id: id, shape: sh, key: sh.table.Key, from: id.quoted()}
+	r := &reader{id: id, shape: sh, key: sh.table.Key, from: id.quoted(), innoDB: strings.EqualFold(cat.engine, "InnoDB")}
 	if own := set.Overrides[id.String()]; own != "" {
 		r.from = "(" + own + ") AS own"
 	}
@@ -276,7 +304,7 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 	}
 	return &snapshot.Table[*reader]{
 		Of: r, Key: len(r.key), Order: strings.Join(order, ","), RowBytes: cat.rowBytes,
-		Identified: len(sh.table.RecordKey()) > 0, Topic: sh.topic, Shape: sh.table, Partial: set.ReadsPart(id.String()),
+		Identified: len(sh.table.RecordKey()) > 0, Description: c.s.description(sh, cat.declared),
 	}, nil
 }
 

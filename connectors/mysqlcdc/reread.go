@@ -12,11 +12,11 @@ func (s *stream) noteStatement(q *statement, changes []tableChange, parsed bool)
 		s.watch.touch(tableID{}, true)
 	}
 	s.emptied = nil
-	defer s.announceStatement(q, changes, parsed)
 	if !parsed {
 		s.noteUnparsed(q)
 		return
 	}
+	s.noteSwaps(changes)
 	for _, c := range changes {
 		s.epochs[c.id]++
 		renamed := c.old != (tableID{}) && c.old != c.id
@@ -74,7 +74,7 @@ func (s *stream) noteUnparsed(q *statement) {
 func (s *stream) noteCreated(id tableID, orReplace bool) {
 	again := s.dropped.take(id) || orReplace && s.listed[id]
 	s.listed[id] = true
-	if base, ok := workingCopyOf(id); ok && s.listed[base] {
+	if base, ok := workingCopyOf(id); ok && s.listed[base] || s.set.TableEvents && s.isSentry(id) {
 		s.setWorkingCopy(id, true)
 	} else if again {
 		s.emptyCopies(id, "was dropped and created again")
@@ -99,6 +99,10 @@ func (s *stream) noteRenamed(c *tableChange) {
 	replaces := s.dropped.take(c.id)
 	s.listed[c.id] = true
 	switch {
+	case s.set.TableEvents && !c.swap:
+		s.reread(c.id, "was renamed from "+c.old.String())
+	case s.set.TableEvents && setAside(c.old.name, c.id.name):
+		s.setWorkingCopy(c.id, true)
 	case replaces && copied(c.old.name, c.id.name):
 		s.noteCopy(c)
 	case s.set.filter.table(c.old) && setAside(c.old.name, c.id.name):

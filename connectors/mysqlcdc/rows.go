@@ -88,6 +88,7 @@ type rowsBody struct {
 	rowsKind
 	table           uint64
 	end             bool // last row event of its statement
+	unchecked       bool // the session had foreign_key_checks=0
 	before, present []byte
 	rows            []byte
 }
@@ -99,6 +100,7 @@ func parseRows(t replication.EventType, p []byte) (rowsBody, error) {
 	}
 	b.table = little(p[:6])
 	b.end = p[6]&replication.RowsEventStmtEndFlag != 0
+	b.unchecked = p[6]&noForeignKeyChecks != 0
 	p = p[8:]
 	if b.v2 {
 		if len(p) < 2 {
@@ -199,7 +201,10 @@ func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *sh
 	if sh.captured {
 		s.unwritten = ""
 	}
-	if !sh.captured && !sh.signals || s.snap.Dropping(sh.id) || !s.count() {
+	if !sh.captured && !sh.signals || s.snap.Dropping(sh.id) || !s.count() || !s.xa && !s.admits(sh) {
+		if s.snap.Announces() && s.count() {
+			s.snap.ParentChanged(sh.id, body.op)
+		}
 		done()
 		return nil
 	}
@@ -283,6 +288,7 @@ func (s *stream) emitRows(ctx context.Context, e *replication.BinlogEvent, sh *s
 		}
 		s.takenOver = false
 		src.Row = int32(i)
+		s.noteCascade(sh, body, first, second)
 		s.emitRow(sh, body.op, first, second, &src)
 		s.row = i + 1
 		if s.skipping && s.event == s.skipEvent {

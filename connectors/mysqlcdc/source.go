@@ -152,7 +152,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	st := &stream{
 		set: s, server: info, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged,
-		ends: cdc.Ends{Whole: tc.Whole}, out: make(chan *connectors.Batch, 2), batch: cdc.NewBatch(),
+		ends: cdc.Ends{Whole: tc.Whole}, out: cdc.NewOutbox(), batch: cdc.NewBatch(),
 		epochs: map[tableID]uint64{}, setFindings: tc.SetFindings, listed: map[tableID]bool{},
 	}
 	st.watch = newWatcher(st)
@@ -180,14 +180,19 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		},
 		settle: func(id tableID) (*catalogTable, error) { return st.settle(run, id) },
 	}
+	events := p.Events // baseline may choose a later position
 	if p, err = st.baseline(ctx, tc, c, p, first); err != nil {
 		return err
 	}
+	p.Events = events
+	st.ends.Resume(st.skipping && !st.foreign)
 	st.snap = snapshot.New(snapshot.Options{
-		Threads: s.Threads, ChunkRows: s.ChunkRows,
+		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
 		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Connector: tc.Connector,
 	}, st, p.Stored, st.snapshotConn)
-	st.announceTables()
+	if err := st.announceTables(ctx, tc, p, first); err != nil {
+		return err
+	}
 	if p.Active {
 		tables, err := s.tables(ctx, c)
 		if err != nil {
@@ -211,7 +216,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if s.SnapshotMode == cdc.InitialOnly { // the task may be complete before the watcher has reported anything
 		st.watch.check(ctx)
 	}
-	t.Start(run, st.out, st.run, st.snap.Run, st.watch.run)
+	t.Start(run, st.out.C, st.run, st.snap.Run, st.watch.run)
 	return nil
 }
 
@@ -228,11 +233,13 @@ func (t *source) place(
 	if err != nil {
 		return nil, false, fmt.Errorf("cannot read the stored offset: %w", err)
 	}
+	var events *snapshot.Events
 	if stored != nil {
 		p, err := decodePosition(stored)
 		if err != nil {
 			return nil, false, err
 		}
+		events = p.Events.Anew()
 		err = s.available(ctx, c, info, p)
 		switch {
 		case err == nil && s.SnapshotMode == "always" && !p.Active: // begins anew
@@ -257,7 +264,7 @@ func (t *source) place(
 		)
 	}
 	if at, err = s.start(ctx, c, info); err == nil {
-		at.Events.Again = stored != nil
+		at.Events = events
 	}
 	return at, true, err
 }

@@ -102,9 +102,13 @@ func ownKeys() []configdef.Key {
 		cdc.OverrideKey,
 		cdc.ThreadsKey,
 		cdc.ChunkRowsKey,
+		cdc.RateKey,
 		{Name: keyHeartbeat, Type: configdef.Int, Default: "0", HasMin: true, Min: 0, Group: cdc.GroupEvents, Doc: "Interval in ms at which the connector writes a record to the heartbeat topic and stores its offset. 0: no heartbeat records; the stored offset then follows the server's log with a delay of at most 10 seconds."},
 		cdc.TombstonesKey,
 		cdc.TableEventsKey,
+		cdc.KeylessKey,
+		cdc.ShardKey,
+		cascadeKey,
 		{Name: keySchemaChanges, Type: configdef.Boolean, Default: "false", Group: cdc.GroupEvents, Doc: "Whether the connector writes DDL statements to the topic topic.prefix."},
 		cdc.SkippedKey,
 		{Name: keyBatchRows, Type: configdef.Int, Default: "2048", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "Largest number of rows in one batch of streamed changes. A batch can have up to four times as many rows if they come from one row event."},
@@ -125,10 +129,10 @@ func valueKeys() []configdef.Key {
 
 // checkTogether looks at what keys mean for each other.
 func checkTogether(v configdef.Values) []configdef.Problem {
-	return append(
+	return slices.Concat(
 		cdc.CheckExclusive(v, [2]string{keyDBInclude, keyDBExclude}, [2]string{keyTableInclude, keyTableExclude},
 			[2]string{keyColInclude, keyColExclude}),
-		cdc.CheckTogether(v, keySSLCert, keySSLKey)...,
+		cdc.CheckTogether(v, keySSLCert, keySSLKey), cdc.NeedsEvents(v, cascadeKey),
 	)
 }
 
@@ -181,6 +185,7 @@ type settings struct {
 	statements           bool
 	debezium             bool // the class stands in for Debezium's
 	schemaChanges        bool
+	cascades             string
 	signals              tableID // none: empty
 }
 
@@ -196,7 +201,7 @@ func parseSettings(cluster, connector string, config map[string]string) (*settin
 		password: v.String(keyPassword),
 		serverID: uint32(v.Int(keyServerID)), sslMode: v.String(keySSLMode), sslCA: v.String(keySSLCA), sslCert: v.String(keySSLCert), sslKey: v.String(keySSLKey),
 		connectTimeout: v.Duration(keyConnectTimeout), schemaChanges: v.Bool(keySchemaChanges), query: v.Bool(keyQuery),
-		statements: v.Bool(keyStatements),
+		statements: v.Bool(keyStatements), cascades: v.String(cascadeKey.Name),
 	}
 	if m, ok := map[string]string{"disable": "disabled", "trust": "required", "verify-ca": "verify_ca", "verify-full": "verify_identity"}[s.sslMode]; ok {
 		s.sslMode = m

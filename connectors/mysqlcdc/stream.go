@@ -31,7 +31,7 @@ type stream struct {
 	report func(map[string]string)
 	// changed is TaskContext.SchemaChanged.
 	changed func(table, change string)
-	out     chan *connectors.Batch
+	out     cdc.Outbox
 	schema  *schema
 	shapes  *shapes
 	// outlook is what was read of the log ahead, where shapes did not know enough.
@@ -257,6 +257,9 @@ func (s *stream) consume(ctx context.Context, q *queue, lost <-chan error) error
 			for more := true; more; {
 				err := s.handle(ctx, e)
 				q.weight.Release(q.size(e))
+				if err == nil && !s.inTxn && s.ends.Full(s.batch, s.set.BatchRows, batchBytes) {
+					err = s.Flush(ctx, true)
+				}
 				if err != nil {
 					if ferr := s.Flush(ctx, false); ferr != nil {
 						return ferr
@@ -321,9 +324,13 @@ func (s *stream) Flush(ctx context.Context, idle bool) error {
 
 // send hands a batch of records on, with the position after them.
 func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) error {
+	described, err := s.snap.Finish(b)
+	if err != nil {
+		return err
+	}
 	key := fmt.Sprint(p.at, p.gtids, p.event, p.row, p.Active, p.Completed, len(p.Requests))
-	if len(b.Records) == 0 && key == s.sent && own {
-		return nil
+	if len(b.Records) == 0 && key == s.sent && own && len(described) == 0 {
+		return s.out.Send(ctx)
 	}
 	s.sent = key
 	within := s.ends.Within(s.inTxn, s.skipping)
@@ -336,15 +343,10 @@ func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) 
 		s.batch = cdc.NewBatch()
 	}
 	batch := &connectors.Batch{
-		Records: b.Records, Offset: connectors.Offset{Partition: s.set.Partition(), Position: p.encode()}, Notes: notes,
-		Within: within, Release: b.Release,
+		Records: b.Records, Offset: connectors.Offset{Partition: s.set.Partition(), Position: p.encode()},
+		Notes: append(notes, described...), Within: within, Release: b.Release,
 	}
-	select {
-	case s.out <- batch:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return s.out.Send(ctx, batch)
 }
 
 // advance moves the position over an event: headers have 32 bits, files can be bigger.

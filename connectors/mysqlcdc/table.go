@@ -58,6 +58,8 @@ type catalogTable struct {
 	rowID bool
 	// MariaDB has tables that are sequences, which hold no rows of anybody's, and tables that keep what their rows were.
 	sequence, versioned bool
+	// declared is the output of SHOW CREATE TABLE at the lookup. It may be empty.
+	declared string
 }
 
 // hidden is how many columns the log has behind those that the catalogue shows: MariaDB adds one for each unique key that is too long for an index.
@@ -539,7 +541,13 @@ func (s *schema) build(sh *shape, cat *catalogTable, columns []record.Column, ke
 	if table.MessageKey, err = s.shaping.MessageKey(table, unique); err != nil {
 		return nil, err
 	}
-	sh.table = table
+	whole := func(u uniqueKey) bool {
+		return slices.Equal(u.columns, unique) && !u.prefix && !u.hashed && !cat.long(u)
+	}
+	if cat != nil && slices.ContainsFunc(cat.uniques, whole) { // other indexes cannot order the rows
+		s.shaping.PromoteKey(table, unique)
+	}
+	sh.table, sh.handle = table, sh.id.quoted()
 	sh.topic = s.shaping.Topic(s.prefix, sh.id.db, sh.id.name)
 	sh.codecs = make([]codec, len(columns))
 	for i := range columns {

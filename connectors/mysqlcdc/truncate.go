@@ -61,6 +61,11 @@ func (s *stream) sharesTopic(id tableID) bool {
 
 // truncate delivers a truncation, or reports a finding if the config skips it.
 func (s *stream) truncate(id tableID, src *record.Source) {
+	if s.set.TableEvents {
+		if sh := s.knownShape(id); sh != nil && s.admits(sh) && s.snap.Emptied(id, s.description(sh, "")) {
+			return
+		}
+	}
 	s.snap.Truncated(id, s.set.SkipTruncate)
 	if !s.set.SkipTruncate {
 		t := &record.Table{Database: id.db, Name: id.name, Envelope: s.schema.envelope}

@@ -1,41 +1,143 @@
 package postgrescdc
 
 import (
+	"context"
 	"slices"
+	"strconv"
 
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// handleOf returns the snapshot.Description.Handle of a table.
+func handleOf(oid uint32) string { return strconv.FormatUint(uint64(oid), 10) }
+
 // announceTables turns table events on if the config asks for them.
-func (s *stream) announceTables() {
+func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext) error {
 	if !s.set.TableEvents {
-		return
+		return nil
 	}
-	s.snap.Announce(snapshot.Announcer[tableID]{
-		Rereads: s.set.ReadsNew(),
-		Bare: func(id tableID) (string, *record.Table) {
-			t := &record.Table{Catalog: s.set.db, Database: id.schema, Name: id.name, Envelope: s.schema.envelope}
-			return s.set.Shape.Topic(s.set.Prefix, id.schema, id.name), t
-		},
+	return s.snap.Announce(ctx, tc, snapshot.Announcer[tableID]{
+		Options: &s.set.Options, Catalog: s.set.db, Envelope: s.schema.envelope, Refresh: s.refresh,
+		ID:    func(schema, name string) tableID { return tableID{schema, name} },
+		Batch: func() *cdc.Batch { return s.batch },
 	})
 }
 
-// announceChange has an event sent for a change of a survey. A table that only leaves the publication or the filter
-// still exists, so its copies must stay.
-func (s *stream) announceChange(c *tableChange, v *survey) {
-	switch {
-	case !s.set.TableEvents:
-	case c.kind == tableDropped:
-		if !slices.ContainsFunc(v.info.tables, func(t found) bool { return t.id == c.id }) {
-			s.snap.Removed(c.id)
+// refresh acts on all changes up to now that the log lacks.
+func (s *stream) refresh(ctx context.Context) error {
+	if err := s.catchUp(ctx); err != nil {
+		return err
+	}
+	c, err := s.set.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	for _, t := range s.polls.tables() {
+		if err := s.poll(ctx, c, t); err != nil {
+			return err
 		}
-	case c.kind != tableAltered || !slices.Equal(c.old.Key, c.now.Key) ||
-		!slices.EqualFunc(c.old.Columns, c.now.Columns, sameDefinition):
-		s.snap.Altered(c.id)
+	}
+	return nil
+}
+
+// describeRelation describes a table before a change, if the sinks know it by another name or with other columns.
+func (s *stream) describeRelation(ctx context.Context, oid uint32) error {
+	sh := s.shapes[oid]
+	if !s.set.TableEvents || s.muted || sh == nil || !sh.captured || !s.snap.NeedsDescription(sh.id, sh.handle, sh.table) {
+		return nil
+	}
+	m, err := parseRelation([]byte(sh.body))
+	if err != nil {
+		return err
+	}
+	// The shape's parts from the catalog may be older than the last description.
+	sh, cat, err := s.schema.relation(ctx, &m, sh.body, s.txn.xid, s.known.byOID[oid])
+	if err != nil {
+		return err
+	}
+	if s.shapes[oid] = sh; !s.snap.NeedsDescription(sh.id, sh.handle, sh.table) {
+		return nil
+	}
+	d := sh.description()
+	d.Definition = &connectors.TableDefinition{Dialect: "postgres"}
+	described, last := s.snap.Columns(sh.handle)
+	for i, number := range numberColumns(sh, cat, described, last) {
+		c := &sh.columns[i]
+		d.Definition.Columns = append(d.Definition.Columns, connectors.ColumnDefinition{ID: number, Name: c.col.Name})
+		if c.out >= 0 && number > last && !cat.fills(number, &sh.table.Columns[c.out]) {
+			s.snap.Reload(sh.id, "has the new column "+c.col.Name+", whose type has changed since")
+		}
+	}
+	if cdc.Restrict(d.Definition, sh.table); cat != nil {
+		d.Storage = cat.storage
+	}
+	s.emitted()
+	s.snap.DescribeNow(sh.id, d)
+	signal(s.wake)
+	return nil
+}
+
+// fills gives a new column the value that existing rows got for it. It returns false if the value has another type by
+// now. t may be nil.
+func (t *catalogTable) fills(number int, col *record.Column) bool {
+	col.Added, col.Filled = false, nil
+	if t == nil || !slices.Contains(t.numbers, number) {
+		return true
+	}
+	now := &t.columns[slices.Index(t.numbers, number)]
+	if now.Type == col.Type {
+		col.Added, col.Filled = now.Added, now.Filled
+	}
+	return col.Added == now.Added
+}
+
+func (sh *shape) description() snapshot.Description {
+	return snapshot.Description{Handle: sh.handle, Topic: sh.topic, Shape: sh.table}
+}
+
+// unannounced compares the described tables with a survey. It returns the handles of dropped tables, and the tables
+// that need a description. A table that only leaves the publication or the filter still exists, so its copies stay.
+func (s *stream) unannounced(v *survey) (dropped []string, unknown []tableID) {
+	if !s.set.TableEvents {
+		return nil, nil
+	}
+	for handle, id := range s.snap.Described(v.described) {
+		if oid := oidOf(handle); v.tables[oid] == nil && (v.info.names[oid] != id || id == tableID{}) {
+			dropped = append(dropped, handle)
+		}
+	}
+	for oid, t := range v.tables {
+		if t.published && !s.snap.Knows(t.id(), handleOf(oid)) && !s.snap.Reading(t.id()) {
+			unknown = append(unknown, t.id())
+		}
+	}
+	return dropped, unknown
+}
+
+// announceSurvey drops and describes the tables of unannounced.
+func (s *stream) announceSurvey(v *survey) {
+	dropped, unknown := s.unannounced(v)
+	for _, handle := range dropped {
+		s.snap.Drop(handle)
+	}
+	for _, id := range unknown {
+		s.snap.Altered(id)
 	}
 }
 
-func sameDefinition(a, b columnState) bool {
-	return a.Number == b.Number && a.Name == b.Name && a.Version == b.Version && a.Hidden == b.Hidden
+// followSchema corrects the name in a table's shape after ALTER SCHEMA … RENAME, for which some versions of the server
+// send no new relation.
+func (s *stream) followSchema(now *tableState, v *survey) {
+	sh := s.shapes[now.OID]
+	if sh == nil || sh.id.name != now.Name || sh.id.schema == now.Schema || !v.visible.sees([]uint32{sh.xid}) {
+		return
+	}
+	const oidBytes = 4
+	moved := *sh
+	moved.body = sh.body[:oidBytes] + now.Schema + sh.body[oidBytes+len(sh.id.schema):]
+	s.shapes[now.OID], s.outdated[now.OID] = &moved, true
 }

@@ -64,6 +64,10 @@ func (s *stream) adopt(ctx context.Context, v *survey) error {
 	if err := s.snap.Do(ctx, func() {
 		changes = s.known.compare(v)
 		news = len(changes)+len(v.expected)+len(s.known.Sightings)+len(s.known.Truncated) > 0 || v.newest > s.known.Newest
+		dropped, unknown := s.unannounced(v)
+		if news = news || len(dropped)+len(unknown) > 0; !news {
+			s.adopted = max(s.adopted, v.number)
+		}
 	}); err != nil || !news {
 		return err
 	}
@@ -138,7 +142,10 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 	s.adopted = v.number
 	expected := s.snap.Expected()
 	for _, c := range s.known.compare(v) {
-		s.announceChange(&c, v)
+		if c.now != nil {
+			s.snap.Altered(c.id)
+			s.followSchema(&c.now.tableState, v)
+		}
 		s.applyChange(&c, slices.Contains(expected, c.id))
 	}
 	for _, id := range s.snap.Expected() {
@@ -146,6 +153,7 @@ func (s *stream) applySurvey(ctx context.Context, v *survey) error {
 			s.join(id)
 		}
 	}
+	s.announceSurvey(v)
 	s.known.prune(v)
 	s.partitions.Store(new(s.known.partitions()))
 	if s.inTxn {
@@ -180,6 +188,8 @@ func (s *stream) applyChange(c *tableChange, expected bool) {
 		s.snap.Leftovers(c.id, c.cause)
 	}
 	switch {
+	case s.set.TableEvents && s.set.ReadsNew() && c.now.readable && !expected: // a reload replaces any earlier rows
+		s.snap.Reload(c.id, c.cause)
 	case empty:
 		s.epochs[c.id]++
 	case !s.set.ReadsNew():

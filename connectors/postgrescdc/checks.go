@@ -14,6 +14,7 @@ const (
 	checkCapture = "capture"
 	checkWatcher = "watcher"
 	checkWaiting = "waiting"
+	checkPolls   = "polls"
 )
 
 // findings lists the problems of a survey that the connector cannot repair. A running task and doctor share it.

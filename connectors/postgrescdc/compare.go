@@ -124,7 +124,7 @@ func (t *tableState) captured() []string {
 // logged reports whether the log has all rows of a new table, under its present name and with its present columns.
 func (k *knownTables) logged(t *surveyed) bool {
 	_, truncated := k.Truncated[t.OID]
-	if !t.native || t.OID <= k.Newest || t.holes || t.File != 0 && t.File != t.OID && !truncated {
+	if !t.native || t.polled || t.OID <= k.Newest || t.holes || t.File != 0 && t.File != t.OID && !truncated {
 		return false
 	}
 	for _, loaded := range t.loaded {

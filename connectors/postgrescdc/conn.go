@@ -112,6 +112,7 @@ const (
 	stateLimit         = "53400" // slots, walsenders
 	stateDuplicate     = "42710"
 	stateDatatype      = "42804"
+	stateNoFunction    = "42883"
 	stateNoFile        = "58P01"
 	stateCannotConnect = "57P03" // the server starts or shuts down
 )
@@ -139,7 +140,7 @@ func (s *settings) explain(doing string, err error) error {
 		return connectors.Retriable(wrap(fmt.Sprintf("another connection uses slot %s. If another connector uses the slot, give each connector its own %s. If it is an earlier connection of this connector, wait until the server ends it (wal_sender_timeout)", s.slot, keySlot)))
 	case pg.Code == statePrerequisite && (strings.Contains(pg.Message, "can no longer get changes") || strings.Contains(pg.Message, "invalidated")):
 		return &slotLostError{wrap(s.lostWay(nil))}
-	case pg.Code == stateNotThere && strings.Contains(pg.Message, "publication"):
+	case pg.Code == stateNotThere && strings.Contains(pg.Message, "publication") && pg.Routine != "PublicationDropTables":
 		return wrap(fmt.Sprintf("the publication was dropped, or is newer than the slot's position: create it, then drop slot %s and reset the connector's offsets, or set %s=when_needed", s.slot, keySnapshotMode))
 	case pg.Code == stateNotThere && strings.Contains(pg.Message, "replication slot"):
 		return &slotLostError{wrap(s.lostWay(nil))}

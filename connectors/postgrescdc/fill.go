@@ -65,7 +65,7 @@ func (s *stream) lacking(sh *shape, row record.Row, from int) {
 		}
 		key = append(key, literalOf(v.text))
 	}
-	reading := s.snap.Reading(sh.id)
+	reading := s.set.readsToast || sh.computed > 0 || s.snap.Reading(sh.id)
 	for i := from; i < len(s.batch.Records); i++ {
 		if c, ok := s.batch.Records[i].Value.(*record.ChangeEvent); ok && c != nil && c.After != nil && (reading || c.Op == record.OpCreate) {
 			s.filler.rows = append(s.filler.rows, lack{sh, row, strings.Join(key, ","), i, c.Op == record.OpCreate})
@@ -87,7 +87,16 @@ func (s *stream) fill(ctx context.Context) error {
 	size, gone := s.batch.Size, map[int]bool{}
 	for sh, rows := range byTable {
 		found, err := s.fillTable(ctx, sh, rows)
+		if s.set.TableEvents && s.set.ReadsNew() && isOutdated(err) {
+			f.close()
+			s.snap.Reload(sh.id, "has changed before the connector could read values that the log lacks")
+			for _, l := range rows {
+				gone[l.record] = true
+			}
+			continue
+		}
 		if errors.Is(err, snapshot.ErrChanged) { // what is being read is read anew, as it is now; otherwise the row goes on with what it lacks, and who needs it whole says so
+			f.close()
 			continue
 		}
 		if stateOf(err) == statePrivilege && !s.snap.Reading(sh.id) { // changes can be followed without the right to read
@@ -123,6 +132,12 @@ func (s *stream) fill(ctx context.Context) error {
 		s.batch.Records = slices.DeleteFunc(s.batch.Records, func(record.Record) bool { at++; return gone[at] })
 	}
 	return nil
+}
+
+// isOutdated reports whether fillTable has failed because the table has another name, columns or types by now.
+func isOutdated(err error) bool {
+	state := stateOf(err)
+	return errors.Is(err, snapshot.ErrChanged) || strings.HasPrefix(state, "22") || state == stateNoFunction
 }
 
 // forgo completes a row whose big values are gone with it. Its delete comes later in the log, and nobody keeps what stands for them.
@@ -230,7 +245,7 @@ func (s *stream) fillRows(missing []*column, vals [][]byte, rows []record.Row) e
 		if vals[i] != nil {
 			var err error
 			if d, err = c.datum(vals[i], s.batch); err != nil {
-				return err
+				return fmt.Errorf("%w: %w", snapshot.ErrChanged, err)
 			}
 		}
 		s.batch.Size += len(d.B)

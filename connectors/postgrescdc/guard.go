@@ -3,8 +3,6 @@ package postgrescdc
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
@@ -75,19 +73,21 @@ func (k keyAccess) column(name string) string {
 	return quoteName(name)
 }
 
-func (c *conn) keyAccess(ctx context.Context, oid uint32) (keyAccess, error) {
-	rows, err := c.query(ctx, fmt.Sprintf(`SELECT DISTINCT quote_ident(n.nspname), has_schema_privilege(n.oid, 'USAGE')
+// keyAccess returns the access to the keys of tables, given as an SQL array of OIDs.
+func (c *conn) keyAccess(ctx context.Context, oids string) (map[uint32]keyAccess, error) {
+	rows, err := c.query(ctx, fmt.Sprintf(`SELECT i.indrelid, string_agg(DISTINCT quote_ident(n.nspname), ','),
+		bool_and(has_schema_privilege(n.oid, 'USAGE'))
 		FROM pg_index i JOIN pg_opclass o ON o.oid=ANY(i.indclass) JOIN pg_namespace n ON n.oid=o.opcnamespace
-		WHERE i.indrelid=%d AND (i.indisprimary OR i.indisreplident) AND n.nspname<>ALL(current_schemas(true))`, oid))
-	if err != nil || len(rows) == 0 {
-		return keyAccess{}, err
-	}
-	if slices.ContainsFunc(rows, func(r []string) bool { return r[1] != "t" }) {
-		return keyAccess{asText: true}, nil
-	}
-	path := []string{sessionParams["search_path"]}
+		WHERE i.indrelid=ANY(%s) AND n.nspname<>ALL(current_schemas(true)) AND (i.indisprimary OR i.indisreplident OR
+			i.indisunique AND NOT EXISTS (SELECT FROM pg_index p WHERE p.indrelid=i.indrelid AND p.indisprimary))
+		GROUP BY 1`, oids))
+	out := map[uint32]keyAccess{}
 	for _, r := range rows {
-		path = append(path, r[0])
+		access := keyAccess{asText: r[2] != "t"}
+		if !access.asText {
+			access.setPath = "SET LOCAL search_path=" + sessionParams["search_path"] + "," + r[1] + ";"
+		}
+		out[oidOf(r[0])] = access
 	}
-	return keyAccess{setPath: "SET LOCAL search_path=" + strings.Join(path, ",") + ";"}, nil
+	return out, err
 }

@@ -2,6 +2,7 @@ package postgrescdc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -588,7 +589,7 @@ func TestPoison(t *testing.T) {
 	cfg := config(srv, name, "snapshot.mode", "no_data")
 	task := open(t, cfg, nil)
 	if err := task.stream.snap.Do(t.Context(), func() {
-		lookup := task.stream.set.lookup
+		lookup := task.stream.lookup
 		task.stream.schema.lookup = func(ctx context.Context, m *relationMsg) (*catalogTable, []record.Column, error) {
 			cat, columns, err := lookup(ctx, m)
 			columns[1].Family = record.FamilyBoolean // its numbers are none

@@ -1,14 +1,9 @@
 package postgrescdc
 
 import (
-	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"reflect"
 	"slices"
@@ -16,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 // tableState is the stored state of a captured table. A name stands for a topic and its copies, an OID for
@@ -43,6 +39,8 @@ type tableState struct {
 	// that do not decide which operations it sends.
 	Publication uint32 `json:"publication,omitempty"`
 	Options     string `json:"options,omitempty"`
+	// Declarations is the result of declarationsSQL. It is read only for table events.
+	Declarations string `json:"declarations,omitempty"`
 
 	// The catalog does not have the following fields.
 
@@ -61,6 +59,7 @@ const (
 	viaAll    = "all"
 	viaSchema = "schema"
 	viaTable  = "table"
+	viaPolls  = "polls"
 )
 
 type columnState struct {
@@ -249,7 +248,7 @@ func (k *knownTables) notes() ([]connectors.Offset, error) {
 	var out []connectors.Offset
 	var errs []error
 	add := func(partition map[string]any, value any) {
-		note, err := encodeNote(value)
+		note, err := cdc.EncodeNote(value)
 		out, errs = append(out, connectors.Offset{Partition: partition, Position: note}), append(errs, err)
 	}
 	if k.dirty != 0 {
@@ -272,37 +271,10 @@ func (k *knownTables) notes() ([]connectors.Offset, error) {
 	return out, errors.Join(errs...)
 }
 
-func encodeNote(value any) (map[string]any, error) {
-	var buf bytes.Buffer
-	w := gzip.NewWriter(&buf)
-	err := errors.Join(json.NewEncoder(w).Encode(value), w.Close())
-	return map[string]any{"gzip": base64.StdEncoding.EncodeToString(buf.Bytes())}, err
-}
-
-// readNote decodes a stored note into value, and reports whether it exists.
-func readNote(ctx context.Context, tc connectors.SourceContext, partition map[string]any, value any) (bool, error) {
-	note, err := tc.Offset(ctx, partition)
-	if err != nil {
-		return false, fmt.Errorf("cannot read the stored definitions of the tables: %w", err)
-	}
-	text, ok := note["gzip"].(string)
-	if !ok {
-		return false, nil
-	}
-	r, err := gzip.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(text)))
-	if err == nil {
-		err = json.NewDecoder(r).Decode(value)
-	}
-	if err != nil {
-		return false, fmt.Errorf("the stored note %s is damaged: %w; reset the connector's offsets", partition["note"], err)
-	}
-	return true, nil
-}
-
 // loadKnownTables reads the notes that belong to an offset with the given revision. It returns nil if there are none.
 func loadKnownTables(ctx context.Context, tc connectors.SourceContext, revision uint64) (*knownTables, error) {
 	k := newKnownTables()
-	if ok, err := readNote(ctx, tc, notePartition(""), &k.knownHead); !ok {
+	if ok, err := cdc.ReadNote(ctx, tc, notePartition(""), &k.knownHead); !ok {
 		return nil, err
 	}
 	k.revision = revision
@@ -311,7 +283,7 @@ func loadKnownTables(ctx context.Context, tc connectors.SourceContext, revision 
 			continue
 		}
 		var tables []tableState
-		if _, err := readNote(ctx, tc, bucketPartition(b), &tables); err != nil {
+		if _, err := cdc.ReadNote(ctx, tc, bucketPartition(b), &tables); err != nil {
 			return nil, err
 		}
 		for _, t := range tables {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
@@ -134,7 +133,7 @@ func decodePosition(m map[string]any) (*position, error) {
 
 // checkOffset implements connectors.Plugin's CheckOffset: what a task could not go on from is not stored.
 func checkOffset(config map[string]string, o connectors.Offset) error {
-	if name, _ := o.Partition["note"].(string); strings.HasPrefix(name, noteName) && len(o.Partition) == 1 {
+	if _, ok := o.Partition["note"].(string); ok && len(o.Partition) == 1 {
 		return nil
 	}
 	if server, ok := o.Partition["server"].(string); !ok || server != config[keyPrefix] || len(o.Partition) != 1 {

@@ -29,12 +29,12 @@ func preview(ctx context.Context, config map[string]string, most int) ([]record.
 	if err := s.Shape.Prepare(ctx, &cdc.Task{}, tc, s.Partition()); err != nil {
 		return nil, err
 	}
-	found, _, err := s.tables(ctx, c)
-	if err != nil {
+	info := &serverInfo{}
+	if err := s.listTables(ctx, c, info); err != nil {
 		return nil, err
 	}
 	var ids []tableID
-	for _, t := range s.wanted(&serverInfo{tables: found}) {
+	for _, t := range s.wanted(info) {
 		if t.readable {
 			ids = append(ids, t.id)
 		}

@@ -1,7 +1,9 @@
 package postgrescdc
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -12,6 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // reader reads one table's rows into batches.
@@ -29,6 +32,44 @@ type reader struct {
 	// oid and definition identify the table as it was looked up; see conn.lock.
 	oid        uint32
 	definition string
+	polled     bool
+}
+
+// lookedUp is a table as the catalog and the publication have it. Each part may be nil.
+type lookedUp struct {
+	cat        *catalogTable
+	pub        *publishedTable
+	definition *connectors.TableDefinition
+}
+
+// Preload implements snapshot.Preloader.
+func (c *snapshotConn) Preload(ctx context.Context, ids []tableID) error {
+	tables, err := c.catalogs(ctx, "(n.nspname, c.relname) IN "+nameList(ids))
+	if err != nil {
+		return err
+	}
+	published, err := c.published(ctx, c.set.publication, ids)
+	if err != nil {
+		return err
+	}
+	var definitions map[uint32]*connectors.TableDefinition
+	if c.defines {
+		if definitions, err = c.definitions(ctx, tables); err != nil {
+			return connectors.Retriable(err) // pg_get_indexdef fails for an index that is being dropped
+		}
+	}
+	if c.loaded == nil {
+		c.loaded = map[tableID]*lookedUp{}
+	}
+	for oid, t := range tables {
+		c.loaded[t.id] = &lookedUp{cat: t, definition: definitions[oid]}
+	}
+	for i, pub := range published {
+		if t := c.loaded[pub.id]; t != nil {
+			t.pub = &published[i]
+		}
+	}
+	return nil
 }
 
 // Table implements snapshot.Conn.
@@ -37,18 +78,19 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 	if !set.filter.table(id) { // it was asked for, and then taken off the list
 		return nil, nil
 	}
-	cat, err := c.catalog(ctx, id, 0)
-	if err == nil && cat == nil {
-		err = c.moved(ctx, id)
-	}
-	if err != nil || cat == nil {
-		return nil, err
-	}
-	pub := []publishedTable{{id: id}}
-	if !c.s.unpublished {
-		if pub, err = c.published(ctx, set.publication, &id); err != nil || len(pub) == 0 {
+	if c.loaded[id] == nil {
+		if err := c.Preload(ctx, []tableID{id}); err != nil {
 			return nil, err
 		}
+	}
+	t := c.loaded[id]
+	if delete(c.loaded, id); t == nil {
+		return nil, c.moved(ctx, id)
+	}
+	cat, pub := t.cat, cmp.Or(t.pub, &publishedTable{})
+	polled := t.pub == nil && c.s.polls.tables()[cat.oid] != nil
+	if t.pub == nil && !polled && !c.s.unpublished {
+		return nil, nil
 	}
 	if !partial { // all rows are read, those that were there before the column, too
 		for i := range cat.columns {
@@ -56,12 +98,25 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 		}
 	}
 	sc := &schema{set: set, envelope: c.s.schema.envelope}
-	m, columns := cat.asRelation(pub[0].columns)
-	sh := &shape{id: id, captured: true}
-	if err := sc.build(sh, cat, columns, m); err != nil {
+	m, columns := cat.asRelation(pub.columns)
+	sh := &shape{id: id, captured: true, handle: handleOf(cat.oid)}
+	if err := sc.build(sh, cat, sc.withGenerated(sh, cat, columns), m); err != nil {
 		return nil, err
 	}
-	r := &reader{id: id, shape: sh, key: sh.table.Key, from: sh.from, published: pub[0].filter}
+	out := c.newReader(sh, cat, pub.filter, polled)
+	if out.Storage, out.Definition = cat.storage, t.definition; c.defines {
+		cdc.Restrict(out.Definition, sh.table)
+	}
+	return out, nil
+}
+
+// newReader prepares the statements that read a table. filter is the publication's condition.
+func (c *snapshotConn) newReader(sh *shape, cat *catalogTable, filter string, polled bool) *snapshot.Table[*reader] {
+	id, set := sh.id, c.set
+	r := &reader{id: id, shape: sh, from: sh.from, published: filter, polled: polled}
+	if !polled {
+		r.key = sh.table.Key
+	}
 	r.oid, r.definition = cat.oid, cat.definition
 	if own := set.Overrides[id.String()]; own != "" {
 		r.from = "(" + own + ") AS own"
@@ -90,14 +145,14 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 	}
 	return &snapshot.Table[*reader]{
 		Of: r, Key: len(r.key), Order: strings.Join(order, ","), RowBytes: cat.rowBytes,
-		Identified: len(sh.table.RecordKey()) > 0, Topic: sh.topic, Shape: sh.table, Partial: set.ReadsPart(id.String()),
-	}, nil
+		Identified: len(sh.table.RecordKey()) > 0, Polled: polled, Description: sh.description(),
+	}
 }
 
 // moved looks whether a table that is not there has another name now. The log tells nothing of that, and the publication goes with the table.
 func (c *snapshotConn) moved(ctx context.Context, id tableID) error {
 	oid := c.s.oids[id]
-	if oid == 0 {
+	if oid == 0 || c.set.TableEvents && c.set.ReadsNew() { // the next description requests the rows
 		return nil
 	}
 	now, err := c.catalog(ctx, id, oid)
@@ -183,30 +238,26 @@ func (v *visibility) sees(xids []uint32) bool {
 // logEnd is a place of the log behind all that any snapshot taken before has seen, and up to which the log is on the disk: the stream gets no
 // further.
 func (c *conn) logEnd(ctx context.Context) (lsn, error) {
-	row, err := c.one(ctx, "SELECT pg_current_wal_insert_lsn()")
-	if err != nil {
-		return 0, err
-	}
-	end, err := parseLSN(row[0])
-	for try := 0; err == nil; try++ {
-		if row, err = c.one(ctx, "SELECT pg_current_wal_flush_lsn()"); err != nil {
-			break
+	var end lsn
+	for try := 0; ; try++ {
+		row, err := c.one(ctx, "SELECT pg_current_wal_insert_lsn(), pg_current_wal_flush_lsn()")
+		if err != nil {
+			return 0, err
 		}
-		var flushed lsn
-		if flushed, err = parseLSN(row[0]); err != nil || flushed >= end {
-			break
+		inserted, err1 := parseLSN(row[0])
+		flushed, err2 := parseLSN(row[1])
+		if end = cmp.Or(end, inserted); flushed >= end || err1 != nil || err2 != nil {
+			return end, errors.Join(err1, err2)
 		}
-		if try == 10 { // an idle server with synchronous_commit=off leaves the end unwritten: a message of our own has it written
+		if try == 2 { // without a synchronous commit, the end stays unwritten for long: our own commit writes it
 			err = c.exec(ctx, "SET synchronous_commit=local; SELECT pg_logical_emit_message(true, 'millrace', '')")
-			continue
+		} else {
+			err = backoff.Sleep(ctx, time.Duration(min(try+1, 5))*time.Millisecond)
 		}
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
-			return 0, ctx.Err()
+		if err != nil {
+			return 0, err
 		}
 	}
-	return end, err
 }
 
 func (r *reader) orderBy() string {

@@ -41,6 +41,9 @@ type snapshotConn struct {
 	s *stream
 	// frozen means that Freeze has begun the transaction of the next Rows.
 	frozen bool
+	// defines means that Table also reads definitions.
+	defines bool
+	loaded  map[tableID]*lookedUp
 }
 
 var _ snapshot.Conn[tableID, lsn, *reader] = (*snapshotConn)(nil)
@@ -50,7 +53,7 @@ func (s *stream) snapshotConn(ctx context.Context) (snapshot.Conn[tableID, lsn, 
 	if err != nil {
 		return nil, err
 	}
-	return &snapshotConn{conn: c, s: s}, nil
+	return &snapshotConn{conn: c, s: s, defines: s.set.TableEvents}, nil
 }
 
 // Close implements snapshot.Conn.
@@ -108,10 +111,13 @@ func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (lsn, error) {
 
 // Rows implements snapshot.Conn.
 func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at lsn, next func() (*cdc.Batch, error)) (last []string, err error) {
-	if !c.frozen {
-		if err := c.lock(ctx, r, beginChunk+";"); err != nil {
-			return nil, err
-		}
+	if r.polled {
+		err = c.beginPolled(ctx, r)
+	} else if !c.frozen {
+		err = c.lock(ctx, r, beginChunk+";")
+	}
+	if err != nil {
+		return nil, err
 	}
 	c.frozen = false
 	src := readAt(at)

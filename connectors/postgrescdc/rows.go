@@ -1,6 +1,7 @@
 package postgrescdc
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -9,7 +10,10 @@ import (
 )
 
 // rowChange emits what parseRow has read.
-func (s *stream) rowChange(kind byte) error {
+func (s *stream) rowChange(ctx context.Context, kind byte) error {
+	if err := s.describeRelation(ctx, s.row.relation); err != nil {
+		return err
+	}
 	for {
 		err := s.emitChange(kind)
 		if err == nil {
@@ -25,6 +29,10 @@ func (s *stream) rowChange(kind byte) error {
 
 // leavesOut reports whether a snapshot that is still to come contains the changes of a table.
 func (s *stream) leavesOut(sh *shape) bool {
+	if s.set.TableEvents && !sh.signals && s.snap.Omits(sh.id, sh.handle, sh.table) {
+		s.emitted() // the snapshot must see the transaction
+		return true
+	}
 	return s.snap.Dropping(sh.id) || sh.keyless && s.snap.Withholds(sh.id)
 }
 
@@ -38,7 +46,7 @@ func (s *stream) emitChange(kind byte) error {
 		return nil
 	}
 	for _, t := range []tuple{m.old, m.new} {
-		if t != nil && len(t) != len(sh.columns) {
+		if t != nil && len(t) != len(sh.columns)-sh.computed {
 			return fmt.Errorf("a row of table %s has %d values for %d columns", sh.id, len(t), len(sh.columns))
 		}
 	}
@@ -176,6 +184,9 @@ func (s *stream) truncate(m truncateMsg) error {
 		}
 		s.epochs[sh.id]++
 		s.emitted()
+		if s.set.TableEvents && (s.muted || s.snap.Emptied(sh.id, sh.description())) && s.set.SkipTruncate {
+			continue
+		}
 		s.snap.Truncated(sh.id, s.set.SkipTruncate)
 		if s.set.SkipTruncate {
 			continue

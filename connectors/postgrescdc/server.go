@@ -42,6 +42,8 @@ type serverInfo struct {
 	unlogged []tableID
 	// pendingLevel means that a restart of the server changes wal_level.
 	pendingLevel bool
+	// names has all tables of the database, by OID.
+	names map[uint32]tableID
 }
 
 // found is a table of the catalog.
@@ -63,6 +65,10 @@ type found struct {
 	missed bool
 	// file and toast are those of tableState.
 	file, toast uint32
+	// unfillable means that the table has generated columns, and no primary key by which fill can read them.
+	unfillable bool
+	// polled means that the connector polls the table instead of publishing it.
+	polled, unlogged bool
 }
 
 // writersFail: once it is published, its UPDATE and DELETE fail.
@@ -104,7 +110,7 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 	if row[5] != "t" && !s.delegated(ctx, c) {
 		bad(keyUser, s.user, "User %q lacks the replication privilege; run ALTER ROLE %s REPLICATION (RDS: GRANT rds_replication TO %[2]s).", s.user, quoteName(s.user))
 	}
-	if info.tables, info.unlogged, err = s.tables(ctx, c); err != nil {
+	if err = s.listTables(ctx, c, info); err != nil {
 		return nil, nil, err
 	}
 	if info.generated, err = c.generatedIdentities(ctx); err != nil {
@@ -116,6 +122,7 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 		return nil, nil, err
 	}
 	problems = append(problems, more...)
+	s.markPolled(info)
 	if info.slot, err = c.slot(ctx, s.slot); err != nil {
 		return nil, nil, err
 	}
@@ -153,16 +160,20 @@ func some(list []string) string {
 const told = "(c.relreplident='f' OR EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND " +
 	"(c.relreplident='d' AND i.indisprimary AND i.indimmediate OR c.relreplident='i' AND i.indisreplident)))"
 
-// tables lists what the filter captures: partitions, or the partitioned table where the publication shows it in their place.
-func (s *settings) tables(ctx context.Context, c *conn) (out []found, unlogged []tableID, err error) {
+// listTables lists what the filter captures: partitions, or the partitioned table where the publication shows it in their place.
+func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) error {
+	unfillable := "c.oid IN (SELECT a.attrelid FROM pg_attribute a WHERE " + c.generatedSQL() + " AND NOT a.attisdropped " +
+		"AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid=a.attrelid AND i.indisprimary AND a.attnum<>ALL(i.indkey)))"
 	rows, err := c.query(ctx, "SELECT n.nspname, c.relname, EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND i.indisprimary), c.relreplident, c.reltuples::int8, "+
 		"has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'), c.relkind, c.relispartition, c.oid, "+
 		"(SELECT i.inhparent FROM pg_inherits i WHERE i.inhrelid=c.oid AND c.relispartition), row_security_active(c.oid), "+told+
-		", c.relpersistence, c.relfilenode, c.reltoastrelid "+
+		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+" "+
 		"FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind IN ('r','p') AND c.relpersistence<>'t' AND n.nspname NOT LIKE 'pg\\_%' AND n.nspname<>'information_schema' ORDER BY 1, 2")
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
+	var out []found
+	info.names = make(map[uint32]tableID, len(rows))
 	captured := map[uint32]bool{}
 	above, parts, untold := map[uint32]uint32{}, map[uint32]bool{}, map[uint32][]string{} // parts: whether the filter matches one of a table's, by its oid
 	for _, r := range rows {
@@ -173,15 +184,16 @@ func (s *settings) tables(ctx context.Context, c *conn) (out []found, unlogged [
 		t := found{
 			id: tableID{r[0], r[1]}, key: r[2] == "t", identity: r[3], rows: max(0, atoi(r[4])), readable: r[5] == "t", owned: r[6] == "t",
 			partitioned: r[7] == "p", partition: r[8] == "t", oid: uint32(atoi(r[9])), hidden: r[11] == "t", told: r[12] == "t",
-			file: oidOf(r[14]), toast: oidOf(r[15]),
+			file: oidOf(r[14]), toast: oidOf(r[15]), unfillable: r[16] == "t", unlogged: r[13] == "u",
 		}
+		info.names[t.oid], t.told = t.id, t.told && !t.unlogged
 		matches := captured[t.oid]
-		if r[13] == "u" {
+		if t.unlogged && !s.polls() {
 			for at := above[t.oid]; at != 0 && s.viaRoot; at = above[at] {
 				matches = matches || captured[at]
 			}
 			if matches && !t.partitioned {
-				unlogged = append(unlogged, t.id)
+				info.unlogged = append(info.unlogged, t.id)
 			}
 			continue
 		}
@@ -199,7 +211,8 @@ func (s *settings) tables(ctx context.Context, c *conn) (out []found, unlogged [
 		matched, has := parts[out[i].oid]
 		out[i].missed, out[i].untold = has && !matched, untold[out[i].oid]
 	}
-	return out, unlogged, nil
+	info.tables = out
+	return nil
 }
 
 // publication is what the catalog says of one.
@@ -251,11 +264,11 @@ type publishedTable struct {
 	filter  string
 }
 
-// published lists the tables of a publication; only id, where that is given.
-func (c *conn) published(ctx context.Context, name string, id *tableID) ([]publishedTable, error) {
+// published lists the tables of a publication; only those among ids, unless that is nil.
+func (c *conn) published(ctx context.Context, name string, ids []tableID) ([]publishedTable, error) {
 	where := ""
-	if id != nil {
-		where = fmt.Sprintf(" AND schemaname=%s AND tablename=%s", quoteText(id.schema), quoteText(id.name))
+	if ids != nil {
+		where = " AND (schemaname, tablename) IN " + nameList(ids)
 	}
 	extra := "NULL, NULL"
 	if c.major() >= 15 {
@@ -318,7 +331,9 @@ func (s *settings) inspectPublication(ctx context.Context, c *conn, info *server
 	}
 	var missing []string
 	for _, t := range s.wanted(info) {
-		missing = append(missing, t.id.quoted())
+		if !s.polls() || t.told && len(t.untold) == 0 {
+			missing = append(missing, t.id.quoted())
+		}
 	}
 	switch {
 	case s.autocreate == "disabled":
@@ -380,10 +395,13 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems []config
 		if _, ok := info.have[t.id]; ok || t.partition && viaRoot || t.partitioned && !viaRoot {
 			continue
 		}
-		missing = append(missing, t.id.quoted())
 		if t.hidden {
 			note(&hidden, t.id)
 		}
+		if t.polled {
+			continue
+		}
+		missing = append(missing, t.id.quoted())
 		if s.autocreate != "filtered" && pub != nil {
 			note(&lacking, t.id)
 		}
@@ -490,6 +508,10 @@ func (s *settings) publishing(info *serverInfo) (sql string, joined []tableID, e
 	if s.autocreate == "all_tables" {
 		return "CREATE PUBLICATION " + quoteName(s.publication) + " FOR ALL TABLES" + options, nil, nil
 	}
+	if s.polls() {
+		sql, joined = s.publishEach(info, options)
+		return sql, joined, nil
+	}
 	var want []string
 	var add []string
 	for _, t := range s.wanted(info) {
@@ -531,7 +553,7 @@ func (s *settings) publish(ctx context.Context, c *conn, sql string) error {
 	}
 	err := c.exec(ctx, sql)
 	switch stateOf(err) {
-	case stateNoTable, stateNoSchema, stateDuplicate: // dropped or added since the catalog was read, as the next attempt does anew
+	case stateNoTable, stateNoSchema, stateDuplicate, stateNotThere: // dropped or added since the catalog was read, as the next attempt does anew
 		return connectors.Retriable(err)
 	}
 	return err

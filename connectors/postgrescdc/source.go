@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
-	"github.com/millrace/millrace/connectors/record"
 )
 
 // version is what events say of their writer.
@@ -186,15 +185,16 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	st := &stream{
-		set: s, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged, out: make(chan *connectors.Batch, 2),
+		set: s, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged, out: cdc.NewOutbox(),
 		batch: cdc.NewBatch(), epochs: map[tableID]uint64{},
 		server: now, ends: cdc.Ends{Whole: tc.Whole}, published: map[tableID]bool{}, findings: tc.SetFindings,
 		wake: make(chan struct{}, 1), surveys: make(chan *survey, 1),
 	}
 	t.stream = st
 	st.stored.Store(&offset)
-	st.schema = &schema{set: s, envelope: s.EnvelopeOf(s.Envelope.Connector, tc.Task), lookup: s.lookup}
+	st.schema = &schema{set: s, envelope: s.EnvelopeOf(s.Envelope.Connector, tc.Task), lookup: st.lookup}
 	st.restore(p)
+	st.ends.Resume(p.txn != 0)
 	if stored {
 		st.durable.Store(uint64(p.at))
 		if p.xid != 0 { // it may still wait for a synchronous standby
@@ -202,10 +202,12 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		}
 	}
 	st.snap = snapshot.New(snapshot.Options{
-		Threads: s.Threads, ChunkRows: s.ChunkRows,
+		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
 		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Connector: tc.Connector,
 	}, st, p.Stored, st.snapshotConn)
-	st.announceTables()
+	if err := st.announceTables(ctx, tc); err != nil {
+		return err
+	}
 	return t.start(ctx, tc, c, p, before, joins)
 }
 
@@ -224,6 +226,10 @@ func (t *source) start(
 		if s.filter.table(id) {
 			st.published[id] = true
 		}
+	}
+	st.polls.update(v)
+	for _, t := range st.polls.tables() {
+		st.published[t.id()] = true
 	}
 	if len(st.published) == 0 && !joins {
 		tc.Logger.Warn("the connector captures no table, because no table of the publication matches the config; check schema.include.list and table.include.list", "publication", s.publication)
@@ -257,27 +263,12 @@ func (t *source) start(
 	case news:
 		signal(st.wake)
 	}
-	t.Start(t.Outlive(ctx), st.out, st.run, read, st.watchSlot, st.watchTables, st.adoptSurveys)
+	run := []func(context.Context) error{st.run, read, st.watchSlot, st.watchTables, st.adoptSurveys}
+	if s.TableEvents && s.SnapshotMode != cdc.InitialOnly {
+		run = append(run, st.probe)
+	}
+	t.Start(t.Outlive(ctx), st.out.C, run...)
 	return nil
-}
-
-// lookup reads what the catalog has on a table that the log shows, on a connection of its own.
-func (s *settings) lookup(ctx context.Context, m *relationMsg) (*catalogTable, []record.Column, error) {
-	c, err := s.dial(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer c.close()
-	cat, err := c.catalog(ctx, tableID{m.schema, m.name}, m.id)
-	if err != nil {
-		return nil, nil, err
-	}
-	wire := make([]wireColumn, len(m.columns))
-	for i, col := range m.columns {
-		wire[i] = wireColumn{col.name, col.typ, col.mod}
-	}
-	columns, err := c.describe(ctx, wire)
-	return cat, columns, err
 }
 
 // place is the position to go on from: the stored one, before, or the slot's with a snapshot where the mode says so. stored says which.
@@ -303,7 +294,7 @@ func (t *source) place(ctx context.Context, tc connectors.SourceContext, s *sett
 		default:
 			return nil, false, err
 		}
-		p.Stale, p.Events.Again = before.Stale, true
+		p.Stale, p.Events = before.Stale, before.Events.Anew()
 		for name, r := range before.Requests {
 			if r.Expected { // it still can't be read
 				p.Requests[name] = r
@@ -317,8 +308,13 @@ func (t *source) place(ctx context.Context, tc connectors.SourceContext, s *sett
 		if err := s.lost(info.slot, nil); err != nil {
 			return nil, false, err
 		}
-		p.at = info.slot.confirmed // a slot that somebody has made for this connector, or one that it made and died
-		return p, false, nil
+		p.at = info.slot.confirmed      // a slot that somebody has made for this connector, or one that it made and died
+		if s.Shape.Stream && p.Active { // the snapshot contains the slot's backlog, whose tables may be long gone
+			if p.at, err = c.logEnd(ctx); err == nil {
+				err = settled(ctx, c, tc.Moved)
+			}
+		}
+		return p, false, err
 	}
 	p.at, err = t.makeSlot(ctx, s, c, info, tc.TaskContext)
 	return p, false, err

@@ -33,6 +33,7 @@ const (
 	keyAutocreate     = "publication.autocreate.mode"
 	keyViaRoot        = "publish.via.partition.root"
 	keyPlugin         = "plugin.name"
+	keyToast          = "toast.mode"
 	keyStatus         = "status.update.interval.ms"
 	keySnapshotMode   = cdc.KeySnapshotMode
 	keyHeartbeat      = cdc.KeyHeartbeat
@@ -135,9 +136,17 @@ func captureKeys() []configdef.Key {
 		cdc.OverrideKey,
 		cdc.ThreadsKey,
 		cdc.ChunkRowsKey,
+		cdc.RateKey,
 		{Name: keyHeartbeat, Type: configdef.Int, Default: "0", HasMin: true, Min: 0, Group: cdc.GroupEvents, Doc: "Interval in ms at which the connector writes a record to the heartbeat topic, stores its offset and advances the slot. 0: no heartbeat records; offset and slot then follow the server's log with a delay of at most 10 seconds."},
 		cdc.TombstonesKey,
 		cdc.TableEventsKey,
+		cdc.KeylessKey,
+		cdc.ShardKey,
+		{
+			Name: keyToast, Type: configdef.String, Default: "omit", OneOf: []string{"omit", "read"}, Group: cdc.GroupColumns,
+			Doc: "What an update contains for a large value that it has not changed, which the log lacks. omit: nothing. " +
+				"read: the value that the table has when the connector reads the update.",
+		},
 		cdc.SkippedKey,
 		{Name: keyBatchRows, Type: configdef.Int, Default: "2048", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "Largest number of rows in one batch of streamed changes."},
 		{Name: keyQueueBytes, Type: configdef.Long, Default: "8388608", HasMin: true, Min: 0, Importance: configdef.Low, Group: cdc.GroupEvents, Doc: "How many bytes of the log the connector may buffer before decoding. 0: 8 MiB."},
@@ -200,6 +209,7 @@ type settings struct {
 	slot, publication        string
 	failover, viaRoot        bool
 	copySlot                 bool
+	readsToast               bool
 	autocreate               string
 	shared                   bool // the publication has a name of its own: others may use it, too
 	status                   time.Duration
@@ -220,7 +230,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		name:     connector, host: v.String(keyHost), port: int(v.Int(keyPort)), user: v.String(keyUser), password: v.String(keyPassword), db: v.String(keyDatabase),
 		sslMode: v.String(keySSLMode), sslCA: v.String(keySSLCA), sslCert: v.String(keySSLCert), sslKey: v.String(keySSLKey),
 		connectTimeout: v.Duration(keyConnectTimeout), slot: v.String(keySlot), publication: v.String(keyPublication), failover: v.Bool(keySlotFailover), copySlot: v.Bool(keySlotCopy), viaRoot: v.Bool(keyViaRoot),
-		autocreate: v.String(keyAutocreate), status: v.Duration(keyStatus),
+		autocreate: v.String(keyAutocreate), status: v.Duration(keyStatus), readsToast: v.String(keyToast) == "read",
 	}
 	if s.slot == "" {
 		s.slot = slotName(cmp.Or(config["name"], connector))

@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,7 @@ type stream struct {
 	set    *settings
 	log    *slog.Logger
 	report func(map[string]string)
-	out    chan *connectors.Batch
+	out    cdc.Outbox
 	schema *schema
 	server identity
 	// published are the captured tables of the publication.
@@ -51,6 +52,10 @@ type stream struct {
 	// wake asks for a survey, and surveys holds the latest one that is not adopted. Both have room for one.
 	wake    chan struct{}
 	surveys chan *survey
+	// checking lets one goroutine at a time take a survey and change the publication.
+	checking  sync.Mutex
+	polls     polls
+	preloaded preloaded
 	// oids are the numbers of the tables that the initial snapshot reads. Immutable.
 	oids map[tableID]uint32
 	// durable is what the server need not keep any longer: the end of the last transaction whose offset is durable (I2).
@@ -217,6 +222,9 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			if err := s.snap.Emit(ctx); err != nil {
 				return err
 			}
+			if !s.inTxn && s.snap.Waits() {
+				r.tell(true)
+			}
 		case <-impatient.C:
 			if !s.inTxn && s.snap.Waits() { // the server tells by itself, but may take its time
 				r.tell(true)
@@ -277,9 +285,13 @@ func (s *stream) Flush(ctx context.Context, idle bool) error {
 
 // send hands a batch of records on, with the position after them.
 func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) error {
+	described, err := s.snap.Finish(b)
+	if err != nil {
+		return err
+	}
 	key := fmt.Sprint(p.at, p.txn, p.change, p.count, p.Active, p.Completed, len(p.Requests), len(p.Stale))
-	if len(b.Records) == 0 && key == s.sent && own && !s.known.unsaved() {
-		return nil
+	if len(b.Records) == 0 && key == s.sent && own && !s.known.unsaved() && len(described) == 0 {
+		return s.out.Send(ctx)
 	}
 	notes, err := s.known.notes()
 	if err != nil {
@@ -289,19 +301,14 @@ func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) 
 	batch := &connectors.Batch{
 		Records: b.Records,
 		Offset:  connectors.Offset{Partition: s.set.Partition(), Position: p.encode()},
-		Notes:   notes,
+		Notes:   append(notes, described...),
 		Within:  s.ends.Within(s.inTxn, s.skipping),
 		Release: b.Release,
 	}
 	if own {
 		s.batch = cdc.NewBatch()
 	}
-	select {
-	case s.out <- batch:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return s.out.Send(ctx, batch)
 }
 
 // message handles one message of the replication protocol.
@@ -380,7 +387,7 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 				return err
 			}
 		}
-		return s.onChange(ctx, start, kind, func() error { return s.rowChange(kind) }, len(body))
+		return s.onChange(ctx, start, kind, func() error { return s.rowChange(ctx, kind) }, len(body))
 	case 'T':
 		m, err := parseTruncate(body)
 		if err != nil {
@@ -430,6 +437,11 @@ func (s *stream) commit(ctx context.Context, m commitMsg) error {
 	s.inTxn, s.delivered = false, false
 	s.at, s.last, s.timeUS, s.xid = m.end, m.end, s.txn.timeUS, s.txn.xid
 	storeMax(&s.recv.received, uint64(m.end))
+	if s.ends.Full(s.batch, s.set.BatchRows, batchBytes) {
+		if err := s.Flush(ctx, true); err != nil {
+			return err
+		}
+	}
 	return s.snap.Emit(ctx)
 }
 
@@ -449,7 +461,7 @@ func (s *stream) relation(ctx context.Context, body []byte) error {
 	if same && m.identity != 'f' {
 		return nil
 	}
-	sh, err := s.schema.relation(ctx, &m, string(body), s.txn.xid, s.known.byOID[m.id])
+	sh, _, err := s.schema.relation(ctx, &m, string(body), s.txn.xid, s.known.byOID[m.id])
 	if err != nil {
 		return err
 	}
@@ -466,7 +478,9 @@ func (s *stream) relation(ctx context.Context, body []byte) error {
 		}
 	}
 	s.shapes[m.id] = sh
-	s.epochs[sh.id]++
+	if !s.set.TableEvents { // otherwise the next description discards the chunks, if it differs
+		s.epochs[sh.id]++
+	}
 	return nil
 }
 

@@ -3,9 +3,9 @@ package postgrescdc
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -30,13 +30,16 @@ type survey struct {
 	took   time.Duration
 	// expected are the tables that the connector has announced in its offset.
 	expected []tableID
+	// described is snapshot.Version from before the reading.
+	described uint64
 }
 
 // surveyed is a table of a survey.
 type surveyed struct {
 	tableState
-	published bool
-	readable  bool
+	// published is also set for a table that the connector polls.
+	published, polled bool
+	readable          bool
 	// denied are the captured columns that the user may not read.
 	denied     []string
 	deferrable bool
@@ -79,7 +82,6 @@ func (s *settings) survey(ctx context.Context, c *conn, known map[uint32]bool) (
 	if v.info, v.problems, err = s.inspect(ctx, c); err != nil {
 		return nil, err
 	}
-	var oids []string
 	for _, t := range s.wanted(v.info) {
 		v.add(s, t)
 	}
@@ -88,10 +90,7 @@ func (s *settings) survey(ctx context.Context, c *conn, known map[uint32]bool) (
 			v.add(s, t)
 		}
 	}
-	for oid := range v.tables {
-		oids = append(oids, strconv.FormatUint(uint64(oid), 10))
-	}
-	if list := "'{" + strings.Join(oids, ",") + "}'::oid[]"; len(oids) > 0 {
+	if list := oidArray(maps.Keys(v.tables)); len(v.tables) > 0 {
 		if err := v.readColumns(ctx, c, list); err != nil {
 			return nil, err
 		}
@@ -105,7 +104,22 @@ func (s *settings) survey(ctx context.Context, c *conn, known map[uint32]bool) (
 			return nil, err
 		}
 	}
+	if s.TableEvents {
+		if err := v.readDeclarations(ctx, c); err != nil {
+			return nil, err
+		}
+	}
 	return v, c.exec(ctx, "COMMIT")
+}
+
+func (v *survey) readDeclarations(ctx context.Context, c *conn) error {
+	rows, err := c.query(ctx, declarationsSQL)
+	for _, r := range rows {
+		if t := v.tables[oidOf(r[0])]; t != nil {
+			t.Declarations = r[1]
+		}
+	}
+	return err
 }
 
 func oidOf(text string) uint32 { return uint32(atoi(text)) }
@@ -119,7 +133,13 @@ func (v *survey) add(s *settings, t found) {
 	if pub := v.info.pub; pub != nil {
 		state.Publication, state.Options = pub.version, fmt.Sprint(pub.owner, pub.viaRoot, pub.generated)
 	}
-	v.tables[t.oid] = &surveyed{tableState: state, published: published, readable: t.readable && !t.hidden}
+	polled := t.polled && !published
+	if polled {
+		state.Via = []string{viaPolls}
+	}
+	v.tables[t.oid] = &surveyed{
+		tableState: state, published: published || polled, polled: polled, readable: t.readable && !t.hidden,
+	}
 }
 
 // labelsSQL lists the parts of a type that decide the text of stored values and can change without a rewrite: the
@@ -146,16 +166,12 @@ func (v *survey) readColumns(ctx context.Context, c *conn, oids string) error {
 		}
 		labels[oidOf(r[0])][oidOf(r[1])] = r[2]
 	}
-	generated := "a.attgenerated<>''"
-	if c.major() < 12 {
-		generated = "false"
-	}
 	// pg_get_expr would lock the table if it got its OID. Only the expressions of generated columns need it.
 	rows, err = c.query(ctx, fmt.Sprintf(`SELECT a.attrelid, a.attisdropped, a.attnum, a.attname, a.atttypid, a.attnotnull,
 		a.xmin, %[1]s, CASE WHEN NOT %[1]s THEN pg_get_expr(d.adbin, 0) END,
 		has_column_privilege(a.attrelid, a.attnum, 'SELECT')
 		FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid=a.attrelid AND d.adnum=a.attnum
-		WHERE a.attrelid=ANY(%[2]s) AND a.attnum>0 ORDER BY 1, 3`, generated, oids))
+		WHERE a.attrelid=ANY(%[2]s) AND a.attnum>0 ORDER BY 1, 3`, c.generatedSQL(), oids))
 	for _, r := range rows {
 		t := v.tables[oidOf(r[0])]
 		if r[1] == "t" {

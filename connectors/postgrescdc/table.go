@@ -28,6 +28,11 @@ type shape struct {
 	keyless bool
 	// past means that the catalog has another definition by now.
 	past bool
+	// handle is the OID as text, and xid the transaction in which the log has shown the shape.
+	handle string
+	xid    uint32
+	// computed is the number of generated columns at the end of columns. The log lacks them, so fill reads them.
+	computed int
 }
 
 // column is a column as it is in the log.
@@ -65,86 +70,6 @@ type wireColumn struct {
 	name string
 	typ  uint32
 	mod  int32
-}
-
-// catalogTable is a table as the catalog has it.
-type catalogTable struct {
-	id      tableID
-	oid     uint32
-	columns []record.Column
-	numbers []int // of the columns
-	// versions are the transactions that last changed the columns' definitions.
-	versions []uint32
-	identity byte
-	tableKeys
-	rowBytes    int64
-	rows        int64
-	partitioned bool
-	// sendsGenerated: the log has the generated columns that the publication names.
-	sendsGenerated bool
-	// definition is the value of definitionSQL from before the columns were read.
-	definition string
-	access     keyAccess
-}
-
-// catalog reads a table by its name or, where oid is not 0, by that. nil: it is not there.
-func (c *conn) catalog(ctx context.Context, id tableID, oid uint32) (*catalogTable, error) {
-	where := fmt.Sprintf("n.nspname=%s AND c.relname=%s", quoteText(id.schema), quoteText(id.name))
-	if oid != 0 {
-		where = fmt.Sprintf("c.oid=%d", oid)
-	}
-	row, err := c.one(ctx, "SELECT c.oid, n.nspname, c.relname, c.relreplident, c.relkind, c.reltuples::int8, pg_relation_size(c.oid), "+
-		definitionSQL("c.oid")+" FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind IN ('r','p') AND "+where)
-	if err != nil || row == nil {
-		return nil, err
-	}
-	t := &catalogTable{id: tableID{row[1], row[2]}, oid: uint32(atoi(row[0])), identity: row[3][0], partitioned: row[4] == "p", rows: max(0, atoi(row[5]))}
-	t.sendsGenerated, t.definition = c.major() >= generatedSince, row[7]
-	if t.access, err = c.keyAccess(ctx, t.oid); err != nil {
-		return nil, err
-	}
-	if t.rows > 0 {
-		t.rowBytes = atoi(row[6]) / t.rows
-	}
-	generated, filled := "a.attgenerated", "a.atthasmissing, (a.attmissingval::text::text[])[1]"
-	if c.major() < 12 {
-		generated = "''"
-	}
-	if c.major() < 11 { // adding a column with a default writes the table anew
-		filled = "false, ''"
-	}
-	rows, err := c.query(ctx, fmt.Sprintf("SELECT a.attname, a.atttypid, a.atttypmod, a.attnotnull, %s, pg_get_expr(d.adbin, d.adrelid), %s, a.attnum, a.xmin "+
-		"FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid=a.attrelid AND d.adnum=a.attnum "+
-		"WHERE a.attrelid=%d AND a.attnum>0 AND NOT a.attisdropped ORDER BY a.attnum", generated, filled, t.oid))
-	if err != nil {
-		return nil, err
-	}
-	var wire []wireColumn
-	for _, r := range rows {
-		wire = append(wire, wireColumn{r[0], uint32(atoi(r[1])), int32(atoi(r[2]))})
-	}
-	if t.columns, err = c.describe(ctx, wire); err != nil {
-		return nil, err
-	}
-	for i, r := range rows {
-		col := &t.columns[i]
-		t.numbers, t.versions = append(t.numbers, int(atoi(r[8]))), append(t.versions, oidOf(r[9]))
-		col.Nullable, col.Generated = r[3] != "t", r[4] != ""
-		if !col.Generated {
-			col.Default, col.HasDefault = constant(r[5])
-		}
-		if r[6] != "t" {
-			continue
-		}
-		d, err := record.PostgresDatum(col, []byte(r[7]), func(n int) []byte { return make([]byte, n) })
-		if err != nil {
-			return nil, fmt.Errorf("cannot read the value of the new column %[2]s in existing rows of %[1]s: %[3]w", t.id, col.Name, err)
-		}
-		col.Added, col.Filled = true, &d
-	}
-	keys, err := c.keys(ctx, fmt.Sprintf("'{%d}'::oid[]", t.oid))
-	t.tableKeys = keys[t.oid]
-	return t, err
 }
 
 // tableKeys are the indexes that may identify the rows of a table.
@@ -343,22 +268,39 @@ type schema struct {
 	lookup func(ctx context.Context, m *relationMsg) (*catalogTable, []record.Column, error)
 }
 
-// relation makes the shape of a table as the log has it in transaction xid. known may be nil.
+// relation makes the shape of a table as the log has it in transaction xid. known may be nil. It also returns
+// the present table, or nil.
 func (s *schema) relation(
 	ctx context.Context, m *relationMsg, body string, xid uint32, known *tableState,
-) (*shape, error) {
-	sh := &shape{id: tableID{m.schema, m.name}, identity: m.identity, body: body}
+) (*shape, *catalogTable, error) {
+	sh := &shape{id: tableID{m.schema, m.name}, identity: m.identity, body: body, handle: handleOf(m.id), xid: xid}
 	sh.captured, sh.signals = s.set.filter.table(sh.id), sh.id == s.set.signals
 	if !sh.captured && !sh.signals {
-		return sh, nil
+		return sh, nil, nil
 	}
 	cat, columns, err := s.lookup(ctx, m)
 	if err != nil {
-		return nil, fmt.Errorf("cannot look table %s up: %w", sh.id, err)
+		return nil, nil, fmt.Errorf("cannot look table %s up: %w", sh.id, err)
 	}
 	sh.gone = cat == nil
-	cat, sh.past = cat.asOf(xid, known, columns)
-	return sh, s.build(sh, cat, columns, m)
+	var then *catalogTable
+	then, sh.past = cat.asOf(xid, known, columns)
+	return sh, cat, s.build(sh, then, s.withGenerated(sh, cat, columns), m)
+}
+
+// withGenerated appends the generated columns that the log lacks, for a stream topic.
+func (s *schema) withGenerated(sh *shape, cat *catalogTable, columns []record.Column) []record.Column {
+	if cat == nil || cat.listed || !s.set.Shape.Stream || !s.set.polls() {
+		return columns
+	}
+	for _, c := range cat.columns {
+		if c.Generated && !slices.ContainsFunc(columns, func(logged record.Column) bool { return logged.Name == c.Name }) {
+			c.Nullable = true // the row may be gone before fill reads it
+			columns = append(columns, c)
+			sh.computed++
+		}
+	}
+	return columns
 }
 
 // build fills a shape. cat is nil for a table that was dropped since; columns are as in the log.
@@ -401,7 +343,8 @@ func (s *schema) build(sh *shape, cat *catalogTable, columns []record.Column, m 
 	sh.columns = make([]column, len(columns))
 	for i := range columns {
 		isKey := slices.Contains(keyNames, columns[i].Name)
-		sh.columns[i] = column{col: columns[i], out: -1, key: m.columns[i].key, required: !columns[i].Nullable && !isKey}
+		sh.columns[i] = column{col: columns[i], out: -1, required: !columns[i].Nullable && !isKey}
+		sh.columns[i].key = i < len(m.columns) && m.columns[i].key
 		if !isKey && !s.set.filter.Column(sh.id.schema, sh.id.name, columns[i].Name) && !sh.signals {
 			continue
 		}
@@ -418,6 +361,7 @@ func (s *schema) build(sh *shape, cat *catalogTable, columns []record.Column, m 
 	if table.MessageKey, err = s.set.Shape.MessageKey(table, unique); err != nil {
 		return err
 	}
+	s.set.Shape.PromoteKey(table, unique)
 	sh.keyless = len(table.RecordKey()) == 0 && !sh.signals
 	sh.table, sh.topic = table, s.set.Shape.Topic(s.set.Prefix, sh.id.schema, sh.id.name)
 	for i := range sh.columns {

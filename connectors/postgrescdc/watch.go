@@ -19,7 +19,7 @@ const (
 	// watchTablesEvery is the pause between two surveys.
 	watchTablesEvery = 10 * time.Second
 	// watchShare lengthens the pause for large catalogs: surveys take at most one part in so many of the time.
-	watchShare = 20
+	watchShare = 50
 	// watchFailures is the number of failed surveys in a row that becomes a finding.
 	watchFailures = 3
 )
@@ -88,8 +88,11 @@ func (s *stream) catchUp(ctx context.Context) error {
 	if stateOf(err) == stateDuplicate { // another session has published a table since the survey
 		v, err = s.checkTables(ctx, true)
 	}
-	if err != nil || !v.complete() {
+	if err != nil {
 		return err
+	}
+	if !v.complete() {
+		return fmt.Errorf("publication %s is missing, or leaves out some kinds of changes", s.set.publication)
 	}
 	return s.adopt(ctx, v)
 }
@@ -97,6 +100,8 @@ func (s *stream) catchUp(ctx context.Context) error {
 // checkTables takes a survey and reports its findings. With publish, it first adds new tables to a publication that the
 // connector maintains.
 func (s *stream) checkTables(ctx context.Context, publish bool) (*survey, error) {
+	s.checking.Lock()
+	defer s.checking.Unlock()
 	c, err := s.set.dial(ctx)
 	if err != nil {
 		return nil, err
@@ -131,11 +136,16 @@ func (s *stream) takeSurvey(ctx context.Context, c *conn) (*survey, error) {
 	if last := s.partitions.Load(); last != nil {
 		known = *last
 	}
+	var described uint64
+	if s.set.TableEvents {
+		described = s.snap.Version()
+	}
 	v, err := s.set.survey(ctx, c, known)
 	if err != nil {
 		return nil, err
 	}
-	v.number, v.took = number, time.Since(began)
+	v.number, v.took, v.described = number, time.Since(began), described
+	s.polls.update(v)
 	// The stream takes no calls while nobody takes its batches, so the findings come first.
 	s.findings(checkCapture, s.set.findings(v)...)
 	return v, s.snap.Do(ctx, func() { v.expected = s.snap.Expected() })

@@ -20,3 +20,12 @@ func (e *Ends) Within(inTxn, skipping bool) bool {
 	e.within = inTxn || e.within && skipping
 	return e.within
 }
+
+// Full reports whether a batch should be handed on at the end of a transaction although the log has more. Otherwise
+// nearly all batches of a backlog would end within a transaction. rows and bytes are the limits of a batch.
+func (e *Ends) Full(b *Batch, rows, bytes int) bool {
+	return e.Whole && (e.within || 4*len(b.Records) >= 3*rows || 4*b.Size >= 3*bytes)
+}
+
+// Resume notes whether the stored offset is within a transaction.
+func (e *Ends) Resume(within bool) { e.within = within }

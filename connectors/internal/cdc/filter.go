@@ -34,8 +34,11 @@ func FilterKeys(others string) []configdef.Key {
 	}
 }
 
-// CheckExclusive looks for pairs of lists that are both given.
+// CheckExclusive looks for pairs of lists that are both given. A source with a stream topic may have both.
 func CheckExclusive(v configdef.Values, pairs ...[2]string) []configdef.Problem {
+	if HasStreamTopic(v) {
+		return nil
+	}
 	var out []configdef.Problem
 	for _, pair := range pairs {
 		if v.OK(pair[0]) && v.OK(pair[1]) && len(v.List(pair[0])) > 0 && len(v.List(pair[1])) > 0 {
@@ -68,12 +71,9 @@ type Filter struct {
 // pair is what includes and what excludes.
 type pair [2][]*regexp.Regexp
 
-// passes reports whether a name is on the including list, or, where that is empty, not on the excluding one.
+// passes reports whether a name is on the including list, or that is empty, and is not on the excluding one.
 func (p *pair) passes(name string) bool {
-	if len(p[0]) > 0 {
-		return Matches(p[0], name)
-	}
-	return !Matches(p[1], name)
+	return (len(p[0]) == 0 || Matches(p[0], name)) && !Matches(p[1], name)
 }
 
 // New is the filter of a config that the spec has checked.

@@ -32,6 +32,9 @@ const (
 	KeyDecimal      = "decimal.handling.mode"
 	KeyTime         = "time.precision.mode"
 	KeyBinary       = "binary.handling.mode"
+	KeyRate         = "snapshot.max.rows.per.second"
+	KeyKeyless      = "keyless.mode"
+	KeyShard        = "shard.column"
 )
 
 // The keys that say the same in each spec.
@@ -71,6 +74,22 @@ var (
 		Name: connectors.TableEventsKey, Type: configdef.Boolean, Default: "false", Group: GroupEvents,
 		Doc: "Whether the connector announces created, altered, reloaded and dropped tables in their topics. The sql " +
 			"sink then follows these changes without a row change. Other consumers see messages without a value.",
+	}
+	RateKey = configdef.Key{
+		Name: KeyRate, Type: configdef.Int, Default: "0", HasMin: true, Min: 0, Group: GroupSnapshot,
+		Doc: "Largest number of rows per second that all snapshots of the connector read together. 0: no limit. " +
+			"The limit does not slow the read of a table without a key, which holds up the stream.",
+	}
+	KeylessKey = configdef.Key{
+		Name: KeyKeyless, Type: configdef.String, Default: "exact", OneOf: []string{"exact", "reload"}, Group: GroupEvents,
+		Doc: "How tables without a key are written. exact: updates and deletes have the whole old row. reload: rows " +
+			"get a number in the key column " + RowColumn + ", and updates and deletes reload the table. " +
+			"reload needs table.events.enabled.",
+	}
+	ShardKey = configdef.Key{
+		Name: KeyShard, Type: configdef.String, Default: "", Group: GroupEvents, Example: "shard",
+		Doc: "Name of a key column that the connector adds to all tables, so that sinks can merge shards. Its value " +
+			"is the table's topic. It needs table.events.enabled.",
 	}
 	SkippedKey = configdef.Key{
 		Name: KeySkipped, Type: configdef.List, Default: "t", OneOf: []string{"c", "u", "d", "t", "none"}, Group: GroupEvents,
@@ -120,7 +139,26 @@ func CheckTogether(v configdef.Values, cert, key string) []configdef.Problem {
 			}
 		}
 	}
-	return append(out, CheckShape(v)...)
+	if v.String(KeyShard) != "" && v.String(KeyTopicRegex) != "" {
+		out = append(out, configdef.Problem{
+			Key: KeyShard, Value: v.String(KeyShard),
+			Message: "shard.column cannot be combined with topic.regex; merge the topics with a router instead.",
+		})
+	}
+	return slices.Concat(out, CheckShape(v), NeedsEvents(v, KeylessKey, ShardKey))
+}
+
+// NeedsEvents returns a problem for each of the keys that differs from its default although table events are off.
+func NeedsEvents(v configdef.Values, keys ...configdef.Key) (out []configdef.Problem) {
+	for _, k := range keys {
+		if value := v.String(k.Name); v.OK(k.Name) && value != k.Default && !v.Bool(connectors.TableEventsKey) {
+			out = append(out, configdef.Problem{
+				Key: k.Name, Value: value,
+				Message: fmt.Sprintf("%s=%s needs %s=true.", k.Name, value, connectors.TableEventsKey),
+			})
+		}
+	}
+	return out
 }
 
 // Options is what the configs of sources that follow a database's log say alike, parsed. Immutable.
@@ -136,6 +174,8 @@ type Options struct {
 	Envelope             *record.Envelope
 	Tombstones           bool
 	TableEvents          bool
+	Extension            Extension
+	RowsPerSecond        int
 	SkipCreate           bool
 	SkipUpdate           bool
 	SkipDelete           bool
@@ -156,7 +196,10 @@ func ParseOptions(v configdef.Values, connector, version string) Options {
 		BatchRows:  int(v.Int(KeyBatchRows)), QueueBytes: int(v.Int(KeyQueueBytes)),
 		NewTables: v.String(KeyNewTables) == "parallel",
 		Overrides: map[string]string{}, TableEvents: v.Bool(connectors.TableEventsKey),
+		Extension:     Extension{Shard: v.String(KeyShard), Numbers: v.String(KeyKeyless) == "reload"},
+		RowsPerSecond: int(v.Int(KeyRate)),
 	}
+	o.Shape.UniqueAsKey = o.TableEvents
 	switch o.SnapshotMode {
 	case "schema_only", "never":
 		o.SnapshotMode = "no_data"
@@ -234,7 +277,9 @@ func (o *Options) Tables(f *Filter, db connectors.Database) *connectors.Tables {
 			return o.Shape.Topic(o.Prefix, space, table), f.Table(space, table)
 		},
 		OldTopic: func(space, table string) string { return o.Shape.OldTopic(o.Prefix, space, table) },
-		Captures: f.Column,
+		Captures: func(space, table, column string) bool {
+			return f.Column(space, table, column) && !o.Shape.Changes(space+"."+table, column)
+		},
 	}
 }
 

@@ -128,6 +128,10 @@ type Shaping struct {
 	Delimiter     string
 	Headers       bool
 	SkipUnchanged bool
+	// Stream means that the worker writes to a stream topic. The tables' topics are then only names, and stay distinct.
+	Stream bool
+	// UniqueAsKey means that a unique key takes the place of a missing primary key.
+	UniqueAsKey bool
 	// Topics are those that are there already.
 	Topics Topics
 	// AsItIs, if set, is told of columns that one of the rules matches and does not change, for they hold no text.
@@ -189,7 +193,7 @@ func parseKeyRules(text string) ([]keyRule, error) {
 func ParseShape(v configdef.Values) Shaping {
 	s := Shaping{
 		UpdateKeys: v.String(KeyKeyUpdates) == "update", topicReplace: v.String(KeyTopicReplace), Delimiter: v.String(KeyDelimiter),
-		Headers: v.Bool(KeyHeaders), SkipUnchanged: v.Bool(KeyUnchanged),
+		Headers: v.Bool(KeyHeaders), SkipUnchanged: v.Bool(KeyUnchanged), Stream: HasStreamTopic(v),
 	}
 	s.keys, _ = parseKeyRules(v.String(KeyKeyColumns)) // checked by the spec, as all here
 	if re := v.String(KeyTopicRegex); re != "" {
@@ -218,6 +222,9 @@ func ParseShape(v configdef.Values) Shaping {
 // Topic is the name of a table's topic.
 func (s *Shaping) Topic(prefix, db, table string) string {
 	name := prefix + s.Delimiter + db + s.Delimiter + table
+	if s.Stream {
+		return s.route(name, func(name string) string { return name })
+	}
 	return s.Topics.choose(s.route(name, TopicName), s.route(name, bytewiseName))
 }
 
@@ -264,6 +271,19 @@ func (s *Shaping) MessageKey(t *record.Table, unique []string) ([]int, error) {
 		out = append(out, at)
 	}
 	return out, nil
+}
+
+// PromoteKey makes a unique key the primary key of a table without one, so that snapshots read it in chunks.
+func (s *Shaping) PromoteKey(t *record.Table, unique []string) {
+	named := func(at int, name string) bool { return strings.EqualFold(t.Columns[at].Name, name) }
+	if s.UniqueAsKey && !t.HasKey() && slices.EqualFunc(t.MessageKey, unique, named) {
+		t.Key, t.MessageKey = t.MessageKey, nil
+	}
+}
+
+// Changes reports whether the config masks, hashes or cuts a column of the table schema.name.
+func (s *Shaping) Changes(table, column string) bool {
+	return slices.ContainsFunc(s.columns, func(r ColumnRule) bool { return Matches(r.match, table+"."+column) })
 }
 
 // Rule finds what changes a column's values; nil: nothing. As with Debezium, only text is changed, and the names of ENUMs and SETs.

@@ -4,119 +4,129 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
-// A description reaches the stream as a chunk does. The announcer reads the catalog and then the end of the log. The
-// stream emits the description when it has passed that position, unless the table has changed meanwhile. So a
-// description is true at its position, however far the stream is behind.
+// A description from the catalog reaches the stream as a chunk does. The announcer reads the catalog and then the end
+// of the log. The stream emits the description when it has passed that position, unless the table has changed
+// meanwhile. So a description is true at its position, however far the stream is behind.
 
 const (
-	// describeAtOnce is the number of tables whose descriptions wait for the stream together.
-	describeAtOnce = 100
-	// announceEvery is the pause after a failure, and between two searches for abandoned reloads.
-	announceEvery = 2 * time.Second
+	// announceEvery is the pause between two searches for abandoned and repeated reloads.
+	announceEvery = 500 * time.Millisecond
+	// retryPause is the pause after a failure.
+	retryPause = 2 * time.Second
 )
 
-// Announcer is what a source adds to get table events. Its functions are called on the stream's goroutine.
+// Announcer is what a source adds to get table events.
 type Announcer[K Name] struct {
-	// Bare returns the topic of a table that no longer exists, and the table without columns.
-	Bare func(K) (topic string, t *record.Table)
-	// Omits reports whether the stream leaves out a table although it is captured. It may be nil.
+	Options *cdc.Options
+	// Catalog and Envelope are those of the source's tables.
+	Catalog  string
+	Envelope *record.Envelope
+	ID       func(schema, name string) K
+	// Batch returns the batch that the stream fills. It is called on the stream's goroutine.
+	Batch func() *cdc.Batch
+	// Omits reports whether the stream leaves out a table although it is captured. It is called on the stream's
+	// goroutine, and may be nil.
 	Omits func(K) bool
-	// Rereads is true if the config lets the connector read a table again by itself.
-	Rereads bool
+	// LogsDDL means that the source calls RenameColumns for each change of a table's columns.
+	LogsDDL bool
+	// Refresh acts on all changes up to now that the log lacks. It is called on another goroutine, and may be nil.
+	Refresh func(context.Context) error
 }
 
-// announcer is the state of table events that is not stored.
+// announcer is the state of table events that is not part of the offset.
 type announcer[K Name, P any] struct {
 	Announcer[K]
-	wake chan struct{} // has room for one
+	// wake and syncs have room for one. token is that of the next sync, or 0.
+	wake, syncs chan struct{}
+	token       atomic.Int64
+
+	// Owned by the stream's goroutine from here on.
+	told *directory
 	due  []*dueCall[P]
+	// epochs grow when a description discards the chunks of a table.
+	epochs map[K]uint64
+	// begun are the announced reloads that no reader has started. A restart begins them again.
+	begun map[string]begun
+	// took is the duration of each table's last read.
+	took map[string]time.Duration
+	// extended and numbers belong to Extend.
+	extended map[*record.Table]*record.Table
+	numbers  map[K]int64
+	// staleChanged means that the findings of stale tables are out of date.
+	staleChanged bool
 }
 
 // dueCall runs between two transactions, when the stream has reached a position.
 type dueCall[P any] struct {
 	at   P
-	run  func(b *cdc.Batch)
+	run  func()
 	done chan struct{}
 }
 
-// Announce turns table events on. It is called before Run, and before any table is requested.
-func (n *Snapshot[K, P, T]) Announce(a Announcer[K]) {
-	n.announcer = &announcer[K, P]{Announcer: a, wake: make(chan struct{}, 1)}
-	if n.at.Events.owed == nil {
-		n.at.Events.owed, n.at.Events.reloads = map[string]*owed{}, map[string]reload{}
+// Announce turns table events on. It is called before Plan and Run, and before any table is requested.
+func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceContext, a Announcer[K]) error {
+	if n.at.Events == nil {
+		n.at.Events = newEvents()
 	}
+	told, err := loadDirectory(ctx, tc, n.at.Events.pages)
+	if err != nil {
+		return err
+	}
+	n.announcer = &announcer[K, P]{
+		Announcer: a, wake: make(chan struct{}, 1), syncs: make(chan struct{}, 1), told: told, epochs: map[K]uint64{},
+		begun: map[string]begun{}, took: map[string]time.Duration{}, extended: map[*record.Table]*record.Table{},
+		numbers: map[K]int64{}, staleChanged: true,
+	}
+	return nil
+}
+
+// Announces reports whether table events are on. n may be nil.
+func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer != nil }
+
+// epoch grows whenever the chunks of a table must be discarded.
+func (n *Snapshot[K, P, T]) epoch(id K) uint64 {
+	if n.announcer == nil {
+		return n.log.Epoch(id)
+	}
+	return n.log.Epoch(id) + n.announcer.epochs[id]
 }
 
 // Altered has a table described, because it is new or its definition may have changed. Called on the stream's
 // goroutine.
-func (n *Snapshot[K, P, T]) Altered(id K) { n.owe(id, &owed{}) }
+func (n *Snapshot[K, P, T]) Altered(id K) { n.owe(id, false) }
 
-// Removed announces that a table was dropped or renamed, unless its name is in use again by then. Called on the
-// stream's goroutine.
-func (n *Snapshot[K, P, T]) Removed(id K) {
-	if n != nil && n.announcer != nil {
-		delete(n.at.Events.reloads, id.String())
-		n.owe(id, &owed{removed: true})
+func (n *Snapshot[K, P, T]) owe(id K, force bool) {
+	if n.Announces() {
+		old := n.at.Events.owed[id.String()]
+		n.at.Events.owed[id.String()] = &owed{force: force || old != nil && old.force}
+		notify(n.announcer.wake)
 	}
 }
 
-func (n *Snapshot[K, P, T]) owe(id K, o *owed) {
-	if n == nil || n.announcer == nil {
-		return
-	}
-	n.at.Events.owed[id.String()] = o
+func notify(c chan struct{}) {
 	select {
-	case n.announcer.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
 
-// noteEmpty remembers a table in which the initial snapshot has found no row, if no sink will hear of it.
-func (n *Snapshot[K, P, T]) noteEmpty(id K) {
-	const shown = 10
-	if n.announcer == nil && n.at.Active && len(n.empty) < shown {
-		n.empty = append(n.empty, id.String())
-	}
-}
-
-// reportEmpty is no finding: an empty table is a problem only for those who copy a whole database.
-func (n *Snapshot[K, P, T]) reportEmpty(out map[string]string) {
-	if len(n.empty) > 0 {
-		out["snapshot_empty_tables"] = strings.Join(n.empty, ",") + " (sinks create a table with its first row, or " +
-			"at once with " + connectors.TableEventsKey + "=true)"
-	}
-}
-
-// announceAll emits descriptions. It returns when none is owed, or with forever when ctx ends.
-func (n *Snapshot[K, P, T]) announceAll(ctx context.Context, forever bool) error {
+// keepAnnouncing emits the owed descriptions until ctx ends.
+func (n *Snapshot[K, P, T]) keepAnnouncing(ctx context.Context) error {
 	for {
-		var list []description[K, T]
-		if err := n.Do(ctx, func() { list = n.nextDescriptions() }); err != nil {
+		if err := n.announceOwed(ctx); err != nil {
 			return err
 		}
-		wake := n.announcer.wake
-		if len(list) > 0 {
-			err := n.announce(ctx, list)
-			if err == nil {
-				continue
-			} else if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			wake = nil
-			n.Logger.Warn("the connector cannot describe its tables, and tries again", "err", err)
-		} else if !forever {
-			return nil
-		}
 		select {
-		case <-wake:
+		case <-n.announcer.wake:
 		case <-time.After(announceEvery):
 		case <-ctx.Done():
 			return ctx.Err()
@@ -124,92 +134,104 @@ func (n *Snapshot[K, P, T]) announceAll(ctx context.Context, forever bool) error
 	}
 }
 
-// description is an owed event on its way to the stream.
-type description[K Name, T any] struct {
-	id    K
-	owed  *owed
-	epoch uint64
-	table *Table[T] // nil: it does not exist, or is not captured
-	// failed means that the table cannot be read. The source's checks and its snapshot report the cause.
-	failed bool
+// announceOwed tries once to emit each owed description. It returns an error only if ctx has ended.
+func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
+	var ids []K
+	if err := n.Do(ctx, func() {
+		n.abandonReloads()
+		n.startRepeats(time.Time{})
+		if n.announcer.staleChanged {
+			n.publishStale()
+		}
+		ids = n.owedTables()
+	}); err != nil {
+		return err
+	}
+	for group := range slices.Chunk(ids, lookupTables) {
+		if err := n.announce(ctx, group); err != nil {
+			if ctx.Err() == nil {
+				n.Logger.Warn("the connector cannot describe its tables, and tries again", "err", err)
+			}
+			return backoff.Sleep(ctx, retryPause)
+		}
+	}
+	return n.Do(ctx, func() { n.at.Events.listed = true })
 }
 
-func (n *Snapshot[K, P, T]) nextDescriptions() (list []description[K, T]) {
-	e := &n.at.Events
+func (n *Snapshot[K, P, T]) owedTables() (ids []K) {
+	e := n.at.Events
 	if !e.listed {
 		for id := range n.log.Captured() {
-			if e.owed[id.String()] == nil {
-				e.owed[id.String()] = &owed{}
-			}
+			n.Altered(id)
 		}
-		e.listed = true
 	}
-	n.abandonReloads()
 	for _, name := range slices.Sorted(maps.Keys(e.owed)) {
-		id := n.log.Named(name)
-		if omits := n.announcer.Omits; omits != nil && omits(id) {
+		if id := n.log.Named(name); n.announcer.Omits != nil && n.announcer.Omits(id) {
 			delete(e.owed, name)
-			continue
-		}
-		list = append(list, description[K, T]{id: id, owed: e.owed[name], epoch: n.log.Epoch(id)})
-		if len(list) == describeAtOnce {
-			break
+		} else {
+			ids = append(ids, id)
 		}
 	}
-	return list
+	return ids
 }
 
 // announce looks tables up and emits their events. Tables that have changed meanwhile stay owed.
-func (n *Snapshot[K, P, T]) announce(ctx context.Context, list []description[K, T]) error {
+func (n *Snapshot[K, P, T]) announce(ctx context.Context, ids []K) error {
 	c, err := n.dial(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	for i := range list {
-		d := &list[i]
-		if d.table, err = c.Table(ctx, d.id, true); connectors.IsRetriable(err) || ctx.Err() != nil {
-			return err
-		}
-		if d.failed = err != nil; d.failed {
-			n.Logger.Warn("the connector cannot describe a table", "table", d.id, "err", err)
-		}
+	list, err := n.lookUp(ctx, c, ids, true)
+	if err != nil {
+		return err
 	}
-	return n.atLogEnd(ctx, c, func(b *cdc.Batch) {
-		for _, d := range list {
-			name := d.id.String()
-			if n.at.Events.owed[name] != d.owed || n.log.Epoch(d.id) != d.epoch {
-				continue
-			}
-			delete(n.at.Events.owed, name)
-			switch {
-			case d.failed:
-			case d.table != nil:
-				addEvent(b, d.table.Topic, connectors.TableEvent{
-					Kind: connectors.TableDescribed, Table: d.table.Shape, Reload: n.at.Events.reloads[name].id,
-				})
-			case d.owed.removed:
-				topic, t := n.announcer.Bare(d.id)
-				addEvent(b, topic, connectors.TableEvent{Kind: connectors.TableDropped, Table: t})
+	return n.atLogEnd(ctx, c, func() {
+		owed := n.at.Events.owed
+		list = slices.DeleteFunc(list, func(l *lookup[K, T]) bool {
+			return l.owed == nil || owed[l.id.String()] != l.owed || !n.current(l)
+		})
+		for len(list) > 0 {
+			// A table that gives up its name must come before the table that takes it.
+			at := max(0, slices.IndexFunc(list, n.nameIsFree))
+			l := list[at]
+			list = slices.Delete(list, at, at+1)
+			delete(owed, l.id.String())
+			if l.err != nil { // the source's checks and its snapshot report the cause
+				n.Logger.Warn("the connector cannot describe a table", "table", l.id, "err", l.err)
+			} else if l.Table != nil {
+				n.describe(l.id, &l.Description, l.owed.force)
 			}
 		}
 	})
 }
 
-func addEvent(b *cdc.Batch, topic string, e connectors.TableEvent) {
-	b.Records = append(b.Records, record.Record{Topic: topic, Partition: record.AnyPartition, Value: &e})
+func (n *Snapshot[K, P, T]) nameIsFree(l *lookup[K, T]) bool {
+	holder := n.announcer.told.byName[l.id.String()]
+	return l.Table == nil || holder == nil || holder.Handle == l.Handle
 }
 
-// atLogEnd runs f on the stream's goroutine when the stream has passed the present end of the log. It returns when
-// f's records were handed on.
-func (n *Snapshot[K, P, T]) atLogEnd(ctx context.Context, c Conn[K, P, T], f func(*cdc.Batch)) error {
+// atLogEnd runs f on the stream's goroutine when the stream has passed the present end of the log.
+func (n *Snapshot[K, P, T]) atLogEnd(ctx context.Context, c Conn[K, P, T], f func()) error {
 	at, err := c.End(ctx)
 	if err != nil {
 		return err
 	}
-	call := &dueCall[P]{at: at, done: make(chan struct{}), run: func(b *cdc.Batch) {
+	return n.after(ctx, at, f)
+}
+
+// between runs f on the stream's goroutine between two transactions.
+func (n *Snapshot[K, P, T]) between(ctx context.Context, f func()) error {
+	var start P
+	return n.after(ctx, start, f)
+}
+
+// after runs f on the stream's goroutine when the stream has passed a position. It returns when f's records were
+// handed on. After an error, f may still be running.
+func (n *Snapshot[K, P, T]) after(ctx context.Context, at P, f func()) error {
+	call := &dueCall[P]{at: at, done: make(chan struct{}), run: func() {
 		if ctx.Err() == nil {
-			f(b)
+			f()
 		}
 	}}
 	if err := n.Do(ctx, func() { n.announcer.due = append(n.announcer.due, call) }); err != nil {
@@ -217,25 +239,29 @@ func (n *Snapshot[K, P, T]) atLogEnd(ctx context.Context, c Conn[K, P, T], f fun
 	}
 	select {
 	case <-call.done:
-		return nil
 	case <-ctx.Done():
-		return ctx.Err()
 	}
+	return ctx.Err()
 }
 
 // emitDue runs the calls whose position the stream has reached. The stream is between two transactions.
 func (n *Snapshot[K, P, T]) emitDue(ctx context.Context) error {
-	for a := n.announcer; a != nil && len(a.due) > 0 && n.log.Reached().Compare(a.due[0].at) >= 0; {
-		if err := n.log.Flush(ctx, false); err != nil { // earlier records, with an offset that still owes the events
+	for n.hasDue() {
+		a := n.announcer
+		at := slices.IndexFunc(a.due, func(c *dueCall[P]) bool { return n.log.Reached().Compare(c.at) >= 0 })
+		if at < 0 {
+			return nil
+		}
+		if err := n.log.Flush(ctx, false); err != nil { // earlier records may request reloads
 			return err
 		}
-		call, b := a.due[0], cdc.NewBatch()
-		a.due = a.due[1:]
-		call.run(b)
-		if err := n.log.Send(ctx, b); err != nil {
+		call := a.due[at]
+		a.due = slices.Delete(a.due, at, at+1)
+		call.run()
+		err := n.log.Flush(ctx, false)
+		if close(call.done); err != nil {
 			return err
 		}
-		close(call.done)
 	}
 	return nil
 }

@@ -10,33 +10,22 @@ import (
 // keyless reads a table without a primary key. Its rows can't be told apart, so none can be left out for having changed: the stream
 // drops the table's changes up to the place of the read, stands still there, and lets the rows through. A restart in the middle reads
 // the table again (at least once).
-func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
-	at, err := n.standAt(ctx, r, func() {
-		if !r.onDemand { // else its changes have been streamed all along
-			n.drop[r.id] = true
+func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) (err error) {
+	var at P
+	if !r.Polled {
+		if at, err = n.standAt(ctx, r, func() {
+			if !r.onDemand { // else its changes have been streamed all along
+				n.drop[r.id] = true
+			}
+		}, func() (P, error) { return c.Freeze(ctx, r.Of) }); err != nil {
+			return err
 		}
-	}, func() (P, error) { return c.Freeze(ctx, r.Of) })
-	if err != nil {
-		return err
 	}
 	b := cdc.NewBatch()
 	emit := func(last bool) error {
 		full := b
 		b = cdc.NewBatch()
-		var err error
-		if derr := n.Do(ctx, func() {
-			n.rows.Add(int64(len(full.Records)))
-			n.chunks++
-			n.Told(r.id)
-			if last {
-				n.advance(r.id, Progress{Done: true})
-				n.endReload(r.id, r.pass, full)
-			}
-			err = n.log.Send(ctx, full)
-		}); derr != nil {
-			return derr
-		}
-		return err
+		return n.emitRows(ctx, r, full, last)
 	}
 	if !r.onDemand {
 		if err := c.Create(ctx, r.Of, at, b); err != nil {
@@ -54,6 +43,41 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 		return err
 	}
 	return emit(true)
+}
+
+// emitRows hands on rows of a table that is read with one query.
+func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *cdc.Batch, last bool) error {
+	do := n.Do
+	if r.Polled { // the stream does not stand still
+		do = n.between
+		if err := n.pace(ctx, len(b.Records)); err != nil {
+			return err
+		}
+	}
+	var err error
+	if derr := do(ctx, func() {
+		if err = ctx.Err(); err != nil {
+			return
+		}
+		if err = n.log.Flush(ctx, false); err != nil {
+			return
+		}
+		if n.announcer != nil && (n.passes[r.id] != r.pass || n.epoch(r.id) != r.epoch || ctx.Err() != nil) {
+			err = ErrOutdated
+			return
+		}
+		n.rows.Add(int64(len(b.Records)))
+		n.chunks++
+		n.Told(r.id)
+		if last {
+			n.advance(r.id, Progress{Done: true})
+			n.endPass(r.id, r.pass, b)
+		}
+		err = n.log.Send(ctx, b)
+	}); derr != nil {
+		return derr
+	}
+	return err
 }
 
 // admit lets the changes of a table through again that had no key when the snapshot was planned, and has one now: its chunks tell which rows were touched. It does so behind all
@@ -86,7 +110,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 		return at, ctx.Err()
 	}
 	if derr := n.Do(ctx, func() {
-		if n.log.Epoch(r.id) != r.epoch {
+		if n.epoch(r.id) != r.epoch {
 			err = ErrOutdated
 		}
 	}); derr != nil {

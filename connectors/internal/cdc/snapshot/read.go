@@ -55,10 +55,10 @@ type Table[T any] struct {
 	RowBytes int64  // of a row, about
 	// Identified means that the records have a key although Key is 0, so that a second read doubles no rows.
 	Identified bool
-	// Topic and Shape are those of the table's records. Partial means that a read may leave out rows that copies keep.
-	Topic   string
-	Shape   *record.Table
-	Partial bool
+	// Polled means that the log has no changes of the table. Key is 0, and one call of Rows reads it without Freeze.
+	Polled bool
+	// Description is complete only with table events.
+	Description
 }
 
 // Span is a part of a table: the rows behind Lo, up to and with Hi, that meet Where. Empty: from the first row, to the last, all.
@@ -85,12 +85,18 @@ var (
 
 // Run makes the initial snapshot, or what is left of it, and then reads tables on demand until ctx ends. Where it is to be the Only one, it ends with cdc.ErrComplete.
 func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
-	if n.announcer == nil || n.Only { // initial announces the tables
+	if n.announcer != nil { // all tables are described before the first one is read
+		if err := n.announceOwed(ctx); err != nil {
+			return err
+		}
+	}
+	if n.announcer == nil || n.Only {
 		return n.run(ctx)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.run(ctx) }))
-	g.Go(cdc.Guard(func() error { return n.announceAll(ctx, true) }))
+	g.Go(cdc.Guard(func() error { return n.keepAnnouncing(ctx) }))
+	g.Go(cdc.Guard(func() error { return n.answerSyncs(ctx) }))
 	return g.Wait()
 }
 
@@ -141,7 +147,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 	}
 	n.hangUp()
 	if n.announcer != nil && n.Only { // a task does nothing after the offset of a complete snapshot
-		if err := n.announceAll(ctx, false); err != nil {
+		if err := n.announceOwed(ctx); err != nil {
 			return err
 		}
 	}
@@ -167,6 +173,9 @@ func (n *Snapshot[K, P, T]) end(ctx context.Context) error {
 
 // hangUp closes the readers' connections. No reader may be at work.
 func (n *Snapshot[K, P, T]) hangUp() {
+	for len(n.spare) > 0 {
+		(<-n.spare).Close()
+	}
 	for range n.Threads {
 		if c := <-n.idle; c != nil {
 			c.Close()
@@ -192,12 +201,18 @@ func (n *Snapshot[K, P, T]) save(ctx context.Context) error {
 func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(n.Threads)
-	for _, id := range tables {
+	var ahead []*lookup[K, T]
+	for i, id := range tables {
 		if ctx.Err() != nil { // this table is not read, so the result must be an error
 			return cmp.Or(g.Wait(), ctx.Err())
 		}
+		if len(ahead) == 0 {
+			ahead = n.lookAhead(ctx, tables[i:min(i+lookupTables, len(tables))])
+		}
+		l := ahead[0]
+		ahead = ahead[1:]
 		g.Go(cdc.Guard(func() error {
-			if err := n.patiently(ctx, id); err != nil {
+			if err := n.patiently(ctx, id, l); err != nil {
 				return fmt.Errorf("cannot read table %s: %w", id, err)
 			}
 			return nil
@@ -207,11 +222,12 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
 }
 
 // patiently reads a table, again and again while the errors are such as pass, and while there is progress.
-func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K) error {
+func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K, T]) error {
 	var before string
 	rows := n.ChunkRows
 	for attempt := 0; ; attempt++ {
-		err := n.table(ctx, id, rows)
+		err := n.attempt(ctx, id, rows, ahead)
+		ahead = nil
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -253,38 +269,57 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K) error {
 
 // reading is a table that is being read.
 type reading[K Name, T any] struct {
-	*Table[T]
-	id       K
+	*lookup[K, T]
 	where    string
 	onDemand bool
 	pass     *pass
-	epoch    uint64 // before it was looked up
-	holds    bool   // the stream stands still for it
+	holds    bool // the stream stands still for it
 	// size is about the size of a row; warm: it was seen.
 	size atomic.Int64
 	warm atomic.Bool
 }
 
+// errStopped says that a signal or a new request has ended a read.
+var errStopped = errors.New("the read was stopped")
+
+// attempt reads a table once. It keeps the connection for the next table, because a login costs more than a small one.
+func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *lookup[K, T]) (err error) {
+	var c Conn[K, P, T]
+	select {
+	case c = <-n.spare:
+	default:
+		if c, err = n.dial(ctx); err != nil {
+			return err
+		}
+	}
+	l, err := n.lookUpOne(ctx, c, id, ahead)
+	if err == nil {
+		err = n.table(ctx, c, l, rows)
+	}
+	if err == nil {
+		n.spare <- c
+		return nil
+	}
+	if c.Close(); errors.Is(err, errStopped) {
+		return n.Do(ctx, func() { n.forget(id) })
+	}
+	return err
+}
+
+// pace waits until the limit of the snapshot's speed allows so many more rows.
+func (n *Snapshot[K, P, T]) pace(ctx context.Context, rows int) error {
+	for ; n.limiter != nil && rows > 0; rows -= n.ChunkRows {
+		if err := n.limiter.WaitN(ctx, min(rows, n.ChunkRows)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // table reads one table in spans of its key. They are read side by side and emitted in order, so that how far it is can be told by one key. The first has at most so many rows.
-func (n *Snapshot[K, P, T]) table(ctx context.Context, id K, rows int) error {
-	c, err := n.dial(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	r := &reading[K, T]{id: id, pass: &pass{}}
-	partial := false
-	if err := n.Do(ctx, func() {
-		req := n.request(id)
-		r.epoch, partial = n.log.Epoch(id), len(n.of(id).After) > 0 || req != nil && req.Where != ""
-	}); err != nil {
-		return err
-	}
-	t, err := c.Table(ctx, id, partial)
-	if err != nil {
-		return err
-	}
-	r.Table, r.pass.exists = t, t != nil
+func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], rows int) (err error) {
+	id, t := l.id, l.Table
+	r := &reading[K, T]{lookup: l, pass: &pass{exists: t != nil}}
 	var lo []string
 	var stopped, dropping bool
 	tableCtx, cancel := context.WithCancel(ctx)
@@ -296,7 +331,8 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, id K, rows int) error {
 			if stopped = req == nil; stopped { // meanwhile
 				return
 			}
-			if stopped = req.Cause != "" && t != nil && t.Key == 0 && !t.Identified; stopped {
+			replaces := n.announcer != nil && !n.announcer.Options.ReadsPart(id.String())
+			if stopped = !replaces && req.Cause != "" && t != nil && t.Key == 0 && !t.Identified; stopped {
 				delete(n.at.Requests, id.String())
 				n.Unread(id, req.Cause+", and has no key, so a second snapshot would double its rows")
 				return
@@ -331,7 +367,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, id K, rows int) error {
 		}
 	}
 	if err != nil && ctx.Err() == nil && tableCtx.Err() != nil { // a signal has stopped it, or begun it anew
-		return n.Do(ctx, func() { n.forget(id) })
+		return errStopped
 	}
 	return err
 }
@@ -348,7 +384,17 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 		return err
 	}
 	n.Logger.Warn("the snapshot skips a table that no longer exists", "table", r.id)
-	return nil
+	if n.announcer == nil {
+		return nil
+	}
+	return n.Do(ctx, func() {
+		delete(n.at.Events.reloads, r.id.String())
+		n.clearStale(r.id.String()) // no signal could withdraw the finding
+		if e := n.announcer.told.byName[r.id.String()]; e != nil {
+			e.Unread = true
+			n.announcer.told.changed(e)
+		}
+	})
 }
 
 // hand gives a chunk to the stream, and waits until it is emitted.
@@ -450,13 +496,14 @@ func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span)
 		if err != nil {
 			return err
 		}
-		r.learn(len(k.batch.Records), k.batch.Size)
+		rows := len(k.batch.Records)
+		r.learn(rows, k.batch.Size)
 		k.read.Store(true)
 		if err := n.hand(ctx, k); err != nil {
 			return err
 		}
-		if !k.cut {
-			return nil
+		if err := n.pace(ctx, rows); err != nil || !k.cut {
+			return err
 		}
 		sp.Lo = k.after
 	}

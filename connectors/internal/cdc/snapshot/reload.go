@@ -4,166 +4,209 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/connectors/record"
 )
 
 // A reload is a read of all rows of a table, between the events TableReloadBegun and TableReloadEnded. The first event
 // precedes the registration of the first chunk. So each row that exists at the end has a record between the two:
 // that of its chunk, or the change for which the chunk has left it out.
 
-// reload is a reload that has begun. cause is that of the finding which it has withdrawn.
+// reload is a reload that a reader has started. cause is that of the finding which it has withdrawn.
 type reload struct{ id, cause string }
 
-// reloaded is the table of a pass that ends a reload.
-type reloaded struct {
-	topic string
-	table *record.Table
+// begun is a reload that the sinks know of, and that no reader has started.
+type begun struct {
+	id string
+	// void means that rows may have vanished without events since, so that the reader must begin another reload.
+	void bool
 }
 
 // Replace is Leftovers. If the source announces tables, it also reloads the table, which removes the extra rows from
-// the copies. The caller must raise the table's epoch. Called on the stream's goroutine.
+// the copies. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Replace(id K, cause string) {
 	n.Leftovers(id, cause)
-	if n.announcer != nil && n.announcer.Rereads {
-		n.Reread(id, cause)
+	if n.announcer != nil && n.announcer.Options.ReadsNew() {
+		n.Reload(id, cause)
 	}
 }
 
-// beginReload begins or continues a reload, if the pass reads all rows of a table that may have copies. resumed means
-// that the pass does not start at the first row.
+// Reload reads a table again, or reports a finding if the config forbids that. cause completes the sentence
+// "table t …". Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
+	switch {
+	case n.expected(id):
+	case n.announcer.Options.ReadsNew() || n.Reading(id):
+		n.announcer.epochs[id]++
+		n.Reread(id, cause)
+	default:
+		n.Unread(id, cause+", and "+cdc.KeyNewTables+" or "+cdc.KeySnapshotMode+" forbids a snapshot")
+	}
+}
+
+// Emptied announces a truncation as a reload without rows, and reports whether it could. That needs no read, and keeps
+// the truncation in its transaction. Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Emptied(id K, d Description) bool {
+	a := n.announcer
+	if !a.Options.Shape.Stream || !a.Options.SkipTruncate || a.Options.ReadsPart(id.String()) || n.Reading(id) ||
+		!a.describes(d.Handle, d.Shape) {
+		return false
+	}
+	reload := rand.Text()
+	n.clearStale(id.String())
+	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: reload})
+	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadEnded, Reload: reload, Cause: "was truncated"})
+	return true
+}
+
+// awaitsLoad reports whether all rows of a table will be read, and no chunk with a key was emitted yet.
+func (n *Snapshot[K, P, T]) awaitsLoad(id K) bool {
+	if !n.Reading(id) {
+		return false
+	}
+	r := n.at.Requests[id.String()]
+	return (r == nil || r.Where == "") && len(n.of(id).After) == 0 && !n.announcer.Options.ReadsPart(id.String())
+}
+
+// reloadOf returns the ID of a table's reload in progress, or "".
+func (n *Snapshot[K, P, T]) reloadOf(name string) string {
+	return cmp.Or(n.announcer.begun[name].id, n.at.Events.reloads[name].id)
+}
+
+func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
+	b := begun{id: rand.Text()}
+	n.announcer.begun[id.String()] = b
+	n.addEvent(d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id})
+}
+
+// voidReload keeps a reader from using the reload that was announced for a table.
+func (n *Snapshot[K, P, T]) voidReload(name string) {
+	if a := n.announcer; a != nil && a.begun[name].id != "" {
+		a.begun[name] = begun{id: a.begun[name].id, void: true}
+	}
+}
+
+// beginReload describes the table of a pass if necessary. If the pass reads all rows, it begins or continues a reload.
+// resumed means that the pass does not start at the first row.
 func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r *reading[K, T], resumed bool) error {
-	if n.announcer == nil || r.Table == nil {
+	a, name := n.announcer, r.id.String()
+	if a == nil || r.Table == nil {
 		return nil
 	}
-	name, e := r.id.String(), &n.at.Events
-	whole := r.where == "" && !r.Partial && len(r.Shape.RecordKey()) > 0
-	table, begins := &reloaded{r.Topic, r.Shape}, false
-	if err := n.Do(ctx, func() {
-		_, begun := e.reloads[name]
-		_, stale := n.at.Stale[name]
-		req := n.request(r.id)
-		switch {
-		case whole && resumed:
-			r.pass.reloads = table
-		case whole && (begun || stale || req != nil && !req.New || n.at.Active && e.Again):
-			begins = true
-		case r.onDemand:
-			n.Altered(r.id)
-		}
-	}); err != nil || !begins {
-		return err
-	}
-	begun := false
-	err := n.atLogEnd(ctx, c, func(b *cdc.Batch) {
-		if begun = n.passes[r.id] == r.pass && n.log.Epoch(r.id) == r.epoch; !begun {
+	whole, started := r.where == "" && !a.Options.ReadsPart(name), false
+	valid := func() bool { return n.passes[r.id] == r.pass && n.epoch(r.id) == r.epoch }
+	announced := func() bool { return !whole || resumed || a.begun[name].id != "" && !a.begun[name].void }
+	start := func() {
+		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
 			return
 		}
-		next := reload{id: rand.Text(), cause: cmp.Or(e.reloads[name].cause, n.at.Stale[name].Cause)}
-		e.reloads[name], r.pass.reloads = next, table
+		if r.pass.reloads, r.pass.began = &r.Description, time.Now(); resumed {
+			return
+		}
+		e := n.at.Events
+		e.reloads[name] = reload{id: a.begun[name].id, cause: cmp.Or(e.reloads[name].cause, n.at.Stale[name].Cause)}
+		delete(a.begun, name)
+		delete(e.repeats, name)
 		n.clearStale(name)
 		n.advance(r.id, Progress{}) // earlier chunks, in another order of the key, do not count for this reload
-		addEvent(b, r.Topic, connectors.TableEvent{Kind: connectors.TableReloadBegun, Table: r.Shape, Reload: next.id})
+	}
+	if err := n.Do(ctx, start); err != nil || started {
+		return err
+	}
+	err := n.atLogEnd(ctx, c, func() {
+		if valid() && n.current(r.lookup) {
+			n.describe(r.id, &r.Description, false)
+		}
+		if valid() && !announced() && a.describes(r.Handle, r.Shape) {
+			n.announceReload(r.id, &r.Description)
+		}
+		start()
 	})
-	if err == nil && !begun {
+	if err == nil && !started {
 		return ErrOutdated
 	}
 	return err
 }
 
-// endReload adds the end of a reload to the last batch of a pass.
-func (n *Snapshot[K, P, T]) endReload(id K, p *pass, b *cdc.Batch) {
-	r, begun := n.at.Events.reloads[id.String()]
-	if !begun || p.reloads == nil || n.passes[id] != p {
+// endPass adds the end of a reload to the last batch of a pass.
+func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
+	if n.passes[id] != p {
 		return
 	}
-	delete(n.at.Events.reloads, id.String())
-	addEvent(b, p.reloads.topic, connectors.TableEvent{
-		Kind: connectors.TableReloadEnded, Table: p.reloads.table, Reload: r.id, Cause: r.cause,
-	})
+	delete(n.passes, id)
+	if n.announcer == nil {
+		return
+	}
+	name := id.String()
+	n.reportStale()
+	r, begun := n.at.Events.reloads[name]
+	if !begun || p.reloads == nil {
+		return
+	}
+	delete(n.at.Events.reloads, name)
+	n.announcer.took[name] = time.Since(p.began)
+	b.Records = append(b.Records, n.event(p.reloads, connectors.TableEvent{
+		Kind: connectors.TableReloadEnded, Reload: r.id, Cause: r.cause,
+	}))
 }
 
 // abandonReloads gives up the reloads of tables that are no longer read, as after a signal has stopped the snapshot.
 // A description without the reload's id tells the sinks.
 func (n *Snapshot[K, P, T]) abandonReloads() {
-	for name, r := range n.at.Events.reloads {
-		if id := n.log.Named(name); !n.Reading(id) {
-			delete(n.at.Events.reloads, name)
-			if n.Altered(id); r.cause != "" {
-				n.Unread(id, r.cause+", and its snapshot did not finish")
-			}
+	reloads, begun := n.at.Events.reloads, n.announcer.begun
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(reloads)), maps.Keys(begun)) {
+		id := n.log.Named(name)
+		if n.Reading(id) {
+			continue
+		}
+		if cause := reloads[name].cause; cause != "" {
+			n.Unread(id, cause+", and its snapshot did not finish")
+		}
+		delete(reloads, name)
+		delete(begun, name)
+		n.owe(id, true)
+	}
+}
+
+const (
+	// repeatPause is the shortest delay of a repeated reload.
+	repeatPause = time.Second
+	// repeatShare limits the load: a table's repeated reloads take about one part in so many of the time.
+	repeatShare = 10
+)
+
+// repeat is a reload that waits for further changes of its table.
+type repeat struct {
+	cause string
+	// since is the time of the first change.
+	since time.Time
+}
+
+// Repeat reloads a table after a pause, for changes that the log lacks and that may come all the time. Unlike Reload,
+// it lets a running read finish. Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Repeat(id K, cause string) {
+	name := id.String()
+	n.voidReload(name)
+	if _, waits := n.at.Events.repeats[name]; !waits {
+		n.at.Events.repeats[name] = repeat{cause: cause, since: time.Now()}
+	}
+}
+
+// startRepeats requests the repeated reloads whose pause is over, and those with a change from before urgent.
+func (n *Snapshot[K, P, T]) startRepeats(urgent time.Time) {
+	for name, r := range n.at.Events.repeats {
+		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.announcer.took[name])
+		if n.Reading(id) || r.since.After(urgent) && time.Since(r.since) < pause {
+			continue
+		}
+		delete(n.at.Events.repeats, name)
+		n.Replace(id, r.cause)
+		if req := n.request(id); req != nil {
+			req.since = r.since
 		}
 	}
-}
-
-// Events is the part of an offset that makes table events appear exactly once.
-type Events struct {
-	// Again means that the initial snapshot is not the connector's first, so that tables may have copies.
-	Again bool
-	// listed means that all tables that are not in owed have been described.
-	listed  bool
-	owed    map[string]*owed
-	reloads map[string]reload
-}
-
-// owed is a table whose event is not emitted yet. A new pointer replaces it at each change of the table.
-type owed struct {
-	// removed means that the source has seen the table disappear. A table can also vanish by losing a privilege.
-	removed bool
-}
-
-// owedMost bounds the names in an offset (I8). With more, a restart describes all tables again.
-const owedMost = 1000
-
-const eventsField = "table_events"
-
-func (e *Events) encode(out map[string]any, initial bool) {
-	if e.owed == nil {
-		return
-	}
-	state, names, reloads := map[string]any{}, map[string]any{}, map[string]any{}
-	listed := e.listed && len(e.owed) <= owedMost
-	for name, o := range e.owed {
-		if listed || o.removed {
-			names[name] = o.removed
-		}
-	}
-	for name, r := range e.reloads {
-		reloads[name] = map[string]any{"id": r.id, "cause": r.cause}
-	}
-	if state["listed"] = listed; e.Again && initial {
-		state["again"] = true
-	}
-	if len(names) > 0 {
-		state["owed"] = names
-	}
-	if len(reloads) > 0 {
-		state["reloads"] = reloads
-	}
-	out[eventsField] = state
-}
-
-func decodeEvents(offset map[string]any) Events {
-	state, ok := offset[eventsField].(map[string]any)
-	if !ok {
-		return Events{}
-	}
-	e := Events{owed: map[string]*owed{}, reloads: map[string]reload{}}
-	e.listed, _ = state["listed"].(bool)
-	e.Again, _ = state["again"].(bool)
-	names, _ := state["owed"].(map[string]any)
-	for name, removed := range names {
-		e.owed[name] = &owed{removed: removed == true}
-	}
-	reloads, _ := state["reloads"].(map[string]any)
-	for name, v := range reloads {
-		fields, _ := v.(map[string]any)
-		var r reload
-		r.id, _ = fields["id"].(string)
-		r.cause, _ = fields["cause"].(string)
-		e.reloads[name] = r
-	}
-	return e
 }

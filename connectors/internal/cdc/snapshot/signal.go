@@ -6,12 +6,16 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
 // Signal takes Debezium's signals, as connectors.Signaler has it: execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot, log.
 func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error {
+	if kind == connectors.SyncSignal {
+		return n.requestSync(data)
+	}
 	var err error
 	derr := n.Do(ctx, func() {
 		if err = n.take(kind, data); err == nil && !n.log.InTxn() {
@@ -71,6 +75,9 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 	slices.SortFunc(found, func(a, b K) int { return strings.Compare(a.String(), b.String()) })
 	for _, id := range found {
 		where := sig.Where(id.String())
+		if a := n.announcer; a != nil && a.told.byName[id.String()] != nil && a.told.byName[id.String()].Keyless {
+			where = "" // without a key, only all rows can replace those of the copies
+		}
 		if where == "" {
 			n.clearStale(id.String())
 		}
@@ -92,7 +99,8 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 // Ask adds a table to those that are read on demand. One that the initial snapshot has not finished is read anyway. Called on the stream's goroutine, or before Run.
 func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 	name := id.String()
-	if n.at.Active && slices.Contains(n.tables, id) && !n.at.Tables[name].Done {
+	n.voidReload(name)
+	if n.planned(id) {
 		if n.expected(id) {
 			delete(n.at.Requests, name)
 		}
@@ -102,10 +110,8 @@ func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 		delete(n.passes, id) // its waiting chunks must not count as progress of the new request
 	}
 	n.put(name, &Request{Where: where})
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	n.Altered(id) // the sinks hear of the reload before a reader is free
+	notify(n.wake)
 }
 
 // Join is Ask for a table of which nothing was delivered yet. Called on the stream's goroutine, or before Run.
@@ -142,8 +148,8 @@ func (n *Snapshot[K, P, T]) Postpone(id K) bool {
 
 // Anew asks for all rows of a table whose shape has just changed, also those that the initial snapshot has behind it. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Anew(id K) {
-	if name := id.String(); n.at.Active && slices.Contains(n.tables, id) && !n.at.Tables[name].Done {
-		n.at.Tables[name] = Progress{}
+	if n.planned(id) {
+		n.setProgress(id, Progress{})
 	}
 	n.Ask(id, "")
 }
@@ -191,6 +197,7 @@ func (n *Snapshot[K, P, T]) stop(match func(table string) bool) {
 				r.cancel()
 			}
 			delete(n.at.Requests, name)
+			n.reportStale()
 			if r.Cause != "" {
 				n.markStale(name, Stale{Cause: r.Cause + ", and a signal stopped its snapshot", Unread: true})
 			}

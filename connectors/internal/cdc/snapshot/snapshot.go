@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -13,8 +12,10 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -52,6 +53,8 @@ type Log[K Name, P Place[P]] interface {
 type Options struct {
 	// Threads is how many tables, and parts of one, are read at a time; ChunkRows how many rows a part has at the most.
 	Threads, ChunkRows int
+	// RowsPerSecond limits all readers together. 0 means no limit.
+	RowsPerSecond int
 	// Only: nothing comes behind the initial snapshot.
 	Only   bool
 	Logger *slog.Logger
@@ -71,6 +74,10 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	first bool
 	// idle holds the readers' connections; each reader takes one, nil where there is none yet.
 	idle chan Conn[K, P, T]
+	// spare holds connections that have looked a table up, for the next table.
+	spare chan Conn[K, P, T]
+	// limiter is nil without RowsPerSecond.
+	limiter *rate.Limiter
 	// ahead bounds the chunks that are being read or wait to be emitted.
 	ahead *semaphore.Weighted
 	wake  chan struct{} // has room for one: there are new requests
@@ -79,12 +86,15 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	announcer *announcer[K, P]
 
 	// Owned by the stream's goroutine from here on. at has no Through: Tables has them all.
-	at      Stored
-	tables  []K // all tables of the initial snapshot, sorted
-	paused  bool
-	windows map[K][]*chunk[K, P] // those that are being read or wait
-	passes  map[K]*pass
-	ready   []*chunk[K, P]
+	at     Stored
+	tables []K // all tables of the initial snapshot, sorted
+	// index has the positions in tables, and progress is at.Tables in that order.
+	index    map[K]int
+	progress []Progress
+	paused   bool
+	windows  map[K][]*chunk[K, P] // those that are being read or wait
+	passes   map[K]*pass
+	ready    []*chunk[K, P]
 	// drop holds tables without a key that are not read yet: their changes until then are in what will be read.
 	drop map[K]bool
 	// hold, if set, stops the stream at a transaction boundary: it takes functions only.
@@ -103,37 +113,16 @@ func New[K Name, P Place[P], T any](o Options, log Log[K, P], at Stored, dial fu
 		Options: o, Calls: make(chan func()), log: log, dial: dial, first: at.Active, idle: make(chan Conn[K, P, T], o.Threads), ahead: semaphore.NewWeighted(int64(2 * o.Threads)),
 		wake: make(chan struct{}, 1), at: at, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{}, drop: map[K]bool{},
 	}
+	n.spare = make(chan Conn[K, P, T], o.Threads)
+	if o.RowsPerSecond > 0 {
+		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
+		n.limiter = rate.NewLimiter(rate.Limit(o.RowsPerSecond), n.ChunkRows)
+	}
 	for range o.Threads {
 		n.idle <- nil
 	}
 	n.reportStale()
 	return n
-}
-
-// Listed is a table of the initial snapshot.
-type Listed struct {
-	Rows    int64 // about
-	Keyless bool
-}
-
-// Plan says what the initial snapshot reads. It is called before Run and Emit.
-func (n *Snapshot[K, P, T]) Plan(tables map[K]Listed) {
-	n.tables = slices.SortedFunc(maps.Keys(tables), func(a, b K) int { return cmp.Compare(a.String(), b.String()) })
-	n.tables = slices.DeleteFunc(n.tables, n.expected)
-	for _, id := range n.tables {
-		name, t := id.String(), tables[id]
-		n.estimates += t.Rows
-		if n.at.Through != "" && name <= n.at.Through {
-			n.at.Tables[name] = Progress{Done: true}
-		}
-		if n.at.Tables[name].Done {
-			continue
-		}
-		n.todo = append(n.todo, id)
-		if t.Keyless {
-			n.drop[id] = true
-		}
-	}
 }
 
 // Do runs f on the stream's goroutine and waits for it. Once f has begun it is waited for even when ctx ends, since f writes what the
@@ -152,8 +141,9 @@ func (n *Snapshot[K, P, T]) Do(ctx context.Context, f func()) error {
 // pass is one attempt at reading a table; next is the number of the chunk that is to be emitted next.
 type pass struct {
 	next    int
-	exists  bool      // the table was found
-	reloads *reloaded // nil: the pass ends no reload
+	exists  bool         // the table was found
+	reloads *Description // nil: the pass ends no reload
+	began   time.Time
 }
 
 // chunk is a part of a table that was read, from its registration until it is emitted.
@@ -169,6 +159,7 @@ type chunk[K Name, P any] struct {
 	told          int         // bytes of the rows in touched
 	read          atomic.Bool // the batch has all rows, and the reader leaves it alone
 	spoiled       bool
+	orphans       map[*Cascade]map[string]bool
 	at            P // the log's end after it was read
 	after         []string
 	order         string
@@ -187,8 +178,7 @@ func (n *Snapshot[K, P, T]) Reading(id K) bool {
 	if n == nil {
 		return false
 	}
-	name := id.String()
-	return n.at.Requests[name] != nil || n.at.Active && !n.at.Tables[name].Done && slices.Contains(n.tables, id)
+	return n.planned(id) || len(n.at.Requests) > 0 && n.at.Requests[id.String()] != nil
 }
 
 // Touch notes that the stream emits a change of a row: a chunk that is under way must not emit an older state after it (I4).
@@ -346,33 +336,7 @@ func (n *Snapshot[K, P, T]) advance(id K, to Progress) {
 			return
 		}
 	}
-	n.at.Tables[name] = to
-}
-
-// Describe is the place to store: the longest run of finished tables by its last name, and the others.
-func (n *Snapshot[K, P, T]) Describe() Stored {
-	if n == nil {
-		return Stored{}
-	}
-	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale}
-	if n.announcer != nil {
-		p.Events = n.at.Events
-	}
-	if !n.at.Active {
-		return p
-	}
-	p.Active, p.Completed, p.Tables = true, false, map[string]Progress{}
-	run := true
-	for _, id := range n.tables {
-		name := id.String()
-		t := n.at.Tables[name]
-		if run = run && t.Done; run {
-			p.Through = name
-		} else if t.Done || len(t.After) > 0 {
-			p.Tables[name] = t
-		}
-	}
-	return p
+	n.setProgress(id, to)
 }
 
 // Report adds what people want to know.
@@ -395,8 +359,8 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 		return
 	}
 	done := 0
-	for _, id := range n.tables {
-		if n.at.Tables[id.String()].Done {
+	for i := range n.progress {
+		if n.progress[i].Done {
 			done++
 		}
 	}
@@ -479,7 +443,12 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 	if len(n.windows[c.id]) == 0 {
 		delete(n.windows, c.id)
 	}
-	if c.epoch != n.log.Epoch(c.id) || c.spoiled || c.onDemand && n.request(c.id) == nil {
+	if err := n.log.Flush(ctx, false); err != nil { // it can request a reload
+		c.result <- false
+		return err
+	}
+	c.spoiled = c.spoiled || c.hasOrphans()
+	if c.epoch != n.epoch(c.id) || c.spoiled || c.onDemand && n.request(c.id) == nil {
 		c.batch.Release()
 		c.result <- false
 		return nil
@@ -488,9 +457,6 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		n.noteEmpty(c.id)
 	}
 	c.dropTouched()
-	if err := n.log.Flush(ctx, false); err != nil {
-		return err
-	}
 	n.rows.Add(int64(len(c.batch.Records) - c.extra))
 	n.chunks++
 	if c.after == nil { // nothing was in it
@@ -501,7 +467,7 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		c.pass.next++
 	}
 	if c.last && !c.cut {
-		n.endReload(c.id, c.pass, c.batch)
+		n.endPass(c.id, c.pass, c.batch)
 	}
 	if err := n.log.Send(ctx, c.batch); err != nil {
 		return err

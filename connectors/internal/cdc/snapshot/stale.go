@@ -25,9 +25,9 @@ type Stale struct {
 
 const causeTruncated = "was truncated, and " + cdc.KeySkipped + " contains t, so the connector skipped the event"
 
-// Reread reads a table again, because the log lacks changes of its rows. cause completes the sentence "table t …". A
-// table whose records have no key is not read, because copies would have each row twice: it becomes a finding. The
-// caller must also raise the table's epoch. Called on the stream's goroutine, or before Run.
+// Reread reads a table again, because the log lacks changes of its rows. cause completes the sentence "table t …".
+// Without table events, a table whose records have no key becomes a finding instead: copies would have each row twice.
+// The caller must also raise the table's epoch. Called on the stream's goroutine, or before Run.
 func (n *Snapshot[K, P, T]) Reread(id K, cause string) {
 	if r := n.request(id); r != nil && r.New && len(r.After) == 0 {
 		n.Join(id)
@@ -98,13 +98,27 @@ func (n *Snapshot[K, P, T]) clearStale(name string) {
 	}
 }
 
+// reportStale updates the findings. With table events it does so later, because most causes start a reload.
 func (n *Snapshot[K, P, T]) reportStale() {
+	if n.announcer != nil && !n.Only {
+		n.announcer.staleChanged = true
+	} else {
+		n.publishStale()
+	}
+}
+
+func (n *Snapshot[K, P, T]) publishStale() {
+	if n.announcer != nil {
+		n.announcer.staleChanged = false
+	}
 	if n.Findings == nil {
 		return
 	}
 	var findings []connectors.Finding
 	for _, name := range slices.Sorted(maps.Keys(n.at.Stale)) {
-		findings = append(findings, n.finding(name, n.at.Stale[name]))
+		if n.announcer == nil || !n.awaitsLoad(n.log.Named(name)) {
+			findings = append(findings, n.finding(name, n.at.Stale[name]))
+		}
 	}
 	n.Findings(checkCopies, findings...)
 }

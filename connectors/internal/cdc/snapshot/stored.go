@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"time"
 )
 
 // Progress is how far the read of a table is.
@@ -28,6 +29,8 @@ type Request struct {
 	Cause string
 	// cancel ends the read, once it has begun.
 	cancel context.CancelFunc
+	// since is that of a repeated reload, and zero for other requests.
+	since time.Time
 }
 
 // Stored is the snapshot's part of a stored offset.
@@ -37,14 +40,16 @@ type Stored struct {
 	// Through: all tables up to this name, in order, are done; Tables has the others that have begun.
 	Through string
 	Tables  map[string]Progress
+	// Runs are further ranges of finished tables, by their first and last names.
+	Runs [][2]string
 	// Requests are the tables that are read on demand, by name.
 	Requests map[string]*Request
 	// Captured is what was captured when the offset was written, to tell which tables have joined.
 	Captured string
 	// Stale are the tables whose copies may differ from them, by name. It may be nil.
 	Stale map[string]Stale
-	// Events is the state of table events.
-	Events Events
+	// Events is the state of table events, or nil.
+	Events *Events
 }
 
 // Begin is the place before a snapshot, or that of a task that makes none.
@@ -57,7 +62,7 @@ func (p *Stored) Encode(out map[string]any) {
 	if p.Captured != "" {
 		out["captured"] = p.Captured
 	}
-	p.Events.encode(out, p.Active)
+	p.Events.encode(out)
 	if len(p.Stale) > 0 {
 		out["stale_tables"] = encodeStale(p.Stale)
 	}
@@ -87,6 +92,13 @@ func (p *Stored) Encode(out map[string]any) {
 	out["snapshot"], out["snapshot_completed"] = "initial", false
 	if p.Through != "" {
 		out["snapshot_through"] = p.Through
+	}
+	if len(p.Runs) > 0 {
+		var names []any
+		for _, run := range p.Runs {
+			names = append(names, run[0], run[1])
+		}
+		out["snapshot_runs"] = names
 	}
 	tables, orders := map[string]any{}, map[string]any{}
 	for name, t := range p.Tables {
@@ -125,6 +137,9 @@ func Decode(m map[string]any, literal *regexp.Regexp) (Stored, error) {
 		p.Active = false
 	}
 	p.Through, _ = m["snapshot_through"].(string)
+	for names, _ := m["snapshot_runs"].([]any); len(names) >= 2; names = names[2:] {
+		p.Runs = append(p.Runs, [2]string{fmt.Sprint(names[0]), fmt.Sprint(names[1])})
+	}
 	p.Captured, _ = m["captured"].(string)
 	p.Stale, p.Events = decodeStale(m["stale_tables"]), decodeEvents(m)
 	read := func(table string, list []any) ([]string, error) {

@@ -1,0 +1,158 @@
+package snapshot
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// Cascade is a foreign key that changes the rows of its table without events in the log.
+type Cascade struct {
+	Key connectors.ForeignKey `json:"key"`
+	// Described means that the sinks run the cascade. Otherwise the source reloads the table.
+	Described bool `json:"described,omitempty"`
+}
+
+// Cascades reports whether the action of a foreign key changes rows.
+func Cascades(action string) bool { return action == "CASCADE" || strings.HasPrefix(action, "SET") }
+
+// edge leads from a parent table to a child.
+type edge struct {
+	*Cascade
+	child *entry
+}
+
+const causeCascade = "may have changes of a foreign key cascade, which the log lacks"
+
+// The methods in this file are called on the stream's goroutine, and only with table events.
+
+func (d *directory) childrenOf(parent string) []edge {
+	if d.children == nil {
+		d.children = map[string][]edge{}
+		for _, e := range d.byName {
+			for i := range e.Cascades {
+				c := &e.Cascades[i]
+				d.children[c.Key.Parent] = append(d.children[c.Key.Parent], edge{c, e})
+			}
+		}
+	}
+	return d.children[parent]
+}
+
+// Children returns the tables that changes of a table cascade to directly.
+func (n *Snapshot[K, P, T]) Children(id K) (out []K) {
+	for _, e := range n.announcer.told.childrenOf(id.String()) {
+		out = append(out, n.announcer.ID(e.child.Schema, e.child.Name))
+	}
+	return out
+}
+
+// HasCascades reports whether other tables cascade to a table.
+func (n *Snapshot[K, P, T]) HasCascades(id K) bool {
+	e := n.announcer.told.byName[id.String()]
+	return e != nil && len(e.Cascades) > 0
+}
+
+// DoubtCascades reloads a table whose copies may have missed a cascade, and the tables that it cascades to.
+func (n *Snapshot[K, P, T]) DoubtCascades(id K) {
+	tables := []K{id}
+	for i := 0; i < len(tables); i++ {
+		n.Repeat(tables[i], causeCascade)
+		for _, child := range n.Children(tables[i]) {
+			if !slices.Contains(tables, child) {
+				tables = append(tables, child)
+			}
+		}
+	}
+}
+
+// ParentChanged reloads the children of a table whose deletes or updates the sinks do not get.
+func (n *Snapshot[K, P, T]) ParentChanged(id K, op record.Op) {
+	for _, e := range n.announcer.told.childrenOf(id.String()) {
+		if op == record.OpDelete && Cascades(e.Key.OnDelete) || op == record.OpUpdate && Cascades(e.Key.OnUpdate) {
+			n.DoubtCascades(n.announcer.ID(e.child.Schema, e.child.Name))
+		}
+	}
+}
+
+// ParentRowChanged reloads the children for which the sinks cannot repeat the cascades of a change. after is nil for
+// a delete. literal means that the source has run its cascades, and that the sinks get the change as one record.
+func (n *Snapshot[K, P, T]) ParentRowChanged(id K, t *record.Table, before, after record.Row, literal bool) {
+	for _, e := range n.announcer.told.childrenOf(id.String()) {
+		old, known := reference(t, before, e.Key.ParentColumns)
+		fires := Cascades(e.Key.OnDelete)
+		if after != nil {
+			now, _ := reference(t, after, e.Key.ParentColumns)
+			fires = (!known || now != old) && Cascades(e.Key.OnUpdate) || !literal && e.Described
+		}
+		child := n.announcer.ID(e.child.Schema, e.child.Name)
+		switch {
+		case !fires:
+		case !literal || !known || !e.Described:
+			n.DoubtCascades(child)
+		default:
+			for _, w := range n.windows[child] {
+				w.orphan(e.Cascade, old)
+			}
+			n.checkDescendants(child, map[K]bool{})
+		}
+	}
+}
+
+// checkDescendants follows a cascade that the sinks run on a table. They can take it further only through complete
+// copies, and it misses the rows that are on their way in a chunk.
+func (n *Snapshot[K, P, T]) checkDescendants(id K, seen map[K]bool) {
+	seen[id] = true
+	_, outdated := n.at.Events.repeats[id.String()]
+	for _, e := range n.announcer.told.childrenOf(id.String()) {
+		switch child := n.announcer.ID(e.child.Schema, e.child.Name); {
+		case !e.Described || outdated || n.Reading(id) || len(n.windows[child]) > 0:
+			n.DoubtCascades(child)
+		case !seen[child]:
+			n.checkDescendants(child, seen)
+		}
+	}
+}
+
+// reference encodes the values of some columns. known is false if the row lacks one.
+func reference(t *record.Table, row record.Row, columns []string) (key string, known bool) {
+	var part record.Table
+	for _, name := range columns {
+		at := cdc.ColumnIndex(t, name)
+		if at < 0 || row[at].Kind == record.KindAbsent {
+			return "", false
+		}
+		part.Key = append(part.Key, at)
+	}
+	return string(appendKey(nil, &part, row)), true
+}
+
+// orphan notes that a cascade has changed the rows with a reference, which the chunk may have read before.
+func (c *chunk[K, P]) orphan(by *Cascade, key string) {
+	if c.orphans == nil {
+		c.orphans = map[*Cascade]map[string]bool{}
+	}
+	if c.orphans[by] == nil {
+		c.orphans[by] = map[string]bool{}
+	}
+	if c.spoiled = c.spoiled || len(c.orphans[by]) >= touchedMost; !c.spoiled {
+		c.orphans[by][key] = true
+	}
+}
+
+// hasOrphans reports whether a cascade may have changed a row of the chunk since it was read.
+func (c *chunk[K, P]) hasOrphans() bool {
+	for by, keys := range c.orphans {
+		for _, r := range c.batch.Records {
+			if e := r.Value.(*record.ChangeEvent); e.Op == record.OpRead {
+				if key, known := reference(e.Table, e.After, by.Key.Columns); !known || keys[key] {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}

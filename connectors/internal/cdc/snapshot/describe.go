@@ -1,0 +1,254 @@
+package snapshot
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"reflect"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// Description is a table at one position of the log.
+type Description struct {
+	// Handle identifies the table at the source. A source that uses names as handles must call Rehandle.
+	Handle string
+	// Topic and Shape are those of the table's records.
+	Topic string
+	Shape *record.Table
+	// Definition has the columns of Shape. Columns without an ID are identified by name; see RenameColumns.
+	Definition *connectors.TableDefinition
+	// Storage changes when the source forgets the values that existing rows got for added columns.
+	Storage  string
+	Cascades []Cascade
+	// Logged means that the description comes from the log, and has only columns and key. The rest stays as it was.
+	Logged bool
+}
+
+// The methods in this file are called on the stream's goroutine, and only with table events.
+
+// layout returns a digest of the columns and key of a table.
+func (a *announcer[K, P]) layout(t *record.Table) string {
+	parts := []string{t.Database, t.Name, fmt.Sprint(t.RecordKey())}
+	for i := range t.Columns {
+		if parts = append(parts, t.Columns[i].Name); !a.LogsDDL { // statements and catalog may spell a type differently
+			parts = append(parts, t.Columns[i].Type)
+		}
+	}
+	return digest(parts, a.Options.Extension.Shard, a.Options.Extension.Numbered(t))
+}
+
+// describes reports whether the last description of a table fits records of the given shape.
+func (a *announcer[K, P]) describes(handle string, t *record.Table) bool {
+	e := a.told.byHandle[handle]
+	if e != nil && e.admitted != t && !e.Unread && e.Layout == a.layout(t) {
+		e.admitted = t
+	}
+	return e != nil && e.admitted == t
+}
+
+// NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
+func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
+	a := n.announcer
+	return !a.describes(handle, t) && (a.told.byHandle[handle] != nil || !n.awaitsLoad(id))
+}
+
+// Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
+// is the case before a table's first description, and while a table without a key waits for its snapshot.
+func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
+	if len(t.RecordKey()) > 0 && n.announcer.told.byHandle[handle] != nil || !n.awaitsLoad(id) {
+		return false
+	}
+	if r := n.at.Requests[id.String()]; r != nil { // a stopped snapshot must become a finding
+		r.Cause = cmp.Or(r.Cause, "has changes that only its snapshot contains")
+	}
+	return true
+}
+
+// DescribeNow adds a description from the log to the stream's batch. The catalog completes it later.
+func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) {
+	d.Logged = true
+	n.describe(id, &d, false)
+	n.Altered(id)
+}
+
+// describe emits a description if it has news, or with force. It requests the reloads that the news need.
+func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
+	a, name := n.announcer, id.String()
+	e, cause := n.claimName(id, d)
+	known, last := e.Definition.Dialect != "", e.LastColumn
+	next, layout := e.define(d), a.layout(d.Shape)
+	key := a.Options.Extension.KeyIDs(d.Shape, &next)
+	if known {
+		cause = cmp.Or(cause, e.reloadCause(d, &next, key))
+	}
+	if known && !a.LogsDDL {
+		cause = cmp.Or(cause, e.doubtColumns(d, &next, last))
+	}
+	if known && layout != e.Layout {
+		a.epochs[id]++ // chunks of the old shape must not follow
+	}
+	if !d.Logged && !reflect.DeepEqual(e.Cascades, d.Cascades) {
+		if e.Cascades = d.Cascades; known {
+			n.DoubtCascades(id)
+		}
+		a.told.changed(e)
+	}
+	news := layout != e.Layout || !reflect.DeepEqual(next, e.Definition)
+	if news || e.Unread || e.Storage != d.Storage {
+		e.Definition, e.Layout, e.Key, e.Storage, e.Renamed, e.Unread = next, layout, key, d.Storage, nil, false
+		e.Keyless = len(d.Shape.RecordKey()) == 0
+		a.told.changed(e)
+	}
+	if cause != "" {
+		n.Reload(id, cause)
+	}
+	switch reload := n.reloadOf(name); {
+	case n.awaitsLoad(id) && (reload == "" || cause != "" || !known):
+		n.announceReload(id, d)
+	case news || force:
+		n.addEvent(d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload})
+	}
+}
+
+// claimName returns the entry of a table, under the table's present name. Sinks first drop another table of that
+// name. cause is set if the table must be reloaded.
+func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause string) {
+	a := n.announcer
+	e, holder := a.told.byHandle[d.Handle], a.told.byName[id.String()]
+	if e != nil && e == holder {
+		return e, ""
+	}
+	if holder != nil {
+		n.dropEntry(holder)
+		cause = "was replaced by another table"
+	}
+	switch {
+	case e == nil:
+		// A new connector for the same source must find the existing copies, so the first ID of a table is not random.
+		if e = a.told.add(d.Handle); !a.LogsDDL {
+			e.Definition.ID = digest(d.Handle)
+		} else if n.planned(id) && !n.at.Events.listed && holder == nil {
+			e.Definition.ID = digest(d.Handle, a.layout(d.Shape)) // the columns' IDs depend on their order
+		}
+	case e.Name == "":
+		cause = "was renamed"
+	case a.Options.Shape.Stream && a.Options.Extension.Shard == "":
+		cause = "was renamed from " + e.table()
+		n.releaseName(e)
+	default: // two topics have no common order, and the rows of a shard contain its name
+		cause = "was renamed from " + e.table()
+		n.dropEntry(e)
+	}
+	e.Definition.ID = cmp.Or(e.Definition.ID, digest(rand.Text()))
+	e.Schema, e.Name, a.told.byName[id.String()] = d.Shape.Database, d.Shape.Name, e
+	return e, cause
+}
+
+// releaseName ends the reload that runs under an entry's name.
+func (n *Snapshot[K, P, T]) releaseName(e *entry) {
+	a, name := n.announcer, e.table()
+	id := a.ID(e.Schema, e.Name)
+	a.epochs[id]++
+	delete(a.told.byName, name)
+	delete(a.begun, name)
+	delete(a.took, name)
+	delete(n.at.Events.reloads, name)
+	delete(n.at.Events.repeats, name)
+	if n.clearStale(name); n.Reading(id) { // another table may get the name
+		n.Anew(id)
+	}
+}
+
+// dropEntry tells the sinks that a table is gone, and leaves an entry without a name.
+func (n *Snapshot[K, P, T]) dropEntry(e *entry) {
+	if e.Name == "" {
+		return
+	}
+	a := n.announcer
+	n.releaseName(e)
+	b, t := a.Batch(), &record.Table{Catalog: a.Catalog, Database: e.Schema, Name: e.Name, Envelope: a.Envelope}
+	b.Records = append(b.Records, cdc.EventRecord(a.Options.Shape.Topic(a.Options.Prefix, e.Schema, e.Name),
+		connectors.TableEvent{
+			Kind: connectors.TableDropped, Table: t, Definition: &connectors.TableDefinition{ID: e.Definition.ID},
+		}))
+	*e = entry{Handle: e.Handle, page: e.page}
+	a.told.changed(e)
+}
+
+// event completes an event of a described table.
+func (n *Snapshot[K, P, T]) event(d *Description, e connectors.TableEvent) record.Record {
+	e.Table, e.Definition = d.Shape, new(n.announcer.told.byHandle[d.Handle].Definition)
+	return cdc.EventRecord(d.Topic, e)
+}
+
+func (n *Snapshot[K, P, T]) addEvent(d *Description, e connectors.TableEvent) {
+	b := n.announcer.Batch()
+	b.Records = append(b.Records, n.event(d, e))
+}
+
+// Drop announces that the table with a handle no longer exists.
+func (n *Snapshot[K, P, T]) Drop(handle string) {
+	if e := n.announcer.told.byHandle[handle]; e != nil {
+		n.dropEntry(e)
+		n.announcer.told.remove(e)
+	}
+}
+
+// Version counts the changes of descriptions. It is the only method here that any goroutine may call.
+func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.told.version.Load() }
+
+// Described returns the names of the tables whose description has not changed since a Version, by their handles.
+func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
+	out := make(map[string]K, len(n.announcer.told.byHandle))
+	for handle, e := range n.announcer.told.byHandle {
+		if e.version <= version {
+			out[handle] = n.announcer.ID(e.Schema, e.Name)
+		}
+	}
+	return out
+}
+
+// Knows reports whether the sinks know a table under the given name, and no reader has missed it.
+func (n *Snapshot[K, P, T]) Knows(id K, handle string) bool {
+	e := n.announcer.told.byHandle[handle]
+	return e != nil && !e.Unread && n.announcer.ID(e.Schema, e.Name) == id
+}
+
+// Columns returns the described columns of a table, which the caller must not modify, and the highest ID so far.
+func (n *Snapshot[K, P, T]) Columns(handle string) (columns []connectors.ColumnDefinition, last int) {
+	if e := n.announcer.told.byHandle[handle]; e != nil {
+		return e.Definition.Columns, e.LastColumn
+	}
+	return nil, 0
+}
+
+// Rehandle gives a table another handle. Its next description tells the sinks its new name.
+func (n *Snapshot[K, P, T]) Rehandle(from, to string) {
+	n.Drop(to)
+	d := n.announcer.told
+	if e := d.byHandle[from]; e != nil {
+		delete(d.byHandle, from)
+		e.Handle, d.byHandle[to] = to, e
+		d.changed(e)
+	}
+}
+
+// RenameColumns notes a statement that may have changed a table's columns. rename returns the new name of a column, or
+// "" if the statement has dropped it. The table needs a description before its next change.
+func (n *Snapshot[K, P, T]) RenameColumns(handle string, rename func(string) string) {
+	e := n.announcer.told.byHandle[handle]
+	if e == nil {
+		return
+	}
+	renamed := map[int]string{}
+	for _, c := range e.Definition.Columns {
+		if name := rename(e.presentName(c)); name != c.Name {
+			renamed[c.ID] = name
+		}
+	}
+	e.Renamed, e.Layout = renamed, ""
+	n.announcer.told.changed(e)
+}

@@ -1,0 +1,96 @@
+package snapshot
+
+import (
+	"fmt"
+	"strconv"
+)
+
+// Events is the part of an offset that makes table events appear exactly once.
+type Events struct {
+	// listed means that all tables that are not in owed have been described. Each task compares all tables
+	// with their last descriptions, so the offset needs only those that are owed with force.
+	listed  bool
+	owed    map[string]*owed
+	reloads map[string]reload
+	repeats map[string]repeat
+	// pages is the number of the directory's notes.
+	pages int
+	// inserts counts the rows from the log that Extend has numbered.
+	inserts int64
+}
+
+// owed is a table whose description is not emitted yet. A new pointer replaces it at each change of the table.
+type owed struct {
+	// force means that the sinks need the description even if it is the same as the last one.
+	force bool
+}
+
+const eventsField = "table_events"
+
+func newEvents() *Events {
+	return &Events{owed: map[string]*owed{}, reloads: map[string]reload{}, repeats: map[string]repeat{}}
+}
+
+// Anew returns the state for a new initial snapshot of the same copies. e may be nil.
+func (e *Events) Anew() *Events {
+	if e == nil {
+		return nil
+	}
+	out := newEvents()
+	out.pages, out.inserts = e.pages, e.inserts
+	return out
+}
+
+func (e *Events) encode(out map[string]any) {
+	if e == nil {
+		return
+	}
+	names, reloads, repeats := map[string]any{}, map[string]any{}, map[string]any{}
+	for name, o := range e.owed {
+		if o.force {
+			names[name] = o.force
+		}
+	}
+	for name, r := range e.reloads {
+		reloads[name] = map[string]any{"id": r.id, "cause": r.cause}
+	}
+	for name, r := range e.repeats {
+		repeats[name] = r.cause
+	}
+	state := map[string]any{
+		"pages": strconv.Itoa(e.pages), "inserts": strconv.FormatInt(e.inserts, 10),
+	}
+	for field, tables := range map[string]map[string]any{"owed": names, "reloads": reloads, "repeats": repeats} {
+		if len(tables) > 0 {
+			state[field] = tables
+		}
+	}
+	out[eventsField] = state
+}
+
+func decodeEvents(offset map[string]any) *Events {
+	state, ok := offset[eventsField].(map[string]any)
+	if !ok {
+		return nil
+	}
+	e := newEvents()
+	e.pages, _ = strconv.Atoi(fmt.Sprint(state["pages"]))
+	e.inserts, _ = strconv.ParseInt(fmt.Sprint(state["inserts"]), 10, 64)
+	names, _ := state["owed"].(map[string]any)
+	for name, force := range names {
+		e.owed[name] = &owed{force: force == true}
+	}
+	reloads, _ := state["reloads"].(map[string]any)
+	for name, v := range reloads {
+		fields, _ := v.(map[string]any)
+		var r reload
+		r.id, _ = fields["id"].(string)
+		r.cause, _ = fields["cause"].(string)
+		e.reloads[name] = r
+	}
+	repeats, _ := state["repeats"].(map[string]any)
+	for name, cause := range repeats {
+		e.repeats[name] = repeat{cause: fmt.Sprint(cause)}
+	}
+	return e
+}

@@ -1,0 +1,96 @@
+package snapshot
+
+import (
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+const (
+	// firstInsert separates the numbers of rows from the log from those of a reload, which start at 1.
+	firstInsert = 1 << 48
+	// extendedMax bounds the cache of tables with added columns (I8).
+	extendedMax = 20000
+)
+
+// extend adds the columns of cdc.Extension to the records of a batch. It replaces updates and deletes of numbered rows
+// by a reload.
+func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
+	if n.announcer.Options.Extension == (cdc.Extension{}) {
+		return nil
+	}
+	kept := b.Records[:0]
+	for _, r := range b.Records {
+		keep, err := true, error(nil)
+		if e, ok := r.Value.(*connectors.TableEvent); ok {
+			err = n.announcer.extendEvent(e)
+		} else if key, ok := r.Key.(*record.KeyRow); ok {
+			keep, err = n.extendRow(b, &r, key)
+		}
+		if err != nil {
+			return err
+		}
+		if keep {
+			kept = append(kept, r)
+		}
+	}
+	clear(b.Records[len(kept):])
+	b.Records = kept
+	return nil
+}
+
+func (a *announcer[K, P]) extendEvent(e *connectors.TableEvent) (err error) {
+	if e.Table == nil || e.Kind == connectors.TableDropped {
+		return nil
+	}
+	if e.Kind != connectors.TableDescribed {
+		delete(a.numbers, a.ID(e.Table.Database, e.Table.Name))
+	}
+	e.Definition = a.Options.Extension.Definition(e.Table, e.Definition)
+	e.Table, err = a.Options.Extension.Table(e.Table)
+	return err
+}
+
+func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *record.KeyRow) (keep bool, err error) {
+	a, x, t := n.announcer, n.announcer.Options.Extension, key.Table
+	change, _ := r.Value.(*record.ChangeEvent) // nil for a tombstone
+	added := make(record.Row, 0, 2)
+	if x.Shard != "" {
+		added = append(added, record.Text(append(b.Bytes.Take(len(r.Topic))[:0], r.Topic...)))
+	}
+	if x.Numbered(t) {
+		switch id := a.ID(t.Database, t.Name); {
+		case change != nil && change.Op == record.OpRead:
+			a.numbers[id]++
+			added = append(added, record.Int(a.numbers[id]))
+		case change != nil && change.Op == record.OpCreate:
+			n.at.Events.inserts++
+			added = append(added, record.Int(firstInsert+n.at.Events.inserts))
+		default:
+			n.Repeat(id, "has no key, and has updated or deleted rows")
+			return false, nil
+		}
+	}
+	if len(added) == 0 {
+		return true, nil
+	}
+	if a.extended[t] == nil {
+		if len(a.extended) >= extendedMax {
+			clear(a.extended)
+		}
+		if a.extended[t], err = x.Table(t); err != nil {
+			return false, err
+		}
+	}
+	extend := func(row record.Row) record.Row {
+		if row == nil {
+			return nil
+		}
+		return append(append(b.Datums.Take(len(row) + len(added))[:0], row...), added...)
+	}
+	key.Table, key.Row = a.extended[t], extend(key.Row)
+	if change != nil {
+		change.Table, change.Before, change.After = key.Table, extend(change.Before), extend(change.After)
+	}
+	return true, nil
+}

@@ -1,0 +1,167 @@
+package snapshot
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+const (
+	// lookupTables is the number of tables that share the queries of one lookup.
+	lookupTables = 200
+	// lookupAge is how long a reader uses a lookup that was made for many tables.
+	lookupAge = 10 * time.Second
+)
+
+// Preloader is a Conn that can read the catalog for many tables at once.
+type Preloader[K Name] interface {
+	// Preload lets the next call of Table for each of the tables do without its own queries.
+	Preload(ctx context.Context, ids []K) error
+}
+
+// lookup is a table from the catalog, and the state of the stream before the catalog was read.
+type lookup[K Name, T any] struct {
+	*Table[T] // nil: it does not exist, or is not captured
+	// err is a lasting error of this table.
+	err            error
+	id             K
+	epoch, version uint64
+	owed           *owed
+	time           time.Time
+}
+
+// lookUp reads tables from the catalog. partial is that of Conn.Table.
+func (n *Snapshot[K, P, T]) lookUp(
+	ctx context.Context, c Conn[K, P, T], ids []K, partial bool,
+) ([]*lookup[K, T], error) {
+	list := make([]*lookup[K, T], len(ids))
+	if err := n.Do(ctx, func() {
+		for i, id := range ids {
+			if list[i] = (&lookup[K, T]{id: id, epoch: n.epoch(id), time: time.Now()}); n.announcer != nil {
+				list[i].version, list[i].owed = n.Version(), n.at.Events.owed[id.String()]
+			}
+		}
+	}); err != nil {
+		return nil, err
+	}
+	return list, readCatalog(ctx, c, ids, partial, func(i int, t *Table[T], err error) {
+		list[i].Table, list[i].err = t, err
+	})
+}
+
+// readCatalog calls found for each table, also with a lasting error of that table.
+func readCatalog[K Name, P, T any](
+	ctx context.Context, c Conn[K, P, T], ids []K, partial bool, found func(i int, t *Table[T], err error),
+) error {
+	if p, ok := c.(Preloader[K]); ok && len(ids) > 1 {
+		if err := p.Preload(ctx, ids); connectors.IsRetriable(err) { // otherwise Table finds the table at fault
+			return err
+		}
+	}
+	for i, id := range ids {
+		t, err := c.Table(ctx, id, partial)
+		if connectors.IsRetriable(err) || ctx.Err() != nil {
+			return cmp.Or(ctx.Err(), err)
+		}
+		found(i, t, err)
+	}
+	return nil
+}
+
+// current reports whether the stream has seen no change of a table since its lookup.
+func (n *Snapshot[K, P, T]) current(l *lookup[K, T]) bool {
+	if n.announcer != nil && l.Table != nil {
+		for _, e := range []*entry{n.announcer.told.byHandle[l.Handle], n.announcer.told.byName[l.id.String()]} {
+			if e != nil && e.version > l.version {
+				return false
+			}
+		}
+	}
+	return n.epoch(l.id) == l.epoch
+}
+
+// lookAhead looks up the next tables of a snapshot together. After an error, each reader looks up its own table.
+func (n *Snapshot[K, P, T]) lookAhead(ctx context.Context, ids []K) []*lookup[K, T] {
+	const few = 8
+	if len(ids) > few {
+		if c, err := n.dial(ctx); err == nil {
+			defer c.Close()
+			if list, err := n.lookUp(ctx, c, ids, n.announcer != nil); err == nil {
+				return list
+			}
+		}
+	}
+	return make([]*lookup[K, T], len(ids))
+}
+
+// lookUpOne returns the table that a reader is about to read. ahead is an earlier lookup, or nil.
+func (n *Snapshot[K, P, T]) lookUpOne(
+	ctx context.Context, c Conn[K, P, T], id K, ahead *lookup[K, T],
+) (*lookup[K, T], error) {
+	var partial, usable bool
+	if err := n.Do(ctx, func() {
+		req := n.request(id)
+		partial = len(n.of(id).After) > 0 || req != nil && req.Where != ""
+		usable = ahead != nil && ahead.Table != nil && !partial && time.Since(ahead.time) < lookupAge && n.current(ahead)
+	}); err != nil || usable {
+		return ahead, err
+	}
+	list, err := n.lookUp(ctx, c, []K{id}, partial || n.announcer != nil) // the lookup may become a description
+	if err != nil {
+		return nil, err
+	}
+	return list[0], list[0].err
+}
+
+// Survey describes tables as a task would. It needs no position in the log.
+func Survey[K Name, P, T any](
+	ctx context.Context, c Conn[K, P, T], o *cdc.Options, tables map[K]Listed,
+) (*connectors.Survey, error) {
+	out := &connectors.Survey{}
+	for ids := range slices.Chunk(sortedNames(tables), lookupTables) {
+		if err := readCatalog(ctx, c, ids, false, func(i int, t *Table[T], err error) {
+			name := ids[i].String()
+			var shape *record.Table
+			if t != nil {
+				shape, err = o.Extension.Table(t.Shape)
+			}
+			if err != nil {
+				out.Findings = append(out.Findings, connectors.Finding{
+					Table: name, Message: fmt.Sprintf("The connector cannot read table %s: %v", name, err),
+					Fix: "remove the cause, or exclude the table",
+				})
+			} else if t != nil {
+				out.Notes = append(out.Notes, t.notes(name, o)...)
+				out.Tables = append(out.Tables, connectors.SurveyedTable{
+					Table: shape, Definition: o.Extension.Definition(t.Shape, t.Definition), Topic: t.Topic,
+					Rows: tables[ids[i]].Rows, Bytes: tables[ids[i]].Rows * t.RowBytes,
+				})
+			}
+		}); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// notes explains why a table is reloaded again and again.
+func (t *Table[T]) notes(name string, o *cdc.Options) (out []connectors.Finding) {
+	add := func(message, fix string) {
+		out = append(out, connectors.Finding{Table: name, Message: "Table " + name + " " + message, Fix: fix})
+	}
+	if o.Extension.Numbered(t.Shape) && !t.Polled {
+		add("has no key. Its copies get the key column "+cdc.RowColumn+", and updates and deletes reload the table",
+			"give a large table a primary key")
+	}
+	if slices.ContainsFunc(t.Cascades, func(c Cascade) bool { return !c.Described }) {
+		add("is reloaded after each foreign key cascade, because the log lacks these changes",
+			"for a large table, replace the cascade by statements of the application")
+	}
+	return out
+}
