@@ -171,6 +171,9 @@ func (h *shapes) rows(c *change) (t *record.Table, before, after record.Row, err
 			return nil, nil, nil, err
 		}
 	}
+	if h.set.events {
+		typ, id = typeKeyText, idAsText(id)
+	}
 	if h.set.whole {
 		return h.wholeRows(c, typ, id)
 	}

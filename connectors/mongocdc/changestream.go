@@ -22,6 +22,7 @@ type event struct {
 	Type   string         `bson:"operationType"`
 	Time   bson.Timestamp `bson:"clusterTime"`
 	Wall   bson.DateTime  `bson:"wallTime"`
+	Txn    *int64         `bson:"txnNumber"`
 	Key    bson.Raw       `bson:"documentKey"`
 	Full   bson.RawValue  `bson:"fullDocument"`
 	Before bson.RawValue  `bson:"fullDocumentBeforeChange"`
@@ -310,6 +311,9 @@ func (f *streamFeed) next(ctx context.Context) (fed, error) {
 		}
 		if err != nil {
 			return rewind(err)
+		}
+		if c != nil && e.Txn != nil {
+			c.previous = new(f.at)
 		}
 		f.at = mark{token: e.ID, ts: max(f.at.ts, placeOf(e.Time)), lastChange: f.at.lastChange}
 		if c != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
@@ -153,6 +154,12 @@ var spec = configdef.New(append(ignoredKeys(),
 		OneOf: []string{"c", "u", "d", "t", "none"},
 		Doc:   "Operations to leave out: c (create), u (update), d (delete), or none. MongoDB has no t (truncate).",
 	},
+	configdef.Key{
+		Name: connectors.TableEventsKey, Type: configdef.Boolean, Default: "false", Group: groupEvents,
+		Doc: "Whether the connector announces created, reloaded and dropped collections. Records then have the " +
+			"columns _id, as text, and doc, as with document.format=document.",
+	},
+	cdc.RateKey,
 )...).Cross(checkTogether)
 
 // ignoredKeys are keys of Debezium's connector that have nothing to act on here.
@@ -233,6 +240,8 @@ type settings struct {
 	beats              bool          // heartbeats are records too
 	beatTopic          string
 	batch              int
+	events, stream     bool // table events, and a stream topic
+	rate               int
 }
 
 func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
@@ -278,11 +287,24 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 	if v.IsSet(keyBefore) {
 		s.before = v.String(keyBefore)
 	}
+	s.events, s.stream, s.rate = v.Bool(connectors.TableEventsKey), cdc.HasStreamTopic(v), int(v.Int(cdc.KeyRate))
+	if s.events && (v.IsSet(keyFormat) && !s.whole || s.full == fullDefault || s.full == fullAvailable ||
+		len(s.skipped) > 0) {
+		return nil, []configdef.Problem{{
+			Key: connectors.TableEventsKey, Value: "true",
+			Message: "Table events need the whole document of each change: use document.format=document and " +
+				"capture.mode=change_streams_update_full, and skip no operations.",
+		}}
+	}
+	s.whole = s.whole || s.events
+	if s.rate > 0 {
+		s.chunkDocs = min(s.chunkDocs, s.rate)
+	}
 	if s.beats = s.heartbeat > 0; !s.beats {
 		s.heartbeat = 10 * time.Second
 	}
 	s.beatTopic = cdc.TopicName(v.String(keyBeatPrefix) + "." + s.prefix)
-	s.filter = filter{Filter: filters.New(v)}
+	s.filter = filter{Filter: filters.New(v), noTemporary: s.events}
 	s.filter.scope, _ = scopeOf(v) // checkTogether has checked it
 	return s, nil
 }
@@ -297,6 +319,8 @@ var filters = cdc.Filters{
 type filter struct {
 	*cdc.Filter
 	scope collection // see scopeOf
+	// noTemporary leaves out the collections that $out fills and then renames.
+	noTemporary bool
 }
 
 func (f filter) database(db string) bool {
@@ -307,6 +331,9 @@ func (f filter) database(db string) bool {
 func (f filter) scopeText() string { return strings.TrimSuffix(f.scope.String(), ".") }
 
 func (f filter) collection(c collection) bool {
+	if f.noTemporary && strings.HasPrefix(c.name, "tmp.agg_out.") {
+		return false
+	}
 	if f.scope.db != "" && (f.scope.db != c.db || f.scope.name != "" && f.scope.name != c.name) {
 		return false
 	}

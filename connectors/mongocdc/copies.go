@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // copies has the collections whose copies can differ from them, by name. Every offset contains it. The stream's
@@ -51,7 +52,7 @@ func (s *stream) copiesChanged() {
 	}
 	var found []connectors.Finding
 	for _, name := range slices.Sorted(maps.Keys(s.copies.Stale)) {
-		if s.set.filter.collection(split(name)) {
+		if s.set.filter.collection(split(name)) && (!s.set.events || s.copies.Requested[name] == 0) {
 			found = append(found, connectors.Finding{
 				Table:   name,
 				Message: fmt.Sprintf("Collection %s %s, so its copies may differ from it", name, s.copies.Stale[name]),
@@ -92,6 +93,9 @@ func (s *stream) noteInsert(c collection) {
 	if name := c.String(); s.copies.Dropped[name] {
 		delete(s.copies.Dropped, name)
 		s.copies.Stale[name] = "was dropped or renamed, and created again"
+		if s.set.events && s.set.snapshotMode != "no_data" {
+			s.request(name)
+		}
 		s.copiesChanged()
 	}
 }
@@ -107,12 +111,16 @@ func (n *snapshot) requested(ctx context.Context) error {
 	for {
 		var name string
 		var number int
-		if err := s.do(ctx, func() {
+		if err := s.emit(ctx, func() []record.Record {
 			if len(s.copies.Requested) > 0 {
 				name = slices.Min(slices.Collect(maps.Keys(s.copies.Requested)))
 				number = s.copies.Requested[name]
 				delete(s.snap.progress, name)
 			}
+			if !s.set.events || !s.set.filter.collection(split(name)) || s.copies.Dropped[name] {
+				return nil
+			}
+			return s.beginReload(nil, split(name))
 		}); err != nil {
 			return err
 		}
@@ -152,10 +160,16 @@ func (s *stream) changeCopies(ctx context.Context, change func()) (err error) {
 	return err
 }
 
-// Signal implements connectors.Signaler. It takes execute-snapshot for whole collections.
+// Signal implements connectors.Signaler. It takes sync, and execute-snapshot for whole collections.
 func (t *source) Signal(ctx context.Context, kind, data string) error {
 	if t.Complete() || t.stream.set.snapshotMode == cdc.InitialOnly {
 		return cdc.ErrComplete
+	}
+	if kind == connectors.SyncSignal {
+		if !t.stream.set.events || !t.stream.set.stream {
+			return cdc.ErrNoSync
+		}
+		return t.stream.syncs.Signal(data)
 	}
 	sig, err := cdc.ParseSignal(kind, data)
 	if err != nil {

@@ -41,6 +41,8 @@ type mark struct {
 type progress struct {
 	Done  bool            `json:"done,omitempty"`
 	After json.RawMessage `json:"after,omitempty"` // the last _id that was emitted, as {"v": canonical extended JSON}
+	// Reload is the ID of the reload that After belongs to.
+	Reload string `json:"reload,omitempty"`
 }
 
 // The names in the stored offset. Debezium's are sec, ord and resume_token.

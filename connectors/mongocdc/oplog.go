@@ -19,13 +19,15 @@ import (
 
 // change is one change of a document, or of a collection.
 type change struct {
-	op     record.Op
-	coll   collection
-	to     collection // the new name of a renamed collection
-	id     bson.RawValue
-	full   bson.Raw // the document afterwards; nil: not known
-	before bson.Raw
-	update *update // what an update changed; nil: not known
+	// previous is the position before the event of a change stream, if the event is part of a transaction.
+	previous *mark
+	op       record.Op
+	coll     collection
+	to       collection // the new name of a renamed collection
+	id       bson.RawValue
+	full     bson.Raw // the document afterwards; nil: not known
+	before   bson.Raw
+	update   *update // what an update changed; nil: not known
 	// sharded: its collection is, by more than _id.
 	sharded bool
 	at      place

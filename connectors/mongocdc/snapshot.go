@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/internal/backoff"
 )
 
@@ -30,6 +31,7 @@ type snapshot struct {
 	s      *stream
 	// ahead bounds the chunks that are being read or wait to be emitted.
 	ahead *semaphore.Weighted
+	pace  cdc.Pace
 }
 
 // collections lists the captured collections, sorted by name. series are time series collections that match the
@@ -280,6 +282,7 @@ func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collectio
 				k.after = last
 			}
 		}
+		count := len(k.docs)
 		if k.at, err = n.now(ctx); err != nil {
 			return err
 		}
@@ -291,8 +294,8 @@ func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collectio
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if !k.cut {
-			return nil
+		if err := n.pace.Wait(ctx, count); err != nil || !k.cut {
+			return err
 		}
 		sp.lo = k.after
 	}

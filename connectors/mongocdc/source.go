@@ -142,9 +142,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	st := &stream{
-		set: s, client: t.client, log: tc.Logger, report: tc.Report, in: make(chan fed, 1), ctl: make(chan func()), out: make(chan *connectors.Batch, 2), shapes: newShapes(s),
+		set: s, client: t.client, log: tc.Logger, report: tc.Report, in: make(chan fed, 1), ctl: make(chan func()), out: cdc.NewOutbox(), shapes: newShapes(s),
 		at: p.mark, within: p.done > 0, connector: tc.Connector, setFindings: tc.SetFindings,
 		recheck: make(chan struct{}, 1), requests: make(chan struct{}, 1),
+		told: announced{reloads: map[collection]string{}}, syncs: cdc.NewSyncs(),
 		snap: &snapshotState{active: p.snapshot, completed: p.completed, collections: list, progress: p.progress, windows: map[collection][]*chunk{}, next: map[collection]int{}},
 	}
 	if st.copies, err = decodeCopies(p.copies); err != nil {
@@ -153,6 +154,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	st.copiesChanged()
 	f = &twinFeed{feed: f, client: t.client, recheck: st.recheck, seen: map[collection]*seenIDs{}}
+	if s.stream && !s.oplog { // the stored offset may be within a transaction
+		f, st.within = &wholeFeed{feed: f, open: p.ts}, true
+	}
 	if p.done == 0 && p.token == nil && s.oplog {
 		st.reached.Store(uint64(p.ts))
 	}
@@ -164,6 +168,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	t.stream = st
 	n := &snapshot{set: s, client: t.client, s: st, ahead: semaphore.NewWeighted(int64(2 * s.threads))}
+	n.pace = cdc.NewPace(s.rate)
 	read := func(ctx context.Context) error {
 		if p.snapshot {
 			if err := n.initial(ctx, todo); err != nil {
@@ -172,7 +177,11 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		}
 		return n.requested(ctx)
 	}
-	t.Start(t.Outlive(ctx), st.out, st.run, st.watch, read, func(ctx context.Context) error { return st.read(ctx, f) })
+	run := []func(context.Context) error{st.run, st.watch, read, func(ctx context.Context) error { return st.read(ctx, f) }}
+	if s.events {
+		run = append(run, n.announce)
+	}
+	t.Start(t.Outlive(ctx), st.out.C, run...)
 	return nil
 }
 
@@ -235,11 +244,13 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 		if !ok || s.snapshotMode != "when_needed" {
 			return nil, nil, err
 		}
-		tc.SetFindings("offset", connectors.Finding{
-			Message: "The server's log lacks the stored offset, so the connector reads all documents again (" +
-				lost.err.Error() + "). Copies may keep documents that the source no longer has",
-			Fix: "empty the copies and run millrace connector snapshot; then restart the task to clear this message",
-		})
+		if !s.events { // otherwise the reloads remove the extra documents
+			tc.SetFindings("offset", connectors.Finding{
+				Message: "The server's log lacks the stored offset, so the connector reads all documents again (" +
+					lost.err.Error() + "). Copies may keep documents that the source no longer has",
+				Fix: "empty the copies and run millrace connector snapshot; then restart the task to clear this message",
+			})
+		}
 	}
 	p := &position{progress: map[string]progress{}, snapshot: s.snapshotMode != "no_data"}
 	if s.oplog {
@@ -274,14 +285,13 @@ func (t *source) feed(ctx context.Context, s *settings, m mark) (feed, error) {
 // initial makes the initial snapshot, or what is left of it.
 func (n *snapshot) initial(ctx context.Context, todo []collection) error {
 	// The server's last operation of now may not be committed by a majority yet, and reads would not see it. The stream passes it when it is.
-	begun, err := n.now(ctx)
+	catchUp := n.catchUp
+	if n.set.events {
+		catchUp = n.describeAll
+	}
+	err := catchUp(ctx)
 	if err != nil {
 		return err
-	}
-	for place(n.s.reached.Load()) < begun {
-		if pause(ctx, 10*time.Millisecond); ctx.Err() != nil {
-			return ctx.Err()
-		}
 	}
 	if err := n.run(ctx, todo); err != nil {
 		return err

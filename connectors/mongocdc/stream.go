@@ -93,12 +93,16 @@ type stream struct {
 	report func(map[string]string)
 	in     chan fed
 	ctl    chan func()
-	out    chan *connectors.Batch
+	out    cdc.Outbox
 	shapes *shapes
 	at     mark
 	within bool // a transaction
 	snap   *snapshotState
 	copies *copies
+	told   announced
+	syncs  *cdc.Syncs
+	// synced is the token of a sync that waits only for the end of a transaction, or 0.
+	synced int64
 	// copiesText is copies as JSON, or empty.
 	copiesText string
 	connector  string
@@ -117,6 +121,9 @@ func (s *stream) run(ctx context.Context) error {
 	last := time.Now()
 	for {
 		if err := s.emitChunks(ctx); err != nil {
+			return err
+		}
+		if err := s.emitSynced(ctx); err != nil {
 			return err
 		}
 		select {
@@ -163,8 +170,9 @@ func (s *stream) take(ctx context.Context, got fed) (sent bool, err error) {
 			return false, err
 		}
 	}
+	ended := s.set.stream && s.within && !got.partial
 	s.at, s.within = got.mark, got.partial
-	if len(records) > 0 {
+	if len(records) > 0 || ended {
 		if err := s.send(ctx, records); err != nil {
 			return false, err
 		}
@@ -184,6 +192,7 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	case record.OpDDL:
 		s.log.Warn("a collection was dropped or renamed; the connector no longer gets changes of its documents", "collection", c.coll.String(), "command", c.ddl)
 		s.noteDDL(c)
+		records = s.announceDDL(records, c)
 		if !s.set.ddl {
 			return records, nil
 		}
@@ -197,6 +206,10 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	if slices.Contains(s.set.skipped, c.op) {
 		return records, nil
 	}
+	if s.set.events && c.op == record.OpUpdate && c.full == nil { // the document is gone, and the log will say so
+		return records, nil
+	}
+	records = s.describe(records, c.coll)
 	t, before, after, err := s.shapes.rows(c)
 	if err != nil {
 		return nil, fmt.Errorf("%s of %s, _id %s, at %s: %w", c.op, c.coll, c.id, c.at, err)
@@ -207,7 +220,7 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 		row = before
 	}
 	r := record.Record{
-		Topic: s.topic(c.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row}, TimestampMS: c.ms,
+		Topic: s.set.topic(c.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row}, TimestampMS: c.ms,
 		Value: &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
 	}
 	if c.op == record.OpUpdate && c.full == nil {
@@ -221,8 +234,11 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	return records, nil
 }
 
-func (s *stream) topic(c collection) string {
-	return s.set.topics.Name(s.set.prefix + "." + c.String())
+func (s *settings) topic(c collection) string {
+	if s.stream {
+		return s.prefix + "." + c.String()
+	}
+	return s.topics.Name(s.prefix + "." + c.String())
 }
 
 // send hands a batch on with the position that is now.
@@ -230,10 +246,9 @@ func (s *stream) send(ctx context.Context, records []record.Record) error {
 	p := position{mark: s.at, captured: s.set.filter.Text, scope: s.set.filter.scopeText(), copies: s.copiesText}
 	s.snap.describe(&p)
 	b := &connectors.Batch{Records: records, Offset: connectors.Offset{Partition: s.set.partition(), Position: p.encode()}, Release: func() {}}
-	select {
-	case s.out <- b:
-	case <-ctx.Done():
-		return ctx.Err()
+	b.Within = s.within && s.set.stream
+	if err := s.out.Send(ctx, b); err != nil {
+		return err
 	}
 	if s.report != nil {
 		detail := map[string]string{"phase": "streaming", "position": s.at.ts.String()}
@@ -273,6 +288,7 @@ type chunk struct {
 	after   bson.RawValue
 	cut     bool // it has grown too big: what is behind after follows under the same number
 	last    bool
+	void    bool // its collection was dropped or renamed after its registration
 	emitted chan struct{}
 }
 
@@ -346,11 +362,17 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 	n := s.snap
 	n.windows[k.coll] = slices.DeleteFunc(n.windows[k.coll], func(w *chunk) bool { return w == k })
 	src := record.Source{TimeMS: time.Now().UnixMilli(), Pos: uint64(s.at.ts), Snapshot: true}
+	if k.void {
+		k.docs = nil
+	}
 	docs, err := s.untold(ctx, k)
 	if err != nil {
 		return err
 	}
 	records := make([]record.Record, 0, len(docs))
+	if len(docs) > 0 {
+		records = s.describe(records, k.coll)
+	}
 	for i, d := range docs {
 		id := d.Lookup("_id")
 		t, _, row, err := s.shapes.rows(&change{op: record.OpRead, coll: k.coll, id: id, full: d})
@@ -359,7 +381,7 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 		}
 		src.Row = int32(i)
 		records = append(records, record.Record{
-			Topic: s.topic(k.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row}, TimestampMS: src.TimeMS,
+			Topic: s.set.topic(k.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row}, TimestampMS: src.TimeMS,
 			Value: &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: src},
 		})
 	}
@@ -368,13 +390,14 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 		g.After = idText(k.after)
 	}
 	if g.Done {
-		g.After = nil
+		g.After, records = nil, s.endReload(records, k.coll)
 	}
+	g.Reload = s.told.reloads[k.coll]
 	n.progress[k.coll.String()] = g
 	if !k.cut {
 		n.next[k.coll]++
 	}
-	n.rows.Add(int64(len(records)))
+	n.rows.Add(int64(len(docs)))
 	k.docs = nil
 	if err := s.send(ctx, records); err != nil {
 		return err

@@ -2,7 +2,6 @@ package postgrescdc
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"database/sql"
 	"fmt"

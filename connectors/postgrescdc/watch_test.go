@@ -105,7 +105,7 @@ func (r *replica) settle() {
 	})
 	for {
 		b, err := r.task.Poll(polling)
-		if err != nil && polling.Err() != nil && len(st.out) > 0 {
+		if err != nil && polling.Err() != nil && len(st.out.C) > 0 {
 			continue
 		}
 		if err != nil {

@@ -26,9 +26,18 @@ type capture struct {
 	config   map[string]string
 	task     connectors.SourceTask
 	stored   map[string][]byte
-	// token is that of the last signal, and ends counts the batches with records that end between transactions.
+	// token is that of the last signal. atEnd runs after each batch that ends between transactions.
 	token int64
-	ends  int
+	atEnd func()
+}
+
+func newCapture(t *testing.T) *capture {
+	return &capture{
+		replica: &replica{t: t, tables: map[string]*copyOf{}, reloads: map[string]int{}}, stored: map[string][]byte{},
+		config: map[string]string{
+			"topic.prefix": "s", "stream.topic": "stream", "table.events.enabled": "true", "snapshot.mode": "when_needed",
+		},
+	}
 }
 
 var allServers = []string{"postgres", "mariadb", "mysql"}
@@ -39,13 +48,10 @@ func on(t *testing.T, servers []string, test func(c *capture)) {
 	for _, server := range servers {
 		t.Run(server, func(t *testing.T) {
 			t.Parallel()
-			c := &capture{
-				replica:  &replica{t: t, tables: map[string]*copyOf{}, reloads: map[string]int{}},
-				postgres: server == "postgres", stored: map[string][]byte{}, config: map[string]string{},
-			}
+			c := newCapture(t)
+			c.postgres = server == "postgres"
 			user := strings.ReplaceAll(testkit.UniqueName("u"), "-", "_")
-			c.set("name", user, "database.user", user, "database.password", "secret", "topic.prefix", "s",
-				"stream.topic", "stream", "table.events.enabled", "true", "snapshot.mode", "when_needed")
+			c.set("name", user, "database.user", user, "database.password", "secret")
 			switch server {
 			case "postgres":
 				c.usePostgres(testkit.PostgreSQL(t), user)
@@ -165,8 +171,8 @@ func (c *capture) poll(wait time.Duration) {
 	for _, r := range b.Records {
 		c.apply(r)
 	}
-	if !b.Within && len(b.Records) > 0 {
-		c.ends++
+	if !b.Within && c.atEnd != nil {
+		c.atEnd()
 	}
 	for _, o := range append(b.Notes, b.Offset) {
 		c.stored[fmt.Sprint(o.Partition)], err = json.Marshal(o.Position)

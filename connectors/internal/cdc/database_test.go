@@ -218,9 +218,10 @@ func TestBacklogHasTransactionEnds(t *testing.T) {
 			c.t.Errorf("the limited snapshot took only %s", took)
 		}
 		c.stop()
-		c.ends = 0
-		if c.change(slices.Repeat([]string{"UPDATE t SET v=v+1 WHERE id<4"}, 20)...); c.ends < 20 {
-			c.t.Errorf("%d batches end between the 20 transactions", c.ends)
+		ends := 0
+		c.atEnd = func() { ends++ }
+		if c.change(slices.Repeat([]string{"UPDATE t SET v=v+1 WHERE id<4"}, 20)...); ends < 20 {
+			c.t.Errorf("%d batches end between the 20 transactions", ends)
 		}
 	})
 }

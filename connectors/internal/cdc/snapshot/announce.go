@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -45,9 +44,8 @@ type Announcer[K Name] struct {
 // announcer is the state of table events that is not part of the offset.
 type announcer[K Name, P any] struct {
 	Announcer[K]
-	// wake and syncs have room for one. token is that of the next sync, or 0.
-	wake, syncs chan struct{}
-	token       atomic.Int64
+	wake  chan struct{} // has room for one
+	syncs *cdc.Syncs
 
 	// Owned by the stream's goroutine from here on.
 	told *directory
@@ -82,7 +80,7 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 		return err
 	}
 	n.announcer = &announcer[K, P]{
-		Announcer: a, wake: make(chan struct{}, 1), syncs: make(chan struct{}, 1), told: told, epochs: map[K]uint64{},
+		Announcer: a, wake: make(chan struct{}, 1), syncs: cdc.NewSyncs(), told: told, epochs: map[K]uint64{},
 		begun: map[string]begun{}, took: map[string]time.Duration{}, extended: map[*record.Table]*record.Table{},
 		numbers: map[K]int64{}, staleChanged: true,
 	}

@@ -50,7 +50,7 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 	do := n.Do
 	if r.Polled { // the stream does not stand still
 		do = n.between
-		if err := n.pace(ctx, len(b.Records)); err != nil {
+		if err := n.pace.Wait(ctx, len(b.Records)); err != nil {
 			return err
 		}
 	}

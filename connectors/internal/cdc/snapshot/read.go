@@ -306,16 +306,6 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *
 	return err
 }
 
-// pace waits until the limit of the snapshot's speed allows so many more rows.
-func (n *Snapshot[K, P, T]) pace(ctx context.Context, rows int) error {
-	for ; n.limiter != nil && rows > 0; rows -= n.ChunkRows {
-		if err := n.limiter.WaitN(ctx, min(rows, n.ChunkRows)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // table reads one table in spans of its key. They are read side by side and emitted in order, so that how far it is can be told by one key. The first has at most so many rows.
 func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], rows int) (err error) {
 	id, t := l.id, l.Table
@@ -502,7 +492,7 @@ func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span)
 		if err := n.hand(ctx, k); err != nil {
 			return err
 		}
-		if err := n.pace(ctx, rows); err != nil || !k.cut {
+		if err := n.pace.Wait(ctx, rows); err != nil || !k.cut {
 			return err
 		}
 		sp.Lo = k.after

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"golang.org/x/time/rate"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -76,8 +75,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	idle chan Conn[K, P, T]
 	// spare holds connections that have looked a table up, for the next table.
 	spare chan Conn[K, P, T]
-	// limiter is nil without RowsPerSecond.
-	limiter *rate.Limiter
+	pace  cdc.Pace
 	// ahead bounds the chunks that are being read or wait to be emitted.
 	ahead *semaphore.Weighted
 	wake  chan struct{} // has room for one: there are new requests
@@ -116,7 +114,7 @@ func New[K Name, P Place[P], T any](o Options, log Log[K, P], at Stored, dial fu
 	n.spare = make(chan Conn[K, P, T], o.Threads)
 	if o.RowsPerSecond > 0 {
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
-		n.limiter = rate.NewLimiter(rate.Limit(o.RowsPerSecond), n.ChunkRows)
+		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
 	for range o.Threads {
 		n.idle <- nil

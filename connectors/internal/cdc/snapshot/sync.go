@@ -13,24 +13,13 @@ import (
 // syncEvery is the pause between two looks at the reloads that a sync waits for.
 const syncEvery = 50 * time.Millisecond
 
-// requestSync takes a connectors.SyncSignal. Signals that wait together get one answer, with the highest token.
+// requestSync takes a connectors.SyncSignal.
 func (n *Snapshot[K, P, T]) requestSync(data string) error {
 	a := n.announcer
 	if a == nil || n.Only || !a.Options.Shape.Stream {
 		return cdc.ErrNoSync
 	}
-	token, err := cdc.SyncToken(data)
-	if err == nil {
-		a.queueSync(token)
-	}
-	return err
-}
-
-func (a *announcer[K, P]) queueSync(token int64) {
-	for old := a.token.Load(); old < token && !a.token.CompareAndSwap(old, token); {
-		old = a.token.Load()
-	}
-	notify(a.syncs)
+	return a.syncs.Signal(data)
 }
 
 // answerSyncs emits StreamSynced events until ctx ends.
@@ -38,18 +27,18 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 	a := n.announcer
 	for answered := int64(0); ; {
 		select {
-		case <-a.syncs:
+		case <-a.syncs.Ready:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		token := a.token.Swap(0)
+		token := a.syncs.Take()
 		if token == 0 {
 			continue
 		}
 		if token != answered { // a repeated signal needs only another event
 			if err := n.awaitChanges(ctx); err != nil && ctx.Err() == nil {
 				n.Logger.Warn("the connector cannot answer the signal sync yet, and tries again", "err", err)
-				a.queueSync(token)
+				a.syncs.Add(token)
 				_ = backoff.Sleep(ctx, retryPause) // the loop ends with ctx
 				continue
 			}

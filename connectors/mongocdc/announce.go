@@ -1,0 +1,225 @@
+package mongocdc
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"slices"
+	"strconv"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/mongoclient"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
+)
+
+// With table events, all collections have the same two columns, and their names identify them.
+
+// announced is what this task has told the sinks. The stream's goroutine owns it.
+type announced struct {
+	// reloads has the ID of the reload in progress, or "", for each described collection.
+	reloads map[collection]string
+	// commands counts the drops and renames.
+	commands int
+}
+
+// idAsText returns the text of an _id. A table needs one type for it, also while the collection is empty.
+func idAsText(d record.Datum) record.Datum {
+	switch d.Kind {
+	case record.KindInt:
+		return record.Text(strconv.AppendInt(nil, d.Int(), 10))
+	case record.KindFloat64:
+		return record.Text(strconv.AppendFloat(nil, d.Float64(), 'g', -1, 64))
+	case record.KindBytes:
+		return record.Text(hex.AppendEncode(nil, d.B))
+	case record.KindNull:
+		return record.Text([]byte("null"))
+	default:
+		return d
+	}
+}
+
+func (h *shapes) describe(c collection) (*record.Table, *connectors.TableDefinition) {
+	t := h.table(c, []field{{name: "_id", typ: typeKeyText}, {name: "doc", typ: typeJSON}})
+	d := &connectors.TableDefinition{ID: c.String(), Columns: []connectors.ColumnDefinition{
+		{ID: 1, Name: "_id"}, {ID: 2, Name: "doc"},
+	}}
+	cdc.Restrict(d, t)
+	return t, d
+}
+
+func (s *stream) event(c collection, kind connectors.TableEventKind) record.Record {
+	e := connectors.TableEvent{Kind: kind, Reload: s.told.reloads[c]}
+	e.Table, e.Definition = s.shapes.describe(c)
+	if kind == connectors.TableReloadEnded {
+		e.Cause = s.copies.Stale[c.String()]
+	}
+	return cdc.EventRecord(s.set.topic(c), e)
+}
+
+// describe appends the first event of a collection.
+func (s *stream) describe(records []record.Record, c collection) []record.Record {
+	if _, told := s.told.reloads[c]; told || !s.set.events {
+		return records
+	}
+	s.noteInsert(c)
+	if g := s.snap.progress[c.String()]; s.snap.active && !g.Done {
+		if s.told.reloads[c] = g.Reload; g.After == nil && slices.Contains(s.snap.collections, c) {
+			return s.beginReload(records, c)
+		}
+	} else {
+		s.told.reloads[c] = ""
+	}
+	return append(records, s.event(c, connectors.TableDescribed))
+}
+
+func (s *stream) beginReload(records []record.Record, c collection) []record.Record {
+	s.told.reloads[c] = rand.Text()
+	return append(records, s.event(c, connectors.TableReloadBegun))
+}
+
+func (s *stream) endReload(records []record.Record, c collection) []record.Record {
+	if s.told.reloads[c] == "" {
+		return records
+	}
+	records = append(records, s.event(c, connectors.TableReloadEnded))
+	if s.told.reloads[c] = ""; s.copies.Stale[c.String()] != "" && !s.snap.active {
+		delete(s.copies.Stale, c.String())
+		s.copiesChanged()
+	}
+	return records
+}
+
+// announceDDL appends the event of a dropped or renamed collection. noteDDL requests the documents under a new name.
+func (s *stream) announceDDL(records []record.Record, c *change) []record.Record {
+	s.told.commands++
+	if !s.set.events || !s.set.filter.collection(c.coll) {
+		return records
+	}
+	for _, w := range s.snap.windows[c.coll] {
+		w.void = true
+	}
+	if s.snap.active {
+		s.snap.progress[c.coll.String()] = progress{Done: true}
+	}
+	delete(s.told.reloads, c.coll)
+	return append(records, s.event(c.coll, connectors.TableDropped))
+}
+
+// emit hands on the records that f returns. It runs f on the stream's goroutine.
+func (s *stream) emit(ctx context.Context, f func() []record.Record) (err error) {
+	derr := s.do(ctx, func() {
+		if records := f(); len(records) > 0 {
+			err = s.send(ctx, records)
+		}
+	})
+	return cmp.Or(derr, err)
+}
+
+// catchUp waits until the stream has passed the server's present time.
+func (n *snapshot) catchUp(ctx context.Context) error {
+	end, err := n.now(ctx)
+	for err == nil && place(n.s.reached.Load()) < end {
+		err = backoff.Sleep(ctx, 10*time.Millisecond)
+	}
+	return err
+}
+
+// describeAll catches up, and describes the collections that have had no event yet.
+func (n *snapshot) describeAll(ctx context.Context) error {
+	s := n.s
+	for current := false; !current; {
+		var commands int
+		if err := s.do(ctx, func() { commands = s.told.commands }); err != nil {
+			return err
+		}
+		list, _, err := n.set.collections(ctx, n.client)
+		if err != nil {
+			return err
+		}
+		if err := n.catchUp(ctx); err != nil {
+			return err
+		}
+		if err := s.emit(ctx, func() (records []record.Record) {
+			current = commands == s.told.commands
+			for i := 0; current && i < len(list); i++ {
+				records = s.describe(records, list[i])
+			}
+			return records
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// announce describes new empty collections, and answers syncs, until ctx ends.
+func (n *snapshot) announce(ctx context.Context) error {
+	s := n.s
+	for {
+		token := s.syncs.Take()
+		if err := n.describeAll(ctx); err != nil {
+			return err
+		}
+		for ; token != 0; pause(ctx, 20*time.Millisecond) {
+			if err := s.do(ctx, func() {
+				if !s.snap.active && len(s.copies.Requested) == 0 {
+					s.synced, token = max(s.synced, token), 0
+				}
+			}); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-s.syncs.Ready:
+		case <-time.After(checkEvery):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// emitSynced answers a sync between two transactions.
+func (s *stream) emitSynced(ctx context.Context) error {
+	if s.synced == 0 || s.within {
+		return nil
+	}
+	e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: s.synced}
+	s.synced = 0
+	return s.send(ctx, []record.Record{cdc.EventRecord(s.set.prefix, e)})
+}
+
+var _ connectors.Surveyor = (*source)(nil)
+
+// Survey implements connectors.Surveyor.
+func (*source) Survey(ctx context.Context, config map[string]string) (*connectors.Survey, error) {
+	s, problems := parseSettings(config)
+	if err := configdef.AsError(problems); err != nil {
+		return nil, err
+	}
+	client, err := s.client.connect()
+	if err != nil {
+		return nil, err
+	}
+	defer mongoclient.Close(ctx, client)
+	list, _, err := s.collections(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	out, shapes := &connectors.Survey{}, newShapes(s)
+	for _, c := range list {
+		stats := struct{ Count, Size int64 }{-1, -1} // unknown without the privilege collStats
+		_ = client.Database(c.db).RunCommand(ctx, bson.D{{Key: "collStats", Value: c.name}}).Decode(&stats)
+		t := connectors.SurveyedTable{Topic: s.topic(c), Rows: stats.Count, Bytes: stats.Size}
+		t.Table, t.Definition = shapes.describe(c)
+		out.Tables = append(out.Tables, t)
+	}
+	out.Findings, err = s.check(ctx, client)
+	return out, err
+}
