@@ -1,11 +1,13 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -140,25 +142,29 @@ func (l *loop) locateHolds(ctx context.Context, held []*table) error {
 		return err
 	}
 	_, gathers := l.task.(connectors.Gatherer) // it stores no offset for records that leave nothing in its files
+	exact := l.own != nil && !gathers
 	for _, t := range held {
 		h := t.openHold()
-		if at, ok := written[virtual(t)]; ok && (at > h.Next || at < h.Written && !gathers) {
+		if at := written[virtual(t)]; at > h.Next || at < h.Written && exact && slices.Contains(ask, virtual(t)) {
 			h.Next, h.Written = max(h.From, at), at
 		}
-		l.checkRetention(t, earliest[t.tp])
+		l.heal(t, earliest[t.tp])
 	}
 	return nil
 }
 
-// checkRetention marks a hold whose records Kafka has deleted, or moves it to a reload that replaces them.
-func (l *loop) checkRetention(t *table, earliest int64) {
+// heal moves a hold that cannot continue to a reload or drop that replaces its records. Without one, it marks a hold
+// whose records Kafka has deleted.
+func (l *loop) heal(t *table, earliest int64) {
 	h, healed := t.openHold(), l.tables.supersededBefore(t)
 	for _, member := range l.tables.family(t) {
 		healed = min(healed, l.tables.supersededBefore(member))
 	}
-	if h.Next < earliest && (healed >= earliest || t.Gone > 0 && healed == t.Gone-1) {
-		l.Logger.Warn("Kafka has deleted records of a held table; the sink continues at its reload or drop", "table", t.Name)
-		h.Next = max(healed, earliest)
+	stuck := h.Next < earliest || h.obsolete && h.Next < healed
+	if stuck && (healed >= earliest || t.Gone > 0 && healed == t.Gone-1) {
+		l.Logger.Warn("the sink skips the held records of a table that was reloaded or dropped",
+			"table", t.Name, "cause", cmp.Or(h.Cause, causeLost))
+		h.Next, h.obsolete = max(healed, earliest), false
 	}
 	if lost := h.Next < earliest; lost != h.lost {
 		h.lost, l.tables.urgent = lost, true

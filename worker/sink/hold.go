@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ type hold struct {
 	target string
 	// lost is true if Kafka has deleted the message at Next.
 	lost bool
+	// obsolete is true if the catch-up has failed at a message that a mirror of the table no longer needs.
+	obsolete bool
 	// stop is the offset before which the current catch-up delivers records.
 	stop int64
 }
@@ -139,7 +142,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 	}
 	h := t.openHold()
 	if l.catching {
-		h.stop = m.Offset
+		h.stop, h.obsolete = m.Offset, l.superseded(m) && cmp.Or(l.Config["table.shape"], "mirror") == "mirror"
 	} else {
 		h = l.tables.hold(t, m)
 		l.retries, l.retryAt = 0, time.Now().Add(retryDelay.Min)

@@ -64,7 +64,7 @@ func (j *journal) Put(_ context.Context, records []record.Record) error {
 	for i, r := range records {
 		tp := connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}
 		switch {
-		case j.broken[r.Topic]:
+		case j.broken[r.Topic] || r.Value == "unfit":
 			j.discard()
 			return &connectors.BlockedError{TopicPartition: tp, Offset: r.Offset, Err: errors.New("no privilege")}
 		case r.Value == "poison":

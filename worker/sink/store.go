@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -46,6 +47,8 @@ type store struct {
 	// start has the offsets at which the task has started. fresh are the partitions that no task has read before.
 	start map[kafka.TopicPartition]int64
 	fresh map[kafka.TopicPartition]bool
+	// confirmed has the target's own offsets as the group has noted them. A lower start means that it has lost commits.
+	confirmed map[kafka.TopicPartition]int64
 
 	restored bool
 	unsaved  map[*table]bool
@@ -58,10 +61,11 @@ func newStore(
 ) store {
 	s := store{
 		notes: &notes{d: f.Deps, admin: f.notes.admin}, earlier: f.earlier, start: maps.Clone(start),
-		fresh: map[kafka.TopicPartition]bool{}, unsaved: map[*table]bool{},
+		fresh: map[kafka.TopicPartition]bool{}, confirmed: map[kafka.TopicPartition]int64{}, unsaved: map[*table]bool{},
 	}
 	for tp, offset := range start {
 		s.fresh[tp] = offset == 0 || strings.HasPrefix(group[tp].Note, runner.Untouched)
+		s.confirmed[tp], _ = strconv.ParseInt(group[tp].Note, 10, 64) // 0 for other notes
 	}
 	return s
 }
@@ -124,7 +128,12 @@ func (c *catalog) restore(ctx context.Context) error {
 func (c *catalog) adopt(t *table) {
 	if t.Epoch < c.VoidBelow(connectors.TopicPartition(t.tp)) {
 		t.Holds = slices.DeleteFunc(t.Holds, func(h *hold) bool { return h.Closed || c.start[t.tp] <= h.Next })
+		for _, h := range t.Holds {
+			h.Written = 0 // the target's offset is void
+		}
 		c.touch(t)
+	} else if c.start[t.tp] < c.confirmed[t.tp] {
+		c.reopen(t)
 	}
 	c.byName[tableKey{t.tp, t.Name}] = t
 	if t.ID != "" {
@@ -132,6 +141,17 @@ func (c *catalog) adopt(t *table) {
 	}
 	if len(t.Holds) > 0 {
 		c.holding[t] = true
+	}
+}
+
+// reopen repeats a catch-up that the target may have lost. The target's offset then says where it continues.
+func (c *catalog) reopen(t *table) {
+	for i, h := range t.Holds {
+		if !h.Closed || h.Next > c.start[t.tp] {
+			h.Closed, h.Next, h.Written, t.Holds = false, h.From, 0, t.Holds[:i+1]
+			c.touch(t)
+			return
+		}
 	}
 }
 

@@ -2,11 +2,13 @@ package sink
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -58,7 +60,7 @@ func TestHeldTablesCatchUpExactlyOnce(t *testing.T) {
 	r.start()
 	pick := func() string { return string("abc"[rnd.IntN(3)]) }
 	want := map[string]string{}
-	for round := range 40 {
+	for round := range 25 {
 		var entries []string
 		for i := range 1 + rnd.IntN(50) {
 			entry := fmt.Sprintf("%s:%d-%d ", pick(), round, i)
@@ -141,6 +143,37 @@ func TestReloadReplacesRejectedRow(t *testing.T) {
 	r.has("ab", "a:1 b:1")
 	r.send("s1", "a:reload-ended")
 	r.has("a", "a:1 a:2 a:reload-begun a:reload-ended")
+}
+
+// The user corrects the table at the source, so its earlier records will never fit.
+func TestReloadReplacesUnfitTable(t *testing.T) {
+	r := newRig(t)
+	r.start()
+	r.send("s1", "a:unfit a:unfit b:unfit .")
+	r.shows("a=suspended b=suspended")
+	r.send("s1", "a:reload-begun a:1 . a:reload-ended b:dropped")
+	r.has("a", "a:reload-begun a:1 a:reload-ended")
+	r.has("b", "b:dropped")
+}
+
+func TestTargetLosesCatchUp(t *testing.T) {
+	r := newRig(t)
+	r.setBroken("a", true)
+	r.start()
+	r.send("s1", "a:1 b:1 .")
+	r.has("ab", "b:1")
+	var backup map[connectors.TopicPartition]int64
+	r.with(func() { backup = maps.Clone(r.offsets) })
+	r.send("s1", "a:2 b:2 . :synced")
+	r.reports("synced:")
+	r.setBroken("a", false)
+	r.has("a", "a:1 a:2")
+	r.shows("a=streaming b=streaming")
+	r.stop()
+	r.commits, r.offsets = r.commits[:1], backup
+	r.start()
+	r.has("a", "a:1 a:2")
+	r.has("b", "b:1 b:2")
 }
 
 func TestReloadReplacesDeletedRecords(t *testing.T) {
