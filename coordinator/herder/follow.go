@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Limits of following a key (I8).
@@ -287,7 +288,7 @@ func (h *Herder) target(ctx context.Context, c *state.Connector, p *connectors.P
 	if err != nil {
 		return err
 	}
-	records, err := dec.Decode(nil, m)
+	records, err := dec.Decode(nil, tableevent.Unwrap(m))
 	if err != nil {
 		return err
 	}
@@ -299,7 +300,10 @@ func (h *Herder) target(ctx context.Context, c *state.Connector, p *connectors.P
 		return err
 	}
 	for i := range records {
-		if len(records) > 1 && !browse.Changes(records[i].Value, key) {
+		if records[i].Topic != m.Topic {
+			records[i].Origin = m.Topic
+		}
+		if len(records) > 1 && !browse.Changes(records[i].Value, browse.KeyIn(&m, key)) {
 			continue // another row of the same message
 		}
 		keep, err := sees(chain, p, &records[i])

@@ -10,12 +10,32 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // ByKey returns what finds the records of a key. People write a key as its text, as its JSON, or as the values of its
 // columns with commas between them. It also finds changes of the row with that primary key, whatever key their records
-// have: functions may change it.
+// have: functions may change it. In a stream topic, TABLE:KEY finds only the records of one table.
 func (v *Viewer) ByKey(key string) func(*kafka.Fetched) bool {
+	_, rest, _ := strings.Cut(key, ":")
+	whole, inTable := v.byKey(key), v.byKey(rest)
+	return func(m *kafka.Fetched) bool { return whole(m) || KeyIn(m, key) != key && inTable(m) }
+}
+
+// KeyIn returns KEY for a key of the form TABLE:KEY that names the table of a stream's message. It returns other keys
+// unchanged. TABLE may lack its schema.
+func KeyIn(m *kafka.Fetched, key string) string {
+	table, rest, found := strings.Cut(key, ":")
+	if found && slices.ContainsFunc(m.Headers, func(h kafka.Header) bool {
+		return (h.Key == tableevent.StreamHeader || h.Key == tableevent.FormerStreamHeader) &&
+			strings.HasSuffix("."+tableevent.ParseLabel(h.Value).Table, "."+table)
+	}) {
+		return rest
+	}
+	return key
+}
+
+func (v *Viewer) byKey(key string) func(*kafka.Fetched) bool {
 	// Decoding costs ten times as much as reading, so only records that contain the text are decoded. Of several
 	// columns, the first one counts.
 	first, _, _ := strings.Cut(key, ",")

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/dlq"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Bounds of what is shown of a record (I8).
@@ -64,6 +65,9 @@ func (v *Viewer) View(m *kafka.Fetched) api.TopicRecord {
 		if strings.HasPrefix(h.Key, dlq.Prefix) || len(out.Headers) == headersMax {
 			continue
 		}
+		if h.Key == tableevent.StreamHeader || h.Key == tableevent.FormerStreamHeader {
+			h.Value = bytes.ReplaceAll(h.Value, []byte{0}, []byte(" "))
+		}
 		out.Headers = append(out.Headers, api.RecordHeader{Name: h.Key, Value: cellOf(h.Value, cellMax)})
 	}
 	if l := dlq.Of(*m); l.Told {
@@ -71,6 +75,11 @@ func (v *Viewer) View(m *kafka.Fetched) api.TopicRecord {
 			Cause: l.Cause(), Connector: l.Connector, Task: l.Task, Stage: l.Stage, Reason: l.Reason,
 			Origin: api.Place{Topic: l.Origin, Partition: l.OriginPartition, Offset: l.OriginOffset},
 		}
+	}
+	if tableevent.Is(m) { // it would look like a tombstone
+		event := api.FieldValue{Name: "event", After: new(textCell(tableevent.Summary(m), cellMax))}
+		out.Format, out.Rows = "text", []api.RowChange{{Fields: []api.FieldValue{event}}}
+		return out
 	}
 	records, format, err := v.decode(m)
 	out.Format = format

@@ -1,11 +1,13 @@
 // Package tableevent is the form of table events in a topic: a message without a value, whose header millrace.table
-// holds the event as JSON. docs/decisions/0011-table-events.md has the reasons.
+// holds the event as JSON. docs/decisions/0011-table-events.md has the reasons. The package also has the labels and
+// commit marks of stream topics (docs/decisions/0012-stream-topic.md).
 package tableevent
 
 import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
@@ -67,4 +69,16 @@ func (s *Sample) Row(m kafka.Fetched) kafka.Fetched {
 		m.Headers = append(m.Headers, kafka.Header(h))
 	}
 	return m
+}
+
+// Summary describes a message for which Is reports true, for people: "reload-begun shop.orders".
+func Summary(m *kafka.Fetched) string {
+	if IsCommit(m) {
+		return "commit"
+	}
+	e, err := Decode(m)
+	if err != nil {
+		return err.Error()
+	}
+	return strings.TrimSpace(string(e.Kind) + " " + e.Name)
 }

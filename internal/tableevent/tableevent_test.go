@@ -56,3 +56,13 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func FuzzLabel(f *testing.F) {
+	f.Add([]byte("p.shop.t\x00shop.t"))
+	f.Fuzz(func(t *testing.T, header []byte) {
+		label := ParseLabel(header)
+		if again := ParseLabel(label.Header().Value); again != label {
+			t.Fatalf("%q becomes %q", label, again)
+		}
+	})
+}
