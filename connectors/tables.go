@@ -15,6 +15,17 @@ type Database struct {
 	User, Password string
 	// SSLMode is disabled, preferred, required, verify_ca or verify_identity; the others are files.
 	SSLMode, SSLCA, SSLCert, SSLKey string
+	Access                          DatabaseAccess
+}
+
+// DatabaseAccess describes an SSH tunnel and a changing password. The zero value has neither.
+type DatabaseAccess struct {
+	// SSHHost is the bastion, and SSHHostKeys are its public keys. SSHPrivateKey is the key itself, not a file.
+	SSHHost, SSHHostKeys, SSHUser, SSHPrivateKey string
+	// PasswordFile is read for each connection.
+	PasswordFile string
+	// IAMRegion, if set, replaces the password by a token for Amazon RDS in this region.
+	IAMRegion string
 }
 
 // Tables tells of the tables that a connector reads or writes, for those who compare them (millrace verify table).
