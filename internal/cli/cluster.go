@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/node"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 func newClusterCommand(c *client) *cobra.Command {
@@ -188,9 +189,19 @@ func (c *client) tail(cmd *cobra.Command, k kafka.Config, a *kafka.Admin, topic 
 func (c *client) print(w io.Writer, m kafka.Fetched) error {
 	if c.json {
 		line := map[string]any{"partition": m.Partition, "offset": m.Offset, "timestamp_ms": m.TimestampMS, "key": textOrNil(m.Key), "value": rawOrText(m.Value)}
+		if label, _ := tableevent.StreamOf(&m); label.Table != "" {
+			line["table"] = label.Table
+		}
+		if tableevent.Is(&m) {
+			line["event"] = tableevent.Summary(&m)
+		}
 		return json.NewEncoder(w).Encode(line)
 	}
 	at := time.UnixMilli(m.TimestampMS).Format("15:04:05.000")
+	if tableevent.Is(&m) {
+		_, err := io.WriteString(w, saying("%s %d@%d  -- %s\n", at, m.Partition, m.Offset, tableevent.Summary(&m)))
+		return err
+	}
 	var ev struct {
 		Type     string               `json:"type"`
 		Database string               `json:"database"`

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Selection is which letters of a queue are wanted.
@@ -245,6 +246,9 @@ func (r *Replay) message(l Letter) (kafka.Message, error) {
 		if !strings.HasPrefix(h.Key, Prefix) && h.Key != ReplayedHeader {
 			m.Headers = append(m.Headers, h)
 		}
+	}
+	if m.Topic == l.Origin {
+		tableevent.RenameHeader(m.Headers, tableevent.FormerStreamHeader, tableevent.StreamHeader)
 	}
 	m.Headers = append(m.Headers, kafka.Header{
 		Key:   ReplayedHeader,
