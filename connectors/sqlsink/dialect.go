@@ -56,6 +56,8 @@ type database interface {
 	ties(ctx context.Context, table string) (string, error)
 	// define runs a statement that changes tables, in a transaction of its own. That somebody else was faster is no error.
 	define(ctx context.Context, statement string) error
+	// texts is eventTx.query outside a transaction. PostgreSQL has one connection, so there it joins an open one.
+	texts(ctx context.Context, statement string, args ...any) ([][]string, error)
 	// claim takes a partition's offset over for an epoch, unless a later one has it, and returns both as they are then. An offset that was
 	// stored under an epoch below void counts no more: -1.
 	claim(ctx context.Context, o claim) (next int64, epoch uint64, err error)

@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"context"
+	"database/sql"
 	"strconv"
 	"strings"
 
@@ -13,6 +14,8 @@ import (
 type eventTx interface {
 	transaction
 	exec(ctx context.Context, statement string, args ...any) error
+	// count runs a statement, and returns the number of rows that it has found.
+	count(ctx context.Context, statement string) (int64, error)
 	// query returns rows of texts that are not null.
 	query(ctx context.Context, statement string, args ...any) ([][]string, error)
 	// alter changes a table's definition, and keeps the transaction open. In MySQL, a rollback does not undo it.
@@ -53,8 +56,23 @@ func (m *mysqlTransaction) exec(ctx context.Context, statement string, args ...a
 	return err
 }
 
-func (m *mysqlTransaction) query(ctx context.Context, statement string, args ...any) (out [][]string, err error) {
-	rows, err := m.tx.QueryContext(ctx, statement, args...)
+func (m *mysqlTransaction) query(ctx context.Context, statement string, args ...any) ([][]string, error) {
+	return scanTexts(m.tx.QueryContext(ctx, statement, args...))
+}
+
+func (m *mysqlDatabase) texts(ctx context.Context, statement string, args ...any) ([][]string, error) {
+	return scanTexts(m.db.QueryContext(ctx, statement, args...))
+}
+
+func (m *mysqlTransaction) count(ctx context.Context, statement string) (int64, error) {
+	result, err := m.tx.ExecContext(ctx, statement)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+func scanTexts(rows *sql.Rows, err error) (out [][]string, _ error) {
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +118,23 @@ func (t *pgTransaction) exec(ctx context.Context, statement string, args ...any)
 }
 
 func (t *pgTransaction) query(ctx context.Context, statement string, args ...any) ([][]string, error) {
-	rows, err := t.tx.Query(ctx, numbered(statement, len(args)), args...)
+	return t.p.texts(ctx, statement, args...)
+}
+
+func (t *pgTransaction) count(ctx context.Context, statement string) (int64, error) {
+	tag, err := t.tx.Exec(ctx, statement)
+	return tag.RowsAffected(), err
+}
+
+func (p *pgDatabase) texts(ctx context.Context, statement string, args ...any) ([][]string, error) {
+	if err := p.ensure(ctx); err != nil {
+		return nil, err
+	}
+	defer p.rest()
+	if statement = numbered(statement, len(args)); len(args) == 0 {
+		args = []any{pgx.QueryExecModeExec} // a statement with literals does not come again
+	}
+	rows, err := p.conn.Query(ctx, statement, args...)
 	if err != nil {
 		return nil, err
 	}

@@ -130,9 +130,9 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 	} else if c.Added && c.HasDefault {
 		filled = &c.Default
 	}
-	err := t.db.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
+	err := t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
 	if tight := t.dialect.tight(typ, false, 0); err != nil && t.db.unfit(err) != "" && tight != typ {
-		typ, err = tight, t.db.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
+		typ, err = tight, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
 	}
 	return t.altered(ctx, tgt, "add", c.Name, typ, err)
 }
@@ -143,7 +143,7 @@ func (t *task) widenColumn(ctx context.Context, tgt *target, to *column, typ str
 		return fmt.Errorf("the sink cannot widen column %s of table %s, which is %s, because it also has a comment or an "+
 			"expression as its default: change it to %s yourself", to.name, tgt.name, to.text, typ)
 	}
-	return t.altered(ctx, tgt, "widen", to.name, typ, t.db.define(ctx, q))
+	return t.altered(ctx, tgt, "widen", to.name, typ, t.define(ctx, q))
 }
 
 // altered reads the table after a statement that has changed a column, or explains the statement's error.

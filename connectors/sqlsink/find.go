@@ -47,7 +47,7 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 	if underscores {
 		topic = strings.ReplaceAll(topic, ".", "_")
 	}
-	n := namer(format, d)
+	n := namer(format, v, d)
 	name := n.Name(event.Table, topic)
 	db, err := c.connect(ctx)
 	if err != nil {

@@ -22,6 +22,9 @@ const flushes = 6
 // Flush implements connectors.SinkTask: rows and offsets in one transaction (I3). Tasks that write to one table get
 // into each other's way: the server then rolls one of them back, and it begins again.
 func (t *task) Flush(ctx context.Context) error {
+	if t.stream != nil {
+		return t.stream.writeBatch(ctx, true)
+	}
 	defer t.reset() // what fails is put again
 	if len(t.offsets) == 0 {
 		return nil
@@ -95,12 +98,23 @@ func (t *task) whose(ctx context.Context, tp connectors.TopicPartition) error {
 // flushed notes the committed offsets, and shows in status what the config had passed over.
 func (t *task) flushed() {
 	maps.Copy(t.known, t.offsets)
-	now := [2]int64{t.valuesLeft, t.rowsGone}
+	r := &t.replacer
+	r.committed.zeroDates += r.pending.zeroDates
+	r.committed.nulBytes += r.pending.nulBytes
+	r.pending = replaced{}
+	now := [...]int64{t.valuesLeft, t.rowsGone, r.committed.zeroDates, r.committed.nulBytes}
 	if t.tc.Report != nil && now != t.reported {
 		t.reported = now
-		t.tc.Report(map[string]string{
+		detail := map[string]string{
 			"values.left.out": strconv.FormatInt(t.valuesLeft, 10), "rows.not.there": strconv.FormatInt(t.rowsGone, 10),
-		})
+		}
+		if n := r.committed.zeroDates; n > 0 {
+			detail[tables.ReplacedZeroDates] = strconv.FormatInt(n, 10)
+		}
+		if n := r.committed.nulBytes; n > 0 {
+			detail[tables.ReplacedNULBytes] = strconv.FormatInt(n, 10)
+		}
+		t.tc.Report(detail)
 	}
 }
 
@@ -184,7 +198,8 @@ func (t *task) store(ctx context.Context, tx transaction) error {
 // retake has only the changes of some records pending.
 func (t *task) retake(ctx context.Context, from, to int) error {
 	t.forget()
-	defer func(n int64) { t.valuesLeft = n }(t.valuesLeft) // they are counted
+	left, counted := t.valuesLeft, t.replacer.pending
+	defer func() { t.valuesLeft, t.replacer.pending = left, counted }() // they are counted
 	for i := from; i < to; i++ {
 		r := &t.batch[i]
 		if t.skips(r, partitionOf(r)) {
@@ -284,6 +299,8 @@ func (t *task) actionFor(c change) action {
 		return doDelete
 	case c.partial:
 		return doUpdate
+	case len(c.shape.keys) == 0:
+		return doInsert
 	}
 	return t.mode
 }
@@ -316,6 +333,9 @@ func (t *task) apply(
 		return nil, nil
 	case err == nil && t.mode == doUpdate:
 		t.rowsGone += int64(len(list)) - n
+		return nil, nil
+	case err == nil && t.stream != nil && len(t.pending[tgt.name].copies) > 0:
+		t.stream.missRows(t.pending[tgt.name])
 		return nil, nil
 	case err == nil && len(list) == 1:
 		err = fmt.Errorf("%s: the target lacks the row, and the change does not contain all columns to insert it: "+
@@ -351,5 +371,22 @@ func (t *task) apply(
 
 // endsWaiting reports whether the last blamed record waits. The search then ends: all later rows may wait, too.
 func (t *task) endsWaiting(guilty []error) bool {
-	return len(guilty) > 0 && t.db.foreignKey(guilty[len(guilty)-1])
+	if len(guilty) == 0 {
+		return false
+	}
+	last := guilty[len(guilty)-1]
+	return t.db.foreignKey(last) || t.stream != nil && t.db.clash(last)
+}
+
+// blocks marks an error of a table's statement as the table's, unless it is an outage or a conflict.
+func (t *task) blocks(p *pending, err error) error {
+	if se, ok := errors.AsType[*serverError](err); ok && se.verdict == lasting {
+		err = tables.OfTable(p.t.name, err)
+	}
+	first := p.index
+	if !p.emptied {
+		first = p.changes[0].index
+	}
+	r := &t.batch[first]
+	return tables.Blocks(partitionOf(r), r.Offset, err)
 }

@@ -42,6 +42,16 @@ func (f *following) report(fix, format string, args ...any) {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
+	if e.Stream {
+		if err := t.enterStream(ctx); err != nil {
+			return nil, err
+		}
+		return nil, t.stream.follow(ctx, &e, sample)
+	}
+	if t.stream != nil {
+		return nil, fmt.Errorf("topic %s is no stream topic, but the connector has read one: use a connector for each kind",
+			sample.From())
+	}
 	f := &following{TableEvent: e, tp: partitionOf(sample), next: sample.Offset + 1}
 	if err := t.describe(ctx, f, sample); err != nil {
 		if !isLasting(ctx, err) {
@@ -95,16 +105,6 @@ func (t *task) step(ctx context.Context, f *following, run func() error) error {
 		return refusedStep{t.db.explain(err)}
 	}
 	return t.failure("change the copy of "+f.Name, err)
-}
-
-// FollowTable implements connectors.TableFollower. An event must not overtake the suspended records.
-func (s *suspending) FollowTable(
-	ctx context.Context, e connectors.TableEvent, sample *record.Record,
-) (*connectors.Finding, error) {
-	if s.suspender.Holds(sample) {
-		return nil, connectors.ErrEventHeld
-	}
-	return s.task.FollowTable(ctx, e, sample)
 }
 
 // describe finds the sample's target, and gives it the sample's columns as the first real row would.

@@ -149,7 +149,7 @@ func (mysqlDialect) tight(typ string, inKey bool, texts int) string {
 	if t.Base == "vector" && !inKey {
 		return "blob"
 	}
-	width := map[string]int{"char": 4, "varchar": 4, "binary": 1, "varbinary": 1}[t.Base] // most bytes of a character
+	width := characterBytes[t.Base]
 	switch {
 	case width == 0:
 	case inKey:
@@ -253,6 +253,10 @@ var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
 type mysqlDatabase struct {
 	db   *sql.DB
 	conf *mysql.Config
+	// ddl is the session of lockDDL, or nil.
+	ddl *sql.Conn
+	// collation caches the result of binaryCollation.
+	collation string
 }
 
 func (m *mysqlDatabase) close() error { return m.db.Close() }
@@ -265,7 +269,7 @@ func (m *mysqlDatabase) columns(ctx context.Context, table string) ([]column, er
 			"CONCAT(COALESCE(CONCAT(' COLLATE ',collation_name),''), IF(is_nullable='NO',' NOT NULL',' NULL'), "+
 			"CASE WHEN column_default IS NULL OR VERSION() LIKE '%MariaDB%' AND column_default='NULL' THEN '' WHEN VERSION() LIKE '%MariaDB%' OR data_type='bit' THEN CONCAT(' DEFAULT ',column_default) "+ // MariaDB has it as SQL
 			"ELSE CONCAT(' DEFAULT ',QUOTE(column_default)) END) "+
-			"FROM information_schema.columns WHERE table_schema=DATABASE() AND table_name=?",
+			"FROM information_schema.columns WHERE table_schema=DATABASE() AND table_name=? ORDER BY ordinal_position",
 		table,
 	)
 	if err != nil {
@@ -328,8 +332,8 @@ func (m *mysqlDatabase) parents(ctx context.Context) ([]string, error) {
 // define implements database. In tables that it makes text compares by its bytes, as keys do in Kafka. To utf8mb4_bin "a" and "a " are one, so it is for servers that have nothing better.
 func (m *mysqlDatabase) define(ctx context.Context, statement string) error {
 	if strings.HasPrefix(statement, "CREATE TABLE") {
-		var collation string
-		if err := m.db.QueryRowContext(ctx, "SELECT COALESCE(MAX(collation_name),'utf8mb4_bin') FROM information_schema.collations WHERE collation_name IN ('utf8mb4_0900_bin','utf8mb4_nopad_bin')").Scan(&collation); err != nil {
+		collation, err := m.binaryCollation(ctx)
+		if err != nil {
 			return err
 		}
 		statement += " COLLATE=" + collation
@@ -345,6 +349,14 @@ func (m *mysqlDatabase) define(ctx context.Context, statement string) error {
 			return err
 		}
 	}
+}
+
+func (m *mysqlDatabase) binaryCollation(ctx context.Context) (_ string, err error) {
+	if m.collation == "" {
+		err = m.db.QueryRowContext(ctx, "SELECT COALESCE(MAX(collation_name),'utf8mb4_bin') FROM "+
+			"information_schema.collations WHERE collation_name IN ('utf8mb4_0900_bin','utf8mb4_nopad_bin')").Scan(&m.collation)
+	}
+	return m.collation, err
 }
 
 func (m *mysqlDatabase) claim(ctx context.Context, o claim) (next int64, epoch uint64, err error) {

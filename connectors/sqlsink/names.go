@@ -49,8 +49,8 @@ func splitName(name string) (schema, table string) {
 
 // namer makes the names of targets. The points of a topic's name separate, as with the JDBC sinks;
 // those of a database's or a table's do not.
-func namer(format string, d dialect) tables.Namer {
-	n := tables.Namer{Format: format}
+func namer(format string, v configdef.Values, d dialect) tables.Namer {
+	n := tables.Namer{Format: format, Routes: tables.RoutesOf(v)}
 	if _, postgres := d.(pgDialect); postgres {
 		n.Part = namePart
 	}

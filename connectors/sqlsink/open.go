@@ -75,17 +75,19 @@ func places(config map[string]string) (*connectors.Tables, error) {
 	}
 	_, postgres := d.(pgDialect)
 	format, underscores := naming(config, v)
+	shared := namer(format, v, d)
 	return &connectors.Tables{
 		Database: databaseOf(v),
 		Target: func(src *record.Table, topic string) (schema, table string) {
 			if underscores {
 				topic = strings.ReplaceAll(topic, ".", "_")
 			}
-			n := namer(format, d)
+			n := shared // a copy, because Name writes to it
 			if postgres {
-				return splitName(n.Name(src, topic))
+				schema, table = splitName(n.Name(src, topic))
+				return shortName(true, schema), shortName(true, table)
 			}
-			return "", n.Name(src, topic)
+			return "", shortName(false, n.Name(src, topic))
 		},
 		ZeroNull: v.String(ZeroDates) == "null",
 		Repairs:  actions[v.String(InsertMode)] == doUpsert,

@@ -26,8 +26,9 @@ type pgTransaction struct {
 
 func (t *pgTransaction) commit(ctx context.Context) error {
 	err := t.tx.Commit(ctx)
-	t.done = err == nil
+	t.done, t.p.open = err == nil, false
 	if err == nil {
+		t.p.altered = false
 		t.p.rest()
 		return nil
 	}
@@ -41,6 +42,7 @@ func (t *pgTransaction) rollback() {
 	if t.done {
 		return
 	}
+	t.p.open = false
 	for _, id := range t.fresh {
 		t.p.forget(id)
 	}

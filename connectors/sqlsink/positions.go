@@ -182,12 +182,7 @@ func (t *task) restoreMarkings(ctx context.Context) error {
 	if t.hasPositions = len(columns) > 0; !t.hasPositions {
 		return t.failed("read columns of "+t.positionsTable(), err)
 	}
-	tx, end, err := t.beginEvent(ctx, false)
-	if err != nil {
-		return t.failure("begin", err)
-	}
-	defer end()
-	rows, err := tx.query(ctx, "SELECT topic, concat(kpartition), state FROM "+t.dialect.quote(t.positionsTable())+
+	rows, err := t.db.texts(ctx, "SELECT topic, concat(kpartition), state FROM "+t.dialect.quote(t.positionsTable())+
 		" WHERE connector=?", t.tc.Connector)
 	if err != nil && t.db.judge(err) == lasting { // the table is another user's, so this sink has written nothing to it
 		t.tc.Logger.Debug("cannot read the positions of table events", "err", err)
@@ -197,6 +192,9 @@ func (t *task) restoreMarkings(ctx context.Context) error {
 		p, err := t.parsePosition(row[1], row[2])
 		if err != nil {
 			return err
+		}
+		if p.partition < 0 { // the state of a stream topic's table
+			return t.enterStream(ctx)
 		}
 		if p.marking() {
 			t.setMarking(connectors.TopicPartition{Topic: row[0], Partition: p.partition}, p)

@@ -73,6 +73,9 @@ func (pgDialect) typeOf(c *record.Column, _ bool) (string, error) {
 	if err = cmp.Or(err, checkName(c.Name)); err != nil {
 		return "", err
 	}
+	if strings.TrimRight(c.Type, "[]") == verbatimJSON {
+		return strings.TrimPrefix(c.Type, "pg_catalog."), nil
+	}
 	if m == &tables.Other && strings.HasSuffix(typ.Base, "[]") && tables.Known(strings.TrimRight(typ.Base, "[]")) {
 		element := *c
 		element.Type = strings.TrimRight(c.Type, "[]")
@@ -196,14 +199,22 @@ type pgDatabase struct {
 	stages map[string]string
 	order  []string
 	made   int
+	// prepared has the names of the session's prepared statements, by their SQL.
+	prepared map[string]string
+	role     replicaRole
+	// open is set while a transaction is open, and altered if define has run in it.
+	open, altered bool
 }
 
 // ensure connects where there is no connection, or an old one that is in no transaction. Who is done with the connection calls rest.
 func (p *pgDatabase) ensure(ctx context.Context) error {
 	p.wake()
+	if p.open {
+		return nil // a new connection would commit the rest of the transaction by itself
+	}
 	if p.conn != nil && !p.conn.IsClosed() {
-		if p.conn.PgConn().TxStatus() != 'I' || time.Since(p.born) < sessionAge {
-			return nil
+		if time.Since(p.born) < sessionAge {
+			return p.askForRole(ctx)
 		}
 		hangUp(p.conn)
 	}
@@ -215,7 +226,8 @@ func (p *pgDatabase) ensure(ctx context.Context) error {
 	_, _ = conn.Exec(ctx, `SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES ('idle_in_transaction_session_timeout', '60s'),
 		('tcp_keepalives_idle', '15'), ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '6')) v (name, value) USING (name)`)
 	p.conn, p.born, p.stages, p.order = conn, time.Now(), map[string]string{}, nil
-	return nil
+	p.prepared, p.role = map[string]string{}, min(p.role, roleWanted)
+	return p.askForRole(ctx)
 }
 
 // rest leaves the connection to the timer, unless it is in a transaction.
@@ -265,7 +277,11 @@ func (p *pgDatabase) columns(ctx context.Context, table string) ([]column, error
 		ctx,
 		`SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey), false),
 		NOT coalesce(i.indisvalid AND i.indimmediate, true), a.attgenerated <> '', a.attidentity = 'a',
-		c.relkind = 'v' AND NOT c.relhastriggers OR row_security_active(c.oid)
+		c.relkind = 'v' AND NOT c.relhastriggers OR row_security_active(c.oid),
+		CASE WHEN a.attnotnull THEN ' NOT NULL' ELSE '' END,
+		(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
+			ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
+		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion))
 		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
 		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, pgDialect{}.quote(table))
@@ -273,7 +289,8 @@ func (p *pgDatabase) columns(ctx context.Context, table string) ([]column, error
 		return nil, err
 	}
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
-		err = row.Scan(&c.name, &c.text, &c.key, &c.loose, &c.generated, &c.always, &c.staged)
+		err = row.Scan(&c.name, &c.text, &c.key, &c.loose, &c.generated, &c.always, &c.staged,
+			&c.attributes, &c.cast, &c.astray)
 		return c, err
 	})
 }
@@ -318,6 +335,9 @@ func (p *pgDatabase) define(ctx context.Context, statement string) error {
 		return err
 	}
 	defer p.rest()
+	if p.open {
+		return p.defineWithin(ctx, statement)
+	}
 	_, err := p.conn.Exec(ctx, statement)
 	if madeMeanwhile(err) {
 		_, err = p.conn.Exec(ctx, statement)
@@ -351,6 +371,7 @@ func (p *pgDatabase) begin(ctx context.Context) (transaction, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.open = true
 	return &pgTransaction{p: p, tx: tx, full: map[string]bool{}}, nil
 }
 

@@ -6,6 +6,7 @@
 // What differs between databases is behind dialect, database and transaction (dialect.go): MySQL's and MariaDB's is mysql.go, with statements of many
 // rows; PostgreSQL's is postgres.go, which copies rows into a temporary table and merges that. connectors/internal/tables has the one table of which
 // type becomes which, and ladder.go which types widen. parallel.go writes a large batch with several connections.
+// stream.go handles stream topics, which hold all tables of a source in commit order.
 // A task belongs to one goroutine; its connections are closed with it.
 package sqlsink
 
@@ -87,7 +88,7 @@ func ownKeys() []configdef.Key {
 		},
 		{
 			Name: TableFormat, Type: configdef.String, Default: "${table}", Importance: configdef.Medium, Group: "Table", Example: "${database}_${table}",
-			Doc: "Name of the target table. ${table}, ${database} and ${topic} are replaced by those of the record. On PostgreSQL a dot separates schema and table; the schema must exist.",
+			Doc: "Name of the target table. ${table}, ${database} and ${topic} are replaced by those of the record. On PostgreSQL a dot separates schema and table, and the sink creates a missing schema.",
 		},
 		{
 			Name: InsertMode, Type: configdef.String, Default: "upsert", OneOf: []string{"upsert", "insert", "update"}, Importance: configdef.Medium, Group: "Table",
@@ -95,11 +96,9 @@ func ownKeys() []configdef.Key {
 		},
 		{Name: DeleteEnabled, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink deletes rows that the source has deleted. Otherwise they stay."},
 		{Name: TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink empties the target table when the source table is truncated. Otherwise a truncation is an error of its record. With table events, the sink also deletes the rows that a new snapshot of a table does not find."},
-		{
-			Name: DropEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Table",
-			Doc: "Whether the sink drops the tables and columns that the source has dropped or renamed. Otherwise they " +
-				"stay. The source needs " + connectors.TableEventsKey + "=true.",
-		},
+		tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.KeylessKey(),
+		tables.ShapeKey(tables.SoftDelete, tables.History), tables.ShardKey(), tables.NULKey(),
+		tables.RoutesKey("Table"),
 		tables.MergeKey("Table"),
 		tables.EvolutionKey(" Not set: auto.create and auto.evolve apply."),
 		{Name: AutoCreate, Type: configdef.Boolean, Default: "true", Importance: configdef.Medium, Group: "Schema", DependsOn: []string{Evolution}, Doc: "Whether the sink creates a missing table with the source's columns and primary key. It only applies if schema.evolution is not set."},
@@ -109,7 +108,7 @@ func ownKeys() []configdef.Key {
 		},
 		{
 			Name: ZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"}, Importance: configdef.Medium, Group: "Schema",
-			Doc: "How the sink writes dates that PostgreSQL does not support: MySQL's 0000-00-00 and dates with month or day zero. fail: an error of the record. null: NULL. MySQL and MariaDB get these dates unchanged.",
+			Doc: "How the sink writes dates that PostgreSQL does not support: MySQL's 0000-00-00 and dates with month or day zero. fail: an error of the record. null: NULL, which the status counts as replaced.zero.dates; on a stream topic, key and NOT NULL columns get -infinity. MySQL and MariaDB get these dates unchanged.",
 		},
 		tables.RoundingKey(),
 		{Name: BatchSize, Type: configdef.Int, Default: "500", HasMin: true, Min: 1, HasMax: true, Max: 5000, Importance: configdef.Low, Group: "Table", Doc: "Largest number of rows in one INSERT or DELETE on MySQL and MariaDB. On PostgreSQL, the sink writes all rows of a table in a flush at once."},
@@ -150,6 +149,12 @@ func crossCheck(v configdef.Values) []configdef.Problem {
 			Message: "Several connections need insert.mode=upsert: set it, or remove " + ConnectionsMax + ".",
 		})
 	}
+	if v.OK(tables.TableShape) && v.OK(InsertMode) && v.String(tables.TableShape) != string(tables.Mirror) &&
+		v.String(InsertMode) != "upsert" {
+		out = append(out, configdef.Problem{
+			Key: tables.TableShape, Value: v.String(tables.TableShape), Message: "This shape needs insert.mode=upsert.",
+		})
+	}
 	for _, key := range []string{AutoCreate, AutoEvolve} {
 		if v.IsSet(Evolution) && v.IsSet(key) {
 			out = append(out, configdef.Problem{
@@ -183,14 +188,10 @@ func init() {
 	}
 }
 
-// adapt asks for lean records, unless pk.mode takes the key from other columns or from the record's key. It also
-// chooses the task that suspends tables.
+// adapt asks for lean records, unless pk.mode takes the key from other columns or from the record's key.
 func adapt(p *connectors.Plugin, config map[string]string) {
 	v, problems := parseConfig(config)
 	p.Lean = len(problems) == 0 && v.String(KeyMode) == ""
-	if tables.Suspends(config) {
-		p.NewSink = func() connectors.SinkTask { return &suspending{} }
-	}
 }
 
 func checkURL(text string) error {

@@ -16,6 +16,8 @@ import (
 type column struct {
 	name string // as the table has it
 	text string // its type as the server prints it
+	// cast is PostgreSQL's type without its length. It is empty for a domain, which may hide one.
+	cast string
 	typ  tables.Type
 	kind string // of the ladder
 	// times is the kind of times that it holds.
@@ -119,6 +121,9 @@ type shape struct {
 	checked []field
 	// places names the columns of both: shapes that have the same can be written together.
 	places string
+	// watched and statement cache the results of watches and pipelineSQL.
+	watched   []field
+	statement string
 }
 
 // newShape makes a shape.
@@ -164,7 +169,7 @@ func (t *task) target(ctx context.Context, name string, src *record.Table) (*tar
 	}
 	if len(tgt.read) == 0 {
 		if !t.policy.Create {
-			return nil, fmt.Errorf("table %s does not exist at %s: create it, or set schema.evolution=evolve", name, t.shown)
+			return nil, t.errNoTable(name)
 		}
 		if err := t.create(ctx, name, src); err != nil {
 			return nil, err
@@ -178,6 +183,10 @@ func (t *task) target(ctx context.Context, name string, src *record.Table) (*tar
 	return tgt, nil
 }
 
+func (t *task) errNoTable(name string) error {
+	return fmt.Errorf("table %s does not exist at %s: create it, or set schema.evolution=evolve", name, t.shown)
+}
+
 // create makes a table with the source's columns and key; where the server does not take it, one whose columns need
 // less room.
 func (t *task) create(ctx context.Context, name string, src *record.Table) error {
@@ -185,13 +194,18 @@ func (t *task) create(ctx context.Context, name string, src *record.Table) error
 	if err != nil {
 		return err
 	}
-	err = t.db.define(ctx, q)
+	err = t.defineInSchema(ctx, name, q)
 	if err == nil || t.db.unfit(err) == "" {
 		return t.failed("create table "+name, err)
 	}
 	if tight, terr := t.createSQL(name, src, true); terr == nil && tight != q {
-		if terr = t.db.define(ctx, tight); terr == nil || t.db.unfit(terr) == "" {
+		if terr = t.defineInSchema(ctx, name, tight); terr == nil || t.db.unfit(terr) == "" {
 			return t.failed("create table "+name, terr)
+		}
+	}
+	if hasNumber(err, 1118) { // many short texts exceed a page of InnoDB, too
+		if q, terr := t.createSQL(name, withLongTexts(src), true); terr == nil && t.define(ctx, q) == nil {
+			return nil
 		}
 	}
 	return fmt.Errorf("cannot create table %s: %s: %w", name, t.db.unfit(err), err)
@@ -202,14 +216,7 @@ func (t *task) createSQL(name string, src *record.Table, tight bool) (string, er
 	if err := t.dialect.checkColumns(src); err != nil {
 		return "", err
 	}
-	texts := 0
-	for _, at := range src.Key {
-		switch src.Columns[at].Family {
-		case record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyBinary, record.FamilyVarbinary:
-			texts++
-		default:
-		}
-	}
+	texts := keyTexts(src)
 	var columns, key []string
 	for i := range src.Columns {
 		c := &src.Columns[i]

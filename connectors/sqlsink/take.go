@@ -47,6 +47,19 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 		return err
 	}
 	t.did.changes = true
+	var fitted *shape
+	if c.Op == record.OpDelete {
+		fitted, err = p.t.deletes(c.Table)
+	} else {
+		fitted, err = t.fit(ctx, p.t, c.Table)
+	}
+	if err == nil && len(t.watches(fitted)) > 0 {
+		c = new(*c)
+		err = t.replaceValues(ctx, p.t, fitted, c)
+	}
+	if err != nil {
+		return err
+	}
 	if c.Op == record.OpDelete {
 		return t.takeDelete(p, c, index)
 	}
@@ -80,7 +93,8 @@ func (t *task) needsKey(c *record.ChangeEvent) error {
 		return nil
 	case t.mode != doInsert:
 		return fmt.Errorf("table %s.%s has no primary key, which the sql sink needs "+
-			"(insert.mode=insert also works without one)", c.Table.Database, c.Table.Name)
+			"(insert.mode=insert also works without one; keyless.enabled=true copies all changes of a stream topic)",
+			c.Table.Database, c.Table.Name)
 	case c.Op == record.OpDelete || c.Before != nil:
 		return fmt.Errorf("table %s.%s has no primary key, so this %s cannot identify its row: "+
 			"set delete.enabled=false, or give the table a key", c.Table.Database, c.Table.Name, c.Op)

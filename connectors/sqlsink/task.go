@@ -65,9 +65,14 @@ type task struct {
 	markings     map[marked]*marking
 	hasPositions bool
 
+	following tables.Following
+	replacer  replacer
+	// stream is nil unless the task reads stream topics.
+	stream *stream
+
 	left                 tables.Left
 	valuesLeft, rowsGone int64
-	reported             [2]int64
+	reported             [4]int64
 }
 
 var _ connectors.Durable = (*task)(nil)
@@ -85,6 +90,10 @@ type pending struct {
 	// emptied: the table was truncated before all of them, by the record of that index.
 	emptied bool
 	index   int
+	// copies are the source tables of the changes, on a stream topic.
+	copies []*tableCopy
+	// keyless and versions mean that each change counts: the table has no key, or the shape history.
+	keyless, versions bool
 }
 
 type change struct {
@@ -105,12 +114,25 @@ type change struct {
 
 // Open implements connectors.SinkTask.
 func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
+	if err := t.connect(ctx, tc); err != nil {
+		return err
+	}
+	if err := t.defineInSchema(ctx, t.v.String(OffsetsTable), t.offsetsSQL()); err != nil {
+		return fmt.Errorf("cannot create table %s: %w", t.v.String(OffsetsTable), t.db.explain(err))
+	}
+	return nil
+}
+
+// connect reads the config and logs in.
+func (t *task) connect(ctx context.Context, tc connectors.TaskContext) error {
 	v, problems := parseConfig(tc.Config)
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
 	t.tc, t.v, t.policy, t.mode = tc, v, policyOf(v), actions[v.String(InsertMode)]
 	t.tables, t.pending, t.offsets = map[string]*target{}, map[string]*pending{}, map[connectors.TopicPartition]int64{}
+	t.following = tables.FollowingOf(tc.Config)
+	t.replacer = replacer{zeroDates: v.String(ZeroDates) == "null", nulBytes: v.String(tables.NULBytes) == "replace"}
 	format, underscores := naming(tc.Config, v)
 	t.owners, t.rounder = tables.NewOwners(tc, TableFormat, format), tables.NewRounder(tc, v)
 	t.events, t.underscores, t.keyer = tables.Reader{Sink: "sql"}, underscores, newKeyer(v)
@@ -119,7 +141,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if err != nil {
 		return err
 	}
-	t.dialect, t.shown, t.size, t.namer = d, c.shown(), d.atOnce(int(v.Int(BatchSize))), namer(format, d)
+	t.dialect, t.shown, t.size, t.namer = d, c.shown(), d.atOnce(int(v.Int(BatchSize))), namer(format, v, d)
 	t.unquoted = unquoted(tc.Config, v, d)
 	t.parallel.connector = c
 	if t.db, err = c.connect(ctx); err != nil {
@@ -127,9 +149,6 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	}
 	if m, ok := t.db.(*mysqlDatabase); ok {
 		t.foldsNames = m.foldsNames(ctx)
-	}
-	if err := t.db.define(ctx, t.offsetsSQL()); err != nil {
-		return fmt.Errorf("cannot create table %s: %w", v.String(OffsetsTable), t.db.explain(err))
 	}
 	return nil
 }
@@ -149,6 +168,10 @@ func (t *task) claim(tp connectors.TopicPartition, void uint64) claim {
 
 // Offsets implements connectors.Durable. It also takes the partitions over: from now on a task with an older epoch can't commit (I1).
 func (t *task) Offsets(ctx context.Context, partitions []connectors.TopicPartition) (map[connectors.TopicPartition]int64, error) {
+	if t.stream != nil {
+		t.stream.discard() // the worker reads again from the committed offsets
+		t.batch = nil
+	}
 	out := map[connectors.TopicPartition]int64{}
 	for _, tp := range partitions {
 		var void uint64
@@ -162,6 +185,9 @@ func (t *task) Offsets(ctx context.Context, partitions []connectors.TopicPartiti
 		if t.known[tp] = next; next >= 0 {
 			out[tp] = next
 		}
+	}
+	if t.stream != nil {
+		return out, nil
 	}
 	return out, t.restoreMarkings(ctx)
 }
@@ -186,6 +212,13 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		t.batch = records
 	} else {
 		t.batch = append(slices.Clip(t.batch), records...)
+	}
+	if t.stream != nil {
+		return nil
+	}
+	if err := t.needsStream(); err != nil && len(records) > 0 {
+		t.reset()
+		return err
 	}
 	for i := range records {
 		r := &records[i]
@@ -255,7 +288,7 @@ func (t *task) lost(tp connectors.TopicPartition, next int64) error {
 func (t *task) reset() {
 	t.forget()
 	clear(t.offsets)
-	t.batch, t.runs = nil, t.runs[:0]
+	t.batch, t.runs, t.replacer.pending = nil, t.runs[:0], replaced{}
 }
 
 func (t *task) forget() {
@@ -319,6 +352,9 @@ func (t *task) failed(what string, err error) error {
 func (t *task) Close() error {
 	if t.db == nil {
 		return nil
+	}
+	if t.stream != nil {
+		t.stream.rollback()
 	}
 	return errors.Join(t.db.close(), t.parallel.close())
 }

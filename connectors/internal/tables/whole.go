@@ -20,7 +20,7 @@ type whole struct {
 }
 
 // maxWhole bounds the tables that are remembered (I8).
-const maxWhole = 100
+const maxWhole = 10_000
 
 // Event returns the event with whole rows: c itself where they are.
 func (w *Whole) Event(c *record.ChangeEvent) *record.ChangeEvent {

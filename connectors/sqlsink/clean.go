@@ -1,0 +1,46 @@
+package sqlsink
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+var _ connectors.Cleaner = (*task)(nil)
+
+// Clean implements connectors.Cleaner. It removes the connector's offsets, table states and side tables. The tables of
+// offsets and states stay, because other connectors may use them.
+func (*task) Clean(ctx context.Context, config map[string]string) error {
+	if config["name"] == "" {
+		return errors.New("the config lacks the connector's name")
+	}
+	t, err := inspect(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	own := " WHERE connector=" + t.textLiteral(t.tc.Connector)
+	states, err := t.db.texts(ctx, "SELECT state FROM "+t.dialect.quote(t.positionsTable())+own)
+	if err != nil && t.db.judge(err) != outdated { // a missing table has nothing to remove
+		return t.failure("read "+t.positionsTable(), err)
+	}
+	var statements []string
+	for _, row := range states {
+		if c := (&tableCopy{}); json.Unmarshal([]byte(row[0]), c) == nil && c.ID != "" {
+			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(t.sideTable(c)))
+		} else if p := (&position{}); json.Unmarshal([]byte(row[0]), p) == nil && p.marking() {
+			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(p.Marks))
+		}
+	}
+	for _, table := range []string{t.positionsTable(), t.v.String(OffsetsTable)} {
+		statements = append(statements, "DELETE FROM "+t.dialect.quote(table)+own)
+	}
+	for _, statement := range statements {
+		if err := t.db.define(ctx, statement); err != nil && t.db.judge(err) != outdated {
+			return t.failure("remove the connector's state", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,191 @@
+package sqlsink
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+)
+
+// A batch of small transactions has few rows for each of many tables. A COPY into a temporary table would cost several
+// round trips for each. So all these tables get prepared statements, which go to the server together.
+
+const (
+	// pipelineRows is the number of a table's changes from which on the sink uses COPY.
+	pipelineRows = 2000
+	// pipelineBytes bounds the values of a table in a pipeline, which the driver copies.
+	pipelineBytes = 1 << 20
+	// preparedMax bounds the prepared statements of a connection, which take memory in the server.
+	preparedMax = 4000
+)
+
+// pipelines reports whether a table's changes suit writePipelined.
+func (s *stream) pipelines(p *pending) bool {
+	if !s.postgres() || s.mode != doUpsert || p.versions || p.keyless && p.deletes || len(p.changes) >= pipelineRows ||
+		len(p.changes) >= binaryLeast && allFresh(p.changes) {
+		return false
+	}
+	size := 0
+	for i := range p.changes {
+		for _, d := range p.changes[i].key {
+			size += len(d.B)
+		}
+	}
+	special := func(c column) bool { return c.always && !c.key || c.cast == "" }
+	return size < pipelineBytes && !slices.ContainsFunc(p.t.read, special)
+}
+
+// writePipelined writes tables in one round trip. After an error it halves the list, and writeTable finds the cause.
+func (s *stream) writePipelined(ctx context.Context, list []*pending) error {
+	if len(list) == 0 {
+		return nil
+	}
+	db := s.db.(*pgDatabase)
+	undone, err := s.attempt(ctx, func() (bool, error) {
+		complete, err := db.sendPipeline(ctx, list)
+		if v := db.judge(err); err != nil && (v == passing || v == gaveWay) {
+			return false, s.failure("write rows", err)
+		}
+		return complete, nil
+	})
+	switch {
+	case err != nil || !undone:
+		return err
+	case len(list) == 1:
+		return s.writeTable(ctx, list[0])
+	}
+	if err := s.writePipelined(ctx, list[:len(list)/2]); err != nil {
+		return err
+	}
+	return s.writePipelined(ctx, list[len(list)/2:])
+}
+
+// pipeline collects statements.
+type pipeline struct {
+	db    *pgDatabase
+	batch pgconn.Batch
+	// arguments and text are buffers.
+	arguments [][]byte
+	text      []byte
+	// invalid is set if a value has no form in its column.
+	invalid bool
+}
+
+// sendPipeline reports whether all changes were written.
+func (p *pgDatabase) sendPipeline(ctx context.Context, list []*pending) (complete bool, err error) {
+	b := &pipeline{db: p}
+	for _, table := range list {
+		deletes, rows := table.split(doUpsert)
+		for _, changes := range [][]change{deletes, rows} {
+			for len(changes) > 0 {
+				n := 1
+				for n < len(changes) && changes[0].row != nil && !changes[0].partial && changes[n].joins(changes[0]) {
+					n++
+				}
+				if err := b.add(ctx, table.t, changes[:n]); err != nil || b.invalid {
+					return false, err
+				}
+				changes = changes[n:]
+			}
+		}
+	}
+	results, err := p.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
+	missed := func(r *pgconn.Result) bool { return r.CommandTag.Update() && r.CommandTag.RowsAffected() == 0 }
+	return err == nil && !slices.ContainsFunc(results, missed), err
+}
+
+var binaryFormat = []int16{pgtype.BinaryFormatCode}
+
+// add adds the statement for whole rows, or for one delete or partial row. Each argument is an array of texts.
+func (b *pipeline) add(ctx context.Context, tgt *target, list []change) error {
+	s := list[0].shape
+	if s.statement == "" {
+		s.statement = pipelineSQL(tgt, list[0])
+	}
+	for len(b.arguments) < len(s.fields) {
+		b.arguments = append(b.arguments, nil)
+	}
+	arguments := b.arguments[:len(s.fields)]
+	for i := range arguments {
+		arguments[i] = b.appendArray(arguments[i][:0], list, i)
+	}
+	name, known := b.db.prepared[s.statement]
+	if !known && len(b.db.prepared) >= preparedMax { // the next session starts without statements
+		b.batch.ExecParams(s.statement, arguments, nil, binaryFormat, nil)
+		return nil
+	}
+	if !known {
+		name = "millrace_" + strconv.Itoa(len(b.db.prepared))
+		if _, err := b.db.conn.PgConn().Prepare(ctx, name, s.statement, nil); err != nil {
+			return err
+		}
+		b.db.prepared[s.statement] = name
+	}
+	b.batch.ExecPrepared(name, arguments, binaryFormat, nil)
+	return nil
+}
+
+var copyUnescaper = strings.NewReplacer(`\\`, `\`, `\t`, "\t", `\n`, "\n", `\r`, "\r")
+
+// appendArray writes one field of all changes in the binary form of text[].
+func (b *pipeline) appendArray(dst []byte, list []change, at int) []byte {
+	// The header has the dimensions, a flag for nulls, the items' type, the length and the lower bound.
+	for _, n := range [...]uint32{1, 1, pgtype.TextOID, uint32(len(list)), 1} {
+		dst = binary.BigEndian.AppendUint32(dst, n)
+	}
+	for i := range list {
+		f, row := &list[i].shape.fields[at], list[i].row
+		if row == nil {
+			row = list[i].key
+		}
+		text, err := appendField(b.text[:0], f, &row[f.at], b.db.keys.zeroNull)
+		b.text, b.invalid = text, b.invalid || err != nil
+		if bytes.Equal(text, pgNull) {
+			dst = binary.BigEndian.AppendUint32(dst, 1<<32-1)
+			continue
+		}
+		if bytes.IndexByte(text, '\\') >= 0 {
+			text = []byte(copyUnescaper.Replace(string(text)))
+		}
+		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(text))), text...)
+	}
+	return dst
+}
+
+// pipelineSQL returns the statement for changes like c. It casts to types without a length: a cast would cut a long
+// value, but the assignment rejects it.
+func pipelineSQL(tgt *target, c change) string {
+	d, s := pgDialect{}, c.shape
+	var columns, sets, same []string
+	for i, f := range s.fields {
+		columns = append(columns, fmt.Sprintf("unnest($%d::text[])::%s", i+1, f.to.cast))
+		if equal := fmt.Sprintf("%s=($%d::text[])[1]::%s", d.column(f.to.name), i+1, f.to.cast); f.inKey(s) {
+			same = append(same, equal)
+		} else {
+			sets = append(sets, equal)
+		}
+	}
+	table, where := d.quote(tgt.name), " WHERE "+strings.Join(same, " AND ")
+	insert := "INSERT INTO " + table + " (" + names(d.column, s.fields, ",", "%s") + ") OVERRIDING SYSTEM VALUE SELECT " +
+		strings.Join(columns, ",")
+	conflict := " ON CONFLICT (" + names(d.column, s.keys, ",", "%s") + ") DO "
+	switch {
+	case c.row == nil:
+		return "DELETE FROM " + table + where
+	case c.partial && len(sets) == 0:
+		return "UPDATE " + table + " SET " + strings.Join(same, ",") + where
+	case c.partial:
+		return "UPDATE " + table + " SET " + strings.Join(sets, ",") + where
+	case len(s.keys) == 0:
+		return insert
+	case len(sets) == 0:
+		return insert + conflict + "NOTHING"
+	}
+	return insert + conflict + "UPDATE SET " + names(d.column, s.rest(), ",", "%[1]s=excluded.%[1]s")
+}

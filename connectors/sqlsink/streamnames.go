@@ -1,0 +1,147 @@
+package sqlsink
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// ColumnName returns the name that a column of a stream topic has in PostgreSQL or MySQL. It differs from the source's
+// if the target does not allow that name.
+func ColumnName(postgres bool, name string) string {
+	if postgres && slices.Contains([]string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}, name) {
+		return name + "_"
+	}
+	return shortName(postgres, name)
+}
+
+func shortName(postgres bool, name string) string {
+	if !postgres && utf8.RuneCountInString(name) <= 64 {
+		return name
+	}
+	return tables.Shorten(name, nameMax)
+}
+
+// joinName is the inverse of splitName.
+func joinName(schema, table string) string {
+	if schema == "" {
+		return namePart(table)
+	}
+	return namePart(schema) + "." + namePart(table)
+}
+
+func (t *task) columnNames(names []string) (out []string) {
+	for _, name := range names {
+		out = append(out, ColumnName(t.postgres(), name))
+	}
+	return out
+}
+
+// streamName returns the target of a table of a stream topic.
+func (t *task) streamName(src *record.Table, topic string) string {
+	if t.underscores {
+		topic = strings.ReplaceAll(topic, ".", "_")
+	}
+	name := t.namer.Name(src, topic)
+	if t.postgres() {
+		schema, table := splitName(name)
+		return joinName(shortName(true, schema), shortName(true, table))
+	}
+	if name = shortName(false, name); t.foldsNames {
+		return strings.ToLower(name)
+	}
+	return name
+}
+
+// verbatimJSON is PostgreSQL's json, which keeps blanks, order and repeated keys. MySQL's json and jsonb do not.
+const verbatimJSON = "pg_catalog.json"
+
+// adaptTable returns a table of a stream topic as the target stores it. Its columns keep their places.
+func (t *task) adaptTable(name string, src *record.Table, dialect string) (*record.Table, error) {
+	out, f := *src, t.following
+	out.Columns = slices.Clone(src.Columns)
+	if f.Shard != "" {
+		at := columnAt(src, f.Shard)
+		if at < 0 || src.HasKey() && !slices.Contains(src.Key, at) {
+			return nil, tables.Errorf(name, "the key of table %s.%s lacks column %s: set the same %s in the source",
+				src.Database, src.Name, f.Shard, tables.ShardColumn)
+		}
+		if len(src.Key) == 1 {
+			out.Key = nil
+		}
+	}
+	if !out.HasKey() && (f.Shape != tables.Mirror || !f.Keyless && t.mode != doInsert) {
+		return nil, tables.Errorf(name, "table %s.%s has no key: set keyless.mode=reload in the source, or %s=true in "+
+			"a sink with %s=mirror", src.Database, src.Name, tables.KeylessEnabled, tables.TableShape)
+	}
+	for i := range out.Columns {
+		c := &out.Columns[i]
+		if c.Name = ColumnName(t.postgres(), c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
+			c.Type = verbatimJSON + strings.TrimPrefix(c.Type, "json")
+		}
+	}
+	if !t.postgres() {
+		boundKey(&out)
+	}
+	return f.Shape.Table(&out), nil
+}
+
+// boundKey shares the room in MySQL's index among the key's columns of unlimited length.
+func boundKey(src *record.Table) {
+	var unbounded []*record.Column
+	for _, at := range src.Key {
+		c := &src.Columns[at]
+		inKey, _ := mysqlDialect{}.typeOf(c, true) // creating the table reports an unknown type
+		if plain, _ := (mysqlDialect{}).typeOf(c, false); inKey != plain {
+			c.Type, unbounded = tables.ParseType(inKey).Base+"(1)", append(unbounded, c)
+		}
+	}
+	room := max((indexBytes-keyBytes(src))/max(len(unbounded), 1), indexBytes/max(len(src.Key), 1))
+	for _, c := range unbounded {
+		base := tables.ParseType(c.Type).Base
+		c.Type = fmt.Sprintf("%s(%d)", base, room/characterBytes[base])
+	}
+}
+
+// characterBytes is the largest size of a character in MySQL's types with a length.
+var characterBytes = map[string]int{"char": 4, "varchar": 4, "binary": 1, "varbinary": 1}
+
+// keyBytes returns the room that the texts of a key need in MySQL's index.
+func keyBytes(src *record.Table) (n int) {
+	for _, at := range src.Key {
+		text, _ := mysqlDialect{}.typeOf(&src.Columns[at], true)
+		typ := tables.ParseType(text)
+		n += typ.N * characterBytes[typ.Base]
+	}
+	return n
+}
+
+// keyTexts counts the texts in a key.
+func keyTexts(src *record.Table) (texts int) {
+	for _, at := range src.Key {
+		switch src.Columns[at].Family {
+		case record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyBinary, record.FamilyVarbinary,
+			record.FamilyBlob:
+			texts++
+		default:
+		}
+	}
+	return texts
+}
+
+// withLongTexts gives the texts outside the key types that MySQL can store outside the row.
+func withLongTexts(src *record.Table) *record.Table {
+	out := *src
+	out.Columns = slices.Clone(src.Columns)
+	for i := range out.Columns {
+		text, _ := mysqlDialect{}.typeOf(&out.Columns[i], false)
+		if typ := tables.ParseType(text); characterBytes[typ.Base] == 4 && typ.N > 10 && !slices.Contains(src.Key, i) {
+			out.Columns[i].Type = "text"
+		}
+	}
+	return &out
+}

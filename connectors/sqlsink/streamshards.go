@@ -1,0 +1,179 @@
+package sqlsink
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// Shards share a target while DDL reaches them one by one. The target gets a column with the first shard, and loses it
+// with the last. Each shard's event changes the values of only its own rows.
+
+// ofShard returns the condition for the rows of a copy.
+func (s *stream) ofShard(c *tableCopy) string {
+	if c.Shard == "" {
+		return "true"
+	}
+	return s.dialect.column(s.following.Shard) + "=" + s.textLiteral(c.Shard)
+}
+
+// placeShard gives a copy its value in the shard column. A new table inherits the rows of that value, and its reload
+// corrects them. A renamed table takes its own rows along.
+func (s *stream) placeShard(ctx context.Context, d *description) error {
+	c := d.copy
+	if s.following.Shard == "" || c.Shard == d.Origin {
+		return nil
+	}
+	for _, former := range s.others(c) {
+		if former.Shard != d.Origin {
+			continue
+		}
+		aside := tables.AsideName(d.Origin, s.eventID)
+		if s.touch(former); c.Shard == "" {
+			former.Shard = aside
+			s.differ(former, "a new table has taken over its rows")
+		} else if err := s.renameShard(ctx, former, aside); err != nil {
+			return err
+		}
+	}
+	return s.renameShard(ctx, c, d.Origin)
+}
+
+func (s *stream) renameShard(ctx context.Context, c *tableCopy, value string) error {
+	var names []string
+	if c.Shard != "" {
+		names = append(names, c.Target)
+	}
+	if c.Shard != "" && c.Reload != nil && c.Reload.Method != direct {
+		names = append(names, s.sideTable(c))
+	}
+	column := s.following.Shard
+	for _, name := range names {
+		q := s.dialect.column(column)
+		_, err := s.exec(ctx, name, "UPDATE "+s.dialect.quote(name)+" SET "+q+"="+s.textLiteral(value)+
+			" WHERE "+q+"="+s.textLiteral(c.Shard))
+		if err != nil {
+			return err
+		}
+		column = c.sideColumn(column)
+	}
+	c.Shard = value
+	return nil
+}
+
+// dropShard removes the rows of a shard, and drops the target with its last shard.
+func (s *stream) dropShard(ctx context.Context, d *description) error {
+	c := d.copy
+	if tgt, err := s.readTarget(ctx, c.Target); tgt == nil {
+		return err
+	}
+	if err := s.removeRows(ctx, c, "", d.time); err != nil || len(s.others(c)) > 0 {
+		return err
+	}
+	rows, err := s.query(ctx, c.Target, "SELECT '' FROM "+s.dialect.quote(c.Target)+" LIMIT 1")
+	if err != nil || len(rows) > 0 {
+		return err
+	}
+	return s.drop(ctx, c.Target)
+}
+
+// addShardColumns adds columns without their defaults, which can differ between shards.
+func (s *stream) addShardColumns(ctx context.Context, d *description, tgt *target) error {
+	src := *d.table
+	src.Columns = slices.Clone(src.Columns)
+	for i := range src.Columns {
+		src.Columns[i].Added = src.Columns[i].Added && d.copy.Shard == ""
+	}
+	_, err := s.fit(ctx, tgt, &src)
+	return err
+}
+
+// fillShardColumns fills a shard's added and renamed columns. That commits together with the shard's layout.
+func (s *stream) fillShardColumns(ctx context.Context, d *description, tgt *target) error {
+	c, old := d.copy, d.copy.Layout
+	var sets []assignment
+	for _, now := range d.layout.Columns {
+		was, known := old.Successor(d.layout, now)
+		to, at := tgt.column(now.Name), columnAt(d.table, now.Name)
+		switch {
+		case to == nil || at < 0 || len(old.Columns) == 0 || known && was.Name == now.Name:
+		case known && c.Shard == "":
+			s.differ(c, "the rename of column "+was.Name+" in a merged table needs "+tables.ShardColumn)
+		case known:
+			sets = append(sets, assignment{to: to, from: tgt.spelling(was.Name)})
+		default:
+			value, err := s.filledLiteral(&d.table.Columns[at], to)
+			if err != nil {
+				return err
+			}
+			sets = append(sets, assignment{to: to, value: value})
+		}
+	}
+	if c.Layout = d.layout; c.Shard == "" {
+		return nil
+	}
+	for _, was := range old.Columns {
+		_, moved := d.layout.Successor(old, was)
+		to, goes := tgt.column(was.Name), moved && s.following.Rename || s.following.Drop && !d.Approximate
+		switch {
+		case to == nil || !goes || columnAt(d.table, was.Name) >= 0:
+		case slices.ContainsFunc(s.others(c), func(o *tableCopy) bool { return o.Layout.Has(was.Name) }):
+			sets = append(sets, assignment{to: to, value: "NULL"})
+		default:
+			c.Todo.Drop = append(c.Todo.Drop, to.name)
+		}
+	}
+	return s.updateShard(ctx, c, tgt, sets)
+}
+
+// assignment gives a column a literal value, or that of the column from.
+type assignment struct {
+	to          *column
+	from, value string
+}
+
+// updateShard applies simultaneous assignments to the rows of a shard.
+func (s *stream) updateShard(ctx context.Context, c *tableCopy, tgt *target, sets []assignment) error {
+	var clauses []string
+	for len(sets) > 0 {
+		// MySQL assigns from left to right, so a column must be read before it is written.
+		next := slices.IndexFunc(sets, func(a assignment) bool {
+			return s.postgres() || !slices.ContainsFunc(sets, func(o assignment) bool { return o.from == a.to.name })
+		})
+		if next < 0 {
+			s.differ(c, "it has swapped the names of columns")
+			break
+		}
+		a := sets[next]
+		if a.from != "" {
+			if a.value = s.dialect.column(a.from); s.postgres() {
+				a.value += "::text::" + a.to.text
+			}
+		}
+		clauses, sets = append(clauses, s.dialect.column(a.to.name)+"="+a.value), slices.Delete(sets, next, next+1)
+	}
+	if len(clauses) == 0 {
+		return nil
+	}
+	_, err := s.exec(ctx, tgt.name, "UPDATE "+s.dialect.quote(tgt.name)+" SET "+strings.Join(clauses, ",")+
+		" WHERE "+s.ofShard(c))
+	return err
+}
+
+// filledLiteral returns the value that the source's rows have got for an added column.
+func (s *stream) filledLiteral(from *record.Column, to *column) (string, error) {
+	if !from.Added || !from.HasDefault {
+		return "NULL", nil
+	}
+	value := record.Text([]byte(from.Default))
+	if bits, err := strconv.ParseUint(from.Default, 10, 64); err == nil && to.kind == "bit" {
+		value = record.Uint(bits)
+	} else if to.kind == "bytes" {
+		value = record.Bytes(value.B)
+	}
+	return s.literal(field{from: from, to: to}, value)
+}
