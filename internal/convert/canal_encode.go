@@ -63,11 +63,12 @@ func (e *Encoder) rendered(t *record.Table) *rendered {
 	r.table = append(appendJSONString([]byte(`"table":`), t.Name), `,"ts":`...)
 	r.mysqlType = []byte{'{'}
 	for i := range t.Columns {
-		if i > 0 {
-			r.mysqlType = append(r.mysqlType, ',')
-		}
 		name := append(appendJSONString(nil, t.Columns[i].Name), ':')
 		r.names = append(r.names, name)
+		if t.Columns[i].Untyped && !t.Columns[i].Guessed { // a function's new NULL column; see withUntold
+			continue
+		}
+		r.mysqlType = comma(r.mysqlType, len(r.mysqlType)-1)
 		r.mysqlType = appendJSONString(append(r.mysqlType, name...), t.Columns[i].Type)
 	}
 	r.mysqlType = append(r.mysqlType, '}')
@@ -177,7 +178,7 @@ func (e *Encoder) appendCanal(dst []byte, c *record.ChangeEvent) ([]byte, error)
 	}
 	dst = append(dst, ',')
 	dst = append(dst, r.table...)
-	dst = strconv.AppendInt(dst, time.Now().UnixMilli(), 10)
+	dst = strconv.AppendInt(dst, e.pinned.now().UnixMilli(), 10)
 	dst = append(dst, `,"type":"`...)
 	switch c.Op {
 	case record.OpUpdate:

@@ -179,6 +179,7 @@ func Check(c Config) []configdef.Problem {
 type Encoder struct {
 	s         settings
 	id        int64
+	pinned    clock
 	rows      cache[rendered]
 	envelopes cache[dbzTable]
 	canal     canalScratch

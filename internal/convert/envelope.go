@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -173,7 +172,7 @@ func (e *Encoder) appendEnvelope(dst []byte, c *record.ChangeEvent, topic string
 		dst = strconv.AppendInt(append(dst, `,"data_collection_order":`...), s.TxnTableOrder, 10)
 		dst = append(dst, `},"op":"`...)
 	}
-	dst = appendNow(append(append(dst, op...), '"', ','))
+	dst = e.appendNow(append(append(dst, op...), '"', ','))
 	if len(t.valueSchema) > 0 {
 		dst = append(dst, '}')
 	}
@@ -221,8 +220,8 @@ func (t *dbzTable) check(c *record.ChangeEvent) (op string, err error) {
 }
 
 // appendNow writes ts_ms, ts_us and ts_ns.
-func appendNow(dst []byte) []byte {
-	now := time.Now().UnixNano()
+func (e *Encoder) appendNow(dst []byte) []byte {
+	now := e.pinned.now().UnixNano()
 	dst = strconv.AppendInt(append(dst, `"ts_ms":`...), now/1e6, 10)
 	dst = strconv.AppendInt(append(dst, `,"ts_us":`...), now/1e3, 10)
 	return strconv.AppendInt(append(dst, `,"ts_ns":`...), now, 10)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -19,6 +18,8 @@ type Unfolder struct {
 	rows map[*record.Table]*unfolded
 	buf  []byte
 	ddl  map[string]*record.Schema // by connector
+	// pinned is set by Encoder.Pin.
+	pinned clock
 	// forConverter: the structs go to a converter, which can't write text where the schema has a number.
 	forConverter bool
 	refolded     map[refoldKey]*refolded
@@ -144,7 +145,7 @@ func (u *Unfolder) Value(topic string, c *record.ChangeEvent) (any, error) {
 			keepDay(st, at, &c.Table.Columns[at], row[at])
 		}
 	}
-	now := time.Now().UnixNano()
+	now := u.pinned.now().UnixNano()
 	out.Values[2] = sourceStruct(s.envelope.Fields[2].Schema, c.Table, &c.Source)
 	if x := &c.Source; x.TxnOrder != 0 {
 		out.Values[3] = &record.Struct{Schema: blockSchema, Values: []any{x.TxnID, x.TxnOrder, x.TxnTableOrder}}
