@@ -111,7 +111,7 @@ func (d *Decoder) canal(dst []record.Record, r record.Record, value []byte) ([]r
 }
 
 // maxTables bounds the shapes that a decoder remembers (I8).
-const maxTables = 1000
+const maxTables = 20_000
 
 // table returns the table that a message's columns, types and keys describe; one instance for each shape.
 func (d *Decoder) table(m *canalMessage) (*record.Table, error) {
