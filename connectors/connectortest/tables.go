@@ -22,12 +22,18 @@ type Tables struct {
 	// Column returns a column's values in any order, as the target's own reader prints them. Times are in UTC, and null
 	// is "NULL".
 	Column func(t testing.TB, table, column string) []string
+	// Columns returns the names of a table's columns, or none if the table does not exist. If it is set, the cases of
+	// table events run too.
+	Columns func(t testing.TB, table string) []string
 	// Skip has the reason for each case, by its name, that does not apply to the sink.
 	Skip map[string]string
 }
 
 // Run runs the cases one after the other.
 func (s Tables) Run(t *testing.T) {
+	if s.Columns != nil {
+		t.Run("events", s.runEvents)
+	}
 	for _, c := range tableCases {
 		t.Run(c.name, func(t *testing.T) {
 			if reason := s.Skip[c.name]; reason != "" {
@@ -116,6 +122,9 @@ func normalized(values []string) []string {
 	slices.Sort(out)
 	return out
 }
+
+// NewNotes returns empty notes in memory, for one goroutine.
+func NewNotes() connectors.Notes { return memoryNotes{} }
 
 type memoryNotes map[string]json.RawMessage
 

@@ -2,6 +2,7 @@ package connect
 
 import (
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/proto/connector/codec"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 )
 
@@ -20,7 +21,7 @@ func withFindings[C any, A interface{ GetProgress() *connectorv1.Progress }](
 			for _, check := range p.GetFindings() {
 				var list []connectors.Finding
 				for _, f := range check.Findings {
-					list = append(list, connectors.Finding{Table: f.Table, Message: f.Message, Fix: f.Fix})
+					list = append(list, codec.FindingOf(f))
 				}
 				tc.SetFindings(check.Check, list...)
 			}

@@ -53,6 +53,10 @@ func TestMain(m *testing.M) {
 			Class: "bench-sink", Version: "1", Kind: connectors.KindSink, Doc: "Benchmark.", Spec: spec, Rows: true,
 			NewSink: func() connectors.SinkTask { return &benchSink{} },
 		})
+		connectors.Register(connectors.Plugin{
+			Class: "test-tables", Version: "1", Kind: connectors.KindSink, Doc: "Follows.", Spec: spec, Rows: true,
+			NewSink: func() connectors.SinkTask { return &tableSink{} },
+		})
 		if os.Getenv("TEST_MODE") == "late" {
 			serveLate()
 		}
@@ -255,6 +259,7 @@ func TestProgram(t *testing.T) {
 	}
 	t.Run("source", func(t *testing.T) { testSource(t, numbers, config) })
 	t.Run("findings", func(t *testing.T) { testFindings(t, numbers, rows, filepath.Join(dir, "findings")) })
+	t.Run("tables", func(t *testing.T) { testTables(t, rows) })
 	t.Run("sink", func(t *testing.T) { testSink(t, rows, filepath.Join(dir, "rows")) })
 }
 

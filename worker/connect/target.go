@@ -17,23 +17,24 @@ import (
 
 // target is a sink task of a program that leaves converters and transforms to Millrace.
 type target struct {
-	home    home
-	tc      connectors.TaskContext
-	in      connectors.Input
-	stream  *stream[connectorv1.SinkRequest, connectorv1.SinkResponse]
-	writer  codec.Writer
-	rows    bool
-	gathers bool
-	finish  bool
-	next    map[connectors.TopicPartition]int64 // behind the last record that the task has taken
+	home   home
+	tc     connectors.TaskContext
+	in     connectors.Input
+	stream *stream[connectorv1.SinkRequest, connectorv1.SinkResponse]
+	writer codec.Writer
+	class  *connectorv1.Class
+	finish bool
+	next   map[connectors.TopicPartition]int64 // behind the last record that the task has taken
 	// durable are the offsets that the task has reported last.
 	durable map[connectors.TopicPartition]int64
 }
 
 // newTarget makes a task with the optional abilities that its class has.
 func newTarget(h home, c *connectorv1.Class) connectors.SinkTask {
-	t := &target{home: h, rows: c.Rows, gathers: c.Gathers}
+	t := &target{home: h, class: c}
 	switch {
+	case c.FollowsTables:
+		return newFollowing(t)
 	case c.KeepsOffsets && c.Gathers:
 		return &struct {
 			*target
@@ -76,8 +77,9 @@ func (t *target) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if t.stream, err = openAs(ctx, x, release, x.Sink, receive); err != nil {
 		return err
 	}
-	t.stream.send(&connectorv1.SinkRequest{Kind: &connectorv1.SinkRequest_Open{Open: opening(tc,
-		t.home.config(tc.Config))}})
+	open := opening(tc, t.home.config(tc.Config))
+	open.Notes = tc.Notes != nil
+	t.stream.send(&connectorv1.SinkRequest{Kind: &connectorv1.SinkRequest_Open{Open: open}})
 	_, err = t.await(ctx, func(a *connectorv1.SinkResponse) bool { return a.GetOpened() != nil })
 	return err
 }
@@ -104,7 +106,7 @@ func (t *target) Put(ctx context.Context, records []record.Record) error {
 		dst, at := t.writer.Begin(make([]byte, 0, frameBytes+frameBytes/8), codec.SinkRecords)
 		for ; i < len(records) && len(dst) < frameBytes; i++ {
 			r := records[i]
-			if t.rows && hasOwnKey(r.Value) {
+			if t.class.Rows && hasOwnKey(r.Value) {
 				r.Key = nil
 			}
 			if dst, err = t.writer.Append(dst, &r); err != nil {
@@ -154,7 +156,7 @@ func (t *target) Flush(ctx context.Context) error {
 		return err
 	}
 	t.finish = false
-	if t.gathers {
+	if t.class.Gathers {
 		return nil
 	}
 	// The worker takes all that was put for durable now, so a program that disagrees would lose records.
@@ -167,6 +169,12 @@ func (t *target) Flush(ctx context.Context) error {
 
 // blame is the error of a call.
 func (t *target) blame(bad []*connectorv1.BadRecord, f *connectorv1.Failure) error {
+	if b := f.GetBlocked(); b != nil && !f.Retriable && !f.Restart {
+		return &connectors.BlockedError{
+			TopicPartition: connectors.TopicPartition{Topic: b.Topic, Partition: b.Partition},
+			Offset:         b.Offset, Table: b.Table, Err: failure(f, t.tc.Logger),
+		}
+	}
 	if f != nil {
 		return failure(f, t.tc.Logger)
 	}
@@ -203,6 +211,12 @@ func (t *target) await(
 			progress(t.tc, k.Progress)
 		case *connectorv1.SinkResponse_Flushed:
 			maps.Copy(t.durable, offsetsOf(k.Flushed.Offsets))
+		case *connectorv1.SinkResponse_UseNotes:
+			notes := &connectorv1.Notes{}
+			if notes.Notes, err = t.useNotes(ctx, k.UseNotes); err != nil {
+				notes.Error = err.Error()
+			}
+			t.stream.send(&connectorv1.SinkRequest{Kind: &connectorv1.SinkRequest_Notes{Notes: notes}})
 		case *connectorv1.SinkResponse_Rejected:
 			r := k.Rejected
 			cause := &refusal{Reason: r.Reason, Type: r.Type}

@@ -569,8 +569,16 @@ type Class struct {
 	ChecksOffsets bool `protobuf:"varint,16,opt,name=checks_offsets,json=checksOffsets,proto3" json:"checks_offsets,omitempty"`
 	// Of a source: it deletes the offsets of what it has finished. No offsets at all are then no sign of a loss.
 	DeletesOffsets bool `protobuf:"varint,17,opt,name=deletes_offsets,json=deletesOffsets,proto3" json:"deletes_offsets,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Of a sink: it applies table events (SinkRequest.follow). Millrace may then hold one table of a stream topic back, and
+	// send its records later with their older offsets. With keeps_offsets they come in a partition from 2^30 on, for which
+	// Millrace first sends assigned.
+	FollowsTables bool `protobuf:"varint,18,opt,name=follows_tables,json=followsTables,proto3" json:"follows_tables,omitempty"`
+	// Of a sink: PlanTargets is implemented.
+	PlansTargets bool `protobuf:"varint,19,opt,name=plans_targets,json=plansTargets,proto3" json:"plans_targets,omitempty"`
+	// Of a sink: ScanTable is implemented.
+	ScansTables   bool `protobuf:"varint,20,opt,name=scans_tables,json=scansTables,proto3" json:"scans_tables,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Class) Reset() {
@@ -718,6 +726,27 @@ func (x *Class) GetChecksOffsets() bool {
 func (x *Class) GetDeletesOffsets() bool {
 	if x != nil {
 		return x.DeletesOffsets
+	}
+	return false
+}
+
+func (x *Class) GetFollowsTables() bool {
+	if x != nil {
+		return x.FollowsTables
+	}
+	return false
+}
+
+func (x *Class) GetPlansTargets() bool {
+	if x != nil {
+		return x.PlansTargets
+	}
+	return false
+}
+
+func (x *Class) GetScansTables() bool {
+	if x != nil {
+		return x.ScansTables
 	}
 	return false
 }
@@ -1086,7 +1115,9 @@ type Failure struct {
 	// For the log, in the program's own form.
 	Trace string `protobuf:"bytes,3,opt,name=trace,proto3" json:"trace,omitempty"`
 	// Only a new start of the task helps: the same call would fail again.
-	Restart       bool `protobuf:"varint,4,opt,name=restart,proto3" json:"restart,omitempty"`
+	Restart bool `protobuf:"varint,4,opt,name=restart,proto3" json:"restart,omitempty"`
+	// In put and flushed: the failure concerns only one table. Millrace may suspend it, and send the other records again.
+	Blocked       *Blocked `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1149,6 +1180,82 @@ func (x *Failure) GetRestart() bool {
 	return false
 }
 
+func (x *Failure) GetBlocked() *Blocked {
+	if x != nil {
+		return x.Blocked
+	}
+	return nil
+}
+
+// Blocked names a table of the target, and a record of the last put that the sink cannot write to it.
+type Blocked struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Table         string                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset        int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Blocked) Reset() {
+	*x = Blocked{}
+	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Blocked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Blocked) ProtoMessage() {}
+
+func (x *Blocked) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
+func (*Blocked) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Blocked) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *Blocked) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Blocked) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Blocked) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
 // Open gives a task or connector its config, with secrets resolved.
 type Open struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1165,13 +1272,15 @@ type Open struct {
 	Epoch uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// transaction.boundary=connector is set: end each of the source's transactions with SourceBatch.ends.
 	WholeTransactions bool `protobuf:"varint,7,opt,name=whole_transactions,json=wholeTransactions,proto3" json:"whole_transactions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Millrace answers SinkResponse.use_notes.
+	Notes         bool `protobuf:"varint,8,opt,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	mi := &file_connector_v1_connector_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1292,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[8]
+	mi := &file_connector_v1_connector_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1305,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{8}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Open) GetConnector() string {
@@ -1248,6 +1357,13 @@ func (x *Open) GetWholeTransactions() bool {
 	return false
 }
 
+func (x *Open) GetNotes() bool {
+	if x != nil {
+		return x.Notes
+	}
+	return false
+}
+
 type Opened struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Of a source: the program promises to send something at least this often, Progress if nothing else. Millrace kills a
@@ -1261,7 +1377,7 @@ type Opened struct {
 
 func (x *Opened) Reset() {
 	*x = Opened{}
-	mi := &file_connector_v1_connector_proto_msgTypes[9]
+	mi := &file_connector_v1_connector_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1389,7 @@ func (x *Opened) String() string {
 func (*Opened) ProtoMessage() {}
 
 func (x *Opened) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[9]
+	mi := &file_connector_v1_connector_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1402,7 @@ func (x *Opened) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Opened.ProtoReflect.Descriptor instead.
 func (*Opened) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{9}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Opened) GetProgressEveryMs() int32 {
@@ -1317,7 +1433,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_connector_v1_connector_proto_msgTypes[10]
+	mi := &file_connector_v1_connector_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1329,7 +1445,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[10]
+	mi := &file_connector_v1_connector_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1342,7 +1458,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{10}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Progress) GetDetail() map[string]string {
@@ -1372,7 +1488,7 @@ type Findings struct {
 
 func (x *Findings) Reset() {
 	*x = Findings{}
-	mi := &file_connector_v1_connector_proto_msgTypes[11]
+	mi := &file_connector_v1_connector_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1500,7 @@ func (x *Findings) String() string {
 func (*Findings) ProtoMessage() {}
 
 func (x *Findings) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[11]
+	mi := &file_connector_v1_connector_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1513,7 @@ func (x *Findings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Findings.ProtoReflect.Descriptor instead.
 func (*Findings) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{11}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Findings) GetCheck() string {
@@ -1429,7 +1545,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_connector_v1_connector_proto_msgTypes[12]
+	mi := &file_connector_v1_connector_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1557,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[12]
+	mi := &file_connector_v1_connector_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1570,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{12}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Finding) GetTable() string {
@@ -1486,7 +1602,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_connector_v1_connector_proto_msgTypes[13]
+	mi := &file_connector_v1_connector_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1498,7 +1614,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[13]
+	mi := &file_connector_v1_connector_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1511,7 +1627,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{13}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{14}
 }
 
 // SourceOffset is a source partition and a position in it. Both are JSON objects that the connector defines.
@@ -1527,7 +1643,7 @@ type SourceOffset struct {
 
 func (x *SourceOffset) Reset() {
 	*x = SourceOffset{}
-	mi := &file_connector_v1_connector_proto_msgTypes[14]
+	mi := &file_connector_v1_connector_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1655,7 @@ func (x *SourceOffset) String() string {
 func (*SourceOffset) ProtoMessage() {}
 
 func (x *SourceOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[14]
+	mi := &file_connector_v1_connector_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1668,7 @@ func (x *SourceOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceOffset.ProtoReflect.Descriptor instead.
 func (*SourceOffset) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{14}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SourceOffset) GetPartition() string {
@@ -1582,7 +1698,7 @@ type ReadOffsets struct {
 
 func (x *ReadOffsets) Reset() {
 	*x = ReadOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[15]
+	mi := &file_connector_v1_connector_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1710,7 @@ func (x *ReadOffsets) String() string {
 func (*ReadOffsets) ProtoMessage() {}
 
 func (x *ReadOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[15]
+	mi := &file_connector_v1_connector_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1723,7 @@ func (x *ReadOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOffsets.ProtoReflect.Descriptor instead.
 func (*ReadOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{15}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadOffsets) GetId() uint64 {
@@ -1637,7 +1753,7 @@ type StoredOffsets struct {
 
 func (x *StoredOffsets) Reset() {
 	*x = StoredOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[16]
+	mi := &file_connector_v1_connector_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1765,7 @@ func (x *StoredOffsets) String() string {
 func (*StoredOffsets) ProtoMessage() {}
 
 func (x *StoredOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[16]
+	mi := &file_connector_v1_connector_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1778,7 @@ func (x *StoredOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StoredOffsets.ProtoReflect.Descriptor instead.
 func (*StoredOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{16}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StoredOffsets) GetId() uint64 {
@@ -1701,7 +1817,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[17]
+	mi := &file_connector_v1_connector_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1829,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[17]
+	mi := &file_connector_v1_connector_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1842,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{17}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PlanRequest) GetKind() isPlanRequest_Kind {
@@ -1811,7 +1927,7 @@ type MakePlan struct {
 
 func (x *MakePlan) Reset() {
 	*x = MakePlan{}
-	mi := &file_connector_v1_connector_proto_msgTypes[18]
+	mi := &file_connector_v1_connector_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1823,7 +1939,7 @@ func (x *MakePlan) String() string {
 func (*MakePlan) ProtoMessage() {}
 
 func (x *MakePlan) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[18]
+	mi := &file_connector_v1_connector_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1836,7 +1952,7 @@ func (x *MakePlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakePlan.ProtoReflect.Descriptor instead.
 func (*MakePlan) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{18}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MakePlan) GetMaxTasks() int32 {
@@ -1862,7 +1978,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[19]
+	mi := &file_connector_v1_connector_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1874,7 +1990,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[19]
+	mi := &file_connector_v1_connector_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1887,7 +2003,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{19}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlanResponse) GetKind() isPlanResponse_Kind {
@@ -1985,7 +2101,7 @@ type Changed struct {
 
 func (x *Changed) Reset() {
 	*x = Changed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[20]
+	mi := &file_connector_v1_connector_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2113,7 @@ func (x *Changed) String() string {
 func (*Changed) ProtoMessage() {}
 
 func (x *Changed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[20]
+	mi := &file_connector_v1_connector_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2126,7 @@ func (x *Changed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changed.ProtoReflect.Descriptor instead.
 func (*Changed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{20}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{21}
 }
 
 // TaskPlan has a config for each task. With PLANNING_LIVE it may be empty: there is nothing to do yet.
@@ -2023,7 +2139,7 @@ type TaskPlan struct {
 
 func (x *TaskPlan) Reset() {
 	*x = TaskPlan{}
-	mi := &file_connector_v1_connector_proto_msgTypes[21]
+	mi := &file_connector_v1_connector_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2151,7 @@ func (x *TaskPlan) String() string {
 func (*TaskPlan) ProtoMessage() {}
 
 func (x *TaskPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[21]
+	mi := &file_connector_v1_connector_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2164,7 @@ func (x *TaskPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPlan.ProtoReflect.Descriptor instead.
 func (*TaskPlan) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{21}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TaskPlan) GetTasks() []*TaskConfig {
@@ -2067,7 +2183,7 @@ type TaskConfig struct {
 
 func (x *TaskConfig) Reset() {
 	*x = TaskConfig{}
-	mi := &file_connector_v1_connector_proto_msgTypes[22]
+	mi := &file_connector_v1_connector_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2195,7 @@ func (x *TaskConfig) String() string {
 func (*TaskConfig) ProtoMessage() {}
 
 func (x *TaskConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[22]
+	mi := &file_connector_v1_connector_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2208,7 @@ func (x *TaskConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskConfig.ProtoReflect.Descriptor instead.
 func (*TaskConfig) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{22}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TaskConfig) GetConfig() map[string]string {
@@ -2117,7 +2233,7 @@ type SourceRequest struct {
 
 func (x *SourceRequest) Reset() {
 	*x = SourceRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[23]
+	mi := &file_connector_v1_connector_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2245,7 @@ func (x *SourceRequest) String() string {
 func (*SourceRequest) ProtoMessage() {}
 
 func (x *SourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[23]
+	mi := &file_connector_v1_connector_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2258,7 @@ func (x *SourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRequest.ProtoReflect.Descriptor instead.
 func (*SourceRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{23}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SourceRequest) GetKind() isSourceRequest_Kind {
@@ -2232,7 +2348,7 @@ type SourceResponse struct {
 
 func (x *SourceResponse) Reset() {
 	*x = SourceResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[24]
+	mi := &file_connector_v1_connector_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2244,7 +2360,7 @@ func (x *SourceResponse) String() string {
 func (*SourceResponse) ProtoMessage() {}
 
 func (x *SourceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[24]
+	mi := &file_connector_v1_connector_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2257,7 +2373,7 @@ func (x *SourceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceResponse.ProtoReflect.Descriptor instead.
 func (*SourceResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{24}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SourceResponse) GetKind() isSourceResponse_Kind {
@@ -2365,7 +2481,7 @@ type SourceBatch struct {
 
 func (x *SourceBatch) Reset() {
 	*x = SourceBatch{}
-	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	mi := &file_connector_v1_connector_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2377,7 +2493,7 @@ func (x *SourceBatch) String() string {
 func (*SourceBatch) ProtoMessage() {}
 
 func (x *SourceBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[25]
+	mi := &file_connector_v1_connector_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2390,7 +2506,7 @@ func (x *SourceBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceBatch.ProtoReflect.Descriptor instead.
 func (*SourceBatch) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{25}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SourceBatch) GetRecords() []*Record {
@@ -2441,7 +2557,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[26]
+	mi := &file_connector_v1_connector_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2569,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[26]
+	mi := &file_connector_v1_connector_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2582,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{26}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Committed) GetId() uint64 {
@@ -2501,7 +2617,7 @@ type Written struct {
 
 func (x *Written) Reset() {
 	*x = Written{}
-	mi := &file_connector_v1_connector_proto_msgTypes[27]
+	mi := &file_connector_v1_connector_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2629,7 @@ func (x *Written) String() string {
 func (*Written) ProtoMessage() {}
 
 func (x *Written) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[27]
+	mi := &file_connector_v1_connector_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2642,7 @@ func (x *Written) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Written.ProtoReflect.Descriptor instead.
 func (*Written) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{27}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Written) GetCount() int32 {
@@ -2602,7 +2718,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_connector_v1_connector_proto_msgTypes[28]
+	mi := &file_connector_v1_connector_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2730,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[28]
+	mi := &file_connector_v1_connector_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2743,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{28}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Record) GetTopic() string {
@@ -2749,7 +2865,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_connector_v1_connector_proto_msgTypes[29]
+	mi := &file_connector_v1_connector_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2877,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[29]
+	mi := &file_connector_v1_connector_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2890,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{29}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Header) GetKey() string {
@@ -2831,7 +2947,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_connector_v1_connector_proto_msgTypes[30]
+	mi := &file_connector_v1_connector_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2959,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[30]
+	mi := &file_connector_v1_connector_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +2972,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{30}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Change) GetOp() Op {
@@ -2937,7 +3053,7 @@ type TableChange struct {
 
 func (x *TableChange) Reset() {
 	*x = TableChange{}
-	mi := &file_connector_v1_connector_proto_msgTypes[31]
+	mi := &file_connector_v1_connector_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2949,7 +3065,7 @@ func (x *TableChange) String() string {
 func (*TableChange) ProtoMessage() {}
 
 func (x *TableChange) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[31]
+	mi := &file_connector_v1_connector_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2962,7 +3078,7 @@ func (x *TableChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableChange.ProtoReflect.Descriptor instead.
 func (*TableChange) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{31}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TableChange) GetType() string {
@@ -3003,7 +3119,7 @@ type Row struct {
 
 func (x *Row) Reset() {
 	*x = Row{}
-	mi := &file_connector_v1_connector_proto_msgTypes[32]
+	mi := &file_connector_v1_connector_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3131,7 @@ func (x *Row) String() string {
 func (*Row) ProtoMessage() {}
 
 func (x *Row) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[32]
+	mi := &file_connector_v1_connector_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3144,7 @@ func (x *Row) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Row.ProtoReflect.Descriptor instead.
 func (*Row) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{32}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Row) GetCells() []*Cell {
@@ -3057,7 +3173,7 @@ type Cell struct {
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_connector_v1_connector_proto_msgTypes[33]
+	mi := &file_connector_v1_connector_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3185,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[33]
+	mi := &file_connector_v1_connector_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3198,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{33}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Cell) GetKind() isCell_Kind {
@@ -3214,7 +3330,7 @@ type RowKey struct {
 
 func (x *RowKey) Reset() {
 	*x = RowKey{}
-	mi := &file_connector_v1_connector_proto_msgTypes[34]
+	mi := &file_connector_v1_connector_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3342,7 @@ func (x *RowKey) String() string {
 func (*RowKey) ProtoMessage() {}
 
 func (x *RowKey) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[34]
+	mi := &file_connector_v1_connector_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3355,7 @@ func (x *RowKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowKey.ProtoReflect.Descriptor instead.
 func (*RowKey) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{34}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RowKey) GetTable() uint32 {
@@ -3284,7 +3400,7 @@ type ChangeSource struct {
 
 func (x *ChangeSource) Reset() {
 	*x = ChangeSource{}
-	mi := &file_connector_v1_connector_proto_msgTypes[35]
+	mi := &file_connector_v1_connector_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3412,7 @@ func (x *ChangeSource) String() string {
 func (*ChangeSource) ProtoMessage() {}
 
 func (x *ChangeSource) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[35]
+	mi := &file_connector_v1_connector_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3425,7 @@ func (x *ChangeSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeSource.ProtoReflect.Descriptor instead.
 func (*ChangeSource) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{35}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeSource) GetTimeMs() int64 {
@@ -3449,7 +3565,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_connector_v1_connector_proto_msgTypes[36]
+	mi := &file_connector_v1_connector_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3461,7 +3577,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[36]
+	mi := &file_connector_v1_connector_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3474,7 +3590,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{36}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Table) GetId() uint32 {
@@ -3570,7 +3686,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_connector_v1_connector_proto_msgTypes[37]
+	mi := &file_connector_v1_connector_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3698,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[37]
+	mi := &file_connector_v1_connector_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3711,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{37}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Envelope) GetConnector() string {
@@ -3701,7 +3817,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_connector_v1_connector_proto_msgTypes[38]
+	mi := &file_connector_v1_connector_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3713,7 +3829,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[38]
+	mi := &file_connector_v1_connector_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3726,7 +3842,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{38}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Column) GetName() string {
@@ -3881,6 +3997,8 @@ type SinkRequest struct {
 	//	*SinkRequest_Flush
 	//	*SinkRequest_Skipped
 	//	*SinkRequest_Stop
+	//	*SinkRequest_Follow
+	//	*SinkRequest_Notes
 	Kind          isSinkRequest_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3888,7 +4006,7 @@ type SinkRequest struct {
 
 func (x *SinkRequest) Reset() {
 	*x = SinkRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[39]
+	mi := &file_connector_v1_connector_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4018,7 @@ func (x *SinkRequest) String() string {
 func (*SinkRequest) ProtoMessage() {}
 
 func (x *SinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[39]
+	mi := &file_connector_v1_connector_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4031,7 @@ func (x *SinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRequest.ProtoReflect.Descriptor instead.
 func (*SinkRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{39}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SinkRequest) GetKind() isSinkRequest_Kind {
@@ -3977,6 +4095,24 @@ func (x *SinkRequest) GetStop() *Stop {
 	return nil
 }
 
+func (x *SinkRequest) GetFollow() *FollowTable {
+	if x != nil {
+		if x, ok := x.Kind.(*SinkRequest_Follow); ok {
+			return x.Follow
+		}
+	}
+	return nil
+}
+
+func (x *SinkRequest) GetNotes() *Notes {
+	if x != nil {
+		if x, ok := x.Kind.(*SinkRequest_Notes); ok {
+			return x.Notes
+		}
+	}
+	return nil
+}
+
 type isSinkRequest_Kind interface {
 	isSinkRequest_Kind()
 }
@@ -4009,6 +4145,16 @@ type SinkRequest_Stop struct {
 	Stop *Stop `protobuf:"bytes,6,opt,name=stop,proto3,oneof"`
 }
 
+type SinkRequest_Follow struct {
+	// Only with Class.follows_tables, after a flush of the earlier records. The program answers with followed.
+	Follow *FollowTable `protobuf:"bytes,7,opt,name=follow,proto3,oneof"`
+}
+
+type SinkRequest_Notes struct {
+	// Answers use_notes.
+	Notes *Notes `protobuf:"bytes,8,opt,name=notes,proto3,oneof"`
+}
+
 func (*SinkRequest_Open) isSinkRequest_Kind() {}
 
 func (*SinkRequest_Assigned) isSinkRequest_Kind() {}
@@ -4020,6 +4166,10 @@ func (*SinkRequest_Flush) isSinkRequest_Kind() {}
 func (*SinkRequest_Skipped) isSinkRequest_Kind() {}
 
 func (*SinkRequest_Stop) isSinkRequest_Kind() {}
+
+func (*SinkRequest_Follow) isSinkRequest_Kind() {}
+
+func (*SinkRequest_Notes) isSinkRequest_Kind() {}
 
 type SinkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4033,6 +4183,8 @@ type SinkResponse struct {
 	//	*SinkResponse_Rewind
 	//	*SinkResponse_Failure
 	//	*SinkResponse_Progress
+	//	*SinkResponse_Followed
+	//	*SinkResponse_UseNotes
 	Kind          isSinkResponse_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4040,7 +4192,7 @@ type SinkResponse struct {
 
 func (x *SinkResponse) Reset() {
 	*x = SinkResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[40]
+	mi := &file_connector_v1_connector_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4204,7 @@ func (x *SinkResponse) String() string {
 func (*SinkResponse) ProtoMessage() {}
 
 func (x *SinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[40]
+	mi := &file_connector_v1_connector_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4217,7 @@ func (x *SinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkResponse.ProtoReflect.Descriptor instead.
 func (*SinkResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{40}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SinkResponse) GetKind() isSinkResponse_Kind {
@@ -4147,6 +4299,24 @@ func (x *SinkResponse) GetProgress() *Progress {
 	return nil
 }
 
+func (x *SinkResponse) GetFollowed() *Followed {
+	if x != nil {
+		if x, ok := x.Kind.(*SinkResponse_Followed); ok {
+			return x.Followed
+		}
+	}
+	return nil
+}
+
+func (x *SinkResponse) GetUseNotes() *UseNotes {
+	if x != nil {
+		if x, ok := x.Kind.(*SinkResponse_UseNotes); ok {
+			return x.UseNotes
+		}
+	}
+	return nil
+}
+
 type isSinkResponse_Kind interface {
 	isSinkResponse_Kind()
 }
@@ -4185,6 +4355,15 @@ type SinkResponse_Progress struct {
 	Progress *Progress `protobuf:"bytes,8,opt,name=progress,proto3,oneof"`
 }
 
+type SinkResponse_Followed struct {
+	Followed *Followed `protobuf:"bytes,9,opt,name=followed,proto3,oneof"`
+}
+
+type SinkResponse_UseNotes struct {
+	// Only with Open.notes, one at a time, while Millrace waits for an answer of the task.
+	UseNotes *UseNotes `protobuf:"bytes,10,opt,name=use_notes,json=useNotes,proto3,oneof"`
+}
+
 func (*SinkResponse_Opened) isSinkResponse_Kind() {}
 
 func (*SinkResponse_Positions) isSinkResponse_Kind() {}
@@ -4201,6 +4380,10 @@ func (*SinkResponse_Failure) isSinkResponse_Kind() {}
 
 func (*SinkResponse_Progress) isSinkResponse_Kind() {}
 
+func (*SinkResponse_Followed) isSinkResponse_Kind() {}
+
+func (*SinkResponse_UseNotes) isSinkResponse_Kind() {}
+
 // Assigned has the topic partitions of the task. They stay the same until stop.
 //
 // With Class.keeps_offsets it comes twice: first without offsets, to ask for those in the target, then with those that
@@ -4214,7 +4397,7 @@ type Assigned struct {
 
 func (x *Assigned) Reset() {
 	*x = Assigned{}
-	mi := &file_connector_v1_connector_proto_msgTypes[41]
+	mi := &file_connector_v1_connector_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4409,7 @@ func (x *Assigned) String() string {
 func (*Assigned) ProtoMessage() {}
 
 func (x *Assigned) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[41]
+	mi := &file_connector_v1_connector_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4422,7 @@ func (x *Assigned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assigned.ProtoReflect.Descriptor instead.
 func (*Assigned) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{41}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Assigned) GetPartitions() []*AssignedPartition {
@@ -4264,7 +4447,7 @@ type AssignedPartition struct {
 
 func (x *AssignedPartition) Reset() {
 	*x = AssignedPartition{}
-	mi := &file_connector_v1_connector_proto_msgTypes[42]
+	mi := &file_connector_v1_connector_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4459,7 @@ func (x *AssignedPartition) String() string {
 func (*AssignedPartition) ProtoMessage() {}
 
 func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[42]
+	mi := &file_connector_v1_connector_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4472,7 @@ func (x *AssignedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignedPartition.ProtoReflect.Descriptor instead.
 func (*AssignedPartition) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{42}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AssignedPartition) GetTopic() string {
@@ -4329,7 +4512,7 @@ type TopicOffsets struct {
 
 func (x *TopicOffsets) Reset() {
 	*x = TopicOffsets{}
-	mi := &file_connector_v1_connector_proto_msgTypes[43]
+	mi := &file_connector_v1_connector_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4341,7 +4524,7 @@ func (x *TopicOffsets) String() string {
 func (*TopicOffsets) ProtoMessage() {}
 
 func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[43]
+	mi := &file_connector_v1_connector_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4354,7 +4537,7 @@ func (x *TopicOffsets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffsets.ProtoReflect.Descriptor instead.
 func (*TopicOffsets) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{43}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TopicOffsets) GetOffsets() []*TopicOffset {
@@ -4376,7 +4559,7 @@ type TopicOffset struct {
 
 func (x *TopicOffset) Reset() {
 	*x = TopicOffset{}
-	mi := &file_connector_v1_connector_proto_msgTypes[44]
+	mi := &file_connector_v1_connector_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4388,7 +4571,7 @@ func (x *TopicOffset) String() string {
 func (*TopicOffset) ProtoMessage() {}
 
 func (x *TopicOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[44]
+	mi := &file_connector_v1_connector_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4401,7 +4584,7 @@ func (x *TopicOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TopicOffset.ProtoReflect.Descriptor instead.
 func (*TopicOffset) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{44}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *TopicOffset) GetTopic() string {
@@ -4438,7 +4621,7 @@ type SinkRecords struct {
 
 func (x *SinkRecords) Reset() {
 	*x = SinkRecords{}
-	mi := &file_connector_v1_connector_proto_msgTypes[45]
+	mi := &file_connector_v1_connector_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4450,7 +4633,7 @@ func (x *SinkRecords) String() string {
 func (*SinkRecords) ProtoMessage() {}
 
 func (x *SinkRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[45]
+	mi := &file_connector_v1_connector_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4463,7 +4646,7 @@ func (x *SinkRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRecords.ProtoReflect.Descriptor instead.
 func (*SinkRecords) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{45}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SinkRecords) GetRecords() []*Record {
@@ -4502,7 +4685,7 @@ type Put struct {
 
 func (x *Put) Reset() {
 	*x = Put{}
-	mi := &file_connector_v1_connector_proto_msgTypes[46]
+	mi := &file_connector_v1_connector_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4514,7 +4697,7 @@ func (x *Put) String() string {
 func (*Put) ProtoMessage() {}
 
 func (x *Put) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[46]
+	mi := &file_connector_v1_connector_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4527,7 +4710,7 @@ func (x *Put) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Put.ProtoReflect.Descriptor instead.
 func (*Put) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{46}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Put) GetBad() []*BadRecord {
@@ -4555,7 +4738,7 @@ type BadRecord struct {
 
 func (x *BadRecord) Reset() {
 	*x = BadRecord{}
-	mi := &file_connector_v1_connector_proto_msgTypes[47]
+	mi := &file_connector_v1_connector_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4567,7 +4750,7 @@ func (x *BadRecord) String() string {
 func (*BadRecord) ProtoMessage() {}
 
 func (x *BadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[47]
+	mi := &file_connector_v1_connector_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4580,7 +4763,7 @@ func (x *BadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BadRecord.ProtoReflect.Descriptor instead.
 func (*BadRecord) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{47}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *BadRecord) GetIndex() int32 {
@@ -4607,7 +4790,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_connector_v1_connector_proto_msgTypes[48]
+	mi := &file_connector_v1_connector_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4802,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[48]
+	mi := &file_connector_v1_connector_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4815,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{48}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Flush) GetFinish() bool {
@@ -4659,7 +4842,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_connector_v1_connector_proto_msgTypes[49]
+	mi := &file_connector_v1_connector_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +4854,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[49]
+	mi := &file_connector_v1_connector_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +4867,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{49}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Flushed) GetOffsets() []*TopicOffset {
@@ -4734,7 +4917,7 @@ type Rejected struct {
 
 func (x *Rejected) Reset() {
 	*x = Rejected{}
-	mi := &file_connector_v1_connector_proto_msgTypes[50]
+	mi := &file_connector_v1_connector_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4746,7 +4929,7 @@ func (x *Rejected) String() string {
 func (*Rejected) ProtoMessage() {}
 
 func (x *Rejected) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[50]
+	mi := &file_connector_v1_connector_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4759,7 +4942,7 @@ func (x *Rejected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejected.ProtoReflect.Descriptor instead.
 func (*Rejected) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{50}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Rejected) GetId() uint64 {
@@ -4806,7 +4989,7 @@ type Skipped struct {
 
 func (x *Skipped) Reset() {
 	*x = Skipped{}
-	mi := &file_connector_v1_connector_proto_msgTypes[51]
+	mi := &file_connector_v1_connector_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4818,7 +5001,7 @@ func (x *Skipped) String() string {
 func (*Skipped) ProtoMessage() {}
 
 func (x *Skipped) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[51]
+	mi := &file_connector_v1_connector_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4831,7 +5014,7 @@ func (x *Skipped) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skipped.ProtoReflect.Descriptor instead.
 func (*Skipped) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{51}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Skipped) GetId() uint64 {
@@ -4839,6 +5022,762 @@ func (x *Skipped) GetId() uint64 {
 		return x.Id
 	}
 	return 0
+}
+
+// FollowTable is a step in the life of a source's table. The sink applies it durably. It may come again after a restart.
+type FollowTable struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The JSON object of the header millrace.table, without its sample.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// One record with the event's topic, partition and offset. Its change is an invented row, which the sink must not write.
+	// It has no change if the table was dropped. The ids of its tables are valid only in this message.
+	Sample *SinkRecords `protobuf:"bytes,2,opt,name=sample,proto3" json:"sample,omitempty"`
+	// The event comes from a stream topic.
+	Stream        bool `protobuf:"varint,3,opt,name=stream,proto3" json:"stream,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowTable) Reset() {
+	*x = FollowTable{}
+	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowTable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowTable) ProtoMessage() {}
+
+func (x *FollowTable) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowTable.ProtoReflect.Descriptor instead.
+func (*FollowTable) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *FollowTable) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *FollowTable) GetSample() *SinkRecords {
+	if x != nil {
+		return x.Sample
+	}
+	return nil
+}
+
+func (x *FollowTable) GetStream() bool {
+	if x != nil {
+		return x.Stream
+	}
+	return false
+}
+
+type Followed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The target still differs from the source, and the task continues.
+	Finding *Finding `protobuf:"bytes,1,opt,name=finding,proto3" json:"finding,omitempty"`
+	// Millrace sends the event again before any later record of its table.
+	Failure       *Failure `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Followed) Reset() {
+	*x = Followed{}
+	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Followed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Followed) ProtoMessage() {}
+
+func (x *Followed) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Followed.ProtoReflect.Descriptor instead.
+func (*Followed) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *Followed) GetFinding() *Finding {
+	if x != nil {
+		return x.Finding
+	}
+	return nil
+}
+
+func (x *Followed) GetFailure() *Failure {
+	if x != nil {
+		return x.Failure
+	}
+	return nil
+}
+
+// UseNotes stores or reads the connector's notes: small JSON objects that its tasks share and that outlive them.
+type UseNotes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Stored in this order. Empty: the answer has all notes.
+	Save          []*Note `protobuf:"bytes,1,rep,name=save,proto3" json:"save,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UseNotes) Reset() {
+	*x = UseNotes{}
+	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UseNotes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UseNotes) ProtoMessage() {}
+
+func (x *UseNotes) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UseNotes.ProtoReflect.Descriptor instead.
+func (*UseNotes) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *UseNotes) GetSave() []*Note {
+	if x != nil {
+		return x.Save
+	}
+	return nil
+}
+
+type Notes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Notes []*Note                `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
+	// Not empty: why the request has failed. A retry may help.
+	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Notes) Reset() {
+	*x = Notes{}
+	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Notes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Notes) ProtoMessage() {}
+
+func (x *Notes) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Notes.ProtoReflect.Descriptor instead.
+func (*Notes) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *Notes) GetNotes() []*Note {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+func (x *Notes) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type Note struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Absent: delete the note.
+	Value         []byte `protobuf:"bytes,2,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Note) Reset() {
+	*x = Note{}
+	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Note) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Note) ProtoMessage() {}
+
+func (x *Note) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Note.ProtoReflect.Descriptor instead.
+func (*Note) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *Note) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Note) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+type PlanTargetsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The connector's config, with secrets resolved.
+	Config        map[string]string `protobuf:"bytes,1,rep,name=config,proto3" json:"config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Tables        []*SurveyedTable  `protobuf:"bytes,2,rep,name=tables,proto3" json:"tables,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanTargetsRequest) Reset() {
+	*x = PlanTargetsRequest{}
+	mi := &file_connector_v1_connector_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanTargetsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanTargetsRequest) ProtoMessage() {}
+
+func (x *PlanTargetsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanTargetsRequest.ProtoReflect.Descriptor instead.
+func (*PlanTargetsRequest) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *PlanTargetsRequest) GetConfig() map[string]string {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *PlanTargetsRequest) GetTables() []*SurveyedTable {
+	if x != nil {
+		return x.Tables
+	}
+	return nil
+}
+
+type SurveyedTable struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Table *Table                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	// JSON, as the member definition of a table event. It may be null.
+	Definition string `protobuf:"bytes,2,opt,name=definition,proto3" json:"definition,omitempty"`
+	Topic      string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
+	// Estimates. Negative: unknown.
+	Rows          int64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	Bytes         int64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyedTable) Reset() {
+	*x = SurveyedTable{}
+	mi := &file_connector_v1_connector_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyedTable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyedTable) ProtoMessage() {}
+
+func (x *SurveyedTable) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyedTable.ProtoReflect.Descriptor instead.
+func (*SurveyedTable) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *SurveyedTable) GetTable() *Table {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *SurveyedTable) GetDefinition() string {
+	if x != nil {
+		return x.Definition
+	}
+	return ""
+}
+
+func (x *SurveyedTable) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *SurveyedTable) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *SurveyedTable) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+type PlanTargetsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One for each table, in the same order.
+	Plans         []*TargetPlan `protobuf:"bytes,1,rep,name=plans,proto3" json:"plans,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanTargetsResponse) Reset() {
+	*x = PlanTargetsResponse{}
+	mi := &file_connector_v1_connector_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanTargetsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanTargetsResponse) ProtoMessage() {}
+
+func (x *PlanTargetsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanTargetsResponse.ProtoReflect.Descriptor instead.
+func (*PlanTargetsResponse) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *PlanTargetsResponse) GetPlans() []*TargetPlan {
+	if x != nil {
+		return x.Plans
+	}
+	return nil
+}
+
+type TargetPlan struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Name    string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Exists  bool                   `protobuf:"varint,2,opt,name=exists,proto3" json:"exists,omitempty"`
+	Columns []*ColumnPlan          `protobuf:"bytes,3,rep,name=columns,proto3" json:"columns,omitempty"`
+	// The problems that would suspend the table.
+	Findings      []*Finding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TargetPlan) Reset() {
+	*x = TargetPlan{}
+	mi := &file_connector_v1_connector_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TargetPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TargetPlan) ProtoMessage() {}
+
+func (x *TargetPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TargetPlan.ProtoReflect.Descriptor instead.
+func (*TargetPlan) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *TargetPlan) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TargetPlan) GetExists() bool {
+	if x != nil {
+		return x.Exists
+	}
+	return false
+}
+
+func (x *TargetPlan) GetColumns() []*ColumnPlan {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *TargetPlan) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+type ColumnPlan struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	SourceType string                 `protobuf:"bytes,2,opt,name=source_type,json=sourceType,proto3" json:"source_type,omitempty"`
+	TargetType string                 `protobuf:"bytes,3,opt,name=target_type,json=targetType,proto3" json:"target_type,omitempty"`
+	// The values that the target cannot store, and their replacement. Empty: all values fit.
+	Loss          string `protobuf:"bytes,4,opt,name=loss,proto3" json:"loss,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ColumnPlan) Reset() {
+	*x = ColumnPlan{}
+	mi := &file_connector_v1_connector_proto_msgTypes[62]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ColumnPlan) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ColumnPlan) ProtoMessage() {}
+
+func (x *ColumnPlan) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[62]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ColumnPlan.ProtoReflect.Descriptor instead.
+func (*ColumnPlan) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *ColumnPlan) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ColumnPlan) GetSourceType() string {
+	if x != nil {
+		return x.SourceType
+	}
+	return ""
+}
+
+func (x *ColumnPlan) GetTargetType() string {
+	if x != nil {
+		return x.TargetType
+	}
+	return ""
+}
+
+func (x *ColumnPlan) GetLoss() string {
+	if x != nil {
+		return x.Loss
+	}
+	return ""
+}
+
+type ScanTableRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The connector's config, with secrets resolved.
+	Config map[string]string `protobuf:"bytes,1,rep,name=config,proto3" json:"config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// TargetPlan.name.
+	Name          string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanTableRequest) Reset() {
+	*x = ScanTableRequest{}
+	mi := &file_connector_v1_connector_proto_msgTypes[63]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanTableRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanTableRequest) ProtoMessage() {}
+
+func (x *ScanTableRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[63]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanTableRequest.ProtoReflect.Descriptor instead.
+func (*ScanTableRequest) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{63}
+}
+
+func (x *ScanTableRequest) GetConfig() map[string]string {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *ScanTableRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ScanTableResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only in the first message. None: the table does not exist.
+	Columns []*ScannedColumn `protobuf:"bytes,1,rep,name=columns,proto3" json:"columns,omitempty"`
+	// The values of whole rows, one after the other. Numbers are decimal, booleans 0 and 1, and times in UTC, as
+	// 2006-01-02 15:04:05.999999.
+	Values []byte `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	// The length of each value. -1 is NULL.
+	Lengths       []int32 `protobuf:"zigzag32,3,rep,packed,name=lengths,proto3" json:"lengths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanTableResponse) Reset() {
+	*x = ScanTableResponse{}
+	mi := &file_connector_v1_connector_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanTableResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanTableResponse) ProtoMessage() {}
+
+func (x *ScanTableResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanTableResponse.ProtoReflect.Descriptor instead.
+func (*ScanTableResponse) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *ScanTableResponse) GetColumns() []*ScannedColumn {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *ScanTableResponse) GetValues() []byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *ScanTableResponse) GetLengths() []int32 {
+	if x != nil {
+		return x.Lengths
+	}
+	return nil
+}
+
+type ScannedColumn struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// In Iceberg's words, such as long, decimal(9, 2), timestamptz, string or binary.
+	Type          string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScannedColumn) Reset() {
+	*x = ScannedColumn{}
+	mi := &file_connector_v1_connector_proto_msgTypes[65]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScannedColumn) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScannedColumn) ProtoMessage() {}
+
+func (x *ScannedColumn) ProtoReflect() protoreflect.Message {
+	mi := &file_connector_v1_connector_proto_msgTypes[65]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScannedColumn.ProtoReflect.Descriptor instead.
+func (*ScannedColumn) Descriptor() ([]byte, []int) {
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{65}
+}
+
+func (x *ScannedColumn) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ScannedColumn) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
 }
 
 type CheckOffsetsRequest struct {
@@ -4852,7 +5791,7 @@ type CheckOffsetsRequest struct {
 
 func (x *CheckOffsetsRequest) Reset() {
 	*x = CheckOffsetsRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[52]
+	mi := &file_connector_v1_connector_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4864,7 +5803,7 @@ func (x *CheckOffsetsRequest) String() string {
 func (*CheckOffsetsRequest) ProtoMessage() {}
 
 func (x *CheckOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[52]
+	mi := &file_connector_v1_connector_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4877,7 +5816,7 @@ func (x *CheckOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CheckOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{52}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CheckOffsetsRequest) GetConfig() map[string]string {
@@ -4904,7 +5843,7 @@ type CheckOffsetsResponse struct {
 
 func (x *CheckOffsetsResponse) Reset() {
 	*x = CheckOffsetsResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	mi := &file_connector_v1_connector_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4916,7 +5855,7 @@ func (x *CheckOffsetsResponse) String() string {
 func (*CheckOffsetsResponse) ProtoMessage() {}
 
 func (x *CheckOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[53]
+	mi := &file_connector_v1_connector_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4929,7 +5868,7 @@ func (x *CheckOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CheckOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{53}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CheckOffsetsResponse) GetError() string {
@@ -4954,7 +5893,7 @@ type ReadSecretRequest struct {
 
 func (x *ReadSecretRequest) Reset() {
 	*x = ReadSecretRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	mi := &file_connector_v1_connector_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5905,7 @@ func (x *ReadSecretRequest) String() string {
 func (*ReadSecretRequest) ProtoMessage() {}
 
 func (x *ReadSecretRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[54]
+	mi := &file_connector_v1_connector_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5918,7 @@ func (x *ReadSecretRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{54}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadSecretRequest) GetProvider() string {
@@ -5022,7 +5961,7 @@ type ReadSecretResponse struct {
 
 func (x *ReadSecretResponse) Reset() {
 	*x = ReadSecretResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	mi := &file_connector_v1_connector_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +5973,7 @@ func (x *ReadSecretResponse) String() string {
 func (*ReadSecretResponse) ProtoMessage() {}
 
 func (x *ReadSecretResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[55]
+	mi := &file_connector_v1_connector_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +5986,7 @@ func (x *ReadSecretResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{55}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReadSecretResponse) GetValue() string {
@@ -5078,7 +6017,7 @@ type PartRequest struct {
 
 func (x *PartRequest) Reset() {
 	*x = PartRequest{}
-	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	mi := &file_connector_v1_connector_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5090,7 +6029,7 @@ func (x *PartRequest) String() string {
 func (*PartRequest) ProtoMessage() {}
 
 func (x *PartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[56]
+	mi := &file_connector_v1_connector_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5103,7 +6042,7 @@ func (x *PartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRequest.ProtoReflect.Descriptor instead.
 func (*PartRequest) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{56}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *PartRequest) GetKind() isPartRequest_Kind {
@@ -5177,7 +6116,7 @@ type PartResponse struct {
 
 func (x *PartResponse) Reset() {
 	*x = PartResponse{}
-	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	mi := &file_connector_v1_connector_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5189,7 +6128,7 @@ func (x *PartResponse) String() string {
 func (*PartResponse) ProtoMessage() {}
 
 func (x *PartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[57]
+	mi := &file_connector_v1_connector_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5202,7 +6141,7 @@ func (x *PartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartResponse.ProtoReflect.Descriptor instead.
 func (*PartResponse) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{57}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *PartResponse) GetKind() isPartResponse_Kind {
@@ -5279,7 +6218,7 @@ type OpenPart struct {
 
 func (x *OpenPart) Reset() {
 	*x = OpenPart{}
-	mi := &file_connector_v1_connector_proto_msgTypes[58]
+	mi := &file_connector_v1_connector_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +6230,7 @@ func (x *OpenPart) String() string {
 func (*OpenPart) ProtoMessage() {}
 
 func (x *OpenPart) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[58]
+	mi := &file_connector_v1_connector_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +6243,7 @@ func (x *OpenPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenPart.ProtoReflect.Descriptor instead.
 func (*OpenPart) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{58}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *OpenPart) GetConnector() string {
@@ -5367,7 +6306,7 @@ type PartRecord struct {
 
 func (x *PartRecord) Reset() {
 	*x = PartRecord{}
-	mi := &file_connector_v1_connector_proto_msgTypes[59]
+	mi := &file_connector_v1_connector_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +6318,7 @@ func (x *PartRecord) String() string {
 func (*PartRecord) ProtoMessage() {}
 
 func (x *PartRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[59]
+	mi := &file_connector_v1_connector_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +6331,7 @@ func (x *PartRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRecord.ProtoReflect.Descriptor instead.
 func (*PartRecord) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{59}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PartRecord) GetTopic() string {
@@ -5459,7 +6398,7 @@ type PartHeader struct {
 
 func (x *PartHeader) Reset() {
 	*x = PartHeader{}
-	mi := &file_connector_v1_connector_proto_msgTypes[60]
+	mi := &file_connector_v1_connector_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5471,7 +6410,7 @@ func (x *PartHeader) String() string {
 func (*PartHeader) ProtoMessage() {}
 
 func (x *PartHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[60]
+	mi := &file_connector_v1_connector_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5484,7 +6423,7 @@ func (x *PartHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartHeader.ProtoReflect.Descriptor instead.
 func (*PartHeader) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{60}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *PartHeader) GetKey() string {
@@ -5530,7 +6469,7 @@ type PartResult struct {
 
 func (x *PartResult) Reset() {
 	*x = PartResult{}
-	mi := &file_connector_v1_connector_proto_msgTypes[61]
+	mi := &file_connector_v1_connector_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5542,7 +6481,7 @@ func (x *PartResult) String() string {
 func (*PartResult) ProtoMessage() {}
 
 func (x *PartResult) ProtoReflect() protoreflect.Message {
-	mi := &file_connector_v1_connector_proto_msgTypes[61]
+	mi := &file_connector_v1_connector_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5555,7 +6494,7 @@ func (x *PartResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartResult.ProtoReflect.Descriptor instead.
 func (*PartResult) Descriptor() ([]byte, []int) {
-	return file_connector_v1_connector_proto_rawDescGZIP(), []int{61}
+	return file_connector_v1_connector_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *PartResult) GetRecord() *PartRecord {
@@ -5594,7 +6533,7 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x0fDescribeRequest\x12\x14\n" +
 	"\x05brief\x18\x01 \x01(\bR\x05brief\"J\n" +
 	"\x10DescribeResponse\x126\n" +
-	"\aclasses\x18\x01 \x03(\v2\x1c.millrace.connector.v1.ClassR\aclasses\"\xd2\x04\n" +
+	"\aclasses\x18\x01 \x03(\v2\x1c.millrace.connector.v1.ClassR\aclasses\"\xc1\x05\n" +
 	"\x05Class\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1b.millrace.connector.v1.KindR\x04kind\x12\x18\n" +
@@ -5613,7 +6552,10 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\agathers\x18\x0e \x01(\bR\agathers\x12\"\n" +
 	"\ftransactions\x18\x0f \x01(\bR\ftransactions\x12%\n" +
 	"\x0echecks_offsets\x18\x10 \x01(\bR\rchecksOffsets\x12'\n" +
-	"\x0fdeletes_offsets\x18\x11 \x01(\bR\x0edeletesOffsets\"\xd9\x03\n" +
+	"\x0fdeletes_offsets\x18\x11 \x01(\bR\x0edeletesOffsets\x12%\n" +
+	"\x0efollows_tables\x18\x12 \x01(\bR\rfollowsTables\x12#\n" +
+	"\rplans_targets\x18\x13 \x01(\bR\fplansTargets\x12!\n" +
+	"\fscans_tables\x18\x14 \x01(\bR\vscansTables\"\xd9\x03\n" +
 	"\tConfigKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x10\n" +
@@ -5656,12 +6598,18 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\vrecommended\x18\x04 \x03(\tR\vrecommended\x12\x16\n" +
 	"\x06errors\x18\x05 \x03(\tR\x06errors\x12\x18\n" +
 	"\avisible\x18\x06 \x01(\bR\avisibleB\b\n" +
-	"\x06_value\"q\n" +
+	"\x06_value\"\xab\x01\n" +
 	"\aFailure\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x1c\n" +
 	"\tretriable\x18\x02 \x01(\bR\tretriable\x12\x14\n" +
 	"\x05trace\x18\x03 \x01(\tR\x05trace\x12\x18\n" +
-	"\arestart\x18\x04 \x01(\bR\arestart\"\x9c\x03\n" +
+	"\arestart\x18\x04 \x01(\bR\arestart\x128\n" +
+	"\ablocked\x18\x05 \x01(\v2\x1e.millrace.connector.v1.BlockedR\ablocked\"k\n" +
+	"\aBlocked\x12\x14\n" +
+	"\x05table\x18\x01 \x01(\tR\x05table\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x03R\x06offset\"\xb2\x03\n" +
 	"\x04Open\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\x05R\x04task\x12\x14\n" +
@@ -5670,7 +6618,8 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\vtask_config\x18\x05 \x03(\v2+.millrace.connector.v1.Open.TaskConfigEntryR\n" +
 	"taskConfig\x12\x14\n" +
 	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\x12-\n" +
-	"\x12whole_transactions\x18\a \x01(\bR\x11wholeTransactions\x1a9\n" +
+	"\x12whole_transactions\x18\a \x01(\bR\x11wholeTransactions\x12\x14\n" +
+	"\x05notes\x18\b \x01(\bR\x05notes\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -5887,15 +6836,17 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\bduration\x18\x12 \x01(\bR\bduration\x12\x14\n" +
 	"\x05added\x18\x13 \x01(\bR\x05added\x123\n" +
 	"\x06filled\x18\x14 \x01(\v2\x1b.millrace.connector.v1.CellR\x06filledB\x10\n" +
-	"\x0e_default_value\"\xec\x02\n" +
+	"\x0e_default_value\"\xe0\x03\n" +
 	"\vSinkRequest\x121\n" +
 	"\x04open\x18\x01 \x01(\v2\x1b.millrace.connector.v1.OpenH\x00R\x04open\x12=\n" +
 	"\bassigned\x18\x02 \x01(\v2\x1f.millrace.connector.v1.AssignedH\x00R\bassigned\x12>\n" +
 	"\arecords\x18\x03 \x01(\v2\".millrace.connector.v1.SinkRecordsH\x00R\arecords\x124\n" +
 	"\x05flush\x18\x04 \x01(\v2\x1c.millrace.connector.v1.FlushH\x00R\x05flush\x12:\n" +
 	"\askipped\x18\x05 \x01(\v2\x1e.millrace.connector.v1.SkippedH\x00R\askipped\x121\n" +
-	"\x04stop\x18\x06 \x01(\v2\x1b.millrace.connector.v1.StopH\x00R\x04stopB\x06\n" +
-	"\x04kind\"\xf9\x03\n" +
+	"\x04stop\x18\x06 \x01(\v2\x1b.millrace.connector.v1.StopH\x00R\x04stop\x12<\n" +
+	"\x06follow\x18\a \x01(\v2\".millrace.connector.v1.FollowTableH\x00R\x06follow\x124\n" +
+	"\x05notes\x18\b \x01(\v2\x1c.millrace.connector.v1.NotesH\x00R\x05notesB\x06\n" +
+	"\x04kind\"\xf8\x04\n" +
 	"\fSinkResponse\x127\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1d.millrace.connector.v1.OpenedH\x00R\x06opened\x12C\n" +
 	"\tpositions\x18\x02 \x01(\v2#.millrace.connector.v1.TopicOffsetsH\x00R\tpositions\x12.\n" +
@@ -5904,7 +6855,10 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\brejected\x18\x05 \x01(\v2\x1f.millrace.connector.v1.RejectedH\x00R\brejected\x12=\n" +
 	"\x06rewind\x18\x06 \x01(\v2#.millrace.connector.v1.TopicOffsetsH\x00R\x06rewind\x12:\n" +
 	"\afailure\x18\a \x01(\v2\x1e.millrace.connector.v1.FailureH\x00R\afailure\x12=\n" +
-	"\bprogress\x18\b \x01(\v2\x1f.millrace.connector.v1.ProgressH\x00R\bprogressB\x06\n" +
+	"\bprogress\x18\b \x01(\v2\x1f.millrace.connector.v1.ProgressH\x00R\bprogress\x12=\n" +
+	"\bfollowed\x18\t \x01(\v2\x1f.millrace.connector.v1.FollowedH\x00R\bfollowed\x12>\n" +
+	"\tuse_notes\x18\n" +
+	" \x01(\v2\x1f.millrace.connector.v1.UseNotesH\x00R\buseNotesB\x06\n" +
 	"\x04kind\"T\n" +
 	"\bAssigned\x12H\n" +
 	"\n" +
@@ -5947,7 +6901,66 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04type\x18\x05 \x01(\tR\x04type\"\x19\n" +
 	"\aSkipped\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\"\xdf\x01\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\"w\n" +
+	"\vFollowTable\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12:\n" +
+	"\x06sample\x18\x02 \x01(\v2\".millrace.connector.v1.SinkRecordsR\x06sample\x12\x16\n" +
+	"\x06stream\x18\x03 \x01(\bR\x06stream\"~\n" +
+	"\bFollowed\x128\n" +
+	"\afinding\x18\x01 \x01(\v2\x1e.millrace.connector.v1.FindingR\afinding\x128\n" +
+	"\afailure\x18\x02 \x01(\v2\x1e.millrace.connector.v1.FailureR\afailure\";\n" +
+	"\bUseNotes\x12/\n" +
+	"\x04save\x18\x01 \x03(\v2\x1b.millrace.connector.v1.NoteR\x04save\"P\n" +
+	"\x05Notes\x121\n" +
+	"\x05notes\x18\x01 \x03(\v2\x1b.millrace.connector.v1.NoteR\x05notes\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"?\n" +
+	"\x04Note\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
+	"\x05value\x18\x02 \x01(\fH\x00R\x05value\x88\x01\x01B\b\n" +
+	"\x06_value\"\xdc\x01\n" +
+	"\x12PlanTargetsRequest\x12M\n" +
+	"\x06config\x18\x01 \x03(\v25.millrace.connector.v1.PlanTargetsRequest.ConfigEntryR\x06config\x12<\n" +
+	"\x06tables\x18\x02 \x03(\v2$.millrace.connector.v1.SurveyedTableR\x06tables\x1a9\n" +
+	"\vConfigEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
+	"\rSurveyedTable\x122\n" +
+	"\x05table\x18\x01 \x01(\v2\x1c.millrace.connector.v1.TableR\x05table\x12\x1e\n" +
+	"\n" +
+	"definition\x18\x02 \x01(\tR\n" +
+	"definition\x12\x14\n" +
+	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x12\n" +
+	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"N\n" +
+	"\x13PlanTargetsResponse\x127\n" +
+	"\x05plans\x18\x01 \x03(\v2!.millrace.connector.v1.TargetPlanR\x05plans\"\xb1\x01\n" +
+	"\n" +
+	"TargetPlan\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06exists\x18\x02 \x01(\bR\x06exists\x12;\n" +
+	"\acolumns\x18\x03 \x03(\v2!.millrace.connector.v1.ColumnPlanR\acolumns\x12:\n" +
+	"\bfindings\x18\x04 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\"v\n" +
+	"\n" +
+	"ColumnPlan\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\vsource_type\x18\x02 \x01(\tR\n" +
+	"sourceType\x12\x1f\n" +
+	"\vtarget_type\x18\x03 \x01(\tR\n" +
+	"targetType\x12\x12\n" +
+	"\x04loss\x18\x04 \x01(\tR\x04loss\"\xae\x01\n" +
+	"\x10ScanTableRequest\x12K\n" +
+	"\x06config\x18\x01 \x03(\v23.millrace.connector.v1.ScanTableRequest.ConfigEntryR\x06config\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x1a9\n" +
+	"\vConfigEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x85\x01\n" +
+	"\x11ScanTableResponse\x12>\n" +
+	"\acolumns\x18\x01 \x03(\v2$.millrace.connector.v1.ScannedColumnR\acolumns\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\x12\x18\n" +
+	"\alengths\x18\x03 \x03(\x11R\alengths\"7\n" +
+	"\rScannedColumn\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\"\xdf\x01\n" +
 	"\x13CheckOffsetsRequest\x12N\n" +
 	"\x06config\x18\x01 \x03(\v26.millrace.connector.v1.CheckOffsetsRequest.ConfigEntryR\x06config\x12=\n" +
 	"\aoffsets\x18\x02 \x03(\v2#.millrace.connector.v1.SourceOffsetR\aoffsets\x1a9\n" +
@@ -6098,7 +7111,10 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\fCheckOffsets\x12*.millrace.connector.v1.CheckOffsetsRequest\x1a+.millrace.connector.v1.CheckOffsetsResponse\x12a\n" +
 	"\n" +
 	"ReadSecret\x12(.millrace.connector.v1.ReadSecretRequest\x1a).millrace.connector.v1.ReadSecretResponse\x12S\n" +
-	"\x04Part\x12\".millrace.connector.v1.PartRequest\x1a#.millrace.connector.v1.PartResponse(\x010\x01BY\n" +
+	"\x04Part\x12\".millrace.connector.v1.PartRequest\x1a#.millrace.connector.v1.PartResponse(\x010\x012\xd1\x01\n" +
+	"\aTargets\x12d\n" +
+	"\vPlanTargets\x12).millrace.connector.v1.PlanTargetsRequest\x1a*.millrace.connector.v1.PlanTargetsResponse\x12`\n" +
+	"\tScanTable\x12'.millrace.connector.v1.ScanTableRequest\x1a(.millrace.connector.v1.ScanTableResponse0\x01BY\n" +
 	"\x18io.millrace.connector.v1P\x01Z;github.com/millrace/millrace/proto/connector/v1;connectorv1b\x06proto3"
 
 var (
@@ -6114,7 +7130,7 @@ func file_connector_v1_connector_proto_rawDescGZIP() []byte {
 }
 
 var file_connector_v1_connector_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_connector_v1_connector_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_connector_v1_connector_proto_msgTypes = make([]protoimpl.MessageInfo, 86)
 var file_connector_v1_connector_proto_goTypes = []any{
 	(Kind)(0),                    // 0: millrace.connector.v1.Kind
 	(Planning)(0),                // 1: millrace.connector.v1.Planning
@@ -6129,187 +7145,225 @@ var file_connector_v1_connector_proto_goTypes = []any{
 	(*ValidateResponse)(nil),     // 10: millrace.connector.v1.ValidateResponse
 	(*CheckedKey)(nil),           // 11: millrace.connector.v1.CheckedKey
 	(*Failure)(nil),              // 12: millrace.connector.v1.Failure
-	(*Open)(nil),                 // 13: millrace.connector.v1.Open
-	(*Opened)(nil),               // 14: millrace.connector.v1.Opened
-	(*Progress)(nil),             // 15: millrace.connector.v1.Progress
-	(*Findings)(nil),             // 16: millrace.connector.v1.Findings
-	(*Finding)(nil),              // 17: millrace.connector.v1.Finding
-	(*Stop)(nil),                 // 18: millrace.connector.v1.Stop
-	(*SourceOffset)(nil),         // 19: millrace.connector.v1.SourceOffset
-	(*ReadOffsets)(nil),          // 20: millrace.connector.v1.ReadOffsets
-	(*StoredOffsets)(nil),        // 21: millrace.connector.v1.StoredOffsets
-	(*PlanRequest)(nil),          // 22: millrace.connector.v1.PlanRequest
-	(*MakePlan)(nil),             // 23: millrace.connector.v1.MakePlan
-	(*PlanResponse)(nil),         // 24: millrace.connector.v1.PlanResponse
-	(*Changed)(nil),              // 25: millrace.connector.v1.Changed
-	(*TaskPlan)(nil),             // 26: millrace.connector.v1.TaskPlan
-	(*TaskConfig)(nil),           // 27: millrace.connector.v1.TaskConfig
-	(*SourceRequest)(nil),        // 28: millrace.connector.v1.SourceRequest
-	(*SourceResponse)(nil),       // 29: millrace.connector.v1.SourceResponse
-	(*SourceBatch)(nil),          // 30: millrace.connector.v1.SourceBatch
-	(*Committed)(nil),            // 31: millrace.connector.v1.Committed
-	(*Written)(nil),              // 32: millrace.connector.v1.Written
-	(*Record)(nil),               // 33: millrace.connector.v1.Record
-	(*Header)(nil),               // 34: millrace.connector.v1.Header
-	(*Change)(nil),               // 35: millrace.connector.v1.Change
-	(*TableChange)(nil),          // 36: millrace.connector.v1.TableChange
-	(*Row)(nil),                  // 37: millrace.connector.v1.Row
-	(*Cell)(nil),                 // 38: millrace.connector.v1.Cell
-	(*RowKey)(nil),               // 39: millrace.connector.v1.RowKey
-	(*ChangeSource)(nil),         // 40: millrace.connector.v1.ChangeSource
-	(*Table)(nil),                // 41: millrace.connector.v1.Table
-	(*Envelope)(nil),             // 42: millrace.connector.v1.Envelope
-	(*Column)(nil),               // 43: millrace.connector.v1.Column
-	(*SinkRequest)(nil),          // 44: millrace.connector.v1.SinkRequest
-	(*SinkResponse)(nil),         // 45: millrace.connector.v1.SinkResponse
-	(*Assigned)(nil),             // 46: millrace.connector.v1.Assigned
-	(*AssignedPartition)(nil),    // 47: millrace.connector.v1.AssignedPartition
-	(*TopicOffsets)(nil),         // 48: millrace.connector.v1.TopicOffsets
-	(*TopicOffset)(nil),          // 49: millrace.connector.v1.TopicOffset
-	(*SinkRecords)(nil),          // 50: millrace.connector.v1.SinkRecords
-	(*Put)(nil),                  // 51: millrace.connector.v1.Put
-	(*BadRecord)(nil),            // 52: millrace.connector.v1.BadRecord
-	(*Flush)(nil),                // 53: millrace.connector.v1.Flush
-	(*Flushed)(nil),              // 54: millrace.connector.v1.Flushed
-	(*Rejected)(nil),             // 55: millrace.connector.v1.Rejected
-	(*Skipped)(nil),              // 56: millrace.connector.v1.Skipped
-	(*CheckOffsetsRequest)(nil),  // 57: millrace.connector.v1.CheckOffsetsRequest
-	(*CheckOffsetsResponse)(nil), // 58: millrace.connector.v1.CheckOffsetsResponse
-	(*ReadSecretRequest)(nil),    // 59: millrace.connector.v1.ReadSecretRequest
-	(*ReadSecretResponse)(nil),   // 60: millrace.connector.v1.ReadSecretResponse
-	(*PartRequest)(nil),          // 61: millrace.connector.v1.PartRequest
-	(*PartResponse)(nil),         // 62: millrace.connector.v1.PartResponse
-	(*OpenPart)(nil),             // 63: millrace.connector.v1.OpenPart
-	(*PartRecord)(nil),           // 64: millrace.connector.v1.PartRecord
-	(*PartHeader)(nil),           // 65: millrace.connector.v1.PartHeader
-	(*PartResult)(nil),           // 66: millrace.connector.v1.PartResult
-	nil,                          // 67: millrace.connector.v1.ValidateRequest.ConfigEntry
-	nil,                          // 68: millrace.connector.v1.Open.ConfigEntry
-	nil,                          // 69: millrace.connector.v1.Open.TaskConfigEntry
-	nil,                          // 70: millrace.connector.v1.Progress.DetailEntry
-	nil,                          // 71: millrace.connector.v1.TaskConfig.ConfigEntry
-	nil,                          // 72: millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
-	nil,                          // 73: millrace.connector.v1.ReadSecretRequest.ConfigEntry
-	nil,                          // 74: millrace.connector.v1.OpenPart.ConfigEntry
+	(*Blocked)(nil),              // 13: millrace.connector.v1.Blocked
+	(*Open)(nil),                 // 14: millrace.connector.v1.Open
+	(*Opened)(nil),               // 15: millrace.connector.v1.Opened
+	(*Progress)(nil),             // 16: millrace.connector.v1.Progress
+	(*Findings)(nil),             // 17: millrace.connector.v1.Findings
+	(*Finding)(nil),              // 18: millrace.connector.v1.Finding
+	(*Stop)(nil),                 // 19: millrace.connector.v1.Stop
+	(*SourceOffset)(nil),         // 20: millrace.connector.v1.SourceOffset
+	(*ReadOffsets)(nil),          // 21: millrace.connector.v1.ReadOffsets
+	(*StoredOffsets)(nil),        // 22: millrace.connector.v1.StoredOffsets
+	(*PlanRequest)(nil),          // 23: millrace.connector.v1.PlanRequest
+	(*MakePlan)(nil),             // 24: millrace.connector.v1.MakePlan
+	(*PlanResponse)(nil),         // 25: millrace.connector.v1.PlanResponse
+	(*Changed)(nil),              // 26: millrace.connector.v1.Changed
+	(*TaskPlan)(nil),             // 27: millrace.connector.v1.TaskPlan
+	(*TaskConfig)(nil),           // 28: millrace.connector.v1.TaskConfig
+	(*SourceRequest)(nil),        // 29: millrace.connector.v1.SourceRequest
+	(*SourceResponse)(nil),       // 30: millrace.connector.v1.SourceResponse
+	(*SourceBatch)(nil),          // 31: millrace.connector.v1.SourceBatch
+	(*Committed)(nil),            // 32: millrace.connector.v1.Committed
+	(*Written)(nil),              // 33: millrace.connector.v1.Written
+	(*Record)(nil),               // 34: millrace.connector.v1.Record
+	(*Header)(nil),               // 35: millrace.connector.v1.Header
+	(*Change)(nil),               // 36: millrace.connector.v1.Change
+	(*TableChange)(nil),          // 37: millrace.connector.v1.TableChange
+	(*Row)(nil),                  // 38: millrace.connector.v1.Row
+	(*Cell)(nil),                 // 39: millrace.connector.v1.Cell
+	(*RowKey)(nil),               // 40: millrace.connector.v1.RowKey
+	(*ChangeSource)(nil),         // 41: millrace.connector.v1.ChangeSource
+	(*Table)(nil),                // 42: millrace.connector.v1.Table
+	(*Envelope)(nil),             // 43: millrace.connector.v1.Envelope
+	(*Column)(nil),               // 44: millrace.connector.v1.Column
+	(*SinkRequest)(nil),          // 45: millrace.connector.v1.SinkRequest
+	(*SinkResponse)(nil),         // 46: millrace.connector.v1.SinkResponse
+	(*Assigned)(nil),             // 47: millrace.connector.v1.Assigned
+	(*AssignedPartition)(nil),    // 48: millrace.connector.v1.AssignedPartition
+	(*TopicOffsets)(nil),         // 49: millrace.connector.v1.TopicOffsets
+	(*TopicOffset)(nil),          // 50: millrace.connector.v1.TopicOffset
+	(*SinkRecords)(nil),          // 51: millrace.connector.v1.SinkRecords
+	(*Put)(nil),                  // 52: millrace.connector.v1.Put
+	(*BadRecord)(nil),            // 53: millrace.connector.v1.BadRecord
+	(*Flush)(nil),                // 54: millrace.connector.v1.Flush
+	(*Flushed)(nil),              // 55: millrace.connector.v1.Flushed
+	(*Rejected)(nil),             // 56: millrace.connector.v1.Rejected
+	(*Skipped)(nil),              // 57: millrace.connector.v1.Skipped
+	(*FollowTable)(nil),          // 58: millrace.connector.v1.FollowTable
+	(*Followed)(nil),             // 59: millrace.connector.v1.Followed
+	(*UseNotes)(nil),             // 60: millrace.connector.v1.UseNotes
+	(*Notes)(nil),                // 61: millrace.connector.v1.Notes
+	(*Note)(nil),                 // 62: millrace.connector.v1.Note
+	(*PlanTargetsRequest)(nil),   // 63: millrace.connector.v1.PlanTargetsRequest
+	(*SurveyedTable)(nil),        // 64: millrace.connector.v1.SurveyedTable
+	(*PlanTargetsResponse)(nil),  // 65: millrace.connector.v1.PlanTargetsResponse
+	(*TargetPlan)(nil),           // 66: millrace.connector.v1.TargetPlan
+	(*ColumnPlan)(nil),           // 67: millrace.connector.v1.ColumnPlan
+	(*ScanTableRequest)(nil),     // 68: millrace.connector.v1.ScanTableRequest
+	(*ScanTableResponse)(nil),    // 69: millrace.connector.v1.ScanTableResponse
+	(*ScannedColumn)(nil),        // 70: millrace.connector.v1.ScannedColumn
+	(*CheckOffsetsRequest)(nil),  // 71: millrace.connector.v1.CheckOffsetsRequest
+	(*CheckOffsetsResponse)(nil), // 72: millrace.connector.v1.CheckOffsetsResponse
+	(*ReadSecretRequest)(nil),    // 73: millrace.connector.v1.ReadSecretRequest
+	(*ReadSecretResponse)(nil),   // 74: millrace.connector.v1.ReadSecretResponse
+	(*PartRequest)(nil),          // 75: millrace.connector.v1.PartRequest
+	(*PartResponse)(nil),         // 76: millrace.connector.v1.PartResponse
+	(*OpenPart)(nil),             // 77: millrace.connector.v1.OpenPart
+	(*PartRecord)(nil),           // 78: millrace.connector.v1.PartRecord
+	(*PartHeader)(nil),           // 79: millrace.connector.v1.PartHeader
+	(*PartResult)(nil),           // 80: millrace.connector.v1.PartResult
+	nil,                          // 81: millrace.connector.v1.ValidateRequest.ConfigEntry
+	nil,                          // 82: millrace.connector.v1.Open.ConfigEntry
+	nil,                          // 83: millrace.connector.v1.Open.TaskConfigEntry
+	nil,                          // 84: millrace.connector.v1.Progress.DetailEntry
+	nil,                          // 85: millrace.connector.v1.TaskConfig.ConfigEntry
+	nil,                          // 86: millrace.connector.v1.PlanTargetsRequest.ConfigEntry
+	nil,                          // 87: millrace.connector.v1.ScanTableRequest.ConfigEntry
+	nil,                          // 88: millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
+	nil,                          // 89: millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	nil,                          // 90: millrace.connector.v1.OpenPart.ConfigEntry
 }
 var file_connector_v1_connector_proto_depIdxs = []int32{
 	7,   // 0: millrace.connector.v1.DescribeResponse.classes:type_name -> millrace.connector.v1.Class
 	0,   // 1: millrace.connector.v1.Class.kind:type_name -> millrace.connector.v1.Kind
 	8,   // 2: millrace.connector.v1.Class.config:type_name -> millrace.connector.v1.ConfigKey
 	1,   // 3: millrace.connector.v1.Class.planning:type_name -> millrace.connector.v1.Planning
-	67,  // 4: millrace.connector.v1.ValidateRequest.config:type_name -> millrace.connector.v1.ValidateRequest.ConfigEntry
+	81,  // 4: millrace.connector.v1.ValidateRequest.config:type_name -> millrace.connector.v1.ValidateRequest.ConfigEntry
 	11,  // 5: millrace.connector.v1.ValidateResponse.keys:type_name -> millrace.connector.v1.CheckedKey
 	8,   // 6: millrace.connector.v1.CheckedKey.definition:type_name -> millrace.connector.v1.ConfigKey
-	68,  // 7: millrace.connector.v1.Open.config:type_name -> millrace.connector.v1.Open.ConfigEntry
-	69,  // 8: millrace.connector.v1.Open.task_config:type_name -> millrace.connector.v1.Open.TaskConfigEntry
-	70,  // 9: millrace.connector.v1.Progress.detail:type_name -> millrace.connector.v1.Progress.DetailEntry
-	16,  // 10: millrace.connector.v1.Progress.findings:type_name -> millrace.connector.v1.Findings
-	17,  // 11: millrace.connector.v1.Findings.findings:type_name -> millrace.connector.v1.Finding
-	19,  // 12: millrace.connector.v1.StoredOffsets.offsets:type_name -> millrace.connector.v1.SourceOffset
-	13,  // 13: millrace.connector.v1.PlanRequest.open:type_name -> millrace.connector.v1.Open
-	23,  // 14: millrace.connector.v1.PlanRequest.make:type_name -> millrace.connector.v1.MakePlan
-	21,  // 15: millrace.connector.v1.PlanRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
-	18,  // 16: millrace.connector.v1.PlanRequest.stop:type_name -> millrace.connector.v1.Stop
-	14,  // 17: millrace.connector.v1.PlanResponse.opened:type_name -> millrace.connector.v1.Opened
-	26,  // 18: millrace.connector.v1.PlanResponse.plan:type_name -> millrace.connector.v1.TaskPlan
-	25,  // 19: millrace.connector.v1.PlanResponse.changed:type_name -> millrace.connector.v1.Changed
-	20,  // 20: millrace.connector.v1.PlanResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
-	12,  // 21: millrace.connector.v1.PlanResponse.failure:type_name -> millrace.connector.v1.Failure
-	27,  // 22: millrace.connector.v1.TaskPlan.tasks:type_name -> millrace.connector.v1.TaskConfig
-	71,  // 23: millrace.connector.v1.TaskConfig.config:type_name -> millrace.connector.v1.TaskConfig.ConfigEntry
-	13,  // 24: millrace.connector.v1.SourceRequest.open:type_name -> millrace.connector.v1.Open
-	21,  // 25: millrace.connector.v1.SourceRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
-	31,  // 26: millrace.connector.v1.SourceRequest.committed:type_name -> millrace.connector.v1.Committed
-	18,  // 27: millrace.connector.v1.SourceRequest.stop:type_name -> millrace.connector.v1.Stop
-	14,  // 28: millrace.connector.v1.SourceResponse.opened:type_name -> millrace.connector.v1.Opened
-	20,  // 29: millrace.connector.v1.SourceResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
-	30,  // 30: millrace.connector.v1.SourceResponse.batch:type_name -> millrace.connector.v1.SourceBatch
-	12,  // 31: millrace.connector.v1.SourceResponse.failure:type_name -> millrace.connector.v1.Failure
-	15,  // 32: millrace.connector.v1.SourceResponse.progress:type_name -> millrace.connector.v1.Progress
-	33,  // 33: millrace.connector.v1.SourceBatch.records:type_name -> millrace.connector.v1.Record
-	19,  // 34: millrace.connector.v1.SourceBatch.offsets:type_name -> millrace.connector.v1.SourceOffset
-	41,  // 35: millrace.connector.v1.SourceBatch.tables:type_name -> millrace.connector.v1.Table
-	32,  // 36: millrace.connector.v1.Committed.written:type_name -> millrace.connector.v1.Written
-	34,  // 37: millrace.connector.v1.Record.headers:type_name -> millrace.connector.v1.Header
-	2,   // 38: millrace.connector.v1.Record.key_form:type_name -> millrace.connector.v1.Form
-	2,   // 39: millrace.connector.v1.Record.value_form:type_name -> millrace.connector.v1.Form
-	35,  // 40: millrace.connector.v1.Record.change:type_name -> millrace.connector.v1.Change
-	39,  // 41: millrace.connector.v1.Record.row_key:type_name -> millrace.connector.v1.RowKey
-	2,   // 42: millrace.connector.v1.Header.form:type_name -> millrace.connector.v1.Form
-	39,  // 43: millrace.connector.v1.Header.row:type_name -> millrace.connector.v1.RowKey
-	3,   // 44: millrace.connector.v1.Change.op:type_name -> millrace.connector.v1.Op
-	37,  // 45: millrace.connector.v1.Change.before:type_name -> millrace.connector.v1.Row
-	37,  // 46: millrace.connector.v1.Change.after:type_name -> millrace.connector.v1.Row
-	40,  // 47: millrace.connector.v1.Change.source:type_name -> millrace.connector.v1.ChangeSource
-	39,  // 48: millrace.connector.v1.Change.key_only:type_name -> millrace.connector.v1.RowKey
-	36,  // 49: millrace.connector.v1.Change.changes:type_name -> millrace.connector.v1.TableChange
-	38,  // 50: millrace.connector.v1.Row.cells:type_name -> millrace.connector.v1.Cell
-	37,  // 51: millrace.connector.v1.RowKey.row:type_name -> millrace.connector.v1.Row
-	43,  // 52: millrace.connector.v1.Table.columns:type_name -> millrace.connector.v1.Column
-	42,  // 53: millrace.connector.v1.Table.envelope:type_name -> millrace.connector.v1.Envelope
-	34,  // 54: millrace.connector.v1.Envelope.headers:type_name -> millrace.connector.v1.Header
-	4,   // 55: millrace.connector.v1.Column.family:type_name -> millrace.connector.v1.Family
-	43,  // 56: millrace.connector.v1.Column.items:type_name -> millrace.connector.v1.Column
-	38,  // 57: millrace.connector.v1.Column.filled:type_name -> millrace.connector.v1.Cell
-	13,  // 58: millrace.connector.v1.SinkRequest.open:type_name -> millrace.connector.v1.Open
-	46,  // 59: millrace.connector.v1.SinkRequest.assigned:type_name -> millrace.connector.v1.Assigned
-	50,  // 60: millrace.connector.v1.SinkRequest.records:type_name -> millrace.connector.v1.SinkRecords
-	53,  // 61: millrace.connector.v1.SinkRequest.flush:type_name -> millrace.connector.v1.Flush
-	56,  // 62: millrace.connector.v1.SinkRequest.skipped:type_name -> millrace.connector.v1.Skipped
-	18,  // 63: millrace.connector.v1.SinkRequest.stop:type_name -> millrace.connector.v1.Stop
-	14,  // 64: millrace.connector.v1.SinkResponse.opened:type_name -> millrace.connector.v1.Opened
-	48,  // 65: millrace.connector.v1.SinkResponse.positions:type_name -> millrace.connector.v1.TopicOffsets
-	51,  // 66: millrace.connector.v1.SinkResponse.put:type_name -> millrace.connector.v1.Put
-	54,  // 67: millrace.connector.v1.SinkResponse.flushed:type_name -> millrace.connector.v1.Flushed
-	55,  // 68: millrace.connector.v1.SinkResponse.rejected:type_name -> millrace.connector.v1.Rejected
-	48,  // 69: millrace.connector.v1.SinkResponse.rewind:type_name -> millrace.connector.v1.TopicOffsets
-	12,  // 70: millrace.connector.v1.SinkResponse.failure:type_name -> millrace.connector.v1.Failure
-	15,  // 71: millrace.connector.v1.SinkResponse.progress:type_name -> millrace.connector.v1.Progress
-	47,  // 72: millrace.connector.v1.Assigned.partitions:type_name -> millrace.connector.v1.AssignedPartition
-	49,  // 73: millrace.connector.v1.TopicOffsets.offsets:type_name -> millrace.connector.v1.TopicOffset
-	33,  // 74: millrace.connector.v1.SinkRecords.records:type_name -> millrace.connector.v1.Record
-	41,  // 75: millrace.connector.v1.SinkRecords.tables:type_name -> millrace.connector.v1.Table
-	52,  // 76: millrace.connector.v1.Put.bad:type_name -> millrace.connector.v1.BadRecord
-	12,  // 77: millrace.connector.v1.Put.failure:type_name -> millrace.connector.v1.Failure
-	49,  // 78: millrace.connector.v1.Flushed.offsets:type_name -> millrace.connector.v1.TopicOffset
-	52,  // 79: millrace.connector.v1.Flushed.bad:type_name -> millrace.connector.v1.BadRecord
-	12,  // 80: millrace.connector.v1.Flushed.failure:type_name -> millrace.connector.v1.Failure
-	33,  // 81: millrace.connector.v1.Rejected.record:type_name -> millrace.connector.v1.Record
-	72,  // 82: millrace.connector.v1.CheckOffsetsRequest.config:type_name -> millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
-	19,  // 83: millrace.connector.v1.CheckOffsetsRequest.offsets:type_name -> millrace.connector.v1.SourceOffset
-	73,  // 84: millrace.connector.v1.ReadSecretRequest.config:type_name -> millrace.connector.v1.ReadSecretRequest.ConfigEntry
-	63,  // 85: millrace.connector.v1.PartRequest.open:type_name -> millrace.connector.v1.OpenPart
-	64,  // 86: millrace.connector.v1.PartRequest.record:type_name -> millrace.connector.v1.PartRecord
-	18,  // 87: millrace.connector.v1.PartRequest.stop:type_name -> millrace.connector.v1.Stop
-	14,  // 88: millrace.connector.v1.PartResponse.opened:type_name -> millrace.connector.v1.Opened
-	66,  // 89: millrace.connector.v1.PartResponse.result:type_name -> millrace.connector.v1.PartResult
-	12,  // 90: millrace.connector.v1.PartResponse.failure:type_name -> millrace.connector.v1.Failure
-	0,   // 91: millrace.connector.v1.OpenPart.kind:type_name -> millrace.connector.v1.Kind
-	74,  // 92: millrace.connector.v1.OpenPart.config:type_name -> millrace.connector.v1.OpenPart.ConfigEntry
-	65,  // 93: millrace.connector.v1.PartRecord.headers:type_name -> millrace.connector.v1.PartHeader
-	64,  // 94: millrace.connector.v1.PartResult.record:type_name -> millrace.connector.v1.PartRecord
-	12,  // 95: millrace.connector.v1.PartResult.failure:type_name -> millrace.connector.v1.Failure
-	5,   // 96: millrace.connector.v1.Connector.Describe:input_type -> millrace.connector.v1.DescribeRequest
-	9,   // 97: millrace.connector.v1.Connector.Validate:input_type -> millrace.connector.v1.ValidateRequest
-	22,  // 98: millrace.connector.v1.Connector.Plan:input_type -> millrace.connector.v1.PlanRequest
-	28,  // 99: millrace.connector.v1.Connector.Source:input_type -> millrace.connector.v1.SourceRequest
-	44,  // 100: millrace.connector.v1.Connector.Sink:input_type -> millrace.connector.v1.SinkRequest
-	57,  // 101: millrace.connector.v1.Connector.CheckOffsets:input_type -> millrace.connector.v1.CheckOffsetsRequest
-	59,  // 102: millrace.connector.v1.Connector.ReadSecret:input_type -> millrace.connector.v1.ReadSecretRequest
-	61,  // 103: millrace.connector.v1.Connector.Part:input_type -> millrace.connector.v1.PartRequest
-	6,   // 104: millrace.connector.v1.Connector.Describe:output_type -> millrace.connector.v1.DescribeResponse
-	10,  // 105: millrace.connector.v1.Connector.Validate:output_type -> millrace.connector.v1.ValidateResponse
-	24,  // 106: millrace.connector.v1.Connector.Plan:output_type -> millrace.connector.v1.PlanResponse
-	29,  // 107: millrace.connector.v1.Connector.Source:output_type -> millrace.connector.v1.SourceResponse
-	45,  // 108: millrace.connector.v1.Connector.Sink:output_type -> millrace.connector.v1.SinkResponse
-	58,  // 109: millrace.connector.v1.Connector.CheckOffsets:output_type -> millrace.connector.v1.CheckOffsetsResponse
-	60,  // 110: millrace.connector.v1.Connector.ReadSecret:output_type -> millrace.connector.v1.ReadSecretResponse
-	62,  // 111: millrace.connector.v1.Connector.Part:output_type -> millrace.connector.v1.PartResponse
-	104, // [104:112] is the sub-list for method output_type
-	96,  // [96:104] is the sub-list for method input_type
-	96,  // [96:96] is the sub-list for extension type_name
-	96,  // [96:96] is the sub-list for extension extendee
-	0,   // [0:96] is the sub-list for field type_name
+	13,  // 7: millrace.connector.v1.Failure.blocked:type_name -> millrace.connector.v1.Blocked
+	82,  // 8: millrace.connector.v1.Open.config:type_name -> millrace.connector.v1.Open.ConfigEntry
+	83,  // 9: millrace.connector.v1.Open.task_config:type_name -> millrace.connector.v1.Open.TaskConfigEntry
+	84,  // 10: millrace.connector.v1.Progress.detail:type_name -> millrace.connector.v1.Progress.DetailEntry
+	17,  // 11: millrace.connector.v1.Progress.findings:type_name -> millrace.connector.v1.Findings
+	18,  // 12: millrace.connector.v1.Findings.findings:type_name -> millrace.connector.v1.Finding
+	20,  // 13: millrace.connector.v1.StoredOffsets.offsets:type_name -> millrace.connector.v1.SourceOffset
+	14,  // 14: millrace.connector.v1.PlanRequest.open:type_name -> millrace.connector.v1.Open
+	24,  // 15: millrace.connector.v1.PlanRequest.make:type_name -> millrace.connector.v1.MakePlan
+	22,  // 16: millrace.connector.v1.PlanRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
+	19,  // 17: millrace.connector.v1.PlanRequest.stop:type_name -> millrace.connector.v1.Stop
+	15,  // 18: millrace.connector.v1.PlanResponse.opened:type_name -> millrace.connector.v1.Opened
+	27,  // 19: millrace.connector.v1.PlanResponse.plan:type_name -> millrace.connector.v1.TaskPlan
+	26,  // 20: millrace.connector.v1.PlanResponse.changed:type_name -> millrace.connector.v1.Changed
+	21,  // 21: millrace.connector.v1.PlanResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
+	12,  // 22: millrace.connector.v1.PlanResponse.failure:type_name -> millrace.connector.v1.Failure
+	28,  // 23: millrace.connector.v1.TaskPlan.tasks:type_name -> millrace.connector.v1.TaskConfig
+	85,  // 24: millrace.connector.v1.TaskConfig.config:type_name -> millrace.connector.v1.TaskConfig.ConfigEntry
+	14,  // 25: millrace.connector.v1.SourceRequest.open:type_name -> millrace.connector.v1.Open
+	22,  // 26: millrace.connector.v1.SourceRequest.offsets:type_name -> millrace.connector.v1.StoredOffsets
+	32,  // 27: millrace.connector.v1.SourceRequest.committed:type_name -> millrace.connector.v1.Committed
+	19,  // 28: millrace.connector.v1.SourceRequest.stop:type_name -> millrace.connector.v1.Stop
+	15,  // 29: millrace.connector.v1.SourceResponse.opened:type_name -> millrace.connector.v1.Opened
+	21,  // 30: millrace.connector.v1.SourceResponse.read_offsets:type_name -> millrace.connector.v1.ReadOffsets
+	31,  // 31: millrace.connector.v1.SourceResponse.batch:type_name -> millrace.connector.v1.SourceBatch
+	12,  // 32: millrace.connector.v1.SourceResponse.failure:type_name -> millrace.connector.v1.Failure
+	16,  // 33: millrace.connector.v1.SourceResponse.progress:type_name -> millrace.connector.v1.Progress
+	34,  // 34: millrace.connector.v1.SourceBatch.records:type_name -> millrace.connector.v1.Record
+	20,  // 35: millrace.connector.v1.SourceBatch.offsets:type_name -> millrace.connector.v1.SourceOffset
+	42,  // 36: millrace.connector.v1.SourceBatch.tables:type_name -> millrace.connector.v1.Table
+	33,  // 37: millrace.connector.v1.Committed.written:type_name -> millrace.connector.v1.Written
+	35,  // 38: millrace.connector.v1.Record.headers:type_name -> millrace.connector.v1.Header
+	2,   // 39: millrace.connector.v1.Record.key_form:type_name -> millrace.connector.v1.Form
+	2,   // 40: millrace.connector.v1.Record.value_form:type_name -> millrace.connector.v1.Form
+	36,  // 41: millrace.connector.v1.Record.change:type_name -> millrace.connector.v1.Change
+	40,  // 42: millrace.connector.v1.Record.row_key:type_name -> millrace.connector.v1.RowKey
+	2,   // 43: millrace.connector.v1.Header.form:type_name -> millrace.connector.v1.Form
+	40,  // 44: millrace.connector.v1.Header.row:type_name -> millrace.connector.v1.RowKey
+	3,   // 45: millrace.connector.v1.Change.op:type_name -> millrace.connector.v1.Op
+	38,  // 46: millrace.connector.v1.Change.before:type_name -> millrace.connector.v1.Row
+	38,  // 47: millrace.connector.v1.Change.after:type_name -> millrace.connector.v1.Row
+	41,  // 48: millrace.connector.v1.Change.source:type_name -> millrace.connector.v1.ChangeSource
+	40,  // 49: millrace.connector.v1.Change.key_only:type_name -> millrace.connector.v1.RowKey
+	37,  // 50: millrace.connector.v1.Change.changes:type_name -> millrace.connector.v1.TableChange
+	39,  // 51: millrace.connector.v1.Row.cells:type_name -> millrace.connector.v1.Cell
+	38,  // 52: millrace.connector.v1.RowKey.row:type_name -> millrace.connector.v1.Row
+	44,  // 53: millrace.connector.v1.Table.columns:type_name -> millrace.connector.v1.Column
+	43,  // 54: millrace.connector.v1.Table.envelope:type_name -> millrace.connector.v1.Envelope
+	35,  // 55: millrace.connector.v1.Envelope.headers:type_name -> millrace.connector.v1.Header
+	4,   // 56: millrace.connector.v1.Column.family:type_name -> millrace.connector.v1.Family
+	44,  // 57: millrace.connector.v1.Column.items:type_name -> millrace.connector.v1.Column
+	39,  // 58: millrace.connector.v1.Column.filled:type_name -> millrace.connector.v1.Cell
+	14,  // 59: millrace.connector.v1.SinkRequest.open:type_name -> millrace.connector.v1.Open
+	47,  // 60: millrace.connector.v1.SinkRequest.assigned:type_name -> millrace.connector.v1.Assigned
+	51,  // 61: millrace.connector.v1.SinkRequest.records:type_name -> millrace.connector.v1.SinkRecords
+	54,  // 62: millrace.connector.v1.SinkRequest.flush:type_name -> millrace.connector.v1.Flush
+	57,  // 63: millrace.connector.v1.SinkRequest.skipped:type_name -> millrace.connector.v1.Skipped
+	19,  // 64: millrace.connector.v1.SinkRequest.stop:type_name -> millrace.connector.v1.Stop
+	58,  // 65: millrace.connector.v1.SinkRequest.follow:type_name -> millrace.connector.v1.FollowTable
+	61,  // 66: millrace.connector.v1.SinkRequest.notes:type_name -> millrace.connector.v1.Notes
+	15,  // 67: millrace.connector.v1.SinkResponse.opened:type_name -> millrace.connector.v1.Opened
+	49,  // 68: millrace.connector.v1.SinkResponse.positions:type_name -> millrace.connector.v1.TopicOffsets
+	52,  // 69: millrace.connector.v1.SinkResponse.put:type_name -> millrace.connector.v1.Put
+	55,  // 70: millrace.connector.v1.SinkResponse.flushed:type_name -> millrace.connector.v1.Flushed
+	56,  // 71: millrace.connector.v1.SinkResponse.rejected:type_name -> millrace.connector.v1.Rejected
+	49,  // 72: millrace.connector.v1.SinkResponse.rewind:type_name -> millrace.connector.v1.TopicOffsets
+	12,  // 73: millrace.connector.v1.SinkResponse.failure:type_name -> millrace.connector.v1.Failure
+	16,  // 74: millrace.connector.v1.SinkResponse.progress:type_name -> millrace.connector.v1.Progress
+	59,  // 75: millrace.connector.v1.SinkResponse.followed:type_name -> millrace.connector.v1.Followed
+	60,  // 76: millrace.connector.v1.SinkResponse.use_notes:type_name -> millrace.connector.v1.UseNotes
+	48,  // 77: millrace.connector.v1.Assigned.partitions:type_name -> millrace.connector.v1.AssignedPartition
+	50,  // 78: millrace.connector.v1.TopicOffsets.offsets:type_name -> millrace.connector.v1.TopicOffset
+	34,  // 79: millrace.connector.v1.SinkRecords.records:type_name -> millrace.connector.v1.Record
+	42,  // 80: millrace.connector.v1.SinkRecords.tables:type_name -> millrace.connector.v1.Table
+	53,  // 81: millrace.connector.v1.Put.bad:type_name -> millrace.connector.v1.BadRecord
+	12,  // 82: millrace.connector.v1.Put.failure:type_name -> millrace.connector.v1.Failure
+	50,  // 83: millrace.connector.v1.Flushed.offsets:type_name -> millrace.connector.v1.TopicOffset
+	53,  // 84: millrace.connector.v1.Flushed.bad:type_name -> millrace.connector.v1.BadRecord
+	12,  // 85: millrace.connector.v1.Flushed.failure:type_name -> millrace.connector.v1.Failure
+	34,  // 86: millrace.connector.v1.Rejected.record:type_name -> millrace.connector.v1.Record
+	51,  // 87: millrace.connector.v1.FollowTable.sample:type_name -> millrace.connector.v1.SinkRecords
+	18,  // 88: millrace.connector.v1.Followed.finding:type_name -> millrace.connector.v1.Finding
+	12,  // 89: millrace.connector.v1.Followed.failure:type_name -> millrace.connector.v1.Failure
+	62,  // 90: millrace.connector.v1.UseNotes.save:type_name -> millrace.connector.v1.Note
+	62,  // 91: millrace.connector.v1.Notes.notes:type_name -> millrace.connector.v1.Note
+	86,  // 92: millrace.connector.v1.PlanTargetsRequest.config:type_name -> millrace.connector.v1.PlanTargetsRequest.ConfigEntry
+	64,  // 93: millrace.connector.v1.PlanTargetsRequest.tables:type_name -> millrace.connector.v1.SurveyedTable
+	42,  // 94: millrace.connector.v1.SurveyedTable.table:type_name -> millrace.connector.v1.Table
+	66,  // 95: millrace.connector.v1.PlanTargetsResponse.plans:type_name -> millrace.connector.v1.TargetPlan
+	67,  // 96: millrace.connector.v1.TargetPlan.columns:type_name -> millrace.connector.v1.ColumnPlan
+	18,  // 97: millrace.connector.v1.TargetPlan.findings:type_name -> millrace.connector.v1.Finding
+	87,  // 98: millrace.connector.v1.ScanTableRequest.config:type_name -> millrace.connector.v1.ScanTableRequest.ConfigEntry
+	70,  // 99: millrace.connector.v1.ScanTableResponse.columns:type_name -> millrace.connector.v1.ScannedColumn
+	88,  // 100: millrace.connector.v1.CheckOffsetsRequest.config:type_name -> millrace.connector.v1.CheckOffsetsRequest.ConfigEntry
+	20,  // 101: millrace.connector.v1.CheckOffsetsRequest.offsets:type_name -> millrace.connector.v1.SourceOffset
+	89,  // 102: millrace.connector.v1.ReadSecretRequest.config:type_name -> millrace.connector.v1.ReadSecretRequest.ConfigEntry
+	77,  // 103: millrace.connector.v1.PartRequest.open:type_name -> millrace.connector.v1.OpenPart
+	78,  // 104: millrace.connector.v1.PartRequest.record:type_name -> millrace.connector.v1.PartRecord
+	19,  // 105: millrace.connector.v1.PartRequest.stop:type_name -> millrace.connector.v1.Stop
+	15,  // 106: millrace.connector.v1.PartResponse.opened:type_name -> millrace.connector.v1.Opened
+	80,  // 107: millrace.connector.v1.PartResponse.result:type_name -> millrace.connector.v1.PartResult
+	12,  // 108: millrace.connector.v1.PartResponse.failure:type_name -> millrace.connector.v1.Failure
+	0,   // 109: millrace.connector.v1.OpenPart.kind:type_name -> millrace.connector.v1.Kind
+	90,  // 110: millrace.connector.v1.OpenPart.config:type_name -> millrace.connector.v1.OpenPart.ConfigEntry
+	79,  // 111: millrace.connector.v1.PartRecord.headers:type_name -> millrace.connector.v1.PartHeader
+	78,  // 112: millrace.connector.v1.PartResult.record:type_name -> millrace.connector.v1.PartRecord
+	12,  // 113: millrace.connector.v1.PartResult.failure:type_name -> millrace.connector.v1.Failure
+	5,   // 114: millrace.connector.v1.Connector.Describe:input_type -> millrace.connector.v1.DescribeRequest
+	9,   // 115: millrace.connector.v1.Connector.Validate:input_type -> millrace.connector.v1.ValidateRequest
+	23,  // 116: millrace.connector.v1.Connector.Plan:input_type -> millrace.connector.v1.PlanRequest
+	29,  // 117: millrace.connector.v1.Connector.Source:input_type -> millrace.connector.v1.SourceRequest
+	45,  // 118: millrace.connector.v1.Connector.Sink:input_type -> millrace.connector.v1.SinkRequest
+	71,  // 119: millrace.connector.v1.Connector.CheckOffsets:input_type -> millrace.connector.v1.CheckOffsetsRequest
+	73,  // 120: millrace.connector.v1.Connector.ReadSecret:input_type -> millrace.connector.v1.ReadSecretRequest
+	75,  // 121: millrace.connector.v1.Connector.Part:input_type -> millrace.connector.v1.PartRequest
+	63,  // 122: millrace.connector.v1.Targets.PlanTargets:input_type -> millrace.connector.v1.PlanTargetsRequest
+	68,  // 123: millrace.connector.v1.Targets.ScanTable:input_type -> millrace.connector.v1.ScanTableRequest
+	6,   // 124: millrace.connector.v1.Connector.Describe:output_type -> millrace.connector.v1.DescribeResponse
+	10,  // 125: millrace.connector.v1.Connector.Validate:output_type -> millrace.connector.v1.ValidateResponse
+	25,  // 126: millrace.connector.v1.Connector.Plan:output_type -> millrace.connector.v1.PlanResponse
+	30,  // 127: millrace.connector.v1.Connector.Source:output_type -> millrace.connector.v1.SourceResponse
+	46,  // 128: millrace.connector.v1.Connector.Sink:output_type -> millrace.connector.v1.SinkResponse
+	72,  // 129: millrace.connector.v1.Connector.CheckOffsets:output_type -> millrace.connector.v1.CheckOffsetsResponse
+	74,  // 130: millrace.connector.v1.Connector.ReadSecret:output_type -> millrace.connector.v1.ReadSecretResponse
+	76,  // 131: millrace.connector.v1.Connector.Part:output_type -> millrace.connector.v1.PartResponse
+	65,  // 132: millrace.connector.v1.Targets.PlanTargets:output_type -> millrace.connector.v1.PlanTargetsResponse
+	69,  // 133: millrace.connector.v1.Targets.ScanTable:output_type -> millrace.connector.v1.ScanTableResponse
+	124, // [124:134] is the sub-list for method output_type
+	114, // [114:124] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_connector_v1_connector_proto_init() }
@@ -6319,36 +7373,36 @@ func file_connector_v1_connector_proto_init() {
 	}
 	file_connector_v1_connector_proto_msgTypes[3].OneofWrappers = []any{}
 	file_connector_v1_connector_proto_msgTypes[6].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[14].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[17].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[15].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[18].OneofWrappers = []any{
 		(*PlanRequest_Open)(nil),
 		(*PlanRequest_Make)(nil),
 		(*PlanRequest_Offsets)(nil),
 		(*PlanRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[19].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[20].OneofWrappers = []any{
 		(*PlanResponse_Opened)(nil),
 		(*PlanResponse_Plan)(nil),
 		(*PlanResponse_Changed)(nil),
 		(*PlanResponse_ReadOffsets)(nil),
 		(*PlanResponse_Failure)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[23].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[24].OneofWrappers = []any{
 		(*SourceRequest_Open)(nil),
 		(*SourceRequest_Offsets)(nil),
 		(*SourceRequest_Committed)(nil),
 		(*SourceRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[24].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[25].OneofWrappers = []any{
 		(*SourceResponse_Opened)(nil),
 		(*SourceResponse_ReadOffsets)(nil),
 		(*SourceResponse_Batch)(nil),
 		(*SourceResponse_Failure)(nil),
 		(*SourceResponse_Progress)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[28].OneofWrappers = []any{}
 	file_connector_v1_connector_proto_msgTypes[29].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[33].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[30].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[34].OneofWrappers = []any{
 		(*Cell_IntValue)(nil),
 		(*Cell_UintValue)(nil),
 		(*Cell_FloatValue)(nil),
@@ -6357,16 +7411,18 @@ func file_connector_v1_connector_proto_init() {
 		(*Cell_BytesValue)(nil),
 		(*Cell_Absent)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[38].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[39].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[39].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[40].OneofWrappers = []any{
 		(*SinkRequest_Open)(nil),
 		(*SinkRequest_Assigned)(nil),
 		(*SinkRequest_Records)(nil),
 		(*SinkRequest_Flush)(nil),
 		(*SinkRequest_Skipped)(nil),
 		(*SinkRequest_Stop)(nil),
+		(*SinkRequest_Follow)(nil),
+		(*SinkRequest_Notes)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[40].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[41].OneofWrappers = []any{
 		(*SinkResponse_Opened)(nil),
 		(*SinkResponse_Positions)(nil),
 		(*SinkResponse_Put)(nil),
@@ -6375,31 +7431,34 @@ func file_connector_v1_connector_proto_init() {
 		(*SinkResponse_Rewind)(nil),
 		(*SinkResponse_Failure)(nil),
 		(*SinkResponse_Progress)(nil),
+		(*SinkResponse_Followed)(nil),
+		(*SinkResponse_UseNotes)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[42].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[54].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[55].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[56].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[43].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[57].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[68].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[69].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[70].OneofWrappers = []any{
 		(*PartRequest_Open)(nil),
 		(*PartRequest_Record)(nil),
 		(*PartRequest_Stop)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[57].OneofWrappers = []any{
+	file_connector_v1_connector_proto_msgTypes[71].OneofWrappers = []any{
 		(*PartResponse_Opened)(nil),
 		(*PartResponse_Result)(nil),
 		(*PartResponse_Failure)(nil),
 	}
-	file_connector_v1_connector_proto_msgTypes[59].OneofWrappers = []any{}
-	file_connector_v1_connector_proto_msgTypes[60].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[73].OneofWrappers = []any{}
+	file_connector_v1_connector_proto_msgTypes[74].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_connector_v1_connector_proto_rawDesc), len(file_connector_v1_connector_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   70,
+			NumMessages:   86,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_connector_v1_connector_proto_goTypes,
 		DependencyIndexes: file_connector_v1_connector_proto_depIdxs,

@@ -419,3 +419,155 @@ var Connector_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "connector/v1/connector.proto",
 }
+
+const (
+	Targets_PlanTargets_FullMethodName = "/millrace.connector.v1.Targets/PlanTargets"
+	Targets_ScanTable_FullMethodName   = "/millrace.connector.v1.Targets/ScanTable"
+)
+
+// TargetsClient is the client API for Targets service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
+type TargetsClient interface {
+	// PlanTargets predicts how a sink stores tables, and changes nothing. Only with Class.plans_targets.
+	PlanTargets(ctx context.Context, in *PlanTargetsRequest, opts ...grpc.CallOption) (*PlanTargetsResponse, error)
+	// ScanTable reads one state of a sink's table, for a comparison. Only with Class.scans_tables.
+	ScanTable(ctx context.Context, in *ScanTableRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScanTableResponse], error)
+}
+
+type targetsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewTargetsClient(cc grpc.ClientConnInterface) TargetsClient {
+	return &targetsClient{cc}
+}
+
+func (c *targetsClient) PlanTargets(ctx context.Context, in *PlanTargetsRequest, opts ...grpc.CallOption) (*PlanTargetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanTargetsResponse)
+	err := c.cc.Invoke(ctx, Targets_PlanTargets_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *targetsClient) ScanTable(ctx context.Context, in *ScanTableRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ScanTableResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Targets_ServiceDesc.Streams[0], Targets_ScanTable_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ScanTableRequest, ScanTableResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Targets_ScanTableClient = grpc.ServerStreamingClient[ScanTableResponse]
+
+// TargetsServer is the server API for Targets service.
+// All implementations must embed UnimplementedTargetsServer
+// for forward compatibility.
+//
+// Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
+type TargetsServer interface {
+	// PlanTargets predicts how a sink stores tables, and changes nothing. Only with Class.plans_targets.
+	PlanTargets(context.Context, *PlanTargetsRequest) (*PlanTargetsResponse, error)
+	// ScanTable reads one state of a sink's table, for a comparison. Only with Class.scans_tables.
+	ScanTable(*ScanTableRequest, grpc.ServerStreamingServer[ScanTableResponse]) error
+	mustEmbedUnimplementedTargetsServer()
+}
+
+// UnimplementedTargetsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedTargetsServer struct{}
+
+func (UnimplementedTargetsServer) PlanTargets(context.Context, *PlanTargetsRequest) (*PlanTargetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanTargets not implemented")
+}
+func (UnimplementedTargetsServer) ScanTable(*ScanTableRequest, grpc.ServerStreamingServer[ScanTableResponse]) error {
+	return status.Error(codes.Unimplemented, "method ScanTable not implemented")
+}
+func (UnimplementedTargetsServer) mustEmbedUnimplementedTargetsServer() {}
+func (UnimplementedTargetsServer) testEmbeddedByValue()                 {}
+
+// UnsafeTargetsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to TargetsServer will
+// result in compilation errors.
+type UnsafeTargetsServer interface {
+	mustEmbedUnimplementedTargetsServer()
+}
+
+func RegisterTargetsServer(s grpc.ServiceRegistrar, srv TargetsServer) {
+	// If the following call panics, it indicates UnimplementedTargetsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Targets_ServiceDesc, srv)
+}
+
+func _Targets_PlanTargets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanTargetsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TargetsServer).PlanTargets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Targets_PlanTargets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TargetsServer).PlanTargets(ctx, req.(*PlanTargetsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Targets_ScanTable_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ScanTableRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(TargetsServer).ScanTable(m, &grpc.GenericServerStream[ScanTableRequest, ScanTableResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Targets_ScanTableServer = grpc.ServerStreamingServer[ScanTableResponse]
+
+// Targets_ServiceDesc is the grpc.ServiceDesc for Targets service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Targets_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "millrace.connector.v1.Targets",
+	HandlerType: (*TargetsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "PlanTargets",
+			Handler:    _Targets_PlanTargets_Handler,
+		},
+	},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "ScanTable",
+			Handler:       _Targets_ScanTable_Handler,
+			ServerStreams: true,
+		},
+	},
+	Metadata: "connector/v1/connector.proto",
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/proto/connector/codec"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 )
 
@@ -24,9 +25,7 @@ func newFindings() *findings {
 func (f *findings) set(check string, list []connectors.Finding) {
 	m := &connectorv1.Findings{Check: plain(check)}
 	for _, x := range list {
-		m.Findings = append(m.Findings, &connectorv1.Finding{
-			Table: plain(x.Table), Message: plain(x.Message), Fix: plain(x.Fix),
-		})
+		m.Findings = append(m.Findings, codec.FindingMessage(x))
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -77,6 +77,7 @@ func serve() error {
 		grpc.ReadBufferSize(buffer), grpc.WriteBufferSize(buffer),
 	)
 	connectorv1.RegisterConnectorServer(s, &Server{})
+	connectorv1.RegisterTargetsServer(s, targets{})
 	// A connector holds little and gets one batch after the other, so Go's collector would run all the time. This memory
 	// is never touched, and so never there; it only makes the heap look larger.
 	ballast := make([]byte, 32<<20)
@@ -197,6 +198,9 @@ func failure(err error) *connectorv1.Failure {
 		Message: plain(err.Error()), Restart: connectors.WantsRestart(err),
 		Retriable: connectors.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded),
 	}
+	if b, ok := errors.AsType[*connectors.BlockedError](err); ok {
+		f.Blocked = &connectorv1.Blocked{Table: plain(b.Table), Topic: b.Topic, Partition: b.Partition, Offset: b.Offset}
+	}
 	if p, ok := errors.AsType[*panicked](err); ok {
 		f.Trace = plain(string(p.stack))
 	}
@@ -313,6 +317,9 @@ func classOf(p *connectors.Plugin) *connectorv1.Class {
 		t := p.NewSink()
 		_, c.KeepsOffsets = t.(connectors.Durable)
 		_, c.Gathers = t.(connectors.Gatherer)
+		_, c.FollowsTables = t.(connectors.TableFollower)
+		_, c.PlansTargets = t.(connectors.TargetPlanner)
+		_, c.ScansTables = t.(connectors.TableScanner)
 	}
 	groups := map[string]int32{}
 	for _, k := range p.Spec.Keys() {

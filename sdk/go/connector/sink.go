@@ -21,6 +21,7 @@ type sinkRun struct {
 	plugin *connectors.Plugin
 	task   connectors.SinkTask
 	calls  chan sinkCall
+	notes  *notes
 	stop   context.CancelFunc
 	// next is the offset behind the last record that the task has taken.
 	next map[connectors.TopicPartition]int64
@@ -34,6 +35,7 @@ type sinkCall struct {
 	assigned *connectorv1.Assigned
 	records  []record.Record
 	flush    *connectorv1.Flush
+	follow   *connectorv1.FollowTable
 	err      error // why the stream can't be read
 }
 
@@ -56,6 +58,7 @@ func (*Server) Sink(stream grpc.BidiStreamingServer[connectorv1.SinkRequest, con
 			return &connectorv1.SinkResponse{Kind: &connectorv1.SinkResponse_Progress{Progress: p}}
 		}),
 	}
+	t.notes = &notes{send: t.send, answers: make(chan *connectorv1.Notes, 1), ended: ctx.Done()}
 	go t.read(ctx) // ends with the stream
 	go t.tell(ctx)
 	err = guard(func() error { return t.run(ctx, first.GetOpen()) })
@@ -93,6 +96,11 @@ func (t *sinkRun) read(ctx context.Context) {
 			c.assigned = k.Assigned
 		case *connectorv1.SinkRequest_Flush:
 			c.flush = k.Flush
+		case *connectorv1.SinkRequest_Follow:
+			c.follow = k.Follow
+		case *connectorv1.SinkRequest_Notes:
+			t.notes.answers <- k.Notes // it has room for the one open request
+			continue
 		case *connectorv1.SinkRequest_Stop:
 			return
 		case nil:
@@ -115,6 +123,9 @@ func (t *sinkRun) run(ctx context.Context, o *connectorv1.Open) error {
 	t.task = t.plugin.NewSink()
 	defer func() { _ = guard(t.task.Close) }()
 	tc := t.context(o)
+	if o.Notes {
+		tc.Notes = t.notes
+	}
 	tc.VoidBelow = func(tp connectors.TopicPartition) uint64 {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -140,6 +151,8 @@ func (t *sinkRun) run(ctx context.Context, o *connectorv1.Open) error {
 				return c.err
 			case c.assigned != nil:
 				answer, err = t.assign(ctx, c.assigned)
+			case c.follow != nil:
+				answer = t.follow(ctx, c.follow)
 			case c.flush != nil:
 				answer = &connectorv1.SinkResponse{Kind: &connectorv1.SinkResponse_Flushed{Flushed: t.flush(ctx, c.flush)}}
 			default:

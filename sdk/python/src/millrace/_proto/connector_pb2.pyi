@@ -150,7 +150,7 @@ class DescribeResponse(_message.Message):
     def __init__(self, classes: _Optional[_Iterable[_Union[Class, _Mapping]]] = ...) -> None: ...
 
 class Class(_message.Message):
-    __slots__ = ("name", "kind", "version", "doc", "config", "origin", "aliases", "converts", "key_converter", "value_converter", "planning", "rows", "keeps_offsets", "gathers", "transactions", "checks_offsets", "deletes_offsets")
+    __slots__ = ("name", "kind", "version", "doc", "config", "origin", "aliases", "converts", "key_converter", "value_converter", "planning", "rows", "keeps_offsets", "gathers", "transactions", "checks_offsets", "deletes_offsets", "follows_tables", "plans_targets", "scans_tables")
     NAME_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -168,6 +168,9 @@ class Class(_message.Message):
     TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
     CHECKS_OFFSETS_FIELD_NUMBER: _ClassVar[int]
     DELETES_OFFSETS_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_TABLES_FIELD_NUMBER: _ClassVar[int]
+    PLANS_TARGETS_FIELD_NUMBER: _ClassVar[int]
+    SCANS_TABLES_FIELD_NUMBER: _ClassVar[int]
     name: str
     kind: Kind
     version: str
@@ -185,7 +188,10 @@ class Class(_message.Message):
     transactions: bool
     checks_offsets: bool
     deletes_offsets: bool
-    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., version: _Optional[str] = ..., doc: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., origin: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., converts: bool = ..., key_converter: _Optional[str] = ..., value_converter: _Optional[str] = ..., planning: _Optional[_Union[Planning, str]] = ..., rows: bool = ..., keeps_offsets: bool = ..., gathers: bool = ..., transactions: bool = ..., checks_offsets: bool = ..., deletes_offsets: bool = ...) -> None: ...
+    follows_tables: bool
+    plans_targets: bool
+    scans_tables: bool
+    def __init__(self, name: _Optional[str] = ..., kind: _Optional[_Union[Kind, str]] = ..., version: _Optional[str] = ..., doc: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., origin: _Optional[str] = ..., aliases: _Optional[_Iterable[str]] = ..., converts: bool = ..., key_converter: _Optional[str] = ..., value_converter: _Optional[str] = ..., planning: _Optional[_Union[Planning, str]] = ..., rows: bool = ..., keeps_offsets: bool = ..., gathers: bool = ..., transactions: bool = ..., checks_offsets: bool = ..., deletes_offsets: bool = ..., follows_tables: bool = ..., plans_targets: bool = ..., scans_tables: bool = ...) -> None: ...
 
 class ConfigKey(_message.Message):
     __slots__ = ("name", "type", "doc", "required", "default_value", "importance", "group", "order_in_group", "width", "display_name", "dependents", "one_of", "min", "max", "example", "prefix")
@@ -259,19 +265,33 @@ class CheckedKey(_message.Message):
     def __init__(self, definition: _Optional[_Union[ConfigKey, _Mapping]] = ..., name: _Optional[str] = ..., value: _Optional[str] = ..., recommended: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ..., visible: bool = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ("message", "retriable", "trace", "restart")
+    __slots__ = ("message", "retriable", "trace", "restart", "blocked")
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]
     TRACE_FIELD_NUMBER: _ClassVar[int]
     RESTART_FIELD_NUMBER: _ClassVar[int]
+    BLOCKED_FIELD_NUMBER: _ClassVar[int]
     message: str
     retriable: bool
     trace: str
     restart: bool
-    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ...) -> None: ...
+    blocked: Blocked
+    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ...) -> None: ...
+
+class Blocked(_message.Message):
+    __slots__ = ("table", "topic", "partition", "offset")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    table: str
+    topic: str
+    partition: int
+    offset: int
+    def __init__(self, table: _Optional[str] = ..., topic: _Optional[str] = ..., partition: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
 
 class Open(_message.Message):
-    __slots__ = ("connector", "task", "tasks", "config", "task_config", "epoch", "whole_transactions")
+    __slots__ = ("connector", "task", "tasks", "config", "task_config", "epoch", "whole_transactions", "notes")
     class ConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -293,6 +313,7 @@ class Open(_message.Message):
     TASK_CONFIG_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
     WHOLE_TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     connector: str
     task: int
     tasks: int
@@ -300,7 +321,8 @@ class Open(_message.Message):
     task_config: _containers.ScalarMap[str, str]
     epoch: int
     whole_transactions: bool
-    def __init__(self, connector: _Optional[str] = ..., task: _Optional[int] = ..., tasks: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., task_config: _Optional[_Mapping[str, str]] = ..., epoch: _Optional[int] = ..., whole_transactions: bool = ...) -> None: ...
+    notes: bool
+    def __init__(self, connector: _Optional[str] = ..., task: _Optional[int] = ..., tasks: _Optional[int] = ..., config: _Optional[_Mapping[str, str]] = ..., task_config: _Optional[_Mapping[str, str]] = ..., epoch: _Optional[int] = ..., whole_transactions: bool = ..., notes: bool = ...) -> None: ...
 
 class Opened(_message.Message):
     __slots__ = ("progress_every_ms", "wants_written")
@@ -729,23 +751,27 @@ class Column(_message.Message):
     def __init__(self, name: _Optional[str] = ..., declared: _Optional[str] = ..., family: _Optional[_Union[Family, str]] = ..., unsigned: bool = ..., nullable: bool = ..., length: _Optional[int] = ..., scale: _Optional[int] = ..., charset: _Optional[str] = ..., values: _Optional[_Iterable[str]] = ..., items: _Optional[_Union[Column, _Mapping]] = ..., default_value: _Optional[str] = ..., auto_increment: bool = ..., generated: bool = ..., comment: _Optional[str] = ..., guessed: bool = ..., least: _Optional[str] = ..., untyped: bool = ..., duration: bool = ..., added: bool = ..., filled: _Optional[_Union[Cell, _Mapping]] = ...) -> None: ...
 
 class SinkRequest(_message.Message):
-    __slots__ = ("open", "assigned", "records", "flush", "skipped", "stop")
+    __slots__ = ("open", "assigned", "records", "flush", "skipped", "stop", "follow", "notes")
     OPEN_FIELD_NUMBER: _ClassVar[int]
     ASSIGNED_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     FLUSH_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
+    FOLLOW_FIELD_NUMBER: _ClassVar[int]
+    NOTES_FIELD_NUMBER: _ClassVar[int]
     open: Open
     assigned: Assigned
     records: SinkRecords
     flush: Flush
     skipped: Skipped
     stop: Stop
-    def __init__(self, open: _Optional[_Union[Open, _Mapping]] = ..., assigned: _Optional[_Union[Assigned, _Mapping]] = ..., records: _Optional[_Union[SinkRecords, _Mapping]] = ..., flush: _Optional[_Union[Flush, _Mapping]] = ..., skipped: _Optional[_Union[Skipped, _Mapping]] = ..., stop: _Optional[_Union[Stop, _Mapping]] = ...) -> None: ...
+    follow: FollowTable
+    notes: Notes
+    def __init__(self, open: _Optional[_Union[Open, _Mapping]] = ..., assigned: _Optional[_Union[Assigned, _Mapping]] = ..., records: _Optional[_Union[SinkRecords, _Mapping]] = ..., flush: _Optional[_Union[Flush, _Mapping]] = ..., skipped: _Optional[_Union[Skipped, _Mapping]] = ..., stop: _Optional[_Union[Stop, _Mapping]] = ..., follow: _Optional[_Union[FollowTable, _Mapping]] = ..., notes: _Optional[_Union[Notes, _Mapping]] = ...) -> None: ...
 
 class SinkResponse(_message.Message):
-    __slots__ = ("opened", "positions", "put", "flushed", "rejected", "rewind", "failure", "progress")
+    __slots__ = ("opened", "positions", "put", "flushed", "rejected", "rewind", "failure", "progress", "followed", "use_notes")
     OPENED_FIELD_NUMBER: _ClassVar[int]
     POSITIONS_FIELD_NUMBER: _ClassVar[int]
     PUT_FIELD_NUMBER: _ClassVar[int]
@@ -754,6 +780,8 @@ class SinkResponse(_message.Message):
     REWIND_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     PROGRESS_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWED_FIELD_NUMBER: _ClassVar[int]
+    USE_NOTES_FIELD_NUMBER: _ClassVar[int]
     opened: Opened
     positions: TopicOffsets
     put: Put
@@ -762,7 +790,9 @@ class SinkResponse(_message.Message):
     rewind: TopicOffsets
     failure: Failure
     progress: Progress
-    def __init__(self, opened: _Optional[_Union[Opened, _Mapping]] = ..., positions: _Optional[_Union[TopicOffsets, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., flushed: _Optional[_Union[Flushed, _Mapping]] = ..., rejected: _Optional[_Union[Rejected, _Mapping]] = ..., rewind: _Optional[_Union[TopicOffsets, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ...) -> None: ...
+    followed: Followed
+    use_notes: UseNotes
+    def __init__(self, opened: _Optional[_Union[Opened, _Mapping]] = ..., positions: _Optional[_Union[TopicOffsets, _Mapping]] = ..., put: _Optional[_Union[Put, _Mapping]] = ..., flushed: _Optional[_Union[Flushed, _Mapping]] = ..., rejected: _Optional[_Union[Rejected, _Mapping]] = ..., rewind: _Optional[_Union[TopicOffsets, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ..., progress: _Optional[_Union[Progress, _Mapping]] = ..., followed: _Optional[_Union[Followed, _Mapping]] = ..., use_notes: _Optional[_Union[UseNotes, _Mapping]] = ...) -> None: ...
 
 class Assigned(_message.Message):
     __slots__ = ("partitions",)
@@ -861,6 +891,138 @@ class Skipped(_message.Message):
     ID_FIELD_NUMBER: _ClassVar[int]
     id: int
     def __init__(self, id: _Optional[int] = ...) -> None: ...
+
+class FollowTable(_message.Message):
+    __slots__ = ("event", "sample", "stream")
+    EVENT_FIELD_NUMBER: _ClassVar[int]
+    SAMPLE_FIELD_NUMBER: _ClassVar[int]
+    STREAM_FIELD_NUMBER: _ClassVar[int]
+    event: str
+    sample: SinkRecords
+    stream: bool
+    def __init__(self, event: _Optional[str] = ..., sample: _Optional[_Union[SinkRecords, _Mapping]] = ..., stream: bool = ...) -> None: ...
+
+class Followed(_message.Message):
+    __slots__ = ("finding", "failure")
+    FINDING_FIELD_NUMBER: _ClassVar[int]
+    FAILURE_FIELD_NUMBER: _ClassVar[int]
+    finding: Finding
+    failure: Failure
+    def __init__(self, finding: _Optional[_Union[Finding, _Mapping]] = ..., failure: _Optional[_Union[Failure, _Mapping]] = ...) -> None: ...
+
+class UseNotes(_message.Message):
+    __slots__ = ("save",)
+    SAVE_FIELD_NUMBER: _ClassVar[int]
+    save: _containers.RepeatedCompositeFieldContainer[Note]
+    def __init__(self, save: _Optional[_Iterable[_Union[Note, _Mapping]]] = ...) -> None: ...
+
+class Notes(_message.Message):
+    __slots__ = ("notes", "error")
+    NOTES_FIELD_NUMBER: _ClassVar[int]
+    ERROR_FIELD_NUMBER: _ClassVar[int]
+    notes: _containers.RepeatedCompositeFieldContainer[Note]
+    error: str
+    def __init__(self, notes: _Optional[_Iterable[_Union[Note, _Mapping]]] = ..., error: _Optional[str] = ...) -> None: ...
+
+class Note(_message.Message):
+    __slots__ = ("name", "value")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    value: bytes
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
+
+class PlanTargetsRequest(_message.Message):
+    __slots__ = ("config", "tables")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    TABLES_FIELD_NUMBER: _ClassVar[int]
+    config: _containers.ScalarMap[str, str]
+    tables: _containers.RepeatedCompositeFieldContainer[SurveyedTable]
+    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., tables: _Optional[_Iterable[_Union[SurveyedTable, _Mapping]]] = ...) -> None: ...
+
+class SurveyedTable(_message.Message):
+    __slots__ = ("table", "definition", "topic", "rows", "bytes")
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    ROWS_FIELD_NUMBER: _ClassVar[int]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    table: Table
+    definition: str
+    topic: str
+    rows: int
+    bytes: int
+    def __init__(self, table: _Optional[_Union[Table, _Mapping]] = ..., definition: _Optional[str] = ..., topic: _Optional[str] = ..., rows: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
+
+class PlanTargetsResponse(_message.Message):
+    __slots__ = ("plans",)
+    PLANS_FIELD_NUMBER: _ClassVar[int]
+    plans: _containers.RepeatedCompositeFieldContainer[TargetPlan]
+    def __init__(self, plans: _Optional[_Iterable[_Union[TargetPlan, _Mapping]]] = ...) -> None: ...
+
+class TargetPlan(_message.Message):
+    __slots__ = ("name", "exists", "columns", "findings")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    EXISTS_FIELD_NUMBER: _ClassVar[int]
+    COLUMNS_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    exists: bool
+    columns: _containers.RepeatedCompositeFieldContainer[ColumnPlan]
+    findings: _containers.RepeatedCompositeFieldContainer[Finding]
+    def __init__(self, name: _Optional[str] = ..., exists: bool = ..., columns: _Optional[_Iterable[_Union[ColumnPlan, _Mapping]]] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ...) -> None: ...
+
+class ColumnPlan(_message.Message):
+    __slots__ = ("name", "source_type", "target_type", "loss")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_TYPE_FIELD_NUMBER: _ClassVar[int]
+    TARGET_TYPE_FIELD_NUMBER: _ClassVar[int]
+    LOSS_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    source_type: str
+    target_type: str
+    loss: str
+    def __init__(self, name: _Optional[str] = ..., source_type: _Optional[str] = ..., target_type: _Optional[str] = ..., loss: _Optional[str] = ...) -> None: ...
+
+class ScanTableRequest(_message.Message):
+    __slots__ = ("config", "name")
+    class ConfigEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    CONFIG_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    config: _containers.ScalarMap[str, str]
+    name: str
+    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., name: _Optional[str] = ...) -> None: ...
+
+class ScanTableResponse(_message.Message):
+    __slots__ = ("columns", "values", "lengths")
+    COLUMNS_FIELD_NUMBER: _ClassVar[int]
+    VALUES_FIELD_NUMBER: _ClassVar[int]
+    LENGTHS_FIELD_NUMBER: _ClassVar[int]
+    columns: _containers.RepeatedCompositeFieldContainer[ScannedColumn]
+    values: bytes
+    lengths: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, columns: _Optional[_Iterable[_Union[ScannedColumn, _Mapping]]] = ..., values: _Optional[bytes] = ..., lengths: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class ScannedColumn(_message.Message):
+    __slots__ = ("name", "type")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TYPE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    type: str
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[str] = ...) -> None: ...
 
 class CheckOffsetsRequest(_message.Message):
     __slots__ = ("config", "offsets")

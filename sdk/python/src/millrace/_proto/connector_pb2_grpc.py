@@ -406,3 +406,123 @@ class Connector(object):
             timeout,
             metadata,
             _registered_method=True)
+
+
+class TargetsStub(object):
+    """Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
+    """
+
+    def __init__(self, channel):
+        """Constructor.
+
+        Args:
+            channel: A grpc.Channel.
+        """
+        self.PlanTargets = channel.unary_unary(
+                '/millrace.connector.v1.Targets/PlanTargets',
+                request_serializer=millrace_dot___proto_dot_connector__pb2.PlanTargetsRequest.SerializeToString,
+                response_deserializer=millrace_dot___proto_dot_connector__pb2.PlanTargetsResponse.FromString,
+                _registered_method=True)
+        self.ScanTable = channel.unary_stream(
+                '/millrace.connector.v1.Targets/ScanTable',
+                request_serializer=millrace_dot___proto_dot_connector__pb2.ScanTableRequest.SerializeToString,
+                response_deserializer=millrace_dot___proto_dot_connector__pb2.ScanTableResponse.FromString,
+                _registered_method=True)
+
+
+class TargetsServicer(object):
+    """Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
+    """
+
+    def PlanTargets(self, request, context):
+        """PlanTargets predicts how a sink stores tables, and changes nothing. Only with Class.plans_targets.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def ScanTable(self, request, context):
+        """ScanTable reads one state of a sink's table, for a comparison. Only with Class.scans_tables.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+
+def add_TargetsServicer_to_server(servicer, server):
+    rpc_method_handlers = {
+            'PlanTargets': grpc.unary_unary_rpc_method_handler(
+                    servicer.PlanTargets,
+                    request_deserializer=millrace_dot___proto_dot_connector__pb2.PlanTargetsRequest.FromString,
+                    response_serializer=millrace_dot___proto_dot_connector__pb2.PlanTargetsResponse.SerializeToString,
+            ),
+            'ScanTable': grpc.unary_stream_rpc_method_handler(
+                    servicer.ScanTable,
+                    request_deserializer=millrace_dot___proto_dot_connector__pb2.ScanTableRequest.FromString,
+                    response_serializer=millrace_dot___proto_dot_connector__pb2.ScanTableResponse.SerializeToString,
+            ),
+    }
+    generic_handler = grpc.method_handlers_generic_handler(
+            'millrace.connector.v1.Targets', rpc_method_handlers)
+    server.add_generic_rpc_handlers((generic_handler,))
+    server.add_registered_method_handlers('millrace.connector.v1.Targets', rpc_method_handlers)
+
+
+ # This class is part of an EXPERIMENTAL API.
+class Targets(object):
+    """Targets has optional calls on the tables of a sink. A program serves it at the same address as Connector.
+    """
+
+    @staticmethod
+    def PlanTargets(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/millrace.connector.v1.Targets/PlanTargets',
+            millrace_dot___proto_dot_connector__pb2.PlanTargetsRequest.SerializeToString,
+            millrace_dot___proto_dot_connector__pb2.PlanTargetsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def ScanTable(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_stream(
+            request,
+            target,
+            '/millrace.connector.v1.Targets/ScanTable',
+            millrace_dot___proto_dot_connector__pb2.ScanTableRequest.SerializeToString,
+            millrace_dot___proto_dot_connector__pb2.ScanTableResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)

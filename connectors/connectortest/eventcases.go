@@ -1,0 +1,183 @@
+package connectortest
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+const twoColumns = "1 id* int; 2 val int"
+
+func cells(values ...any) []any { return values }
+
+// eventCases are the lives of tables. The sink has the keys of a pipeline, and ends without findings.
+var eventCases = []struct {
+	name string
+	run  func(r *eventRun)
+}{
+	{"empty_table", func(r *eventRun) {
+		r.create("t", twoColumns).alter(twoColumns + "; 3 more text")
+		r.expectColumns("t", "id", "val", "more")
+	}},
+	{"chinese_names", func(r *eventRun) {
+		r.create("订单", "1 编号* int; 2 数量 int", cells(1, 5)).alter("1 编号* int; 2 金额 int")
+		r.create("客户", "1 编号* int; 2 数量 int", cells(1, 6))
+		r.expect("订单", "金额", "5")
+		r.expect("客户", "数量", "6")
+	}},
+	{"added_default", func(r *eventRun) {
+		t := r.create("t", twoColumns, cells(1, 1))
+		t.alter(twoColumns + "; 3 n int=7; 4 day date=2024-02-29")
+		t.put(2, 2, nil, nil)
+		r.expect("t", "n", "7", "NULL")
+		r.expect("t", "day", "2024-02-29", "NULL")
+	}},
+	{"zero_date", func(r *eventRun) {
+		r.create("t", "1 id* int; 2 day date", cells(1, "0000-00-00"))
+		r.expect("t", "day", "NULL")
+	}},
+	{"reload", func(r *eventRun) {
+		t := r.create("t", twoColumns, cells(1, 1), cells(2, 2), cells(3, 3))
+		t.begin()
+		t.put(2, 2)
+		t.begin() // abandons the first
+		t.put(1, 1)
+		r.expect("t", "val", "1", "2", "3")
+		t.end()
+		t.put(3, 4)
+		r.expect("t", "val", "1", "4")
+		t.load()
+		r.expect("t", "val")
+	}},
+	{"reload_forbidden", func(r *eventRun) {
+		r.config["truncate.enabled"] = "false"
+		r.create("t", twoColumns, cells(1, 1)).load()
+		r.expect("t", "val", "1")
+		r.expectFinding("t", "truncate.enabled")
+	}},
+	{"swapped_columns", func(r *eventRun) {
+		t := r.create("t", "1 id* int; 2 a int; 3 b text", cells(1, 5, "x"), cells(2, 6, "y"))
+		t.alter("1 no* int; 2 b int; 3 a text")
+		t.put(2, 7, "z")
+		r.expect("t", "a", "x", "z")
+		r.expect("t", "b", "5", "7")
+		r.expectColumns("t", "no", "a", "b")
+	}},
+	{"rename_forbidden", func(r *eventRun) {
+		r.config["rename.enabled"] = "false"
+		r.create("t", twoColumns, cells(1, 1)).alter("1 id* int; 2 other int")
+		r.expect("t", "val", "1")
+		r.expectFinding("t", "rename.enabled")
+	}},
+	{"reused_column", func(r *eventRun) {
+		t := r.create("t", twoColumns, cells(1, 1))
+		t.alter("1 id* int")
+		r.expect("t", "val", "1")
+		t.alter("1 id* int; 3 val text")
+		t.put(2, "new")
+		r.expect("t", "val", "NULL", "new")
+		r.expectColumns("t", "id", "val", "val__old")
+	}},
+	{"retyped", func(r *eventRun) {
+		t := r.create("t", "1 id* int; 2 a int; 3 b text", cells(1, 5, "x"), cells(2, 6, "8"))
+		t.alter("1 id* bigint; 2 a varchar(20); 3 b text")
+		t.put(1<<40, "abc", "9")
+		r.expect("t", "a", "5", "6", "abc")
+		t.define("1 id* varchar(20); 2 a varchar(20); 3 b decimal(6,2)").load(cells("1", "5", "0.50"), cells("k", "", nil))
+		r.expect("t", "b", "0.5", "NULL")
+	}},
+	{"rekeyed", func(r *eventRun) {
+		t := r.create("t", twoColumns, cells(1, 5), cells(2, 6))
+		t.define("1 id int; 2 val* int").begin()
+		r.expect("t", "val", "5", "6")
+		t.put(1, 5)
+		t.put(nil, 7)
+		t.end()
+		r.expect("t", "id", "1", "NULL")
+		t.define("3 fresh* int; 1 id int").load(cells(8, 1), cells(9, 1))
+		t.remove(8)
+		r.expect("t", "fresh", "9")
+	}},
+	{"renamed_table", func(r *eventRun) {
+		old, next := r.create("t", twoColumns, cells(1, 1)), r.create("next", twoColumns, cells(2, 2), cells(3, 3))
+		old.event(connectors.TableDropped)
+		r.expect("t", "val", "1")
+		next.rename("t")
+		next.put(3, 4)
+		r.expect("t", "val", "2", "4")
+		r.expectColumns("next")
+	}},
+	{"dropped", func(r *eventRun) {
+		r.config["drop.enabled"] = "true"
+		t := r.create("t", twoColumns+"; 3 more int", cells(1, 1, 1))
+		t.alter("1 id* int; 4 more int")
+		r.expectColumns("t", "id", "more")
+		r.expect("t", "more", "NULL")
+		t.event(connectors.TableDropped)
+		r.expectColumns("t")
+		r.create("t", "1 id* varchar(9)", cells("a"))
+		r.expect("t", "id", "a")
+	}},
+	{"adopted", func(r *eventRun) {
+		r.create("t", twoColumns, cells(1, 1), cells(2, 2))
+		r.newConnector()
+		r.create("t", "2 id* int; 1 val text", cells(1, "a"))
+		r.expect("t", "val", "a")
+	}},
+	{"shards", shardsCase},
+	{"held_table", heldCase},
+	{"partitions", partitionsCase},
+}
+
+// shardsCase rolls schema changes out shard by shard.
+func shardsCase(r *eventRun) {
+	r.config["shard.column"], r.config["table.merge.enabled"], r.config["drop.enabled"] = "shard", "true", "true"
+	const key = "0 shard* varchar(255); 1 id* int; "
+	const before, after = key + "2 val int; 3 gone int", key + "2 amount int; 4 n int=7"
+	a, b := r.create("a.t", before, cells(1, 1, 0), cells(2, 2, 0)), r.create("b.t", before, cells(1, 3, 0))
+	a.alter(after)
+	held := r.hold(func() { b.put(2, 4, 0); b.alter(after) })
+	a.load(cells(1, 1, nil))
+	r.catchUp(held)
+	r.expect("t", "amount", "1", "3", "4")
+	r.expect("t", "n", "NULL", "7", "7")
+	r.expectColumns("t", "shard", "id", "amount", "n")
+	b.event(connectors.TableDropped)
+	r.expect("t", "amount", "1")
+}
+
+// heldCase has an error of one table, which catches up after the fix.
+func heldCase(r *eventRun) {
+	t, other := r.create("t", twoColumns, cells(1, 1)), r.create("other", twoColumns)
+	keyless := r.hold(func() { r.declare("t", "1 id int; 2 val int").remove(1, 1) })[0]
+	err := r.try(keyless)
+	if b, ok := errors.AsType[*connectors.BlockedError](err); !ok || b.Offset != keyless.Offset ||
+		!strings.Contains(err.Error(), "key") {
+		r.t.Fatalf("got %v, want the error of a table at offset %d", err, keyless.Offset)
+	}
+	held := r.hold(func() { t.put(2, 2); t.alter("1 id* int; 2 amount int"); t.remove(1) })
+	other.put(1, 1)
+	r.expect("other", "val", "1")
+	r.catchUp(held)
+	t.put(3, 3)
+	r.expect("t", "amount", "2", "3")
+}
+
+// partitionsCase reloads a plain topic, whose first partition is a whole reload ahead.
+func partitionsCase(r *eventRun) {
+	r.partitions, r.config["drop.enabled"] = 2, "true"
+	ahead, behind := r.declare("t", twoColumns+"; 3 gone int"), r.declare("t", twoColumns+"; 3 gone int")
+	ahead.load(cells(1, 1, 0), cells(3, 3, 0))
+	r.partition = 1
+	behind.load(cells(2, 2, 0))
+	r.partition = 0
+	ahead.define(twoColumns).load(cells(1, 1))
+	ahead.put(5, 5)
+	r.partition = 1
+	behind.put(4, 4, 0)
+	r.expect("t", "val", "1", "2", "3", "4", "5")
+	behind.define(twoColumns).load(cells(2, 2))
+	r.expect("t", "val", "1", "2", "5")
+	r.expectColumns("t", "id", "val")
+}
