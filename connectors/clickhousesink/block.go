@@ -20,6 +20,7 @@ type buffer struct {
 	fields      []*buffer // of a tuple
 	nulled      bool      // null becomes the type's default where the column takes none
 	zeroNull    bool      // MySQL's zero dates become null
+	zeroDates   int64     // how many have become null
 	exact       bool      // no part of a time is cut off: it tells rows apart
 	scratch     []byte
 }
@@ -121,6 +122,7 @@ func (b *buffer) add(from *record.Column, d record.Datum) error {
 		err = b.addRare(from, d)
 	}
 	if errors.Is(err, errZeroDate) && b.zeroNull && b.typ.nullable {
+		b.zeroDates++
 		b.none()
 		return nil
 	}

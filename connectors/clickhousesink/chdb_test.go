@@ -2,6 +2,7 @@ package clickhousesink
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,7 +47,7 @@ func kitchens(t *testing.T, f func(t *testing.T, k kitchen)) {
 // sink opens a task; more are keys and values.
 func (k kitchen) sink(t testing.TB, tc connectors.TaskContext, more ...string) *task {
 	t.Helper()
-	tc.Connector, tc.Logger = "c", slog.New(slog.DiscardHandler)
+	tc.Connector, tc.Logger = cmp.Or(tc.Connector, "c"), slog.New(slog.DiscardHandler)
 	tc.Config = map[string]string{keyHost: "in-process"}
 	maps.Copy(tc.Config, k.config)
 	for i := 0; i < len(more); i += 2 {

@@ -191,6 +191,9 @@ func (c *client) send(ctx context.Context, params url.Values, body []byte) ([]by
 
 var exception = regexp.MustCompile(`^\s*Code: (\d+)[.,]`)
 
+// accessDenied is the server's exception for a missing privilege.
+const accessDenied = 497
+
 // serverError is an exception of ClickHouse's.
 type serverError struct {
 	code int
@@ -222,7 +225,7 @@ func (c *client) failure(resp *http.Response, body []byte) error {
 		return fmt.Errorf("database %q does not exist: create it, or change %s: %w", c.settings.Get("database"),
 			keyDatabase, se)
 	case 291, 497:
-		return fmt.Errorf("user %q lacks a privilege; run GRANT SELECT, INSERT, CREATE TABLE, ALTER ON `%s`.* TO the user: %w", c.user, c.settings.Get("database"), se)
+		return fmt.Errorf("user %q lacks a privilege; run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, ALTER ON `%s`.* TO the user: %w", c.user, c.settings.Get("database"), se)
 	}
 	if tooManyPartitions(se) {
 		return se

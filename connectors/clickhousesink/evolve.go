@@ -31,12 +31,19 @@ func (t *task) fit(ctx context.Context, tgt *target, src *record.Table) (*shape,
 	return s, nil
 }
 
-func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error {
+func (t *task) checkNames(src *record.Table) error {
 	for i := range src.Columns {
 		if name := src.Columns[i].Name; name == t.version || name == t.deleted {
 			return fmt.Errorf("the source also has a column %s: give the sink's own column another name (%s, %s)",
 				name, keyVersion, keyDeleted)
 		}
+	}
+	return nil
+}
+
+func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error {
+	if err := t.checkNames(src); err != nil {
+		return err
 	}
 	steps := t.plan(tgt, src)
 	if slices.ContainsFunc(steps, func(s tables.Step[string]) bool { return s.Action != tables.Keep }) {

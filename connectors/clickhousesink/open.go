@@ -128,7 +128,7 @@ func places(config map[string]string) (*connectors.Tables, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := modeOf(v)
+	m, routes := modeOf(v), tables.RoutesOf(v)
 	u := url.URL{Scheme: Scheme, Host: hostPort(v), Path: "/" + v.String(keyDatabase), RawQuery: url.Values{
 		keySSL: {strconv.FormatBool(v.Bool(keySSL))}, keySettings: {v.String(keySettings)},
 		keyVersion: {v.String(keyVersion)}, keyDeleted: {v.String(keyDeleted)},
@@ -139,7 +139,7 @@ func places(config map[string]string) (*connectors.Tables, error) {
 			SSLCA: v.String(webclient.SSLCA), SSLCert: v.String(webclient.SSLCert), SSLKey: v.String(webclient.SSLKey),
 		},
 		Target: func(src *record.Table, topic string) (schema, table string) {
-			namer := tables.Namer{Format: m.format}
+			namer := tables.Namer{Format: m.format, Routes: routes}
 			return "", cmp.Or(byTopic[topic], namer.Name(src, topic))
 		},
 		ZeroNull: v.String(keyZeroDates) == "null", Repairs: !m.insert, Deletes: m.deletes,

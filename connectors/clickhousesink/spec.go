@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 )
@@ -96,6 +97,7 @@ var spec = configdef.New(append([]configdef.Key{
 		Doc: "ClickHouse settings for all statements, as name=value, separated by commas. async_insert is always off: a response must mean that the rows are stored.",
 	},
 	{Name: keyTableFormat, Type: configdef.String, Default: "${table}", Importance: configdef.Medium, Group: "Table", Example: "${database}_${table}", Doc: "Name of the target table. ${table}, ${database} and ${topic} are replaced by those of the record. With ClickHouse's own class name the default is ${topic}."},
+	tables.RoutesKey("Table"),
 	tables.MergeKey("Table"),
 	{Name: keyTableMap, Type: configdef.String, Default: "", Check: func(s string) error { _, err := parseMap(s); return err }, Importance: configdef.Low, Group: "Table", Width: configdef.WidthLong, Example: "shop.shop.orders=orders", Doc: "Tables of single topics, as topic=table, separated by commas. Other topics follow table.name.format."},
 	{
@@ -107,6 +109,7 @@ var spec = configdef.New(append([]configdef.Key{
 	{Name: keyDeleted, Type: configdef.String, Default: "_deleted", Importance: configdef.Low, Group: "Table", Doc: "Column that is 1 if the last version of a row is a delete, else 0."},
 	{Name: keyVersions, Type: configdef.String, Default: "millrace_versions", Importance: configdef.Low, Group: "Table", Doc: "Table that stores the first version number of each topic partition. The sink creates it if it is missing. If the server has replicas behind a load balancer, create it yourself as a replicated table."},
 	evolution,
+	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(), tables.ShapeKey(),
 	{Name: keyNulls, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Schema", Doc: "Whether the sink writes the type's default (0, empty text) for null in a column that is not Nullable. Otherwise such a null is an error of its record. Columns that the sink creates are Nullable, except those of the key."},
 	tables.RoundingKey(),
 	{Name: keyZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"}, Importance: configdef.Medium, Group: "Schema", Doc: "How the sink writes dates that ClickHouse does not support: MySQL's 0000-00-00 and dates with month or day zero. fail: an error of the record. null: NULL, if the column is Nullable."},
@@ -124,7 +127,7 @@ func init() {
 	connectors.Register(connectors.Plugin{
 		Class: "clickhouse", Aliases: []string{official}, Kind: connectors.KindSink, Version: "0.1.0", Rows: true,
 		Doc: "Loads change events and rows into ClickHouse: the newest version of each key, or each change as a row. Creates tables and follows the source's columns.", Spec: spec,
-		Adapt: adapt, Validate: validate, Tables: places, NewSink: func() connectors.SinkTask { return &task{} },
+		Validate: validate, Tables: places, NewSink: func() connectors.SinkTask { return &task{} },
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 // column is a column of a target table.
 type column struct {
 	name, text string
+	defaultSQL string
 	typ        coltype
 	precision  tables.Precision
 	sorting    bool // it is in ORDER BY
@@ -81,12 +82,12 @@ func (tgt *target) find(name string) int {
 
 // read reads the table's columns; none: there is no such table. What is known of them stays when they are as they were.
 func (t *task) read(ctx context.Context, tgt *target) error {
-	rows, err := t.server.query(ctx, "SELECT name, type, default_kind, toString(is_in_sorting_key), toString(is_in_sorting_key OR is_in_partition_key OR is_in_sampling_key) FROM system.columns WHERE database=currentDatabase() AND table="+literal(tgt.name))
+	rows, err := t.server.query(ctx, "SELECT name, type, default_kind, toString(is_in_sorting_key), toString(is_in_sorting_key OR is_in_partition_key OR is_in_sampling_key), default_expression FROM system.columns WHERE database=currentDatabase() AND table="+literal(tgt.name))
 	if err != nil {
 		return fmt.Errorf("cannot read the columns of %s: %w", tgt.name, err)
 	}
 	for _, r := range rows {
-		if len(r) != 5 {
+		if len(r) != 6 {
 			return errors.New("the server's response is not in the format that the query requested")
 		}
 	}
@@ -100,7 +101,7 @@ func (t *task) read(ctx context.Context, tgt *target) error {
 	for _, r := range rows {
 		c := column{name: r[0], text: r[1], typ: parseType(r[1]), sorting: r[3] == "1", fixed: r[4] == "1", generated: r[2] == "MATERIALIZED" || r[2] == "ALIAS"}
 		tgt.sorted = tgt.sorted || c.sorting
-		c.precision = c.typ.precision()
+		c.precision, c.defaultSQL = c.typ.precision(), r[5]
 		tgt.columns, tgt.names = append(tgt.columns, c), append(tgt.names, c.name)
 	}
 	own := func(name string) int {
@@ -167,7 +168,6 @@ func (t *task) createSQL(name string, src *record.Table) (string, error) {
 		}
 		columns = append(columns, quote(c.Name)+" "+typ)
 	}
-	engine := "ReplacingMergeTree(" + quote(t.version)
 	if t.mode.insert {
 		columns = append(columns, quote(topicColumn)+" String", quote(partitionColumn)+" Int32", quote(t.version)+" UInt64", quote(rowColumn)+" UInt32")
 		key = []string{quote(topicColumn), quote(partitionColumn), quote(t.version), quote(rowColumn)}
@@ -176,15 +176,21 @@ func (t *task) createSQL(name string, src *record.Table) (string, error) {
 		for _, at := range src.Key {
 			key = append(key, quote(src.Columns[at].Name))
 		}
-		if t.serverVersion >= 2302 {
-			engine += ", " + quote(t.deleted)
-		}
+	}
+	return t.tableSQL(name, columns, key), nil
+}
+
+// tableSQL returns the statement that creates a table with the sink's engine.
+func (t *task) tableSQL(name string, columns, key []string) string {
+	engine := "ReplacingMergeTree(" + quote(t.version)
+	if !t.mode.insert && t.serverVersion >= 2302 {
+		engine += ", " + quote(t.deleted)
 	}
 	q := "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") + "\n) ENGINE = " + engine + ") ORDER BY (" + strings.Join(key, ", ") + ")"
 	if t.serverVersion >= 2202 { // so that the tokens count there, too
 		q += " SETTINGS non_replicated_deduplication_window = 1000"
 	}
-	return q, nil
+	return q
 }
 
 // place finds the places of the source's columns and changes nothing.

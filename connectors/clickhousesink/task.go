@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -29,6 +29,7 @@ type task struct {
 	events           tables.Reader
 	keys             tables.Keys
 	owners           *tables.Owners
+	follower         *follow.Follower
 	rounder          *tables.Rounder
 	namer            tables.Namer
 	byTopic          map[string]string
@@ -46,8 +47,8 @@ type task struct {
 	buffers []*buffer
 	block   []byte
 
-	left              tables.Left
-	valuesLeft, shown int64
+	left   tables.Left
+	counts follow.Counts
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -92,9 +93,10 @@ func (t *task) open(ctx context.Context, tc connectors.TaskContext, v configdef.
 	t.options = options{nullDefault: v.Bool(keyNulls), zeroNull: v.String(keyZeroDates) == "null"}
 	t.version, t.deleted, t.versions = v.String(keyVersion), v.String(keyDeleted), v.String(keyVersions)
 	t.owners, t.rounder = tables.NewOwners(tc, keyTableFormat, t.mode.format), tables.NewRounder(tc, v)
-	t.events, t.namer = tables.Reader{Sink: "clickhouse"}, tables.Namer{Format: t.mode.format}
+	t.events, t.namer = tables.Reader{Sink: "clickhouse"}, tables.Namer{Format: t.mode.format, Routes: tables.RoutesOf(v)}
 	t.targets, t.pending, t.partitions, t.left = map[string]*target{}, map[string]*pending{}, map[connectors.TopicPartition]*partition{}, tables.Left{Logger: tc.Logger}
-	if t.byTopic, err = parseMap(v.String(keyTableMap)); err != nil || !t.mode.insert {
+	t.byTopic, err = parseMap(v.String(keyTableMap))
+	if t.follower = t.newFollower(); err != nil || !t.mode.insert {
 		return err
 	}
 	t.noted, err = loadNoted(ctx, tc)
@@ -120,7 +122,9 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 	for i := range records {
 		if err := t.take(ctx, &records[i], i); err != nil {
 			t.reset()
-			if passes(err) && !hasCode(err, accessDenied) {
+			if table, ok := errors.AsType[*tables.TableError](err); ok {
+				delete(t.targets, table.Table) // the retry follows the user's fix
+			} else if passes(err) {
 				return err
 			}
 			return tables.BlameRecord(i, &records[i], err)
@@ -152,6 +156,10 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	if err != nil {
 		return err
 	}
+	whole := c != part && part.KeyOnly != nil
+	if c, err = t.follower.Row(ctx, name, r, c); c == nil || err != nil {
+		return err
+	}
 	key := c.Table.Key
 	tombstone := tables.IsTombstone(c)
 	if tombstone {
@@ -159,7 +167,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	}
 	switch {
 	case c.Op == record.OpTruncate:
-		return fmt.Errorf("table %s.%s was truncated at the source, but the clickhouse sink does not truncate: truncate %s yourself and skip the record", c.Table.Database, c.Table.Name, name)
+		return fmt.Errorf("table %s.%s was truncated at the source, but the clickhouse sink applies truncations only as table events: truncate %s yourself and skip the record", c.Table.Database, c.Table.Name, name)
 	case t.mode.insert && c.Op == record.OpDelete:
 		return tables.Errorf(name, "the sink cannot append a delete to %s: set %s=false to ignore deletes, or %s=upsert", name, keyDeletes, keyMode)
 	case !t.mode.insert && len(key) == 0:
@@ -169,9 +177,11 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	if tgt == nil || err != nil {
 		return tables.OfTable(name, err) // a tombstone for what was never written
 	}
-	if c != part && part.KeyOnly != nil && !t.keeps(tgt, part.KeyOnly.Table) {
-		c, key = part, part.Table.Key
-		if len(key) == 0 {
+	if whole && !t.keeps(tgt, part.KeyOnly.Table) {
+		if c, err = t.follower.Row(ctx, name, r, part); c == nil || err != nil {
+			return err
+		}
+		if key = c.Table.Key; len(key) == 0 {
 			return tables.Errorf(name, "the sink cannot find the key of table %s.%s: it has no primary key, and ORDER BY of %s does not match the fields of its records' keys",
 				c.Table.Database, c.Table.Name, name)
 		}
@@ -193,7 +203,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	}
 	for _, at := range one.shape.lost {
 		if c.After[at].Kind > record.KindNull {
-			t.valuesLeft++
+			t.counts.LeftOut++
 		}
 	}
 	if c.Op == record.OpUpdate && !t.mode.insert {
@@ -344,10 +354,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 	if len(guilty) > 0 {
 		return t.confirm(ctx, guilty)
 	}
-	if t.tc.Report != nil && t.valuesLeft != t.shown {
-		t.shown = t.valuesLeft
-		t.tc.Report(map[string]string{"values.left.out": strconv.FormatInt(t.valuesLeft, 10)})
-	}
+	t.counts.Report(t.tc)
 	return nil
 }
 
@@ -474,6 +481,9 @@ func (t *task) insert(ctx context.Context, tgt *target, has string, rows []row) 
 	}
 	switch {
 	case err == nil:
+		for _, c := range columns {
+			t.counts.ZeroDates += c.zeroDates
+		}
 		if t.mode.insert {
 			t.written.add(tgt.name, rows)
 		}

@@ -213,13 +213,21 @@ func typeOf(c *record.Column, inKey bool, version int) (string, error) {
 	case version < 2001 && strings.HasPrefix(t, "LowCardinality"):
 		t = "String"
 	}
-	if inKey || strings.HasPrefix(t, "Array") {
+	if inKey {
 		return t, nil
 	}
-	if inner, ok := strings.CutPrefix(t, "LowCardinality("); ok {
-		return "LowCardinality(Nullable(" + inner + ")", nil
+	return nullable(t), nil
+}
+
+// nullable returns the type that also takes null, if there is one.
+func nullable(typ string) string {
+	if strings.HasPrefix(typ, "Array") || strings.Contains(typ, "Nullable(") {
+		return typ
 	}
-	return "Nullable(" + t + ")", nil
+	if inner, ok := strings.CutPrefix(typ, "LowCardinality("); ok {
+		return "LowCardinality(Nullable(" + inner + ")"
+	}
+	return "Nullable(" + typ + ")"
 }
 
 // decimalOf: PostgreSQL's numeric has any number of digits where it is declared without, and may have a scale beyond them.

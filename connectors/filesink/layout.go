@@ -1,7 +1,9 @@
 package filesink
 
 import (
+	"cmp"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -9,6 +11,8 @@ import (
 	"time"
 	_ "time/tzdata" // for timezone: the image has no file system that knows some
 
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -21,6 +25,8 @@ type layout struct {
 	field string // column that the times are of; empty: the record's own time
 	// segment is how many bytes a part of a path may have, and path all of it.
 	segment, path int
+	// routes has the directories of particular tables, or is nil.
+	routes *tables.Namer
 }
 
 var placeholder = regexp.MustCompile(`\$\{([^}]*)\}`)
@@ -84,6 +90,14 @@ func (l *layout) ofRows() bool {
 	return l.has("table") || l.has("database") || l.field != "" && l.timed()
 }
 
+// routed returns the directory that a route gives a table, or "". It never leads out of file.path.
+func (l *layout) routed(src *record.Table, topic string) string {
+	if l.routes == nil {
+		return ""
+	}
+	return path.Clean("/" + l.routes.Name(src, topic))[1:]
+}
+
 // dir returns the directory of a record, whose row in the file, if it has one, is given.
 func (l *layout) dir(it *item, row record.Row) (string, error) {
 	r, s := it.r, it.shape
@@ -112,7 +126,7 @@ func (l *layout) dir(it *item, row record.Row) (string, error) {
 		case "topic":
 			value = r.Topic
 		case "partition":
-			value = strconv.Itoa(int(r.Partition))
+			value = strconv.Itoa(int(connectors.HomePartition(r.Partition)))
 		case "table":
 			value = it.event.Table.Name
 		case "database":
@@ -128,6 +142,9 @@ func (l *layout) dir(it *item, row record.Row) (string, error) {
 		b.WriteString(escape(value))
 	}
 	dir := strings.Trim(b.String(), "/")
+	if it.event != nil {
+		dir = cmp.Or(l.routed(it.event.Table, r.Topic), dir)
+	}
 	for segment := range strings.SplitSeq(dir, "/") {
 		if len(segment) > l.segment || len(dir) > l.path {
 			return "", fmt.Errorf("%s gives a path of %d bytes (%.60s…), which is too long: use a shorter field, or cut it in a transform", Layout, len(dir), segment)
@@ -211,8 +228,8 @@ func escape(value string) string {
 
 // name is a file's, without ending. Where a transform has renamed topics, several may share a directory.
 func (l *layout) name(r *record.Record) string {
-	if l.whole && r.Topic == r.From() {
+	if l.whole && l.routes == nil && r.Topic == r.From() {
 		return fmt.Sprintf("%020d", r.Offset)
 	}
-	return fmt.Sprintf("%s+%d+%020d", r.From(), r.Partition, r.Offset)
+	return fmt.Sprintf("%s+%d+%020d", r.From(), connectors.HomePartition(r.Partition), r.Offset)
 }

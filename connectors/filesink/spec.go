@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/bucket"
+	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
 // The keys. Those that Confluent's and Aiven's sinks for S3 have too mean the same there.
@@ -58,6 +59,8 @@ const (
 	gatherFor = 5 * time.Minute
 	rowGroup  = 32 << 20
 )
+
+var routesKey = tables.RoutesKey("File")
 
 // spec is the class's own keys.
 var spec = newSpec()
@@ -155,6 +158,11 @@ func newSpec() *configdef.Spec {
 			Doc: "Memory in bytes for all unfinished files together. When it is full, the sink finishes the largest files early.",
 		},
 	}
+	keys = append(keys, routesKey, tables.ShardKey(), configdef.Key{
+		Name: tables.TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: columns,
+		Doc: "Whether each load and reload of a table begins with a row whose op is t. The table's earlier rows then no " +
+			"longer count. The source needs " + connectors.TableEventsKey + "=true.",
+	})
 	return configdef.New(append(keys, bucket.Keys()...)...).Cross(crossCheck)
 }
 
@@ -187,7 +195,7 @@ func crossCheck(v configdef.Values) []configdef.Problem {
 func wantsRows(v configdef.Values) bool {
 	l, _ := parseLayout(v.String(Layout))
 	l.field = v.String(TimeField)
-	return v.String(Format) != formatJSON || l.ofRows()
+	return v.String(Format) != formatJSON || l.ofRows() || v.Given()[routesKey.Name] != ""
 }
 
 // settings are what the config says.
@@ -232,6 +240,10 @@ func settingsOf(v configdef.Values) (settings, error) {
 				s.layoutText += " instants" // once dates were moved to the zone, too: such a state speaks of other directories (I3)
 			}
 		}
+	}
+	if routes := tables.RoutesOf(v); len(routes) > 0 {
+		s.layout.routes = &tables.Namer{Routes: routes, Part: escape}
+		s.layoutText += " " + v.String(routesKey.Name)
 	}
 	codec := v.String(Compression)
 	s.ending = "." + s.format

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/bucket"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -34,12 +35,13 @@ type task struct {
 	claims, appends bool
 	parts           map[connectors.TopicPartition]*part
 
-	items    []item
-	arena    []byte
-	spare    int // largest buffer that a file keeps when it is empty
-	finished atomic.Int64
-	left     int64 // deletes that the config leaves out
-	reported time.Time
+	items     []item
+	arena     []byte
+	spare     int // largest buffer that a file keeps when it is empty
+	finished  atomic.Int64
+	left      int64 // deletes that the config leaves out
+	zeroDates int64
+	reported  time.Time
 }
 
 var (
@@ -397,6 +399,7 @@ func (t *task) fill(it *item) (record.Row, error) {
 		v, err := fit(col, s.columns[at].Type, d)
 		if errors.Is(err, errRange) && t.zeroNull && (s.columns[at].Type.Kind == kindDate || s.columns[at].Type.Kind == kindTimestamp || s.columns[at].Type.Kind == kindDateTime) {
 			v, err = record.Null(), nil
+			t.zeroDates++
 		}
 		if err != nil {
 			return nil, fmt.Errorf("column %s: %w", col.Name, err)
@@ -424,7 +427,7 @@ func extra(name string, it *item) record.Datum {
 	case addTopic:
 		return record.Text([]byte(it.r.Topic))
 	case addPartition:
-		return record.Int(int64(it.r.Partition))
+		return record.Int(int64(connectors.HomePartition(it.r.Partition)))
 	default:
 		return record.Int(it.r.Offset)
 	}
@@ -559,6 +562,7 @@ func (t *task) report() {
 	t.tc.Report(map[string]string{
 		"files.finished": strconv.FormatInt(t.finished.Load(), 10), "files.open": strconv.Itoa(files), "files.open.records": strconv.FormatInt(rows, 10),
 		"files.open.oldest.ms": strconv.FormatInt(oldest.Milliseconds(), 10), "deletes.left.out": strconv.FormatInt(t.left, 10),
+		tables.ReplacedZeroDates: strconv.FormatInt(t.zeroDates, 10),
 	})
 }
 

@@ -66,6 +66,8 @@ type document struct {
 	values map[string]json.RawMessage
 	// lacks has the columns without a value in the row. The document needs their stored values.
 	lacks []string
+	// zeroDates counts the dates that have become null.
+	zeroDates int64
 }
 
 // documentOf makes a document of a row.
@@ -88,6 +90,9 @@ func documentOf(t *record.Table, row record.Row) (*document, error) {
 		raw, err := appendValue(nil, c, row[i])
 		if err != nil {
 			return nil, fmt.Errorf("column %s: %w", c.Name, err)
+		}
+		if string(raw) == "null" && !row[i].IsNull() && c.Family != record.FamilyJSON {
+			d.zeroDates++
 		}
 		d.set(c.Name, raw)
 	}

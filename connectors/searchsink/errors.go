@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // documentErrors are the types of errors that a document's own content causes.
@@ -44,4 +45,17 @@ func errorOf(w *write, status int, c *cause) error {
 		return &connectors.RecordError{Index: w.record, Err: err}
 	}
 	return tables.OfTable(w.index, err)
+}
+
+// blocks notes in an index's error that it stops the table of w. The table stops at its first
+// record in the batch, because w may have replaced earlier writes.
+func (t *task) blocks(w *write, err error) error {
+	if w.record >= len(t.batch) {
+		return err
+	}
+	tp := connectors.TopicPartition{Topic: t.batch[w.record].From(), Partition: t.batch[w.record].Partition}
+	first := slices.IndexFunc(t.batch, func(r record.Record) bool {
+		return r.From() == tp.Topic && r.Partition == tp.Partition && r.Topic == t.batch[w.record].Topic
+	})
+	return tables.Blocks(tp, t.batch[first].Offset, err)
 }

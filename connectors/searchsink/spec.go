@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 )
@@ -78,6 +79,7 @@ var spec = configdef.New(
 			"the record. The server creates a missing index, and guesses the types of its fields unless an index template " +
 			"has them.",
 	},
+	tables.RoutesKey(groupDocuments),
 	tables.MergeKey(groupDocuments),
 	configdef.Key{
 		Name: keyIgnore, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: groupDocuments,
@@ -110,13 +112,20 @@ var spec = configdef.New(
 		Name: keyBackoff, Type: configdef.Long, Default: "100", HasMin: true, Min: 1, Importance: configdef.Low,
 		Group: groupBulk, Doc: "Wait before the first retry, in milliseconds. It doubles with each retry, up to a minute.",
 	},
+	configdef.Key{
+		Name: tables.Evolution, Type: configdef.String, NoDefault: true, OneOf: []string{"evolve"}, Group: "Schema",
+		Importance: configdef.Medium,
+		Doc: "evolve: the sink gives fields the types of their columns, unless an index template has them. The source " +
+			"needs " + connectors.TableEventsKey + "=true. Not set: the server guesses each type from the first value.",
+	},
+	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(), tables.ShapeKey(),
 )
 
 func init() {
 	connectors.Register(connectors.Plugin{
 		Class: "elasticsearch", Aliases: []string{"opensearch"}, Kind: connectors.KindSink, Version: "0.1.0", Rows: true,
 		Doc:  "Loads change events and rows into Elasticsearch and OpenSearch by key, so that repeated records change nothing.",
-		Spec: spec, Adapt: adapt, Validate: validate, NewSink: func() connectors.SinkTask { return &task{} },
+		Spec: spec, Validate: validate, NewSink: func() connectors.SinkTask { return &task{} },
 	})
 }
 

@@ -25,6 +25,17 @@ type stored struct {
 	Error   *cause
 }
 
+// document returns the fields without the line breaks that other writers may have stored.
+func (d stored) document() (_ *document, err error) {
+	doc := &document{names: slices.Sorted(maps.Keys(d.Source)), values: d.Source}
+	for name, raw := range d.Source {
+		if doc.values[name], err = compact(nil, raw); err != nil {
+			return nil, err
+		}
+	}
+	return doc, nil
+}
+
 // get reads documents. It retries while an index or a shard is unavailable, which _mget reports for each document. The
 // errors that remain in the result are a missing index and an alias of several indexes.
 func (t *task) get(ctx context.Context, places []place, source bool) (docs []stored, err error) {
@@ -169,11 +180,9 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 		if err := mappings[d.Index].check(w.doc.lacks, d); err != nil {
 			return nil, t.blocks(w, tables.Errorf(w.index, "cannot update a document of index %s: %w", d.Index, err))
 		}
-		old := &document{names: slices.Sorted(maps.Keys(d.Source)), values: d.Source}
-		for name, raw := range d.Source { // other writers may have stored line breaks
-			if old.values[name], err = compact(nil, raw); err != nil {
-				return nil, err
-			}
+		old, err := d.document()
+		if err != nil {
+			return nil, err
 		}
 		w.doc.complete(old)
 	}

@@ -79,27 +79,19 @@ func TestIndexErrors(t *testing.T) {
 	})
 }
 
-// With errors.tolerance=all, other indexes continue after an index's error.
+// An index's error names the first record of its table, so that the worker can suspend the table there.
 func TestSuspendedIndex(t *testing.T) {
 	s := testkit.Search(t, "opensearch")
 	prefix, one := s.Prefix(t), record.Int(1)
 	mustCall(t, s, http.MethodPut, "/"+prefix+"x", `{"mappings":{"dynamic":"strict"}}`)
-	k := &suspending{task: open(t, s, prefix)}
-	var findings []connectors.Finding
-	k.tc.Findings = func(_ string, list []connectors.Finding) { findings = list }
+	k := open(t, s, prefix)
 	tab, other := table("x", "id int"), at(7, record.OpCreate, table("y", "id int"), one)
 	other.Topic = "other"
 	batch := []record.Record{at(3, record.OpCreate, tab, one), at(4, record.OpUpdate, tab, one), other}
-	if err := errors.Join(k.Put(t.Context(), batch), k.Flush(t.Context())); err != nil {
-		t.Fatal(err)
+	err := put(t, k, batch...)
+	if b, ok := errors.AsType[*connectors.BlockedError](err); !ok || b.Topic != "t" || b.Offset != 3 {
+		t.Errorf("got %#v", err)
 	}
-	if diff := cmp.Diff(map[connectors.TopicPartition]int64{{Topic: "t"}: 3}, k.Held()); diff != "" {
-		t.Errorf("held offsets: %s", diff)
-	}
-	if len(findings) != 1 || !strings.Contains(findings[0].Message, "strict") {
-		t.Errorf("findings: %v", findings)
-	}
-	checkContents(t, s, prefix+"y", map[string]string{"1": `{"id":1}`})
 }
 
 type memoryNotes map[string]json.RawMessage

@@ -19,11 +19,14 @@ func TestTableCases(t *testing.T) {
 		const mapping = `{"mappings":{"properties":{"val":{"type":"unsigned_long"}}}}`
 		mustCall(t, s, http.MethodPut, "/"+prefix+"largest_unsigned_"+together, mapping)
 	}
-	const noSchema = "the server creates indexes and fields, and the sink has no schema.evolution"
+	const noSchema = "the server creates indexes and fields"
 	connectortest.Tables{
 		Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 			k := &task{}
-			tc.Config = map[string]string{keyURL: s.URL, keyIndex: prefix + "${table}", keyVersions: prefix + "versions"}
+			if tc.Config["schema.evolution"] != "evolve" {
+				clear(tc.Config)
+			}
+			tc.Config[keyURL], tc.Config[keyIndex], tc.Config[keyVersions] = s.URL, prefix+"${table}", prefix+"versions"
 			if err := k.Open(t.Context(), tc); err != nil {
 				t.Fatal(err)
 			}
@@ -35,9 +38,19 @@ func TestTableCases(t *testing.T) {
 				if err := json.Unmarshal(source, &doc); err != nil {
 					t.Fatal(err)
 				}
+				if string(doc[column]) == "null" {
+					delete(doc, column)
+				}
 				values = append(values, cmp.Or(strings.Trim(string(doc[column]), `"`), "NULL"))
 			}
 			return values
+		},
+		Columns: func(t testing.TB, table string) []string {
+			found, err := open(t, s, prefix).Inspect(t.Context(), prefix+table)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return found.Columns
 		},
 		Skip: map[string]string{
 			"missing_table": noSchema, "missing_column": noSchema,

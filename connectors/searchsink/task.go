@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/connectors/record"
@@ -21,13 +22,15 @@ import (
 )
 
 type task struct {
-	tc     connectors.TaskContext
-	v      configdef.Values
-	client *client
-	events tables.Reader
-	keys   tables.Keys
-	owners *tables.Owners
-	names  tables.Namer
+	tc       connectors.TaskContext
+	v        configdef.Values
+	client   *client
+	events   tables.Reader
+	keys     tables.Keys
+	owners   *tables.Owners
+	names    tables.Namer
+	follower *follow.Follower
+	counts   follow.Counts
 	// ownKeys has the topics whose rows contain their keys.
 	ownKeys map[string]bool
 	// keyNotes are the keys of the tables that the task has written, and notes those of earlier tasks.
@@ -65,11 +68,12 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return configdef.AsError(problems)
 	}
 	t.tc, t.v, t.events = tc, v, tables.Reader{Sink: "elasticsearch"}
-	t.names = tables.Namer{Format: v.String(keyIndex)}
+	t.names = tables.Namer{Format: v.String(keyIndex), Routes: tables.RoutesOf(v)}
 	// documentOf leaves a key column of this name out of the document.
 	t.keys, t.owners = tables.Keys{Plain: "_id"}, tables.NewOwners(tc, keyIndex, v.String(keyIndex))
 	t.bases, t.pending = map[connectors.TopicPartition]int64{}, map[place]*write{}
 	t.ownKeys, t.keyNotes = map[string]bool{}, map[route]*keyNote{}
+	t.follower = t.newFollower()
 	var err error
 	t.client, err = connect(ctx, v)
 	return err
@@ -115,9 +119,13 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 		return fmt.Errorf("table %s.%s was truncated at the source, but the sink does not truncate: empty the index yourself "+
 			"and skip the record", c.Table.Database, c.Table.Name)
 	}
-	index, declared := strings.ToLower(t.names.Name(c.Table, r.Topic)), c.Table.Database != ""
-	if err := checkIndex(index); err != nil {
-		return tables.Errorf(index, "index %q: %w; set %s", index, err, keyIndex)
+	index, err := t.indexName(c.Table, r.Topic)
+	if err != nil {
+		return err
+	}
+	declared := c.Table.Database != ""
+	if c, err = t.follower.Row(ctx, index, r, c); c == nil || err != nil {
+		return err
 	}
 	if ignoreKey { // the ids contain the topic, so topics can share an index
 		if c.Op == record.OpDelete {
@@ -142,7 +150,7 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 		return tables.NoKey(index, c.Table, fmt.Errorf("table %s.%s has no primary key for the documents' ids: set %s=true "+
 			"to add a document for each record", c.Table.Database, c.Table.Name, keyIgnore))
 	}
-	if declared {
+	if declared && !t.follower.Rekeys(index, r, c) {
 		if err := t.watchKey(ctx, route{r.Topic, index}, c.Table); err != nil {
 			return err
 		}
@@ -180,6 +188,14 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 	}
 	t.add(&write{place: place{index, id}, version: version, doc: doc, record: at, declared: declared})
 	return nil
+}
+
+func (t *task) indexName(src *record.Table, topic string) (string, error) {
+	name := strings.ToLower(t.names.Name(src, topic))
+	if err := checkIndex(name); err != nil {
+		return name, tables.Errorf(name, "index %q: %w; set %s, or add a route for the table", name, err, keyIndex)
+	}
+	return name, nil
 }
 
 // withKey returns the change with the key of its document. It ignores the plain key of a tombstone if the topic's rows
@@ -243,7 +259,16 @@ func (t *task) Flush(ctx context.Context) error {
 		}
 		refused = append(refused, failed...)
 	}
-	return errors.Join(append(guilty, refused...)...)
+	if err := errors.Join(append(guilty, refused...)...); err != nil {
+		return err
+	}
+	for _, w := range writes {
+		if w.doc != nil {
+			t.counts.ZeroDates += w.doc.zeroDates
+		}
+	}
+	t.counts.Report(t.tc)
+	return nil
 }
 
 // sendAll writes documents in requests of the configured size. It returns blame for those that the server refuses.

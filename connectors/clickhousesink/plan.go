@@ -1,0 +1,72 @@
+package clickhousesink
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+var _ connectors.TargetPlanner = (*task)(nil)
+
+// PlanTargets implements connectors.TargetPlanner.
+func (*task) PlanTargets(
+	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+) ([]connectors.TargetPlan, error) {
+	t := &task{}
+	defer t.Close()
+	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return nil, err
+	}
+	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+}
+
+func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+	p.Name = cmp.Or(t.byTopic[topic], t.namer.Name(src, topic))
+	tgt, err := t.reread(ctx, p.Name)
+	if err != nil {
+		return err
+	}
+	p.Exists = len(tgt.names) > 0
+	steps := t.plan(tgt, src)
+	for i, s := range steps {
+		c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
+		if s.Action == tables.Keep {
+			c.TargetType = tgt.columns[s.At].text
+		} else if s.Action == tables.Add && !t.mode.insert && slices.Contains(src.Key, i) {
+			c.TargetType, _ = typeOf(s.Column, true, t.serverVersion) // the planner has checked the type
+		}
+		if c.Loss = t.lossOf(c.TargetType); s.Action == tables.LeaveOut {
+			c.Loss = "the column is left out"
+		}
+		p.Columns = append(p.Columns, c)
+	}
+	switch {
+	case !t.mode.insert && !src.HasKey():
+		return follow.ErrNoKey
+	case !p.Exists && !t.policy.Create:
+		return follow.ErrNoTable
+	}
+	_, err = t.target(ctx, p.Name, src, false)
+	return cmp.Or(err, t.checkNames(src), steps.Err())
+}
+
+// lossOf names the values that a column cannot store.
+func (t *task) lossOf(typ string) string {
+	const outside = "dates before 1900 or after 2299 are errors"
+	switch {
+	case strings.Contains(typ, "Nullable(Date") && t.options.zeroNull:
+		return "zero dates become null; " + outside
+	case strings.Contains(typ, "Date"):
+		return "zero dates and " + outside
+	case strings.Contains(typ, "Decimal(76, 38)"):
+		return "NaN, and more than 38 digits before or after the point, are errors"
+	}
+	return ""
+}

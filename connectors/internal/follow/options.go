@@ -1,0 +1,44 @@
+package follow
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/tables"
+)
+
+// Options describe a sink to its follower.
+type Options struct {
+	// Format is the format of the targets' names.
+	Format string
+	// Fixed has the table of each topic that the config names directly.
+	Fixed []string
+	// Evolves is true if the sink adds columns.
+	Evolves bool
+	// FillsItself is true if an added column shows its default in older rows, so that Target.Fill is not needed.
+	FillsItself bool
+	// Keeps says why the sink never removes rows. It completes the sentence "… because", and is usually empty.
+	Keeps string
+}
+
+// TruncateKey declares truncate.enabled for a sink that applies reloads, but no truncation records.
+func TruncateKey() configdef.Key {
+	return configdef.Key{
+		Name: tables.TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium,
+		Group: "Schema",
+		Doc: "Whether the sink removes the rows that a reload does not find, as after a truncation. The source needs " +
+			connectors.TableEventsKey + "=true.",
+	}
+}
+
+// fixedName reports whether the config sends several topics to the table, possibly also topics without events.
+func (f *Follower) fixedName(table string) bool {
+	if i := slices.Index(f.Fixed, table); i >= 0 {
+		return slices.Contains(f.Fixed[i+1:], table)
+	}
+	topics := f.tc.Config["topics"]
+	return !strings.Contains(f.Format, "${table}") && !strings.Contains(f.Format, "${topic}") &&
+		(strings.TrimSpace(topics) == "" || strings.Contains(topics, ","))
+}

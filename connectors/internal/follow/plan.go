@@ -1,0 +1,62 @@
+package follow
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// ErrNoTable is the error of a plan whose table the sink may not create.
+var ErrNoTable = errors.New("the target does not exist: create it, or set schema.evolution=evolve")
+
+// ErrNoKey is the error of a table whose rows the sink cannot identify.
+var ErrNoKey = errors.New("the table has no primary key: add one, or set keyless.mode=reload in the source")
+
+// PlanTargets is the common part of connectors.TargetPlanner. plan fills in the plan of one table. Its lasting errors
+// become findings, and so do two tables with the same target.
+func PlanTargets(
+	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+	plan func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error,
+) ([]connectors.TargetPlan, error) {
+	plans, owners, f := make([]connectors.TargetPlan, len(surveyed)), map[string]string{}, tables.FollowingOf(config)
+	for i, s := range surveyed {
+		p, name, src := &plans[i], s.Table.Database+"."+s.Table.Name, *s.Table
+		if !src.HasKey() {
+			src.Key = src.MessageKey
+		}
+		err := plan(ctx, p, s.Topic, f.Shape.Table(&src))
+		if connectors.IsRetriable(err) || err != nil && ctx.Err() != nil {
+			return nil, err
+		}
+		if err != nil {
+			p.Findings = append(p.Findings, connectors.Finding{
+				Table: name, Message: fmt.Sprintf("The sink cannot write table %s: %v", name, err),
+				Fix: "remove the cause, or exclude the table",
+			})
+		}
+		if other, taken := owners[p.Name]; taken && !f.Merge {
+			p.Findings = append(p.Findings, connectors.Finding{
+				Table: name, Message: fmt.Sprintf("Tables %s and %s would both be written to %s", other, name, p.Name),
+				Fix: "give each its own name with a route, or merge them with a shard column",
+			})
+		}
+		owners[p.Name] = name
+	}
+	return plans, nil
+}
+
+// ZeroDateLoss is the ColumnPlan.Loss of a column of dates, in a target without zero dates and infinity.
+func ZeroDateLoss(c *record.Column, toNull bool) string {
+	switch c.Family {
+	case record.FamilyDate, record.FamilyDateTime, record.FamilyTimestamp, record.FamilyInstant:
+		if toNull {
+			return "zero dates and infinity become null"
+		}
+		return "zero dates and infinity are errors"
+	}
+	return ""
+}

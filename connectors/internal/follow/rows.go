@@ -1,0 +1,122 @@
+package follow
+
+import (
+	"context"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// skewMS bounds the difference between two clocks. A record that is so much newer than an event did not precede it.
+const skewMS = 10 * 60 * 1000
+
+// maxShapes bounds the cached versions of one table.
+const maxShapes = 100
+
+type routeKey struct {
+	partition connectors.TopicPartition
+	route
+}
+
+func partitionOf(r *record.Record) connectors.TopicPartition {
+	return connectors.TopicPartition{Topic: r.From(), Partition: connectors.HomePartition(r.Partition)}
+}
+
+// Row returns the change that the sink must write to a table in place of c, or nil if it must skip the record. The
+// sink calls it for each change, after it has found the row's key.
+func (f *Follower) Row(
+	ctx context.Context, table string, r *record.Record, c *record.ChangeEvent,
+) (*record.ChangeEvent, error) {
+	if err := f.load(ctx); err != nil || len(f.states) == 0 {
+		return c, err
+	}
+	s := f.stateOf(table, r, c)
+	switch {
+	case s == nil && tables.IsTombstone(c) && f.changeLogs[r.From()]:
+		return nil, nil // it repeats a delete
+	case s == nil:
+		return c, nil
+	case r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s):
+		return nil, nil
+	}
+	return s.rewrite(c), nil
+}
+
+// Rekeys reports whether the follower applies key changes of the record's table.
+func (f *Follower) Rekeys(table string, r *record.Record, c *record.ChangeEvent) bool {
+	return f.Retype && f.Truncate && f.stateOf(table, r, c) != nil
+}
+
+func (f *Follower) stateOf(table string, r *record.Record, c *record.ChangeEvent) *state {
+	if f.routes == nil {
+		f.routes, f.changeLogs = map[routeKey]*state{}, map[string]bool{}
+		for _, s := range f.states {
+			for _, to := range s.Routes {
+				if key := (routeKey{s.partition(), to}); f.routes[key] == nil || f.routes[key].Next < s.Next {
+					f.routes[key] = s
+				}
+				f.changeLogs[s.Topic] = f.changeLogs[s.Topic] || to.Database != ""
+			}
+		}
+	}
+	to := route{Target: table, Database: c.Table.Database, Table: c.Table.Name}
+	if at := f.shardIndex(c.Table); at >= 0 && at < len(c.After) {
+		to.Shard = string(c.After[at].B)
+	} else if at >= 0 && at < len(c.Before) {
+		to.Shard = string(c.Before[at].B)
+	}
+	return f.routes[routeKey{partitionOf(r), to}]
+}
+
+// shardIndex returns the index of the shard column, or -1.
+func (f *Follower) shardIndex(t *record.Table) int {
+	if f.Shard == "" {
+		return -1
+	}
+	return slices.IndexFunc(t.Columns, func(c record.Column) bool { return c.Name == f.Shard })
+}
+
+// rewrite gives a change the target's column names, and the stamp.
+func (s *state) rewrite(c *record.ChangeEvent) *record.ChangeEvent {
+	table := s.shape(c.Table)
+	if table == c.Table {
+		return c
+	}
+	out := *c
+	if out.Table = table; s.Stamping && c.Before != nil {
+		out.Before = append(slices.Clip(c.Before), record.Null())
+	}
+	if s.Stamping && c.After != nil {
+		out.After = append(slices.Clip(c.After), record.Int(s.Stamp))
+	}
+	return &out
+}
+
+// shape returns the table of rewritten rows. It returns the same copy for each row, since sinks cache plans by it.
+func (s *state) shape(src *record.Table) *record.Table {
+	if t := s.shapes[src]; t != nil {
+		return t
+	}
+	t, changed := new(*src), s.Stamping
+	t.Columns = slices.Clone(src.Columns)
+	for i := range t.Columns {
+		if stored, ok := s.Aliases[t.Columns[i].Name]; ok {
+			t.Columns[i].Name, changed = stored, true
+		}
+	}
+	if s.Stamping {
+		t.Columns = append(t.Columns, record.Column{
+			Name: StampColumn, Type: "bigint", Family: record.FamilyBigInt, Nullable: true,
+		})
+	}
+	if !changed {
+		t = src
+	}
+	if s.shapes == nil || len(s.shapes) >= maxShapes {
+		s.shapes = map[*record.Table]*record.Table{}
+	}
+	s.shapes[src] = t
+	return t
+}

@@ -1,0 +1,81 @@
+package follow
+
+import (
+	"context"
+	"errors"
+
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// StampColumn holds the stamp of the reload that has written a row.
+const StampColumn = "_millrace_reload"
+
+// Target is the side of a sink that changes tables. Each change is durable when its method returns, and a repeated
+// call changes nothing. The follower calls the methods that change a table only if the table exists.
+type Target interface {
+	// Locate returns the table of a sample row, and the row with its key.
+	Locate(ctx context.Context, sample *record.Record) (table string, c *record.ChangeEvent, err error)
+	// Inspect makes the table's pending rows durable, and describes the table.
+	Inspect(ctx context.Context, table string) (Copy, error)
+	// Ensure creates the table, and adds and widens columns, as the row c would.
+	Ensure(ctx context.Context, table string, c *record.ChangeEvent) error
+	// RenameTable fails if another table has the new name.
+	RenameTable(ctx context.Context, from, to string) error
+	DropTable(ctx context.Context, table string) error
+	RenameColumn(ctx context.Context, table, from, to string) error
+	DropColumn(ctx context.Context, table, column string) error
+	// Convert changes types and the key. It reports whether it has lost values or rows.
+	Convert(ctx context.Context, table string, c Conversion) (lost bool, err error)
+	// Fill gives the rows of a shard the default of a column that Ensure has just added.
+	Fill(ctx context.Context, table string, c *record.Column, shard Shard) error
+	// Sweep removes stale rows. Other tasks may write newer rows meanwhile.
+	Sweep(ctx context.Context, table string, rows Stale) error
+}
+
+// ReadSample returns the row of a sample record.
+func ReadSample(events *tables.Reader, sample *record.Record) (*record.ChangeEvent, error) {
+	c, err := events.Read(sample)
+	if c == nil && err == nil {
+		err = errors.New("the event's sample is not a row after the transforms")
+	}
+	return c, err
+}
+
+// Default returns the value that older rows have got in an added column, as text or bytes. It is null if there is none.
+func Default(c *record.Column) record.Datum {
+	switch {
+	case !c.Added || !c.HasDefault:
+		return record.Null()
+	case c.Family == record.FamilyBinary || c.Family == record.FamilyVarbinary || c.Family == record.FamilyBlob:
+		return record.Bytes([]byte(c.Default))
+	}
+	return record.Text([]byte(c.Default))
+}
+
+// Copy describes a table of the target.
+type Copy struct {
+	Exists, HasRows bool
+	Columns         []string
+}
+
+// Conversion is a change of column types, of the key, or of both.
+type Conversion struct {
+	// Table has the new types and key. The target may lack some of its columns.
+	Table *record.Table
+	// Columns are the indexes in Table.Columns of the changed types.
+	Columns []int
+	Rekey   bool
+	// Adopted is true if the table is older than the connector, so that the changes are only suspected. The target then
+	// leaves a table alone that a user has designed.
+	Adopted bool
+}
+
+// Shard selects the rows that have Value in Column. The zero value selects all rows.
+type Shard struct{ Column, Value string }
+
+// Stale selects the rows of a shard whose stamp is null or less than Stamp. With Stamp 0 it selects the whole shard.
+type Stale struct {
+	Shard
+	Stamp int64
+}

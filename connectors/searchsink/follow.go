@@ -1,0 +1,298 @@
+package searchsink
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+var (
+	_ connectors.TableFollower = (*task)(nil)
+	_ connectors.TargetPlanner = (*task)(nil)
+	_ follow.Target            = (*task)(nil)
+)
+
+func (t *task) newFollower() *follow.Follower {
+	o := follow.Options{Format: t.v.String(keyIndex), Evolves: true, FillsItself: t.v.Bool(keyIgnore)}
+	if t.v.Bool(keyIgnore) || !t.v.Bool(keyDeletes) {
+		o.Keeps = "the sink has " + keyIgnore + "=true or " + keyDeletes + "=false"
+	}
+	return follow.New(t.tc, t, o)
+}
+
+// FollowTable implements connectors.TableFollower.
+func (t *task) FollowTable(
+	ctx context.Context, e connectors.TableEvent, sample *record.Record,
+) (*connectors.Finding, error) {
+	return t.follower.FollowTable(ctx, e, sample)
+}
+
+// Locate implements follow.Target.
+func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
+	c, err := follow.ReadSample(&t.events, sample)
+	if err != nil {
+		return "", nil, err
+	}
+	name, err := t.indexName(c.Table, sample.Topic)
+	if err != nil || t.v.Bool(keyIgnore) {
+		return name, c, err
+	}
+	if c = t.withKey(sample, c); !c.Table.HasKey() {
+		return name, nil, follow.ErrNoKey
+	}
+	return name, c, t.owners.Claim(ctx, name, sample, c.Table)
+}
+
+// Inspect implements follow.Target.
+func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
+	x, err := t.readIndex(ctx, name)
+	if err != nil || len(x.concrete) == 0 {
+		return follow.Copy{}, err
+	}
+	var got struct {
+		completeness
+		Count int64
+	}
+	if err = t.refresh(ctx, name); err == nil {
+		err = t.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
+	}
+	hasRows := got.Count > 0 || got.Shards.Failed > 0
+	return follow.Copy{Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields))}, err
+}
+
+// fieldOf is fieldFor if the sink declares fields.
+func (t *task) fieldOf(c *record.Column) object {
+	if !t.v.IsSet(tables.Evolution) && c.Name != follow.StampColumn {
+		return nil
+	}
+	return fieldFor(c)
+}
+
+// Ensure implements follow.Target. The fields of an index template come before those of the sink.
+func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
+	x, err := t.readIndex(ctx, name)
+	if err == nil && len(x.concrete) == 0 {
+		if err = t.createIndex(ctx, name, x.fields); err == nil {
+			x, err = t.readIndex(ctx, name)
+		}
+	}
+	missing := object{}
+	for i := range c.Table.Columns {
+		if column := &c.Table.Columns[i]; x.fields[column.Name] == nil && t.fieldOf(column) != nil {
+			missing[column.Name] = t.fieldOf(column)
+		}
+	}
+	if err != nil || len(missing) == 0 {
+		return err
+	}
+	return t.request(ctx, http.MethodPut, pathOf(name)+"/_mapping", object{"properties": missing}, nil)
+}
+
+// RenameTable implements follow.Target.
+func (t *task) RenameTable(ctx context.Context, from, to string) error {
+	x, err := t.readIndex(ctx, from)
+	other, otherErr := t.readIndex(ctx, to)
+	switch {
+	case err != nil || otherErr != nil:
+		return errors.Join(err, otherErr)
+	case len(other.concrete) > 0:
+		return fmt.Errorf("both indexes exist: delete %s, or delete %s and let the reload fill the new index", to, from)
+	case !x.own:
+		return fmt.Errorf("the sink has not created index %s, and a copy would lack its settings: reindex and delete it", from)
+	}
+	return t.rebuild(ctx, x, to, func(source) bool { return false })
+}
+
+// DropTable implements follow.Target.
+func (t *task) DropTable(ctx context.Context, name string) error {
+	x, err := t.readIndex(ctx, name)
+	if err != nil || len(x.concrete) == 0 {
+		return err
+	}
+	if !x.own && x.concrete[0] != name {
+		return fmt.Errorf("%s is an alias that the sink has not created: remove it yourself", name)
+	}
+	return t.request(ctx, http.MethodDelete, pathOf(x.concrete[0]), nil, nil)
+}
+
+// RenameColumn implements follow.Target. An empty new name removes the field. The mapping of a user's index stays.
+func (t *task) RenameColumn(ctx context.Context, name, from, to string) error {
+	x, err := t.readIndex(ctx, name)
+	if err != nil {
+		return err
+	}
+	change := func(doc source) bool { return moveField(doc, from, to) }
+	if !x.own || t.tc.Tasks > 1 { // a copy would miss the writes of other tasks
+		return t.edit(ctx, x, "", change)
+	}
+	moveField(x.fields, from, to)
+	return t.rebuild(ctx, x, name, change)
+}
+
+func moveField[T any](fields map[string]T, from, to string) bool {
+	value, ok := fields[from]
+	if delete(fields, from); ok && to != "" {
+		fields[to] = value
+	}
+	return ok
+}
+
+// DropColumn implements follow.Target.
+func (t *task) DropColumn(ctx context.Context, name, column string) error {
+	return t.RenameColumn(ctx, name, column, "")
+}
+
+// Convert implements follow.Target. Documents keep their ids, so a new key needs the reload.
+func (t *task) Convert(ctx context.Context, name string, change follow.Conversion) (lost bool, err error) {
+	x, err := t.readIndex(ctx, name)
+	if lost = change.Rekey && !change.Adopted; err != nil || !x.own {
+		return lost, err
+	}
+	var changed []*record.Column
+	for _, at := range change.Columns {
+		c := &change.Table.Columns[at]
+		have, want := x.fields[c.Name], fieldFor(c)
+		if have == nil || have["type"] == want["type"] || change.Adopted && want == nil || !slices.Contains(ownTypes, have["type"]) {
+			continue
+		}
+		if x.fields[c.Name], changed = want, append(changed, c); want == nil {
+			delete(x.fields, c.Name)
+		}
+		// The id of a key with several columns shows the types of its values.
+		lost = lost || len(change.Table.Key) > 1 && slices.Contains(change.Table.Key, at)
+	}
+	if len(changed) == 0 {
+		return lost, nil
+	}
+	err = t.rebuild(ctx, x, name, func(doc source) bool {
+		for _, c := range changed {
+			if old := doc[c.Name]; old != nil && string(old) != "null" {
+				value, err := valueFromText(c, record.Text([]byte(textOf(old))))
+				if doc[c.Name] = value; err != nil {
+					doc[c.Name], lost = []byte("null"), true
+				}
+			}
+		}
+		return true
+	})
+	return lost, err
+}
+
+// ownTypes are those that the sink or the server chooses. Any other comes from a user's template, and stays.
+var ownTypes = []any{nil, "boolean", "long", "float", "double", "date", "binary", "object", "text"}
+
+// textOf returns a JSON string without its quotes, and other values as they are.
+func textOf(value json.RawMessage) string {
+	text := string(value)
+	_ = json.Unmarshal(value, &text) // it leaves text alone unless the value is a string
+	return text
+}
+
+// valueFromText is appendValue for the text of a value of any type.
+func valueFromText(c *record.Column, d record.Datum) (_ []byte, err error) {
+	var n int64
+	switch kind := fieldFor(c)["type"]; {
+	case kind == "boolean":
+		v, err := strconv.ParseBool(string(d.B))
+		return strconv.AppendBool(nil, v), err
+	case kind == "long":
+		n, err = strconv.ParseInt(string(d.B), 10, 64)
+		d = record.Int(n)
+	case kind == "double":
+		return appendText(nil, &record.Column{Family: record.FamilyDecimal, Scale: c.Scale}, d.B)
+	case kind == "binary":
+		d = record.Bytes(d.B)
+	case c.Family == record.FamilyTimestamp || c.Family == record.FamilyInstant:
+		if n, err = record.ParsePostgresTime(d.B); errors.Is(err, record.ErrZeroDate) {
+			return []byte("null"), nil
+		}
+		d = record.Int(n)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return appendValue(nil, c, d)
+}
+
+func inShard(doc source, s follow.Shard) bool {
+	return s.Column == "" || textOf(doc[s.Column]) == s.Value
+}
+
+// Fill implements follow.Target.
+func (t *task) Fill(ctx context.Context, name string, c *record.Column, shard follow.Shard) error {
+	value, err := valueFromText(c, follow.Default(c))
+	if err != nil {
+		return err
+	}
+	x, err := t.readIndex(ctx, name)
+	if err != nil {
+		return err
+	}
+	return t.edit(ctx, x, "", func(doc source) bool {
+		differs := !bytes.Equal(doc[c.Name], value)
+		doc[c.Name] = value
+		return differs && inShard(doc, shard)
+	})
+}
+
+// Sweep implements follow.Target. Each delete has the version after its document's, so it loses against a later record.
+func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error {
+	query := everything
+	if rows.Stamp > 0 {
+		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
+	}
+	return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
+		if !inShard(h.Source, rows.Shard) {
+			return nil, nil
+		}
+		return []*write{{place: place{h.Index, h.ID}, version: h.Version + 1}}, nil
+	})
+}
+
+// PlanTargets implements connectors.TargetPlanner.
+func (*task) PlanTargets(
+	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+) ([]connectors.TargetPlan, error) {
+	t := &task{}
+	defer t.Close()
+	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return nil, err
+	}
+	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+}
+
+func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
+	if p.Name, err = t.indexName(src, topic); err != nil {
+		return err
+	}
+	x, err := t.readIndex(ctx, p.Name)
+	p.Exists = len(x.concrete) > 0
+	for i := range src.Columns {
+		from := &src.Columns[i]
+		c := connectors.ColumnPlan{
+			Name: from.Name, SourceType: from.Type, TargetType: "dynamic", Loss: follow.ZeroDateLoss(from, true),
+		}
+		for _, field := range []object{t.fieldOf(from), x.fields[from.Name]} {
+			if typ, ok := field["type"].(string); ok {
+				c.TargetType = typ
+			}
+		}
+		p.Columns = append(p.Columns, c)
+	}
+	if err == nil && !src.HasKey() && !t.v.Bool(keyIgnore) {
+		return follow.ErrNoKey
+	}
+	return err
+}

@@ -1,0 +1,239 @@
+package searchsink
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+type object = map[string]any
+
+// index is an index, or an alias with its indexes.
+type index struct {
+	name     string
+	concrete []string // empty if it does not exist
+	fields   map[string]object
+	// own is true if the sink has created the only index, and so may replace it.
+	own bool
+}
+
+func pathOf(index string) string { return "/" + url.PathEscape(index) }
+
+// request sends body as JSON, unless it is nil. out may be nil.
+func (t *task) request(ctx context.Context, method, path string, body object, out any) (err error) {
+	var text []byte
+	if body != nil {
+		if text, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	if out == nil {
+		out = &struct{}{}
+	}
+	defer t.moved()
+	return t.client.call(ctx, method, path, text, out)
+}
+
+// except returns nil for an error of the given type.
+func except(err error, kind string) error {
+	if se, ok := errors.AsType[*statusError](err); ok && se.Type == kind {
+		return nil
+	}
+	return err
+}
+
+const notFound = "index_not_found_exception"
+
+func (t *task) readIndex(ctx context.Context, name string) (*index, error) {
+	var got map[string]struct {
+		Mappings struct {
+			Meta       object `json:"_meta"`
+			Properties map[string]object
+		}
+	}
+	err := t.request(ctx, http.MethodGet, pathOf(name)+"/_mapping", nil, &got)
+	x := &index{name: name, fields: map[string]object{}}
+	for concrete, m := range got {
+		x.concrete, x.own = append(x.concrete, concrete), len(got) == 1 && m.Mappings.Meta["millrace"] != nil
+		maps.Copy(x.fields, m.Mappings.Properties)
+	}
+	return x, except(err, notFound)
+}
+
+// createIndex creates an index, to which the server's templates apply.
+func (t *task) createIndex(ctx context.Context, name string, fields map[string]object) error {
+	body := object{"mappings": object{"_meta": object{"millrace": t.tc.Connector}, "properties": fields}}
+	return except(t.request(ctx, http.MethodPut, pathOf(name), body, nil), "resource_already_exists_exception")
+}
+
+// fieldFor returns the mapping that accepts all values of a column. It returns nil if the server must guess.
+func fieldFor(c *record.Column) object {
+	switch {
+	case c.Guessed || c.Untyped || c.Name == "_id" || c.Family == record.FamilyVector || strings.HasSuffix(c.Type, "[]") ||
+		tables.PGVector(tables.ParseType(c.Type).Base) != "":
+		return nil
+	case isBoolean(c) || c.Family == record.FamilyBit && c.Length <= 1:
+		return object{"type": "boolean"}
+	case c.Family == record.FamilyBigInt && c.Unsigned || c.Family == record.FamilyBit && c.Length >= 64:
+		return object{"type": "double"} // not every server has unsigned_long
+	}
+	switch c.Family {
+	case record.FamilyTinyInt, record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt,
+		record.FamilyYear, record.FamilyBit:
+		return object{"type": "long"}
+	case record.FamilyDecimal, record.FamilyNumeric, record.FamilyFloat, record.FamilyDouble:
+		return object{"type": "double"}
+	case record.FamilyDate, record.FamilyDateTime, record.FamilyTimestamp, record.FamilyInstant:
+		return object{"type": "date", "ignore_malformed": true} // infinity, and years BC
+	case record.FamilyBinary, record.FamilyVarbinary, record.FamilyBlob, record.FamilyGeometry:
+		return object{"type": "binary"}
+	case record.FamilyJSON: // the same member can have different types in two rows
+		return object{"type": "object", "enabled": false}
+	}
+	return object{"type": "text", "fields": object{"keyword": object{"type": "keyword", "ignore_above": 256}}}
+}
+
+// hit is a document as a search returns it.
+type hit struct {
+	stored
+	ID string `json:"_id"`
+}
+
+// completeness is the part of a response that says whether all shards have taken part.
+type completeness struct {
+	Shards struct{ Failed int } `json:"_shards"`
+}
+
+var errIncomplete = connectors.Retriable(errors.New("the server has returned only a part of the index's documents"))
+
+// refresh makes all written documents searchable.
+func (t *task) refresh(ctx context.Context, name string) error {
+	var got completeness
+	err := t.request(ctx, http.MethodPost, pathOf(name)+"/_refresh", nil, &got)
+	if err == nil && got.Shards.Failed > 0 {
+		return errIncomplete
+	}
+	return err
+}
+
+// pageSize is the number of documents in one response of a scroll.
+const pageSize = 500
+
+var everything = object{"match_all": object{}}
+
+// rewrite sends the writes that change returns for each document of a query.
+func (t *task) rewrite(ctx context.Context, name string, query object, change func(*hit) ([]*write, error)) error {
+	if err := t.refresh(ctx, name); err != nil {
+		return err
+	}
+	path := pathOf(name) + "/_search?scroll=5m&allow_partial_search_results=false"
+	body := object{"query": query, "version": true, "sort": "_doc", "size": min(pageSize, t.v.Int(keyBatch))}
+	scroll := ""
+	defer func() { // otherwise it expires
+		_ = t.request(ctx, http.MethodDelete, "/_search/scroll", object{"scroll_id": scroll}, nil)
+	}()
+	for seen := 0; ; {
+		var page struct {
+			completeness
+			Scroll string `json:"_scroll_id"`
+			Hits   struct {
+				Total struct{ Value int }
+				Hits  []hit
+			}
+		}
+		if err := t.request(ctx, http.MethodPost, path, body, &page); err != nil {
+			return err
+		}
+		scroll, seen = page.Scroll, seen+len(page.Hits.Hits)
+		done := seen >= page.Hits.Total.Value
+		if page.Shards.Failed > 0 || len(page.Hits.Hits) == 0 && !done { // a repeated request skips a page
+			return errIncomplete
+		}
+		if err := t.rewritePage(ctx, page.Hits.Hits, change); err != nil || done {
+			return err
+		}
+		path, body = "/_search/scroll", object{"scroll": "5m", "scroll_id": scroll}
+	}
+}
+
+func (t *task) rewritePage(ctx context.Context, hits []hit, change func(*hit) ([]*write, error)) error {
+	var writes []*write
+	for i := range hits {
+		some, err := change(&hits[i])
+		if err != nil {
+			return err
+		}
+		writes = append(writes, some...)
+	}
+	refused, err := t.sendAll(ctx, writes)
+	if len(refused) > 0 {
+		return errors.Unwrap(refused[0]) // no record is to blame
+	}
+	return err
+}
+
+// source has the fields of a stored document.
+type source = map[string]json.RawMessage
+
+// edit changes the documents of an index, and keeps their versions. It writes them to another index if to is not empty.
+// change reports whether it has changed a document.
+func (t *task) edit(ctx context.Context, x *index, to string, change func(source) bool) error {
+	for _, concrete := range x.concrete {
+		m, err := t.mappingOf(ctx, concrete)
+		if err != nil {
+			return err
+		}
+		if s := m.Source; s.Enabled != nil && !*s.Enabled || len(s.Includes)+len(s.Excludes) > 0 {
+			return fmt.Errorf("index %s leaves fields out of _source, which the change would erase", concrete)
+		}
+	}
+	return t.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
+		if !change(h.Source) && to == "" {
+			return nil, nil
+		}
+		doc, err := h.document()
+		return []*write{{place: place{cmp.Or(to, h.Index), h.ID}, version: h.Version, doc: doc}}, err
+	})
+}
+
+// rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or change its type.
+// One request then makes name an alias of the new index, and deletes the old one.
+func (t *task) rebuild(ctx context.Context, x *index, name string, change func(source) bool) error {
+	next := name + "__millrace1"
+	if next == x.concrete[0] {
+		next = name + "__millrace2"
+	}
+	if err := except(t.request(ctx, http.MethodDelete, pathOf(next), nil, nil), notFound); err != nil {
+		return err
+	}
+	if err := t.createIndex(ctx, next, x.fields); err != nil {
+		return err
+	}
+	if err := t.edit(ctx, x, next, change); err != nil {
+		return err
+	}
+	if err := t.refresh(ctx, next); err != nil {
+		return err
+	}
+	var old map[string]struct{ Aliases map[string]object }
+	if err := t.request(ctx, http.MethodGet, pathOf(x.concrete[0])+"/_alias", nil, &old); err != nil {
+		return err
+	}
+	actions := []object{{"remove_index": object{"index": x.concrete[0]}}, {"add": object{"index": next, "alias": name}}}
+	for alias, settings := range old[x.concrete[0]].Aliases {
+		if settings["index"], settings["alias"] = next, alias; alias != x.name {
+			actions = append(actions, object{"add": settings})
+		}
+	}
+	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+}
