@@ -3,7 +3,7 @@ package convert
 import "github.com/millrace/millrace/connectors/record"
 
 // cacheMax bounds a cache: one that has seen so many shapes of tables starts anew (I8).
-const cacheMax = 1000
+const cacheMax = maxTables
 
 // cache keeps what an encoder prepares once for each shape of a table. Rows of one table come in runs, so the last one is at hand.
 type cache[T any] struct {

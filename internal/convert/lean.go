@@ -18,7 +18,7 @@ func (d *Decoder) keepsKey(t *record.Table, old *scanner) bool {
 	defer clear(d.old) // they point into the message
 	from := old.at
 	changed := func(at int) bool { return d.old[at].Kind != record.KindAbsent }
-	if d.fastRow(t, old, d.old) && old.more(']') && !slices.ContainsFunc(t.Key, changed) {
+	if t.HasKey() && d.fastRow(t, old, d.old) && old.more(']') && !slices.ContainsFunc(t.Key, changed) {
 		return true
 	}
 	old.at = from
