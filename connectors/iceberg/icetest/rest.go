@@ -91,6 +91,14 @@ func (s *REST) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case parts[0] == "config":
 		answer(w, map[string]any{"defaults": map[string]string{}, "overrides": map[string]string{}})
+	case parts[0] == "tables": // a folder cannot be renamed
+		fail(w, http.StatusNotFound, errors.New("no such endpoint"))
+	case len(parts) == 4 && r.Method == http.MethodDelete:
+		if err := s.back.DropTable(ctx, append(ns, parts[3])); err != nil {
+			failAs(w, err)
+			return
+		}
+		w.WriteHeader(http.StatusNoContent)
 	case len(parts) == 1 && r.Method == http.MethodGet:
 		list, err := s.back.ListNamespaces(ctx, nil)
 		if err != nil {

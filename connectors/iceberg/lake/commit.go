@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -137,7 +136,6 @@ func (t *Table) try(ctx context.Context, next map[connectors.TopicPartition]int6
 	summary := iceberg.Properties{summaryKey: now.text()}
 	txn := t.tbl.NewTransaction()
 	props := iceberg.Properties{propertyKey(t.opts.Connector): now.text()}
-	maps.Copy(props, t.props)
 	if err := txn.SetProperties(props); err != nil {
 		return err
 	}
@@ -214,7 +212,7 @@ func (t *Table) deleteOldMetadata(ctx context.Context, before table.Metadata) {
 func (t *Table) done() {
 	t.old.release()
 	t.forgetNews()
-	t.news, t.old, t.emptied, t.commit, t.props = nil, nil, false, "", nil
+	t.news, t.old, t.emptied, t.commit = nil, nil, false, ""
 	clear(t.changed)
 	t.commits++
 }

@@ -35,17 +35,33 @@ func Create(
 			key = append(key, i+1)
 		}
 	}
-	for _, id := range key { // floats can't be identifier fields, nor can a part of a key
-		switch fields[id-1].Type.(type) {
-		case iceberg.Float32Type, iceberg.Float64Type:
-			key = nil
-		}
-	}
-	schema := iceberg.NewSchemaWithIdentifiers(0, key, fields...)
+	schema := iceberg.NewSchemaWithIdentifiers(0, Identifiers(fields, key), fields...)
 	spec, err := ParsePartitions(partitions, schema)
 	if err != nil {
 		return lastingError{fmt.Errorf("cannot create table %s: %w", strings.Join(ident, "."), err)}
 	}
+	if err := createNamespaces(ctx, cat, ident); err != nil {
+		return err
+	}
+	_, err = cat.CreateTable(ctx, ident, schema, catalog.WithPartitionSpec(&spec), catalog.WithProperties(props))
+	if err != nil && !errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return fmt.Errorf("cannot create table %s: %w", strings.Join(ident, "."), err)
+	}
+	return nil
+}
+
+// Identifiers returns the identifier fields for the IDs of a key. A key with a float has none.
+func Identifiers(fields []iceberg.NestedField, key []int) []int {
+	for _, f := range fields {
+		if (f.Type.Equals(iceberg.Float32Type{}) || f.Type.Equals(iceberg.Float64Type{})) && slices.Contains(key, f.ID) {
+			return nil
+		}
+	}
+	return key
+}
+
+// createNamespaces creates the missing namespaces of a table.
+func createNamespaces(ctx context.Context, cat catalog.Catalog, ident table.Identifier) error {
 	ns := catalog.NamespaceFromIdent(ident)
 	for i := range ns {
 		there, err := cat.CheckNamespaceExists(ctx, ns[:i+1])
@@ -55,10 +71,6 @@ func Create(
 		if err != nil && !errors.Is(err, catalog.ErrNamespaceAlreadyExists) {
 			return fmt.Errorf("cannot create namespace %s: %w", strings.Join(ns[:i+1], "."), err)
 		}
-	}
-	_, err = cat.CreateTable(ctx, ident, schema, catalog.WithPartitionSpec(&spec), catalog.WithProperties(props))
-	if err != nil && !errors.Is(err, catalog.ErrTableAlreadyExists) {
-		return fmt.Errorf("cannot create table %s: %w", strings.Join(ident, "."), err)
 	}
 	return nil
 }

@@ -82,8 +82,6 @@ type Table struct {
 	old      *oldKeys // with Equality
 	emptied  bool     // the table was truncated before them
 	commit   string   // identifies the next snapshot, over all attempts
-	// props are table properties that the same commit sets.
-	props iceberg.Properties
 	// next has the offsets of that snapshot. firstWrite is when the oldest new file was begun.
 	next       map[connectors.TopicPartition]int64
 	firstWrite time.Time
@@ -148,9 +146,6 @@ func (t *Table) Version() int { return t.tbl.Metadata().Version() }
 
 // Properties returns the table's properties.
 func (t *Table) Properties() iceberg.Properties { return t.tbl.Properties() }
-
-// SetWithCommit has the next commit of changes also set these properties. It replaces earlier calls.
-func (t *Table) SetWithCommit(props iceberg.Properties) { t.props = props }
 
 // Mark returns how far a topic partition is in the table. false: there is nothing of it.
 func (t *Table) Mark(tp connectors.TopicPartition) (Mark, bool) { return t.marks.get(tp) }

@@ -58,6 +58,9 @@ func filling(c *record.Column, to iceberg.Type) (_ iceberg.Literal, filled bool)
 // default. They keep the finding across restarts.
 const unfilledPrefix = "millrace.unfilled."
 
+// unfilledCheck and a table name the check of these findings.
+const unfilledCheck = "defaults of "
+
 func (tgt *target) reportUnfilled(t *task) {
 	var findings []connectors.Finding
 	for _, name := range slices.Sorted(maps.Keys(tgt.Properties())) {
@@ -70,7 +73,7 @@ func (tgt *target) reportUnfilled(t *task) {
 			})
 		}
 	}
-	t.tc.SetFindings("defaults of "+tgt.name, findings...)
+	t.tc.SetFindings(unfilledCheck+tgt.name, findings...)
 }
 
 // writeDefault returns the value of a field that the source lacks: its write-default, or null.

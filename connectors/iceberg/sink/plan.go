@@ -131,7 +131,7 @@ func (tgt *target) useKey(ctx context.Context, t *task, p *plan, key []int) erro
 	if !tgt.HasKey(names) {
 		clear(tgt.plans)
 		if tgt.Pending() {
-			if err := tgt.commit(ctx, t.next()); err != nil {
+			if err := tgt.commit(ctx); err != nil {
 				return failure(err)
 			}
 		}
@@ -139,8 +139,10 @@ func (tgt *target) useKey(ctx context.Context, t *task, p *plan, key []int) erro
 	return failure(tgt.SetKey(ctx, names))
 }
 
-func (tgt *target) columnNames() (names []string) {
-	for _, f := range tgt.Schema().Fields() {
+func (tgt *target) columnNames() []string { return namesOf(tgt.Schema()) }
+
+func namesOf(schema *iceberg.Schema) (names []string) {
+	for _, f := range schema.Fields() {
 		names = append(names, f.Name)
 	}
 	return names
@@ -172,24 +174,29 @@ func (tgt *target) deletesBy(src *record.Table, key []int) bool {
 	return !tgt.KeyIsSet() || tgt.HasKey(names)
 }
 
+func planColumns(
+	name string, schema *iceberg.Schema, src *record.Table, policy tables.Policy,
+) tables.Steps[iceberg.Type] {
+	return tables.Plan(src, tables.Target[iceberg.Type]{
+		Name: name, Columns: namesOf(schema),
+		TypeOf: func(c *record.Column, _ bool) (iceberg.Type, error) { return typeOf(c), nil },
+		// valueOf checks each value, so a column that Iceberg cannot widen takes the values that fit.
+		Compare: func(at int, _ *record.Column, want iceberg.Type) (tables.Verdict, iceberg.Type) {
+			if widens(schema.Field(at).Type, want) {
+				return tables.Widens, want
+			}
+			return tables.Fits, nil
+		},
+	}, policy)
+}
+
 // evolve applies the planner's steps, and returns the steps for the resulting table.
 func (tgt *target) evolve(
 	ctx context.Context, t *task, src *record.Table, policy tables.Policy,
 ) (tables.Steps[iceberg.Type], error) {
 	var last error
 	for range 6 { // another writer may change the table meanwhile
-		schema := tgt.Schema()
-		steps := tables.Plan(src, tables.Target[iceberg.Type]{
-			Name: tgt.name, Columns: tgt.columnNames(),
-			TypeOf: func(c *record.Column, _ bool) (iceberg.Type, error) { return typeOf(c), nil },
-			// valueOf checks each value, so a column that Iceberg cannot widen takes the values that fit.
-			Compare: func(at int, _ *record.Column, want iceberg.Type) (tables.Verdict, iceberg.Type) {
-				if widens(schema.Field(at).Type, want) {
-					return tables.Widens, want
-				}
-				return tables.Fits, nil
-			},
-		}, policy)
+		steps := planColumns(tgt.name, tgt.Schema(), src, policy)
 		if err := steps.Err(); err != nil || !steps.Changes() {
 			return steps, err
 		}
@@ -209,7 +216,7 @@ func (tgt *target) apply(ctx context.Context, t *task, steps tables.Steps[iceber
 	props, schema := iceberg.Properties{}, tgt.Schema()
 	defaults := make([]iceberg.Literal, len(steps))
 	for i, s := range steps {
-		if s.Action != tables.Add {
+		if s.Action != tables.Add || !tgt.HasRows() && t.tc.Tasks <= 1 {
 			continue
 		}
 		var filled bool

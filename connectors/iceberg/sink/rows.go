@@ -31,7 +31,7 @@ func (t *task) row(p *plan, from record.Row, keyOnly bool) ([]record.Datum, erro
 		}
 		c, d := &p.src.Columns[to.from], from[to.from]
 		if d.Kind == record.KindAbsent {
-			return nil, fmt.Errorf("the row lacks column %q, but the iceberg sink needs whole rows (binlog_row_image=FULL, REPLICA IDENTITY FULL)", c.Name)
+			return nil, fmt.Errorf("the row lacks column %q, but the iceberg sink needs whole rows (binlog_row_image=FULL; toast.mode=read or REPLICA IDENTITY FULL)", c.Name)
 		}
 		var err error
 		if row[i], err = valueOf(c, to.typ, d); err != nil || to.mayRound {
@@ -41,6 +41,7 @@ func (t *task) row(p *plan, from record.Row, keyOnly bool) ([]record.Datum, erro
 			if !errors.Is(err, errDate) || t.v.String(ZeroDates) != "null" || to.key {
 				return nil, p.valueError(to, err)
 			}
+			t.zeroDates++
 			row[i] = record.Null()
 		}
 		if (to.key || to.required) && row[i].IsNull() {

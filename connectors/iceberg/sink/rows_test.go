@@ -137,37 +137,6 @@ func TestRounding(t *testing.T) {
 	}
 }
 
-// With errors.tolerance=all, other tables continue after a table's error. The next task loses no row.
-func TestSuspendedTable(t *testing.T) {
-	t.Parallel()
-	r, users := icetest.NewREST(t), source("id int")
-	users.Name = "users"
-	records := []record.Record{
-		{Topic: "x", Offset: 0, Value: created(source("id int"), record.Int(1))},
-		{Topic: "y", Offset: 0, Value: created(users, record.Int(1))},
-		{Topic: "x", Offset: 1, Value: created(source("id int", "more int"), record.Int(2), record.Int(2))},
-		{Topic: "x", Offset: 2, Value: created(source("id int"), record.Int(3))},
-		{Topic: "y", Offset: 1, Value: created(users, record.Int(2))},
-	}
-	pass := func(k *task, records []record.Record) {
-		t.Helper()
-		if err := errors.Join(k.Put(t.Context(), records), k.Flush(t.Context())); err != nil {
-			t.Fatal(err)
-		}
-	}
-	pass(open(t, r), records[:2])
-	k := open(t, r, "errors.tolerance", "all", tables.Evolution, "exception")
-	findings := findingsOf(k)
-	pass(k, records[2:])
-	if held := fmt.Sprint(k.Held()); held != fmt.Sprint(map[connectors.TopicPartition]int64{{Topic: "x"}: 1}) ||
-		!strings.Contains(findings(), `"more"`) {
-		t.Errorf("the task holds %s, with the findings %s", held, findings())
-	}
-	checkRows(t, r, "shop/users", "[[1] [2]]", "id")
-	pass(open(t, r), records[2:4])
-	checkRows(t, r, "shop/orders", "[[1] [2] [3]]", "id")
-}
-
 // The user's table has a required column, defaults, and nested columns.
 func TestOwnTable(t *testing.T) {
 	t.Parallel()
@@ -271,35 +240,6 @@ func TestPlainRows(t *testing.T) {
 		}
 		if column != "" {
 			checkRows(t, r, "default/x", "[[a 2024-03-03 01:30:00]]", "id", `"at"`)
-		}
-	}
-}
-
-// A table belongs to its first topic, also for another task or after a restart.
-func TestSharedTable(t *testing.T) {
-	t.Parallel()
-	e := created(source("id int"), record.Int(1))
-	twin := source("id int")
-	twin.Database = "auth"
-	other := []record.Record{{Topic: "other", Value: created(twin, record.Int(1))}}
-	open := func(t *testing.T, r *icetest.REST, config ...string) *task {
-		return open(t, r, append(config, TableFormat, "shop.${table}")...)
-	}
-	for _, existed := range []bool{false, true} {
-		r := icetest.NewREST(t)
-		k := open(t, r)
-		if existed {
-			createOwn(t, k, nil, `{"id":1,"name":"id","type":"int","required":true}`)
-			mustWrite(t, k, 0, e)
-		} else if err := k.Put(t.Context(), []record.Record{{Topic: "x", Value: e}}); err != nil {
-			t.Fatal(err)
-		}
-		checkTableError(t, k.Put(t.Context(), other), tables.Merge)
-		checkTableError(t, open(t, r).Put(t.Context(), other), tables.Merge)
-		for _, config := range [][]string{{tables.Merge, "true"}, {"topics", "other"}} {
-			if err := open(t, r, config...).Put(t.Context(), other); err != nil {
-				t.Errorf("%v: %v", config, err)
-			}
 		}
 	}
 }

@@ -13,12 +13,19 @@ import (
 // The library reads the tables here, since a process of DuckDB for each case would take too long.
 func TestTableCases(t *testing.T) {
 	t.Parallel()
+	for _, format := range []string{"2", "3"} {
+		t.Run(format, func(t *testing.T) { testTableCases(t, format) })
+	}
+}
+
+func testTableCases(t *testing.T, format string) {
 	r := icetest.NewREST(t)
 	reader := open(t, r)
 	connectortest.Tables{
 		Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 			k := &task{}
-			tc.Config[CatalogURI], tc.Config[TableFormat], tc.Notes = r.URL, "lake.${table}", nil
+			tc.Config[CatalogURI], tc.Config[TableFormat] = r.URL, "lake.${table}"
+			tc.Config[FormatVersion] = format
 			if err := k.Open(t.Context(), tc); err != nil {
 				t.Fatal(err)
 			}
@@ -48,6 +55,13 @@ func TestTableCases(t *testing.T) {
 				b.Release()
 			}
 			return values
+		},
+		Columns: func(t testing.TB, name string) []string {
+			found, err := reader.Inspect(t.Context(), "lake."+name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return found.Columns
 		},
 		Skip: map[string]string{"missing_key": "the sink appends the rows of a table without a key"},
 	}.Run(t)

@@ -31,35 +31,31 @@ type target struct {
 	since time.Time
 	// appendsKeyed is true after the finding that rows with plain keys are appended.
 	appendsKeyed bool
-	// claimed is true if the table's owner was checked after the last commit.
-	claimed bool
+	// next has the offsets of the next commit, by lane.
+	next map[lane]int64
 }
 
 // target returns a table, and makes it if need be. nil: there is none, and the change says nothing
-// without one.
-func (t *task) target(ctx context.Context, name string, r *record.Record, c *record.ChangeEvent) (*target, error) {
+// without one, or is nil.
+func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (*target, error) {
 	if tgt := t.tables[name]; tgt != nil {
 		return tgt, nil
 	}
 	ident := strings.Split(name, ".")
 	opts := lake.Options{
 		Connector: t.tc.Connector, Epoch: t.tc.Epoch, Deletes: lake.Deletes(t.v.String(DeleteMode)), Memory: &t.memory,
-		Mine: func(tp connectors.TopicPartition) bool { return t.mine[tp] }, Logger: t.tc.Logger, Moved: t.tc.Moved,
+		Mine: t.isMine, Logger: t.tc.Logger, Moved: t.tc.Moved,
 		OrphanAge: orphanAge(t.v),
 	}
 	tbl, err := lake.Open(ctx, t.cat, ident, opts)
 	if lake.IsMissing(err) {
-		if c.Op == record.OpDelete || c.Op == record.OpTruncate {
+		if c == nil || c.Op == record.OpDelete || c.Op == record.OpTruncate {
 			return nil, nil
 		}
 		if !t.policy.Create {
 			return nil, fmt.Errorf("table %s does not exist: create it, or set schema.evolution=evolve", name)
 		}
-		var owner iceberg.Properties
-		if owner, err = t.claim(ctx, name, nil, r, c.Table); err != nil {
-			return nil, err
-		}
-		if err := t.create(ctx, ident, c, owner); err != nil {
+		if err := t.create(ctx, ident, c); err != nil {
 			return nil, err
 		}
 		tbl, err = lake.Open(ctx, t.cat, ident, opts)
@@ -68,10 +64,13 @@ func (t *task) target(ctx context.Context, name string, r *record.Record, c *rec
 		return nil, failure(err)
 	}
 	tgt := &target{Table: tbl, name: name, plans: map[*record.Table]*plan{}, first: map[connectors.TopicPartition]int64{}}
-	t.tables[name] = tgt
+	t.tables[name], tgt.next = tgt, map[lane]int64{}
 	tgt.reportUnfilled(t)
 	return tgt, nil
 }
+
+// createdBy is the property that names the connector that has created a table.
+const createdBy = "millrace.created.by"
 
 // defaults are properties of new tables. A snapshot each minute would else leave more than a
 // thousand metadata files a day. Files have a quarter of Iceberg's default size, because changes
@@ -83,9 +82,7 @@ var defaults = map[string]string{
 	"write.parquet.row-group-size-bytes":      strconv.Itoa(32 << 20),
 }
 
-func (t *task) create(
-	ctx context.Context, ident table.Identifier, first *record.ChangeEvent, owner iceberg.Properties,
-) error {
+func (t *task) create(ctx context.Context, ident table.Identifier, first *record.ChangeEvent) error {
 	var columns []lake.Column
 	for i := range first.Table.Columns {
 		c := &first.Table.Columns[i]
@@ -104,7 +101,7 @@ func (t *task) create(
 	}
 	maps.Copy(props, defaults)
 	maps.Copy(props, t.v.Prefixed(propertyPrefix))
-	maps.Copy(props, owner)
+	props[createdBy] = t.tc.Connector
 	err := lake.Create(ctx, t.cat, ident, columns, t.v.String(Partitions), props)
 	if err == nil {
 		t.tc.Logger.Info("created a table", "table", strings.Join(ident, "."))
@@ -116,8 +113,12 @@ func (t *task) create(
 const skew = 10 * time.Minute
 
 // has reports whether the table has a record already.
-func (tgt *target) has(t *task, r *record.Record, tp connectors.TopicPartition) (bool, error) {
-	m, ok := tgt.Mark(tp)
+func (tgt *target) has(t *task, r *record.Record, l lane) (bool, error) {
+	tp := l.TopicPartition
+	m, ok := tgt.Mark(l.mark())
+	if !ok {
+		m, ok = tgt.Mark(tp) // earlier releases have one mark for the partition
+	}
 	if !ok || r.Offset >= m.Next {
 		return false, nil
 	}
@@ -146,16 +147,16 @@ func (tgt *target) reportPlainKey(t *task) {
 }
 
 // commit makes a snapshot of what has come.
-func (tgt *target) commit(ctx context.Context, next map[connectors.TopicPartition]int64) error {
-	of := map[connectors.TopicPartition]int64{}
-	for tp := range tgt.first {
-		of[tp] = next[tp]
+func (tgt *target) commit(ctx context.Context) error {
+	next := map[connectors.TopicPartition]int64{}
+	for l, offset := range tgt.next {
+		next[l.mark()] = max(next[l.mark()], offset)
 	}
-	if err := tgt.Commit(ctx, of); err != nil {
+	if err := tgt.Commit(ctx, next); err != nil {
 		return err
 	}
 	clear(tgt.first)
-	tgt.claimed = false
+	clear(tgt.next)
 	return nil
 }
 

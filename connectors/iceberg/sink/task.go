@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/iceberg/lake"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -35,19 +34,47 @@ type task struct {
 	namer    tables.Namer
 	left     tables.Left
 	mine     map[connectors.TopicPartition]bool
-	// suspender holds back the partitions of tables that have an error. nil: such an error fails the task.
-	suspender *tables.Suspender
-	// valuesLeft counts the values of left-out columns.
-	valuesLeft int64
+	follower *follow.Follower
+	counts   follow.Counts
+	// zeroDates counts the replaced values of items.
+	zeroDates int64
 
-	// taken is the last record of each partition that was put.
-	taken  map[connectors.TopicPartition]place
+	// taken is the last record of each lane that was put.
+	taken  map[lane]place
 	finish bool // the next Flush commits all
 	// waited is how long the last commits have kept changes waiting. It counts towards their interval.
 	waited time.Duration
 	rested time.Time // when compaction may continue
 	items  []item
 	cells  []record.Datum // of items
+}
+
+// lane is a sequence of records whose offsets rise: a topic partition, or one source table in it. The worker can hold
+// back one table of a stream topic while the others continue.
+type lane struct {
+	connectors.TopicPartition
+	routed, database, table string // routed is the topic after routers
+}
+
+func laneOf(r *record.Record) lane {
+	l := lane{TopicPartition: connectors.TopicPartition{Topic: r.From(), Partition: connectors.HomePartition(r.Partition)}}
+	if c, ok := r.Value.(*record.ChangeEvent); ok && r.Origin != "" {
+		l.routed, l.database, l.table = r.Topic, c.Table.Database, c.Table.Name
+	}
+	return l
+}
+
+// mark returns the name under which a table stores the lane's offset. No topic has a slash.
+func (l lane) mark() connectors.TopicPartition {
+	if l.database != "" {
+		l.Topic += "/" + l.database + "." + l.table
+	}
+	return l.TopicPartition
+}
+
+func (t *task) isMine(mark connectors.TopicPartition) bool {
+	mark.Topic, _, _ = strings.Cut(mark.Topic, "/")
+	return t.mine[mark]
 }
 
 // place is where a record stands in its partition.
@@ -67,6 +94,14 @@ var (
 
 // Open implements connectors.SinkTask.
 func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
+	if err := t.connect(ctx, tc); err != nil {
+		return err
+	}
+	t.reportConfig()
+	return failure(t.cat.Prepare(ctx))
+}
+
+func (t *task) connect(ctx context.Context, tc connectors.TaskContext) error {
 	v, problems := spec.Parse(tc.Config)
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
@@ -74,21 +109,16 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.tc, t.v = tc, v
 	t.policy, _ = tables.PolicyOf(v.String(tables.Evolution))
 	t.interval, t.buffer, t.memory.Max = v.Duration(CommitInterval), v.Int(BufferMemory), v.Int(IndexMemory)
-	t.tables, t.taken = map[string]*target{}, map[connectors.TopicPartition]place{}
+	t.tables, t.taken = map[string]*target{}, map[lane]place{}
 	t.mine = map[connectors.TopicPartition]bool{}
 	t.events, t.left = tables.Reader{Sink: "iceberg"}, tables.Left{Logger: tc.Logger}
 	t.keys, t.rounder = tables.Keys{Plain: v.String(PlainKeyColumn)}, tables.NewRounder(tc, v)
-	if tables.Suspends(tc.Config) {
-		t.suspender = &tables.Suspender{}
-	}
+	t.follower = t.newFollower()
 	t.owners = tables.NewOwners(tc, TableFormat, v.String(TableFormat))
-	t.namer = tables.Namer{Format: v.String(TableFormat), Part: namePart}
+	t.namer = tables.Namer{Format: v.String(TableFormat), Part: namePart, Routes: tables.RoutesOf(v)}
 	var err error
-	if t.cat, err = lake.Connect(ctx, catalogOf(v)); err != nil {
-		return failure(err)
-	}
-	t.reportConfig()
-	return failure(t.cat.Prepare(ctx))
+	t.cat, err = lake.Connect(ctx, catalogOf(v))
+	return failure(err)
 }
 
 // namePart keeps a dot in a table's name from leading into another namespace. Plain rows have no
@@ -140,9 +170,6 @@ func (t *task) Offsets(
 // Held implements connectors.Gatherer.
 func (t *task) Held() map[connectors.TopicPartition]int64 {
 	held := map[connectors.TopicPartition]int64{}
-	if t.suspender != nil {
-		maps.Copy(held, t.suspender.Held())
-	}
 	for _, tgt := range t.tables {
 		for tp, first := range tgt.first {
 			if at, ok := held[tp]; !ok || first < at {
@@ -160,6 +187,7 @@ func (t *task) Finish() { t.finish = true }
 type item struct {
 	tgt    *target
 	tp     connectors.TopicPartition
+	lane   lane
 	offset int64
 	op     op
 	row    []record.Datum
@@ -175,28 +203,13 @@ const (
 	truncate
 )
 
-// Put implements connectors.SinkTask.
+// Put implements connectors.SinkTask. It takes either all records or none.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
-	if t.suspender == nil {
-		return t.put(ctx, records)
-	}
-	t.suspender.Put(records)
-	return t.suspender.Flush(ctx, t.tc, intake{t})
-}
-
-// intake is the task as its suspender sees it. It takes records, and leaves commits to the task's Flush.
-type intake struct{ *task }
-
-// Put implements connectors.SinkTask.
-func (in intake) Put(ctx context.Context, records []record.Record) error { return in.put(ctx, records) }
-
-// Flush implements connectors.SinkTask.
-func (intake) Flush(context.Context) error { return nil }
-
-// put takes either all records or none.
-func (t *task) put(ctx context.Context, records []record.Record) error {
 	for {
 		again, err := t.read(ctx, records)
+		if blocked, ok := errors.AsType[*connectors.BlockedError](err); ok {
+			err = cmp.Or(t.release(ctx, blocked.Table), err) // the retry follows the user's fix
+		}
 		if err != nil {
 			return renewLogin(err)
 		}
@@ -204,43 +217,39 @@ func (t *task) put(ctx context.Context, records []record.Record) error {
 			break
 		}
 	}
-	left := t.valuesLeft
 	for i := range t.items {
 		if err := t.take(ctx, &t.items[i]); err != nil {
 			return failure(err)
 		}
-		t.valuesLeft += t.items[i].left
+		t.counts.LeftOut += t.items[i].left
 	}
-	if t.valuesLeft != left && t.tc.Report != nil {
-		t.tc.Report(map[string]string{"values.left.out": strconv.FormatInt(t.valuesLeft, 10)})
-	}
+	t.counts.ZeroDates += t.zeroDates
+	t.counts.Report(t.tc)
 	for i := range records {
-		tp, at := placeOf(&records[i])
-		if last, ok := t.taken[tp]; !ok || last.before(at) {
-			t.taken[tp] = at
+		l, at := placeOf(&records[i])
+		if last, ok := t.taken[l]; !ok || last.before(at) {
+			t.taken[l] = at
 		}
 	}
 	return nil
 }
 
-func placeOf(r *record.Record) (connectors.TopicPartition, place) {
-	return connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, place{r.Offset, r.Nth}
-}
+func placeOf(r *record.Record) (lane, place) { return laneOf(r), place{r.Offset, r.Nth} }
 
 // read makes items of the records. again: a table's columns have changed meanwhile, so that rows
 // read before do not fit.
 func (t *task) read(ctx context.Context, records []record.Record) (again bool, err error) {
 	clear(t.items)
-	t.items, t.cells = t.items[:0], t.cells[:0]
+	t.items, t.cells, t.zeroDates = t.items[:0], t.cells[:0], 0
 	var blamed []error
 	versions := map[*target]int{}
 	for i := range records {
 		r := &records[i]
-		tp, at := placeOf(r)
-		if last, ok := t.taken[tp]; ok && !last.before(at) {
+		l, at := placeOf(r)
+		if last, ok := t.taken[l]; ok && !last.before(at) {
 			continue // put again, after an error
 		}
-		if err := t.readOne(ctx, r, tp); err != nil {
+		if err := t.readOne(ctx, r, l); err != nil {
 			if _, refused := errors.AsType[refusal](err); !refused {
 				err = tables.BlameRecord(i, r, err)
 			}
@@ -260,7 +269,7 @@ func (t *task) read(ctx context.Context, records []record.Record) (again bool, e
 	return false, errors.Join(blamed...)
 }
 
-func (t *task) readOne(ctx context.Context, r *record.Record, tp connectors.TopicPartition) error {
+func (t *task) readOne(ctx context.Context, r *record.Record, l lane) error {
 	c, err := t.events.Read(r)
 	if err != nil {
 		return err
@@ -272,17 +281,17 @@ func (t *task) readOne(ctx context.Context, r *record.Record, tp connectors.Topi
 	if err := t.owners.Claim(ctx, name, r, c.Table); err != nil {
 		return err
 	}
-	tgt, err := t.target(ctx, name, r, c)
+	if c, err = t.follower.Row(ctx, name, r, c); c == nil || err != nil {
+		return err
+	}
+	tgt, err := t.target(ctx, name, c)
 	if tgt == nil || err != nil {
 		return tables.OfTable(name, err)
 	}
-	if err := tgt.claim(ctx, t, r, c.Table); err != nil {
+	if done, err := tgt.has(t, r, l); done || err != nil {
 		return tables.OfTable(name, err)
 	}
-	if done, err := tgt.has(t, r, tp); done || err != nil {
-		return tables.OfTable(name, err)
-	}
-	it := item{tgt: tgt, tp: tp, offset: r.Offset}
+	it := item{tgt: tgt, tp: connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, lane: l, offset: r.Offset}
 	switch {
 	case c.Op == record.OpTruncate && !t.v.Bool(TruncateEnabled):
 		return fmt.Errorf("table %s.%s was truncated at the source: set truncate.enabled=true to truncate the target too, or truncate it yourself and skip the record", c.Table.Database, c.Table.Name)
@@ -358,6 +367,7 @@ func (t *task) take(ctx context.Context, it *item) (err error) {
 		}
 		tgt.first[it.tp] = it.offset
 	}
+	tgt.next[it.lane] = it.offset + 1
 	switch it.op {
 	case upsert:
 		return tgt.Upsert(ctx, it.row)
@@ -387,8 +397,8 @@ func (t *task) Flush(ctx context.Context) error {
 		t.finish = false
 		return nil
 	}
-	began, next := time.Now(), t.next()
-	if err := each(due, func(tgt *target) error { return tgt.commit(ctx, next) }); err != nil {
+	began := time.Now()
+	if err := each(due, func(tgt *target) error { return tgt.commit(ctx) }); err != nil {
 		return renewLogin(failure(err))
 	}
 	if err := t.maintain(ctx, due); err != nil {
@@ -422,15 +432,6 @@ func each(tables []*target, f func(*target) error) error {
 		g.Go(func() error { return f(tgt) })
 	}
 	return g.Wait()
-}
-
-// next returns where the task stands in its partitions.
-func (t *task) next() map[connectors.TopicPartition]int64 {
-	next := map[connectors.TopicPartition]int64{}
-	for tp, at := range t.taken {
-		next[tp] = at.offset + 1
-	}
-	return next
 }
 
 // Close implements connectors.SinkTask.

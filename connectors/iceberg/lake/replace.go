@@ -1,0 +1,154 @@
+package lake
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/apache/iceberg-go"
+	"github.com/apache/iceberg-go/catalog"
+	"github.com/apache/iceberg-go/catalog/rest"
+	"github.com/apache/iceberg-go/table"
+	"github.com/google/uuid"
+
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// NextFieldID returns the first ID that no column of the table has ever had.
+func (t *Table) NextFieldID() int { return t.tbl.Metadata().LastColumnID() + 1 }
+
+// Replace gives the table other columns and rows in one commit, which fails if the table has changed since it was
+// loaded. rows calls write for each new row, and may scan t. The table must have no pending changes. Afterwards t still
+// shows the old state, so the caller opens the table again.
+func (t *Table) Replace(ctx context.Context, fields []iceberg.NestedField, key []int, rows func(write RowFunc) error) error {
+	cat, meta := t.withSchema(fields, key), t.tbl.Metadata()
+	meta, err := table.UpdateTableMetadata(meta, cat.updates, "")
+	if err != nil {
+		return lastingError{fmt.Errorf("cannot change the columns of table %s: %w", t.name, err)}
+	}
+	w := &Table{name: t.name, ident: t.ident, cat: cat, opts: t.opts, fs: t.fs, emptied: true, commit: uuid.NewString()}
+	w.opts.Deletes = Rewrite // the old files may lack required columns, so they must leave the table
+	defer w.drop()
+	if err := w.use(table.New(t.ident, meta, t.tbl.MetadataLocation(), t.fs, cat)); err != nil {
+		return err
+	}
+	write := func(ctx context.Context) error {
+		return rows(func(row []record.Datum) error { return w.Insert(ctx, row) })
+	}
+	for _, step := range []func(context.Context) error{w.look, write, w.seal, w.closeStream} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	if err := w.try(ctx, nil); err != nil || cat.sent || len(cat.updates) == 0 {
+		return err
+	}
+	txn := w.tbl.NewTransaction() // the table is empty, so only the schema changes
+	if err := txn.SetProperties(iceberg.Properties{"millrace.replaced": uuid.NewString()}); err != nil {
+		return err
+	}
+	return w.send(ctx, txn)
+}
+
+// schemaFirst adds a change of the schema to a commit. The library's UpdateSchema cannot replace a key column.
+type schemaFirst struct {
+	catalog.Catalog
+	old     int // the schema's ID
+	updates []table.Update
+	sent    bool
+}
+
+func (t *Table) withSchema(fields []iceberg.NestedField, key []int) *schemaFirst {
+	cat, id := &schemaFirst{Catalog: t.cat, old: t.Schema().ID}, 0
+	for _, s := range t.tbl.Metadata().Schemas() {
+		id = max(id, s.ID+1)
+	}
+	if schema := iceberg.NewSchemaWithIdentifiers(id, key, fields...); !schema.Equals(t.Schema()) {
+		cat.updates = []table.Update{table.NewAddSchemaUpdate(schema), table.NewSetCurrentSchemaUpdate(-1)}
+	}
+	return cat
+}
+
+// CommitTable implements catalog.Catalog.
+func (c *schemaFirst) CommitTable(
+	ctx context.Context, ident table.Identifier, needs []table.Requirement, updates []table.Update,
+) (table.Metadata, string, error) {
+	c.sent = true
+	needs = append(needs, table.AssertCurrentSchemaID(c.old))
+	return c.Catalog.CommitTable(ctx, ident, needs, slices.Concat(c.updates, updates))
+}
+
+// RemoveProperties removes properties of a table without pending changes.
+func (t *Table) RemoveProperties(ctx context.Context, names ...string) error {
+	txn := t.tbl.NewTransaction()
+	if err := txn.RemoveProperties(names); err != nil {
+		return err
+	}
+	return t.send(ctx, txn)
+}
+
+func (t *Table) checkRemovable() error {
+	if kind := t.cat.CatalogType(); kind == catalog.Hive || kind == catalog.Glue {
+		return lastingError{fmt.Errorf("the sink does not drop or rename tables of a %s catalog: do it yourself", kind)}
+	}
+	return nil
+}
+
+// Remove drops the table from the catalog. The catalog decides whether its files stay.
+func (t *Table) Remove(ctx context.Context) error {
+	if err := t.checkRemovable(); err != nil {
+		return err
+	}
+	return t.cat.DropTable(ctx, t.ident)
+}
+
+// copyOf is the property with the UUID of the table that Rename has copied.
+const copyOf = "millrace.copy.of"
+
+// Rename gives the table another name. If the catalog cannot rename, it copies the rows and drops the table.
+func (t *Table) Rename(ctx context.Context, to table.Identifier) error {
+	if err := t.checkRemovable(); err != nil {
+		return err
+	}
+	if err := createNamespaces(ctx, t.cat, to); err != nil {
+		return err
+	}
+	_, err := t.cat.RenameTable(ctx, t.ident, to)
+	if err == nil || t.cat.CatalogType() != catalog.Hadoop && !lacksEndpoint(err) &&
+		!errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return err
+	}
+	id, props, spec := t.tbl.Metadata().TableUUID().String(), maps.Clone(t.Properties()), t.tbl.Spec()
+	maps.DeleteFunc(props, func(name, _ string) bool { return strings.HasPrefix(name, summaryKey) })
+	if props == nil {
+		props = iceberg.Properties{}
+	}
+	props[copyOf], props[table.PropertyFormatVersion] = id, strconv.Itoa(t.Version())
+	delete(props, table.DefaultNameMappingKey) // the copy numbers its columns anew
+	_, err = t.cat.CreateTable(ctx, to, t.Schema(), catalog.WithPartitionSpec(&spec), catalog.WithProperties(props))
+	if err != nil && !errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return err
+	}
+	next, err := Open(ctx, t.cat, to, t.opts)
+	if err != nil {
+		return err
+	}
+	defer next.Close()
+	if next.Properties()[copyOf] != id {
+		return lastingError{fmt.Errorf("another table has the name %s: rename or drop it", next.name)}
+	}
+	rows := func(write RowFunc) error { return t.Scan(ctx, write) }
+	if err := next.Replace(ctx, next.Schema().Fields(), next.Schema().IdentifierFieldIDs, rows); err != nil {
+		return err
+	}
+	return t.Remove(ctx)
+}
+
+// lacksEndpoint reports whether a REST catalog does not implement a request for a table that exists.
+func lacksEndpoint(err error) bool {
+	return IsMissing(err) || errors.Is(err, rest.ErrEndpointNotSupported) || errors.Is(err, iceberg.ErrNotImplemented)
+}

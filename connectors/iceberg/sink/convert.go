@@ -1,0 +1,107 @@
+package sink
+
+import (
+	"context"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/apache/iceberg-go"
+
+	"github.com/millrace/millrace/connectors/iceberg/lake"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// conversion leads from one schema of a table to the next. Columns keep their places, and new ones follow.
+type conversion struct {
+	old, fields []iceberg.NestedField
+	key         []int // IDs
+	// added has the values of the new columns.
+	added  []record.Datum
+	nextID int
+	lost   bool
+}
+
+// Convert implements follow.Target. Iceberg can only widen a column, so a column of another type gets a new ID, and the
+// sink writes all rows again.
+func (t *task) Convert(ctx context.Context, name string, change follow.Conversion) (lost bool, err error) {
+	err = t.with(ctx, name, func(tgt *target) error {
+		schema := tgt.Schema()
+		c := &conversion{
+			old: schema.Fields(), fields: slices.Clone(schema.Fields()), key: slices.Clone(schema.IdentifierFieldIDs),
+			nextID: tgt.NextFieldID(),
+		}
+		if change.Adopted && tgt.Properties()[createdBy] == "" {
+			return nil
+		}
+		places := tables.Match(change.Table, tgt.columnNames())
+		for _, i := range change.Columns {
+			if places[i] >= 0 {
+				c.retype(&c.fields[places[i]], typeOf(&change.Table.Columns[i]))
+			}
+		}
+		if change.Rekey {
+			c.rekey(change.Table, places)
+		}
+		c.key = lake.Identifiers(c.fields, c.key)
+		if iceberg.NewSchemaWithIdentifiers(0, c.key, c.fields...).Equals(schema) {
+			return nil
+		}
+		err := tgt.rewrite(ctx, c.fields, c.key, c.convertRow)
+		lost = c.lost
+		return err
+	})
+	return lost, err
+}
+
+func (c *conversion) retype(f *iceberg.NestedField, want iceberg.Type) {
+	// A user has chosen a nested type. Ensure widens a column in place.
+	if _, nested := f.Type.(iceberg.NestedType); nested || f.Type.Equals(want) || widens(f.Type, want) {
+		return
+	}
+	if at := slices.Index(c.key, f.ID); at >= 0 {
+		c.key[at] = c.nextID
+	}
+	*f = iceberg.NestedField{ID: c.nextID, Name: f.Name, Type: want, Required: f.Required, Doc: f.Doc}
+	c.nextID++
+}
+
+func (c *conversion) rekey(src *record.Table, places []int) {
+	for i := range c.fields {
+		c.fields[i].Required = false
+	}
+	c.key = nil
+	for _, i := range src.Key {
+		if from := &src.Columns[i]; places[i] < 0 {
+			value, err := valueOf(from, typeOf(from), follow.Default(from))
+			if err != nil {
+				value = record.Null()
+			}
+			places[i], c.added = len(c.fields), append(c.added, value)
+			c.fields = append(c.fields, iceberg.NestedField{ID: c.nextID, Name: from.Name, Type: typeOf(from)})
+			c.nextID++
+		}
+		c.fields[places[i]].Required, c.key = true, append(c.key, c.fields[places[i]].ID)
+	}
+	slices.Sort(c.key)
+}
+
+// convertRow writes null for a value that does not fit. It leaves out a row that would lack a required value.
+func (c *conversion) convertRow(row []record.Datum, write lake.RowFunc) error {
+	row = append(row, c.added...)
+	for i, f := range c.fields {
+		if i < len(c.old) && f.ID != c.old[i].ID && !row[i].IsNull() {
+			text := record.Text(printValue(c.old[i].Type, row[i]))
+			var err error
+			if row[i], err = valueOf(&textColumn, f.Type, text); err != nil || !utf8.Valid(text.B) {
+				row[i], c.lost = record.Null(), true
+			}
+		}
+		if f.Required && row[i].IsNull() {
+			c.lost = true
+			return nil
+		}
+	}
+	return write(row)
+}

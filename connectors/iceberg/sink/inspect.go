@@ -1,0 +1,140 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/apache/iceberg-go"
+	"github.com/google/uuid"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/iceberg/lake"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+var (
+	_ connectors.TargetPlanner = (*task)(nil)
+	_ connectors.TableScanner  = (*task)(nil)
+)
+
+// reader returns a task that is connected, but has changed nothing. The caller closes it, also after an error.
+func reader(ctx context.Context, config map[string]string) (*task, error) {
+	t := &task{}
+	return t, t.connect(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)})
+}
+
+// PlanTargets implements connectors.TargetPlanner.
+func (*task) PlanTargets(
+	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+) ([]connectors.TargetPlan, error) {
+	t, err := reader(ctx, config)
+	defer t.Close()
+	if err != nil {
+		return nil, err
+	}
+	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+}
+
+func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+	p.Name = t.namer.Name(src, topic)
+	if !strings.Contains(p.Name, ".") {
+		return errors.New("its name in Iceberg needs a namespace before the table")
+	}
+	schema := iceberg.NewSchema(0)
+	if err := t.with(ctx, p.Name, func(tgt *target) error {
+		p.Exists, schema = true, tgt.Schema()
+		return nil
+	}); err != nil {
+		return err
+	}
+	steps := planColumns(p.Name, schema, src, t.policy)
+	for i, s := range steps {
+		c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type}
+		c.Loss = follow.ZeroDateLoss(s.Column, t.v.String(ZeroDates) == "null" && !slices.Contains(src.Key, i))
+		switch s.Action {
+		case tables.Keep:
+			c.TargetType = schema.Field(s.At).Type.String()
+		case tables.Add, tables.Widen:
+			c.TargetType = s.Type.String()
+		case tables.LeaveOut, tables.Refuse:
+			c.Loss = "the column is left out"
+		}
+		p.Columns = append(p.Columns, c)
+	}
+	switch {
+	case !src.HasKey():
+		return follow.ErrNoKey
+	case !p.Exists && !t.policy.Create:
+		return follow.ErrNoTable
+	}
+	return steps.Err()
+}
+
+// ScanTable implements connectors.TableScanner. The values of structs, lists and maps are opaque.
+func (*task) ScanTable(ctx context.Context, config map[string]string, name string,
+	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
+) error {
+	t, err := reader(ctx, config)
+	defer t.Close()
+	if err != nil {
+		return err
+	}
+	tgt, err := t.target(ctx, name, nil)
+	if err != nil {
+		return err
+	}
+	if tgt == nil {
+		return columns(nil)
+	}
+	fields := tgt.Schema().Fields()
+	list, values := make([]connectors.ScannedColumn, len(fields)), make([][]byte, len(fields))
+	for i, f := range fields {
+		list[i] = connectors.ScannedColumn{Name: f.Name, Type: f.Type.String()}
+	}
+	if err := columns(list); err != nil {
+		return err
+	}
+	return tgt.Scan(ctx, func(stored []record.Datum) error {
+		for i, d := range stored {
+			values[i] = printValue(fields[i].Type, d)
+		}
+		return row(values)
+	})
+}
+
+// printValue returns the text of a stored value, or nil for null.
+func printValue(typ iceberg.Type, d record.Datum) []byte {
+	if d.IsNull() {
+		return nil
+	}
+	switch typ := typ.(type) {
+	case iceberg.DecimalType:
+		return lake.DecimalText(d, typ.Scale())
+	case iceberg.Float32Type:
+		return record.AppendFloat(nil, float64(d.Float32()), 32)
+	case iceberg.Float64Type:
+		return record.AppendFloat(nil, d.Float64(), 64)
+	case iceberg.DateType:
+		return time.Unix(d.Int()*24*60*60, 0).UTC().AppendFormat(nil, time.DateOnly)
+	case iceberg.TimeType:
+		return time.UnixMicro(d.Int()).UTC().AppendFormat(nil, "15:04:05.999999")
+	case iceberg.TimestampType, iceberg.TimestampTzType:
+		return time.UnixMicro(d.Int()).UTC().AppendFormat(nil, "2006-01-02 15:04:05.999999")
+	case iceberg.UUIDType:
+		return []byte(uuid.UUID(d.B).String())
+	}
+	if d.Kind == record.KindInt {
+		return strconv.AppendInt(nil, d.Int(), 10)
+	}
+	if d.B == nil {
+		return []byte{}
+	}
+	return d.B
+}
