@@ -153,7 +153,7 @@ func (s *stream) queueCascades(way *route, fitted *shape, c *record.ChangeEvent,
 		s.queue = append(s.queue, cascade{way.copy, []literals{row}, set, index})
 	case c.After != nil:
 		return nil
-	case last >= 0 && s.queue[last].parent == way.copy && s.queue[last].set == nil && len(s.queue[last].rows) < cascadeRows:
+	case last >= 0 && s.queue[last].parent == way.copy && s.queue[last].set == nil:
 		s.queue[last].rows = append(s.queue[last].rows, row)
 	default:
 		s.queue = append(s.queue, cascade{way.copy, []literals{row}, nil, index})

@@ -134,6 +134,9 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 	if tight := t.dialect.tight(typ, false, 0); err != nil && t.db.unfit(err) != "" && tight != typ {
 		typ, err = tight, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
 	}
+	if hasNumber(err, 1118) && fillsRow(typ) {
+		typ, err = "text", t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, "text", filled))
+	}
 	return t.altered(ctx, tgt, "add", c.Name, typ, err)
 }
 

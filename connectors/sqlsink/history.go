@@ -40,8 +40,10 @@ func (s *stream) takeVersion(ctx context.Context, p *pending, c *record.ChangeEv
 	if err != nil {
 		return err
 	}
-	fresh := c.Op != record.OpUpdate && absent(fitted, c.After) == ""
-	p.changes = append(p.changes, change{table: c.Table, shape: fitted, row: c.After, key: before, index: index, fresh: fresh})
+	p.changes = append(p.changes, change{
+		table: c.Table, shape: fitted, row: c.After, key: before, index: index,
+		fresh: c.Op != record.OpUpdate && absent(fitted, c.After) == "",
+	})
 	return nil
 }
 
@@ -133,8 +135,8 @@ func (s *stream) versionSQL(tgt *target, c change) ([]string, error) {
 		return nil, err
 	}
 	table, now, end := s.dialect.quote(tgt.name), s.timeLiteral(at), s.timeLiteral(tables.EndOfTime)
-	from := fmt.Sprintf("(SELECT GREATEST(%[1]s, COALESCE(MAX(%[2]s), %[1]s)) millrace_since FROM %[3]s WHERE %[4]s) latest",
-		now, tables.ValidTo, table, key)
+	from := fmt.Sprintf("(SELECT GREATEST(%[1]s, COALESCE(MAX(%[2]s), %[1]s)) millrace_since "+
+		"FROM %[3]s WHERE %[4]s) latest", now, tables.ValidTo, table, key)
 	if len(present) < len(fields) {
 		from += fmt.Sprintf(", (SELECT * FROM %s WHERE %s ORDER BY %s DESC LIMIT 1) former", table, before, tables.ValidTo)
 	}

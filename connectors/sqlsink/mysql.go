@@ -140,7 +140,7 @@ func (d mysqlDialect) widenColumn(table string, c *column, typ string) string {
 }
 
 // indexBytes is how much InnoDB takes into an index, less what other columns of a key may need.
-const indexBytes = 3072 - 128
+const indexBytes = innoDBKeyBytes - 128
 
 // tight implements dialect: of a long text only a pointer is in the row. A vector becomes bytes, for older servers lack
 // its type.
@@ -148,6 +148,9 @@ func (mysqlDialect) tight(typ string, inKey bool, texts int) string {
 	t := tables.ParseType(typ)
 	if t.Base == "vector" && !inKey {
 		return "blob"
+	}
+	if t.Base == "inet4" || t.Base == "inet6" { // only MariaDB has them
+		return "varchar(45)"
 	}
 	width := characterBytes[t.Base]
 	switch {
@@ -417,8 +420,8 @@ func (m *mysqlDatabase) unfit(err error) string {
 		return ""
 	}
 	number := me.Number
-	if number == 1064 && strings.Contains(me.Message, "'vector") { // to MySQL 8 an unknown type is a syntax error
-		number = 4161
+	if number == 1064 && (strings.Contains(me.Message, "'vector") || strings.Contains(me.Message, "'inet")) {
+		number = 4161 // to MySQL 8 an unknown type is a syntax error
 	}
 	switch number {
 	case 1070:

@@ -53,7 +53,12 @@ func (*task) PlanTargets(
 			})
 		}
 		sources[plan.Name] = source
-		plan.Findings = slices.DeleteFunc(plan.Findings, func(f connectors.Finding) bool { return slices.Contains(common, f) })
+		plan.Findings = slices.DeleteFunc(plan.Findings, func(f connectors.Finding) bool {
+			if f.Table == "" && !slices.Contains(common, f) { // the first plan lists it once for all tables
+				common = append(common, f)
+			}
+			return f.Table == ""
+		})
 	}
 	if len(plans) > 0 {
 		plans[0].Findings = append(common, plans[0].Findings...)
@@ -114,20 +119,19 @@ func asDecoded(src *record.Table, dialect string) *record.Table {
 	}
 	for i := range out.Columns {
 		if dialect == "postgres" && out.Columns[i].Type == "text" {
-			out.Columns[i].Type = "longtext"
+			out.Columns[i].Type = tables.UnboundedText
 		}
 	}
 	return &out
 }
 
 // planColumn describes the target of a source's column, which is src.Columns[at] after adaptTable.
-func (t *task) planColumn(tgt *target, c *record.Column, src *record.Table, at int, dialect string) connectors.ColumnPlan {
+func (t *task) planColumn(
+	tgt *target, c *record.Column, src *record.Table, at int, dialect string,
+) connectors.ColumnPlan {
 	inKey := slices.Contains(src.Key, at)
 	typ, _ := t.dialect.typeOf(&src.Columns[at], inKey) // the table's finding has the error
 	required := inKey
-	if inKey && keyBytes(src) > 3072 {
-		typ = t.dialect.tight(typ, true, keyTexts(src))
-	}
 	if to := tgt.column(src.Columns[at].Name); to != nil {
 		wide, grows := wider(t.dialect.ladder(), to.text, typ)
 		if typ, required = to.text, notNull(to); grows && t.policy.Evolve {

@@ -27,7 +27,7 @@ type stream struct {
 	// tx is the open transaction, or nil. fenced are the offsets that it has stored.
 	tx     eventTx
 	fenced map[connectors.TopicPartition]int64
-	// staged means that tx has records that the task no longer holds.
+	// staged means that tx has records or events that the task no longer holds.
 	staged bool
 	// interrupted means that define has rolled tx back.
 	interrupted bool
@@ -90,7 +90,7 @@ func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 			err = s.commit(ctx)
 		}
 		if err == nil {
-			s.staged = s.tx != nil
+			s.staged = !commit
 			return nil
 		}
 		se, server := errors.AsType[*serverError](err)
@@ -134,6 +134,9 @@ func (s *stream) checkpoint(ctx context.Context) error {
 		return err
 	}
 	if err := s.tx.commit(ctx); err != nil {
+		if s.db.foreignKey(err) { // a deferred one
+			err = fmt.Errorf("%w: %s", err, s.replicaFix())
+		}
 		// The outcome may be unknown, and a new task reads it from the database.
 		return connectors.Restart(s.failure("cannot commit", err))
 	}
@@ -189,20 +192,19 @@ func (s *stream) abort(ctx context.Context, err error) error {
 	return err
 }
 
-// tableError classifies the error of a statement on a table, and forgets the table's cached columns. An error that
-// stays with fresh columns is not retried, because that would stop all other tables.
+// tableError classifies the error of a statement on a table, and forgets the table's cached columns. writeBatch tries
+// once more with fresh columns. Otherwise the table is suspended, because retries would stop all other tables.
 func (s *stream) tableError(name string, err error) error {
 	if errors.Is(err, errWriteAgain) {
 		return err
 	}
 	delete(s.tables, name)
 	if se, ok := errors.AsType[*serverError](err); ok && se.verdict == outdated {
-		if s.outdated[name] {
+		if s.outdated[name] || s.staged {
 			err = se
-		} else {
-			s.outdated[name] = true
-			clear(s.tables)
 		}
+		s.outdated[name] = true
+		clear(s.tables)
 	}
 	return tables.OfTable(name, err)
 }

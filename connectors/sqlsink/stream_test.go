@@ -47,6 +47,14 @@ func streamTransactions(t *testing.T, s server) {
 	f.write(a.insert(6))
 	f.want(both, "1 2 6")
 
+	f.must(f.put(a.insert(0)).Stage(t.Context()))
+	f.cause = "was truncated"
+	f.event(connectors.TableReloadBegun, a, "truncation")
+	f.event(connectors.TableReloadEnded, a, "truncation")
+	f.cause = ""
+	f.want(both, "1 2 6")
+	f.write(a.insert(1), a.insert(6))
+
 	// A function adds a column in the middle of a transaction.
 	wider := declare("a", "debit", "1 *id int", "0 extra int")
 	f.must(f.put(a.insert(7)).Stage(t.Context()))
@@ -153,7 +161,8 @@ func streamHistory(t *testing.T, s server) {
 	f.load(a, a.insert(2, "A", nil), a.insert(4, "d", "x"))
 	f.want("SELECT id, v, w FROM versions", "1:a:x 1:b:x 2:A: 2:a: 3:a: 4:c:x 4:d:x")
 	f.want("SELECT id, v"+current, "2:A 4:d")
-	f.want("SELECT COUNT(*) FROM versions a JOIN versions b ON a.id=b.id AND a._millrace_valid_from < b._millrace_valid_to "+
+	f.want("SELECT COUNT(*) FROM versions a JOIN versions b ON a.id=b.id "+
+		"AND a._millrace_valid_from < b._millrace_valid_to "+
 		"AND b._millrace_valid_from < a._millrace_valid_to", "7") // each version overlaps only itself
 	newFeed(t, s, "name", "mirror").load(a)
 	f.wantTables("versions__old%", "1")
@@ -171,7 +180,8 @@ func streamSoftDelete(t *testing.T, s server) {
 
 func streamCascades(t *testing.T, s server) {
 	f, top := newFeed(t, s), declare("a", "top", "1 *id varchar(9)")
-	mid, leaf := declare("b", "middle", "1 *up varchar(9)", "2 *n int"), declare("c", "leaf", "1 *id int", "2 up varchar(9)", "3 n int")
+	mid := declare("b", "middle", "1 *up varchar(9)", "2 *n int")
+	leaf := declare("c", "leaf", "1 *id int", "2 up varchar(9)", "3 n int")
 	tree := declare("d", "tree", "1 *id int", "2 up int")
 	refer := func(child sourceTable, columns, parent, to, onDelete string) {
 		child.def.ForeignKeys = []connectors.ForeignKey{{
@@ -186,7 +196,8 @@ func streamCascades(t *testing.T, s server) {
 	f.write(top.insert("a'"), top.insert("b"), mid.insert("a'", 1), mid.insert("b", 1), leaf.insert(1, "a'", 1),
 		leaf.insert(2, "b", 1), leaf.insert(3, "a'", 1))
 	f.restart()
-	f.write(leaf.update(3, "a'", 1, 3, "b", 1), top.delete("a'"), top.insert("a'"), mid.insert("a'", 2), top.update("b", "c"))
+	f.write(leaf.update(3, "a'", 1, 3, "b", 1), top.delete("a'"), top.insert("a'"), mid.insert("a'", 2),
+		top.update("b", "c"))
 	f.want("SELECT * FROM middle", "a':2 c:1")
 	f.want("SELECT * FROM leaf", "1:: 2:c:1 3:c:1")
 	rows := []*record.ChangeEvent{tree.insert(0, nil), tree.insert(1, 5000), tree.insert(5000, cascadeRows+5)}

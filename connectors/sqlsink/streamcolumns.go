@@ -300,8 +300,8 @@ func (s *stream) addKeyClauses(tgt *target, src *record.Table, columns []string)
 		if err != nil || to == nil || s.postgres() || to.kind != "text" && to.kind != "bytes" {
 			continue
 		}
-		if to.typ.N == 0 || keyBytes(src) > indexBytes {
-			clauses = append(clauses, "MODIFY "+s.dialect.column(columns[i])+" "+s.dialect.tight(typ, true, keyTexts(src)))
+		if to.typ.N == 0 || to.typ.N > tables.ParseType(typ).N && !to.key {
+			clauses = append(clauses, "MODIFY "+s.dialect.column(columns[i])+" "+typ)
 		}
 	}
 	return strings.Join(append(clauses, "ADD PRIMARY KEY ("+s.columnList(columns)+")"), ", ")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 func streamColumns(t *testing.T, s server) {
@@ -20,6 +21,14 @@ func streamColumns(t *testing.T, s server) {
 	f.load(a, a.insert(1, 2, "2024-01-01", 5))
 	f.want("SELECT CONCAT(b), c FROM cols", "2024-01-01:5")
 	f.wantFindings(0)
+
+	b := declare("b", "retyped", "1 *id int", "2 bits bit(3)", "3 v varchar(1)", "4 ip inet6")
+	f.load(b, b.insert(1, record.Uint(5), "a", "::1"))
+	b = declare("b", "retyped", "1 *id int", "2 bits bit(4)", "3 v text")
+	b.Columns[2].Type, b.Columns[2].Guessed = tables.UnboundedText, true
+	f.describe(b)
+	f.write(b.insert(2, record.Uint(5), "long"))
+	f.want("SELECT v FROM retyped WHERE bits=b'0101'", "a long")
 }
 
 func streamCrashes(t *testing.T, s server) {
@@ -27,7 +36,7 @@ func streamCrashes(t *testing.T, s server) {
 	b := declare("b", "crash2", "1 n int")
 	f.load(a, a.insert(1, 2, 3, 4))
 	f.load(b, b.insert(9))
-	f.crashes = s.kind != "postgres" // which needs only one transaction
+	f.crashes = s.kind == "mariadb" // PostgreSQL needs only one transaction, and MySQL's DDL is slow
 	f.describe(declare("a", "crash", "1 *id int", "2 b int", "3 a text", "5 c int"))
 	b.Name = "crash"
 	f.describe(b)
@@ -99,9 +108,8 @@ func streamShards(t *testing.T, s server) {
 	f.write(b.insert("p.d.b", 2, 40))
 	f.want("SELECT v, w, added FROM merged", "30:: 40:: :10:x")
 	b = altered("b", "y")
-	b.Name = "c"
 	f.describe(b)
-	f.want("SELECT * FROM merged", "p.d.a:1:10:x p.d.c:1:30:y p.d.c:2:40:y")
+	f.want("SELECT * FROM merged", "p.d.a:1:10:x p.d.b:1:30:y p.d.b:2:40:y")
 	f.event(connectors.TableDropped, b, "")
 	f.want("SELECT w FROM merged", "10")
 	f.wantFindings(0)

@@ -39,7 +39,7 @@ func (s *stream) follow(ctx context.Context, e *connectors.TableEvent, sample *r
 	}
 	s.inEvent, s.offsets[tp], s.cascades = false, sample.Offset+1, cascades{}
 	clear(s.routes)
-	if err == nil && (!e.Within || !s.staged) {
+	if s.staged = true; err == nil && !e.Within {
 		err = s.commit(ctx)
 	}
 	if err != nil && d.copy != nil {
@@ -171,7 +171,8 @@ func (s *stream) placeCopy(ctx context.Context, d *description, name string) err
 		return err
 	}
 	d.copy.Copy, d.copy.Digest, d.copy.Dialect = want, "", d.Definition.Dialect
-	return s.placeShard(ctx, d)
+	s.placeShard(d)
+	return nil
 }
 
 func (s *stream) renameCopy(ctx context.Context, c *tableCopy, name string) error {

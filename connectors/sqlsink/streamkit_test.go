@@ -21,7 +21,7 @@ import (
 // feed delivers a stream topic to a sink with the settings of a pipeline.
 type feed struct {
 	server
-	t        *testing.T
+	t        testing.TB
 	task     *task
 	config   map[string]string
 	epoch    uint64
@@ -30,6 +30,8 @@ type feed struct {
 	detail   map[string]string
 	// crashes makes each event fail at a later step in each attempt, and restarts the task.
 	crashes bool
+	// cause is that of the next events.
+	cause string
 }
 
 // limited returns the server with a new user, who has only the privileges in the guide.
@@ -50,7 +52,7 @@ func (s server) limited(t *testing.T) (_ server, user string) {
 	return s, user
 }
 
-func newFeed(t *testing.T, s server, more ...string) *feed {
+func newFeed(t testing.TB, s server, more ...string) *feed {
 	f := &feed{server: s, t: t, config: map[string]string{
 		"name": t.Name(), URL: s.url, Evolution: "evolve", TruncateEnabled: "true", tables.RenameEnabled: "true",
 		tables.RetypeEnabled: "true", tables.KeylessEnabled: "true", ZeroDates: "null", tables.NULBytes: "replace",
@@ -142,7 +144,8 @@ func (s sourceTable) update(values ...any) *record.ChangeEvent {
 func (f *feed) record(c *record.ChangeEvent) record.Record {
 	f.offset++
 	c.Source.TimeMS = 1_700_000_000_000
-	return record.Record{Topic: "p." + c.Table.Database + "." + c.Table.Name, Origin: tp0.Topic, Offset: f.offset, Value: c}
+	topic := "p." + c.Table.Database + "." + c.Table.Name
+	return record.Record{Topic: topic, Origin: tp0.Topic, Offset: f.offset, Value: c}
 }
 
 func (f *feed) put(changes ...*record.ChangeEvent) *task {
@@ -181,7 +184,7 @@ func (f *feed) tryEvent(kind connectors.TableEventKind, s sourceTable, reload st
 	}
 	e := connectors.TableEvent{
 		Kind: kind, Reload: reload, Definition: s.def, Name: s.Database + "." + s.Name, Origin: r.Topic, Connector: "source",
-		Partitions: 1, Stream: true, Within: f.task.stream != nil && f.task.stream.staged,
+		Cause: f.cause, Partitions: 1, Stream: true, Within: f.task.stream != nil && f.task.stream.staged,
 	}
 	for uses := int64(2); f.crashes; uses += 2 {
 		ctx := &expiring{}

@@ -1,7 +1,6 @@
 package sqlsink
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -80,68 +79,14 @@ func (t *task) adaptTable(name string, src *record.Table, dialect string) (*reco
 	}
 	for i := range out.Columns {
 		c := &out.Columns[i]
+		c.Guessed = c.Guessed && c.Type != tables.UnboundedText
 		if c.Name = ColumnName(t.postgres(), c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
 			c.Type = verbatimJSON + strings.TrimPrefix(c.Type, "json")
 		}
 	}
+	shaped := f.Shape.Table(&out)
 	if !t.postgres() {
-		boundKey(&out)
+		boundKey(shaped)
 	}
-	return f.Shape.Table(&out), nil
-}
-
-// boundKey shares the room in MySQL's index among the key's columns of unlimited length.
-func boundKey(src *record.Table) {
-	var unbounded []*record.Column
-	for _, at := range src.Key {
-		c := &src.Columns[at]
-		inKey, _ := mysqlDialect{}.typeOf(c, true) // creating the table reports an unknown type
-		if plain, _ := (mysqlDialect{}).typeOf(c, false); inKey != plain {
-			c.Type, unbounded = tables.ParseType(inKey).Base+"(1)", append(unbounded, c)
-		}
-	}
-	room := max((indexBytes-keyBytes(src))/max(len(unbounded), 1), indexBytes/max(len(src.Key), 1))
-	for _, c := range unbounded {
-		base := tables.ParseType(c.Type).Base
-		c.Type = fmt.Sprintf("%s(%d)", base, room/characterBytes[base])
-	}
-}
-
-// characterBytes is the largest size of a character in MySQL's types with a length.
-var characterBytes = map[string]int{"char": 4, "varchar": 4, "binary": 1, "varbinary": 1}
-
-// keyBytes returns the room that the texts of a key need in MySQL's index.
-func keyBytes(src *record.Table) (n int) {
-	for _, at := range src.Key {
-		text, _ := mysqlDialect{}.typeOf(&src.Columns[at], true)
-		typ := tables.ParseType(text)
-		n += typ.N * characterBytes[typ.Base]
-	}
-	return n
-}
-
-// keyTexts counts the texts in a key.
-func keyTexts(src *record.Table) (texts int) {
-	for _, at := range src.Key {
-		switch src.Columns[at].Family {
-		case record.FamilyChar, record.FamilyVarchar, record.FamilyText, record.FamilyBinary, record.FamilyVarbinary,
-			record.FamilyBlob:
-			texts++
-		default:
-		}
-	}
-	return texts
-}
-
-// withLongTexts gives the texts outside the key types that MySQL can store outside the row.
-func withLongTexts(src *record.Table) *record.Table {
-	out := *src
-	out.Columns = slices.Clone(src.Columns)
-	for i := range out.Columns {
-		text, _ := mysqlDialect{}.typeOf(&out.Columns[i], false)
-		if typ := tables.ParseType(text); characterBytes[typ.Base] == 4 && typ.N > 10 && !slices.Contains(src.Key, i) {
-			out.Columns[i].Type = "text"
-		}
-	}
-	return &out
+	return shaped, nil
 }

@@ -79,6 +79,11 @@ func (s *stream) beginLoad(ctx context.Context, d *description) error {
 	if err := s.forgetLoad(ctx, c); err != nil {
 		return err
 	}
+	if d.Cause != "" && s.keepsRows(c) == "" && !c.Todo.AddKey {
+		// A truncation needs no side table, whose DDL would commit the transaction on MySQL.
+		c.Reload = &reload{ID: d.Reload, Method: direct, Heals: true}
+		return s.removeRows(ctx, c, "", d.time)
+	}
 	rows, err := s.query(ctx, c.Target, "SELECT '' FROM "+s.dialect.quote(c.Target)+" WHERE "+s.ofShard(c)+" LIMIT 1")
 	switch {
 	case err != nil:
@@ -187,8 +192,8 @@ func (s *stream) applySide(ctx context.Context, d *description) error {
 				name = known.Name
 			}
 		}
-		to := tgt.column(name)
-		equal = append(equal, "millrace_mark."+s.dialect.column(from)+"="+q(c.Target)+"."+s.dialect.column(tgt.spelling(name)))
+		to, own := tgt.column(name), q(c.Target)+"."+s.dialect.column(tgt.spelling(name))
+		equal = append(equal, "millrace_mark."+s.dialect.column(from)+"="+own)
 		if to != nil && !to.generated {
 			columns, values = append(columns, to.name), append(values, from)
 		}

@@ -3,6 +3,7 @@ package sqlsink
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -55,6 +56,9 @@ func (s *stream) retype(ctx context.Context, table, name string, src *record.Tab
 			return nil
 		}
 	}
+	if to.text == "interval" && tables.ParseType(src.Columns[at].Type).Base == "time" {
+		return nil // the column has a TIME of MySQL that is no time of day
+	}
 	convert := s.convertMySQL
 	if s.postgres() {
 		convert = s.convertPostgres
@@ -63,6 +67,9 @@ func (s *stream) retype(ctx context.Context, table, name string, src *record.Tab
 	if tight := s.dialect.tight(typ, inKey, keyTexts(src)); s.db.unfit(err) != "" && tight != typ {
 		return convert(ctx, table, to, tight)
 	}
+	if hasNumber(err, 1118) && fillsRow(typ) && !inKey {
+		return convert(ctx, table, to, "text")
+	}
 	return err
 }
 
@@ -70,6 +77,8 @@ func (s *stream) convertPostgres(ctx context.Context, table string, c *column, t
 	name := s.dialect.column(c.name)
 	change, value := "ALTER "+name+" TYPE "+typ, name+"::text"
 	switch {
+	case c.kind == "bit" && strings.HasPrefix(typ, "bit("): // MySQL keeps the number
+		value = name + "::bigint"
 	case c.text == "bytea" && typ != "bytea":
 		value = "convert_from(" + name + ", 'UTF8')"
 	case c.text != "bytea" && typ == "bytea":

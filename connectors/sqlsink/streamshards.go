@@ -21,48 +21,18 @@ func (s *stream) ofShard(c *tableCopy) string {
 	return s.dialect.column(s.following.Shard) + "=" + s.textLiteral(c.Shard)
 }
 
-// placeShard gives a copy its value in the shard column. A new table inherits the rows of that value, and its reload
-// corrects them. A renamed table takes its own rows along.
-func (s *stream) placeShard(ctx context.Context, d *description) error {
-	c := d.copy
-	if s.following.Shard == "" || c.Shard == d.Origin {
-		return nil
+// placeShard gives a copy its value in the shard column. A new table inherits the rows of a dropped one with that
+// value, and its reload corrects them. Sources announce a renamed shard as a new table.
+func (s *stream) placeShard(d *description) {
+	if s.following.Shard == "" {
+		return
 	}
-	for _, former := range s.others(c) {
-		if former.Shard != d.Origin {
-			continue
-		}
-		aside := tables.AsideName(d.Origin, s.eventID)
-		if s.touch(former); c.Shard == "" {
-			former.Shard = aside
-			s.differ(former, "a new table has taken over its rows")
-		} else if err := s.renameShard(ctx, former, aside); err != nil {
-			return err
+	d.copy.Shard = d.Origin
+	for _, former := range s.others(d.copy) {
+		if former.Shard == d.Origin {
+			s.removeCopy(former)
 		}
 	}
-	return s.renameShard(ctx, c, d.Origin)
-}
-
-func (s *stream) renameShard(ctx context.Context, c *tableCopy, value string) error {
-	var names []string
-	if c.Shard != "" {
-		names = append(names, c.Target)
-	}
-	if c.Shard != "" && c.Reload != nil && c.Reload.Method != direct {
-		names = append(names, s.sideTable(c))
-	}
-	column := s.following.Shard
-	for _, name := range names {
-		q := s.dialect.column(column)
-		_, err := s.exec(ctx, name, "UPDATE "+s.dialect.quote(name)+" SET "+q+"="+s.textLiteral(value)+
-			" WHERE "+q+"="+s.textLiteral(c.Shard))
-		if err != nil {
-			return err
-		}
-		column = c.sideColumn(column)
-	}
-	c.Shard = value
-	return nil
 }
 
 // dropShard removes the rows of a shard, and drops the target with its last shard.

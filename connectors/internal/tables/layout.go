@@ -24,6 +24,10 @@ type KnownColumn struct {
 	Type string `json:"type,omitempty"`
 }
 
+// UnboundedText is PostgreSQL's text in decoded records. It is the source's declaration, although it is marked as
+// guessed so that sinks without table events keep their existing columns.
+const UnboundedText = "pg_catalog.text"
+
 // LayoutOf returns the layout of an event's sample. def may be nil. Columns that a transform has made get no ID.
 func LayoutOf(src *record.Table, def *connectors.TableDefinition) Layout {
 	ids := map[string]int{}
@@ -36,7 +40,7 @@ func LayoutOf(src *record.Table, def *connectors.TableDefinition) Layout {
 	for i := range src.Columns {
 		c := &src.Columns[i]
 		known := KnownColumn{ID: ids[c.Name], Name: c.Name}
-		if !c.Guessed && !c.Untyped {
+		if !c.Guessed && !c.Untyped || c.Type == UnboundedText {
 			known.Type = c.Type
 		}
 		l.Columns = append(l.Columns, known)
