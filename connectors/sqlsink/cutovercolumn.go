@@ -1,0 +1,208 @@
+package sqlsink
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// columnAttribute is one thing that a cut-over adds to a column. forms are its alternative clauses.
+type columnAttribute struct {
+	SchemaObject
+	forms []string
+}
+
+// columnCompletion has the attributes that a column of the copy gets.
+type columnCompletion struct {
+	column     *catalogColumn
+	attributes []columnAttribute
+}
+
+var (
+	onUpdateSQL     = regexp.MustCompile(`on update current_timestamp(\(\d?\))?`)
+	zeroDateDefault = regexp.MustCompile(`^'0000-00-00`)
+)
+
+// moveColumns sets NOT NULL, defaults, and on MySQL also collations, ON UPDATE and AUTO_INCREMENT.
+func (r *cutoverRun) moveColumns(ctx context.Context, t *cutoverTable) (err error) {
+	var list []columnCompletion
+	for _, d := range t.Definition.Columns {
+		from, to := t.source.find(d.Name), t.target.find(d.Name)
+		switch {
+		case from == nil || to == nil:
+			r.leave(t.object("column", d.Name), "the pipeline does not copy it")
+		case to.generated:
+		case from.generated:
+			r.leave(t.object("generation", d.Name), "the copy has the values, but does not compute "+d.Generated)
+		default:
+			attributes, err := r.columnAttributes(ctx, t, d, from, to)
+			if err != nil {
+				return err
+			}
+			if len(attributes) > 0 {
+				list = append(list, columnCompletion{to, attributes})
+			}
+		}
+	}
+	r.listColumnDifferences(t)
+	if r.Target.Postgres {
+		r.alterColumns(ctx, t, list)
+		return nil
+	}
+	// MySQL refuses to modify a column of a foreign key, which a repeated cut-over does.
+	if err = r.exec(ctx, "SET foreign_key_checks=0"); err == nil {
+		r.alterColumns(ctx, t, list)
+	}
+	return errors.Join(err, r.exec(ctx, "SET foreign_key_checks=1"))
+}
+
+func (r *cutoverRun) columnAttributes(ctx context.Context, t *cutoverTable, d connectors.ColumnDefinition,
+	from, to *catalogColumn,
+) (list []columnAttribute, err error) {
+	add := func(kind string, forms ...string) {
+		list = append(list, columnAttribute{t.object(kind, d.Name), forms})
+	}
+	if !r.Source.Postgres && !r.Target.Postgres && from.collation != "" && to.collation != "" {
+		add("collation", "COLLATE "+r.Target.identifier(from.collation))
+	}
+	nulls, err := r.replacesZeroDates(ctx, t, d, to)
+	switch {
+	case d.NotNull && nulls:
+		r.leave(t.object("not null", d.Name), "the copy has NULL in place of zero dates")
+	case d.NotNull:
+		add("not null", "NOT NULL")
+	}
+	switch forms := r.defaultForms(d, to); {
+	case d.AutoIncrement && !r.Target.Postgres:
+		add("auto-increment", "AUTO_INCREMENT")
+	case d.Default == "" || d.Default == "NULL" || strings.HasPrefix(d.Default, "NULL::"):
+	case nulls && zeroDateDefault.MatchString(d.Default), r.Target.Postgres && to.extra != "":
+	case len(forms) == 0:
+		r.leave(t.object("default", d.Name), "the expression has no translation: "+d.Default)
+	default:
+		add("default", forms...)
+	}
+	if clause := onUpdateSQL.FindString(from.extra); clause != "" && r.Target.Postgres {
+		r.leave(t.object("on update", d.Name), "PostgreSQL needs a trigger for ON UPDATE CURRENT_TIMESTAMP")
+	} else if clause != "" {
+		add("on update", clause)
+	}
+	return list, err
+}
+
+// replacesZeroDates reports whether a NOT NULL column of the source needs NULL in the copy.
+func (r *cutoverRun) replacesZeroDates(ctx context.Context, t *cutoverTable, d connectors.ColumnDefinition,
+	to *catalogColumn,
+) (bool, error) {
+	if r.Source.Postgres || !r.Target.Postgres || to.declared != "date" && !strings.HasPrefix(to.declared, "timestamp") {
+		return false, nil
+	}
+	if zero := zeroDateDefault.MatchString(d.Default); zero || !d.NotNull {
+		return zero, nil
+	}
+	rows, err := r.Target.texts(ctx, "SELECT 1 FROM "+t.quoted+" WHERE "+r.Target.identifier(to.name)+" IS NULL LIMIT 1")
+	return len(rows) > 0, err
+}
+
+// defaultForms returns the source's own expression if the target may know it, and then its translation.
+func (r *cutoverRun) defaultForms(d connectors.ColumnDefinition, to *catalogColumn) (forms []string) {
+	expression, known := r.renameSequences(d.Default)
+	if !known || d.Default == "" {
+		return nil
+	}
+	if r.sameDialect() || nextValueSQL.FindString(d.Default) == d.Default {
+		forms = append(forms, "DEFAULT "+expression, "DEFAULT ("+expression+")")
+	}
+	if translated := r.translateDefault(d.Default, to.declared); translated != "" {
+		forms = append(forms, "DEFAULT "+translated)
+	}
+	return forms
+}
+
+// listColumnDifferences lists the ways in which the copy's columns still behave differently.
+func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
+	var collated []string
+	for _, to := range t.target {
+		from := t.source.find(to.name)
+		if from == nil {
+			if to.notNull && !to.hasDefault && to.extra == "" {
+				r.leave(t.object("added column", to.name), "each insert must give it a value; drop it, or set a default")
+			}
+			continue
+		}
+		if r.Target.Postgres && (r.Source.Postgres && !samePostgresType(from.declared, to.declared) ||
+			strings.HasPrefix(from.declared, "enum(") || strings.HasPrefix(from.declared, "set(")) {
+			r.leave(t.object("type", to.name), "the copy has "+to.declared+" in place of "+from.declared)
+		}
+		if r.Source.Postgres && from.collation != "" && from.collation != to.collation ||
+			r.Target.Postgres && strings.HasSuffix(from.collation, "_ci") {
+			collated = append(collated, to.name)
+		}
+	}
+	if len(collated) > 0 {
+		r.leave(SchemaObject{Kind: "collation", Name: t.sourceName()},
+			"the target compares text by other rules, such as case, in "+strings.Join(collated, ", "))
+	}
+}
+
+func samePostgresType(a, b string) bool {
+	return strings.Replace(a, "(6) with", " with", 1) == strings.Replace(b, "(6) with", " with", 1)
+}
+
+// alterColumns tries one statement for all attributes, because each statement may rewrite the table. If the target
+// rejects it, each attribute gets its own.
+func (r *cutoverRun) alterColumns(ctx context.Context, t *cutoverTable, list []columnCompletion) {
+	var clauses []string
+	for _, c := range list {
+		var forms []string
+		for _, a := range c.attributes {
+			forms = append(forms, a.forms[0])
+		}
+		clauses = append(clauses, r.alterClause(c.column, forms))
+	}
+	alter := "ALTER TABLE " + t.quoted + " "
+	var together error
+	if len(list) > 0 {
+		together = r.exec(ctx, alter+strings.Join(clauses, ", "))
+	}
+	for _, c := range list {
+		var accepted []string
+		for _, a := range c.attributes {
+			err := together
+			for i := 0; err != nil && !lockedDDL(together) && i < len(a.forms); i++ {
+				tried := append(slices.Clone(accepted), a.forms[i])
+				if err = r.exec(ctx, alter+r.alterClause(c.column, tried)); err == nil {
+					accepted = tried
+				}
+			}
+			r.note(a.SchemaObject, err)
+		}
+	}
+}
+
+// alterClause returns the part of ALTER TABLE that gives a column some attributes.
+func (r *cutoverRun) alterClause(c *catalogColumn, forms []string) string {
+	name := r.Target.identifier(c.name)
+	if r.Target.Postgres {
+		set := "ALTER COLUMN " + name + " SET "
+		return set + strings.Join(forms, ", "+set)
+	}
+	// MODIFY resets every attribute that it does not repeat.
+	clause := "MODIFY " + name + " " + c.declared
+	if c.collation != "" && !strings.HasPrefix(forms[0], "COLLATE ") {
+		clause += " COLLATE " + r.Target.identifier(c.collation)
+	}
+	clause += " " + strings.Join(forms, " ")
+	switch {
+	case slices.Contains(forms, "NOT NULL"):
+	case c.notNull:
+		clause += " NOT NULL"
+	default:
+		clause += " NULL"
+	}
+	return clause + " COMMENT " + r.Target.literal(c.comment)
+}

@@ -1,0 +1,120 @@
+package sqlsink
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+const pgConstraintsQuery = `SELECT conname, pg_get_constraintdef(oid),
+  CASE contype WHEN 'c' THEN 'check' WHEN 'x' THEN 'exclusion constraint' ELSE 'unique constraint' END
+FROM pg_constraint WHERE conrelid=to_regclass($1) AND contype IN ('c','u','x') ORDER BY 1`
+
+// mysqlCheckSQL matches a line of SHOW CREATE TABLE with the check of a table or a column.
+var mysqlCheckSQL = regexp.MustCompile(`(?m)^  (?:CONSTRAINT )?(` + mysqlIdentifier + `).*? (CHECK \(.*\))`)
+
+// moveConstraints creates check, unique and exclusion constraints between two PostgreSQL databases. Otherwise it only
+// lists them, and a unique constraint becomes an index.
+func (r *cutoverRun) moveConstraints(ctx context.Context, t *cutoverTable) error {
+	if !r.Source.Postgres {
+		declaration, err := r.showCreate(ctx, t)
+		for _, m := range mysqlCheckSQL.FindAllStringSubmatch(declaration, -1) {
+			r.leave(t.object("check", unquoteIdentifier(m[1])), "add it in the target: "+m[2])
+		}
+		return err
+	}
+	wanted, err := r.Source.texts(ctx, pgConstraintsQuery, r.Source.identifier(t.Table.Database, t.Table.Name))
+	var existing [][]string
+	if err == nil && r.Target.Postgres {
+		existing, err = r.Target.texts(ctx, pgConstraintsQuery, t.quoted)
+	}
+	if err != nil {
+		return err
+	}
+	for _, v := range wanted {
+		name, definition, o := v[0], v[1], t.object(v[2], v[0])
+		switch {
+		case slices.ContainsFunc(existing, func(e []string) bool { return e[0] == name || e[1] == definition }):
+			r.note(o, nil)
+		case r.Target.Postgres:
+			r.note(o, r.addConstraint(ctx, t, name, definition))
+		case o.Kind != "unique constraint" || strings.Contains(definition, " DEFERRABLE"):
+			r.leave(o, "the declaration has no translation: "+definition)
+		}
+	}
+	return nil
+}
+
+func (r *cutoverRun) addConstraint(ctx context.Context, t *cutoverTable, name, definition string) error {
+	add := "ALTER TABLE " + t.quoted + " ADD CONSTRAINT "
+	return r.exec(ctx, add+r.Target.identifier(name)+" "+definition,
+		add+r.Target.identifier(spareName(t, name, definition))+" "+definition)
+}
+
+// catalogForeignKeysQuery returns the parent's name, and the child's columns, one on each line.
+var catalogForeignKeysQuery = tableQuery{
+	mysql: `SELECT referenced_table_name, GROUP_CONCAT(column_name ORDER BY ordinal_position SEPARATOR 0x0a)
+FROM information_schema.key_column_usage WHERE table_schema=? AND table_name=? AND referenced_table_name IS NOT NULL
+GROUP BY constraint_name, referenced_table_name`,
+	postgres: `SELECT relname, (SELECT string_agg(attname, chr(10) ORDER BY n)
+  FROM unnest(conkey) WITH ORDINALITY k(number, n) JOIN pg_attribute ON attrelid=conrelid AND attnum=number)
+FROM pg_constraint JOIN pg_class c ON c.oid=confrelid WHERE conrelid=to_regclass($1)`,
+}
+
+// pgForeignKeyOptions matches the text after the parent's columns: MATCH, actions, DEFERRABLE and NOT VALID.
+var pgForeignKeyOptions = regexp.MustCompile(`(?s)^FOREIGN KEY \((?:"[^"]*"|[^")])*\)(?:"[^"]*"|[^")])*\)(.*)$`)
+
+func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error {
+	existing, err := r.Target.askCatalog(ctx, catalogForeignKeysQuery, t.Schema, t.Name)
+	if err != nil {
+		return err
+	}
+	for _, k := range t.Definition.ForeignKeys {
+		o, parent := t.object("foreign key", k.Name), r.copyOf(k.Parent)
+		if parent == nil {
+			r.leave(o, "the target has no mirror of "+k.Parent)
+			continue
+		}
+		options, err := r.foreignKeyOptions(ctx, t, k)
+		from, to := t.target.spell(k.Columns), parent.target.spell(k.ParentColumns)
+		wanted := []string{parent.Name, strings.Join(from, "\n")}
+		switch {
+		case err != nil:
+			return err
+		case from == nil || to == nil:
+			r.leave(o, "the copy lacks one of its columns")
+		case slices.ContainsFunc(existing, func(e []string) bool { return slices.Equal(e, wanted) }):
+			r.note(o, nil)
+		case !r.Target.Postgres && strings.Contains(options, "SET DEFAULT"):
+			r.leave(o, "MySQL has no action SET DEFAULT")
+		default:
+			r.note(o, r.addConstraint(ctx, t, k.Name, "FOREIGN KEY ("+r.Target.identifiers(from)+") REFERENCES "+
+				parent.quoted+" ("+r.Target.identifiers(to)+")"+options))
+		}
+		if k.Deferred && !r.Target.Postgres {
+			r.leave(t.object("deferral", k.Name), "MySQL checks a foreign key at each row, not at the commit")
+		}
+	}
+	return nil
+}
+
+func (r *cutoverRun) foreignKeyOptions(ctx context.Context, t *cutoverTable, k connectors.ForeignKey) (string, error) {
+	if r.Source.Postgres && r.Target.Postgres {
+		const query = "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid=to_regclass($1) AND conname=$2"
+		var definition string
+		table := r.Source.identifier(t.Table.Database, t.Table.Name)
+		err := r.Source.QueryRowContext(ctx, query, table, k.Name).Scan(&definition)
+		return pgForeignKeyOptions.ReplaceAllString(definition, "$1"), err
+	}
+	var options string
+	if k.OnDelete != "" {
+		options += " ON DELETE " + k.OnDelete
+	}
+	if k.OnUpdate != "" {
+		options += " ON UPDATE " + k.OnUpdate
+	}
+	return options, nil
+}

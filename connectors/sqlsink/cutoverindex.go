@@ -1,0 +1,214 @@
+package sqlsink
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// catalogIndexesQuery returns name, uniqueness, validity, and the columns of an ordinary index, one on each line.
+var catalogIndexesQuery = tableQuery{
+	mysql: `SELECT index_name, 1-MAX(non_unique), 1,
+  IF(MAX(index_type) IN ('BTREE','HASH') AND COUNT(column_name)=COUNT(*),
+    GROUP_CONCAT(column_name ORDER BY seq_in_index SEPARATOR 0x0a), '')
+FROM information_schema.statistics WHERE table_schema=? AND table_name=? GROUP BY index_name`,
+	postgres: `SELECT relname, indisunique::int, indisvalid::int,
+  (SELECT string_agg(attname, chr(10) ORDER BY n) FROM unnest(indkey) WITH ORDINALITY k(number, n)
+    JOIN pg_attribute ON attrelid=indrelid AND attnum=number
+    HAVING strpos(pg_get_indexdef(indexrelid)||';',
+      'btree ('||string_agg(quote_ident(attname), ', ' ORDER BY n)||');')>0)
+FROM pg_index JOIN pg_class c ON c.oid=indexrelid WHERE indrelid=to_regclass($1)`,
+}
+
+const (
+	mysqlIdentifier = "`(?:[^`]|``)+`"
+	pgIdentifier    = `(?:"(?:[^"]|"")+"|[^ ."(),]+)`
+)
+
+var (
+	pgIndexSQL = regexp.MustCompile(`(?s)^CREATE (?:UNIQUE )?INDEX ` + pgIdentifier + ` ON (?:ONLY )?(?:` +
+		pgIdentifier + `\.)?` + pgIdentifier + ` (USING .*)$`)
+	mysqlIndexSQL = regexp.MustCompile(`(?s)^\s*(\w+ )?KEY ` + mysqlIdentifier + ` ?(\(.*?),?$`)
+	// indexPartSQL matches a column, a prefix length, a direction, and the separator after them.
+	indexPartSQL = regexp.MustCompile(`^(` + mysqlIdentifier + `|` + pgIdentifier +
+		`)(?:\((\d+)\))?(?: \w+_pattern_ops)?( DESC)?(?: NULLS \w+)?(, ?|\)(?: USING \w+)?$)`)
+	shortTextType = regexp.MustCompile(`^character varying\([1-5]?\d?\d\)$`)
+	longMySQLType = regexp.MustCompile(`text$|blob$|^var\w+\((\d{4,}|[7-9]\d\d)\)$`)
+)
+
+// indexPart is a column of an index. prefix is a number of characters, or empty for the whole value.
+type indexPart struct{ column, prefix, direction string }
+
+// splitIndex returns the keyword before INDEX and the text after the table's name. body is empty for an unknown form.
+func splitIndex(x connectors.Index) (keyword, body string) {
+	if m := mysqlIndexSQL.FindStringSubmatch(x.SQL); m != nil {
+		return m[1], m[2]
+	}
+	if x.Unique {
+		keyword = "UNIQUE "
+	}
+	if m := pgIndexSQL.FindStringSubmatch(x.SQL); m != nil {
+		body = m[1]
+	}
+	return keyword, body
+}
+
+// indexParts returns the columns of a B-tree index without expressions and conditions, or nil for any other index.
+func indexParts(x connectors.Index) (parts []indexPart) {
+	if x.SQL == "" {
+		for _, name := range x.Columns {
+			parts = append(parts, indexPart{column: name})
+		}
+		return parts
+	}
+	keyword, body := splitIndex(x)
+	list, ok := strings.CutPrefix(strings.TrimPrefix(body, "USING btree "), "(")
+	if !ok || keyword != "" && keyword != "UNIQUE " {
+		return nil
+	}
+	for list != "" {
+		m := indexPartSQL.FindStringSubmatch(list)
+		if m == nil {
+			return nil
+		}
+		parts, list = append(parts, indexPart{unquoteIdentifier(m[1]), m[2], m[3]}), list[len(m[0]):]
+	}
+	return parts
+}
+
+func unquoteIdentifier(name string) string {
+	if len(name) < 2 || name[0] != '"' && name[0] != '`' {
+		return name
+	}
+	return strings.ReplaceAll(name[1:len(name)-1], name[:1]+name[:1], name[:1])
+}
+
+// spareName is the name of an object whose own name is taken or too long. It is the same in each run.
+func spareName(t *cutoverTable, name string, definition any) string {
+	const stemBytes = 54 // PostgreSQL's names have 63 bytes
+	stem := t.Name + "_" + name
+	return fmt.Sprintf("%s_%08x", strings.ToValidUTF8(stem[:min(len(stem), stemBytes)], ""),
+		crc32.ChecksumIEEE(fmt.Append(nil, stem, definition)))
+}
+
+// moveIndexes creates a table's indexes. With online, it creates only plain ones, and does not block writes.
+func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bool) error {
+	existing, err := r.Target.askCatalog(ctx, catalogIndexesQuery, t.Schema, t.Name)
+	if err != nil {
+		return err
+	}
+	for _, x := range t.Definition.Indexes {
+		if x.Primary || online && (x.Unique || indexParts(x) == nil) {
+			continue
+		}
+		o, names := t.object("index", x.Name), []string{x.Name, spareName(t, x.Name, x)}
+		if x.Unique {
+			o.Kind = "unique index"
+		}
+		if r.Target.Postgres && !r.Source.Postgres {
+			names = names[1:] // MySQL's name is unique only in its table, and could take the name of a later table
+		}
+		present, err := r.hasIndex(ctx, t, x, names, existing)
+		switch statements := r.indexStatements(t, x, names, online); {
+		case present || err != nil:
+			r.note(o, err)
+		case len(statements) > 0:
+			r.note(o, r.createIndex(ctx, statements))
+		case indexParts(x) != nil:
+			r.leave(o, "the copy lacks one of its columns")
+		default:
+			r.leave(o, "the declaration has no translation: "+x.SQL)
+		}
+	}
+	return nil
+}
+
+// createIndex tries the next form only if the target cannot use the previous one. After any other error, PostgreSQL
+// may have kept an invalid index.
+func (r *cutoverRun) createIndex(ctx context.Context, statements []string) (err error) {
+	for _, statement := range statements {
+		if err = r.exec(ctx, statement); err == nil || r.Target.Postgres && !unsupportedDDL(err) {
+			break
+		}
+	}
+	return err
+}
+
+// hasIndex reports whether the copy has an index. It drops the invalid rest of an interrupted attempt.
+func (r *cutoverRun) hasIndex(ctx context.Context, t *cutoverTable, x connectors.Index, names []string,
+	existing [][]string,
+) (bool, error) {
+	for _, v := range existing {
+		named, unique, valid, columns := slices.Contains(names, v[0]), v[1] == "1", v[2] == "1", v[3]
+		same := x.SQL == "" && strings.EqualFold(columns, strings.Join(x.Columns, "\n"))
+		switch {
+		case valid && unique == x.Unique && (same || named && (x.SQL != "" || columns == "")):
+			return true, nil
+		case named && !valid:
+			if err := r.exec(ctx, "DROP INDEX CONCURRENTLY "+r.Target.identifier(t.Schema, v[0])); err != nil {
+				return false, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// indexStatements returns the ways to create an index, the most faithful first.
+func (r *cutoverRun) indexStatements(t *cutoverTable, x connectors.Index, names []string, online bool) (list []string) {
+	keyword, body := splitIndex(x)
+	var bodies []string
+	if r.sameDialect() && body != "" {
+		bodies = append(bodies, body)
+	}
+	create := "CREATE " + keyword + "INDEX "
+	if online {
+		create += "CONCURRENTLY "
+	}
+	for _, body := range slices.Compact(append(bodies, r.indexBodies(t, x)...)) {
+		for _, name := range names {
+			statement := create + r.Target.identifier(name) + " ON " + t.quoted
+			if !r.Target.Postgres { // CREATE INDEX would need a further privilege
+				statement = "ALTER TABLE " + t.quoted + " ADD " + keyword + "INDEX " + r.Target.identifier(name)
+			}
+			list = append(list, statement+" "+body)
+		}
+	}
+	return list
+}
+
+// indexBodies translates the columns of an index. The second form is for MySQL, which cannot index long values.
+func (r *cutoverRun) indexBodies(t *cutoverTable, x connectors.Index) []string {
+	const keyCharacters = 700 // InnoDB's keys have 3,072 bytes
+	var whole, short []string
+	parts := indexParts(x)
+	for _, p := range parts {
+		c := t.target.find(p.column)
+		if c == nil {
+			return nil
+		}
+		part := r.Target.identifier(c.name)
+		// Queries cannot use PostgreSQL's index on a prefix, so a short column is indexed whole.
+		if r.Target.Postgres && p.prefix != "" && (x.Unique || !shortTextType.MatchString(c.declared)) {
+			part = "substr(" + part + ", 1, " + p.prefix + ")"
+		}
+		whole = append(whole, part+p.direction)
+		switch {
+		case r.Target.Postgres || !longMySQLType.MatchString(c.declared):
+		case x.Unique:
+			part = "(SHA2(" + part + ", 256))" // a unique prefix would reject values that the source accepts
+		default:
+			part += "(" + strconv.Itoa(min(191, keyCharacters/len(parts))) + ")"
+		}
+		short = append(short, part+p.direction)
+	}
+	if len(parts) == 0 {
+		return nil
+	}
+	return []string{"(" + strings.Join(whole, ", ") + ")", "(" + strings.Join(short, ", ") + ")"}
+}

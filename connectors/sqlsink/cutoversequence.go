@@ -1,0 +1,282 @@
+package sqlsink
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// sourceSequence is a sequence of PostgreSQL or MariaDB.
+type sourceSequence struct {
+	schema, name string
+	// spellings are the forms of the name in the source's expressions.
+	spellings []string
+	// options are the clauses of CREATE SEQUENCE that both dialects have, and declared is PostgreSQL's type.
+	options, declared string
+	// owner is the table that owns the sequence, as schema.name.
+	owner    string
+	identity bool
+	// copy is the quoted name in the target, once the sequence exists there.
+	copy string
+}
+
+const (
+	pgSequencesQuery = `SELECT nspname, relname, seqrelid::regclass::text, format('%I.%I', nspname, relname),
+  concat('INCREMENT BY ', seqincrement, ' START WITH ', seqstart,
+    ' MINVALUE '||nullif(seqmin, -9223372036854775808), ' MAXVALUE '||nullif(seqmax, 9223372036854775807),
+    CASE WHEN seqcycle THEN ' CYCLE' END), format_type(seqtypid, NULL),
+  (SELECT m.nspname||'.'||o.relname FROM pg_class o JOIN pg_namespace m ON m.oid=o.relnamespace WHERE o.oid=refobjid),
+  deptype::text
+FROM pg_sequence JOIN pg_class c ON c.oid=seqrelid JOIN pg_namespace n ON n.oid=relnamespace
+  LEFT JOIN pg_depend ON classid='pg_class'::regclass AND objid=seqrelid AND refclassid=classid AND deptype IN ('a','i')
+ORDER BY 1, 2`
+
+	mariaSequenceOptions = `SELECT CONCAT('INCREMENT BY ', IF(increment=0, 1, increment), ' START WITH ', start_value,
+  ' MINVALUE ', minimum_value, ' MAXVALUE ', maximum_value, IF(cycle_option, ' CYCLE', '')) FROM `
+)
+
+var (
+	nextValueSQL = regexp.MustCompile(`nextval\((?:'((?:[^']|'')+)'::regclass|(` +
+		mysqlIdentifier + `\.` + mysqlIdentifier + `))\)`)
+	autoIncrementSQL = regexp.MustCompile(`\n\)[^'\n]* AUTO_INCREMENT=(\d+)`)
+)
+
+func (r *cutoverRun) readSequences(ctx context.Context) error {
+	if r.Source.Postgres {
+		rows, err := r.Source.texts(ctx, pgSequencesQuery)
+		for _, v := range rows {
+			r.sequences = append(r.sequences, &sourceSequence{
+				schema: v[0], name: v[1], spellings: v[2:4], options: v[4], declared: v[5], owner: v[6], identity: v[7] == "i",
+			})
+		}
+		return err
+	}
+	const query = "SELECT table_name FROM information_schema.tables WHERE table_type='SEQUENCE' AND table_schema=?"
+	for _, schema := range r.schemas() {
+		rows, err := r.Source.texts(ctx, query, schema)
+		if err != nil {
+			return err
+		}
+		for _, v := range rows {
+			quoted := r.Source.identifier(schema, v[0])
+			s := &sourceSequence{schema: schema, name: v[0], spellings: []string{quoted}, declared: "bigint"}
+			if err := r.Source.QueryRowContext(ctx, mariaSequenceOptions+quoted).Scan(&s.options); err != nil {
+				return err
+			}
+			r.sequences = append(r.sequences, s)
+		}
+	}
+	return nil
+}
+
+// sequenceNamed returns the sequence with a spelling, or nil.
+func (r *cutoverRun) sequenceNamed(spelling string) *sourceSequence {
+	for _, s := range r.sequences {
+		if slices.Contains(s.spellings, spelling) {
+			return s
+		}
+	}
+	return nil
+}
+
+// sequenceIn returns the first sequence that an expression uses, or nil.
+func (r *cutoverRun) sequenceIn(expression string) *sourceSequence {
+	m := nextValueSQL.FindStringSubmatch(expression)
+	if m == nil {
+		return nil
+	}
+	return r.sequenceNamed(strings.ReplaceAll(m[1], "''", "'") + m[2])
+}
+
+// renameSequences makes an expression use the target's sequences. known is false if the target lacks one.
+func (r *cutoverRun) renameSequences(expression string) (renamed string, known bool) {
+	known = true
+	renamed = nextValueSQL.ReplaceAllStringFunc(expression, func(call string) string {
+		switch s := r.sequenceIn(call); {
+		case s == nil || s.copy == "":
+			known = false
+			return call
+		case r.Target.Postgres:
+			return "nextval(" + r.Target.literal(s.copy) + ")"
+		default:
+			return "nextval(" + s.copy + ")"
+		}
+	})
+	return renamed, known
+}
+
+// moveSequences creates the sequences that copied tables use, and those without an owner in the tables' schemas.
+func (r *cutoverRun) moveSequences(ctx context.Context) error {
+	if err := r.readSequences(ctx); err != nil {
+		return fmt.Errorf("cannot read the source's sequences: %w", err)
+	}
+	users, neighbours := map[*sourceSequence]*cutoverTable{}, map[string]*cutoverTable{}
+	for _, t := range slices.Backward(r.copies) {
+		neighbours[t.Table.Database] = t
+		for _, d := range t.Definition.Columns {
+			users[r.sequenceIn(d.Default)] = t
+		}
+	}
+	taken := map[string]bool{}
+	for _, s := range r.sequences {
+		beside := r.copyOf(s.owner)
+		if s.owner == "" {
+			beside = neighbours[s.schema]
+		}
+		if beside = cmp.Or(beside, users[s]); beside == nil || s.identity || s.owner != "" && !r.Target.Postgres {
+			continue // it is not needed, or moveCounters makes it a part of its column
+		}
+		name := r.Target.identifier(beside.Schema, s.name)
+		if taken[name] { // routes have put two schemas into one
+			name = r.Target.identifier(beside.Schema, spareName(beside, s.name, s.schema))
+		}
+		taken[name] = true
+		r.moveSequence(ctx, s, name)
+	}
+	return nil
+}
+
+func (r *cutoverRun) moveSequence(ctx context.Context, s *sourceSequence, name string) {
+	o := SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}
+	create := "CREATE SEQUENCE IF NOT EXISTS " + name + " " + s.options
+	if r.Target.Postgres {
+		create += " AS " + s.declared
+	}
+	err := r.exec(ctx, create)
+	if err == nil {
+		s.copy, err = name, r.copyPosition(ctx, s, name)
+	}
+	if !r.Target.Postgres && unsupportedDDL(err) {
+		r.leave(o, "MySQL has no sequences")
+	} else {
+		r.note(o, err)
+	}
+}
+
+// sequencePosition returns a sequence's latest value. used is false if that value is still to be given out.
+func (r *cutoverRun) sequencePosition(ctx context.Context, s *sourceSequence) (value int64, used bool, err error) {
+	query, name := "SELECT next_not_cached_value, 0 FROM ", r.Source.identifier(s.schema, s.name)
+	if r.Source.Postgres {
+		query = "SELECT last_value, is_called FROM "
+	}
+	if err := r.Source.QueryRowContext(ctx, query+name).Scan(&value, &used); err != nil {
+		return 0, false, fmt.Errorf("cannot read the sequence: %w; grant the source's user SELECT ON %s", err, name)
+	}
+	return value, used, nil
+}
+
+func (r *cutoverRun) copyPosition(ctx context.Context, s *sourceSequence, name string) error {
+	value, used, err := r.sequencePosition(ctx, s)
+	if err != nil {
+		return err
+	}
+	return r.advanceSequence(ctx, name, strconv.FormatInt(value, 10), used)
+}
+
+// advanceSequence sets a sequence of the target to the value of an expression, but never moves it back.
+func (r *cutoverRun) advanceSequence(ctx context.Context, name, value string, used bool) error {
+	if !r.Target.Postgres {
+		return r.exec(ctx, fmt.Sprintf("DO SETVAL(%s, %s, %t)", name, value, used))
+	}
+	return r.exec(ctx, fmt.Sprintf(`SELECT setval(seqrelid, v::bigint, %[4]t)
+FROM %[1]s s, pg_sequence, LATERAL (SELECT (%[3]s)::numeric) wanted(v)
+WHERE seqrelid=%[2]s::regclass AND v BETWEEN seqmin AND seqmax
+  AND ((v-last_value)*seqincrement>0 OR v=last_value AND NOT is_called)`, name, r.Target.literal(name), value, used))
+}
+
+// moveCounters lets auto-increment, serial and identity columns continue after the source's latest value.
+func (r *cutoverRun) moveCounters(ctx context.Context, t *cutoverTable) error {
+	for _, d := range t.Definition.Columns {
+		from, to := t.source.find(d.Name), t.target.find(d.Name)
+		if !d.AutoIncrement || from == nil || to == nil {
+			continue
+		}
+		s := cmp.Or(r.sequenceIn(d.Default), r.sequenceNamed(from.sequence))
+		if r.Target.Postgres {
+			r.note(t.object("counter", d.Name), r.movePostgresCounter(ctx, t, s, from, to))
+		} else {
+			r.note(t.object("counter", d.Name), r.moveMySQLCounter(ctx, t, s))
+		}
+		if from.extra == "a" && to.extra != "a" { // the sink could no longer write the column
+			r.leave(t.object("generated always", d.Name), "the copy generates values by default, but accepts given ones")
+		}
+		if s != nil && !r.Target.Postgres && (s.owner == "" || !strings.HasPrefix(s.options, "INCREMENT BY 1 ")) {
+			r.leave(t.object("use of sequence", d.Name), "the column has its own counter with steps of 1 in place of "+s.name)
+		}
+	}
+	return nil
+}
+
+// nextAutoIncrement returns the counter of a MySQL table.
+func (r *cutoverRun) nextAutoIncrement(ctx context.Context, t *cutoverTable) (string, error) {
+	declaration, err := r.showCreate(ctx, t)
+	if m := autoIncrementSQL.FindStringSubmatch(declaration); m != nil {
+		return m[1], nil
+	}
+	return "1", err
+}
+
+// moveMySQLCounter sets AUTO_INCREMENT, which the server keeps above the largest value. s is nil for a MySQL source.
+func (r *cutoverRun) moveMySQLCounter(ctx context.Context, t *cutoverTable, s *sourceSequence) error {
+	set := "ALTER TABLE " + t.quoted + " AUTO_INCREMENT="
+	if s == nil {
+		next, err := r.nextAutoIncrement(ctx, t)
+		if err != nil {
+			return err
+		}
+		return r.exec(ctx, set+next)
+	}
+	next, used, err := r.sequencePosition(ctx, s)
+	if err != nil {
+		return err
+	}
+	if used {
+		next++
+	}
+	return r.exec(ctx, set+strconv.FormatInt(max(next, 1), 10))
+}
+
+// movePostgresCounter gives a column its sequence, and sets it. s is nil for a MySQL source.
+func (r *cutoverRun) movePostgresCounter(ctx context.Context, t *cutoverTable, s *sourceSequence,
+	from, to *catalogColumn,
+) error {
+	if s != nil && !s.identity && (from.sequence == "" || s.copy == "") {
+		return nil // moveSequences has set or reported it
+	}
+	column, name := r.Target.identifier(to.name), to.sequence
+	if name == "" {
+		if err := r.exec(ctx, r.counterStatement(t, s, to)); err != nil {
+			return err
+		}
+		const query = "SELECT pg_get_serial_sequence($1, $2)"
+		if err := r.conn.QueryRowContext(ctx, query, t.quoted, to.name).Scan(&name); err != nil {
+			return err
+		}
+	}
+	if s != nil {
+		return r.copyPosition(ctx, s, name)
+	}
+	next, err := r.nextAutoIncrement(ctx, t)
+	if err != nil {
+		return err
+	}
+	return r.advanceSequence(ctx, name, "SELECT greatest("+next+"-1, max("+column+")) FROM "+t.quoted, true)
+}
+
+// counterStatement returns the SQL that makes a column of PostgreSQL own a sequence.
+func (r *cutoverRun) counterStatement(t *cutoverTable, s *sourceSequence, to *catalogColumn) string {
+	column := r.Target.identifier(to.name)
+	alter, owned := "ALTER TABLE "+t.quoted+" ALTER COLUMN "+column, " OWNED BY "+t.quoted+"."+column
+	switch {
+	case s == nil: // an identity cannot have the type numeric, which bigint unsigned becomes
+		name := r.Target.identifier(t.Schema, spareName(t, to.name+"_seq", nil))
+		return "CREATE SEQUENCE " + name + owned + "; " + alter + " SET DEFAULT nextval(" + r.Target.literal(name) + ")"
+	case s.identity:
+		return alter + " ADD GENERATED BY DEFAULT AS IDENTITY (" + s.options + ")"
+	}
+	return "ALTER SEQUENCE " + s.copy + owned
+}
