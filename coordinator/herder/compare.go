@@ -45,6 +45,9 @@ type comparisons struct {
 	mu   sync.Mutex // guards: last, all and what is in them
 	last int
 	all  []*comparison
+
+	results Results
+	prover  Prover
 }
 
 // Compare starts a comparison, which goes on when the request has ended.
@@ -92,9 +95,11 @@ func (c *comparisons) add(x *comparison) error {
 	x.out.ID = strconv.FormatInt(x.out.StartedUnixMS, 36) + "-" + strconv.Itoa(c.last)
 	if len(c.all) >= comparisonsKept {
 		oldest := slices.IndexFunc(c.all, func(o *comparison) bool { return o.out.State != "running" })
+		c.results.Put(comparisonKey+c.all[oldest].out.ID, nil)
 		c.all = slices.Delete(c.all, oldest, oldest+1)
 	}
 	c.all = append(c.all, x)
+	c.store(x.now())
 	return nil
 }
 
@@ -124,6 +129,7 @@ func (c *comparisons) end(x *comparison, err, stopped error) {
 	default:
 		x.out.State = "done"
 	}
+	c.store(x.now())
 }
 
 // Comparisons returns all that this node knows of, newest first, without the rows that differ.
@@ -178,5 +184,8 @@ func (c *comparisons) find(id string) (*comparison, error) {
 			return x, nil
 		}
 	}
-	return nil, fault.New(fault.NotFound, "The leader has no comparison %s. It keeps only the last %d comparisons since its election", id, comparisonsKept)
+	if term := c.results.Term(); !term.Since.IsZero() && !term.Settled {
+		return nil, fault.New(fault.Unavailable, "The leader is still reading earlier comparisons; try again")
+	}
+	return nil, fault.New(fault.NotFound, "The cluster has no comparison %s. It keeps the last %d", id, comparisonsKept)
 }

@@ -40,6 +40,9 @@ func (h *Herder) judge(c *state.Connector, units map[int32]unit) []health.Proble
 			in.Unplaceable = h.nowhere(c)
 		}
 	}
+	if p := h.Prover(); p != nil {
+		in.Findings = p.Findings(c.Name)
+	}
 	return health.Judge(in)
 }
 

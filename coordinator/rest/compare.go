@@ -10,7 +10,7 @@ import (
 // comparisonRoutes compare tables with their copies.
 func comparisonRoutes() []route {
 	const at = api.Prefix + "/comparisons"
-	return []route{
+	return append([]route{
 		{
 			method: http.MethodGet, path: at, handle: comparisons, out: map[int]any{http.StatusOK: api.Comparisons{}},
 			about: "Comparisons of tables with their copies, without the rows that differ.",
@@ -29,7 +29,7 @@ func comparisonRoutes() []route {
 			method: http.MethodDelete, path: at + "/{comparison}", handle: stopComparison,
 			out: map[int]any{http.StatusNoContent: nil}, about: "Stop a comparison.",
 		},
-	}
+	}, checkRoutes()...)
 }
 
 func comparisons(s *Server, _ *http.Request) (int, any, error) {

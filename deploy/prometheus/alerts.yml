@@ -81,6 +81,13 @@ groups:
         annotations:
           summary: "{{ $labels.connector }} runs, but its output is incomplete or wrong."
           description: millrace connector status {{ $labels.connector }} names the tables, the causes and the fixes.
+      - alert: MillraceTablesDiffer
+        expr: max by (pipeline) (millrace_cluster_compared_tables{result="different"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Copies of pipeline {{ $labels.pipeline }} differ from their source."
+          description: millrace pipeline status {{ $labels.pipeline }} names the tables and rows.
       - alert: MillraceConnectorFailed
         expr: sum(millrace_cluster_connectors_failed) > 0
         for: 1m

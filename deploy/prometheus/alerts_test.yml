@@ -98,3 +98,16 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, connector: x}
             exp_annotations: {summary: "x runs, but its output is incomplete or wrong.", description: "millrace connector status x names the tables, the causes and the fixes."}
+  - name: a copy differs
+    interval: 15s
+    input_series:
+      - {series: 'millrace_cluster_compared_tables{pipeline="x", result="different"}', values: '1x8'}
+      - {series: 'millrace_cluster_compared_tables{pipeline="y", result="partial"}', values: '1x8'}
+    alert_rule_test:
+      - eval_time: 1m30s
+        alertname: MillraceTablesDiffer
+        exp_alerts:
+          - exp_labels: {severity: critical, pipeline: x}
+            exp_annotations:
+              summary: Copies of pipeline x differ from their source.
+              description: millrace pipeline status x names the tables and rows.

@@ -6,7 +6,7 @@ import (
 	"net/url"
 )
 
-// Comparisons answers GET /millrace/v1/comparisons: those that the leader has run since it leads, newest first.
+// Comparisons answers GET /millrace/v1/comparisons: the latest comparisons, newest first.
 type Comparisons struct {
 	Comparisons []Comparison `json:"comparisons"`
 }

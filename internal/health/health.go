@@ -62,6 +62,8 @@ type Connector struct {
 	// Unplaceable says why no worker can run the connector. It is empty if one can.
 	Unplaceable string
 	Units       []Unit
+	// Findings come from outside the tasks, such as the comparison of a pipeline's tables. They count for task 0.
+	Findings []Problem
 }
 
 // Unit is a task, or with Task -1 the connector's planning unit.
@@ -83,6 +85,10 @@ func Judge(c Connector) (list []Problem) {
 			p.Connector, p.Task = c.Name, u.Task
 			list = append(list, p)
 		}
+	}
+	for _, p := range c.Findings {
+		p.Connector, p.Kind, p.Severity = c.Name, Finding, Warning
+		list = append(list, p)
 	}
 	slices.SortStableFunc(list, func(a, b Problem) int {
 		return cmp.Compare(slices.Index(bySeverity, a.Kind), slices.Index(bySeverity, b.Kind))

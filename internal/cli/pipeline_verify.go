@@ -1,0 +1,177 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/fault"
+)
+
+func newPipelineVerifyCommand(c *client) *cobra.Command {
+	in := &api.StartCheck{}
+	cmd := checkCommand(c, in)
+	cmd.Use, cmd.Args = "verify NAME [TABLE…]", cobra.MinimumNArgs(1)
+	cmd.Short = "Compare the tables of a pipeline with their copies"
+	cmd.Long = `Compare all rows of a pipeline's tables with their copies, while both change. The leader
+reads the databases, so this machine needs no access to them. Exit code: 0 only if
+everything was compared and is equal, otherwise 1.`
+	cmd.Flags().BoolVar(&in.Repair, "repair", false, "Reload the tables that differ, and compare them again.")
+	return cmd
+}
+
+func newPipelineCutoverCommand(c *client) *cobra.Command {
+	cmd := checkCommand(c, &api.StartCheck{Cutover: true})
+	cmd.Use, cmd.Args = "cutover NAME", cobra.ExactArgs(1)
+	cmd.Short = "Prepare a SQL target for the application, and pause the pipeline"
+	cmd.Long = `Stop the application first. The command checks that writes have stopped, waits for the
+last changes, and compares all tables. Then it creates indexes, NOT NULL, defaults, foreign
+keys and sequences in the target, lists what it did not move, and pauses the pipeline. It
+changes no rows, and can be repeated. Exit code: 0 if the target is ready, otherwise 1.`
+	return cmd
+}
+
+func checkCommand(c *client, in *api.StartCheck) *cobra.Command {
+	var timeout time.Duration
+	cmd := &cobra.Command{RunE: func(cmd *cobra.Command, args []string) error {
+		if timeout <= 0 {
+			return fault.New(fault.Invalid, "--timeout must be positive")
+		}
+		ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("--timeout %v has passed", timeout))
+		defer cancel()
+		in.Tables = args[1:]
+		var latest atomic.Pointer[api.Check]
+		latest.Store(&api.Check{})
+		step := func() string { return saying("%s", latest.Load().Step) }
+		if err := during(cmd, step, func() error { return runCheck(ctx, c.api(), args[0], *in, &latest) }); err != nil {
+			return err
+		}
+		result := latest.Load()
+		err := c.show(cmd, result, func(w io.Writer) {
+			printProofs(w, result.Tables, !in.Cutover)
+			printSchemaObjects(w, result.Objects)
+			if in.Cutover && result.Error == "" {
+				say(w, "\nThe target is ready, and the pipeline is paused. Start the application on the target.\n"+
+					"The source may keep its log until you run: millrace pipeline delete %s --clean\n", args[0])
+			}
+		})
+		if result.Error != "" {
+			return errors.New(result.Error)
+		}
+		return err
+	}}
+	f := cmd.Flags()
+	f.StringSliceVar(&in.Except, "except", nil, "Columns to ignore, as table.column; table.* ignores a table.")
+	f.IntVar(&in.RowsPerSecond, "rows-per-second", 0, "Largest number of rows to compare per second. 0: no limit.")
+	f.DurationVar(&timeout, "timeout", 24*time.Hour, "Give up after this time.")
+	return cmd
+}
+
+// runCheck starts a check, and keeps latest up to date until the check is done. A new leader starts it again.
+func runCheck(ctx context.Context, c *api.Client, name string, in api.StartCheck, latest *atomic.Pointer[api.Check]) error {
+	const outageMax = time.Minute
+	check, err := c.StartCheck(ctx, name, in)
+	if err != nil {
+		return err
+	}
+	for answered := time.Now(); ; {
+		if latest.Store(check); check.Done {
+			return nil
+		}
+		if backoff.Sleep(ctx, 250*time.Millisecond) != nil {
+			break
+		}
+		next, err := c.Check(ctx, name, check.ID)
+		if err != nil && fault.KindOf(err) == fault.NotFound {
+			next, err = c.StartCheck(ctx, name, in)
+		}
+		switch {
+		case err == nil:
+			check, answered = next, time.Now()
+		case fault.KindOf(err) == fault.NotFound || time.Since(answered) > outageMax:
+			return err
+		}
+	}
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	return errors.Join(fmt.Errorf("%w while %s", context.Cause(ctx), cmp.Or(check.Step, "starting")),
+		c.StopCheck(last, name, check.ID))
+}
+
+// partName returns the name that a connector has in its pipeline's file.
+func partName(connector string) string {
+	if parts := strings.Split(connector, "."); len(parts) == 3 {
+		return parts[1]
+	}
+	return connector
+}
+
+// printProofs prints the results of tables. Without all, it only counts those that are completely equal.
+func printProofs(w io.Writer, tables []api.TableProof, all bool) {
+	head, equal, rows := "SOURCE\tTABLE\tTARGET\tROWS\tRESULT\n", 0, int64(0)
+	for _, t := range tables {
+		if rows += t.Rows; t.Result == api.ProofEqual {
+			equal++
+		}
+		result := strings.TrimSuffix(t.Result+": "+t.Reason, ": ")
+		if t.Repaired {
+			result += " after a reload"
+		}
+		if len(t.Excluded) > 0 {
+			result += "; without columns " + strings.Join(t.Excluded, ", ")
+		}
+		if !all && result == api.ProofEqual {
+			continue
+		}
+		fmt.Fprint(w, head)
+		head = ""
+		say(w, "%s\t%s\t%s\t%d\t%s\n", partName(t.Source), t.Table, partName(t.Sink), t.Rows, result)
+		for _, key := range t.Keys {
+			say(w, "\t\t\t\t  %s\n", key)
+		}
+	}
+	if len(tables) > 0 {
+		say(w, "%d of %d tables are equal; compared %d rows\n", equal, len(tables), rows)
+	}
+}
+
+func printSchemaObjects(w io.Writer, objects []api.SchemaObject) {
+	moved := map[string]int{}
+	for _, o := range objects {
+		if o.Reason == "" {
+			moved[o.Kind]++
+		}
+	}
+	head := "\nMOVED\tCOUNT\n"
+	for _, kind := range slices.Sorted(maps.Keys(moved)) {
+		fmt.Fprint(w, head)
+		head = ""
+		say(w, "%s\t%d\n", kind, moved[kind])
+	}
+	for _, section := range [][2]string{{"left", "NOT MOVED"}, {"failed", "FAILED"}} {
+		head = "\n" + section[1] + "\tNAME\tTARGET\tREASON\n"
+		for _, o := range objects {
+			if o.Outcome == section[0] {
+				fmt.Fprint(w, head)
+				head = ""
+				say(w, "%s\t%s\t%s\t%s\n", o.Kind, o.Name, partName(o.Sink), o.Reason)
+			}
+		}
+	}
+}

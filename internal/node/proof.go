@@ -1,0 +1,60 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/verify/proof"
+)
+
+// setUpComparisons connects the herder with the comparisons of tables. The returned function runs their background
+// work until its context ends.
+func (n *node) setUpComparisons() func(context.Context) {
+	h, log := n.herder, n.log.With("component", "coordinator")
+	pipelines, results := h.Pipelines(), h.Results()
+	s := proof.New(proof.Cluster{
+		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal, Store: results.Put, Log: log,
+	})
+	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
+	h.SetProver(s)
+	n.metrics.Add(func(emit obs.Emit) {
+		if n.leads() && results.Term().Settled {
+			s.Collect(emit)
+		}
+	})
+	return func(ctx context.Context) {
+		var store sync.WaitGroup
+		defer store.Wait()
+		defer s.StopChecks()
+		store.Go(func() { h.KeepResults(ctx, log) })
+		for ctx.Err() == nil {
+			n.proveDuringTerm(ctx, s)
+		}
+	}
+}
+
+func (n *node) leads() bool {
+	l, ok := n.coord.Leader()
+	return ok && l.Self
+}
+
+// proveDuringTerm returns when the leadership, or the knowledge of earlier results, changes.
+func (n *node) proveDuringTerm(ctx context.Context, s *proof.Service) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	results := n.herder.Results()
+	term, leading := results.Term(), n.leads()
+	if !leading {
+		s.StopChecks()
+	} else if term.Settled {
+		running.Go(func() { s.Lead(ctx, results.Restored(proof.KeyPrefix)) })
+	}
+	for ctx.Err() == nil && results.Term() == term && n.leads() == leading {
+		_ = backoff.Sleep(ctx, 250*time.Millisecond) // the loop checks ctx
+	}
+}

@@ -1,0 +1,203 @@
+package proof
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/pipeline"
+)
+
+const (
+	// checksKept bounds the checks in memory, including those that run.
+	checksKept = 16
+	checkTime  = 48 * time.Hour
+)
+
+// check is a run that a user has started. The service's lock guards out and step.
+type check struct {
+	pipeline string
+	in       api.StartCheck
+	out      api.Check
+	step     func() string
+	stop     context.CancelFunc
+}
+
+// StartCheck starts a comparison or cut-over, which continues after ctx has ended.
+func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck) (*api.Check, error) {
+	all := s.cluster.Pipelines()
+	at := slices.IndexFunc(all, func(p *pipeline.Pipeline) bool { return p.Spec.Name == name })
+	switch {
+	case at < 0:
+		return nil, fault.New(fault.NotFound, "Pipeline %s not found", name)
+	case in.RowsPerSecond < 0:
+		return nil, fault.New(fault.Invalid, "The number of rows per second cannot be negative")
+	case in.Cutover && (in.Repair || len(in.Tables) > 0):
+		return nil, fault.New(fault.Invalid, "A cut-over covers all tables, and does not repair them")
+	case in.Cutover && !slices.ContainsFunc(all[at].With(api.RoleTarget), takesCutover):
+		return nil, fault.New(fault.Invalid, "Pipeline %s has no mirror in MySQL, MariaDB or PostgreSQL to cut over to", name)
+	case in.Repair && s.cutOver(name):
+		return nil, fault.New(fault.Conflict, "Pipeline %s had a cut-over, so a repair could remove the application's "+
+			"new rows. To overwrite a copy all the same, run millrace pipeline table reload", name)
+	}
+	c := &check{pipeline: name, in: in, out: api.Check{ID: rand.Text(), Tables: []api.TableProof{}}}
+	ctx, c.stop = context.WithTimeout(context.WithoutCancel(ctx), checkTime)
+	if err := s.addCheck(c); err != nil {
+		c.stop()
+		return nil, err
+	}
+	go s.runCheck(ctx, all[at], c) // StopChecks ends it
+	return s.Check(name, c.out.ID)
+}
+
+func (s *Service) addCheck(c *check) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.checks) == checksKept {
+		at := slices.IndexFunc(s.checks, func(o *check) bool { return o.out.Done })
+		if at < 0 {
+			return fault.New(fault.Conflict, "%d checks are already running; wait until one has ended", checksKept)
+		}
+		s.checks = slices.Delete(s.checks, at, at+1)
+	}
+	s.checks = append(s.checks, c)
+	return nil
+}
+
+// withCheck calls f under the lock.
+func (s *Service) withCheck(pipeline, id string, f func(*check)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.checks {
+		if c.pipeline == pipeline && c.out.ID == id {
+			f(c)
+			return nil
+		}
+	}
+	return fault.New(fault.NotFound, "The leader has no check %s of pipeline %s; start it again", id, pipeline)
+}
+
+// Check returns a copy of a check's state.
+func (s *Service) Check(pipeline, id string) (*api.Check, error) {
+	out := &api.Check{}
+	return out, s.withCheck(pipeline, id, func(c *check) {
+		*out = c.out
+		if out.Tables = slices.Clone(out.Tables); c.step != nil {
+			out.Step = c.step()
+		}
+	})
+}
+
+// StopCheck interrupts a check.
+func (s *Service) StopCheck(pipeline, id string) error {
+	return s.withCheck(pipeline, id, func(c *check) { c.stop() })
+}
+
+// StopChecks interrupts and forgets all checks. A node calls it when it no longer leads.
+func (s *Service) StopChecks() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.checks {
+		c.stop()
+	}
+	s.checks = nil
+}
+
+// checkRun is the state of a check that belongs to its goroutine.
+type checkRun struct {
+	*session
+	service *Service
+	in      api.StartCheck
+	out     api.Check
+}
+
+func (s *Service) runCheck(ctx context.Context, p *pipeline.Pipeline, c *check) {
+	defer c.stop()
+	r := &checkRun{session: s.cluster.open(ctx, p), service: s, in: c.in, out: c.out}
+	defer r.close()
+	r.except, r.rowsPerSecond = slices.Concat(r.except, c.in.Except), c.in.RowsPerSecond
+	r.step = func(step func() string) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		c.step = step
+	}
+	run := r.verify
+	if c.in.Cutover {
+		run = r.cutOver
+	}
+	if err := run(ctx); ctx.Err() != nil {
+		r.out.Error = "the check was stopped"
+	} else if err != nil {
+		r.out.Error = r.explain(err)
+	}
+	r.out.Done = true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.out, c.step = r.out, nil
+}
+
+func (p *pair) named(name string) bool {
+	_, short, _ := strings.Cut(p.id.table, ".")
+	return name == p.id.table || name == short || p.id.table == "*"
+}
+
+func (r *checkRun) verify(ctx context.Context) error {
+	pairs := r.survey(ctx)
+	r.service.forgetDropped(r.pipeline.Spec.Name, pairs)
+	for _, name := range r.in.Tables {
+		if !slices.ContainsFunc(pairs, func(p *pair) bool { return p.named(name) }) {
+			return fmt.Errorf("the pipeline has no table %s", name)
+		}
+	}
+	pairs = where(pairs, func(p *pair) bool { return len(r.in.Tables) == 0 || slices.ContainsFunc(r.in.Tables, p.named) })
+	r.announce("waiting for the targets")
+	if err := r.wait(ctx, pairs); err != nil {
+		return fmt.Errorf("the changes do not reach the target: %w", err)
+	}
+	return r.compareAll(ctx, pairs)
+}
+
+// compareAll returns nil only if all pairs that the user has not excluded are equal.
+func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
+	results := map[tableID]api.TableProof{}
+	report := func(p api.TableProof) {
+		results[entry{Proof: p}.id()] = p
+		if len(r.in.Except) == 0 && p.Table != "*" { // further exceptions must not end an alert
+			r.service.record(r.pipeline.Spec.Name, p)
+		}
+	}
+	r.prove(ctx, pairs, time.Time{}, report)
+	if r.in.Repair {
+		err = r.repair(ctx, where(pairs, func(p *pair) bool { return results[p.id].Result == api.ProofDifferent }), report)
+	}
+	counts := map[string]int{}
+	for _, p := range pairs {
+		result, ok := results[p.id]
+		if !ok {
+			result = api.TableProof{
+				Source: p.id.source, Sink: p.id.sink, Table: p.id.table, Result: api.ProofUnknown,
+				Reason: "the source has dropped or renamed the table meanwhile, or the check was stopped",
+			}
+		}
+		if r.out.Tables = append(r.out.Tables, result); !r.omits(p.id.table) {
+			counts[result.Result]++
+		}
+	}
+	if len(counts) == 0 {
+		return cmp.Or(err, errors.New("the pipeline has no tables to compare"))
+	}
+	if n := counts[api.ProofDifferent]; n > 0 {
+		err = errors.Join(err, fmt.Errorf("%d of %d tables differ", n, len(pairs)))
+	}
+	if n := counts[api.ProofPartial] + counts[api.ProofUnknown]; n > 0 {
+		err = errors.Join(err, fmt.Errorf("%d of %d tables were not compared completely", n, len(pairs)))
+	}
+	return err
+}

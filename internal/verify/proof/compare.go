@@ -1,0 +1,256 @@
+package proof
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors/sqlsink"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/verify"
+)
+
+const (
+	// attemptsMax bounds the comparisons of a table whose definition keeps changing.
+	attemptsMax = 3
+	keysShown   = 10
+	// keylessRowsMax is the largest table that the background comparison reads in one statement.
+	keylessRowsMax = 1_000_000
+	// A row differs if it does so at marksNeeded marks in a row. After looksMax reads, it changes too often.
+	marksNeeded = 2
+	looksMax    = 8
+)
+
+// attempt is the result of one comparison.
+type attempt struct {
+	api.TableProof
+	pair *pair
+	// doubtful is set if DDL during the comparison could explain the result. With structural, so could earlier DDL
+	// that had not reached the copy.
+	doubtful, structural bool
+}
+
+// prove compares pairs, and reports each result once it is certain. It starts no further table after stop, unless
+// that is zero. A table that the source drops meanwhile gets no result.
+func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, report func(api.TableProof)) {
+	earlier := map[tableID]attempt{}
+	for n := 1; len(pairs) > 0; n++ {
+		doubts := map[tableID]attempt{}
+		var open []*pair
+		for i, p := range pairs {
+			if n == 1 && i > 0 && !stop.IsZero() && time.Now().After(stop) {
+				break
+			}
+			switch a := s.compare(ctx, p); {
+			case ctx.Err() != nil:
+				return
+			case a.doubtful:
+				doubts[p.id], open = a, append(open, p)
+			default:
+				report(a.TableProof)
+			}
+		}
+		if len(open) == 0 {
+			return
+		}
+		pairs, earlier = s.confirm(ctx, open, doubts, earlier, n == attemptsMax, report), doubts
+	}
+}
+
+// confirm reports the doubtful results that DDL does not explain, and returns the pairs to compare again.
+func (s *session) confirm(ctx context.Context, open []*pair, doubts, earlier map[tableID]attempt, last bool,
+	report func(api.TableProof),
+) (again []*pair) {
+	behind := s.wait(ctx, open)
+	for _, p := range s.survey(ctx) {
+		a, ok := doubts[p.id]
+		if !ok || ctx.Err() != nil {
+			continue
+		}
+		before := earlier[p.id]
+		repeated := before.Reason == a.Reason && sameDefinition(before.pair, p)
+		switch {
+		case sameDefinition(a.pair, p) && (!a.structural || repeated):
+		case last || behind != nil:
+			a.unknown(s.explain(cmp.Or(behind, errors.New("the table's definition changed during each attempt"))))
+		default:
+			again = append(again, p)
+			continue
+		}
+		report(a.TableProof)
+	}
+	return again
+}
+
+func sameDefinition(a, b *pair) bool {
+	return a != nil && b.err == nil && reflect.DeepEqual(a.table.Definition, b.table.Definition)
+}
+
+func (a *attempt) unknown(reason string) {
+	a.Result, a.Reason, a.Keys, a.doubtful = api.ProofUnknown, reason, nil, false
+}
+
+// obstacle says why a pair is not compared, or returns nil.
+func (s *session) obstacle(p *pair) error {
+	switch _, progress := s.cluster.synced(p.id); {
+	case s.omits(p.id.table):
+		return errors.New("the list of exceptions has the whole table")
+	case p.err != nil:
+		return p.err
+	default:
+		return held(progress)
+	}
+}
+
+// compare compares a pair once.
+func (s *session) compare(ctx context.Context, p *pair) attempt {
+	a := attempt{pair: p, TableProof: api.TableProof{
+		Source: p.id.source, Sink: p.id.sink, Table: p.id.table, AsOfUnixMS: time.Now().UnixMilli(),
+	}}
+	if err := s.obstacle(p); err != nil {
+		a.unknown(s.explain(err))
+		return a
+	}
+	plan, key := s.planColumns(p), p.key()
+	if s.background && p.table.Rows > keylessRowsMax && (len(key) == 0 || slices.ContainsFunc(key, plan.skip)) {
+		a.unknown("a large table without a comparable key cannot be read in chunks; run millrace pipeline verify")
+		return a
+	}
+	halted := s.halted(p.id)
+	r, err := s.run(ctx, p, plan, halted != nil)
+	a.Rows, a.Excluded = r.Rows, plan.excluded
+	if a.judge(r, err); err != nil {
+		a.Reason = s.explain(errors.New(a.Reason))
+	}
+	if a.Result != api.ProofDifferent {
+		return a
+	}
+	switch _, progress := s.cluster.synced(p.id); {
+	case cmp.Or(halted, held(progress)) != nil:
+		a.unknown(a.Reason + ", but " + cmp.Or(halted, held(progress)).Error())
+	case a.structural && progress.State != "" && progress.State != api.TableStreaming:
+		a.Result, a.Reason = api.ProofUnknown, "the table is "+string(progress.State)
+	case plan.opaque:
+		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
+		a.Reason += "; if a step causes that, list the columns that it changes in verify.except"
+	}
+	return a
+}
+
+// run reads both tables. With halted, it does not wait for changes.
+func (s *session) run(ctx context.Context, p *pair, plan columnPlan, halted bool) (*verify.Report, error) {
+	ctx, abort := context.WithCancelCause(ctx)
+	defer abort(nil)
+	o := verify.Options{
+		Source: p.source.at, Copy: p.copy, Key: p.key(), Multiset: true, Skip: plan.skip, Hidden: true,
+		ZeroNull: p.sink.Config["zero.dates"] == "null", NULReplaced: p.sink.Config["nul.bytes"] == "replace",
+		RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax,
+	}
+	o.Source.Schema, o.Source.Table = p.table.Table.Database, p.table.Table.Name
+	if s.rowsPerSecond > 0 {
+		o.ChunkRows = min(s.rowsPerSecond, defaultRowsPerSecond)
+	}
+	if db := p.sink.db; db != nil {
+		o.CopyColumn = func(name string) string { return sqlsink.ColumnName(db.Postgres, name) }
+	}
+	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {
+		reached := s.mark(p.id)
+		return func(ctx context.Context) (bool, error) {
+			done, err := reached(ctx)
+			if err != nil && !halted {
+				abort(err) // otherwise the comparison would judge by time, and report a delay as a difference
+			}
+			return done || halted, nil
+		}, nil
+	}
+	work := verify.New(o)
+	s.step(func() string { return fmt.Sprintf("comparing %s: %d rows", p.id.table, work.Progress()) })
+	r, err := work.Run(ctx)
+	return r, cmp.Or(context.Cause(ctx), err)
+}
+
+// judge derives the result from a report.
+func (a *attempt) judge(r *verify.Report, err error) {
+	unfit, _ := errors.AsType[*verify.TableError](err)
+	switch {
+	case len(r.Differences) > 0:
+		a.Result, a.doubtful = api.ProofDifferent, true
+		a.Reason, a.Keys = describeDifferences(r)
+	case unfit != nil && unfit.Absent:
+		a.Result, a.doubtful, a.structural = api.ProofDifferent, true, true
+		a.Reason, _, _ = strings.Cut(err.Error(), ". ")
+	case err != nil:
+		a.Result, a.Reason, a.doubtful, a.structural = api.ProofUnknown, err.Error(), true, true
+	case len(r.Lacking) > 0:
+		a.Result, a.Reason, a.doubtful, a.structural = api.ProofDifferent, strings.Join(r.Gaps, "; "), true, true
+	case r.Pending > 0:
+		a.unknown(fmt.Sprintf("the changes of at least %d rows were still in transit", r.Pending))
+	case len(r.Gaps) > 0:
+		a.Result, a.Reason = api.ProofPartial, strings.Join(r.Gaps, "; ")
+	case r.Moving > 0:
+		a.Result, a.Reason = api.ProofPartial, fmt.Sprintf("%d rows changed too often to be compared", r.Moving)
+	default:
+		a.Result, a.EqualUnixMS = api.ProofEqual, a.AsOfUnixMS
+	}
+}
+
+func describeDifferences(r *verify.Report) (reason string, keys []string) {
+	var all []string
+	for _, d := range r.Differences {
+		var columns []string
+		for _, c := range d.Columns {
+			columns = append(columns, c.Column)
+		}
+		if all = append(all, columns...); len(keys) < keysShown {
+			keys = append(keys, d.Kind+" "+d.Name()+inParentheses(columns))
+		}
+	}
+	slices.Sort(all)
+	reason = fmt.Sprintf("%d missing, %d extra, %d changed", r.Missing, r.Extra, r.Changed)
+	if !r.Complete || r.Pending > 0 {
+		reason = "at least " + reason
+	}
+	return reason + inParentheses(slices.Compact(all)), keys
+}
+
+func inParentheses(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(names, ", ") + ")"
+}
+
+// repair reloads the tables of some pairs, and compares them again.
+func (s *session) repair(ctx context.Context, pairs []*pair, report func(api.TableProof)) error {
+	patterns := map[string][]string{}
+	for _, p := range pairs {
+		patterns[p.id.source] = append(patterns[p.id.source], "(?-i:"+regexp.QuoteMeta(p.id.table)+")")
+	}
+	for source, list := range patterns {
+		s.announce("reloading the tables that differ")
+		data, _ := json.Marshal(map[string]any{"data-collections": list}) // strings always encode
+		if err := s.cluster.Signal(ctx, source, api.Signal{Type: "execute-snapshot", Data: data}); err != nil {
+			return fmt.Errorf("cannot reload the tables that differ: %w", err)
+		}
+	}
+	if err := s.wait(ctx, pairs); err != nil {
+		return err
+	}
+	s.prove(ctx, pairs, time.Time{}, func(p api.TableProof) {
+		p.Repaired = p.Result == api.ProofEqual
+		report(p)
+	})
+	return ctx.Err()
+}
+
+// where returns the pairs that meet a condition.
+func where(pairs []*pair, test func(*pair) bool) []*pair {
+	return slices.DeleteFunc(slices.Clone(pairs), func(p *pair) bool { return !test(p) })
+}

@@ -1,0 +1,182 @@
+package proof
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/pipeline"
+)
+
+// KeyPrefix begins the keys of stored results.
+const KeyPrefix = "table/"
+
+// Cluster gives access to the leader's pipelines and connectors.
+type Cluster struct {
+	Pipelines func() []*pipeline.Pipeline
+	Pause     func(ctx context.Context, pipeline string) error
+	Progress  func(connector string) (*api.Progress, error)
+	Signal    func(ctx context.Context, connector string, s api.Signal) error
+	// Store passes a result to later leaders without waiting. nil deletes the key.
+	Store func(key string, value []byte)
+	Log   *slog.Logger
+}
+
+// Service holds the latest result of each table, and the checks that users have started.
+type Service struct {
+	cluster Cluster
+
+	mu sync.Mutex // guards: all below
+	// entries has the tables of each sink.
+	entries map[string]map[tableID]entry
+	checks  []*check
+	// altering has the pipelines whose targets get indexes or a cut-over right now.
+	altering map[string]bool
+}
+
+// New returns a service that compares in the background while Lead runs.
+func New(c Cluster) *Service {
+	return &Service{cluster: c, entries: map[string]map[tableID]entry{}, altering: map[string]bool{}}
+}
+
+// tableID names a table's copy by its connectors, and the table's schema.name.
+type tableID struct{ source, sink, table string }
+
+func (id tableID) key() string { return KeyPrefix + id.sink + "/" + id.source + "/" + id.table }
+
+// entry is the stored state of a copy. Other versions read it, so only add fields.
+type entry struct {
+	Pipeline string `json:"pipeline"`
+	// Proof has no Result before the first comparison.
+	Proof api.TableProof `json:"proof"`
+	// Visited is the end of the latest work on the table.
+	Visited time.Time `json:"visited"`
+	// Indexes is the checksum of the source's indexes when the copy last got them.
+	Indexes uint32 `json:"indexes,omitempty"`
+	// CutOver prevents automatic repairs, because the application may write to the copy.
+	CutOver bool `json:"cut_over,omitempty"`
+}
+
+func (e entry) id() tableID { return tableID{e.Proof.Source, e.Proof.Sink, e.Proof.Table} }
+
+func (s *Service) entry(id tableID) entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.entries[id.sink][id]
+}
+
+// set needs the lock.
+func (s *Service) set(e entry) {
+	if s.entries[e.Proof.Sink] == nil {
+		s.entries[e.Proof.Sink] = map[tableID]entry{}
+	}
+	s.entries[e.Proof.Sink][e.id()] = e
+}
+
+// update changes and stores an entry.
+func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entries[id.sink][id]
+	change(&e)
+	e.Pipeline, e.Proof.Source, e.Proof.Sink, e.Proof.Table = pipeline, id.source, id.sink, id.table
+	s.set(e)
+	value, _ := json.Marshal(e) // strings and numbers always encode
+	s.cluster.Store(id.key(), value)
+}
+
+// record stores a result. Neither an older result nor a failed comparison hides a known difference.
+func (s *Service) record(pipeline string, p api.TableProof) {
+	s.update(pipeline, entry{Proof: p}.id(), func(e *entry) {
+		e.Visited = time.Now()
+		if p.AsOfUnixMS < e.Proof.AsOfUnixMS || p.Result == api.ProofUnknown && e.Proof.Result == api.ProofDifferent {
+			return
+		}
+		p.EqualUnixMS = max(p.EqualUnixMS, e.Proof.EqualUnixMS)
+		e.Proof = p
+	})
+}
+
+// forget removes the entries that meet a condition.
+func (s *Service) forget(gone func(entry) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for sink, tables := range s.entries {
+		for id, e := range tables {
+			if gone(e) {
+				delete(tables, id)
+				s.cluster.Store(id.key(), nil)
+			}
+		}
+		if len(tables) == 0 {
+			delete(s.entries, sink)
+		}
+	}
+}
+
+// restore adds stored entries, unless this node has newer ones.
+func (s *Service) restore(stored map[string][]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, value := range stored {
+		var e entry
+		if json.Unmarshal(value, &e) == nil && !e.Visited.Before(s.entries[e.Proof.Sink][e.id()].Visited) {
+			s.set(e)
+		}
+	}
+}
+
+// Proofs returns the latest results of a pipeline's tables, in no order.
+func (s *Service) Proofs(pipeline string) (list []api.TableProof) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tables := range s.entries {
+		for _, e := range tables {
+			if e.Pipeline == pipeline && e.Proof.Result != "" {
+				list = append(list, e.Proof)
+			}
+		}
+	}
+	return list
+}
+
+// Findings returns a problem for each table of a sink that differs from its source.
+func (s *Service) Findings(sink string) (list []health.Problem) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := map[string]health.Problem{}
+	for id, e := range s.entries[sink] {
+		if e.Proof.Result == api.ProofDifferent {
+			found[id.key()] = health.Problem{
+				Table: id.table, Message: fmt.Sprintf("Table %s differs from its copy: %s.", id.table, e.Proof.Reason),
+				Fix: "Run millrace pipeline verify " + e.Pipeline + " to see the rows; --repair reloads the table.",
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		list = append(list, found[key])
+	}
+	return list
+}
+
+// claimTargets reserves a pipeline's targets for DDL. It returns nil if they are reserved already.
+func (s *Service) claimTargets(pipeline string) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.altering[pipeline] {
+		return nil
+	}
+	s.altering[pipeline] = true
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.altering, pipeline)
+	}
+}

@@ -1,0 +1,167 @@
+package proof
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
+)
+
+const (
+	pollEvery = 200 * time.Millisecond
+	// signalEvery repeats a sync signal, because a restarted task forgets it.
+	signalEvery = 5 * time.Second
+	// troubleMax is how long a wait tolerates a connector that fails, retries or has no worker.
+	troubleMax = time.Minute
+)
+
+// tables returns the progress of a pipeline's copies.
+func (c *Cluster) tables(p *pipeline.Pipeline) map[tableID]api.TableProgress {
+	all := map[tableID]api.TableProgress{}
+	for _, sink := range p.With(api.RoleTarget) {
+		for _, task := range c.tasks(sink.Name) {
+			for _, t := range task.Tables {
+				all[tableID{t.Source, sink.Name, t.Table}] = t
+			}
+		}
+	}
+	return all
+}
+
+func (c *Cluster) tasks(connector string) []api.TaskProgress {
+	if p, err := c.Progress(connector); err == nil {
+		return p.Tasks
+	}
+	return nil
+}
+
+// synced returns the highest token of a source that a sink has made durable, and the table's state at that moment.
+func (c *Cluster) synced(id tableID) (token int64, table api.TableProgress) {
+	for _, task := range c.tasks(id.sink) {
+		token = max(token, task.Synced[id.source])
+		for _, t := range task.Tables {
+			if t.Source == id.source && t.Table == id.table {
+				table = t
+			}
+		}
+	}
+	return token, table
+}
+
+// trouble says why a connector moves no records, or returns nil. With final, only a user can change that.
+func (c *Cluster) trouble(connector string) (final bool, err error) {
+	p, err := c.Progress(connector)
+	switch {
+	case err != nil:
+		return true, err
+	case p.State == "PAUSED" || p.State == "STOPPED":
+		return true, fmt.Errorf("connector %s is %s", connector, strings.ToLower(p.State))
+	case len(p.Tasks) == 0:
+		return false, fmt.Errorf("connector %s has no tasks", connector)
+	}
+	for _, t := range p.Tasks {
+		if t.State != "RUNNING" || t.Retrying != "" {
+			cause, _, _ := strings.Cut(cmp.Or(t.Error, t.Retrying, "its task is "+t.State), "\n")
+			return t.State == "FAILED" && t.RetryAtUnixMS == 0, fmt.Errorf("connector %s: %s", connector, cause)
+		}
+	}
+	return false, nil
+}
+
+// path returns the connectors that a source's records pass on their way to a sink.
+func (s *session) path(id tableID) []string {
+	names := []string{id.source, id.sink}
+	for _, step := range s.pipeline.With(api.RoleStep) {
+		if step.Part == s.ends[id.source].Part {
+			names = append(names, step.Name)
+		}
+	}
+	return names
+}
+
+// halted says why a sink gets no records of a source until a user acts, or returns nil.
+func (s *session) halted(id tableID) error {
+	for _, name := range s.path(id) {
+		if final, err := s.cluster.trouble(name); final {
+			return err
+		}
+	}
+	return nil
+}
+
+// held says why a sink keeps a table's changes back, or returns nil.
+func held(t api.TableProgress) error {
+	if t.State == api.TablePaused || t.State == api.TableSuspended {
+		return fmt.Errorf("the table is %s", strings.TrimSuffix(string(t.State)+": "+t.Cause, ": "))
+	}
+	return nil
+}
+
+// mark returns a test of whether a copy has all changes that its source has committed by now. Without a table in id,
+// it tests the stream. The test fails if these changes will not arrive.
+func (s *session) mark(id tableID) func(context.Context) (bool, error) {
+	// The token must be above that of each earlier signal, also if an earlier leader's clock was ahead.
+	token, _ := s.cluster.synced(id)
+	token = max(token, time.Now().UnixMilli()) + 1
+	signal := api.Signal{Type: connectors.SyncSignal, Data: fmt.Appendf(nil, `{"token":%d}`, token)}
+	var sent time.Time
+	healthy := time.Now()
+	return func(ctx context.Context) (bool, error) {
+		reached, table := s.cluster.synced(id)
+		trouble := cmp.Or(held(table), s.halted(id))
+		if trouble != nil {
+			return false, trouble
+		}
+		if reached >= token {
+			return table.State == "" || table.State == api.TableStreaming, nil
+		}
+		if time.Since(sent) > signalEvery {
+			if trouble = s.cluster.Signal(ctx, id.source, signal); trouble == nil {
+				sent = time.Now()
+			}
+		}
+		for _, name := range s.path(id) {
+			_, err := s.cluster.trouble(name)
+			trouble = cmp.Or(err, trouble)
+		}
+		if trouble == nil {
+			healthy = time.Now()
+		} else if time.Since(healthy) > troubleMax {
+			return false, trouble
+		}
+		return false, nil
+	}
+}
+
+// wait returns when the targets of some pairs have the changes that their sources have committed by now. It skips
+// halted connectors, and returns the first reason why another target stays behind.
+func (s *session) wait(ctx context.Context, pairs []*pair) (first error) {
+	done := map[tableID]bool{}
+	for _, p := range pairs {
+		stream := tableID{source: p.id.source, sink: p.id.sink}
+		if done[stream] || p.err != nil || s.halted(stream) != nil {
+			continue
+		}
+		done[stream] = true
+		first = cmp.Or(first, poll(ctx, s.mark(stream)))
+	}
+	return first
+}
+
+// poll repeats a test until it holds or fails.
+func poll(ctx context.Context, test func(context.Context) (bool, error)) error {
+	for {
+		if ok, err := test(ctx); ok || err != nil {
+			return err
+		}
+		if err := backoff.Sleep(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,215 @@
+package proof
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/sqlsink"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
+)
+
+const (
+	defaultEvery         = 10 * time.Minute
+	defaultRowsPerSecond = 5000
+	// roundPause separates two rounds, each of which reads the sources' catalogs. roundTime bounds the age of that
+	// survey when a table's comparison starts.
+	roundPause = 10 * time.Second
+	roundTime  = 2 * time.Minute
+	// recheckEvery is the longest pause for a table that differs, so that its alert ends soon after a fix.
+	recheckEvery = time.Minute
+	// indexPause spreads the catalog queries for many small tables.
+	indexPause = 20 * time.Millisecond
+)
+
+func settingsOf(p *pipeline.Pipeline) api.VerifySettings {
+	return *cmp.Or(p.Spec.Verify, &api.VerifySettings{})
+}
+
+// Lead compares all pipelines in the background until ctx ends. stored has the results of earlier leaders. If it is
+// nil, they are unknown, and nothing is repaired.
+func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
+	s.restore(stored)
+	var running sync.WaitGroup
+	defer running.Wait()
+	watchers := map[string]*watcher{}
+	for ctx.Err() == nil {
+		next, members := map[string]*watcher{}, map[string]bool{}
+		for _, p := range s.cluster.Pipelines() {
+			w := watchers[p.Spec.Name]
+			if w == nil || w.pipeline.ID != p.ID || !reflect.DeepEqual(w.pipeline.Spec, p.Spec) {
+				w = s.watch(ctx, &running, p, stored != nil)
+			}
+			next[p.Spec.Name] = w
+			for _, m := range p.Members {
+				members[m.Name] = true
+			}
+		}
+		for name, w := range watchers {
+			if next[name] != w {
+				w.stop()
+			}
+		}
+		watchers = next
+		s.forget(func(e entry) bool { return !members[e.Proof.Sink] || !members[e.Proof.Source] })
+		_ = backoff.Sleep(ctx, time.Second) // the loop checks ctx
+	}
+}
+
+// watcher creates the indexes of one pipeline's copies, and compares them.
+type watcher struct {
+	*Service
+	pipeline *pipeline.Pipeline
+	settings api.VerifySettings
+	every    time.Duration
+	stop     context.CancelFunc
+	// unsurveyed has the time at which a sink listed a table that its source no longer had.
+	unsurveyed map[tableID]time.Time
+}
+
+func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipeline.Pipeline, mayRepair bool) *watcher {
+	w := &watcher{Service: s, pipeline: p, settings: settingsOf(p), every: defaultEvery}
+	w.settings.Repair = w.settings.Repair && mayRepair
+	if every, err := time.ParseDuration(w.settings.Every); err == nil {
+		w.every = max(every, time.Second)
+	}
+	ctx, w.stop = context.WithCancel(ctx)
+	running.Go(func() {
+		for pause := time.Second; backoff.Sleep(ctx, pause) == nil; {
+			if pause = time.Second; len(w.due(0)) > 0 {
+				w.round(ctx)
+				pause = min(w.every, roundPause)
+			}
+		}
+	})
+	return w
+}
+
+// due returns the streaming tables whose turn comes within some time, with the time of their last one.
+func (w *watcher) due(within time.Duration) map[tableID]time.Time {
+	due, running := map[tableID]time.Time{}, map[string]bool{}
+	for _, m := range w.pipeline.Members {
+		_, trouble := w.cluster.trouble(m.Name)
+		running[m.Name] = trouble == nil
+	}
+	for id, t := range w.cluster.tables(w.pipeline) {
+		e, pause := w.entry(id), w.every
+		if e.Proof.Result == api.ProofDifferent {
+			pause = min(pause, recheckEvery)
+		}
+		visited := cmp.Or(e.Visited, w.unsurveyed[id])
+		if t.State == api.TableStreaming && running[id.source] && running[id.sink] && time.Since(visited)+within >= pause {
+			due[id] = visited
+		}
+	}
+	return due
+}
+
+// round works on the tables that are due, the longest waiting first.
+func (w *watcher) round(ctx context.Context) {
+	name, due := w.pipeline.Spec.Name, w.due(w.every/4) // tables that are nearly due share the survey
+	s := w.cluster.open(ctx, w.pipeline)
+	defer s.close()
+	s.background, s.rowsPerSecond = true, cmp.Or(w.settings.RowsPerSecond, defaultRowsPerSecond)
+	all := s.survey(ctx)
+	w.forgetDropped(name, all)
+	w.unsurveyed = map[tableID]time.Time{}
+	for id := range w.cluster.tables(w.pipeline) {
+		w.unsurveyed[id] = time.Now()
+	}
+	for _, p := range all {
+		delete(w.unsurveyed, p.id)
+	}
+	pairs := where(all, func(p *pair) bool { _, ok := due[p.id]; return ok })
+	slices.SortStableFunc(pairs, func(a, b *pair) int {
+		return cmp.Or(due[a.id].Compare(due[b.id]), cmp.Compare(a.table.Rows, b.table.Rows))
+	})
+	w.createIndexes(ctx, s, pairs)
+	if w.settings.Every != "off" {
+		w.compare(ctx, s, pairs)
+		return
+	}
+	for _, p := range pairs {
+		w.update(name, p.id, func(e *entry) { e.Visited = time.Now() })
+	}
+}
+
+func (w *watcher) compare(ctx context.Context, s *session, pairs []*pair) {
+	name, broken := w.pipeline.Spec.Name, map[tableID]bool{}
+	s.prove(ctx, pairs, time.Now().Add(roundTime), func(p api.TableProof) {
+		id := entry{Proof: p}.id()
+		// A difference gets one repair, so that a lasting cause does not reload the table again and again.
+		if before := w.entry(id); p.Result == api.ProofDifferent && before.Proof.Result != api.ProofDifferent {
+			w.cluster.Log.Warn("a table differs from its copy", "connector", p.Sink, "table", p.Table, "reason", p.Reason)
+			broken[id] = w.settings.Repair
+		}
+		w.record(name, p)
+	})
+	pairs = where(pairs, func(p *pair) bool { return broken[p.id] && !w.cutOver(name) })
+	if err := s.repair(ctx, pairs, func(p api.TableProof) { w.record(name, p) }); err != nil && ctx.Err() == nil {
+		w.cluster.Log.Warn("cannot repair tables", "pipeline", name, "err", s.explain(err))
+	}
+}
+
+// cutOver reports whether a pipeline has begun a cut-over. A reload would then destroy the application's new rows.
+func (s *Service) cutOver(pipeline string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, tables := range s.entries {
+		for _, e := range tables {
+			if e.Pipeline == pipeline && e.CutOver {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// forgetDropped removes the results of tables that a pipeline's survey no longer has.
+func (s *Service) forgetDropped(pipeline string, pairs []*pair) {
+	present := map[tableID]bool{}
+	for _, p := range pairs {
+		present[p.id] = true
+	}
+	s.forget(func(e entry) bool {
+		return e.Pipeline == pipeline && !present[e.id()] && !present[tableID{e.Proof.Source, e.Proof.Sink, "*"}]
+	})
+}
+
+// createIndexes gives SQL copies the plain indexes of their tables, once for each change of these.
+func (w *watcher) createIndexes(ctx context.Context, s *session, pairs []*pair) {
+	release := w.claimTargets(w.pipeline.Spec.Name)
+	if release == nil {
+		return
+	}
+	defer release()
+	for _, p := range pairs {
+		if p.err != nil || p.sink.db == nil || p.table.Definition == nil {
+			continue
+		}
+		indexes := p.table.Definition.Indexes
+		checksum := crc32.ChecksumIEEE(fmt.Append(nil, p.table.Definition.ID, indexes))
+		plain := slices.ContainsFunc(indexes, func(x connectors.Index) bool { return !x.Primary && !x.Unique })
+		if !plain || w.entry(p.id).Indexes == checksum || backoff.Sleep(ctx, indexPause) != nil {
+			continue
+		}
+		objects, err := cutoverOf([]*pair{p}).CreateIndexes(ctx)
+		if at := slices.IndexFunc(objects, func(o sqlsink.SchemaObject) bool { return o.Failed }); at >= 0 {
+			err = fmt.Errorf("index %s: %s", objects[at].Name, objects[at].Reason)
+		}
+		if err == nil {
+			w.update(w.pipeline.Spec.Name, p.id, func(e *entry) { e.Indexes = checksum })
+		} else if ctx.Err() == nil {
+			w.cluster.Log.Warn("cannot create a table's indexes in the target; trying again later",
+				"connector", p.id.sink, "table", p.id.table, "err", s.explain(err))
+		}
+	}
+}
