@@ -19,6 +19,7 @@ func newPipelineCommand(c *client) *cobra.Command {
 	cmd.AddCommand(
 		pipelineCreateCommand(c), pipelinePlanCommand(c), pipelineStatusCommand(c), pipelineWaitCommand(c),
 		pipelineListCommand(c), pipelineGetCommand(c), pipelineDeleteCommand(c), pipelineTableCommand(c),
+		newPipelineVerifyCommand(c), newPipelineCutoverCommand(c),
 		pipelineStateCommand(c, "pause", "Pause a pipeline", (*api.Client).PausePipeline),
 		pipelineStateCommand(c, "resume", "Resume a pipeline, and restart its failed tasks", (*api.Client).ResumePipeline),
 	)
