@@ -132,7 +132,7 @@ func newTopicCommand(c *client) *cobra.Command {
 	}
 	tail.Flags().BoolVar(&beginning, "from-beginning", false, "Start with the oldest record.")
 	tail.Flags().BoolVar(&follow, "follow", true, "Keep waiting for new records at the end.")
-	cmd.AddCommand(tail, topicRecordsCommand(c), topicFollowCommand(c))
+	cmd.AddCommand(tail, topicRecordsCommand(c), topicFollowCommand(c), topicTrimCommand(c, &brokers))
 	return cmd
 }
 

@@ -86,6 +86,8 @@ type node struct {
 	// kafkaID is the brokers' own id, once known.
 	kafkaID atomic.Pointer[string]
 	askedID askedID
+	// prove compares the tables of pipelines in the background.
+	prove func(context.Context)
 }
 
 // collectAt is how much the heap may grow, in percent of what is alive, before it is collected.
@@ -150,7 +152,7 @@ func Run(ctx context.Context, o Options) error {
 			return errors.Join(err, n.listener.Close())
 		}
 		n.herder = herder.New(n.coord, herder.Kafka{Config: n.clients(), OffsetsTopic: v.String(config.NodeOffsetsTopic)})
-		n.herder.Comparer = n.compare
+		n.prove = n.setUpComparisons()
 	}
 	n.metrics.Add(n.collect)
 	context.AfterFunc(ctx, func() { n.draining.Store(true) })
@@ -200,6 +202,7 @@ func Run(ctx context.Context, o Options) error {
 			defer stopREST()
 			return n.coord.Run(coordCtx)
 		})
+		g.Go(func() error { n.prove(coordCtx); return nil })
 		g.Go(func() error { n.herder.Run(coordCtx, n.log.With("component", "coordinator")); return nil })
 	}
 	g.Go(func() error {
