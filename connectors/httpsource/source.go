@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // source is a task.
@@ -138,7 +139,7 @@ func (s *source) run(ctx context.Context, p *position) error {
 		if more {
 			continue
 		}
-		if err := webclient.Sleep(ctx, s.interval); err != nil {
+		if err := backoff.Sleep(ctx, s.interval); err != nil {
 			return err
 		}
 	}
@@ -196,7 +197,7 @@ func (s *source) ask(ctx context.Context, p *position) (*webclient.Response, err
 		switch {
 		case passing && n < s.client.Retries:
 			s.log.Warn("the endpoint does not answer; the source tries again", "err", err)
-			if err := webclient.Sleep(ctx, s.client.Pause(n, resp)); err != nil {
+			if err := backoff.Sleep(ctx, s.client.Pause(n, resp)); err != nil {
 				return nil, err
 			}
 		case passing:

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -34,11 +35,10 @@ type topicWriter struct {
 // run calls sync again and again until ctx ends. It calls warn once for each series of failures.
 func (w *topicWriter) run(ctx context.Context, sync func(context.Context) error, warn func(error)) {
 	defer w.closeProducer()
+	retry := backoff.Policy{Min: storeEvery, Max: storeBackoffMax}
 	for failures := 0; ; {
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, retry.Delay(failures)) != nil {
 			return
-		case <-time.After(min(storeEvery<<min(failures, 8), storeBackoffMax)):
 		}
 		attempt, cancel := context.WithTimeout(ctx, storeTimeout)
 		err := sync(attempt)

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/httpclient"
 	"github.com/millrace/millrace/internal/tlsfile"
 )
 
@@ -76,7 +77,7 @@ func (r *reach) complete() error {
 	if err != nil {
 		return fault.New(fault.Invalid, "%s, %s, %s: %v", r.flag("cacert"), r.flag("cert"), r.flag("key"), err)
 	}
-	r.transport = &http.Transport{DialTLSContext: s.DialContext}
+	r.transport = httpclient.Transport(httpclient.Options{DialTLS: s.DialContext, Proxy: httpclient.Direct})
 	return nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // Admin asks for and changes what the brokers hold besides records: topics and offsets. Safe for concurrent use.
@@ -89,15 +91,14 @@ const settling = 10 * time.Second
 // settled repeats a call that only reads for as long as it fails for a passing reason. That the Admin was closed does not pass.
 func settled[T any](ctx context.Context, a *Admin, call func() (T, error)) (T, error) {
 	deadline := time.Now().Add(settling)
-	for wait := 10 * time.Millisecond; ; wait = min(2*wait, time.Second) {
+	for attempt := 0; ; attempt++ {
+		wait := backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}.Delay(attempt)
 		v, err := within(ctx, a, call)
 		if err == nil || !errors.Is(err, ErrUnavailable) || a.client.Closed() || time.Now().Add(wait).After(deadline) {
 			return v, err
 		}
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, wait) != nil {
 			return v, err
-		case <-time.After(wait):
 		}
 	}
 }

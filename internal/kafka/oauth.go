@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // MechanismOAuth is the SASL mechanism that logs in with a token.
@@ -51,7 +52,8 @@ func (t *tokens) from() oauth2.TokenSource {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.source == nil { // the context is for the values in it: this is how oauth2 takes a client
-		t.source = t.config.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, &http.Client{Timeout: tokenLimit}))
+		client := httpclient.New(tokenLimit, httpclient.Options{})
+		t.source = t.config.TokenSource(context.WithValue(context.Background(), oauth2.HTTPClient, client))
 	}
 	return t.source
 }

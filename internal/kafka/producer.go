@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 const (
@@ -189,7 +191,7 @@ func (p *Producer) initIdempotent(ctx context.Context) error {
 // withCoordinator calls the transaction coordinator until it answers for good or ctx ends. call is only repeated on answers that say
 // that nothing was done.
 func (p *Producer) withCoordinator(ctx context.Context, what string, call func(*sarama.Broker) (sarama.KError, error)) error {
-	backoff, began := txnBackoff, time.Now()
+	busy, began := 0, time.Now()
 	for {
 		b, err := p.client.TransactionCoordinator(p.id)
 		code := sarama.KError(0)
@@ -207,7 +209,8 @@ func (p *Producer) withCoordinator(ctx context.Context, what string, call func(*
 		case sarama.ErrNoError:
 			return nil
 		case sarama.ErrConcurrentTransactions:
-			wait, backoff = backoff, min(2*backoff, txnBackoffMax)
+			wait = backoff.Policy{Min: txnBackoff, Max: txnBackoffMax}.Delay(busy)
+			busy++
 		case sarama.ErrNotCoordinatorForConsumer, sarama.ErrConsumerCoordinatorNotAvailable:
 			_ = p.client.RefreshTransactionCoordinator(p.id)
 		case sarama.ErrOffsetsLoadInProgress:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 )
@@ -280,7 +281,7 @@ func (m *Migration) stopHere(ctx context.Context, name, state string, say func(s
 			return nil, fmt.Errorf("cannot wait for the end of a transaction of %s: %w", name, err)
 		}
 		for within := true; within && time.Now().Before(deadline); {
-			if err := wait(ctx, 200*time.Millisecond); err != nil {
+			if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil {
 				return nil, err
 			}
 			if offsets, err = m.Here.Offsets(ctx, name); err != nil {
@@ -326,7 +327,7 @@ func (m *Migration) patiently(ctx context.Context, call func() error) error {
 		if !passing(err) || time.Now().After(deadline) {
 			return err
 		}
-		if err := wait(ctx, 500*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, 500*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -363,7 +364,7 @@ func (m *Migration) settled(ctx context.Context, c *api.Client, name string) (*a
 	}
 	last, err := look()
 	for err == nil {
-		if err := wait(ctx, 500*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, 500*time.Millisecond); err != nil {
 			return nil, err
 		}
 		var next *api.Offsets
@@ -466,17 +467,8 @@ func (m *Migration) await(ctx context.Context, c *api.Client, name string, limit
 		if time.Now().After(deadline) {
 			return fault.New(fault.Unavailable, "it did not reach the expected state in %v; its status: %+v", limit, s)
 		}
-		if err := wait(ctx, 200*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
 	}
 }

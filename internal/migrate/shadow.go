@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
@@ -148,7 +149,7 @@ func (s *shadow) begun(ctx context.Context) error {
 		if time.Now().After(deadline) {
 			return fault.New(fault.Unavailable, "it has not stored an offset in %v", runLimit)
 		}
-		if err := wait(ctx, 200*time.Millisecond); err != nil {
+		if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -245,7 +246,7 @@ func (m *Migration) RemoveShadow(ctx context.Context, name string, a *kafka.Admi
 				return fmt.Errorf("cannot delete topic %s: %w", t, err)
 			}
 		}
-		if err := wait(ctx, 200*time.Millisecond); err != nil { // brokers learn of it one after the other
+		if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil { // brokers learn of it one after the other
 			return err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // Schema is a schema in the registry's form.
@@ -193,17 +194,16 @@ func (c *Client) client() (*http.Client, error) {
 	if c.http != nil {
 		return c.http, nil
 	}
-	client := &http.Client{Timeout: 10 * time.Second}
+	var options httpclient.Options
 	if c.opts.TLS != (TLS{}) {
 		config, err := c.opts.TLS.config()
 		if err != nil {
 			return nil, err
 		}
-		// Requests are rare and a Client has no Close, so it keeps no connection.
-		client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableKeepAlives: true}
+		options.TLS = config
 	}
-	c.http = client
-	return client, nil
+	c.http = httpclient.New(10*time.Second, options)
+	return c.http, nil
 }
 
 func (c *Client) reset() {

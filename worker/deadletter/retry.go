@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // Retry is errors.retry.*: for how long a task itself tries again what failed but may pass. What still fails then is the runner's, which
@@ -31,25 +32,22 @@ func (r Retry) Do(ctx context.Context, f func() error) error {
 		}
 	}
 	defer note(nil)
-	for delay := firstDelay; ; delay *= 2 {
+	for attempt := 0; ; attempt++ {
 		err := f()
 		if err == nil || !connectors.IsRetriable(err) || ctx.Err() != nil {
 			return err
 		}
-		wait := delay
+		wait := backoff.Policy{Min: firstDelay, Max: r.MaxDelay}.Delay(attempt)
 		if wait >= r.MaxDelay {
 			// As Connect does: beyond the cap, at random below it, so that many tasks do not try in step.
-			delay = r.MaxDelay
 			wait = rand.N(r.MaxDelay + 1)
 		}
 		if r.For >= 0 && time.Since(began)+wait > r.For {
 			return err
 		}
 		note(err)
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, wait) != nil {
 			return err
-		case <-time.After(wait):
 		}
 	}
 }

@@ -21,6 +21,8 @@ import (
 
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // Client talks to one endpoint.
@@ -34,9 +36,10 @@ type Client struct {
 	shown   func(url string) string
 
 	// Retries is how often a request is tried again.
-	Retries                      int
-	backoff, backoffMax, waitMax time.Duration
-	retryOn                      codes
+	Retries int
+	retry   backoff.Policy
+	waitMax time.Duration
+	retryOn codes
 }
 
 // Request is what Do sends.
@@ -108,14 +111,13 @@ func New(v configdef.Values) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := &net.Dialer{Timeout: v.Duration(ConnectTimeout), KeepAlive: 30 * time.Second}
 	c := &Client{
-		http: &http.Client{Transport: &http.Transport{
-			Proxy: proxyOf(v), DialContext: dialer.DialContext, TLSClientConfig: secure, TLSHandshakeTimeout: v.Duration(ConnectTimeout), ForceAttemptHTTP2: true,
-			MaxIdleConnsPerHost: 64, IdleConnTimeout: 90 * time.Second, MaxResponseHeaderBytes: 1 << 20,
-		}},
+		http: httpclient.New(0, httpclient.Options{
+			TLS: secure, Proxy: proxyOf(v), ConnectTimeout: v.Duration(ConnectTimeout),
+		}),
 		headers: headers, timeout: v.Duration(RequestTimeout), max: v.Int(ResponseMax), Retries: int(v.Int(MaxRetries)),
-		backoff: v.Duration(Backoff), backoffMax: v.Duration(BackoffMax), waitMax: v.Duration(RetryAfterMax), retryOn: retryOn,
+		retry:   backoff.Policy{Min: v.Duration(Backoff), Max: v.Duration(BackoffMax)},
+		waitMax: v.Duration(RetryAfterMax), retryOn: retryOn,
 	}
 	c.shown = shownBy(v)
 	c.http.CheckRedirect = redirects(v.String(Redirects))
@@ -320,19 +322,7 @@ func (c *Client) Passing(resp *Response, err error) bool {
 	return !errors.Is(err, ErrTooLarge) && !errors.As(err, &cert) && !errors.Is(err, context.Canceled)
 }
 
-// Sleep waits, or returns ctx's error.
-func Sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// SleepMoving is Sleep for a connector's task: it calls moved every second, for a wait may be longer than a call has
+// SleepMoving sleeps in a connector's task: it calls moved every second, for a wait may be longer than a call has
 // until it counts as hanging (task.hang.timeout.ms).
 func SleepMoving(ctx context.Context, d time.Duration, moved func()) error {
 	for until := time.Now().Add(d); ; {
@@ -340,7 +330,7 @@ func SleepMoving(ctx context.Context, d time.Duration, moved func()) error {
 		if left <= 0 {
 			return nil
 		}
-		if err := Sleep(ctx, min(left, time.Second)); err != nil {
+		if err := backoff.Sleep(ctx, min(left, time.Second)); err != nil {
 			return err
 		}
 		moved()

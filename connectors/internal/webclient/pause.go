@@ -2,7 +2,6 @@ package webclient
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"net/http"
 	"regexp"
 	"strconv"
@@ -29,11 +28,7 @@ func spent(h http.Header) bool {
 // Pause is how long to wait before repetition n, from 0 on. resp is the last answer; nil: there was
 // none.
 func (c *Client) Pause(n int, resp *Response) time.Duration {
-	d := c.backoffMax
-	if n < 30 {
-		d = min(d, c.backoff<<n)
-	}
-	d -= rand.N(d/2 + 1)
+	d := c.retry.Jittered(n)
 	if resp == nil {
 		return d
 	}
