@@ -27,6 +27,7 @@ import (
 	"github.com/millrace/millrace/internal/clusterclient"
 	"github.com/millrace/millrace/internal/codestore"
 	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tlsfile"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
@@ -39,6 +40,8 @@ var ErrNotLeader = raftnode.ErrNotLeader
 type Options struct {
 	// NodeID is this node's name, unique in the cluster.
 	NodeID string
+	// ClusterName begins the id of a cluster that this node creates.
+	ClusterName string
 	// DataDir holds the log and the Raft snapshots.
 	DataDir string
 	// ListenAddr is the cluster's port; AdvertiseAddr what others dial, empty: the listener's own.
@@ -328,7 +331,7 @@ func (c *Coordinator) begin(ctx context.Context) error {
 			return fmt.Errorf("cannot create a cluster id: %w", err)
 		}
 		fresh := &commandv1.SetCluster{
-			ClusterId:      hex.EncodeToString(id),
+			ClusterId:      kafka.Names(c.opts.ClusterName).Prefixed(hex.EncodeToString(id)),
 			Brokers:        c.opts.Brokers,
 			EmbeddedBroker: c.opts.EmbeddedBroker,
 			IndexBase:      newBase(),

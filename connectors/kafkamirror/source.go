@@ -50,6 +50,8 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return configdef.AsError(problems)
 	}
 	s.v, s.tc, s.log, s.fresh, s.told, s.own = v, tc, tc.Logger, true, map[kafka.TopicPartition]int64{}, ownTopics(tc.Config)
+	names := kafka.NamesOf(tc.ClusterID)
+	s.own[names.Offsets("")], s.own[names.Ledger("")] = true, true
 	if err := checkOwn(v, s.own); err != nil {
 		return err
 	}

@@ -57,9 +57,9 @@ type changeStore struct {
 // keepChanges writes each change of the history to a topic, while this node leads. It returns when ctx ends. Nothing
 // waits for it: the state keeps the latest changes, and any later leader writes those that the topic lacks.
 func (h *Herder) keepChanges(ctx context.Context, log *slog.Logger) {
-	s := &changeStore{log: log, topicWriter: topicWriter{h: h, topic: h.ownTopic("history"), config: kafka.TopicConfig{
-		Partitions: 1, Configs: map[string]string{"cleanup.policy": "compact"}, Own: true,
-	}}}
+	s := &changeStore{log: log, topicWriter: topicWriter{
+		h: h, topic: h.ownTopic("history"), config: kafka.HistoryTopicConfig(),
+	}}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot copy the cluster's history to Kafka, so only the latest changes are kept. "+
 			"Check that the brokers run, and that this node may create, read and write the topic",

@@ -82,7 +82,8 @@ func (h *Herder) lookUp(ctx context.Context, w wired, name string, records []*ka
 		since = min(since, m.TimestampMS)
 	}
 	left, entries := len(records), 0
-	_ = ledger.EntriesSince(ctx, k, a, v.String(config.LedgerTopic), name, max(0, since-clocks.Milliseconds()),
+	topic := k.Names.Ledger(v.String(config.LedgerTopic))
+	_ = ledger.EntriesSince(ctx, k, a, topic, name, max(0, since-clocks.Milliseconds()),
 		func(e *ledger.Entry) error {
 			if entries++; entries > ledgerMost {
 				return dlq.ErrEnough

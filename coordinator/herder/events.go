@@ -22,15 +22,6 @@ import (
 // detailRunesMax bounds the stored text of an event.
 const detailRunesMax = 1000
 
-// eventsTopicConfig bounds the topic. A connector reuses session.MaxEvents keys, so compaction removes its older events
-// and never those of a quiet connector. Retention removes the events of deleted connectors after 30 days.
-func eventsTopicConfig() kafka.TopicConfig {
-	return kafka.TopicConfig{
-		Partitions: 1, Configs: map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "2592000000"},
-		Own: true, AtMost: map[string]int64{"segment.bytes": 16 << 20},
-	}
-}
-
 // eventKey is the key of a record in the topic for events.
 type eventKey struct {
 	Cluster   string `json:"cluster"`
@@ -59,7 +50,7 @@ type eventStore struct{ topicWriter }
 // keepEvents reads the events of earlier leaders and stores new ones, while this node leads. It returns when ctx ends.
 // Nothing waits for it: without Kafka, events stay in the leader's memory until Kafka is back.
 func (h *Herder) keepEvents(ctx context.Context, log *slog.Logger) {
-	s := &eventStore{topicWriter{h: h, topic: h.ownTopic("events"), config: eventsTopicConfig()}}
+	s := &eventStore{topicWriter{h: h, topic: h.ownTopic("events"), config: kafka.EventsTopicConfig()}}
 	s.run(ctx, s.sync, func(err error) {
 		log.Warn("cannot keep the events of tasks in Kafka, so the next leader will not know them. "+
 			"Check that the brokers run, and that this node may create, read and write the topic",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/config"
 )
 
 const (
@@ -67,11 +68,17 @@ func (h *Herder) note(name, text string) {
 	}
 }
 
-func (h *Herder) noted(name string) []string {
+// noted returns the notices of a connector.
+func (h *Herder) noted(name string) (notices []string) {
+	if c, err := h.connector(name); err == nil {
+		if text := config.OverrideNotice(c.Config); text != "" {
+			notices = append(notices, text)
+		}
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if text := h.notes[name]; text != "" {
-		return []string{text}
+		notices = append(notices, text)
 	}
-	return nil
+	return notices
 }

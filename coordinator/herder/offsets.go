@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafkaconf"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -34,14 +35,6 @@ type stored struct {
 	resolved map[string]string
 	source   *offset.Source
 	group    *offset.Group
-}
-
-// groupOf is the consumer group that holds a connector's offsets.
-func groupOf(name, override string) string {
-	if override != "" {
-		return override
-	}
-	return "connect-" + name
 }
 
 // brokers is how this node talks to Kafka.
@@ -65,8 +58,8 @@ func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
 			configdef.AsError(problems))
 	}
 	k, info := h.brokers(), h.c.Info()
-	if l := config.ClientLogin(v, p.Kind); l.User != "" { // the offsets are the connector's own user's
-		k.Login = kafka.NewLogin(l.Mechanism, l.User, l.Password, kafka.OAuth{Endpoint: l.TokenURL, Scope: l.Scope, Extensions: l.Extensions})
+	if k, err = kafkaconf.ForConnector(k, v, p.Kind); err != nil {
+		return nil, err
 	}
 	out := &stored{plugin: p, resolved: resolved}
 	tasks := int(v.Int(config.TasksMax))
@@ -85,7 +78,7 @@ func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
 		out.source = &offset.Source{Kafka: k, Topic: topic, Connector: c.Name, TransactionalIDs: ids}
 		return out, nil
 	}
-	out.group = &offset.Group{Kafka: k, Name: groupOf(c.Name, v.String(config.GroupOverride))}
+	out.group = &offset.Group{Kafka: k, Name: k.Names.Group(c.Name, v.String(config.GroupOverride))}
 	if p.Kind == connectors.KindTransform {
 		out.group.TransactionalIDs = ids
 	}
@@ -236,7 +229,8 @@ func (h *Herder) renew(ctx context.Context, name string) error {
 	}
 	s, err := h.storedBy(c)
 	if err != nil { // a secret of another system may be gone since it was stopped, and is not needed for this
-		s = &stored{group: &offset.Group{Kafka: h.brokers(), Name: groupOf(name, c.Config[config.GroupOverride])}}
+		k := h.brokers()
+		s = &stored{group: &offset.Group{Kafka: k, Name: k.Names.Group(name, c.Config[config.GroupOverride])}}
 	}
 	return s.group.Renew(ctx, func() bool {
 		now, err := h.connector(name)

@@ -1,9 +1,7 @@
 package herder
 
 import (
-	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/internal/backoff"
@@ -18,10 +16,9 @@ const (
 	storeTimeout = time.Minute
 )
 
-// ownTopic names a topic of the leader after the topic for offsets, so clusters that share Kafka can keep both apart.
-// Because of the underscores, topics.regex never matches it, also on workers of older versions.
+// ownTopic names a topic of the leader. topics.regex never matches it.
 func (h *Herder) ownTopic(content string) string {
-	return "__" + strings.TrimSuffix(cmp.Or(h.kafka.OffsetsTopic, kafka.OffsetsTopic), "-offsets") + "-" + content
+	return h.kafka.Config.Names.Leader(h.kafka.OffsetsTopic, content)
 }
 
 // topicWriter writes to a topic of the leader. It belongs to the goroutine of run.

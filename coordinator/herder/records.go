@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/internal/dlq"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafkaconf"
 )
 
 // Limits of a request that reads topics (I8).
@@ -99,10 +100,11 @@ func (h *Herder) readingOf(w wired, topic, connector string) (reading, error) {
 			}
 			continue
 		}
-		if l := config.ClientLogin(v, p.Kind); l.User != "" {
-			out.kafka.Login = kafka.NewLogin(l.Mechanism, l.User, l.Password,
-				kafka.OAuth{Endpoint: l.TokenURL, Scope: l.Scope, Extensions: l.Extensions})
+		client, err := kafkaconf.ForConnector(out.kafka, v, p.Kind)
+		if err != nil {
+			return out, err
 		}
+		out.kafka = client
 		if p.Adapt != nil {
 			own := *p
 			p.Adapt(&own, resolved)

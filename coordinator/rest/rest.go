@@ -239,7 +239,12 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, here []*route) {
 		_ = c.SetReadDeadline(until) // where the connection knows no deadlines there is nothing to be put off
 		_ = c.SetWriteDeadline(until)
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, cmp.Or(found.maxBody, maxBody))
+	release, err := s.limitBody(w, r, found)
+	if err != nil {
+		s.failed(w, r, err)
+		return
+	}
+	defer release()
 	if !found.local && !s.onLeader(w, r) {
 		return
 	}

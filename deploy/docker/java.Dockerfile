@@ -8,7 +8,8 @@ COPY bin/connect-host /usr/lib/millrace/connect-host
 VOLUME /data
 EXPOSE 8083 8084
 ENV MILLRACE_DATA=/data MILLRACE_PLUGIN_PATH=/connectors
-RUN mkdir -p /connectors
+# The chart's readiness probe runs /millrace.
+RUN mkdir -p /connectors && ln -s /usr/bin/millrace /millrace
 HEALTHCHECK --interval=5s --timeout=4s --start-period=60s CMD ["millrace", "health"]
 ENTRYPOINT ["millrace"]
 CMD ["node", "--rest=0.0.0.0:8083", "--cluster=0.0.0.0:8084"]

@@ -20,7 +20,7 @@ import (
 
 func newClusterCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Show and manage the cluster"}
-	cmd.AddCommand(c.history(), c.undo())
+	cmd.AddCommand(c.history(), c.undo(), c.acls())
 	cmd.AddCommand(c.members(), c.remove(), c.transfer(), c.backup(), c.restore(), &cobra.Command{Use: "status", Short: "Show nodes, leader, tasks and lag", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		k, err := c.api().Cluster(cmd.Context())
 		if err != nil {
@@ -147,7 +147,7 @@ func (c *client) kafka(cmd *cobra.Command, brokers []string) (kafka.Config, *kaf
 		if err != nil {
 			return k, nil, err
 		}
-		k.Brokers = info.Brokers
+		k.Brokers, k.Names = info.Brokers, kafka.NamesOf(info.ClusterID)
 	}
 	a, err := kafka.NewAdmin(cmd.Context(), k)
 	return k, a, err

@@ -158,7 +158,7 @@ func advertised(key, id, addr string) string {
 
 // tryTransaction writes a record in a transaction and reads it back, in a topic that it makes and deletes.
 func tryTransaction(ctx context.Context, k kafka.Config, a *kafka.Admin) (err error) {
-	name := fmt.Sprintf("millrace-doctor-%d", time.Now().UnixNano())
+	name := k.Names.Prefixed(fmt.Sprintf("millrace-doctor-%d", time.Now().UnixNano()))
 	if err := a.EnsureTopic(ctx, name, kafka.TopicConfig{Partitions: 1}); err != nil {
 		return err
 	}

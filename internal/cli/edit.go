@@ -33,6 +33,9 @@ func validateCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if notice := config.OverrideNotice(d.config); notice != "" {
+				say(cmd.ErrOrStderr(), "%s\n", notice)
+			}
 			err = c.show(cmd, list, func(w io.Writer) {
 				for _, p := range list {
 					say(w, "%s\t%s\n", p.Key, lines(p.Message, "\t"))

@@ -3,8 +3,10 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -20,6 +22,9 @@ const (
 
 	LingerOverride = producerOverride + "linger.ms"
 	PollOverride   = consumerOverride + "max.poll.records"
+	// RequestSizeOverride and TransactionTimeoutOverride are empty or a positive number.
+	RequestSizeOverride        = producerOverride + "max.request.size"
+	TransactionTimeoutOverride = producerOverride + "transaction.timeout.ms"
 
 	clientID      = "client.id"
 	saslMechanism = "sasl.mechanism"
@@ -61,13 +66,23 @@ func overrides(kind connectors.Kind, declared []configdef.Key) []configdef.Key {
 		{
 			Name: mine + saslMechanism, Type: configdef.String, Default: "PLAIN",
 			OneOf: []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth}, Importance: configdef.Low,
-			Group: "Clients", Doc: "SASL mechanism for that login.",
+			Group: "Clients", Doc: "SASL mechanism for that login. If the key is not set, ScramLoginModule uses the " +
+				"node's SCRAM mechanism, and the other modules use their only mechanism.",
 		},
 		{Name: mine + saslTokenURL, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Clients", Doc: "With OAUTHBEARER: URL that issues tokens for the clientId and clientSecret of " + mine + saslLogin + "."},
 	}
 	if kind != connectors.KindSink {
 		keys = append(keys, configdef.Key{Name: LingerOverride, Type: configdef.Long, Default: "0", HasMin: true, HasMax: true, Max: 60000, Importance: configdef.Low, Group: "Clients", Doc: "Another name of linger.ms, which overrides it."})
+		keys = append(keys, configdef.Key{
+			Name: TransactionTimeoutOverride, Type: configdef.String, Check: positive, Importance: configdef.Low,
+			Group: "Clients", Doc: "Time in milliseconds after which the brokers abort an open transaction. " +
+				"Empty: one minute plus linger.ms, or 15 minutes with transaction.boundary=connector.",
+		})
 	}
+	keys = append(keys, configdef.Key{
+		Name: RequestSizeOverride, Type: configdef.String, Check: positive, Importance: configdef.Low, Group: "Clients",
+		Doc: "Largest produce request in bytes, before compression. A larger record is sent alone. Empty: no limit.",
+	})
 	if kind != connectors.KindSource {
 		keys = append(keys, configdef.Key{
 			Name: PollOverride, Type: configdef.Int, Default: "10000", HasMin: true, Min: 1,
@@ -107,6 +122,9 @@ type Login struct {
 func ClientLogin(v configdef.Values, kind connectors.Kind) Login {
 	l, _ := jaas(v.String(client(kind) + saslLogin)) // checked by the spec
 	l.Mechanism, l.TokenURL = v.String(client(kind)+saslMechanism), v.String(client(kind)+saslTokenURL)
+	if !v.IsSet(client(kind) + saslMechanism) {
+		l.Mechanism = mechanismOf(v.String(client(kind) + saslLogin))
+	}
 	return l
 }
 
@@ -114,7 +132,8 @@ func ClientLogin(v configdef.Values, kind connectors.Kind) Login {
 func checkLogin(kind connectors.Kind) func(configdef.Values) []configdef.Problem {
 	return func(v configdef.Values) []configdef.Problem {
 		prefix := client(kind)
-		if !v.OK(prefix+saslLogin) || v.String(prefix+saslLogin) == "" || v.String(prefix+saslMechanism) != mechanismOAuth || v.String(prefix+saslTokenURL) != "" {
+		if !v.OK(prefix+saslLogin) || v.String(prefix+saslLogin) == "" ||
+			ClientLogin(v, kind).Mechanism != mechanismOAuth || v.String(prefix+saslTokenURL) != "" {
 			return nil
 		}
 		key := prefix + saslTokenURL
@@ -154,4 +173,60 @@ func jaas(text string) (l Login, err error) {
 		}
 	}
 	return l, nil
+}
+
+// AnySCRAM is the mechanism of a login that names only ScramLoginModule. The node's mechanism decides.
+const AnySCRAM = "SCRAM"
+
+// mechanismOf returns the mechanism that a JAAS login's module implies.
+func mechanismOf(text string) string {
+	switch module, _, _ := strings.Cut(text, "LoginModule"); {
+	case strings.HasSuffix(module, "Scram"):
+		return AnySCRAM
+	case strings.HasSuffix(module, "OAuthBearer"):
+		return mechanismOAuth
+	}
+	return "PLAIN"
+}
+
+func positive(text string) error {
+	if n, err := strconv.ParseInt(text, 10, 32); text != "" && (err != nil || n < 1) {
+		return errors.New("the value must be a number from 1 to 2147483647")
+	}
+	return nil
+}
+
+// TLSOverride returns a key with which a connector demands TLS for Kafka, or "".
+func TLSOverride(v configdef.Values) string {
+	for _, prefix := range []string{producerOverride, consumerOverride, adminOverride} {
+		if key := prefix + "security.protocol"; strings.HasSuffix(strings.ToUpper(v.String(key)), "SSL") {
+			return key
+		}
+	}
+	return ""
+}
+
+// OverrideNotice names the client overrides of a config that have no effect. It returns "" if there is none.
+func OverrideNotice(given map[string]string) string {
+	p, ok := connectors.Lookup(given[ConnectorClass])
+	if !ok {
+		return ""
+	}
+	mine := client(p.Kind)
+	var idle []string
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		prefix, _, _ := strings.Cut(key, ".override.")
+		if _, override := tuning[prefix+".override."]; !override {
+			continue
+		}
+		noLogin := given[mine+saslLogin] == "" && (key == mine+saslMechanism || key == mine+saslTokenURL)
+		if k, declared := Connector(p.Kind).Lookup(key); !declared || k.Hidden || noLogin {
+			idle = append(idle, key)
+		}
+	}
+	if len(idle) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("These client overrides have no effect: %s. Millrace tunes its Kafka clients itself, takes TLS "+
+		"from the node, and takes the login from %s or the node.", strings.Join(idle, ", "), mine+saslLogin)
 }

@@ -133,6 +133,9 @@ const lineMin = 16
 // learn adds what the references of a config resolve to, in the forms in which errors and URLs show it.
 func learn(found, given map[string]string, resolve resolver) {
 	for _, key := range slices.Sorted(maps.Keys(given)) {
+		if secretCommand(key, given[key]) {
+			learnCommand(found, given[key])
+		}
 		for _, m := range reference.FindAllStringSubmatch(given[key], -1) {
 			value, err := resolve(m[1], m[2], m[3])
 			if err != nil || value == "" {

@@ -1,7 +1,9 @@
 package config
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -23,6 +25,9 @@ const (
 	AllowOrigin    = "access-control-allow-origin"
 	AllowMethods   = "access-control-allow-methods"
 
+	// ClusterName is among the keys for Kafka, because commands that read topics need it, too.
+	ClusterName = "cluster-name"
+
 	KafkaProtocol        = "kafka-security-protocol"
 	KafkaMechanism       = "kafka-sasl-mechanism"
 	KafkaUser            = "kafka-sasl-username"
@@ -43,6 +48,11 @@ func kafkaKeys() []configdef.Key {
 		return configdef.Key{Name: name, Type: configdef.String, Group: "Kafka", Doc: doc, Example: example}
 	}
 	return []configdef.Key{
+		{
+			Name: ClusterName, Type: configdef.String, Group: "Kafka", Check: CheckClusterName, Example: "prod",
+			Doc: "Name of the cluster. With a dot, it prefixes the internal topics, consumer groups and transactional " +
+				"ids. Use the same name on all nodes, from their first start; it cannot change. Empty: no prefix.",
+		},
 		{Name: KafkaProtocol, Type: configdef.String, Default: "PLAINTEXT", OneOf: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: "Kafka", Doc: "Protocol for connections to the brokers (Kafka's security.protocol): SSL encrypts, SASL logs in."},
 		{
 			Name: KafkaMechanism, Type: configdef.String, Default: "PLAIN",
@@ -181,4 +191,14 @@ func pair(v configdef.Values, cert, key string) []configdef.Problem {
 		Key:     miss,
 		Message: fmt.Sprintf("Missing configuration %s: %s has no effect without it", miss, have),
 	}}
+}
+
+var clusterName = regexp.MustCompile(`^([a-zA-Z0-9][\w-]{0,31})?$`)
+
+// CheckClusterName returns an error if a name cannot prefix topics.
+func CheckClusterName(name string) error {
+	if !clusterName.MatchString(name) {
+		return errors.New("the name must have at most 32 letters, digits, - and _, and begin with a letter or digit")
+	}
+	return nil
 }

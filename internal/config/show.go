@@ -41,9 +41,14 @@ func HiddenKeys(given map[string]string) []string {
 // HideLogins takes them out of what problems quote of a config: of an address, that may be a password with a character that was not escaped.
 func HideLogins(problems []configdef.Problem, given map[string]string) []configdef.Problem {
 	for i, p := range problems {
-		if text := given[p.Key]; text != "" && withoutLogin(text) != text {
+		text := given[p.Key]
+		shown := withoutLogin(text)
+		if secretCommand(p.Key, text) {
+			shown = ShownCommand(strings.Fields(text))
+		}
+		if shown != text {
 			// Of a long one, messages have the beginning, which may end within the password.
-			r := strings.NewReplacer(text, withoutLogin(text), configdef.Short(text), configdef.Short(withoutLogin(text)))
+			r := strings.NewReplacer(text, shown, configdef.Short(text), configdef.Short(shown))
 			problems[i].Message, problems[i].Value = r.Replace(p.Message), r.Replace(p.Value)
 		}
 	}
@@ -69,7 +74,7 @@ func Shower(configs ...map[string]string) func(key, value string) *string {
 			}
 			open = open || ok && !k.Prefix
 		}
-		if !open || strings.HasSuffix(key, "function.command") && !plainCommand(value) {
+		if !open || secretCommand(key, value) {
 			value = hidden
 		}
 		value = withoutLogin(value)

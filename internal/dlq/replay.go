@@ -129,7 +129,7 @@ func (r *Replay) Run(ctx context.Context, k kafka.Config, a *kafka.Admin, s *Sel
 func (r *Replay) write(ctx context.Context, k kafka.Config, a *kafka.Admin, s *Selection) error {
 	r.pending, r.letters = nil, nil
 	// One replay of a queue at a time: a second fences the first.
-	p, err := kafka.NewProducer(ctx, k, "millrace-replay-"+s.Topic, kafka.ProducerOptions{})
+	p, err := kafka.NewProducer(ctx, k, k.Names.Prefixed("millrace-replay-"+s.Topic), kafka.ProducerOptions{})
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ type Admin struct {
 	log    *slog.Logger
 	// cluster is Config.Cluster.
 	cluster *Cluster
+	names   Names
 	// tended are the topics that tend has looked at.
 	tended sync.Map
 	// turn is whose call it is. sarama's calls wait for each other on a mutex, which knows no context.
@@ -51,7 +52,7 @@ func newAdmin(c Config, client sarama.Client) *Admin {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Admin{client: client, log: log, cluster: c.Cluster, turn: make(chan struct{}, 1)}
+	return &Admin{client: client, log: log, cluster: c.Cluster, names: c.Names, turn: make(chan struct{}, 1)}
 }
 
 // Close ends the connections.
@@ -137,13 +138,16 @@ func (a *Admin) ensureTopic(ctx context.Context, topic string, c TopicConfig) er
 		}
 		return nil
 	}
+	if errors.Is(err, onTopic.denial) { // the topic may exist
+		return err
+	}
 	if !errors.Is(err, sarama.ErrLeaderNotAvailable) { // else it is there, and who may not create topics would be refused for good
 		create := a.create
 		if c.Own {
 			create = a.createOwn
 		}
 		if err := create(ctx, topic, c); err != nil {
-			return fmt.Errorf("cannot create topic %s: %w", topic, err)
+			return fmt.Errorf("cannot create topic %s: %w", topic, onTopic.needs("Create", topic, err))
 		}
 	}
 	for {
@@ -193,7 +197,7 @@ func (a *Admin) create(ctx context.Context, topic string, c TopicConfig) error {
 func (a *Admin) Partitions(ctx context.Context, topic string) (int32, error) {
 	return within(ctx, a, func() (int32, error) {
 		if err := a.client.RefreshMetadata(topic); err != nil {
-			return 0, err
+			return 0, onTopic.needs("Describe", topic, err)
 		}
 		list, err := a.client.Partitions(topic)
 		if err != nil {
@@ -224,7 +228,8 @@ func (a *Admin) GrowTopic(ctx context.Context, topic string, partitions int32) e
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot grow topic %s from %d to %d partitions: %w", topic, n, partitions, err)
+		return fmt.Errorf("cannot grow topic %s from %d to %d partitions: %w", topic, n, partitions,
+			onTopic.needs("Alter", topic, err))
 	}
 	return nil
 }
@@ -247,7 +252,7 @@ func (a *Admin) TopicSizes(ctx context.Context, topics ...string) (map[string]in
 		switch {
 		case t.Err == sarama.ErrUnknownTopicOrPartition:
 		case t.Err != sarama.ErrNoError && len(topics) > 0:
-			return nil, fmt.Errorf("topic %s: %w", t.Name, kerror(t.Err))
+			return nil, fmt.Errorf("topic %s: %w", t.Name, onTopic.needs("Describe", t.Name, kerror(t.Err)))
 		default:
 			out[t.Name] = int32(len(t.Partitions))
 		}
@@ -289,7 +294,7 @@ func (a *Admin) DeleteTopic(ctx context.Context, topic string) error {
 	if errors.Is(err, ErrUnknownTopic) {
 		return nil
 	}
-	return err
+	return onTopic.needs("Delete", topic, err)
 }
 
 // Where to ask ListOffsets for.
@@ -314,7 +319,7 @@ func (a *Admin) offsets(ctx context.Context, topic string, at int64, level saram
 	return settled(ctx, a, func() (map[TopicPartition]int64, error) {
 		list, err := a.client.Partitions(topic)
 		if err != nil {
-			return nil, err
+			return nil, onTopic.needs("Describe", topic, err)
 		}
 		led := map[*sarama.Broker][]int32{}
 		for _, n := range list {
@@ -352,7 +357,7 @@ func offsetsOf(b *sarama.Broker, topic string, parts []int32, at int64, level sa
 			return sarama.ErrIncompleteResponse
 		}
 		if block.Err != sarama.ErrNoError {
-			return fmt.Errorf("cannot read the offset of %s-%d: %w", topic, n, block.Err)
+			return fmt.Errorf("cannot read the offset of %s-%d: %w", topic, n, onTopic.needs("Describe", topic, block.Err))
 		}
 		out[TopicPartition{topic, n}] = block.Offset
 	}
@@ -367,7 +372,8 @@ func (a *Admin) TopicSettings(ctx context.Context, topic string) (map[string]str
 	out := map[string]string{}
 	for _, r := range found {
 		if r.ErrorCode != sarama.ErrNoError {
-			return nil, fmt.Errorf("cannot read the settings of topic %s: %w", topic, kerror(r.ErrorCode))
+			return nil, fmt.Errorf("cannot read the settings of topic %s: %w", topic,
+				onTopic.needs("DescribeConfigs", topic, kerror(r.ErrorCode)))
 		}
 		for _, e := range r.Configs {
 			out[e.Name] = e.Value
@@ -380,7 +386,7 @@ func (a *Admin) TopicSettings(ctx context.Context, topic string) (map[string]str
 func (a *Admin) DeleteRecords(ctx context.Context, topic string, before map[int32]int64) error {
 	_, err := within(ctx, a, func() (struct{}, error) { return struct{}{}, a.admin.DeleteRecords(topic, before) })
 	if err != nil {
-		return fmt.Errorf("cannot delete records of topic %s: %w", topic, err)
+		return fmt.Errorf("cannot delete records of topic %s: %w", topic, onTopic.needs("Delete", topic, err))
 	}
 	return nil
 }

@@ -14,6 +14,9 @@ func init() { lz4.DefaultChecksumOption = lz4.ChecksumOption(false) }
 
 // batcher makes record batches of messages, out of memory that acknowledged batches gave back. It belongs to its producer's goroutine.
 type batcher struct {
+	// requestBytes is Config.MaxRequestBytes.
+	requestBytes int
+
 	free []*sarama.RecordBatch
 	runs map[TopicPartition]*run
 	used []*run // those of the current call, as their partitions came
@@ -52,7 +55,7 @@ func batchBytes(topic string) int {
 
 // smallerBatches has the next producers send batches of a topic that are a quarter as large as one's were that was refused. Many may be at the same moment; that counts once.
 func smallerBatches(topic string, were int) {
-	if batchBytes(topic) == were {
+	if batchBytes(topic) >= were {
 		batchMost.Store(topic, were/4)
 	}
 }
@@ -105,6 +108,9 @@ func (k *batcher) run(topic string, partition int32) *run {
 	r := k.runs[tp]
 	if r == nil {
 		r = &run{tp: tp, most: batchBytes(topic)}
+		if k.requestBytes > 0 {
+			r.most = min(r.most, k.requestBytes-2*framingBytes)
+		}
 		if k.runs == nil {
 			k.runs = map[TopicPartition]*run{}
 		}

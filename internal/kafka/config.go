@@ -31,6 +31,12 @@ type Config struct {
 	Logger *slog.Logger
 	// Cluster, if set, marks and guards stored offsets, and keeps keys in their partitions when topics grow.
 	Cluster *Cluster
+	// Names derives the internal names of the Millrace cluster.
+	Names Names
+	// MaxRequestBytes limits produce requests before compression. 0 means no limit.
+	MaxRequestBytes int
+	// TransactionTimeout, if set, overrides that of ProducerOptions.
+	TransactionTimeout time.Duration
 
 	// first keeps to the first transaction protocol, for tests.
 	first bool
@@ -252,7 +258,14 @@ func classify(err error) error {
 		return nil
 	}
 	if k, ok := errors.AsType[sarama.KError](err); ok {
-		return kerror(k)
+		known, ok := errors.AsType[*Error](kerror(k))
+		if !ok || err.Error() == k.Error() {
+			return kerror(k)
+		}
+		if errors.Is(err, known.kind) {
+			return err
+		}
+		return &Error{kind: known.kind, err: err} // err has the broker's reason
 	}
 	if _, ok := errors.AsType[sarama.PacketEncodingError](err); ok { // a request that brokers would hang up on
 		return &Error{kind: ErrTooLarge, err: err}

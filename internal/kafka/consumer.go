@@ -241,7 +241,7 @@ func (k *Consumer) leaders() (map[int32]*sarama.Broker, error) {
 	for _, tp := range missing {
 		b, err := k.client.Leader(tp.Topic, tp.Partition)
 		if err != nil {
-			firstErr = fmt.Errorf("cannot find the leader of %v: %w", tp, classify(err))
+			firstErr = fmt.Errorf("cannot find the leader of %v: %w", tp, onTopic.needs("Read", tp.Topic, classify(err)))
 			continue
 		}
 		k.mu.Lock()
@@ -394,7 +394,8 @@ func (k *Consumer) take(resp *sarama.FetchResponse, asked map[TopicPartition]pos
 			continue
 		}
 		if block.Err != sarama.ErrNoError {
-			a.err = fmt.Errorf("cannot fetch %v from offset %d: %w", tp, pos.next, kerror(block.Err))
+			a.err = fmt.Errorf("cannot fetch %v from offset %d: %w", tp, pos.next,
+				onTopic.needs("Read", tp.Topic, kerror(block.Err)))
 			continue
 		}
 		high := block.LastStableOffset
@@ -488,11 +489,8 @@ func (k *Consumer) read(msgs []Fetched, tp TopicPartition, from int64, block *sa
 				if offset < from {
 					continue // a batch is sent whole, also when reading starts in its middle
 				}
-				ts := b.FirstTimestamp.Add(r.TimestampDelta)
-				if b.LogAppendTime {
-					ts = b.MaxTimestamp
-				}
-				m := Fetched{Topic: tp.Topic, Partition: tp.Partition, Offset: offset, Key: r.Key, Value: r.Value, TimestampMS: ts.UnixMilli(), Batch: batch}
+				m := Fetched{Topic: tp.Topic, Partition: tp.Partition, Offset: offset, Key: r.Key, Value: r.Value, Batch: batch}
+				m.TimestampMS = timestampOf(b, r)
 				for _, h := range r.Headers {
 					m.Headers = append(m.Headers, Header{string(h.Key), h.Value})
 				}
@@ -502,4 +500,13 @@ func (k *Consumer) read(msgs []Fetched, tp TopicPartition, from int64, block *sa
 		next = max(next, end)
 	}
 	return msgs, next, false, nil
+}
+
+// timestampOf returns a record's time in milliseconds since the Unix epoch, or 0 if it has none.
+func timestampOf(b *sarama.RecordBatch, r *sarama.Record) int64 {
+	if b.LogAppendTime {
+		return b.MaxTimestamp.UnixMilli()
+	}
+	// Kafka's NO_TIMESTAMP is -1, which sarama decodes to the year 1. Later records of the batch count from -1.
+	return max(0, max(-1, b.FirstTimestamp.UnixMilli())+r.TimestampDelta.Milliseconds())
 }

@@ -57,10 +57,13 @@ func kerror(k sarama.KError) error {
 		kind = ErrOutOfRange
 	case sarama.ErrInvalidTimestamp:
 		return &Error{kind: ErrRefused, err: fmt.Errorf("%w: a record's timestamp is further from the broker's clock than the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms allows. With message.timestamp.type=LogAppendTime, the topic accepts any timestamp", k)}
+	case sarama.ErrUnsupportedCompressionType, sarama.ErrUnsupportedForMessageFormat:
+		return &Error{kind: ErrRefused, err: fmt.Errorf("%w; try producer.override.compression.type=none or gzip", k)}
 	case sarama.ErrTopicAuthorizationFailed, sarama.ErrGroupAuthorizationFailed, sarama.ErrClusterAuthorizationFailed,
 		sarama.ErrTransactionalIDAuthorizationFailed, sarama.ErrInvalidTopic, sarama.ErrInvalidConfig, sarama.ErrPolicyViolation,
 		sarama.ErrUnsupportedVersion, sarama.ErrInvalidPartitions, sarama.ErrInvalidReplicationFactor, sarama.ErrInvalidRecord,
-		sarama.ErrTopicAlreadyExists, sarama.ErrInvalidTransactionTimeout, sarama.ErrSASLAuthenticationFailed:
+		sarama.ErrTopicAlreadyExists, sarama.ErrInvalidTransactionTimeout, sarama.ErrSASLAuthenticationFailed,
+		sarama.ErrUnsupportedSASLMechanism:
 		kind = ErrRefused
 	default:
 		// Leader moves, coordinators load, replicas are short: all of it passes.

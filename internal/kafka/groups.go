@@ -37,7 +37,7 @@ func (a *Admin) GroupCommitted(ctx context.Context, group string) (map[TopicPart
 	for {
 		unstable, err := a.groupOffsets(ctx, group, decided)
 		if err != nil {
-			return nil, fmt.Errorf("cannot read offsets of group %s: %w", group, err)
+			return nil, fmt.Errorf("cannot read offsets of group %s: %w", group, onGroup.needs("Read", group, err))
 		}
 		if !unstable {
 			maps.DeleteFunc(decided, func(_ TopicPartition, c Committed) bool { return c.Offset < 0 })
@@ -154,12 +154,13 @@ func (a *Admin) CommitGroup(ctx context.Context, group string, list map[TopicPar
 		return a.admin.AlterConsumerGroupOffsets(group, byTopic, nil)
 	})
 	if err != nil {
-		return fmt.Errorf("cannot commit offsets of group %s: %w", group, err)
+		return fmt.Errorf("cannot commit offsets of group %s: %w", group, onGroup.needs("Read", group, err))
 	}
 	for topic, parts := range resp.Errors {
 		for n, code := range parts {
 			if code != sarama.ErrNoError {
-				return fmt.Errorf("cannot commit offset of %s-%d in group %s: %w", topic, n, group, kerror(code))
+				return fmt.Errorf("cannot commit offset of %s-%d in group %s: %w", topic, n, group,
+					onGroup.needs("Read", group, onTopic.needs("Read", topic, kerror(code))))
 			}
 		}
 	}
@@ -175,7 +176,8 @@ func (a *Admin) DeleteGroupOffset(ctx context.Context, group string, tp TopicPar
 		return struct{}{}, a.admin.DeleteConsumerGroupOffset(group, tp.Topic, tp.Partition)
 	})
 	if err != nil && !strings.Contains(err.Error(), sarama.ErrGroupIDNotFound.Error()) {
-		return fmt.Errorf("cannot delete the offset of %s-%d in group %s: %w", tp.Topic, tp.Partition, group, err)
+		return fmt.Errorf("cannot delete the offset of %s-%d in group %s: %w", tp.Topic, tp.Partition, group,
+			onGroup.needs("Delete", group, err))
 	}
 	return nil
 }
@@ -200,5 +202,5 @@ func (a *Admin) DeleteGroup(ctx context.Context, group string) error {
 	if err != nil && strings.Contains(err.Error(), sarama.ErrGroupIDNotFound.Error()) {
 		return nil
 	}
-	return err
+	return onGroup.needs("Delete", group, err)
 }

@@ -180,7 +180,7 @@ func (k *keyCounts) store(ctx context.Context, p *Producer, topic string, n int3
 		return &Error{ErrClock, sarama.ErrInvalidTimestamp}
 	}
 	if err != nil {
-		return fmt.Errorf("cannot write to topic %s: %w", to, err)
+		return fmt.Errorf("cannot write to topic %s: %w", to, onTopic.needs("Write", to, err))
 	}
 	if k.byTopic[topic] = n; at == k.next {
 		k.next++

@@ -32,7 +32,8 @@ func (p *Producer) place(ctx context.Context, m *Message, now int64) (int32, err
 	if l == nil {
 		list, err := p.client.Partitions(m.Topic)
 		if err != nil {
-			return 0, fmt.Errorf("cannot read the partitions of topic %s: %w", m.Topic, classify(err))
+			return 0, fmt.Errorf("cannot read the partitions of topic %s: %w", m.Topic,
+				onTopic.needs("Write", m.Topic, classify(err)))
 		}
 		l = &layout{all: int32(len(list))}
 		p.layouts[m.Topic] = l

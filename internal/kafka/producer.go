@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,9 +118,8 @@ func NewProducer(ctx context.Context, c Config, transactionalID string, o Produc
 		config: c, admin: newAdmin(c, client), layouts: map[string]*layout{}, lookedMS: time.Now().UnixMilli(),
 		inTxn: map[TopicPartition]bool{}, acks: make(chan ack, maxInFlight), tally: o.Tally && transactionalID != "",
 	}
-	if o.TransactionTimeout == 0 {
-		o.TransactionTimeout = time.Minute
-	}
+	p.batcher.requestBytes = c.MaxRequestBytes
+	o.TransactionTimeout = cmp.Or(c.TransactionTimeout, o.TransactionTimeout, time.Minute)
 	if transactionalID != "" && !c.first {
 		if p.ender, err = newEnder(c, client); err != nil {
 			_ = client.Close()
@@ -151,7 +151,7 @@ func codecOf(name string) (sarama.CompressionCodec, error) {
 
 func (p *Producer) init(ctx context.Context, timeout time.Duration) error {
 	if p.id == "" {
-		return p.initIdempotent(ctx)
+		return onCluster.needs("IdempotentWrite", "kafka-cluster", p.initIdempotent(ctx))
 	}
 	return p.withCoordinator(ctx, "init producer id", func(b *sarama.Broker) (sarama.KError, error) {
 		resp, err := b.InitProducerID(&sarama.InitProducerIDRequest{
@@ -220,7 +220,7 @@ func (p *Producer) withCoordinator(ctx context.Context, what string, call func(*
 				return fmt.Errorf("%s: %w", what, kerror(code))
 			}
 		default:
-			return fmt.Errorf("%s: %w", what, kerror(code))
+			return fmt.Errorf("%s: %w", what, onTransaction.needs("Write", p.id, kerror(code)))
 		}
 		select {
 		case <-ctx.Done():
@@ -293,24 +293,16 @@ func (p *Producer) send(ctx context.Context, runs []*run) error {
 
 // produce sends batches of different partitions, each to its leader.
 func (p *Producer) produce(ctx context.Context, list []sent) error {
-	byBroker := map[*sarama.Broker][]sent{}
-	var brokers []*sarama.Broker
-	for _, x := range list {
-		leader, err := p.client.Leader(x.tp.Topic, x.tp.Partition)
-		if err != nil {
-			return fmt.Errorf("cannot find the leader of %v: %w", x.tp, classify(err))
-		}
-		if byBroker[leader] == nil {
-			brokers = append(brokers, leader)
-		}
-		byBroker[leader] = append(byBroker[leader], x)
+	requests, err := p.requests(list)
+	if err != nil {
+		return err
 	}
-	for _, b := range brokers {
+	for _, r := range requests {
+		b, batches := r.broker, r.batches
 		req := &sarama.ProduceRequest{RequiredAcks: sarama.WaitForAll, Timeout: int32(requestTimeout / time.Millisecond), Version: 7}
 		if p.id != "" {
 			req.TransactionalID = &p.id
 		}
-		batches := byBroker[b]
 		for _, x := range batches {
 			req.AddBatch(x.tp.Topic, x.tp.Partition, x.b)
 		}
@@ -392,6 +384,7 @@ func (p *Producer) addPartitions(ctx context.Context, runs []*run) error {
 	if fresh == nil {
 		return nil
 	}
+	var denied string
 	err := p.withCoordinator(ctx, "add partitions to the transaction", func(b *sarama.Broker) (sarama.KError, error) {
 		resp, err := b.AddPartitionsToTxn(&sarama.AddPartitionsToTxnRequest{
 			Version: 2, TransactionalID: p.id, ProducerID: p.pid, ProducerEpoch: p.epoch, TopicPartitions: fresh,
@@ -399,10 +392,11 @@ func (p *Producer) addPartitions(ctx context.Context, runs []*run) error {
 		if err != nil {
 			return 0, err
 		}
+		denied = deniedTopics(resp.Errors)
 		return firstError(resp.Errors), nil
 	})
 	if err != nil {
-		return err
+		return onTopic.needs("Write", denied, err)
 	}
 	for topic, parts := range fresh {
 		for _, n := range parts {
@@ -475,7 +469,8 @@ func (p *Producer) take(a ack) error {
 		case sarama.ErrInvalidTimestamp:
 			return fmt.Errorf("cannot produce to %v: %w", x.tp, refusedTime(x.b.MaxTimestamp, time.Now()))
 		default:
-			return fmt.Errorf("cannot produce to %v: %w", x.tp, kerror(block.Err))
+			err := onTransaction.needs("Write", p.id, onTopic.needs("Write", x.tp.Topic, kerror(block.Err)))
+			return fmt.Errorf("cannot produce to %v: %w", x.tp, err)
 		}
 		if p.refusals.IsZero() {
 			p.refusals = time.Now()
@@ -527,7 +522,7 @@ func (p *Producer) commit(ctx context.Context) error {
 			continue
 		}
 		if err := p.commitOffsets(ctx, group, offsets); err != nil {
-			return err
+			return onGroup.needs("Read", group, err)
 		}
 	}
 	if len(p.inTxn) == 0 && len(p.offsets) == 0 {
@@ -613,7 +608,8 @@ func (p *Producer) commitOffsets(ctx context.Context, group string, offsets map[
 		case sarama.ErrNotCoordinatorForConsumer, sarama.ErrConsumerCoordinatorNotAvailable, sarama.ErrOffsetsLoadInProgress:
 			_ = p.client.RefreshCoordinator(group)
 		default:
-			return fmt.Errorf("cannot commit offsets of group %s: %w", group, kerror(code))
+			return fmt.Errorf("cannot commit offsets of group %s: %w", group,
+				onTopic.needs("Read", deniedTopics(resp.Topics), kerror(code)))
 		}
 		select {
 		case <-ctx.Done():

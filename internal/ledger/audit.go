@@ -113,6 +113,7 @@ const maxDifferences = 100
 
 // NewAuditor makes an auditor that has seen nothing.
 func NewAuditor(o AuditOptions) *Auditor {
+	o.Ledger = o.Kafka.Names.Ledger(o.Ledger)
 	if o.Admins == nil {
 		o.Admins = &kafka.Admins{}
 	}

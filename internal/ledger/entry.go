@@ -13,7 +13,7 @@ import (
 )
 
 // Topic is the default name of the ledger.
-const Topic = "millrace-ledger"
+const Topic = kafka.LedgerTopic
 
 // TopicConfig is what the ledger is made with. Each entry is unlike all others, so there is nothing to compact: the topic is bounded by time,
 // by as much as Kafka's topics are by default. Whoever keeps records for longer gives it the same retention.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -46,7 +47,8 @@ func (a *askedID) set(id string) {
 func (n *node) kafkaCluster() *kafka.Cluster {
 	return &kafka.Cluster{
 		ID: n.ownClusterID, LeaderID: n.leaderClusterID, Replaces: n.v.List(config.NodeReplaces),
-		OffsetsTopic: n.v.String(config.NodeOffsetsTopic), KeyPartitions: config.KeyPartitions(n.v),
+		OffsetsTopic:  n.kafka.Names.Offsets(n.v.String(config.NodeOffsetsTopic)),
+		KeyPartitions: config.KeyPartitions(n.v),
 	}
 }
 
@@ -99,4 +101,22 @@ func (n *node) clusterInfo(ctx context.Context) (*clusterv1.InfoResponse, error)
 		return w.Info(ctx)
 	}
 	return nil, nil
+}
+
+// checkName waits until the cluster's id is known, and returns an error if the node has another cluster-name.
+func (n *node) checkName(ctx context.Context) error {
+	if n.coord != nil {
+		select {
+		case <-n.coord.Ready():
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	retry := backoff.Policy{Min: 50 * time.Millisecond, Max: time.Second}
+	for attempt := 0; retry.Wait(ctx, attempt) == nil; attempt++ {
+		if id, err := n.ownClusterID(ctx); err == nil {
+			return n.kafka.Names.Check(id)
+		}
+	}
+	return nil
 }

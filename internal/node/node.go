@@ -151,7 +151,7 @@ func Run(ctx context.Context, o Options) error {
 		if err := n.newCoordinator(isWorker, n.embedded != nil); err != nil {
 			return errors.Join(err, n.listener.Close())
 		}
-		n.herder = herder.New(n.coord, herder.Kafka{Config: n.clients(), OffsetsTopic: v.String(config.NodeOffsetsTopic)})
+		n.herder = herder.New(n.coord, herder.Kafka{Config: n.clients(), OffsetsTopic: n.cluster.OffsetsTopic})
 		n.prove = n.setUpComparisons()
 	}
 	n.metrics.Add(n.collect)
@@ -217,6 +217,7 @@ func Run(ctx context.Context, o Options) error {
 		return n.runWorker(failed, isCoordinator)
 	})
 	g.Go(func() error { n.learnKafkaID(failed); return nil })
+	g.Go(func() error { return n.checkName(failed) })
 	if profile != nil {
 		g.Go(func() error { return profiles(restCtx, profile) })
 	}
@@ -246,6 +247,7 @@ func (n *node) newCoordinator(isWorker, embeddedBroker bool) error {
 	var err error
 	n.coord, err = coordinator.New(coordinator.Options{
 		NodeID:          n.id,
+		ClusterName:     n.v.String(config.ClusterName),
 		DataDir:         n.v.String(config.NodeData),
 		ListenAddr:      n.v.String(config.NodeCluster),
 		AdvertiseAddr:   n.v.String(config.NodeClusterAdvert),
@@ -348,7 +350,7 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 		Coordinators: join,
 		TLS:          n.tls.cluster,
 		Kafka:        n.clients(),
-		OffsetsTopic: n.v.String(config.NodeOffsetsTopic),
+		OffsetsTopic: n.cluster.OffsetsTopic,
 		Grace:        n.v.Duration(config.NodeGrace),
 		DrainTime:    n.v.Duration(config.NodeDrain),
 		Logger:       n.log.With("component", "worker"),

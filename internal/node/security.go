@@ -63,7 +63,7 @@ func load(v configdef.Values, cert, key, ca string, log *slog.Logger) (*tlsfile.
 
 // brokers is how to talk to the brokers.
 func (s security) brokers(v configdef.Values, addrs []string, log *slog.Logger) kafka.Config {
-	c := kafka.Config{Brokers: addrs, Logger: log}
+	c := kafka.Config{Brokers: addrs, Logger: log, Names: kafka.Names(v.String(config.ClusterName))}
 	if s.kafka != nil {
 		c.Dial = s.kafka.DialContext
 	}

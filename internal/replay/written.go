@@ -70,7 +70,11 @@ func openWritten(k kafka.Config, a *kafka.Admin, i *api.ConnectorInfo) (*written
 	if !config.KeepsLedger(p, v) {
 		return nil, fault.New(fault.Invalid, "--written: connector %s has no ledger (ledger=true), which the comparison needs", i.Name)
 	}
-	w := &written{kafka: k, admin: a, ledger: v.String(config.LedgerTopic), output: i.Config["transform.output.topic"], parts: map[lane][]*ledgerPart{}, at: map[lane]int{}, first: map[kafka.TopicPartition]int64{}}
+	w := &written{
+		kafka: k, admin: a, ledger: k.Names.Ledger(v.String(config.LedgerTopic)),
+		output: i.Config["transform.output.topic"], parts: map[lane][]*ledgerPart{}, at: map[lane]int{},
+		first: map[kafka.TopicPartition]int64{},
+	}
 	w.topics = append([]string{w.output}, v.List("transform.routes")...)
 	return w, nil
 }

@@ -182,6 +182,12 @@ spec:
         {{- if $v.rest.loginsSecretName }}
         - {name: MILLRACE_REST_LOGINS, value: /etc/millrace/logins/logins}
         {{- end }}
+        {{- $javaSet := hasKey $v.settings "plugin.java.options" }}
+        {{- range $v.env }}{{ if eq .name "MILLRACE_PLUGIN_JAVA_OPTIONS" }}{{ $javaSet = true }}{{ end }}{{ end }}
+        {{- if not $javaSet }}
+        # The node's default, -Xmx1g, would not fit into the pod.
+        - {name: MILLRACE_PLUGIN_JAVA_OPTIONS, value: "-XX:MaxRAMPercentage=35"}
+        {{- end }}
         {{- range $key, $value := $v.settings }}
         - name: MILLRACE_{{ $key | upper | replace "-" "_" | replace "." "_" }}
           value: {{ kindIs "slice" $value | ternary (join "," $value) (kindIs "float64" $value | ternary (printf "%v" (int64 $value)) $value) | toString | quote }}
