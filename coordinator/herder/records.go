@@ -69,6 +69,12 @@ func (w wired) used(topic string) bool {
 	return len(w.writers[topic])+len(w.readers[topic])+len(w.dead[topic]) > 0
 }
 
+// TopicUsers returns the connectors that read a topic, and those that write records or dead letters to it.
+func (h *Herder) TopicUsers(topic string) (readers, writers []string) {
+	w := h.wired()
+	return w.readers[topic], slices.Concat(w.writers[topic], w.dead[topic])
+}
+
 // reading is how a topic is read: the brokers, with the login of the connector whose topic it is, and its converters.
 type reading struct {
 	kafka     kafka.Config

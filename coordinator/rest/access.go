@@ -32,11 +32,12 @@ func (c CORS) lets(origin string) bool {
 	return slices.Contains(c.Origins, "*") || slices.Contains(c.Origins, origin)
 }
 
-// open are the paths that orchestrators ask without a login.
-var open = []string{api.Prefix + "/live", api.Prefix + "/ready"}
+// open are the paths that need no login: probes, and the steps of logging in.
+var open = []string{api.Prefix + "/live", api.Prefix + "/ready", api.OIDCPath, callbackPath, logoutPath}
 
 // guarded lets next answer only who may ask. A node that passes a request on vouches for its user.
 func (s *Server) guarded(next http.Handler) http.Handler {
+	routes := s.routes()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(
 			"Content-Security-Policy",
@@ -52,11 +53,15 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			return
 		}
 		v, err := s.who(r)
-		name, role := v.User, v.Role
+		name := v.User
 		switch {
 		case errors.Is(err, login.ErrVoucher):
 			s.seen.refused(s.opts.Logger, r, name, err.Error())
 			fail(w, http.StatusForbidden, err.Error())
+			return
+		case errors.Is(err, errWrongLogin):
+			s.seen.refused(s.opts.Logger, r, claimed(r), errWrongLogin.Error())
+			s.challenge(w, r, err)
 			return
 		case err != nil:
 			w.Header().Set("Retry-After", "1")
@@ -68,44 +73,19 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 			&commandv1.Author{User: name, Node: v.Node, Address: v.Address},
 		))
 		next := s.logged(next, name, fromNode)
-		if s.opts.Logins == nil {
-			next.ServeHTTP(w, r)
-			return
+		if rights := s.rights(r); !rights.Everywhere(login.Administer) {
+			if why := refusal(rights, routes, r); why != "" {
+				s.seen.refused(s.opts.Logger, r, name, "the role does not allow it")
+				fail(w, http.StatusForbidden, name+" "+why)
+				return
+			}
+			r = r.WithContext(context.WithValue(r.Context(), reader{}, true))
 		}
-		if role == login.Read && strings.HasPrefix(r.URL.Path, api.Prefix+"/records/") {
-			s.seen.refused(s.opts.Logger, r, name, "the role cannot read records")
-			fail(w, http.StatusForbidden, name+" cannot see the records of topics; this needs the role records or admin")
-			return
-		}
-		if role == login.Records {
-			role = login.Read // but for records they may do the same
-		}
-		reads := r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
-		switch {
-		case role == login.Admin:
-			next.ServeHTTP(w, r)
-		case role == login.Read && strings.TrimSuffix(r.URL.Path, "/") == api.Prefix+"/cluster/backup":
-			s.seen.refused(s.opts.Logger, r, name, "the role is read-only")
-			fail(w, http.StatusForbidden, name+" may only read; a backup contains configs with secrets and needs the role admin")
-		case role == login.Read && strings.HasPrefix(r.URL.Path, api.Prefix+"/code/") &&
-			strings.HasSuffix(strings.TrimSuffix(r.URL.Path, "/"), "/content"):
-			s.seen.refused(s.opts.Logger, r, name, "the role is read-only")
-			fail(w, http.StatusForbidden, name+" may only read; the code of functions may contain secrets and needs the role admin")
-		case role == login.Read && reads:
-			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), reader{}, true)))
-		case role == login.Read:
-			s.seen.refused(s.opts.Logger, r, name, "the role is read-only")
-			fail(w, http.StatusForbidden, name+" may only read; "+r.Method+" needs the role admin")
-		default:
-			s.seen.refused(s.opts.Logger, r, cmp.Or(name, claimed(r)), "wrong login")
-			// in the words and the form of Kafka Connect's BasicAuthSecurityRestExtension
-			w.Header().Set("WWW-Authenticate", `Basic realm="millrace", charset="UTF-8"`)
-			write(w, http.StatusUnauthorized, text{"text/plain", "User cannot access the resource."})
-		}
+		next.ServeHTTP(w, r)
 	})
 }
 
-// reader marks the requests of those who may only read.
+// reader marks the requests of users who are not admins.
 type reader struct{}
 
 // forReader takes what may be secret out of the configs in an answer, wherever they are in it. Who may change them gets them whole, since clients send

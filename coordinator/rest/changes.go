@@ -65,7 +65,7 @@ func changes(s *Server, r *http.Request) (int, any, error) {
 		return 0, nil, err
 	}
 	q.Before, q.Limit = before, int(min(limit, 1000))
-	return http.StatusOK, s.opts.Herder.Changes(q), nil
+	return http.StatusOK, s.visibleChanges(s.rights(r), q), nil
 }
 
 // undo tells what taking a change back means, and does it on POST.

@@ -13,7 +13,7 @@ import (
 func pageRoutes() []route {
 	const html = "text/html"
 	page := map[int]any{http.StatusOK: ""}
-	return []route{
+	return append(signOnRoutes(), []route{
 		{
 			method: http.MethodGet, path: "/ui", raw: consolePage, local: true,
 			about: "The web console.", media: html, out: page,
@@ -22,7 +22,7 @@ func pageRoutes() []route {
 			method: http.MethodGet, path: "/ui/{file}", raw: consoleFile, local: true, about: "A file of the console.",
 			media: "*/*", out: page,
 		},
-	}
+	}...)
 }
 
 // consolePage sends the page. Its links are relative, so that it works behind a proxy that puts a path before ours:

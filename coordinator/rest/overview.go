@@ -76,7 +76,7 @@ func consoleRoutes() []route {
 
 func me(s *Server, r *http.Request) (int, any, error) {
 	v, _ := r.Context().Value(user{}).(login.Voucher)
-	out := api.Me{User: v.User, Role: "read", Records: s.seesRecords(r)}
+	out := api.Me{User: v.User, Role: "read", Records: s.rights(r).Somewhere(login.SeeRecords)}
 	if s.seesAll(r) {
 		out.Role = "admin"
 	}
@@ -163,7 +163,7 @@ func watchOverview(s *Server, w http.ResponseWriter, r *http.Request) {
 	var last *api.Overview
 	spoke := time.Now()
 	for {
-		now := s.board.look(s.opts.Herder)
+		now := visibleOverview(s.rights(r), s.board.look(s.opts.Herder))
 		change := connector.addTo(changeOf(last, now), s.opts.Herder)
 		if change != nil {
 			change.ClusterID, change.Leader = now.ClusterID, now.Leader

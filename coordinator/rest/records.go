@@ -71,14 +71,12 @@ const maxTrial = 64 << 20
 
 // seesAll reports whether whoever asks may do everything.
 func (s *Server) seesAll(r *http.Request) bool {
-	v, _ := r.Context().Value(user{}).(login.Voucher)
-	return s.opts.Logins == nil || v.Role == login.Admin
+	return s.rights(r).Everywhere(login.Administer)
 }
 
 // seesRecords reports whether a request may see records of topics that connectors use.
 func (s *Server) seesRecords(r *http.Request) bool {
-	v, _ := r.Context().Value(user{}).(login.Voucher)
-	return s.seesAll(r) || v.Role == login.Records
+	return s.rights(r).Everywhere(login.SeeRecords)
 }
 
 func listTopics(s *Server, r *http.Request) (int, any, error) {
@@ -87,6 +85,9 @@ func listTopics(s *Server, r *http.Request) (int, any, error) {
 }
 
 func topicRecords(s *Server, r *http.Request) (int, any, error) {
+	if !s.seesTopic(s.rights(r), seg(r, 3)) {
+		return 0, nil, fault.New(fault.NotFound, "Topic %s does not belong to the connectors of your role", seg(r, 3))
+	}
 	q := r.URL.Query()
 	in := api.RecordsQuery{
 		From: q.Get("from"), Key: q.Get("key"), Connector: q.Get("connector"), Cause: q.Get("cause"),

@@ -32,6 +32,7 @@ import (
 	"github.com/millrace/millrace/internal/loglevel"
 	"github.com/millrace/millrace/internal/logring"
 	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/sso"
 	"github.com/millrace/millrace/internal/tlsfile"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -67,7 +68,9 @@ type Options struct {
 	ClientAuth tls.ClientAuthType
 	// Logins are who may use REST; nil: everybody.
 	Logins *login.Logins
-	CORS   CORS
+	// SSO, if set, admits the users of a provider whose groups Logins lists.
+	SSO  *sso.Provider
+	CORS CORS
 	// Advertise is REST's address as others reach it (host:port), if one was given; Self is the one that other nodes are
 	// told.
 	Advertise, Self string
@@ -250,7 +253,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request, here []*route) {
 	}
 	status, body, err := found.handle(s, r)
 	if err == nil && r.Context().Value(reader{}) != nil {
-		body = forReader(body)
+		body = forReader(visible(s.rights(r), body))
 	}
 	switch {
 	case errors.Is(err, raftnode.ErrNotLeader):

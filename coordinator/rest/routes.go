@@ -77,7 +77,7 @@ func validateWith(check validator, class string, r *http.Request) (int, any, err
 func list(s *Server, r *http.Request) (int, any, error) {
 	expand, given := r.URL.Query()["expand"]
 	if !given {
-		return http.StatusOK, s.opts.Herder.Names(), nil
+		return http.StatusOK, keep(s.opts.Herder.Names(), seer(s.rights(r))), nil
 	}
 	var withStatus, withInfo bool
 	for _, e := range expand {

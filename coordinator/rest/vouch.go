@@ -26,9 +26,14 @@ func (s *Server) who(r *http.Request) (login.Voucher, error) {
 	if s.opts.Logins == nil {
 		return v, nil
 	}
-	var err error
-	v.User, v.Role, err = s.opts.Logins.Who(r.Context(), r.Header.Get("Authorization"))
-	return v, err
+	name, grant, err := s.opts.Logins.Who(r.Context(), r.Header.Get("Authorization"))
+	if v.User = name; name != "" || err != nil {
+		return v.With(login.Rights{grant}), err
+	}
+	id, err := s.signedOn(r)
+	_, rights := s.opts.Logins.Groups(id.Groups)
+	v.User = id.Name
+	return v.With(rights), err
 }
 
 func (s *Server) nodeKey() (key []byte, old bool) {
@@ -52,6 +57,7 @@ func (s *Server) vouch(r, out *http.Request, addr string, leader bool) {
 	key, old := s.nodeKey()
 	given := r.Header.Get("Authorization")
 	out.Header.Del("Authorization")
+	out.Header.Del("Cookie")
 	out.Header.Del(login.VoucherHeader)
 	switch {
 	case key != nil:

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,8 @@ type Client struct {
 	HTTP *http.Client
 	// User and Password, or Token, log in where the node asks for it.
 	User, Password, Token string
+	// FreshToken, if set, returns the token for each request that has no other login.
+	FreshToken func(context.Context) (string, error)
 	// LogIn and Elsewhere say what to do when it is not known who asks, and when nobody answers.
 	LogIn, Elsewhere string
 }
@@ -101,6 +104,12 @@ func (c *Client) open(ctx context.Context, method, path string, in body) (*http.
 		req.Header.Set("Authorization", "Bearer "+c.Token)
 	case c.User != "":
 		req.SetBasicAuth(c.User, c.Password)
+	case c.FreshToken != nil:
+		token, err := c.FreshToken(ctx)
+		if err != nil {
+			return nil, err
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
@@ -122,6 +131,9 @@ func (c *Client) open(ctx context.Context, method, path string, in body) (*http.
 		return nil, err
 	}
 	if resp.StatusCode == http.StatusUnauthorized {
+		if slices.Contains(resp.Header.Values("WWW-Authenticate"), BearerChallenge) {
+			return nil, fault.New(fault.Invalid, "%s requires a login: run millrace cluster login, or use %s", c.URL, c.LogIn)
+		}
 		return nil, fault.New(fault.Invalid, "%s requires a login: use %s", c.URL, c.LogIn)
 	}
 	var e Error

@@ -20,7 +20,7 @@ import (
 
 func newClusterCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Show and manage the cluster"}
-	cmd.AddCommand(c.history(), c.undo(), c.acls())
+	cmd.AddCommand(c.history(), c.undo(), c.acls(), c.login(), c.logout())
 	cmd.AddCommand(c.members(), c.remove(), c.transfer(), c.backup(), c.restore(), &cobra.Command{Use: "status", Short: "Show nodes, leader, tasks and lag", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error {
 		k, err := c.api().Cluster(cmd.Context())
 		if err != nil {

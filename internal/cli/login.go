@@ -39,7 +39,8 @@ func newLoginCommand() *cobra.Command {
 		},
 	}
 	for _, sub := range []*cobra.Command{user, token} {
-		sub.Flags().StringVar(&role, "role", "read", "Role of the login: read, records (read, and see the records of topics) or admin.")
+		sub.Flags().StringVar(&role, "role", "read", "Role of the login: read, records (also see records), "+
+			"operate (restart, pause, resume) or admin. operate:shop,crm-* limits a role to these names.")
 		cmd.AddCommand(sub)
 	}
 	return cmd

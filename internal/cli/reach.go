@@ -102,6 +102,8 @@ func (r *reach) api(address string) (*api.Client, error) {
 	case inURL != nil:
 		a.User = inURL.Username()
 		a.Password, _ = inURL.Password()
+	default:
+		useStoredLogin(a)
 	}
 	a.LogIn = r.flag("user") + " NAME:PASSWORD (" + r.env("user") + ") or " + r.flag("token") + " (" + r.env("token") + ")"
 	return a, nil

@@ -263,8 +263,8 @@ func Node() *configdef.Spec {
 			"User that runs functions on this node if their connector sets none (function.user): a name, UID or UID:GID. Only a node that runs as root can use another user. Empty: the node's own user, but if Linux has Landlock, functions cannot read the node's keys, logins, log and environment. If you set the node's own user by name, functions have no such protection.", "millrace-fn",
 		),
 	}
-	keys = slices.Concat(keys, pluginKeys(), kafkaKeys(), tlsKeys(), restKeys())
-	return configdef.New(withEnv(keys)...).Cross(nodeChecks).Cross(kafkaChecks).Cross(tlsChecks)
+	keys = slices.Concat(keys, pluginKeys(), kafkaKeys(), tlsKeys(), restKeys(), oidcKeys())
+	return configdef.New(withEnv(keys)...).Cross(nodeChecks).Cross(kafkaChecks).Cross(tlsChecks).Cross(oidcChecks)
 }
 
 // pluginKeys are for Kafka Connect's plugins. The first two are keys of its workers.

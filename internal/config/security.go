@@ -95,7 +95,7 @@ func tlsKeys() []configdef.Key {
 // restKeys say who may use REST, and which web pages.
 func restKeys() []configdef.Key {
 	return []configdef.Key{
-		{Name: RESTLogins, Type: configdef.String, Group: "REST", Doc: "Login file of the REST API: users with hashed passwords (basic) and tokens (bearer), each with the role read, records or admin. millrace login creates its entries. Use the same file on all nodes, because they forward requests with their login. The node reloads a changed file. Empty: everybody has full access. Without TLS (rest-tls-cert), logins are sent unencrypted.", Example: "/etc/millrace/logins"},
+		{Name: RESTLogins, Type: configdef.String, Group: "REST", Doc: "Login file of the REST API: users with hashed passwords (basic) and tokens (bearer), each with the role read, records, operate or admin. millrace login creates its entries. Use the same file on all nodes, because they forward requests with their login. The node reloads a changed file. Empty: everybody has full access. Without TLS (rest-tls-cert), logins are sent unencrypted.", Example: "/etc/millrace/logins"},
 		{Name: AllowOrigin, Type: configdef.List, Default: "", Group: "REST", Doc: "Origins of web pages that may use the REST API in a browser (Kafka Connect's access.control.allow.origin); * for all. Empty: none.", Example: "https://console.example.com"},
 		{Name: AllowMethods, Type: configdef.List, Default: "GET,POST,HEAD", OneOf: []string{"GET", "POST", "HEAD", "PUT", "PATCH", "DELETE"}, Group: "REST", Doc: "HTTP methods that these web pages may use (Kafka Connect's access.control.allow.methods).", Example: "GET,POST,PUT,PATCH,DELETE,HEAD"},
 	}

@@ -3,6 +3,9 @@
 //	# kind name role hash
 //	user  alice admin $2y$10$…
 //	token ci    read  sha256:5e88…
+//	group sales operate:shop,crm-*
+//
+// A group entry gives a role to the users of an OpenID Connect provider.
 //
 // Passwords are kept as bcrypt, which is slow on purpose; tokens are long and random, so SHA-256 does. The file is read anew when it has
 // changed. A Logins is safe for concurrent use.
@@ -26,30 +29,6 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// Role is what somebody may do.
-type Role int
-
-// The roles.
-const (
-	None    Role = iota
-	Read         // what changes nothing, and shows no records
-	Admin        // everything
-	Records      // what changes nothing
-)
-
-// ParseRole reads a role's name.
-func ParseRole(s string) (Role, error) {
-	switch s {
-	case "read":
-		return Read, nil
-	case "records":
-		return Records, nil
-	case "admin":
-		return Admin, nil
-	}
-	return None, fmt.Errorf("%q is not a role; use read, records or admin", s)
-}
-
 const (
 	tokenHash = "sha256:"
 	// lookEvery bounds how often the file is looked at, knownMax how many passwords are remembered as right, waitMax how many wait to be checked (I8).
@@ -63,14 +42,19 @@ var ErrBusy = fmt.Errorf("%d other logins are waiting for their password check; 
 
 // account is a line of the file.
 type account struct {
-	name string
-	role Role
-	hash string
+	name  string
+	grant Grant
+	hash  string
 }
 
 type accounts struct {
 	users  map[string]account // by name
 	tokens map[string]account // by hash
+	groups map[string]Rights
+}
+
+func newAccounts() *accounts {
+	return &accounts{map[string]account{}, map[string]account{}, map[string]Rights{}}
 }
 
 // Logins are the accounts of a file.
@@ -124,7 +108,7 @@ func read(path string) (*accounts, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &accounts{users: map[string]account{}, tokens: map[string]account{}}
+	out := newAccounts()
 	n := 0
 	for line := range strings.Lines(string(b)) {
 		n++
@@ -132,7 +116,7 @@ func read(path string) (*accounts, error) {
 			return nil, fmt.Errorf("%s, line %d: %w", path, n, err)
 		}
 	}
-	if len(out.users)+len(out.tokens) == 0 {
+	if len(out.users)+len(out.tokens)+len(out.groups) == 0 {
 		return nil, fmt.Errorf("%s has no entries, so nobody could use the REST API; to create one, run millrace login user", path)
 	}
 	return out, nil
@@ -143,14 +127,20 @@ func (a *accounts) add(line string) error {
 		return nil
 	}
 	fields := strings.Fields(line)
-	if len(fields) != 4 {
-		return fmt.Errorf("the line has %d fields instead of 4: user|token NAME read|admin HASH", len(fields))
+	if last := len(fields) - 1; fields[0] == "group" && last >= 2 {
+		name := strings.Join(fields[1:last], " ") // directories allow spaces in names
+		grant, err := ParseGrant(fields[last])
+		a.groups[name] = append(a.groups[name], grant)
+		return err
 	}
-	role, err := ParseRole(fields[2])
+	if len(fields) != 4 {
+		return fmt.Errorf("the line has %d fields instead of 4: user|token NAME ROLE HASH, or group NAME ROLE", len(fields))
+	}
+	grant, err := ParseGrant(fields[2])
 	if err != nil {
 		return err
 	}
-	x := account{name: fields[1], role: role, hash: fields[3]}
+	x := account{name: fields[1], grant: grant, hash: fields[3]}
 	switch fields[0] {
 	case "user":
 		if _, err := bcrypt.Cost([]byte(x.hash)); err != nil {
@@ -166,7 +156,7 @@ func (a *accounts) add(line string) error {
 		}
 		a.tokens[x.hash] = x
 	default:
-		return fmt.Errorf("%q is not a kind of login; use user or token", fields[0])
+		return fmt.Errorf("%q is not a kind of login; use user, token or group", fields[0])
 	}
 	return nil
 }
@@ -198,26 +188,26 @@ func (l *Logins) current() *accounts {
 	return l.now
 }
 
-// Who says whom the value of an Authorization header names, and what they may do; None when it names nobody. It fails when that can't be found out now: with
-// ErrBusy, or because ctx has ended.
-func (l *Logins) Who(ctx context.Context, authorization string) (name string, role Role, err error) {
+// Who authenticates an Authorization header. The name is empty if the login is wrong. Who fails with ErrBusy, or when
+// ctx ends.
+func (l *Logins) Who(ctx context.Context, authorization string) (name string, grant Grant, err error) {
 	a := l.current()
 	kind, value, _ := strings.Cut(authorization, " ")
 	value = strings.TrimSpace(value)
 	switch {
 	case strings.EqualFold(kind, "bearer"):
 		x := a.tokens[hashToken(value)]
-		return x.name, x.role, nil
+		return x.name, x.grant, nil
 	case strings.EqualFold(kind, "basic"):
 		b, bad := base64.StdEncoding.DecodeString(value)
 		user, password, ok := strings.Cut(string(b), ":")
 		if bad == nil && ok {
 			if ok, err = l.right(ctx, a, user, password); ok {
-				return user, a.users[user].role, nil
+				return user, a.users[user].grant, nil
 			}
 		}
 	}
-	return "", None, err
+	return "", Grant{}, err
 }
 
 // nobody's hash is compared with where there is no such user, so that the time does not tell who there is.
@@ -321,5 +311,16 @@ func line(kind, name, role, hash string) (string, error) {
 	if strings.Contains(name, ":") {
 		return "", fmt.Errorf("the name %q must not contain a colon", name)
 	}
-	return out, (&accounts{users: map[string]account{}, tokens: map[string]account{}}).add(out)
+	return out, newAccounts().add(out)
+}
+
+// Groups returns those of the groups that the file lists, and their combined rights.
+func (l *Logins) Groups(groups []string) (listed []string, rights Rights) {
+	a := l.current()
+	for _, group := range groups {
+		if grants := a.groups[group]; len(grants) > 0 {
+			listed, rights = append(listed, group), append(rights, grants...)
+		}
+	}
+	return listed, rights
 }

@@ -46,7 +46,7 @@ func TestWho(t *testing.T) {
 	}
 	is := func(header, name string, role Role) {
 		t.Helper()
-		if n, r, err := l.Who(t.Context(), header); n != name || r != role || err != nil {
+		if n, r, err := l.Who(t.Context(), header); n != name || r.Role != role || err != nil {
 			t.Errorf("%q is %q with role %d, %v, want %q with %d", header, n, r, err, name, role)
 		}
 	}
@@ -124,7 +124,7 @@ func TestGuesses(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range waitMax {
 		all.Go(func() {
-			if _, role, err := l.Who(clients, basic("alice", fmt.Sprint("wrong", i))); role != None || !errors.Is(err, context.Canceled) {
+			if _, role, err := l.Who(clients, basic("alice", fmt.Sprint("wrong", i))); role.Role != None || !errors.Is(err, context.Canceled) {
 				t.Errorf("a client that has gone: role %d, %v", role, err)
 			}
 		})
@@ -132,13 +132,13 @@ func TestGuesses(t *testing.T) {
 	for len(l.waiting) < waitMax {
 		time.Sleep(time.Millisecond)
 	}
-	if _, role, err := l.Who(t.Context(), basic("alice", "right")); role != None || !errors.Is(err, ErrBusy) {
+	if _, role, err := l.Who(t.Context(), basic("alice", "right")); role.Role != None || !errors.Is(err, ErrBusy) {
 		t.Errorf("one more than may wait: role %d, %v", role, err)
 	}
 	leave()
 	all.Wait()
 	<-l.slow
-	if _, role, err := l.Who(t.Context(), basic("alice", "right")); role != Admin || err != nil {
+	if _, role, err := l.Who(t.Context(), basic("alice", "right")); role.Role != Admin || err != nil {
 		t.Errorf("afterwards: role %d, %v", role, err)
 	}
 }
@@ -171,7 +171,7 @@ func TestManyRequests(t *testing.T) {
 	for range requests {
 		all.Go(func() {
 			defer answered.Add(1)
-			if name, role, err := l.Who(t.Context(), basic("alice", "right")); name != "alice" || role != Admin || err != nil {
+			if name, role, err := l.Who(t.Context(), basic("alice", "right")); name != "alice" || role.Role != Admin || err != nil {
 				t.Errorf("%q with role %d, %v", name, role, err)
 			}
 		})
@@ -200,7 +200,7 @@ func TestLoad(t *testing.T) {
 	for line, want := range map[string]string{
 		"":                       "has no entries",
 		"user bob admin":         "line 3: the line has 3 fields instead of 4",
-		"user bob boss x":        `line 3: "boss" is not a role; use read, records or admin`,
+		"user bob boss x":        `line 3: "boss" is not a role; use read, records, operate or admin`,
 		"user bob admin secret":  "line 3: a user's entry needs the bcrypt hash of the password; to create an entry, run millrace login user",
 		"token ci read secret":   "line 3: a token's entry needs sha256:HEX; to create an entry, run millrace login token",
 		"group x read sha256:00": `line 3: "group" is not a kind of login`,

@@ -19,7 +19,9 @@ const VoucherHeader = "Millrace-Voucher"
 // in: a node that takes a voucher learns nothing that another one would take.
 type Voucher struct {
 	User string `json:"user"`
-	Role Role   `json:"role"`
+	// Role is for nodes of earlier versions, which know neither patterns nor the role operate.
+	Role   Role   `json:"role"`
+	Rights Rights `json:"rights,omitempty"`
 	// To is the address (host:port) that the request goes to, and Method and Target (see TargetOf) what it asks for: it is
 	// good for nothing else.
 	To     string `json:"to"`
@@ -29,6 +31,19 @@ type Voucher struct {
 	// Node is the one that the user asked, from Address.
 	Node    string `json:"node,omitempty"`
 	Address string `json:"address,omitempty"`
+}
+
+// With returns the voucher with a user's rights.
+func (v Voucher) With(rights Rights) Voucher {
+	switch v.Rights = rights; {
+	case rights.Everywhere(Administer):
+		v.Role = Admin
+	case rights.Everywhere(SeeRecords):
+		v.Role = Records
+	case rights.Everywhere(SeeConfigs):
+		v.Role = Read
+	}
+	return v
 }
 
 // TargetOf stands for a request's URI, which may be too long for a second place in the request's header.
@@ -43,8 +58,21 @@ const voucherFor = 5 * time.Minute
 // Sign returns the header's value.
 func (v Voucher) Sign(key []byte) string {
 	v.AtMS = time.Now().UnixMilli()
+	return Seal(key, v)
+}
+
+// Seal returns v as signed JSON. It does not encrypt.
+func Seal(key []byte, v any) string {
 	b, _ := json.Marshal(v) // strings and numbers can always be
 	return base64.RawURLEncoding.EncodeToString(b) + "." + base64.RawURLEncoding.EncodeToString(sum(key, b))
+}
+
+// Unseal decodes a result of Seal into v, and reports whether its signature is valid.
+func Unseal(key []byte, sealed string, v any) bool {
+	body, signature, _ := strings.Cut(sealed, ".")
+	b, bodyErr := base64.RawURLEncoding.DecodeString(body)
+	s, err := base64.RawURLEncoding.DecodeString(signature)
+	return err == nil && bodyErr == nil && len(key) > 0 && hmac.Equal(s, sum(key, b)) && json.Unmarshal(b, v) == nil
 }
 
 func sum(key, b []byte) []byte {
@@ -59,13 +87,7 @@ var ErrVoucher = errors.New("the request does not have a valid signature of this
 // CheckVoucher reads the header's value for a request that came to a node with one of these addresses.
 func CheckVoucher(key []byte, header, method, uri string, to ...string) (Voucher, error) {
 	var v Voucher
-	body, signature, _ := strings.Cut(header, ".")
-	b, err := base64.RawURLEncoding.DecodeString(body)
-	if err != nil {
-		return Voucher{}, ErrVoucher
-	}
-	s, err := base64.RawURLEncoding.DecodeString(signature)
-	if err != nil || len(key) == 0 || !hmac.Equal(s, sum(key, b)) || json.Unmarshal(b, &v) != nil {
+	if !Unseal(key, header, &v) {
 		return Voucher{}, ErrVoucher
 	}
 	if v.Method != method || v.Target != TargetOf(uri) || !slices.Contains(to, v.To) {
@@ -73,6 +95,9 @@ func CheckVoucher(key []byte, header, method, uri string, to ...string) (Voucher
 	}
 	if age := time.Since(time.UnixMilli(v.AtMS)).Abs(); age > voucherFor {
 		return Voucher{}, fmt.Errorf("%w: the nodes' clocks differ by %v", ErrVoucher, age.Round(time.Second))
+	}
+	if v.Rights == nil { // the node has an earlier version
+		v.Rights = Rights{{Role: v.Role}}
 	}
 	return v, nil
 }

@@ -179,6 +179,7 @@ func Run(ctx context.Context, o Options) error {
 		NodeKey:        n.nodeKey,
 		Exposed:        n.exposed,
 		Logins:         n.tls.logins,
+		SSO:            n.tls.sso,
 		Try:            n.try(isWorker),
 		CORS:           rest.CORS{Origins: v.List(config.AllowOrigin), Methods: v.List(config.AllowMethods)},
 	})

@@ -2,6 +2,7 @@ package node
 
 import (
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/login"
+	"github.com/millrace/millrace/internal/sso"
 	"github.com/millrace/millrace/internal/tlsfile"
 )
 
@@ -18,6 +20,7 @@ import (
 type security struct {
 	cluster, rest, kafka *tlsfile.Source
 	logins               *login.Logins
+	sso                  *sso.Provider
 }
 
 func loadSecurity(v configdef.Values, log *slog.Logger) (s security, err error) {
@@ -40,6 +43,9 @@ func loadSecurity(v configdef.Values, log *slog.Logger) (s security, err error) 
 		if s.logins, err = login.Load(path, log); err != nil {
 			return s, fault.New(fault.Invalid, "setting %s: %v", config.RESTLogins, err)
 		}
+	}
+	if s.sso, err = loadSSO(v, log); err != nil {
+		return s, err
 	}
 	s.kafka, err = loadKafka(v, log.With("for", "kafka"))
 	return s, err
@@ -94,4 +100,24 @@ func ClientBrokers(given map[string]string, addrs []string) (kafka.Config, error
 	}
 	source, err := loadKafka(v, slog.New(slog.DiscardHandler))
 	return security{kafka: source}.brokers(v, addrs, nil), err
+}
+
+// loadSSO returns nil if the node has no single sign-on.
+func loadSSO(v configdef.Values, log *slog.Logger) (*sso.Provider, error) {
+	if v.String(config.OIDCIssuer) == "" {
+		return nil, nil
+	}
+	resolved, problems := config.Resolve(map[string]string{config.OIDCSecret: v.String(config.OIDCSecret)})
+	authorities, err := tlsfile.Load(tlsfile.Files{CA: v.String(config.OIDCCA)}, log)
+	if err := errors.Join(err, configdef.AsError(problems)); err != nil {
+		return nil, fault.New(fault.Invalid, "settings of single sign-on: %v", err)
+	}
+	return sso.New(sso.Settings{
+		Issuer: v.String(config.OIDCIssuer), TLS: authorities.Client(),
+		ClientID: v.String(config.OIDCClient), ClientSecret: resolved[config.OIDCSecret],
+		CLIClientID: v.String(config.OIDCCLIClient),
+		Audiences:   v.List(config.OIDCAudience), Scopes: v.List(config.OIDCScopes),
+		UserClaim: v.String(config.OIDCUserClaim), GroupsClaim: v.String(config.OIDCGroupsClaim),
+		RedirectURL: v.String(config.OIDCRedirect), Session: v.Duration(config.OIDCSession),
+	}), nil
 }
