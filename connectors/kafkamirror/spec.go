@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/queue"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafkaconf"
 )
 
 // The keys, which are MirrorMaker 2's.
@@ -23,6 +24,7 @@ const (
 	Protocol   = "source.cluster.security.protocol"
 	Mechanism  = "source.cluster.sasl.mechanism"
 	JAAS       = "source.cluster.sasl.jaas.config"
+	tokenURL   = "source.cluster.sasl.oauthbearer.token.endpoint.url"
 	TrustStore = "source.cluster.ssl.truststore.location"
 	KeyStore   = "source.cluster.ssl.keystore.location"
 	Topics     = "topics"
@@ -53,10 +55,17 @@ var spec = configdef.New(
 	},
 	configdef.Key{Name: Alias, Type: configdef.String, Default: "source", Importance: configdef.High, Group: groupSource, Example: "east", Doc: "Name of the source cluster. Names of copied topics begin with it, and the stored offsets contain it."},
 	configdef.Key{Name: Protocol, Type: configdef.String, Default: "PLAINTEXT", OneOf: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Importance: configdef.Medium, Group: groupSource, Doc: "Whether connections use encryption (SSL) and a login (SASL)."},
-	configdef.Key{Name: Mechanism, Type: configdef.String, Default: "PLAIN", OneOf: []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"}, Importance: configdef.Medium, Group: groupSource, DependsOn: []string{Protocol}, Doc: "SASL mechanism of the login."},
+	configdef.Key{
+		Name: Mechanism, Type: configdef.String, Default: "PLAIN", OneOf: kafkaconf.Mechanisms(),
+		Importance: configdef.Medium, Group: groupSource, DependsOn: []string{Protocol}, Doc: "SASL mechanism of the login.",
+	},
+	configdef.Key{
+		Name: tokenURL, Type: configdef.String, Importance: configdef.Low, Group: groupSource, DependsOn: []string{Protocol},
+		Doc: "With OAUTHBEARER: URL that issues tokens, or file:///PATH of a token.",
+	},
 	configdef.Key{
 		Name: JAAS, Type: configdef.Password, Default: "", Importance: configdef.Medium, Group: groupSource, DependsOn: []string{Protocol}, Width: configdef.WidthLong,
-		Doc: `Login in the format of Kafka's clients: a text that contains username="…" password="…" in it.`,
+		Doc: `Login in the format of Kafka's clients: username="…" password="…", or OAuthBearerLoginModule or Krb5LoginModule with their options.`,
 	},
 	configdef.Key{Name: TrustStore, Type: configdef.String, Default: "", Importance: configdef.Low, Group: groupSource, DependsOn: []string{Protocol}, Doc: "PEM file (not JKS) with the certificate authorities to trust. Empty: those of the system."},
 	configdef.Key{Name: KeyStore, Type: configdef.String, Default: "", Importance: configdef.Low, Group: groupSource, DependsOn: []string{Protocol}, Doc: "PEM file (not JKS) with the connector's own certificate and its key."},
@@ -152,32 +161,22 @@ func checkOwn(v configdef.Values, own map[string]bool) error {
 
 func simple(class string) string { return class[strings.LastIndexByte(class, '.')+1:] }
 
-var jaas = regexp.MustCompile(`(username|password)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)')`)
-
 // cluster says how to reach the source.
 func cluster(v configdef.Values) (kafka.Config, error) {
 	c := kafka.Config{Brokers: v.List(Brokers), ClientID: "millrace-mirror"}
 	protocol := v.String(Protocol)
-	if strings.HasPrefix(protocol, "SASL") {
-		c.Login.Mechanism = v.String(Mechanism)
-		for _, m := range jaas.FindAllStringSubmatch(v.String(JAAS), -1) {
-			text := strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`).Replace(m[2] + m[3])
-			if m[1] == "username" {
-				c.Login.User = text
-			} else {
-				c.Login.Password = text
-			}
-		}
-		if c.Login.User == "" {
-			return c, &queue.KeyError{Key: JAAS, Err: errors.New(`the value has no username="…"`)}
-		}
-	}
 	if strings.HasSuffix(protocol, "SSL") {
 		secure, err := tlsKeys.Config(v)
 		if err != nil {
 			return c, &queue.KeyError{Key: tlsKeys.Wrong(v), Err: err}
 		}
 		c.Dial = (&tls.Dialer{Config: secure}).DialContext
+	}
+	if strings.HasPrefix(protocol, "SASL") {
+		var err error
+		if c.Login, err = kafkaconf.JAASLogin(c, v.String(Mechanism), v.String(JAAS), v.String(tokenURL)); err != nil {
+			return c, &queue.KeyError{Key: JAAS, Err: err}
+		}
 	}
 	return c, nil
 }

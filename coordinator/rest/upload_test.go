@@ -13,7 +13,9 @@ func TestOversizedBodyNeverReachesHandler(t *testing.T) {
 	t.Parallel()
 	const limit = maxBody + 10
 	s := &Server{opts: Options{Data: t.TempDir()}}
-	for _, c := range []struct{ size, declared int }{{limit, limit}, {limit, -1}, {limit + 1, limit + 1}, {limit + 1, -1}} {
+	for _, c := range []struct{ size, declared int }{
+		{limit, limit}, {limit, -1}, {limit + 1, limit + 1}, {limit + 1, -1},
+	} {
 		r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("a", c.size)))
 		r.ContentLength = int64(c.declared)
 		release, err := s.limitBody(httptest.NewRecorder(), r, &route{maxBody: limit})

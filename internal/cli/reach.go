@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/httpclient"
 	"github.com/millrace/millrace/internal/tlsfile"
+	"github.com/millrace/millrace/internal/vault"
 )
 
 // reach is how to come in at a REST API: this cluster's, or a Kafka Connect's. Each flag has its variable in the environment, which is read late,
@@ -54,6 +55,13 @@ func (r *reach) flags(p *pflag.FlagSet) {
 
 // complete adds what the environment says, resolves references, and makes the transport.
 func (r *reach) complete() error {
+	settings, err := config.VaultFromEnv()
+	if err == nil {
+		err = vault.Register(settings)
+	}
+	if err != nil {
+		return fault.New(fault.Invalid, "%v", err)
+	}
 	g := r.given
 	files := tlsfile.Files{
 		CA: cmp.Or(g.files.CA, os.Getenv(r.env("cacert"))), Cert: cmp.Or(g.files.Cert, os.Getenv(r.env("cert"))), Key: cmp.Or(g.files.Key, os.Getenv(r.env("key"))),

@@ -263,7 +263,7 @@ func Node() *configdef.Spec {
 			"User that runs functions on this node if their connector sets none (function.user): a name, UID or UID:GID. Only a node that runs as root can use another user. Empty: the node's own user, but if Linux has Landlock, functions cannot read the node's keys, logins, log and environment. If you set the node's own user by name, functions have no such protection.", "millrace-fn",
 		),
 	}
-	keys = slices.Concat(keys, pluginKeys(), kafkaKeys(), tlsKeys(), restKeys(), oidcKeys())
+	keys = slices.Concat(keys, pluginKeys(), kafkaKeys(), tlsKeys(), restKeys(), oidcKeys(), vaultKeys())
 	return configdef.New(withEnv(keys)...).Cross(nodeChecks).Cross(kafkaChecks).Cross(tlsChecks).Cross(oidcChecks)
 }
 

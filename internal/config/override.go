@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,17 +58,22 @@ func overrides(kind connectors.Kind, declared []configdef.Key) []configdef.Key {
 	keys := []configdef.Key{
 		{Name: mine + clientID, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Clients", Doc: "Client id that the brokers see, for example for quotas. Empty: millrace-, the connector's name and the task."},
 		{
-			Name: mine + saslLogin, Type: configdef.Password, Default: "", Importance: configdef.Low, Group: "Clients", Check: func(text string) error { _, err := jaas(text); return err },
+			Name: mine + saslLogin, Type: configdef.Password, Default: "", Importance: configdef.Low, Group: "Clients",
+			Check:   func(text string) error { _, err := ParseJAAS(text); return err },
 			Example: `org.apache.kafka.common.security.plain.PlainLoginModule required username="me" password="${env:MINE}";`,
-			Doc:     "Login of the connector's tasks at the brokers, in the format of Java's clients, with PlainLoginModule, ScramLoginModule or OAuthBearerLoginModule. Empty: the node's login. The node's settings decide about TLS.",
+			Doc:     "Login of the connector's tasks at the brokers, in the format of Java's clients, with PlainLoginModule, ScramLoginModule, OAuthBearerLoginModule, Krb5LoginModule or IAMLoginModule. Empty: the node's login. The node's settings decide about TLS.",
 		},
 		{
 			Name: mine + saslMechanism, Type: configdef.String, Default: "PLAIN",
-			OneOf: []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth}, Importance: configdef.Low,
+			OneOf: Mechanisms, Importance: configdef.Low,
 			Group: "Clients", Doc: "SASL mechanism for that login. If the key is not set, ScramLoginModule uses the " +
 				"node's SCRAM mechanism, and the other modules use their only mechanism.",
 		},
-		{Name: mine + saslTokenURL, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Clients", Doc: "With OAUTHBEARER: URL that issues tokens for the clientId and clientSecret of " + mine + saslLogin + "."},
+		{
+			Name: mine + saslTokenURL, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Clients",
+			Doc: "With OAUTHBEARER: URL that issues tokens for the clientId and clientSecret of " +
+				mine + saslLogin + ", or file:///PATH of a token.",
+		},
 	}
 	if kind != connectors.KindSink {
 		keys = append(keys, configdef.Key{Name: LingerOverride, Type: configdef.Long, Default: "0", HasMin: true, HasMax: true, Max: 60000, Importance: configdef.Low, Group: "Clients", Doc: "Another name of linger.ms, which overrides it."})
@@ -109,84 +113,6 @@ func overrides(kind connectors.Kind, declared []configdef.Key) []configdef.Key {
 // ClientID is the name that a connector's tasks have at the brokers; empty: none is set.
 func ClientID(v configdef.Values, kind connectors.Kind) string {
 	return v.String(client(kind) + clientID)
-}
-
-// Login is what to log in with at the brokers. TokenURL, Scope and Extensions are for OAUTHBEARER, whose user is a client's id.
-type Login struct {
-	Mechanism, User, Password string
-	TokenURL, Scope           string
-	Extensions                map[string]string
-}
-
-// ClientLogin is what a connector's tasks log in with at the brokers; without a user the node's login counts.
-func ClientLogin(v configdef.Values, kind connectors.Kind) Login {
-	l, _ := jaas(v.String(client(kind) + saslLogin)) // checked by the spec
-	l.Mechanism, l.TokenURL = v.String(client(kind)+saslMechanism), v.String(client(kind)+saslTokenURL)
-	if !v.IsSet(client(kind) + saslMechanism) {
-		l.Mechanism = mechanismOf(v.String(client(kind) + saslLogin))
-	}
-	return l
-}
-
-// checkLogin looks at what the settings of a login mean for each other.
-func checkLogin(kind connectors.Kind) func(configdef.Values) []configdef.Problem {
-	return func(v configdef.Values) []configdef.Problem {
-		prefix := client(kind)
-		if !v.OK(prefix+saslLogin) || v.String(prefix+saslLogin) == "" ||
-			ClientLogin(v, kind).Mechanism != mechanismOAuth || v.String(prefix+saslTokenURL) != "" {
-			return nil
-		}
-		key := prefix + saslTokenURL
-		return []configdef.Problem{{Key: key, Message: fmt.Sprintf("Missing configuration %s: %s needs the URL that issues its tokens", key, mechanismOAuth)}}
-	}
-}
-
-var (
-	loginModule = regexp.MustCompile(`(?s)^\s*(?:[\w$]+\.)*(?:Plain|Scram|OAuthBearer)LoginModule\s+\w+\s(.*);\s*$`)
-	loginOption = regexp.MustCompile(`(\w+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s"'][^\s"]*))`)
-)
-
-// jaas reads a login as Java's clients have it.
-func jaas(text string) (l Login, err error) {
-	if text == "" {
-		return l, nil
-	}
-	m := loginModule.FindStringSubmatch(text)
-	if m == nil {
-		return l, errors.New(`the value must be …PlainLoginModule required username="…" password="…"; or the same with ScramLoginModule, or …OAuthBearerLoginModule required clientId="…" clientSecret="…";`)
-	}
-	given := map[string]string{}
-	for _, o := range loginOption.FindAllStringSubmatch(m[1], -1) {
-		given[o[1]] = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`).Replace(o[2]+o[3]) + o[4]
-	}
-	user, password := "username", "password"
-	if strings.Contains(text, "OAuthBearerLoginModule") {
-		user, password = "clientId", "clientSecret"
-	}
-	if given[user] == "" || given[password] == "" {
-		return l, fmt.Errorf("the value needs %s and %s", user, password)
-	}
-	l = Login{User: given[user], Password: given[password], Scope: given["scope"], Extensions: map[string]string{}}
-	for k, v := range given {
-		if name, ok := strings.CutPrefix(k, "extension_"); ok {
-			l.Extensions[name] = v
-		}
-	}
-	return l, nil
-}
-
-// AnySCRAM is the mechanism of a login that names only ScramLoginModule. The node's mechanism decides.
-const AnySCRAM = "SCRAM"
-
-// mechanismOf returns the mechanism that a JAAS login's module implies.
-func mechanismOf(text string) string {
-	switch module, _, _ := strings.Cut(text, "LoginModule"); {
-	case strings.HasSuffix(module, "Scram"):
-		return AnySCRAM
-	case strings.HasSuffix(module, "OAuthBearer"):
-		return mechanismOAuth
-	}
-	return "PLAIN"
 }
 
 func positive(text string) error {

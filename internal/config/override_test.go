@@ -18,7 +18,9 @@ func TestClientLogin(t *testing.T) {
 		{plain + `username=me password=it's;`, "me", "it's", ""},
 		{"", "", "", ""},
 		{plain + `username="me";`, "", "", "the value needs username and password"},
-		{`com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;`, "", "", "ScramLoginModule"},
+		{`com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;`, "", "", "needs a keytab"},
+		{`x.IAMLoginModule required awsRoleArn="a";`, "", "", "takes no options"},
+		{`x.LdapLoginModule required;`, "", "", "ScramLoginModule"},
 	} {
 		spec := Connector(connectors.KindSource)
 		v, problems := spec.Parse(map[string]string{Name: "x", ConnectorClass: "x", "producer.override.sasl.jaas.config": x.text, "producer.override.sasl.mechanism": "SCRAM-SHA-512"})
@@ -47,7 +49,10 @@ func TestClientTokens(t *testing.T) {
 	}
 	given["consumer.override.sasl.oauthbearer.token.endpoint.url"] = "https://login.example/token"
 	v, problems := spec.Parse(given)
-	want := Login{"OAUTHBEARER", "me", "x", "https://login.example/token", "kafka", map[string]string{"logicalCluster": "lkc-1"}}
+	want := Login{
+		Mechanism: "OAUTHBEARER", User: "me", Password: "x", TokenURL: "https://login.example/token", Scope: "kafka",
+		Extensions: map[string]string{"logicalCluster": "lkc-1"},
+	}
 	if got := ClientLogin(v, connectors.KindSink); len(problems) > 0 || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %+v", got, problems)
 	}
@@ -70,4 +75,13 @@ func TestOverridesAreTaken(t *testing.T) {
 			t.Errorf("%s: %+v", kind, p)
 		}
 	}
+}
+
+func FuzzParseJAAS(f *testing.F) {
+	f.Add(`x.Krb5LoginModule required keyTab="/k" principal='a@B';`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if l, err := ParseJAAS(text); err == nil && text != "" && l.Mechanism == "" {
+			t.Errorf("%q has no mechanism", text)
+		}
+	})
 }

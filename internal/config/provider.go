@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
@@ -24,6 +25,7 @@ const (
 // provided is a provider with its latest answers.
 type provided struct {
 	ask     Provider
+	leasing bool       // see RegisterLeasing
 	mu      sync.Mutex // guards: answers
 	answers map[[2]string]answer
 }
@@ -40,6 +42,36 @@ var providers sync.Map // name → *provided
 // RegisterProvider lets references name a provider. It replaces any other provider of that name.
 func RegisterProvider(name string, p Provider) {
 	providers.Store(name, &provided{ask: p, answers: map[[2]string]answer{}})
+}
+
+// RegisterLeasing registers a provider whose keys of one path change together, such as a user and its password.
+// The provider must cache its answers itself.
+func RegisterLeasing(name string, p Provider) {
+	providers.Store(name, &provided{ask: p, leasing: true, answers: map[[2]string]answer{}})
+}
+
+// leased reports whether a config refers to a provider of RegisterLeasing.
+func leased(given map[string]string) bool {
+	for _, value := range given {
+		for _, m := range reference.FindAllStringSubmatch(value, -1) {
+			if p := providerNamed(m[1]); p != nil && p.leasing {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// ProviderOutage reports whether a provider's latest answer for a config was an error that may pass.
+func ProviderOutage(given map[string]string) bool {
+	for _, value := range given {
+		for _, m := range reference.FindAllStringSubmatch(value, -1) {
+			if p := providerNamed(m[1]); p != nil && connectors.IsRetriable(p.last(m[2], m[3]).err) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // providerNamed returns a registered provider, or nil.
@@ -59,7 +91,7 @@ func (p *provided) last(path, key string) answer {
 // get returns a secret, and asks the provider unless it has just answered.
 func (p *provided) get(path, key string) (string, error) {
 	a := p.last(path, key)
-	if age := time.Since(a.at); age < providedFor && (a.ttl == 0 || age < a.ttl) {
+	if age := time.Since(a.at); !p.leasing && age < providedFor && (a.ttl == 0 || age < a.ttl) {
 		return a.value, a.err
 	}
 	a.value, a.ttl, a.err = p.ask(path, key)
@@ -100,7 +132,7 @@ var builtInProviders = map[string]string{
 // ReadProviders reads the keys config.providers* of a properties file, and ignores its other keys. It leaves out the
 // providers that are built in.
 func ReadProviders(file string) ([]ProviderClass, error) {
-	b, err := readSecret(file)
+	b, err := ReadSecret(file)
 	if err != nil {
 		return nil, err
 	}

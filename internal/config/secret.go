@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -20,6 +21,18 @@ var reference = regexp.MustCompile(`\$\{([a-zA-Z][a-zA-Z0-9_]*):(?:([^}:]*):)?([
 // properties file, ${dir:/path:name} or ${directory:…} by a file's content. It is called where the config is used; stored configs keep the
 // references. A reference that can't be resolved is a problem of its key.
 func Resolve(given map[string]string) (map[string]string, []configdef.Problem) {
+	out, problems := resolveOnce(given)
+	// A lease can change between two keys. Two equal passes prove that user and password belong together.
+	for pass := 0; pass < 3 && len(problems) == 0 && leased(given); pass++ {
+		previous := out
+		if out, problems = resolveOnce(given); maps.Equal(out, previous) {
+			break
+		}
+	}
+	return out, problems
+}
+
+func resolveOnce(given map[string]string) (map[string]string, []configdef.Problem) {
 	out := maps.Clone(given)
 	if out == nil {
 		out = map[string]string{}
@@ -64,6 +77,9 @@ func lookup(provider, path, key string) (string, error) {
 		return p.get(path, key)
 	}
 	switch provider {
+	case "vault":
+		return "", errors.New("unknown config provider \"vault\"; set " + VaultAddress + " (MILLRACE_VAULT_ADDRESS), " +
+			"or declare it in " + PluginProviders)
 	case "env":
 		v, ok := os.LookupEnv(key)
 		if path != "" {
@@ -74,13 +90,13 @@ func lookup(provider, path, key string) (string, error) {
 		}
 		return v, nil
 	case "dir", "directory":
-		b, err := readSecret(filepath.Join(path, filepath.Base(key)))
+		b, err := ReadSecret(filepath.Join(path, filepath.Base(key)))
 		if err != nil {
 			return "", fmt.Errorf("cannot read the file on this node: %w", err)
 		}
 		return strings.TrimRight(string(b), "\r\n"), nil
 	case "file":
-		b, err := readSecret(path)
+		b, err := ReadSecret(path)
 		if err != nil {
 			return "", fmt.Errorf("cannot read the file on this node: %w", err)
 		}
@@ -96,7 +112,8 @@ func lookup(provider, path, key string) (string, error) {
 // secretMax is how long a file may be that a reference names, in bytes: some have no end.
 const secretMax = 1 << 20
 
-func readSecret(path string) ([]byte, error) {
+// ReadSecret reads a file with secrets, up to a size limit.
+func ReadSecret(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -35,6 +35,8 @@ const (
 	KafkaTokenURL        = "kafka-sasl-oauthbearer-token-endpoint-url"
 	KafkaTokenScope      = "kafka-sasl-oauthbearer-scope"
 	KafkaTokenExtensions = "kafka-sasl-oauthbearer-extensions"
+	KafkaKeytab          = "kafka-sasl-kerberos-keytab"
+	KafkaService         = "kafka-sasl-kerberos-service-name"
 	KafkaCA              = "kafka-ssl-ca-location"
 	KafkaCert            = "kafka-ssl-certificate-location"
 	KafkaKey             = "kafka-ssl-key-location"
@@ -56,14 +58,19 @@ func kafkaKeys() []configdef.Key {
 		{Name: KafkaProtocol, Type: configdef.String, Default: "PLAINTEXT", OneOf: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: "Kafka", Doc: "Protocol for connections to the brokers (Kafka's security.protocol): SSL encrypts, SASL logs in."},
 		{
 			Name: KafkaMechanism, Type: configdef.String, Default: "PLAIN",
-			OneOf: []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth}, Group: "Kafka",
+			OneOf: Mechanisms, Group: "Kafka",
 			Doc: "SASL mechanism of the login (Kafka's sasl.mechanism).",
 		},
-		{Name: KafkaUser, Type: configdef.String, Group: "Kafka", Doc: "User for SASL; with OAUTHBEARER the client id."},
+		{Name: KafkaUser, Type: configdef.String, Group: "Kafka", Doc: "User for SASL; with OAUTHBEARER the client id; with GSSAPI the principal, as NAME@REALM."},
 		{Name: KafkaPassword, Type: configdef.Password, Group: "Kafka", Doc: "Password for SASL; with OAUTHBEARER the client secret. It is safer as an environment variable than as a flag."},
-		{Name: KafkaTokenURL, Type: configdef.String, Group: "Kafka", Doc: "With OAUTHBEARER: URL that issues tokens for the client id and secret.", Example: "https://login.example.com/oauth2/token"},
+		{Name: KafkaTokenURL, Type: configdef.String, Group: "Kafka", Doc: "With OAUTHBEARER: URL that issues tokens for the client id and secret, or file:///PATH of a token.", Example: "https://login.example.com/oauth2/token"},
 		{Name: KafkaTokenScope, Type: configdef.String, Group: "Kafka", Doc: "With OAUTHBEARER: scope to request. Empty: the endpoint's default."},
 		{Name: KafkaTokenExtensions, Type: configdef.List, Default: "", Group: "Kafka", Check: labels, Doc: "With OAUTHBEARER: SASL extensions that some hosted brokers need, as name=value.", Example: "logicalCluster=lkc-1,identityPoolId=pool-1"},
+		file(KafkaKeytab, "With GSSAPI: keytab of the principal.", "/etc/millrace/kafka.keytab"),
+		{
+			Name: KafkaService, Type: configdef.String, Default: "kafka", Group: "Kafka",
+			Doc: "With GSSAPI: first part of the brokers' principals.",
+		},
 		file(KafkaCA, "PEM file with the certificate authorities for the brokers' certificates. Empty: those of the system. The node reloads a changed file.", "/etc/millrace/kafka-ca.pem"),
 		file(KafkaCert, "PEM file with the client certificate for the brokers. Empty: none.", "/etc/millrace/kafka.crt"),
 		file(KafkaKey, "PEM file with the private key of kafka-ssl-certificate-location, not encrypted.", "/etc/millrace/kafka.key"),
@@ -108,9 +115,6 @@ func withEnv(keys []configdef.Key) []configdef.Key {
 	return keys
 }
 
-// mechanismOAuth logs in at the brokers with a token.
-const mechanismOAuth = "OAUTHBEARER"
-
 // Pairs reads a list of name=value, which labels has checked.
 func Pairs(list []string) map[string]string {
 	out := map[string]string{}
@@ -128,18 +132,24 @@ func kafkaChecks(v configdef.Values) []configdef.Problem {
 	}
 	protocol := v.String(KafkaProtocol)
 	sasl, ssl := strings.HasPrefix(protocol, "SASL_"), strings.HasSuffix(protocol, "SSL")
-	switch {
-	case sasl && (v.String(KafkaUser) == "" || v.String(KafkaPassword) == ""):
+	switch l := NodeLogin(v); {
+	case !l.needsPassword() && !sasl, l.Mechanism == MechanismIAM && !ssl:
+		bad(KafkaProtocol, "%s does not work with %s; set it to SASL_SSL", l.Mechanism, protocol)
+	case !l.needsPassword() && l.Check() != nil:
+		bad(KafkaMechanism, "%v", l.Check())
+	case l.Keytab != "" && l.Mechanism != MechanismKerberos:
+		bad(KafkaKeytab, "it needs %s=%s", KafkaMechanism, MechanismKerberos)
+	case sasl && l.needsPassword() && (v.String(KafkaUser) == "" || v.String(KafkaPassword) == ""):
 		bad(KafkaProtocol, "%s needs %s and %s", protocol, KafkaUser, KafkaPassword)
 	case !sasl && v.String(KafkaUser) != "":
 		bad(KafkaUser, "%s=%s does not use a login; set it to SASL_SSL or SASL_PLAINTEXT", KafkaProtocol, protocol)
 	}
-	switch oauth := v.String(KafkaMechanism) == mechanismOAuth; {
+	switch oauth := v.String(KafkaMechanism) == MechanismOAuth; {
 	case oauth && v.String(KafkaTokenURL) == "":
-		out = append(out, configdef.Problem{Key: KafkaTokenURL, Message: fmt.Sprintf("Missing configuration %s: %s=%s needs the URL that issues its tokens", KafkaTokenURL, KafkaMechanism, mechanismOAuth)})
+		out = append(out, configdef.Problem{Key: KafkaTokenURL, Message: fmt.Sprintf("Missing configuration %s: %s=%s needs the URL that issues its tokens", KafkaTokenURL, KafkaMechanism, MechanismOAuth)})
 	case !oauth && v.String(KafkaTokenURL) != "":
 		bad(KafkaTokenURL, "%s=%s does not use tokens; set it to %s", KafkaMechanism, v.String(KafkaMechanism),
-			mechanismOAuth)
+			MechanismOAuth)
 	}
 	for _, key := range []string{KafkaCA, KafkaCert} {
 		if !ssl && v.String(key) != "" {

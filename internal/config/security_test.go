@@ -40,7 +40,7 @@ func TestSecurityIsWholeOrNothing(t *testing.T) {
 			map[string]string{KafkaProtocol: "SASL_PLAINTEXT", KafkaUser: "u", KafkaPassword: "p", KafkaCA: "a"},
 			[]string{"does not encrypt"},
 		},
-		{"mechanism", map[string]string{KafkaMechanism: "GSSAPI"}, []string{"Invalid value GSSAPI for configuration kafka-sasl-mechanism"}},
+		{"mechanism", map[string]string{KafkaMechanism: "NTLM"}, []string{"NTLM for configuration kafka-sasl"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -171,7 +171,8 @@ func TestManyRequests(t *testing.T) {
 	for range requests {
 		all.Go(func() {
 			defer answered.Add(1)
-			if name, role, err := l.Who(t.Context(), basic("alice", "right")); name != "alice" || role.Role != Admin || err != nil {
+			name, role, err := l.Who(t.Context(), basic("alice", "right"))
+			if name != "alice" || role.Role != Admin || err != nil {
 				t.Errorf("%q with role %d, %v", name, role, err)
 			}
 		})
@@ -203,7 +204,7 @@ func TestLoad(t *testing.T) {
 		"user bob boss x":        `line 3: "boss" is not a role; use read, records, operate or admin`,
 		"user bob admin secret":  "line 3: a user's entry needs the bcrypt hash of the password; to create an entry, run millrace login user",
 		"token ci read secret":   "line 3: a token's entry needs sha256:HEX; to create an entry, run millrace login token",
-		"group x read sha256:00": `line 3: "group" is not a kind of login`,
+		"robot x read sha256:00": `line 3: "robot" is not a kind of login`,
 	} {
 		path := filepath.Join(t.TempDir(), "logins")
 		write(t, path, line)

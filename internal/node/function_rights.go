@@ -35,7 +35,8 @@ func (n *node) functionRights() (runner.FunctionRights, error) {
 		}
 	}
 	r.Private = config.ReferencedFiles(n.v.Given())
-	paths := []string{n.file, n.v.String(config.PluginProviders)}
+	login := config.NodeLogin(n.v)
+	paths := []string{n.file, n.v.String(config.PluginProviders), login.Keytab, login.TokenFile()}
 	for _, key := range []string{config.ClusterKey, config.RESTKey, config.KafkaKey, config.RESTLogins} {
 		paths = append(paths, n.v.String(key))
 	}

@@ -11,9 +11,11 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafkaconf"
 	"github.com/millrace/millrace/internal/login"
 	"github.com/millrace/millrace/internal/sso"
 	"github.com/millrace/millrace/internal/tlsfile"
+	"github.com/millrace/millrace/internal/vault"
 )
 
 // security is the node's certificates, nil where a part of its traffic has no TLS, and who may use REST, nil where everybody may.
@@ -24,6 +26,9 @@ type security struct {
 }
 
 func loadSecurity(v configdef.Values, log *slog.Logger) (s security, err error) {
+	if err := vault.Register(v); err != nil { // other settings may refer to it
+		return s, err
+	}
 	if v.String(config.ClusterCert) != "" {
 		if s.cluster, err = load(v, config.ClusterCert, config.ClusterKey, config.ClusterCA, log.With("for", "cluster")); err != nil {
 			return s, err
@@ -74,9 +79,7 @@ func (s security) brokers(v configdef.Values, addrs []string, log *slog.Logger) 
 		c.Dial = s.kafka.DialContext
 	}
 	if strings.HasPrefix(v.String(config.KafkaProtocol), "SASL_") {
-		c.Login = kafka.NewLogin(v.String(config.KafkaMechanism), v.String(config.KafkaUser), v.String(config.KafkaPassword), kafka.OAuth{
-			Endpoint: v.String(config.KafkaTokenURL), Scope: v.String(config.KafkaTokenScope), Extensions: config.Pairs(v.List(config.KafkaTokenExtensions)),
-		})
+		c.Login = kafkaconf.Login(c, config.NodeLogin(v))
 	}
 	return c
 }

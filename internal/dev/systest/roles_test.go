@@ -62,7 +62,8 @@ func TestRolesWithPatterns(t *testing.T) {
 	}
 	for path := range described.Paths {
 		path = regexp.MustCompile(`\{\w+\}`).ReplaceAllString(path, "shop")
-		for role, secret := range map[string]string{"records:shop": "payroll", "operate:shop": "payroll", "operate": setting} {
+		secrets := map[string]string{"records:shop": "payroll", "operate:shop": "payroll", "operate": setting}
+		for role, secret := range secrets {
 			for _, query := range []string{"", "?expand=info&expand=status"} {
 				if body := firstLineOf(t, follower+path+query, headers[role]); strings.Contains(body, secret) {
 					t.Errorf("%s sees %s in %s: %s", role, secret, path+query, body)
