@@ -188,7 +188,7 @@ func (a *Admin) GroupMembers(ctx context.Context, group string) (int, error) {
 		return a.admin.DescribeConsumerGroups([]string{group})
 	})
 	if err != nil || len(groups) == 0 {
-		return 0, err
+		return 0, onGroup.needs("Read", group, err)
 	}
 	return len(groups[0].Members), nil
 }
