@@ -143,7 +143,7 @@ func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
 	return err
 }
 
-func (c pipelineCluster) TopicPrefix() string { return "millrace." }
+func (c pipelineCluster) TopicPrefix() string { return c.h.brokers().Names.Prefixed("millrace.") }
 
 func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {
 	admin, err := kafka.NewAdmin(ctx, c.h.brokers())
