@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // conn is one connection for queries. A context given to a call ends the connection when it ends.
@@ -58,16 +59,21 @@ func (s *settings) addr() string { return net.JoinHostPort(s.host, strconv.Itoa(
 func (s *settings) connect(ctx context.Context, tlsConfig *tls.Config) (*client.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.connectTimeout)
 	defer cancel()
+	login := dbaccess.Login{Addr: s.addr(), User: s.user, Password: s.password, TLS: tlsConfig}
+	password, err := dbaccess.Password(ctx, s.access, login)
+	if err != nil {
+		return nil, err
+	}
 	greeted := func() bool { return true }
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		d := net.Dialer{Timeout: s.connectTimeout, KeepAlive: 15 * time.Second}
-		c, err := d.DialContext(ctx, network, address)
+		c, err := dbaccess.Dialer(s.access, d.DialContext)(ctx, network, address)
 		if err == nil { // the driver's handshake knows no context
 			greeted = context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 		}
 		return c, err
 	}
-	c, err := client.ConnectWithDialer(ctx, "tcp", s.addr(), s.user, s.password, "", dial, func(c *client.Conn) error {
+	c, err := client.ConnectWithDialer(ctx, "tcp", s.addr(), s.user, password, "", dial, func(c *client.Conn) error {
 		c.SetTLSConfig(tlsConfig)
 		return nil
 	})

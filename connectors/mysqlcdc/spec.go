@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // The names of the keys that are read.
@@ -59,7 +60,7 @@ func newSpec(defaults map[string]string) *configdef.Spec {
 			keys[i].Default = d
 		}
 	}
-	return configdef.New(keys...).Cross(checkTogether)
+	return configdef.New(keys...).With(dbaccess.Spec()).Cross(checkTogether)
 }
 
 func ownKeys() []configdef.Key {
@@ -176,6 +177,7 @@ type settings struct {
 	serverID             uint32
 	sslMode, sslCA       string
 	sslCert, sslKey      string
+	access               connectors.DatabaseAccess
 	plain                atomic.Bool // preferred found that the server has no TLS
 	connectTimeout       time.Duration
 	filter               filter
@@ -200,6 +202,7 @@ func parseSettings(cluster, connector string, config map[string]string) (*settin
 		cluster: cluster, name: connector, host: v.String(keyHost), port: int(v.Int(keyPort)), user: v.String(keyUser),
 		password: v.String(keyPassword),
 		serverID: uint32(v.Int(keyServerID)), sslMode: v.String(keySSLMode), sslCA: v.String(keySSLCA), sslCert: v.String(keySSLCert), sslKey: v.String(keySSLKey),
+		access:         dbaccess.From(v),
 		connectTimeout: v.Duration(keyConnectTimeout), schemaChanges: v.Bool(keySchemaChanges), query: v.Bool(keyQuery),
 		statements: v.Bool(keyStatements), cascades: v.String(cascadeKey.Name),
 	}

@@ -17,7 +17,7 @@ func places(config map[string]string) (*connectors.Tables, error) {
 	}
 	t := s.Tables(s.filter.Filter, connectors.Database{
 		URL: "mysql://" + s.addr() + "/information_schema", User: s.user, Password: s.password, SSLMode: s.sslMode,
-		SSLCA: s.sslCA, SSLCert: s.sslCert, SSLKey: s.sslKey,
+		SSLCA: s.sslCA, SSLCert: s.sslCert, SSLKey: s.sslKey, Access: s.access,
 	})
 	t.Head = logHead
 	return t, nil

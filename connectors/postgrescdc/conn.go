@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/postgres"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // conn is one connection. A context given to a call ends the connection when it ends.
@@ -69,6 +70,9 @@ func (s *settings) connect(ctx context.Context, params map[string]string) (*conn
 	cfg.DialFunc = dialer.DialContext
 	ctx, cancel := context.WithTimeout(ctx, s.connectTimeout)
 	defer cancel()
+	if err := dbaccess.Postgres(ctx, s.access, cfg); err != nil {
+		return nil, err
+	}
 	c, err := pgconn.ConnectConfig(ctx, cfg)
 	if err != nil {
 		return nil, s.explain("connect to "+s.addr(), err)

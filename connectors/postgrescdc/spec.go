@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // The names of the keys that are read.
@@ -67,7 +69,7 @@ func newSpec(defaults map[string]string) *configdef.Spec {
 			keys[i].Doc += " For a deleted row, the log has columns outside the primary key only with REPLICA IDENTITY FULL; without it they are null in the keys of deletes."
 		}
 	}
-	return configdef.New(keys...).Cross(checkTogether)
+	return configdef.New(keys...).With(dbaccess.Spec()).Cross(checkTogether)
 }
 
 var nameRE = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
@@ -205,6 +207,7 @@ type settings struct {
 	port                     int
 	sslMode, sslCA           string
 	sslCert, sslKey          string
+	access                   connectors.DatabaseAccess
 	connectTimeout           time.Duration
 	slot, publication        string
 	failover, viaRoot        bool
@@ -229,6 +232,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		debezium: config["connector.class"] == debeziumClass,
 		name:     connector, host: v.String(keyHost), port: int(v.Int(keyPort)), user: v.String(keyUser), password: v.String(keyPassword), db: v.String(keyDatabase),
 		sslMode: v.String(keySSLMode), sslCA: v.String(keySSLCA), sslCert: v.String(keySSLCert), sslKey: v.String(keySSLKey),
+		access:         dbaccess.From(v),
 		connectTimeout: v.Duration(keyConnectTimeout), slot: v.String(keySlot), publication: v.String(keyPublication), failover: v.Bool(keySlotFailover), copySlot: v.Bool(keySlotCopy), viaRoot: v.Bool(keyViaRoot),
 		autocreate: v.String(keyAutocreate), status: v.Duration(keyStatus), readsToast: v.String(keyToast) == "read",
 	}

@@ -19,7 +19,7 @@ func places(config map[string]string) (*connectors.Tables, error) {
 	}
 	t := s.Tables(s.filter.Filter, connectors.Database{
 		URL: "postgres://" + s.addr() + "/" + s.db, User: s.user, Password: s.password, SSLMode: sslModes[s.sslMode],
-		SSLCA: s.sslCA, SSLCert: s.sslCert, SSLKey: s.sslKey,
+		SSLCA: s.sslCA, SSLCert: s.sslCert, SSLKey: s.sslKey, Access: s.access,
 	})
 	t.Head = logHead
 	return t, nil
