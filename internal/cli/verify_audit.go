@@ -64,7 +64,7 @@ func (c *client) auditHeads(cmd *cobra.Command, brokers []string, topic string) 
 		return nil, err
 	}
 	defer a.Close()
-	notes, err := kafka.ReadNotesOfAll(cmd.Context(), k, a, topic, auditsink.NoteHead)
+	notes, err := kafka.ReadNotesOfAll(cmd.Context(), k, a, k.Names.Offsets(topic), auditsink.NoteHead)
 	if err != nil {
 		return nil, err
 	}

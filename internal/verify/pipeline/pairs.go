@@ -245,7 +245,7 @@ func (c *Cluster) halted(ctx context.Context, name string) string {
 func (c *Cluster) marks(src, dst *end, admin *kafka.Admin,
 	topic string,
 ) func(context.Context) (func(context.Context) (bool, error), error) {
-	group := cmp.Or(dst.v.String(config.GroupOverride), "connect-"+dst.Name)
+	group := admin.Names().Group(dst.Name, dst.v.String(config.GroupOverride))
 	return func(ctx context.Context) (func(context.Context) (bool, error), error) {
 		stored, err := src.tables.Head(ctx, src.db.DB)
 		if err != nil {
