@@ -24,6 +24,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	spec "github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tlsfile"
 	"github.com/millrace/millrace/proto/transform/codec"
@@ -132,7 +133,7 @@ func (f *Function) start(ctx context.Context) error {
 			Logger:       f.opts.Logger,
 		})
 		if err != nil {
-			command := strings.Join(f.opts.Command, " ")
+			command := config.ShownCommand(f.opts.Command)
 			return connectors.Retriable(fmt.Errorf("cannot start function %q: %w", command, err))
 		}
 		f.proc = p
