@@ -3,11 +3,13 @@ package clickhousesink
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/backoff"
 )
@@ -18,7 +20,7 @@ var (
 )
 
 func (t *task) newFollower() *follow.Follower {
-	o := follow.Options{Format: t.mode.format, Evolves: t.policy.Evolve, FillsItself: true}
+	o := follow.Options{Format: t.mode.format, Evolves: t.policy.Evolve, FillsItself: true, EndOfTime: endOfTime}
 	if t.mode.insert || !t.mode.deletes {
 		o.Keeps = "the sink has " + keyMode + "=insert or " + keyDeletes + "=false"
 	}
@@ -125,16 +127,32 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 			names = append(names, quote(c.name))
 		}
 	}
-	where := "NOT " + quote(t.deleted)
+	from := t.liveRows(table)
 	if rows.Stamp > 0 {
-		where += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
+		from += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
 	}
 	if rows.Column != "" {
-		where += " AND " + quote(rows.Column) + " = " + literal(rows.Value)
+		from += " AND " + quote(rows.Column) + " = " + literal(rows.Value)
 	}
-	q := fmt.Sprintf("INSERT INTO %s (%s, %s, %s) SELECT %[2]s, %[3]s + 1, 1 FROM %[1]s FINAL WHERE %[5]s",
-		quote(table), strings.Join(names, ", "), quote(t.version), quote(t.deleted), where)
-	if err = t.run(ctx, q); tooManyPartitions(err) && t.server.anyPartitions() {
+	switch t.follower.Shape {
+	case tables.SoftDelete:
+		return t.retire(ctx, tgt, from+" AND isNull("+tables.DeletedAt+")", tables.DeletedAt, rows.TimeUS)
+	case tables.History:
+		from += " AND " + tables.ValidTo + " = " + literal(timeText(endOfTime))
+		if err := t.closeVersions(ctx, tgt, from, rows.TimeUS); err != nil {
+			return err
+		}
+	case tables.Mirror:
+	}
+	values := append(slices.Clone(names), quote(t.version)+" + 1", "1")
+	return t.insertFrom(ctx, quote(table), append(names, quote(t.version), quote(t.deleted)), values, from)
+}
+
+func (t *task) insertFrom(ctx context.Context, table string, names, values []string, from string) error {
+	q := "INSERT INTO " + table + " (" + strings.Join(names, ", ") + ") SELECT " + strings.Join(values, ", ") +
+		" FROM " + from
+	err := t.run(ctx, q)
+	if tooManyPartitions(err) && t.server.anyPartitions() {
 		err = t.run(ctx, q)
 	}
 	return err

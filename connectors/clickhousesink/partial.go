@@ -187,45 +187,13 @@ func (t *task) complete(ctx context.Context, tgt *target, rows []row, of []int, 
 			missing = append(missing, to)
 		}
 	}
-	var names, read []string
-	for _, to := range rows[0].shape.identity {
-		names = append(names, quote(tgt.columns[to].name))
-		read = append(read, tgt.columns[to].shown())
-	}
-	version := quote(tgt.columns[tgt.version].name)
-	gone := "'0'"
-	if tgt.deleted >= 0 {
-		gone = "toString(" + quote(tgt.columns[tgt.deleted].name) + ")"
-	}
-	read = append(read, "toString("+version+")", gone)
-	for _, to := range missing {
-		c := &tgt.columns[to]
-		read = append(read, "toString(isNull("+quote(c.name)+"))", "ifNull("+c.shown()+",'')")
-	}
-	q := fmt.Sprintf(
-		"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s DESC LIMIT 1 BY %[3]s", strings.Join(read, ","),
-		quote(tgt.name), strings.Join(names, ","), strings.Join(tuples, ","), version,
-	)
-	answer, err := t.readAll(ctx, tgt.name, q, len(read))
+	found, err := t.newest(ctx, tgt, rows[0].shape.identity, missing, tuples)
 	if err != nil {
-		return nil, nil, fmt.Errorf("cannot read the missing columns of updates of %s: %w", tgt.name, err)
+		return nil, nil, err
 	}
 	newest, last := make([][]string, len(tuples)), make([]*row, len(tuples))
-	for _, a := range answer {
-		var key []byte
-		for i, to := range rows[0].shape.identity {
-			c := &tgt.columns[to]
-			v, err := c.read(a[i])
-			if err == nil {
-				key, err = c.written(key, t.options, &record.Column{}, v)
-			}
-			if err != nil {
-				return nil, nil, fmt.Errorf("cannot read the missing columns of updates of %s: column %s: %w", tgt.name, c.name, err)
-			}
-		}
-		if at, ok := keys[string(key)]; ok {
-			newest[at] = a[len(names):]
-		}
+	for key, at := range keys {
+		newest[at] = found[key]
 	}
 	for i, r := range rows {
 		if before := last[of[i]]; before != nil {
@@ -251,6 +219,51 @@ func (t *task) complete(ctx context.Context, tgt *target, rows []row, of []int, 
 		}
 	}
 	return whole, guilty, nil
+}
+
+// newest reads columns of the newest version of keys, in the form that fill takes.
+func (t *task) newest(
+	ctx context.Context, tgt *target, identity, columns []int, tuples []string,
+) (map[string][]string, error) {
+	var names, read []string
+	for _, to := range identity {
+		names = append(names, quote(tgt.columns[to].name))
+		read = append(read, tgt.columns[to].shown())
+	}
+	version := quote(tgt.columns[tgt.version].name)
+	gone := "'0'"
+	if tgt.deleted >= 0 {
+		gone = "toString(" + quote(tgt.columns[tgt.deleted].name) + ")"
+	}
+	read = append(read, "toString("+version+")", gone)
+	for _, to := range columns {
+		c := &tgt.columns[to]
+		read = append(read, "toString(isNull("+quote(c.name)+"))", "ifNull("+c.shown()+",'')")
+	}
+	q := fmt.Sprintf(
+		"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s DESC LIMIT 1 BY %[3]s", strings.Join(read, ","),
+		quote(tgt.name), strings.Join(names, ","), strings.Join(tuples, ","), version,
+	)
+	answer, err := t.readAll(ctx, tgt.name, q, len(read))
+	if err != nil {
+		return nil, fmt.Errorf("cannot read stored rows of %s: %w", tgt.name, err)
+	}
+	found := map[string][]string{}
+	for _, a := range answer {
+		var key []byte
+		for i, to := range identity {
+			c := &tgt.columns[to]
+			v, err := c.read(a[i])
+			if err == nil {
+				key, err = c.written(key, t.options, &record.Column{}, v)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("cannot read stored rows of %s: column %s: %w", tgt.name, c.name, err)
+			}
+		}
+		found[string(key)] = a[len(names):]
+	}
+	return found, nil
 }
 
 // follow takes values of the row before it, which has the same columns and lacks none.

@@ -91,7 +91,11 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	for i := range change.Table.Columns {
 		from := &change.Table.Columns[i]
 		c := b.column(from.Name)
-		if c != nil && (slices.Contains(change.Columns, i) || slices.Contains(b.key, c) != slices.Contains(oldKey, c)) {
+		if c == nil {
+			continue
+		}
+		chosen := change.Adopted && parseType(c.typ).kind == kindString // by a user, for dates that are out of range
+		if slices.Contains(change.Columns, i) && !chosen || slices.Contains(b.key, c) != slices.Contains(oldKey, c) {
 			loses, err := t.retype(ctx, b, c, from)
 			if err != nil {
 				return false, err
@@ -101,6 +105,9 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	}
 	if slices.Equal(oldKey, b.key) && !slices.ContainsFunc(b.columns, func(c *plannedColumn) bool { return c.changed }) {
 		return false, nil
+	}
+	if change.Lossless && (lost || !slices.Equal(oldKey, b.key)) {
+		return true, nil
 	}
 	return lost, t.rebuild(ctx, b)
 }
@@ -211,8 +218,10 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 	}
 	next := fmt.Sprintf("millrace_next_%016x", xxhash.Sum64String(b.table))
 	old := strings.Replace(next, "next", "old", 1)
-	err := t.run(ctx, "DROP TABLE IF EXISTS "+next, "DROP TABLE IF EXISTS "+old, t.tableSQL(next, columns, key),
-		"INSERT INTO "+next+" ("+strings.Join(names, ", ")+") SELECT "+strings.Join(values, ", ")+" FROM "+from)
+	err := t.run(ctx, "DROP TABLE IF EXISTS "+next, "DROP TABLE IF EXISTS "+old, t.tableSQL(next, columns, key))
+	if err == nil {
+		err = t.insertFrom(ctx, next, names, values, from)
+	}
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -47,6 +48,8 @@ type target struct {
 	// seen is when the columns were read. loses: a field had no column since they last changed.
 	seen  time.Time
 	loses bool
+
+	versions follow.Versions[string, row]
 }
 
 // lookAge is how long the sink leaves out a field before it checks whether somebody has added the

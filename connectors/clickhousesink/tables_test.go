@@ -1,10 +1,14 @@
 package clickhousesink
 
 import (
+	"fmt"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 func TestTableCases(t *testing.T) {
@@ -14,7 +18,7 @@ func TestTableCases(t *testing.T) {
 			skip["zero_date"] = "dates are text on this server"
 		}
 		connectortest.Tables{
-			Skip: skip,
+			Skip: skip, Crashes: k.serve == nil || os.Getenv(testkit.Incumbents) != "",
 			Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 				var more []string
 				for key, value := range tc.Config {
@@ -30,5 +34,35 @@ func TestTableCases(t *testing.T) {
 				return k.rows(t, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+literal(table))
 			},
 		}.Run(t)
+	})
+}
+
+// A plan names the problems of existing tables, and creates nothing.
+func TestPlanTargets(t *testing.T) {
+	db := testkit.ClickHouseServer(t).Database(t)
+	db.Query(t, "CREATE TABLE plain (id Int64) ENGINE = MergeTree ORDER BY id")
+	plans, err := (&task{}).PlanTargets(t.Context(), configOf(db, db.Addr), []connectors.SurveyedTable{
+		{Table: shop("fresh", "id int")}, {Table: shop("plain", "id int")}, {Table: shop("fresh", "id int")},
+	})
+	must(t, err)
+	for i, want := range []string{"{fresh false [{id int Int32 }] []}", "lacks the version column", "both be written"} {
+		if got := fmt.Sprint(plans[i]); !strings.Contains(got, want) {
+			t.Errorf("plan %d is %s, want %s", i, got, want)
+		}
+	}
+	if got := db.Query(t, "SHOW TABLES"); len(got) != 1 {
+		t.Errorf("the database has the tables %q", got)
+	}
+}
+
+// The sink does not replace a table that has a user's design.
+func TestDesignedTable(t *testing.T) {
+	kitchens(t, func(t *testing.T, k kitchen) {
+		k.rows(t, "CREATE TABLE own (id Int64, _version UInt64, _deleted UInt8) ENGINE = ReplacingMergeTree(_version) "+
+			"PARTITION BY id % 2 ORDER BY id")
+		err := k.sink(t, connectors.TaskContext{}).RenameColumn(t.Context(), "own", "id", "no")
+		if err == nil || !strings.Contains(err.Error(), "create the table again") {
+			t.Errorf("got %v", err)
+		}
 	})
 }

@@ -67,6 +67,7 @@ type row struct {
 	partial bool // it lacks values, which the table has
 	from    *partition
 	offset  int64
+	timeUS  int64 // of the change, for shapes
 	nth     int32 // of those that its message holds
 	index   int   // of its record in the batch
 }
@@ -187,7 +188,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 		}
 	}
 	from := t.partitionOf(connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, r.Offset)
-	one := row{from: from, offset: r.Offset, nth: r.Nth, index: index}
+	one := row{from: from, offset: r.Offset, nth: r.Nth, index: index, timeUS: c.Source.TimeUS}
 	if c.Op == record.OpDelete {
 		return t.remove(tgt, c, key, one)
 	}
@@ -333,7 +334,11 @@ func (t *task) Flush(ctx context.Context) (err error) {
 				}
 			}
 		}
-		found, err := t.write(ctx, p.t, whole)
+		write := t.write
+		if t.follower.Shape != tables.Mirror {
+			write = t.writeShaped
+		}
+		found, err := write(ctx, p.t, whole)
 		if err == nil && len(partial) > 0 { // they build on the others
 			var more []error
 			more, err = t.writePartial(ctx, p.t, partial)

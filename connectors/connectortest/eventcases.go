@@ -2,6 +2,7 @@ package connectortest
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -49,6 +50,15 @@ var eventCases = []struct {
 		r.expect("t", "val", "1", "4")
 		t.load()
 		r.expect("t", "val")
+	}},
+	{"reload_of_renamed_rows", func(r *eventRun) { // as a function makes them that takes no samples
+		t := r.create("t", twoColumns, cells(1, 1), cells(2, 2))
+		t.begin()
+		row := r.hold(func() { r.declare("other.t", twoColumns).put(1, 1) })[0]
+		row.Topic = t.topic()
+		r.must(r.try(row))
+		t.end()
+		r.expect("t", "val", "1")
 	}},
 	{"reload_forbidden", func(r *eventRun) {
 		r.config["truncate.enabled"] = "false"
@@ -125,6 +135,8 @@ var eventCases = []struct {
 		r.create("t", "2 id* int; 1 val text", cells(1, "a"))
 		r.expect("t", "val", "a")
 	}},
+	{"soft_delete", softDeleteCase},
+	{"history", historyCase},
 	{"shards", shardsCase},
 	{"held_table", heldCase},
 	{"partitions", partitionsCase},
@@ -180,4 +192,47 @@ func partitionsCase(r *eventRun) {
 	behind.define(twoColumns).load(cells(2, 2))
 	r.expect("t", "val", "1", "2", "5")
 	r.expectColumns("t", "id", "val")
+}
+
+// expectDistinct checks how many different values a column has, and returns them.
+func (r *eventRun) expectDistinct(column string, want int) []string {
+	r.t.Helper()
+	values := slices.Compact(normalized(r.Column(r.t, r.prefix+"t", column)))
+	if len(values) != want {
+		r.t.Fatalf("column %s has %q, want %d different values", column, values, want)
+	}
+	return values
+}
+
+func softDeleteCase(r *eventRun) {
+	r.config["table.shape"] = "soft-delete"
+	t := r.create("t", twoColumns, cells(1, 1), cells(2, 2), cells(3, 3))
+	t.remove(1)
+	t.remove(9)
+	t.load(cells(3, 3))
+	r.expect("t", "val", "1", "2", "3")
+	r.expectDistinct("_millrace_deleted_at", 3) // the delete, the reload, and null
+	t.put(1, 4)
+	t.put(2, 5)
+	r.expect("t", "_millrace_deleted_at", "NULL", "NULL", "NULL")
+}
+
+func historyCase(r *eventRun) {
+	r.config["table.shape"] = "history"
+	t := r.create("t", twoColumns+"; 3 price decimal(6,2)", cells(1, 1, "1.50"))
+	t.put(1, 2, "1.50")
+	t.load(cells(1, 2, "1.50"))
+	r.expect("t", "val", "1", "2")
+	begins, ends := r.expectDistinct("_millrace_valid_from", 2), r.expectDistinct("_millrace_valid_to", 2)
+	if !slices.Contains(ends, begins[0]) && !slices.Contains(ends, begins[1]) {
+		r.t.Errorf("no version ends where the other begins: from %q to %q", begins, ends)
+	}
+	t.remove(1)
+	t.put(1, 2, "1.50")
+	t.load()
+	t.put(1, 2, "1.50")
+	r.expect("t", "val", "1", "2", "2", "2")
+	r.expectDistinct("_millrace_valid_to", 4)
+	t.define("1 id int; 2 val* int").load(cells(1, 7)) // the past versions stay in a table that is set aside
+	r.expect("t", "val", "7")
 }

@@ -20,6 +20,9 @@ import (
 func (s Tables) runEvents(t *testing.T) {
 	for _, c := range eventCases {
 		for _, crashes := range []bool{false, true} {
+			if crashes && !s.Crashes {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s/crashes=%t", c.name, crashes), func(t *testing.T) {
 				if reason := s.Skip[c.name]; reason != "" {
 					t.Skip(reason)
@@ -107,7 +110,7 @@ func (r *eventRun) start() {
 	config := maps.Clone(r.config)
 	config["topics"] = r.connector
 	r.task = r.Open(r.t, connectors.TaskContext{
-		Connector: r.connector, Tasks: 1, Epoch: r.epoch, Config: config, Notes: r.notes,
+		Connector: r.connector, Tasks: int(max(r.partitions, 1)), Epoch: r.epoch, Config: config, Notes: r.notes,
 		Logger: slog.New(slog.DiscardHandler), Report: func(map[string]string) {},
 	})
 	var next map[connectors.TopicPartition]int64

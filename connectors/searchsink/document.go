@@ -14,6 +14,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -66,6 +67,8 @@ type document struct {
 	values map[string]json.RawMessage
 	// lacks has the columns without a value in the row. The document needs their stored values.
 	lacks []string
+	// deleted is true for a soft delete, which needs no stored document.
+	deleted bool
 	// zeroDates counts the dates that have become null.
 	zeroDates int64
 }
@@ -97,6 +100,25 @@ func documentOf(t *record.Table, row record.Row) (*document, error) {
 		d.set(c.Name, raw)
 	}
 	return d, nil
+}
+
+// deletedDocument returns the document that stays after a delete, or nil.
+func (t *task) deletedDocument(c *record.ChangeEvent) *document {
+	if t.follower.Shape != tables.SoftDelete {
+		return nil
+	}
+	d := &document{values: source{}, deleted: true}
+	for i := range c.Table.Columns {
+		if name := c.Table.Columns[i].Name; !follow.IsOwn(name) {
+			d.lacks = append(d.lacks, name)
+		}
+	}
+	d.markDeleted(c.Source.TimeUS)
+	return d
+}
+
+func (d *document) markDeleted(us int64) {
+	d.set(tables.DeletedAt, appendInt(nil, &record.Column{Family: record.FamilyInstant}, us))
 }
 
 func (d *document) set(name string, raw json.RawMessage) {

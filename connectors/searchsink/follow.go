@@ -176,18 +176,34 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	if len(changed) == 0 {
 		return lost, nil
 	}
-	err = t.rebuild(ctx, x, name, func(doc source) bool {
-		for _, c := range changed {
-			if old := doc[c.Name]; old != nil && string(old) != "null" {
-				value, err := valueFromText(c, record.Text([]byte(textOf(old))))
-				if doc[c.Name] = value; err != nil {
-					doc[c.Name], lost = []byte("null"), true
-				}
+	convert := func(doc source) bool {
+		lost = convertFields(doc, changed) || lost
+		return false // so that edit writes nothing
+	}
+	if change.Lossless {
+		if err := t.edit(ctx, x, "", convert); lost || err != nil {
+			return lost, err
+		}
+	}
+	err = t.rebuild(ctx, x, name, convert)
+	return lost, err
+}
+
+// convertFields gives values the types of their columns. It reports whether one has become null.
+func convertFields(doc source, columns []*record.Column) (lost bool) {
+	for _, c := range columns {
+		if hasValue(doc, c.Name) {
+			value, err := valueFromText(c, record.Text([]byte(textOf(doc[c.Name]))))
+			if doc[c.Name] = value; err != nil {
+				doc[c.Name], lost = []byte("null"), true
 			}
 		}
-		return true
-	})
-	return lost, err
+	}
+	return lost
+}
+
+func hasValue(doc source, field string) bool {
+	return doc[field] != nil && string(doc[field]) != "null"
 }
 
 // ownTypes are those that the sink or the server chooses. Any other comes from a user's template, and stays.
@@ -254,10 +270,18 @@ func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error 
 		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
 	}
 	return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
-		if !inShard(h.Source, rows.Shard) {
+		w, soft := &write{place: place{h.Index, h.ID}, version: h.Version + 1}, t.follower.Shape == tables.SoftDelete
+		if !inShard(h.Source, rows.Shard) || soft && hasValue(h.Source, tables.DeletedAt) {
 			return nil, nil
 		}
-		return []*write{{place: place{h.Index, h.ID}, version: h.Version + 1}}, nil
+		if soft {
+			var err error
+			if w.doc, err = h.document(); err != nil || h.Source == nil {
+				return nil, errors.Join(errors.New("a soft delete needs the document's _source"), err)
+			}
+			w.doc.markDeleted(rows.TimeUS)
+		}
+		return []*write{w}, nil
 	})
 }
 

@@ -118,7 +118,8 @@ var spec = configdef.New(
 		Doc: "evolve: the sink gives fields the types of their columns, unless an index template has them. The source " +
 			"needs " + connectors.TableEventsKey + "=true. Not set: the server guesses each type from the first value.",
 	},
-	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(), tables.ShapeKey(),
+	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
+	tables.ShapeKey(tables.SoftDelete),
 )
 
 func init() {

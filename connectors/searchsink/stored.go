@@ -166,6 +166,9 @@ func (t *task) complete(ctx context.Context, writes []*write) (guilty []error, e
 	mappings := map[string]*mapping{}
 	for _, w := range lacking {
 		d := newest[w]
+		if !d.Found && w.doc.deleted {
+			continue
+		}
 		if !d.Found {
 			err := fmt.Errorf("cannot write to %s: the index lacks the document, and the change does not have all columns "+
 				"to create it: load the table again", w.index)

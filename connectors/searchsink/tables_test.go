@@ -3,12 +3,16 @@ package searchsink
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -52,9 +56,31 @@ func TestTableCases(t *testing.T) {
 			}
 			return found.Columns
 		},
+		Crashes: os.Getenv(testkit.Incumbents) != "",
 		Skip: map[string]string{
 			"missing_table": noSchema, "missing_column": noSchema,
+			"history":     "the sink refuses this shape",
 			"changed_key": "the sink continues with a finding, which TestChangedKey checks",
 		},
 	}.Run(t)
+}
+
+// A sweep reads more than one page, and a plan shows the existing fields.
+func TestSweepAndPlan(t *testing.T) {
+	s := testkit.Search(t, "opensearch")
+	prefix, tab := s.Prefix(t), table("x", "id int", follow.StampColumn+" bigint")
+	k := open(t, s, prefix, keyBatch, "2")
+	for i := range int64(6) {
+		mustPut(t, k, at(i, record.OpCreate, tab, record.Int(i), record.Int(i)))
+	}
+	if err := k.Sweep(t.Context(), prefix+"x", follow.Stale{Stamp: 5}); err != nil {
+		t.Fatal(err)
+	}
+	checkContents(t, s, prefix+"x", map[string]string{"5": `{"id":5,"_millrace_reload":5}`})
+	plans, err := k.PlanTargets(t.Context(), k.tc.Config, []connectors.SurveyedTable{
+		{Table: tab}, {Table: table("a b", "id int")},
+	})
+	if err != nil || !strings.Contains(fmt.Sprint(plans[0]), "true [{id int long }") || len(plans[1].Findings) != 1 {
+		t.Errorf("plans: %v, %v", plans, err)
+	}
 }

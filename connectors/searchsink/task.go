@@ -169,7 +169,7 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 			moved = id != old
 		}
 		if (c.Op == record.OpDelete || moved) && t.v.Bool(keyDeletes) {
-			t.add(&write{place: place{index, old}, version: version, record: at})
+			t.add(&write{place: place{index, old}, version: version, doc: t.deletedDocument(c), record: at})
 		}
 	}
 	if c.Op == record.OpDelete {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -31,6 +32,38 @@ func (t *Table) Scan(ctx context.Context, f RowFunc) error {
 		return fmt.Errorf("cannot read the manifests of table %s: %w", t.name, err)
 	}
 	return t.scanFiles(ctx, tasks, f)
+}
+
+// KeyOf returns the key of a row. The table must have a key.
+func (t *Table) KeyOf(row []record.Datum) Key { return t.keyer.ofRow(row) }
+
+// Lookup calls f for the committed rows with these keys. It reads only the files that have one of them. The table must
+// have no pending changes.
+func (t *Table) Lookup(ctx context.Context, keys []Key, f RowFunc) error {
+	if len(keys) == 0 || t.tbl.CurrentSnapshot() == nil {
+		return nil
+	}
+	defer clear(t.changed)
+	for _, key := range keys {
+		t.changed[key] = change{segment: 1}
+	}
+	found, err := t.find(ctx, nil)
+	if err != nil || t.finds() && len(found) == 0 {
+		return err
+	}
+	tasks, err := t.wholeFiles(ctx) // unlike t.files, they have the latest delete files
+	if err != nil {
+		return err
+	}
+	tasks = slices.DeleteFunc(tasks, func(task table.FileScanTask) bool {
+		return t.finds() && !slices.ContainsFunc(found, func(h hits) bool { return h.f.path() == task.File.FilePath() })
+	})
+	return t.scanFiles(ctx, tasks, func(row []record.Datum) error {
+		if _, wanted := t.changed[t.KeyOf(row)]; wanted {
+			return f(row)
+		}
+		return nil
+	})
 }
 
 func (t *Table) scanFiles(ctx context.Context, tasks []table.FileScanTask, f RowFunc) error {

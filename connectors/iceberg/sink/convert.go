@@ -48,6 +48,14 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 		if iceberg.NewSchemaWithIdentifiers(0, c.key, c.fields...).Equals(schema) {
 			return nil
 		}
+		if change.Lossless {
+			discard := func([]record.Datum) error { return nil }
+			err := tgt.Scan(ctx, func(row []record.Datum) error { return c.convertRow(row, discard) })
+			sameKey := slices.EqualFunc(c.old, c.fields, func(a, b iceberg.NestedField) bool { return a.Required == b.Required })
+			if lost = c.lost || !sameKey; lost || err != nil {
+				return failure(err)
+			}
+		}
 		err := tgt.rewrite(ctx, c.fields, c.key, c.convertRow)
 		lost = c.lost
 		return err

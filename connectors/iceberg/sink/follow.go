@@ -148,9 +148,7 @@ func (t *task) Fill(ctx context.Context, name string, c *record.Column, shard fo
 
 // Sweep implements follow.Target. It writes the table again if it finds a stale row.
 func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	err := t.with(ctx, name, func(tgt *target) error {
-		return tgt.update(ctx, tgt.selector(rows), func([]record.Datum, lake.RowFunc) error { return nil })
-	})
+	err := t.with(ctx, name, func(tgt *target) error { return tgt.sweep(ctx, rows) })
 	if err != nil {
 		return err
 	}

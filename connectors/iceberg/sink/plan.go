@@ -62,6 +62,9 @@ func (tgt *target) plan(ctx context.Context, t *task, c *record.ChangeEvent) (*p
 		}
 	}
 	steps, err := tgt.evolve(ctx, t, src, policy)
+	if err == nil {
+		err = tgt.checkShape()
+	}
 	if err != nil {
 		return nil, tables.OfTable(tgt.name, err)
 	}
@@ -130,7 +133,7 @@ func (tgt *target) useKey(ctx context.Context, t *task, p *plan, key []int) erro
 	}
 	if !tgt.HasKey(names) {
 		clear(tgt.plans)
-		if tgt.Pending() {
+		if len(tgt.first) > 0 {
 			if err := tgt.commit(ctx); err != nil {
 				return failure(err)
 			}
@@ -213,6 +216,11 @@ func (tgt *target) evolve(
 
 // apply adds and widens columns in one commit.
 func (tgt *target) apply(ctx context.Context, t *task, steps tables.Steps[iceberg.Type]) error {
+	if len(tgt.queue.changes) > 0 { // they have the old columns
+		if err := tgt.commit(ctx); err != nil {
+			return err
+		}
+	}
 	props, schema := iceberg.Properties{}, tgt.Schema()
 	defaults := make([]iceberg.Literal, len(steps))
 	for i, s := range steps {

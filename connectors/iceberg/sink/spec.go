@@ -159,7 +159,8 @@ var spec = configdef.New(
 	configdef.Key{Name: TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Table", Doc: "Whether the sink empties the target table when the source table is truncated, and removes the rows that a reload does not find. Otherwise a truncation is an error of its record."},
 	evolution,
 	rounding,
-	tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(), tables.ShapeKey(),
+	tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
+	tables.ShapeKey(tables.SoftDelete, tables.History),
 	configdef.Key{
 		Name: ZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"},
 		Importance: configdef.Medium, Group: "Schema",

@@ -32,7 +32,8 @@ type target struct {
 	// appendsKeyed is true after the finding that rows with plain keys are appended.
 	appendsKeyed bool
 	// next has the offsets of the next commit, by lane.
-	next map[lane]int64
+	next  map[lane]int64
+	queue queue
 }
 
 // target returns a table, and makes it if need be. nil: there is none, and the change says nothing
@@ -64,7 +65,7 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 		return nil, failure(err)
 	}
 	tgt := &target{Table: tbl, name: name, plans: map[*record.Table]*plan{}, first: map[connectors.TopicPartition]int64{}}
-	t.tables[name], tgt.next = tgt, map[lane]int64{}
+	t.tables[name], tgt.next, tgt.queue.shape = tgt, map[lane]int64{}, t.follower.Shape
 	tgt.reportUnfilled(t)
 	return tgt, nil
 }
@@ -152,7 +153,14 @@ func (tgt *target) commit(ctx context.Context) error {
 	for l, offset := range tgt.next {
 		next[l.mark()] = max(next[l.mark()], offset)
 	}
-	if err := tgt.Commit(ctx, next); err != nil {
+	queued := len(tgt.queue.changes) > 0
+	err := tgt.drain(ctx)
+	if err == nil {
+		err = tgt.Commit(ctx, next)
+	}
+	if err != nil && queued { // later changes would not find their stored rows
+		return errors.Join(lake.ErrLost, err)
+	} else if err != nil {
 		return err
 	}
 	clear(tgt.first)

@@ -189,6 +189,8 @@ type item struct {
 	tp     connectors.TopicPartition
 	lane   lane
 	offset int64
+	timeUS int64
+	plan   *plan
 	op     op
 	row    []record.Datum
 	left   int64 // the number of the row's values that are left out
@@ -310,6 +312,7 @@ func (t *task) readOne(ctx context.Context, r *record.Record, l lane) error {
 	if p == nil || err != nil {
 		return err
 	}
+	it.plan, it.timeUS = p, c.Source.TimeUS
 	return t.readRows(it, p, c)
 }
 
@@ -368,6 +371,10 @@ func (t *task) take(ctx context.Context, it *item) (err error) {
 		tgt.first[it.tp] = it.offset
 	}
 	tgt.next[it.lane] = it.offset + 1
+	if tgt.queue.shape != tables.Mirror {
+		tgt.enqueue(it)
+		return nil
+	}
 	switch it.op {
 	case upsert:
 		return tgt.Upsert(ctx, it.row)
@@ -386,7 +393,7 @@ func (t *task) Flush(ctx context.Context) error {
 	var due []*target
 	held := int64(0)
 	for _, tgt := range t.tables {
-		held += tgt.Held()
+		held += tgt.Held() + tgt.queue.bytes
 	}
 	for _, tgt := range t.tables { // in no fixed order, so that each table gets time for compaction
 		if len(tgt.first) > 0 && (t.finish || held > t.buffer || time.Since(tgt.since) >= t.interval) {

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -106,7 +107,7 @@ func (e *event) renameColumns(ctx context.Context) error {
 
 // adopt converts a table that is older than the connector. The source may have changed since it was last written.
 func (e *event) adopt(ctx context.Context, now tables.Layout) error {
-	if !e.f.Retype || !e.copy.HasRows || e.Approximate || e.concurrent() || len(e.peers()) > 0 {
+	if !e.f.Retype || !e.copy.Exists || e.Approximate || e.concurrent() || len(e.peers()) > 0 {
 		return nil
 	}
 	change := Conversion{Table: e.s.shape(e.row.Table), Rekey: e.row.Table.HasKey(), Adopted: true}
@@ -149,13 +150,21 @@ func (e *event) convert(ctx context.Context) error {
 		"key: the table can continue when all of them have changed", e.Name, strings.Join(s.Layout.Key, ", "), e.table)
 }
 
+// applyConversion sets the table aside if it would lose past rows, which no reload brings back.
 func (e *event) applyConversion(ctx context.Context, change Conversion) error {
+	change.Lossless = e.f.Shape != tables.Mirror && e.copy.HasRows
 	return e.change(ctx, "change the types or the key of table "+e.table, func() error {
 		lost, err := e.f.target.Convert(ctx, e.table, change)
-		if lost {
-			e.flaw(fixByReload, "lacks values or rows that did not fit its new types or key")
+		if !lost || err != nil {
+			return err
 		}
-		return err
+		if e.flaw(fixByReload, "lacks values or rows that did not fit its new types or key"); !change.Lossless {
+			return nil
+		}
+		if len(e.peers()) > 0 {
+			return errors.New("its past rows do not fit: rename the table, and reload all its shards")
+		}
+		return e.renameTable(ctx, e.table, asideName(e.table, fmt.Sprint(e.s.note(), e.sample.Offset)))
 	})
 }
 

@@ -21,6 +21,8 @@ type Options struct {
 	FillsItself bool
 	// Keeps says why the sink never removes rows. It completes the sentence "… because", and is usually empty.
 	Keeps string
+	// EndOfTime replaces tables.EndOfTime, unless it is 0.
+	EndOfTime int64
 }
 
 // TruncateKey declares truncate.enabled for a sink that applies reloads, but no truncation records.

@@ -83,7 +83,8 @@ func (e *event) sweep(ctx context.Context, stamp int64) error {
 	if !e.copy.Exists {
 		return nil
 	}
+	e.s.SweptUS = 1000 * cmp.Or(e.timeMS, e.s.AppliedMS)
 	return e.change(ctx, "remove stale rows of table "+e.s.Target, func() error {
-		return e.f.target.Sweep(ctx, e.s.Target, Stale{Shard: e.shard(), Stamp: stamp})
+		return e.f.target.Sweep(ctx, e.s.Target, Stale{Shard: e.shard(), Stamp: stamp, TimeUS: e.s.SweptUS})
 	})
 }

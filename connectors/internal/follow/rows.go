@@ -29,17 +29,21 @@ func partitionOf(r *record.Record) connectors.TopicPartition {
 func (f *Follower) Row(
 	ctx context.Context, table string, r *record.Record, c *record.ChangeEvent,
 ) (*record.ChangeEvent, error) {
-	if err := f.load(ctx); err != nil || len(f.states) == 0 {
+	if err := f.load(ctx); err != nil || len(f.states) == 0 && f.Shape == tables.Mirror {
 		return c, err
 	}
 	s := f.stateOf(table, r, c)
 	switch {
 	case s == nil && tables.IsTombstone(c) && f.changeLogs[r.From()]:
 		return nil, nil // it repeats a delete
-	case s == nil:
-		return c, nil
+	case s == nil: // a function may give rows another table name than the sample, and they need the stamp too
+		s = f.routes[routeKey{partitionOf(r), route{Target: table}}]
 	case r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s):
 		return nil, nil
+	}
+	c, err := f.withShape(s, r, c)
+	if s == nil || err != nil {
+		return c, tables.OfTable(table, err)
 	}
 	return s.rewrite(c), nil
 }
@@ -53,6 +57,9 @@ func (f *Follower) stateOf(table string, r *record.Record, c *record.ChangeEvent
 	if f.routes == nil {
 		f.routes, f.changeLogs = map[routeKey]*state{}, map[string]bool{}
 		for _, s := range f.states {
+			if key := (routeKey{s.partition(), route{Target: s.Target}}); f.routes[key] == nil || s.Stamping {
+				f.routes[key] = s
+			}
 			for _, to := range s.Routes {
 				if key := (routeKey{s.partition(), to}); f.routes[key] == nil || f.routes[key].Next < s.Next {
 					f.routes[key] = s

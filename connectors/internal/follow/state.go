@@ -50,11 +50,14 @@ type state struct {
 	// Stamp is the latest stamp. Rows get it while Stamping is true.
 	Stamp    int64 `json:"stamp,omitempty"`
 	Stamping bool  `json:"stamping,omitempty"`
+	// SweptUS is the time of the last sweep.
+	SweptUS int64 `json:"swept_us,omitempty"`
 	// Flaw says why the copy is wrong until its next reload. Heals is true if the running reload began after the cause.
 	Flaw  *connectors.Finding `json:"flaw,omitempty"`
 	Heals bool                `json:"heals,omitempty"`
 
 	shapes map[*record.Table]*record.Table // results of shape
+	shaped map[*record.Table]*record.Table // tables of withShape
 }
 
 // route identifies the records of a source table within a partition.

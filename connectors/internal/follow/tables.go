@@ -14,6 +14,9 @@ func (e *event) place(ctx context.Context) (err error) {
 	if e.table, e.row, err = e.f.target.Locate(ctx, e.sample); err != nil {
 		return err
 	}
+	if e.row, err = e.f.withShape(s, e.sample, e.row); err != nil {
+		return err
+	}
 	if s.Target != e.table || s.Origin != e.Origin {
 		if err := e.vacate(ctx); err != nil {
 			return err
@@ -60,8 +63,7 @@ func (e *event) vacate(ctx context.Context) error {
 		}
 		aside := ""
 		if f.Rename && e.Partitions <= 1 && len(users) == 1 && !e.mayHaveStrangers() {
-			dot := strings.LastIndexByte(e.table, '.') + 1 // a namespace stays whole
-			aside = e.table[:dot] + tables.AsideName(e.table[dot:], o.ID)
+			aside = asideName(e.table, o.ID)
 		}
 		if o.Next, o.AppliedMS = s.Next, s.AppliedMS; aside != "" && old.Exists {
 			if err := f.save(ctx, o); err != nil {
@@ -77,6 +79,11 @@ func (e *event) vacate(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+func asideName(table, id string) string {
+	dot := strings.LastIndexByte(table, '.') + 1 // a namespace stays whole
+	return table[:dot] + tables.AsideName(table[dot:], id)
 }
 
 func (e *event) renameTable(ctx context.Context, from, to string) error {

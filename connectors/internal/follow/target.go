@@ -29,7 +29,7 @@ type Target interface {
 	Convert(ctx context.Context, table string, c Conversion) (lost bool, err error)
 	// Fill gives the rows of a shard the default of a column that Ensure has just added.
 	Fill(ctx context.Context, table string, c *record.Column, shard Shard) error
-	// Sweep removes stale rows. Other tasks may write newer rows meanwhile.
+	// Sweep removes stale rows, or retires them as the sink's shape says. Other tasks may write newer rows meanwhile.
 	Sweep(ctx context.Context, table string, rows Stale) error
 }
 
@@ -69,6 +69,8 @@ type Conversion struct {
 	// Adopted is true if the table is older than the connector, so that the changes are only suspected. The target then
 	// leaves a table alone that a user has designed.
 	Adopted bool
+	// Lossless forbids a change that loses a value or gives the table another key. The target then only reports the loss.
+	Lossless bool
 }
 
 // Shard selects the rows that have Value in Column. The zero value selects all rows.
@@ -78,4 +80,6 @@ type Shard struct{ Column, Value string }
 type Stale struct {
 	Shard
 	Stamp int64
+	// TimeUS is when the rows have ended, for shapes that keep them.
+	TimeUS int64
 }

@@ -1,0 +1,180 @@
+package clickhousesink
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// endOfTime is the end of a current version, in µs. DateTime64 has no later day.
+var endOfTime = time.Date(2299, 12, 31, 0, 0, 0, 0, time.UTC).UnixMicro()
+
+func timeText(us int64) string { return time.UnixMicro(us).UTC().Format("2006-01-02 15:04:05.000000") }
+
+// shapedRows implements follow.Rows.
+type shapedRows struct {
+	tgt *target
+	options
+}
+
+// Time implements follow.Rows.
+func (s shapedRows) Time(r row, column string) int64 {
+	at := r.shape.at[s.tgt.find(column)]
+	us, _ := micros(&r.shape.src.Columns[at], r.data[at]) // only null fails
+	return us
+}
+
+// WithTime implements follow.Rows.
+func (s shapedRows) WithTime(r row, column string, us int64) row {
+	r.data = slices.Clone(r.data)
+	r.data[r.shape.at[s.tgt.find(column)]] = record.Text([]byte(timeText(us)))
+	return r
+}
+
+// Equal implements follow.Rows.
+func (s shapedRows) Equal(stored, r row) bool {
+	for to, at := range r.shape.at {
+		c, old := &s.tgt.columns[to], stored.shape.at[to]
+		if at < 0 || follow.IsOwn(c.name) {
+			continue
+		}
+		if old < 0 {
+			return false
+		}
+		a, errA := c.written(nil, s.options, &stored.shape.src.Columns[old], stored.data[old])
+		b, errB := c.written(nil, s.options, &r.shape.src.Columns[at], r.data[at])
+		if errA != nil || errB != nil || !bytes.Equal(a, b) {
+			return false
+		}
+	}
+	return true
+}
+
+// writeShaped is write for the shapes that keep past rows. It writes those first. So a record whose key has a stored
+// version at least as new is complete, and is skipped when it comes again.
+func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
+	shape, keys := t.follower.Shape, make([]string, len(rows))
+	for _, c := range shape.Table(&record.Table{}).Columns {
+		if at := tgt.find(c.Name); at < 0 || tgt.columns[at].generated {
+			return nil, tables.Errorf(tgt.name, "table %s lacks column %s: set schema.evolution=evolve", tgt.name, c.Name)
+		}
+	}
+	t.trying = true // a record that fails must not end a version
+	guilty, err = t.write(ctx, tgt, rows)
+	if t.trying = false; len(guilty) > 0 || err != nil {
+		return guilty, err
+	}
+	tuples := map[string]string{}
+	for i := range rows {
+		var tuple string
+		if keys[i], tuple, err = rows[i].key(tgt, t.options); err != nil {
+			return []error{&connectors.RecordError{Index: rows[i].index, Err: err}}, nil
+		}
+		if shape == tables.History || rows[i].deleted {
+			tuples[keys[i]] = tuple
+		}
+	}
+	current, versions, err := t.storedRows(ctx, tgt, tuples)
+	if err != nil {
+		return nil, err
+	}
+	var past, present []row
+	for i, r := range rows {
+		if r.from.version(r.offset) <= versions[keys[i]] {
+			continue
+		}
+		c := follow.Change[string, row]{Key: keys[i], Row: r, Deleted: r.deleted, TimeUS: r.timeUS, Offset: r.offset}
+		retired, write := tgt.versions.Apply(shape, shapedRows{tgt, t.options}, current, &c)
+		if retired != nil { // nth gives its insert another deduplication token
+			r.shape, r.data, r.deleted, r.nth = retired.shape, retired.data, false, ^r.nth
+			past = append(past, r)
+		}
+		if write {
+			present = append(present, c.Row)
+		}
+	}
+	if guilty, err = t.write(ctx, tgt, past); len(guilty) > 0 || err != nil {
+		return guilty, err
+	}
+	return t.write(ctx, tgt, present)
+}
+
+// storedRows reads the newest version of keys, and its row unless it is a delete.
+func (t *task) storedRows(
+	ctx context.Context, tgt *target, tuples map[string]string,
+) (rows map[string]row, versions map[string]uint64, err error) {
+	src, all := &record.Table{}, []int(nil)
+	for to, c := range tgt.columns {
+		if !c.generated && t.ownValue(tgt, to) == nil {
+			src.Columns, all = append(src.Columns, record.Column{Name: c.name}), append(all, to)
+		}
+	}
+	shape, err := t.locate(tgt, src, nil)
+	if err != nil || !tgt.sorted {
+		return nil, nil, tables.Errorf(tgt.name, "table %s needs ORDER BY for %s", tgt.name, tables.TableShape)
+	}
+	rows, versions = map[string]row{}, map[string]uint64{}
+	for todo, n := slices.Collect(maps.Values(tuples)), together; len(todo) > 0; {
+		n = min(n, len(todo))
+		found, err := t.newest(ctx, tgt, shape.identity, all, todo[:n])
+		if errors.Is(err, errLarge) && n > 1 {
+			n /= 2
+			continue
+		} else if err != nil {
+			return nil, nil, err
+		}
+		for key, values := range found {
+			if versions[key], err = strconv.ParseUint(values[0], 10, 64); err == nil && values[1] == "0" {
+				r := row{shape: shape, data: make(record.Row, len(all)), from: &partition{base: math.MaxUint64}}
+				_, err = r.fill(tgt, values, all)
+				rows[key] = r
+			}
+			if err != nil {
+				return nil, nil, err
+			}
+		}
+		todo = todo[n:]
+	}
+	return rows, versions, nil
+}
+
+// retire writes the rows of a FROM clause again, with a time in a column.
+func (t *task) retire(ctx context.Context, tgt *target, from, column string, us int64) error {
+	var names, values []string
+	for to, c := range tgt.columns {
+		value := quote(c.name)
+		if c.name == column {
+			value = literal(timeText(us))
+		} else if to == tgt.version {
+			value += " + 1"
+		}
+		if !c.generated {
+			names, values = append(names, quote(c.name)), append(values, value)
+		}
+	}
+	return t.insertFrom(ctx, quote(tgt.name), names, values, from)
+}
+
+// closeVersions ends the versions of a FROM clause at a time, but after the latest of them has begun.
+func (t *task) closeVersions(ctx context.Context, tgt *target, from string, us int64) error {
+	latest, err := t.server.query(ctx, fmt.Sprintf("SELECT toString(%s) FROM %s ORDER BY %[1]s DESC LIMIT 1",
+		tables.ValidFrom, from))
+	if len(latest) == 0 || err != nil {
+		return err
+	}
+	if since, err := record.ParsePostgresTime([]byte(latest[0][0])); err == nil {
+		us = max(us, since+1)
+	}
+	return t.retire(ctx, tgt, from, tables.ValidTo, us)
+}
