@@ -65,7 +65,8 @@ func connect(ctx context.Context, v configdef.Values) (*client, error) {
 	}
 	c := &client{
 		http: httpclient.New(0, httpclient.Options{TLS: secure}),
-		url:  u.String(), user: v.String(keyUser), password: v.String(keyPassword), settings: settings, compress: compressors[v.String(keyCompression)],
+		url:  u.String(), user: v.String(keyUser), password: v.String(keyPassword), settings: settings,
+		compress: compressors[v.String(keyCompression)],
 	}
 	c.settings.Set("database", v.String(keyDatabase))
 	rows, err := c.query(ctx, "SELECT version()")

@@ -15,8 +15,8 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// ClickHouse cannot change a table's key, and an ALTER that cannot convert one value leaves a broken column. So the sink
-// copies the rows into a new table, and swaps the two.
+// ClickHouse cannot change a table's key, and an ALTER that cannot convert one value leaves a broken column. So the
+// sink copies the rows into a new table, and swaps the two.
 
 // blueprint is the next version of a table.
 type blueprint struct {
@@ -62,7 +62,8 @@ func (t *task) blueprintOf(ctx context.Context, tgt *target) (*blueprint, error)
 	declaration := quotedText.ReplaceAllString(rows[0][0], "x")
 	b := &blueprint{table: tgt.name, designed: !ownEngine.MatchString(declaration) || ownDesign.MatchString(declaration)}
 	for _, c := range tgt.columns {
-		b.columns = append(b.columns, &plannedColumn{name: c.name, typ: c.text, defaultSQL: c.defaultSQL, value: quote(c.name)})
+		same := &plannedColumn{name: c.name, typ: c.text, defaultSQL: c.defaultSQL, value: quote(c.name)}
+		b.columns = append(b.columns, same)
 	}
 	for _, part := range splitOutside([]byte(strings.Trim(rows[0][1], "()")), ',') {
 		name, _ := unquote(part)
@@ -130,7 +131,8 @@ func (t *task) rekey(b *blueprint, src *record.Table) (lost bool, err error) {
 		}
 		key = append(key, c)
 	}
-	if len(key) == len(b.key) && !slices.ContainsFunc(key, func(c *plannedColumn) bool { return !slices.Contains(b.key, c) }) {
+	isNew := func(c *plannedColumn) bool { return !slices.Contains(b.key, c) }
+	if len(key) == len(b.key) && !slices.ContainsFunc(key, isNew) {
 		return false, nil // the order does not change which rows are equal
 	}
 	for _, c := range b.key {

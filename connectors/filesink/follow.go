@@ -20,8 +20,8 @@ var (
 	_ connectors.TargetPlanner = (*task)(nil)
 )
 
-// FollowTable implements connectors.TableFollower. Files are a log, so the sink removes nothing. It writes the beginning
-// of a reload as a truncation, which tells readers that the table's earlier rows no longer count.
+// FollowTable implements connectors.TableFollower. Files are a log, so the sink removes nothing. It writes the
+// beginning of a reload as a truncation, which tells readers that the table's earlier rows no longer count.
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {

@@ -164,7 +164,8 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	for _, at := range change.Columns {
 		c := &change.Table.Columns[at]
 		have, want := x.fields[c.Name], fieldFor(c)
-		if have == nil || have["type"] == want["type"] || change.Adopted && want == nil || !slices.Contains(ownTypes, have["type"]) {
+		if have == nil || have["type"] == want["type"] || change.Adopted && want == nil ||
+			!slices.Contains(ownTypes, have["type"]) {
 			continue
 		}
 		if x.fields[c.Name], changed = want, append(changed, c); want == nil {

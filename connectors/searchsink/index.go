@@ -79,7 +79,8 @@ func (t *task) createIndex(ctx context.Context, name string, fields map[string]o
 // fieldFor returns the mapping that accepts all values of a column. It returns nil if the server must guess.
 func fieldFor(c *record.Column) object {
 	switch {
-	case c.Guessed || c.Untyped || c.Name == "_id" || c.Family == record.FamilyVector || strings.HasSuffix(c.Type, "[]") ||
+	case c.Guessed && c.Type != tables.UnboundedText, c.Untyped, c.Name == "_id",
+		c.Family == record.FamilyVector, strings.HasSuffix(c.Type, "[]"),
 		tables.PGVector(tables.ParseType(c.Type).Base) != "":
 		return nil
 	case isBoolean(c) || c.Family == record.FamilyBit && c.Length <= 1:

@@ -24,7 +24,9 @@ func (t *Table) NextFieldID() int { return t.tbl.Metadata().LastColumnID() + 1 }
 // Replace gives the table other columns and rows in one commit, which fails if the table has changed since it was
 // loaded. rows calls write for each new row, and may scan t. The table must have no pending changes. Afterwards t still
 // shows the old state, so the caller opens the table again.
-func (t *Table) Replace(ctx context.Context, fields []iceberg.NestedField, key []int, rows func(write RowFunc) error) error {
+func (t *Table) Replace(
+	ctx context.Context, fields []iceberg.NestedField, key []int, rows func(write RowFunc) error,
+) error {
 	cat, meta := t.withSchema(fields, key), t.tbl.Metadata()
 	meta, err := table.UpdateTableMetadata(meta, cat.updates, "")
 	if err != nil {

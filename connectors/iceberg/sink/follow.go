@@ -195,8 +195,8 @@ func (tgt *target) update(
 	if !errors.Is(err, errFound) {
 		return failure(err)
 	}
-	schema := tgt.Schema()
-	return tgt.rewrite(ctx, schema.Fields(), schema.IdentifierFieldIDs, func(row []record.Datum, write lake.RowFunc) error {
+	fields, key := tgt.Schema().Fields(), tgt.Schema().IdentifierFieldIDs
+	return tgt.rewrite(ctx, fields, key, func(row []record.Datum, write lake.RowFunc) error {
 		if selects(row) {
 			return change(row, write)
 		}

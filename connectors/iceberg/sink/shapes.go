@@ -38,7 +38,8 @@ func cloneRow(row []record.Datum) []record.Datum {
 
 func (tgt *target) enqueue(it *item) {
 	q, c := &tgt.queue, queued{plan: it.plan}
-	c.Key, c.Row, c.Deleted, c.TimeUS, c.Offset = tgt.KeyOf(it.row), cloneRow(it.row), it.op == remove, it.timeUS, it.offset
+	c.Key, c.Row, c.Deleted = tgt.KeyOf(it.row), cloneRow(it.row), it.op == remove
+	c.TimeUS, c.Offset = it.timeUS, it.offset
 	q.changes = append(q.changes, c)
 	for _, d := range it.row {
 		q.bytes += 2 * int64(datumBytes+len(d.B)) // the stored row takes as much again

@@ -15,6 +15,12 @@ import (
 // described returns the sample's layout with the target's names. It ends the aliases that the table has outgrown.
 func (e *event) described() tables.Layout {
 	s, now := e.s, tables.LayoutOf(e.row.Table, e.Definition)
+	for i, c := range now.Columns { // formats without the source's types also change with them
+		if c.Type == "" && c.ID != 0 && !e.row.Table.Columns[i].Untyped {
+			at := slices.IndexFunc(e.Definition.Columns, func(d connectors.ColumnDefinition) bool { return d.ID == c.ID })
+			now.Columns[i].Type = e.Definition.Columns[at].Type
+		}
+	}
 	maps.DeleteFunc(s.Aliases, func(name, stored string) bool {
 		return !now.Has(name) || columnOf(now, name).ID != columnOf(s.Layout, stored).ID
 	})
@@ -130,8 +136,8 @@ func (e *event) convert(ctx context.Context) error {
 	change := Conversion{Table: s.shape(e.row.Table), Rekey: s.Todo.Rekey && !otherKey}
 	for i, c := range s.Layout.Columns {
 		differs := func(o *state) bool { return o.Layout.Has(c.Name) && columnOf(o.Layout, c.Name).Type != c.Type }
-		if slices.Contains(s.Todo.Retype, c.Name) &&
-			(tables.DeclaredText(&change.Table.Columns[i]) || !slices.ContainsFunc(peers, differs)) {
+		text := tables.DeclaredText(&change.Table.Columns[i]) || c.Type == tables.UnboundedText
+		if slices.Contains(s.Todo.Retype, c.Name) && (text || !slices.ContainsFunc(peers, differs)) {
 			change.Columns = append(change.Columns, i)
 		}
 	}

@@ -10,12 +10,12 @@
 // # Reloads
 //
 // During a reload, each row gets the reload's stamp in the column StampColumn. At the end, the target removes the rows
-// with an older stamp or none. Readers never miss a row, an abandoned reload removes nothing, and no partition waits for
-// another. A load into an empty table needs no stamp, if the topic has one partition.
+// with an older stamp or none. Readers never miss a row, an abandoned reload removes nothing, and no partition waits
+// for another. A load into an empty table needs no stamp, if the topic has one partition.
 //
 // # Peers
 //
 // Shards, and the partitions of one topic, reach a schema change at different times. They are peers. The first peer
-// adds or renames a column, and the follower renames that column in the rows of the others. The last peer drops a column
-// or changes the key.
+// adds or renames a column, and the follower renames that column in the rows of the others. The last peer drops a
+// column or changes the key.
 package follow

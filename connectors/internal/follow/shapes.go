@@ -89,8 +89,8 @@ type ending struct{ timeUS, offset int64 }
 const maxEnded = 10_000
 
 // Apply returns the row that a change retires, if any, and whether the sink must also write the change. It may replace
-// c.Row. current has the stored rows of the keys, and Apply updates it. A version lasts at least 1 µs, and an unchanged
-// row begins none.
+// c.Row. current has the stored rows of the keys, and Apply updates it. A version lasts at least 1 µs, and an
+// unchanged row begins none.
 func (v *Versions[K, R]) Apply(
 	shape tables.Shape, rows Rows[R], current map[K]R, c *Change[K, R],
 ) (retired *R, write bool) {

@@ -35,6 +35,8 @@ func newTarget(t *testing.T, kind string, source *database) target {
 		execute(t, tg.sql.db, fmt.Sprintf("GRANT ALL ON %s.* TO %s", tg.sql.name, tg.sql.user))
 	case "clickhouse":
 		server := testkit.ClickHouseServer(t).Database(t)
+		// Dates are text on an old server, which keeps zero dates.
+		tg.mappings.zeroDates = len(server.Query(t, "SELECT 1 FROM system.data_type_families WHERE name='Date32'")) > 0
 		tg.url = fmt.Sprintf("clickhouse://%s:%s@%s/%s", server.User, server.Password, server.Addr, server.Name)
 		tg.read = func(names []string) map[string]content { return readClickHouse(t, server, names) }
 	case "iceberg":
