@@ -69,11 +69,7 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 		case record.OpDelete:
 			c.Before = row
 		case record.OpUpdate:
-			if c.After = row; d.lean && hasOld && d.keepsKey(t, &old) {
-				c.Before = row
-				break
-			}
-			c.Before = d.slab.row(len(row))
+			c.After, c.Before = row, d.slab.row(len(row))
 			copy(c.Before, row)
 			if hasOld && (!d.fastRow(t, &old, c.Before) || !old.more(']')) {
 				return dst[:before], false

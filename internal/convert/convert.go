@@ -489,7 +489,6 @@ type Decoder struct {
 	rows               []record.Row
 	slab               slab
 	lean               bool
-	old                record.Row // where a lean decoder reads old values
 }
 
 // NewDecoder makes a decoder; its problems are those of Check.

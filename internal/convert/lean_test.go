@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// A lean decoder gives the same rows, old keys and errors. It leaves out only keys of change events and old values.
+// A lean decoder gives the same rows and errors. It leaves out only keys of change events.
 func TestLean(t *testing.T) {
 	t.Parallel()
 	const update = `{"data":[{"id":"1","v":"1"},{"id":"2","v":"2"},{"id":"3","v":"3"}],"database":"d","table":"t",` +
@@ -18,16 +18,15 @@ func TestLean(t *testing.T) {
 	const key = `{"id":1}`
 	for _, c := range []struct {
 		key, value string
-		// keyless and same: records without their key, and updates with After as Before
-		keyless, same int
+		keyless    int // records without their key
 	}{
-		{key, update, 3, 2},
-		{`"a text"`, update, 0, 2},
-		{`{"id":1`, update, 0, 0},
-		{key, strings.Replace(update, `"v":"9"`, `"v":"nine"`, 1), 0, 0},
-		{key, strings.Replace(update, "UPDATE", "DELETE", 1), 3, 0},
-		{key, `{"id":1,"v":2}`, 0, 0},
-		{key, "", 0, 0},
+		{key, update, 3},
+		{`"a text"`, update, 0},
+		{`{"id":1`, update, 0},
+		{key, strings.Replace(update, `"v":"9"`, `"v":"nine"`, 1), 0},
+		{key, strings.Replace(update, "UPDATE", "DELETE", 1), 3},
+		{key, `{"id":1,"v":2}`, 0},
+		{key, "", 0},
 	} {
 		m := kafka.Fetched{Topic: "t", Key: []byte(c.key)}
 		if c.value != "" {
@@ -49,22 +48,18 @@ func TestLean(t *testing.T) {
 		if (errWant == nil) != (errGot == nil) || len(want) != len(got) {
 			t.Fatalf("%s %s: %d records, %v; lean: %d, %v", c.key, c.value, len(want), errWant, len(got), errGot)
 		}
-		keyless, same := 0, 0
+		keyless := 0
 		for i := range got {
 			if got[i].Key == nil {
 				got[i].Key = want[i].Key
 				keyless++
 			}
-			if e, ok := got[i].Value.(*record.ChangeEvent); ok && e.After != nil && &e.Before[0] == &e.After[0] {
-				e.Before = record.Row{e.After[0], want[i].Value.(*record.ChangeEvent).Before[1]}
-				same++
-			}
 		}
 		if diff := cmp.Diff(want, got, cmp.Comparer(record.Datum.Equal)); diff != "" {
 			t.Errorf("%s %s (-whole +lean):\n%s", c.key, c.value, diff)
 		}
-		if errGot == nil && (keyless != c.keyless || same != c.same) {
-			t.Errorf("%s %s: %d records lack their key, %d their old values", c.key, c.value, keyless, same)
+		if errGot == nil && keyless != c.keyless {
+			t.Errorf("%s %s: %d records lack their key", c.key, c.value, keyless)
 		}
 	}
 }
