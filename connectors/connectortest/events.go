@@ -63,7 +63,7 @@ type eventRun struct {
 	clock     time.Time
 	offset    int64
 	log       []message
-	findings  map[string]string // by table
+	findings  map[string]string // by event or check
 }
 
 type message struct {
@@ -112,6 +112,11 @@ func (r *eventRun) start() {
 	r.task = r.Open(r.t, connectors.TaskContext{
 		Connector: r.connector, Tasks: int(max(r.partitions, 1)), Epoch: r.epoch, Config: config, Notes: r.notes,
 		Logger: slog.New(slog.DiscardHandler), Report: func(map[string]string) {},
+		Findings: func(check string, list []connectors.Finding) {
+			if delete(r.findings, check); len(list) > 0 {
+				r.findings[check] = fmt.Sprint(list)
+			}
+		},
 	})
 	var next map[connectors.TopicPartition]int64
 	if d, ok := r.task.(connectors.Durable); ok {
