@@ -71,6 +71,10 @@ func (s *Sample) Row(m kafka.Fetched) kafka.Fetched {
 	return m
 }
 
+// Empties reports whether the event stands for the removal of all rows. It is then a change like any other, and belongs
+// to a transaction of the source.
+func (e *Event) Empties() bool { return e.Kind == connectors.TableReloadBegun && e.Cause != "" }
+
 // Summary describes a message for which Is reports true, for people: "reload-begun shop.orders".
 func Summary(m *kafka.Fetched) string {
 	if IsCommit(m) {

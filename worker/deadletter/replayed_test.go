@@ -12,7 +12,7 @@ func TestReplayedRecordFailsAgain(t *testing.T) {
 	t.Parallel()
 	for queue, returns := range map[string]bool{"my-aside": true, "my": false, "": false} {
 		var r kafka.Fetched
-		r.Headers = []kafka.Header{{Key: replayedHeader, Value: []byte("my-aside-0@7")}}
+		r.Headers = []kafka.Header{{Key: ReplayedHeader, Value: []byte("my-aside-0@7")}}
 		letter, err := Policy{Topic: queue}.Handle(r, StagePut, errors.New("still bad"))
 		if (letter != nil) != returns || (err == nil) != returns {
 			t.Errorf("queue %q: letter %v, error %v", queue, letter, err)

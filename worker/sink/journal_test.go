@@ -159,6 +159,7 @@ func (r *rig) start(paused ...string) {
 }
 
 // send writes messages to a stream. An entry is table:value, table:EVENT[:ID[:PARENT]], :synced, or "." for a commit.
+// The ID "truncated" gives the event a cause.
 func (r *rig) send(stream, entries string) {
 	r.t.Helper()
 	var msgs []kafka.Message
@@ -173,6 +174,9 @@ func (r *rig) send(stream, entries string) {
 					ID: part[2], ForeignKeys: []connectors.ForeignKey{{Parent: part[3], Unlogged: part[3] != ""}},
 				},
 			}}
+			if part[2] == "truncated" {
+				e.Cause = "was truncated"
+			}
 			headers, err := e.Encode()
 			r.must(err)
 			m.Value, m.Headers = nil, headers

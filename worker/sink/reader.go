@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"maps"
@@ -71,11 +72,25 @@ func (r *reader) next(ctx context.Context, poll func() ([]kafka.Fetched, error))
 	}
 	in, n := &input{passed: r.passed}, r.deps.Settings.Cut(r.rest)
 	if r.seams != nil {
-		n = cutAtSeam(r.seams, n)
+		n = cutAtSeam(r.seams, cutAtRows(r.rest[:n], r.deps.Settings.MaxRecords))
 		in.seams, r.seams = r.seams[:n], r.seams[n:]
 	}
 	in.msgs, in.more, r.rest = r.rest[:n], len(r.rest)-n, r.rest[n:]
 	return in, nil
+}
+
+// cutAtRows returns the number of messages that have about so many rows. A Canal message without a key can have
+// several rows, and each takes far more memory when it is decoded (I8).
+func cutAtRows(msgs []kafka.Fetched, rows int) int {
+	for i := range msgs {
+		if rows--; msgs[i].Key == nil {
+			rows -= bytes.Count(msgs[i].Value, []byte(`},{"`))
+		}
+		if rows <= 0 {
+			return i + 1
+		}
+	}
+	return len(msgs)
 }
 
 // park fetches only the partition of a large transaction, and all partitions again after it (I8).

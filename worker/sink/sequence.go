@@ -52,7 +52,11 @@ func isStream(m *kafka.Fetched) bool {
 
 // opensTransaction reports whether a commit mark follows a message, sooner or later.
 func opensTransaction(m *kafka.Fetched) bool {
-	return isStream(m) && !tableevent.Is(m) && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) &&
+	if isStream(m) && tableevent.Is(m) {
+		e, err := tableevent.Decode(m)
+		return err == nil && e.Empties()
+	}
+	return isStream(m) && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) &&
 		!tableevent.Has(m.Headers, deadletter.ReplayedHeader)
 }
 

@@ -60,6 +60,7 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 		if err := passUntil(i); err != nil {
 			return err
 		}
+		l.within = seams != nil && seams[i] != between
 		if err := l.passEvent(ctx, &msgs[i], e); err != nil {
 			return err
 		}

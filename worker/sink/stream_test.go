@@ -52,6 +52,16 @@ func TestTransactionsStayWhole(t *testing.T) {
 	}
 }
 
+func TestTruncationCommitsWithItsRows(t *testing.T) {
+	r := newRig(t)
+	r.start()
+	r.send("s1", "a:reload-begun:truncated a:1 .")
+	r.has("a", "a:reload-begun a:1")
+	if r.stop(); len(r.commits) != 1 {
+		t.Errorf("readers have seen an empty table: %v", r.commits)
+	}
+}
+
 func TestHeldTablesCatchUpExactlyOnce(t *testing.T) {
 	seed := uint64(time.Now().UnixNano())
 	t.Log("seed", seed)

@@ -137,6 +137,8 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	if !follows {
 		return l.findings.set(ctx, tp, event, event.Unapplied("this sink does not apply table events"))
 	}
+	_, stages := l.task.(connectors.Stager)
+	l.open.staged = stages && l.within
 	event.Stream, event.Within, e.sample.Partition = isStream(m), l.open.staged, l.partitionFor(m)
 	var found *connectors.Finding
 	if err := l.retry(ctx, func() (err error) {

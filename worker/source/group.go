@@ -57,8 +57,8 @@ func (l *loop) addGroup(ctx context.Context, b *bundle, records []record.Record)
 	})
 	m := kafka.Message{Topic: r.Topic, Partition: r.Partition, TimestampMS: kafka.Recent(r.TimestampMS), Value: value}
 	c := r.Value.(*record.ChangeEvent)
-	if e := c.Table.Envelope; err == nil && e != nil {
-		m.Headers, err = l.common(r.Topic, e.Headers)
+	if err == nil {
+		m.Headers, err = l.common(r.Topic, commonOf(r))
 	}
 	if err == nil {
 		if err := l.route(ctx, &m); err != nil {
@@ -75,6 +75,9 @@ func (l *loop) addGroup(ctx context.Context, b *bundle, records []record.Record)
 		return nil
 	}
 	b.newest = max(b.newest, c.Source.TimeMS)
+	if n := len(b.topics); n == 0 || b.topics[n-1] != m.Topic {
+		b.topics = append(b.topics, m.Topic)
+	}
 	b.add(m)
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -215,7 +216,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		}
 		within = (l.Settings.Whole || l.stream != nil) && batch.Within
 		l.polls.Add(1)
-		if len(batch.Records) > 0 {
+		if slices.ContainsFunc(batch.Records, isNews) {
 			l.gave.Add(1)
 			l.Progress.Quiet(false)
 		}

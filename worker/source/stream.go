@@ -117,7 +117,7 @@ func (l *loop) route(ctx context.Context, m *kafka.Message) error {
 
 // addEvent adds a table event whose table has the given topic.
 func (s *stream) addEvent(b *bundle, topic string, e *tableevent.Event) error {
-	e.Partitions = 1
+	e.Partitions, s.open = 1, s.open || e.Empties()
 	headers, err := e.Encode()
 	if err != nil {
 		return err
@@ -126,6 +126,12 @@ func (s *stream) addEvent(b *bundle, topic string, e *tableevent.Event) error {
 	b.add(kafka.Message{Topic: s.topic, Headers: append(headers, tableevent.Label{Topic: topic, Table: e.Name}.Header())})
 	b.topics = append(b.topics, s.topic)
 	return nil
+}
+
+// isNews reports whether a record shows that the source has changed. The answer to a sync signal does not.
+func isNews(r record.Record) bool {
+	e, isEvent := r.Value.(*connectors.TableEvent)
+	return !isEvent || e.Kind != connectors.StreamSynced
 }
 
 // markCommit ends a bundle with a commit mark if the bundle ends between two transactions. s may be nil.
