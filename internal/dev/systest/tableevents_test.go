@@ -258,11 +258,12 @@ func TestReloadThroughKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	mirror.becomes(t, "the reloaded table", from.dump)
+	copies["mapped"].becomes(t, "the reloaded table behind a mapping", from.dump)
 	statusSays(t, cluster, prefix, "may keep rows", false)
 	statusSays(t, cluster, "mirror", "may keep rows", false)
-	statusSays(t, cluster, "function", "table events do not pass functions", true)
+	statusSays(t, cluster, "function", "only from a topic with one partition", true)
 	for name, why := range map[string]string{
-		"careful": "set truncate.enabled=true", "merged": "table.merge.enabled=true", "mapped": "does not apply",
+		"careful": "set truncate.enabled=true", "merged": "table.merge.enabled=true",
 	} {
 		statusSays(t, cluster, name, why, true)
 		if rows, err := copies[name].texts("SELECT v FROM t WHERE id=1"); err != nil || len(rows) != 1 {
