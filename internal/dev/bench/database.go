@@ -12,6 +12,8 @@ import (
 const (
 	mariadb  = "mariadb"
 	postgres = "postgres"
+	// secondMariaDB is another instance, which can be a replica of the first.
+	secondMariaDB = mariadb + "-second"
 )
 
 // server is a running database server.
@@ -20,12 +22,18 @@ type server struct {
 }
 
 // database returns the server of that kind, and starts it at the first call.
-func (e *env) database(ctx context.Context, kind string) (server, error) {
-	if s, ok := e.databases[kind]; ok {
+func (e *env) database(ctx context.Context, name string) (server, error) {
+	if s, ok := e.databases[name]; ok {
 		return s, nil
 	}
-	args := []string{kind, "up", "--instance", instance}
-	if kind != postgres {
+	kind, suffix, _ := strings.Cut(name, "-")
+	args := []string{kind, "up", "--instance", instance + suffix}
+	if name == secondMariaDB {
+		args = append(args, "--opt", "server-id=2")
+	}
+	if kind == postgres { // a subscription waits for the second setting before it starts a worker
+		args = append(args, "--opt", "max_locks_per_transaction=1024", "--opt", "wal_retrieve_retry_interval=100")
+	} else {
 		args = append(args, "--opt", "innodb_buffer_pool_size=1G",
 			"--opt", "net_write_timeout=3600") // a busy machine reads slowly
 	}
@@ -35,15 +43,15 @@ func (e *env) database(ctx context.Context, kind string) (server, error) {
 	}
 	_, addr, _ := strings.Cut(out, "@") // …@tcp(HOST:PORT)/ or …@HOST:PORT/postgres
 	addr, _, _ = strings.Cut(strings.TrimPrefix(addr, "tcp("), "/")
-	e.databases[kind] = server{kind, strings.TrimSuffix(addr, ")")}
-	return e.databases[kind], nil
+	e.databases[name] = server{kind, strings.TrimSuffix(addr, ")")}
+	return e.databases[name], nil
 }
 
 func (s server) open(database string) (*sql.DB, error) {
 	if s.kind == postgres {
 		return sql.Open("pgx", "postgres://cdc:cdc@"+s.addr+"/"+database)
 	}
-	return sql.Open("mysql", "cdc:cdc@tcp("+s.addr+")/"+database)
+	return sql.Open("mysql", "cdc:cdc@tcp("+s.addr+")/"+database+"?multiStatements=true")
 }
 
 // create makes a database anew, and connects to it.

@@ -4,6 +4,11 @@
 //	make bench                     the whole comparison, about an hour; docs/benchmarks.md gets the tables
 //	go run ./internal/dev/bench -help  parts of it
 //
+// The part copy measures the whole way from one database into another, beside the databases' own replication, pgloader
+// and Debezium. A short run is
+//
+//	go run ./internal/dev/bench -parts copy -routes postgres-postgres -systems pipeline,subscription -rounds 1
+//
 // A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is noise. For each system and
 // table it measures
 //

@@ -47,7 +47,7 @@ type recovery struct {
 }
 
 // failover kills workers and measures how long the changes of their connectors stay away: the same three connectors, table and load for both, a
-// new group of three workers each time, every setting of the groups as it comes.
+// new group of three workers each time, with default settings but no rebalance delay.
 func failover(ctx context.Context, e *env, o options) error {
 	sh := shapes[1]
 	sh.rows = 1000
@@ -299,7 +299,8 @@ func (e *env) connectGroup(ctx context.Context) (*group, error) {
 		name := fmt.Sprintf("%s%d", instance, i)
 		names = append(names, name)
 		url, err := e.servers(ctx, "connect", "up", "--instance", name, "--opt", "group.id="+id, "--opt", "config.storage.topic="+id+"-configs",
-			"--opt", "offset.storage.topic="+id+"-offsets", "--opt", "status.storage.topic="+id+"-status")
+			"--opt", "offset.storage.topic="+id+"-offsets", "--opt", "status.storage.topic="+id+"-status",
+			"--opt", "scheduled.rebalance.max.delay.ms=0") // by default it waits five minutes for the worker to return
 		if err != nil {
 			return nil, errors.Join(err, g.close())
 		}

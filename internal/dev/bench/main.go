@@ -22,22 +22,30 @@ type options struct {
 	alone                              bool
 	out, doc                           string
 	format, profile, functionProfile   string
+	routes, systems, sizes             string
+	transactions                       int
 }
 
 func main() {
 	var o options
 	var tables, parts, langs, targets string
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds")
-	flag.IntVar(&o.rows, "rows", 0, "rows of a table, instead of each table's own number")
+	flag.IntVar(&o.rows, "rows", 0, "rows of a table, instead of each table's own number; copy: of all tables")
 	flag.IntVar(&o.rate, "rate", 200, "rows/s of the latency's load")
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
-	flag.StringVar(&parts, "parts", "rates,latency,sink,decoder",
-		"what to measure: rates, latency, sink, decoder, iceberg, failover, function, call; "+
+	flag.StringVar(&parts, "parts", "copy,rates,latency,sink,decoder",
+		"what to measure: copy, rates, latency, sink, decoder, iceberg, failover, function, call; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
+	flag.StringVar(&o.routes, "routes", "postgres-postgres,mariadb-mariadb",
+		"copy: pairs of source and target; mariadb-postgres needs pgloader")
+	flag.StringVar(&o.systems, "systems", "pipeline,subscription,replica,pgloader,debezium",
+		"copy: systems to measure; stream and topics are plain connectors with one topic, and with one for each table")
+	flag.StringVar(&o.sizes, "sizes", "10,100,1000", "copy: numbers of tables")
+	flag.IntVar(&o.transactions, "transactions", 100_000, "copy: transactions of the backlog")
 	flag.BoolVar(&o.alone, "alone", false, "measure Millrace only")
 	flag.StringVar(&o.against, "against", "", "rates, latency, sink: another millrace binary to compare with")
 	flag.StringVar(&o.format, "format", "canal-json", "what Millrace writes: canal-json, its default, or debezium-json as Debezium does")
@@ -75,6 +83,11 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.down(context.WithoutCancel(ctx))) }()
+	if slices.Contains(o.parts, "copy") {
+		if err := copies(ctx, e, o); err != nil {
+			return err
+		}
+	}
 	if slices.Contains(o.parts, "failover") {
 		if err := failover(ctx, e, o); err != nil {
 			return err

@@ -32,6 +32,7 @@ type system struct {
 type env struct {
 	databases map[string]server // by kind
 	brokers   string
+	brokerPID int
 	scripts   string // the servers script
 	bin       string // the millrace binary
 	dir       string
@@ -59,13 +60,30 @@ func (e *env) servers(ctx context.Context, args ...string) (string, error) {
 func (e *env) up(ctx context.Context) error {
 	out, err := e.servers(ctx, "kafka", "up", "--instance", instance)
 	e.brokers, e.databases = strings.TrimPrefix(out, "KAFKA_BROKERS="), map[string]server{}
+	if err == nil {
+		e.brokerPID, err = e.pid(ctx, "kafka")
+	}
 	return err
+}
+
+// pid returns the process of a running server.
+func (e *env) pid(ctx context.Context, kind string) (int, error) {
+	log, err := e.servers(ctx, kind, "log", "--instance", instance)
+	if err != nil {
+		return 0, err
+	}
+	b, err := os.ReadFile(filepath.Join(filepath.Dir(log), "pid"))
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(strings.TrimSpace(string(b)))
 }
 
 func (e *env) down(ctx context.Context) error {
 	var all []error
-	for _, kind := range slices.AppendSeq([]string{"connect", "kafka"}, maps.Keys(e.databases)) {
-		_, err := e.servers(ctx, kind, "drop", "--instance", instance)
+	for _, name := range slices.AppendSeq([]string{"connect", "kafka"}, maps.Keys(e.databases)) {
+		kind, suffix, _ := strings.Cut(name, "-")
+		_, err := e.servers(ctx, kind, "drop", "--instance", instance+suffix)
 		all = append(all, err)
 	}
 	return errors.Join(all...)
@@ -79,15 +97,7 @@ func (e *env) connect(ctx context.Context, options ...string) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	log, err := e.servers(ctx, "connect", "log", "--instance", instance)
-	if err != nil {
-		return nil, err
-	}
-	b, err := os.ReadFile(filepath.Join(filepath.Dir(log), "pid"))
-	if err != nil {
-		return nil, err
-	}
-	pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
+	pid, err := e.pid(ctx, "connect")
 	if err != nil {
 		return nil, err
 	}
@@ -136,6 +146,10 @@ func (s *system) config(e *env, sh shape, prefix string, extra map[string]string
 		c["schema.history.internal.kafka.bootstrap.servers"], c["schema.history.internal.kafka.topic"] = e.brokers, "history."+prefix
 		c["database.ssl.mode"] = "disable"
 		c["max.batch.size"], c["max.queue.size"] = "8192", "32768"
+		c["poll.interval.ms"], c["producer.override.compression.type"] = "5", "lz4"
+	}
+	if s.name == "Debezium" {
+		c["producer.override.batch.size"], c["producer.override.linger.ms"] = "524288", "5"
 	}
 	if sh.server() == postgres {
 		maps.DeleteFunc(c, func(key, _ string) bool {

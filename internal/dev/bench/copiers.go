@@ -1,0 +1,193 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// The systems that copy a database. asStream and asTopics are a pair of Millrace's plain connectors, with one stream
+// topic or a topic for each table.
+const (
+	asPipeline     = "pipeline"
+	asStream       = "stream"
+	asTopics       = "topics"
+	asSubscription = "subscription"
+	asReplica      = "replica"
+	asPgloader     = "pgloader"
+	asDebezium     = "debezium"
+)
+
+// routes lists the systems for each pair of source and target.
+var routes = map[string][]string{
+	"postgres-postgres": {asPipeline, asStream, asTopics, asSubscription, asDebezium},
+	"mariadb-mariadb":   {asPipeline, asReplica},
+	"mariadb-postgres":  {asPipeline, asPgloader},
+}
+
+var copiers = map[string]func(context.Context, *env, *workload) (*copier, error){
+	asPipeline: pipelineCopier, asStream: plainCopier(true), asTopics: plainCopier(false),
+	asSubscription: subscriptionCopier, asReplica: replicaCopier, asPgloader: pgloaderCopier, asDebezium: debeziumCopier,
+}
+
+func uniqueName() string { return fmt.Sprintf("c%d", time.Now().UnixNano()) }
+
+// request returns a step that calls REST.
+func (s *system) request(method, path string, body any, want int) func(context.Context) error {
+	return func(ctx context.Context) error { return s.call(ctx, method, path, body, want) }
+}
+
+// statements returns a step that runs SQL.
+func (s *side) statements(list ...string) func(context.Context) error {
+	return func(ctx context.Context) error { return execute(ctx, s.db, list...) }
+}
+
+// deleteTopics removes the topics of a run, which would slow the broker down in later runs.
+func (e *env) deleteTopics(ctx context.Context, name string) error {
+	admin, err := kafka.NewAdmin(ctx, kafka.Config{Brokers: []string{e.brokers}})
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	sizes, err := admin.TopicSizes(ctx)
+	for topic := range sizes {
+		if err == nil && strings.Contains(topic, name) {
+			err = admin.DeleteTopic(ctx, topic)
+		}
+	}
+	return err
+}
+
+func pipelineCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
+	s, err := e.millrace(ctx)
+	if err != nil {
+		return nil, err
+	}
+	const path = "/millrace/v1/pipelines"
+	spec := api.PipelineSpec{
+		Name: uniqueName(), Sources: []api.PipelineSource{{URL: w.from.url()}},
+		Targets: []api.PipelineTarget{{URL: w.to.url()}},
+	}
+	return &copier{
+		worker: s, create: s.request(http.MethodPost, path, spec, http.StatusCreated),
+		pause:  s.request(http.MethodPut, path+"/"+spec.Name+"/pause", nil, http.StatusAccepted),
+		resume: s.request(http.MethodPut, path+"/"+spec.Name+"/resume", nil, http.StatusAccepted),
+		close:  func(ctx context.Context) error { return errors.Join(s.stop(), e.deleteTopics(ctx, spec.Name)) },
+	}, nil
+}
+
+// pairCopier copies PostgreSQL with a source and a sink, into existing tables. source has additions to its config.
+func pairCopier(e *env, w *workload, s *system, name string, source, sink map[string]string) *copier {
+	config := s.config(e, ordersInPostgres, name, source)
+	config["database.dbname"], config["table.include.list"] = w.from.database, `public\..*`
+	path := "/connectors/" + name
+	return &copier{
+		worker: s,
+		create: func(ctx context.Context) error {
+			return steps(ctx, s.request(http.MethodPut, path+"/config", config, http.StatusCreated),
+				s.request(http.MethodPut, path+"-sink/config", sink, http.StatusCreated))
+		},
+		pause:  s.request(http.MethodPut, path+"/stop", nil, http.StatusNoContent),
+		resume: s.request(http.MethodPut, path+"/resume", nil, http.StatusAccepted),
+		close: func(ctx context.Context) error {
+			err := steps(ctx, s.request(http.MethodDelete, path, nil, http.StatusNoContent),
+				s.request(http.MethodDelete, path+"-sink", nil, http.StatusNoContent))
+			return errors.Join(err, s.stop(), e.deleteTopics(ctx, name))
+		},
+	}
+}
+
+func plainCopier(stream bool) func(context.Context, *env, *workload) (*copier, error) {
+	return func(ctx context.Context, e *env, w *workload) (*copier, error) {
+		if err := w.createTables(ctx, &w.to); err != nil {
+			return nil, err
+		}
+		s, err := e.millrace(ctx)
+		if err != nil {
+			return nil, err
+		}
+		name, source := uniqueName(), maps.Clone(canalJSON)
+		if stream {
+			source["stream.topic"] = name + ".all"
+		}
+		sink := map[string]string{"connector.class": "sql", "topics.regex": name + `\..*`, "connection.url": w.to.url()}
+		return pairCopier(e, w, s, name, source, sink), nil
+	}
+}
+
+// debeziumCopier is Debezium with its JDBC sink. The sink looks for new topics each second, not every five minutes.
+func debeziumCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
+	k, err := jdbcSink(ctx, e)
+	if err = errors.Join(err, w.createTables(ctx, &w.to)); err != nil {
+		return nil, err
+	}
+	s, err := k.start(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := uniqueName()
+	maps.Copy(k.config, map[string]string{
+		"topics.regex": name + `\.public\..*`, "collection.name.format": "${source.table}",
+		"connection.url":      "jdbc:postgresql://" + w.to.addr + "/" + w.to.database + "?reWriteBatchedInserts=true",
+		"connection.username": "cdc", "connection.password": "cdc", "use.reduction.buffer": "true",
+		"consumer.override.metadata.max.age.ms": "1000", "consumer.override.isolation.level": "read_committed",
+	})
+	return pairCopier(e, w, s, name, k.format, k.config), nil
+}
+
+// subscriptionCopier is PostgreSQL's logical replication. Within one server, its slot must exist beforehand.
+func subscriptionCopier(ctx context.Context, _ *env, w *workload) (*copier, error) {
+	name := uniqueName()
+	if err := errors.Join(w.createTables(ctx, &w.to), execute(ctx, w.from.db, "create publication p for all tables",
+		"select pg_create_logical_replication_slot('"+name+"', 'pgoutput')")); err != nil {
+		return nil, err
+	}
+	return &copier{
+		create: w.to.statements(
+			"create subscription " + name + " connection '" + w.from.url() + "' publication p with (create_slot=false)"),
+		pause:  w.to.statements("alter subscription " + name + " disable"),
+		resume: w.to.statements("alter subscription " + name + " enable"),
+		close:  w.to.statements("drop subscription if exists " + name),
+	}, nil
+}
+
+// replicaCopier is MariaDB's replication. It gets the first rows from the binlog.
+func replicaCopier(_ context.Context, _ *env, w *workload) (*copier, error) {
+	host, port, _ := strings.Cut(w.from.addr, ":")
+	return &copier{
+		replays: true,
+		create: w.to.statements("reset master", "set global gtid_slave_pos='"+w.gtid+"'",
+			"change master to master_host='"+host+"', master_port="+port+
+				", master_user='cdc', master_password='cdc', master_use_gtid=slave_pos", "start slave"),
+		pause: w.to.statements("stop slave"), resume: w.to.statements("start slave"),
+		close: w.to.statements("stop slave", "reset slave all"),
+	}, nil
+}
+
+func pgloaderCopier(_ context.Context, e *env, w *workload) (*copier, error) {
+	if _, err := exec.LookPath("pgloader"); err != nil {
+		return nil, fmt.Errorf("install pgloader, or leave it out of -systems: %w", err)
+	}
+	file := filepath.Join(e.dir, "copy.load")
+	script := fmt.Sprintf("load database from %s into %s alter schema '%s' rename to 'public';",
+		w.from.url(), w.to.url(), w.from.database)
+	return &copier{
+		create: func(ctx context.Context) error {
+			if out, err := exec.CommandContext(ctx, "pgloader", "--root-dir", e.dir, file).CombinedOutput(); err != nil {
+				return fmt.Errorf("pgloader: %w: %s", err, out)
+			}
+			return nil
+		},
+		close: func(context.Context) error { return os.Remove(file) },
+	}, os.WriteFile(file, []byte(script), 0o600)
+}

@@ -1,0 +1,251 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/internal/backoff"
+)
+
+// copied are the figures of one system that has copied one database. A figure that was not measured is 0.
+type copied struct {
+	Route   string `json:"route"`
+	System  string `json:"system"`
+	Tables  int    `json:"tables"`
+	Round   int    `json:"round"`
+	Load    cost   `json:"load"`
+	Backlog cost   `json:"backlog"`
+	// P99 is the time from a commit until the target shows it.
+	P99    float64 `json:"latency_p99_ms"`
+	PeakMB float64 `json:"peak_mb"`
+	Idle   float64 `json:"idle_percent_of_core"`
+}
+
+// cost is the duration of a phase, and the processor time of the worker and the broker, all in seconds.
+type cost struct {
+	Seconds float64 `json:"seconds"`
+	Worker  float64 `json:"worker_cpu"`
+	Broker  float64 `json:"broker_cpu"`
+}
+
+// copier is a system that is ready to copy a workload.
+type copier struct {
+	// worker is nil for systems without Kafka.
+	worker *system
+	create func(context.Context) error
+	// pause and resume are nil for a system that only loads.
+	pause, resume func(context.Context) error
+	close         func(context.Context) error
+	// replays is true if the system has no first load of its own.
+	replays bool
+}
+
+const (
+	// settleTime lets a system finish a pause, or its work after a phase.
+	settleTime = 3 * time.Second
+	// copyLimit bounds one run.
+	copyLimit = 30 * time.Minute
+)
+
+// copies measures the whole way from the command that creates a copy until the target equals the source.
+func copies(ctx context.Context, e *env, o options) error {
+	small := options{rows: o.copyRows() / 5, transactions: o.transactions / 5}
+	first := copied{Route: "postgres-postgres", System: asPipeline, Tables: 1}
+	if err := first.run(ctx, e, small); err != nil { // a new broker is slow, and lacks its internal topics
+		return fmt.Errorf("warm up: %w", err)
+	}
+	var results []copied
+	for route := range strings.SplitSeq(o.routes, ",") {
+		systems := slices.DeleteFunc(slices.Clone(routes[route]), func(name string) bool {
+			return !slices.Contains(strings.Split(o.systems, ","), name)
+		})
+		if len(systems) == 0 {
+			return fmt.Errorf("no system of -systems serves the route %q; the routes are %v", route, routes)
+		}
+		for size := range strings.SplitSeq(o.sizes, ",") {
+			tables, err := strconv.Atoi(size)
+			if err != nil || tables < 1 {
+				return fmt.Errorf("-sizes: %q is not a number of tables", size)
+			}
+			for round := 1; round <= o.rounds; round++ {
+				for _, name := range systems {
+					r := copied{Route: route, System: name, Tables: tables, Round: round}
+					if err := r.run(ctx, e, o); err != nil {
+						return fmt.Errorf("%s, %s, %d tables: %w", name, route, tables, err)
+					}
+					results = append(results, r)
+					if err := json.NewEncoder(os.Stdout).Encode(r); err != nil {
+						return err
+					}
+				}
+				slices.Reverse(systems)
+			}
+		}
+	}
+	sizes := fmt.Sprintf("%d rows, and a backlog of %d transactions. ", o.copyRows(), o.transactions)
+	return show(o, "copies", sizes+heading(ctx)+copyTable(results)+copyChart(results))
+}
+
+func (o options) copyRows() int { return cmp.Or(o.rows, 1_000_000) }
+
+func (r *copied) run(ctx context.Context, e *env, o options) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, copyLimit)
+	defer cancel()
+	w, err := newWorkload(ctx, e, r.Route, r.Tables, max(1, o.copyRows()/r.Tables))
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	c, err := copiers[r.System](ctx, e, w)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.close(context.WithoutCancel(ctx))) }()
+	if r.Load, err = c.phase(ctx, e, w, c.create, w.loaded); err != nil || c.pause == nil {
+		return err
+	}
+	if c.replays {
+		r.Load = cost{}
+	}
+	settle := func(ctx context.Context) error { return backoff.Sleep(ctx, settleTime) }
+	change := func(ctx context.Context) error { return w.change(ctx, o.transactions) }
+	if err := steps(ctx, settle, c.pause, settle, change); err != nil {
+		return err
+	}
+	if r.Backlog, err = c.phase(ctx, e, w, c.resume, w.changed); err != nil {
+		return err
+	}
+	if o.seconds > 0 {
+		idle, err := c.phase(ctx, e, w, settle, settle)
+		if err != nil {
+			return err
+		}
+		r.Idle = 100 * idle.Worker / idle.Seconds
+		if r.P99, err = w.latency(ctx, o.seconds); err != nil {
+			return err
+		}
+	}
+	if c.worker != nil {
+		peak, _, err := c.worker.usage()
+		r.PeakMB = float64(peak) / 1e6
+		return err
+	}
+	return nil
+}
+
+func steps(ctx context.Context, list ...func(context.Context) error) error {
+	for _, step := range list {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// phase measures some steps, after which the target must equal the source.
+func (c *copier) phase(ctx context.Context, e *env, w *workload, list ...func(context.Context) error) (cost, error) {
+	if err := w.checkpoint(ctx); err != nil {
+		return cost{}, err
+	}
+	before, err := c.spent(e)
+	if err != nil {
+		return cost{}, err
+	}
+	began := time.Now()
+	if err := steps(ctx, list...); err != nil {
+		return cost{}, err
+	}
+	took := time.Since(began).Seconds()
+	after, err := c.spent(e)
+	return cost{took, after.Worker - before.Worker, after.Broker - before.Broker}, errors.Join(err, w.compare(ctx))
+}
+
+// spent returns the processor time of the worker and the broker so far.
+func (c *copier) spent(e *env) (cost, error) {
+	if c.worker == nil {
+		return cost{}, nil
+	}
+	_, worker, workerErr := c.worker.usage()
+	_, broker, brokerErr := usageOf(e.brokerPID)
+	return cost{Worker: worker.Seconds(), Broker: broker.Seconds()}, errors.Join(workerErr, brokerErr)
+}
+
+// figures returns a sorted figure of all rounds of the same system and size as r.
+func (r *copied) figures(results []copied, of func(copied) float64) (v []float64) {
+	for _, x := range results {
+		if x.Route == r.Route && x.System == r.System && x.Tables == r.Tables && of(x) > 0 {
+			v = append(v, of(x))
+		}
+	}
+	slices.Sort(v)
+	return v
+}
+
+// ratio returns the median of the rounds' ratios of the pipeline's figure to that of r's system, or 0.
+func (r *copied) ratio(results []copied, of func(copied) float64) float64 {
+	v := r.figures(results, func(x copied) float64 {
+		at := slices.IndexFunc(results, func(p copied) bool {
+			return p.System == asPipeline && p.Route == x.Route && p.Tables == x.Tables && p.Round == x.Round
+		})
+		if at < 0 || x.System == asPipeline || of(x) == 0 {
+			return 0
+		}
+		return of(results[at]) / of(x)
+	})
+	if len(v) == 0 {
+		return 0
+	}
+	return median(v)
+}
+
+func loadTime(r copied) float64    { return r.Load.Seconds }
+func backlogTime(r copied) float64 { return r.Backlog.Seconds }
+
+func copyTable(results []copied) string {
+	var b strings.Builder
+	b.WriteString("| route | tables | system | first load, s | pipeline's time | backlog, s | pipeline's time " +
+		"| latency p99, ms | worker, CPU s | broker, CPU s | worker, MB |\n" + strings.Repeat("|---", 11) + "|\n")
+	for _, r := range results {
+		if r.Round > 1 {
+			continue
+		}
+		cell := func(of func(copied) float64) string { return spread(r.figures(results, of)) }
+		ratio := func(of func(copied) float64) string {
+			return strings.TrimPrefix(fmt.Sprintf("%.2f ×", r.ratio(results, of)), "0.00 ×")
+		}
+		fmt.Fprintf(&b, "| %s |\n", strings.Join([]string{
+			r.Route, strconv.Itoa(r.Tables), r.System, cell(loadTime), ratio(loadTime), cell(backlogTime), ratio(backlogTime),
+			cell(func(x copied) float64 { return x.P99 }),
+			cell(func(x copied) float64 { return x.Load.Worker + x.Backlog.Worker }),
+			cell(func(x copied) float64 { return x.Load.Broker + x.Backlog.Broker }),
+			cell(func(x copied) float64 { return x.PeakMB }),
+		}, " | "))
+	}
+	return b.String()
+}
+
+// copyChart draws the pipeline's times relative to those of PostgreSQL's replication.
+func copyChart(results []copied) string {
+	var labels, bars []string
+	for i, of := range []func(copied) float64{loadTime, backlogTime} {
+		for _, r := range results {
+			if ratio := r.ratio(results, of); r.Round == 1 && r.System == asSubscription && ratio > 0 {
+				labels = append(labels, fmt.Sprintf(`"%s, %d"`, []string{"load", "backlog"}[i], r.Tables))
+				bars = append(bars, fmt.Sprintf("%.2f", ratio))
+			}
+		}
+	}
+	if len(bars) == 0 {
+		return ""
+	}
+	return "\n```mermaid\nxychart-beta\n  title \"Time of a pipeline, where PostgreSQL's replication takes 1\"\n" +
+		"  x-axis \"phase, tables\" [" + strings.Join(labels, ", ") + "]\n  bar [" + strings.Join(bars, ", ") + "]\n```\n"
+}
