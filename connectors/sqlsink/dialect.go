@@ -146,6 +146,7 @@ var dialects = map[string]dialect{
 type settings struct {
 	user, password                  string
 	sslMode, sslCA, sslCert, sslKey string
+	access                          connectors.DatabaseAccess
 	// zeroNull: dates that the target can't have become NULL.
 	zeroNull bool
 }

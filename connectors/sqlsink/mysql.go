@@ -20,6 +20,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // mysqlDialect is MySQL's and MariaDB's.
@@ -213,6 +214,9 @@ func (m mysqlConnector) pool(of func(driver.Connector) driver.Connector) (*sql.D
 		return nil, err
 	}
 	c.AllowFallbackToPlaintext = m.keys.sslMode == "preferred"
+	if err := dbaccess.MySQL(m.keys.access, c); err != nil {
+		return nil, err
+	}
 	conn, err := mysql.NewConnector(c)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", URL, err)

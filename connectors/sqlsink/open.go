@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // Database is a pool of connections for those who look at tables: sessions are in UTC, text is UTF-8, and statements are sent without preparing them.
@@ -25,7 +26,10 @@ type Database struct {
 
 // Open connects to a database as the sink does.
 func Open(ctx context.Context, at connectors.Database) (*Database, error) {
-	_, c, err := parseURL(at.URL, settings{user: at.User, password: at.Password, sslMode: at.SSLMode, sslCA: at.SSLCA, sslCert: at.SSLCert, sslKey: at.SSLKey})
+	_, c, err := parseURL(at.URL, settings{
+		user: at.User, password: at.Password, access: at.Access,
+		sslMode: at.SSLMode, sslCA: at.SSLCA, sslCert: at.SSLCert, sslKey: at.SSLKey,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +49,10 @@ func Open(ctx context.Context, at connectors.Database) (*Database, error) {
 		}
 		maps.Copy(conf.RuntimeParams, map[string]string{"extra_float_digits": "3", "IntervalStyle": "iso_8601", "bytea_output": "hex"})
 		conf.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
-		out.DB, out.Postgres, out.Server, out.Name = stdlib.OpenDB(*conf), true, c.at, c.database
+		access := stdlib.OptionBeforeConnect(func(ctx context.Context, conf *pgx.ConnConfig) error {
+			return dbaccess.Postgres(ctx, at.Access, &conf.Config)
+		})
+		out.DB, out.Postgres, out.Server, out.Name = stdlib.OpenDB(*conf, access), true, c.at, c.database
 		look = &pgDatabase{pgConnector: c, conf: conf}
 	}
 	if err := out.PingContext(ctx); err != nil {
@@ -58,7 +65,7 @@ func Open(ctx context.Context, at connectors.Database) (*Database, error) {
 // databaseOf is how to reach the database of a config.
 func databaseOf(v configdef.Values) connectors.Database {
 	return connectors.Database{
-		URL: v.String(URL), User: v.String(User), Password: v.String(Password),
+		URL: v.String(URL), User: v.String(User), Password: v.String(Password), Access: dbaccess.From(v),
 		SSLMode: v.String(SSLMode), SSLCA: v.String(SSLCA), SSLCert: v.String(SSLCert), SSLKey: v.String(SSLKey),
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/postgres"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // pgDialect is PostgreSQL's.
@@ -218,7 +219,11 @@ func (p *pgDatabase) ensure(ctx context.Context) error {
 		}
 		hangUp(p.conn)
 	}
-	conn, err := pgx.ConnectConfig(ctx, p.conf)
+	conf := p.conf.Copy()
+	if err := dbaccess.Postgres(ctx, p.keys.access, &conf.Config); err != nil {
+		return err
+	}
+	conn, err := pgx.ConnectConfig(ctx, conf)
 	if err != nil {
 		return err
 	}

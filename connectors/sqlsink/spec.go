@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/dbaccess"
 )
 
 // The keys. Where the JDBC sinks have a key for it, it is theirs.
@@ -58,7 +59,7 @@ func newSpec(defaults map[string]string) *configdef.Spec {
 			keys[i].Default, keys[i].NoDefault = d, false
 		}
 	}
-	return configdef.New(keys...).Cross(crossCheck)
+	return configdef.New(keys...).With(dbaccess.Spec()).Cross(crossCheck)
 }
 
 func ownKeys() []configdef.Key {
@@ -204,7 +205,7 @@ func checkURL(text string) error {
 
 func address(v configdef.Values) (dialect, connector, error) {
 	d, c, err := parseURL(v.String(URL), settings{
-		user: v.String(User), password: v.String(Password),
+		user: v.String(User), password: v.String(Password), access: dbaccess.From(v),
 		sslMode: v.String(SSLMode), sslCA: v.String(SSLCA), sslCert: v.String(SSLCert), sslKey: v.String(SSLKey),
 		zeroNull: v.String(ZeroDates) == "null",
 	})
