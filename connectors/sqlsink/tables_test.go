@@ -14,6 +14,13 @@ import (
 
 func TestTableCases(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
+		skip := map[string]string{"partitions": "its keys need a stream topic; see TestReloadWithAPartitionAhead"}
+		for _, name := range []string{"reload_forbidden", "rename_forbidden"} {
+			skip[name] = "the sink reports this through SetFindings"
+		}
+		if s.kind != "postgres" {
+			skip["zero_date"] = "MySQL stores zero dates"
+		}
 		connectortest.Tables{
 			Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 				tc.Config[URL], tc.Config[Evolution] = s.url, cmp.Or(tc.Config[Evolution], "evolve")
@@ -39,6 +46,18 @@ func TestTableCases(t *testing.T) {
 				}
 				return out
 			},
+			Columns: func(t testing.TB, table string) []string {
+				rows, err := s.db.QueryContext(t.Context(), "SELECT * FROM "+table)
+				if hasCode(err, "42P01") || hasNumber(err, 1146) {
+					return nil
+				} else if err != nil {
+					t.Fatal(err)
+				}
+				defer rows.Close()
+				names, _ := rows.Columns()
+				return names
+			},
+			Skip: skip,
 		}.Run(t)
 	})
 }
