@@ -175,8 +175,8 @@ func (w *Worker) configured(d runner.Deps, raw map[string]string) (runner.Deps, 
 		d.Kafka.Brokers = info.GetBrokers()
 	}
 	d.Kafka.ClientID = cmp.Or(config.ClientID(c.values, c.plugin.Kind), fmt.Sprintf("millrace-%s-%d", d.Connector, d.Task))
-	if l := config.ClientLogin(c.values, c.plugin.Kind); l.User != "" {
-		d.Kafka.Login = kafka.NewLogin(l.Mechanism, l.User, l.Password, kafka.OAuth{Endpoint: l.TokenURL, Scope: l.Scope, Extensions: l.Extensions})
+	if d.Kafka, err = clientOf(d, c); err != nil {
+		return d, c, err
 	}
 	d.Settings = settings(c.plugin, c.values, d)
 	return d, c, nil
@@ -264,17 +264,14 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		if rx := v.String(config.TopicsRegex); rx != "" {
 			s.TopicsRegex = regexp.MustCompile("^(?:" + rx + ")$") // checked by the spec
 		}
-		s.Group = v.String(config.GroupOverride)
-		if s.Group == "" {
-			s.Group = "connect-" + d.Connector
-		}
+		s.Group = d.Kafka.Names.Group(d.Connector, v.String(config.GroupOverride))
 		s.FromLatest = v.String(config.OffsetReset) == "latest"
 	}
 	if p.Kind != connectors.KindSink {
 		s.Creation = creationOf(v)
 		s.Compression = v.String(config.CompressionType)
 		if config.KeepsLedger(p, v) {
-			s.Ledger = v.String(config.LedgerTopic)
+			s.Ledger = d.Kafka.Names.Ledger(v.String(config.LedgerTopic))
 		}
 	}
 	return s
@@ -436,6 +433,9 @@ func usable(raw map[string]string) (parsed, error) {
 	}
 	v, resolved, problems := config.Parse(config.Full(p), raw)
 	if len(problems) > 0 {
+		if config.ProviderOutage(raw) {
+			return parsed{}, connectors.Retriable(configdef.AsError(problems))
+		}
 		return parsed{}, configdef.AsError(problems)
 	}
 	return parsed{p, v, resolved}, nil

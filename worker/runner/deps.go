@@ -18,7 +18,6 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/ledger"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 )
@@ -346,7 +345,7 @@ const inputLimit = 15 * time.Second
 
 // ours reports whether a topic holds what Kafka or Millrace notes: a transform that reads the ledger writes its next entry with that.
 func (d Deps) ours(topic string) bool {
-	return strings.HasPrefix(topic, "__") || topic == kafka.OffsetsTopic || topic == d.OffsetsTopic || topic == ledger.Topic || topic == d.Settings.Ledger
+	return strings.HasPrefix(topic, "__") || kafka.Internal(topic) || topic == d.OffsetsTopic || topic == d.Settings.Ledger
 }
 
 // input is Input by what was known of all topics so long ago, where they are chosen by topics.regex.
