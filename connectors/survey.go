@@ -41,8 +41,10 @@ type TargetPlanner interface {
 
 // TargetPlan describes the target of one table.
 type TargetPlan struct {
-	Name    string
-	Exists  bool
+	Name   string
+	Exists bool
+	// Foreign is true if the table has rows, and no sink has recorded it as a copy. A load would destroy these rows.
+	Foreign bool
 	Columns []ColumnPlan
 	// Findings are the problems that would suspend the table.
 	Findings []Finding
