@@ -2,7 +2,6 @@ package connectors
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -38,7 +37,7 @@ type TableEvent struct {
 	// that has not ended is abandoned.
 	Reload string `json:"reload,omitempty"`
 	// Cause, of a TableReloadEnded, says why copies may have extra rows. It completes the sentence "table t …". It is
-	// empty if the source knows of no extra rows.
+	// empty if the source knows of no extra rows. A TableReloadBegun has a Cause only if the table is empty there.
 	Cause string `json:"cause,omitempty"`
 	// Definition is the table's declaration. It is nil if the source has none. With TableDropped it has only the ID.
 	Definition *TableDefinition `json:"definition,omitempty"`
@@ -57,7 +56,7 @@ type TableEvent struct {
 	Origin string `json:"origin"`
 	// Partitions is the number of partitions that have received the event.
 	Partitions int32 `json:"partitions"`
-	// Approximate is set if a transform or function has not returned the sample row. The sample then lacks the effect
+	// Approximate is set if a function has not returned the sample row. The sample then lacks the effect
 	// of that step, so it is no reason to change the type of a column, or to drop one.
 	Approximate bool `json:"approximate,omitempty"`
 	// Stream is set if the event comes from a stream topic. There is then only one copy of it.
@@ -81,10 +80,6 @@ func (e *TableEvent) Unapplied(why string) *Finding {
 	}
 }
 
-// ErrEventHeld is FollowTable's answer for a partition whose earlier records the task holds back. The task continues,
-// and the next task gets the event again after these records.
-var ErrEventHeld = errors.New("the table event follows records that are held back")
-
 // TableFollower is a sink task that applies table events. Other sinks never see them.
 type TableFollower interface {
 	// FollowTable applies the event of one partition, durably. A Durable sink also stores the event's offset.
@@ -96,6 +91,6 @@ type TableFollower interface {
 	// if a transform has dropped the row.
 	//
 	// A finding says that the target still differs from the source; the task continues. Errors are as those of Flush,
-	// and are never tolerated.
+	// and are never tolerated. A lasting one may suspend the table, and the event then comes again.
 	FollowTable(ctx context.Context, e TableEvent, sample *record.Record) (*Finding, error)
 }
