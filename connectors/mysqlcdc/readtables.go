@@ -111,7 +111,7 @@ func (c *snapshotConn) See(ctx context.Context, begin func(note func()) error) e
 // Freeze implements snapshot.Conn. MariaDB tells the position of a snapshot. Otherwise a lock keeps writers out for the
 // moment.
 func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (logPos, error) {
-	if c.s.server.flavor == mysql.MariaDBFlavor && r.innoDB {
+	if !r.locks {
 		end, err := c.End(ctx)
 		if err != nil {
 			return end, err
@@ -223,8 +223,9 @@ type reader struct {
 	// keySel and from select keys alone.
 	keySel, from string
 	// whole is the table with all its columns, captured or not.
-	whole  *record.Table
-	innoDB bool
+	whole *record.Table
+	// locks means that Freeze needs a lock.
+	locks bool
 }
 
 // lookUp returns a table from the catalog, or nil if it has no rows to read.
@@ -269,7 +270,8 @@ func (c *snapshotConn) Table(ctx context.Context, id tableID, partial bool) (*sn
 	if err != nil {
 		return nil, err
 	}
-	r := &reader{id: id, shape: sh, key: sh.table.Key, from: id.quoted(), innoDB: strings.EqualFold(cat.engine, "InnoDB")}
+	r := &reader{id: id, shape: sh, key: sh.table.Key, from: id.quoted()}
+	r.locks = c.s.server.flavor != mysql.MariaDBFlavor || !strings.EqualFold(cat.engine, "InnoDB")
 	if own := set.Overrides[id.String()]; own != "" {
 		r.from = "(" + own + ") AS own"
 	}

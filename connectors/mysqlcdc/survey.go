@@ -2,6 +2,9 @@ package mysqlcdc
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -41,6 +44,28 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
-	out.Findings = append(checked.findings, out.Findings...)
+	out.Findings = slices.Concat(checked.findings, out.Findings, s.checkLocks(ctx, c, info, tables))
 	return out, nil
+}
+
+// checkLocks finds the tables whose snapshot needs a lock that the user may not take.
+func (s *settings) checkLocks(
+	ctx context.Context, c *conn, info *serverInfo, tables map[tableID]snapshot.Listed,
+) (out []connectors.Finding) {
+	reader := &snapshotConn{conn: c, s: &stream{set: s, server: info, schema: &schema{}}}
+	for _, id := range slices.SortedFunc(maps.Keys(tables), compareTables) {
+		// The server checks the privilege before it looks for the table, so this locks nothing.
+		probe := "LOCK TABLES " + tableID{id.db, "millrace privilege check"}.quoted() + " READ"
+		if !tables[id].Keyless || !isRefusal(c.exec(ctx, probe)) {
+			continue
+		}
+		if t, _ := reader.Table(ctx, id, false); t != nil && t.Key == 0 && t.Of.locks { // snapshot.Survey reports errors
+			out = append(out, connectors.Finding{
+				Table:   id.String(),
+				Message: fmt.Sprintf("User %q may not lock table %s, which has no key, for its snapshot", s.user, id),
+				Fix:     fmt.Sprintf("run GRANT SELECT, LOCK TABLES ON %s.* TO %s", quoteName(id.db), quoteText(s.user)),
+			})
+		}
+	}
+	return out
 }

@@ -2,6 +2,7 @@ package postgrescdc
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -28,7 +29,14 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 
 // refresh acts on all changes up to now that the log lacks.
 func (s *stream) refresh(ctx context.Context) error {
-	if err := s.catchUp(ctx); err != nil {
+	v, err := s.checkTables(ctx, true)
+	if err != nil {
+		return err
+	}
+	if !v.complete() {
+		return fmt.Errorf("publication %s is missing, or leaves out some kinds of changes", s.set.publication)
+	}
+	if err := s.adopt(ctx, v); err != nil {
 		return err
 	}
 	c, err := s.set.dial(ctx)

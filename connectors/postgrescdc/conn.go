@@ -78,7 +78,11 @@ func (s *settings) connect(ctx context.Context, params map[string]string) (*conn
 		return nil, s.explain("connect to "+s.addr(), err)
 	}
 	out := &conn{c, s}
-	if err := out.exec(ctx, "SET lc_monetary='C'"); err != nil { // no server refuses it, but not all take it at the start
+	setup := "SET lc_monetary='C'" // no server refuses it, but not all take it at the start
+	if out.major() >= 11 {
+		setup += "; SET jit=off" // the planner overestimates recursive catalog queries, and would compile them
+	}
+	if err := out.exec(ctx, setup); err != nil {
 		out.close()
 		return nil, err
 	}
@@ -117,6 +121,7 @@ const (
 	stateDuplicate     = "42710"
 	stateDatatype      = "42804"
 	stateNoFunction    = "42883"
+	stateInternal      = "XX000"
 	stateNoFile        = "58P01"
 	stateCannotConnect = "57P03" // the server starts or shuts down
 )
@@ -152,6 +157,9 @@ func (s *settings) explain(doing string, err error) error {
 		return wrap("raise max_replication_slots on the server, or drop unused slots (SELECT * FROM pg_replication_slots WHERE NOT active)")
 	case pg.Code == statePrivilege && pg.Routine == "check_enable_rls": // whatever language the message is in
 		return fmt.Errorf("%s: %w; the log has all rows, so the connector must be able to read all rows: run ALTER ROLE %s BYPASSRLS, or make it a member of the role that owns the table (unless the table has FORCE ROW LEVEL SECURITY)", doing, err, quoteName(s.user))
+	case pg.Code == stateInternal && (strings.HasPrefix(pg.Message, "cache lookup failed") ||
+		strings.HasPrefix(pg.Message, "could not open relation")): // a catalog function has met a concurrent DROP
+		return connectors.Retriable(fmt.Errorf("%s: %w", doing, err))
 	case pg.Code == statePrivilege, pg.Code == statePassword, pg.Code == stateAuthorization, pg.Code == stateNoDatabase:
 		return fmt.Errorf("%s: %w", doing, err)
 	}

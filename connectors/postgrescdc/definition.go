@@ -17,6 +17,14 @@ func columnNamesSQL(table, numbers string) string {
 		numbers, table)
 }
 
+// indexKeySQL is an expression for the numbers of the key columns of pg_index i.
+func (c *conn) indexKeySQL() string {
+	if c.major() < 11 { // no index has other columns
+		return "i.indkey::int2[]"
+	}
+	return "(i.indkey::int2[])[0:i.indnkeyatts-1]"
+}
+
 // actions are the values of confdeltype and confupdtype, without NO ACTION.
 var actions = map[string]string{"r": "RESTRICT", "c": "CASCADE", "n": "SET NULL", "d": "SET DEFAULT"}
 
@@ -56,14 +64,10 @@ func (c *conn) definitions(
 }
 
 func (c *conn) readIndexes(ctx context.Context, tables map[uint32]*connectors.TableDefinition, oids string) error {
-	keys := "(i.indkey::int2[])[0:i.indnkeyatts-1]"
-	if c.major() < 11 {
-		keys = "i.indkey::int2[]"
-	}
 	rows, err := c.query(ctx, fmt.Sprintf(`SELECT i.indrelid, x.relname, i.indisprimary, i.indisunique,
 		CASE WHEN i.indexprs IS NULL THEN %s END, pg_get_indexdef(i.indexrelid)
 		FROM pg_index i JOIN pg_class x ON x.oid=i.indexrelid WHERE i.indrelid=ANY(%s) AND i.indisvalid ORDER BY 1, 2`,
-		columnNamesSQL("i.indrelid", keys), oids))
+		columnNamesSQL("i.indrelid", c.indexKeySQL()), oids))
 	for _, r := range rows {
 		index := connectors.Index{Name: r[1], Primary: r[2] == "t", Unique: r[3] == "t", Columns: splitIdents(r[4])}
 		if !strings.HasSuffix(r[5], " USING btree ("+strings.ReplaceAll(r[4], ",", ", ")+")") {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,14 +49,14 @@ func (c *snapshotConn) Preload(ctx context.Context, ids []tableID) error {
 	if err != nil {
 		return err
 	}
-	published, err := c.published(ctx, c.set.publication, ids)
+	published, err := c.publishedAmong(ctx, tables)
 	if err != nil {
 		return err
 	}
 	var definitions map[uint32]*connectors.TableDefinition
 	if c.defines {
 		if definitions, err = c.definitions(ctx, tables); err != nil {
-			return connectors.Retriable(err) // pg_get_indexdef fails for an index that is being dropped
+			return connectors.Retriable(err) // deparsing fails in many ways for an object that is being dropped
 		}
 	}
 	if c.loaded == nil {
@@ -70,6 +71,36 @@ func (c *snapshotConn) Preload(ctx context.Context, ids []tableID) error {
 		}
 	}
 	return nil
+}
+
+// publishedAmong is published for some tables. The server computes pg_publication_tables for the whole publication, so
+// it is asked only about tables that the publication does not list plainly.
+func (c *conn) publishedAmong(ctx context.Context, tables map[uint32]*catalogTable) (out []publishedTable, err error) {
+	plain := "true"
+	if c.major() >= 15 {
+		plain = "prqual IS NULL AND prattrs IS NULL"
+	}
+	rows, err := c.query(ctx, fmt.Sprintf(`SELECT prrelid FROM pg_publication_rel JOIN pg_class c ON c.oid=prrelid
+		WHERE prpubid=(SELECT oid FROM pg_publication WHERE pubname=%s) AND prrelid=ANY(%s)
+		AND c.relkind='r' AND NOT c.relispartition AND %s`,
+		quoteText(c.set.publication), oidArray(maps.Keys(tables)), plain))
+	listed := map[uint32]bool{}
+	for _, r := range rows {
+		listed[oidOf(r[0])] = true
+	}
+	var others []tableID
+	for oid, t := range tables {
+		if listed[oid] && !slices.ContainsFunc(t.columns, func(c record.Column) bool { return c.Generated }) {
+			out = append(out, publishedTable{id: t.id})
+		} else {
+			others = append(others, t.id)
+		}
+	}
+	if err != nil || len(others) == 0 {
+		return out, err
+	}
+	rest, err := c.published(ctx, c.set.publication, others)
+	return append(out, rest...), err
 }
 
 // Table implements snapshot.Conn.

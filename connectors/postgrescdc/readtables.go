@@ -2,6 +2,7 @@ package postgrescdc
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -62,7 +63,7 @@ func (c *snapshotConn) Close() { c.close() }
 // See implements snapshot.Conn: it waits until all emitted transactions are visible.
 func (c *snapshotConn) See(ctx context.Context, begin func(note func()) error) error {
 	var emitted []uint32
-	if err := begin(func() { emitted = slices.Clone(c.s.recent) }); err != nil {
+	if err := begin(func() { emitted = slices.Clone(c.s.recent) }); err != nil || len(emitted) == 0 {
 		return err
 	}
 	for {
@@ -106,14 +107,17 @@ func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (lsn, error) {
 		}
 	}
 	c.frozen = true
-	return at, c.checkFrozen(ctx, r)
+	return at, nil
 }
 
 // Rows implements snapshot.Conn.
 func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at lsn, next func() (*cdc.Batch, error)) (last []string, err error) {
-	if r.polled {
+	switch {
+	case r.polled:
 		err = c.beginPolled(ctx, r)
-	} else if !c.frozen {
+	case c.frozen: // only now: the stream may have taken long to reach the snapshot
+		err = c.checkFrozen(ctx, r)
+	default:
 		err = c.lock(ctx, r, beginChunk+";")
 	}
 	if err != nil {
@@ -122,7 +126,7 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 	c.frozen = false
 	src := readAt(at)
 	src.Incremental = sp.OnDemand
-	err = c.stream(ctx, r.sel+r.where(&sp)+r.orderBy(), func(vals [][]byte) error {
+	err = c.stream(ctx, r.sel+r.where(&sp)+r.orderBy()+"; COMMIT", func(vals [][]byte) error {
 		b, err := next()
 		if err != nil {
 			return err
@@ -140,7 +144,7 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 	if err != nil {
 		return last, changed(err)
 	}
-	return nil, c.exec(ctx, "COMMIT")
+	return nil, nil
 }
 
 // End implements snapshot.Conn.
@@ -149,19 +153,20 @@ func (c *snapshotConn) End(ctx context.Context) (lsn, error) { return c.logEnd(c
 // Create implements snapshot.Conn: the log has no schema changes, and so there is nothing to begin them with.
 func (c *snapshotConn) Create(context.Context, *reader, lsn, *cdc.Batch) error { return nil }
 
-// Bound implements snapshot.Conn.
+// Bound implements snapshot.Conn. A bound of a changed table does no harm, because Rows checks the table.
 func (c *snapshotConn) Bound(ctx context.Context, r *reader, sp snapshot.Span, rows int) ([]string, error) {
-	if err := c.lock(ctx, r, beginChunk+";"); err != nil {
-		return nil, err
-	}
 	var out []string
-	sql := r.keySel + r.where(&sp) + r.orderBy() + " LIMIT 1 OFFSET " + strconv.Itoa(rows-1) + "; COMMIT"
+	sql := beginChunk + ";" + r.shape.keys.setPath + r.keySel + r.where(&sp) + r.orderBy() +
+		" LIMIT 1 OFFSET " + strconv.Itoa(rows-1) + "; COMMIT"
 	err := c.stream(ctx, sql, func(vals [][]byte) error {
 		for _, v := range vals {
 			out = append(out, literalOf(v))
 		}
 		return nil
 	})
+	if isOutdated(changed(err)) && errors.Is(c.lock(ctx, r, "ROLLBACK;"), snapshot.ErrOutdated) {
+		return nil, snapshot.ErrOutdated
+	}
 	return out, changed(err)
 }
 

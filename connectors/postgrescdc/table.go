@@ -84,17 +84,12 @@ type tableKeys struct {
 
 // keys reads the indexes of tables, given as an SQL array of OIDs.
 func (c *conn) keys(ctx context.Context, oids string) (map[uint32]tableKeys, error) {
-	columns := "i.indnkeyatts"
-	if c.major() < 11 { // no index has columns beside its key
-		columns = "i.indnatts"
-	}
-	rows, err := c.query(ctx, fmt.Sprintf("SELECT i.indisprimary, i.indisreplident, "+
-		"bool_and(a.attnotnull) AND i.indpred IS NULL AND i.indexprs IS NULL, "+
-		"string_agg(quote_ident(a.attname), ',' ORDER BY k.ord), i.indrelid, i.indimmediate, min(i.xmin::text) "+
-		"FROM pg_index i JOIN pg_class x ON x.oid=i.indexrelid, unnest(i.indkey::int2[]) WITH ORDINALITY AS k(num, ord) JOIN pg_attribute a ON a.attnum=k.num "+
-		"WHERE i.indrelid=ANY(%s) AND a.attrelid=i.indrelid AND i.indisunique AND i.indisvalid AND k.ord<=%s "+
-		"GROUP BY i.indexrelid, i.indrelid, i.indimmediate, i.indisprimary, i.indisreplident, i.indpred, i.indexprs, x.relname "+
-		"ORDER BY x.relname", oids, columns))
+	rows, err := c.query(ctx, fmt.Sprintf(`SELECT i.indisprimary, i.indisreplident,
+		(SELECT bool_and(attnotnull) FROM pg_attribute WHERE attrelid=i.indrelid AND attnum=ANY(%s)),
+		%s, i.indrelid, i.indimmediate, i.xmin FROM pg_index i
+		WHERE i.indrelid=ANY(%s) AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
+		ORDER BY (SELECT relname FROM pg_class WHERE oid=i.indexrelid)`,
+		c.indexKeySQL(), columnNamesSQL("i.indrelid", c.indexKeySQL()), oids))
 	out := map[uint32]tableKeys{}
 	for _, r := range rows {
 		if r[2] != "t" {

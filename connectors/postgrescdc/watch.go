@@ -88,11 +88,8 @@ func (s *stream) catchUp(ctx context.Context) error {
 	if stateOf(err) == stateDuplicate { // another session has published a table since the survey
 		v, err = s.checkTables(ctx, true)
 	}
-	if err != nil {
+	if err != nil || !v.complete() {
 		return err
-	}
-	if !v.complete() {
-		return fmt.Errorf("publication %s is missing, or leaves out some kinds of changes", s.set.publication)
 	}
 	return s.adopt(ctx, v)
 }

@@ -3,14 +3,17 @@ package cdc_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/internal/backoff"
 )
 
@@ -223,5 +226,60 @@ func TestBacklogHasTransactionEnds(t *testing.T) {
 		if c.change(slices.Repeat([]string{"UPDATE t SET v=v+1 WHERE id<4"}, 20)...); ends < 20 {
 			c.t.Errorf("%d batches end between the 20 transactions", ends)
 		}
+	})
+}
+
+func TestSurveyFindsMissingLockPrivilege(t *testing.T) {
+	on(t, []string{"mysql"}, func(c *capture) {
+		findings := func() []connectors.Finding {
+			survey, err := c.newTask().(connectors.Surveyor).Survey(c.t.Context(), c.config)
+			c.check(err)
+			return survey.Findings
+		}
+		c.exec("CREATE TABLE k(a int)", "CREATE TABLE u(a int NOT NULL UNIQUE)",
+			"REVOKE LOCK TABLES ON *.* FROM "+c.config["database.user"])
+		found := findings()
+		if len(found) != 1 || found[0].Table != c.schema+".k" {
+			c.t.Fatalf("the findings are %v", found)
+		}
+		if c.change(strings.TrimPrefix(found[0].Fix, "run ")); len(findings()) > 0 {
+			c.t.Errorf("after the fix, the findings are %v", findings())
+		}
+	})
+}
+
+// TestManyTables has enough tables for shared lookups, several notes, and ranges of finished tables in the offset.
+func TestManyTables(t *testing.T) {
+	on(t, allServers[:2], func(c *capture) {
+		each := func(statement string) {
+			for i := range 70 {
+				c.exec(fmt.Sprintf(statement, i))
+			}
+		}
+		c.set("incremental.snapshot.chunk.size", "2")
+		each("CREATE TABLE t%d(id int PRIMARY KEY)")
+		each("INSERT INTO t%d VALUES (0)")
+		c.exec("INSERT INTO t0 SELECT * FROM " + c.either("generate_series(1, 500)", "seq_1_to_500"))
+		c.until("load of 30 tables", func() bool { return len(c.reloads) >= 30 })
+		if offset := c.stored["map[server:s]"]; len(c.tables) != 70 || strings.Count(string(offset), c.schema+".t") > 25 {
+			c.t.Errorf("%d tables are described, and the offset is %s", len(c.tables), offset)
+		}
+		c.stop()
+		each("INSERT INTO t%d VALUES (-1)")
+		if c.equal(); slices.Max(slices.Collect(maps.Values(c.reloads))) > 1 {
+			c.t.Errorf("tables were loaded twice: %v", c.reloads)
+		}
+	})
+}
+
+// The tests run statements while they do not poll.
+func init() { snapshot.StallMax = 3 * time.Second }
+
+func TestPausedReadReleasesItsTable(t *testing.T) {
+	on(t, allServers[:2], func(c *capture) {
+		c.set("incremental.snapshot.chunk.size", "1")
+		c.exec("CREATE TABLE k(a int)", "INSERT INTO k VALUES (1),(1),(2),(3),(4),(5),(6),(7),(8),(9)")
+		c.until("first row", func() bool { return c.tables["k"] != nil && len(c.tables["k"].rows) > 0 })
+		c.change(c.either("SET lock_timeout='1min'; ", "SET STATEMENT lock_wait_timeout=60 FOR ") + "ALTER TABLE k ADD b int")
 	})
 }

@@ -1,23 +1,42 @@
 package snapshot
 
 import (
+	"maps"
+	"slices"
 	"strings"
-
-	"github.com/millrace/millrace/connectors"
 )
 
+// emptyMax bounds the empty tables in an offset (I8).
+const emptyMax = 20
+
 // noteEmpty remembers a table in which the initial snapshot has found no row, if no sink will hear of it.
-func (n *Snapshot[K, P, T]) noteEmpty(id K) {
-	const shown = 10
-	if n.announcer == nil && n.at.Active && len(n.empty) < shown {
-		n.empty = append(n.empty, id.String())
+func (n *Snapshot[K, P, T]) noteEmpty(id K, topic string) {
+	if n.announcer == nil && n.at.Active && len(n.empty) < emptyMax {
+		n.empty[id] = topic
 	}
 }
 
-// reportEmpty is no finding: an empty table is a problem only for those who copy a whole database.
-func (n *Snapshot[K, P, T]) reportEmpty(out map[string]string) {
-	if len(n.empty) > 0 {
-		out["snapshot_empty_tables"] = strings.Join(n.empty, ",") + " (sinks create a table with its first row, or " +
-			"at once with " + connectors.TableEventsKey + "=true)"
+// forgetEmpty notes that a table has a row, or is gone. n may be nil.
+func (n *Snapshot[K, P, T]) forgetEmpty(id K) {
+	if n != nil && len(n.empty) > 0 {
+		delete(n.empty, id)
 	}
+}
+
+// reportEmpty is no finding: an empty table is a problem only if a sink copies it, which the coordinator knows.
+func (n *Snapshot[K, P, T]) reportEmpty(out map[string]string) {
+	if len(n.empty) > 0 && n.announcer == nil {
+		out["snapshot_empty_topics"] = strings.Join(slices.Sorted(maps.Values(n.empty)), ",")
+	}
+}
+
+func (n *Snapshot[K, P, T]) encodeEmpty() map[string]any {
+	if len(n.empty) == 0 || n.announcer != nil {
+		return nil
+	}
+	out := map[string]any{}
+	for id, topic := range n.empty {
+		out[id.String()] = topic
+	}
+	return out
 }

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -25,7 +26,10 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 	emit := func(last bool) error {
 		full := b
 		b = cdc.NewBatch()
-		return n.emitRows(ctx, r, full, last)
+		if n.announcer == nil || last { // without a reload, a second read would double the rows
+			return n.emitRows(ctx, r, full, last)
+		}
+		return closeIfStalled(c.Close, StallMax, func() error { return n.emitRows(ctx, r, full, last) })
 	}
 	if !r.onDemand {
 		if err := c.Create(ctx, r.Of, at, b); err != nil {
@@ -43,6 +47,25 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 		return err
 	}
 	return emit(true)
+}
+
+// StallMax is how long an open query waits for a paused connector or for Kafka. Its lock blocks ALTER TABLE, behind
+// which all writes to the table wait. Only tests change it.
+var StallMax = time.Minute
+
+// closeIfStalled runs f. If that takes longer than limit, it calls hangUp meanwhile, and the read must start again.
+func closeIfStalled(hangUp func(), limit time.Duration, f func() error) error {
+	closed := make(chan struct{})
+	timer := time.AfterFunc(limit, func() {
+		defer close(closed)
+		hangUp()
+	})
+	err := f()
+	if !timer.Stop() {
+		<-closed
+		err = cmp.Or(err, ErrOutdated)
+	}
+	return err
 }
 
 // emitRows hands on rows of a table that is read with one query.

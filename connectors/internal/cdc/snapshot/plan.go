@@ -61,7 +61,7 @@ func (n *Snapshot[K, P, T]) Describe() Stored {
 	if n == nil {
 		return Stored{}
 	}
-	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale}
+	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale, Empty: n.encodeEmpty()}
 	if n.announcer != nil {
 		p.Events = n.at.Events
 	}

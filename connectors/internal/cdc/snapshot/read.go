@@ -309,7 +309,10 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *
 // table reads one table in spans of its key. They are read side by side and emitted in order, so that how far it is can be told by one key. The first has at most so many rows.
 func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], rows int) (err error) {
 	id, t := l.id, l.Table
-	r := &reading[K, T]{lookup: l, pass: &pass{exists: t != nil}}
+	r := &reading[K, T]{lookup: l, pass: &pass{}}
+	if t != nil {
+		r.pass.topic = t.Topic
+	}
 	var lo []string
 	var stopped, dropping bool
 	tableCtx, cancel := context.WithCancel(ctx)

@@ -58,7 +58,7 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description) bool {
 	}
 	reload := rand.Text()
 	n.clearStale(id.String())
-	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: reload})
+	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: reload, Cause: "was truncated"})
 	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadEnded, Reload: reload, Cause: "was truncated"})
 	return true
 }

@@ -102,7 +102,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	held      chan struct{}
 	chunks    int64
 	estimates int64
-	empty     []string // see noteEmpty
+	empty     map[K]string // see noteEmpty
 }
 
 // New makes one that goes on from a stored place. dial opens a connection for a reader.
@@ -110,6 +110,10 @@ func New[K Name, P Place[P], T any](o Options, log Log[K, P], at Stored, dial fu
 	n := &Snapshot[K, P, T]{
 		Options: o, Calls: make(chan func()), log: log, dial: dial, first: at.Active, idle: make(chan Conn[K, P, T], o.Threads), ahead: semaphore.NewWeighted(int64(2 * o.Threads)),
 		wake: make(chan struct{}, 1), at: at, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{}, drop: map[K]bool{},
+	}
+	n.empty = map[K]string{}
+	for name, topic := range at.Empty {
+		n.empty[log.Named(name)] = fmt.Sprint(topic)
 	}
 	n.spare = make(chan Conn[K, P, T], o.Threads)
 	if o.RowsPerSecond > 0 {
@@ -139,7 +143,7 @@ func (n *Snapshot[K, P, T]) Do(ctx context.Context, f func()) error {
 // pass is one attempt at reading a table; next is the number of the chunk that is to be emitted next.
 type pass struct {
 	next    int
-	exists  bool         // the table was found
+	topic   string       // empty: the table was not found
 	reloads *Description // nil: the pass ends no reload
 	began   time.Time
 }
@@ -181,6 +185,7 @@ func (n *Snapshot[K, P, T]) Reading(id K) bool {
 
 // Touch notes that the stream emits a change of a row: a chunk that is under way must not emit an older state after it (I4).
 func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
+	n.forgetEmpty(id)
 	if n == nil || len(n.windows) == 0 {
 		return
 	}
@@ -194,6 +199,7 @@ func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
 
 // TouchPart is Touch for what a row is now, as far as the log tells. Where columns are absent, nobody else may have them: the chunk's row is emitted, with the newer values in it.
 func (n *Snapshot[K, P, T]) TouchPart(id K, t *record.Table, row record.Row) {
+	n.forgetEmpty(id)
 	if n == nil || len(n.windows[id]) == 0 {
 		return
 	}
@@ -349,6 +355,9 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 		}
 	}
 	n.reportEmpty(out)
+	if n.announcer != nil && len(n.at.Events.repeats) > 0 {
+		out["reloads_waiting"] = strings.Join(slices.Sorted(maps.Keys(n.at.Events.repeats)), ",")
+	}
 	if n.chunks > 0 || n.at.Active {
 		out["snapshot_rows"] = strconv.FormatInt(n.rows.Load(), 10)
 		out["snapshot_chunks"] = strconv.FormatInt(n.chunks, 10)
@@ -451,8 +460,11 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		c.result <- false
 		return nil
 	}
-	if c.last && c.pass.exists && len(c.batch.Records) == c.extra && len(n.of(c.id).After) == 0 {
-		n.noteEmpty(c.id)
+	if c.last && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 &&
+		len(n.of(c.id).After) == 0 {
+		n.noteEmpty(c.id, c.pass.topic)
+	} else {
+		delete(n.empty, c.id)
 	}
 	c.dropTouched()
 	n.rows.Add(int64(len(c.batch.Records) - c.extra))

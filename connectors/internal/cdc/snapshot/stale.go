@@ -59,12 +59,15 @@ func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
 	case skipped:
 		n.Replace(id, causeTruncated)
 	default:
-		n.clearStale(id.String())
+		n.Dropped(id)
 	}
 }
 
 // Dropped withdraws the finding of a table that is no longer captured. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Dropped(id K) { n.clearStale(id.String()) }
+func (n *Snapshot[K, P, T]) Dropped(id K) {
+	n.forgetEmpty(id)
+	n.clearStale(id.String())
+}
 
 // Withholds reports whether a stored request will read the whole table, and nothing of it was delivered yet. The stream
 // may then leave out changes of a table without a key: the read contains them. Called on the stream's goroutine.

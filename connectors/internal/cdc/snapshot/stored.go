@@ -48,6 +48,8 @@ type Stored struct {
 	Captured string
 	// Stale are the tables whose copies may differ from them, by name. It may be nil.
 	Stale map[string]Stale
+	// Empty has the topics of some tables that have had no row yet, by name. It may be nil.
+	Empty map[string]any
 	// Events is the state of table events, or nil.
 	Events *Events
 }
@@ -63,6 +65,9 @@ func (p *Stored) Encode(out map[string]any) {
 		out["captured"] = p.Captured
 	}
 	p.Events.encode(out)
+	if len(p.Empty) > 0 {
+		out["empty_tables"] = p.Empty
+	}
 	if len(p.Stale) > 0 {
 		out["stale_tables"] = encodeStale(p.Stale)
 	}
@@ -140,6 +145,7 @@ func Decode(m map[string]any, literal *regexp.Regexp) (Stored, error) {
 	for names, _ := m["snapshot_runs"].([]any); len(names) >= 2; names = names[2:] {
 		p.Runs = append(p.Runs, [2]string{fmt.Sprint(names[0]), fmt.Sprint(names[1])})
 	}
+	p.Empty, _ = m["empty_tables"].(map[string]any)
 	p.Captured, _ = m["captured"].(string)
 	p.Stale, p.Events = decodeStale(m["stale_tables"]), decodeEvents(m)
 	read := func(table string, list []any) ([]string, error) {
