@@ -106,7 +106,7 @@ func (w *watcher) due(within time.Duration) map[tableID]time.Time {
 			pause = min(pause, recheckEvery)
 		}
 		visited := cmp.Or(e.Visited, w.unsurveyed[id])
-		if t.State == api.TableStreaming && running[id.source] && running[id.sink] && time.Since(visited)+within >= pause {
+		if t.State == api.TableStreaming && running[id.source] && running[id.sink] && time.Since(visited) >= pause-within {
 			due[id] = visited
 		}
 	}
