@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
 )
 
-// databaseShop keeps the orders in a table. Its pipeline also loads them into a second database.
+// databaseShop keeps the orders in a table. Its connectors also load them into a second database.
 type databaseShop struct {
 	*shop.Shop
 	server *server

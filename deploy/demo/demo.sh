@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# The demo: a shop that keeps changing, three nodes, and a pipeline through two functions into a second database and into
-# files. It kills a worker on the way, and compares all rows at the end.
+# The demo: a shop that keeps changing, three nodes, and a pipeline that copies the whole database. Single connectors
+# also send the orders through two functions into a table and into files.
+# The demo kills a worker on the way, and compares all rows at the end.
 #
-#   DEMO_SECONDS=45   how long the pipeline runs under load
+#   DEMO_SECONDS=45   how long the demo runs under load
 #   DEMO_STAY=1       go on after the comparison, to look around in the console
 #   DEMO_THEN=COMMAND run a command after the comparison, with the console's address in CONSOLE_URL
 #   DEMO_KEEP=1       leave the directory with data and logs
@@ -41,11 +42,11 @@ with_progress make -s --no-print-directory build-demo
 say "preparing the Python function"
 venv=$cache/demo-python python=''
 if ! command -v "${PYTHON:-python3}" >/dev/null; then
-  echo "  there is no ${PYTHON:-python3}, so the pipeline leaves out the Python function"
+  echo "  there is no ${PYTHON:-python3}, so the demo leaves out the Python function"
 elif with_progress python_environment; then
   python=$venv/bin/python
 else
-  echo "  Python cannot install grpcio and protobuf (see $venv.log), so the pipeline leaves out the Python function"
+  echo "  Python cannot install grpcio and protobuf (see $venv.log), so the demo leaves out the Python function"
 fi
 
 cleanup() {

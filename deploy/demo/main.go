@@ -1,4 +1,4 @@
-// Command demo runs the whole pipeline on real data and proves at the end that nothing was lost, doubled or changed on the way.
+// Command demo copies a changing database, and checks at the end that nothing was lost, doubled or changed.
 // deploy/demo/demo.sh sets up what it needs.
 package main
 
@@ -27,7 +27,7 @@ type options struct {
 	stay                                bool
 }
 
-// source is the start of the pipeline: a database or, where no server is available, a file.
+// source holds the orders: a database or, where no server is available, a file.
 type source interface {
 	// connectors returns the source connector, which writes to ordersTopic, and any sinks that only this source has.
 	connectors(outputs string) (first connector, sinks []connector)
@@ -90,6 +90,9 @@ func start(ctx context.Context, o options) error {
 		return err
 	}
 	defer s.db.Close()
+	if err := s.execute(ctx, moreTables); err != nil {
+		return err
+	}
 	return run(ctx, o, s, lat)
 }
 
@@ -115,9 +118,17 @@ func run(ctx context.Context, o options, s source, lat *latency) error {
 	var writeErr error
 	writers.Go(func() { writeErr = s.Write(writing, o.rate) })
 
-	title("the pipeline")
+	cli := commandLine{o.bin, f.Nodes[1].REST}
+	database, hasDatabase := s.(*databaseShop)
+	if hasDatabase {
+		if err := database.startPipeline(ctx, cli); err != nil {
+			return err
+		}
+	}
+
+	title("single connectors send the orders through functions")
 	archive := filepath.Join(o.dir, "archive")
-	for _, c := range pipeline(o, s, archive) {
+	for _, c := range singleConnectors(o, s, archive) {
 		if _, err := a.Create(ctx, c.name, c.config); err != nil {
 			return fmt.Errorf("create connector %s: %w", c.name, err)
 		}
@@ -153,6 +164,11 @@ func run(ctx context.Context, o options, s source, lat *latency) error {
 		return fmt.Errorf("the shop's writers: %w", writeErr)
 	}
 	fmt.Printf("  %d changes were made\n", s.Changes())
+	if hasDatabase {
+		if err := database.checkPipeline(ctx, cli); err != nil {
+			return err
+		}
+	}
 	err = compare(ctx, s, o.python != "", brokers, archive)
 	stopWatching()
 	watchers.Wait()
@@ -204,7 +220,7 @@ type connector struct {
 	config     map[string]string
 }
 
-func pipeline(o options, s source, archive string) []connector {
+func singleConnectors(o options, s source, archive string) []connector {
 	functions := []connector{{"mask", "Go function: masks personal data, adds the total", map[string]string{
 		"connector.class": "transform", "tasks.max": "2", "topics": ordersTopic,
 		"transform.output.topic": "orders.clean", "function.command": quote(o.mask),
@@ -266,7 +282,7 @@ func startNodes(ctx context.Context, f *fleet.Fleet) error {
 	return nil
 }
 
-// underLoad shows the pipeline at work and kills a worker a third of the way in.
+// underLoad shows the connectors at work and kills a worker a third of the way in.
 func underLoad(ctx context.Context, o options, f *fleet.Fleet, a fleet.Cluster, s source, lat *latency) error {
 	title("%d s of load; after a third of the time, kill -9 of a worker", o.seconds)
 	end := time.Now().Add(time.Duration(o.seconds) * time.Second)

@@ -24,6 +24,7 @@ const user, password = "demo", "demo"
 const setUp = `CREATE USER ` + user + `@'127.0.0.1' IDENTIFIED BY '` + password + `';
 GRANT ALL ON *.* TO ` + user + `@'127.0.0.1';
 CREATE DATABASE shop CHARACTER SET utf8mb4;
+CREATE DATABASE shop_copy CHARACTER SET utf8mb4;
 CREATE DATABASE warehouse CHARACTER SET utf8mb4;
 `
 
