@@ -78,7 +78,7 @@ eventually inside millrace health
 
 say "the README's first connector and function"
 inside sh -c 'printf "[mysqld]\nlog_bin\nbinlog_format=ROW\nserver_id=1\n" >/etc/mysql/mariadb.conf.d/99-log.cnf && systemctl restart mariadb'
-block 'First connector' sql | inside mariadb
+block 'First pipeline' sql | inside mariadb
 block 'First connector' sh | sed -n '/^curl/,/}'"'"'$/p' | inside sh -e
 echo
 eventually inside sh -c 'millrace topic tail shop.shop.orders --from-beginning --follow=false | grep ann@example.com'

@@ -18,13 +18,16 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/kafka"
+	pipelinefile "github.com/millrace/millrace/internal/pipeline"
 )
 
 // The pages' commands run in this order, with all other pages in between: later pages use what earlier ones have made,
 // and the last one takes the cluster apart.
 var (
-	manualFirst = []string{"README.md", "getting-started.md", "cli.md", "mysql.md", "functions.md", "errors.md"}
-	manualLast  = "cluster.md"
+	manualFirst = []string{
+		"README.md", "getting-started.md", "pipelines.md", "cli.md", "mysql.md", "functions.md", "errors.md",
+	}
+	manualLast = "cluster.md"
 )
 
 // notRun are code blocks that TestManual does not run, by their page and how they begin, with the reason. Blocks of
@@ -72,6 +75,7 @@ const (
 // aroundLines wraps lines of shell blocks: to wait, to prepare, or to accept exit code 1. LINE is the unchanged line.
 var aroundLines = []struct{ line, run, reason string }{
 	{"bin/millrace topic tail ", "until LINE | grep ann@example.com; do sleep 0.1; done", "the first rows take a moment"},
+	{"bin/millrace pipeline status ", "LINE\nmillrace pipeline delete shop --clean", "later pages do not expect it"},
 	{`psql "postgres://loader:secret`, untilItWorks, "the table takes a moment"},
 	{
 		"millrace connector create mask ",
@@ -191,6 +195,7 @@ func prepare(ctx context.Context, t *testing.T) *reader {
 		"postgres.example:5432", pg.Addr, "/opt/connectors", filepath.Join(r.dir, "plugins"),
 		"kafka.example:9092", r.broker, "https://api.sms.example", r.cluster.URL,
 		// The tests' MariaDB has a cdc already, who may do everything.
+		"//cdc:", "//reader:", "@127.0.0.1:3306", "@"+maria.Addr, "@mysql.example:3306", "@"+maria.Addr,
 		"USER cdc", "USER IF NOT EXISTS reader", "TO cdc", "TO reader", `"database.user": "cdc"`, `"database.user": "reader"`,
 	)
 	return r
@@ -225,6 +230,14 @@ func (r *reader) block(ctx context.Context, t *testing.T, page, language, text s
 		r.write(t, "part.properties", r.rest(t, page)+text)
 		r.shell(ctx, t, page, "millrace connector validate -f part.properties")
 	case "yaml":
+		if pipelinefile.IsFile([]byte(text)) {
+			spec, err := pipelinefile.ParseFile([]byte(text))
+			if err != nil {
+				t.Errorf("%s: %v", page, err)
+			}
+			r.write(t, spec.Name+".yaml", text)
+			return
+		}
 		r.write(t, "node.yml", text)
 		env := []string{"MILLRACE_KAFKA_SASL_PASSWORD=secret"}
 		if _, err := config.LoadNode(nil, env, filepath.Join(r.dir, "node.yml")); err != nil {
