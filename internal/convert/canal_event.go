@@ -22,6 +22,9 @@ func (e *Encoder) Groups() bool { return e.s.canal.byEvent }
 // Together says how many of the records, from the first on, make one message: with canal.rows=event the rows of one row event.
 func (e *Encoder) Together(records []record.Record) int {
 	first, ok := records[0].Value.(*record.ChangeEvent)
+	if first != nil && first.Source.Snapshot && rowOp(first.Op) && e.s.canal.batches {
+		return snapshotBatch(first, records)
+	}
 	if !ok || first == nil || !e.s.canal.byEvent || first.Source.Snapshot || !rowOp(first.Op) {
 		return 1
 	}
@@ -33,6 +36,31 @@ func (e *Encoder) Together(records []record.Record) int {
 			return i
 		}
 		last = c
+	}
+	return len(records)
+}
+
+// Bounds of a message with rows of a snapshot. More rows would save little.
+const (
+	batchRowsMax  = 64
+	batchBytesMax = 32 << 10
+)
+
+// snapshotBatch returns the number of rows that share a message with the first record, including it.
+func snapshotBatch(first *record.ChangeEvent, records []record.Record) int {
+	size := 0
+	for i := range records {
+		c, _ := records[i].Value.(*record.ChangeEvent)
+		if c == nil || c.Table != first.Table || c.Op != first.Op || !c.Source.Snapshot ||
+			records[i].Topic != records[0].Topic || len(records[i].Headers) > 0 {
+			return max(i, 1)
+		}
+		for at := range c.After {
+			size += len(c.After[at].B)
+		}
+		if i == batchRowsMax || size > batchBytesMax {
+			return max(i, 1)
+		}
 	}
 	return len(records)
 }

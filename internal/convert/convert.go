@@ -119,7 +119,8 @@ type settings struct {
 type canalOptions struct {
 	enumNames bool
 	exact     bool // canal.compat=exact
-	byEvent   bool // canal.rows=event
+	byEvent   bool // canal.rows=event or batch
+	batches   bool // canal.rows=batch
 	zone      *time.Location
 }
 

@@ -85,7 +85,12 @@ func connectKeys() []configdef.Key {
 func canalKeys() []configdef.Key {
 	return []configdef.Key{
 		{Name: optCompat, Type: configdef.String, Default: "readers", OneOf: []string{"readers", "exact"}, Group: groupCanal, Doc: "Compatibility with Canal. readers: correct values for the readers of the messages. exact: the same values as Alibaba Canal 1.1.7, including its errors. docs/reference/values.md lists the differences."},
-		{Name: optRows, Type: configdef.String, Default: "one", OneOf: []string{"one", "event"}, Group: groupCanal, Doc: "Rows in one message. one: a single row, with its key. event: as Canal does, all rows of one row event of the log, with a null key, in partition 0; a single partition keeps the order of each row, but only one reader can process it."},
+		{
+			Name: optRows, Type: configdef.String, Default: "one", OneOf: []string{"one", "event", "batch"}, Group: groupCanal,
+			Doc: "Rows in one message. one: a single row, with its key. event: as Canal does, all rows of one row event of " +
+				"the log, with a null key, in partition 0; a single partition keeps the order of each row, but only one " +
+				"reader can process it. batch: as event, and up to 64 rows of a snapshot also share a message.",
+		},
 		{Name: optEnum, Type: configdef.String, Default: "index", OneOf: []string{"index", "name"}, Group: groupCanal, Doc: "How ENUM and SET are written: as Canal's index and bit mask, or as names."},
 		{
 			Name: optZone, Type: configdef.String, Default: "UTC", Group: groupCanal, Example: "Asia/Shanghai", Doc: "Time zone of TIMESTAMP values. Canal uses the zone of its process, and messages do not contain it.",
@@ -119,7 +124,8 @@ func (s *settings) read(c Config) []configdef.Problem {
 	problems = append(problems, s.valueJSON.read(value, valuePrefix, s.value, c.Value)...)
 	s.canal.enumNames = value.String(valuePrefix+optEnum) == "name"
 	s.canal.exact = value.String(valuePrefix+optCompat) == "exact"
-	s.canal.byEvent = s.value == CanalJSON && value.String(valuePrefix+optRows) == "event"
+	s.canal.byEvent = s.value == CanalJSON && value.String(valuePrefix+optRows) != "one"
+	s.canal.batches = s.canal.byEvent && value.String(valuePrefix+optRows) == "batch"
 	s.canal.zone = time.UTC
 	if z, err := time.LoadLocation(value.String(valuePrefix + optZone)); err == nil { // checked by the spec
 		s.canal.zone = z
