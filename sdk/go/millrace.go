@@ -37,6 +37,14 @@ type Record struct {
 	from string // the topic that it came from
 }
 
+// ID returns an id that is the same in every retry. It is empty inside a source, where records have no offset yet.
+func (r Record) ID() string {
+	if r.Offset < 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s-%d@%d", r.from, r.Partition, r.Offset)
+}
+
 // Header is one header; a nil Value is null.
 type Header struct {
 	Key   string
@@ -80,6 +88,16 @@ type Function struct {
 	Init func(ctx context.Context, c Config) error
 	// Handle says what becomes of a record. Returning the record itself, unchanged, keeps it. ConfigOf(ctx) are the settings.
 	Handle func(ctx context.Context, r Record) ([]Record, error)
+	// OnChange, instead of Handle, gets the typed change of a row. It returns the change, several, or none to drop it.
+	OnChange func(ctx context.Context, c RowChange) ([]RowChange, error)
+	// Deletes gives OnChange the deletes too, and lets it change keys, tables and topics. Otherwise deletes pass
+	// without a call.
+	Deletes bool
+	// State gives OnChange a state for each row's key, or for the values of the columns in StateKey.
+	State    bool
+	StateKey []string
+	// Concurrency is the number of keys that the handler may process at the same time, in goroutines. 0 means 1.
+	Concurrency int
 }
 
 // retry marks an error as worth trying again.
@@ -160,6 +178,9 @@ func (s *Server) Describe(context.Context, *transformv1.DescribeRequest) (*trans
 	for _, k := range s.Function.Config {
 		d.Config = append(d.Config, &transformv1.ConfigKey{Name: k.Name, Doc: k.Doc, Required: k.Required, DefaultValue: k.Default, Secret: k.Secret})
 	}
+	if f := &s.Function; f.OnChange != nil {
+		d.Changes = &transformv1.ChangeOptions{Deletes: f.Deletes, State: f.State, StateKey: f.StateKey}
+	}
 	return d, nil
 }
 
@@ -179,12 +200,13 @@ func (s *Server) Apply(stream transformv1.Transform_ApplyServer) error {
 		switch k := req.Kind.(type) {
 		case *transformv1.ApplyRequest_Configure:
 			ctx = s.Function.WithConfig(stream.Context(), k.Configure.Config)
-			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Configured{Configured: s.configure(ctx)}}
+			c := s.configure(ctx, k.Configure)
+			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Configured{Configured: c}}
+		case *transformv1.ApplyRequest_Changes:
+			r := s.handleChanges(ctx, k.Changes)
+			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Changes{Changes: r}}
 		case *transformv1.ApplyRequest_Batch:
-			r := &transformv1.BatchResult{Id: k.Batch.Id, Results: make([]*transformv1.Result, len(k.Batch.Records))}
-			for i, rec := range k.Batch.Records {
-				r.Results[i] = s.one(ctx, rec, &was)
-			}
+			r := s.handleRecords(ctx, k.Batch, &was)
 			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Result{Result: r}}
 		default:
 			continue // of a newer contract
@@ -195,7 +217,10 @@ func (s *Server) Apply(stream transformv1.Transform_ApplyServer) error {
 	}
 }
 
-func (s *Server) configure(ctx context.Context) *transformv1.Configured {
+func (s *Server) configure(ctx context.Context, c *transformv1.Configure) *transformv1.Configured {
+	if s.Function.OnChange != nil && !c.Changes {
+		return &transformv1.Configured{Error: "this worker is too old for OnChange: upgrade it"}
+	}
 	if s.Function.Init != nil {
 		if err := s.Function.Init(ctx, ConfigOf(ctx)); err != nil {
 			return &transformv1.Configured{Error: valid(err.Error())}

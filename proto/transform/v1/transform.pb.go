@@ -104,6 +104,89 @@ func (Action) EnumDescriptor() ([]byte, []int) {
 	return file_transform_v1_transform_proto_rawDescGZIP(), []int{0}
 }
 
+// Type says how to read a Field. Dates and times can also be values such as 0000-00-00 and infinity.
+type Type int32
+
+const (
+	// NULL.
+	Type_TYPE_UNSPECIFIED Type = 0
+	Type_TYPE_TEXT        Type = 1
+	Type_TYPE_BYTES       Type = 2
+	// true or false.
+	Type_TYPE_BOOLEAN Type = 3
+	Type_TYPE_INTEGER Type = 4
+	Type_TYPE_FLOAT   Type = 5
+	Type_TYPE_DECIMAL Type = 6
+	// 2006-01-02
+	Type_TYPE_DATE Type = 7
+	// 15:04:05.999999
+	Type_TYPE_TIME Type = 8
+	// 2006-01-02T15:04:05.999999, without a time zone.
+	Type_TYPE_DATETIME Type = 9
+	// 2006-01-02T15:04:05.999999Z
+	Type_TYPE_INSTANT Type = 10
+	Type_TYPE_JSON    Type = 11
+)
+
+// Enum value maps for Type.
+var (
+	Type_name = map[int32]string{
+		0:  "TYPE_UNSPECIFIED",
+		1:  "TYPE_TEXT",
+		2:  "TYPE_BYTES",
+		3:  "TYPE_BOOLEAN",
+		4:  "TYPE_INTEGER",
+		5:  "TYPE_FLOAT",
+		6:  "TYPE_DECIMAL",
+		7:  "TYPE_DATE",
+		8:  "TYPE_TIME",
+		9:  "TYPE_DATETIME",
+		10: "TYPE_INSTANT",
+		11: "TYPE_JSON",
+	}
+	Type_value = map[string]int32{
+		"TYPE_UNSPECIFIED": 0,
+		"TYPE_TEXT":        1,
+		"TYPE_BYTES":       2,
+		"TYPE_BOOLEAN":     3,
+		"TYPE_INTEGER":     4,
+		"TYPE_FLOAT":       5,
+		"TYPE_DECIMAL":     6,
+		"TYPE_DATE":        7,
+		"TYPE_TIME":        8,
+		"TYPE_DATETIME":    9,
+		"TYPE_INSTANT":     10,
+		"TYPE_JSON":        11,
+	}
+)
+
+func (x Type) Enum() *Type {
+	p := new(Type)
+	*p = x
+	return p
+}
+
+func (x Type) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Type) Descriptor() protoreflect.EnumDescriptor {
+	return file_transform_v1_transform_proto_enumTypes[1].Descriptor()
+}
+
+func (Type) Type() protoreflect.EnumType {
+	return &file_transform_v1_transform_proto_enumTypes[1]
+}
+
+func (x Type) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Type.Descriptor instead.
+func (Type) EnumDescriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{1}
+}
+
 type DescribeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -148,8 +231,10 @@ type DescribeResponse struct {
 	Config      []*ConfigKey           `protobuf:"bytes,4,rep,name=config,proto3" json:"config,omitempty"`
 	// Largest number of records it wants in one batch; 0: no wish.
 	MaxBatchRecords uint32 `protobuf:"varint,5,opt,name=max_batch_records,json=maxBatchRecords,proto3" json:"max_batch_records,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// If set, the function gets ChangeBatch instead of Batch.
+	Changes       *ChangeOptions `protobuf:"bytes,6,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeResponse) Reset() {
@@ -217,6 +302,77 @@ func (x *DescribeResponse) GetMaxBatchRecords() uint32 {
 	return 0
 }
 
+func (x *DescribeResponse) GetChanges() *ChangeOptions {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+// ChangeOptions describes a function that handles changes of rows. The worker decodes and encodes the messages.
+type ChangeOptions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The function also gets the deletes of tables with a key. Only such a function may change a key, a table or a topic.
+	Deletes bool `protobuf:"varint,1,opt,name=deletes,proto3" json:"deletes,omitempty"`
+	// The function keeps a state for each key.
+	State bool `protobuf:"varint,2,opt,name=state,proto3" json:"state,omitempty"`
+	// The columns whose values select the state. Empty: the table and the row's key.
+	StateKey      []string `protobuf:"bytes,3,rep,name=state_key,json=stateKey,proto3" json:"state_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeOptions) Reset() {
+	*x = ChangeOptions{}
+	mi := &file_transform_v1_transform_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeOptions) ProtoMessage() {}
+
+func (x *ChangeOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeOptions.ProtoReflect.Descriptor instead.
+func (*ChangeOptions) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ChangeOptions) GetDeletes() bool {
+	if x != nil {
+		return x.Deletes
+	}
+	return false
+}
+
+func (x *ChangeOptions) GetState() bool {
+	if x != nil {
+		return x.State
+	}
+	return false
+}
+
+func (x *ChangeOptions) GetStateKey() []string {
+	if x != nil {
+		return x.StateKey
+	}
+	return nil
+}
+
 // ConfigKey declares one setting of the function, given in the pipeline as function.config.<name>.
 type ConfigKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -231,7 +387,7 @@ type ConfigKey struct {
 
 func (x *ConfigKey) Reset() {
 	*x = ConfigKey{}
-	mi := &file_transform_v1_transform_proto_msgTypes[2]
+	mi := &file_transform_v1_transform_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -243,7 +399,7 @@ func (x *ConfigKey) String() string {
 func (*ConfigKey) ProtoMessage() {}
 
 func (x *ConfigKey) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[2]
+	mi := &file_transform_v1_transform_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -256,7 +412,7 @@ func (x *ConfigKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigKey.ProtoReflect.Descriptor instead.
 func (*ConfigKey) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{2}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ConfigKey) GetName() string {
@@ -300,6 +456,7 @@ type ApplyRequest struct {
 	//
 	//	*ApplyRequest_Configure
 	//	*ApplyRequest_Batch
+	//	*ApplyRequest_Changes
 	Kind          isApplyRequest_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -307,7 +464,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_transform_v1_transform_proto_msgTypes[3]
+	mi := &file_transform_v1_transform_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -319,7 +476,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[3]
+	mi := &file_transform_v1_transform_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -332,7 +489,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{3}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ApplyRequest) GetKind() isApplyRequest_Kind {
@@ -360,6 +517,15 @@ func (x *ApplyRequest) GetBatch() *Batch {
 	return nil
 }
 
+func (x *ApplyRequest) GetChanges() *ChangeBatch {
+	if x != nil {
+		if x, ok := x.Kind.(*ApplyRequest_Changes); ok {
+			return x.Changes
+		}
+	}
+	return nil
+}
+
 type isApplyRequest_Kind interface {
 	isApplyRequest_Kind()
 }
@@ -372,24 +538,32 @@ type ApplyRequest_Batch struct {
 	Batch *Batch `protobuf:"bytes,2,opt,name=batch,proto3,oneof"`
 }
 
+type ApplyRequest_Changes struct {
+	Changes *ChangeBatch `protobuf:"bytes,3,opt,name=changes,proto3,oneof"`
+}
+
 func (*ApplyRequest_Configure) isApplyRequest_Kind() {}
 
 func (*ApplyRequest_Batch) isApplyRequest_Kind() {}
+
+func (*ApplyRequest_Changes) isApplyRequest_Kind() {}
 
 type Configure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The pipeline's settings for this function, without the prefix function.config.
 	Config map[string]string `protobuf:"bytes,1,rep,name=config,proto3" json:"config,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Names of the connector and the task, for the function's own logs.
-	Connector     string `protobuf:"bytes,2,opt,name=connector,proto3" json:"connector,omitempty"`
-	Task          int32  `protobuf:"varint,3,opt,name=task,proto3" json:"task,omitempty"`
+	Connector string `protobuf:"bytes,2,opt,name=connector,proto3" json:"connector,omitempty"`
+	Task      int32  `protobuf:"varint,3,opt,name=task,proto3" json:"task,omitempty"`
+	// The worker knows ChangeOptions. A function that needs them refuses the config of an older worker.
+	Changes       bool `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_transform_v1_transform_proto_msgTypes[4]
+	mi := &file_transform_v1_transform_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -401,7 +575,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[4]
+	mi := &file_transform_v1_transform_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -414,7 +588,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{4}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Configure) GetConfig() map[string]string {
@@ -438,12 +612,20 @@ func (x *Configure) GetTask() int32 {
 	return 0
 }
 
+func (x *Configure) GetChanges() bool {
+	if x != nil {
+		return x.Changes
+	}
+	return false
+}
+
 type ApplyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
 	//
 	//	*ApplyResponse_Configured
 	//	*ApplyResponse_Result
+	//	*ApplyResponse_Changes
 	Kind          isApplyResponse_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -451,7 +633,7 @@ type ApplyResponse struct {
 
 func (x *ApplyResponse) Reset() {
 	*x = ApplyResponse{}
-	mi := &file_transform_v1_transform_proto_msgTypes[5]
+	mi := &file_transform_v1_transform_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +645,7 @@ func (x *ApplyResponse) String() string {
 func (*ApplyResponse) ProtoMessage() {}
 
 func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[5]
+	mi := &file_transform_v1_transform_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +658,7 @@ func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyResponse.ProtoReflect.Descriptor instead.
 func (*ApplyResponse) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{5}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ApplyResponse) GetKind() isApplyResponse_Kind {
@@ -504,6 +686,15 @@ func (x *ApplyResponse) GetResult() *BatchResult {
 	return nil
 }
 
+func (x *ApplyResponse) GetChanges() *ChangeBatchResult {
+	if x != nil {
+		if x, ok := x.Kind.(*ApplyResponse_Changes); ok {
+			return x.Changes
+		}
+	}
+	return nil
+}
+
 type isApplyResponse_Kind interface {
 	isApplyResponse_Kind()
 }
@@ -516,9 +707,15 @@ type ApplyResponse_Result struct {
 	Result *BatchResult `protobuf:"bytes,2,opt,name=result,proto3,oneof"`
 }
 
+type ApplyResponse_Changes struct {
+	Changes *ChangeBatchResult `protobuf:"bytes,3,opt,name=changes,proto3,oneof"`
+}
+
 func (*ApplyResponse_Configured) isApplyResponse_Kind() {}
 
 func (*ApplyResponse_Result) isApplyResponse_Kind() {}
+
+func (*ApplyResponse_Changes) isApplyResponse_Kind() {}
 
 type Configured struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -530,7 +727,7 @@ type Configured struct {
 
 func (x *Configured) Reset() {
 	*x = Configured{}
-	mi := &file_transform_v1_transform_proto_msgTypes[6]
+	mi := &file_transform_v1_transform_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +739,7 @@ func (x *Configured) String() string {
 func (*Configured) ProtoMessage() {}
 
 func (x *Configured) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[6]
+	mi := &file_transform_v1_transform_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +752,7 @@ func (x *Configured) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configured.ProtoReflect.Descriptor instead.
 func (*Configured) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{6}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Configured) GetError() string {
@@ -575,7 +772,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_transform_v1_transform_proto_msgTypes[7]
+	mi := &file_transform_v1_transform_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +784,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[7]
+	mi := &file_transform_v1_transform_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +797,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{7}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Batch) GetId() uint64 {
@@ -635,7 +832,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_transform_v1_transform_proto_msgTypes[8]
+	mi := &file_transform_v1_transform_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +844,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[8]
+	mi := &file_transform_v1_transform_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +857,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{8}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Record) GetKey() []byte {
@@ -722,7 +919,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_transform_v1_transform_proto_msgTypes[9]
+	mi := &file_transform_v1_transform_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +931,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[9]
+	mi := &file_transform_v1_transform_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +944,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{9}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Header) GetKey() string {
@@ -775,7 +972,7 @@ type BatchResult struct {
 
 func (x *BatchResult) Reset() {
 	*x = BatchResult{}
-	mi := &file_transform_v1_transform_proto_msgTypes[10]
+	mi := &file_transform_v1_transform_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -787,7 +984,7 @@ func (x *BatchResult) String() string {
 func (*BatchResult) ProtoMessage() {}
 
 func (x *BatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[10]
+	mi := &file_transform_v1_transform_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -800,7 +997,7 @@ func (x *BatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResult.ProtoReflect.Descriptor instead.
 func (*BatchResult) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{10}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BatchResult) GetId() uint64 {
@@ -832,7 +1029,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_transform_v1_transform_proto_msgTypes[11]
+	mi := &file_transform_v1_transform_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +1041,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[11]
+	mi := &file_transform_v1_transform_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +1054,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{11}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Result) GetAction() Action {
@@ -903,7 +1100,7 @@ type OutputRecord struct {
 
 func (x *OutputRecord) Reset() {
 	*x = OutputRecord{}
-	mi := &file_transform_v1_transform_proto_msgTypes[12]
+	mi := &file_transform_v1_transform_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +1112,7 @@ func (x *OutputRecord) String() string {
 func (*OutputRecord) ProtoMessage() {}
 
 func (x *OutputRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[12]
+	mi := &file_transform_v1_transform_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +1125,7 @@ func (x *OutputRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRecord.ProtoReflect.Descriptor instead.
 func (*OutputRecord) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{12}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OutputRecord) GetKey() []byte {
@@ -966,40 +1163,483 @@ func (x *OutputRecord) GetTimestampMs() int64 {
 	return 0
 }
 
+// ChangeBatch is answered by a ChangeBatchResult with the same id.
+type ChangeBatch struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Id      uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Changes []*Change              `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	// The state of each group before the batch, as JSON; empty if there is none. Only for functions with state.
+	States        [][]byte `protobuf:"bytes,3,rep,name=states,proto3" json:"states,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeBatch) Reset() {
+	*x = ChangeBatch{}
+	mi := &file_transform_v1_transform_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeBatch) ProtoMessage() {}
+
+func (x *ChangeBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeBatch.ProtoReflect.Descriptor instead.
+func (*ChangeBatch) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ChangeBatch) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ChangeBatch) GetChanges() []*Change {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *ChangeBatch) GetStates() [][]byte {
+	if x != nil {
+		return x.States
+	}
+	return nil
+}
+
+// Change is the change of one row. In a result, the worker reads only op, table, key, row and topic.
+type Change struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// insert, update or delete.
+	Op    string `protobuf:"bytes,1,opt,name=op,proto3" json:"op,omitempty"`
+	Table string `protobuf:"bytes,2,opt,name=table,proto3" json:"table,omitempty"`
+	// The names of the key's columns.
+	Key []string `protobuf:"bytes,3,rep,name=key,proto3" json:"key,omitempty"`
+	// The row after an insert or update, or before a delete. It lacks the columns that the source has not logged.
+	Row []*Field `protobuf:"bytes,4,rep,name=row,proto3" json:"row,omitempty"`
+	// In a result: as OutputRecord.topic.
+	Topic string `protobuf:"bytes,5,opt,name=topic,proto3" json:"topic,omitempty"`
+	// The row before an update, as far as the source has logged it.
+	Before []*Field `protobuf:"bytes,6,rep,name=before,proto3" json:"before,omitempty"`
+	// The same in every retry.
+	Id string `protobuf:"bytes,7,opt,name=id,proto3" json:"id,omitempty"`
+	// The database or schema of the table.
+	Schema string `protobuf:"bytes,8,opt,name=schema,proto3" json:"schema,omitempty"`
+	// The row is invented. The result only tells sinks the table's columns, so the function should cause no side effects.
+	Sample bool `protobuf:"varint,9,opt,name=sample,proto3" json:"sample,omitempty"`
+	// Changes of one group share a key: handle them in order, and pass the state from one to the next.
+	Group         uint32 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Change) Reset() {
+	*x = Change{}
+	mi := &file_transform_v1_transform_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Change) ProtoMessage() {}
+
+func (x *Change) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Change.ProtoReflect.Descriptor instead.
+func (*Change) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Change) GetOp() string {
+	if x != nil {
+		return x.Op
+	}
+	return ""
+}
+
+func (x *Change) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *Change) GetKey() []string {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Change) GetRow() []*Field {
+	if x != nil {
+		return x.Row
+	}
+	return nil
+}
+
+func (x *Change) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *Change) GetBefore() []*Field {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *Change) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Change) GetSchema() string {
+	if x != nil {
+		return x.Schema
+	}
+	return ""
+}
+
+func (x *Change) GetSample() bool {
+	if x != nil {
+		return x.Sample
+	}
+	return false
+}
+
+func (x *Change) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+// Field is a column's value.
+type Field struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Type  Type                   `protobuf:"varint,2,opt,name=type,proto3,enum=millrace.transform.v1.Type" json:"type,omitempty"`
+	// UTF-8 text, except with TYPE_BYTES.
+	Value         []byte `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Field) Reset() {
+	*x = Field{}
+	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Field) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Field) ProtoMessage() {}
+
+func (x *Field) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Field.ProtoReflect.Descriptor instead.
+func (*Field) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Field) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Field) GetType() Type {
+	if x != nil {
+		return x.Type
+	}
+	return Type_TYPE_UNSPECIFIED
+}
+
+func (x *Field) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+type ChangeBatchResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// One result for each change, in the batch's order.
+	Results       []*ChangeResult `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeBatchResult) Reset() {
+	*x = ChangeBatchResult{}
+	mi := &file_transform_v1_transform_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeBatchResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeBatchResult) ProtoMessage() {}
+
+func (x *ChangeBatchResult) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeBatchResult.ProtoReflect.Descriptor instead.
+func (*ChangeBatchResult) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *ChangeBatchResult) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ChangeBatchResult) GetResults() []*ChangeResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+type ChangeResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// REPLACE, DROP or FAIL.
+	Action    Action    `protobuf:"varint,1,opt,name=action,proto3,enum=millrace.transform.v1.Action" json:"action,omitempty"`
+	Changes   []*Change `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
+	Reason    string    `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Retriable bool      `protobuf:"varint,4,opt,name=retriable,proto3" json:"retriable,omitempty"`
+	// Absent if the state has not changed. Ignored with FAIL.
+	State         *StateUpdate `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeResult) Reset() {
+	*x = ChangeResult{}
+	mi := &file_transform_v1_transform_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeResult) ProtoMessage() {}
+
+func (x *ChangeResult) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeResult.ProtoReflect.Descriptor instead.
+func (*ChangeResult) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ChangeResult) GetAction() Action {
+	if x != nil {
+		return x.Action
+	}
+	return Action_ACTION_UNSPECIFIED
+}
+
+func (x *ChangeResult) GetChanges() []*Change {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *ChangeResult) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *ChangeResult) GetRetriable() bool {
+	if x != nil {
+		return x.Retriable
+	}
+	return false
+}
+
+func (x *ChangeResult) GetState() *StateUpdate {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+type StateUpdate struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// JSON. Empty deletes the state.
+	Value []byte `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
+	// The state expires after this time. 0: never.
+	TtlMs         int64 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateUpdate) Reset() {
+	*x = StateUpdate{}
+	mi := &file_transform_v1_transform_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateUpdate) ProtoMessage() {}
+
+func (x *StateUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateUpdate.ProtoReflect.Descriptor instead.
+func (*StateUpdate) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *StateUpdate) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+func (x *StateUpdate) GetTtlMs() int64 {
+	if x != nil {
+		return x.TtlMs
+	}
+	return 0
+}
+
 var File_transform_v1_transform_proto protoreflect.FileDescriptor
 
 const file_transform_v1_transform_proto_rawDesc = "" +
 	"\n" +
 	"\x1ctransform/v1/transform.proto\x12\x15millrace.transform.v1\"\x11\n" +
-	"\x0fDescribeRequest\"\xc8\x01\n" +
+	"\x0fDescribeRequest\"\x88\x02\n" +
 	"\x10DescribeResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x128\n" +
 	"\x06config\x18\x04 \x03(\v2 .millrace.transform.v1.ConfigKeyR\x06config\x12*\n" +
-	"\x11max_batch_records\x18\x05 \x01(\rR\x0fmaxBatchRecords\"\x8a\x01\n" +
+	"\x11max_batch_records\x18\x05 \x01(\rR\x0fmaxBatchRecords\x12>\n" +
+	"\achanges\x18\x06 \x01(\v2$.millrace.transform.v1.ChangeOptionsR\achanges\"\\\n" +
+	"\rChangeOptions\x12\x18\n" +
+	"\adeletes\x18\x01 \x01(\bR\adeletes\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\bR\x05state\x12\x1b\n" +
+	"\tstate_key\x18\x03 \x03(\tR\bstateKey\"\x8a\x01\n" +
 	"\tConfigKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03doc\x18\x02 \x01(\tR\x03doc\x12\x1a\n" +
 	"\brequired\x18\x03 \x01(\bR\brequired\x12#\n" +
 	"\rdefault_value\x18\x04 \x01(\tR\fdefaultValue\x12\x16\n" +
-	"\x06secret\x18\x05 \x01(\bR\x06secret\"\x8e\x01\n" +
+	"\x06secret\x18\x05 \x01(\bR\x06secret\"\xce\x01\n" +
 	"\fApplyRequest\x12@\n" +
 	"\tconfigure\x18\x01 \x01(\v2 .millrace.transform.v1.ConfigureH\x00R\tconfigure\x124\n" +
-	"\x05batch\x18\x02 \x01(\v2\x1c.millrace.transform.v1.BatchH\x00R\x05batchB\x06\n" +
-	"\x04kind\"\xbe\x01\n" +
+	"\x05batch\x18\x02 \x01(\v2\x1c.millrace.transform.v1.BatchH\x00R\x05batch\x12>\n" +
+	"\achanges\x18\x03 \x01(\v2\".millrace.transform.v1.ChangeBatchH\x00R\achangesB\x06\n" +
+	"\x04kind\"\xd8\x01\n" +
 	"\tConfigure\x12D\n" +
 	"\x06config\x18\x01 \x03(\v2,.millrace.transform.v1.Configure.ConfigEntryR\x06config\x12\x1c\n" +
 	"\tconnector\x18\x02 \x01(\tR\tconnector\x12\x12\n" +
-	"\x04task\x18\x03 \x01(\x05R\x04task\x1a9\n" +
+	"\x04task\x18\x03 \x01(\x05R\x04task\x12\x18\n" +
+	"\achanges\x18\x04 \x01(\bR\achanges\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9a\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe0\x01\n" +
 	"\rApplyResponse\x12C\n" +
 	"\n" +
 	"configured\x18\x01 \x01(\v2!.millrace.transform.v1.ConfiguredH\x00R\n" +
 	"configured\x12<\n" +
-	"\x06result\x18\x02 \x01(\v2\".millrace.transform.v1.BatchResultH\x00R\x06resultB\x06\n" +
+	"\x06result\x18\x02 \x01(\v2\".millrace.transform.v1.BatchResultH\x00R\x06result\x12D\n" +
+	"\achanges\x18\x03 \x01(\v2(.millrace.transform.v1.ChangeBatchResultH\x00R\achangesB\x06\n" +
 	"\x04kind\"\"\n" +
 	"\n" +
 	"Configured\x12\x14\n" +
@@ -1036,13 +1676,61 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x05topic\x18\x04 \x01(\tR\x05topic\x12!\n" +
 	"\ftimestamp_ms\x18\x05 \x01(\x03R\vtimestampMsB\x06\n" +
 	"\x04_keyB\b\n" +
-	"\x06_value*g\n" +
+	"\x06_value\"n\n" +
+	"\vChangeBatch\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
+	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
+	"\x06states\x18\x03 \x03(\fR\x06states\"\x92\x02\n" +
+	"\x06Change\x12\x0e\n" +
+	"\x02op\x18\x01 \x01(\tR\x02op\x12\x14\n" +
+	"\x05table\x18\x02 \x01(\tR\x05table\x12\x10\n" +
+	"\x03key\x18\x03 \x03(\tR\x03key\x12.\n" +
+	"\x03row\x18\x04 \x03(\v2\x1c.millrace.transform.v1.FieldR\x03row\x12\x14\n" +
+	"\x05topic\x18\x05 \x01(\tR\x05topic\x124\n" +
+	"\x06before\x18\x06 \x03(\v2\x1c.millrace.transform.v1.FieldR\x06before\x12\x0e\n" +
+	"\x02id\x18\a \x01(\tR\x02id\x12\x16\n" +
+	"\x06schema\x18\b \x01(\tR\x06schema\x12\x16\n" +
+	"\x06sample\x18\t \x01(\bR\x06sample\x12\x14\n" +
+	"\x05group\x18\n" +
+	" \x01(\rR\x05group\"b\n" +
+	"\x05Field\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x14\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"b\n" +
+	"\x11ChangeBatchResult\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
+	"\aresults\x18\x02 \x03(\v2#.millrace.transform.v1.ChangeResultR\aresults\"\xee\x01\n" +
+	"\fChangeResult\x125\n" +
+	"\x06action\x18\x01 \x01(\x0e2\x1d.millrace.transform.v1.ActionR\x06action\x127\n" +
+	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
+	"\tretriable\x18\x04 \x01(\bR\tretriable\x128\n" +
+	"\x05state\x18\x05 \x01(\v2\".millrace.transform.v1.StateUpdateR\x05state\":\n" +
+	"\vStateUpdate\x12\x14\n" +
+	"\x05value\x18\x01 \x01(\fR\x05value\x12\x15\n" +
+	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs*g\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vACTION_KEEP\x10\x01\x12\x12\n" +
 	"\x0eACTION_REPLACE\x10\x02\x12\x0f\n" +
 	"\vACTION_DROP\x10\x03\x12\x0f\n" +
-	"\vACTION_FAIL\x10\x042\xc0\x01\n" +
+	"\vACTION_FAIL\x10\x04*\xd3\x01\n" +
+	"\x04Type\x12\x14\n" +
+	"\x10TYPE_UNSPECIFIED\x10\x00\x12\r\n" +
+	"\tTYPE_TEXT\x10\x01\x12\x0e\n" +
+	"\n" +
+	"TYPE_BYTES\x10\x02\x12\x10\n" +
+	"\fTYPE_BOOLEAN\x10\x03\x12\x10\n" +
+	"\fTYPE_INTEGER\x10\x04\x12\x0e\n" +
+	"\n" +
+	"TYPE_FLOAT\x10\x05\x12\x10\n" +
+	"\fTYPE_DECIMAL\x10\x06\x12\r\n" +
+	"\tTYPE_DATE\x10\a\x12\r\n" +
+	"\tTYPE_TIME\x10\b\x12\x11\n" +
+	"\rTYPE_DATETIME\x10\t\x12\x10\n" +
+	"\fTYPE_INSTANT\x10\n" +
+	"\x12\r\n" +
+	"\tTYPE_JSON\x10\v2\xc0\x01\n" +
 	"\tTransform\x12[\n" +
 	"\bDescribe\x12&.millrace.transform.v1.DescribeRequest\x1a'.millrace.transform.v1.DescribeResponse\x12V\n" +
 	"\x05Apply\x12#.millrace.transform.v1.ApplyRequest\x1a$.millrace.transform.v1.ApplyResponse(\x010\x01B=Z;github.com/millrace/millrace/proto/transform/v1;transformv1b\x06proto3"
@@ -1059,47 +1747,66 @@ func file_transform_v1_transform_proto_rawDescGZIP() []byte {
 	return file_transform_v1_transform_proto_rawDescData
 }
 
-var file_transform_v1_transform_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_transform_v1_transform_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_transform_v1_transform_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_transform_v1_transform_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_transform_v1_transform_proto_goTypes = []any{
-	(Action)(0),              // 0: millrace.transform.v1.Action
-	(*DescribeRequest)(nil),  // 1: millrace.transform.v1.DescribeRequest
-	(*DescribeResponse)(nil), // 2: millrace.transform.v1.DescribeResponse
-	(*ConfigKey)(nil),        // 3: millrace.transform.v1.ConfigKey
-	(*ApplyRequest)(nil),     // 4: millrace.transform.v1.ApplyRequest
-	(*Configure)(nil),        // 5: millrace.transform.v1.Configure
-	(*ApplyResponse)(nil),    // 6: millrace.transform.v1.ApplyResponse
-	(*Configured)(nil),       // 7: millrace.transform.v1.Configured
-	(*Batch)(nil),            // 8: millrace.transform.v1.Batch
-	(*Record)(nil),           // 9: millrace.transform.v1.Record
-	(*Header)(nil),           // 10: millrace.transform.v1.Header
-	(*BatchResult)(nil),      // 11: millrace.transform.v1.BatchResult
-	(*Result)(nil),           // 12: millrace.transform.v1.Result
-	(*OutputRecord)(nil),     // 13: millrace.transform.v1.OutputRecord
-	nil,                      // 14: millrace.transform.v1.Configure.ConfigEntry
+	(Action)(0),               // 0: millrace.transform.v1.Action
+	(Type)(0),                 // 1: millrace.transform.v1.Type
+	(*DescribeRequest)(nil),   // 2: millrace.transform.v1.DescribeRequest
+	(*DescribeResponse)(nil),  // 3: millrace.transform.v1.DescribeResponse
+	(*ChangeOptions)(nil),     // 4: millrace.transform.v1.ChangeOptions
+	(*ConfigKey)(nil),         // 5: millrace.transform.v1.ConfigKey
+	(*ApplyRequest)(nil),      // 6: millrace.transform.v1.ApplyRequest
+	(*Configure)(nil),         // 7: millrace.transform.v1.Configure
+	(*ApplyResponse)(nil),     // 8: millrace.transform.v1.ApplyResponse
+	(*Configured)(nil),        // 9: millrace.transform.v1.Configured
+	(*Batch)(nil),             // 10: millrace.transform.v1.Batch
+	(*Record)(nil),            // 11: millrace.transform.v1.Record
+	(*Header)(nil),            // 12: millrace.transform.v1.Header
+	(*BatchResult)(nil),       // 13: millrace.transform.v1.BatchResult
+	(*Result)(nil),            // 14: millrace.transform.v1.Result
+	(*OutputRecord)(nil),      // 15: millrace.transform.v1.OutputRecord
+	(*ChangeBatch)(nil),       // 16: millrace.transform.v1.ChangeBatch
+	(*Change)(nil),            // 17: millrace.transform.v1.Change
+	(*Field)(nil),             // 18: millrace.transform.v1.Field
+	(*ChangeBatchResult)(nil), // 19: millrace.transform.v1.ChangeBatchResult
+	(*ChangeResult)(nil),      // 20: millrace.transform.v1.ChangeResult
+	(*StateUpdate)(nil),       // 21: millrace.transform.v1.StateUpdate
+	nil,                       // 22: millrace.transform.v1.Configure.ConfigEntry
 }
 var file_transform_v1_transform_proto_depIdxs = []int32{
-	3,  // 0: millrace.transform.v1.DescribeResponse.config:type_name -> millrace.transform.v1.ConfigKey
-	5,  // 1: millrace.transform.v1.ApplyRequest.configure:type_name -> millrace.transform.v1.Configure
-	8,  // 2: millrace.transform.v1.ApplyRequest.batch:type_name -> millrace.transform.v1.Batch
-	14, // 3: millrace.transform.v1.Configure.config:type_name -> millrace.transform.v1.Configure.ConfigEntry
-	7,  // 4: millrace.transform.v1.ApplyResponse.configured:type_name -> millrace.transform.v1.Configured
-	11, // 5: millrace.transform.v1.ApplyResponse.result:type_name -> millrace.transform.v1.BatchResult
-	9,  // 6: millrace.transform.v1.Batch.records:type_name -> millrace.transform.v1.Record
-	10, // 7: millrace.transform.v1.Record.headers:type_name -> millrace.transform.v1.Header
-	12, // 8: millrace.transform.v1.BatchResult.results:type_name -> millrace.transform.v1.Result
-	0,  // 9: millrace.transform.v1.Result.action:type_name -> millrace.transform.v1.Action
-	13, // 10: millrace.transform.v1.Result.records:type_name -> millrace.transform.v1.OutputRecord
-	10, // 11: millrace.transform.v1.OutputRecord.headers:type_name -> millrace.transform.v1.Header
-	1,  // 12: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
-	4,  // 13: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
-	2,  // 14: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
-	6,  // 15: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
-	14, // [14:16] is the sub-list for method output_type
-	12, // [12:14] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	5,  // 0: millrace.transform.v1.DescribeResponse.config:type_name -> millrace.transform.v1.ConfigKey
+	4,  // 1: millrace.transform.v1.DescribeResponse.changes:type_name -> millrace.transform.v1.ChangeOptions
+	7,  // 2: millrace.transform.v1.ApplyRequest.configure:type_name -> millrace.transform.v1.Configure
+	10, // 3: millrace.transform.v1.ApplyRequest.batch:type_name -> millrace.transform.v1.Batch
+	16, // 4: millrace.transform.v1.ApplyRequest.changes:type_name -> millrace.transform.v1.ChangeBatch
+	22, // 5: millrace.transform.v1.Configure.config:type_name -> millrace.transform.v1.Configure.ConfigEntry
+	9,  // 6: millrace.transform.v1.ApplyResponse.configured:type_name -> millrace.transform.v1.Configured
+	13, // 7: millrace.transform.v1.ApplyResponse.result:type_name -> millrace.transform.v1.BatchResult
+	19, // 8: millrace.transform.v1.ApplyResponse.changes:type_name -> millrace.transform.v1.ChangeBatchResult
+	11, // 9: millrace.transform.v1.Batch.records:type_name -> millrace.transform.v1.Record
+	12, // 10: millrace.transform.v1.Record.headers:type_name -> millrace.transform.v1.Header
+	14, // 11: millrace.transform.v1.BatchResult.results:type_name -> millrace.transform.v1.Result
+	0,  // 12: millrace.transform.v1.Result.action:type_name -> millrace.transform.v1.Action
+	15, // 13: millrace.transform.v1.Result.records:type_name -> millrace.transform.v1.OutputRecord
+	12, // 14: millrace.transform.v1.OutputRecord.headers:type_name -> millrace.transform.v1.Header
+	17, // 15: millrace.transform.v1.ChangeBatch.changes:type_name -> millrace.transform.v1.Change
+	18, // 16: millrace.transform.v1.Change.row:type_name -> millrace.transform.v1.Field
+	18, // 17: millrace.transform.v1.Change.before:type_name -> millrace.transform.v1.Field
+	1,  // 18: millrace.transform.v1.Field.type:type_name -> millrace.transform.v1.Type
+	20, // 19: millrace.transform.v1.ChangeBatchResult.results:type_name -> millrace.transform.v1.ChangeResult
+	0,  // 20: millrace.transform.v1.ChangeResult.action:type_name -> millrace.transform.v1.Action
+	17, // 21: millrace.transform.v1.ChangeResult.changes:type_name -> millrace.transform.v1.Change
+	21, // 22: millrace.transform.v1.ChangeResult.state:type_name -> millrace.transform.v1.StateUpdate
+	2,  // 23: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
+	6,  // 24: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
+	3,  // 25: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
+	8,  // 26: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
+	25, // [25:27] is the sub-list for method output_type
+	23, // [23:25] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_transform_v1_transform_proto_init() }
@@ -1107,24 +1814,26 @@ func file_transform_v1_transform_proto_init() {
 	if File_transform_v1_transform_proto != nil {
 		return
 	}
-	file_transform_v1_transform_proto_msgTypes[3].OneofWrappers = []any{
+	file_transform_v1_transform_proto_msgTypes[4].OneofWrappers = []any{
 		(*ApplyRequest_Configure)(nil),
 		(*ApplyRequest_Batch)(nil),
+		(*ApplyRequest_Changes)(nil),
 	}
-	file_transform_v1_transform_proto_msgTypes[5].OneofWrappers = []any{
+	file_transform_v1_transform_proto_msgTypes[6].OneofWrappers = []any{
 		(*ApplyResponse_Configured)(nil),
 		(*ApplyResponse_Result)(nil),
+		(*ApplyResponse_Changes)(nil),
 	}
-	file_transform_v1_transform_proto_msgTypes[8].OneofWrappers = []any{}
 	file_transform_v1_transform_proto_msgTypes[9].OneofWrappers = []any{}
-	file_transform_v1_transform_proto_msgTypes[12].OneofWrappers = []any{}
+	file_transform_v1_transform_proto_msgTypes[10].OneofWrappers = []any{}
+	file_transform_v1_transform_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transform_v1_transform_proto_rawDesc), len(file_transform_v1_transform_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   14,
+			NumEnums:      2,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,7 +9,7 @@ BIG = 800
 @function(name="route-orders", version="1.0.0")
 def handle(record: Record):
     change = record.change()
-    if not change.rows:
+    if not change.rows or "customer_id" not in change.rows[0]:  # a delete may have only the key
         return record
     order = change.rows[0]
     if int(order["customer_id"]) in TEST_CUSTOMERS:

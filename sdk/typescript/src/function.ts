@@ -31,6 +31,8 @@ export interface Definition<S extends Settings> {
   config?: S & Settings;
   /** Called with the settings before the first record. What it throws refuses them, and the task fails with it. */
   init?: (config: Config<S>) => void | Promise<void>;
+  /** The number of keys that an async handler processes at the same time. The default is 1. */
+  concurrency?: number;
   handle: (record: Record, config: Config<S>) => Outcome | Promise<Outcome>;
 }
 
@@ -42,8 +44,42 @@ export interface Function<S extends Settings = Settings> extends Definition<S> {
 
 /** Makes a function of a handler. */
 export function defineFunction<S extends Settings = {}>(definition: Definition<S>): Function<S> {
+  return { ...definition, ...configurable(definition) };
+}
+
+/** Returns the result of `call` for each item. Up to `limit` keys run at the same time, each key in order. */
+export async function eachByKey<T, R>(
+  items: readonly T[],
+  limit: number | undefined,
+  key: (item: T) => unknown,
+  call: (item: T) => Promise<R>,
+): Promise<R[]> {
+  const parallel = limit !== undefined && limit > 1;
+  const groups = new Map<unknown, [number, T][]>();
+  for (const [i, item] of items.entries()) {
+    const k = parallel ? key(item) : null;
+    const group = groups.get(k) ?? [];
+    group.push([i, item]);
+    groups.set(k, group);
+  }
+  const results = new Array<R>(items.length);
+  const waiting = groups.values();
+  const runWaiting = async (): Promise<void> => {
+    for (const group of waiting) {
+      for (const [i, item] of group) {
+        results[i] = await call(item);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: parallel ? Math.min(limit, groups.size) : 1 }, runWaiting));
+  return results;
+}
+
+/** Returns the method that reads a function's settings. */
+export function configurable<S extends Settings>(
+  definition: Omit<Definition<S>, "handle">,
+): Pick<Function<S>, "configure"> {
   return {
-    ...definition,
     async configure(given = {}) {
       const config = read(definition.config ?? {}, given) as Config<S>;
       await definition.init?.(config);

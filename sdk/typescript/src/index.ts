@@ -8,11 +8,15 @@
  *     });
  *
  * The handler gets a Record and returns what becomes of it: the record, changed or routed or as it is; a list of records; null to drop it. What it
- * throws fails the record with the reason. It may be async. It is called for one record at a time in each stream, records of one key in order.
+ * throws fails the record with the reason. It may be async. It gets the records of one key in order.
+ *
+ * For the rows of tables, use `onChange`: its handler gets a typed RowChange in any format, and can keep state.
  *
  * `serve(dropTests)`, in a file of its own, runs it until the worker ends it.
  */
 export { Change, type Row } from "./change.js";
 export { type Config, type Definition, defineFunction, type Function, type Outcome, type Setting, type Settings } from "./function.js";
+export { type ChangeDefinition, type ChangeFunction, type ChangeOutcome, onChange } from "./on-change.js";
 export { type Header, Record, type RecordFields, RetryError } from "./record.js";
+export { Exact, RowChange, State, type Values } from "./row-change.js";
 export { serve } from "./serve.js";

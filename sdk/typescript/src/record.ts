@@ -1,4 +1,5 @@
 import { Change, type Row } from "./change.js";
+import { parseJson, writeJson } from "./json.js";
 
 /** Thrown by a handler it fails the record as one that may well pass later (a service is away); errors.retry.timeout says how long it is tried again. */
 export class RetryError extends Error {
@@ -45,6 +46,11 @@ export class Record {
     this.timestampMs = fields.timestampMs ?? 0;
   }
 
+  /** An id that is the same in every retry. It is empty inside a source, where records have no offset yet. */
+  get id(): string {
+    return this.offset < 0n ? "" : `${this.topic}-${this.partition}@${this.offset}`;
+  }
+
   /** A record like this one, except for what is given. */
   with(fields: RecordFields): Record {
     if ("value" in fields && fields.value === undefined) {
@@ -64,15 +70,15 @@ export class Record {
     return this.value === null ? null : this.value.toString("utf8");
   }
 
-  /** The value, read as JSON; null for a tombstone. Integers beyond 2^53 lose digits, as everywhere in JavaScript. */
+  /** The value, read as JSON; null for a tombstone. Integers beyond 2^53 become bigint. */
   json<T = unknown>(): T {
     const text = this.text();
-    return (text === null ? null : JSON.parse(text)) as T;
+    return (text === null ? null : parseJson(text)) as T;
   }
 
   /** The record with a JSON value. */
   withJson(value: unknown): Record {
-    return this.with({ value: JSON.stringify(value) });
+    return this.with({ value: writeJson(value) });
   }
 
   /** The value, read as a change of rows in Canal JSON. It throws when it is none. */

@@ -3,14 +3,15 @@ import { fstatSync } from "node:fs";
 
 import { Server, ServerCredentials, type ServerDuplexStream, status } from "@grpc/grpc-js";
 
-import { type Config, type Function, one, reason, type Settings } from "./function.js";
+import { type Config, eachByKey, type Function, one, reason, type Settings } from "./function.js";
+import { type ChangeFunction, handleChanges } from "./on-change.js";
 import { Action, type ApplyRequest, type ApplyResponse, type OutputRecord, type Result, type Record as WireRecord, TransformService, type TransformServer } from "./proto/transform/v1/transform.js";
 import { Record } from "./record.js";
 
 const MAX_MESSAGE = 64 << 20;
 
 /** Serves the function where MILLRACE_LISTEN says until the worker closes standard input, or a signal; then the process ends. As a service, with /dev/null or a terminal there, only a signal ends it. */
-export function serve<S extends Settings>(f: Function<S>): void {
+export function serve<S extends Settings>(f: Function<S> | ChangeFunction<S>): void {
   const address = process.env["MILLRACE_LISTEN"];
   if (!address) {
     quit(`${f.name} is a Millrace function; a worker must start it (function.command in a connector of class transform)`);
@@ -51,11 +52,14 @@ function quit(why: string): never {
 }
 
 /** The contract's service, for servers and tests of your own. */
-export function service<S extends Settings>(f: Function<S>): TransformServer {
+export function service<S extends Settings>(f: Function<S> | ChangeFunction<S>): TransformServer {
   return {
     describe(_call, callback) {
       const config = Object.entries(f.config ?? {}).map(([name, s]) => ({ name, doc: s.doc ?? "", required: s.required ?? false, defaultValue: s.default ?? "", secret: s.secret ?? false }));
-      callback(null, { name: f.name, version: f.version, description: f.description ?? "", config, maxBatchRecords: 0 });
+      const { name, version, description = "" } = f;
+      const changes =
+        "onChange" in f ? { deletes: !!f.deletes, state: !!f.state, stateKey: f.stateKey ?? [] } : undefined;
+      callback(null, { name, version, description, config, maxBatchRecords: 0, changes });
     },
     apply(call) {
       talk(f, call).catch((e: unknown) => call.emit("error", { code: status.INTERNAL, details: reason(e) }));
@@ -64,7 +68,10 @@ export function service<S extends Settings>(f: Function<S>): TransformServer {
 }
 
 /** Answers the messages of one stream, one after the other. */
-async function talk<S extends Settings>(f: Function<S>, call: ServerDuplexStream<ApplyRequest, ApplyResponse>): Promise<void> {
+async function talk<S extends Settings>(
+  f: Function<S> | ChangeFunction<S>,
+  call: ServerDuplexStream<ApplyRequest, ApplyResponse>,
+): Promise<void> {
   let config: Config<S> | undefined;
   // Not for await: what it throws would destroy the stream before its error is told.
   const requests = call[Symbol.asyncIterator]() as AsyncIterator<ApplyRequest>;
@@ -79,6 +86,9 @@ async function talk<S extends Settings>(f: Function<S>, call: ServerDuplexStream
       case "configure": {
         let error = "";
         try {
+          if ("onChange" in f && !kind.value.changes) {
+            throw new Error("this worker is too old for onChange: upgrade it");
+          }
           config = await f.configure(Object.fromEntries(Object.entries(kind.value.config)));
         } catch (e) {
           error = e instanceof Error && e.message !== "" ? e.message : reason(e);
@@ -86,14 +96,21 @@ async function talk<S extends Settings>(f: Function<S>, call: ServerDuplexStream
         answer = { kind: { $case: "configured", value: { error } } };
         break;
       }
+      case "changes": {
+        if (config === undefined || !("onChange" in f)) {
+          throw new Error("a batch of changes came before Configure was accepted");
+        }
+        const results = await handleChanges(f, config, kind.value);
+        answer = { kind: { $case: "changes", value: { id: kind.value.id, results } } };
+        break;
+      }
       case "batch": {
-        if (config === undefined) {
+        if (config === undefined || "onChange" in f) {
           throw new Error("a batch came before Configure was accepted");
         }
-        const results: Result[] = [];
-        for (const r of kind.value.records) {
-          results.push(await result(f, config, r));
-        }
+        const accepted = config;
+        const key = (r: WireRecord): string => r.key?.toString("latin1") ?? `${r.topic}-${r.partition}`;
+        const results = await eachByKey(kind.value.records, f.concurrency, key, (r) => result(f, accepted, r));
         answer = { kind: { $case: "result", value: { id: kind.value.id, results } } };
         break;
       }

@@ -7,10 +7,25 @@
         return None if record.json().get("test") else record
 
 The handler gets a Record and returns what becomes of it: the record (changed or not, or routed by setting its topic), a list of records, None or an
-empty list to drop it; an exception fails it with the reason. It is called for one record at a time, records of one key in order.
+empty list to drop it; an exception fails it with the reason. It gets the records of one key in order.
+
+For the rows of tables, use @on_change: its handler gets a typed RowChange in any format, and can keep state.
 """
 
+from ._change import Json, RowChange, State
+from ._change_server import on_change
 from ._record import Change, Record, RetryError
 from ._server import ConfigKey, Function, function
 
-__all__ = ["Change", "ConfigKey", "Function", "Record", "RetryError", "function"]
+__all__ = [
+    "Change",
+    "ConfigKey",
+    "Function",
+    "Json",
+    "Record",
+    "RetryError",
+    "RowChange",
+    "State",
+    "function",
+    "on_change",
+]

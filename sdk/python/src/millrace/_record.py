@@ -28,6 +28,11 @@ class Record:
         self.headers = headers if headers is not None else []
         self._from = topic
 
+    @property
+    def id(self) -> str:
+        """An id that is the same in every retry. It is empty inside a source, where records have no offset yet."""
+        return f"{self._from}-{self.partition}@{self.offset}" if self.offset >= 0 else ""
+
     def copy(self) -> "Record":
         """A record like this one, to change without changing this."""
         other = Record(self.value, self.key, self.topic, self.partition, self.offset, self.timestamp_ms, list(self.headers))

@@ -12,11 +12,12 @@ from typing import Any, Callable, Dict, Iterable, List, Optional, Tuple, Union
 
 import grpc
 
+from ._calls import Calls, settle, wait
 from ._proto import transform_pb2 as pb
 from ._proto import transform_pb2_grpc as rpc
 from ._record import Record, RetryError
 
-Handler = Callable[..., Union[Record, Iterable[Union[Record, Iterable[Record], None]], None]]
+Handler = Callable[..., Any]
 
 MAX_MESSAGE = 64 << 20
 
@@ -47,19 +48,22 @@ class Function(rpc.TransformServicer):
         version: str,
         description: str,
         config: List[ConfigKey],
-        init: Optional[Callable[[Dict[str, Any]], None]],
+        init: Optional[Callable[[Dict[str, Any]], Any]],
         batch: int = 0,
+        concurrency: Optional[int] = None,
     ):
+        self._calls = Calls(handler, concurrency)
+        self._options: Optional[pb.ChangeOptions] = None
         self.handler, self.name, self.version, self.batch = handler, name, version, batch
         self.description, self.config_keys, self._init = description, config, init
         self._takes_config = len(inspect.signature(handler).parameters) > 1
         self.__doc__ = handler.__doc__
 
-    def __call__(self, record: Union[Record, List[Record]], config: Optional[Dict[str, str]] = None) -> Any:
+    def __call__(self, record: Any, config: Optional[Dict[str, str]] = None) -> Any:
         """Calls the handler, for tests. `config` is text, as in the pipeline; missing settings have their defaults."""
         return self._call(record, self._read(config or {}) if self._takes_config else {})
 
-    def _call(self, record: Union[Record, List[Record]], config: Dict[str, Any]) -> Any:
+    def _call(self, record: Any, config: Dict[str, Any]) -> Any:
         return self.handler(record, config) if self._takes_config else self.handler(record)
 
     def _read(self, given: Any) -> Dict[str, Any]:
@@ -82,7 +86,14 @@ class Function(rpc.TransformServicer):
 
     def Describe(self, request: Any, context: Any) -> Any:
         keys = [pb.ConfigKey(name=k.name, doc=k.doc, required=k.required, default_value=k.default, secret=k.secret) for k in self.config_keys]
-        return pb.DescribeResponse(name=self.name, version=self.version, description=self.description, config=keys, max_batch_records=self.batch)
+        return pb.DescribeResponse(
+            name=self.name,
+            version=self.version,
+            description=self.description,
+            config=keys,
+            max_batch_records=self.batch,
+            changes=self._options,
+        )
 
     def Apply(self, requests: Iterable[Any], context: Any) -> Iterable[Any]:
         config: Dict[str, Any] = {}  # of this stream
@@ -93,24 +104,35 @@ class Function(rpc.TransformServicer):
                 yield pb.ApplyResponse(configured=pb.Configured(error=error))
             elif kind == "batch":
                 records = request.batch.records
-                results = self._many(records, config) if self.batch else [self._one(r, config) for r in records]
+                results = self._many(records, config) if self.batch else self._each(records, config)
                 yield pb.ApplyResponse(result=pb.BatchResult(id=request.batch.id, results=results))
+            elif kind == "changes":
+                results = self._changes(request.changes, config)
+                yield pb.ApplyResponse(changes=pb.ChangeBatchResult(id=request.changes.id, results=results))
+
+    def _changes(self, batch: pb.ChangeBatch, config: Dict[str, Any]) -> List[pb.ChangeResult]:
+        raise NotImplementedError("only @on_change handles changes")
 
     def _configure(self, request: Any) -> Tuple[Dict[str, Any], str]:
         try:
             config = self._read(request.config)
             if self._init is not None:
-                self._init(config)
+                wait(self._init(config))
         except Exception as e:  # the reason goes to the user, whatever it is
             return {}, _valid(str(e)) or type(e).__name__
         return config, ""
 
-    def _one(self, r: Any, config: Dict[str, Any]) -> Any:
+    def _each(self, records: Any, config: Dict[str, Any]) -> List[Any]:
+        return self._calls.run(
+            records, lambda r: r.key if r.HasField("key") else (r.topic, r.partition), lambda r: self._one(r, config)
+        )
+
+    async def _one(self, r: Any, config: Dict[str, Any]) -> Any:
         record, given = _input(r)
         try:
             out = self._call(record, config)
-            if hasattr(out, "__next__"):
-                out = list(out)  # a generator's handler runs only now
+            if not isinstance(out, Record):
+                out = await settle(out)
         except Exception as e:
             return _failed(e)
         return _result(given, out)
@@ -118,7 +140,7 @@ class Function(rpc.TransformServicer):
     def _many(self, batch: Any, config: Dict[str, Any]) -> List[Any]:
         inputs = [_input(r) for r in batch]
         try:
-            outs = list(self._call([record for record, _ in inputs], config))
+            outs = list(wait(self._call([record for record, _ in inputs], config)))
             if len(outs) != len(inputs):
                 raise ValueError(f"the handler returned {len(outs)} results for {len(inputs)} records")
             return [_result(given, out) for (_, given), out in zip(inputs, outs)]
@@ -193,23 +215,31 @@ def function(
     version: str = "0.0.0",
     description: str = "",
     config: Optional[List[ConfigKey]] = None,
-    init: Optional[Callable[[Dict[str, Any]], None]] = None,
+    init: Optional[Callable[[Dict[str, Any]], Any]] = None,
     serve: Optional[bool] = None,
     batch: int = 0,
+    concurrency: Optional[int] = None,
 ) -> Callable[[Handler], Function]:
     """Makes a function of a handler, which takes the record, or the record and the settings. In a file that is run as a program it also serves it, until the worker ends it; so the handler
     stands last in that file, below what it uses. In an imported module it just makes the function, for tests.
 
     With `batch` the handler takes a list of up to so many records, and returns a list with what becomes of each. If it raises, it is called again with each
-    record alone, so that the others pass."""
+    record alone, so that the others pass.
+
+    `concurrency` is the number of keys that the handler processes at the same time. The default is 128 for an async
+    handler, and 1 for a plain one, which runs in threads."""
 
     def wrap(handler: Handler) -> Function:
-        f = Function(handler, name, version, description or (handler.__doc__ or "").strip(), config or [], init, batch)
-        if serve or (serve is None and getattr(handler, "__module__", "") == "__main__"):
-            _serve_and_exit(f)
-        return f
+        about = description or (handler.__doc__ or "").strip()
+        return _serve_if_main(Function(handler, name, version, about, config or [], init, batch, concurrency), serve)
 
     return wrap
+
+
+def _serve_if_main(f: Function, serve: Optional[bool]) -> Function:
+    if serve or (serve is None and getattr(f.handler, "__module__", "") == "__main__"):
+        _serve_and_exit(f)
+    return f
 
 
 def _serve_and_exit(f: Function) -> None:

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fmillrace/_proto/transform.proto\x12\x15millrace.transform.v1\"\x11\n\x0f\x44\x65scribeRequest\"\x93\x01\n\x10\x44\x65scribeResponse\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\t\x12\x13\n\x0b\x64\x65scription\x18\x03 \x01(\t\x12\x30\n\x06\x63onfig\x18\x04 \x03(\x0b\x32 .millrace.transform.v1.ConfigKey\x12\x19\n\x11max_batch_records\x18\x05 \x01(\r\"_\n\tConfigKey\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03\x64oc\x18\x02 \x01(\t\x12\x10\n\x08required\x18\x03 \x01(\x08\x12\x15\n\rdefault_value\x18\x04 \x01(\t\x12\x0e\n\x06secret\x18\x05 \x01(\x08\"|\n\x0c\x41pplyRequest\x12\x35\n\tconfigure\x18\x01 \x01(\x0b\x32 .millrace.transform.v1.ConfigureH\x00\x12-\n\x05\x62\x61tch\x18\x02 \x01(\x0b\x32\x1c.millrace.transform.v1.BatchH\x00\x42\x06\n\x04kind\"\x99\x01\n\tConfigure\x12<\n\x06\x63onfig\x18\x01 \x03(\x0b\x32,.millrace.transform.v1.Configure.ConfigEntry\x12\x11\n\tconnector\x18\x02 \x01(\t\x12\x0c\n\x04task\x18\x03 \x01(\x05\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x86\x01\n\rApplyResponse\x12\x37\n\nconfigured\x18\x01 \x01(\x0b\x32!.millrace.transform.v1.ConfiguredH\x00\x12\x34\n\x06result\x18\x02 \x01(\x0b\x32\".millrace.transform.v1.BatchResultH\x00\x42\x06\n\x04kind\"\x1b\n\nConfigured\x12\r\n\x05\x65rror\x18\x01 \x01(\t\"C\n\x05\x42\x61tch\x12\n\n\x02id\x18\x01 \x01(\x04\x12.\n\x07records\x18\x02 \x03(\x0b\x32\x1d.millrace.transform.v1.Record\"\xb8\x01\n\x06Record\x12\x10\n\x03key\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x01\x88\x01\x01\x12.\n\x07headers\x18\x03 \x03(\x0b\x32\x1d.millrace.transform.v1.Header\x12\r\n\x05topic\x18\x04 \x01(\t\x12\x11\n\tpartition\x18\x05 \x01(\x05\x12\x0e\n\x06offset\x18\x06 \x01(\x03\x12\x14\n\x0ctimestamp_ms\x18\x07 \x01(\x03\x42\x06\n\x04_keyB\x08\n\x06_value\"3\n\x06Header\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x08\n\x06_value\"I\n\x0b\x42\x61tchResult\x12\n\n\x02id\x18\x01 \x01(\x04\x12.\n\x07results\x18\x02 \x03(\x0b\x32\x1d.millrace.transform.v1.Result\"\x90\x01\n\x06Result\x12-\n\x06\x61\x63tion\x18\x01 \x01(\x0e\x32\x1d.millrace.transform.v1.Action\x12\x34\n\x07records\x18\x02 \x03(\x0b\x32#.millrace.transform.v1.OutputRecord\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x11\n\tretriable\x18\x04 \x01(\x08\"\x9b\x01\n\x0cOutputRecord\x12\x10\n\x03key\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x01\x88\x01\x01\x12.\n\x07headers\x18\x03 \x03(\x0b\x32\x1d.millrace.transform.v1.Header\x12\r\n\x05topic\x18\x04 \x01(\t\x12\x14\n\x0ctimestamp_ms\x18\x05 \x01(\x03\x42\x06\n\x04_keyB\x08\n\x06_value*g\n\x06\x41\x63tion\x12\x16\n\x12\x41\x43TION_UNSPECIFIED\x10\x00\x12\x0f\n\x0b\x41\x43TION_KEEP\x10\x01\x12\x12\n\x0e\x41\x43TION_REPLACE\x10\x02\x12\x0f\n\x0b\x41\x43TION_DROP\x10\x03\x12\x0f\n\x0b\x41\x43TION_FAIL\x10\x04\x32\xc0\x01\n\tTransform\x12[\n\x08\x44\x65scribe\x12&.millrace.transform.v1.DescribeRequest\x1a\'.millrace.transform.v1.DescribeResponse\x12V\n\x05\x41pply\x12#.millrace.transform.v1.ApplyRequest\x1a$.millrace.transform.v1.ApplyResponse(\x01\x30\x01\x42=Z;github.com/millrace/millrace/proto/transform/v1;transformv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1fmillrace/_proto/transform.proto\x12\x15millrace.transform.v1\"\x11\n\x0f\x44\x65scribeRequest\"\xca\x01\n\x10\x44\x65scribeResponse\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07version\x18\x02 \x01(\t\x12\x13\n\x0b\x64\x65scription\x18\x03 \x01(\t\x12\x30\n\x06\x63onfig\x18\x04 \x03(\x0b\x32 .millrace.transform.v1.ConfigKey\x12\x19\n\x11max_batch_records\x18\x05 \x01(\r\x12\x35\n\x07\x63hanges\x18\x06 \x01(\x0b\x32$.millrace.transform.v1.ChangeOptions\"B\n\rChangeOptions\x12\x0f\n\x07\x64\x65letes\x18\x01 \x01(\x08\x12\r\n\x05state\x18\x02 \x01(\x08\x12\x11\n\tstate_key\x18\x03 \x03(\t\"_\n\tConfigKey\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0b\n\x03\x64oc\x18\x02 \x01(\t\x12\x10\n\x08required\x18\x03 \x01(\x08\x12\x15\n\rdefault_value\x18\x04 \x01(\t\x12\x0e\n\x06secret\x18\x05 \x01(\x08\"\xb3\x01\n\x0c\x41pplyRequest\x12\x35\n\tconfigure\x18\x01 \x01(\x0b\x32 .millrace.transform.v1.ConfigureH\x00\x12-\n\x05\x62\x61tch\x18\x02 \x01(\x0b\x32\x1c.millrace.transform.v1.BatchH\x00\x12\x35\n\x07\x63hanges\x18\x03 \x01(\x0b\x32\".millrace.transform.v1.ChangeBatchH\x00\x42\x06\n\x04kind\"\xaa\x01\n\tConfigure\x12<\n\x06\x63onfig\x18\x01 \x03(\x0b\x32,.millrace.transform.v1.Configure.ConfigEntry\x12\x11\n\tconnector\x18\x02 \x01(\t\x12\x0c\n\x04task\x18\x03 \x01(\x05\x12\x0f\n\x07\x63hanges\x18\x04 \x01(\x08\x1a-\n\x0b\x43onfigEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\xc3\x01\n\rApplyResponse\x12\x37\n\nconfigured\x18\x01 \x01(\x0b\x32!.millrace.transform.v1.ConfiguredH\x00\x12\x34\n\x06result\x18\x02 \x01(\x0b\x32\".millrace.transform.v1.BatchResultH\x00\x12;\n\x07\x63hanges\x18\x03 \x01(\x0b\x32(.millrace.transform.v1.ChangeBatchResultH\x00\x42\x06\n\x04kind\"\x1b\n\nConfigured\x12\r\n\x05\x65rror\x18\x01 \x01(\t\"C\n\x05\x42\x61tch\x12\n\n\x02id\x18\x01 \x01(\x04\x12.\n\x07records\x18\x02 \x03(\x0b\x32\x1d.millrace.transform.v1.Record\"\xb8\x01\n\x06Record\x12\x10\n\x03key\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x01\x88\x01\x01\x12.\n\x07headers\x18\x03 \x03(\x0b\x32\x1d.millrace.transform.v1.Header\x12\r\n\x05topic\x18\x04 \x01(\t\x12\x11\n\tpartition\x18\x05 \x01(\x05\x12\x0e\n\x06offset\x18\x06 \x01(\x03\x12\x14\n\x0ctimestamp_ms\x18\x07 \x01(\x03\x42\x06\n\x04_keyB\x08\n\x06_value\"3\n\x06Header\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x00\x88\x01\x01\x42\x08\n\x06_value\"I\n\x0b\x42\x61tchResult\x12\n\n\x02id\x18\x01 \x01(\x04\x12.\n\x07results\x18\x02 \x03(\x0b\x32\x1d.millrace.transform.v1.Result\"\x90\x01\n\x06Result\x12-\n\x06\x61\x63tion\x18\x01 \x01(\x0e\x32\x1d.millrace.transform.v1.Action\x12\x34\n\x07records\x18\x02 \x03(\x0b\x32#.millrace.transform.v1.OutputRecord\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x11\n\tretriable\x18\x04 \x01(\x08\"\x9b\x01\n\x0cOutputRecord\x12\x10\n\x03key\x18\x01 \x01(\x0cH\x00\x88\x01\x01\x12\x12\n\x05value\x18\x02 \x01(\x0cH\x01\x88\x01\x01\x12.\n\x07headers\x18\x03 \x03(\x0b\x32\x1d.millrace.transform.v1.Header\x12\r\n\x05topic\x18\x04 \x01(\t\x12\x14\n\x0ctimestamp_ms\x18\x05 \x01(\x03\x42\x06\n\x04_keyB\x08\n\x06_value\"Y\n\x0b\x43hangeBatch\x12\n\n\x02id\x18\x01 \x01(\x04\x12.\n\x07\x63hanges\x18\x02 \x03(\x0b\x32\x1d.millrace.transform.v1.Change\x12\x0e\n\x06states\x18\x03 \x03(\x0c\"\xd3\x01\n\x06\x43hange\x12\n\n\x02op\x18\x01 \x01(\t\x12\r\n\x05table\x18\x02 \x01(\t\x12\x0b\n\x03key\x18\x03 \x03(\t\x12)\n\x03row\x18\x04 \x03(\x0b\x32\x1c.millrace.transform.v1.Field\x12\r\n\x05topic\x18\x05 \x01(\t\x12,\n\x06\x62\x65\x66ore\x18\x06 \x03(\x0b\x32\x1c.millrace.transform.v1.Field\x12\n\n\x02id\x18\x07 \x01(\t\x12\x0e\n\x06schema\x18\x08 \x01(\t\x12\x0e\n\x06sample\x18\t \x01(\x08\x12\r\n\x05group\x18\n \x01(\r\"O\n\x05\x46ield\x12\x0c\n\x04name\x18\x01 \x01(\t\x12)\n\x04type\x18\x02 \x01(\x0e\x32\x1b.millrace.transform.v1.Type\x12\r\n\x05value\x18\x03 \x01(\x0c\"U\n\x11\x43hangeBatchResult\x12\n\n\x02id\x18\x01 \x01(\x04\x12\x34\n\x07results\x18\x02 \x03(\x0b\x32#.millrace.transform.v1.ChangeResult\"\xc3\x01\n\x0c\x43hangeResult\x12-\n\x06\x61\x63tion\x18\x01 \x01(\x0e\x32\x1d.millrace.transform.v1.Action\x12.\n\x07\x63hanges\x18\x02 \x03(\x0b\x32\x1d.millrace.transform.v1.Change\x12\x0e\n\x06reason\x18\x03 \x01(\t\x12\x11\n\tretriable\x18\x04 \x01(\x08\x12\x31\n\x05state\x18\x05 \x01(\x0b\x32\".millrace.transform.v1.StateUpdate\",\n\x0bStateUpdate\x12\r\n\x05value\x18\x01 \x01(\x0c\x12\x0e\n\x06ttl_ms\x18\x02 \x01(\x03*g\n\x06\x41\x63tion\x12\x16\n\x12\x41\x43TION_UNSPECIFIED\x10\x00\x12\x0f\n\x0b\x41\x43TION_KEEP\x10\x01\x12\x12\n\x0e\x41\x43TION_REPLACE\x10\x02\x12\x0f\n\x0b\x41\x43TION_DROP\x10\x03\x12\x0f\n\x0b\x41\x43TION_FAIL\x10\x04*\xd3\x01\n\x04Type\x12\x14\n\x10TYPE_UNSPECIFIED\x10\x00\x12\r\n\tTYPE_TEXT\x10\x01\x12\x0e\n\nTYPE_BYTES\x10\x02\x12\x10\n\x0cTYPE_BOOLEAN\x10\x03\x12\x10\n\x0cTYPE_INTEGER\x10\x04\x12\x0e\n\nTYPE_FLOAT\x10\x05\x12\x10\n\x0cTYPE_DECIMAL\x10\x06\x12\r\n\tTYPE_DATE\x10\x07\x12\r\n\tTYPE_TIME\x10\x08\x12\x11\n\rTYPE_DATETIME\x10\t\x12\x10\n\x0cTYPE_INSTANT\x10\n\x12\r\n\tTYPE_JSON\x10\x0b\x32\xc0\x01\n\tTransform\x12[\n\x08\x44\x65scribe\x12&.millrace.transform.v1.DescribeRequest\x1a\'.millrace.transform.v1.DescribeResponse\x12V\n\x05\x41pply\x12#.millrace.transform.v1.ApplyRequest\x1a$.millrace.transform.v1.ApplyResponse(\x01\x30\x01\x42=Z;github.com/millrace/millrace/proto/transform/v1;transformv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,36 +34,52 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'Z;github.com/millrace/millrace/proto/transform/v1;transformv1'
   _globals['_CONFIGURE_CONFIGENTRY']._loaded_options = None
   _globals['_CONFIGURE_CONFIGENTRY']._serialized_options = b'8\001'
-  _globals['_ACTION']._serialized_start=1461
-  _globals['_ACTION']._serialized_end=1564
+  _globals['_ACTION']._serialized_start=2435
+  _globals['_ACTION']._serialized_end=2538
+  _globals['_TYPE']._serialized_start=2541
+  _globals['_TYPE']._serialized_end=2752
   _globals['_DESCRIBEREQUEST']._serialized_start=58
   _globals['_DESCRIBEREQUEST']._serialized_end=75
   _globals['_DESCRIBERESPONSE']._serialized_start=78
-  _globals['_DESCRIBERESPONSE']._serialized_end=225
-  _globals['_CONFIGKEY']._serialized_start=227
-  _globals['_CONFIGKEY']._serialized_end=322
-  _globals['_APPLYREQUEST']._serialized_start=324
-  _globals['_APPLYREQUEST']._serialized_end=448
-  _globals['_CONFIGURE']._serialized_start=451
-  _globals['_CONFIGURE']._serialized_end=604
-  _globals['_CONFIGURE_CONFIGENTRY']._serialized_start=559
-  _globals['_CONFIGURE_CONFIGENTRY']._serialized_end=604
-  _globals['_APPLYRESPONSE']._serialized_start=607
-  _globals['_APPLYRESPONSE']._serialized_end=741
-  _globals['_CONFIGURED']._serialized_start=743
-  _globals['_CONFIGURED']._serialized_end=770
-  _globals['_BATCH']._serialized_start=772
-  _globals['_BATCH']._serialized_end=839
-  _globals['_RECORD']._serialized_start=842
-  _globals['_RECORD']._serialized_end=1026
-  _globals['_HEADER']._serialized_start=1028
-  _globals['_HEADER']._serialized_end=1079
-  _globals['_BATCHRESULT']._serialized_start=1081
-  _globals['_BATCHRESULT']._serialized_end=1154
-  _globals['_RESULT']._serialized_start=1157
-  _globals['_RESULT']._serialized_end=1301
-  _globals['_OUTPUTRECORD']._serialized_start=1304
-  _globals['_OUTPUTRECORD']._serialized_end=1459
-  _globals['_TRANSFORM']._serialized_start=1567
-  _globals['_TRANSFORM']._serialized_end=1759
+  _globals['_DESCRIBERESPONSE']._serialized_end=280
+  _globals['_CHANGEOPTIONS']._serialized_start=282
+  _globals['_CHANGEOPTIONS']._serialized_end=348
+  _globals['_CONFIGKEY']._serialized_start=350
+  _globals['_CONFIGKEY']._serialized_end=445
+  _globals['_APPLYREQUEST']._serialized_start=448
+  _globals['_APPLYREQUEST']._serialized_end=627
+  _globals['_CONFIGURE']._serialized_start=630
+  _globals['_CONFIGURE']._serialized_end=800
+  _globals['_CONFIGURE_CONFIGENTRY']._serialized_start=755
+  _globals['_CONFIGURE_CONFIGENTRY']._serialized_end=800
+  _globals['_APPLYRESPONSE']._serialized_start=803
+  _globals['_APPLYRESPONSE']._serialized_end=998
+  _globals['_CONFIGURED']._serialized_start=1000
+  _globals['_CONFIGURED']._serialized_end=1027
+  _globals['_BATCH']._serialized_start=1029
+  _globals['_BATCH']._serialized_end=1096
+  _globals['_RECORD']._serialized_start=1099
+  _globals['_RECORD']._serialized_end=1283
+  _globals['_HEADER']._serialized_start=1285
+  _globals['_HEADER']._serialized_end=1336
+  _globals['_BATCHRESULT']._serialized_start=1338
+  _globals['_BATCHRESULT']._serialized_end=1411
+  _globals['_RESULT']._serialized_start=1414
+  _globals['_RESULT']._serialized_end=1558
+  _globals['_OUTPUTRECORD']._serialized_start=1561
+  _globals['_OUTPUTRECORD']._serialized_end=1716
+  _globals['_CHANGEBATCH']._serialized_start=1718
+  _globals['_CHANGEBATCH']._serialized_end=1807
+  _globals['_CHANGE']._serialized_start=1810
+  _globals['_CHANGE']._serialized_end=2021
+  _globals['_FIELD']._serialized_start=2023
+  _globals['_FIELD']._serialized_end=2102
+  _globals['_CHANGEBATCHRESULT']._serialized_start=2104
+  _globals['_CHANGEBATCHRESULT']._serialized_end=2189
+  _globals['_CHANGERESULT']._serialized_start=2192
+  _globals['_CHANGERESULT']._serialized_end=2387
+  _globals['_STATEUPDATE']._serialized_start=2389
+  _globals['_STATEUPDATE']._serialized_end=2433
+  _globals['_TRANSFORM']._serialized_start=2755
+  _globals['_TRANSFORM']._serialized_end=2947
 # @@protoc_insertion_point(module_scope)

@@ -13,29 +13,68 @@ class Action(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     ACTION_REPLACE: _ClassVar[Action]
     ACTION_DROP: _ClassVar[Action]
     ACTION_FAIL: _ClassVar[Action]
+
+class Type(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    TYPE_UNSPECIFIED: _ClassVar[Type]
+    TYPE_TEXT: _ClassVar[Type]
+    TYPE_BYTES: _ClassVar[Type]
+    TYPE_BOOLEAN: _ClassVar[Type]
+    TYPE_INTEGER: _ClassVar[Type]
+    TYPE_FLOAT: _ClassVar[Type]
+    TYPE_DECIMAL: _ClassVar[Type]
+    TYPE_DATE: _ClassVar[Type]
+    TYPE_TIME: _ClassVar[Type]
+    TYPE_DATETIME: _ClassVar[Type]
+    TYPE_INSTANT: _ClassVar[Type]
+    TYPE_JSON: _ClassVar[Type]
 ACTION_UNSPECIFIED: Action
 ACTION_KEEP: Action
 ACTION_REPLACE: Action
 ACTION_DROP: Action
 ACTION_FAIL: Action
+TYPE_UNSPECIFIED: Type
+TYPE_TEXT: Type
+TYPE_BYTES: Type
+TYPE_BOOLEAN: Type
+TYPE_INTEGER: Type
+TYPE_FLOAT: Type
+TYPE_DECIMAL: Type
+TYPE_DATE: Type
+TYPE_TIME: Type
+TYPE_DATETIME: Type
+TYPE_INSTANT: Type
+TYPE_JSON: Type
 
 class DescribeRequest(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
 class DescribeResponse(_message.Message):
-    __slots__ = ("name", "version", "description", "config", "max_batch_records")
+    __slots__ = ("name", "version", "description", "config", "max_batch_records", "changes")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     MAX_BATCH_RECORDS_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
     name: str
     version: str
     description: str
     config: _containers.RepeatedCompositeFieldContainer[ConfigKey]
     max_batch_records: int
-    def __init__(self, name: _Optional[str] = ..., version: _Optional[str] = ..., description: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., max_batch_records: _Optional[int] = ...) -> None: ...
+    changes: ChangeOptions
+    def __init__(self, name: _Optional[str] = ..., version: _Optional[str] = ..., description: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., max_batch_records: _Optional[int] = ..., changes: _Optional[_Union[ChangeOptions, _Mapping]] = ...) -> None: ...
+
+class ChangeOptions(_message.Message):
+    __slots__ = ("deletes", "state", "state_key")
+    DELETES_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    STATE_KEY_FIELD_NUMBER: _ClassVar[int]
+    deletes: bool
+    state: bool
+    state_key: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, deletes: bool = ..., state: bool = ..., state_key: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ConfigKey(_message.Message):
     __slots__ = ("name", "doc", "required", "default_value", "secret")
@@ -52,15 +91,17 @@ class ConfigKey(_message.Message):
     def __init__(self, name: _Optional[str] = ..., doc: _Optional[str] = ..., required: bool = ..., default_value: _Optional[str] = ..., secret: bool = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
-    __slots__ = ("configure", "batch")
+    __slots__ = ("configure", "batch", "changes")
     CONFIGURE_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
     configure: Configure
     batch: Batch
-    def __init__(self, configure: _Optional[_Union[Configure, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ...) -> None: ...
+    changes: ChangeBatch
+    def __init__(self, configure: _Optional[_Union[Configure, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., changes: _Optional[_Union[ChangeBatch, _Mapping]] = ...) -> None: ...
 
 class Configure(_message.Message):
-    __slots__ = ("config", "connector", "task")
+    __slots__ = ("config", "connector", "task", "changes")
     class ConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -71,18 +112,22 @@ class Configure(_message.Message):
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     CONNECTOR_FIELD_NUMBER: _ClassVar[int]
     TASK_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
     config: _containers.ScalarMap[str, str]
     connector: str
     task: int
-    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ...) -> None: ...
+    changes: bool
+    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: bool = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
-    __slots__ = ("configured", "result")
+    __slots__ = ("configured", "result", "changes")
     CONFIGURED_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
     configured: Configured
     result: BatchResult
-    def __init__(self, configured: _Optional[_Union[Configured, _Mapping]] = ..., result: _Optional[_Union[BatchResult, _Mapping]] = ...) -> None: ...
+    changes: ChangeBatchResult
+    def __init__(self, configured: _Optional[_Union[Configured, _Mapping]] = ..., result: _Optional[_Union[BatchResult, _Mapping]] = ..., changes: _Optional[_Union[ChangeBatchResult, _Mapping]] = ...) -> None: ...
 
 class Configured(_message.Message):
     __slots__ = ("error",)
@@ -157,3 +202,77 @@ class OutputRecord(_message.Message):
     topic: str
     timestamp_ms: int
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., topic: _Optional[str] = ..., timestamp_ms: _Optional[int] = ...) -> None: ...
+
+class ChangeBatch(_message.Message):
+    __slots__ = ("id", "changes", "states")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    STATES_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    changes: _containers.RepeatedCompositeFieldContainer[Change]
+    states: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, id: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., states: _Optional[_Iterable[bytes]] = ...) -> None: ...
+
+class Change(_message.Message):
+    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group")
+    OP_FIELD_NUMBER: _ClassVar[int]
+    TABLE_FIELD_NUMBER: _ClassVar[int]
+    KEY_FIELD_NUMBER: _ClassVar[int]
+    ROW_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    SCHEMA_FIELD_NUMBER: _ClassVar[int]
+    SAMPLE_FIELD_NUMBER: _ClassVar[int]
+    GROUP_FIELD_NUMBER: _ClassVar[int]
+    op: str
+    table: str
+    key: _containers.RepeatedScalarFieldContainer[str]
+    row: _containers.RepeatedCompositeFieldContainer[Field]
+    topic: str
+    before: _containers.RepeatedCompositeFieldContainer[Field]
+    id: str
+    schema: str
+    sample: bool
+    group: int
+    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: bool = ..., group: _Optional[int] = ...) -> None: ...
+
+class Field(_message.Message):
+    __slots__ = ("name", "type", "value")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    TYPE_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    type: Type
+    value: bytes
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., value: _Optional[bytes] = ...) -> None: ...
+
+class ChangeBatchResult(_message.Message):
+    __slots__ = ("id", "results")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    RESULTS_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    results: _containers.RepeatedCompositeFieldContainer[ChangeResult]
+    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ChangeResult, _Mapping]]] = ...) -> None: ...
+
+class ChangeResult(_message.Message):
+    __slots__ = ("action", "changes", "reason", "retriable", "state")
+    ACTION_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    RETRIABLE_FIELD_NUMBER: _ClassVar[int]
+    STATE_FIELD_NUMBER: _ClassVar[int]
+    action: Action
+    changes: _containers.RepeatedCompositeFieldContainer[Change]
+    reason: str
+    retriable: bool
+    state: StateUpdate
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ...) -> None: ...
+
+class StateUpdate(_message.Message):
+    __slots__ = ("value", "ttl_ms")
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    TTL_MS_FIELD_NUMBER: _ClassVar[int]
+    value: bytes
+    ttl_ms: int
+    def __init__(self, value: _Optional[bytes] = ..., ttl_ms: _Optional[int] = ...) -> None: ...

@@ -39,6 +39,29 @@ export enum Action {
   UNRECOGNIZED = -1,
 }
 
+/** Type says how to read a Field. Dates and times can also be values such as 0000-00-00 and infinity. */
+export enum Type {
+  /** TYPE_UNSPECIFIED - NULL. */
+  TYPE_UNSPECIFIED = 0,
+  TYPE_TEXT = 1,
+  TYPE_BYTES = 2,
+  /** TYPE_BOOLEAN - true or false. */
+  TYPE_BOOLEAN = 3,
+  TYPE_INTEGER = 4,
+  TYPE_FLOAT = 5,
+  TYPE_DECIMAL = 6,
+  /** TYPE_DATE - 2006-01-02 */
+  TYPE_DATE = 7,
+  /** TYPE_TIME - 15:04:05.999999 */
+  TYPE_TIME = 8,
+  /** TYPE_DATETIME - 2006-01-02T15:04:05.999999, without a time zone. */
+  TYPE_DATETIME = 9,
+  /** TYPE_INSTANT - 2006-01-02T15:04:05.999999Z */
+  TYPE_INSTANT = 10,
+  TYPE_JSON = 11,
+  UNRECOGNIZED = -1,
+}
+
 export interface DescribeRequest {
 }
 
@@ -49,6 +72,18 @@ export interface DescribeResponse {
   config: ConfigKey[];
   /** Largest number of records it wants in one batch; 0: no wish. */
   maxBatchRecords: number;
+  /** If set, the function gets ChangeBatch instead of Batch. */
+  changes: ChangeOptions | undefined;
+}
+
+/** ChangeOptions describes a function that handles changes of rows. The worker decodes and encodes the messages. */
+export interface ChangeOptions {
+  /** The function also gets the deletes of tables with a key. Only such a function may change a key, a table or a topic. */
+  deletes: boolean;
+  /** The function keeps a state for each key. */
+  state: boolean;
+  /** The columns whose values select the state. Empty: the table and the row's key. */
+  stateKey: string[];
 }
 
 /** ConfigKey declares one setting of the function, given in the pipeline as function.config.<name>. */
@@ -61,7 +96,10 @@ export interface ConfigKey {
 }
 
 export interface ApplyRequest {
-  kind: { $case: "configure"; value: Configure } | { $case: "batch"; value: Batch } | undefined;
+  kind: { $case: "configure"; value: Configure } | { $case: "batch"; value: Batch } | {
+    $case: "changes";
+    value: ChangeBatch;
+  } | undefined;
 }
 
 export interface Configure {
@@ -70,6 +108,8 @@ export interface Configure {
   /** Names of the connector and the task, for the function's own logs. */
   connector: string;
   task: number;
+  /** The worker knows ChangeOptions. A function that needs them refuses the config of an older worker. */
+  changes: boolean;
 }
 
 export interface Configure_ConfigEntry {
@@ -78,7 +118,10 @@ export interface Configure_ConfigEntry {
 }
 
 export interface ApplyResponse {
-  kind: { $case: "configured"; value: Configured } | { $case: "result"; value: BatchResult } | undefined;
+  kind: { $case: "configured"; value: Configured } | { $case: "result"; value: BatchResult } | {
+    $case: "changes";
+    value: ChangeBatchResult;
+  } | undefined;
 }
 
 export interface Configured {
@@ -137,6 +180,68 @@ export interface OutputRecord {
   timestampMs: bigint;
 }
 
+/** ChangeBatch is answered by a ChangeBatchResult with the same id. */
+export interface ChangeBatch {
+  id: bigint;
+  changes: Change[];
+  /** The state of each group before the batch, as JSON; empty if there is none. Only for functions with state. */
+  states: Buffer[];
+}
+
+/** Change is the change of one row. In a result, the worker reads only op, table, key, row and topic. */
+export interface Change {
+  /** insert, update or delete. */
+  op: string;
+  table: string;
+  /** The names of the key's columns. */
+  key: string[];
+  /** The row after an insert or update, or before a delete. It lacks the columns that the source has not logged. */
+  row: Field[];
+  /** In a result: as OutputRecord.topic. */
+  topic: string;
+  /** The row before an update, as far as the source has logged it. */
+  before: Field[];
+  /** The same in every retry. */
+  id: string;
+  /** The database or schema of the table. */
+  schema: string;
+  /** The row is invented. The result only tells sinks the table's columns, so the function should cause no side effects. */
+  sample: boolean;
+  /** Changes of one group share a key: handle them in order, and pass the state from one to the next. */
+  group: number;
+}
+
+/** Field is a column's value. */
+export interface Field {
+  name: string;
+  type: Type;
+  /** UTF-8 text, except with TYPE_BYTES. */
+  value: Buffer;
+}
+
+export interface ChangeBatchResult {
+  id: bigint;
+  /** One result for each change, in the batch's order. */
+  results: ChangeResult[];
+}
+
+export interface ChangeResult {
+  /** REPLACE, DROP or FAIL. */
+  action: Action;
+  changes: Change[];
+  reason: string;
+  retriable: boolean;
+  /** Absent if the state has not changed. Ignored with FAIL. */
+  state: StateUpdate | undefined;
+}
+
+export interface StateUpdate {
+  /** JSON. Empty deletes the state. */
+  value: Buffer;
+  /** The state expires after this time. 0: never. */
+  ttlMs: bigint;
+}
+
 function createBaseDescribeRequest(): DescribeRequest {
   return {};
 }
@@ -173,7 +278,7 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeResponse(): DescribeResponse {
-  return { name: "", version: "", description: "", config: [], maxBatchRecords: 0 };
+  return { name: "", version: "", description: "", config: [], maxBatchRecords: 0, changes: undefined };
 }
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
@@ -192,6 +297,9 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     }
     if (message.maxBatchRecords !== 0) {
       writer.uint32(40).uint32(message.maxBatchRecords);
+    }
+    if (message.changes !== undefined) {
+      ChangeOptions.encode(message.changes, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -247,6 +355,82 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
             }
 
             message.maxBatchRecords = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.changes = ChangeOptions.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeOptions(): ChangeOptions {
+  return { deletes: false, state: false, stateKey: [] };
+}
+
+export const ChangeOptions: MessageFns<ChangeOptions> = {
+  encode(message: ChangeOptions, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.deletes !== false) {
+      writer.uint32(8).bool(message.deletes);
+    }
+    if (message.state !== false) {
+      writer.uint32(16).bool(message.state);
+    }
+    for (const v of message.stateKey) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeOptions {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeOptions();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.deletes = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.state = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stateKey.push(reader.string());
             continue;
           }
         }
@@ -365,6 +549,9 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
       case "batch":
         Batch.encode(message.kind.value, writer.uint32(18).fork()).join();
         break;
+      case "changes":
+        ChangeBatch.encode(message.kind.value, writer.uint32(26).fork()).join();
+        break;
     }
     return writer;
   },
@@ -398,6 +585,14 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
             message.kind = { $case: "batch", value: Batch.decode(reader, reader.uint32()) };
             continue;
           }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = { $case: "changes", value: ChangeBatch.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -412,7 +607,7 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
 };
 
 function createBaseConfigure(): Configure {
-  return { config: {}, connector: "", task: 0 };
+  return { config: {}, connector: "", task: 0, changes: false };
 }
 
 export const Configure: MessageFns<Configure> = {
@@ -425,6 +620,9 @@ export const Configure: MessageFns<Configure> = {
     }
     if (message.task !== 0) {
       writer.uint32(24).int32(message.task);
+    }
+    if (message.changes !== false) {
+      writer.uint32(32).bool(message.changes);
     }
     return writer;
   },
@@ -467,6 +665,14 @@ export const Configure: MessageFns<Configure> = {
             }
 
             message.task = reader.int32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.changes = reader.bool();
             continue;
           }
         }
@@ -552,6 +758,9 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
       case "result":
         BatchResult.encode(message.kind.value, writer.uint32(18).fork()).join();
         break;
+      case "changes":
+        ChangeBatchResult.encode(message.kind.value, writer.uint32(26).fork()).join();
+        break;
     }
     return writer;
   },
@@ -583,6 +792,14 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
             }
 
             message.kind = { $case: "result", value: BatchResult.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.kind = { $case: "changes", value: ChangeBatchResult.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1096,6 +1313,500 @@ export const OutputRecord: MessageFns<OutputRecord> = {
             }
 
             message.timestampMs = reader.int64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeBatch(): ChangeBatch {
+  return { id: 0n, changes: [], states: [] };
+}
+
+export const ChangeBatch: MessageFns<ChangeBatch> = {
+  encode(message: ChangeBatch, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0n) {
+      if (BigInt.asUintN(64, message.id) !== message.id) {
+        throw new globalThis.Error("value provided for field message.id of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.id);
+    }
+    for (const v of message.changes) {
+      Change.encode(v!, writer.uint32(18).fork()).join();
+    }
+    for (const v of message.states) {
+      writer.uint32(26).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeBatch {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeBatch();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.changes.push(Change.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.states.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChange(): Change {
+  return { op: "", table: "", key: [], row: [], topic: "", before: [], id: "", schema: "", sample: false, group: 0 };
+}
+
+export const Change: MessageFns<Change> = {
+  encode(message: Change, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.op !== "") {
+      writer.uint32(10).string(message.op);
+    }
+    if (message.table !== "") {
+      writer.uint32(18).string(message.table);
+    }
+    for (const v of message.key) {
+      writer.uint32(26).string(v!);
+    }
+    for (const v of message.row) {
+      Field.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.topic !== "") {
+      writer.uint32(42).string(message.topic);
+    }
+    for (const v of message.before) {
+      Field.encode(v!, writer.uint32(50).fork()).join();
+    }
+    if (message.id !== "") {
+      writer.uint32(58).string(message.id);
+    }
+    if (message.schema !== "") {
+      writer.uint32(66).string(message.schema);
+    }
+    if (message.sample !== false) {
+      writer.uint32(72).bool(message.sample);
+    }
+    if (message.group !== 0) {
+      writer.uint32(80).uint32(message.group);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Change {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChange();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.op = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.table = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.key.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.row.push(Field.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.topic = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.before.push(Field.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.schema = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.sample = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.group = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseField(): Field {
+  return { name: "", type: 0, value: Buffer.alloc(0) };
+}
+
+export const Field: MessageFns<Field> = {
+  encode(message: Field, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.type !== 0) {
+      writer.uint32(16).int32(message.type);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(26).bytes(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Field {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseField();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.type = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeBatchResult(): ChangeBatchResult {
+  return { id: 0n, results: [] };
+}
+
+export const ChangeBatchResult: MessageFns<ChangeBatchResult> = {
+  encode(message: ChangeBatchResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0n) {
+      if (BigInt.asUintN(64, message.id) !== message.id) {
+        throw new globalThis.Error("value provided for field message.id of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.id);
+    }
+    for (const v of message.results) {
+      ChangeResult.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeBatchResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeBatchResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.results.push(ChangeResult.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeResult(): ChangeResult {
+  return { action: 0, changes: [], reason: "", retriable: false, state: undefined };
+}
+
+export const ChangeResult: MessageFns<ChangeResult> = {
+  encode(message: ChangeResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.action !== 0) {
+      writer.uint32(8).int32(message.action);
+    }
+    for (const v of message.changes) {
+      Change.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.reason !== "") {
+      writer.uint32(26).string(message.reason);
+    }
+    if (message.retriable !== false) {
+      writer.uint32(32).bool(message.retriable);
+    }
+    if (message.state !== undefined) {
+      StateUpdate.encode(message.state, writer.uint32(42).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ChangeResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.action = reader.int32() as any;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.changes.push(Change.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.reason = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.retriable = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.state = StateUpdate.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStateUpdate(): StateUpdate {
+  return { value: Buffer.alloc(0), ttlMs: 0n };
+}
+
+export const StateUpdate: MessageFns<StateUpdate> = {
+  encode(message: StateUpdate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.value.length !== 0) {
+      writer.uint32(10).bytes(message.value);
+    }
+    if (message.ttlMs !== 0n) {
+      if (BigInt.asIntN(64, message.ttlMs) !== message.ttlMs) {
+        throw new globalThis.Error("value provided for field message.ttlMs of type int64 too large");
+      }
+      writer.uint32(16).int64(message.ttlMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StateUpdate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStateUpdate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.ttlMs = reader.int64() as bigint;
             continue;
           }
         }

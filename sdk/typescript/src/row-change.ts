@@ -1,0 +1,172 @@
+import { parseJson, writeJson } from "./json.js";
+import { type Field, type StateUpdate, Type } from "./proto/transform/v1/transform.js";
+
+const EXACT_TYPES = {
+  decimal: Type.TYPE_DECIMAL,
+  date: Type.TYPE_DATE,
+  time: Type.TYPE_TIME,
+  datetime: Type.TYPE_DATETIME,
+  instant: Type.TYPE_INSTANT,
+  json: Type.TYPE_JSON,
+};
+type ExactType = keyof typeof EXACT_TYPES;
+const EXACT_NAMES = new Map(Object.entries(EXACT_TYPES).map(([name, type]) => [type, name as ExactType]));
+
+/** A value that JavaScript's types would round: `new Exact("decimal", "12.50")`. Times are in ISO 8601. */
+export class Exact {
+  constructor(
+    readonly type: ExactType,
+    readonly text: string,
+  ) {}
+
+  toString(): string {
+    return this.text;
+  }
+
+  toJSON(): unknown {
+    return this.type === "json" ? parseJson(this.text) : this.text;
+  }
+}
+
+/**
+ * A row's columns. A value is null, string, Buffer, boolean, number, bigint (beyond 2^53) or Exact. You can also store
+ * a Date. Other objects and arrays are written as JSON.
+ */
+export interface Values {
+  [column: string]: unknown;
+}
+
+/** The JSON value of one key. It commits with the output. In a unit test, pass one State with all changes of a key. */
+export class State {
+  #value: Buffer;
+  #update: StateUpdate | undefined;
+
+  constructor(value: Buffer = Buffer.alloc(0)) {
+    this.#value = value;
+  }
+
+  /** The last write, which the SDK sends to the worker. */
+  get update(): StateUpdate | undefined {
+    return this.#update;
+  }
+
+  /** Returns a copy of the state, or undefined if the key has none. */
+  get<T = unknown>(): T | undefined {
+    return this.#value.length > 0 ? (parseJson(this.#value.toString()) as T) : undefined;
+  }
+
+  /** Replaces the state. It expires after ttlMs, or never. */
+  set(value: unknown, { ttlMs }: { ttlMs?: number } = {}): void {
+    this.#value = Buffer.from(writeJson(value));
+    this.#update = { value: this.#value, ttlMs: ttlMs === undefined ? 0n : BigInt(Math.max(1, Math.ceil(ttlMs))) };
+  }
+
+  /** Removes the state. */
+  delete(): void {
+    this.#value = Buffer.alloc(0);
+    this.#update = { value: this.#value, ttlMs: 0n };
+  }
+}
+
+/** The change of one row, whatever the topic's format. */
+export class RowChange {
+  /** The same in every retry. Use it as the idempotency key of a request. */
+  readonly id: string = "";
+  /** A row of a snapshot is an insert. */
+  op: "insert" | "update" | "delete" = "insert";
+  readonly schema: string = "";
+  table = "";
+  /** The names of the key's columns. */
+  key: string[] = [];
+  /** The row after an insert or update, or before a delete. It lacks columns that the source has not logged. */
+  row: Values = {};
+  /** The row before an update, as far as the source has logged it. It never reaches the output. */
+  readonly before: Values | null = null;
+  /** If you set it, it routes the change. The topic must be in transform.routes. */
+  topic = "";
+  /** Marks an invented row, whose result tells sinks the table's columns. Cause no side effects for it. */
+  readonly sample: boolean = false;
+  readonly #state: State | undefined;
+
+  constructor({ state, ...fields }: Partial<RowChange>) {
+    Object.assign(this, fields);
+    this.#state = state;
+  }
+
+  get state(): State {
+    if (this.#state === undefined) {
+      throw new TypeError("the function has no state: declare it with onChange({ state: true, … })");
+    }
+    return this.#state;
+  }
+
+  /** Sets a column, unless it is NULL or missing. */
+  replace(column: string, value: unknown): this {
+    if (this.row[column] !== null && this.row[column] !== undefined) {
+      this.row[column] = value;
+    }
+    return this;
+  }
+
+  /** Returns a change with its own row and key. */
+  copy(): RowChange {
+    return new RowChange({ ...this, row: { ...this.row }, key: [...this.key], state: this.#state });
+  }
+}
+
+export function readValues(fields: Field[]): Values {
+  return Object.fromEntries(fields.map((f) => [f.name, readValue(f)]));
+}
+
+function readValue({ type, value }: Field): unknown {
+  if (type === Type.TYPE_BYTES) {
+    return value;
+  }
+  const text = value.toString();
+  switch (type) {
+    case Type.TYPE_UNSPECIFIED:
+      return null;
+    case Type.TYPE_BOOLEAN:
+      return text === "true";
+    case Type.TYPE_INTEGER:
+      return Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text);
+    case Type.TYPE_FLOAT:
+      return Number(text);
+    default: {
+      const name = EXACT_NAMES.get(type);
+      return name === undefined ? text : new Exact(name, text);
+    }
+  }
+}
+
+/** Returns a row's fields. A whole number stays a float if its column in `input` is one. */
+export function writeValues(row: Values, input: Field[]): Field[] {
+  return Object.entries(row).map(([name, v]) => {
+    const field = (type: Type, text: string): Field => ({ name, type, value: Buffer.from(text) });
+    switch (typeof v) {
+      case "string":
+        return field(Type.TYPE_TEXT, v);
+      case "boolean":
+        return field(Type.TYPE_BOOLEAN, String(v));
+      case "bigint":
+        return field(Type.TYPE_INTEGER, String(v));
+      case "number":
+        return Number.isSafeInteger(v) && !input.some((f) => f.type === Type.TYPE_FLOAT && f.name === name)
+          ? field(Type.TYPE_INTEGER, String(v))
+          : field(Type.TYPE_FLOAT, Object.is(v, -0) ? "-0" : String(v));
+    }
+    if (v === null) {
+      return field(Type.TYPE_UNSPECIFIED, "");
+    }
+    if (typeof v !== "object" || v instanceof Promise) {
+      throw new TypeError(`column ${name} cannot hold ${v instanceof Promise ? "a promise" : typeof v}; null is NULL`);
+    }
+    if (v instanceof Uint8Array) {
+      return { name, type: Type.TYPE_BYTES, value: Buffer.from(v) };
+    }
+    if (v instanceof Exact) {
+      return field(EXACT_TYPES[v.type], v.text);
+    }
+    return v instanceof Date ? field(Type.TYPE_INSTANT, v.toISOString()) : field(Type.TYPE_JSON, writeJson(v));
+  });
+}
