@@ -3,10 +3,7 @@
 package transform
 
 import (
-	"context"
 	"fmt"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -303,13 +300,15 @@ func Spec() *configdef.Spec {
 			Example:    "millrace-fn",
 			Doc:        "User that runs the command: a name, UID or UID:GID. Only a node that runs as root can use another user than its own. The user must be able to read and execute the command. Empty: the node's setting function-user.",
 		},
-	).Cross(oneOf).Cross(tlsFiles).Cross(leastMost).Cross(ownUser).Cross(soundMapping)
+	).With(configdef.New(stepKeys()...), configdef.New(joinKeys()...)).Cross(checkTables).Cross(checkJoin).
+		Cross(oneOf).Cross(tlsFiles).Cross(leastMost).Cross(ownUser).Cross(soundMapping)
 }
 
 func oneOf(v configdef.Values) []configdef.Problem {
 	given := map[string]string{Mapping: v.String(Mapping), Name: v.String(Name), Command: v.String(Command), Address: strings.Join(v.List(Address), ",")}
+	given[JoinTable], given[AggregateTable] = v.String(JoinTable), v.String(AggregateTable)
 	var set []string
-	for _, k := range []string{Mapping, Name, Command, Address} {
+	for _, k := range []string{Mapping, Name, Command, Address, JoinTable, AggregateTable} {
 		if given[k] != "" {
 			set = append(set, k)
 		}
@@ -385,22 +384,8 @@ func ownUser(v configdef.Values) []configdef.Problem {
 func init() {
 	connectors.Register(connectors.Plugin{
 		Class: "transform", Kind: connectors.KindTransform, Version: "1.0.0", Spec: Spec(),
-		Doc:      "Runs your function, in any language, or an expression between topics: it keeps, changes, drops, splits or routes each record, exactly once.",
-		Validate: validate,
+		Doc: "Runs your function, in any language, or an expression between topics: it keeps, changes, drops, splits or routes each record, exactly once.",
 	})
-}
-
-// validate looks whether the command is there. It is asked on the leader, whose files may differ from a worker's, so only a name that can't
-// be found here by any path is reported; a path is checked where the task runs.
-func validate(_ context.Context, config map[string]string) []configdef.Problem {
-	args, err := Split(config[Command])
-	if err != nil || len(args) == 0 || filepath.IsAbs(args[0]) {
-		return nil
-	}
-	if _, err := exec.LookPath(args[0]); err != nil && filepath.Base(args[0]) == args[0] {
-		return []configdef.Problem{{Key: Command, Value: config[Command], Message: fmt.Sprintf("Invalid value %s for configuration %s: this node's PATH has no program %q; use its absolute path", config[Command], Command, args[0])}}
-	}
-	return nil
 }
 
 // Split splits a command line at blanks. Single and double quotes hold words together; a backslash outside single quotes takes the next

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/code"
 	"github.com/millrace/millrace/worker/pipe"
@@ -219,7 +221,7 @@ func (p *player) take(ctx context.Context, m kafka.Fetched) error {
 }
 
 func (p *player) flush(ctx context.Context) error {
-	in := p.batch
+	in := slices.DeleteFunc(p.batch, func(m kafka.Fetched) bool { return tableevent.Is(&m) })
 	p.batch = nil
 	if len(in) == 0 {
 		return nil
@@ -232,7 +234,7 @@ func (p *player) flush(ctx context.Context) error {
 	var msgs []kafka.Message
 	for i := range in {
 		for _, m := range pipe.Made(&in[i], &got[i]) {
-			m.Topic, m.Partition = p.To, -1
+			m.Topic, m.Partition, m.Headers = p.To, -1, tableevent.Without(m.Headers, tableevent.StreamHeader)
 			msgs = append(msgs, m)
 		}
 	}

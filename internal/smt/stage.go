@@ -2,6 +2,7 @@ package smt
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +26,18 @@ const (
 	costMax     = "cost.max"
 )
 
+var (
+	tablesKey = configdef.Key{
+		Name: "tables", Type: configdef.String, Default: "",
+		Check: func(pattern string) error { _, err := regexp.Compile(pattern); return err },
+		Doc:   "Regular expression for the tables to process, as in transform.tables. Empty: all.",
+	}
+	deletesKey = configdef.Key{
+		Name: "deletes", Type: configdef.Boolean, Default: "false",
+		Doc: "Whether a row mapping also gets deletes, as in transform.mapping.deletes.",
+	}
+)
+
 var functionStage = &class{
 	name: "function", stage: true,
 	doc:   "Runs a function on a source's messages before they are written, or on a sink's messages before they are read. It replaces a transform connector and its topic.",
@@ -38,6 +51,7 @@ var mappingStage = &class{
 	spec: configdef.New(
 		configdef.Key{Name: expression, Type: configdef.String, Required: true, Importance: configdef.High, Width: configdef.WidthLong, Example: `value.type == "DELETE" ? drop : keep`, Doc: "CEL expression that decides what happens to each message, as in transform.mapping of a transform connector."},
 		configdef.Key{Name: costMax, Type: configdef.Long, Default: "1000000", HasMin: true, Min: 1, Doc: "Largest number of steps for one message, as in transform.mapping.cost.max."},
+		tablesKey, deletesKey,
 	),
 	build: func(b builder) (transform, []configdef.Problem) {
 		var out []configdef.Problem
@@ -60,7 +74,7 @@ func functionKeys() *configdef.Spec {
 			}
 		}
 	}
-	return configdef.New(keys...)
+	return configdef.New(append(keys, tablesKey)...)
 }
 
 func soundFunction(given map[string]string) []configdef.Problem {
@@ -82,7 +96,13 @@ func parseStage(given map[string]string) []configdef.Problem {
 // stageConfig is the config that a transform connector would have; own are the stage's keys without their prefix.
 func stageConfig(kind string, own map[string]string) map[string]string {
 	out := map[string]string{output: "none"}
+	if tables := own[tablesKey.Name]; tables != "" {
+		out["transform.tables"] = tables
+	}
 	if kind == "mapping" {
+		if deletes := own[deletesKey.Name]; deletes != "" {
+			out["transform.mapping.deletes"] = deletes
+		}
 		out[mapping] = own[expression]
 		if own[costMax] != "" {
 			out[mappingCost] = own[costMax]

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Difference is a field in which two versions' outcomes for one record differ.
@@ -29,7 +30,7 @@ const (
 
 // Compare returns what differs between two outcomes for a record, each field once. Keeping a record is the same as making it anew as it was.
 func Compare(in *kafka.Fetched, a, b *Outcome) []Difference {
-	if a.Action == Keep && b.Action == Keep {
+	if a.Action == Keep && b.Action == Keep || tableevent.Is(in) {
 		return nil
 	}
 	if (a.Action == Fail) != (b.Action == Fail) {

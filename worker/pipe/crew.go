@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -24,6 +25,7 @@ type crew struct {
 	opts   Options
 	routes map[string]bool // nil: a function may name any topic
 	voice  voice
+	state  *taskState // nil unless the function may keep state
 	pool   *pool
 	shadow atomic.Pointer[shadow] // nil: there is none
 
@@ -34,8 +36,12 @@ type crew struct {
 }
 
 // newCrew starts the function and returns when it is up. A version that has never worked and does not start leaves the work to the one that has.
-func newCrew(ctx context.Context, d runner.Deps, o Options) (*crew, error) {
-	c := &crew{Deps: d, opts: o, door: make(chan struct{}, 1)}
+func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState) (*crew, error) {
+	if state != nil && o.State.Operator != nil {
+		state = nil // it belongs to the operator, and does not expire
+	}
+	ctx = keyed.With(ctx, keyed.Access{Enabled: state != nil})
+	c := &crew{Deps: d, opts: o, state: state, door: make(chan struct{}, 1)}
 	if o.Output != "" {
 		c.routes = map[string]bool{o.Output: true}
 		for _, t := range o.Routes {
@@ -91,6 +97,7 @@ func (c *crew) run(ctx context.Context, g *errgroup.Group) {
 	if c.opts.Now == nil {
 		return
 	}
+	ctx = keyed.With(ctx, keyed.Access{Enabled: c.state != nil})
 	toFollow, toShadows := make(chan struct{}, 1), make(chan struct{}, 1)
 	g.Go(runner.Guard(c.Logger, func() error { return fork(ctx, c.opts.Deployed.Changed(), toFollow, toShadows) }))
 	g.Go(runner.Guard(c.Logger, func() error { return c.follow(ctx, toFollow) }))
@@ -162,7 +169,7 @@ func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error)
 	retry.Note = c.voice.note(retry.Note)
 	err := retry.Do(w.again, func() (err error) { //nolint:contextcheck // it ends with ctx, or before
 		if outcomes == nil {
-			if outcomes, err = ApplyToRows(ctx, f, in); err != nil {
+			if outcomes, err = ApplyToRows(c.state.offer(ctx, nil), f, in); err != nil {
 				return err
 			}
 			c.Live.Moved() // a function that works has not stalled, however long it takes for all that is there
@@ -171,7 +178,7 @@ func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error)
 			for n, i := range todo {
 				part[n] = in[i]
 			}
-			got, err := ApplyToRows(ctx, f, part)
+			got, err := ApplyToRows(c.state.offer(ctx, outcomes[:todo[0]]), f, part)
 			if err != nil {
 				return err
 			}
@@ -180,6 +187,10 @@ func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error)
 			}
 		}
 		todo = redo(in, func(i int) bool { return again(&outcomes[i]) })
+		if len(todo) > 0 && c.state != nil { // any later record may share the state of the failed one
+			first := todo[0]
+			todo = redo(in, func(i int) bool { return i >= first })
+		}
 		if len(todo) > 0 {
 			return errNotYet
 		}
@@ -187,12 +198,14 @@ func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error)
 	})
 	switch {
 	case err == nil:
+		c.state.accept(outcomes)
 		return outcomes, nil
 	case ctx.Err() != nil:
 		return nil, ctx.Err() // what was to be tried again has not failed for good
 	case w.again.Err() != nil && retry.For != 0 && connectors.IsRetriable(err):
 		return nil, runner.ErrAgain
 	case errors.Is(err, errNotYet):
+		c.state.accept(outcomes)
 		return outcomes, nil
 	}
 	return nil, err

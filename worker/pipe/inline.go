@@ -18,7 +18,7 @@ func NewInline(ctx context.Context, d runner.Deps, o *Options) (*Inline, error) 
 	if o == nil {
 		return nil, nil
 	}
-	c, err := newCrew(ctx, d, *o)
+	c, err := newCrew(ctx, d, *o, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/internal/ledger"
 	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -47,6 +48,8 @@ type Outcome struct {
 	// Reason of a Fail; Retriable when the same record may well pass later.
 	Reason    string
 	Retriable bool
+	// State has the writes to the keyed state, whatever the action.
+	State []keyed.Entry
 }
 
 // Err is why a record failed. A task that fails with what may pass later begins anew by itself.
@@ -80,6 +83,8 @@ type Options struct {
 	Shadow func() (plan Plan, began int64, err error)
 	// Canary, beside Now, is the version that a share of the keys is to go through; without a Share there is none.
 	Canary func() Canary
+	// State is nil for a task without state.
+	State *StateOptions
 }
 
 // Plan is how a function is started and scaled.
@@ -141,6 +146,14 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	var state *taskState
+	if o.State != nil {
+		connected() // other tasks must not wait for a long restore
+		if state, err = openState(ctx, d, o.State, admin, producer, len(stored) > 0); err != nil {
+			return err
+		}
+		defer state.Close()
+	}
 	from, err := d.StartOffsets(ctx, admin, mine, stored, func(begun map[kafka.TopicPartition]int64) error {
 		producer.AddOffsets(d.Settings.Group, begun) // others may be in the group, and an older owner is fenced
 		return producer.Commit(ctx)
@@ -151,7 +164,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	if err := d.Behind(ctx, admin, mine); err != nil {
 		return err
 	}
-	hands, err := newCrew(ctx, d, o)
+	hands, err := newCrew(ctx, d, o, state)
 	if err != nil {
 		return err
 	}
@@ -166,13 +179,18 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	d.Live.Started()
 
 	l := &loop{Deps: d, opts: o, producer: producer, consumer: consumer, topics: topics, crew: hands, room: semaphore.NewWeighted(int64(d.Settings.MaxBytes)), at: maps.Clone(from), renewed: time.Now()}
-	l.backlog = runner.NewBacklog(d.Progress)
+	l.backlog, l.state = runner.NewBacklog(d.Progress), state
 	l.stored.at = map[kafka.TopicPartition]int64{}
 	if l.book, err = d.Book(ctx, admin, ""); err != nil {
 		return err
 	}
 	if l.book != nil {
 		l.from = maps.Clone(from)
+	}
+	if o.State != nil && o.State.Operator != nil {
+		if l.operated, err = newTransaction(l); err != nil {
+			return err
+		}
 	}
 	g, run := errgroup.WithContext(ctx)
 	batches := make(chan *batch, max(o.Plan.Scale.Max, queued))
@@ -208,6 +226,10 @@ type loop struct {
 	stored  stored
 	// streaming is true once the input has turned out to be a stream topic. Owned by write.
 	streaming bool
+	// state is nil for a task without state.
+	state *taskState
+	// operated is set if an operator does the work. Owned by write.
+	operated *Transaction
 }
 
 // batch is a run of input records with what the function makes of them.
@@ -263,6 +285,9 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			continue
 		}
 		if err := l.Gate.Pass(ctx); err != nil { // the task may have been paused while it waited for them
+			return err
+		}
+		if err := l.crew.hideReloads(msgs); err != nil {
 			return err
 		}
 		for len(msgs) > 0 {
@@ -414,6 +439,13 @@ type result struct {
 	bytesIn int
 	dropped int
 	newest  int64
+	state   []keyed.Entry
+	// sent and sentBytes count the messages that the producer has already.
+	sent, sentBytes int
+}
+
+func newResult(msgs []kafka.Message) result {
+	return result{msgs: msgs, next: map[kafka.TopicPartition]int64{}, used: map[string]struct{}{}}
 }
 
 // add adds what became of a batch.
@@ -423,6 +455,7 @@ func (l *loop) add(ctx context.Context, r *result, b *batch) error {
 		r.newest = max(r.newest, m.TimestampMS)
 		r.used[m.Topic] = struct{}{}
 		o := b.outcomes[i]
+		r.state = append(r.state, o.State...)
 		if err := l.checkStream(ctx, &m); err != nil {
 			return err
 		}
@@ -521,7 +554,10 @@ func (l *loop) fit(ctx context.Context, r *result, made int, of *kafka.Fetched) 
 }
 
 func (l *loop) commit(ctx context.Context, run []*batch) error {
-	r := result{msgs: l.msgs, next: map[kafka.TopicPartition]int64{}, used: map[string]struct{}{}}
+	if l.operated != nil && slices.ContainsFunc(run, func(b *batch) bool { return len(b.in) > 0 }) {
+		return l.operated.run(ctx, run)
+	}
+	r := newResult(l.msgs)
 	for n, b := range run {
 		before := r.in
 		err := l.add(ctx, &r, b)
@@ -543,14 +579,22 @@ func (l *loop) commit(ctx context.Context, run []*batch) error {
 	} else if r.in == 0 {
 		return nil // nothing new, or what can wait for a moment: it may come with each transaction of the input
 	}
-	bytes := 0
+	return tooLarge(run, l.publish(ctx, &r))
+}
+
+// publish commits output, state and offsets in one transaction (I3).
+func (l *loop) publish(ctx context.Context, r *result) error {
+	bytes := r.sentBytes
 	for _, m := range r.msgs {
 		bytes += len(m.Key) + len(m.Value)
 		r.used[m.Topic] = struct{}{}
 	}
 	defer l.Live.Enter(runner.WaitBroker)()
+	if err := l.state.log(ctx, l.producer, r.state); err != nil {
+		return err
+	}
 	if err := l.send(ctx, r.msgs, r.next); err != nil {
-		return tooLarge(run, err)
+		return err
 	}
 	// I1: no side effect without a lease.
 	if err := l.Lease.Check(); err != nil {
@@ -559,12 +603,12 @@ func (l *loop) commit(ctx context.Context, run []*batch) error {
 	bounded, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	if err := l.commitOffsets(bounded, r.next); err != nil {
-		return tooLarge(run, err)
+		return err
 	}
-	if r.in > 0 { // else nothing has got done
+	if r.in+len(r.msgs) > 0 { // else nothing has got done
 		l.Progress.In(r.in)
 		l.Progress.BytesIn(r.bytesIn)
-		l.Progress.Committed(len(r.msgs), bytes)
+		l.Progress.Committed(r.sent+len(r.msgs), bytes)
 		l.Progress.Used(slices.Collect(maps.Keys(r.used))...)
 		l.Progress.Dropped(r.dropped)
 		l.Progress.Newest(r.newest)

@@ -61,6 +61,7 @@ type pool struct {
 	enough context.CancelFunc
 	// records and busy are what the prediction rests on: calls of late.
 	records, busy float64
+	latency       latency
 	starting      time.Duration // how long the last start took
 	notBefore     time.Time     // after a start that failed while others work
 }
@@ -272,7 +273,8 @@ func (p *pool) portion() int {
 	if p.records == 0 {
 		return firstRecords
 	}
-	return int(min(max(1, float64(p.count)*float64(time.Second)*p.records/max(1, p.busy)), math.MaxInt32))
+	second := int(min(max(1, float64(p.count)*float64(time.Second)*p.records/max(1, p.busy)), math.MaxInt32))
+	return max(second, p.count*p.latency.least())
 }
 
 // want is how many instances should work on what there is: so many that it is done within Drain.
@@ -308,7 +310,7 @@ func (p *pool) worthwhile() bool {
 func (p *pool) take() work {
 	share := (p.queued + p.want() - 1) / p.want()
 	if cost := p.cost(); cost > 0 {
-		share = min(share, callRecords, int(p.scale.Drain/cost)+1)
+		share = min(share, callRecords, max(int(p.scale.Drain/cost)+1, p.latency.least()))
 	} else {
 		share = min(share, firstRecords)
 	}
@@ -513,6 +515,7 @@ func (p *pool) finish(in *instance, w work, out []Outcome, took time.Duration) (
 			p.ready = append(p.ready, l)
 		}
 	}
+	p.latency.observe(n, took)
 	p.records += float64(n)
 	p.busy += float64(max(0, took-callCost))
 	if p.records > memory {

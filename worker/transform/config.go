@@ -25,7 +25,11 @@ type Files func(ctx context.Context, code *clusterv1.FunctionCode) (dir string, 
 // FromConfig reads a transform connector's config, v as it was parsed from raw: the pipe's options, with what starts its function. A function that
 // the config names is read from d.Progress.Deployed, and followed when it changes.
 func FromConfig(v configdef.Values, raw map[string]string, d runner.Deps, files Files) (pipe.Options, error) {
-	o := pipe.Options{Output: v.String(spec.Output), Routes: v.List(spec.Routes)}
+	o := pipe.Options{Output: v.String(spec.Output), Routes: v.List(spec.Routes), State: stateOf(v, d)}
+	if o.State != nil && o.State.Operator != nil {
+		o.Plan = pipe.Plan{Scale: scaleOf(v), Open: openKeepAll}
+		return o, nil
+	}
 	if strings.Contains(raw[spec.Command], "${") {
 		text := fmt.Sprintf(
 			"%s contains a secret, which all users of the machine can see in ps: pass secrets with %sNAME",
@@ -98,11 +102,14 @@ func once(o *Options) { o.Once = true }
 
 // planOf reads how the function, or the expression, is started and scaled.
 func planOf(v configdef.Values, d runner.Deps) (pipe.Plan, error) {
+	if v.String(spec.JoinTable)+v.String(spec.AggregateTable) != "" {
+		return pipe.Plan{}, errors.New("a join or sum needs whole tables, so it cannot be tried on some records")
+	}
 	if v.String(spec.Mapping) != "" {
-		return pipe.Plan{Scale: scaleOf(v), Open: openExpression(v, &d.Progress.Usage)}, nil
+		return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), openExpression(v, d))}, nil
 	}
 	o, err := optionsOf(v, d)
-	return pipe.Plan{Scale: scaleOf(v), Open: opener(o)}, err
+	return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), opener(o))}, err
 }
 
 func opener(o Options) func(context.Context) (pipe.Function, error) {
@@ -111,12 +118,27 @@ func opener(o Options) func(context.Context) (pipe.Function, error) {
 		if err != nil {
 			return nil, err
 		}
-		return f, nil
+		return withEvents(f)
 	}
 }
 
 func scaleOf(v configdef.Values) pipe.Scale {
-	return pipe.Scale{Min: int(v.Int(spec.InstancesMin)), Max: int(v.Int(spec.InstancesMax)), Idle: v.Duration(spec.IdleTimeout), Drain: v.Duration(spec.DrainTarget)}
+	s := pipe.Scale{
+		Min: int(v.Int(spec.InstancesMin)), Max: int(v.Int(spec.InstancesMax)), Idle: v.Duration(spec.IdleTimeout),
+		Drain: v.Duration(spec.DrainTarget),
+	}
+	if v.Bool(spec.State) { // a state's key may differ from the record's, so all records share one lane
+		s.Min, s.Max = min(s.Min, 1), 1
+	}
+	return s
+}
+
+// outputOf returns the output topic, or "" for the placeholder that a stage of a source or sink has.
+func outputOf(v configdef.Values) string {
+	if topic := v.String(spec.Output); topic != "none" {
+		return topic
+	}
+	return ""
 }
 
 func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
@@ -133,6 +155,9 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		Limits:       limits(v, d.Functions),
 		Private:      d.Functions.Private,
 		MaxCrashes:   int(v.Int(spec.Crashes)),
+		Converters:   d.Converters,
+		Output:       outputOf(v),
+		Event:        v.String(spec.Event),
 		Connector:    d.Connector,
 		Task:         d.Task,
 		Logger:       d.Logger,
@@ -171,7 +196,7 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 	}
 	maps.Copy(given, f.Scale)
 	for k, val := range raw {
-		if strings.HasPrefix(k, "function.") || k == spec.Output {
+		if strings.HasPrefix(k, "function.") || k == spec.Output || k == spec.Tables || k == spec.State {
 			given[k] = val
 		}
 	}
@@ -195,8 +220,9 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 		o.Files = func(ctx context.Context) (string, func(), error) { return files(ctx, code) }
 	}
 	plan.Scale = scaleOf(v)
+	open := forTables(v.String(spec.Tables), opener(o))
 	plan.Open = func(ctx context.Context) (pipe.Function, error) {
-		fn, err := Open(ctx, o)
+		fn, err := open(ctx)
 		if err != nil {
 			return nil, redact.Error(err)
 		}

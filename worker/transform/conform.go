@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/millrace/millrace/internal/kafka"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/plugin"
 )
@@ -182,7 +183,9 @@ func (k *kit) ask(ctx context.Context, config map[string]string) (*talk, string,
 	if err != nil {
 		return nil, "", err
 	}
-	err = s.Send(&transformv1.ApplyRequest{Kind: &transformv1.ApplyRequest_Configure{Configure: &transformv1.Configure{Config: config, Connector: "conformance"}}})
+	err = s.Send(&transformv1.ApplyRequest{Kind: &transformv1.ApplyRequest_Configure{Configure: &transformv1.Configure{
+		Config: config, Connector: "conformance", Changes: true,
+	}}})
 	if err != nil {
 		return nil, "", fmt.Errorf("cannot send Configure: %w", err)
 	}
@@ -192,6 +195,9 @@ func (k *kit) ask(ctx context.Context, config map[string]string) (*talk, string,
 	}
 	if answer.GetConfigured() == nil {
 		return nil, "", fmt.Errorf("the response to Configure is %T", answer.Kind)
+	}
+	if k.is.Changes != nil {
+		s = &changeStream{Transform_ApplyClient: s, options: k.is.Changes, sent: map[uint64][]kafka.Fetched{}}
 	}
 	t := &talk{s, 1000}
 	if n := int(k.is.MaxBatchRecords); n > 0 {

@@ -9,7 +9,9 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/change"
 	"github.com/millrace/millrace/internal/kafka"
+	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -19,10 +21,12 @@ type expression struct {
 	mapping *mapping.Mapping
 	limit   time.Duration
 	usage   *runner.Usage
+	changes *changeRunner // nil unless it is a row mapping
 }
 
 // openExpression returns what starts instances of a config's mapping.
-func openExpression(v configdef.Values, usage *runner.Usage) func(context.Context) (pipe.Function, error) {
+func openExpression(v configdef.Values, d runner.Deps) openFunc {
+	usage := &d.Progress.Usage
 	m, err := mapping.Compile(v.String(spec.Mapping), uint64(v.Int(spec.MappingCost)))
 	limit := v.Duration(spec.BatchTimeout)
 	return func(context.Context) (pipe.Function, error) {
@@ -30,9 +34,21 @@ func openExpression(v configdef.Values, usage *runner.Usage) func(context.Contex
 			return nil, fmt.Errorf("%s: %w", spec.Mapping, err)
 		}
 		usage.Is("mapping", "")
-		return &expression{m, limit, usage}, nil
+		e := &expression{mapping: m, limit: limit, usage: usage}
+		if !m.OnRows() {
+			return e, nil
+		}
+		codec, err := change.NewCodec(d.Converters)
+		e.changes = &changeRunner{
+			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
+			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
+		}
+		return e, err
 	}
 }
+
+// TakesSamples is true, because a mapping has no side effects.
+func (*expression) TakesSamples() bool { return true }
 
 // errSlow: a record took too long.
 var errSlow = errors.New("the mapping takes longer than function.batch.timeout.ms")
@@ -64,6 +80,9 @@ func (e *expression) some(ctx context.Context, records []kafka.Fetched, out []pi
 }
 
 func (e *expression) one(ctx context.Context, m *kafka.Fetched) pipe.Outcome {
+	if e.changes != nil {
+		return e.mapRows(ctx, m)
+	}
 	r := mapping.Record{Topic: m.Topic, Partition: m.Partition, Offset: m.Offset, TimestampMS: m.TimestampMS, Key: m.Key, Value: m.Value}
 	if len(m.Headers) > 0 {
 		r.Headers = make([]mapping.Header, len(m.Headers))

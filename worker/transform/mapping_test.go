@@ -66,8 +66,8 @@ func TestMappingIsSlow(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
-	usage := &runner.Usage{}
-	f, err := openExpression(v, usage)(t.Context())
+	d := runner.Deps{Progress: runner.NewProgress()}
+	f, err := openExpression(v, d)(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +112,7 @@ func BenchmarkMapping(b *testing.B) {
 	for name, text := range map[string]string{"filter": `value.type == "INSERT"`, "mask": `{"value": value.rows(r, r.change("email", "***"))}`, "route": `value.data[0].customer_id == "500" ? {"topic": "big"} : keep`} {
 		b.Run("mapping/"+name, func(b *testing.B) {
 			v, _ := spec.Spec().Parse(map[string]string{spec.Output: "out", spec.Mapping: text})
-			f, err := openExpression(v, &runner.Usage{})(b.Context())
+			f, err := openExpression(v, runner.Deps{Progress: runner.NewProgress()})(b.Context())
 			if err != nil {
 				b.Fatal(err)
 			}

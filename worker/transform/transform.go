@@ -25,7 +25,9 @@ import (
 	"github.com/millrace/millrace/connectors"
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/internal/tlsfile"
 	"github.com/millrace/millrace/proto/transform/codec"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
@@ -62,6 +64,11 @@ type Options struct {
 	Logger    *slog.Logger
 	// Usage, if set, meters the function.
 	Usage *runner.Usage
+	// Converters decode and encode the changes of rows. Output is the topic that names their schemas.
+	Converters convert.Config
+	Output     string
+	// Event is the value of function.event.
+	Event string
 }
 
 // maxMessage bounds what one batch may be on the wire.
@@ -92,6 +99,11 @@ type Function struct {
 	release func()
 	// deniedAt is when a new process was last denied a file, too.
 	deniedAt time.Time
+	// changes is set if the function handles changes of rows.
+	changes *changeRunner
+	// state is that of the current call. scratch holds it outside a task.
+	state   *keyed.View
+	scratch *keyed.Store
 }
 
 // Open starts the function, or connects to it, and gives it its config. A command that can't be started now may be startable later,
@@ -180,6 +192,9 @@ func (f *Function) configure(ctx context.Context, addr string) error {
 	if err := f.checkConfig(d); err != nil {
 		return err
 	}
+	if err := f.prepareChanges(ctx, d.Changes); err != nil {
+		return err
+	}
 	run, stop := context.WithCancel(context.WithoutCancel(ctx))
 	f.cancel = stop
 	f.stream, err = client.Apply(run)
@@ -187,7 +202,7 @@ func (f *Function) configure(ctx context.Context, addr string) error {
 		return connectors.Retriable(fmt.Errorf("cannot open function %s: %w", f.name, err))
 	}
 	err = f.stream.Send(&transformv1.ApplyRequest{Kind: &transformv1.ApplyRequest_Configure{Configure: &transformv1.Configure{
-		Config: f.opts.Config, Connector: f.opts.Connector, Task: int32(f.opts.Task),
+		Config: f.opts.Config, Connector: f.opts.Connector, Task: int32(f.opts.Task), Changes: true,
 	}}})
 	var answer *transformv1.ApplyResponse
 	if err == nil {
@@ -328,6 +343,9 @@ func (f *Function) Close() error {
 	}
 	f.drop()
 	f.release()
+	if f.scratch != nil {
+		f.scratch.Close()
+	}
 	return nil
 }
 
@@ -366,6 +384,10 @@ func (f *Function) stubborn(ctx context.Context, records []kafka.Fetched) ([]pip
 				return nil, err
 			}
 		}
+		var err error
+		if f.state, err = f.stateView(ctx); err != nil {
+			return nil, err
+		}
 		began := time.Now()
 		out, err := f.call(ctx, records)
 		if err == nil && f.deniedFile(out) {
@@ -375,6 +397,7 @@ func (f *Function) stubborn(ctx context.Context, records []kafka.Fetched) ([]pip
 			out, err = f.callAfterDenial(ctx, records)
 		}
 		if err == nil {
+			f.keepState(out)
 			f.opts.Usage.Called(called(records, out, time.Since(began)))
 			return out, nil
 		}
@@ -448,6 +471,9 @@ func called(in []kafka.Fetched, out []pipe.Outcome, busy time.Duration) runner.C
 
 func (f *Function) call(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
 	f.id++
+	if f.changes != nil {
+		return f.callChanges(ctx, records)
+	}
 	b := &transformv1.Batch{Id: f.id, Records: make([]*transformv1.Record, len(records))}
 	if len(f.batch) < len(records) {
 		f.batch = make([]transformv1.Record, len(records))

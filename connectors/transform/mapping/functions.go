@@ -29,7 +29,8 @@ func environment(vars ...cel.EnvOption) (*cel.Env, error) {
 
 		cel.Function("with", cel.MemberOverload("map_with", []*cel.Type{dyn, dyn}, dyn, cel.BinaryBinding(with))),
 		cel.Function("without", cel.MemberOverload("map_without", []*cel.Type{dyn, dyn}, dyn, cel.BinaryBinding(without))),
-		cel.Function("change", cel.MemberOverload("map_change", []*cel.Type{dyn, str, dyn}, dyn, cel.FunctionBinding(change))),
+		cel.Function("change", cel.MemberOverload("map_change", []*cel.Type{dyn, str, dyn}, dyn,
+			cel.OverloadIsNonStrict(), cel.FunctionBinding(change))), // the new value may fail if the old one is null
 
 		cel.Function("fail", cel.Overload("fail_string", []*cel.Type{str}, dyn, cel.UnaryBinding(func(v ref.Val) ref.Val { return types.NewErr("%s", v.Value()) }))),
 		cel.Function("json", cel.Overload("json_string", []*cel.Type{str}, dyn, cel.UnaryBinding(func(v ref.Val) ref.Val {
@@ -175,6 +176,9 @@ const unavailable = types.String("__debezium_unavailable_value")
 // change is an object with a member replaced where it is there and not null: what masks a column of a row, and of the few columns that an
 // update's earlier values are.
 func change(args ...ref.Val) ref.Val {
+	if i := slices.IndexFunc(args[:2], types.IsError); i >= 0 {
+		return args[i]
+	}
 	o, bad := objectOf(args[0])
 	if bad != nil {
 		return bad
@@ -182,6 +186,9 @@ func change(args ...ref.Val) ref.Val {
 	i := o.index(string(args[1].(types.String)))
 	if i < 0 || o.at(i) == types.NullValue || o.at(i) == unavailable {
 		return o
+	}
+	if types.IsError(args[2]) {
+		return args[2]
 	}
 	out := o.copy()
 	out.members[i] = member{name: out.members[i].name, val: args[2]}

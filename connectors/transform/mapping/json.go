@@ -29,6 +29,8 @@ type member struct {
 	name string
 	raw  []byte  // nil: val is all there is
 	val  ref.Val // nil: not looked at yet
+	// origin is Column.Origin, as long as the value is unchanged.
+	origin any
 }
 
 var _ traits.Mapper = (*object)(nil)

@@ -69,7 +69,11 @@ const (
 var fields = []string{"key", "value", "headers", "topic", "timestamp_ms"}
 
 // Mapping is a compiled expression.
-type Mapping struct{ program cel.Program }
+type Mapping struct {
+	program cel.Program
+	// These describe a row mapping.
+	rows, usesOp, filter bool
+}
 
 var language = sync.OnceValues(func() (*cel.Env, error) {
 	dyn := cel.DynType
@@ -93,6 +97,9 @@ func Compile(text string, costMax uint64) (*Mapping, error) {
 		return nil, err
 	}
 	checked, err := check(env, text)
+	if err != nil && rowVariable.MatchString(err.Error()) {
+		return compileRows(text, costMax)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +115,7 @@ func Compile(text string, costMax uint64) (*Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Mapping{p}, nil
+	return &Mapping{program: p}, nil
 }
 
 func check(env *cel.Env, text string) (*cel.Ast, error) {

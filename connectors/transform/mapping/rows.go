@@ -207,6 +207,7 @@ func (c *rowChange) with(rows []ref.Val) ref.Val {
 		out = rows[0].(*object)
 	} else {
 		c.removeStatement(out, rows)
+		c.removeTypes(out, rows)
 	}
 	for _, name := range c.members {
 		switch v := c.message.member(name).(type) {
@@ -226,6 +227,28 @@ func (c *rowChange) with(rows []ref.Val) ref.Val {
 	wrapper := c.wrapper.copy()
 	wrapper.set("payload", out)
 	return wrapper
+}
+
+// removeTypes removes the types of the columns that the rows of a Canal message have lost. A sink would take such
+// columns for values that the log lacks.
+func (c *rowChange) removeTypes(out *object, rows []ref.Val) {
+	if len(rows) == 0 {
+		return
+	}
+	was := c.rows[0].(*object)
+	lost := func(m member) bool {
+		return was.has(m.name) && !slices.ContainsFunc(rows, func(r ref.Val) bool { return r.(*object).has(m.name) })
+	}
+	if !slices.ContainsFunc(was.look(), lost) {
+		return
+	}
+	for _, name := range []string{"mysqlType", "sqlType"} {
+		if columns, ok := out.member(name).(*object); ok {
+			columns = columns.copy()
+			columns.members = slices.DeleteFunc(columns.members, lost)
+			out.set(name, columns)
+		}
+	}
 }
 
 // removeStatement removes the statement that made a change if it may contain a value that rows no longer have.

@@ -1,0 +1,77 @@
+package transform
+
+import (
+	"fmt"
+	"regexp"
+
+	"github.com/millrace/millrace/connectors/configdef"
+)
+
+// The keys that select tables, state, events and runtimes.
+const (
+	Tables         = "transform.tables"
+	MappingDeletes = "transform.mapping.deletes"
+	State          = "transform.state.enabled"
+	Event          = "function.event"
+	Runtime        = "function.runtime"
+)
+
+// The values of Event.
+const (
+	EventNone   = "none"
+	EventLambda = "lambda-kafka"
+	EventDTS    = "fc-dts"
+)
+
+func stepKeys() []configdef.Key {
+	return []configdef.Key{
+		{
+			Name: Tables, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: "Transform",
+			Example: `shop\.(orders|items)`,
+			Doc: "Regular expression for the tables that the function or mapping gets. It must match a table's topic, " +
+				"or the part after any dot. Other tables pass unchanged. Empty: all.",
+		},
+		{
+			Name: MappingDeletes, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Transform",
+			Doc: "Whether a row mapping also gets deletes, which may have only the key. It can then change key columns. " +
+				"A mapping that reads op always gets them.",
+		},
+		{
+			Name: State, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Transform",
+			Doc: "Whether the function may keep a state for each key. The connector then has one task with one instance.",
+		},
+		{
+			Name: Event, Type: configdef.String, Default: EventNone, Importance: configdef.Low, Group: "Function",
+			OneOf: []string{EventNone, EventLambda, EventDTS},
+			Doc: "Events for a handler(event, context): those of AWS Lambda's Kafka trigger, or of Function Compute's " +
+				"DTS trigger. The records pass unchanged.",
+		},
+		{
+			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",
+			Example: "platform=linux/amd64,python=3.11",
+			Doc: "Runtimes that a deployed version needs. Its tasks run only on workers that announce them. " +
+				"millrace function deploy sets this key when it builds a directory.",
+		},
+	}
+}
+
+// TablePattern compiles a value of Tables. The result matches the topics of the selected tables.
+func TablePattern(text string) (*regexp.Regexp, error) {
+	if all, err := regexp.Compile(text); err != nil || text == "" {
+		return all, err
+	}
+	return regexp.Compile(`(?:^|\.)(?:` + text + `)$`)
+}
+
+func invalid(key, value string, reason any) configdef.Problem {
+	return configdef.Problem{
+		Key: key, Value: value, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", value, key, reason),
+	}
+}
+
+func checkTables(v configdef.Values) []configdef.Problem {
+	if _, err := TablePattern(v.String(Tables)); err != nil {
+		return []configdef.Problem{invalid(Tables, v.String(Tables), err)}
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package change
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors/record"
+	transformv1 "github.com/millrace/millrace/proto/transform/v1"
+)
+
+// Field is a column's value, in the form that functions get.
+type Field = transformv1.Field
+
+// The types of fields.
+const (
+	Null     = transformv1.Type_TYPE_UNSPECIFIED
+	Text     = transformv1.Type_TYPE_TEXT
+	Bytes    = transformv1.Type_TYPE_BYTES
+	Boolean  = transformv1.Type_TYPE_BOOLEAN
+	Integer  = transformv1.Type_TYPE_INTEGER
+	Float    = transformv1.Type_TYPE_FLOAT
+	Decimal  = transformv1.Type_TYPE_DECIMAL
+	Date     = transformv1.Type_TYPE_DATE
+	Time     = transformv1.Type_TYPE_TIME
+	DateTime = transformv1.Type_TYPE_DATETIME
+	Instant  = transformv1.Type_TYPE_INSTANT
+	JSON     = transformv1.Type_TYPE_JSON
+)
+
+// Row has the columns that the source has logged, in order.
+type Row []*Field
+
+// Get returns a column's field, or nil.
+func (r Row) Get(name string) *Field {
+	for _, f := range r {
+		if f.Name == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// Only returns the named columns, in the row's order.
+func (r Row) Only(names []string) Row {
+	return slices.DeleteFunc(slices.Clone(r), func(f *Field) bool { return !slices.Contains(names, f.Name) })
+}
+
+// Missing returns the first of the named columns that the row lacks, or "".
+func (r Row) Missing(names []string) string {
+	for _, name := range names {
+		if r.Get(name) == nil {
+			return name
+		}
+	}
+	return ""
+}
+
+var keyEscapes = strings.NewReplacer(`\`, `\\`, ",", `\,`, "\x00", `\0`)
+
+// KeyText returns the named columns' values, separated by commas. Equal values have the same text, whatever their
+// columns' scale. The text has no NUL byte. NULL is \N.
+func (r Row) KeyText(names []string) string {
+	parts := make([]string, len(names))
+	for i, name := range names {
+		parts[i] = keyText(r.Get(name))
+	}
+	return strings.Join(parts, ",")
+}
+
+func keyText(f *Field) string {
+	switch f.GetType() {
+	case Null:
+		return `\N`
+	case Bytes:
+		return hex.EncodeToString(f.Value)
+	case Decimal, Float:
+		if n, err := record.ParseNumber(f.Value); err == nil {
+			return string(trimFraction(n.Append(nil)))
+		}
+	case Time, DateTime:
+		return string(trimFraction(f.Value))
+	default:
+	}
+	return keyEscapes.Replace(string(f.Value))
+}
+
+// trimFraction removes the zeros at the end of a fraction.
+func trimFraction(text []byte) []byte {
+	if bytes.IndexByte(text, '.') < 0 {
+		return text
+	}
+	return bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte("."))
+}
+
+// AppendJSON writes the row as a JSON object. Numbers keep all digits, and bytes become Base64.
+func (r Row) AppendJSON(dst []byte) []byte {
+	dst = append(dst, '{')
+	for i, f := range r {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = appendValue(append(appendQuoted(dst, f.Name), ':'), f)
+	}
+	return append(dst, '}')
+}
+
+func appendValue(dst []byte, f *Field) []byte {
+	switch f.Type {
+	case Null:
+		return append(dst, "null"...)
+	case Bytes:
+		return appendQuoted(dst, base64.StdEncoding.EncodeToString(f.Value))
+	case Boolean, Integer, Float, Decimal, JSON:
+		if json.Valid(f.Value) { // NaN is not
+			return append(dst, f.Value...)
+		}
+	default:
+	}
+	return appendQuoted(dst, string(f.Value))
+}
+
+func appendQuoted(dst []byte, s string) []byte {
+	quoted, _ := json.Marshal(s) // text always encodes
+	return append(dst, quoted...)
+}

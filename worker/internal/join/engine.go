@@ -1,0 +1,276 @@
+package join
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/worker/deadletter"
+	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// chunkRows is the number of rows or results that the operator holds in memory at a time.
+const chunkRows = 1000
+
+// engine is the part that joins and sums share. It stores the rows of the inputs, and follows their table events.
+type engine struct {
+	deps           runner.Deps
+	tx             *pipe.Transaction
+	reader, writer *change.Codec
+	inputs         []*input
+	byTopic        map[string][]*input
+	// write writes the marked results.
+	write func(context.Context) error
+	// replaced is the input whose records the results replace in a stream, or nil. sample extends its sample row.
+	replaced *input
+	sample   func(change.Row) (kafka.Message, error)
+	// described, if set, gets the events of a stream's inputs, so that it can describe a table of its own.
+	described func(context.Context, tableevent.Event) error
+	// table is the shape of the results. It is nil after an input's shape has changed.
+	table  *record.Table
+	timeMS int64 // of the last change
+	// within is set while a commit mark of the stream is due. unmarked is set while results wait for one.
+	within, unmarked bool
+}
+
+func (g *engine) open() (err error) {
+	g.byTopic = map[string][]*input{}
+	for _, in := range g.inputs {
+		in.tx = g.tx
+		if err := in.loadShape(); err != nil {
+			return err
+		}
+		g.report(in)
+	}
+	if g.reader, err = change.NewCodec(g.deps.Converters); err == nil {
+		g.writer, err = change.NewCodec(convert.Config{})
+	}
+	return err
+}
+
+// report shows an input's problem in the task's status.
+func (g *engine) report(in *input) {
+	var found []connectors.Finding
+	if s := &in.shape; s.Problem != "" {
+		found = append(found, connectors.Finding{
+			Table:   s.Label.Table,
+			Message: fmt.Sprintf("The results may be wrong, because the table of %s %s", s.Label.Topic, s.Problem),
+			Fix:     "reload the table, with table.events.enabled=true in the source",
+		})
+	}
+	g.deps.SetFindings("join "+in.name, found...)
+}
+
+func (g *engine) setProblem(in *input, problem string) {
+	in.shape.Problem = problem
+	in.saveShape()
+	g.report(in)
+}
+
+// Flush implements pipe.Operator. Results outside a source's transaction get their own commit mark.
+func (g *engine) Flush(ctx context.Context) error {
+	if err := g.write(ctx); err != nil || g.within || !g.unmarked {
+		return err
+	}
+	g.unmarked = false
+	return g.tx.Emit(ctx, tableevent.Commit(""))
+}
+
+// inputsOf returns the inputs that read a table.
+func (g *engine) inputsOf(label tableevent.Label, stream bool) ([]*input, error) {
+	inputs, known := g.byTopic[label.Topic]
+	if known || label.Topic == "" {
+		return inputs, nil
+	}
+	for _, in := range g.inputs {
+		if !in.pattern.MatchString(label.Topic) {
+			continue
+		}
+		if other := in.shape.Label.Topic; other != "" && other != label.Topic {
+			return nil, fmt.Errorf("both %s and %s match one table of the config: add the schema", other, label.Topic)
+		}
+		in.shape.Label, in.shape.Stream = label, stream
+		inputs = append(inputs, in)
+	}
+	g.byTopic[label.Topic] = inputs
+	return inputs, nil
+}
+
+// Process implements pipe.Operator. The other tables of a stream pass unchanged.
+func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err error) {
+	label, stream := tableevent.StreamOf(m)
+	if !stream {
+		label.Topic = m.Topic
+	}
+	inputs, err := g.inputsOf(label, stream)
+	pass := kafka.Message{Key: m.Key, Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS}
+	g.within = g.within || !tableevent.Is(m) && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) &&
+		!tableevent.Has(m.Headers, deadletter.ReplayedHeader)
+	switch {
+	case err != nil:
+	case tableevent.IsCommit(m):
+		err = g.write(ctx)
+		g.within, g.unmarked = false, false
+	case tableevent.Is(m):
+		pass.Headers, err = g.followEvent(ctx, m, inputs)
+	case len(inputs) > 0:
+		own := tableevent.Unwrap(*m)
+		rejected, err = g.applyMessage(ctx, &own, inputs)
+		stream = stream && !slices.Contains(inputs, g.replaced)
+	case !stream:
+		err = fmt.Errorf("topic %s matches no table of the config: correct the table's name, or the topics", m.Topic)
+	}
+	if !stream || rejected != nil || err != nil {
+		return rejected, err
+	}
+	return nil, g.tx.Emit(ctx, pass)
+}
+
+func (g *engine) applyMessage(ctx context.Context, m *kafka.Fetched, inputs []*input) (rejected, err error) {
+	decoded, rejected := g.reader.Decode(m)
+	if connectors.IsRetriable(rejected) {
+		return nil, rejected
+	}
+	for _, in := range inputs {
+		if decoded.Truncate && err == nil {
+			var others bool
+			if others, err = in.sweep(ctx, m.Partition, m.Offset); others {
+				g.setProblem(in, "was truncated, and only one of its partitions says so")
+			}
+		}
+		for i := 0; i < len(decoded.Changes) && rejected == nil && err == nil; i++ {
+			rejected, err = g.applyChange(ctx, m, in, &decoded.Changes[i])
+		}
+	}
+	return rejected, err
+}
+
+func (g *engine) applyChange(ctx context.Context, m *kafka.Fetched, in *input, c *change.Change) (rejected, err error) {
+	if c.Op != change.Delete {
+		if err := g.reshape(ctx, in, c.Table); err != nil {
+			return nil, err // no row of this table could pass
+		}
+	}
+	e, rejected := in.editOf(m, c)
+	if rejected != nil || e.old == nil && e.row == nil {
+		return rejected, nil
+	}
+	g.timeMS = c.Source.TimeMS
+	return nil, in.apply(ctx, e)
+}
+
+func (g *engine) reshape(ctx context.Context, in *input, t *record.Table) error {
+	if in.shape.Table == t {
+		return nil
+	}
+	if err := g.Flush(ctx); err != nil {
+		return err
+	}
+	g.table = nil
+	defer g.report(in)
+	return in.reshape(t)
+}
+
+// followEvent applies a table event, and returns its headers for the output.
+func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*input) ([]kafka.Header, error) {
+	e, err := tableevent.Decode(m)
+	if err != nil {
+		return nil, err
+	}
+	for _, in := range g.inputs {
+		switch {
+		case slices.Contains(inputs, in):
+			err = g.followTable(ctx, m, in, e)
+		case e.Definition != nil && e.Definition.ID != "" && in.shape.ID == stateKey(e.Connector, e.Definition.ID):
+			g.setProblem(in, "was renamed to "+e.Name)
+		case e.Kind == connectors.StreamSynced && in.shape.Label.Topic == "":
+			g.deps.SetFindings("join "+in.name, connectors.Finding{
+				Message: fmt.Sprintf("No table of the stream matches %s", in.pattern), Fix: "correct the table's name",
+			})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := g.Flush(ctx); err != nil || !slices.Contains(inputs, g.replaced) {
+		return m.Headers, err
+	}
+	if sample := g.sampleOf(m, e); sample != nil {
+		made, err := g.sample(sample.Row)
+		if err != nil {
+			return nil, err
+		}
+		e.Sample = &tableevent.Sample{Key: made.Key, Value: made.Value}
+	}
+	headers, err := e.Encode()
+	return append(headers, tableevent.Without(m.Headers, tableevent.Header)...), err
+}
+
+// sampleOf returns an event's sample row, or nil if it has none that shows the table's real columns.
+func (g *engine) sampleOf(m *kafka.Fetched, e *tableevent.Event) *change.Change {
+	if e.Sample == nil || e.Approximate {
+		return nil
+	}
+	row := e.Sample.Row(tableevent.Unwrap(*m))
+	if decoded, err := g.reader.Decode(&row); err == nil && len(decoded.Changes) == 1 {
+		return &decoded.Changes[0]
+	}
+	return nil
+}
+
+func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e *tableevent.Event) error {
+	if sample := g.sampleOf(m, e); sample != nil {
+		if err := g.reshape(ctx, in, sample.Table); err != nil {
+			return err
+		}
+	}
+	s := &in.shape
+	if e.Definition != nil {
+		s.ID = stateKey(e.Connector, e.Definition.ID)
+	}
+	switch began, reloading := s.Reloads[m.Partition]; {
+	case e.Kind == connectors.TableReloadBegun:
+		s.Reloads[m.Partition] = m.Offset
+	case e.Kind == connectors.TableReloadEnded && reloading:
+		if _, err := in.sweep(ctx, m.Partition, began); err != nil {
+			return err
+		}
+		delete(s.Reloads, m.Partition)
+		s.Problem, s.Shrunk = "", false
+	case e.Kind == connectors.TableDropped:
+		s.Problem = "was dropped or renamed"
+	}
+	in.saveShape()
+	g.report(in)
+	if g.described == nil || !s.Stream || s.Table == nil || e.Kind == connectors.TableDropped {
+		return nil
+	}
+	return g.described(ctx, *e)
+}
+
+// encode returns the message of a result of g.table.
+func (g *engine) encode(op string, row change.Row) (kafka.Message, error) {
+	c := change.Change{
+		Op: op, Table: g.table, Key: change.KeyOf(g.table), Row: row, Source: record.Source{TimeMS: g.timeMS},
+	}
+	return g.writer.Encode(nil, &c, c.Unchanged(), "")
+}
+
+// emit writes a result. label is its table in a stream.
+func (g *engine) emit(ctx context.Context, op string, row change.Row, label tableevent.Label) error {
+	m, err := g.encode(op, row)
+	if err != nil {
+		return err
+	}
+	if m.Partition = -1; g.inputs[0].shape.Stream {
+		m.Partition, m.Headers, g.unmarked = 0, []kafka.Header{label.Header()}, true
+	}
+	return g.tx.Emit(ctx, m)
+}

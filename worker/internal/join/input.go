@@ -1,0 +1,225 @@
+package join
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	transformv1 "github.com/millrace/millrace/proto/transform/v1"
+	"github.com/millrace/millrace/worker/pipe"
+)
+
+// input is a table whose rows the operator stores.
+type input struct {
+	tx      *pipe.Transaction
+	name    string
+	pattern *regexp.Regexp
+	// needs are columns that the table must have. Other columns, except the key, are stored only if whole is set.
+	needs []string
+	whole bool
+	// check, if set, may reject a new row.
+	check func(change.Row) error
+	// apply must call store once, and mark the results that the edit changes.
+	apply func(context.Context, *edit) error
+
+	shape shape
+	key   []string // the names of the primary key's columns, sorted
+}
+
+// shape is the stored knowledge about a table.
+type shape struct {
+	Label tableevent.Label
+	// Stream is set if the table comes from a stream topic.
+	Stream bool
+	ID     string
+	Table  *record.Table
+	// Reloads has, by partition, the offset at which a running reload began.
+	Reloads map[int32]int64
+	// Shrunk is set once the table has lost a column. A later new column may be that column under another name.
+	Shrunk bool
+	// Problem says why the stored rows may differ from the source, until the next reload.
+	Problem string
+}
+
+// edit replaces a stored row. old and row are nil if there is none.
+type edit struct {
+	key      string
+	old, row change.Row
+	stored   []byte // of row
+}
+
+func stateKey(parts ...string) string { return strings.Join(parts, "\x00") }
+
+func (in *input) loadShape() error {
+	in.shape.Reloads = map[int32]int64{}
+	if stored := in.tx.Get(stateKey("t", in.name)); stored != nil {
+		if err := json.Unmarshal(stored, &in.shape); err != nil {
+			return fmt.Errorf("cannot read the state: %w", err)
+		}
+	}
+	if in.shape.Table != nil {
+		in.key = slices.Sorted(slices.Values(change.KeyOf(in.shape.Table)))
+	}
+	return nil
+}
+
+func (in *input) saveShape() {
+	stored, _ := json.Marshal(in.shape) // it has only texts and numbers
+	in.tx.Put(stateKey("t", in.name), stored)
+}
+
+func columnOf(t *record.Table, name string) *record.Column {
+	for i := 0; t != nil && i < len(t.Columns); i++ {
+		if t.Columns[i].Name == name {
+			return &t.Columns[i]
+		}
+	}
+	return nil
+}
+
+func (in *input) stores(name string) bool {
+	return in.whole || slices.Contains(in.needs, name) || slices.Contains(in.key, name)
+}
+
+// reshape adopts the table of a record.
+func (in *input) reshape(t *record.Table) error {
+	old, key := in.shape.Table, slices.Sorted(slices.Values(change.KeyOf(t)))
+	switch {
+	case len(key) == 0:
+		return fmt.Errorf("table %s has no primary key, which joins and sums need", t.Name)
+	case old != nil && !slices.Equal(key, in.key):
+		return fmt.Errorf("the primary key of table %s has changed: read a new snapshot with a new connector", t.Name)
+	}
+	for _, name := range in.needs {
+		if columnOf(t, name) == nil {
+			return fmt.Errorf("table %s has no column %s: correct the connector's config", t.Name, name)
+		}
+	}
+	if old != nil {
+		lost := func(c record.Column) bool { return !c.Guessed && columnOf(t, c.Name) == nil }
+		in.shape.Shrunk = in.shape.Shrunk || slices.ContainsFunc(old.Columns, lost)
+		for _, c := range t.Columns {
+			if in.stores(c.Name) && columnOf(old, c.Name) == nil && (c.Added || in.shape.Shrunk) {
+				in.shape.Problem = "has the new column " + c.Name + ", which is NULL in the stored rows"
+			}
+		}
+	}
+	in.shape.Table, in.key = t, key
+	in.saveShape()
+	return nil
+}
+
+// A stored row starts with the partition and the offset of its last record.
+const placeBytes = 12
+
+func placeOf(stored []byte) (partition int32, offset int64) {
+	return int32(binary.BigEndian.Uint32(stored)), int64(binary.BigEndian.Uint64(stored[4:]))
+}
+
+// row returns a stored row, or nil.
+func (in *input) row(key string) (change.Row, error) {
+	stored := in.tx.Get(stateKey("r", in.name, key))
+	if stored == nil {
+		return nil, nil
+	}
+	var c transformv1.Change
+	if err := proto.Unmarshal(stored[placeBytes:], &c); err != nil {
+		return nil, fmt.Errorf("cannot read the state: %w", err)
+	}
+	return c.Row, nil
+}
+
+func (in *input) store(e *edit) { in.tx.Put(stateKey("r", in.name, e.key), e.stored) }
+
+// editOf returns the effect of a change on the stored rows.
+func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error) {
+	if name := c.Row.Missing(in.key); name != "" {
+		return nil, fmt.Errorf("the %s lacks column %s of the primary key", c.Op, name)
+	}
+	e = &edit{key: c.Row.KeyText(in.key)}
+	if e.old, err = in.row(e.key); err != nil || c.Op == change.Delete {
+		return e, err
+	}
+	for i := range c.Table.Columns {
+		name := c.Table.Columns[i].Name
+		if !in.stores(name) {
+			continue
+		}
+		f := c.Row.Get(name)
+		if f == nil {
+			f = e.old.Get(name)
+		}
+		if f == nil {
+			return nil, fmt.Errorf("the %s lacks column %s, and no earlier record has it: let the source log whole "+
+				"rows, and take a snapshot of the table", c.Op, name)
+		}
+		e.row = append(e.row, f)
+	}
+	place := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, uint32(m.Partition)), uint64(m.Offset))
+	e.stored, err = proto.MarshalOptions{}.MarshalAppend(place, &transformv1.Change{Row: e.row})
+	if err == nil && in.check != nil {
+		err = in.check(e.row)
+	}
+	return e, err
+}
+
+func (e *edit) changesNothing() bool {
+	return slices.EqualFunc(e.old, e.row, func(a, b *change.Field) bool {
+		return a.Name == b.Name && a.Type == b.Type && bytes.Equal(a.Value, b.Value)
+	})
+}
+
+// project returns the named columns of a row, or all present columns of the table. Missing ones are NULL.
+func (in *input) project(row change.Row, names []string) (out change.Row) {
+	if len(names) == 0 {
+		for i := range in.shape.Table.Columns {
+			names = append(names, in.shape.Table.Columns[i].Name)
+		}
+	}
+	for _, name := range names {
+		f := row.Get(name)
+		if f == nil {
+			f = &change.Field{Name: name}
+		}
+		out = append(out, f)
+	}
+	return out
+}
+
+// sweep deletes the rows of a partition whose last record is before an offset. It reports whether other partitions have
+// rows. A crash may interrupt it at any checkpoint, because it can be repeated.
+func (in *input) sweep(ctx context.Context, partition int32, before int64) (others bool, err error) {
+	prefix := stateKey("r", in.name, "")
+	for after := ""; err == nil; err = in.tx.Checkpoint(ctx) {
+		entries := in.tx.Scan(prefix, after, chunkRows)
+		if len(entries) == 0 {
+			break
+		}
+		for _, entry := range entries {
+			after = entry.Key
+			if p, offset := placeOf(entry.Value); p != partition || offset >= before {
+				others = others || p != partition
+				continue
+			}
+			e := &edit{key: entry.Key[len(prefix):]}
+			if e.old, err = in.row(e.key); err == nil {
+				err = in.apply(ctx, e)
+			}
+			if err != nil {
+				return false, err
+			}
+		}
+	}
+	return others, err
+}

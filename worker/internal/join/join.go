@@ -1,0 +1,293 @@
+package join
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"math/big"
+	"regexp"
+	"slices"
+
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// Part is a table whose rows extend the rows of a join's root table.
+type Part struct {
+	Name  string
+	Table *regexp.Regexp
+	// RootOn and On are the columns that must be equal, in the root and in the part.
+	RootOn, On []string
+	// Columns are those of the part that the result gets; empty means all.
+	Columns []string
+	// Nested puts the first matching row into one JSON column, and List all of them. Otherwise each of Columns becomes
+	// a column of the result.
+	Nested, List bool
+	// Required leaves out the roots without a matching row.
+	Required bool
+}
+
+// matchBytesMax bounds the rows of one part in one result.
+const matchBytesMax = 16 << 20
+
+type part struct {
+	Part
+	rows, roots index
+}
+
+type joiner struct {
+	engine
+	root  *input
+	parts []*part
+	// marked has the roots whose results are out of date, in the order of their first change.
+	marked []string
+	// first has the first edit of each marked root; it is nil if only parts have changed.
+	first map[string]*edit
+}
+
+// New returns the operator that extends the rows of a root table.
+func New(d runner.Deps, tx *pipe.Transaction, root *regexp.Regexp, parts []Part) (pipe.Operator, error) {
+	j := &joiner{first: map[string]*edit{}}
+	j.root = &input{pattern: root, whole: true, apply: j.editRoot}
+	j.engine = engine{
+		deps: d, tx: tx, inputs: []*input{j.root}, write: j.writeMarked, replaced: j.root, sample: j.extendSample,
+	}
+	for _, config := range parts {
+		p := &part{Part: config}
+		in := &input{
+			name: p.Name, pattern: p.Table, needs: slices.Concat(p.On, p.Columns), whole: len(p.Columns) == 0,
+			apply: func(ctx context.Context, e *edit) error { return j.editPart(ctx, p, e) },
+		}
+		p.rows, p.roots = index{in, p.Name, p.On}, index{j.root, "." + p.Name, p.RootOn}
+		j.root.needs = append(j.root.needs, p.RootOn...)
+		j.parts, j.inputs = append(j.parts, p), append(j.inputs, in)
+	}
+	return j, j.open()
+}
+
+func (j *joiner) mark(key string, e *edit) {
+	first, marked := j.first[key]
+	if !marked {
+		j.marked = append(j.marked, key)
+	}
+	j.first[key] = cmp.Or(first, e)
+}
+
+// editRoot also marks an unchanged row, because a sink removes the rows that a reload does not repeat.
+func (j *joiner) editRoot(_ context.Context, e *edit) error {
+	j.root.store(e)
+	for _, p := range j.parts {
+		p.roots.update(e)
+	}
+	j.mark(e.key, e)
+	return nil
+}
+
+func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
+	var values []string
+	for _, row := range []change.Row{e.old, e.row} {
+		if value, ok := p.rows.valueOf(row); ok && !e.changesNothing() && !slices.Contains(values, value) {
+			values = append(values, value)
+		}
+	}
+	// The results of many roots take several transactions. The row itself commits with the last one, so that the work
+	// starts again after a crash.
+	many := slices.ContainsFunc(values, p.hasManyRoots)
+	if many {
+		if err := j.tx.Checkpoint(ctx); err != nil {
+			return err
+		}
+	}
+	p.rows.store(e)
+	p.rows.update(e)
+	for _, value := range values {
+		for keys := range p.roots.chunks(value) {
+			for _, key := range keys {
+				j.mark(key, nil)
+			}
+			if !many {
+				break
+			}
+			if err := j.tx.Spill(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	if len(j.marked) >= 10*chunkRows {
+		return j.tx.Checkpoint(ctx)
+	}
+	return nil
+}
+
+func (p *part) hasManyRoots(value string) bool {
+	return len(p.roots.tx.Scan(stateKey("i", p.roots.id, value, ""), "", chunkRows)) == chunkRows
+}
+
+func (j *joiner) writeMarked(ctx context.Context) error {
+	for _, key := range j.marked {
+		if err := j.writeResult(ctx, key, j.first[key]); err != nil {
+			return fmt.Errorf("cannot write the result for key %s of %s: %w", key, j.root.shape.Label.Topic, err)
+		}
+	}
+	j.marked = j.marked[:0]
+	clear(j.first)
+	return nil
+}
+
+func (j *joiner) writeResult(ctx context.Context, key string, first *edit) error {
+	row, err := j.root.row(key)
+	if err != nil || row == nil && first == nil {
+		return err
+	}
+	if err := j.shapeResults(); err != nil {
+		return err
+	}
+	var result change.Row
+	if row == nil {
+		row = first.old
+	} else if result, err = j.extend(row, (*part).matches); err != nil {
+		return err
+	}
+	switch isNew, label := first != nil && first.old == nil, j.root.shape.Label; {
+	case result == nil && isNew:
+		return nil
+	case result == nil:
+		return j.emit(ctx, change.Delete, row, label)
+	case isNew:
+		return j.emit(ctx, change.Insert, result, label)
+	default:
+		return j.emit(ctx, change.Update, result, label)
+	}
+}
+
+// extend returns a root's result, or nil if a required part has no row.
+func (j *joiner) extend(root change.Row, find func(*part, change.Row) ([]change.Row, error)) (change.Row, error) {
+	result := j.root.project(root, nil)
+	for _, p := range j.parts {
+		rows, err := find(p, root)
+		if err != nil || p.Required && len(rows) == 0 {
+			return nil, err
+		}
+		result = append(result, p.fields(rows)...)
+	}
+	return result, nil
+}
+
+func (j *joiner) extendSample(root change.Row) (kafka.Message, error) {
+	if err := j.shapeResults(); err != nil {
+		return kafka.Message{}, err
+	}
+	row, _ := j.extend(root, func(*part, change.Row) ([]change.Row, error) { return []change.Row{nil}, nil })
+	return j.encode(change.Insert, row)
+}
+
+// matches returns the part's rows for a root, in the order of their primary key.
+func (p *part) matches(root change.Row) (rows []change.Row, err error) {
+	value, ok := p.roots.valueOf(root)
+	if !ok {
+		return nil, nil
+	}
+	size := 0
+	for keys := range p.rows.chunks(value) {
+		for _, key := range keys {
+			row, err := p.rows.row(key)
+			if err != nil || row == nil { // only a primary index yields a key without a row, and only one
+				return nil, err
+			}
+			for _, f := range row {
+				size += len(f.Name) + len(f.Value)
+			}
+			if rows = append(rows, row); size > matchBytesMax {
+				return nil, fmt.Errorf("its rows of %s exceed %d MiB: select fewer columns", p.Name, matchBytesMax>>20)
+			}
+		}
+	}
+	slices.SortFunc(rows, func(a, b change.Row) int {
+		return slices.CompareFunc(a.Only(p.rows.key), b.Only(p.rows.key), compareFields)
+	})
+	for i, row := range rows {
+		rows[i] = p.rows.project(row, p.Columns)
+	}
+	return rows, nil
+}
+
+func compareFields(a, b *change.Field) int {
+	if x, y := numberOf(a), numberOf(b); x != nil && y != nil {
+		return x.Cmp(y)
+	}
+	return bytes.Compare(a.Value, b.Value)
+}
+
+// numberOf returns a finite number, or nil.
+func numberOf(f *change.Field) *big.Rat {
+	if t := f.GetType(); t != change.Integer && t != change.Decimal && t != change.Float {
+		return nil
+	}
+	n, _ := new(big.Rat).SetString(string(f.Value))
+	return n
+}
+
+// fields returns the part's columns of a result.
+func (p *part) fields(rows []change.Row) (out change.Row) {
+	switch {
+	case p.List:
+		list := []byte{'['}
+		for i, row := range rows {
+			if i > 0 {
+				list = append(list, ',')
+			}
+			list = row.AppendJSON(list)
+		}
+		return change.Row{{Name: p.Name, Type: change.JSON, Value: append(list, ']')}}
+	case p.Nested && len(rows) == 0:
+		return change.Row{{Name: p.Name}}
+	case p.Nested:
+		return change.Row{{Name: p.Name, Type: change.JSON, Value: rows[0].AppendJSON(nil)}}
+	case len(rows) == 0:
+		rows = []change.Row{nil}
+	}
+	for _, name := range p.Columns {
+		f := rows[0].Get(name)
+		out = append(out, &change.Field{Name: p.Name + "_" + name, Type: f.GetType(), Value: f.GetValue()})
+	}
+	return out
+}
+
+// shapeResults sets the table of the results.
+func (j *joiner) shapeResults() error {
+	if j.table != nil {
+		return nil
+	}
+	t := *j.root.shape.Table
+	t.Columns = slices.Clone(t.Columns)
+	for _, p := range j.parts {
+		for i, f := range p.fields(nil) {
+			if columnOf(&t, f.Name) != nil {
+				return fmt.Errorf("the result would have column %s twice: rename the join's part %s", f.Name, p.Name)
+			}
+			c := change.Column(f.Name, "json")
+			if !p.Nested && !p.List {
+				c = borrowColumn(f.Name, columnOf(p.rows.shape.Table, p.Columns[i]))
+			}
+			t.Columns = append(t.Columns, c)
+		}
+	}
+	j.table = &t
+	return nil
+}
+
+// borrowColumn returns a column with the type of another table's column, which is nil before that table's first row.
+func borrowColumn(name string, from *record.Column) record.Column {
+	if from == nil || from.Type == "text" { // the limit of text depends on its table's database
+		c := change.Column(name, "longtext")
+		c.Untyped = from == nil
+		return c
+	}
+	c := *from
+	c.Name, c.Nullable, c.Added, c.HasDefault = name, true, false, false
+	return c
+}

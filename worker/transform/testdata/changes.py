@@ -1,0 +1,34 @@
+"""The function of changes_test.go. The table's name selects what it does."""
+
+import asyncio
+import copy
+from decimal import Decimal
+
+from millrace import RowChange, on_change
+
+barrier: list[asyncio.Event] = []
+
+
+@on_change(name="changes", state=True)
+async def handle(change: RowChange) -> RowChange:
+    row = change.row
+    if change.table == "renamed":
+        change.row = {name if name == "id" else name + "2": copy.deepcopy(value) for name, value in row.items()}
+    elif change.table == "people":
+        change.replace("email", "hidden address")
+        del row["phone"]
+        row["fee"] = Decimal("0.10")
+    elif change.table == "counted":
+        row["n"] = change.state.get(0) + 1
+        change.state.set(row["n"], ttl=0.001 if row["do"] == "expire" else None)
+        if row["do"] == "delete":
+            change.state.delete()
+        if row["do"] == "fail":
+            raise ValueError("no")
+    elif change.table == "waiting":
+        barrier.append(asyncio.Event())
+        if len(barrier) >= 3:
+            barrier[0].set()
+        await barrier[0].wait()
+        row["seen"] = change.id
+    return change
