@@ -59,7 +59,7 @@ func Plan(workers []Worker, units []Unit, current map[state.UnitID]string, moves
 		units[i].Weight = max(units[i].Weight, 1)
 		u := units[i]
 		w := p.workers[current[u.ID]]
-		if w != nil && allowed(w.Labels, u.Labels) && !w.Drained {
+		if w != nil && Allowed(w.Labels, u.Labels) && !w.Drained {
 			p.put(u, w)
 			continue
 		}
@@ -74,7 +74,7 @@ func Plan(workers []Worker, units []Unit, current map[state.UnitID]string, moves
 			continue
 		}
 		here := p.workers[at]
-		switch stays := here != nil && allowed(here.Labels, u.Labels) && to.Drained; {
+		switch stays := here != nil && Allowed(here.Labels, u.Labels) && to.Drained; {
 		case !stays && p.mayMove(u):
 			p.put(u, to)
 		case here != nil:
@@ -160,7 +160,7 @@ func before(a *worker, more int, b *worker, moreB int) int {
 func (p *planner) best(u Unit) *worker {
 	var light *worker
 	for _, w := range p.order {
-		if !allowed(w.Labels, u.Labels) {
+		if !Allowed(w.Labels, u.Labels) {
 			continue
 		}
 		switch {
@@ -175,7 +175,7 @@ func (p *planner) best(u Unit) *worker {
 	}
 	pick := light
 	for _, w := range p.order {
-		if w.Drained || !allowed(w.Labels, u.Labels) || !p.level(w, light, u.Weight) {
+		if w.Drained || !Allowed(w.Labels, u.Labels) || !p.level(w, light, u.Weight) {
 			continue
 		}
 		if cmp.Or(cmp.Compare(p.zones[share{w.Labels[ZoneLabel], u.ID.Connector}], p.zones[share{pick.Labels[ZoneLabel], u.ID.Connector}]),
@@ -227,7 +227,8 @@ func (p *planner) fill() bool {
 func (p *planner) undo(units []Unit, current map[state.UnitID]string) bool {
 	for _, u := range units {
 		from, to := p.workers[current[u.ID]], p.workers[p.plan[u.ID]]
-		if from == nil || from == to || from.Drained || !allowed(from.Labels, u.Labels) || before(from, u.Weight, to, 0) >= 0 {
+		if from == nil || from == to || from.Drained || !Allowed(from.Labels, u.Labels) ||
+			before(from, u.Weight, to, 0) >= 0 {
 			continue
 		}
 		p.take(u, to)
@@ -247,7 +248,7 @@ func compareClasses(a, b class) int {
 func (p *planner) joining(u Unit, from *worker) *worker {
 	var to *worker
 	for _, w := range p.order {
-		if w.Joining && !w.Drained && w != from && allowed(w.Labels, u.Labels) && before(w, u.Weight, from, 0) < 0 &&
+		if w.Joining && !w.Drained && w != from && Allowed(w.Labels, u.Labels) && before(w, u.Weight, from, 0) < 0 &&
 			(to == nil || before(w, u.Weight, to, u.Weight) < 0) {
 			to = w
 		}
@@ -277,9 +278,10 @@ func (p *planner) leaver(from, to *worker, c class) Unit {
 	return best
 }
 
-func allowed(have, want map[string]string) bool {
-	for k, v := range want {
-		if have[k] != v {
+// Allowed reports whether a worker has the wanted labels. The wanted value * accepts any value.
+func Allowed(has, wanted map[string]string) bool {
+	for k, v := range wanted {
+		if has[k] != v && (v != "*" || has[k] == "") {
 			return false
 		}
 	}

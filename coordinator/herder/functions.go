@@ -51,7 +51,7 @@ var functionName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
 func (h *Herder) noFunction(p *connectors.Plugin, given map[string]string) []configdef.Problem {
 	name, key := state.FunctionOf(given)
 	if name == "" || key == state.FunctionKey && p.Kind != connectors.KindTransform {
-		return nil
+		return h.noProgram(given)
 	}
 	var names []string
 	h.c.View(func(s *state.State) {
@@ -118,6 +118,9 @@ func (h *Herder) Deploy(ctx context.Context, name string, in api.DeployFunction)
 	}
 	v, err := version(in)
 	if err != nil {
+		return nil, err
+	}
+	if err := h.checkRuntime(v.Settings); err != nil {
 		return nil, err
 	}
 	if v.Code != nil {

@@ -369,7 +369,8 @@ func (l *Loop) wants() (wants []want, changes []*commandv1.Assignment) {
 			now, _ := s.Assignment(u)
 			wanted[u] = true
 			wants = append(wants, want{
-				unit: assign.Unit{ID: u, Labels: Placement(c.Config), Weight: weight(c.Config, task)}, now: now, config: c.ConfigIndex, generation: c.Generation,
+				unit: assign.Unit{ID: u, Labels: NeededLabels(s, c), Weight: weight(c.Config, task)},
+				now:  now, config: c.ConfigIndex, generation: c.Generation,
 				fresh: task != state.PlanningHalf && now.Epoch < c.Generation,
 			})
 		}

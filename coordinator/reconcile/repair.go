@@ -104,7 +104,7 @@ func (l *Loop) relocate(w want, owner string, s *clusterv1.UnitStatus, workers [
 		load[id]++
 	}
 	for _, x := range workers {
-		if x.Drained || slices.Contains(t.failed, x.ID) || asks[x.ID] > 0 || !has(x.Labels, w.unit.Labels) {
+		if x.Drained || slices.Contains(t.failed, x.ID) || asks[x.ID] > 0 || !assign.Allowed(x.Labels, w.unit.Labels) {
 			continue
 		}
 		if t.target == "" || load[x.ID] < load[t.target] {
@@ -118,13 +118,4 @@ func (l *Loop) relocate(w want, owner string, s *clusterv1.UnitStatus, workers [
 			append(named(w.unit.ID), "from", owner, "to", t.target)...)
 	}
 	return t
-}
-
-func has(labels, want map[string]string) bool {
-	for k, v := range want {
-		if labels[k] != v {
-			return false
-		}
-	}
-	return true
 }

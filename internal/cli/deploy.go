@@ -21,6 +21,7 @@ import (
 // deployment is what the flags of function deploy say.
 type deployment struct {
 	version, command, dir, file string
+	handler, event              string
 	addresses                   []string
 	tls                         bool
 	ca, cert, key               string
@@ -80,11 +81,12 @@ func functionDeployCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "deploy NAME", Short: "Deploy a version of a function, and wait until all tasks use it", Args: cobra.ExactArgs(1),
 		Long: "Deploy a version of a function. Connectors use it with function.name=NAME. The new version\nstarts beside the old one and takes over between two batches. If it does not start or\nrejects its settings, the old one stays in use. A version never changes; without --version\nit gets the next number. The cluster stores the code (--dir, --file) and sends it to the\nworkers that need it.",
-		Example: "  millrace function deploy mask --file ./mask\n" +
+		Example: "  millrace function deploy mask --dir .\n" +
+			"  millrace function deploy mask --file ./mask\n" +
 			"  millrace function deploy mask --dir ./mask --command 'python3 mask.py' --config field=email --min 0 --max 4\n" +
 			"  millrace function deploy mask --address mask-1:9000 --address mask-2:9000 --tls",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			in, code, err := d.request(cmd)
+			in, code, err := d.request(cmd, c)
 			if err != nil {
 				return err
 			}
@@ -115,7 +117,10 @@ func functionDeployCommand(c *client) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&d.version, "version", "", "Name of the version. Empty: the next number.")
 	f.StringVar(&d.command, "command", "", "Command line that starts the function. With --dir or --file, it runs in the directory of that code.")
-	f.StringVar(&d.dir, "dir", "", "Directory with the function's code.")
+	f.StringVar(&d.dir, "dir", "",
+		"Directory with the function's project. Without --command, it is built for the workers, with its dependencies.")
+	f.StringVar(&d.handler, "handler", "", "With --dir: a handler(event, context) to run, such as index.handler.")
+	f.StringVar(&d.event, "event", "", "With --handler: the trigger for which it was written, lambda-kafka or fc-dts.")
 	f.StringVar(&d.file, "file", "", "Single file with the function's code. Without --command, the file itself is executed.")
 	f.StringArrayVar(&d.addresses, "address", nil, "Address of a running function, host:port; several addresses share the work.")
 	f.BoolVar(&d.tls, "tls", false, "Use TLS for --address.")
@@ -138,7 +143,7 @@ func functionDeployCommand(c *client) *cobra.Command {
 }
 
 // request makes the version that the flags describe, with the bytes of its code.
-func (d *deployment) request(cmd *cobra.Command) (in api.DeployFunction, code []byte, err error) {
+func (d *deployment) request(cmd *cobra.Command, c *client) (in api.DeployFunction, code []byte, err error) {
 	in = api.DeployFunction{Version: d.version, Settings: map[string]string{}, Scale: d.scale.given(cmd)}
 	if d.shadow {
 		in.Shadow = &api.FunctionShadow{PromoteAfter: d.promoteAfter}
@@ -169,6 +174,7 @@ func (d *deployment) request(cmd *cobra.Command) (in api.DeployFunction, code []
 		}
 	}
 	put("command", "function.command", d.command)
+	put("event", "function.event", d.event)
 	put("address", "function.address", strings.Join(d.addresses, ","))
 	put("tls", "function.tls", strconv.FormatBool(d.tls))
 	put("tls-ca", "function.tls.ca", d.ca)
@@ -192,14 +198,17 @@ func (d *deployment) request(cmd *cobra.Command) (in api.DeployFunction, code []
 	switch {
 	case d.dir != "" && d.file != "":
 		return in, nil, fault.New(fault.Invalid, "--dir and --file cannot be combined")
-	case d.dir != "" && d.command == "":
-		return in, nil, fault.New(fault.Invalid, "--dir also needs --command, which starts the function, such as 'python3 mask.py'")
+	case d.handler != "" && (d.dir == "" || d.event == "" || d.command != ""):
+		return in, nil, fault.New(fault.Invalid, "--handler needs --dir and --event, and cannot be combined with --command")
 	case d.dir != "":
-		var b bytes.Buffer
-		if err := codestore.Pack(&b, d.dir); err != nil {
-			return in, nil, fault.New(fault.Invalid, "%v", err)
+		if in.Code = new(api.FunctionCode); d.command == "" {
+			code, err = d.build(cmd, c, in.Settings)
+		} else {
+			code, err = d.pack(cmd)
 		}
-		code, in.Code = b.Bytes(), &api.FunctionCode{}
+		if err != nil {
+			return in, nil, err
+		}
 	case d.file != "":
 		if code, err = os.ReadFile(d.file); err != nil {
 			return in, nil, fault.New(fault.Invalid, "--file: %v", err)

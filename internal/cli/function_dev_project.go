@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/bundle"
 	"github.com/millrace/millrace/internal/fault"
 )
 
@@ -60,9 +61,6 @@ func findProject(command, build string) (*project, error) {
 
 func (p *project) close() { _ = os.RemoveAll(p.tmp) }
 
-// handler is how a function in Python looks.
-var handler = regexp.MustCompile(`(?m)^@(millrace\.)?function\(`)
-
 func (p *project) detect() error {
 	if files, _ := filepath.Glob(filepath.Join(p.dir, "*.go")); len(files) > 0 {
 		p.build, p.run = []string{"go", "build", "-o", built, "."}, []string{built}
@@ -85,20 +83,13 @@ func (p *project) detect() error {
 		p.run = []string{"node", about.Main}
 		return nil
 	}
-	files, _ := filepath.Glob(filepath.Join(p.dir, "*.py"))
-	files = slices.DeleteFunc(files, func(f string) bool {
-		text, err := os.ReadFile(f)
-		return err != nil || !handler.Match(text)
-	})
+	files := bundle.PythonFunctions(p.dir)
 	switch len(files) {
 	case 0:
 		return fault.New(fault.Invalid, "this folder has no function in Go, Python or TypeScript: change to the function's folder, or give the command that starts the function")
 	case 1:
-		p.run = []string{p.python(), filepath.Base(files[0])}
+		p.run = []string{p.python(), files[0]}
 		return nil
-	}
-	for i := range files {
-		files[i] = filepath.Base(files[i])
 	}
 	return fault.New(fault.Invalid, "this folder has several functions, %s: give the command that starts one of them, such as '%s %s'", strings.Join(files, ", "), p.python(), files[0])
 }

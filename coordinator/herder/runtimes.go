@@ -1,0 +1,59 @@
+package herder
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/coordinator/assign"
+	"github.com/millrace/millrace/coordinator/reconcile"
+	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/runtimes"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+)
+
+// lacksWorker reports whether labels are needed that no live worker has.
+func (h *Herder) lacksWorker(labels map[string]string) bool {
+	return len(labels) > 0 && !slices.ContainsFunc(h.c.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
+		return n.Worker && n.Alive && assign.Allowed(n.Labels, labels)
+	})
+}
+
+// checkRuntime refuses a version of a function that no live worker can run.
+func (h *Herder) checkRuntime(settings map[string]string) error {
+	if h.lacksWorker(runtimes.Needed(settings)) {
+		return fault.New(fault.Invalid, "No live worker has the runtime %s: install it on a worker and restart that, "+
+			"or build the function again", settings[runtimes.Key])
+	}
+	return nil
+}
+
+// missingRuntime says that no worker can run a connector's function. It returns "" if one can.
+func (h *Herder) missingRuntime(c *state.Connector) string {
+	var labels map[string]string
+	h.c.View(func(s *state.State) { labels = reconcile.NeededLabels(s, c) })
+	if h.lacksWorker(labels) {
+		return fmt.Sprintf("no live worker has the function's runtime, %v: start one, or deploy the function again", labels)
+	}
+	return ""
+}
+
+// noProgram reports a function.command whose program is not on the PATH. Only a cluster of one worker can tell that
+// before a task starts.
+func (h *Herder) noProgram(given map[string]string) []configdef.Problem {
+	const key = "function.command"
+	words := strings.Fields(given[key])
+	if len(words) == 0 || strings.ContainsAny(words[0], `/\'"$`) {
+		return nil
+	}
+	nodes := h.c.Info().Nodes
+	if _, err := exec.LookPath(words[0]); err == nil || len(nodes) != 1 || !nodes[0].Worker {
+		return nil
+	}
+	return []configdef.Problem{{Key: key, Value: given[key], Message: fmt.Sprintf(
+		"Invalid value %s for configuration %s: this node's PATH has no program %q; use its absolute path",
+		given[key], key, words[0])}}
+}

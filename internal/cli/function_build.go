@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/internal/bundle"
+	"github.com/millrace/millrace/internal/codestore"
+	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/sdk"
+)
+
+// build builds --dir for the cluster's workers. It adds the settings that start the result, unless the user has set
+// them.
+func (d *deployment) build(cmd *cobra.Command, c *client, settings map[string]string) ([]byte, error) {
+	cluster, err := c.api().Cluster(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	o := bundle.Options{Dir: d.dir, Handler: d.handler, SDKs: sdk.Files, Log: cmd.ErrOrStderr()}
+	for _, n := range cluster.Nodes {
+		if n.Worker && n.Alive {
+			o.Workers = append(o.Workers, n.Labels)
+		}
+	}
+	var code bytes.Buffer
+	needed, err := bundle.Build(cmd.Context(), &code, o)
+	if err != nil {
+		return nil, fault.New(fault.Invalid, "cannot build the folder %s: %v", d.dir, err)
+	}
+	for key, value := range needed {
+		if _, set := settings[key]; !set {
+			settings[key] = value
+		}
+	}
+	return code.Bytes(), nil
+}
+
+// pack returns --dir as it is.
+func (d *deployment) pack(cmd *cobra.Command) ([]byte, error) {
+	for _, name := range []string{".venv", "venv"} {
+		if _, err := os.Readlink(filepath.Join(d.dir, name, "bin/python")); err == nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "The virtual environment %s is left out, because it works only on this "+
+				"machine. Without --command, the deployment includes the dependencies.\n", name)
+		}
+	}
+	var code bytes.Buffer
+	if err := codestore.Pack(&code, d.dir); err != nil {
+		return nil, fault.New(fault.Invalid, "%v", err)
+	}
+	return code.Bytes(), nil
+}
