@@ -55,7 +55,8 @@ type Options struct {
 
 // node is a running node.
 type node struct {
-	v configdef.Values
+	labels map[string]string
+	v      configdef.Values
 	// file is where settings came from; empty: there was none.
 	file string
 	id   string
@@ -127,6 +128,7 @@ func Run(ctx context.Context, o Options) error {
 	defer stopPlugins()
 	isCoordinator := slices.Contains(v.List(config.NodeRoles), "coordinator")
 	isWorker := slices.Contains(v.List(config.NodeRoles), "worker")
+	n.findLabels(ctx, isWorker)
 
 	// REST listens first, so that who starts a node is not refused while the rest comes up.
 	n.listener, err = net.Listen("tcp", v.String(config.NodeREST))
@@ -244,7 +246,6 @@ func taken(err error) error {
 }
 
 func (n *node) newCoordinator(isWorker, embeddedBroker bool) error {
-	labels := labelsOf(n.v)
 	var err error
 	n.coord, err = coordinator.New(coordinator.Options{
 		NodeID:          n.id,
@@ -253,7 +254,7 @@ func (n *node) newCoordinator(isWorker, embeddedBroker bool) error {
 		ListenAddr:      n.v.String(config.NodeCluster),
 		AdvertiseAddr:   n.v.String(config.NodeClusterAdvert),
 		RESTAddr:        n.restAddr(),
-		Labels:          labels,
+		Labels:          n.labels,
 		Worker:          isWorker,
 		Version:         n.version,
 		Join:            n.v.List(config.NodeJoin),
@@ -327,7 +328,7 @@ func (n *node) clients() kafka.Config {
 func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 	join := n.v.List(config.NodeJoin)
 	me := &clusterv1.NodeInfo{
-		Id: n.id, RestAddr: n.restAddr(), Labels: labelsOf(n.v), Worker: true, Coordinator: isCoordinator, Version: n.version,
+		Id: n.id, RestAddr: n.restAddr(), Labels: n.labels, Worker: true, Coordinator: isCoordinator, Version: n.version,
 		Capacity: uint32(n.v.Int(config.NodeCapacity)), Protocol: clusterv1.Protocol,
 	}
 	if isCoordinator {
