@@ -43,7 +43,7 @@ func (h *Herder) judge(c *state.Connector, units map[int32]unit) []health.Proble
 	if p := h.Prover(); p != nil {
 		in.Findings = p.Findings(c.Name)
 	}
-	return health.Judge(in)
+	return append(health.Judge(in), h.emptyTables(c, units[0])...)
 }
 
 func tolerates(c *state.Connector) bool {
