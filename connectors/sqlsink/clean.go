@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 
@@ -10,8 +11,8 @@ import (
 
 var _ connectors.Cleaner = (*task)(nil)
 
-// Clean implements connectors.Cleaner. It removes the connector's offsets, table states and side tables. The tables of
-// offsets and states stay, because other connectors may use them.
+// Clean implements connectors.Cleaner. It removes the connector's offsets and side tables. The record of each copy
+// stays without an owner, so that a later connector can adopt the table.
 func (*task) Clean(ctx context.Context, config map[string]string) error {
 	if config["name"] == "" {
 		return errors.New("the config lacks the connector's name")
@@ -34,6 +35,10 @@ func (*task) Clean(ctx context.Context, config map[string]string) error {
 			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(p.Marks))
 		}
 	}
+	positions := t.dialect.quote(t.positionsTable())
+	statements = append(statements,
+		"DELETE FROM "+positions+" WHERE connector LIKE '/cleaned/%' AND kpartition="+copyLost,
+		"UPDATE "+positions+" SET connector='/cleaned/"+rand.Text()+"'"+own+" AND kpartition="+copyOwned)
 	for _, table := range []string{t.positionsTable(), t.v.String(OffsetsTable)} {
 		statements = append(statements, "DELETE FROM "+t.dialect.quote(table)+own)
 	}

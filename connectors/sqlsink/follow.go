@@ -158,6 +158,7 @@ func (t *task) advance(ctx context.Context, f *following) error {
 		err = t.endReload(ctx, tx, f, all)
 	case connectors.TableDropped:
 		err = t.dropTable(ctx, tx, f, all)
+	default:
 	}
 	if err == nil {
 		err = t.storePositions(ctx, tx, f, all)

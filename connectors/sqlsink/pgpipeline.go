@@ -116,7 +116,7 @@ func (b *pipeline) add(ctx context.Context, tgt *target, list []change) error {
 		arguments[i] = b.appendArray(arguments[i][:0], list, i)
 	}
 	name, known := b.db.prepared[s.statement]
-	if !known && len(b.db.prepared) >= preparedMax { // the next session starts without statements
+	if !known && len(b.db.prepared) >= preparedMax {
 		b.batch.ExecParams(s.statement, arguments, nil, binaryFormat, nil)
 		return nil
 	}

@@ -35,6 +35,7 @@ func (*task) PlanTargets(
 	if p, ok := t.db.(*pgDatabase); ok {
 		p.role = roleWanted
 	}
+	t.tc.Connector = "" // the copies of every connector count
 	common, err := t.ownPrivileges(ctx)
 	if err != nil {
 		return nil, err
@@ -90,6 +91,9 @@ func (t *task) planTarget(ctx context.Context, table connectors.SurveyedTable, p
 	}
 	planned := *src
 	if plan.Exists = tgt != nil; plan.Exists {
+		if plan.Foreign, err = t.isForeign(ctx, plan.Name); err != nil && len(plan.Findings) == 0 {
+			refuse(err)
+		}
 		found, err := t.hazards(ctx, tgt, source, dialect)
 		if err != nil {
 			return err

@@ -230,7 +230,8 @@ func streamAdoption(t *testing.T, s server) {
 	first, a := newFeed(t, s), declare("a", "adopted", "1 *id int", "2 v int", "3 w int")
 	first.load(a, a.insert(1, 1, 1), a.insert(2, 2, 2))
 	first.event(connectors.TableReloadBegun, a, "unfinished")
-	second, b := newFeed(t, s, "name", "second"), declare("a", "adopted", "3 *id int", "1 v date", "2 *w int")
+	second := newFeed(t, s, "name", "second", tables.ReplaceEnabled, "false")
+	b := declare("a", "adopted", "3 *id int", "1 v date", "2 *w int")
 	second.load(b, b.insert(2, "2024-01-01", 2), b.insert(2, nil, 3))
 	second.want("SELECT id, w FROM adopted", "2:2 2:3")
 	first.task.stream.lostSeen = time.Time{}
@@ -240,6 +241,20 @@ func streamAdoption(t *testing.T, s server) {
 	first.must((&task{}).Clean(t.Context(), first.config))
 	first.wantTables("millrace_reload%", "0")
 	first.want("SELECT connector FROM millrace_tables WHERE target='adopted'", "second")
+
+	first.must(second.task.db.define(t.Context(), "CREATE TABLE precious (id int)"))
+	s.exec(t, "INSERT INTO precious VALUES (1)")
+	own := declare("b", "precious", "1 *id int")
+	if !ofTable(second.tryEvent(connectors.TableReloadBegun, own, "r")) {
+		t.Error("the sink adopts a table with the user's rows")
+	}
+	second.must((&task{}).Clean(t.Context(), second.config))
+	second.want("SELECT topic FROM millrace_offsets WHERE connector='second'", "")
+	plans, err := (&task{}).PlanTargets(t.Context(), second.config,
+		[]connectors.SurveyedTable{{Table: own.Table}, {Table: b.Table}})
+	if err != nil || !plans[0].Foreign || plans[1].Foreign {
+		t.Errorf("%+v, %v", plans, err)
+	}
 }
 
 // The target comes from a schema dump, with a cycle of cascading foreign keys and a second unique index.

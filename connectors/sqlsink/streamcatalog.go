@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -200,9 +201,29 @@ func (c *catalog) restoreCopies() {
 	clear(c.changed)
 }
 
+// isForeign reports whether an existing table has rows, and no other connector has recorded it as its copy.
+func (t *task) isForeign(ctx context.Context, name string) (bool, error) {
+	rows, err := t.db.texts(ctx, "SELECT '' FROM "+t.dialect.quote(name)+" LIMIT 1")
+	if len(rows) > 0 {
+		rows, err = t.db.texts(ctx, "SELECT '' FROM "+t.dialect.quote(t.positionsTable())+
+			" WHERE target=? AND connector<>? LIMIT 1", name, t.tc.Connector)
+		if err == nil || t.db.judge(err) == outdated { // no sink has created the table of positions
+			return len(rows) == 0, nil
+		}
+	}
+	return false, t.failed("read "+name, err)
+}
+
 // adopt takes an existing target over from the connector that has written it before. The former layout shows changed
 // types and dropped columns, but its IDs mean nothing to the new source.
 func (s *stream) adopt(ctx context.Context, c *tableCopy) error {
+	if !s.v.Bool(tables.ReplaceEnabled) && len(s.others(c)) == 0 {
+		if foreign, err := s.isForeign(ctx, c.Target); foreign || err != nil {
+			return cmp.Or(err, fmt.Errorf("table %s already has rows, which the first load would delete: empty it, choose "+
+				"another name with a route, or set %s=true (on_existing: replace in a pipeline)",
+				c.Target, tables.ReplaceEnabled))
+		}
+	}
 	table, where := s.dialect.quote(s.positionsTable()), " WHERE kpartition="+copyOwned
 	rows, err := s.query(ctx, s.positionsTable(), "SELECT connector, source, state FROM "+table+where+
 		" AND target=? AND connector<>?", c.Target, s.tc.Connector)

@@ -281,7 +281,7 @@ func (s *stream) dropCopy(ctx context.Context, d *description) error {
 	err := s.forgetLoad(ctx, c)
 	c.Dropped, c.Digest = true, ""
 	switch {
-	case err != nil || !s.following.Drop || s.following.Merge && c.Shard == "":
+	case err != nil || !s.following.Drop || len(c.Layout.Columns) == 0 || s.following.Merge && c.Shard == "":
 		return err
 	case c.Shard == "":
 		err = s.drop(ctx, c.Target)

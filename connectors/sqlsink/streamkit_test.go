@@ -187,8 +187,8 @@ func (f *feed) tryEvent(kind connectors.TableEventKind, s sourceTable, reload st
 		Cause: f.cause, Partitions: 1, Stream: true, Within: f.task.stream != nil && f.task.stream.staged,
 	}
 	for uses := int64(2); f.crashes; uses += 2 {
-		ctx := &expiring{}
-		ctx.Context, ctx.cancel = context.WithCancel(f.t.Context())
+		inner, cancel := context.WithCancel(f.t.Context())
+		ctx := &expiring{Context: inner, cancel: cancel}
 		ctx.uses.Store(uses)
 		if _, err := f.task.FollowTable(ctx, e, &r); ctx.Err() == nil {
 			return err

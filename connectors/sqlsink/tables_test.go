@@ -15,9 +15,6 @@ import (
 func TestTableCases(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
 		skip := map[string]string{"partitions": "its keys need a stream topic; see TestReloadWithAPartitionAhead"}
-		for _, name := range []string{"reload_forbidden", "rename_forbidden"} {
-			skip[name] = "the sink reports this through SetFindings"
-		}
 		if s.kind != "postgres" {
 			skip["zero_date"] = "MySQL stores zero dates"
 		}

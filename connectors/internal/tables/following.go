@@ -15,6 +15,7 @@ const (
 	RenameEnabled   = "rename.enabled"
 	RetypeEnabled   = "retype.enabled"
 	KeylessEnabled  = "keyless.enabled"
+	ReplaceEnabled  = "table.replace.enabled"
 	TableShape      = "table.shape"
 	ShardColumn     = "shard.column"
 	ZeroDates       = "zero.dates"
@@ -57,6 +58,14 @@ func RetypeKey() configdef.Key {
 func KeylessKey() configdef.Key {
 	return switchKey(KeylessEnabled, "Whether the sink copies tables without a key. A delete removes one equal row, "+
 		"and a reload replaces all rows."+needsStream)
+}
+
+// ReplaceKey declares ReplaceEnabled.
+func ReplaceKey() configdef.Key {
+	k := switchKey(ReplaceEnabled, "Whether the sink may adopt a table with rows that no sink has recorded as its copy. "+
+		"The first load can delete these rows. Otherwise the table is suspended."+needsStream)
+	k.Default = "true"
+	return k
 }
 
 // ShapeKey declares TableShape with Mirror and the other shapes that a sink implements.
