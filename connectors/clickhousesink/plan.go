@@ -3,9 +3,11 @@ package clickhousesink
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
@@ -33,7 +35,11 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	if err != nil {
 		return err
 	}
-	p.Exists = len(tgt.names) > 0
+	if p.Exists = len(tgt.names) > 0; p.Exists {
+		if p.Foreign, err = t.isForeign(ctx, tgt); err != nil {
+			return err
+		}
+	}
 	steps := t.plan(tgt, src)
 	for i, s := range steps {
 		c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
@@ -55,6 +61,22 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	}
 	_, err = t.target(ctx, p.Name, src, false)
 	return cmp.Or(err, t.checkNames(src), steps.Err())
+}
+
+// isForeign reports whether a table has a row that no sink has written. The sinks' versions lie between the first
+// stored base and the present time in µs; a day allows for clocks that differ.
+func (t *task) isForeign(ctx context.Context, tgt *target) (bool, error) {
+	q := "SELECT '' FROM " + quote(tgt.name)
+	first, err := t.server.query(ctx, "SELECT toString(base) FROM "+quote(t.versions)+" ORDER BY base LIMIT 1")
+	if err != nil && !hasCode(err, 60) {
+		return false, err
+	}
+	if tgt.version >= 0 && len(first) > 0 {
+		q += fmt.Sprintf(" WHERE %s < %s OR %[1]s > %[3]d", quote(t.version), first[0][0],
+			time.Now().Add(24*time.Hour).UnixMicro())
+	}
+	rows, err := t.server.query(ctx, q+" LIMIT 1")
+	return len(rows) > 0, err
 }
 
 // lossOf names the values that a column cannot store.

@@ -3,11 +3,13 @@ package clickhousesink
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -41,16 +43,25 @@ func TestTableCases(t *testing.T) {
 func TestPlanTargets(t *testing.T) {
 	db := testkit.ClickHouseServer(t).Database(t)
 	db.Query(t, "CREATE TABLE plain (id Int64) ENGINE = MergeTree ORDER BY id")
+	db.Query(t, "INSERT INTO plain VALUES (1)")
+	earlier := kitchen{config: configOf(db, db.Addr)}.sink(t, connectors.TaskContext{})
+	must(t, put(t, earlier, 0, 0, event(shop("copy", "id int"), record.OpCreate, record.Int(1))))
 	plans, err := (&task{}).PlanTargets(t.Context(), configOf(db, db.Addr), []connectors.SurveyedTable{
-		{Table: shop("fresh", "id int")}, {Table: shop("plain", "id int")}, {Table: shop("fresh", "id int")},
+		{Table: shop("fresh", "id int")},
+		{Table: shop("plain", "id int")},
+		{Table: shop("fresh", "id int")},
+		{Table: shop("copy", "id int")},
 	})
 	must(t, err)
-	for i, want := range []string{"{fresh false [{id int Int32 }] []}", "lacks the version column", "both be written"} {
+	if plans[0].Exists || !plans[1].Foreign || !plans[3].Exists || plans[3].Foreign {
+		t.Errorf("plans: %+v", plans)
+	}
+	for i, want := range []string{"[{id int Int32 }] []", "lacks the version column", "both be written"} {
 		if got := fmt.Sprint(plans[i]); !strings.Contains(got, want) {
 			t.Errorf("plan %d is %s, want %s", i, got, want)
 		}
 	}
-	if got := db.Query(t, "SHOW TABLES"); len(got) != 1 {
+	if got := db.Query(t, "SHOW TABLES"); slices.Contains(got, "fresh") {
 		t.Errorf("the database has the tables %q", got)
 	}
 }

@@ -303,7 +303,11 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 		return err
 	}
 	x, err := t.readIndex(ctx, p.Name)
-	p.Exists = len(x.concrete) > 0
+	if p.Exists = len(x.concrete) > 0; p.Exists && !x.own {
+		var found follow.Copy
+		found, err = t.Inspect(ctx, p.Name)
+		p.Foreign = found.HasRows
+	}
 	for i := range src.Columns {
 		from := &src.Columns[i]
 		c := connectors.ColumnPlan{

@@ -3,7 +3,6 @@ package searchsink
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"os"
 	"strings"
@@ -81,7 +80,7 @@ func TestSweepAndPlan(t *testing.T) {
 	plans, err := k.PlanTargets(t.Context(), k.tc.Config, []connectors.SurveyedTable{
 		{Table: tab}, {Table: table("a b", "id int")},
 	})
-	if err != nil || !strings.Contains(fmt.Sprint(plans[0]), "true [{id int long }") || len(plans[1].Findings) != 1 {
+	if err != nil || !plans[0].Foreign || plans[0].Columns[0].TargetType != "long" || len(plans[1].Findings) != 1 {
 		t.Errorf("plans: %v, %v", plans, err)
 	}
 }

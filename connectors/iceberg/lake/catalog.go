@@ -140,6 +140,9 @@ func (c *Catalog) LoadTable(ctx context.Context, ident table.Identifier) (*table
 		return nil, lastingError{fmt.Errorf("names in a %s catalog must be database.table: change table.name.format", kind)}
 	}
 	tbl, err := c.Catalog.LoadTable(ctx, ident)
+	if err != nil && strings.Contains(err.Error(), "invalid table name") { // SeaweedFS sends it with status 500
+		return nil, fmt.Errorf("%w: give the table another name with a route: %w", catalog.ErrInvalidIdentifier, err)
+	}
 	if err != nil {
 		return nil, err
 	}

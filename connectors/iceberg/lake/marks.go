@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/apache/iceberg-go/table"
@@ -114,6 +115,16 @@ func readMarks(tbl *table.Table, connector string) (*marks, error) {
 		}
 	}
 	return m, nil
+}
+
+// HasOffsets reports whether any connector has committed to the table.
+func (t *Table) HasOffsets() bool {
+	for name := range t.Properties() {
+		if strings.HasPrefix(name, summaryKey) {
+			return true
+		}
+	}
+	return false
 }
 
 func propertyKey(connector string) string { return summaryKey + "." + connector }

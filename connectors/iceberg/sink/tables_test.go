@@ -116,6 +116,13 @@ func TestPlanAndScan(t *testing.T) {
 	if got := fmt.Sprint(scan()); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
+	for _, foreign := range []bool{false, true} {
+		plans, err := k.PlanTargets(ctx, k.tc.Config, []connectors.SurveyedTable{{Table: tab}})
+		if err != nil || plans[0].Foreign != foreign {
+			t.Errorf("plans: %+v, %v", plans, err)
+		}
+		_ = k.tables["shop.orders"].RemoveProperties(ctx, "millrace.offsets.test")
+	}
 }
 
 // DuckDB reads a table after the sink has replaced its key's type and its rows. Nested values survive.

@@ -5477,7 +5477,9 @@ type TargetPlan struct {
 	Exists  bool                   `protobuf:"varint,2,opt,name=exists,proto3" json:"exists,omitempty"`
 	Columns []*ColumnPlan          `protobuf:"bytes,3,rep,name=columns,proto3" json:"columns,omitempty"`
 	// The problems that would suspend the table.
-	Findings      []*Finding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,4,rep,name=findings,proto3" json:"findings,omitempty"`
+	// The table has rows, and no sink of Millrace has written it.
+	Foreign       bool `protobuf:"varint,5,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5538,6 +5540,13 @@ func (x *TargetPlan) GetFindings() []*Finding {
 		return x.Findings
 	}
 	return nil
+}
+
+func (x *TargetPlan) GetForeign() bool {
+	if x != nil {
+		return x.Foreign
+	}
+	return false
 }
 
 type ColumnPlan struct {
@@ -6933,13 +6942,14 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"N\n" +
 	"\x13PlanTargetsResponse\x127\n" +
-	"\x05plans\x18\x01 \x03(\v2!.millrace.connector.v1.TargetPlanR\x05plans\"\xb1\x01\n" +
+	"\x05plans\x18\x01 \x03(\v2!.millrace.connector.v1.TargetPlanR\x05plans\"\xcb\x01\n" +
 	"\n" +
 	"TargetPlan\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06exists\x18\x02 \x01(\bR\x06exists\x12;\n" +
 	"\acolumns\x18\x03 \x03(\v2!.millrace.connector.v1.ColumnPlanR\acolumns\x12:\n" +
-	"\bfindings\x18\x04 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\"v\n" +
+	"\bfindings\x18\x04 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\x12\x18\n" +
+	"\aforeign\x18\x05 \x01(\bR\aforeign\"v\n" +
 	"\n" +
 	"ColumnPlan\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
