@@ -33,5 +33,5 @@
 // stands for no
 // character is replaced, and a warning names the column.
 //
-// Foreign-key cascades before MySQL 9.6 are not in the log at all. A finding names the affected tables.
+// Foreign-key cascades before MySQL 9.6 are not in the log at all. cascade.go follows or reports them.
 package mysqlcdc

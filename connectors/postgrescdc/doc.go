@@ -26,6 +26,8 @@
 //
 // The log has no DDL. Two more goroutines survey the catalog (watch.go). compare.go decides what has changed since the
 // stored state (known.go), apply.go acts on it, and checks.go reports what cannot be repaired.
+// With table events, announce.go describes tables before their rows, align.go identifies the log's columns, and
+// poll.go follows the tables that cannot be published.
 //
 // An offset also names the timeline of its place. After a failover the connector goes on where a promoted standby has its slot and all that was delivered; the task
 // begins anew then, since offsets that are still under way have places of the old timeline.

@@ -8,5 +8,9 @@
 // the chunk, or emitted with the newer values where the log does not tell whole rows. Where very many change, only the chunk's own are noted any more, or it is read again. So no row goes back to an older state, nothing is locked, and a restart goes on behind the last chunk that was emitted (Stored). The rows of a table without a key can't be
 // told apart: the stream drops the table's changes up to the place of its read, stands still there, and lets the rows through (at least once).
 //
+// With table events, directory.go stores what the sinks know of each table. Descriptions come from the log, before a
+// row of another shape (describe.go), or from the catalog (announce.go). IDs let sinks keep their structure, but rows
+// never depend on them: each rename and each doubt also reloads the table (reload.go, cascade.go).
+//
 // Goroutines: Run is one, with Options.Threads readers below it. All state is owned by the stream's goroutine, which takes functions from Calls and calls the methods that say so.
 package snapshot
