@@ -142,7 +142,8 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	st := &stream{
-		set: s, client: t.client, log: tc.Logger, report: tc.Report, in: make(chan fed, 1), ctl: make(chan func()), out: cdc.NewOutbox(), shapes: newShapes(s),
+		set: s, client: t.client, log: tc.Logger, report: tc.Report, in: make(chan fed, 1), ctl: make(chan func()),
+		out: cdc.NewOutbox(), shapes: newShapes(s),
 		at: p.mark, within: p.done > 0, connector: tc.Connector, setFindings: tc.SetFindings,
 		recheck: make(chan struct{}, 1), requests: make(chan struct{}, 1),
 		told: announced{reloads: map[collection]string{}}, syncs: cdc.NewSyncs(),
@@ -177,7 +178,8 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		}
 		return n.requested(ctx)
 	}
-	run := []func(context.Context) error{st.run, st.watch, read, func(ctx context.Context) error { return st.read(ctx, f) }}
+	follow := func(ctx context.Context) error { return st.read(ctx, f) }
+	run := []func(context.Context) error{st.run, st.watch, read, follow}
 	if s.events {
 		run = append(run, n.announce)
 	}

@@ -220,8 +220,9 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 		row = before
 	}
 	r := record.Record{
-		Topic: s.set.topic(c.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row}, TimestampMS: c.ms,
-		Value: &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
+		Topic: s.set.topic(c.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row},
+		TimestampMS: c.ms,
+		Value:       &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
 	}
 	if c.op == record.OpUpdate && c.full == nil {
 		r.Headers = []record.Header{{Key: updateHeader, Value: c.update.note()}}
@@ -381,8 +382,9 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 		}
 		src.Row = int32(i)
 		records = append(records, record.Record{
-			Topic: s.set.topic(k.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row}, TimestampMS: src.TimeMS,
-			Value: &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: src},
+			Topic: s.set.topic(k.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row},
+			TimestampMS: src.TimeMS,
+			Value:       &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: src},
 		})
 	}
 	g := progress{After: n.progress[k.coll.String()].After, Done: k.last && !k.cut}

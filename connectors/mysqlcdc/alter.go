@@ -31,7 +31,8 @@ func (h *history) alter(n *ast.AlterTableStmt, db string) ([]tableChange, error)
 	if t != nil && !t.sure && reshapes(n) {
 		t = nil // the server may have shown it with this change already
 	}
-	change := tableChange{kind: "ALTER", id: id, table: t, unfilled: h.unfilled(n.Specs, t != nil), names: newNames(n.Specs)}
+	change := tableChange{kind: "ALTER", id: id, table: t, unfilled: h.unfilled(n.Specs, t != nil)}
+	change.names = newNames(n.Specs)
 	var before []string
 	var was *catalogTable
 	if t != nil {
@@ -79,6 +80,11 @@ func (h *history) alter(n *ast.AlterTableStmt, db string) ([]tableChange, error)
 	if t != nil {
 		if change.renamed, change.reused, err = t.rename(before); err != nil {
 			return nil, fmt.Errorf("table %s: %w", id, err)
+		}
+		for _, name := range change.unfilled {
+			if at := t.index(name); at >= 0 && isConverted(&t.columns[at]) { // targets may reject the literal
+				t.columns[at].Added = false
+			}
 		}
 		change.rewritten, change.reordered = rewritten(was, t), t.hasTextKey() && len(mayRewrite(n.Specs)) > 0
 	} else {

@@ -175,7 +175,7 @@ func (s *stream) noteCopy(c *tableChange) {
 		if col := &now.columns[i]; c.before.index(col.Name) < 0 {
 			added, col.Added = append(added, col.Name), true
 			if computed(*col) {
-				c.unfilled = append(c.unfilled, col.Name)
+				c.unfilled, col.Added = append(c.unfilled, col.Name), false
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package mysqlcdc
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -40,7 +41,46 @@ func (h *history) unfilled(specs []*ast.AlterTableSpec, known bool) (names []str
 func computed(c record.Column) bool {
 	c.Added = true
 	_, told := c.FilledWith()
-	return !told && (c.Generated || c.HasDefault || !c.Nullable)
+	return told && isConverted(&c) || !told && (c.Generated || c.HasDefault || !c.Nullable)
+}
+
+var (
+	plainNumber = regexp.MustCompile(`^-?(?:0|[1-9]\d*)(?:\.(\d+))?$`)
+	plainTimes  = map[record.Family]*regexp.Regexp{
+		record.FamilyDate:     regexp.MustCompile(`^\d{4}-\d\d-\d\d()$`),
+		record.FamilyTime:     regexp.MustCompile(`^-?\d{2,3}:\d\d:\d\d(?:\.(\d+))?$`),
+		record.FamilyDateTime: regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.(\d+))?$`),
+	}
+	// encodedLiteral matches hexadecimal and bit literals, and numbers with an exponent.
+	encodedLiteral = regexp.MustCompile(`^(?:0x|[bxX]'|-?[\d.]+e[-+]?\d+$)`)
+)
+
+// isConverted reports whether the stored value may differ from the text of a column's default. The server decodes,
+// rounds and pads literals, and reads a TIMESTAMP in the session's time zone.
+func isConverted(c *record.Column) bool {
+	if !c.HasDefault {
+		return false
+	}
+	rounded := func(plain *regexp.Regexp) bool {
+		m := plain.FindStringSubmatch(c.Default)
+		return m == nil || len(m[1]) > c.Scale
+	}
+	switch c.Family {
+	case record.FamilyVarchar, record.FamilyText:
+		return encodedLiteral.MatchString(c.Default)
+	case record.FamilyChar:
+		return encodedLiteral.MatchString(c.Default) || strings.HasSuffix(c.Default, " ") || printedTypes[c.Type] != nil
+	case record.FamilyVarbinary, record.FamilyBlob:
+		return encodedLiteral.MatchString(c.Default) || !isASCII([]byte(c.Default))
+	case record.FamilyEnum, record.FamilySet:
+		return c.Default != "" && !slices.Contains(c.Values, c.Default)
+	case record.FamilyDate, record.FamilyTime, record.FamilyDateTime:
+		return rounded(plainTimes[c.Family])
+	case record.FamilyFloat, record.FamilyDouble:
+		return !plainNumber.MatchString(c.Default) || strings.Contains(c.Type, "(")
+	default:
+		return c.Family != record.FamilyDecimal && !slices.Contains(integers, c.Family) || rounded(plainNumber)
+	}
 }
 
 func isDefaultExpression(o *ast.ColumnOption) bool {

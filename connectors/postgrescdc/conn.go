@@ -80,7 +80,7 @@ func (s *settings) connect(ctx context.Context, params map[string]string) (*conn
 	out := &conn{c, s}
 	setup := "SET lc_monetary='C'" // no server refuses it, but not all take it at the start
 	if out.major() >= 11 {
-		setup += "; SET jit=off" // the planner overestimates recursive catalog queries, and would compile them
+		setup += "; SET jit=off" // no query of the connector computes enough to repay its compilation
 	}
 	if err := out.exec(ctx, setup); err != nil {
 		out.close()

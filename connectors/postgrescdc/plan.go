@@ -68,7 +68,8 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 }
 
 func (f *found) pollNote() connectors.Finding {
-	cause, fix := "has no replica identity", "add a primary key, or run ALTER TABLE "+f.id.quoted()+" REPLICA IDENTITY FULL"
+	cause := "has no replica identity"
+	fix := "add a primary key, or run ALTER TABLE " + f.id.quoted() + " REPLICA IDENTITY FULL"
 	if f.unlogged {
 		cause, fix = "is unlogged", "run ALTER TABLE "+f.id.quoted()+" SET LOGGED"
 	} else if f.unfillable || f.told && len(f.untold) == 0 {

@@ -160,9 +160,11 @@ func some(list []string) string {
 const told = "(c.relreplident='f' OR EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND " +
 	"(c.relreplident='d' AND i.indisprimary AND i.indimmediate OR c.relreplident='i' AND i.indisreplident)))"
 
-// listTables lists what the filter captures: partitions, or the partitioned table where the publication shows it in their place.
+// listTables lists what the filter captures: partitions, or the partitioned table where the publication shows it in
+// their place.
 func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) error {
-	unfillable := "c.oid IN (SELECT a.attrelid FROM pg_attribute a WHERE " + c.generatedSQL() + " AND NOT a.attisdropped " +
+	unfillable := "c.oid IN (SELECT a.attrelid FROM pg_attribute a WHERE " + c.generatedSQL() +
+		" AND NOT a.attisdropped " +
 		"AND NOT EXISTS (SELECT FROM pg_index i WHERE i.indrelid=a.attrelid AND i.indisprimary AND a.attnum<>ALL(i.indkey)))"
 	rows, err := c.query(ctx, "SELECT n.nspname, c.relname, EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND i.indisprimary), c.relreplident, c.reltuples::int8, "+
 		"has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'), c.relkind, c.relispartition, c.oid, "+
@@ -553,7 +555,7 @@ func (s *settings) publish(ctx context.Context, c *conn, sql string) error {
 	}
 	err := c.exec(ctx, sql)
 	switch stateOf(err) {
-	case stateNoTable, stateNoSchema, stateDuplicate, stateNotThere: // dropped or added since the catalog was read, as the next attempt does anew
+	case stateNoTable, stateNoSchema, stateDuplicate, stateNotThere: // changed since the catalog was read
 		return connectors.Retriable(err)
 	}
 	return err

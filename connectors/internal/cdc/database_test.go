@@ -66,6 +66,7 @@ func TestDefinitions(t *testing.T) {
 				c.t.Errorf("the expressions give %v", got)
 			}
 		}
+		c.change("ALTER TABLE t " + c.either("ALTER g TYPE decimal(5,1)", "MODIFY g decimal(5,1) AS (p+1)"))
 	})
 }
 
@@ -134,7 +135,8 @@ func TestPostgresTables(t *testing.T) {
 		c.until("successful update", func() bool { _, err := c.db.Exec("UPDATE t SET v=3"); return err == nil })
 		c.change("INSERT INTO t SELECT * FROM t")
 		c.schema = "one"
-		c.change("DROP TABLE p, u", "CREATE SCHEMA one", "ALTER TABLE t ADD n serial PRIMARY KEY", "ALTER TABLE t SET SCHEMA one")
+		c.change("DROP TABLE p, u", "CREATE SCHEMA one", "ALTER TABLE t ADD n serial PRIMARY KEY",
+			"ALTER TABLE t SET SCHEMA one")
 		c.streams("t", "UPDATE one.t SET v=4")
 		c.schema = "two"
 		c.change("ALTER SCHEMA one RENAME TO two", "UPDATE two.t SET v=5")
@@ -186,7 +188,8 @@ func TestOnlineSchemaChange(t *testing.T) {
 		c.change("CREATE TABLE t(id int PRIMARY KEY)", "INSERT INTO t VALUES (1)",
 			"CREATE TABLE _t_new(id int PRIMARY KEY, a int DEFAULT 3)")
 		id := c.tables["t"].definition.ID
-		c.streams("t", "INSERT INTO _t_new(id) SELECT id FROM t", "RENAME TABLE t TO _t_old, _t_new TO t", "DROP TABLE _t_old")
+		c.streams("t", "INSERT INTO _t_new(id) SELECT id FROM t", "RENAME TABLE t TO _t_old, _t_new TO t",
+			"DROP TABLE _t_old")
 		c.streams("t", "CREATE TABLE _t_ghc(id int)", "CREATE TABLE _t_gho LIKE t", "ALTER TABLE _t_gho ADD b int",
 			"INSERT INTO _t_gho(id) SELECT id FROM t", "INSERT INTO _t_ghc VALUES (1)", "CREATE TABLE _t_del(id int)")
 		c.streams("t", "DROP TABLE _t_del", "RENAME TABLE t TO _t_del, _t_gho TO t", "DROP TABLE _t_ghc", "UPDATE t SET b=1")
@@ -281,5 +284,18 @@ func TestPausedReadReleasesItsTable(t *testing.T) {
 		c.exec("CREATE TABLE k(a int)", "INSERT INTO k VALUES (1),(1),(2),(3),(4),(5),(6),(7),(8),(9)")
 		c.until("first row", func() bool { return c.tables["k"] != nil && len(c.tables["k"].rows) > 0 })
 		c.change(c.either("SET lock_timeout='1min'; ", "SET STATEMENT lock_wait_timeout=60 FOR ") + "ALTER TABLE k ADD b int")
+	})
+}
+
+func TestDefaultsThatTheServerConverts(t *testing.T) {
+	on(t, []string{"mariadb"}, func(c *capture) {
+		c.change("CREATE TABLE t(id int PRIMARY KEY)", "INSERT INTO t VALUES (1)")
+		for i, column := range []string{
+			"blob DEFAULT x'00ff'", "int DEFAULT 0x10", "int DEFAULT b'11'", "int DEFAULT 1.6", "binary(3) DEFAULT 'a'",
+			"char(3) DEFAULT 'a '", "varchar(9) DEFAULT 1e2", "decimal(3,1) DEFAULT 1.26", "time DEFAULT 102", "year DEFAULT 24",
+		} {
+			c.change(fmt.Sprintf("ALTER TABLE t ADD c%d %s", i, column))
+		}
+		c.streams("t", "ALTER TABLE t ADD a decimal(3,1) DEFAULT -1.5, ADD b text DEFAULT 'x', ADD c time DEFAULT '01:02:03'")
 	})
 }

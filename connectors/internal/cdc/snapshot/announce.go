@@ -56,7 +56,7 @@ type announcer[K Name, P any] struct {
 	begun map[string]begun
 	// took is the duration of each table's last read.
 	took map[string]time.Duration
-	// extended and numbers belong to Extend.
+	// extended and numbers belong to extend.
 	extended map[*record.Table]*record.Table
 	numbers  map[K]int64
 	// staleChanged means that the findings of stale tables are out of date.

@@ -15,7 +15,7 @@ type Events struct {
 	repeats map[string]repeat
 	// pages is the number of the directory's notes.
 	pages int
-	// inserts counts the rows from the log that Extend has numbered.
+	// inserts counts the rows from the log that extend has numbered.
 	inserts int64
 }
 

@@ -306,7 +306,8 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *
 	return err
 }
 
-// table reads one table in spans of its key. They are read side by side and emitted in order, so that how far it is can be told by one key. The first has at most so many rows.
+// table reads one table in spans of its key. They are read in parallel and emitted in order, so that one key gives the
+// progress. The first span has at most so many rows.
 func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], rows int) (err error) {
 	id, t := l.id, l.Table
 	r := &reading[K, T]{lookup: l, pass: &pass{}}

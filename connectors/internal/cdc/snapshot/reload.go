@@ -69,7 +69,8 @@ func (n *Snapshot[K, P, T]) awaitsLoad(id K) bool {
 		return false
 	}
 	r := n.at.Requests[id.String()]
-	return (r == nil || r.Where == "") && len(n.of(id).After) == 0 && !n.announcer.Options.ReadsPart(id.String())
+	unread := len(n.of(id).After) == 0 || n.expected(id)
+	return (r == nil || r.Where == "") && unread && !n.announcer.Options.ReadsPart(id.String())
 }
 
 // reloadOf returns the ID of a table's reload in progress, or "".
@@ -78,6 +79,10 @@ func (n *Snapshot[K, P, T]) reloadOf(name string) string {
 }
 
 func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
+	if cause := n.at.Events.reloads[id.String()].cause; cause != "" {
+		n.Leftovers(id, cause)
+	}
+	delete(n.at.Events.reloads, id.String()) // the sinks abandon it
 	b := begun{id: rand.Text()}
 	n.announcer.begun[id.String()] = b
 	n.addEvent(d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id})
@@ -108,7 +113,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 			return
 		}
 		e := n.at.Events
-		e.reloads[name] = reload{id: a.begun[name].id, cause: cmp.Or(e.reloads[name].cause, n.at.Stale[name].Cause)}
+		e.reloads[name] = reload{id: a.begun[name].id, cause: n.at.Stale[name].Cause}
 		delete(a.begun, name)
 		delete(e.repeats, name)
 		n.clearStale(name)
@@ -163,6 +168,7 @@ func (n *Snapshot[K, P, T]) abandonReloads() {
 		if n.Reading(id) {
 			continue
 		}
+		n.reportStale()
 		if cause := reloads[name].cause; cause != "" {
 			n.Unread(id, cause+", and its snapshot did not finish")
 		}
