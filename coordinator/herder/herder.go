@@ -504,7 +504,7 @@ func (h *Herder) Status(name string) (*api.ConnectorStatus, error) {
 		Connector: api.ConnectorState{State: head.state, WorkerID: head.rest, Version: version, Trace: head.s.GetTrace()},
 	}
 	if head.worker == "" && out.Connector.Trace == "" {
-		out.Connector.Trace = h.nowhere(c)
+		out.Connector.Trace = cmp.Or(h.nowhere(c), h.missingRuntime(c))
 	}
 	problems := h.judge(c, units)
 	for i := range c.TaskConfigs {

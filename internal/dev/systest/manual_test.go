@@ -47,6 +47,7 @@ var notRun = []struct{ page, begins, reason string }{
 	{"files.md", "S3_URL=", "make test-integration runs these tests, on a server of its own"},
 	{"mongodb.md", "{", "TestReference runs both connectors, without logins; internal/dev/docgen checks the keys"},
 	{"queues.md", "{\n  \"name\": \"orders-", "TestGuideQueues runs the connectors"},
+	{"recipes.md", "", "TestGuideRecipes runs the page"},
 	{"oracle.md", "", "no Oracle server can be had"},
 	{"go-connectors.md", "", "TestGoConnectorGuide builds and runs the page"},
 	{"kafka-connect-plugins.md", "", "TestPlugins runs the page"},
