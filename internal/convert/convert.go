@@ -97,6 +97,8 @@ type Config struct {
 	JSONConverter string
 	// JSONSchemas: that class writes schemas unless it is told otherwise.
 	JSONSchemas bool
+	// ExactNames escapes the names that Avro and Protobuf forbid, so that a decoder can restore them.
+	ExactNames bool
 	// Header is the name or class name of the converter of headers; empty: simple.
 	Header string
 	// KeyOptions, ValueOptions and HeaderOptions are the settings without their prefix.
@@ -104,6 +106,7 @@ type Config struct {
 }
 
 type settings struct {
+	exactNames                     bool
 	key, value, header             string
 	canal                          canalOptions
 	plain                          plainOptions

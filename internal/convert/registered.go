@@ -207,9 +207,9 @@ func (s *settings) coders() map[string]coder {
 		name, _ := s.half(prefix)
 		switch name {
 		case Avro:
-			out[prefix] = newAvro(r)
+			out[prefix] = withExactNames(newAvro(r), s.exactNames)
 		case Protobuf:
-			out[prefix] = newProtobuf(r)
+			out[prefix] = withExactNames(newProtobuf(r), s.exactNames)
 		case JSONSchema:
 			out[prefix] = newJSONSchema(r, v)
 		}
