@@ -157,7 +157,7 @@ func convertersOf(p *connectors.Plugin, v configdef.Values) convert.Config {
 	return convert.Config{
 		Key: v.String(config.KeyConverter), Value: v.String(config.ValueConverter), DefaultKey: p.KeyConverter,
 		DefaultValue:  p.ValueConverter,
-		JSONConverter: p.JSONConverter, JSONSchemas: p.JSONSchemas,
+		JSONConverter: p.JSONConverter, JSONSchemas: p.JSONSchemas, ExactNames: v.Given()[connectors.StreamTopicKey] != "",
 		KeyOptions: v.Prefixed("key.converter."), ValueOptions: v.Prefixed("value.converter."),
 		Header: v.String(config.HeaderConverter), HeaderOptions: v.Prefixed("header.converter."),
 	}
