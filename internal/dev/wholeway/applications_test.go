@@ -142,7 +142,9 @@ func prepareZabbix(t *testing.T, d *database) func(int) {
 	run("data")
 	return func(round int) {
 		execute(t, d.db, fmt.Sprintf("INSERT INTO history SELECT itemid, %d, itemid / 7, 0 FROM items LIMIT 500", round))
-		execute(t, d.db, "DELETE FROM hosts WHERE status = 3 ORDER BY hostid LIMIT 2") // cascades through many tables
+		// This delete cascades through many tables.
+		execute(t, d.db, "DELETE FROM hosts WHERE status = 3 AND hostid NOT IN (SELECT templateid FROM optemplate) "+
+			"ORDER BY hostid LIMIT 2")
 		if round == 1 {
 			run("history_pk_prepare") // an upgrade that renames tables and creates new ones under their names
 		}
