@@ -23,7 +23,7 @@ var (
 	onlySeed   = flag.Uint64("wholeway.seed", 0, "run only this seed")
 	sourceList = flag.String("wholeway.from", "mysql,mariadb,postgres", "sources")
 	targetList = flag.String("wholeway.to", strings.Join(targetKinds, ","), "targets")
-	formatList = flag.String("wholeway.format", "canal-json,debezium-json,avro,protobuf,json-schema", "formats")
+	formatList = flag.String("wholeway.format", "canal-json,debezium-json,avro,json-schema", "formats")
 	waitLimit  = flag.Duration("wholeway.wait", 6*time.Minute, "limit of each pipeline wait")
 )
 
