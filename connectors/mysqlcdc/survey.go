@@ -32,6 +32,14 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
+	versioned, err := c.query(ctx, "SELECT table_schema, table_name FROM information_schema.tables "+
+		"WHERE table_type='SYSTEM VERSIONED'")
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range versioned { // their lookup gives a finding if the filter captures them
+		tables[tableID{r[0], r[1]}] = snapshot.Listed{}
+	}
 	for _, id := range workingCopiesAmong(tables) {
 		delete(tables, id)
 	}

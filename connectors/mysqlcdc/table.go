@@ -511,7 +511,7 @@ func mismatch(id tableID, what string) error {
 
 // errVersioned refuses tables whose history is logged like rows of theirs.
 func errVersioned(names string) error {
-	return fmt.Errorf("the connector does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s", names, cdc.KeyTableExclude)
+	return fmt.Errorf("the connector does not support tables WITH SYSTEM VERSIONING, because the binlog mixes their old and current rows: exclude %s with %s, or in a pipeline with exclude", names, cdc.KeyTableExclude)
 }
 
 // build makes the captured table and the codecs. wire is nil for a shape that only the snapshot uses.

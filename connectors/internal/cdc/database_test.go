@@ -232,6 +232,16 @@ func TestBacklogHasTransactionEnds(t *testing.T) {
 	})
 }
 
+func TestSurveyFindsVersionedTables(t *testing.T) {
+	on(t, []string{"mariadb"}, func(c *capture) {
+		c.exec("CREATE TABLE t(id int PRIMARY KEY)", "CREATE TABLE v(id int PRIMARY KEY) WITH SYSTEM VERSIONING")
+		survey, err := c.newTask().(connectors.Surveyor).Survey(c.t.Context(), c.config)
+		if c.check(err); len(survey.Tables) != 1 || len(survey.Findings) != 1 || survey.Findings[0].Table != c.schema+".v" {
+			c.t.Errorf("the survey is %+v", survey)
+		}
+	})
+}
+
 func TestSurveyFindsMissingLockPrivilege(t *testing.T) {
 	on(t, []string{"mysql"}, func(c *capture) {
 		findings := func() []connectors.Finding {
