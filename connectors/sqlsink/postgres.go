@@ -74,7 +74,7 @@ func (pgDialect) typeOf(c *record.Column, _ bool) (string, error) {
 	if err = cmp.Or(err, checkName(c.Name)); err != nil {
 		return "", err
 	}
-	if strings.TrimRight(c.Type, "[]") == verbatimJSON {
+	if keptTypes.MatchString(c.Type) {
 		return strings.TrimPrefix(c.Type, "pg_catalog."), nil
 	}
 	if m == &tables.Other && strings.HasSuffix(typ.Base, "[]") && tables.Known(strings.TrimRight(typ.Base, "[]")) {

@@ -146,10 +146,15 @@ func streamValues(t *testing.T, s server) {
 	f.write(a.delete("0000-00-00", nil, nil, nil, nil))
 	f.want("SELECT v FROM odd", "\\N\t'\\")
 
-	b := declare("b", "verbatim", "1 *id int", "2 j json")
+	b := declare("b", "verbatim", "1 *id int", "2 j json", "3 *c character(4)")
+	b.def.Indexes = []connectors.Index{{Primary: true, Columns: []string{"c", "id"}}}
 	b.def.Dialect = "postgres"
-	f.load(b, b.insert(1, `{"b":1,"a":2,"a":3}`))
-	f.want("SELECT j FROM verbatim", `{"b":1,"a":2,"a":3}`)
+	for range 2 {
+		f.load(b, b.insert(1, `{"b":1,"a":2,"a":3}`, "ab  "))
+	}
+	f.want("SELECT DISTINCT column_name FROM information_schema.key_column_usage "+
+		"WHERE table_name='verbatim' AND ordinal_position=1 AND table_schema="+f.schema(), "c")
+	f.want("SELECT j FROM verbatim WHERE c='ab'", `{"b":1,"a":2,"a":3}`)
 }
 
 func streamHistory(t *testing.T, s server) {

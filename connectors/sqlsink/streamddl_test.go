@@ -112,5 +112,16 @@ func streamShards(t *testing.T, s server) {
 	f.want("SELECT * FROM merged", "p.d.a:1:10:x p.d.b:1:30:y p.d.b:2:40:y")
 	f.event(connectors.TableDropped, b, "")
 	f.want("SELECT w FROM merged", "10")
+
+	// A renamed shard is a drop and a new table, in either order.
+	f.config[DropEnabled] = "false"
+	f.restart()
+	c, d := shard("c", "2 w int"), shard("d", "2 w int")
+	f.event(connectors.TableDropped, a, "")
+	f.load(c, c.insert("p.d.c", 1, 10))
+	f.load(d, d.insert("p.d.d", 1, 10))
+	f.event(connectors.TableDropped, c, "")
+	f.want("SELECT shard FROM merged", "p.d.d")
+	f.wantTables("merged__old%", "2")
 	f.wantFindings(0)
 }

@@ -108,6 +108,7 @@ func (s *stream) readSample(ctx context.Context, d *description, sample *record.
 	if d.table, err = s.adaptTable(name, c.Table, d.Definition.Dialect); err != nil {
 		return err
 	}
+	d.table.Key = s.declaredOrder(d.table, d.Definition)
 	d.time, d.layout = tables.ChangeTime(sample, c), tables.LayoutOf(c.Table, d.Definition)
 	for i := range d.layout.Columns {
 		d.layout.Columns[i].Name = d.table.Columns[i].Name
@@ -129,6 +130,9 @@ func (s *stream) readSample(ctx context.Context, d *description, sample *record.
 		return err
 	}
 	if err := s.defineCopy(ctx, d); err != nil {
+		return err
+	}
+	if err := s.retireShards(ctx, d); err != nil {
 		return err
 	}
 	d.copy.Digest = digest
@@ -154,7 +158,7 @@ func (s *stream) placeCopy(ctx context.Context, d *description, name string) err
 	}
 	if changes.SetAside != nil {
 		former := s.copies[copyID(*changes.SetAside)]
-		if err := s.renameCopy(ctx, former, s.asideName(name)); err != nil {
+		if err := s.renameCopy(ctx, former, s.asideName(name, "")); err != nil {
 			return err
 		}
 	}
@@ -203,13 +207,13 @@ func (s *stream) leaveTarget(ctx context.Context, d *description, name string) e
 	return nil
 }
 
-// asideName returns the name to which the present event sets a table aside.
-func (s *stream) asideName(name string) string {
+// asideName returns the name to which the present event sets a table or one of its shards aside.
+func (s *stream) asideName(name, shard string) string {
 	if !s.postgres() {
-		return tables.AsideName(name, s.eventID)
+		return tables.AsideName(name, s.eventID+shard)
 	}
 	schema, table := splitName(name)
-	return joinName(schema, tables.AsideName(table, s.eventID))
+	return joinName(schema, tables.AsideName(table, s.eventID+shard))
 }
 
 // defineCopy creates or changes the target.
@@ -262,7 +266,7 @@ func (s *stream) createCopy(ctx context.Context, d *description, why string) err
 
 // restartCopy sets aside a target whose rows cannot be converted and must not be lost, and creates a new one.
 func (s *stream) restartCopy(ctx context.Context, d *description, why string) error {
-	if err := s.renameTable(ctx, d.copy.Target, s.asideName(d.copy.Target)); err != nil {
+	if err := s.renameTable(ctx, d.copy.Target, s.asideName(d.copy.Target, "")); err != nil {
 		return err
 	}
 	return s.createCopy(ctx, d, why)
@@ -281,7 +285,9 @@ func (s *stream) dropCopy(ctx context.Context, d *description) error {
 	err := s.forgetLoad(ctx, c)
 	c.Dropped, c.Digest = true, ""
 	switch {
-	case err != nil || !s.following.Drop || len(c.Layout.Columns) == 0 || s.following.Merge && c.Shard == "":
+	case err == nil && !s.following.Drop:
+		return s.retireShards(ctx, d)
+	case err != nil || len(c.Layout.Columns) == 0 || s.following.Merge && c.Shard == "":
 		return err
 	case c.Shard == "":
 		err = s.drop(ctx, c.Target)

@@ -241,14 +241,17 @@ func (f *feed) want(query, want string) {
 	}
 }
 
+func (f *feed) schema() string {
+	if f.kind == "postgres" {
+		return "'public'"
+	}
+	return "DATABASE()"
+}
+
 // wantTables counts the tables whose names match a pattern.
 func (f *feed) wantTables(pattern, count string) {
 	f.t.Helper()
-	schema := "DATABASE()"
-	if f.kind == "postgres" {
-		schema = "'public'"
-	}
-	f.want("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema="+schema+
+	f.want("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema="+f.schema()+
 		" AND table_name LIKE '"+pattern+"'", count)
 }
 

@@ -1,10 +1,12 @@
 package sqlsink
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -59,6 +61,13 @@ func (t *task) streamName(src *record.Table, topic string) string {
 // verbatimJSON is PostgreSQL's json, which keeps blanks, order and repeated keys. MySQL's json and jsonb do not.
 const verbatimJSON = "pg_catalog.json"
 
+var (
+	// paddedText matches PostgreSQL's char(n). A varchar would compare its padding too.
+	paddedText = regexp.MustCompile(`^character\(\d+\)$`)
+	// keptTypes matches the types that adaptTable has chosen for PostgreSQL.
+	keptTypes = regexp.MustCompile(`^pg_catalog\.(json(\[\])*|bpchar\(\d+\))$`)
+)
+
 // adaptTable returns a table of a stream topic as the target stores it. Its columns keep their places.
 func (t *task) adaptTable(name string, src *record.Table, dialect string) (*record.Table, error) {
 	out, f := *src, t.following
@@ -83,10 +92,34 @@ func (t *task) adaptTable(name string, src *record.Table, dialect string) (*reco
 		if c.Name = ColumnName(t.postgres(), c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
 			c.Type = verbatimJSON + strings.TrimPrefix(c.Type, "json")
 		}
+		if t.postgres() && f.Retype && dialect == "postgres" && paddedText.MatchString(c.Type) {
+			c.Type = "pg_catalog.bpchar" + strings.TrimPrefix(c.Type, "character")
+		}
 	}
 	shaped := f.Shape.Table(&out)
 	if !t.postgres() {
 		boundKey(shaped)
 	}
 	return shaped, nil
+}
+
+// declaredOrder returns a table's key in the order of the source's index. Records may list it in column order.
+func (t *task) declaredOrder(src *record.Table, def *connectors.TableDefinition) []int {
+	var key []int
+	for _, index := range def.Indexes {
+		var columns []int
+		for _, name := range t.columnNames(index.Columns) {
+			columns = append(columns, columnAt(src, name))
+		}
+		inKey := !slices.ContainsFunc(columns, func(at int) bool { return !slices.Contains(src.Key, at) })
+		if inKey && (index.Primary || index.Unique && key == nil) {
+			key = columns
+		}
+	}
+	for _, at := range src.Key {
+		if !slices.Contains(key, at) {
+			key = append(key, at)
+		}
+	}
+	return key
 }

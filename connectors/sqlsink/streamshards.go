@@ -35,6 +35,36 @@ func (s *stream) placeShard(d *description) {
 	}
 }
 
+// retireShards takes the rows of dropped shards out of a target that other shards still use. Otherwise the rows of a
+// renamed shard would be there twice. A mirror keeps them in a table of their own.
+func (s *stream) retireShards(ctx context.Context, d *description) error {
+	shards := slices.Clone(s.byTarget[d.copy.Target])
+	if !slices.ContainsFunc(shards, func(c *tableCopy) bool { return !c.Dropped }) {
+		return nil
+	}
+	for _, c := range shards {
+		if !c.Dropped || c.Shard == "" {
+			continue
+		}
+		if s.following.Shape == tables.Mirror {
+			aside := s.asideName(c.Target, c.Shard)
+			if err := s.drop(ctx, aside); err != nil { // from an earlier attempt of this event
+				return err
+			}
+			err := s.alter(ctx, aside, "CREATE TABLE "+s.dialect.quote(aside)+" AS SELECT * FROM "+
+				s.dialect.quote(c.Target)+" WHERE "+s.ofShard(c))
+			if err != nil {
+				return err
+			}
+		}
+		if err := s.removeRows(ctx, c, "", d.time); err != nil {
+			return err
+		}
+		s.removeCopy(c)
+	}
+	return nil
+}
+
 // dropShard removes the rows of a shard, and drops the target with its last shard.
 func (s *stream) dropShard(ctx context.Context, d *description) error {
 	c := d.copy
