@@ -39,7 +39,7 @@ func (l *latency) observe(records int, took time.Duration) {
 // least returns the number of records that a call should get if they are there. It is twice the known free number, so
 // that the next call shows whether more are free.
 func (l *latency) least() int {
-	if l.free == 0 && l.records == 1 && l.took <= latencyMax {
+	if l.free == 0 && l.records == 1 && 2*l.took <= latencyMax {
 		return 2
 	}
 	return min(2*l.free, callRecords)

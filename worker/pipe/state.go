@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -146,8 +147,8 @@ func (s *taskState) log(ctx context.Context, producer *kafka.Producer, entries [
 		return connectors.Retriable(err)
 	}
 	msgs, logged := make([]kafka.Message, 0, len(entries)), make(map[string]bool, len(entries))
-	for i := len(entries) - 1; i >= 0; i-- {
-		if e := entries[i]; !logged[e.Key] {
+	for _, e := range slices.Backward(entries) {
+		if !logged[e.Key] {
 			logged[e.Key] = true
 			msgs = append(msgs, kafka.Message{Topic: s.topic, Key: []byte(e.Key), Value: e.Value})
 		}
