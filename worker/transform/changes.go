@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/change"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/keyed"
@@ -30,6 +31,8 @@ type changeRunner struct {
 	output string
 	// enableDeletes tells the user how to set options.Deletes.
 	enableDeletes string
+	// masked are columns that each table must have. A renamed one would pass unmasked.
+	masked []string
 }
 
 // handleChanges returns one result for each change of a batch.
@@ -111,6 +114,13 @@ func (c *changeCall) addMessage(m *kafka.Fetched, index int) (pipe.Action, error
 }
 
 func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) error {
+	for _, name := range c.masked {
+		named := func(column record.Column) bool { return column.Name == name }
+		if p.Op != change.Delete && !slices.ContainsFunc(p.Table.Columns, named) {
+			return fmt.Errorf("table %s has no column %s, which the mapping masks: correct the name, or test "+
+				"has(row.%[2]s) if the column is optional", p.Table.Name, name)
+		}
+	}
 	key, err := c.groupKey(m, p.Change)
 	if err != nil {
 		return err

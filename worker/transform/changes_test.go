@@ -333,6 +333,8 @@ func TestRowMappingRules(t *testing.T) {
 		{`row.change('id', -row.id)`, message("t", `{"id":1}`, ""), `{"id":-1}`, deletes},
 		{`row.change('v', 'x')`, update, `"v":"x"`, []string{spec.Tables, "s|t"}},
 		{`row.change('v', 'x')`, update, `"v":"b"`, []string{spec.Tables, "p.t"}},
+		{`row.change('v', 'x').without(['V'])`, update, `failed no column V`, []string{spec.Tables, "t"}},
+		{`has(row.V) ? row.change('V', 'x') : row`, update, `"v":"b"`, []string{spec.Tables, "t"}},
 		{`{'value': value.rows(row, row.without('v'))}`, update, `"mysqlType":{"id":"int"}`, nil},
 	} {
 		hasInOrder(t, x.mapping+": "+results(t, rowMapping(t, convert.Config{}, x.mapping, x.config...), x.in),

@@ -43,6 +43,9 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
 		}
+		if v.String(spec.Tables) != "" { // otherwise most tables lack the columns
+			e.changes.masked = m.MaskedColumns()
+		}
 		return e, err
 	}
 }

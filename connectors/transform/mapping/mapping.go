@@ -73,6 +73,7 @@ type Mapping struct {
 	program cel.Program
 	// These describe a row mapping.
 	rows, usesOp, filter bool
+	masked               []string
 }
 
 var language = sync.OnceValues(func() (*cel.Env, error) {
