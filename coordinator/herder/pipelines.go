@@ -6,10 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/internal/pipeline"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -97,16 +99,13 @@ func (c pipelineCluster) propose(ctx context.Context, name string, command *comm
 	return err
 }
 
-func (c pipelineCluster) Check(ctx context.Context, given map[string]string) (messages []string) {
+func (c pipelineCluster) Check(ctx context.Context, given map[string]string) []configdef.Problem {
 	p, err := requested(given)
 	if err != nil {
-		return []string{err.Error()}
+		return []configdef.Problem{{Message: err.Error()}}
 	}
 	problems, _ := problemsWithin(ctx, p, given, max(p.ValidateTime, memberCheckTime))
-	for _, problem := range append(problems, c.h.noFunction(p, given)...) {
-		messages = append(messages, problem.Message)
-	}
-	return messages
+	return append(problems, c.h.noFunction(p, given)...)
 }
 
 func (c pipelineCluster) Report(name string) pipeline.Report {
@@ -144,6 +143,10 @@ func (c pipelineCluster) AwaitStop(ctx context.Context, name string) error {
 }
 
 func (c pipelineCluster) TopicPrefix() string { return c.h.brokers().Names.Prefixed("millrace.") }
+
+func (c pipelineCluster) StateTopic(connector string) string {
+	return keyed.Changelog(c.h.brokers().Names.Group(connector, ""))
+}
 
 func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {
 	admin, err := kafka.NewAdmin(ctx, c.h.brokers())

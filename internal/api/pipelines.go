@@ -35,6 +35,8 @@ type PipelineTarget struct {
 	Shape  string `json:"shape,omitempty" yaml:"shape,omitempty" enum:"mirror,soft-delete,history"`
 	// OnDrop is the policy for tables and columns that the source drops.
 	OnDrop string `json:"on_drop,omitempty" yaml:"on_drop,omitempty" enum:"keep,drop"`
+	// OnExisting is the policy for tables with rows that Millrace has not written.
+	OnExisting string `json:"on_existing,omitempty" yaml:"on_existing,omitempty" enum:"refuse,replace"`
 	// Config overrides keys of the connector.
 	Config map[string]string `json:"config,omitempty" yaml:"config,omitempty"`
 }
@@ -186,10 +188,11 @@ type PlannedTable struct {
 	Source string `json:"source"`
 	Table  string `json:"table"`
 	// Rows and Bytes are estimates. They are negative if unknown.
-	Rows    int64         `json:"rows"`
-	Bytes   int64         `json:"bytes"`
-	Columns []string      `json:"columns,omitempty"`
-	Copies  []PlannedCopy `json:"copies"`
+	Rows  int64 `json:"rows"`
+	Bytes int64 `json:"bytes"`
+	// ValueColumns are the columns outside the key, which a step can mask or omit.
+	ValueColumns []string      `json:"value_columns,omitempty"`
+	Copies       []PlannedCopy `json:"copies"`
 }
 
 // PlannedCopy is a table in a target.

@@ -24,6 +24,7 @@ import (
 type specFlags struct {
 	file, shape               string
 	from, to, tables, exclude []string
+	replace                   bool
 }
 
 func (f *specFlags) add(cmd *cobra.Command) {
@@ -34,7 +35,8 @@ func (f *specFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.tables, "tables", nil, "Tables to copy, as table or schema.table; * matches any text. Default: all.")
 	flags.StringSliceVar(&f.exclude, "exclude", nil, "Tables to leave out.")
 	flags.StringVar(&f.shape, "shape", "", "Shape of the copies: mirror (the default), soft-delete or history.")
-	for _, name := range []string{"from", "to", "tables", "exclude", "shape"} {
+	flags.BoolVar(&f.replace, "replace", false, "Replace the rows of target tables that Millrace has not written. Otherwise such tables are an error.")
+	for _, name := range []string{"from", "to", "tables", "exclude", "shape", "replace"} {
 		cmd.MarkFlagsMutuallyExclusive("file", name)
 	}
 }
@@ -61,6 +63,9 @@ func (f *specFlags) spec(stdin io.Reader, args []string) (spec api.PipelineSpec,
 	}
 	for i, url := range f.to {
 		spec.Targets = append(spec.Targets, api.PipelineTarget{Name: name(api.RoleTarget, i), URL: url, Shape: f.shape})
+		if f.replace {
+			spec.Targets[i].OnExisting = "replace"
+		}
 	}
 	if err := pipeline.Validate(spec); err != nil {
 		flags := strings.NewReplacer("sources[0].url", "--from", "targets[0].url", "--to", "targets[0].shape", "--shape")
@@ -108,7 +113,7 @@ func pipelinePlanCommand(c *client) *cobra.Command {
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVar(&columns, "columns", false, "Show the type of each column, instead of each type once.")
+	cmd.Flags().BoolVar(&columns, "columns", false, "Show the type of each column, instead of each changed type once.")
 	return cmd
 }
 
@@ -118,7 +123,7 @@ func pipelineCreateCommand(c *client) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create [NAME]", Short: "Copy a database, and follow its changes", Args: cobra.MaximumNArgs(1),
 		Long: "Copy a database, and follow its changes. The command shows the plan first, and changes\n" +
-			"nothing if the plan has errors. The load replaces the rows of target tables that exist.",
+			"nothing if the plan has errors. The load replaces the rows of earlier copies.",
 		Example: "  millrace pipeline create shop --from mysql://cdc:secret@db/shop --to postgres://loader@dw/shop",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			spec, err := flags.spec(cmd.InOrStdin(), args)
@@ -126,7 +131,7 @@ func pipelineCreateCommand(c *client) *cobra.Command {
 				return err
 			}
 			attended := isTerminal(cmd.OutOrStdout()) && !c.json
-			plan, err := c.reviewPlan(cmd, spec, attended && !yes && isTerminal(cmd.InOrStdin()))
+			plan, err := c.reviewPlan(cmd, spec, attended && !yes && !flags.replace && isTerminal(cmd.InOrStdin()))
 			if err != nil {
 				return err
 			}
@@ -134,7 +139,7 @@ func pipelineCreateCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = c.show(cmd, created, func(w io.Writer) { say(w, "\npipeline %s created\n", spec.Name) })
+			err = c.show(cmd, created, func(w io.Writer) { say(w, "pipeline %s created\n", spec.Name) })
 			if err == nil && (wait || attended && !cmd.Flags().Changed("wait")) {
 				return c.followLoad(cmd, plan)
 			}
@@ -186,7 +191,8 @@ func (c *client) followLoad(cmd *cobra.Command, plan *api.PipelinePlan) error {
 		meter.expectedRows += max(t.Rows, 0) * int64(len(t.Copies))
 	}
 	say(cmd.ErrOrStderr(), "loading; the pipeline continues if you press Ctrl-C\n")
-	err := during(cmd, meter.String, func() error { return c.api().WaitForPipeline(cmd.Context(), plan.Name, meter.update) })
+	wait := func() error { return c.api().WaitForPipeline(cmd.Context(), plan.Name, meter.update) }
+	err := during(cmd, meter.String, wait)
 	if err == nil {
 		say(cmd.ErrOrStderr(), "loaded %s rows in %v; changes now follow\n",
 			humanize.Comma(meter.last.Load().RowsLoaded), time.Since(meter.began).Round(time.Second))

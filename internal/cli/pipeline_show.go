@@ -45,7 +45,9 @@ func showPipelinePlan(w io.Writer, plan *api.PipelinePlan, columns bool) {
 				if columns {
 					from = name + " " + from
 				}
-				types[saying("%.100s\t%s\n", from, withTarget(c, column.TargetType))] = true
+				if from != column.TargetType {
+					types[saying("%.100s\t%s\n", from, withTarget(c, column.TargetType))] = true
+				}
 				if loss := withTarget(c, column.Loss); column.Loss != "" {
 					losses[loss] = append(losses[loss], name)
 				}
@@ -133,7 +135,7 @@ func lastVerified(proof *api.TableProof) string {
 	case api.ProofPartial:
 		return "equal" + asOf + ", except: " + proof.Reason
 	case api.ProofUnknown:
-		return "not compared: " + proof.Reason
+		return saying("not compared: %.60s", proof.Reason) // pipeline verify prints the whole reason
 	}
 	return proof.Result + asOf
 }

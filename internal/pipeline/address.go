@@ -25,6 +25,8 @@ type address struct {
 	// path has no leading slash.
 	path   string
 	params map[string]string
+	// tunnel is the SSH server that resolves the host, if there is one.
+	tunnel string
 }
 
 var (
@@ -48,8 +50,11 @@ func cut(text, separator string) (before, after string) {
 	return text, ""
 }
 
-// unescape decodes percent escapes. It returns other text with a percent sign, such as the password 100%, unchanged.
+// unescape decodes percent escapes outside references. Text with a bare percent sign, such as 100%, stays unchanged.
 func unescape(text string) string {
+	if at := reference.FindStringIndex(text); at != nil {
+		return unescape(text[:at[0]]) + text[at[0]:at[1]] + unescape(text[at[1]:])
+	}
 	if decoded, err := url.PathUnescape(text); err == nil && utf8.ValidString(decoded) {
 		return decoded
 	}
@@ -180,5 +185,5 @@ func (a *address) server() string {
 	if net.ParseIP(host).IsLoopback() {
 		host = "localhost"
 	}
-	return host + ":" + a.portOrDefault()
+	return a.tunnel + " " + host + ":" + a.portOrDefault()
 }

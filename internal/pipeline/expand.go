@@ -55,12 +55,6 @@ func (d *definition) expand(id, topicPrefix string) (members []Member) {
 // merge joins defaults and overrides. It leaves out empty defaults.
 func merge(defaults, overrides settings) settings {
 	maps.DeleteFunc(defaults, func(_, value string) bool { return value == "" })
-	if p, ok := connectors.Lookup(defaults[config.ConnectorClass]); ok {
-		maps.DeleteFunc(defaults, func(key, _ string) bool {
-			_, declared := config.Full(p).Lookup(key)
-			return !declared
-		})
-	}
 	maps.Copy(defaults, overrides)
 	return defaults
 }
@@ -170,6 +164,9 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 	if d.spec.ShardColumn != "" {
 		c["shard.column"], c["table.merge.enabled"] = d.spec.ShardColumn, "true"
 	}
+	if t.system.class == classSQL {
+		c["table.replace.enabled"] = strconv.FormatBool(t.OnExisting == "replace")
+	}
 	if t.system == postgresTarget && t.Schema != "" {
 		c["offsets.table"] = t.Schema + ".millrace_offsets"
 	}
@@ -179,7 +176,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 // contentKeys match the config keys that decide where rows come from, what they contain, and where they go.
 var contentKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`connector\.class|topics|slot\.name|publication\.name|(offsets|versions)\.(table|index)`,
-	`database\.(hostname|port|dbname|include\.list)|mongodb\.connection\.string`,
+	`database\.(hostname|port|dbname|include\.list)|mongodb\.connection\.string|ssh\.host`,
 	`connection\.url|hostname|port|database|iceberg\.catalog\.(type|uri|warehouse)|store\.url|file\.path`,
 	`table\.(routes|shape)|shard\.column|keyless\.mode|message\.key\.columns|skipped\.operations|.*\.format`,
 	`(column|field|pk\.|predicates|transform|join\.|aggregate\.|function\.|key\.converter|value\.converter).*`,

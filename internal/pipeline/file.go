@@ -77,6 +77,9 @@ func yamlError(err error) error {
 	if strings.Contains(message, "unknown anchor") { // the "anchor" may be a password
 		return errors.New("a value begins with *, which is an alias in YAML: put it in quotes")
 	}
+	if strings.Contains(message, "cannot start any token") || strings.Contains(message, "tab character") {
+		message += "; indent with spaces, remove Markdown's ``` lines, and quote values that begin with @ or %"
+	}
 	if strings.Contains(message, "expected") || strings.Contains(message, "not allowed") {
 		message += `; check the indentation, and quote values that contain *, {, [ or ": "`
 	}
@@ -139,7 +142,9 @@ func (w walker) check(n *yaml.Node, t reflect.Type, path string) error {
 	return nil
 }
 
-var scalarNames = map[string]string{"string": "text: put it in quotes", "int": "a number", "bool": "true or false"}
+var scalarNames = map[string]string{
+	"string": "text: put it in quotes", "int": "a number without quotes", "bool": "true or false",
+}
 
 func (w walker) checkMapping(n *yaml.Node, t reflect.Type, path string) error {
 	names, types := fieldsOf(t)

@@ -102,6 +102,7 @@ func FuzzParseFile(f *testing.F) {
 
 func FuzzParseAddress(f *testing.F) {
 	f.Add("postgres://u:${env:P}@[::1]:5432/d%20b?sslmode=require")
+	f.Add("postgres://${A:%} @0")
 	f.Add("iceberg+file:///data/a@b?namespace=x")
 	f.Fuzz(func(t *testing.T, text string) {
 		a, err := parseAddress(text, targetSystems)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/health"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
@@ -89,7 +90,7 @@ type Cluster interface {
 	Delete(ctx context.Context, pipeline string) error
 
 	// Check returns the problems of a connector's config, without secrets.
-	Check(ctx context.Context, config map[string]string) []string
+	Check(ctx context.Context, config map[string]string) []configdef.Problem
 	Report(connector string) Report
 	Signal(ctx context.Context, connector string, signal api.Signal) error
 	RestartFailed(ctx context.Context, connector string) error
@@ -97,5 +98,6 @@ type Cluster interface {
 	AwaitStop(ctx context.Context, connector string) error
 
 	TopicPrefix() string
+	StateTopic(connector string) string
 	DeleteTopic(ctx context.Context, topic string) error
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -94,8 +95,8 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	}}
 	for _, m := range c.next.Members {
 		problems := s.cluster.Check(ctx, m.Config)
-		for _, message := range problems {
-			p.add(api.SeverityError, m.Part, connectors.Finding{Message: message})
+		for _, problem := range problems {
+			p.add(api.SeverityError, m.Part, connectors.Finding{Message: withoutURLKey(problem)})
 		}
 		var err error
 		switch {
@@ -111,10 +112,23 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	}
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
+		p.checkExcludedCase()
 		p.checkHostAliases(ctx)
-		p.checkCollisions(s.foreignCopies(c.spec.Name))
+		p.checkCollisions(s.foreignCopies(p))
 	}
+	p.out.Problems = slices.Compact(p.out.Problems)
 	return p.out
+}
+
+var urlKeys = regexp.MustCompile(`^(database\.|connection\.)?(url|hostname|port|user|username|password|dbname)$`)
+
+// withoutURLKey returns a problem's message. It drops the name of a key that the user knows only as a part of a URL.
+func withoutURLKey(problem configdef.Problem) string {
+	_, cause, named := strings.Cut(problem.Message, " for configuration "+problem.Key+": ")
+	if named && urlKeys.MatchString(problem.Key) {
+		return cause
+	}
+	return problem.Message
 }
 
 func (p *planner) add(severity, part string, findings ...connectors.Finding) {
@@ -147,7 +161,7 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 	}
 	p.addFrom(m, api.SeverityWarning, survey.Findings)
 	p.addFrom(m, api.SeverityNote, survey.Notes)
-	if len(survey.Tables) == 0 {
+	if len(survey.Tables) == 0 && len(survey.Findings) == 0 {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
 			Message: "The source has no matching table yet.",
 			Fix:     "Check the database's name, the table patterns, and the user's privileges.",
@@ -156,12 +170,14 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 	slices.SortFunc(survey.Tables, func(a, b connectors.SurveyedTable) int { return cmp.Compare(a.Topic, b.Topic) })
 	for _, t := range survey.Tables {
 		var columns []string
-		for _, column := range t.Table.Columns {
-			columns = append(columns, column.Name)
+		for i, column := range t.Table.Columns {
+			if !slices.Contains(t.Table.RecordKey(), i) {
+				columns = append(columns, column.Name)
+			}
 		}
 		p.out.Tables = append(p.out.Tables, api.PlannedTable{
 			Source: m.Part, Table: t.Table.Database + "." + t.Table.Name, Rows: t.Rows, Bytes: t.Bytes,
-			Columns: columns, Copies: []api.PlannedCopy{},
+			ValueColumns: columns, Copies: []api.PlannedCopy{},
 		})
 	}
 	p.surveyed = append(p.surveyed, survey.Tables...)
@@ -180,8 +196,9 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 			return fmt.Errorf("cannot inspect the tables: %w", err)
 		}
 	}
-	names := p.namingOf(p.target(m.Part))
-	var existing []string
+	t := p.target(m.Part)
+	names := p.namingOf(t)
+	var existing, foreign []string
 	for i, plan := range plans {
 		table := &p.out.Tables[i]
 		planned := api.PlannedCopy{
@@ -192,9 +209,17 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 		}
 		table.Copies = append(table.Copies, planned)
 		p.addFrom(m, api.SeverityWarning, plan.Findings)
-		if plan.Exists {
+		if plan.Foreign && t.OnExisting != "replace" {
+			foreign = append(foreign, planned.Name)
+		} else if plan.Exists {
 			existing = append(existing, planned.Name)
 		}
+	}
+	if len(foreign) > 0 {
+		p.add(api.SeverityError, m.Part, connectors.Finding{
+			Message: "These tables have rows that Millrace has not written: " + enumerate(foreign) + ".",
+			Fix:     "Choose another database or schema. To replace the rows, use --replace or on_existing: replace.",
+		})
 	}
 	if len(existing) > 0 && (p.action == api.PlanCreate || p.action == api.PlanReload) {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
@@ -243,11 +268,25 @@ func (p *planner) checkPatterns() {
 	}
 }
 
+// checkExcludedCase reports tables that are copied only because a pattern of exclude has another case.
+func (p *planner) checkExcludedCase() {
+	for _, pattern := range p.spec.Exclude {
+		matches := matcher(strings.ToLower(pattern))
+		for _, t := range p.out.Tables {
+			if matches(strings.ToLower(t.Table)) {
+				p.add(api.SeverityWarning, "exclude", connectors.Finding{
+					Table: t.Table, Message: fmt.Sprintf("%s is copied, because %q differs in case.", t.Table, pattern),
+				})
+			}
+		}
+	}
+}
+
 // checkHostAliases finds a target that is the source's database under another host name.
 func (p *planner) checkHostAliases(ctx context.Context) {
 	for _, s := range p.sources {
 		for _, t := range p.targets {
-			if !overlaps(s, t) || s.server() == t.server() {
+			if !overlaps(s, t) || s.server() == t.server() || s.tunnel != t.tunnel {
 				continue
 			}
 			sockets := s.lookUp(ctx)
@@ -263,7 +302,7 @@ func (p *planner) checkHostAliases(ctx context.Context) {
 
 // lookUp returns the server's IP addresses with its port. It returns none for a name that only a tunnel can resolve.
 func (a *address) lookUp(ctx context.Context) []string {
-	resolved, _ := config.Resolve(settings{"host": a.host, "port": a.portOrDefault()}) // the connector's check reports errors
+	resolved, _ := config.Resolve(settings{"host": a.host, "port": a.portOrDefault()}) // Check reports errors
 	sockets, _ := net.DefaultResolver.LookupHost(ctx, resolved["host"])
 	for i, ip := range sockets {
 		sockets[i] = net.JoinHostPort(ip, resolved["port"])
@@ -280,14 +319,14 @@ func (t target) locate(name string) string {
 }
 
 // foreignCopies describes the tables that other pipelines write, by their locations.
-func (s *Service) foreignCopies(except string) map[string]string {
+func (s *Service) foreignCopies(p *planner) map[string]string {
 	owners := map[string]string{}
 	for _, other := range s.All() {
 		d, err := define(other.Spec)
-		if err != nil || other.Spec.Name == except {
+		if err != nil || other.Spec.Name == p.spec.Name {
 			continue
 		}
-		tables := s.observe(other).tables()
+		tables := append(s.observe(other).tables(), p.sharedWith(d)...)
 		for _, t := range d.targets {
 			names := d.namingOf(t)
 			for _, table := range tables {
@@ -296,6 +335,20 @@ func (s *Service) foreignCopies(except string) map[string]string {
 		}
 	}
 	return owners
+}
+
+// sharedWith returns the planned tables that another pipeline copies too. That one reports none while it is down.
+func (p *planner) sharedWith(other *definition) (shared []api.PipelineTable) {
+	selected, names := selection(other.spec), p.sourceNames()
+	for _, table := range p.out.Tables {
+		own := p.sources[slices.Index(names, table.Source)]
+		for _, s := range other.sources {
+			if s.server() == own.server() && s.path == own.path && selected(table.Table) {
+				shared = append(shared, api.PipelineTable{Source: s.Name, Table: table.Table})
+			}
+		}
+	}
+	return shared
 }
 
 // checkCollisions refuses two writers of one target table, unless they are shards. Each would delete the other's rows.

@@ -169,17 +169,19 @@ func (s *Service) replace(ctx context.Context, c *change) (left []api.Leftover, 
 	for i := range c.next.Members {
 		c.next.Members[i].State = state
 	}
-	if err = s.stop(ctx, c.old); err == nil {
-		for _, m := range c.old.With(api.RoleSource) {
-			if !slices.ContainsFunc(c.next.Members, m.sharesSlot) && cleanSource(ctx, m) != nil {
-				left = append(left, sourceLeftovers(m)...)
-			}
-		}
-		err = s.store(ctx, c)
-	}
-	if err != nil {
-		_ = s.cluster.SetState(ctx, c.spec.Name, state) // if this fails too, the status shows stopped connectors
+	if err := s.stop(ctx, c.old); err != nil {
+		_ = s.cluster.SetState(ctx, c.spec.Name, state) // if this fails too, the status shows a paused pipeline
 		return nil, err
+	}
+	for _, m := range c.old.With(api.RoleSource) {
+		if !slices.ContainsFunc(c.next.Members, m.sharesSlot) && m.clean(ctx) != nil {
+			left = append(left, sourceLeftovers(m)...)
+		}
+	}
+	left = append(left, cleanTargets(ctx, c.old)...)
+	if err := s.store(ctx, c); err != nil {
+		return nil, fault.New(fault.Unavailable, "Pipeline %s has stopped for the change, but: %v. Repeat the request",
+			c.spec.Name, err)
 	}
 	return append(left, s.releaseTopics(ctx, c.old, true)...), nil
 }
@@ -212,7 +214,7 @@ func (s *Service) Delete(ctx context.Context, name string, clean bool) (*api.Del
 		for _, m := range p.With(api.RoleSource) {
 			if !clean {
 				out.Leftovers = append(out.Leftovers, sourceLeftovers(m)...)
-			} else if err := cleanSource(ctx, m); err != nil {
+			} else if err := m.clean(ctx); err != nil {
 				return fault.New(fault.Unavailable, "Pipeline %s is stopped but not deleted: cannot clean the source "+
 					"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
 			}
@@ -220,16 +222,39 @@ func (s *Service) Delete(ctx context.Context, name string, clean bool) (*api.Del
 		if err := s.cluster.Delete(ctx, name); err != nil {
 			return err
 		}
+		if clean {
+			out.Leftovers = append(out.Leftovers, cleanTargets(ctx, p)...)
+		}
 		out.Leftovers = append(out.Leftovers, s.releaseTopics(ctx, p, clean)...)
 		return nil
 	})
 }
 
-func cleanSource(ctx context.Context, m Member) error {
+// cleanTargets removes the offsets and side tables of stopped sinks. These are harmless, so a failure is only reported.
+func cleanTargets(ctx context.Context, p *Pipeline) (left []api.Leftover) {
+	for _, m := range p.With(api.RoleTarget) {
+		if err := m.clean(ctx); err != nil {
+			left = append(left, api.Leftover{
+				Message: fmt.Sprintf("The target %q still has the progress of connector %s: %v", m.Part, m.Name, err),
+				Fix:     "Drop its tables " + ownTables + " when no connector writes there any more.",
+			})
+		}
+	}
+	return left
+}
+
+// clean removes the objects of a stopped source or sink from its database.
+func (m Member) clean(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, cleanTime)
 	defer cancel()
 	return m.call(func(p *connectors.Plugin, resolved settings) error {
-		if cleaner, ok := p.NewSource().(connectors.Cleaner); ok {
+		var task any
+		if m.Role == api.RoleSource {
+			task = p.NewSource()
+		} else {
+			task = p.NewSink()
+		}
+		if cleaner, ok := task.(connectors.Cleaner); ok {
 			return cleaner.Clean(ctx, resolved)
 		}
 		return nil
@@ -245,17 +270,28 @@ func sourceLeftovers(m Member) (left []api.Leftover) {
 	return left
 }
 
+// topicsOf returns the stream topics of a pipeline, and the topics with the state of its steps.
+func (s *Service) topicsOf(p *Pipeline) (topics []string) {
+	for _, m := range p.Members {
+		if m.Role != api.RoleTarget {
+			topics = append(topics, m.Topic())
+		}
+		if m.Config["join.table"] != "" || m.Config["aggregate.table"] != "" ||
+			strings.EqualFold(m.Config["transform.state.enabled"], "true") {
+			topics = append(topics, s.cluster.StateTopic(m.Name))
+		}
+	}
+	return topics
+}
+
 // releaseTopics deletes the topics of deleted connectors if remove is set. It returns the topics that remain.
 func (s *Service) releaseTopics(ctx context.Context, p *Pipeline, remove bool) (left []api.Leftover) {
 	ctx, cancel := context.WithTimeout(ctx, cleanTime)
 	defer cancel()
-	for _, m := range p.Members {
-		if m.Topic() == "" {
-			continue
-		}
-		message := fmt.Sprintf("Topic %s is no longer used.", m.Topic())
+	for _, topic := range s.topicsOf(p) {
+		message := fmt.Sprintf("Topic %s is no longer used.", topic)
 		if remove {
-			err := s.cluster.DeleteTopic(ctx, m.Topic())
+			err := s.cluster.DeleteTopic(ctx, topic)
 			if err == nil {
 				continue
 			}

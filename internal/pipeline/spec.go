@@ -101,6 +101,9 @@ func each[T any](path string, list []T, check func(path string, entry T) error) 
 var nameForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
 func checkName(path, name string) error {
+	if name == "" {
+		return invalid(path, "the name is missing")
+	}
 	if !nameForm.MatchString(name) {
 		return invalid(path, "a name needs 1 to 63 ASCII letters, digits, - and _, and begins with a letter or digit")
 	}
@@ -243,6 +246,7 @@ func (d *definition) addTarget(path string, given api.PipelineTarget) (err error
 	return cmp.Or(
 		checkText(path+".schema", t.Schema), checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"),
 		checkChoice(path+".on_drop", t.OnDrop, "keep", "drop"), d.checkNoLoop(path, t),
+		checkChoice(path+".on_existing", t.OnExisting, "refuse", "replace"),
 	)
 }
 
@@ -276,7 +280,7 @@ var managedKeys = settings{
 	"table.include.list": "tables", "collection.include.list": "tables", "table.exclude.list": "exclude",
 	"collection.exclude.list": "exclude", "paused.tables": "paused", "shard.column": "shard_column",
 	"table.shape": "shape", "table.routes": "routes", "table.name.format": "routes", "index.name.format": "routes",
-	"topic.regex": "routes",
+	"topic.regex": "routes", "consumer.override.group.id": "",
 }
 
 func checkOverrides(path string, config settings) error {
@@ -307,6 +311,7 @@ func overrides(path string, a *address, given settings) (settings, error) {
 		}
 	}
 	maps.Copy(config, given)
+	a.tunnel = config["ssh.host"]
 	return config, checkOverrides(path, config)
 }
 
@@ -336,7 +341,7 @@ func (d *definition) checkRoute(path string, r api.PipelineRoute) error {
 
 func checkStep(path string, s api.PipelineStep) error {
 	if s.Mapping != "" && s.Function != "" || s.Mapping == "" && s.Function == "" && len(s.Config) == 0 {
-		return invalid(path, "a step needs either a mapping or a function")
+		return invalid(path, "a step needs either a mapping, a function, or a config with a join or sum")
 	}
 	return cmp.Or(checkSelection(path+".tables", s.Tables), checkOverrides(path, s.Config))
 }

@@ -61,6 +61,7 @@ func (s *Service) List() *api.Pipelines {
 
 func (o observation) status() *api.PipelineStatus {
 	status := &api.PipelineStatus{Name: o.Spec.Name, Tables: o.tables(), Problems: o.problems()}
+	status.Problems = append(status.Problems, o.idleSteps(status.Tables)...)
 	o.markFindings(status)
 	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
 	return status
@@ -68,7 +69,13 @@ func (o observation) status() *api.PipelineStatus {
 
 // selection returns a test of whether the pipeline copies a table. Sinks remember tables that were removed.
 func selection(spec api.PipelineSpec) func(table string) bool {
-	included, excluded := matcher(spec.Tables...), matcher(spec.Exclude...)
+	patterns := slices.Clone(spec.Tables)
+	for _, step := range spec.Steps {
+		if step.Config["aggregate.table"] != "" { // a sum adds a table
+			patterns = append(patterns, literal(cmp.Or(step.Config["aggregate.into"], "totals")))
+		}
+	}
+	included, excluded := matcher(patterns...), matcher(spec.Exclude...)
 	return func(table string) bool { return (len(spec.Tables) == 0 || included(table)) && !excluded(table) }
 }
 
@@ -80,6 +87,9 @@ func (o observation) tables() []api.PipelineTable {
 			for _, t := range task.Tables {
 				if !selected(t.Table) {
 					continue
+				}
+				if t.LagMS < 0 && task.LagRecords == 0 { // the sink has been idle since it started
+					t.LagMS = 0
 				}
 				tables = append(tables, api.PipelineTable{
 					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
@@ -132,15 +142,24 @@ func (o observation) resumeCommand() string { return "millrace pipeline resume "
 
 // concerns returns the problems of a member, except the normal wait for a worker and those of removed tables.
 func (o observation) concerns(m Member) []health.Problem {
-	removed := matcher(o.Spec.Exclude...)
+	removed, selected := map[string]bool{}, selection(o.Spec)
+	for _, task := range o.reports[m.Name].Tasks {
+		for _, t := range task.Tables {
+			removed[t.Table] = !selected(t.Table)
+		}
+	}
 	return slices.DeleteFunc(slices.Clone(o.reports[m.Name].Problems), func(p health.Problem) bool {
-		return p.Kind == health.Unassigned && p.Severity == health.Warning || p.Table != "" && removed(p.Table)
+		return p.Kind == health.Unassigned && p.Severity == health.Warning || removed[p.Table]
 	})
 }
 
 func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if p.Kind == health.Failed {
 		p.Fix = "Fix the cause, then run " + o.resumeCommand() + "."
+	}
+	for _, source := range o.With(api.RoleSource) {
+		p.Fix = strings.NewReplacer("connector snapshot "+source.Name, "pipeline table reload "+o.Spec.Name,
+			"; the sink needs truncate.enabled=true", "").Replace(p.Fix)
 	}
 	return api.PipelineProblem{Severity: p.Severity, Part: m.Part, Table: p.Table, Message: p.Message, Fix: p.Fix}
 }
@@ -156,6 +175,26 @@ func (o observation) problems() []api.PipelineProblem {
 		}
 		for _, p := range o.concerns(m) {
 			problems = append(problems, o.problemOf(m, p))
+		}
+	}
+	return problems
+}
+
+// idleSteps reports the patterns of steps that match no table. After a rename, a table's rows would pass unmasked.
+func (o observation) idleSteps(tables []api.PipelineTable) (problems []api.PipelineProblem) {
+	if len(tables) == 0 || !o.allConnected(tables) {
+		return nil
+	}
+	for i, step := range o.Spec.Steps {
+		for _, pattern := range step.Tables {
+			matches := matcher(pattern)
+			if !slices.ContainsFunc(tables, func(t api.PipelineTable) bool { return matches(t.Table) }) {
+				problems = append(problems, api.PipelineProblem{
+					Severity: api.SeverityWarning, Part: fmt.Sprint("step ", i+1),
+					Message: fmt.Sprintf("No table matches %q. If the table was renamed, its rows now bypass the step.", pattern),
+					Fix:     "Correct the step's tables with millrace apply, which reloads the copies.",
+				})
+			}
 		}
 	}
 	return problems

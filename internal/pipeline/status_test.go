@@ -34,6 +34,7 @@ func TestStatusAndSync(t *testing.T) {
 		{"degraded streaming true final", func(s *scene) { s.Members[0].State = paused }},
 		{"paused paused true final", func(s *scene) { s.Members[0].State, s.Members[1].State = paused, paused }},
 		{"degraded degraded false obstacle", func(s *scene) { s.source.Problems = finding }},
+		{"degraded streaming true done", func(s *scene) { s.Spec.Steps = []api.PipelineStep{{Tables: []string{"old"}}} }},
 		{"failed degraded true final", func(s *scene) {
 			s.source.Tasks[0].State = "FAILED"
 			s.source.Problems = []health.Problem{{Kind: health.Failed, Severity: health.Error, Message: "x"}}

@@ -6,10 +6,15 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/fault"
 )
+
+// restartTime limits the wait for tasks that restart with a new config.
+const restartTime = 15 * time.Second
 
 // ChangeTable adds, removes, pauses, resumes or reloads one table. The result has the table's full name.
 func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableAction) (*api.TableAction, error) {
@@ -24,8 +29,13 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 			in.Table, err = s.addTable(ctx, p.Spec, in.Table)
 			return err
 		}
-		o := s.observe(p)
-		if in.Table, err = resolveTable(in.Table, o.knownTables()); err != nil {
+		o := s.awaitTables(ctx, p)
+		switch table, err := resolveTable(in.Table, o.knownTables()); {
+		case err == nil:
+			in.Table = table
+		case in.Action == "remove" && fault.KindOf(err) == fault.NotFound && !o.allRun():
+		// A table can fail the source before any target knows it.
+		default:
 			return err
 		}
 		if in.Action == "reload" {
@@ -44,8 +54,30 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 		if err != nil {
 			return err
 		}
-		return s.storeInPlace(ctx, c)
+		if err := s.storeInPlace(ctx, c); err != nil {
+			return err
+		}
+		// Users rely on the change as soon as the request ends, for example to alter a paused table.
+		if p, err = s.Get(name); err == nil {
+			s.awaitTables(ctx, p)
+		}
+		return err
 	})
+}
+
+// awaitTables observes a pipeline. It first waits a while for tasks that restart, as they do after the previous change
+// of a table, because these report no tables.
+func (s *Service) awaitTables(ctx context.Context, p *Pipeline) observation {
+	ctx, cancel := context.WithTimeout(ctx, restartTime)
+	defer cancel()
+	for {
+		o := s.observe(p)
+		silent := func(m Member) bool { return len(o.reports[m.Name].Tasks[0].Tables) == 0 }
+		if o.allRun() && !slices.ContainsFunc(o.With(api.RoleTarget), silent) || o.status().State == api.PipelineFailed ||
+			o.isPaused() || backoff.Sleep(ctx, syncPoll) != nil {
+			return o
+		}
+	}
 }
 
 func (s *Service) storeInPlace(ctx context.Context, c *change) error {
@@ -75,7 +107,7 @@ func (o observation) knownTables() []string {
 
 // resolveTable returns the one known schema.table that a name means.
 func resolveTable(name string, known []string) (string, error) {
-	matches := matcher(literal(name))
+	matches := matcher(literal(name), "*."+literal(name)) // a table's own name can contain a dot
 	found := slices.DeleteFunc(slices.Sorted(slices.Values(known)), func(table string) bool { return !matches(table) })
 	switch found = slices.Compact(found); len(found) {
 	case 0:
@@ -88,7 +120,7 @@ func resolveTable(name string, known []string) (string, error) {
 
 func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name string) (table string, err error) {
 	probe := spec
-	probe.Tables, probe.Exclude = []string{literal(name)}, nil
+	probe.Tables, probe.Exclude = []string{literal(name), "*." + literal(name)}, nil
 	plan, err := s.Plan(ctx, probe)
 	if err != nil {
 		return "", err
