@@ -6,6 +6,7 @@ import { texts } from './texts.ts'
 export type State = 'FAILED' | 'STALLED' | 'UNASSIGNED' | 'RESTARTING' | 'RUNNING' | 'PAUSED' | 'STOPPED'
 
 export interface Brief {
+  pipeline?: string
   name: string
   class: string
   kind: string

@@ -44,6 +44,7 @@ export function Connector({ name }: { name: string }): JSX.Element {
           <p class="soft">
             {brief?.class} {brief && <Badge state={badgeOf(brief)} />}
           </p>
+          {brief?.pipeline && <a href={to(['pipelines', brief.pipeline])}>{t.pipeline.title(brief.pipeline)}</a>}
           <Neighbours name={name} />
         </div>
         {me.value.role === 'admin' && brief && <Actions name={name} state={brief.state} />}

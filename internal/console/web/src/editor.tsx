@@ -346,7 +346,7 @@ export function Editor({ old, created, source, done }: EditorProps): JSX.Element
 
 /** NewLink leads to the creation of a connector. */
 export const NewLink = (): JSX.Element => (
-  <a class="button primary" href={to(['new'])}>
+  <a class="button" href={to(['new'])}>
     {texts.value.newConnector}
   </a>
 )

@@ -130,16 +130,25 @@ function Filter(p: { name: string; label: string; count: number; chosen: string 
   )
 }
 
+export const NewPipelineLink = (): JSX.Element => (
+  <a class="button primary" href={to(['new-pipeline'])}>
+    {texts.value.pipeline.create}
+  </a>
+)
+
 function FirstSteps(): JSX.Element {
   const t = texts.value
   const kinds = ['source', 'transform', 'sink']
   return (
     <section class="first">
-      <h1>{t.firstTitle}</h1>
+      <h1>{t.pipeline.firstTitle}</h1>
+      <p>{t.pipeline.firstText}</p>
+      {me.value.role === 'admin' && <NewPipelineLink />}
+      <h2>{t.firstTitle}</h2>
       <ol>
         {t.firstSteps.map(([title, text], i) => (
           <li key={title}>
-            <h2>{me.value.role === 'admin' ? <a href={to(['new'], { kind: kinds[i] ?? '' })}>{title}</a> : title}</h2>
+            <h3>{me.value.role === 'admin' ? <a href={to(['new'], { kind: kinds[i] ?? '' })}>{title}</a> : title}</h3>
             <p>{text}</p>
           </li>
         ))}
@@ -191,6 +200,11 @@ function Drawn({ whole, room }: { whole: Pipeline; room: number }): JSX.Element 
   })
   return (
     <section class="pipeline" aria-label={pipeline.connectors.map((c) => c.name).join(', ')}>
+      {[...new Set(whole.connectors.flatMap((c) => c.pipeline ?? []))].map((name) => (
+        <h2 key={name}>
+          <a href={to(['pipelines', name])}>{t.pipeline.title(name)}</a>
+        </h2>
+      ))}
       <div class="canvas" style={{ width: `${width}px`, height: `${height}px` }}>
         <svg width={width} height={height} aria-hidden="true">
           {edges.map(({ link, traffic, d }) => (
@@ -304,7 +318,7 @@ function Box({ connector: c, tight }: { connector: Brief; tight?: boolean }): JS
   const running = c.state === 'RUNNING'
   return (
     <a class={`box ${c.state.toLowerCase()}`} href={to(['connectors', c.name])} title={c.problem || c.name}>
-      <strong>{c.name}</strong>
+      <strong>{c.pipeline ? c.name.split('.').slice(1, -1).join(' ') : c.name}</strong>
       <span>
         <Badge state={badgeOf(c)} />
         {!tight && c.state !== 'UNASSIGNED' && <span class="class soft">{c.class.split('.').pop()}</span>}

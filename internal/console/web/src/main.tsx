@@ -4,16 +4,19 @@ import { useEffect, useErrorBoundary, useLayoutEffect, useRef } from 'preact/hoo
 import { ClusterPage } from './cluster.tsx'
 import { Connector } from './connector.tsx'
 import { New, NewLink } from './editor.tsx'
-import { Flow } from './flow.tsx'
+import { Flow, NewPipelineLink } from './flow.tsx'
 import { Functions } from './functions.tsx'
 import { LabPage } from './lab.tsx'
 import { LettersPage } from './letters.tsx'
 import { away, identified, me, overview, start } from './live.ts'
 import { Dialog, Problem, trouble } from './parts.tsx'
+import { NewPipeline } from './pipeline-new.tsx'
+import { PipelinePage } from './pipeline-page.tsx'
 import { RecordsPage } from './records.tsx'
 import { route, to } from './route.ts'
 import './style.css'
 import './records.css'
+import './pipeline.css'
 import { language, setLanguage, texts } from './texts.ts'
 
 function View(): JSX.Element {
@@ -25,6 +28,10 @@ function View(): JSX.Element {
   switch (section) {
     case 'connectors':
       return <Connector key={name} name={name} />
+    case 'pipelines':
+      return name ? <PipelinePage name={name} /> : <Flow />
+    case 'new-pipeline':
+      return <NewPipeline />
     case 'new':
       return <New />
     case 'functions':
@@ -51,6 +58,8 @@ function App(): JSX.Element {
   const [section = '', name = ''] = route.value.path
   const main = useRef<HTMLElement>(null)
   const titles = new Map([
+    ['new-pipeline', t.pipeline.create],
+    ['pipelines', name],
     ['new', t.newConnector],
     ['records', name || t.records],
     ['letters', t.letters],
@@ -76,7 +85,9 @@ function App(): JSX.Element {
     <a
       href={to(path ? [path] : [])}
       aria-current={
-        section === path || (path === '' && section === 'connectors') || (path === 'functions' && section === 'lab')
+        section === path ||
+        (path === '' && ['connectors', 'pipelines'].includes(section)) ||
+        (path === 'functions' && section === 'lab')
           ? 'page'
           : undefined
       }
@@ -109,6 +120,7 @@ function App(): JSX.Element {
           >
             {t.language}
           </button>
+          {me.value.role === 'admin' && section !== 'new-pipeline' && <NewPipelineLink />}
           {me.value.role === 'admin' && section !== 'new' && <NewLink />}
         </div>
       </header>

@@ -34,6 +34,9 @@ export function pipelines(connectors: Iterable<Brief>, links: Link[]): Pipeline[
   const all = [...connectors]
   for (const c of all) root.set(c.name, c.name)
   for (const link of links) if (root.has(link.from) && root.has(link.to)) root.set(find(link.from), find(link.to))
+  // The members of a stored pipeline are one group, even before their topics exist.
+  const anchors = new Map(all.map((c) => [c.pipeline, c.name]))
+  for (const c of all) if (c.pipeline) root.set(find(c.name), find(anchors.get(c.pipeline) ?? c.name))
   const groups = new Map<string, Pipeline>()
   for (const c of all) {
     const key = find(c.name)

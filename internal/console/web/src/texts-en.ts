@@ -1,6 +1,9 @@
 // All English texts of the console. Texts of the node, such as errors and descriptions of keys, are always in English.
 
+import { pipelineEn } from './texts-pipeline.ts'
+
 export const en = {
+  pipeline: pipelineEn,
   language: '中文',
   flow: 'Flow',
   functions: 'Functions',
@@ -69,7 +72,7 @@ export const en = {
   unread: 'no connector reads this',
   outside: 'from other producers',
 
-  firstTitle: 'There are no connectors yet',
+  firstTitle: 'Or combine single connectors',
   firstSteps: [
     ['Read a database', 'A source captures tables and their changes into Kafka topics.'],
     ['Change the records', 'A function or an expression filters, masks or enriches records between topics.'],
@@ -324,6 +327,7 @@ export const en = {
     drained: 'drained',
     undrained: 'undrained',
     node_removed: 'removed the node',
+    pipeline: 'changed the pipeline',
     restored: 'restored a backup into',
   } as Record<string, string>,
   /** An event of a task, after the task's name. */

@@ -1,9 +1,11 @@
 // All Chinese texts of the console. The compiler checks that each English text has one.
 
 import type { en } from './texts-en.ts'
+import { pipelineZh } from './texts-pipeline.ts'
 import { classes, groups } from './texts-zh-classes.ts'
 
 export const zh: typeof en = {
+  pipeline: pipelineZh,
   language: 'English',
   flow: '数据流',
   functions: '函数',
@@ -65,7 +67,7 @@ export const zh: typeof en = {
   unread: '没有连接器读取',
   outside: '来自其他生产者',
 
-  firstTitle: '还没有连接器',
+  firstTitle: '或者组合单个连接器',
   firstSteps: [
     ['读取数据库', '源连接器把表及其变更捕获到 Kafka 主题。'],
     ['处理记录', '函数或表达式在主题之间过滤、脱敏或补全记录。'],
@@ -290,6 +292,7 @@ export const zh: typeof en = {
     drained: '排空了',
     undrained: '重新启用了',
     node_removed: '移除了节点',
+    pipeline: '更改了管道',
     restored: '恢复了备份：',
   },
   happened: {

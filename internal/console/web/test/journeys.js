@@ -28,7 +28,7 @@ async function create(page, kind, name, fields) {
 
 test('from nothing to a pipeline, a failure found and mended', patient, async (t) => {
   const page = await visit(t, admin)
-  await page.getByRole('heading', { name: 'There are no connectors yet' }).waitFor()
+  await page.getByRole('heading', { name: 'Copy a database' }).waitFor()
   await accessible(page, 'first steps')
   await create(page, 'file-source', 'orders', { 'file.path': data, topic: 'orders' })
   await create(page, 'transform', 'score', {
