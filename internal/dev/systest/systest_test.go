@@ -28,7 +28,7 @@ var bin, mask string
 // broker, and at most MariaDB and PostgreSQL.
 var mainJob = []string{
 	"TestExactlyOnceThroughKills", "TestPostgresThroughKills", "TestCanalRowsThroughSink", "TestPlainRows",
-	"TestDeadLetters", "TestFiles", "TestREST", "TestCLIFiles", "TestStoredByVersion[0-9]+",
+	"TestDeadLetters", "TestFiles", "TestREST", "TestCLIFiles", "TestStoredByVersion[0-9]+", "TestPipelineLife",
 }
 
 func TestMain(m *testing.M) {
