@@ -84,12 +84,27 @@ func (d *definition) sourceConfig(s source) settings {
 			c["toast.mode"], c["keyless.mode"] = "read", "reload"
 		}
 	}
+	if exact && s.system.class != classMongoDB && !d.readsRecords(s) {
+		c["value.converter.canal.rows"] = "batch"
+	}
 	maps.Copy(c, settings{
 		config.ConnectorClass: s.system.class, "topic.prefix": s.Name, connectors.TableEventsKey: "true",
 		"snapshot.mode": "when_needed", "shard.column": d.spec.ShardColumn,
 		noun + ".include.list": anyOf(d.spec.Tables...), noun + ".exclude.list": anyOf(d.excluded(s)...),
 	})
 	return merge(c, s.Config)
+}
+
+// recordKeys matches the config keys that may need a message with a key for each row.
+var recordKeys = regexp.MustCompile(`converter|^(transforms|message\.key|pk\.|primary\.key|tombstones|errors\.)`)
+
+// readsRecords reports whether the user has set such a key for a source or any target.
+func (d *definition) readsRecords(s source) bool {
+	keys := slices.Collect(maps.Keys(s.Config))
+	for _, t := range d.targets {
+		keys = slices.AppendSeq(keys, maps.Keys(t.Config))
+	}
+	return slices.ContainsFunc(keys, recordKeys.MatchString)
 }
 
 // excluded returns the patterns of the tables that a source skips. They include the pipeline's own copies.
@@ -182,8 +197,9 @@ var contentKeys = regexp.MustCompile(`^(` + strings.Join([]string{
 	`(column|field|pk\.|predicates|transform|join\.|aggregate\.|function\.|key\.converter|value\.converter).*`,
 }, "|") + `)$`)
 
-// tuningKeys match the limits of functions, which do not change their results.
-var tuningKeys = regexp.MustCompile(`function\.(instances|batch|start|idle|drain|max|memory|cpu|files|processes)\.`)
+// tuningKeys match the limits of functions and the size of messages, which do not change any rows.
+var tuningKeys = regexp.MustCompile(
+	`canal\.rows|function\.(instances|batch|start|idle|drain|max|memory|cpu|files|processes)\.`)
 
 // needsReload reports whether the rows that the old connectors have copied are incomplete or wrong for the new ones.
 func needsReload(old *Pipeline, members []Member) bool {
