@@ -251,9 +251,15 @@ SEED  ?= 1
 sim: ## simulates a whole cluster with SEEDS seeds, starting at SEED: make sim SEEDS=1000
 	go test ./internal/dev/sim -v -timeout 24h -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
-FUZZSQL ?=
-.PHONY: fuzz-sql
-fuzz-sql: ## random SQL on real databases for MINUTES, compared with the events; to repeat a run: FUZZSQL='-fuzzsql.seed 7 -fuzzsql.only mysql'
+FUZZSQL  ?=
+WHOLEWAY ?=
+.PHONY: fuzz-sql fuzz-pipelines fuzz-events
+fuzz-sql: $(if $(FUZZSQL),,fuzz-pipelines) fuzz-events ## random SQL on real databases: the next two targets
+
+fuzz-pipelines: venv ## random SQL for MINUTES, compared with each target; to select: WHOLEWAY='-wholeway.from mysql -wholeway.to iceberg'
+	MILLRACE_REQUIRE_SERVERS=1 go test ./internal/dev/wholeway -run Random -v -vet=off -timeout 24h -parallel 3 -args -wholeway.minutes $(MINUTES) $(WHOLEWAY)
+
+fuzz-events: ## random SQL for MINUTES, compared with the events; to repeat a run: FUZZSQL='-fuzzsql.seed 7 -fuzzsql.only mysql'
 	MILLRACE_REQUIRE_SERVERS=1 go test ./internal/dev/fuzzsql -v -vet=off -timeout 24h -parallel 5 -args -fuzzsql.minutes $(MINUTES) $(FUZZSQL)
 
 FUZZTIME ?= 30s
