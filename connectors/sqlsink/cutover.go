@@ -64,7 +64,7 @@ func (t *cutoverTable) object(kind, name string) SchemaObject {
 	return SchemaObject{Kind: kind, Name: t.sourceName() + "." + name}
 }
 
-// CreateIndexes creates the indexes that cannot reject a row, without blocking the sink's writes.
+// CreateIndexes creates plain indexes without blocking the sink's writes, and drops them after the source has.
 func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
 	r := &cutoverRun{Cutover: c}
 	defer r.close()

@@ -12,17 +12,17 @@ import (
 	"github.com/millrace/millrace/connectors"
 )
 
-// catalogIndexesQuery returns name, uniqueness, validity, and the columns of an ordinary index, one on each line.
+// catalogIndexesQuery returns name, uniqueness, validity, the columns of an ordinary index as lines, and the comment.
 var catalogIndexesQuery = tableQuery{
 	mysql: `SELECT index_name, 1-MAX(non_unique), 1,
   IF(MAX(index_type) IN ('BTREE','HASH') AND COUNT(column_name)=COUNT(*),
-    GROUP_CONCAT(column_name ORDER BY seq_in_index SEPARATOR 0x0a), '')
+    GROUP_CONCAT(column_name ORDER BY seq_in_index SEPARATOR 0x0a), ''), MAX(index_comment)
 FROM information_schema.statistics WHERE table_schema=? AND table_name=? GROUP BY index_name`,
 	postgres: `SELECT relname, indisunique::int, indisvalid::int,
   (SELECT string_agg(attname, chr(10) ORDER BY n) FROM unnest(indkey) WITH ORDINALITY k(number, n)
     JOIN pg_attribute ON attrelid=indrelid AND attnum=number
     HAVING strpos(pg_get_indexdef(indexrelid)||';',
-      'btree ('||string_agg(quote_ident(attname), ', ' ORDER BY n)||');')>0)
+      'btree ('||string_agg(quote_ident(attname), ', ' ORDER BY n)||');')>0), obj_description(indexrelid, 'pg_class')
 FROM pg_index JOIN pg_class c ON c.oid=indexrelid WHERE indrelid=to_regclass($1)`,
 }
 
@@ -103,8 +103,10 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 	if err != nil {
 		return err
 	}
+	existing = r.dropOutdated(ctx, t, existing)
 	for _, x := range t.Definition.Indexes {
-		if x.Primary || online && (x.Unique || indexParts(x) == nil) {
+		// An operator class would prevent a change of the column's type.
+		if x.Primary || online && (x.Unique || indexParts(x) == nil || strings.Contains(x.SQL, "_pattern_ops")) {
 			continue
 		}
 		o, names := t.object("index", x.Name), []string{x.Name, spareName(t, x.Name, x)}
@@ -129,11 +131,50 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 	return nil
 }
 
+// ownIndexComment matches the results of indexComment, which mark the indexes that CreateIndexes has created.
+var ownIndexComment = regexp.MustCompile(`^millrace [0-9a-f]{8}$`)
+
+func indexComment(x connectors.Index) string {
+	return fmt.Sprintf("millrace %08x", crc32.ChecksumIEEE(fmt.Append(nil, x.Name, x.Unique, x.Columns, x.SQL)))
+}
+
+// dropOutdated drops the indexes that an earlier run has created, and that the source no longer has. They could reject
+// long values that the source now accepts. It returns the remaining indexes.
+func (r *cutoverRun) dropOutdated(ctx context.Context, t *cutoverTable, existing [][]string) [][]string {
+	return slices.DeleteFunc(existing, func(v []string) bool {
+		name, comment := v[0], v[4]
+		wanted := slices.ContainsFunc(t.Definition.Indexes, func(x connectors.Index) bool {
+			return indexComment(x) == comment
+		})
+		if wanted || !ownIndexComment.MatchString(comment) || t.Reshaped != "" { // another shard may still have it
+			return false
+		}
+		err := r.dropIndex(ctx, t, name)
+		if err != nil {
+			r.note(t.object("outdated index", name), err)
+		}
+		return err == nil
+	})
+}
+
+func (r *cutoverRun) dropIndex(ctx context.Context, t *cutoverTable, name string) error {
+	if r.Target.Postgres {
+		return r.exec(ctx, "DROP INDEX CONCURRENTLY "+r.Target.identifier(t.Schema, name))
+	}
+	return r.exec(ctx, "ALTER TABLE "+t.quoted+" DROP INDEX "+r.Target.identifier(name))
+}
+
+// indexStatement creates an index. PostgreSQL needs a second statement for its comment.
+type indexStatement struct{ create, comment string }
+
 // createIndex tries the next form only if the target cannot use the previous one. After any other error, PostgreSQL
 // may have kept an invalid index.
-func (r *cutoverRun) createIndex(ctx context.Context, statements []string) (err error) {
+func (r *cutoverRun) createIndex(ctx context.Context, statements []indexStatement) (err error) {
 	for _, statement := range statements {
-		if err = r.exec(ctx, statement); err == nil || r.Target.Postgres && !unsupportedDDL(err) {
+		if err = r.exec(ctx, statement.create); err == nil && statement.comment != "" {
+			return r.exec(ctx, statement.comment)
+		}
+		if err == nil || r.Target.Postgres && !unsupportedDDL(err) {
 			break
 		}
 	}
@@ -151,7 +192,7 @@ func (r *cutoverRun) hasIndex(ctx context.Context, t *cutoverTable, x connectors
 		case valid && unique == x.Unique && (same || named && (x.SQL != "" || columns == "")):
 			return true, nil
 		case named && !valid:
-			if err := r.exec(ctx, "DROP INDEX CONCURRENTLY "+r.Target.identifier(t.Schema, v[0])); err != nil {
+			if err := r.dropIndex(ctx, t, v[0]); err != nil {
 				return false, err
 			}
 		}
@@ -160,7 +201,8 @@ func (r *cutoverRun) hasIndex(ctx context.Context, t *cutoverTable, x connectors
 }
 
 // indexStatements returns the ways to create an index, the most faithful first.
-func (r *cutoverRun) indexStatements(t *cutoverTable, x connectors.Index, names []string, online bool) (list []string) {
+func (r *cutoverRun) indexStatements(t *cutoverTable, x connectors.Index, names []string, online bool,
+) (list []indexStatement) {
 	keyword, body := splitIndex(x)
 	var bodies []string
 	if r.sameDialect() && body != "" {
@@ -176,7 +218,13 @@ func (r *cutoverRun) indexStatements(t *cutoverTable, x connectors.Index, names 
 			if !r.Target.Postgres { // CREATE INDEX would need a further privilege
 				statement = "ALTER TABLE " + t.quoted + " ADD " + keyword + "INDEX " + r.Target.identifier(name)
 			}
-			list = append(list, statement+" "+body)
+			s, comment := indexStatement{create: statement + " " + body}, r.Target.literal(indexComment(x))
+			if online && r.Target.Postgres {
+				s.comment = "COMMENT ON INDEX " + r.Target.identifier(t.Schema, name) + " IS " + comment
+			} else if online {
+				s.create += " COMMENT " + comment
+			}
+			list = append(list, s)
 		}
 	}
 	return list

@@ -84,7 +84,9 @@ func checkCommand(c *client, in *api.StartCheck) *cobra.Command {
 }
 
 // runCheck starts a check, and keeps latest up to date until the check is done. A new leader starts it again.
-func runCheck(ctx context.Context, c *api.Client, name string, in api.StartCheck, latest *atomic.Pointer[api.Check]) error {
+func runCheck(ctx context.Context, c *api.Client, name string, in api.StartCheck,
+	latest *atomic.Pointer[api.Check],
+) error {
 	const outageMax = time.Minute
 	check, err := c.StartCheck(ctx, name, in)
 	if err != nil {

@@ -16,7 +16,8 @@ func (n *node) setUpComparisons() func(context.Context) {
 	h, log := n.herder, n.log.With("component", "coordinator")
 	pipelines, results := h.Pipelines(), h.Results()
 	s := proof.New(proof.Cluster{
-		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal, Store: results.Put, Log: log,
+		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal,
+		Store: results.Put, Log: log,
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	h.SetProver(s)

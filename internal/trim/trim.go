@@ -138,7 +138,8 @@ func checkTables(ctx context.Context, c *api.Client, sink string, stream bool) e
 	for _, task := range progress.Tasks {
 		for _, t := range task.Tables {
 			if known = true; t.State == api.TablePaused || t.State == api.TableSuspended || t.State == api.TableCatchingUp {
-				return fault.New(fault.Conflict, "connector %s still needs records of table %s, which is %s", sink, t.Table, t.State)
+				return fault.New(fault.Conflict, "connector %s still needs records of table %s, which is %s",
+					sink, t.Table, t.State)
 			}
 		}
 	}

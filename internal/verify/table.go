@@ -66,9 +66,11 @@ type column struct {
 	clickhouse bool
 }
 
+// LIMIT keeps the subquery apart. In a join, MariaDB would open every table of the server.
 const mysqlColumns = `SELECT c.column_name, c.column_type, COALESCE(c.collation_name,''), COALESCE(s.seq_in_index,0)
-FROM information_schema.columns c LEFT JOIN information_schema.statistics s
-  ON s.table_schema=c.table_schema AND s.table_name=c.table_name AND s.column_name=c.column_name AND s.index_name='PRIMARY'
+FROM information_schema.columns c LEFT JOIN (SELECT column_name, seq_in_index FROM information_schema.statistics
+  WHERE table_schema=COALESCE(NULLIF(?,''),DATABASE()) AND table_name=? AND index_name='PRIMARY' LIMIT 64) s
+  ON s.column_name=c.column_name
 WHERE c.table_schema=COALESCE(NULLIF(?,''),DATABASE()) AND c.table_name=? ORDER BY c.ordinal_position`
 
 const pgColumns = `SELECT a.attname, CASE WHEN t.typtype='d' THEN format_type(t.typbasetype, t.typtypmod) ELSE format_type(a.atttypid, a.atttypmod) END,
@@ -79,7 +81,7 @@ WHERE a.attrelid=to_regclass($1) AND a.attnum>0 AND NOT a.attisdropped ORDER BY 
 
 // columns reads what the table is made of.
 func (p Place) columns(ctx context.Context) ([]*column, error) {
-	q, args := mysqlColumns, []any{p.Schema, p.Table}
+	q, args := mysqlColumns, []any{p.Schema, p.Table, p.Schema, p.Table}
 	if p.Postgres {
 		q, args = pgColumns, []any{p.Quoted()}
 	}

@@ -28,6 +28,8 @@ const (
 	looksMax    = 8
 )
 
+var errOmitted = errors.New("except excludes the whole table")
+
 // attempt is the result of one comparison.
 type attempt struct {
 	api.TableProof
@@ -101,7 +103,7 @@ func (a *attempt) unknown(reason string) {
 func (s *session) obstacle(p *pair) error {
 	switch _, progress := s.cluster.synced(p.id); {
 	case s.omits(p.id.table):
-		return errors.New("the list of exceptions has the whole table")
+		return errOmitted
 	case p.err != nil:
 		return p.err
 	default:

@@ -44,7 +44,7 @@ func (r *checkRun) mirrors(ctx context.Context) []*pair {
 	return where(r.survey(ctx), func(p *pair) bool { return takesCutover(p.sink.Member) })
 }
 
-// cutOver keeps no state between runs: each run checks everything again. It pauses the pipeline last, so that it
+// cutOver checks everything again in each run. It pauses the pipeline last, so that it
 // notices writes up to its end.
 func (r *checkRun) cutOver(ctx context.Context) error {
 	name := r.pipeline.Spec.Name
@@ -58,8 +58,14 @@ func (r *checkRun) cutOver(ctx context.Context) error {
 	}
 	defer release()
 	pairs := r.mirrors(ctx)
-	if unread := where(pairs, func(p *pair) bool { return p.err != nil }); len(unread) > 0 {
-		return unread[0].err
+	repeated := r.service.cutOver(name)
+	for _, p := range pairs {
+		if p.err != nil {
+			return p.err
+		}
+		if err := r.halted(p.id); err != nil && !repeated {
+			return fmt.Errorf("a cut-over needs a running pipeline to notice writes, but %w", err)
+		}
 	}
 	r.announce("waiting for the targets")
 	if err := r.wait(ctx, pairs); err != nil {

@@ -58,7 +58,8 @@ type entry struct {
 	Proof api.TableProof `json:"proof"`
 	// Visited is the end of the latest work on the table.
 	Visited time.Time `json:"visited"`
-	// Indexes is the checksum of the source's indexes when the copy last got them.
+	// Indexed is set if the copy may have got indexes. Indexes is the checksum of the source's when it got them all.
+	Indexed bool   `json:"indexed,omitempty"`
 	Indexes uint32 `json:"indexes,omitempty"`
 	// CutOver prevents automatic repairs, because the application may write to the copy.
 	CutOver bool `json:"cut_over,omitempty"`
@@ -96,7 +97,8 @@ func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
 func (s *Service) record(pipeline string, p api.TableProof) {
 	s.update(pipeline, entry{Proof: p}.id(), func(e *entry) {
 		e.Visited = time.Now()
-		if p.AsOfUnixMS < e.Proof.AsOfUnixMS || p.Result == api.ProofUnknown && e.Proof.Result == api.ProofDifferent {
+		failed := p.Result == api.ProofUnknown && p.Reason != errOmitted.Error()
+		if p.AsOfUnixMS < e.Proof.AsOfUnixMS || failed && e.Proof.Result == api.ProofDifferent {
 			return
 		}
 		p.EqualUnixMS = max(p.EqualUnixMS, e.Proof.EqualUnixMS)

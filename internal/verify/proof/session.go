@@ -3,7 +3,6 @@ package proof
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,9 +20,6 @@ import (
 
 // catalogTimeout bounds the logins, and the survey of all sources.
 const catalogTimeout = 5 * time.Minute
-
-// errUnsupported marks a source or target that no comparison can read.
-var errUnsupported = errors.New("cannot be compared")
 
 // session holds the connections to the sources and targets of a pipeline. It belongs to one goroutine.
 type session struct {
@@ -106,7 +102,7 @@ func (e *end) connect(ctx context.Context) (err error) {
 	}
 	if e.plugin.Tables == nil {
 		if e.scanner() == nil {
-			return fmt.Errorf("a %s of class %s %w", e.Role, class, errUnsupported)
+			return fmt.Errorf("a %s of class %s cannot be compared", e.Role, class)
 		}
 		e.at.Server = e.Part
 		return nil
@@ -175,7 +171,7 @@ func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
 	}
 	surveyor, ok := e.plugin.NewSource().(connectors.Surveyor)
 	if !ok {
-		return nil, fmt.Errorf("a source of class %s %w", e.plugin.Class, errUnsupported)
+		return nil, fmt.Errorf("a source of class %s cannot be compared", e.plugin.Class)
 	}
 	found, err := surveyor.Survey(ctx, e.resolved)
 	if err != nil {

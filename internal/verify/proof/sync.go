@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
 const (
@@ -60,8 +61,6 @@ func (c *Cluster) trouble(connector string) (final bool, err error) {
 	switch {
 	case err != nil:
 		return true, err
-	case p.State == "PAUSED" || p.State == "STOPPED":
-		return true, fmt.Errorf("connector %s is %s", connector, strings.ToLower(p.State))
 	case len(p.Tasks) == 0:
 		return false, fmt.Errorf("connector %s has no tasks", connector)
 	}
@@ -75,20 +74,26 @@ func (c *Cluster) trouble(connector string) (final bool, err error) {
 }
 
 // path returns the connectors that a source's records pass on their way to a sink.
-func (s *session) path(id tableID) []string {
-	names := []string{id.source, id.sink}
+func (s *session) path(id tableID) []pipeline.Member {
+	members := []pipeline.Member{s.ends[id.source].Member, s.ends[id.sink].Member}
 	for _, step := range s.pipeline.With(api.RoleStep) {
 		if step.Part == s.ends[id.source].Part {
-			names = append(names, step.Name)
+			members = append(members, step)
 		}
 	}
-	return names
+	return members
 }
+
+// wanted reports whether a connector should run. Its status follows a pause or a resume only after a moment.
+func wanted(m pipeline.Member) bool { return m.State == commandv1.TargetState_TARGET_STATE_RUNNING }
 
 // halted says why a sink gets no records of a source until a user acts, or returns nil.
 func (s *session) halted(id tableID) error {
-	for _, name := range s.path(id) {
-		if final, err := s.cluster.trouble(name); final {
+	for _, m := range s.path(id) {
+		if !wanted(m) {
+			return fmt.Errorf("connector %s is paused or stopped", m.Name)
+		}
+		if final, err := s.cluster.trouble(m.Name); final {
 			return err
 		}
 	}
@@ -126,8 +131,8 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 				sent = time.Now()
 			}
 		}
-		for _, name := range s.path(id) {
-			_, err := s.cluster.trouble(name)
+		for _, m := range s.path(id) {
+			_, err := s.cluster.trouble(m.Name)
 			trouble = cmp.Or(err, trouble)
 		}
 		if trouble == nil {

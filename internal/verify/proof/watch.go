@@ -26,8 +26,8 @@ const (
 	roundTime  = 2 * time.Minute
 	// recheckEvery is the longest pause for a table that differs, so that its alert ends soon after a fix.
 	recheckEvery = time.Minute
-	// indexPause spreads the catalog queries for many small tables.
-	indexPause = 20 * time.Millisecond
+	// tablePause spreads the catalog queries for many small tables.
+	tablePause = 20 * time.Millisecond
 )
 
 func settingsOf(p *pipeline.Pipeline) api.VerifySettings {
@@ -45,7 +45,7 @@ func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 		next, members := map[string]*watcher{}, map[string]bool{}
 		for _, p := range s.cluster.Pipelines() {
 			w := watchers[p.Spec.Name]
-			if w == nil || w.pipeline.ID != p.ID || !reflect.DeepEqual(w.pipeline.Spec, p.Spec) {
+			if w == nil || !reflect.DeepEqual(w.pipeline, p) {
 				w = s.watch(ctx, &running, p, stored != nil)
 			}
 			next[p.Spec.Name] = w
@@ -71,6 +71,7 @@ type watcher struct {
 	settings api.VerifySettings
 	every    time.Duration
 	stop     context.CancelFunc
+	surveyed time.Time
 	// unsurveyed has the time at which a sink listed a table that its source no longer had.
 	unsurveyed map[tableID]time.Time
 }
@@ -84,7 +85,7 @@ func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipelin
 	ctx, w.stop = context.WithCancel(ctx)
 	running.Go(func() {
 		for pause := time.Second; backoff.Sleep(ctx, pause) == nil; {
-			if pause = time.Second; len(w.due(0)) > 0 {
+			if pause = time.Second; len(w.due(0)) > 0 || w.indexMayBlock() {
 				w.round(ctx)
 				pause = min(w.every, roundPause)
 			}
@@ -98,7 +99,7 @@ func (w *watcher) due(within time.Duration) map[tableID]time.Time {
 	due, running := map[tableID]time.Time{}, map[string]bool{}
 	for _, m := range w.pipeline.Members {
 		_, trouble := w.cluster.trouble(m.Name)
-		running[m.Name] = trouble == nil
+		running[m.Name] = wanted(m) && trouble == nil
 	}
 	for id, t := range w.cluster.tables(w.pipeline) {
 		e, pause := w.entry(id), w.every
@@ -113,6 +114,19 @@ func (w *watcher) due(within time.Duration) map[tableID]time.Time {
 	return due
 }
 
+// indexMayBlock reports whether it is time to look at the indexes of suspended tables.
+func (w *watcher) indexMayBlock() bool {
+	if time.Since(w.surveyed) < min(w.every, recheckEvery) {
+		return false
+	}
+	for id, t := range w.cluster.tables(w.pipeline) {
+		if t.State == api.TableSuspended && w.entry(id).Indexed {
+			return true
+		}
+	}
+	return false
+}
+
 // round works on the tables that are due, the longest waiting first.
 func (w *watcher) round(ctx context.Context) {
 	name, due := w.pipeline.Spec.Name, w.due(w.every/4) // tables that are nearly due share the survey
@@ -121,7 +135,7 @@ func (w *watcher) round(ctx context.Context) {
 	s.background, s.rowsPerSecond = true, cmp.Or(w.settings.RowsPerSecond, defaultRowsPerSecond)
 	all := s.survey(ctx)
 	w.forgetDropped(name, all)
-	w.unsurveyed = map[tableID]time.Time{}
+	w.surveyed, w.unsurveyed = time.Now(), map[tableID]time.Time{}
 	for id := range w.cluster.tables(w.pipeline) {
 		w.unsurveyed[id] = time.Now()
 	}
@@ -132,7 +146,11 @@ func (w *watcher) round(ctx context.Context) {
 	slices.SortStableFunc(pairs, func(a, b *pair) int {
 		return cmp.Or(due[a.id].Compare(due[b.id]), cmp.Compare(a.table.Rows, b.table.Rows))
 	})
-	w.createIndexes(ctx, s, pairs)
+	progress := w.cluster.tables(w.pipeline)
+	suspended := where(all, func(p *pair) bool {
+		return progress[p.id].State == api.TableSuspended && w.entry(p.id).Indexed
+	})
+	w.createIndexes(ctx, s, append(suspended, pairs...))
 	if w.settings.Every != "off" {
 		w.compare(ctx, s, pairs)
 		return
@@ -152,6 +170,7 @@ func (w *watcher) compare(ctx context.Context, s *session, pairs []*pair) {
 			broken[id] = w.settings.Repair
 		}
 		w.record(name, p)
+		_ = backoff.Sleep(ctx, tablePause) // prove checks ctx
 	})
 	pairs = where(pairs, func(p *pair) bool { return broken[p.id] && !w.cutOver(name) })
 	if err := s.repair(ctx, pairs, func(p api.TableProof) { w.record(name, p) }); err != nil && ctx.Err() == nil {
@@ -192,22 +211,25 @@ func (w *watcher) createIndexes(ctx context.Context, s *session, pairs []*pair) 
 	}
 	defer release()
 	for _, p := range pairs {
-		if p.err != nil || p.sink.db == nil || p.table.Definition == nil {
+		e := w.entry(p.id)
+		if e.CutOver || p.err != nil || p.sink.db == nil || p.table.Definition == nil {
 			continue
 		}
 		indexes := p.table.Definition.Indexes
 		checksum := crc32.ChecksumIEEE(fmt.Append(nil, p.table.Definition.ID, indexes))
 		plain := slices.ContainsFunc(indexes, func(x connectors.Index) bool { return !x.Primary && !x.Unique })
-		if !plain || w.entry(p.id).Indexes == checksum || backoff.Sleep(ctx, indexPause) != nil {
+		if !plain && !e.Indexed || e.Indexes == checksum || backoff.Sleep(ctx, tablePause) != nil {
 			continue
 		}
 		objects, err := cutoverOf([]*pair{p}).CreateIndexes(ctx)
 		if at := slices.IndexFunc(objects, func(o sqlsink.SchemaObject) bool { return o.Failed }); at >= 0 {
 			err = fmt.Errorf("index %s: %s", objects[at].Name, objects[at].Reason)
 		}
-		if err == nil {
-			w.update(w.pipeline.Spec.Name, p.id, func(e *entry) { e.Indexes = checksum })
-		} else if ctx.Err() == nil {
+		if err != nil || slices.ContainsFunc(objects, func(o sqlsink.SchemaObject) bool { return o.Reason != "" }) {
+			checksum = 0 // a new column may still be on its way
+		}
+		w.update(w.pipeline.Spec.Name, p.id, func(e *entry) { e.Indexed, e.Indexes = true, checksum })
+		if err != nil && ctx.Err() == nil {
 			w.cluster.Log.Warn("cannot create a table's indexes in the target; trying again later",
 				"connector", p.id.sink, "table", p.id.table, "err", s.explain(err))
 		}
