@@ -49,6 +49,8 @@ type cutoverRun struct {
 	copies    []*cutoverTable
 	sequences []*sourceSequence
 	objects   []SchemaObject
+	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
+	caseless int
 }
 
 // cutoverTable is a copied table with the catalogs of both sides.
@@ -106,6 +108,10 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 				return r.objects, fmt.Errorf("table %s: %w", t.sourceName(), err)
 			}
 		}
+	}
+	if r.caseless > 0 {
+		r.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.caseless)},
+			"comparisons and unique indexes ignore case at the source, but not in the target")
 	}
 	err := r.listUnmoved(ctx)
 	return r.objects, cmp.Or(err, ctx.Err())
@@ -166,7 +172,9 @@ func (r *cutoverRun) exec(ctx context.Context, alternatives ...string) (first er
 // note records the outcome of an object's statement.
 func (r *cutoverRun) note(o SchemaObject, err error) {
 	if err != nil {
-		o.Reason, o.Failed = err.Error(), !unsupportedDDL(err)
+		// Without its counters, the application's first insert would collide.
+		essential := o.Kind == "counter" || o.Kind == "sequence" || o.Kind == "auto-increment"
+		o.Reason, o.Failed = err.Error(), essential || !unsupportedDDL(err)
 		if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == 1062 {
 			o.Reason = "the target's collation makes two rows equal" // the server's text quotes their values
 		}

@@ -71,7 +71,7 @@ func (r *cutoverRun) columnAttributes(ctx context.Context, t *cutoverTable, d co
 	}
 	nulls, err := r.replacesZeroDates(ctx, t, d, to)
 	switch {
-	case d.NotNull && nulls:
+	case d.NotNull && nulls && !to.notNull:
 		r.leave(t.object("not null", d.Name), "the copy has NULL in place of zero dates")
 	case d.NotNull:
 		add("not null", "NOT NULL")
@@ -80,6 +80,8 @@ func (r *cutoverRun) columnAttributes(ctx context.Context, t *cutoverTable, d co
 	case d.AutoIncrement && !r.Target.Postgres:
 		add("auto-increment", "AUTO_INCREMENT")
 	case d.Default == "" || d.Default == "NULL" || strings.HasPrefix(d.Default, "NULL::"):
+	case nulls && to.notNull:
+		add("default", "DEFAULT '-infinity'") // as the sink writes a zero date into a key
 	case nulls && zeroDateDefault.MatchString(d.Default), r.Target.Postgres && to.extra != "":
 	case len(forms) == 0:
 		r.leave(t.object("default", d.Name), "the expression has no translation: "+d.Default)
@@ -138,9 +140,10 @@ func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
 			strings.HasPrefix(from.declared, "enum(") || strings.HasPrefix(from.declared, "set(")) {
 			r.leave(t.object("type", to.name), "the copy has "+to.declared+" in place of "+from.declared)
 		}
-		if r.Source.Postgres && from.collation != "" && from.collation != to.collation ||
-			r.Target.Postgres && strings.HasSuffix(from.collation, "_ci") {
+		if r.Source.Postgres && from.collation != "" && from.collation != to.collation {
 			collated = append(collated, to.name)
+		} else if !r.sameDialect() && strings.HasSuffix(from.collation, "_ci") {
+			r.caseless++
 		}
 	}
 	if len(collated) > 0 {

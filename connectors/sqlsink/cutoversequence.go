@@ -40,7 +40,7 @@ ORDER BY 1, 2`
 )
 
 var (
-	nextValueSQL = regexp.MustCompile(`nextval\((?:'((?:[^']|'')+)'::regclass|(` +
+	nextValueSQL = regexp.MustCompile(`nextval\((?:\(?'((?:[^']|'')+)'(?:::[a-z ]+\))?::regclass|(` +
 		mysqlIdentifier + `\.` + mysqlIdentifier + `))\)`)
 	autoIncrementSQL = regexp.MustCompile(`\n\)[^'\n]* AUTO_INCREMENT=(\d+)`)
 )
@@ -89,7 +89,10 @@ func (r *cutoverRun) sequenceIn(expression string) *sourceSequence {
 	if m == nil {
 		return nil
 	}
-	return r.sequenceNamed(strings.ReplaceAll(m[1], "''", "'") + m[2])
+	// A name that is cast from text keeps its author's spelling.
+	name := strings.ReplaceAll(m[1], "''", "'") + m[2]
+	unquoted := strings.ReplaceAll(name, `"`, "")
+	return cmp.Or(r.sequenceNamed(name), r.sequenceNamed(unquoted), r.sequenceNamed(strings.ToLower(name)))
 }
 
 // renameSequences makes an expression use the target's sequences. known is false if the target lacks one.
@@ -196,10 +199,13 @@ func (r *cutoverRun) moveCounters(ctx context.Context, t *cutoverTable) error {
 			continue
 		}
 		s := cmp.Or(r.sequenceIn(d.Default), r.sequenceNamed(from.sequence))
-		if r.Target.Postgres {
-			r.note(t.object("counter", d.Name), r.movePostgresCounter(ctx, t, s, from, to))
-		} else {
-			r.note(t.object("counter", d.Name), r.moveMySQLCounter(ctx, t, s))
+		switch o := t.object("counter", d.Name); {
+		case s == nil && r.Source.Postgres:
+			r.note(o, fmt.Errorf("cannot find the sequence of %s; name it with its schema in the default", d.Default))
+		case r.Target.Postgres:
+			r.note(o, r.movePostgresCounter(ctx, t, s, from, to))
+		default:
+			r.note(o, r.moveMySQLCounter(ctx, t, s))
 		}
 		if from.extra == "a" && to.extra != "a" { // the sink could no longer write the column
 			r.leave(t.object("generated always", d.Name), "the copy generates values by default, but accepts given ones")

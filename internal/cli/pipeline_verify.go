@@ -68,6 +68,7 @@ func checkCommand(c *client, in *api.StartCheck) *cobra.Command {
 			printSchemaObjects(w, result.Objects)
 			if in.Cutover && result.Error == "" {
 				say(w, "\nThe target is ready, and the pipeline is paused. Start the application on the target.\n"+
+					"Do not resume or change the pipeline afterwards: a reload would remove the new rows.\n"+
 					"The source may keep its log until you run: millrace pipeline delete %s --clean\n", args[0])
 			}
 		})

@@ -85,6 +85,9 @@ func foldNumbers(v any) any {
 		if _, whole := strconv.ParseInt(v.String(), 10, 64); err != nil || whole == nil || math.IsInf(f, 0) {
 			return v
 		}
+		if exact := significant(v.String()); exact != significant(strconv.FormatFloat(f, 'e', -1, 64)) {
+			return []any{f, exact} // a double has lost some of these digits
+		}
 		if f == math.Trunc(f) && math.Abs(f) < 1<<53 {
 			return json.Number(strconv.FormatInt(int64(f), 10))
 		}
@@ -99,6 +102,12 @@ func foldNumbers(v any) any {
 		}
 	}
 	return v
+}
+
+// significant returns the digits of a number, without the zeros at both ends.
+func significant(number string) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
+	return strings.Trim(strings.ReplaceAll(mantissa, ".", ""), "-0")
 }
 
 // foldGeometry writes MySQL's form as the sql sink writes it to PostgreSQL.

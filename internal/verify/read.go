@@ -78,6 +78,9 @@ func (s *side) selects(n int, where string) string {
 // from returns the table and the WHERE clause for its current rows that meet a condition.
 func (s *side) from(where string) string {
 	from := s.Quoted()
+	if s.only {
+		from = "ONLY " + from
+	}
 	if s.final {
 		from += " FINAL"
 	}

@@ -51,3 +51,13 @@ func TestAlternatingRow(t *testing.T) {
 	o.Marks = 2
 	expect(t, run(t, o), 1)
 }
+
+func TestInheritanceAndLongJSONNumbers(t *testing.T) {
+	t.Parallel()
+	a, b := empty(t, "postgres"), empty(t, "mysql")
+	const rows = `INSERT INTO t VALUES (1, '[1.50, 1e3, 0.0]'), (2, '[0.12345678901234567890123]')`
+	a.exec("CREATE TABLE t (id int PRIMARY KEY, j jsonb)", rows, "CREATE TABLE heir () INHERITS (t)",
+		"INSERT INTO heir VALUES (3)")
+	b.exec("CREATE TABLE t (id int PRIMARY KEY, j json)", rows)
+	expect(t, run(t, Options{Source: a.place("t"), Copy: b.place("t"), OwnRows: true}), 2, "changed id=2: j")
+}

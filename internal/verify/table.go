@@ -185,6 +185,17 @@ type side struct {
 	pairs   []pair
 	keys    int // how many of them are the key's
 	at      int // 0: the source, 1: the copy
+	// only is set for a table that is read without its heirs.
+	only bool
+}
+
+// excludeHeirs sets only, except for a partitioned table, which has no rows of its own.
+func (s *side) excludeHeirs(ctx context.Context) error {
+	if !s.Postgres {
+		return nil
+	}
+	const query = "SELECT relkind='r' FROM pg_class WHERE oid=$1::regclass"
+	return s.DB.QueryRowContext(ctx, query, s.Quoted()).Scan(&s.only)
 }
 
 // match finds the columns that both have, the key's first, and names the others.

@@ -23,6 +23,8 @@ type Options struct {
 	Key []string
 	// Multiset compares whole rows and their numbers if Key is empty, or if no condition can select its values.
 	Multiset bool
+	// OwnRows leaves out the rows of PostgreSQL tables that inherit from the compared ones.
+	OwnRows bool
 	// CopyColumn returns the copy's name for a column of the source. Optional.
 	CopyColumn func(name string) string
 	// NULReplaced means that the copy has U+FFFD in place of each NUL byte in text.
@@ -102,6 +104,9 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 	c.begun, c.paced = time.Now(), time.Now()
 	c.report = &Report{Source: c.o.Source.String(), Copy: c.o.Copy.String(), NotCompared: []string{}, Differences: []Difference{}, UpTo: c.o.After}
 	err := c.match(ctx)
+	if err == nil && c.o.OwnRows {
+		err = c.both(ctx, func(ctx context.Context, s *side) error { return s.excludeHeirs(ctx) })
+	}
 	if err == nil && len(c.o.After) > 0 && len(c.o.After) != c.sides[0].keys {
 		err = fault.New(fault.Invalid, "the key in --after has %d values, but the table's key has %d columns",
 			len(c.o.After), c.sides[0].keys)

@@ -153,7 +153,7 @@ func (s *session) run(ctx context.Context, p *pair, plan columnPlan, halted bool
 	o := verify.Options{
 		Source: p.source.at, Copy: p.copy, Key: p.key(), Multiset: true, Skip: plan.skip, Hidden: true,
 		ZeroNull: p.sink.Config["zero.dates"] == "null", NULReplaced: p.sink.Config["nul.bytes"] == "replace",
-		RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax,
+		RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax, OwnRows: true,
 	}
 	o.Source.Schema, o.Source.Table = p.table.Table.Database, p.table.Table.Name
 	if s.rowsPerSecond > 0 {

@@ -228,7 +228,7 @@ func (e *end) filters(topic string) (list []verify.Filter) {
 	case "history":
 		endOfTime := "9999-12-31 00:00:00"
 		if e.at.ClickHouse != nil {
-			endOfTime = "2299-12-31 00:00:00"
+			endOfTime = "2299-12-31 00:00:00.000000" // old servers store it as text
 		}
 		list = append(list, verify.Filter{Column: "_millrace_valid_to", Value: &endOfTime})
 	}
