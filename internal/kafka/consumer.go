@@ -54,6 +54,7 @@ type part struct {
 	busy    bool  // an answer for it waits to be polled
 	broker  int32
 	maxSize int32
+	window  int32 // limits a fetch of this partition alone; see nextWindow
 }
 
 type answer struct {
@@ -102,7 +103,9 @@ func (k *Consumer) Assign(from map[TopicPartition]int64) {
 		if p := old[tp]; p != nil {
 			gen = p.gen + 1
 		}
-		k.parts[tp] = &part{next: offset, polled: offset, high: -1, gen: gen, broker: -1, maxSize: k.opts.MaxBytes}
+		k.parts[tp] = &part{
+			next: offset, polled: offset, high: -1, gen: gen, broker: -1, maxSize: k.opts.MaxBytes, window: windowFirst,
+		}
 	}
 }
 
@@ -375,6 +378,9 @@ func (k *Consumer) request(id int32) (*sarama.FetchRequest, map[TopicPartition]p
 	for tp := range asked {
 		p := k.parts[tp]
 		size := share
+		if len(asked) == 1 {
+			size = min(size, p.window)
+		}
 		if p.maxSize > k.opts.MaxBytes {
 			size = p.maxSize // a batch that did not fit
 		}
@@ -414,6 +420,9 @@ func (k *Consumer) take(resp *sarama.FetchResponse, asked map[TopicPartition]pos
 			continue
 		}
 		p.next = next
+		if len(asked) == 1 {
+			p.window = nextWindow(p.window, k.opts.MaxBytes, Size(msgs), next < high)
+		}
 		switch {
 		case tooSmall:
 			p.maxSize = min(p.maxSize*2, 1<<30)
