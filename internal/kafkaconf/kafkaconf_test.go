@@ -50,6 +50,22 @@ func TestOverrides(t *testing.T) {
 	}
 }
 
+func TestStateTopic(t *testing.T) {
+	for pair, want := range map[string]bool{
+		"join.table=t": true, "aggregate.table=t": true,
+		"transform.state.enabled=true": true, "transform.state.enabled=false": false,
+	} {
+		key, value, _ := strings.Cut(pair, "=")
+		needs := ClusterNeeds("", "5f0c", "")
+		needs.Add("c", connectors.KindTransform, map[string]string{key: value})
+		for _, rest := range []string{"--partitions 1 --config cleanup.policy=compact", "--resource-pattern-type"} {
+			if script := needs.Script("User:a"); strings.Contains(script, "--topic connect-c-state "+rest) != want {
+				t.Errorf("%s:\n%s", pair, script)
+			}
+		}
+	}
+}
+
 // A shell runs the script, with programs that print their arguments in place of Kafka's tools.
 func TestScript(t *testing.T) {
 	dir := t.TempDir()

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/internal/ledger"
 )
 
@@ -78,11 +79,20 @@ func (n *Needs) Add(name string, kind connectors.Kind, given map[string]string) 
 		n.write(n.names.Ledger(given[config.LedgerTopic]), ledger.TopicConfig())
 		n.write(given[config.OffsetsTopic], kafka.OffsetsTopicConfig())
 	}
+	if kind == connectors.KindTransform && keepsState(given) {
+		n.write(keyed.Changelog(n.names.Group(name, given[config.GroupOverride])),
+			kafka.TopicConfig{Partitions: 1, Configs: keyed.ChangelogConfigs()})
+	}
 	if dead := given[config.DeadTopic]; dead != "" {
 		n.write(dead, kafka.TopicConfig{})
 		n.allow("topic", literal, dead, "Delete") // for deleting replayed letters
 		n.allow("transactional-id", literal, n.names.Prefixed("millrace-replay-"+dead), "Write")
 	}
+}
+
+func keepsState(given map[string]string) bool {
+	return given["join.table"] != "" || given["aggregate.table"] != "" ||
+		strings.EqualFold(strings.TrimSpace(given["transform.state.enabled"]), "true")
 }
 
 func (n *Needs) addInput(name string, given map[string]string) {

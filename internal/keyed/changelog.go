@@ -18,6 +18,11 @@ func Changelog(group string) string {
 	return group + "-state"
 }
 
+// ChangelogConfigs returns the settings of a changelog topic.
+func ChangelogConfigs() map[string]string {
+	return map[string]string{"cleanup.policy": "compact", "segment.bytes": "67108864", "max.message.bytes": "8388608"}
+}
+
 // loadBytesMax bounds the memory of a Loader.
 const loadBytesMax = 32 << 20
 

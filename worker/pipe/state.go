@@ -74,7 +74,7 @@ func (s *taskState) ensureChangelog(ctx context.Context, d runner.Deps, admin *k
 	defer cancel()
 	err := admin.EnsureTopic(ctx, s.topic, kafka.TopicConfig{
 		Partitions: 1, Replication: d.Settings.Creation.For(s.topic).Replication,
-		Configs: map[string]string{"cleanup.policy": "compact", "segment.bytes": "67108864", "max.message.bytes": "8388608"},
+		Configs: keyed.ChangelogConfigs(),
 	})
 	if err != nil {
 		return err
