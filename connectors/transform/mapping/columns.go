@@ -9,8 +9,8 @@ import (
 	"cel.dev/cel-go/parser"
 )
 
-// ChangedColumns returns the columns that a mapping may change or remove through value.rows. known is false if the
-// mapping may also drop or route records, or change other columns.
+// ChangedColumns returns the columns that a mapping may change or remove through row or value.rows. known is false if
+// the mapping may also drop or route records, or change other columns.
 func ChangedColumns(text string) (columns []string, known bool) {
 	p, err := parser.NewParser(parser.EnableOptionalSyntax(true)) // without macros, rows stays a call
 	if err != nil {
@@ -46,7 +46,7 @@ func constantText(e ast.Expr) (string, bool) {
 }
 
 func (f *columnFinder) record(e ast.Expr) bool {
-	known := e.Kind() == ast.MapKind || e.AsIdent() == "keep"
+	known := e.Kind() == ast.MapKind || e.AsIdent() == "keep" || f.row(e, "row")
 	for _, entry := range e.AsMap().Entries() {
 		switch name, _ := constantText(entry.AsMapEntry().Key()); name {
 		case "value":
