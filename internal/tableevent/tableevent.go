@@ -22,6 +22,8 @@ type Event struct {
 	// Sample is an invented row of the table, as the source's transforms and converters write it. It is nil for a
 	// dropped table.
 	Sample *Sample `json:"sample,omitempty"`
+	// Rename is set in the first event after a rename of the table or of columns.
+	Rename *Rename `json:"rename,omitempty"`
 }
 
 // Sample is the message of a row.

@@ -150,7 +150,7 @@ func (k *canary) apply(ctx context.Context, f Function, w work) ([]Outcome, erro
 		err = k.calls.Err() // a function whose call was broken off gets no other one
 	}
 	if err == nil {
-		out, err = ApplyToRows(k.calls, f, in) //nolint:contextcheck // it ends when the canary is taken back
+		out, err = k.crew.applyChecked(k.calls, f, in) //nolint:contextcheck // it ends when the canary is taken back
 		if err == nil && len(out) != len(in) {
 			err = fmt.Errorf("%w: the function returned %d results for %d records", ErrBroken, len(out), len(in))
 		}

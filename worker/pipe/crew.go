@@ -169,7 +169,7 @@ func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error)
 	retry.Note = c.voice.note(retry.Note)
 	err := retry.Do(w.again, func() (err error) { //nolint:contextcheck // it ends with ctx, or before
 		if outcomes == nil {
-			if outcomes, err = ApplyToRows(c.state.offer(ctx, nil), f, in); err != nil {
+			if outcomes, err = c.applyChecked(c.state.offer(ctx, nil), f, in); err != nil {
 				return err
 			}
 			c.Live.Moved() // a function that works has not stalled, however long it takes for all that is there
@@ -178,7 +178,7 @@ func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error)
 			for n, i := range todo {
 				part[n] = in[i]
 			}
-			got, err := ApplyToRows(c.state.offer(ctx, outcomes[:todo[0]]), f, part)
+			got, err := c.applyChecked(c.state.offer(ctx, outcomes[:todo[0]]), f, part)
 			if err != nil {
 				return err
 			}

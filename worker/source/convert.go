@@ -115,7 +115,7 @@ func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 	case *record.Unreadable:
 		return l.refuse(ctx, b, r, deadletter.StagePoll, v.Err)
 	case *connectors.TableEvent:
-		return l.addTableEvent(ctx, b, r.Topic, v)
+		return l.addTableEvent(ctx, b, r, v)
 	}
 	m := kafka.Message{Topic: r.Topic, Partition: r.Partition, TimestampMS: r.TimestampMS}
 	if !r.KeepTime {

@@ -13,7 +13,7 @@ import (
 
 // addTableEvent adds the messages of an event. A sample row takes the way of real rows, so the event gets their topic
 // and their columns.
-func (l *loop) addTableEvent(ctx context.Context, b *bundle, topic string, from *connectors.TableEvent) error {
+func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, from *connectors.TableEvent) error {
 	e := tableevent.Event{TableEvent: *from}
 	e.Connector = l.Connector
 	if e.Kind == connectors.StreamSynced {
@@ -22,9 +22,13 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, topic string, from 
 		}
 		return l.stream.addEvent(b, "", &e)
 	}
-	e.Name, e.Origin = nameOf(from.Table), topic
-	sample := tableevent.SampleRecord(topic, from.Table)
-	keep, err := true, error(nil)
+	e.Name, e.Origin = nameOf(from.Table), r.Topic
+	var err error
+	if e.Rename, err = l.renameOf(r, from.Table); err != nil {
+		return err
+	}
+	sample := tableevent.SampleRecord(r.Topic, from.Table)
+	keep := true
 	if l.Settings.Transform != nil {
 		sample.Headers = append(sample.Headers, commonOf(&sample)...)
 		keep, err = l.Settings.Transform(&sample)

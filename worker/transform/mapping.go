@@ -19,6 +19,7 @@ import (
 // expression is a transform without a process: it runs records through a mapping. One is used from one goroutine; the mapping is shared.
 type expression struct {
 	mapping *mapping.Mapping
+	text    string
 	limit   time.Duration
 	usage   *runner.Usage
 	changes *changeRunner // nil unless it is a row mapping
@@ -34,7 +35,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			return nil, fmt.Errorf("%s: %w", spec.Mapping, err)
 		}
 		usage.Is("mapping", "")
-		e := &expression{mapping: m, limit: limit, usage: usage}
+		e := &expression{mapping: m, text: v.String(spec.Mapping), limit: limit, usage: usage}
 		if !m.OnRows() {
 			return e, nil
 		}
@@ -52,6 +53,12 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 
 // TakesSamples is true, because a mapping has no side effects.
 func (*expression) TakesSamples() bool { return true }
+
+// NamedColumns implements pipe.ColumnNamer.
+func (e *expression) NamedColumns(string) (columns []string, ok bool) {
+	columns, _ = mapping.ChangedColumns(e.text)
+	return columns, true
+}
 
 // errSlow: a record took too long.
 var errSlow = errors.New("the mapping takes longer than function.batch.timeout.ms")

@@ -39,6 +39,17 @@ type tableFilter struct {
 // TakesSamples is always true, because the samples of other tables stay exact.
 func (*tableFilter) TakesSamples() bool { return true }
 
+// NamedColumns implements pipe.ColumnNamer.
+func (t *tableFilter) NamedColumns(topic string) (columns []string, ok bool) {
+	if !t.tables.MatchString(topic) {
+		return nil, true
+	}
+	if inner, ok := t.Function.(pipe.ColumnNamer); ok {
+		return inner.NamedColumns(topic)
+	}
+	return nil, false
+}
+
 // Apply implements pipe.Function.
 func (t *tableFilter) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
 	inner, ok := t.Function.(interface{ TakesSamples() bool })

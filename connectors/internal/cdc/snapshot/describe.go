@@ -77,6 +77,7 @@ func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) {
 // describe emits a description if it has news, or with force. It requests the reloads that the news need.
 func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	a, name := n.announcer, id.String()
+	former := a.formerNames(d)
 	e, cause := n.claimName(id, d)
 	known, last := e.Definition.Dialect != "", e.LastColumn
 	next, layout := e.define(d), a.layout(d.Shape)
@@ -108,8 +109,12 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	switch reload := n.reloadOf(name); {
 	case n.awaitsLoad(id) && (reload == "" || cause != "" || !known):
 		n.announceReload(id, d)
-	case news || force:
+	case news || force || former != nil:
 		n.addEvent(d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload})
+	}
+	if e.Former = nil; former != nil {
+		records := a.Batch().Records
+		records[len(records)-1].Headers = former
 	}
 }
 
@@ -174,7 +179,7 @@ func (n *Snapshot[K, P, T]) dropEntry(e *entry) {
 		connectors.TableEvent{
 			Kind: connectors.TableDropped, Table: t, Definition: &connectors.TableDefinition{ID: e.Definition.ID},
 		}))
-	*e = entry{Handle: e.Handle, page: e.page}
+	*e = entry{Handle: e.Handle, Former: new(*e), page: e.page}
 	a.told.changed(e)
 }
 

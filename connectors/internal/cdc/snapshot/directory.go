@@ -35,6 +35,8 @@ type entry struct {
 	Cascades   []Cascade `json:"cascades,omitempty"`
 	// Unread means that a reader has not found the table under its name. If the table returns, it needs a reload.
 	Unread bool `json:"unread,omitempty"`
+	// Former is the entry before it lost its name.
+	Former *entry `json:"former,omitempty"`
 
 	page int
 	// version is the directory's version after the entry's last change.

@@ -1,0 +1,187 @@
+package pipe
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+)
+
+// ColumnNamer is a Function whose text may show the columns that it changes or removes, under any condition.
+type ColumnNamer interface {
+	// NamedColumns returns those columns for a table's topic. ok is false if the text is not available.
+	NamedColumns(topic string) (columns []string, ok bool)
+}
+
+// applyChecked is ApplyToRows, but fails at a rename that hides a table or a column from the function. The task then
+// commits neither that event nor later rows, so it finds the event again after a restart.
+func (c *crew) applyChecked(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
+	in, err := c.checkRenames(ctx, f, in)
+	if err != nil {
+		return nil, err
+	}
+	return ApplyToRows(ctx, f, in)
+}
+
+// checkRenames returns the messages with the function's version of the probes, for the next step.
+func (c *crew) checkRenames(ctx context.Context, f Function, in []kafka.Fetched) ([]kafka.Fetched, error) {
+	if c.opts.State != nil && c.opts.State.Operator != nil { // joins and sums run no function
+		return in, nil
+	}
+	out := in
+	for i := range in {
+		if !tableevent.Is(&in[i]) || tableevent.IsCommit(&in[i]) {
+			continue
+		}
+		e, err := tableevent.Decode(&in[i])
+		if err != nil || e.Rename == nil { // the sink reports a damaged event
+			continue
+		}
+		if err := c.checkRename(ctx, f, tableevent.Unwrap(in[i]), e); err != nil {
+			return nil, err
+		}
+		headers, err := e.Encode()
+		if err != nil {
+			return nil, err
+		}
+		out = slices.Clone(out) // a retry needs the input
+		out[i].Headers = slices.Concat(headers, tableevent.Without(in[i].Headers, tableevent.Header))
+	}
+	return out, nil
+}
+
+func (c *crew) checkRename(ctx context.Context, f Function, m kafka.Fetched, e *tableevent.Event) error {
+	r := e.Rename
+	if r.Before.Topic == r.After.Topic {
+		r.Before.Topic = m.Topic
+	}
+	r.After.Topic = m.Topic
+	before, err := c.runProbe(ctx, f, m, r.Before)
+	if err != nil {
+		return err
+	}
+	after, err := c.runProbe(ctx, f, m, r.After)
+	if err != nil {
+		return err
+	}
+	if cause := leakOf(e, before, after); cause != "" {
+		return fmt.Errorf("table %s %s: change the step's mapping, function or tables to cover the new name", e.Name, cause)
+	}
+	switch {
+	case len(before.made) > 0 && len(after.made) > 0:
+		r.Before, r.After = before.next, after.next
+	case !after.hasText:
+		c.SetFindings("rename "+e.Name, connectors.Finding{
+			Table: e.Name,
+			Message: fmt.Sprintf("Table %s or one of its columns was renamed. The function returns no sample row, "+
+				"so a mask may now miss a column", e.Name),
+			Fix: "check that the function covers the new name; a restart of the task withdraws this finding",
+		})
+	}
+	return nil
+}
+
+// probeResult is what a function does with a probe.
+type probeResult struct {
+	ran, kept bool
+	// given and made are the fields of the probe and of all results.
+	given, made change.Row
+	next        tableevent.Probe
+	// named and hasText are the results of ColumnNamer.
+	named   []string
+	hasText bool
+}
+
+func (c *crew) runProbe(ctx context.Context, f Function, m kafka.Fetched, p tableevent.Probe) (*probeResult, error) {
+	var r probeResult
+	if namer, ok := f.(ColumnNamer); ok {
+		r.named, r.hasText = namer.NamedColumns(p.Topic)
+	}
+	if s, ok := f.(sampler); !ok || !s.TakesSamples() || p.Value == nil {
+		return &r, nil
+	}
+	codec, err := change.NewCodec(c.Converters)
+	if err != nil {
+		return nil, err
+	}
+	m = p.Row(m)
+	m.Topic, m.Headers = p.Topic, append(m.Headers, kafka.Header{Key: tableevent.SampleMark, Value: []byte("true")})
+	if r.given, err = fieldsOf(codec, &m); err != nil {
+		return nil, err
+	}
+	out, err := f.Apply(ctx, []kafka.Fetched{m})
+	if err != nil {
+		return nil, err
+	}
+	if again(&out[0]) {
+		return nil, out[0].Err()
+	}
+	r.ran, r.kept = true, out[0].Action == Keep
+	for _, x := range Made(&m, &out[0]) {
+		topic := cmp.Or(x.Topic, p.Topic)
+		fields, err := fieldsOf(codec, &kafka.Fetched{Topic: topic, Key: x.Key, Value: x.Value})
+		if err != nil {
+			return nil, err
+		}
+		if r.made = append(r.made, fields...); x.Value != nil && (r.next.Value == nil || x.Topic == "") {
+			r.next = p
+			r.next.Topic, r.next.Key, r.next.Value = topic, bytes.Clone(x.Key), bytes.Clone(x.Value)
+		}
+	}
+	return &r, nil
+}
+
+// fieldsOf returns no fields for a message that is not a row.
+func fieldsOf(codec *change.Codec, m *kafka.Fetched) (fields change.Row, _ error) {
+	decoded, err := codec.Decode(m)
+	if connectors.IsRetriable(err) {
+		return nil, err
+	}
+	for i := range decoded.Changes {
+		for _, f := range decoded.Changes[i].Row {
+			fields = append(fields, &change.Field{Name: f.Name, Type: f.Type, Value: bytes.Clone(f.Value)})
+		}
+	}
+	return fields, nil
+}
+
+// copies counts the unchanged copies of a column's value. Each text of a probe is unique, so it counts under any name.
+func (r *probeResult) copies(column string) (n int) {
+	given := r.given.Get(column)
+	for _, f := range r.made {
+		if given != nil && bytes.Equal(f.Value, given.Value) && (f.Name == column || f.Type == change.Text) {
+			n++
+		}
+	}
+	return n
+}
+
+// leakOf describes what escapes the function after a rename, or returns "". It completes the sentence "table t …".
+func leakOf(e *tableevent.Event, before, after *probeResult) string {
+	escapes := func(old, name string) bool {
+		return slices.Contains(before.named, old) && !slices.Contains(after.named, name) ||
+			before.given.Get(old) != nil && after.copies(name) > before.copies(old)
+	}
+	former := &e.Rename.Former
+	if old := former.Schema + "." + former.Name; old != e.Name {
+		if before.ran && !before.kept && after.kept ||
+			slices.ContainsFunc(after.given, func(f *change.Field) bool { return escapes(f.Name, f.Name) }) {
+			return "was renamed from " + old + ", so its rows would bypass a step"
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(former.Columns)) {
+		if olds := former.Columns[name]; slices.ContainsFunc(olds, func(old string) bool { return escapes(old, name) }) {
+			return fmt.Sprintf("has column %s in place of %s, which a step changes or removes, so its values would "+
+				"pass unmasked", name, strings.Join(olds, " or "))
+		}
+	}
+	return ""
+}

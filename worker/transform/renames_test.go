@@ -1,0 +1,49 @@
+package transform
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/tableevent"
+	millrace "github.com/millrace/millrace/sdk/go"
+	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// The function replaces email and removes phone.
+func TestFunctionFailsAtRenameOfMaskedColumn(t *testing.T) {
+	function, o := goChanges(), options(t, "")
+	function.State = false
+	o.Command, o.Addresses = nil, []string{serveAt(t, &millrace.Server{Function: function})}
+	plan := pipe.Plan{Scale: pipe.Scale{Min: 1, Max: 1, Idle: time.Minute, Drain: time.Second}, Open: opener(o)}
+	probe := func(column string) (p tableevent.Probe) {
+		p.Value = fmt.Appendf(nil, `{"type":"INSERT","database":"shop","table":"people","es":7,"pkNames":["id"],`+
+			`"mysqlType":{"id":"int",%q:"text"},"data":[{"id":"1",%[1]q:"clear"}]}`, column)
+		return p
+	}
+	for old, want := range map[string]string{"email": "in place of email", "phone": "in place of phone", "a": "<nil>"} {
+		e := tableevent.Event{Rename: &tableevent.Rename{
+			Former: tableevent.Former{Schema: "shop", Name: "people", Columns: map[string][]string{"b": {old}}},
+			Before: probe(old), After: probe("b"),
+		}}
+		e.Kind, e.Name = connectors.TableDescribed, "shop.people"
+		headers, err := e.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := runner.Deps{Progress: runner.NewProgress(), Logger: slog.New(slog.DiscardHandler)}
+		step, err := pipe.NewInline(t.Context(), d, &pipe.Options{Plan: plan})
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = step.Apply(t.Context(), []kafka.Fetched{{Topic: e.Name, Headers: headers}})
+		if step.Close(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("rename of %s: got %v, want %s", old, err, want)
+		}
+	}
+}
