@@ -59,6 +59,7 @@ func (s *stream) description(sh *shape, declared string) snapshot.Description {
 		d.Cascades = s.set.markCascades(sh.table, d.Definition.ForeignKeys)
 	}
 	cdc.Restrict(d.Definition, sh.table)
+	markCaseSensitiveKey(d.Definition, sh.table, declared)
 	return d
 }
 
@@ -76,7 +77,7 @@ func (s *stream) admits(sh *shape) bool {
 // knownShape returns the shape of a table at the stream's position, or nil if that is unknown.
 func (s *stream) knownShape(id tableID) *shape {
 	t := s.schema.tables[id]
-	if t == nil || !t.sure || t.sequence || !s.listed[id] || s.isToolTable(id) {
+	if t == nil || !t.sure || t.skipped(&s.set.Shape) || !s.listed[id] || s.isToolTable(id) {
 		return nil
 	}
 	sh, _ := s.schema.build(&shape{id: id, captured: true}, t, t.columns, t.key, nil) // the first row reports an error

@@ -74,6 +74,10 @@ func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 		return nil, err
 	}
 	out.findings = append(out.findings, found...)
+	if found, err = k.set.checkVersioned(ctx, c, info); err != nil {
+		return nil, err
+	}
+	out.findings = append(out.findings, found...)
 	if err := k.checkTables(ctx, c, info, visible, streams && !info.logsCascades, out); err != nil {
 		return nil, err
 	}

@@ -170,6 +170,27 @@ func (t *tableCheck) refresh(ctx context.Context, s *settings, c *conn, id table
 	return nil
 }
 
+// checkVersioned finds the captured tables with system versioning.
+func (s *settings) checkVersioned(ctx context.Context, c *conn, info *serverInfo) ([]connectors.Finding, error) {
+	if info.flavor != mysql.MariaDBFlavor {
+		return nil, nil
+	}
+	rows, err := c.query(ctx, "SELECT table_schema, table_name FROM information_schema.tables "+
+		"WHERE table_type='SYSTEM VERSIONED' ORDER BY 1, 2")
+	var out []connectors.Finding
+	for _, r := range rows {
+		if id := (tableID{r[0], r[1]}); s.filter.table(id) {
+			out = append(out, connectors.Finding{
+				Table: id.String(),
+				Message: fmt.Sprintf("Table %s is not copied, because the binlog mixes the old and current rows of tables "+
+					"WITH SYSTEM VERSIONING", id),
+				Fix: "exclude the table with " + keyTableExclude + ", or in a pipeline with exclude",
+			})
+		}
+	}
+	return out, err
+}
+
 func cascadeFinding(id tableID, keys []string, info *serverInfo) connectors.Finding {
 	fix := "capture the parent tables and set " + cascadeKey.Name + "=reload, or " +
 		"remove CASCADE and SET NULL from the foreign keys, and change these rows in the application or by triggers"

@@ -8,6 +8,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // parseDefinition reads the output of SHOW CREATE TABLE for a table in database db. Unlike information_schema, that
@@ -28,6 +29,40 @@ func parseDefinition(sql, db string) *connectors.TableDefinition {
 		}
 	}
 	return d
+}
+
+// markCaseSensitiveKey adds COLLATE to the types of the key columns that distinguish case, so that sinks can check
+// their targets. d has the columns of t, and sql is the output of SHOW CREATE TABLE.
+func markCaseSensitiveKey(d *connectors.TableDefinition, t *record.Table, sql string) {
+	r := &reducer{in: tokensOf(sql, dialect{})}
+	items := r.list()
+	ofTable := r.collation("")
+	for _, at := range t.RecordKey() {
+		c := &d.Columns[at]
+		i := slices.IndexFunc(items, func(item []token) bool { return item[0].text == c.Name })
+		if i < 0 || t.Columns[at].Charset == "" {
+			continue
+		}
+		if name := (&reducer{in: items[i][1:]}).collation(ofTable); name != "" && !strings.HasSuffix(name, "_ci") {
+			c.Type += " COLLATE " + name
+		}
+	}
+}
+
+// collation reads the options of a column or table. It returns "" for a character set's default, which ignores case.
+func (r *reducer) collation(inherited string) string {
+	for len(r.in) > 0 {
+		switch {
+		case r.drop("COLLATE"):
+			r.drop("=")
+			return r.at(0).text
+		case r.drop("CHARACTER"):
+			inherited = ""
+		default:
+			r.skip(max(1, r.group(0)))
+		}
+	}
+	return inherited
 }
 
 // list skips to the next pair of brackets, and returns the items between them.

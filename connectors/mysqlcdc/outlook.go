@@ -260,8 +260,8 @@ func (s *stream) baseline(
 // catalogue reads what the server says of the captured tables now.
 func (s *stream) catalogue(ctx context.Context, c *conn) (map[tableID]*catalogTable, error) {
 	known, err := c.catalogs(ctx, "table_schema NOT IN ("+systemDatabases+")", s.set.filter.table)
-	if err != nil {
-		return nil, err
+	if err != nil || s.set.Shape.Stream {
+		return known, err
 	}
 	return known, refuseVersioned(known)
 }

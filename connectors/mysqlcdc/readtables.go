@@ -43,7 +43,7 @@ func (s *stream) Named(name string) tableID {
 func (s *stream) Captured() iter.Seq[tableID] {
 	return func(yield func(tableID) bool) {
 		for id := range s.schema.tables {
-			if t := s.schema.tables[id]; s.set.filter.table(id) && (t == nil || !t.sequence) && !yield(id) {
+			if t := s.schema.tables[id]; s.set.filter.table(id) && (t == nil || !t.skipped(&s.set.Shape)) && !yield(id) {
 				return
 			}
 		}
@@ -233,7 +233,7 @@ func (c *snapshotConn) lookUp(ctx context.Context, id tableID, partial bool) (ca
 	if cat = c.loaded[id]; cat == nil {
 		cat, err = c.catalog(ctx, id)
 	}
-	if delete(c.loaded, id); err != nil || cat == nil || cat.sequence {
+	if delete(c.loaded, id); err != nil || cat == nil || cat.skipped(&c.s.set.Shape) {
 		return nil, err
 	}
 	if cat.versioned {

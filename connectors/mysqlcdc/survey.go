@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -32,13 +33,8 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
-	versioned, err := c.query(ctx, "SELECT table_schema, table_name FROM information_schema.tables "+
-		"WHERE table_type='SYSTEM VERSIONED'")
-	if err != nil {
+	if err := s.requireDatabase(ctx, c); err != nil {
 		return nil, err
-	}
-	for _, r := range versioned { // their lookup gives a finding if the filter captures them
-		tables[tableID{r[0], r[1]}] = snapshot.Listed{}
 	}
 	for _, id := range workingCopiesAmong(tables) {
 		delete(tables, id)
@@ -54,6 +50,19 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	}
 	out.Findings = slices.Concat(checked.findings, out.Findings, s.checkLocks(ctx, c, info, tables))
 	return out, nil
+}
+
+// requireDatabase returns an error if the config names databases, and the user sees none of them.
+func (s *settings) requireDatabase(ctx context.Context, c *conn) error {
+	if len(s.includedDatabases) == 0 {
+		return nil
+	}
+	rows, err := c.query(ctx, "SELECT schema_name FROM information_schema.schemata")
+	if err != nil || slices.ContainsFunc(rows, func(r []string) bool { return s.filter.Space(r[0]) }) {
+		return err
+	}
+	return fmt.Errorf("database %s does not exist, or user %q may not read it: correct its name, or GRANT SELECT on it",
+		strings.Join(s.includedDatabases, ", "), s.user)
 }
 
 // checkLocks finds the tables whose snapshot needs a lock that the user may not take.

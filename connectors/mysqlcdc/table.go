@@ -372,7 +372,7 @@ func (s *schema) fit(sh *shape, m *replication.TableMapEvent) (*shape, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cat != nil && cat.sequence || cat == nil && s.wasSequence(m) {
+	if cat != nil && cat.skipped(s.shaping) || cat == nil && s.wasSequence(m) {
 		sh.captured = false
 		return sh, nil
 	}
@@ -507,6 +507,12 @@ func promoted(cat *catalogTable, m *replication.TableMapEvent) bool {
 
 func mismatch(id tableID, what string) error {
 	return fmt.Errorf("table %s has changed since the binlog event, and the event has no column names: %s. To prevent this in future, run SET GLOBAL binlog_row_metadata='FULL' on the server; then read this table again", id, what)
+}
+
+// skipped reports whether the connector leaves out a table that its filter matches. With a stream topic, a versioned
+// table is only a finding, so that the other tables continue.
+func (c *catalogTable) skipped(shaping *cdc.Shaping) bool {
+	return c.sequence || c.versioned && shaping.Stream
 }
 
 // errVersioned refuses tables whose history is logged like rows of theirs.

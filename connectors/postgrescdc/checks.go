@@ -113,7 +113,7 @@ func (s *settings) tableFindings(v *survey, t found) []connectors.Finding {
 		add("User %q may not read the columns %s of table %s, so no snapshot can read it; run GRANT SELECT ON %s TO %s, "+
 			"or exclude the columns in %s", s.user, some(now.denied), t.id, t.id.quoted(), quoteName(s.user), keyColExclude)
 	}
-	if now.deferrable && t.identity == "f" {
+	if now.deferrable && t.identity == "f" && !now.polled {
 		add("Table %s has a deferrable key, so two rows can have one key within a transaction, and copies can lose one of them; "+
 			"make the key NOT DEFERRABLE, or run ALTER TABLE %s REPLICA IDENTITY USING INDEX with another unique index",
 			t.id, t.id.quoted())

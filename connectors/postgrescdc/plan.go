@@ -72,6 +72,8 @@ func (f *found) pollNote() connectors.Finding {
 	fix := "add a primary key, or run ALTER TABLE " + f.id.quoted() + " REPLICA IDENTITY FULL"
 	if f.unlogged {
 		cause, fix = "is unlogged", "run ALTER TABLE "+f.id.quoted()+" SET LOGGED"
+	} else if f.ambiguous || f.key && f.identity == "d" && !f.told {
+		cause, fix = "has a deferrable primary key", "make the key NOT DEFERRABLE"
 	} else if f.unfillable || f.told && len(f.untold) == 0 {
 		cause, fix = "has generated columns that the log lacks", "use a primary key without them as replica identity"
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,7 +34,7 @@ func (s *settings) markPolled(info *serverInfo) {
 	for i := range info.tables {
 		t := &info.tables[i]
 		t.polled = s.polls() && t.id != s.signals &&
-			(!t.told || len(t.untold) > 0 || info.lacksGenerated(t.id) || t.unfillable && s.Shape.Stream)
+			(!t.told || len(t.untold) > 0 || info.lacksGenerated(t.id) || (t.unfillable || t.ambiguous) && s.Shape.Stream)
 	}
 }
 
@@ -49,6 +50,17 @@ func (p *polls) tables() map[uint32]*surveyed {
 		return *m
 	}
 	return nil
+}
+
+// report adds the polled tables to the task's detail.
+func (p *polls) report(out map[string]string) {
+	var names []string
+	for _, t := range p.tables() {
+		names = append(names, t.id().String())
+	}
+	if slices.Sort(names); len(names) > 0 {
+		out["polled_tables"] = strings.Join(names, ",")
+	}
 }
 
 func (p *polls) update(v *survey) {

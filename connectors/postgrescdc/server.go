@@ -67,6 +67,8 @@ type found struct {
 	file, toast uint32
 	// unfillable means that the table has generated columns, and no primary key by which fill can read them.
 	unfillable bool
+	// ambiguous means that changes in the log can give two rows the same key, because the key is deferrable.
+	ambiguous bool
 	// polled means that the connector polls the table instead of publishing it.
 	polled, unlogged bool
 }
@@ -160,6 +162,10 @@ func some(list []string) string {
 const told = "(c.relreplident='f' OR EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND " +
 	"(c.relreplident='d' AND i.indisprimary AND i.indimmediate OR c.relreplident='i' AND i.indisreplident)))"
 
+// ambiguousSQL is the condition for found.ambiguous.
+const ambiguousSQL = "c.relreplident='f' AND " +
+	"c.oid IN (SELECT indrelid FROM pg_index WHERE indisprimary AND NOT indimmediate)"
+
 // listTables lists what the filter captures: partitions, or the partitioned table where the publication shows it in
 // their place.
 func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) error {
@@ -169,7 +175,7 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 	rows, err := c.query(ctx, "SELECT n.nspname, c.relname, EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND i.indisprimary), c.relreplident, c.reltuples::int8, "+
 		"has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'), c.relkind, c.relispartition, c.oid, "+
 		"(SELECT i.inhparent FROM pg_inherits i WHERE i.inhrelid=c.oid AND c.relispartition), row_security_active(c.oid), "+told+
-		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+" "+
+		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+", "+ambiguousSQL+" "+
 		"FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind IN ('r','p') AND c.relpersistence<>'t' AND n.nspname NOT LIKE 'pg\\_%' AND n.nspname<>'information_schema' ORDER BY 1, 2")
 	if err != nil {
 		return err
@@ -187,6 +193,7 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 			id: tableID{r[0], r[1]}, key: r[2] == "t", identity: r[3], rows: max(0, atoi(r[4])), readable: r[5] == "t", owned: r[6] == "t",
 			partitioned: r[7] == "p", partition: r[8] == "t", oid: uint32(atoi(r[9])), hidden: r[11] == "t", told: r[12] == "t",
 			file: oidOf(r[14]), toast: oidOf(r[15]), unfillable: r[16] == "t", unlogged: r[13] == "u",
+			ambiguous: r[17] == "t",
 		}
 		info.names[t.oid], t.told = t.id, t.told && !t.unlogged
 		matches := captured[t.oid]
@@ -333,7 +340,7 @@ func (s *settings) inspectPublication(ctx context.Context, c *conn, info *server
 	}
 	var missing []string
 	for _, t := range s.wanted(info) {
-		if !s.polls() || t.told && len(t.untold) == 0 {
+		if !s.polls() || t.told && len(t.untold) == 0 && (!t.ambiguous || !s.Shape.Stream) {
 			missing = append(missing, t.id.quoted())
 		}
 	}

@@ -560,5 +560,6 @@ func (s *stream) status() map[string]string {
 		out["source_time"] = time.UnixMicro(s.timeUS).UTC().Format(time.RFC3339)
 	}
 	s.snap.Report(out)
+	s.polls.report(out)
 	return out
 }

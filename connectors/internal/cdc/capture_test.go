@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,6 +30,10 @@ type capture struct {
 	// token is that of the last signal. atEnd runs after each batch that ends between transactions.
 	token int64
 	atEnd func()
+	// reported has the last value of each key of the detail, and the findings of each check, as text.
+	reported sync.Map
+	// dropCause is the cause of the last drop.
+	dropCause string
 }
 
 func newCapture(t *testing.T) *capture {
@@ -137,8 +142,16 @@ func (c *capture) start() {
 	c.t.Log("start")
 	c.task = c.newTask()
 	c.check(c.task.Open(c.t.Context(), connectors.SourceContext{
-		TaskContext: connectors.TaskContext{Connector: c.config["name"], Config: c.config, Logger: testkit.Logger(c.t)},
-		Whole:       true,
+		TaskContext: connectors.TaskContext{
+			Connector: c.config["name"], Config: c.config, Logger: testkit.Logger(c.t),
+			Findings: func(check string, list []connectors.Finding) { c.reported.Store(check, fmt.Sprint(list)) },
+			Report: func(detail map[string]string) {
+				for key, value := range detail {
+					c.reported.Store(key, value)
+				}
+			},
+		},
+		Whole: true,
 		Offset: func(_ context.Context, partition map[string]any) (position map[string]any, err error) {
 			if raw := c.stored[fmt.Sprint(partition)]; raw != nil {
 				err = json.Unmarshal(raw, &position)
@@ -169,6 +182,9 @@ func (c *capture) poll(wait time.Duration) {
 	c.check(err)
 	defer b.Release()
 	for _, r := range b.Records {
+		if e, ok := r.Value.(*connectors.TableEvent); ok && e.Kind == connectors.TableDropped {
+			c.dropCause = e.Cause
+		}
 		c.apply(r)
 	}
 	if !b.Within && c.atEnd != nil {

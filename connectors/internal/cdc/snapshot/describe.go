@@ -127,7 +127,7 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 		return e, ""
 	}
 	if holder != nil {
-		n.dropEntry(holder)
+		n.dropEntry(holder, "")
 		cause = "was replaced by another table"
 	}
 	switch {
@@ -145,7 +145,7 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 		n.releaseName(e)
 	default: // two topics have no common order, and the rows of a shard contain its name
 		cause = "was renamed from " + e.table()
-		n.dropEntry(e)
+		n.dropEntry(e, "was renamed to "+id.String())
 	}
 	e.Definition.ID = cmp.Or(e.Definition.ID, digest(rand.Text()))
 	e.Schema, e.Name, a.told.byName[id.String()] = d.Shape.Database, d.Shape.Name, e
@@ -167,8 +167,9 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	}
 }
 
-// dropEntry tells the sinks that a table is gone, and leaves an entry without a name.
-func (n *Snapshot[K, P, T]) dropEntry(e *entry) {
+// dropEntry tells the sinks that a table is gone, and leaves an entry without a name. cause is set only if its rows
+// are loaded again under another name.
+func (n *Snapshot[K, P, T]) dropEntry(e *entry, cause string) {
 	if e.Name == "" {
 		return
 	}
@@ -178,6 +179,7 @@ func (n *Snapshot[K, P, T]) dropEntry(e *entry) {
 	b.Records = append(b.Records, cdc.EventRecord(a.Options.Shape.Topic(a.Options.Prefix, e.Schema, e.Name),
 		connectors.TableEvent{
 			Kind: connectors.TableDropped, Table: t, Definition: &connectors.TableDefinition{ID: e.Definition.ID},
+			Cause: cause,
 		}))
 	*e = entry{Handle: e.Handle, Former: new(*e), page: e.page}
 	a.told.changed(e)
@@ -197,7 +199,7 @@ func (n *Snapshot[K, P, T]) addEvent(d *Description, e connectors.TableEvent) {
 // Drop announces that the table with a handle no longer exists.
 func (n *Snapshot[K, P, T]) Drop(handle string) {
 	if e := n.announcer.told.byHandle[handle]; e != nil {
-		n.dropEntry(e)
+		n.dropEntry(e, "")
 		n.announcer.told.remove(e)
 	}
 }

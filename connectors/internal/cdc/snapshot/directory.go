@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 
 	"github.com/millrace/millrace/connectors"
@@ -141,6 +142,9 @@ func (e *entry) define(d *Description) connectors.TableDefinition {
 		if was, ok := old[c.ID]; ok && d.Logged {
 			names[was.Name] = c.Name
 			c.Default, c.AutoIncrement, c.Generated = was.Default, was.AutoIncrement, was.Generated
+			if strings.HasPrefix(was.Type, c.Type+" COLLATE ") {
+				c.Type = was.Type
+			}
 		}
 	}
 	if d.Logged {

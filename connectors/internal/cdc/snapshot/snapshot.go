@@ -355,9 +355,7 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 		}
 	}
 	n.reportEmpty(out)
-	if n.announcer != nil && len(n.at.Events.repeats) > 0 {
-		out["reloads_waiting"] = strings.Join(slices.Sorted(maps.Keys(n.at.Events.repeats)), ",")
-	}
+	n.reportRepeats(out)
 	if n.chunks > 0 || n.at.Active {
 		out["snapshot_rows"] = strconv.FormatInt(n.rows.Load(), 10)
 		out["snapshot_chunks"] = strconv.FormatInt(n.chunks, 10)

@@ -1,0 +1,88 @@
+package cdc_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// reports waits until a key of the detail, or the findings of a check, contain a text.
+func (c *capture) reports(key, text string) {
+	c.t.Helper()
+	c.until(text+" in "+key, func() bool {
+		got, _ := c.reported.Load(key)
+		return strings.Contains(fmt.Sprint(got), text)
+	})
+}
+
+func TestDeferrableKey(t *testing.T) {
+	on(t, allServers[:1], func(c *capture) {
+		c.change("CREATE TABLE d(id int PRIMARY KEY DEFERRABLE, v int)", "CREATE TABLE f(LIKE d INCLUDING ALL)",
+			"ALTER TABLE f REPLICA IDENTITY FULL", "INSERT INTO d VALUES (1,1),(2,2)", "INSERT INTO f TABLE d")
+		c.change("UPDATE d SET id=id+1", "UPDATE f SET id=id+1")
+		c.reports("polled_tables", "public.d,public.f")
+		c.reports("capture", "[]")
+	})
+}
+
+func TestDetailNamesReloadedTables(t *testing.T) {
+	on(t, []string{"mariadb"}, func(c *capture) {
+		c.set("keyless.mode", "reload", "cascade.mode", "reload")
+		c.change("CREATE TABLE d(id int PRIMARY KEY)", "CREATE TABLE k(a int)",
+			"CREATE TABLE c(id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES d(id) ON DELETE CASCADE)")
+		c.reports("reloaded_tables", c.schema+".c,"+c.schema+".k")
+	})
+}
+
+func TestVersionedTableIsAFinding(t *testing.T) {
+	on(t, []string{"mariadb"}, func(c *capture) {
+		c.change("CREATE TABLE t(id int PRIMARY KEY)")
+		c.change("CREATE TABLE _v(id int PRIMARY KEY) WITH SYSTEM VERSIONING", "INSERT INTO _v VALUES (1)",
+			"INSERT INTO t VALUES (1)")
+		c.reports("capture", "._v is not copied")
+		c.stop()
+		c.change("UPDATE _v SET id=2", "UPDATE t SET id=2")
+		c.exec("ALTER TABLE t ADD SYSTEM VERSIONING", "UPDATE t SET id=3")
+		c.sync()
+		c.reports("capture", ".t is not copied")
+		c.change("ALTER TABLE t DROP SYSTEM VERSIONING", "DROP TABLE _v")
+		c.reports("capture", "[]")
+	})
+}
+
+func TestCaseSensitiveKeyHasItsCollation(t *testing.T) {
+	on(t, allServers[1:], func(c *capture) {
+		c.change("CREATE TABLE t(a char(1), b char(1) CHARSET latin1, c char(1) COLLATE latin1_general_cs, d date, " +
+			"PRIMARY KEY (a, b, c, d)) COLLATE utf8mb4_bin")
+		for i, want := range []string{"char(1) COLLATE utf8mb4_bin", "char(1)", "char(1) COLLATE latin1_general_cs", "date"} {
+			if got := c.tables["t"].definition.Columns[i].Type; got != want {
+				c.t.Errorf("column %d has the type %s, want %s", i, got, want)
+			}
+		}
+	})
+}
+
+func TestDropOfRenamedShardHasACause(t *testing.T) {
+	on(t, allServers[:2], func(c *capture) {
+		c.set("shard.column", "_shard")
+		c.change("CREATE TABLE t(id int PRIMARY KEY)")
+		if c.change("ALTER TABLE t RENAME TO u"); c.dropCause == "" {
+			c.t.Error("the rename looks like a drop")
+		}
+		if c.change("DROP TABLE u"); c.dropCause != "" {
+			c.t.Error("the drop looks like a rename")
+		}
+	})
+}
+
+func TestSurveyRefusesMissingDatabase(t *testing.T) {
+	on(t, allServers[:2], func(c *capture) {
+		c.set(c.either("database.dbname", "database.include.list"), "misspelled")
+		_, err := c.newTask().(connectors.Surveyor).Survey(c.t.Context(), c.config)
+		if !strings.Contains(fmt.Sprint(err), "misspelled") {
+			c.t.Errorf("the error is %v", err)
+		}
+	})
+}
