@@ -126,7 +126,9 @@ func (e *event) renameFix() string {
 func (e *event) dropTable(ctx context.Context) error {
 	s := e.s
 	s.Dropped, s.Flaw, s.Begun = true, nil, reload{}
-	if !e.f.Drop || !e.copy.Exists {
+	// A drop with a cause is a rename. The source loads the rows again as another shard, so they must not stay.
+	renamed := e.Cause != "" && e.shard() != Shard{} && e.f.Truncate && e.f.Keeps == ""
+	if !e.f.Drop && !renamed || !e.copy.Exists {
 		return nil
 	}
 	all, err := e.partitions(ctx)
@@ -137,7 +139,7 @@ func (e *event) dropTable(ctx context.Context) error {
 	case why != "":
 		e.flaw("delete its rows yourself", "stays after the source has dropped the table, because %s", why)
 		return nil
-	case len(e.peers()) == 0:
+	case len(e.peers()) == 0 && e.f.Drop:
 		err = e.change(ctx, "drop table "+s.Target, func() error { return e.f.target.DropTable(ctx, s.Target) })
 	case e.shard() != Shard{} && e.f.Keeps == "":
 		err = e.sweep(ctx, 0)
