@@ -66,7 +66,9 @@ func (s *stream) checkDeletes(ctx context.Context, table string) error {
 }
 
 // hazards returns the properties of an existing table that can make it differ from its source without an error.
-func (t *task) hazards(ctx context.Context, tgt *target, source, dialect string) ([]connectors.Finding, error) {
+func (t *task) hazards(
+	ctx context.Context, tgt *target, source string, def *connectors.TableDefinition,
+) ([]connectors.Finding, error) {
 	var found []connectors.Finding
 	report := func(fix, format string, args ...any) {
 		found = append(found, connectors.Finding{Table: source, Message: fmt.Sprintf(format, args...), Fix: fix})
@@ -89,12 +91,27 @@ func (t *task) hazards(ctx context.Context, tgt *target, source, dialect string)
 		report(fix, "Trigger %s of table %s runs for the copied rows, and may change them. A table that is loaded "+
 			"already needs a reload after the fix", row[0], tgt.name)
 	}
-	folds := func(c column) bool { return c.key && c.kind == "text" && strings.Contains(c.attributes, "_ci ") }
-	if at := slices.IndexFunc(tgt.read, folds); at >= 0 && dialect != "mysql" {
+	folds := func(c column) bool {
+		return c.key && c.kind == "text" && strings.Contains(c.attributes, "_ci ") && distinguishesCase(def, c.name)
+	}
+	if at := slices.IndexFunc(tgt.read, folds); at >= 0 {
 		c := tgt.read[at]
 		report(fmt.Sprintf("ALTER TABLE %s MODIFY %s %s COLLATE utf8mb4_bin NOT NULL;", t.dialect.quote(tgt.name),
 			t.dialect.column(c.name), c.text), "The collation of column %s of table %s ignores case, so rows with "+
 			"distinct keys may replace each other", c.name, tgt.name)
 	}
 	return found, t.failed("read triggers of "+tgt.name, err)
+}
+
+// distinguishesCase reports whether a key column of the source can have values that differ only in case. A MySQL
+// source declares a collation only for such columns.
+func distinguishesCase(def *connectors.TableDefinition, name string) bool {
+	if def == nil || def.Dialect != "mysql" {
+		return true
+	}
+	return slices.ContainsFunc(def.Columns, func(c connectors.ColumnDefinition) bool {
+		base, _, _ := strings.Cut(c.Type, "(")
+		return strings.EqualFold(c.Name, name) &&
+			(strings.Contains(c.Type, " COLLATE ") || strings.HasSuffix(base, "binary") || strings.HasSuffix(base, "blob"))
+	})
 }

@@ -64,7 +64,23 @@ func (*task) PlanTargets(
 	if len(plans) > 0 {
 		plans[0].Findings = append(common, plans[0].Findings...)
 	}
-	return plans, nil
+	return plans, checkCreation(plans, common)
+}
+
+// cannotCreate begins the findings about privileges without which the sink cannot create its tables.
+const cannotCreate = "The target's user may not create tables"
+
+// checkCreation returns the missing privileges as an error if the target has no copy, and the sink cannot create one.
+func checkCreation(plans []connectors.TargetPlan, missing []connectors.Finding) error {
+	if slices.ContainsFunc(plans, func(p connectors.TargetPlan) bool { return p.Exists }) ||
+		!slices.ContainsFunc(missing, func(f connectors.Finding) bool { return strings.HasPrefix(f.Message, cannotCreate) }) {
+		return nil
+	}
+	var messages, fixes []string
+	for _, f := range missing {
+		messages, fixes = append(messages, f.Message), append(fixes, f.Fix)
+	}
+	return fmt.Errorf("%s. Fix: %s", strings.Join(messages, ". "), strings.Join(fixes, " "))
 }
 
 func (t *task) planTarget(ctx context.Context, table connectors.SurveyedTable, plan *connectors.TargetPlan) error {
@@ -94,7 +110,7 @@ func (t *task) planTarget(ctx context.Context, table connectors.SurveyedTable, p
 		if plan.Foreign, err = t.isForeign(ctx, plan.Name); err != nil && len(plan.Findings) == 0 {
 			refuse(err)
 		}
-		found, err := t.hazards(ctx, tgt, source, dialect)
+		found, err := t.hazards(ctx, tgt, source, table.Definition)
 		if err != nil {
 			return err
 		}
@@ -160,6 +176,8 @@ func (t *task) planColumn(
 	case inKey && strings.HasPrefix(to.Base, "var") && (from.N == 0 || from.N > to.N):
 		plan.Loss = fmt.Sprintf("keys longer than %d are errors", to.N)
 	case dialect != "postgres":
+	case to.Base == "json" && strings.HasPrefix(c.Type, "jsonb"):
+		plan.Loss = "MySQL may round numbers of more than 15 digits; MariaDB keeps them"
 	case from.Base == "numeric" && from.N != to.N:
 		plan.Loss = "NaN and numbers with more digits are errors"
 	case timesOf(to.Base) == moments:
@@ -178,24 +196,38 @@ func (t *task) ownPrivileges(ctx context.Context) ([]connectors.Finding, error) 
 	}
 	// MySQL checks privileges before it looks for the table. That also covers roles and patterns.
 	absent := "millrace_" + rand.Text()
-	for _, probe := range []string{
-		"INSERT INTO % VALUES ()", "UPDATE % SET a=1", "DELETE FROM %", "CREATE TABLE %_ LIKE %", "ALTER TABLE % DROP a",
-		"TRUNCATE %", "CREATE INDEX a ON % (a)", "CREATE TEMPORARY TABLE %_ LIKE %",
+	var missing []string
+	for _, probe := range [][2]string{
+		{"SELECT", "SELECT * FROM %"},
+		{"INSERT", "INSERT INTO % VALUES ()"},
+		{"UPDATE", "UPDATE % SET a=1"},
+		{"DELETE", "DELETE FROM %"},
+		{"CREATE", "CREATE TABLE % (a int, a int)"}, // the repeated column prevents the table
+		{"ALTER", "ALTER TABLE % DROP a"},
+		{"DROP", "TRUNCATE %"},
+		{"INDEX", "CREATE INDEX a ON % (a)"},
+		{"CREATE TEMPORARY TABLES", "CREATE TEMPORARY TABLE % (a int, a int)"},
 	} {
-		if _, err := m.db.ExecContext(ctx, strings.ReplaceAll(probe, "%", absent)); !hasNumber(err, 1044, 1142) {
-			continue
+		if _, err := m.db.ExecContext(ctx, strings.ReplaceAll(probe[1], "%", absent)); hasNumber(err, 1044, 1142) {
+			missing = append(missing, probe[0])
 		}
-		var user string
-		if err := m.db.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
-			return nil, t.failure("read the user", err)
-		}
-		q, at := t.dialect.quote, max(strings.LastIndexByte(user, '@'), 0)
-		return []connectors.Finding{{
-			Message: fmt.Sprintf("User %s lacks privileges on the target database %s", user, m.conf.DBName),
-			Fix:     fmt.Sprintf("GRANT ALL ON %s.* TO %s@%s;", q(m.conf.DBName), q(user[:at]), q(user[at+1:])),
-		}}, nil
 	}
-	return nil, nil
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	var user string
+	if err := m.db.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
+		return nil, t.failure("read the user", err)
+	}
+	q, at, list := t.dialect.quote, max(strings.LastIndexByte(user, '@'), 0), strings.Join(missing, ", ")
+	f := connectors.Finding{
+		Message: fmt.Sprintf("User %s lacks privileges on the target database %s: %s", user, m.conf.DBName, list),
+		Fix:     fmt.Sprintf("GRANT %s ON %s.* TO %s@%s;", list, q(m.conf.DBName), q(user[:at]), q(user[at+1:])),
+	}
+	if slices.Contains(missing, "CREATE") {
+		f.Message = cannotCreate + ". " + f.Message
+	}
+	return []connectors.Finding{f}, nil
 }
 
 // pgPrivileges returns for each missing privilege on a schema and a table its scope, its effect and its fix.
@@ -205,7 +237,7 @@ const pgPrivileges = `SELECT scope, what, fix FROM
 	LATERAL (VALUES
 	(NOT has_database_privilege(d, 'TEMPORARY'), '', 'create temporary tables',
 		format('GRANT TEMPORARY ON DATABASE %I TO %I;', d, u)),
-	(n.oid IS NULL AND NOT has_database_privilege(d, 'CREATE'), '', format('create schema %s', s),
+	(n.oid IS NULL AND NOT has_database_privilege(d, 'CREATE'), '', format('create tables in a new schema %s', s),
 		format('CREATE SCHEMA %I AUTHORIZATION %I;', s, u)),
 	(NOT has_schema_privilege(n.oid, 'USAGE') OR c.oid IS NULL AND NOT has_schema_privilege(n.oid, 'CREATE'), '',
 		format('create tables in schema %s', s), format('GRANT USAGE, CREATE ON SCHEMA %I TO %I;', s, u)),

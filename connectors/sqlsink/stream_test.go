@@ -309,6 +309,11 @@ func TestStreamIntoConstraints(t *testing.T) {
 			folded.def.Dialect = "postgres"
 			f.describe(folded)
 			f.wantFindings(2)
+			for typ, want := range map[string]int{"varchar(9)": 1, "varchar(9) COLLATE utf8mb4_bin": 2, "varbinary(9)": 2} {
+				folded.def.Dialect, folded.def.Columns[0].Type = "mysql", typ
+				f.describe(folded)
+				f.wantFindings(want)
+			}
 		}
 	})
 }

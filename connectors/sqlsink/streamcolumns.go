@@ -37,7 +37,7 @@ func (s *stream) changeCopy(ctx context.Context, d *description, tgt *target) (e
 			return err
 		}
 	}
-	if c.Hazards, err = s.hazards(ctx, tgt, d.Name, d.Definition.Dialect); err != nil {
+	if c.Hazards, err = s.hazards(ctx, tgt, d.Name, d.Definition); err != nil {
 		return err
 	}
 	if d.Approximate { // the sample lacks the columns that a step adds
