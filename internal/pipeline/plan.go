@@ -193,12 +193,13 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 	plans := make([]connectors.TargetPlan, len(p.surveyed))
 	if sink, ok := plugin.NewSink().(connectors.TargetPlanner); ok {
 		if plans, err = sink.PlanTargets(ctx, resolved, p.surveyed); err != nil {
-			return fmt.Errorf("cannot inspect the tables: %w", err)
+			return fmt.Errorf("cannot plan the copies: %w", err)
 		}
 	}
 	t := p.target(m.Part)
 	names := p.namingOf(t)
 	var existing, foreign []string
+	severity := severityOf(plans)
 	for i, plan := range plans {
 		table := &p.out.Tables[i]
 		planned := api.PlannedCopy{
@@ -208,7 +209,7 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 			planned.Columns = append(planned.Columns, api.PlannedColumn(column))
 		}
 		table.Copies = append(table.Copies, planned)
-		p.addFrom(m, api.SeverityWarning, plan.Findings)
+		p.addFrom(m, severity, plan.Findings)
 		if plan.Foreign && t.OnExisting != "replace" {
 			foreign = append(foreign, planned.Name)
 		} else if plan.Exists {
@@ -228,6 +229,16 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 		})
 	}
 	return nil
+}
+
+// severityOf returns the severity of a target's findings. They are errors if the target would get no table at all.
+func severityOf(plans []connectors.TargetPlan) string {
+	for _, plan := range plans {
+		if plan.Exists || !slices.ContainsFunc(plan.Findings, func(f connectors.Finding) bool { return f.Table != "" }) {
+			return api.SeverityWarning
+		}
+	}
+	return api.SeverityError
 }
 
 // enumerate lists the first few distinct names.

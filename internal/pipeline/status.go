@@ -91,11 +91,12 @@ func (o observation) tables() []api.PipelineTable {
 				if t.LagMS < 0 && task.LagRecords == 0 { // the sink has been idle since it started
 					t.LagMS = 0
 				}
+				whole := t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL && !o.isReloaded(t)
 				tables = append(tables, api.PipelineTable{
 					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
 					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: o.lag(t),
 					Proof:             o.proofs[copyID{t.Source, m.Name, t.Table}],
-					WholeTransactions: t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL,
+					WholeTransactions: whole,
 				})
 			}
 		}
@@ -104,6 +105,18 @@ func (o observation) tables() []api.PipelineTable {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Target, b.Target))
 	})
 	return tables
+}
+
+// isReloaded reports whether the source follows a table by repeated reloads, so that its copies lag behind the others.
+func (o observation) isReloaded(t api.TableProgress) bool {
+	for _, task := range o.reports[t.Source].Tasks {
+		for _, key := range []string{"polled_tables", "reloaded_tables", "reloads_waiting"} {
+			if strings.Contains(","+task.Detail[key]+",", ","+t.Table+",") { // a name can contain a comma
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // lag returns the largest lag on a table's way. A sink has no lag of its own while its source is behind or down.

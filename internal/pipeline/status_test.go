@@ -20,12 +20,19 @@ func TestStatusAndSync(t *testing.T) {
 	t.Parallel()
 	const source, sink, table = "shop.source.id", "shop.target.id", "shop.orders"
 	finding := []health.Problem{{Kind: health.Finding, Severity: health.Warning, Table: table, Message: "x"}}
+	detail := func(key, value string) func(*scene) {
+		return func(s *scene) { s.source.Tasks[0].Detail = map[string]string{key: value} }
+	}
 	for i, c := range []struct {
 		want  string // states of pipeline and table, whole transactions, outcome of a wait
 		spoil func(s *scene)
 	}{
 		{"streaming streaming true done", func(*scene) {}},
 		{"streaming streaming true waits", func(s *scene) { s.sink.Tasks[0].Synced[source] = 6 }},
+		{"streaming streaming false done", detail("polled_tables", table)},
+		{"streaming streaming false done", detail("reloaded_tables", "shop.a,"+table)},
+		{"streaming streaming false done", detail("reloads_waiting", table+",shop.z")},
+		{"streaming streaming true done", detail("reloads_waiting", table+"2")},
 		{"starting streaming true obstacle", func(s *scene) { s.source.Current = false }},
 		{"loading catching-up false waits", func(s *scene) { s.table.State = api.TableCatchingUp }},
 		{"degraded suspended false obstacle", func(s *scene) { s.table.State = api.TableSuspended }},
