@@ -72,8 +72,9 @@ const cannotCreate = "The target's user may not create tables"
 
 // checkCreation returns the missing privileges as an error if the target has no copy, and the sink cannot create one.
 func checkCreation(plans []connectors.TargetPlan, missing []connectors.Finding) error {
-	if slices.ContainsFunc(plans, func(p connectors.TargetPlan) bool { return p.Exists }) ||
-		!slices.ContainsFunc(missing, func(f connectors.Finding) bool { return strings.HasPrefix(f.Message, cannotCreate) }) {
+	exists := func(p connectors.TargetPlan) bool { return p.Exists }
+	prevents := func(f connectors.Finding) bool { return strings.HasPrefix(f.Message, cannotCreate) }
+	if slices.ContainsFunc(plans, exists) || !slices.ContainsFunc(missing, prevents) {
 		return nil
 	}
 	var messages, fixes []string

@@ -93,6 +93,12 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		Name: c.spec.Name, Action: c.action, Changes: c.changes,
 		Tables: []api.PlannedTable{}, Problems: []api.PipelineProblem{},
 	}}
+	if c.action == api.PlanReload {
+		if err := s.refuseAfterCutover(ctx, c.old); err != nil {
+			p.add(api.SeverityError, "pipeline", connectors.Finding{Message: err.Error()})
+			return p.out
+		}
+	}
 	for _, m := range c.next.Members {
 		problems := s.cluster.Check(ctx, m.Config)
 		for _, problem := range problems {

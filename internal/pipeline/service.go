@@ -23,6 +23,8 @@ const cleanTime = 15 * time.Second
 type Service struct {
 	// Proofs returns the latest comparisons of a pipeline's tables. It is optional, and set before the first request.
 	Proofs func(pipeline string) []api.TableProof
+	// HadCutover reports whether an application may write to the copies. It is set like Proofs.
+	HadCutover func(ctx context.Context, p *Pipeline) bool
 
 	cluster Cluster
 
@@ -310,6 +312,12 @@ func (s *Service) Pause(ctx context.Context, name string) error {
 // Resume resumes all connectors of a pipeline, and restarts their failed tasks.
 func (s *Service) Resume(ctx context.Context, name string) error {
 	return s.modify(ctx, name, func(p *Pipeline) error {
+		// After a failed cut-over the pipeline still runs, and the next attempt needs its tasks.
+		if slices.ContainsFunc(p.Members, func(m Member) bool { return m.State != running }) {
+			if err := s.refuseAfterCutover(ctx, p); err != nil {
+				return err
+			}
+		}
 		for _, m := range p.Members {
 			if err := s.cluster.RestartFailed(ctx, m.Name); err != nil {
 				return err
@@ -317,4 +325,13 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 		}
 		return s.cluster.SetState(ctx, name, running)
 	})
+}
+
+// refuseAfterCutover guards the requests that can overwrite a pipeline's copies.
+func (s *Service) refuseAfterCutover(ctx context.Context, p *Pipeline) error {
+	if s.HadCutover == nil || !s.HadCutover(ctx, p) {
+		return nil
+	}
+	return fault.New(fault.Conflict, "Pipeline %s had a cut-over, so this could remove the application's new rows. "+
+		"To overwrite the copies all the same, delete the pipeline and create it again", p.Spec.Name)
 }

@@ -153,6 +153,9 @@ func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name stri
 }
 
 func (s *Service) reloadTable(ctx context.Context, o observation, table string) error {
+	if err := s.refuseAfterCutover(ctx, o.Pipeline); err != nil {
+		return err
+	}
 	data, err := json.Marshal(map[string][]string{"data-collections": {anyOf(literal(table))}})
 	if err != nil {
 		return err

@@ -56,7 +56,8 @@ func TestCaseSensitiveKeyHasItsCollation(t *testing.T) {
 	on(t, allServers[1:], func(c *capture) {
 		c.change("CREATE TABLE t(a char(1), b char(1) CHARSET latin1, c char(1) COLLATE latin1_general_cs, d date, " +
 			"PRIMARY KEY (a, b, c, d)) COLLATE utf8mb4_bin")
-		for i, want := range []string{"char(1) COLLATE utf8mb4_bin", "char(1)", "char(1) COLLATE latin1_general_cs", "date"} {
+		types := []string{"char(1) COLLATE utf8mb4_bin", "char(1)", "char(1) COLLATE latin1_general_cs", "date"}
+		for i, want := range types {
 			if got := c.tables["t"].definition.Columns[i].Type; got != want {
 				c.t.Errorf("column %d has the type %s, want %s", i, got, want)
 			}

@@ -45,7 +45,7 @@ func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck
 		return nil, fault.New(fault.Invalid, "Pipeline %s has no mirror in MySQL, MariaDB or PostgreSQL to cut over to", name)
 	case in.Repair && s.cutOver(name):
 		return nil, fault.New(fault.Conflict, "Pipeline %s had a cut-over, so a repair could remove the application's "+
-			"new rows. To overwrite a copy all the same, run millrace pipeline table reload", name)
+			"new rows. To overwrite the copies all the same, delete the pipeline and create it again", name)
 	}
 	c := &check{pipeline: name, in: in, out: api.Check{ID: rand.Text(), Tables: []api.TableProof{}}}
 	ctx, c.stop = context.WithTimeout(context.WithoutCancel(ctx), checkTime)

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -32,6 +33,8 @@ type Cluster struct {
 // Service holds the latest result of each table, and the checks that users have started.
 type Service struct {
 	cluster Cluster
+	// leading is set while Lead runs, once it has restored the entries.
+	leading atomic.Bool
 
 	mu sync.Mutex // guards: all below
 	// entries has the tables of each sink.

@@ -38,6 +38,8 @@ func settingsOf(p *pipeline.Pipeline) api.VerifySettings {
 // nil, they are unknown, and nothing is repaired.
 func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 	s.restore(stored)
+	s.leading.Store(true)
+	defer s.leading.Store(false)
 	var running sync.WaitGroup
 	defer running.Wait()
 	watchers := map[string]*watcher{}
