@@ -1,4 +1,4 @@
-// Command millrace-operator applies Kubernetes resources for connectors and functions to a Millrace cluster.
+// Command millrace-operator applies Kubernetes resources to a Millrace cluster.
 package main
 
 import (

@@ -39,12 +39,12 @@ metadata:
   {{- $meta | nindent 2 }}
 rules:
   {{- if $.hook }}
-  - {apiGroups: [millrace.github.io], resources: [connectors, functions], verbs: [list, patch]}
+  - {apiGroups: [millrace.github.io], resources: [connectors, functions, pipelines], verbs: [list, patch]}
   {{- else }}
   - {apiGroups: [millrace.github.io], resources: [connectors], verbs: [get, list, watch, update, patch]}
-  - {apiGroups: [millrace.github.io], resources: [functions], verbs: [get, list, watch, update]}
+  - {apiGroups: [millrace.github.io], resources: [functions, pipelines], verbs: [get, list, watch, update]}
   - {apiGroups: [millrace.github.io], resources: [connectors/status], verbs: [update, patch]}
-  - {apiGroups: [millrace.github.io], resources: [functions/status], verbs: [update]}
+  - {apiGroups: [millrace.github.io], resources: [functions/status, pipelines/status], verbs: [update]}
   - {apiGroups: [events.k8s.io], resources: [events], verbs: [create, patch]}
   {{- end }}
 ---

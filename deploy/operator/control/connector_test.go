@@ -647,7 +647,9 @@ func TestNoWorker(t *testing.T) {
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	p := newPlace(t).start()
-	c, f := p.source("free"), p.function("free")
+	c, f, r := p.source("free"), p.function("free"), p.pipeline("free", map[string]any{})
+	p.create(r)
+	p.until(r, v1alpha1.Accepted, metav1.ConditionFalse, reasonInvalid)
 	p.create(c)
 	p.create(f)
 	p.until(c, v1alpha1.Ready, metav1.ConditionTrue, "Running")
@@ -657,10 +659,10 @@ func TestRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n, err := Release(t.Context(), kube, []string{p.ns}); n != 2 || err != nil {
+	if n, err := Release(t.Context(), kube, []string{p.ns}); n != 3 || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
-	for _, o := range []client.Object{c, f} {
+	for _, o := range []client.Object{c, f, r} {
 		if err := p.kube.Delete(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-// Package control applies Kubernetes resources for connectors and functions to a Millrace cluster.
+// Package control applies Kubernetes resources for pipelines, connectors and functions to a Millrace cluster.
 //
 // A loop for each kind looks at one resource at a time: it reads what the cluster has, changes only what differs, and
 // writes the status. Events of Kubernetes wake a loop, and so does watch, which asks the cluster every few seconds for

@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/internal/fault"
 )
 
-// resource is a Connector or a Function.
+// resource is a Connector, a Function or a Pipeline.
 type resource interface {
 	client.Object
 	// Target is its name in the cluster.

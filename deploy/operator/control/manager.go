@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -44,6 +45,12 @@ func Scheme() *runtime.Scheme {
 	return s
 }
 
+// knowsPipelines is false after an upgrade by users who install the CRDs themselves, until they add the new one.
+func knowsPipelines(mapper meta.RESTMapper) bool {
+	_, err := mapper.RESTMapping(v1alpha1.GroupVersion.WithKind("Pipeline").GroupKind(), v1alpha1.GroupVersion.Version)
+	return !meta.IsNoMatchError(err)
+}
+
 // Add adds the operator's loops to a manager.
 func Add(m ctrl.Manager, o Options) error {
 	w := &watch{rest: o.Rest, every: o.Every, seed: maphash.MakeSeed()}
@@ -57,11 +64,17 @@ func Add(m ctrl.Manager, o Options) error {
 	c.kind = c
 	f := &functions{loop: base(), rest: o.Rest}
 	f.kind = f
+	p := &pipelines{loop: base(), rest: o.Rest}
+	p.kind = p
 	pauses := workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request]
 	for _, k := range []struct {
 		l   *loop
 		ask func(context.Context) (map[string]any, error)
-	}{{c.loop, askConnectors(o.Rest)}, {f.loop, askFunctions(o.Rest)}} {
+	}{{c.loop, askConnectors(o.Rest)}, {f.loop, askFunctions(o.Rest)}, {p.loop, askPipelines(o.Rest)}} {
+		if k.l == p.loop && !knowsPipelines(m.GetRESTMapper()) {
+			m.GetLogger().Info("Kubernetes lacks the kind Pipeline; to use it, install its CRD and restart the operator")
+			continue
+		}
 		err := ctrl.NewControllerManagedBy(m).
 			// A generation does not change with annotations, which ask for a restart, and not with the status.
 			For(k.l.kind.empty(), builder.WithPredicates(predicate.Or(

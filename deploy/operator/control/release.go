@@ -20,7 +20,12 @@ func Release(ctx context.Context, kube client.Client, namespaces []string) (int,
 	for _, namespace := range namespaces {
 		var connectors v1alpha1.ConnectorList
 		var functions v1alpha1.FunctionList
-		for _, l := range []client.ObjectList{&connectors, &functions} {
+		var pipelines v1alpha1.PipelineList
+		lists := []client.ObjectList{&connectors, &functions}
+		if knowsPipelines(kube.RESTMapper()) {
+			lists = append(lists, &pipelines)
+		}
+		for _, l := range lists {
 			if err := kube.List(ctx, l, client.InNamespace(namespace)); err != nil {
 				return released, fmt.Errorf("list resources: %w", err)
 			}
@@ -31,6 +36,9 @@ func Release(ctx context.Context, kube client.Client, namespaces []string) (int,
 		}
 		for i := range functions.Items {
 			all = append(all, &functions.Items[i])
+		}
+		for i := range pipelines.Items {
+			all = append(all, &pipelines.Items[i])
 		}
 		for _, o := range all {
 			before, ok := o.DeepCopyObject().(client.Object)

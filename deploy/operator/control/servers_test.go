@@ -285,7 +285,7 @@ func install() error {
 // mapper knows the kinds: the server has no discovery.
 func mapper() meta.RESTMapper {
 	m := meta.NewDefaultRESTMapper(nil)
-	for _, k := range []string{"Connector", "ConnectorList", "Function", "FunctionList"} { // as discovery has them
+	for _, k := range []string{"Connector", "ConnectorList", "Function", "FunctionList", "Pipeline", "PipelineList"} {
 		m.Add(v1alpha1.GroupVersion.WithKind(k), meta.RESTScopeNamespace)
 	}
 	m.Add(schema.GroupVersionKind{Group: "coordination.k8s.io", Version: "v1", Kind: "Lease"}, meta.RESTScopeNamespace)

@@ -16,7 +16,7 @@ func TestDeepCopy(t *testing.T) {
 		func(s *Settings, _ randfill.Continue) { *s = Settings{"a": map[string]any{"b": "c"}} },
 		func(s *map[string]any, _ randfill.Continue) { *s = map[string]any{"a": map[string]any{"b": "c"}} },
 	)
-	for _, o := range []runtime.Object{&Connector{}, &ConnectorList{}, &Function{}, &FunctionList{}} {
+	for _, o := range []runtime.Object{&Connector{}, &ConnectorList{}, &Function{}, &FunctionList{}, &PipelineList{}} {
 		fill.Fill(o)
 		c := o.DeepCopyObject()
 		if !reflect.DeepEqual(o, c) {

@@ -16,7 +16,7 @@ import (
 // The types have the fields of the schemas in the chart: Kubernetes would drop any other.
 func TestFieldsOfSchemas(t *testing.T) {
 	t.Parallel()
-	for file, o := range map[string]any{"connectors": Connector{}, "functions": Function{}} {
+	for file, o := range map[string]any{"connectors": Connector{}, "functions": Function{}, "pipelines": Pipeline{}} {
 		text, err := os.ReadFile("../../helm/files/crds/" + file + ".yaml")
 		if err != nil {
 			t.Fatal(err)
@@ -32,7 +32,7 @@ func TestFieldsOfSchemas(t *testing.T) {
 			return path == ".kind" || path == ".apiVersion" || strings.HasPrefix(path, ".metadata")
 		})
 		maps.DeleteFunc(inSchema, func(path string, _ bool) bool { return strings.HasPrefix(path, ".spec.config.") })
-		if a, b := slices.Sorted(maps.Keys(inSchema)), slices.Sorted(maps.Keys(inType)); !slices.Equal(a, b) || len(a) < 20 {
+		if a, b := slices.Sorted(maps.Keys(inSchema)), slices.Sorted(maps.Keys(inType)); !slices.Equal(a, b) || len(a) < 15 {
 			t.Errorf("%s: the schema has\n%v\nthe type\n%v", file, a, b)
 		}
 	}

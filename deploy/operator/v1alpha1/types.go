@@ -46,6 +46,7 @@ var GroupVersion = schema.GroupVersion{Group: Group, Version: "v1alpha1"}
 // AddToScheme registers the resources.
 func AddToScheme(s *runtime.Scheme) error {
 	s.AddKnownTypes(GroupVersion, &Connector{}, &ConnectorList{}, &Function{}, &FunctionList{})
+	s.AddKnownTypes(GroupVersion, &Pipeline{}, &PipelineList{})
 	metav1.AddToGroupVersion(s, GroupVersion)
 	return nil
 }
