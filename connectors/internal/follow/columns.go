@@ -15,12 +15,6 @@ import (
 // described returns the sample's layout with the target's names. It ends the aliases that the table has outgrown.
 func (e *event) described() tables.Layout {
 	s, now := e.s, tables.LayoutOf(e.row.Table, e.Definition)
-	for i, c := range now.Columns { // formats without the source's types also change with them
-		if c.Type == "" && c.ID != 0 && !e.row.Table.Columns[i].Untyped {
-			at := slices.IndexFunc(e.Definition.Columns, func(d connectors.ColumnDefinition) bool { return d.ID == c.ID })
-			now.Columns[i].Type = e.Definition.Columns[at].Type
-		}
-	}
 	maps.DeleteFunc(s.Aliases, func(name, stored string) bool {
 		return !now.Has(name) || columnOf(now, name).ID != columnOf(s.Layout, stored).ID
 	})

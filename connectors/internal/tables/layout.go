@@ -30,18 +30,20 @@ const UnboundedText = "pg_catalog.text"
 
 // LayoutOf returns the layout of an event's sample. def may be nil. Columns that a transform has made get no ID.
 func LayoutOf(src *record.Table, def *connectors.TableDefinition) Layout {
-	ids := map[string]int{}
+	declared := map[string]connectors.ColumnDefinition{}
 	if def != nil {
 		for _, c := range def.Columns {
-			ids[c.Name] = c.ID
+			declared[c.Name] = c
 		}
 	}
 	var l Layout
 	for i := range src.Columns {
 		c := &src.Columns[i]
-		known := KnownColumn{ID: ids[c.Name], Name: c.Name}
+		known := KnownColumn{ID: declared[c.Name].ID, Name: c.Name}
 		if !c.Guessed && !c.Untyped || c.Type == UnboundedText {
 			known.Type = c.Type
+		} else if known.ID != 0 && !c.Untyped { // formats without the source's types also change with them
+			known.Type = declared[c.Name].Type
 		}
 		l.Columns = append(l.Columns, known)
 	}

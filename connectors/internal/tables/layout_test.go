@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // After any sequence of layouts, each name holds the values of its column, and only Drop loses a column.
@@ -73,5 +76,18 @@ func TestShorten(t *testing.T) {
 	long := "x" + strings.Repeat("订单", 20)
 	if a, b := Shorten(long+"a", 63), Shorten(long+"b", 63); a == b || len(a) > 63 || !utf8.ValidString(a) {
 		t.Error(a, b)
+	}
+}
+
+func TestGuessedTypesFollowTheDefinition(t *testing.T) {
+	layout := func(guess, declared string) Layout {
+		return LayoutOf(&record.Table{Columns: []record.Column{{Name: "a", Type: guess, Guessed: true}}},
+			&connectors.TableDefinition{Columns: []connectors.ColumnDefinition{{ID: 1, Name: "a", Type: declared}}})
+	}
+	for declared, want := range map[string]int{"varchar(40)": 1, "int": 0} {
+		got := PlanColumns(layout("int", "int"), layout("longtext", declared), []string{"a"}, false, Following{Retype: true})
+		if len(got.Retype) != want {
+			t.Errorf("int to %s retypes %q", declared, got.Retype)
+		}
 	}
 }
