@@ -98,6 +98,8 @@ func (t *task) plan(tgt *target, src *record.Table) tables.Steps[string] {
 func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
 	switch {
 	case !c.Added || !c.HasDefault:
+	case parseType(typ).kind == kindUUID: // old servers cannot cast text to Nullable(UUID)
+		typ += " DEFAULT toUUID(" + literal(c.Default) + ")"
 	case !tables.FilledWithZeroDate(c) || !strings.Contains(typ, "Date"):
 		typ += " DEFAULT " + literal(c.Default) // the value of the rows from before the column
 	case !t.options.zeroNull:

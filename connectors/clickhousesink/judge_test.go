@@ -193,3 +193,17 @@ func TestZeroDateAsDefault(t *testing.T) {
 		}
 	})
 }
+
+func TestUUIDAsDefault(t *testing.T) {
+	const id = "a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11"
+	kitchens(t, func(t *testing.T, k kitchen) {
+		s, wide := k.sink(t, connectors.TaskContext{}), shop("sales", "id bigint", "u uuid")
+		added := &wide.Columns[1]
+		added.Default, added.HasDefault, added.Added = id, true, true
+		must(t, put(t, s, 0, 0, event(shop("sales", "id bigint"), record.OpCreate, record.Int(1))))
+		must(t, put(t, s, 0, 1, event(wide, record.OpCreate, record.Int(2), record.Null())))
+		if got := k.rows(t, "SELECT u FROM sales ORDER BY id"); !slices.Equal(got, []string{id, `\N`}) {
+			t.Error(got)
+		}
+	})
+}
