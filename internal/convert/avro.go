@@ -477,7 +477,8 @@ func (p *avroPrinter) plain(dst []byte, s *record.Schema) ([]byte, error) {
 	default:
 		return dst, fmt.Errorf("Avro has no type for %s", s.Type)
 	}
-	if narrow == "" && s.Name == "" && s.Version == 0 && s.Default == nil && s.Doc == "" {
+	if narrow == "" && s.Name == "" && s.Version == 0 && s.Default == nil && s.Doc == "" &&
+		paramOf(s, addedParam) == "" {
 		return append(append(append(dst, '"'), name...), '"'), nil
 	}
 	dst = append(append(append(dst, `{"type":"`...), name...), '"')

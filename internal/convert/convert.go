@@ -69,6 +69,14 @@ var aliases = map[string]string{
 	"JsonSchemaConverter":                             JSONSchema,
 }
 
+// NameOf returns the name of a converter that is given by its name or its class.
+func NameOf(given string) string {
+	if name, ok := aliases[given]; ok {
+		return name
+	}
+	return given
+}
+
 // Names lists the converters, for messages and forms.
 func Names() []string {
 	return []string{
@@ -97,7 +105,8 @@ type Config struct {
 	JSONConverter string
 	// JSONSchemas: that class writes schemas unless it is told otherwise.
 	JSONSchemas bool
-	// ExactNames escapes the names that Avro and Protobuf forbid, so that a decoder can restore them.
+	// ExactNames escapes the names that Avro and Protobuf forbid, so that a decoder can restore them. It is set for
+	// stream topics, whose schemas also get the parameters of describeForStream.
 	ExactNames bool
 	// Header is the name or class name of the converter of headers; empty: simple.
 	Header string
@@ -203,7 +212,7 @@ func NewEncoder(c Config) (*Encoder, error) {
 	e := &Encoder{s: s, coders: s.coders()}
 	if len(e.coders) > 0 {
 		e.unfold = NewUnfolder()
-		e.unfold.forConverter = true
+		e.unfold.forConverter, e.unfold.enc.s.exactNames = true, s.exactNames
 	}
 	return e, nil
 }

@@ -105,6 +105,9 @@ func (e *Encoder) dbzTable(t *record.Table, topic string) *dbzTable {
 	r := &dbzTable{topic: topic}
 	for i := range t.Columns {
 		r.columns = append(r.columns, dbzColumnOf(&t.Columns[i], env, e.s.valueJSON.numeric))
+		if e.s.exactNames {
+			r.columns[i].describeForStream(env.Connector == postgresql)
+		}
 		if r.columns[i].strict() {
 			r.strict = append(r.strict, i)
 		}

@@ -252,6 +252,7 @@ func (f *Folder) row(from origin, row, key fields, tombstone bool) (*record.Tabl
 		c.Name = name
 		if s := row.schema(i); s != nil {
 			c.Guessed, c.Least = vague(s, c)
+			shape = append(append(shape, 6), paramOf(s, addedParam)...)
 		}
 		var err error
 		if out[i], err = row.datum(i, c); err != nil {
@@ -297,10 +298,14 @@ func (f *Folder) row(from origin, row, key fields, tombstone bool) (*record.Tabl
 // setDefault gives a column the default of its schema. As with the JDBC sinks, it is also what rows have that a target
 // had before the column.
 func (f *Folder) setDefault(c *record.Column, s *record.Schema) {
-	if s == nil || s.Default == nil {
+	if s == nil {
 		return
 	}
-	one := fields{values: []any{s.Default}, schemas: []*record.Schema{s}}
+	value := addedValue(s)
+	if value == nil {
+		return
+	}
+	one := fields{values: []any{value}, schemas: []*record.Schema{s}}
 	d, err := one.datum(0, c)
 	if err != nil {
 		return // no reason to refuse a row
