@@ -165,10 +165,13 @@ func embedStep(source, step settings) bool {
 func (d *definition) targetConfig(t target, streams []string) settings {
 	c, names := t.system.connect(t.address), d.namingOf(t)
 	maps.Copy(c, settings{
-		config.ConnectorClass: t.system.class, "topics": strings.Join(streams, ","), "zero.dates": "null",
+		config.ConnectorClass: t.system.class, "topics": strings.Join(streams, ","),
 		t.system.formatKey: names.fallback, "table.routes": names.routes(),
 		"paused.tables": strings.Join(d.spec.Paused, ","), "truncate.enabled": "true",
 	})
+	if t.system.class != classSearch { // that sink always writes null
+		c["zero.dates"] = "null"
+	}
 	if t.system.class == classFile {
 		return merge(c, t.Config)
 	}

@@ -110,3 +110,11 @@ func TestSecrets(t *testing.T) {
 		t.Error("the password was restored for another host")
 	}
 }
+
+func TestSearchTargetHasNoKeyForZeroDates(t *testing.T) {
+	t.Parallel()
+	p := expanded(t, mustParse(t, edited("postgres://loader@dw/warehouse", "opensearch://dw/")))
+	if _, set := p.Members[1].Config["zero.dates"]; set {
+		t.Error("the sink refuses the key zero.dates")
+	}
+}

@@ -167,6 +167,9 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 	}
 	p.addFrom(m, api.SeverityWarning, survey.Findings)
 	p.addFrom(m, api.SeverityNote, survey.Notes)
+	for _, loss := range formatLosses(m.Config) {
+		p.add(api.SeverityWarning, m.Part, connectors.Finding{Message: loss, Fix: "Use the default format, canal-json."})
+	}
 	if len(survey.Tables) == 0 && len(survey.Findings) == 0 {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
 			Message: "The source has no matching table yet.",

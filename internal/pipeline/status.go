@@ -270,6 +270,11 @@ func (o observation) allConnected(tables []api.PipelineTable) bool {
 
 func (o observation) notes(tables []api.PipelineTable) []string {
 	notes := []string{}
+	for _, m := range o.With(api.RoleSource) {
+		for _, loss := range formatLosses(m.Config) {
+			notes = append(notes, m.Part+": "+loss)
+		}
+	}
 	for _, m := range o.With(api.RoleTarget) {
 		var outside []string
 		for _, t := range tables {
