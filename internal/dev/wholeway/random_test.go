@@ -61,7 +61,7 @@ func scenarios(source string) iter.Seq[scenario] {
 	end := time.Now().Add(time.Duration(*minutes * float64(time.Minute)))
 	return func(yield func(scenario) bool) {
 		for i := rand.IntN(1000); ; i++ {
-			s := scenario{targets[i%len(targets)], formats[i%len(formats)], cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))}
+			s := scenario{targets[i%len(targets)], formats[rand.IntN(len(formats))], cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))}
 			if !yield(s) || time.Now().After(end) {
 				return
 			}
@@ -82,7 +82,15 @@ func (s scenario) run(t *testing.T, source *database) {
 	})
 	w.fill()
 	w.note("create")
-	output(t, n.pipeline("create", "-f", file))
+	plan := output(t, n.pipeline("create", "-f", file))
+	if s.format != "canal-json" && !source.isPostgres() {
+		const mapping = "writes zero dates as NULL"
+		status, _ := n.pipeline("status", "copy").Output() // A starting pipeline may give an exit code.
+		if !strings.Contains(string(plan), mapping) || !strings.Contains(string(status), mapping) {
+			t.Fatalf("the plan or the status lacks %q:\n%s\n%s", mapping, plan, status)
+		}
+		tg.mappings.zeroDates = true
+	}
 	w.runStatements(25) // during the first snapshot
 	for range 3 {
 		switch w.IntN(3) {
