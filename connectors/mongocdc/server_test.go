@@ -154,7 +154,7 @@ func TestReadAhead(t *testing.T) {
 		before := heap()
 		task := open(t, config(srv, db.Name(), mode), offsets[mode])
 		testkit.Eventually(t, time.Minute, "full queues", func() error {
-			if s := task.stream; len(s.out) < cap(s.out) || len(s.in) < cap(s.in) {
+			if s := task.stream; len(s.out.C) < cap(s.out.C) || len(s.in) < cap(s.in) {
 				return errors.New("the task still reads")
 			}
 			return nil
