@@ -142,6 +142,9 @@ func (w *Worker) Leader(ctx context.Context) (string, error) {
 	return info.GetLeaderRestAddr(), err
 }
 
+// ClusterID returns the id of the cluster that assigns the tasks. It is empty before the first session.
+func (w *Worker) ClusterID() string { return w.cluster().GetClusterId() }
+
 // Info asks a coordinator about the cluster.
 func (w *Worker) Info(ctx context.Context) (*clusterv1.InfoResponse, error) {
 	return w.client.Info(ctx)

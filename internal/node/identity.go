@@ -57,6 +57,10 @@ func (n *node) ownClusterID(ctx context.Context) (string, error) {
 	var id string
 	if n.coord != nil {
 		n.coord.View(func(s *state.State) { id = s.Cluster().GetClusterId() })
+		// After a restart, the worker can get tasks before Raft has reached this node.
+		if w := n.worker.Load(); id == "" && w != nil {
+			id = w.ClusterID()
+		}
 	}
 	if id != "" {
 		return id, nil
