@@ -399,6 +399,9 @@ func command(c *commandv1.Command) *commandv1.Command {
 	return c
 }
 
+// SetLabels replaces the labels of the options. Call it before Run.
+func (c *Coordinator) SetLabels(labels map[string]string) { c.opts.Labels = labels }
+
 func (c *Coordinator) self() *clusterv1.NodeInfo {
 	return &clusterv1.NodeInfo{
 		Id: c.opts.NodeID, ClusterAddr: c.mux.Advertised(), RestAddr: c.opts.RESTAddr, Labels: c.opts.Labels, Coordinator: true,

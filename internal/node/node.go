@@ -14,6 +14,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -55,7 +56,8 @@ type Options struct {
 
 // node is a running node.
 type node struct {
-	labels map[string]string
+	// labels starts the interpreters at its first call, so REST must not wait for it.
+	labels func() map[string]string
 	v      configdef.Values
 	// file is where settings came from; empty: there was none.
 	file string
@@ -128,7 +130,7 @@ func Run(ctx context.Context, o Options) error {
 	defer stopPlugins()
 	isCoordinator := slices.Contains(v.List(config.NodeRoles), "coordinator")
 	isWorker := slices.Contains(v.List(config.NodeRoles), "worker")
-	n.findLabels(ctx, isWorker)
+	n.labels = sync.OnceValue(func() map[string]string { return n.findLabels(ctx, isWorker) })
 
 	// REST listens first, so that who starts a node is not refused while the rest comes up.
 	n.listener, err = net.Listen("tcp", v.String(config.NodeREST))
@@ -203,6 +205,7 @@ func Run(ctx context.Context, o Options) error {
 	if isCoordinator {
 		g.Go(func() error {
 			defer stopREST()
+			n.coord.SetLabels(n.labels())
 			return n.coord.Run(coordCtx)
 		})
 		g.Go(func() error { n.prove(coordCtx); return nil })
@@ -254,7 +257,7 @@ func (n *node) newCoordinator(isWorker, embeddedBroker bool) error {
 		ListenAddr:      n.v.String(config.NodeCluster),
 		AdvertiseAddr:   n.v.String(config.NodeClusterAdvert),
 		RESTAddr:        n.restAddr(),
-		Labels:          n.labels,
+		Labels:          labelsOf(n.v),
 		Worker:          isWorker,
 		Version:         n.version,
 		Join:            n.v.List(config.NodeJoin),
@@ -328,8 +331,8 @@ func (n *node) clients() kafka.Config {
 func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 	join := n.v.List(config.NodeJoin)
 	me := &clusterv1.NodeInfo{
-		Id: n.id, RestAddr: n.restAddr(), Labels: n.labels, Worker: true, Coordinator: isCoordinator, Version: n.version,
-		Capacity: uint32(n.v.Int(config.NodeCapacity)), Protocol: clusterv1.Protocol,
+		Id: n.id, RestAddr: n.restAddr(), Labels: n.labels(), Worker: true, Coordinator: isCoordinator,
+		Version: n.version, Capacity: uint32(n.v.Int(config.NodeCapacity)), Protocol: clusterv1.Protocol,
 	}
 	if isCoordinator {
 		select {
