@@ -201,14 +201,15 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 			"codecs or indexes: create the table again with the change")
 	}
 	var columns, key, names, values []string
-	from := t.liveRows(b.table)
+	filters := []string{t.liveRows(b.table)}
 	for _, c := range b.key {
 		if key = append(key, quote(c.name)); c.value == "" {
-			from += " AND 0"
+			filters = append(filters, "0")
 		} else if c.changed {
-			from += " AND isNotNull(" + c.value + ")"
+			filters = append(filters, "isNotNull("+c.value+")")
 		}
 	}
+	from := strings.Join(filters, " AND ")
 	for _, c := range b.columns {
 		column := quote(c.name) + " " + c.typ
 		if c.defaultSQL != "" {

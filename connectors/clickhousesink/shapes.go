@@ -79,6 +79,7 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 	for i := range rows {
 		var tuple string
 		if keys[i], tuple, err = rows[i].key(tgt, t.options); err != nil {
+			//nolint:nilerr // The first result holds the errors of records.
 			return []error{&connectors.RecordError{Index: rows[i].index, Err: err}}, nil
 		}
 		if shape == tables.History || rows[i].deleted {

@@ -189,7 +189,8 @@ func (t *task) tableSQL(name string, columns, key []string) string {
 	if !t.mode.insert && t.serverVersion >= 2302 {
 		engine += ", " + quote(t.deleted)
 	}
-	q := "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") + "\n) ENGINE = " + engine + ") ORDER BY (" + strings.Join(key, ", ") + ")"
+	q := "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") +
+		"\n) ENGINE = " + engine + ") ORDER BY (" + strings.Join(key, ", ") + ")"
 	if t.serverVersion >= 2202 { // so that the tokens count there, too
 		q += " SETTINGS non_replicated_deduplication_window = 1000"
 	}

@@ -240,7 +240,7 @@ func (t *task) postgres() bool {
 
 // needsStream returns an error if the config has a setting that only works on stream topics.
 func (t *task) needsStream() error {
-	key := ""
+	var key string
 	switch f := t.following; {
 	case f.Shape != tables.Mirror:
 		key = tables.TableShape

@@ -100,7 +100,8 @@ func declare(id, name string, columns ...string) sourceTable {
 	s := sourceTable{&record.Table{Database: "d", Name: name}, &connectors.TableDefinition{ID: id, Dialect: "mysql"}}
 	for i, spec := range columns {
 		parts := strings.SplitN(spec, " ", 3)
-		c, inKey := record.ParseCanalType(parts[2]), false
+		c := record.ParseCanalType(parts[2])
+		var inKey bool
 		if c.Name, inKey = strings.CutPrefix(parts[1], "*"); inKey {
 			s.Key = append(s.Key, i)
 		}

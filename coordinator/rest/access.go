@@ -79,7 +79,7 @@ func (s *Server) guarded(next http.Handler) http.Handler {
 				fail(w, http.StatusForbidden, name+" "+why)
 				return
 			}
-			r = r.WithContext(context.WithValue(r.Context(), reader{}, true))
+			r = r.WithContext(context.WithValue(r.Context(), reader{}, true)) //nolint:contextcheck // derives from r
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -124,7 +124,8 @@ func TestGuesses(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range waitMax {
 		all.Go(func() {
-			if _, role, err := l.Who(clients, basic("alice", fmt.Sprint("wrong", i))); role.Role != None || !errors.Is(err, context.Canceled) {
+			_, role, err := l.Who(clients, basic("alice", fmt.Sprint("wrong", i)))
+			if role.Role != None || !errors.Is(err, context.Canceled) {
 				t.Errorf("a client that has gone: role %d, %v", role, err)
 			}
 		})

@@ -43,9 +43,9 @@ func ParseLabel(value []byte) Label {
 
 // RawLabel returns the value of the StreamHeader, and whether there is one.
 func RawLabel(headers []kafka.Header) ([]byte, bool) {
-	for i := len(headers) - 1; i >= 0; i-- {
-		if headers[i].Key == StreamHeader {
-			return headers[i].Value, true
+	for _, h := range slices.Backward(headers) {
+		if h.Key == StreamHeader {
+			return h.Value, true
 		}
 	}
 	return nil, false

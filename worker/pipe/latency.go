@@ -14,8 +14,8 @@ type latency struct {
 }
 
 const (
-	// Calls below latencyMin are cheap enough at any size.
-	latencyMin = 20 * time.Millisecond
+	// Calls below latencyFloor are cheap enough at any size.
+	latencyFloor = 20 * time.Millisecond
 	// Calls above latencyMax do not grow, because they would approach function.batch.timeout.ms.
 	latencyMax = 5 * time.Second
 )
@@ -27,7 +27,7 @@ func (l *latency) observe(records int, took time.Duration) {
 		small, large = large, small
 	}
 	switch {
-	case small.took >= latencyMin && large.took <= latencyMax && large.records > l.free &&
+	case small.took >= latencyFloor && large.took <= latencyMax && large.records > l.free &&
 		large.records >= 2*small.records && large.took < small.took*3/2:
 		l.free, l.fixed = large.records, max(small.took, large.took)
 	case took > 3*l.fixed:

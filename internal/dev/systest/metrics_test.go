@@ -75,6 +75,7 @@ func TestMetrics(t *testing.T) {
 		"millrace_function_shadow_records_total": true, "millrace_function_takeover_failed": true,
 		"millrace_raft_snapshot_age_seconds": true, "millrace_task_snapshot_rows_estimated": true, "millrace_task_snapshot_tables": true,
 		"millrace_task_snapshot_tables_done": true, "millrace_task_slot_retained_bytes": true,
+		"millrace_cluster_compared_tables": true, "millrace_cluster_comparison_age_seconds": true, // need a pipeline
 	}
 	for _, m := range obs.Declared() {
 		if !strings.Contains(text, "# TYPE "+m.Name+" "+string(m.Kind)) && !late[m.Name] {
