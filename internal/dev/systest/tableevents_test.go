@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -398,17 +399,23 @@ func TestTableEventsInClickHouse(t *testing.T) {
 	from, house := mariaTables(t, prefix), testkit.ClickHouseServer(t).Database(t)
 	from.run(t, "CREATE TABLE no_rows (id int PRIMARY KEY)", "CREATE TABLE t (id int PRIMARY KEY, v text)",
 		insertRange("t", 1, 2))
-	_, cluster := nodes(t, 1, "--brokers", embeddedBroker(t))
+	f, cluster := nodes(t, 1, "--brokers", embeddedBroker(t))
 	create(ctx, t, cluster, prefix, from.source)
-	statusSays(t, cluster, prefix, ".no_rows (sinks create a table with its first row", true)
-	create(ctx, t, cluster, prefix, plus(from.source, "table.events.enabled", "true"))
-	statusSays(t, cluster, prefix, "no_rows", false)
-	statusSays(t, cluster, prefix, "streaming", true)
 	host, port, _ := strings.Cut(house.Addr, ":")
 	create(ctx, t, cluster, "copy", map[string]string{
 		"connector.class": "clickhouse", "topics.regex": prefix + `\..*`, "hostname": host, "port": port, "ssl": "false",
 		"database": house.Name, "username": house.User, "password": house.Password,
 	})
+	testkit.Eventually(t, 30*time.Second, "the status names the empty table and the setting", func() error {
+		out, _ := exec.Command(bin, "connector", "status", prefix, "--url", f.Nodes[0].REST).CombinedOutput()
+		if !strings.Contains(string(out), "no_rows, because") || !strings.Contains(string(out), "table.events.enabled") {
+			return errors.New(string(out))
+		}
+		return nil
+	})
+	create(ctx, t, cluster, prefix, plus(from.source, "table.events.enabled", "true"))
+	statusSays(t, cluster, prefix, "no_rows", false)
+	statusSays(t, cluster, prefix, "streaming", true)
 	has := func(table, column string) {
 		t.Helper()
 		testkit.Eventually(t, 45*time.Second, table+"."+column, func() error {
