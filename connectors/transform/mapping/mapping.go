@@ -73,7 +73,7 @@ type Mapping struct {
 	program cel.Program
 	// These describe a row mapping.
 	rows, usesOp, filter bool
-	masked               []string
+	masked               *[]string // a pointer keeps Mapping comparable
 }
 
 var language = sync.OnceValues(func() (*cel.Env, error) {

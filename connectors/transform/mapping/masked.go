@@ -7,7 +7,12 @@ import (
 )
 
 // MaskedColumns returns the columns that a row mapping changes or removes by name, without a test with has(…).
-func (m *Mapping) MaskedColumns() []string { return m.masked }
+func (m *Mapping) MaskedColumns() []string {
+	if m.masked == nil {
+		return nil
+	}
+	return *m.masked
+}
 
 func maskedColumns(root ast.Expr) []string {
 	var masked, tested []string

@@ -69,7 +69,7 @@ func compileRows(text string, costMax uint64) (*Mapping, error) {
 	ast.PreOrderVisit(checked.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		m.usesOp = m.usesOp || e.Kind() == ast.IdentKind && e.AsIdent() == "op"
 	}))
-	m.masked = maskedColumns(checked.NativeRep().Expr())
+	m.masked = new(maskedColumns(checked.NativeRep().Expr()))
 	m.program, err = program(env, checked, costMax)
 	return m, err
 }
