@@ -233,6 +233,11 @@ func historyCase(r *eventRun) {
 	t.put(1, 2, "1.50")
 	r.expect("t", "val", "1", "2", "2", "2")
 	r.expectDistinct("_millrace_valid_to", 4)
-	t.define("1 id int; 2 val* int").load(cells(1, 7)) // the past versions stay in a table that is set aside
-	r.expect("t", "val", "7")
+	t.define("1 id int; 2 val* int").load(cells(1, 7))
+	if r.RekeysHistory {
+		r.expect("t", "val", "1", "2", "2", "2", "7")
+		r.expectDistinct("_millrace_valid_to", 5) // only the new version is open
+	} else {
+		r.expect("t", "val", "7")
+	}
 }

@@ -29,6 +29,8 @@ type Tables struct {
 	Crashes bool
 	// Skip has the reason for each case, by its name, that does not apply to the sink.
 	Skip map[string]string
+	// RekeysHistory is set if a history table keeps its past versions when the key changes. Other sinks set it aside.
+	RekeysHistory bool
 }
 
 // Run runs the cases one after the other.

@@ -54,7 +54,7 @@ func TestTableCases(t *testing.T) {
 				names, _ := rows.Columns()
 				return names
 			},
-			Skip: skip,
+			Skip: skip, RekeysHistory: true,
 		}.Run(t)
 	})
 }
