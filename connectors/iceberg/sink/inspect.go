@@ -24,10 +24,13 @@ var (
 	_ connectors.TableScanner  = (*task)(nil)
 )
 
-// reader returns a task that is connected, but has changed nothing. The caller closes it, also after an error.
+// reader returns a task that is connected, but has changed nothing. The caller closes it.
 func reader(ctx context.Context, config map[string]string) (*task, error) {
 	t := &task{}
-	return t, t.connect(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)})
+	if err := t.connect(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
 }
 
 // PlanTargets implements connectors.TargetPlanner.
@@ -35,10 +38,10 @@ func (*task) PlanTargets(
 	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
 ) ([]connectors.TargetPlan, error) {
 	t, err := reader(ctx, config)
-	defer t.Close()
 	if err != nil {
 		return nil, err
 	}
+	defer t.Close()
 	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
 }
 
@@ -82,10 +85,10 @@ func (*task) ScanTable(ctx context.Context, config map[string]string, name strin
 	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
 ) error {
 	t, err := reader(ctx, config)
-	defer t.Close()
 	if err != nil {
 		return err
 	}
+	defer t.Close()
 	tgt, err := t.target(ctx, name, nil)
 	if err != nil {
 		return err
