@@ -192,7 +192,7 @@ type preloaded struct {
 	misses  int
 }
 
-// lookup reads what the catalog has on a table that the current transaction shows.
+// lookup reads the catalog entry of a table that appears in the current transaction.
 func (s *stream) lookup(ctx context.Context, m *relationMsg) (*catalogTable, []record.Column, error) {
 	p := &s.preloaded
 	cat := p.tables[m.id]

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/runtimes"
 )
 
-// Options say what to build.
+// Options configure a build.
 type Options struct {
 	Dir string
 	// Handler is the FILE.FUNCTION of a handler(event, context), or empty for a function that uses an SDK.

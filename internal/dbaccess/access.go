@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/awsiam"
 )
 
-// passwordMax bounds what is read of a password's file, in bytes.
+// passwordMax is the number of bytes read from a password file, at most.
 const passwordMax = 64 << 10
 
 // DialFunc opens a connection.

@@ -19,7 +19,7 @@ const (
 	Operate
 )
 
-// Permission is what a request needs.
+// Permission is the access right that a request needs.
 type Permission int
 
 // The permissions.

@@ -20,7 +20,7 @@ import (
 const (
 	// tableNote begins the names of the catalog's notes. The topic and the table follow.
 	tableNote = "stream-table/"
-	// tidyEvery is how often the catalog stores its counters, and forgets what is over.
+	// tidyEvery is how often the catalog stores its counters, and removes finished entries.
 	tidyEvery = 30 * time.Second
 )
 

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// checksKept bounds the checks in memory, including those that run.
+	// checksKept bounds the checks in memory, including running checks.
 	checksKept = 16
 	checkTime  = 48 * time.Hour
 )

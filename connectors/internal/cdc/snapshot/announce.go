@@ -23,7 +23,7 @@ const (
 	retryPause = 2 * time.Second
 )
 
-// Announcer is what a source adds to get table events.
+// Announcer is implemented by sources that send table events.
 type Announcer[K Name] struct {
 	Options *cdc.Options
 	// Catalog and Envelope are those of the source's tables.
