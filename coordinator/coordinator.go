@@ -105,6 +105,8 @@ type Coordinator struct {
 	ready    chan struct{}
 	leading  atomic.Bool                    // leads, and has applied all that earlier leaders stored
 	loop     atomic.Pointer[reconcile.Loop] // of the newest leadership
+	// raftRuns is set before ready is closed, because peers call Info while this node enters the cluster.
+	raftRuns atomic.Bool
 	// restoring: the state is being replaced, and no session may begin.
 	restoring atomic.Bool
 	// leaving holds the ids of the nodes that are being removed.
@@ -217,6 +219,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, mux.Close(), serving.Wait())
 	}
+	c.raftRuns.Store(true)
 	stopGRPC := c.serve(&serving)
 	if err := c.enter(); err != nil {
 		return errors.Join(err, c.raft.Shutdown(ctx), mux.Close(), serving.Wait())
@@ -536,8 +539,11 @@ func (c *Coordinator) Signal(ctx context.Context, u state.UnitID, kind, data str
 	return c.sessions.Signal(ctx, u, kind, data)
 }
 
-// Info describes the cluster.
+// Info describes the cluster. Before Raft runs, the answer has only this node's id.
 func (c *Coordinator) Info() *clusterv1.InfoResponse {
+	if !c.raftRuns.Load() {
+		return &clusterv1.InfoResponse{Self: &clusterv1.Self{Id: c.opts.NodeID}}
+	}
 	members := c.raft.Members()
 	out := &clusterv1.InfoResponse{Term: c.raft.Term(), Self: &clusterv1.Self{
 		Id: c.opts.NodeID, ClusterAddr: c.Addr(), Fresh: c.raft.Fresh() && len(members) == 0, BootstrapExpect: int32(c.opts.BootstrapExpect),

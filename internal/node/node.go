@@ -208,8 +208,15 @@ func Run(ctx context.Context, o Options) error {
 			n.coord.SetLabels(n.labels())
 			return n.coord.Run(coordCtx)
 		})
-		g.Go(func() error { n.prove(coordCtx); return nil })
-		g.Go(func() error { n.herder.Run(coordCtx, n.log.With("component", "coordinator")); return nil })
+		g.Go(func() error {
+			select {
+			case <-n.coord.Ready():
+				g.Go(func() error { n.prove(coordCtx); return nil })
+				n.herder.Run(coordCtx, n.log.With("component", "coordinator"))
+			case <-coordCtx.Done():
+			}
+			return nil
+		})
 	}
 	g.Go(func() error {
 		if !isCoordinator {

@@ -34,8 +34,9 @@ const (
 	besidePrefix = "millrace-"
 	// programStart is how long a program may take to start, on a busy machine.
 	programStart = time.Minute
-	// waitForNew is how long the start of a node waits for programs that it does not know yet.
-	waitForNew = 3 * time.Second
+	// waitForNew is how long the start of a node waits for programs that it does not know yet. A node that
+	// starts without a program refuses its connectors, so the limit allows for a busy machine.
+	waitForNew = 30 * time.Second
 	// checkProgram is how long a program may take to check a config, its start included.
 	checkProgram = 20 * time.Second
 	// filesMax bounds the files of a folder that are looked at to see whether it has changed.
@@ -75,7 +76,7 @@ type ProgramOptions struct {
 	Logger *slog.Logger
 }
 
-// RegisterPrograms makes the connectors of programs known, as if they were built in. It waits only a moment for
+// RegisterPrograms makes the connectors of programs known, as if they were built in. It waits up to 30 seconds for
 // programs that are new or have changed. Those that need longer to describe themselves are registered later.
 func RegisterPrograms(o ProgramOptions) (*Hosts, error) {
 	h := &Hosts{log: o.Logger, running: map[string]*host{}, memory: o.Memory}
