@@ -245,6 +245,28 @@ func TestPlainRowsAfterTransforms(t *testing.T) {
 	}
 }
 
+func TestSinkTransformsSeeTheTimeOfACanalMessage(t *testing.T) {
+	t.Parallel()
+	d, err := NewDecoder(Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second message takes the fast path
+		out, err := d.Decode(nil, kafka.Fetched{Value: []byte(
+			`{"database":"d","table":"t","type":"INSERT","mysqlType":{"a":"int"},"data":[{"a":"1"}],"es":5,"ts":7}`)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		v, err := NewUnfolder().Value("t", out[0].Value.(*record.ChangeEvent))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if st := v.(*record.Struct); st.Values[st.Schema.Index("ts_ms")] != int64(7) {
+			t.Errorf("ts_ms is not 7: %v", st.Values)
+		}
+	}
+}
+
 // A value that a transform has changed must not be restored.
 func TestMaskedValuesStayMasked(t *testing.T) {
 	t.Parallel()

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -145,7 +146,7 @@ func (u *Unfolder) Value(topic string, c *record.ChangeEvent) (any, error) {
 			keepDay(st, at, &c.Table.Columns[at], row[at])
 		}
 	}
-	now := u.pinned.now().UnixNano()
+	now := cmp.Or(u.pinned, clock(c.Source.ProcessedMS)).now().UnixNano()
 	out.Values[2] = sourceStruct(s.envelope.Fields[2].Schema, c.Table, &c.Source)
 	if x := &c.Source; x.TxnOrder != 0 {
 		out.Values[3] = &record.Struct{Schema: blockSchema, Values: []any{x.TxnID, x.TxnOrder, x.TxnTableOrder}}
