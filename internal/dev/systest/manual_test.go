@@ -40,6 +40,7 @@ var notRun = []struct{ page, begins, reason string }{
 	{"notifications-and-audit.md", "{", "TestGuideNotificationsAndAudit runs the connectors"},
 	{"notifications-and-audit.md", "millrace verify audit", "TestGuideNotificationsAndAudit runs it"},
 	{"search-by-meaning.md", "", "TestGuideSearchByMeaning runs the page"},
+	{"whole-databases.md", "CREATE SCHEMA", "TestKeyLossWithGuardOfGuide runs it"},
 	{"verify.md", "", "TestGuideVerify runs the page"},
 	{"files.md", "{\n  \"name\": \"shop\"", "TestGuideMongoDBToParquet runs it"},
 	{"files.md", "{\n  \"name\": \"lake\"", "TestGuideMongoDBToParquet runs it"},
