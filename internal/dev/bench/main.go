@@ -199,9 +199,9 @@ func one(ctx context.Context, e *env, o options, sh shape, round int) ([]result,
 		other.bin = o.against
 		all[2] = variant{name: "other build", start: other.millrace, extra: ours}
 	}
-	if o.alone {
-		all = slices.DeleteFunc(all, func(v variant) bool { return v.name == "Debezium" })
-	}
+	all = slices.DeleteFunc(all, func(v variant) bool {
+		return o.alone && v.name == "Debezium" || v.once && !slices.Contains(o.parts, "latency")
+	})
 	if round%2 == 0 {
 		slices.Reverse(all)
 	}
