@@ -107,6 +107,12 @@ func normalize(typ string, value any, m mappings) string {
 			return "NULL"
 		}
 		return normalizeTime(text)
+	case "time":
+		if at, err := time.Parse(time.TimeOnly, text); err == nil {
+			return at.Format("15:04:05.999999")
+		}
+	case "ARRAY": // of integers, as PostgreSQL's text or as JSON
+		text = strings.NewReplacer("{", "[", "}", "]", "NULL", "null", " ", "").Replace(text)
 	case "json", "jsonb":
 		if parsed, err := parseJSON[any]([]byte(text)); err == nil {
 			return textOf(parsed)

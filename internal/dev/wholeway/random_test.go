@@ -60,10 +60,12 @@ func scenarios(source string) iter.Seq[scenario] {
 	targets, formats := strings.Split(*targetList, ","), strings.Split(*formatList, ",")
 	end := time.Now().Add(time.Duration(*minutes * float64(time.Minute)))
 	return func(yield func(scenario) bool) {
-		for i := rand.IntN(1000); ; i++ {
-			s := scenario{targets[i%len(targets)], formats[rand.IntN(len(formats))], cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))}
-			if !yield(s) || time.Now().After(end) {
-				return
+		for { // Each round has all pairs of target and format.
+			for _, i := range rand.Perm(len(targets) * len(formats)) {
+				s := scenario{targets[i%len(targets)], formats[i/len(targets)], cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))}
+				if !yield(s) || time.Now().After(end) {
+					return
+				}
 			}
 		}
 	}
@@ -150,6 +152,7 @@ func (w *workload) note(event string) { w.script = append(w.script, "-- "+event)
 
 // fill creates four tables with rows, and an empty one.
 func (w *workload) fill() {
+	w.execute(w.createWideTable(), true)
 	for len(w.tables) < 5 {
 		for _, tbl := range w.tables {
 			w.execute(w.insert(tbl, 20), false)
