@@ -31,20 +31,24 @@ func TestStreamSchemasKeepAddedAndUnsignedValues(t *testing.T) {
 	for len(row) < len(want) {
 		row = append(row, record.Null())
 	}
-	for _, converter := range []string{Debezium, Avro, JSONSchema} {
+	for _, converter := range []string{Debezium, Avro, JSONSchema, Protobuf} {
 		options := map[string]string{"schemas.enable": "true"}
 		if converter != Debezium {
 			options = map[string]string{"schema.registry.url": testkit.Registry(t, "", "").URL}
 		}
 		c := Config{Value: converter, ValueOptions: options, ExactNames: true}
-		got := received(t, c, message(t, c, nil, &record.ChangeEvent{Table: table, Op: record.OpCreate, After: row}))
-		for i := range want {
-			if older, _ := got.Table.Columns[i].FilledWith(); older != want[i] {
-				t.Errorf("%s: older rows get %s=%q, want %q", converter, table.Columns[i].Name, older, want[i])
+		event := &record.ChangeEvent{Table: table, Op: record.OpCreate, After: row}
+		unwrap := transform("type=io.debezium.transforms.ExtractNewRecordState")
+		for _, transforms := range []map[string]string{nil, unwrap} {
+			got := received(t, c, message(t, c, transforms, event))
+			for i := range want {
+				if older, _ := got.Table.Columns[i].FilledWith(); older != want[i] {
+					t.Errorf("%s: older rows get %s=%q, want %q", converter, table.Columns[i].Name, older, want[i])
+				}
 			}
-		}
-		if !got.After[0].Equal(row[0]) {
-			t.Errorf("%s: id is %v", converter, got.After[0])
+			if !got.After[0].Equal(row[0]) {
+				t.Errorf("%s: id is %v", converter, got.After[0])
+			}
 		}
 	}
 }

@@ -42,7 +42,7 @@ func message(t *testing.T, conf Config, transforms map[string]string, c *record.
 		t.Fatal(err)
 	}
 	r := record.Record{Topic: "p.shop.t", Key: &record.KeyRow{Table: c.Table, Row: c.After}, Value: c}
-	chain, err := smt.New(transforms, smt.Options{Source: true, Unfold: NewUnfolder(), NamesSchemas: e.NamesSchemas()})
+	chain, err := smt.New(transforms, smt.Options{Source: true, Unfold: e.Unfolder(), NamesSchemas: e.NamesSchemas()})
 	if err == nil && chain != nil {
 		_, err = chain.Apply(&r)
 	}
@@ -102,10 +102,13 @@ func TestLogicalTypesOfFormatsWithSchemas(t *testing.T) {
 		"ints": "int[] [1,2]", "prices": "decimal(4,1)[] [1.5]", "reals": `float[] [0.1,"NaN"]`,
 		"times": InstantType + `[] ["2024-02-29T10:11:12.000000Z"]`,
 	}
-	for _, converter := range []string{Debezium, Avro, JSONSchema} {
+	for _, converter := range []string{Debezium, Avro, JSONSchema, Protobuf} {
 		options := map[string]string{"schemas.enable": "true"}
 		if converter != Debezium {
 			options = map[string]string{"schema.registry.url": testkit.Registry(t, "", "").URL}
+		}
+		if converter == Protobuf {
+			options[ExactSchemas] = "true"
 		}
 		conf := Config{Key: converter, Value: converter, KeyOptions: options, ValueOptions: options}
 		got := received(t, conf, message(t, conf, nil, c))

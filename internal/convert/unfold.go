@@ -43,6 +43,21 @@ func NewUnfolder() *Unfolder {
 	return &Unfolder{enc: e, rows: map[*record.Table]*unfolded{}, ddl: map[string]*record.Schema{}}
 }
 
+// NewExactUnfolder returns an Unfolder whose schemas have the parameters of describeForStream.
+func NewExactUnfolder() *Unfolder {
+	u := NewUnfolder()
+	u.enc.s.exactNames = true
+	return u
+}
+
+// Unfolder returns a new Unfolder with the schemas that e writes for change events.
+func (e *Encoder) Unfolder() *Unfolder {
+	if v, ok := e.s.registry[valuePrefix]; e.s.exactNames || ok && v.Bool(ExactSchemas) {
+		return NewExactUnfolder()
+	}
+	return NewUnfolder()
+}
+
 func (u *Unfolder) schemas(t *record.Table, topic string) (*unfolded, error) {
 	s := u.rows[t]
 	if s != nil && s.topic == topic {
