@@ -113,7 +113,7 @@ func (w *Worker) task(
 				return err
 			}
 			o := sourceOptions(p, v, enc.NamesSchemas())
-			o.Start = start
+			o.Start, o.Unfold = start, enc.Unfolder()
 			if d.Settings.Transform, err = transforms(resolved, o); err != nil {
 				return err
 			}
@@ -196,7 +196,11 @@ func noTombstones(p *connectors.Plugin, v configdef.Values) bool {
 
 // transforms returns what each record goes through; nil: nothing.
 func transforms(resolved map[string]string, o smt.Options) (func(*record.Record) (bool, error), error) {
-	o.Unfold = convert.NewUnfolder()
+	if o.Fold != nil { // the schemas are only read back, so they can keep all that a column has
+		o.Unfold = convert.NewExactUnfolder()
+	} else if o.Unfold == nil {
+		o.Unfold = convert.NewUnfolder()
+	}
 	chain, err := smt.New(resolved, o)
 	if err != nil || chain != nil {
 		return chain.Apply, err
