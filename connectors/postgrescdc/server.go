@@ -175,7 +175,7 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 	rows, err := c.query(ctx, "SELECT n.nspname, c.relname, EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND i.indisprimary), c.relreplident, c.reltuples::int8, "+
 		"has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'), c.relkind, c.relispartition, c.oid, "+
 		"(SELECT i.inhparent FROM pg_inherits i WHERE i.inhrelid=c.oid AND c.relispartition), row_security_active(c.oid), "+told+
-		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+", "+ambiguousSQL+" "+
+		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+", "+ambiguousSQL+", c.relnatts=0 "+
 		"FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind IN ('r','p') AND c.relpersistence<>'t' AND n.nspname NOT LIKE 'pg\\_%' AND n.nspname<>'information_schema' ORDER BY 1, 2")
 	if err != nil {
 		return err
@@ -196,6 +196,9 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 			ambiguous: r[17] == "t",
 		}
 		info.names[t.oid], t.told = t.id, t.told && !t.unlogged
+		if r[18] == "t" && s.polls() { // most targets cannot have a table without columns
+			continue
+		}
 		matches := captured[t.oid]
 		if t.unlogged && !s.polls() {
 			for at := above[t.oid]; at != 0 && s.viaRoot; at = above[at] {

@@ -266,6 +266,12 @@ func (t *source) start(
 	run := []func(context.Context) error{st.run, read, st.watchSlot, st.watchTables, st.adoptSurveys}
 	if s.TableEvents && s.SnapshotMode != cdc.InitialOnly {
 		run = append(run, st.probe)
+		if s.unpublishes(v.info.pub) {
+			if err := c.setGuard(ctx); err != nil {
+				tc.Logger.Warn("cannot set up the event trigger millrace_guard", "err", err)
+			}
+			run = append(run, st.watchKeys)
+		}
 	}
 	t.Start(t.Outlive(ctx), st.out.C, run...)
 	return nil

@@ -80,6 +80,7 @@ func (d *definition) sourceConfig(s source) settings {
 		}
 	case classPostgres:
 		c[keySlot], c["publish.via.partition.root"] = d.slotName(s), "true"
+		c["publication.guard.enabled"] = "true"
 		if !exact {
 			c["toast.mode"], c["keyless.mode"] = "read", "reload"
 		}
