@@ -625,6 +625,9 @@ func (h *Herder) Expand(withStatus, withInfo bool) map[string]api.Expanded {
 
 // SetTarget pauses, resumes or stops.
 func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetState) error {
+	if err := refuseAfterCutover(h.pipelines, name); err != nil && t == commandv1.TargetState_TARGET_STATE_RUNNING {
+		return err
+	}
 	if err := h.claims.free(ctx, name); err != nil {
 		return err
 	}
@@ -738,6 +741,9 @@ func (h *Herder) Signal(ctx context.Context, name string, in api.Signal) error {
 	}
 	if in.Type == "" {
 		return fault.New(fault.Invalid, "The signal needs a type, such as execute-snapshot")
+	}
+	if err := refuseAfterCutover(h.pipelines, name); err != nil && in.Type != connectors.SyncSignal {
+		return err
 	}
 	data := ""
 	if len(in.Data) > 0 {

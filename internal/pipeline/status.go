@@ -91,7 +91,8 @@ func (o observation) tables() []api.PipelineTable {
 				if t.LagMS < 0 && task.LagRecords == 0 { // the sink has been idle since it started
 					t.LagMS = 0
 				}
-				whole := t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL && !o.isReloaded(t)
+				whole := t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL &&
+					!o.isReloaded(t) && !o.member(t.Source).looksUpDocuments()
 				tables = append(tables, api.PipelineTable{
 					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
 					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: o.lag(t),
@@ -117,6 +118,11 @@ func (o observation) isReloaded(t api.TableProgress) bool {
 		}
 	}
 	return false
+}
+
+// looksUpDocuments reports whether a source reads a document after its update, and so can get a later version.
+func (m Member) looksUpDocuments() bool {
+	return m.Config[config.ConnectorClass] == classMongoDB && m.Config["capture.mode.full.update.type"] != "post_image"
 }
 
 // lag returns the largest lag on a table's way. A sink has no lag of its own while its source is behind or down.
@@ -270,6 +276,9 @@ func (o observation) allConnected(tables []api.PipelineTable) bool {
 
 func (o observation) notes(tables []api.PipelineTable) []string {
 	notes := []string{}
+	if o.CutOver {
+		notes = append(notes, "The pipeline had a cut-over. Delete it when the application runs on the copy.")
+	}
 	for _, m := range o.With(api.RoleSource) {
 		for _, loss := range formatLosses(m.Config) {
 			notes = append(notes, m.Part+": "+loss)

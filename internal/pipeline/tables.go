@@ -153,7 +153,7 @@ func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name stri
 }
 
 func (s *Service) reloadTable(ctx context.Context, o observation, table string) error {
-	if err := s.refuseAfterCutover(ctx, o.Pipeline); err != nil {
+	if err := o.RefuseAfterCutover(); err != nil {
 		return err
 	}
 	data, err := json.Marshal(map[string][]string{"data-collections": {anyOf(literal(table))}})

@@ -156,6 +156,9 @@ func (s *session) run(ctx context.Context, p *pair, plan columnPlan, halted bool
 		RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax, OwnRows: true,
 	}
 	o.Source.Schema, o.Source.Table = p.table.Table.Database, p.table.Table.Name
+	if p.source.tables == nil {
+		o.Source.Scan = p.source.scan(p.id.table)
+	}
 	if s.rowsPerSecond > 0 {
 		o.ChunkRows = min(s.rowsPerSecond, defaultRowsPerSecond)
 	}

@@ -34,12 +34,9 @@ func settingsOf(p *pipeline.Pipeline) api.VerifySettings {
 	return *cmp.Or(p.Spec.Verify, &api.VerifySettings{})
 }
 
-// Lead compares all pipelines in the background until ctx ends. stored has the results of earlier leaders. If it is
-// nil, they are unknown, and nothing is repaired.
+// Lead compares all pipelines in the background until ctx ends. stored has the results of earlier leaders.
 func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 	s.restore(stored)
-	s.leading.Store(true)
-	defer s.leading.Store(false)
 	var running sync.WaitGroup
 	defer running.Wait()
 	watchers := map[string]*watcher{}
@@ -48,7 +45,7 @@ func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 		for _, p := range s.cluster.Pipelines() {
 			w := watchers[p.Spec.Name]
 			if w == nil || !reflect.DeepEqual(w.pipeline, p) {
-				w = s.watch(ctx, &running, p, stored != nil)
+				w = s.watch(ctx, &running, p)
 			}
 			next[p.Spec.Name] = w
 			for _, m := range p.Members {
@@ -78,9 +75,8 @@ type watcher struct {
 	unsurveyed map[tableID]time.Time
 }
 
-func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipeline.Pipeline, mayRepair bool) *watcher {
+func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipeline.Pipeline) *watcher {
 	w := &watcher{Service: s, pipeline: p, settings: settingsOf(p), every: defaultEvery}
-	w.settings.Repair = w.settings.Repair && mayRepair
 	if every, err := time.ParseDuration(w.settings.Every); err == nil {
 		w.every = max(every, time.Second)
 	}
@@ -181,17 +177,10 @@ func (w *watcher) compare(ctx context.Context, s *session, pairs []*pair) {
 }
 
 // cutOver reports whether a pipeline has begun a cut-over. A reload would then destroy the application's new rows.
-func (s *Service) cutOver(pipeline string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, tables := range s.entries {
-		for _, e := range tables {
-			if e.Pipeline == pipeline && e.CutOver {
-				return true
-			}
-		}
-	}
-	return false
+func (s *Service) cutOver(name string) bool {
+	return slices.ContainsFunc(s.cluster.Pipelines(), func(p *pipeline.Pipeline) bool {
+		return p.Spec.Name == name && p.CutOver
+	})
 }
 
 // forgetDropped removes the results of tables that a pipeline's survey no longer has.
@@ -212,9 +201,12 @@ func (w *watcher) createIndexes(ctx context.Context, s *session, pairs []*pair) 
 		return
 	}
 	defer release()
+	if w.cutOver(w.pipeline.Spec.Name) {
+		return
+	}
 	for _, p := range pairs {
 		e := w.entry(p.id)
-		if e.CutOver || p.err != nil || p.sink.db == nil || p.table.Definition == nil {
+		if p.err != nil || p.source.db == nil || p.sink.db == nil || p.table.Definition == nil {
 			continue
 		}
 		indexes := p.table.Definition.Indexes
