@@ -137,7 +137,10 @@ func lastVerified(proof *api.TableProof) string {
 	case api.ProofPartial:
 		return "equal" + asOf + ", except: " + proof.Reason
 	case api.ProofUnknown:
-		return saying("not compared: %.60s", proof.Reason) // pipeline verify prints the whole reason
+		if short := saying("%.60s", proof.Reason); len(short) < len(proof.Reason) {
+			return "not compared: " + short + "…" // pipeline verify prints the whole reason
+		}
+		return "not compared: " + proof.Reason
 	}
 	return proof.Result + asOf
 }

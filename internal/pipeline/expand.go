@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -16,6 +17,7 @@ import (
 
 const (
 	keyOutputTopic = "transform.output.topic"
+	retryPrefix    = "errors.retry."
 	keySlot        = "slot.name"
 	// stepMessageBytesMax lets the largest row of a stream topic pass a step.
 	stepMessageBytesMax = 96 << 20
@@ -133,6 +135,9 @@ func (d *definition) slotName(s source) string {
 // stepConfig returns the keys of a step as a transform connector has them.
 func stepConfig(s source, step api.PipelineStep) settings {
 	c := settings{"transform.mapping": step.Mapping, "function.name": step.Function}
+	if step.Function != "" {
+		c[retryPrefix+"timeout"] = "-1"
+	}
 	if len(step.Tables) > 0 {
 		c["transform.tables"] = s.Name + `\.` + anyOf(step.Tables...)
 	}
@@ -152,6 +157,8 @@ func embedStep(source, step settings) bool {
 			keys[prefix+"cost.max"] = value
 		case key == "transform.tables":
 			keys[prefix+"tables"] = value
+		case strings.HasPrefix(key, retryPrefix):
+			keys[key] = cmp.Or(source[key], value)
 		case strings.HasPrefix(key, "function."):
 			keys[prefix+key] = value
 		default:

@@ -119,6 +119,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
 		p.checkMappings(ctx)
+		p.checkFirstStep()
 		p.checkExcludedCase()
 		p.checkHostAliases(ctx)
 		p.checkCollisions(s.foreignCopies(p))

@@ -22,12 +22,14 @@ func TestTargetWithoutAnyTableIsAnError(t *testing.T) {
 
 func TestPlanTriesMappings(t *testing.T) {
 	t.Parallel()
-	table := &record.Table{Database: "shop", Name: "t", Columns: []record.Column{
-		{Name: "email"}, {Name: "paid", Family: record.FamilyBoolean}, {Name: "doc", Family: record.FamilyJSON},
+	table := &record.Table{Database: "shop", Name: "t", Key: []int{0}, Columns: []record.Column{
+		{Name: "id"}, {Name: "email"}, {Name: "paid", Family: record.FamilyBoolean}, {Name: "doc", Family: record.FamilyJSON},
 	}}
 	for mappings, want := range map[string]string{
-		`row.email`: "step 1: The step fails for shop.t: the mapping returns a single value",
+		`row.email`: "shop.t: the mapping returns a single value",
 		`row.email != "a"; row.without("email"); row.email != ""`:          "there is no column email",
+		`row.change("Email", "*")`:                                         "masks Email, but no table",
+		`row.change("id", "*")`:                                            "key column id",
 		`row.paid; row.with("n", 1); row.n > 0; row.doc.active`:            "<nil>",
 		`has(row.age) && row.age > 1; timestamp(row.email) > timestamp(0)`: "<nil>",
 	} {

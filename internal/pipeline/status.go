@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -172,12 +173,21 @@ func (o observation) concerns(m Member) []health.Problem {
 	})
 }
 
+var stepNumber = regexp.MustCompile(`\.step(\d+)\.\w+$`)
+
 func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if p.Kind == health.Failed {
 		p.Fix = "Fix the cause, then run " + o.resumeCommand() + "."
+		if slices.ContainsFunc(o.reports[m.Name].Tasks, func(t api.TaskProgress) bool { return t.RetryAtUnixMS > 0 }) {
+			p.Severity, p.Fix = health.Warning, "The task retries by itself, and continues when the cause has ended."
+		}
+	}
+	if n := stepNumber.FindStringSubmatch(m.Name); n != nil && m.Role == api.RoleStep {
+		p.Message = "Step " + n[1] + ": " + p.Message
 	}
 	for _, source := range o.With(api.RoleSource) {
 		p.Fix = strings.NewReplacer("connector snapshot "+source.Name, "pipeline table reload "+o.Spec.Name,
+			"with table.events.enabled=true in the source", "with millrace pipeline table reload "+o.Spec.Name+" TABLE",
 			"; the sink needs truncate.enabled=true", "").Replace(p.Fix)
 	}
 	return api.PipelineProblem{Severity: p.Severity, Part: m.Part, Table: p.Table, Message: p.Message, Fix: p.Fix}

@@ -26,6 +26,9 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 	}
 	return &in, s.modify(ctx, name, func(p *Pipeline) (err error) {
 		if in.Action == "add" {
+			if err := p.RefuseAfterCutover(); err != nil {
+				return err
+			}
 			in.Table, err = s.addTable(ctx, p.Spec, in.Table)
 			return err
 		}

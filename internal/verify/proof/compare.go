@@ -141,7 +141,12 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 		a.Result, a.Reason = api.ProofUnknown, "the table is "+string(progress.State)
 	case plan.opaque:
 		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
-		a.Reason += "; if a step causes that, list the columns that it changes in verify.except"
+		if r.Missing > 0 {
+			a.Reason += "; rows are lost unless a step filters them or changes their keys. If one does, add " +
+				p.id.table + ".* to verify.except"
+		} else {
+			a.Reason += "; if a step causes that, list the columns that it changes in verify.except"
+		}
 	}
 	return a
 }

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -83,7 +84,7 @@ func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipelin
 	ctx, w.stop = context.WithCancel(ctx)
 	running.Go(func() {
 		for pause := time.Second; backoff.Sleep(ctx, pause) == nil; {
-			if pause = time.Second; len(w.due(0)) > 0 || w.indexMayBlock() {
+			if pause = time.Second; len(w.due(0)) > 0 || w.indexMayBlock() || w.alertMayBeStale() {
 				w.round(ctx)
 				pause = min(w.every, roundPause)
 			}
@@ -101,7 +102,7 @@ func (w *watcher) due(within time.Duration) map[tableID]time.Time {
 	}
 	for id, t := range w.cluster.tables(w.pipeline) {
 		e, pause := w.entry(id), w.every
-		if e.Proof.Result == api.ProofDifferent {
+		if e.Proof.Result == api.ProofDifferent || strings.HasPrefix(e.Proof.Reason, "the table is ") { // see held
 			pause = min(pause, recheckEvery)
 		}
 		visited := cmp.Or(e.Visited, w.unsurveyed[id])
@@ -123,6 +124,17 @@ func (w *watcher) indexMayBlock() bool {
 		}
 	}
 	return false
+}
+
+// alertMayBeStale reports whether it is time to look for a differing table that its sink no longer lists.
+func (w *watcher) alertMayBeStale() bool {
+	if time.Since(w.surveyed) < min(w.every, recheckEvery) {
+		return false
+	}
+	listed := w.cluster.tables(w.pipeline)
+	return slices.ContainsFunc(w.Proofs(w.pipeline.Spec.Name), func(p api.TableProof) bool {
+		return p.Result == api.ProofDifferent && listed[entry{Proof: p}.id()].State == ""
+	})
 }
 
 // round works on the tables that are due, the longest waiting first.
