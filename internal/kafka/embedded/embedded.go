@@ -37,6 +37,7 @@ type Broker struct {
 	cluster *kfake.Cluster
 	addr    string
 	dir     string
+	journal *journal // nil without a data directory
 }
 
 // Start starts the broker; it serves when Start returns.
@@ -49,11 +50,13 @@ func Start(o Options) (*Broker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("embedded broker: cannot listen on %s (--embedded-kafka): %w", o.Addr, err)
 	}
+	started := make(chan struct{})
+	defer close(started)
 	opts := []kfake.Opt{
 		kfake.NumBrokers(1),
 		kfake.DefaultNumPartitions(1),
 		kfake.AllowAutoTopicCreation(),
-		kfake.ListenFn(func(string, string) (net.Listener, error) { return l, nil }),
+		kfake.ListenFn(func(string, string) (net.Listener, error) { return gatedListener{l, started}, nil }),
 		kfake.WithLogger(logger{o.Logger}),
 		kfake.MaxVersions(versions()),
 	}
@@ -62,6 +65,10 @@ func Start(o Options) (*Broker, error) {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			_ = l.Close()
 			return nil, fmt.Errorf("embedded broker: cannot use the data directory: %w", err)
+		}
+		if err := recoverFiles(dir); err != nil {
+			_ = l.Close()
+			return nil, fmt.Errorf("embedded broker: cannot recover from a crash: %w", err)
 		}
 		opts = append(opts, kfake.DataDir(dir), kfake.SyncWrites())
 	}
@@ -81,7 +88,26 @@ func Start(o Options) (*Broker, error) {
 		c.Close()
 		return nil, errors.New("embedded broker does not listen")
 	}
-	return &Broker{cluster: c, addr: strings.TrimPrefix(addrs[0], "tcp://"), dir: o.DataDir}, nil
+	b := &Broker{cluster: c, addr: strings.TrimPrefix(addrs[0], "tcp://"), dir: o.DataDir}
+	if o.DataDir != "" {
+		if b.journal, err = openJournal(o.DataDir); err != nil {
+			c.Close()
+			return nil, fmt.Errorf("embedded broker: cannot open the commit journal: %w", err)
+		}
+		b.journal.attach(c, logger{o.Logger})
+	}
+	return b, nil
+}
+
+// gatedListener accepts no connection before started is closed, so that the journal sees every request.
+type gatedListener struct {
+	net.Listener
+	started <-chan struct{}
+}
+
+func (l gatedListener) Accept() (net.Conn, error) {
+	<-l.started
+	return l.Listener.Accept()
 }
 
 // clusterID returns the id that the cluster in a directory keeps. A mirror knows by it whether it copies a cluster into
@@ -129,7 +155,13 @@ func (b *Broker) DataBytes() int64 {
 }
 
 // Close stops the broker and flushes what it holds.
-func (b *Broker) Close() { b.cluster.Close() }
+func (b *Broker) Close() {
+	if b.journal != nil {
+		b.journal.closing.Store(true)
+		defer b.journal.file.Close()
+	}
+	b.cluster.Close()
+}
 
 // logger passes the broker's own log on.
 type logger struct{ log *slog.Logger }
