@@ -149,6 +149,7 @@ func captureKeys() []configdef.Key {
 		cdc.TombstonesKey,
 		cdc.TableEventsKey,
 		cdc.KeylessKey,
+		cdc.AlterKey,
 		cdc.ShardKey,
 		{
 			Name: keyToast, Type: configdef.String, Default: "omit", OneOf: []string{"omit", "read"}, Group: cdc.GroupColumns,
