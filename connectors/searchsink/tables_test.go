@@ -59,7 +59,6 @@ func TestTableCases(t *testing.T) {
 		Crashes: os.Getenv(testkit.Incumbents) != "",
 		Skip: map[string]string{
 			"missing_table": noSchema, "missing_column": noSchema,
-			"history":     "the sink refuses this shape",
 			"changed_key": "the sink continues with a finding, which TestChangedKey checks",
 		},
 	}.Run(t)

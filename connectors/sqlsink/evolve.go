@@ -73,7 +73,7 @@ func (t *task) makeShape(ctx context.Context, tgt *target, src *record.Table) (*
 	}
 	s := newShape(src, fields, keys)
 	for _, f := range fields {
-		if f.to.precision.MayChange(f.from) || t.policy.Evolve && f.to.bytesMax > 0 || f.textForEnum() {
+		if f.to.precision.MayChange(f.from) || t.policy.Evolve && (f.to.bytesMax > 0 || f.lacksEmptyMember()) || f.textForEnum() {
 			s.checked = append(s.checked, f)
 		}
 	}
@@ -200,6 +200,14 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 // textForEnum reports whether the source's texts go into an ENUM or SET of MySQL.
 func (f *field) textForEnum() bool { return len(f.to.typ.Members) > 0 && tables.DeclaredText(f.from) }
 
+// lacksEmptyMember reports whether an ENUM cannot take the error value of the source's ENUM, which reads as "".
+func (f *field) lacksEmptyMember() bool {
+	return f.to.typ.Base == "enum" && f.from.Family == record.FamilyEnum && !slices.Contains(f.to.typ.Members, "")
+}
+
+// withEmptyMember adds "" to the members of an ENUM.
+func withEmptyMember(typ string) string { return strings.TrimSuffix(typ, ")") + ",'')" }
+
 // numbersMember reports whether MySQL would take a text for the number of a member.
 func numbersMember(members []string, text []byte) bool {
 	_, err := strconv.ParseUint(string(text), 10, 64)
@@ -210,7 +218,10 @@ func (f *field) inKey(s *shape) bool {
 	return slices.ContainsFunc(s.keys, func(k field) bool { return k.at == f.at })
 }
 
-var errTooLong = errors.New("the value is too long")
+var (
+	errTooLong   = errors.New("the value is too long")
+	errEmptyEnum = errors.New("the source's ENUM has the error value ''")
+)
 
 // checkValues returns the first field whose column must not take the row's value as the column is now.
 func (t *task) checkValues(s *shape, row record.Row) (*field, error) {
@@ -222,6 +233,9 @@ func (t *task) checkValues(s *shape, row record.Row) (*field, error) {
 		}
 		if f.textForEnum() && numbersMember(f.to.typ.Members, row[f.at].B) {
 			lost = tables.ErrOtherKind
+		}
+		if d := row[f.at]; d.Kind > record.KindNull && len(d.B) == 0 && d.Uint() == 0 && f.lacksEmptyMember() {
+			return f, errEmptyEnum
 		}
 		if lost == nil {
 			continue
@@ -252,6 +266,8 @@ func (t *task) widerFor(f *field, lost error) string {
 	switch p := f.to.precision; {
 	case errors.Is(lost, errTooLong):
 		return map[string]string{"text": "longtext", "bytes": "longblob"}[f.to.kind]
+	case errors.Is(lost, errEmptyEnum):
+		return withEmptyMember(f.to.text)
 	case errors.Is(lost, tables.ErrOtherKind):
 		old := max(f.to.typ.N+2, len(strings.Join(f.to.typ.Members, ",")), 40) // the old values must fit, too
 		if !tables.DeclaredText(f.from) {

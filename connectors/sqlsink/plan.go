@@ -162,6 +162,8 @@ func (t *task) planColumn(
 	plan := connectors.ColumnPlan{Name: c.Name, SourceType: c.Type, TargetType: typ}
 	from, to := tables.ParseType(c.Type), tables.ParseType(typ)
 	switch kind := t.dialect.ladder()[to.Base].kind; {
+	case kind == "text" && (strings.HasSuffix(from.Base, "[]") || strings.HasSuffix(from.Base, "hstore")):
+		plan.Loss = "the values become JSON text"
 	case t.postgres() && dialect == "postgres":
 	case t.postgres() && dialect == "mysql" && timesOf(to.Base) == moments:
 		if plan.Loss = "zero dates are errors"; t.replacer.zeroDates && required {

@@ -90,6 +90,10 @@ func (d *definition) sourceConfig(s source) settings {
 	if exact && s.system.class != classMongoDB && !d.readsRecords(s) {
 		c["value.converter.canal.rows"] = "batch"
 	}
+	writesFiles := slices.ContainsFunc(d.targets, func(t target) bool { return t.system.class == classFile })
+	if writesFiles && s.system.class != classMongoDB {
+		c["alter.mode"] = "reload"
+	}
 	maps.Copy(c, settings{
 		config.ConnectorClass: s.system.class, "topic.prefix": s.Name, connectors.TableEventsKey: "true",
 		"snapshot.mode": "when_needed", "shard.column": d.spec.ShardColumn,
@@ -181,6 +185,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 		c["zero.dates"] = "null"
 	}
 	if t.system.class == classFile {
+		c["add.fields"], c["shard.column"] = "op,source.ts_ms,version", d.spec.ShardColumn
 		return merge(c, t.Config)
 	}
 	maps.Copy(c, settings{
@@ -190,9 +195,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 	if d.spec.ShardColumn != "" {
 		c["shard.column"], c["table.merge.enabled"] = d.spec.ShardColumn, "true"
 	}
-	if t.system.class == classSQL {
-		c["table.replace.enabled"] = strconv.FormatBool(t.OnExisting == "replace")
-	}
+	c["table.replace.enabled"] = strconv.FormatBool(t.OnExisting == "replace")
 	if t.system == postgresTarget && t.Schema != "" {
 		c["offsets.table"] = t.Schema + ".millrace_offsets"
 	}
