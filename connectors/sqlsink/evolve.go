@@ -122,6 +122,9 @@ func (t *task) stays(tgt *target, to *column, wide string, inKey bool, err error
 }
 
 func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+	if t.stream != nil && t.stream.hasLost(tgt.name, c.Name) {
+		return fmt.Errorf("table %s no longer has column %s: add it again, and reload the source's table", tgt.name, c.Name)
+	}
 	var filled *string // the value of the source's rows from before the column; nil: null or unknown
 	if _, postgres := t.dialect.(pgDialect); postgres && tables.FilledWithZeroDate(c) {
 		if t.v.String(ZeroDates) != "null" {

@@ -93,6 +93,8 @@ func (mysqlDialect) typeOf(c *record.Column, inKey bool) (string, error) {
 			return "decimal(65,30)", nil
 		}
 		return c.Type, nil
+	case typ.Base == "bpchar" && typ.N == 0:
+		return longVarchar(inKey), nil
 	case typ.Base == "numeric" && (typ.N == 0 || typ.N > 65 || typ.S > 30):
 		return "decimal(65,30)", nil
 	case strings.HasPrefix(template, "varchar{") && (typ.N == 0 || typ.N > 16383), strings.HasPrefix(template, "char{") && typ.N > 255:

@@ -20,7 +20,7 @@ func TestStream(t *testing.T) {
 			"transactions": streamTransactions, "reload": streamReload, "keyless": streamKeyless, "values": streamValues,
 			"cascades": streamCascades, "history": streamHistory, "soft delete": streamSoftDelete, "shards": streamShards,
 			"columns": streamColumns, "crashes": streamCrashes, "keys": streamKeys, "tables": streamTables,
-			"limits": streamLimits, "adoption": streamAdoption,
+			"limits": streamLimits, "adoption": streamAdoption, "lost column": streamLostColumn,
 		} {
 			t.Run(name, func(t *testing.T) { run(t, s) })
 		}

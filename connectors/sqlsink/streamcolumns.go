@@ -208,6 +208,14 @@ func (s *stream) addColumns(ctx context.Context, d *description, tgt *target) er
 	return err
 }
 
+// hasLost reports whether a missing column had values, and no running reload brings them back.
+func (s *stream) hasLost(table, column string) bool {
+	created := func(c tables.KnownColumn) bool { return c.Name == column && c.Type != "" }
+	return !s.inEvent && slices.ContainsFunc(s.byTarget[table], func(c *tableCopy) bool {
+		return c.Reload == nil && slices.ContainsFunc(c.Layout.Columns, created)
+	})
+}
+
 // relaxColumns lets the columns accept null that the source has dropped, or that accept it there.
 func (s *stream) relaxColumns(ctx context.Context, d *description, tgt *target) error {
 	var nullable, clauses []string
