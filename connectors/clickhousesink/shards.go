@@ -11,6 +11,9 @@ import (
 	"github.com/millrace/millrace/internal/backoff"
 )
 
+// syncMutations is a version that has the setting mutations_sync.
+const syncMutations = 2003
+
 // Fill implements follow.Target. Only merged shards need it; other tables get a DEFAULT.
 func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
 	return t.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
@@ -51,13 +54,16 @@ func (t *task) updateShard(
 	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
 		return err
 	}
+	if t.serverVersion < syncMutations {
+		value = "materialize(" + value + ")" // these servers fail on a nullable constant
+	}
 	return t.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
 }
 
 // mutate runs a mutation, and waits for its end.
 func (t *task) mutate(ctx context.Context, table, change string) error {
 	statement := "ALTER TABLE " + quote(table) + " " + change
-	if t.serverVersion >= 2003 {
+	if t.serverVersion >= syncMutations {
 		return t.run(ctx, statement+" SETTINGS mutations_sync = 2")
 	}
 	if err := t.run(ctx, statement); err != nil {

@@ -36,7 +36,28 @@ func (t *task) newFollower() *follow.Follower {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
-	return t.follower.FollowTable(ctx, e, sample)
+	return t.follower.FollowTable(ctx, e, withDeclaredTypes(*sample, e.Definition))
+}
+
+// withDeclaredTypes returns a sample whose guessed types count as declared where the source's definition agrees with
+// them. Otherwise the server would map these fields by their first values, and reject later ones.
+func withDeclaredTypes(sample record.Record, def *connectors.TableDefinition) *record.Record {
+	c, isRow := sample.Value.(*record.ChangeEvent)
+	if !isRow || def == nil {
+		return &sample
+	}
+	fieldTypes := map[string]any{}
+	for _, declared := range def.Columns {
+		fieldTypes[declared.Name] = fieldFor(new(record.ParseCanalType(declared.Type)))["type"]
+	}
+	row, table := *c, *c.Table
+	sample.Value, row.Table, table.Columns = &row, &table, slices.Clone(table.Columns)
+	for i, column := range table.Columns {
+		if column.Guessed = false; fieldTypes[column.Name] != nil && fieldTypes[column.Name] == fieldFor(&column)["type"] {
+			table.Columns[i] = column
+		}
+	}
+	return &sample
 }
 
 // Locate implements follow.Target.
@@ -173,7 +194,7 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	for _, at := range change.Columns {
 		c := &change.Table.Columns[at]
 		have, want := x.fields[c.Name], fieldFor(c)
-		if have == nil || have["type"] == want["type"] || change.Adopted && want == nil ||
+		if have == nil || want != nil && have["type"] == want["type"] || change.Adopted && want == nil ||
 			!slices.Contains(ownTypes, have["type"]) {
 			continue
 		}
@@ -235,7 +256,9 @@ func textOf(value json.RawMessage) string {
 // valueFromText is appendValue for the text of a value of any type.
 func valueFromText(c *record.Column, d record.Datum) (_ []byte, err error) {
 	var n int64
-	switch kind := fieldFor(c)["type"]; {
+	typed := *c
+	typed.Guessed = false // a number stays a number, even if the server chooses its mapping
+	switch kind := fieldFor(&typed)["type"]; {
 	case d.IsNull():
 	case kind == "boolean":
 		v, err := strconv.ParseBool(string(d.B))

@@ -83,3 +83,22 @@ func TestSweepAndPlan(t *testing.T) {
 		t.Errorf("plans: %v, %v", plans, err)
 	}
 }
+
+// Formats with a schema have only guessed types. The first values of a column must not decide its mapping.
+func TestGuessedTypes(t *testing.T) {
+	s := testkit.Search(t, "opensearch")
+	prefix, tab := s.Prefix(t), table("x", "id int", "doc json", "note longtext")
+	tab.Columns[1].Guessed, tab.Columns[2].Guessed = true, true
+	row := func(id int64, doc, note string) record.Record {
+		return at(id, record.OpCreate, tab, record.Int(id), record.Text([]byte(doc)), record.Text([]byte(note)))
+	}
+	e := connectors.TableEvent{Kind: connectors.TableDescribed, Definition: &connectors.TableDefinition{
+		Columns: []connectors.ColumnDefinition{{Name: "doc", Type: "jsonb"}, {Name: "note", Type: "character varying"}},
+	}}
+	k := open(t, s, prefix, "schema.evolution", "evolve")
+	if _, err := k.FollowTable(t.Context(), e, new(row(0, "{}", ""))); err != nil {
+		t.Fatal(err)
+	}
+	mustPut(t, k, row(1, `{"a":1}`, "2024-02-29"))
+	mustPut(t, k, row(2, `{"a":{}}`, "no date"))
+}
