@@ -24,6 +24,8 @@ const (
 	// recentXIDs is how many transactions the stream remembers to have emitted. One that was committed before so many others is visible: only
 	// a session that waits for a synchronous standby is late, and there are fewer sessions than this.
 	recentXIDs = 16384
+	// askMin and askMax bound the pause between two questions for the server's position.
+	askMin, askMax = 2 * time.Millisecond, 50 * time.Millisecond
 )
 
 // stream follows the log and makes batches of it. Its fields are owned by the goroutine of run, but for durable, stored and retained; others send it functions
@@ -191,8 +193,18 @@ func (s *stream) follow(ctx context.Context) error {
 func (s *stream) consume(ctx context.Context, r *receiver) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	impatient := time.NewTicker(50 * time.Millisecond)
+	defer s.preloaded.hangUp()
+	// While a chunk waits, the stream asks for the server's position. The server reports it by itself, but late.
+	impatient, patience := time.NewTimer(askMax), askMax
 	defer impatient.Stop()
+	ask := func(again time.Duration) {
+		if patience = again; !s.snap.Waits() {
+			patience = askMax
+		} else if !s.inTxn {
+			r.tell(true)
+		}
+		impatient.Reset(patience)
+	}
 	lastFlush := time.Now()
 	var buf []byte
 	handle := func() error {
@@ -222,14 +234,11 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			if err := s.snap.Emit(ctx); err != nil {
 				return err
 			}
-			if !s.inTxn && s.snap.Waits() {
-				r.tell(true)
-			}
+			ask(askMin)
 		case <-impatient.C:
-			if !s.inTxn && s.snap.Waits() { // the server tells by itself, but may take its time
-				r.tell(true)
-			}
+			ask(min(2*patience, askMax))
 		case <-tick.C:
+			s.preloaded.hangUp()
 			if s.report != nil {
 				now := s.status()
 				s.said.Store(&now)
