@@ -37,6 +37,8 @@ type stream struct {
 	out    cdc.Outbox
 	schema *schema
 	server identity
+	// lastRelation is the OID of the last relation since the previous change, or 0.
+	lastRelation uint32
 	// published are the captured tables of the publication.
 	published map[tableID]bool
 	// unpublished: tables are read though no publication has them, for a preview.
@@ -391,6 +393,10 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 		if err := parseRow(kind, body, &s.row); err != nil {
 			return err
 		}
+		// Before a partition's first change, the log has the relations of the published table and of the partition.
+		if s.lastRelation != 0 && s.lastRelation != s.row.relation {
+			s.known.route(s.row.relation, s.lastRelation, s.txn.final, s.txn.xid)
+		}
 		if len(s.outdated) > 0 && s.outdated[s.row.relation] {
 			if err := s.relation(ctx, []byte(s.shapes[s.row.relation].body)); err != nil {
 				return err
@@ -460,6 +466,7 @@ func (s *stream) relation(ctx context.Context, body []byte) error {
 	if err != nil {
 		return err
 	}
+	s.lastRelation = m.id
 	old := s.shapes[m.id]
 	captured := s.set.filter.table(tableID{m.schema, m.name})
 	if s.known.sight(&m, captured, s.txn.final, s.txn.xid) || captured && old != nil && old.body != string(body) {
@@ -501,6 +508,7 @@ func (s *stream) onChange(ctx context.Context, at lsn, kind byte, f func() error
 	if at < s.change {
 		return fmt.Errorf("the log has a change whose position is before the previous one at %s", s.change)
 	}
+	s.lastRelation = 0
 	before, count := s.change, s.count
 	if at > s.change {
 		s.change, s.count = at, 0
