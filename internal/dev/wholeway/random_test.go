@@ -23,7 +23,7 @@ var (
 	onlySeed   = flag.Uint64("wholeway.seed", 0, "run only this seed")
 	sourceList = flag.String("wholeway.from", "mysql,mariadb,postgres", "sources")
 	targetList = flag.String("wholeway.to", strings.Join(targetKinds, ","), "targets")
-	formatList = flag.String("wholeway.format", "canal-json,debezium-json,avro,json-schema", "formats")
+	formatList = flag.String("wholeway.format", "canal-json,debezium-json,avro,json-schema,protobuf", "formats")
 	waitLimit  = flag.Duration("wholeway.wait", 6*time.Minute, "limit of each pipeline wait")
 )
 
@@ -36,7 +36,7 @@ type scenario struct {
 var fixedScenarios = map[string][]scenario{
 	"mysql":    {{"postgres", "canal-json", 1}, {"iceberg", "avro", 2}},
 	"mariadb":  {{"mysql", "debezium-json", 3}, {"opensearch", "canal-json", 4}},
-	"postgres": {{"mariadb", "canal-json", 5}, {"clickhouse", "canal-json", 6}},
+	"postgres": {{"mariadb", "protobuf", 5}, {"clickhouse", "canal-json", 6}},
 }
 
 func TestRandom(t *testing.T) {
