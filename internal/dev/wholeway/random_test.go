@@ -130,10 +130,14 @@ func (s scenario) writePipeline(t *testing.T, source *database, tg target) (file
 	}
 	smallChunks := map[string]string{"incremental.snapshot.chunk.size": "16"}
 	maps.Copy(smallChunks, format)
+	onDrop := "keep"
+	if s.seed%2 == 1 && tg.kind != "files" { // files refuse it
+		onDrop = "drop"
+	}
 	text, err := json.Marshal(map[string]any{
 		"pipeline": "copy",
 		"sources":  []any{map[string]any{"url": source.url(), "config": smallChunks}},
-		"targets":  []any{map[string]any{"url": tg.url, "config": format, "on_drop": []string{"keep", "drop"}[s.seed%2]}},
+		"targets":  []any{map[string]any{"url": tg.url, "config": format, "on_drop": onDrop}},
 	})
 	check(t, err)
 	file = filepath.Join(t.TempDir(), "pipeline.yaml")
