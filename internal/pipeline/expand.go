@@ -28,6 +28,9 @@ func (d *definition) expand(id, topicPrefix string) (members []Member) {
 	add := func(role, part, label string, c settings) (topic string) {
 		name := d.spec.Name + "." + label + "." + id
 		c[config.Name] = name
+		if role != api.RoleTarget {
+			keepTypes(c)
+		}
 		members = append(members, Member{Name: name, Role: role, Part: part, Config: c})
 		return topicPrefix + name
 	}
