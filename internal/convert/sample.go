@@ -47,7 +47,7 @@ func RenameAdded(value any, names []string) (renamed []string) {
 }
 
 // ReadAdded is the inverse of FillAdded: it gives the sample a table whose named columns have the sample's values for
-// older rows.
+// older rows. It skips arrays, whose JSON is no literal of their type; the source reloads such a table.
 func ReadAdded(sample *record.ChangeEvent, names []string) {
 	if len(names) == 0 {
 		return
@@ -55,7 +55,7 @@ func ReadAdded(sample *record.ChangeEvent, names []string) {
 	t := *sample.Table
 	sample.Table, t.Columns = &t, slices.Clone(t.Columns)
 	for i, d := range sample.After {
-		if c := &t.Columns[i]; slices.Contains(names, c.Name) {
+		if c := &t.Columns[i]; slices.Contains(names, c.Name) && c.Items == nil {
 			c.Added = c.Added && d.Kind != record.KindNull
 			setAdded(c, d)
 		}
