@@ -155,6 +155,9 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		defer state.Close()
 	}
 	from, err := d.StartOffsets(ctx, admin, mine, stored, func(begun map[kafka.TopicPartition]int64) error {
+		if err := state.noteStart(ctx, producer, begun); err != nil {
+			return err
+		}
 		producer.AddOffsets(d.Settings.Group, begun) // others may be in the group, and an older owner is fenced
 		return producer.Commit(ctx)
 	})
