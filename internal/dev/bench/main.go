@@ -36,7 +36,8 @@ func main() {
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
 	flag.StringVar(&parts, "parts", "copy,rates,latency,sink,decoder",
-		"what to measure: copy, rates, latency, sink, decoder, iceberg, failover, function, call; "+
+		"what to measure: copy, rates, latency, sink, decoder, iceberg, failover, function, call, "+
+			"service, counting, join, keys; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
@@ -121,6 +122,9 @@ func run(ctx context.Context, o options) (err error) {
 		if err := calls(ctx, e, o, top); err != nil {
 			return err
 		}
+	}
+	if err := stateParts(ctx, e, o, top); err != nil {
+		return err
 	}
 	if slices.Contains(o.parts, "plugin") {
 		if err := plugins(ctx, e, o); err != nil {
