@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/workerplugins"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
@@ -430,7 +431,7 @@ type parsed struct {
 // usable parses a connector's config, or says why this node can't run it.
 func usable(raw map[string]string) (parsed, error) {
 	p, ok := connectors.Lookup(raw[config.ConnectorClass])
-	if !ok {
+	if !ok || workerplugins.IsStandIn(p.Spec) {
 		// Another node may have the plugin, or this one still examines it.
 		return parsed{}, connectors.Retriable(fmt.Errorf("this node does not have the connector class %q. %s",
 			raw[config.ConnectorClass], config.HowToInstall(raw[config.ConnectorClass])))

@@ -128,7 +128,7 @@ func (c pipelineCluster) Check(ctx context.Context, given map[string]string) []c
 	if err != nil {
 		return []configdef.Problem{{Message: err.Error()}}
 	}
-	problems, _ := problemsWithin(ctx, p, given, max(p.ValidateTime, memberCheckTime))
+	problems, _ := c.h.inspect(ctx, p, pluginRequest{Config: given, Limit: max(p.ValidateTime, memberCheckTime)})
 	return append(problems, c.h.noFunction(p, given)...)
 }
 
