@@ -222,9 +222,14 @@ func compareFields(a, b *change.Field) int {
 	return bytes.Compare(a.Value, b.Value)
 }
 
+func isNumber(f *change.Field) bool {
+	t := f.GetType()
+	return t == change.Integer || t == change.Decimal || t == change.Float
+}
+
 // numberOf returns a finite number, or nil.
 func numberOf(f *change.Field) *big.Rat {
-	if t := f.GetType(); t != change.Integer && t != change.Decimal && t != change.Float {
+	if !isNumber(f) {
 		return nil
 	}
 	n, _ := new(big.Rat).SetString(string(f.Value))
