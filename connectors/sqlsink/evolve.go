@@ -131,7 +131,11 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, errZeroDate)
 		}
 	} else if c.Added && c.HasDefault {
-		filled = &c.Default
+		value, err := t.storableDefault(c, typ)
+		if err != nil {
+			return fmt.Errorf("cannot add column %s to %s: %w", c.Name, tgt.name, err)
+		}
+		filled = &value
 	}
 	err := t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
 	if tight := t.dialect.tight(typ, false, 0); err != nil && t.db.unfit(err) != "" && tight != typ {
@@ -141,6 +145,26 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 		typ, err = "text", t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, "text", filled))
 	}
 	return t.altered(ctx, tgt, "add", c.Name, typ, err)
+}
+
+// storableDefault returns the default of an added column, converted like the values of rows.
+func (t *task) storableDefault(c *record.Column, typ string) (string, error) {
+	if strings.HasSuffix(typ, "[]") && strings.HasPrefix(c.Default, "[") && !hasBounds([]byte(c.Default)) {
+		array, err := arrayOf([]byte(c.Default), typ == "bytea[]" && tables.Base64Items(c))
+		return string(array), err
+	}
+	value := strings.ReplaceAll(c.Default, "\x00", "\uFFFD")
+	if typ == "jsonb" {
+		value = jsonNULs.Replace(value)
+	}
+	switch {
+	case value == c.Default || !t.postgres() || typ == "bytea":
+		return c.Default, nil
+	case !t.replacer.nulBytes:
+		return "", fmt.Errorf("the default has a NUL byte, which PostgreSQL cannot store: set %s=replace", tables.NULBytes)
+	}
+	t.replacer.pending.nulBytes++
+	return value, nil
 }
 
 func (t *task) widenColumn(ctx context.Context, tgt *target, to *column, typ string) error {

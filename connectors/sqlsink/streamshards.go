@@ -230,7 +230,11 @@ func (s *stream) filledLiteral(from *record.Column, to *column) (string, error) 
 	if !from.Added || !from.HasDefault {
 		return "NULL", nil
 	}
-	value := record.Text([]byte(from.Default))
+	text, err := s.storableDefault(from, to.text)
+	if err != nil {
+		return "", err
+	}
+	value := record.Text([]byte(text))
 	if bits, err := strconv.ParseUint(from.Default, 10, 64); err == nil && to.kind == "bit" {
 		value = record.Uint(bits)
 	} else if to.kind == "bytes" {
