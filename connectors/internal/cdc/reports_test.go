@@ -123,3 +123,16 @@ func TestSurveySizesTableBeforeAnalyze(t *testing.T) {
 		c.until("size", func() bool { t := c.survey().Tables[0]; return t.Rows == 3 && t.Bytes > 0 })
 	})
 }
+
+func TestShortLivedPartitions(t *testing.T) {
+	on(t, allServers[:1], func(c *capture) {
+		c.change("CREATE TABLE t(id int PRIMARY KEY) PARTITION BY LIST (id)")
+		c.streams("t", "CREATE TABLE _rest PARTITION OF t DEFAULT", "INSERT INTO t VALUES (9)")
+		c.set("table.include.list", "public.t")
+		for i, end := range []string{"DROP TABLE", "TRUNCATE", "ALTER TABLE t DETACH PARTITION"} {
+			c.stop()
+			c.change(fmt.Sprintf("CREATE TABLE _p%d PARTITION OF t FOR VALUES IN (%[1]d)", i),
+				fmt.Sprintf("INSERT INTO t VALUES (%d)", i), fmt.Sprint(end, " _p", i))
+		}
+	})
+}
