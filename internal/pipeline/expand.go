@@ -94,7 +94,8 @@ func (d *definition) sourceConfig(s source) settings {
 		c["value.converter.canal.rows"] = "batch"
 	}
 	writesFiles := slices.ContainsFunc(d.targets, func(t target) bool { return t.system.class == classFile })
-	if writesFiles && s.system.class != classMongoDB {
+	// Without a reload, old rows would get the default of a new column without passing the steps.
+	if (writesFiles || len(d.spec.Steps) > 0) && s.system.class != classMongoDB {
 		c["alter.mode"] = "reload"
 	}
 	maps.Copy(c, settings{

@@ -121,6 +121,16 @@ func (o observation) isReloaded(t api.TableProgress) bool {
 	return false
 }
 
+// HelperTables returns the tables of online schema changes, which the tasks of a source leave out.
+func HelperTables(tasks []api.TaskProgress) (tables []string) {
+	for _, task := range tasks {
+		if list := task.Detail["helper_tables"]; list != "" {
+			tables = append(tables, strings.Split(list, ",")...)
+		}
+	}
+	return tables
+}
+
 // looksUpDocuments reports whether a source reads a document after its update, and so can get a later version.
 func (m Member) looksUpDocuments() bool {
 	return m.Config[config.ConnectorClass] == classMongoDB && m.Config["capture.mode.full.update.type"] != "post_image"
@@ -290,6 +300,10 @@ func (o observation) notes(tables []api.PipelineTable) []string {
 		notes = append(notes, "The pipeline had a cut-over. Delete it when the application runs on the copy.")
 	}
 	for _, m := range o.With(api.RoleSource) {
+		if helpers := HelperTables(o.reports[m.Name].Tasks); len(helpers) > 0 {
+			notes = append(notes, m.Part+": These tables of online schema changes are not copied: "+enumerate(helpers)+
+				". If one is an ordinary table, copy it with millrace pipeline table reload.")
+		}
 		for _, loss := range formatLosses(m.Config) {
 			notes = append(notes, m.Part+": "+loss)
 		}

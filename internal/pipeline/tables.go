@@ -101,6 +101,7 @@ func (o observation) knownTables() []string {
 		known = append(known, t.Table)
 	}
 	for _, m := range o.With(api.RoleSource) {
+		known = append(known, HelperTables(o.reports[m.Name].Tasks)...)
 		for _, p := range o.concerns(m) {
 			known = append(known, p.Table)
 		}

@@ -101,7 +101,8 @@ func replayDocuments(t *testing.T, files []string) []row {
 		for line := range bytes.Lines(text) {
 			r, err := parseJSON[row](line)
 			switch check(t, err); r["__op"] {
-			case "t":
+			case "e", "s":
+			case "b":
 				clear(rows)
 			case "d":
 				delete(rows, r["_id"])

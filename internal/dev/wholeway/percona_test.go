@@ -56,6 +56,11 @@ func TestPerconaSchemaChange(t *testing.T) {
 			t.Errorf("the target has the table %s", copied.name)
 		}
 	}
+	execute(t, source.db, "CREATE TABLE _orders_new (id int PRIMARY KEY) SELECT 1 id")
+	output(t, n.pipeline("wait", "shop"))
+	n.prints("are not copied: "+source.name+"._orders_new", "status", "shop")
+	output(t, n.pipeline("table", "reload", "shop", "_orders_new"))
+	n.requireEqual("shop", source, tg)
 }
 
 // keepOrdering writes until the returned function is called. It ignores errors, because the tool causes deadlocks.

@@ -145,6 +145,10 @@ func (s *session) survey(ctx context.Context) (list []*pair) {
 	for _, from := range s.pipeline.With(api.RoleSource) {
 		source := s.ends[from.Name]
 		tables, err := source.survey(ctx)
+		helpers := pipeline.HelperTables(s.cluster.tasks(from.Name))
+		tables = slices.DeleteFunc(tables, func(t connectors.SurveyedTable) bool {
+			return slices.Contains(helpers, t.Table.Database+"."+t.Table.Name)
+		})
 		for _, to := range s.pipeline.With(api.RoleTarget) {
 			sink, before := s.ends[to.Name], len(list)
 			list = append(list, sink.pairs(ctx, source, tables)...)

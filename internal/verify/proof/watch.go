@@ -27,6 +27,8 @@ const (
 	roundTime  = 2 * time.Minute
 	// recheckEvery is the longest pause for a table that differs, so that its alert ends soon after a fix.
 	recheckEvery = time.Minute
+	// lookPerTable spaces the searches for due tables in a large pipeline.
+	lookPerTable = 2 * time.Millisecond
 	// tablePause spreads the catalog queries for many small tables.
 	tablePause = 20 * time.Millisecond
 )
@@ -72,6 +74,8 @@ type watcher struct {
 	every    time.Duration
 	stop     context.CancelFunc
 	surveyed time.Time
+	// loading is the number of tables in their first load at the last search.
+	loading int
 	// unsurveyed has the time at which a sink listed a table that its source no longer had.
 	unsurveyed map[tableID]time.Time
 }
@@ -84,13 +88,28 @@ func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipelin
 	ctx, w.stop = context.WithCancel(ctx)
 	running.Go(func() {
 		for pause := time.Second; backoff.Sleep(ctx, pause) == nil; {
-			if pause = time.Second; len(w.due(0)) > 0 || w.indexMayBlock() || w.alertMayBeStale() {
+			tables := w.cluster.tables(p)
+			pause = max(time.Second, time.Duration(len(tables))*lookPerTable)
+			if !w.loadAdvances(tables) && (len(w.due(0)) > 0 || w.indexMayBlock() || w.alertMayBeStale()) {
 				w.round(ctx)
 				pause = min(w.every, roundPause)
 			}
 		}
 	})
 	return w
+}
+
+// loadAdvances reports whether a first load has finished tables since the last call, and has more. A round would slow
+// it down. A single large table does not delay the comparison of the others.
+func (w *watcher) loadAdvances(tables map[tableID]api.TableProgress) bool {
+	before := w.loading
+	w.loading = 0
+	for _, t := range tables {
+		if t.State == api.TableLoading {
+			w.loading++
+		}
+	}
+	return w.loading > 0 && w.loading != before
 }
 
 // due returns the streaming tables whose turn comes within some time, with the time of their last one.
