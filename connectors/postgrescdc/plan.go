@@ -125,7 +125,7 @@ func (*source) Clean(ctx context.Context, config map[string]string) error {
 		return nil
 	}
 	for attempt := range cleanAttempts {
-		err = c.exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "+
+		err = c.execAtSlot(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "+
 			"WHERE database=current_database() AND slot_name="+quoteText(s.slot))
 		wait := backoff.Policy{Min: 50 * time.Millisecond, Max: time.Second}
 		if !connectors.IsRetriable(err) || wait.Wait(ctx, attempt) != nil {

@@ -292,7 +292,7 @@ func (t *source) place(ctx context.Context, tc connectors.SourceContext, s *sett
 			p.gap = true
 			tc.Logger.Warn("the server no longer has the log at the stored offset; the connector creates a new slot and starts a new snapshot", "err", err)
 			if info.slot != nil {
-				if err := c.exec(ctx, "SELECT pg_drop_replication_slot("+quoteText(s.slot)+")"); err != nil {
+				if err := c.execAtSlot(ctx, "SELECT pg_drop_replication_slot("+quoteText(s.slot)+")"); err != nil {
 					return nil, false, fmt.Errorf("cannot drop the lost slot %s: %w", s.slot, err)
 				}
 				info.slot = nil

@@ -61,7 +61,8 @@ var spec = newSpec(nil)
 
 // newSpec declares the keys. defaults replaces some of the defaults, for the class that stands in for Debezium's.
 func newSpec(defaults map[string]string) *configdef.Spec {
-	keys := slices.Concat(connectionKeys(), cdc.FilterKeys("the system's"), captureKeys(), cdc.ShapeKeys("schema.table"), ignoredKeys())
+	keys := slices.Concat(connectionKeys(), standbyKeys, cdc.FilterKeys("the system's"), captureKeys(),
+		cdc.ShapeKeys("schema.table"), ignoredKeys())
 	for i, k := range keys {
 		if d, ok := defaults[k.Name]; ok {
 			keys[i].Default, keys[i].NoDefault = d, false
@@ -228,6 +229,8 @@ type settings struct {
 	listed                   string  // the list that says what is captured: of tables, or of schemas; empty: there is none
 	debezium                 bool    // the class is: its events have a mark where a value is not there
 	signals                  tableID // none: empty
+	// standby has the same settings with the standby's address, or is nil.
+	standby *settings
 }
 
 func parseSettings(connector string, config map[string]string) (*settings, []configdef.Problem) {
@@ -260,6 +263,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 			s.listed = key
 		}
 	}
+	s.parseStandby(v)
 	return s, nil
 }
 
