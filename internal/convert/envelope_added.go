@@ -11,7 +11,7 @@ const addedParam = "__millrace.added"
 func (e *dbzColumn) describeForStream(postgres bool) {
 	if d, ok := filledDatum(e.col, postgres); ok && e.form != formArray && e.refuse(d) == nil {
 		e.schema.Params = append(e.schema.Params, [2]string{addedParam, string(e.append(nil, d))})
-	} else if !e.col.Added && (e.schema.Default != nil || e.form == formWrapped) {
+	} else if !e.col.Added && e.schema.Default != nil || e.form == formWrapped {
 		e.schema.Params = append(e.schema.Params, [2]string{addedParam, "null"})
 	}
 	if e.form == formWrapped && paramOf(e.schema, sourceType) == "" {

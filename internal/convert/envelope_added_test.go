@@ -22,12 +22,13 @@ func TestStreamSchemasKeepAddedAndUnsignedValues(t *testing.T) {
 	}
 	add("id", "bigint unsigned", "", false, "")
 	add("required", "int", "", true, "0")
+	add("count", "bigint unsigned", "", true, "").Nullable = true
 	add("note", "longtext", `"é"`, true, `"é"`)
 	add("raw", "blob", "ab", true, "ab")
 	add("later", "int", "7", false, "")
 	add("zero", "date", "0000-00-00", true, "")
 	add("changed", "decimal(5,2)", "7", true, "1.50").Filled = new(record.Text([]byte("1.5")))
-	row := record.Row{record.Uint(math.MaxUint64), record.Int(1)}
+	row := record.Row{record.Uint(math.MaxUint64), record.Int(1), record.Uint(math.MaxUint64)}
 	for len(row) < len(want) {
 		row = append(row, record.Null())
 	}
@@ -46,8 +47,8 @@ func TestStreamSchemasKeepAddedAndUnsignedValues(t *testing.T) {
 					t.Errorf("%s: older rows get %s=%q, want %q", converter, table.Columns[i].Name, older, want[i])
 				}
 			}
-			if !got.After[0].Equal(row[0]) {
-				t.Errorf("%s: id is %v", converter, got.After[0])
+			if !got.After[0].Equal(row[0]) || !got.After[2].Equal(row[2]) {
+				t.Errorf("%s: id is %v, count is %v", converter, got.After[0], got.After[2])
 			}
 		}
 	}

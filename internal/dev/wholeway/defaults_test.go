@@ -55,6 +55,9 @@ func TestAddedDefaults(t *testing.T) {
 				"canal": {{}}, "json": {{"value.converter": "json"}}, "protobuf": {protobuf},
 				"canal-transformed": {{}, unwrap}, "protobuf-transformed": {protobuf, unwrap},
 			} {
+				if name != "json" && name != "protobuf" && os.Getenv(testkit.Incumbents) == "" {
+					continue
+				}
 				t.Run(name, func(t *testing.T) { n.checkAddedDefaults(t, name, newSource(t), tables, config[0], config[1]) })
 			}
 		})
