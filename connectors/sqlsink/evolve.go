@@ -73,7 +73,8 @@ func (t *task) makeShape(ctx context.Context, tgt *target, src *record.Table) (*
 	}
 	s := newShape(src, fields, keys)
 	for _, f := range fields {
-		if f.to.precision.MayChange(f.from) || t.policy.Evolve && (f.to.bytesMax > 0 || f.lacksEmptyMember()) || f.textForEnum() {
+		mayWiden := t.policy.Evolve && (f.to.bytesMax > 0 || f.lacksEmptyMember())
+		if f.to.precision.MayChange(f.from) || mayWiden || f.textForEnum() {
 			s.checked = append(s.checked, f)
 		}
 	}

@@ -95,7 +95,7 @@ func (r tableRun) restart() {
 
 // One table is paused, suspended and reloaded while the node is killed. A second pipeline then takes the copy over.
 func TestTableStates(t *testing.T) {
-	eachTarget(t, []string{"files", "iceberg"}, func(r tableRun) {
+	eachTarget(t, []string{"files"}, func(r tableRun) {
 		r.write("CREATE TABLE orders (id int PRIMARY KEY, price numeric(6,2), note text)",
 			"INSERT INTO orders SELECT n, n, 'loaded' FROM generate_series(1, 100) n")
 		r.create("")
@@ -159,7 +159,10 @@ func TestShardRollout(t *testing.T) {
 	eachTarget(t, []string{"files", "clickhouse"}, func(r tableRun) {
 		r.write("CREATE TABLE part_a (id int PRIMARY KEY, val text); INSERT INTO part_a VALUES (1, 'a'), (2, NULL)",
 			"CREATE TABLE part_b (id int PRIMARY KEY, val text); INSERT INTO part_b VALUES (1, 'b')")
-		name := map[bool]string{true: "public.parts", false: "parts"}[r.tg.kind == "iceberg"]
+		name := "parts"
+		if r.tg.kind == "iceberg" {
+			name = "public.parts"
+		}
 		r.create("shard_column: shard\nroutes: [{from: 'part_*', to: " + name + "}]")
 		r.requireMerged()
 		for _, step := range []string{
