@@ -94,9 +94,7 @@ func (t *task) IsForeign(ctx context.Context, name string) (foreign bool, err er
 	return foreign, err
 }
 
-func (tgt *target) isForeign() bool {
-	return tgt.HasRows() && !tgt.HasOffsets() && tgt.Properties()[createdBy] == "" // a renamed copy may lack offsets
-}
+func (tgt *target) isForeign() bool { return tgt.HasRows() && !tgt.HasOffsets() }
 
 // Ensure implements follow.Target.
 func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
