@@ -91,6 +91,9 @@ func normalize(typ string, value any, m mappings) string {
 			return strconv.FormatBool(b)
 		}
 	case "tinyint", "smallint", "mediumint", "int", "integer", "bigint", "decimal", "numeric":
+		if n, ok := map[string]string{"false": "0", "true": "1"}[text]; ok && typ == "tinyint" {
+			return n // Files store tinyint(1) as a boolean until it has another value.
+		}
 		if n, ok := new(big.Rat).SetString(text); ok {
 			return n.RatString()
 		}
