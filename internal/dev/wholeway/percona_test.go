@@ -47,7 +47,7 @@ func TestPerconaSchemaChange(t *testing.T) {
 		if stop(); i == 3 {
 			n.start()
 		}
-		output(t, n.pipeline("verify", "shop"))
+		n.prints("2 of 2 tables are equal", "verify", "shop")
 		execute(t, source.db, "DROP TABLE IF EXISTS _items_old; DELETE FROM orders ORDER BY id DESC LIMIT 200")
 		n.requireEqual("shop", source, tg)
 	}

@@ -179,6 +179,7 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 	if r.in.Repair {
 		err = r.repair(ctx, where(pairs, func(p *pair) bool { return results[p.id].Result == api.ProofDifferent }), report)
 	}
+	pairs = r.withoutHelpers(pairs)
 	counts := map[string]int{}
 	for _, p := range pairs {
 		result, ok := results[p.id]

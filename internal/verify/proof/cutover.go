@@ -86,7 +86,7 @@ func (r *checkRun) cutOver(ctx context.Context) error {
 	if err := r.cluster.MarkCutover(ctx, r.pipeline); err != nil {
 		return err
 	}
-	if err := r.completeSchemas(ctx, pairs); err != nil {
+	if err := r.completeSchemas(ctx, r.withoutHelpers(pairs)); err != nil {
 		return err
 	}
 	if err := quiet(); err != nil {

@@ -145,10 +145,6 @@ func (s *session) survey(ctx context.Context) (list []*pair) {
 	for _, from := range s.pipeline.With(api.RoleSource) {
 		source := s.ends[from.Name]
 		tables, err := source.survey(ctx)
-		helpers := pipeline.HelperTables(s.cluster.tasks(from.Name))
-		tables = slices.DeleteFunc(tables, func(t connectors.SurveyedTable) bool {
-			return slices.Contains(helpers, t.Table.Database+"."+t.Table.Name)
-		})
 		for _, to := range s.pipeline.With(api.RoleTarget) {
 			sink, before := s.ends[to.Name], len(list)
 			list = append(list, sink.pairs(ctx, source, tables)...)
@@ -163,7 +159,16 @@ func (s *session) survey(ctx context.Context) (list []*pair) {
 		}
 	}
 	slices.SortFunc(list, func(a, b *pair) int { return cmp.Compare(a.id.key(), b.id.key()) })
-	return list
+	return s.withoutHelpers(list)
+}
+
+// withoutHelpers leaves out the tables of online schema changes. A source names them only when it has read their DDL.
+func (s *session) withoutHelpers(pairs []*pair) []*pair {
+	helpers := map[string][]string{}
+	for _, m := range s.pipeline.With(api.RoleSource) {
+		helpers[m.Name] = pipeline.HelperTables(s.cluster.tasks(m.Name))
+	}
+	return where(pairs, func(p *pair) bool { return !slices.Contains(helpers[p.id.source], p.id.table) })
 }
 
 func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
