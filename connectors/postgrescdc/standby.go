@@ -26,7 +26,7 @@ const (
 var standbyKeys = []configdef.Key{
 	{
 		Name: keyStandbyHost, Type: configdef.String, Default: "", Group: cdc.GroupConnection,
-		Doc: "Standby of the server (PostgreSQL 16 or later) that keeps the slot, and serves the log and the snapshots. " +
+		Doc: "Standby of the server (PostgreSQL 16 or later) that keeps the slot, and serves log and snapshots. " +
 			"It has the same login, TLS settings and tunnel. Empty: the connector reads only the primary.",
 	},
 	{
