@@ -70,7 +70,8 @@ func (o *output) convert(from *Change, r *Result) (*record.Table, record.Row, er
 			return nil, nil, err
 		}
 	}
-	same := o.table != nil && o.table.Name == r.Table && slices.Equal(KeyOf(o.table), slices.Sorted(slices.Values(r.Key)))
+	same := o.table != nil && o.table.Name == r.Table && len(o.table.Key) == len(r.Key) &&
+		!slices.ContainsFunc(o.table.Key, func(at int) bool { return !slices.Contains(r.Key, o.table.Columns[at].Name) })
 	if r.Op == Delete {
 		if whole, ok := o.spread(columns, row); ok && same {
 			return o.table, whole, nil

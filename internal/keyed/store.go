@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 
 	"go.etcd.io/bbolt"
 )
@@ -29,8 +27,6 @@ const (
 	writesMax, writeBytesMax = 1024, 4 << 20
 	// The buffer grows with the file, so that a flush has several writes for each page that it rewrites.
 	bufferBytesMin, bufferBytesMax = 2 << 20, 32 << 20
-	// Pages of the file count as the process's memory once it has read them. Linux maps faultBytes at a time.
-	mappedBytesMax, faultBytes = 32 << 20, 64 << 10
 )
 
 var bucketName = []byte("state")
@@ -45,10 +41,11 @@ type Store struct {
 	writes, bytes int // of tx
 	err           error
 	// buffer has the writes that tx lacks; nil is a delete.
-	buffer map[string][]byte
-	// buffered is the size of the buffer, and mapped an estimate of the bytes that reads have mapped.
-	buffered, mapped int
-	written          *filter
+	buffer   map[string][]byte
+	buffered int
+	// read estimates the bytes that reads have mapped since the last check. mapped is the lowest recent mappedBytes.
+	read, mapped int
+	written      *filter
 }
 
 // Open creates an empty store in a directory; "" is the one for temporary files.
@@ -80,6 +77,9 @@ func (s *Store) begin() {
 	s.writes, s.bytes = 0, 0
 	if s.tx, s.err = s.db.Begin(true); s.err == nil {
 		s.bucket, s.err = s.tx.CreateBucketIfNotExists(bucketName)
+	}
+	if s.err == nil {
+		s.bucket.FillPercent = 0.8 // a flush writes in order, and would leave pages half empty
 	}
 }
 
@@ -118,18 +118,13 @@ func (s *Store) Get(key string) []byte {
 	return value
 }
 
-// noteRead unmaps the file's pages when they may exceed mappedBytesMax. They stay in the kernel's cache.
-func (s *Store) noteRead(size int) {
-	if s.mapped += size + faultBytes; s.mapped < mappedBytesMax {
-		return
-	}
-	if s.mapped = 0; s.tx.Size() > mappedBytesMax && runtime.GOOS == "linux" {
-		_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, s.db.Info().Data, uintptr(s.tx.Size()), syscall.MADV_DONTNEED)
-	}
-}
-
 // Put writes entries in order. The caller must not change their values afterwards.
-func (s *Store) Put(entries ...Entry) {
+func (s *Store) Put(entries ...Entry) { s.put(bufferBytesMin, entries...) }
+
+// Load is Put with the largest buffer, for a restore.
+func (s *Store) Load(e Entry) { s.put(bufferBytesMax, e) }
+
+func (s *Store) put(bufferBytes int64, entries ...Entry) {
 	const overhead = 16 // of an entry in the file
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +138,7 @@ func (s *Store) Put(entries ...Entry) {
 		}
 		s.buffer[e.Key] = e.Value
 	}
-	if int64(s.buffered) >= min(max(s.tx.Size()/8, bufferBytesMin), bufferBytesMax) {
+	if int64(s.buffered) >= min(max(s.tx.Size()/32, bufferBytes), bufferBytesMax) {
 		s.flush()
 	}
 }

@@ -172,7 +172,11 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		return err
 	}
 	defer hands.close()
-	consumer, err := kafka.NewConsumer(ctx, d.Kafka, kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes)})
+	fetch := kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes)}
+	if o.State != nil && o.State.Operator != nil {
+		fetch.MaxBytes = d.Settings.FetchBytes(stateFetchBytes)
+	}
+	consumer, err := kafka.NewConsumer(ctx, d.Kafka, fetch)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package pipe
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -32,6 +33,9 @@ const purposeKey = "\x00purpose"
 
 // latePrefix begins the keys of noteStart.
 const latePrefix = "\x00late "
+
+// stateFetchBytes bounds the fetches of restores and operators. Compressed records take many times as much in memory.
+const stateFetchBytes = 256 << 10
 
 // taskState is a task's store with its changelog.
 type taskState struct {
@@ -95,13 +99,19 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 	if err := s.ensureChangelog(ctx, d, admin); err != nil {
 		return err
 	}
+	starts, err := admin.ListOffsets(ctx, s.topic, kafka.Earliest)
+	if err != nil {
+		return err
+	}
 	ends, err := admin.ListOffsets(ctx, s.topic, kafka.Latest)
 	if err != nil {
 		return err
 	}
 	end, began, records := ends[kafka.TopicPartition{Topic: s.topic}], time.Now(), 0
-	err = kafka.ReadToEnd(ctx, d.Kafka, admin, s.topic, []int32{0}, func(m kafka.Fetched) error {
-		s.store(keyed.Entry{Key: string(m.Key), Value: bytes.Clone(m.Value)})
+	fetch := kafka.ConsumerOptions{MaxBytes: stateFetchBytes}
+	err = kafka.ReadRange(ctx, d.Kafka, fetch, starts, ends, func(m kafka.Fetched) error {
+		s.Load(keyed.Entry{Key: string(m.Key), Value: bytes.Clone(m.Value)})
+		s.expiring = s.expiring || keyed.Expires(m.Value)
 		if records++; records%1000 != 0 {
 			return nil
 		}
@@ -110,6 +120,9 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 		d.Progress.Report(map[string]string{"state": fmt.Sprintf("restoring: offset %d of %d", m.Offset, end)})
 		return s.Err()
 	})
+	if errors.Is(err, kafka.ErrOutOfRange) { // the broker has compacted the topic's start
+		err = connectors.Retriable(err)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot restore the state from topic %s: %w", s.topic, err)
 	}
@@ -118,12 +131,6 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 		"state.topic": s.topic,
 	})
 	return s.Err()
-}
-
-// store is Put, and notes whether a value expires.
-func (s *taskState) store(entries ...keyed.Entry) {
-	s.expiring = s.expiring || slices.ContainsFunc(entries, func(e keyed.Entry) bool { return keyed.Expires(e.Value) })
-	s.Put(entries...)
 }
 
 // noteStart stores which topics the task does not read from their first record. The state may be nil.
@@ -196,7 +203,10 @@ func (s *taskState) accept(outcomes []Outcome) {
 		return
 	}
 	for i := range outcomes {
-		s.store(outcomes[i].State...)
+		for _, e := range outcomes[i].State {
+			s.Put(e)
+			s.expiring = s.expiring || keyed.Expires(e.Value)
+		}
 	}
 	if !s.expiring {
 		return

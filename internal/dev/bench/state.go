@@ -14,6 +14,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/keyed"
 )
 
 // customers is the number of different customers in the orders of value.
@@ -204,49 +207,55 @@ func (b *stateBench) kafkaStreams(ctx context.Context, name string) (*system, er
 	}}, nil
 }
 
-// manyKeys lets a function count keys that come in random order, and restarts its task. Before and after the restart,
-// it checks the counts of 1,000 keys from all parts of the input.
+// manyKeys fills the changelog of a stopped counting function with keys in random order. The task restores them, and
+// then counts every hundredth key again.
 func (b *stateBench) manyKeys(ctx context.Context) error {
-	const checked, perMessage = 1000, 20
-	rows := func(first, n int) []byte {
-		text := []byte(`{"data":[`)
-		for i := range n {
-			text = fmt.Appendf(text, `{"id":"%d"},`, uint32(first+i)*2654435761) // an odd factor permutes the ids
-		}
-		return append(text[:len(text)-1], `],"database":"shop","es":1,"isDdl":false,"mysqlType":{"id":"bigint"},`+
-			`"pkNames":["id"],"table":"orders","type":"INSERT"}`...)
-	}
-	name := fmt.Sprintf("%g million keys: ", float64(b.keys)/1e6)
-	return b.withFeed(ctx, b.handler("repeated"), func(f *feed) error {
-		check := func(figure string, count int) func(context.Context) error {
+	const step = 100
+	name := fmt.Sprintf("%g million keys", float64(b.keys)/1e6)
+	return b.withFeed(ctx, b.handler("counting"), func(f *feed) error {
+		var p pace
+		count := func(first, last, want int) func(context.Context) error {
 			return func(ctx context.Context) error {
-				began := time.Now()
-				err := f.send(ctx, "orders", 0, checked, func(i int) []byte { return rows(b.keys/checked*i, 1) })
+				err := f.send(ctx, "orders", first, last, func(id int) []byte {
+					return fmt.Appendf(nil, `{"id":%d,"customer_id":%s}`, id, randomKey(id*step))
+				})
 				if err == nil {
-					_, err = f.receive(ctx, 0, checked, func(int) string { return countIs(count) })
+					p, err = f.receive(ctx, first, last, func(int) string { return `"n":` + strconv.Itoa(want) })
 				}
-				b.note(name+figure, time.Since(began).Seconds())
 				return err
 			}
 		}
-		err := f.send(ctx, "orders", 0, b.keys/perMessage, func(i int) []byte { return rows(i*perMessage, perMessage) })
-		if err == nil {
-			err = steps(ctx, check("seconds to count them", 2), f.restart, check("**seconds to restore them**", 3))
+		fill := func(ctx context.Context) error { return f.fillState(ctx, b.keys) }
+		connector := "/connectors/" + f.name
+		if err := steps(ctx, count(0, 1, 1), f.request("PUT", connector+"/stop", nil, 204), fill,
+			f.request("PUT", connector+"/resume", nil, 202), count(0, 1, 8)); err != nil {
+			return err
 		}
-		peak, cpu, unknown := f.usage()
-		b.note(name+"processor seconds of the node", cpu.Seconds())
-		b.note(name+"**peak memory of node and function, MB**", float64(peak)/1e6)
+		b.note(name+": **restore, seconds**", 1/p.Rate)
+		b.note(name+": restore, processor seconds", p.CPU/1e6)
+		err := count(1, b.keys/step, 8)(ctx)
+		b.notePace(name+": counting random ones", p)
+		peak, _, unknown := f.usage()
+		b.note(name+": **peak memory of node and function, MB**", float64(peak)/1e6)
 		return errors.Join(err, unknown)
 	})
 }
 
-// restart stops the connector until its function has ended, and resumes it.
-func (f *feed) restart(ctx context.Context) error {
-	if err := f.call(ctx, "PUT", "/connectors/"+f.name+"/stop", nil, 204); err != nil {
-		return err
-	}
+// randomKey permutes the numbers, because its factor is odd.
+func randomKey(n int) []byte { return strconv.AppendUint(nil, uint64(uint32(n)*2654435761), 10) }
+
+// fillState waits until the function has ended, and gives so many keys the count 7.
+func (f *feed) fillState(ctx context.Context, keys int) (err error) {
 	for len(childrenOf(f.pid)) > 0 && ctx.Err() == nil {
 		time.Sleep(20 * time.Millisecond)
 	}
-	return f.call(ctx, "PUT", "/connectors/"+f.name+"/resume", nil, 202)
+	topic, count := keyed.Changelog("connect-"+f.name), keyed.Wrap([]byte("7"), 0)
+	msgs := make([]kafka.Message, 0, 50_000)
+	for n := 0; n < keys && err == nil; n++ {
+		msgs = append(msgs, kafka.Message{Topic: topic, Key: randomKey(n), Value: count})
+		if len(msgs) == cap(msgs) || n == keys-1 {
+			msgs, err = msgs[:0], errors.Join(f.producer.Send(ctx, msgs), f.producer.Commit(ctx))
+		}
+	}
+	return err
 }

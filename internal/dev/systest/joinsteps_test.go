@@ -118,7 +118,7 @@ func (u pipelineUser) stepsEqualSQL(ofOrders, ofItems string) {
 			"id, customer_name, customer_n, items," + ofOrders, "orders",
 		},
 	} {
-		const query = "SELECT concat_ws(_binary'|', %s) FROM %s"
+		const query = "SELECT concat_ws(BINARY '|', %s) FROM %s"
 		want, sourceErr := tablesOf{DB: u.source}.texts(fmt.Sprintf(query, x.columns, x.from))
 		got, targetErr := tablesOf{DB: u.target}.texts(fmt.Sprintf(query, x.copied, x.table))
 		if err := errors.Join(sourceErr, targetErr); err != nil || !slices.Equal(got, want) {

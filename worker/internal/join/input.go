@@ -3,20 +3,16 @@ package join
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/change"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tableevent"
-	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
 )
 
@@ -130,27 +126,9 @@ func (in *input) reshape(t *record.Table) error {
 	return nil
 }
 
-// A stored row starts with the partition and the offset of its last record.
-const placeBytes = 12
-
-func placeOf(stored []byte) (partition int32, offset int64) {
-	return int32(binary.BigEndian.Uint32(stored)), int64(binary.BigEndian.Uint64(stored[4:]))
-}
-
 // row returns a stored row, or nil.
 func (in *input) row(key string) (change.Row, error) {
 	return decodeRow(in.tx.Get(stateKey("r", in.name, key)))
-}
-
-func decodeRow(stored []byte) (change.Row, error) {
-	if stored == nil {
-		return nil, nil
-	}
-	var c transformv1.Change
-	if err := proto.Unmarshal(stored[placeBytes:], &c); err != nil {
-		return nil, fmt.Errorf("cannot read the state: %w", err)
-	}
-	return c.Row, nil
 }
 
 func (in *input) store(e *edit) { in.tx.Put(stateKey("r", in.name, e.key), e.stored) }
@@ -164,6 +142,7 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 	if e.old, err = in.row(e.key); err != nil || c.Op == change.Delete {
 		return e, err
 	}
+	e.row = make(change.Row, 0, len(c.Table.Columns))
 	for i := range c.Table.Columns {
 		name := c.Table.Columns[i].Name
 		if !in.stores(name) {
@@ -179,16 +158,10 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 		}
 		e.row = append(e.row, f)
 	}
-	place := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, uint32(m.Partition)), uint64(m.Offset))
-	if err = e.encode(place); err == nil && in.check != nil {
+	if e.stored = encodeRow(m.Partition, m.Offset, e.row); in.check != nil {
 		err = in.check(e.row)
 	}
 	return e, err
-}
-
-func (e *edit) encode(place []byte) (err error) {
-	e.stored, err = proto.MarshalOptions{}.MarshalAppend(slices.Clip(place), &transformv1.Change{Row: e.row})
-	return err
 }
 
 func (e *edit) changesNothing() bool {
@@ -200,6 +173,10 @@ func (e *edit) changesNothing() bool {
 // project returns the named columns of a row, or all present columns of the table. Missing ones are NULL.
 func (in *input) project(row change.Row, names []string) (out change.Row) {
 	if len(names) == 0 {
+		same := func(f *change.Field, c record.Column) bool { return f.Name == c.Name }
+		if slices.EqualFunc(row, in.shape.Table.Columns, same) {
+			return slices.Clip(row)
+		}
 		for i := range in.shape.Table.Columns {
 			names = append(names, in.shape.Table.Columns[i].Name)
 		}

@@ -83,7 +83,7 @@ func (j *joiner) editRoot(_ context.Context, e *edit) error {
 	for _, p := range j.parts {
 		p.roots.update(e)
 	}
-	j.mark(e.key, e)
+	j.mark(e.key, &edit{old: e.old}) // the new row is in the store
 	return nil
 }
 
@@ -117,7 +117,7 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 			}
 		}
 	}
-	if len(j.marked) >= 10*chunkRows {
+	if len(j.marked) >= 5*chunkRows {
 		return j.tx.Checkpoint(ctx)
 	}
 	return nil

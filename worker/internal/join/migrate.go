@@ -79,9 +79,8 @@ func (g *engine) migrate(ctx context.Context, in *input, t *record.Table, column
 	in.shape.Table, g.table = t, nil
 	return in.eachRow(ctx, func(e *edit, place []byte) error {
 		e.row = m.apply(e.old)
-		if err := e.encode(place); err != nil {
-			return err
-		}
+		partition, offset := placeOf(place)
+		e.stored = encodeRow(partition, offset, e.row)
 		if in == g.replaced && in.shape.Stream { // the sinks get the event, and change their tables themselves
 			in.store(e)
 			return nil

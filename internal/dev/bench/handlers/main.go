@@ -1,5 +1,5 @@
-// Command handlers serves the function of the benchmarks that its argument names: stateless, counting, repeated, or the
-// URL of a service to call.
+// Command handlers serves the function of the benchmarks that its argument names: stateless, counting, or the URL of a
+// service to call.
 package main
 
 import (
@@ -23,8 +23,6 @@ func main() {
 		f.OnChange = stateless
 	case "counting":
 		f.OnChange, f.State, f.StateKey = counting, true, []string{"customer_id"}
-	case "repeated":
-		f.OnChange, f.State, f.StateKey = repeated, true, []string{"id"}
 	default:
 		f.OnChange, f.Concurrency = callService, concurrency
 	}
@@ -43,15 +41,6 @@ func counting(_ context.Context, c millrace.RowChange) ([]millrace.RowChange, er
 	}
 	c.Row["n"] = n + 1
 	return []millrace.RowChange{c}, c.State.Set(n+1, 0)
-}
-
-// repeated counts, and drops the first row of each key.
-func repeated(ctx context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
-	out, err := counting(ctx, c)
-	if c.Row["n"] == 1 {
-		return nil, err
-	}
-	return out, err
 }
 
 func callService(ctx context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
