@@ -78,8 +78,11 @@ func (s *stream) writePipelined(ctx context.Context, list []*pending) error {
 // upsertFew writes whole rows with a prepared statement if the connection serves many tables. It reports whether it
 // has written them. Otherwise the transaction is as before, and the general way finds the cause.
 func (t *pgTransaction) upsertFew(ctx context.Context, tgt *target, list []change) (bool, error) {
-	p := &pending{t: tgt, changes: list}
-	if len(t.p.stages) < stagesCheap || !p.fitsPipeline() {
+	p, stages := &pending{t: tgt, changes: list}, stagesCheap
+	if len(list) >= binaryLeast { // so many rows repay a temporary table, unless it replaces another one
+		stages = stagesMax
+	}
+	if len(t.p.stages) < stages || !p.fitsPipeline() {
 		return false, nil
 	}
 	p.changes = slices.Clone(list)
