@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// These queries return a member of an ENUM or SET, without reading rows. They take table, column and the member's value.
+// These queries return a member of an ENUM or SET, without reading rows. They take table, column and value.
 const (
 	mysqlMemberSQL = "WITH RECURSIVE m(n, v) AS (SELECT 0, t.%[2]s FROM (SELECT 1) d LEFT JOIN %[1]s t ON FALSE " +
 		"UNION ALL SELECT 1, %[3]d FROM m WHERE n=0) SELECT CONVERT(v USING utf8mb4) FROM m WHERE n=1"

@@ -82,7 +82,8 @@ type tableSize struct{ rows, bytes int64 }
 // tableSizes estimates the sizes of all tables, by OID. pg_class has none before a table's first ANALYZE. The query
 // does not measure the files of a locked table, because it would wait for the lock.
 func (c *conn) tableSizes(ctx context.Context) (map[uint32]tableSize, error) {
-	rows, err := c.query(ctx, `SELECT oid, CASE WHEN reltuples>0 THEN reltuples::int8 ELSE pg_stat_get_live_tuples(oid) END,
+	rows, err := c.query(ctx, `SELECT oid,
+		CASE WHEN reltuples>0 THEN reltuples::int8 ELSE pg_stat_get_live_tuples(oid) END,
 		CASE WHEN oid IN (SELECT relation FROM pg_locks WHERE mode='AccessExclusiveLock')
 		THEN relpages*current_setting('block_size')::int8
 		ELSE pg_relation_size(oid)+coalesce(pg_relation_size(nullif(reltoastrelid, 0)), 0) END

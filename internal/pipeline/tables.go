@@ -25,10 +25,10 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	return &in, s.modify(ctx, name, func(p *Pipeline) (err error) {
+		if p.CutOver && (in.Action == "add" || in.Action == "reload") {
+			return p.RefuseAfterCutover()
+		}
 		if in.Action == "add" {
-			if err := p.RefuseAfterCutover(); err != nil {
-				return err
-			}
 			in.Table, err = s.addTable(ctx, p.Spec, in.Table)
 			return err
 		}
@@ -157,9 +157,6 @@ func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name stri
 }
 
 func (s *Service) reloadTable(ctx context.Context, o observation, table string) error {
-	if err := o.RefuseAfterCutover(); err != nil {
-		return err
-	}
 	data, err := json.Marshal(map[string][]string{"data-collections": {anyOf(literal(table))}})
 	if err != nil {
 		return err

@@ -158,19 +158,11 @@ func (p *Progress) HasOffsets() bool { return p.offsets.Load() }
 func (p *Progress) Newest(ms int64) {
 	if ms > p.newest.Load() {
 		p.newest.Store(ms)
-		if p.lag.Load() < 0 { // a source can be quiet in an old part of its log
-			p.idleUntil.Store(0)
-		}
 	}
 }
 
 // Quiet notes whether a source has nothing to give: its newest record may be old then, and the task is not behind.
-func (p *Progress) Quiet(q bool) {
-	if !q && p.quiet.Load() {
-		p.idleUntil.Store(time.Now().UnixMilli())
-	}
-	p.quiet.Store(q)
-}
+func (p *Progress) Quiet(q bool) { p.quiet.Store(q) }
 
 // Lag notes how many records of input are still to do. Below 0 it is not known, and stays what it was.
 func (p *Progress) Lag(n int64) {

@@ -178,7 +178,8 @@ func TestMongoDBShardsAndLostOplog(t *testing.T) {
 		t.Helper()
 		output(t, d.pipeline("verify", "shop"))
 		var got string
-		check(t, tg.sql.db.QueryRow("SELECT string_agg(right(shard, 1)||_id, ' ' ORDER BY shard, _id) FROM merged").Scan(&got))
+		const query = "SELECT string_agg(right(shard, 1)||_id, ' ' ORDER BY shard, _id) FROM merged"
+		check(t, tg.sql.db.QueryRow(query).Scan(&got))
 		if got != want {
 			t.Fatalf("the copy has %q, want %q", got, want)
 		}

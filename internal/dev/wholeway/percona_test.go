@@ -32,7 +32,7 @@ func TestPerconaSchemaChange(t *testing.T) {
 		{"items", "ADD token char(36) DEFAULT uuid()", "--no-drop-old-table"},
 		{"items", "ADD never int", "--no-swap-tables"},
 		{"items", "CHANGE token code char(36)", "--no-check-alter"},
-		{"orders", "MODIFY price decimal(9,1)", "--alter-foreign-keys-method=drop_swap"},
+		{"orders", "MODIFY price decimal(9,1)", rebuild},
 		{"items", "ADD kind int DEFAULT 0, ADD UNIQUE (kind)", "--no-check-unique-key-change"}, // this loses rows
 	} {
 		t.Log(args)
