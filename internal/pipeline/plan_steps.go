@@ -76,7 +76,7 @@ func hasColumn(row []mapping.Column, name string) bool {
 	return slices.ContainsFunc(row, func(c mapping.Column) bool { return c.Name == name })
 }
 
-// maskFailure says why a task would reject a mapping's result, or returns "".
+// maskFailure says why a mask would fail or miss its column, or returns "".
 func maskFailure(step api.PipelineStep, m *mapping.Mapping, t *record.Table, before, after []mapping.Column) string {
 	for _, name := range m.MaskedColumns() {
 		isKey := slices.ContainsFunc(t.RecordKey(), func(at int) bool { return t.Columns[at].Name == name })
@@ -84,6 +84,10 @@ func maskFailure(step api.PipelineStep, m *mapping.Mapping, t *record.Table, bef
 		switch {
 		case len(step.Tables) > 0 && !hasColumn(before, name):
 			return "there is no column " + name
+		case slices.ContainsFunc(before, func(c mapping.Column) bool {
+			return strings.EqualFold(c.Name, name) && !slices.Contains(m.MaskedColumns(), c.Name)
+		}):
+			return "a column differs from " + name + " only in case, and would pass unmasked"
 		case isKey && !kept && !m.UsesOp():
 			return "a change of the key column " + name + " needs transform.mapping.deletes=true in the step's config"
 		}

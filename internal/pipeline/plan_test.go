@@ -30,6 +30,7 @@ func TestPlanTriesMappings(t *testing.T) {
 		`row.email != "a"; row.without("email"); row.email != ""`:          "there is no column email",
 		`row.change("Email", "*")`:                                         "masks Email, but no table",
 		`row.change("id", "*")`:                                            "key column id",
+		`row.without("PAID")`:                                              "only in case",
 		`row.paid; row.with("n", 1); row.n > 0; row.doc.active`:            "<nil>",
 		`has(row.age) && row.age > 1; timestamp(row.email) > timestamp(0)`: "<nil>",
 	} {
