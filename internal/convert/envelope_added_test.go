@@ -53,3 +53,24 @@ func TestStreamSchemasKeepAddedAndUnsignedValues(t *testing.T) {
 		}
 	}
 }
+
+// A sink's transforms and a function's results write a decoded table as an envelope again.
+func TestDecodedTablesKeepAddedValues(t *testing.T) {
+	t.Parallel()
+	c := postgresEvent(t, "id|integer|1", "paid|boolean|t", "any|numeric|0.125", "day|date|2024-02-29", "s|text|é",
+		"u|uuid|c0ffee00-0000-4000-8000-000000000001", "at|timestamp with time zone|2024-02-29 10:11:12+00")
+	for i := range c.After {
+		c.Table.Columns[i].Added, c.Table.Columns[i].Filled = true, &c.After[i]
+	}
+	exact := Config{Value: Debezium, ValueOptions: map[string]string{"schemas.enable": "true"}, ExactNames: true}
+	for _, envelope := range []*record.Envelope{nil, c.Table.Envelope} {
+		first := received(t, Config{}, message(t, Config{}, nil, c))
+		first.Table.Envelope = envelope
+		second := received(t, exact, message(t, exact, nil, first))
+		for i, want := range first.Table.Columns {
+			if got, ok := second.Table.Columns[i].FilledWith(); !ok || got != want.Default {
+				t.Errorf("envelope %v: older rows get %s=%q, want %q", envelope, want.Name, got, want.Default)
+			}
+		}
+	}
+}
