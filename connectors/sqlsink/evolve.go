@@ -139,6 +139,9 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 		filled = &value
 	}
 	err := t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
+	if hasNumber(err, 1067) && t.stream != nil && t.stream.awaitsReload(tgt.name) { // the default had an earlier type
+		filled, err = nil, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, nil))
+	}
 	if tight := t.dialect.tight(typ, false, 0); err != nil && t.db.unfit(err) != "" && tight != typ {
 		typ, err = tight, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
 	}

@@ -216,6 +216,13 @@ func (s *stream) hasLost(table, column string) bool {
 	})
 }
 
+// awaitsReload reports whether the status names a table as wrong until a reload that has not begun yet.
+func (s *stream) awaitsReload(table string) bool {
+	return slices.ContainsFunc(s.byTarget[table], func(c *tableCopy) bool {
+		return c.Differs != "" && (c.Reload == nil || !c.Reload.Heals)
+	})
+}
+
 // relaxColumns lets the columns accept null that the source has dropped, or that accept it there.
 func (s *stream) relaxColumns(ctx context.Context, d *description, tgt *target) error {
 	var nullable, clauses []string

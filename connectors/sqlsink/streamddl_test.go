@@ -30,6 +30,14 @@ func streamColumns(t *testing.T, s server) {
 	f.describe(b)
 	f.write(b.insert(2, record.Uint(5), "long"))
 	f.want("SELECT v FROM retyped WHERE bits=b'0101'", "a long")
+
+	c := declare("c", "members", "1 *id int", "2 e enum('a','b')")
+	f.load(c, c.insert(1, "a"))
+	c = declare("c", "members", "1 *id int", "2 e enum('b','c')")
+	c.Columns[1].Added, c.Columns[1].HasDefault, c.Columns[1].Default = true, true, "a"
+	f.load(c, c.insert(1, "c"))
+	f.want("SELECT e FROM members", "c")
+	f.wantFindings(0)
 }
 
 // A column that a user drops in the target comes back only with its values.
