@@ -2,12 +2,14 @@ package keyed
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/bbolt"
 )
@@ -34,7 +36,9 @@ var bucketName = []byte("state")
 // Store is an ordered map in a temporary file. It is safe for concurrent use. After an error, reads return nothing and
 // writes have no effect: check Err before you commit a result.
 type Store struct {
-	mu            sync.Mutex // guards all fields
+	canceled atomic.Bool
+
+	mu            sync.Mutex // guards the other fields
 	db            *bbolt.DB
 	tx            *bbolt.Tx
 	bucket        *bbolt.Bucket
@@ -92,6 +96,9 @@ func (s *Store) Err() error {
 	}
 	return nil
 }
+
+// Cancel fails a running flush, which can take seconds, and all later ones. It does not block.
+func (s *Store) Cancel() { s.canceled.Store(true) }
 
 // Close discards the store.
 func (s *Store) Close() {
@@ -160,9 +167,12 @@ func (s *Store) flush() {
 }
 
 func (s *Store) write(e Entry) {
-	if e.Value == nil {
+	switch {
+	case s.canceled.Load():
+		s.err = context.Canceled
+	case e.Value == nil:
 		s.err = s.bucket.Delete([]byte(e.Key))
-	} else {
+	default:
 		s.written.add(e.Key)
 		s.err = s.bucket.Put([]byte(e.Key), e.Value)
 	}

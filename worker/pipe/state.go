@@ -108,6 +108,7 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 		return err
 	}
 	end, began, records := ends[kafka.TopicPartition{Topic: s.topic}], time.Now(), 0
+	defer context.AfterFunc(ctx, s.Cancel)() // or the next attempt would restore beside this one
 	fetch := kafka.ConsumerOptions{MaxBytes: stateFetchBytes}
 	err = kafka.ReadRange(ctx, d.Kafka, fetch, starts, ends, func(m kafka.Fetched) error {
 		s.Load(keyed.Entry{Key: string(m.Key), Value: bytes.Clone(m.Value)})
@@ -118,7 +119,7 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 		d.Live.Started() // only a started task reports its progress
 		d.Live.Moved()
 		d.Progress.Report(map[string]string{"state": fmt.Sprintf("restoring: offset %d of %d", m.Offset, end)})
-		return s.Err()
+		return errors.Join(ctx.Err(), s.Err())
 	})
 	if errors.Is(err, kafka.ErrOutOfRange) { // the broker has compacted the topic's start
 		err = connectors.Retriable(err)
