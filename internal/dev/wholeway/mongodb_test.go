@@ -124,7 +124,7 @@ func TestMongoDB(t *testing.T) {
 	db, kinds := server.Database(t), []string{"postgres", "mysql", "clickhouse", "opensearch"}
 	targets := []target{newChangeLog(t, db.Name())}
 	if os.Getenv(testkit.Incumbents) != "" {
-		kinds = targetKinds
+		kinds = append(kinds, "mariadb", "iceberg")
 	}
 	for _, kind := range kinds {
 		targets = append(targets, newTarget(t, kind, &database{name: db.Name()}))
