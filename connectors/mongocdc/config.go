@@ -159,7 +159,7 @@ var spec = configdef.New(append(ignoredKeys(),
 		Doc: "Whether the connector announces created, reloaded and dropped collections. Records then have the " +
 			"columns _id, as text, and doc, as with document.format=document.",
 	},
-	cdc.RateKey, cdc.ShardKey,
+	cdc.RateKey,
 )...).Cross(checkTogether)
 
 // ignoredKeys are keys of Debezium's connector that have nothing to act on here.
@@ -242,7 +242,6 @@ type settings struct {
 	batch              int
 	events, stream     bool // table events, and a stream topic
 	rate               int
-	extension          cdc.Extension
 }
 
 func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
@@ -297,13 +296,7 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 				"capture.mode=change_streams_update_full, and skip no operations.",
 		}}
 	}
-	s.whole, s.extension.Shard = s.whole || s.events, v.String(cdc.KeyShard)
-	if shard := strings.ToLower(s.extension.Shard); shard != "" && (!s.events || shard == "_id" || shard == "doc") {
-		return nil, []configdef.Problem{{
-			Key: cdc.KeyShard, Value: s.extension.Shard,
-			Message: "shard.column needs table.events.enabled=true, and another name than _id and doc.",
-		}}
-	}
+	s.whole = s.whole || s.events
 	if s.rate > 0 {
 		s.chunkDocs = min(s.chunkDocs, s.rate)
 	}

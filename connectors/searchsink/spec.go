@@ -119,8 +119,7 @@ var spec = configdef.New(
 			"needs " + connectors.TableEventsKey + "=true. Not set: the server guesses each type from the first value.",
 	},
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.ReplaceKey(),
-	tables.ShapeKey(tables.SoftDelete, tables.History),
+	tables.ShapeKey(tables.SoftDelete),
 )
 
 func init() {

@@ -71,7 +71,9 @@ func (h *Herder) note(name, text string) {
 // noted returns the notices of a connector.
 func (h *Herder) noted(name string) (notices []string) {
 	if c, err := h.connector(name); err == nil {
-		notices = config.IgnoredNotices(c.Config)
+		if text := config.OverrideNotice(c.Config); text != "" {
+			notices = append(notices, text)
+		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

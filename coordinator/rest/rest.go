@@ -28,7 +28,6 @@ import (
 	"github.com/millrace/millrace/coordinator/raftnode"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/httpclient"
 	"github.com/millrace/millrace/internal/login"
 	"github.com/millrace/millrace/internal/loglevel"
 	"github.com/millrace/millrace/internal/logring"
@@ -150,9 +149,7 @@ func transport(connect func(ctx context.Context, network, addr string) (net.Conn
 		defer cancel()
 		return connect(ctx, network, addr)
 	}
-	t := httpclient.Transport(httpclient.Options{DialTLS: dial, Proxy: httpclient.Direct})
-	t.DialContext = dial
-	return t
+	return &http.Transport{DialContext: dial, DialTLSContext: dial, IdleConnTimeout: 90 * time.Second}
 }
 
 // Run serves until ctx ends; requests on their way get a few seconds to finish.

@@ -32,7 +32,7 @@ func (c *protoCoder) read(b []byte) (any, error) {
 		}
 		if len(c.files) >= cacheMax {
 			clear(c.files)
-			clear(c.readers)
+			clear(c.schemas)
 		}
 		c.files[id] = f
 	}
@@ -40,24 +40,18 @@ func (c *protoCoder) read(b []byte) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("schema %d: %w", id, err)
 	}
-	r, known := c.readers[d]
-	if !known {
-		if r.wire, err = schemaFromProto(d, nil); err == nil {
-			r.restorer, err = newProtoRestorer(d, r.wire)
-		}
-		if err != nil {
+	s := c.schemas[d]
+	if s == nil {
+		if s, err = schemaFromProto(d, nil); err != nil {
 			return nil, fmt.Errorf("schema %d: %w", id, err)
 		}
-		c.readers[d] = r
+		c.schemas[d] = s
 	}
 	m := dynamicpb.NewMessage(d)
 	if err := proto.Unmarshal(body, m); err != nil {
 		return nil, fmt.Errorf("cannot read Protobuf with schema %d: %w", id, err)
 	}
-	out, err := structFromProto(r.wire, m)
-	if err == nil && r.restorer != nil {
-		err = r.restorer.restore(out)
-	}
+	out, err := structFromProto(s, m)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read Protobuf with schema %d: %w", id, err)
 	}
@@ -188,9 +182,6 @@ func singleFromProto(s *record.Schema, fd protoreflect.FieldDescriptor, v protor
 	case protoreflect.StringKind:
 		return v.String(), nil
 	case protoreflect.BytesKind:
-		if v.Bytes() == nil {
-			return []byte{}, nil // drivers take nil for NULL
-		}
 		return v.Bytes(), nil
 	case protoreflect.FloatKind, protoreflect.DoubleKind:
 		return v.Float(), nil

@@ -29,9 +29,6 @@ func protoText(s *record.Schema) (string, error) {
 	if space != "" {
 		fmt.Fprintf(&b, "package %s;\n", space)
 	}
-	if p.options {
-		fmt.Fprintf(&b, "\nimport %q;\n", metaFile)
-	}
 	if p.timestamps {
 		b.WriteString("\nimport \"google/protobuf/timestamp.proto\";\n")
 	}
@@ -40,8 +37,8 @@ func protoText(s *record.Schema) (string, error) {
 }
 
 type protoPrinter struct {
-	out                 *strings.Builder
-	timestamps, options bool // the imports that are needed
+	out        *strings.Builder
+	timestamps bool
 }
 
 func (p *protoPrinter) message(s *record.Schema, name, indent string) error {
@@ -96,9 +93,7 @@ func (p *protoPrinter) message(s *record.Schema, name, indent string) error {
 		if f.Schema.Type == record.TypeMap {
 			typ = "map<string, " + typ + ">"
 		}
-		option := fieldOption(f.Schema)
-		p.options = p.options || option != ""
-		fmt.Fprintf(p.out, "%s  %s%s %s = %d%s;\n", indent, label, typ, avroWord(f.Name), protoNumber(i), option)
+		fmt.Fprintf(p.out, "%s  %s%s %s = %d;\n", indent, label, typ, avroWord(f.Name), protoNumber(i))
 	}
 	for i, n := range inner {
 		p.out.WriteString("\n")

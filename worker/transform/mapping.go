@@ -56,7 +56,8 @@ func (*expression) TakesSamples() bool { return true }
 
 // NamedColumns implements pipe.ColumnNamer.
 func (e *expression) NamedColumns(string) (columns []string, ok bool) {
-	return mapping.Mentions(e.text), true
+	columns, _ = mapping.ChangedColumns(e.text)
+	return columns, true
 }
 
 // errSlow: a record took too long.

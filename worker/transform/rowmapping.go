@@ -35,8 +35,7 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) *transfo
 	switch {
 	case c.Sample && e.mapping.IsFilter(): // a filter changes no columns
 	case err != nil:
-		reason := fmt.Sprintf("the mapping fails for a row of table %s: %v", c.Table, err)
-		return &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: reason}
+		return &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: err.Error()}
 	case action == mapping.Replace:
 		c.Row = make(change.Row, len(row))
 		for i, column := range row {
@@ -53,7 +52,7 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) *transfo
 func columnsOf(row change.Row) []mapping.Column {
 	out := make([]mapping.Column, len(row))
 	for i, f := range row {
-		out[i] = mapping.Column{Name: f.Name, Value: valueOf(f), Decimal: f.Type == change.Decimal, Origin: f}
+		out[i] = mapping.Column{Name: f.Name, Value: valueOf(f), Origin: f}
 	}
 	return out
 }

@@ -117,10 +117,10 @@ func readMarks(tbl *table.Table, connector string) (*marks, error) {
 	return m, nil
 }
 
-// HasOffsets reports whether any connector has committed to the table, also before Rename has copied it.
+// HasOffsets reports whether any connector has committed to the table.
 func (t *Table) HasOffsets() bool {
 	for name := range t.Properties() {
-		if strings.HasPrefix(name, summaryKey) || name == copyOf {
+		if strings.HasPrefix(name, summaryKey) {
 			return true
 		}
 	}

@@ -39,8 +39,7 @@ type env struct {
 	profile   string // where Millrace serves its profiles; empty: nowhere
 }
 
-// instance names the servers of this run.
-var instance = "bench" + strconv.Itoa(os.Getpid())
+const instance = "bench"
 
 // servers runs the script that starts real servers and returns what it printed.
 func (e *env) servers(ctx context.Context, args ...string) (string, error) {
