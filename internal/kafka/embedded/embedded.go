@@ -94,7 +94,7 @@ func Start(o Options) (*Broker, error) {
 			c.Close()
 			return nil, fmt.Errorf("embedded broker: cannot open the commit journal: %w", err)
 		}
-		b.journal.attach(c, logger{o.Logger})
+		b.journal.attach(c, o.Logger)
 	}
 	return b, nil
 }

@@ -2,6 +2,7 @@ package embedded
 
 import (
 	"errors"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -45,7 +46,7 @@ func openJournal(dir string) (*journal, error) {
 }
 
 // attach installs the hook that runs before each request. An error of the hook closes the client's connection.
-func (j *journal) attach(c *kfake.Cluster, log logger) {
+func (j *journal) attach(c *kfake.Cluster, log *slog.Logger) {
 	// kfake keeps the last request of each connection, also of closed ones, until the hook is replaced.
 	remaining := 1000
 	c.Control(func(request kmsg.Request) (kmsg.Response, error, bool) {
@@ -58,8 +59,8 @@ func (j *journal) attach(c *kfake.Cluster, log logger) {
 		err := j.observe(request)
 		if j.closing.Load() { // kfake may have saved its final state while the hook ran.
 			err = net.ErrClosed
-		} else if err != nil {
-			log.Logf(kfake.LogLevelError, "cannot write the commit journal: %v", err)
+		} else if err != nil && log != nil {
+			log.Error("the embedded broker cannot write its commit journal", "err", err)
 		}
 		return nil, err, err != nil
 	})
