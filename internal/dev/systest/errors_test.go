@@ -21,7 +21,7 @@ import (
 )
 
 // One node with no flag but its addresses: REST answers within 300 ms, a task runs within 1 s of its creation, and it
-// stays under 88 MB. The time in which the node could work, but others had the processor, does not count.
+// stays under 80 MB. The time in which the node could work, but others had the processor, does not count.
 func TestSingleNode(t *testing.T) {
 	f := &fleet.Fleet{Bin: bin, Dir: dirInMemory(t)}
 	t.Cleanup(f.Close)
@@ -60,8 +60,8 @@ func TestSingleNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if t.Logf("resident after 3 s idle: %d MB", rss>>20); rss > 88<<20 {
-		t.Errorf("resident memory %d MB, want under 88", rss>>20)
+	if t.Logf("resident after 3 s idle: %d MB", rss>>20); rss > 80<<20 {
+		t.Errorf("resident memory %d MB, want under 80", rss>>20)
 	}
 	if err := n.Stop(10 * time.Second); err != nil {
 		t.Errorf("stop: %v", err)
