@@ -116,6 +116,7 @@ func Run(ctx context.Context, o Options) error {
 	n.levels = levels(v)
 	n.log = logger(v, n.levels, n.logs).With("node", n.id)
 	limitMemory(n.log)
+	releaseCodePages()
 	n.crash = crashes(v.String(config.NodeData), n.log)
 	if n.tls, err = loadSecurity(v, n.log.With("component", "tls")); err != nil {
 		return err
