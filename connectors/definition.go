@@ -16,8 +16,9 @@ type TableDefinition struct {
 type ColumnDefinition struct {
 	// ID stays the same when the column is renamed or gets another type. A table never uses an ID for a second column.
 	// It is 0 if the source does not track columns.
-	ID      int    `json:"id,omitempty"`
-	Name    string `json:"name"`
+	ID   int    `json:"id,omitempty"`
+	Name string `json:"name"`
+	// Type is in the source's dialect. It ends in "COLLATE x" for a MySQL key column that distinguishes case.
 	Type    string `json:"type"`
 	NotNull bool   `json:"not_null,omitempty"`
 	// Default is an SQL expression, so text has its quotes. It is empty if the column has no default.

@@ -22,7 +22,8 @@ const (
 	// TableReloadEnded says that each row of the table has had a record since TableReloadBegun. A copy should remove
 	// its other rows.
 	TableReloadEnded TableEventKind = "reload-ended"
-	// TableDropped says that the table was dropped or renamed.
+	// TableDropped says that the table was dropped. With a Cause it was renamed, and its rows are loaded again
+	// under the new name.
 	TableDropped TableEventKind = "dropped"
 	// StreamSynced answers a SyncSignal. It follows all changes that the source had committed before the signal,
 	// and the reloads that they need. It has no table, and only the workers read it.
@@ -37,7 +38,8 @@ type TableEvent struct {
 	// that has not ended is abandoned.
 	Reload string `json:"reload,omitempty"`
 	// Cause, of a TableReloadEnded, says why copies may have extra rows. It completes the sentence "table t …". It is
-	// empty if the source knows of no extra rows. A TableReloadBegun has a Cause only if the table is empty there.
+	// empty if the source knows of no extra rows. A TableReloadBegun has a Cause only if the table is empty there,
+	// and a TableDropped only if it was renamed.
 	Cause string `json:"cause,omitempty"`
 	// Definition is the table's declaration. It is nil if the source has none. With TableDropped it has only the ID.
 	Definition *TableDefinition `json:"definition,omitempty"`

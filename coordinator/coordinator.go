@@ -534,6 +534,14 @@ func (c *Coordinator) Running(connector string) bool {
 	return !c.sessions.Settled() || c.sessions.Runs(connector)
 }
 
+// WorkerPlugins returns the names of the plugins of each live worker. Only the leader knows them.
+func (c *Coordinator) WorkerPlugins() map[string][]string { return c.sessions.Plugins() }
+
+// AskWorker sends a request to a worker's plugins and waits for the response.
+func (c *Coordinator) AskWorker(ctx context.Context, worker, kind, data string) (string, error) {
+	return c.sessions.Ask(ctx, worker, kind, data)
+}
+
 // Signal hands a signal to a task and waits for its answer.
 func (c *Coordinator) Signal(ctx context.Context, u state.UnitID, kind, data string) error {
 	return c.sessions.Signal(ctx, u, kind, data)

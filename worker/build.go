@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/workerplugins"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
@@ -113,7 +114,7 @@ func (w *Worker) task(
 				return err
 			}
 			o := sourceOptions(p, v, enc.NamesSchemas())
-			o.Start = start
+			o.Start, o.Unfold = start, enc.Unfolder()
 			if d.Settings.Transform, err = transforms(resolved, o); err != nil {
 				return err
 			}
@@ -196,7 +197,11 @@ func noTombstones(p *connectors.Plugin, v configdef.Values) bool {
 
 // transforms returns what each record goes through; nil: nothing.
 func transforms(resolved map[string]string, o smt.Options) (func(*record.Record) (bool, error), error) {
-	o.Unfold = convert.NewUnfolder()
+	if o.Fold != nil { // the schemas are only read back, so they can keep all that a column has
+		o.Unfold = convert.NewExactUnfolder()
+	} else if o.Unfold == nil {
+		o.Unfold = convert.NewUnfolder()
+	}
 	chain, err := smt.New(resolved, o)
 	if err != nil || chain != nil {
 		return chain.Apply, err
@@ -426,7 +431,7 @@ type parsed struct {
 // usable parses a connector's config, or says why this node can't run it.
 func usable(raw map[string]string) (parsed, error) {
 	p, ok := connectors.Lookup(raw[config.ConnectorClass])
-	if !ok {
+	if !ok || workerplugins.IsStandIn(p.Spec) {
 		// Another node may have the plugin, or this one still examines it.
 		return parsed{}, connectors.Retriable(fmt.Errorf("this node does not have the connector class %q. %s",
 			raw[config.ConnectorClass], config.HowToInstall(raw[config.ConnectorClass])))

@@ -60,6 +60,7 @@ func (w *Worker) session(ctx context.Context, c clusterv1.ClusterClient) error {
 		UpMs:           time.Since(w.born).Milliseconds(),
 		OldestProtocol: clusterv1.OldestProtocol,
 		Death:          w.death.Load(),
+		Plugins:        w.pluginNames(),
 	}
 	for k, epoch := range w.holding() {
 		hello.Running = append(hello.Running, &clusterv1.Running{Unit: k.unit(), Epoch: epoch})
@@ -93,7 +94,7 @@ func (w *Worker) session(ctx context.Context, c clusterv1.ClusterClient) error {
 	w.opts.Logger.Info("connected to the leader", "leader", welcome.Info.GetLeaderId(), "lease", s.lease)
 	g, run := errgroup.WithContext(ctx)
 	g.Go(func() error { defer cancel(); return s.receive(run) })
-	g.Go(func() error { defer cancel(); return s.beat(run) })
+	g.Go(func() error { defer cancel(); return s.beat(run, len(hello.Plugins)) })
 	if err := g.Wait(); !errors.Is(err, errLeft) {
 		return err
 	}
@@ -130,7 +131,7 @@ type live struct {
 func (s *live) receive(ctx context.Context) error {
 	var g errgroup.Group // signals that are being handed on; they end with ctx or by themselves
 	g.SetLimit(16)
-	defer func() { _ = g.Wait() }()
+	defer func() { s.cancel(); _ = g.Wait() }()
 	for {
 		m, err := s.stream.Recv()
 		if err != nil {
@@ -173,8 +174,8 @@ func (s *live) receive(ctx context.Context) error {
 	}
 }
 
-// beat sends heartbeats: at each interval, and at once when there is news.
-func (s *live) beat(ctx context.Context) error {
+// beat sends heartbeats: at each interval, and at once when there is news. The hello has announced so many plugins.
+func (s *live) beat(ctx context.Context, plugins int) error {
 	tick := time.NewTicker(s.interval)
 	defer tick.Stop()
 	var seq uint64
@@ -184,6 +185,11 @@ func (s *live) beat(ctx context.Context) error {
 		h, version := s.w.status.heartbeat(progress)
 		seq++
 		h.Seq = seq
+		if seq%16 == 0 { // a slow program is registered after the start
+			if names := s.w.pluginNames(); len(names) > plugins {
+				h.Plugins, plugins = names, len(names)
+			}
+		}
 		b := beat{seq: seq, sent: time.Now(), version: version}
 		select {
 		case s.beats <- b:

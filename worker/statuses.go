@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -23,9 +24,9 @@ type statuses struct {
 	// unsaid are the units whose status the leader may not have yet.
 	unsaid   map[unitKey]struct{}
 	progress map[unitKey]*runner.Progress
-	turns    []unitKey                       // of progress, in the order in which they are looked at
-	turn     int                             // who is next
-	said     map[unitKey]*clusterv1.Progress // in this session, last
+	turns    []unitKey          // of progress, in the order in which they are looked at
+	turn     int                // who is next
+	said     map[unitKey]report // in this session, last
 	planned  map[string]planned
 	answers  []answer
 	draining bool
@@ -38,6 +39,18 @@ type answer struct {
 	r       *clusterv1.SignalResult
 	version uint64
 }
+
+// report is the progress that the leader has, and the last time at which it was current.
+type report struct {
+	progress *clusterv1.Progress
+	at       time.Time
+}
+
+// A task's progress lists all its tables. While these stay the same, it waits for a time that grows with their number.
+const (
+	reportPerTable = 500 * time.Microsecond
+	reportPauseMax = 5 * time.Second
+)
 
 type entry struct {
 	s       *clusterv1.UnitStatus
@@ -53,7 +66,7 @@ type planned struct {
 func newStatuses() *statuses {
 	return &statuses{
 		left: make(chan struct{}), wake: make(chan struct{}, 1), byUnit: map[unitKey]entry{}, unsaid: map[unitKey]struct{}{}, progress: map[unitKey]*runner.Progress{},
-		planned: map[string]planned{}, said: map[unitKey]*clusterv1.Progress{},
+		planned: map[string]planned{}, said: map[unitKey]report{},
 	}
 }
 
@@ -211,7 +224,13 @@ func (s *statuses) further(h *clusterv1.Heartbeat) {
 		if _, said := s.unsaid[k]; said || s.byUnit[k].s == nil {
 			continue
 		}
-		if now := s.progress[k].Message(); !proto.Equal(now, s.said[k]) {
+		now, last := s.progress[k].Message(), s.said[k]
+		pause := min(time.Duration(len(now.GetStreams().GetTables()))*reportPerTable, reportPauseMax)
+		switch {
+		case now.GetStreams() == last.progress.GetStreams() && time.Since(last.at) < pause:
+		case proto.Equal(now, last.progress):
+			s.said[k] = report{now, time.Now()}
+		default:
 			s.say(h, k, now)
 		}
 	}
@@ -221,7 +240,7 @@ func (s *statuses) further(h *clusterv1.Heartbeat) {
 func (s *statuses) say(h *clusterv1.Heartbeat, k unitKey, now *clusterv1.Progress) {
 	st := proto.CloneOf(s.byUnit[k].s)
 	if now != nil { // else it is the last word of one that has ended
-		s.said[k], st.Progress = now, now
+		s.said[k], st.Progress = report{now, time.Now()}, now
 	}
 	h.Statuses = append(h.Statuses, st)
 }

@@ -52,6 +52,8 @@ type Options struct {
 	Logger         *slog.Logger
 	// Dial, if set, reaches coordinators in place of the host's network.
 	Dial clusterclient.Dialer
+	// Answer, if set, answers the leader's requests to plugins. The worker then announces its plugins.
+	Answer func(ctx context.Context, kind, data string) (string, error)
 	// Faults are only set by the simulation.
 	Faults runner.Faults
 }
@@ -243,6 +245,10 @@ func (w *Worker) noticeLapse() {
 
 // signal hands a signal to a task that runs here and reports the answer with the next heartbeat.
 func (w *Worker) signal(ctx context.Context, sig *clusterv1.Signal) {
+	if sig.Unit == nil && w.opts.Answer != nil {
+		w.answerLeader(ctx, sig)
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	w.mu.Lock()

@@ -95,15 +95,25 @@ func (t *task) plan(tgt *target, src *record.Table) tables.Steps[string] {
 	}, t.policy)
 }
 
-func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+// defaultOf returns the expression for the value that older rows have got in an added column, or "".
+func (t *task) defaultOf(c *record.Column, typ string) (string, error) {
 	switch {
 	case !c.Added || !c.HasDefault:
 	case parseType(typ).kind == kindUUID: // old servers cannot cast text to Nullable(UUID)
-		typ += " DEFAULT toUUID(" + literal(c.Default) + ")"
+		return "toUUID(" + literal(c.Default) + ")", nil
 	case !tables.FilledWithZeroDate(c) || !strings.Contains(typ, "Date"):
-		typ += " DEFAULT " + literal(c.Default) // the value of the rows from before the column
+		return literal(c.Default), nil
 	case !t.options.zeroNull:
-		return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, errZeroDate)
+		return "", errZeroDate
+	}
+	return "", nil
+}
+
+func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+	if value, err := t.defaultOf(c, typ); err != nil {
+		return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, err)
+	} else if value != "" {
+		typ += " DEFAULT " + value
 	}
 	verb := "ADD COLUMN IF NOT EXISTS"
 	if t.serverVersion < 1901 {

@@ -111,9 +111,6 @@ func (t *task) DropColumn(ctx context.Context, table, column string) error {
 	return t.run(ctx, "ALTER TABLE "+quote(table)+" DROP COLUMN "+quote(column))
 }
 
-// Fill implements follow.Target. The column's DEFAULT has done it.
-func (*task) Fill(context.Context, string, *record.Column, follow.Shard) error { return nil }
-
 // Sweep implements follow.Target. It inserts a delete for each stale row, one version after the row. Any later record
 // of that key has a higher version, because the reload's events lie between them.
 func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error {

@@ -3,6 +3,7 @@ package clickhousesink
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -26,7 +27,33 @@ func (*task) PlanTargets(
 	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return nil, err
 	}
-	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+	var denied error
+	plan := func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+		err := t.planTarget(ctx, p, topic, src)
+		if err == nil && !p.Exists {
+			err = t.checkCreate(ctx, p.Name)
+			denied = cmp.Or(denied, err)
+		}
+		return err
+	}
+	plans, err := follow.PlanTargets(ctx, config, surveyed, plan)
+	if err == nil && !slices.ContainsFunc(plans, func(p connectors.TargetPlan) bool { return p.Exists }) {
+		err = denied
+	}
+	return plans, err
+}
+
+// checkCreate returns an error if the user may not create a table. Its statement has an unknown type, and so creates
+// nothing: the server checks privileges first.
+func (t *task) checkCreate(ctx context.Context, table string) error {
+	const readOnly, accessDenied, noDDL = 164, 497, 392
+	_, err := t.server.query(ctx, "CREATE TABLE "+quote(table)+" (probe MillraceProbe) ENGINE = Memory")
+	if !hasCode(err, readOnly, accessDenied, noDDL) {
+		return nil
+	}
+	user, database := cmp.Or(t.tc.Config[keyUser], "default"), cmp.Or(t.tc.Config[keyDatabase], "default")
+	return errors.New("the target's user may not create tables: run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, " +
+		"ALTER ON " + quote(database) + ".* TO " + quote(user) + ", and give the user readonly=0 and allow_ddl=1")
 }
 
 func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
@@ -61,6 +88,15 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	}
 	_, err = t.target(ctx, p.Name, src, false)
 	return cmp.Or(err, t.checkNames(src), steps.Err())
+}
+
+// IsForeign implements follow.Target.
+func (t *task) IsForeign(ctx context.Context, table string) (bool, error) {
+	tgt, err := t.reread(ctx, table)
+	if err != nil || len(tgt.names) == 0 {
+		return false, err
+	}
+	return t.isForeign(ctx, tgt)
 }
 
 // isForeign reports whether a table has a row that no sink has written. The sinks' versions lie between the first

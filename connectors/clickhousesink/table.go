@@ -158,6 +158,9 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 
 // createSQL makes the statement for a table with the source's columns.
 func (t *task) createSQL(name string, src *record.Table) (string, error) {
+	if err := t.checkNames(src); err != nil {
+		return "", err
+	}
 	var columns, key []string
 	for i := range src.Columns {
 		c := &src.Columns[i]

@@ -61,6 +61,12 @@ func TestPlanTargets(t *testing.T) {
 			t.Errorf("plan %d is %s, want %s", i, got, want)
 		}
 	}
+	reader := configOf(db, db.Addr)
+	reader[keySettings] = "readonly=2"
+	_, err = (&task{}).PlanTargets(t.Context(), reader, []connectors.SurveyedTable{{Table: shop("fresh", "id int")}})
+	if err == nil || !strings.Contains(err.Error(), "GRANT") {
+		t.Errorf("the plan of a reader: %v", err)
+	}
 	if got := db.Query(t, "SHOW TABLES"); slices.Contains(got, "fresh") {
 		t.Errorf("the database has the tables %q", got)
 	}
@@ -76,4 +82,22 @@ func TestDesignedTable(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 	})
+}
+
+// A new table of the source does not take over a user's rows, or the sink's own columns.
+func TestNamesInUse(t *testing.T) {
+	db := testkit.ClickHouseServer(t).Database(t)
+	db.Query(t, "CREATE TABLE own (id Int32, _version UInt64, _deleted UInt8) "+
+		"ENGINE = ReplacingMergeTree(_version) ORDER BY id")
+	db.Query(t, "INSERT INTO own VALUES (1, 1, 0)")
+	sink := kitchen{config: configOf(db, db.Addr)}.sink(t, connectors.TaskContext{}, "table.replace.enabled", "false")
+	for want, src := range map[string]*record.Table{
+		"on_existing": shop("own", "id int"), keyVersion: shop("synced", "_version int"),
+	} {
+		e := connectors.TableEvent{Kind: connectors.TableReloadBegun, Name: src.Name, Stream: true}
+		_, err := sink.FollowTable(t.Context(), e, &record.Record{Value: event(src, record.OpCreate, record.Int(1))})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("table %s: got %v, want an error that names %s", src.Name, err, want)
+		}
+	}
 }

@@ -38,6 +38,13 @@ var eventCases = []struct {
 		r.create("t", "1 id* int; 2 day date", cells(1, "0000-00-00"))
 		r.expect("t", "day", "NULL")
 	}},
+	{"enum", func(r *eventRun) { // MySQL's error value, and members that its catalog prints as "?"
+		t := r.create("t", "1 id* int; 2 val enum('a','b')", cells(1, "a"), cells(2, ""))
+		t.alter("1 id* int; 2 val enum('a','b','c')")
+		t.alter("1 id* int; 2 val enum('a','b','c','😀','🙂')")
+		t.put(2, "🙂")
+		r.expect("t", "val", "a", "🙂")
+	}},
 	{"reload", func(r *eventRun) {
 		t := r.create("t", twoColumns, cells(1, 1), cells(2, 2), cells(3, 3))
 		t.begin()
@@ -130,6 +137,7 @@ var eventCases = []struct {
 		r.expect("t", "id", "a")
 	}},
 	{"adopted", func(r *eventRun) {
+		r.config["table.replace.enabled"] = "false" // an earlier copy needs no consent
 		r.create("t", twoColumns, cells(1, 1), cells(2, 2))
 		r.newConnector()
 		r.create("t", "2 id* int; 1 val text", cells(1, "a"))
@@ -138,25 +146,13 @@ var eventCases = []struct {
 	{"soft_delete", softDeleteCase},
 	{"history", historyCase},
 	{"shards", shardsCase},
+	{"shards_rename", shardsRenameCase},
+	{"shards_defaults", shardsDefaultsCase},
+	{"shards_swap", shardsSwapCase},
+	{"shards_retype", shardsRetypeCase},
+	{"shards_key", shardsKeyCase},
 	{"held_table", heldCase},
 	{"partitions", partitionsCase},
-}
-
-// shardsCase rolls schema changes out shard by shard.
-func shardsCase(r *eventRun) {
-	r.config["shard.column"], r.config["table.merge.enabled"], r.config["drop.enabled"] = "shard", "true", "true"
-	const key = "0 shard* varchar(255); 1 id* int; "
-	const before, after = key + "2 val int; 3 gone int", key + "2 amount int; 4 n int=7"
-	a, b := r.create("a.t", before, cells(1, 1, 0), cells(2, 2, 0)), r.create("b.t", before, cells(1, 3, 0))
-	a.alter(after)
-	held := r.hold(func() { b.put(2, 4, 0); b.alter(after) })
-	a.load(cells(1, 1, nil))
-	r.catchUp(held)
-	r.expect("t", "amount", "1", "3", "4")
-	r.expect("t", "n", "NULL", "7", "7")
-	r.expectColumns("t", "shard", "id", "amount", "n")
-	b.event(connectors.TableDropped)
-	r.expect("t", "amount", "1")
 }
 
 // heldCase has an error of one table, which catches up after the fix.

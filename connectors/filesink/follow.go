@@ -1,12 +1,12 @@
 package filesink
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
-	"path"
+	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -20,38 +20,102 @@ var (
 	_ connectors.TargetPlanner = (*task)(nil)
 )
 
-// FollowTable implements connectors.TableFollower. Files are a log, so the sink removes nothing. It writes the
-// beginning of a reload as a truncation, which tells readers that the table's earlier rows no longer count.
+// markerOps has the op of the row that stands for an event.
+var markerOps = map[connectors.TableEventKind]string{
+	connectors.TableDescribed: "s", connectors.TableReloadBegun: "b", connectors.TableReloadEnded: "e",
+	connectors.TableDropped: "t",
+}
+
+// FollowTable implements connectors.TableFollower. Files are a log, so the sink removes nothing. It writes a marker:
+// a row without values, which tells readers the table's columns and which earlier rows still count.
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
 	c, isRow := sample.Value.(*record.ChangeEvent)
-	f := tables.FollowingOf(t.tc.Config)
 	switch {
-	case !f.Truncate:
+	case !t.following.Truncate:
 		return e.Unapplied("the sink has " + tables.TruncateEnabled + "=false"), nil
-	case !isRow || !slices.Contains(t.added, addOp):
+	case !slices.Contains(t.added, addOp):
 		return e.Unapplied("the sink's files have no column with the operation (" + AddFields + ")"), nil
 	case e.Partitions > 1:
 		return e.Unapplied("a truncation has no order among the rows of other partitions"), nil
-	case e.Kind != connectors.TableReloadBegun:
-		return nil, nil
+	case e.Kind == connectors.TableDropped:
+		return nil, t.retireShard(ctx, &e, *sample)
+	case !isRow:
+		return e.Unapplied("the event's sample is not a row"), nil
 	}
-	truncation, row := *sample, slices.Repeat(record.Row{record.Null()}, len(c.Table.Columns))
-	if at := slices.IndexFunc(c.Table.Columns, func(c record.Column) bool { return c.Name == f.Shard }); at >= 0 {
-		row[at] = record.Text([]byte(e.Origin))
-	}
-	truncation.Value = &record.ChangeEvent{Table: c.Table, Op: record.OpTruncate, Before: row, Source: c.Source}
-	if err := t.Put(ctx, []record.Record{truncation}); err != nil {
-		if guilty := connectors.Blamed(err); len(guilty) > 0 {
-			return nil, guilty[0].Err
-		}
+	if err := t.claim(ctx, &e, sample, c.Table); err != nil {
 		return nil, err
 	}
-	for _, file := range t.parts[connectors.TopicPartition{Topic: sample.From(), Partition: sample.Partition}].files {
-		file.over = file.over || file.last == sample.Offset && !t.appends // the event must be durable now
+	return nil, t.mark(ctx, &e, *sample, c)
+}
+
+// shardNote and a shard's name are the name of a note with its shardPlace. The event of a drop has no sample.
+const shardNote = "file-shard/"
+
+// shardPlace has the names that decide a shard's directory.
+type shardPlace struct{ Topic, Database, Table string }
+
+// claim notes the place of a shard. Any other table needs a directory of its own, since a marker covers all its rows.
+func (t *task) claim(ctx context.Context, e *connectors.TableEvent, sample *record.Record, src *record.Table) error {
+	if t.following.Shard == "" {
+		return t.owners.Claim(ctx, t.layout.tableDir(src, sample.Topic), sample, src)
 	}
-	return nil, t.Flush(ctx)
+	if t.tc.Notes == nil || e.Kind == connectors.TableReloadEnded {
+		return nil
+	}
+	value, _ := json.Marshal(shardPlace{sample.Topic, src.Database, src.Name}) // text always encodes
+	return t.tc.Notes.Save(ctx, connectors.Note{Name: shardNote + e.Origin, Value: value})
+}
+
+// retireShard truncates a renamed shard, whose rows the source loads again under the new name.
+func (t *task) retireShard(ctx context.Context, e *connectors.TableEvent, r record.Record) error {
+	if t.following.Shard == "" || e.Cause == "" || t.tc.Notes == nil {
+		return nil
+	}
+	notes, err := t.tc.Notes.Load(ctx)
+	if err != nil || notes[shardNote+e.Origin] == nil {
+		return err
+	}
+	var place shardPlace
+	if err := json.Unmarshal(notes[shardNote+e.Origin], &place); err != nil {
+		return fmt.Errorf("cannot read the connector's note %s: %w", shardNote+e.Origin, err)
+	}
+	r.Origin, r.Topic = r.From(), place.Topic
+	return t.mark(ctx, e, r, &record.ChangeEvent{Table: &record.Table{
+		Database: place.Database, Name: place.Table, Columns: []record.Column{{Name: t.following.Shard}},
+	}})
+}
+
+// mark writes the marker of an event, durably.
+func (t *task) mark(ctx context.Context, e *connectors.TableEvent, r record.Record, sample *record.ChangeEvent) error {
+	table := *sample.Table
+	table.Columns = slices.Clone(table.Columns)
+	row := slices.Repeat(record.Row{record.Null()}, len(table.Columns))
+	for i := range table.Columns {
+		if c := &table.Columns[i]; c.Name == t.following.Shard {
+			row[i] = record.Text([]byte(e.Origin))
+		} else if vague(c) && !c.Untyped {
+			c.Type = "text" // the sample has a value, so this type is no guess for null
+		}
+	}
+	if e.Kind == connectors.TableReloadBegun || e.Kind == connectors.TableDropped {
+		for _, p := range t.parts { // the marker begins a file that has only the present columns and types
+			delete(p.shapes, tableKey(&table))
+			clear(p.plans)
+		}
+	}
+	r.Value = &record.ChangeEvent{Table: &table, Op: record.OpTruncate, Before: row, Source: sample.Source}
+	if err := t.put(ctx, []record.Record{r}, markerOps[e.Kind]); err != nil {
+		if guilty := connectors.Blamed(err); len(guilty) > 0 {
+			return guilty[0].Err
+		}
+		return err
+	}
+	for _, file := range t.parts[connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}].files {
+		file.over = file.over || file.last == r.Offset && !t.appends
+	}
+	return t.Flush(ctx)
 }
 
 // PlanTargets implements connectors.TargetPlanner. A target is the directory of a table.
@@ -67,10 +131,7 @@ func (*task) PlanTargets(
 		return nil, err
 	}
 	plan := func(_ context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
-		p.Name = path.Clean(strings.NewReplacer(
-			"${topic}", escape(topic), "${partition}", "0", "${database}", escape(src.Database), "${table}", escape(src.Name),
-		).Replace(v.String(Layout)))
-		p.Name = cmp.Or(s.layout.routed(src, topic), p.Name)
+		p.Name = s.layout.tableDir(src, topic)
 		for i := range src.Columns {
 			c := &src.Columns[i]
 			p.Columns = append(p.Columns, connectors.ColumnPlan{
@@ -81,6 +142,10 @@ func (*task) PlanTargets(
 			}
 		}
 		return err
+	}
+	if tables.FollowingOf(config).Shard != "" {
+		config = maps.Clone(config)
+		config[tables.Merge] = "true"
 	}
 	return follow.PlanTargets(ctx, config, surveyed, plan)
 }

@@ -50,7 +50,7 @@ func TestStreamTopic(t *testing.T) {
 	slices.Sort(got)
 	if diff := cmp.Diff([]string{
 		"routed/late/s+0+00000000000000000001.csv __op,__offset,id\nc,1,7\n",
-		"shop/订单/s+0+00000000000000000000.csv __op,__offset,id\nt,0,\n",
+		"shop/订单/s+0+00000000000000000000.csv __op,__offset,id\nb,0,\n",
 		"shop/订单/s+0+00000000000000000002.csv __op,__offset,id\nc,2,7\n",
 	}, got); diff != "" {
 		t.Error(diff)

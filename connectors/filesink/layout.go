@@ -18,6 +18,7 @@ import (
 
 // layout says in which directory a record's file is.
 type layout struct {
+	text  string
 	parts []string // texts and placeholders in turn
 	// whole: the directory is of one partition of one topic, and offsets are enough of a name there.
 	whole bool
@@ -41,6 +42,7 @@ const noValue = "__HIVE_DEFAULT_PARTITION__"
 
 func parseLayout(text string) (layout, error) {
 	l := layout{zone: time.UTC, segment: 900, path: 900} // of 1024 bytes of an object's key; the rest is for the prefix and the file's name
+	l.text = text
 	at := 0
 	for _, m := range placeholder.FindAllStringSubmatchIndex(text, -1) {
 		name := text[m[2]:m[3]]
@@ -96,6 +98,13 @@ func (l *layout) routed(src *record.Table, topic string) string {
 		return ""
 	}
 	return path.Clean("/" + l.routes.Name(src, topic))[1:]
+}
+
+// tableDir returns the directory of a table. It keeps the placeholders for times and fields.
+func (l *layout) tableDir(src *record.Table, topic string) string {
+	return cmp.Or(l.routed(src, topic), path.Clean(strings.NewReplacer(
+		"${topic}", escape(topic), "${partition}", "0", "${database}", escape(src.Database), "${table}", escape(src.Name),
+	).Replace(l.text)))
 }
 
 // dir returns the directory of a record, whose row in the file, if it has one, is given.

@@ -27,6 +27,9 @@ type state struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Owner is the epoch of the task that has the partition, where no lock tells.
 	Owner uint64 `json:"owner,omitempty"`
+	// Base plus an offset is a row's version. It is the time in µs at which the sink began to read the partition, so
+	// that versions keep rising with a new topic and after altered offsets.
+	Base int64 `json:"base,omitempty"`
 	// Layout is the one that the rest is of.
 	Layout string `json:"layout,omitempty"`
 	// Open are the files in the making that go on after a restart, with what counts of them.
@@ -162,6 +165,10 @@ func (p *part) begin(ctx context.Context, tp connectors.TopicPartition) error {
 	}
 	if void || st.Layout != t.layoutText { // a directory may be another record's now
 		st.Ahead = nil
+	}
+	if slices.Contains(t.added, addVersion) && (st.Base == 0 || void) {
+		st.Base = max(time.Now().UnixMicro(), st.Base+st.Next)
+		return p.save(ctx, *st)
 	}
 	return nil
 }
@@ -408,7 +415,8 @@ func (p *part) drop(done []*file) {
 // state is what is to be saved next, but for the files.
 func (p *part) state() state {
 	s := state{Next: p.taken, Epoch: p.t.epoch, Owner: p.st.Owner, Layout: p.t.layoutText, Events: p.st.Events}
-	if p.t.columns {
+	s.Base = p.st.Base
+	if p.t.columns && !p.t.following.Truncate { // a stored shape could be older than the table's last reload
 		s.Shapes = map[string][]column{}
 		for table, sh := range p.shapes {
 			s.Shapes[table] = sh.columns

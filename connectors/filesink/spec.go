@@ -49,6 +49,7 @@ const (
 	addDatabase  = "db"
 	addTable     = "table"
 	addTopic     = "topic"
+	addVersion   = "version"
 	addPartition = "partition"
 	addOffset    = "offset"
 )
@@ -120,10 +121,10 @@ func newSpec() *configdef.Spec {
 			Name:       AddFields,
 			Type:       configdef.List,
 			Default:    "op,source.ts_ms,offset",
-			OneOf:      []string{addOp, addTime, addDatabase, addTable, addTopic, addPartition, addOffset},
+			OneOf:      []string{addOp, addTime, addDatabase, addTable, addTopic, addPartition, addOffset, addVersion},
 			Importance: configdef.Medium,
 			Group:      columns,
-			Doc:        "Columns that the sink adds before a row's own columns. op is r, c, u, d or t, as in Debezium. The row with the highest offset is the current state of its key. Without op, the sink leaves out deletes and truncations and counts them in the status (deletes.left.out). It also leaves out tombstones of plain rows whose key is not an object.",
+			Doc:        "Columns that the sink adds before a row's own columns. op is r, c, u, d or t, as in Debezium. The row with the highest offset is the current state of its key. version rises like offset, but also across a new topic and altered offsets. Without op, the sink leaves out deletes and truncations and counts them in the status (deletes.left.out). It also leaves out tombstones of plain rows whose key is not an object.",
 		},
 		{
 			Name:       AddPrefix,
@@ -160,8 +161,8 @@ func newSpec() *configdef.Spec {
 	}
 	keys = append(keys, routesKey, tables.ShardKey(), configdef.Key{
 		Name: tables.TruncateEnabled, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: columns,
-		Doc: "Whether each load and reload of a table begins with a row whose op is t. The table's earlier rows then no " +
-			"longer count. The source needs " + connectors.TableEventsKey + "=true.",
+		Doc: "Whether the sink writes rows that mark table events. Their op is b and e at the beginning and end of a " +
+			"load, and s for a schema change. The source needs " + connectors.TableEventsKey + "=true.",
 	})
 	return configdef.New(append(keys, bucket.Keys()...)...).Cross(crossCheck)
 }

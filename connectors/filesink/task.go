@@ -31,6 +31,9 @@ type task struct {
 	epoch uint64
 	void  func(connectors.TopicPartition) uint64
 	store store
+
+	following tables.Following
+	owners    *tables.Owners
 	// claims: no lock keeps others out, the state says whose it is. appends: files go on after a restart, so that each flush makes all durable.
 	claims, appends bool
 	parts           map[connectors.TopicPartition]*part
@@ -62,6 +65,7 @@ type item struct {
 	coder  coder
 	cell   cell
 	offset int64
+	marker string // the op of a table event
 }
 
 // Open implements connectors.SinkTask.
@@ -75,6 +79,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return err
 	}
 	t.tc, t.epoch, t.void, t.parts = tc, tc.Epoch, tc.VoidBelow, map[connectors.TopicPartition]*part{}
+	t.following, t.owners = tables.FollowingOf(tc.Config), tables.NewOwners(tc, Layout, t.layout.text)
 	if !strings.HasPrefix(t.shown, bucket.Scheme) {
 		if err := os.MkdirAll(t.shown, 0o755); err != nil {
 			return fmt.Errorf("%s: %w", Path, err)
@@ -138,6 +143,11 @@ func (t *task) Offsets(ctx context.Context, partitions []connectors.TopicPartiti
 
 // Put implements connectors.SinkTask. Either all records are taken or none, and all of it happens in memory.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
+	return t.put(ctx, records, "")
+}
+
+// put is Put. It gives the rows a marker as their op, unless that is empty.
+func (t *task) put(ctx context.Context, records []record.Record, marker string) error {
 	t.items, t.arena = t.items[:0], t.arena[:0]
 	defer func() { clear(t.items[:cap(t.items)]) }() // they point into the batch
 	var blamed []error
@@ -156,7 +166,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		if r.Offset < p.taken {
 			continue // a redelivery of what was taken (I3)
 		}
-		it := item{p: p, r: r, index: i, offset: r.Offset}
+		it := item{p: p, r: r, index: i, offset: r.Offset, marker: marker}
 		keep, err := t.look(&it)
 		if err != nil {
 			blame(i, err)
@@ -417,7 +427,7 @@ var opLetters = map[record.Op]string{record.OpRead: "r", record.OpCreate: "c", r
 func extra(name string, it *item) record.Datum {
 	switch name {
 	case addOp:
-		return record.Text([]byte(opLetters[it.event.Op]))
+		return record.Text([]byte(cmp.Or(it.marker, opLetters[it.event.Op])))
 	case addTime:
 		return record.Int(it.event.Source.TimeMS)
 	case addDatabase:
@@ -428,6 +438,9 @@ func extra(name string, it *item) record.Datum {
 		return record.Text([]byte(it.r.Topic))
 	case addPartition:
 		return record.Int(int64(connectors.HomePartition(it.r.Partition)))
+	case addVersion:
+		home := connectors.TopicPartition{Topic: it.r.From(), Partition: connectors.HomePartition(it.r.Partition)}
+		return record.Int(it.p.t.parts[home].st.Base + it.r.Offset) // a catch-up follows the Offsets of its topic
 	default:
 		return record.Int(it.r.Offset)
 	}
@@ -439,7 +452,7 @@ func extrasOf(added []string, prefix string) []column {
 	for _, name := range added {
 		typ := ctype{Kind: kindString}
 		switch name {
-		case addTime, addOffset:
+		case addTime, addOffset, addVersion:
 			typ.Kind = kindLong
 		case addPartition:
 			typ.Kind = kindInt

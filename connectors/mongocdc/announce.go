@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -27,6 +28,31 @@ type announced struct {
 	reloads map[collection]string
 	// commands counts the drops and renames.
 	commands int
+	// known has the names of the collections that any task has described, and not dropped. unsaved means that its
+	// note is outdated.
+	known   map[string]bool
+	unsaved bool
+}
+
+// knownNote is the partition of the note with announced.known. Unlike the offset, it outlasts a lost oplog.
+var knownNote = map[string]any{"note": "mongodb.collections"}
+
+func loadAnnounced(ctx context.Context, tc connectors.SourceContext, s *settings) (a announced, err error) {
+	a = announced{reloads: map[collection]string{}, known: map[string]bool{}}
+	if s.events {
+		_, err = cdc.ReadNote(ctx, tc, knownNote, &a.known)
+	}
+	return a, err
+}
+
+// notes returns the note of the known collections if they have changed since the last call.
+func (a *announced) notes() ([]connectors.Offset, error) {
+	if !a.unsaved {
+		return nil, nil
+	}
+	a.unsaved = false
+	note, err := cdc.EncodeNote(a.known)
+	return []connectors.Offset{{Partition: knownNote, Position: note}}, err
 }
 
 // idAsText returns the text of an _id. A table needs one type for it, also while the collection is empty.
@@ -50,6 +76,7 @@ func (h *shapes) describe(c collection) (*record.Table, *connectors.TableDefinit
 	d := &connectors.TableDefinition{ID: c.String(), Columns: []connectors.ColumnDefinition{
 		{ID: 1, Name: "_id"}, {ID: 2, Name: "doc"},
 	}}
+	d = h.set.extension.Definition(t, d)
 	cdc.Restrict(d, t)
 	return t, d
 }
@@ -69,12 +96,18 @@ func (s *stream) describe(records []record.Record, c collection) []record.Record
 		return records
 	}
 	s.noteInsert(c)
+	isNew := !s.told.known[c.String()]
+	s.told.known[c.String()], s.told.unsaved = true, s.told.unsaved || isNew
 	if g := s.snap.progress[c.String()]; s.snap.active && !g.Done {
 		if s.told.reloads[c] = g.Reload; g.After == nil && slices.Contains(s.snap.collections, c) {
 			return s.beginReload(records, c)
 		}
 	} else {
 		s.told.reloads[c] = ""
+	}
+	if isNew && s.set.snapshotMode != "no_data" { // a target may keep the copy of an earlier collection with this name
+		s.request(c.String())
+		s.copiesChanged()
 	}
 	return append(records, s.event(c, connectors.TableDescribed))
 }
@@ -108,8 +141,27 @@ func (s *stream) announceDDL(records []record.Record, c *change) []record.Record
 	if s.snap.active {
 		s.snap.progress[c.coll.String()] = progress{Done: true}
 	}
-	delete(s.told.reloads, c.coll)
-	return append(records, s.event(c.coll, connectors.TableDropped))
+	return s.drop(records, c.coll)
+}
+
+func (s *stream) drop(records []record.Record, c collection) []record.Record {
+	delete(s.told.reloads, c)
+	delete(s.told.known, c.String())
+	s.told.unsaved = true
+	return append(records, s.event(c, connectors.TableDropped))
+}
+
+// dropVanished drops the collections that have vanished in a lost part of the oplog. All existing collections must be
+// described already.
+func (s *stream) dropVanished(records []record.Record) []record.Record {
+	for _, name := range slices.Sorted(maps.Keys(s.told.known)) {
+		c := split(name)
+		if _, exists := s.told.reloads[c]; !exists && s.set.filter.collection(c) {
+			s.log.Warn("a collection was dropped or renamed in a part of the oplog that is lost", "collection", name)
+			records = s.drop(records, c)
+		}
+	}
+	return records
 }
 
 // emit hands on the records that f returns. It runs f on the stream's goroutine.
@@ -150,6 +202,9 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 			current = commands == s.told.commands
 			for i := 0; current && i < len(list); i++ {
 				records = s.describe(records, list[i])
+			}
+			if current && s.snap.active {
+				records = s.dropVanished(records)
 			}
 			return records
 		}); err != nil {

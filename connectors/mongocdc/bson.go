@@ -276,6 +276,9 @@ func (h *shapes) wholeRows(c *change, typ string, id record.Datum) (t *record.Ta
 	fields := []field{{"_id", typ, id}, {"doc", typeJSON, record.Null()}}
 	row := func(d bson.Raw) (record.Row, error) {
 		out := record.Row{id, record.Null()}
+		if h.set.extension.Shard != "" {
+			out = append(out, record.Text([]byte(h.set.topic(c.coll))))
+		}
 		if d != nil {
 			text, err := h.codec.document(d)
 			if err != nil {
@@ -345,6 +348,7 @@ func (h *shapes) table(c collection, fields []field) *record.Table {
 		col.Name, col.Nullable = fields[i].name, i > 0
 		t.Columns = append(t.Columns, col)
 	}
+	t, _ = h.set.extension.Table(t) // parseSettings has checked the name
 	if len(h.known) >= shapesMax {
 		clear(h.known)
 	}

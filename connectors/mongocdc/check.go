@@ -28,7 +28,7 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 			Fix: "add it to collection.exclude.list, or write its data to an ordinary collection",
 		})
 	}
-	if len(colls) == 0 {
+	if len(colls) == 0 && !s.stream { // a pipeline can start before its application
 		out = append(out, connectors.Finding{
 			Message: "The config captures no collection: no collection matches it, or the user may not read them",
 			Fix:     "check database.include.list, collection.include.list and the user's roles",

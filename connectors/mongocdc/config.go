@@ -159,7 +159,7 @@ var spec = configdef.New(append(ignoredKeys(),
 		Doc: "Whether the connector announces created, reloaded and dropped collections. Records then have the " +
 			"columns _id, as text, and doc, as with document.format=document.",
 	},
-	cdc.RateKey,
+	cdc.RateKey, cdc.ShardKey,
 )...).Cross(checkTogether)
 
 // ignoredKeys are keys of Debezium's connector that have nothing to act on here.
@@ -242,6 +242,7 @@ type settings struct {
 	batch              int
 	events, stream     bool // table events, and a stream topic
 	rate               int
+	extension          cdc.Extension
 }
 
 func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
@@ -296,7 +297,13 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 				"capture.mode=change_streams_update_full, and skip no operations.",
 		}}
 	}
-	s.whole = s.whole || s.events
+	s.whole, s.extension.Shard = s.whole || s.events, v.String(cdc.KeyShard)
+	if shard := strings.ToLower(s.extension.Shard); shard != "" && (!s.events || shard == "_id" || shard == "doc") {
+		return nil, []configdef.Problem{{
+			Key: cdc.KeyShard, Value: s.extension.Shard,
+			Message: "shard.column needs table.events.enabled=true, and another name than _id and doc.",
+		}}
+	}
 	if s.rate > 0 {
 		s.chunkDocs = min(s.chunkDocs, s.rate)
 	}

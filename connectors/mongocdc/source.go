@@ -132,6 +132,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := s.inspect(ctx, t.client); err != nil {
 		return err
 	}
+	told, err := loadAnnounced(ctx, tc, s)
+	if err != nil {
+		return err
+	}
 	f, p, err := t.begin(ctx, tc, s)
 	if err != nil {
 		return err
@@ -146,7 +150,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		out: cdc.NewOutbox(), shapes: newShapes(s),
 		at: p.mark, within: p.done > 0, connector: tc.Connector, setFindings: tc.SetFindings,
 		recheck: make(chan struct{}, 1), requests: make(chan struct{}, 1),
-		told: announced{reloads: map[collection]string{}}, syncs: cdc.NewSyncs(),
+		told: told, syncs: cdc.NewSyncs(),
 		snap: &snapshotState{active: p.snapshot, completed: p.completed, collections: list, progress: p.progress, windows: map[collection][]*chunk{}, next: map[collection]int{}},
 	}
 	if st.copies, err = decodeCopies(p.copies); err != nil {

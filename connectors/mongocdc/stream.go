@@ -243,11 +243,14 @@ func (s *settings) topic(c collection) string {
 }
 
 // send hands a batch on with the position that is now.
-func (s *stream) send(ctx context.Context, records []record.Record) error {
+func (s *stream) send(ctx context.Context, records []record.Record) (err error) {
 	p := position{mark: s.at, captured: s.set.filter.Text, scope: s.set.filter.scopeText(), copies: s.copiesText}
 	s.snap.describe(&p)
 	b := &connectors.Batch{Records: records, Offset: connectors.Offset{Partition: s.set.partition(), Position: p.encode()}, Release: func() {}}
 	b.Within = s.within && s.set.stream
+	if b.Notes, err = s.told.notes(); err != nil {
+		return err
+	}
 	if err := s.out.Send(ctx, b); err != nil {
 		return err
 	}

@@ -45,16 +45,21 @@ func parentOf(key *connectors.ForeignKey) tableID {
 }
 
 // markCascades returns the cascades among the foreign keys of a table, and marks those that the sinks run.
-func (s *settings) markCascades(t *record.Table, keys []connectors.ForeignKey) (out []snapshot.Cascade) {
-	for i := range keys {
-		key := &keys[i]
+func (s *settings) markCascades(t *record.Table, d *connectors.TableDefinition) (out []snapshot.Cascade) {
+	var generated strings.Builder // the sinks cannot compute these expressions after a cascade
+	for _, c := range d.Columns {
+		generated.WriteString(strings.ToLower(c.Generated))
+	}
+	for i := range d.ForeignKeys {
+		key := &d.ForeignKeys[i]
 		if !cascades(key) {
 			continue
 		}
 		parent := parentOf(key)
 		inexact := func(name string) bool { // a collation can match other rows than the target's
 			at := cdc.ColumnIndex(t, name)
-			return at < 0 || t.Columns[at].Charset != "" || len(t.Columns[at].Values) > 0
+			return at < 0 || t.Columns[at].Charset != "" || len(t.Columns[at].Values) > 0 ||
+				strings.Contains(generated.String(), quoteName(strings.ToLower(name)))
 		}
 		hidden := func(name string) bool { return !s.filter.Column(parent.db, parent.name, name) }
 		key.Unlogged = s.cascades == cascadeDescribe && s.Shape.Stream && s.Extension == cdc.Extension{} &&

@@ -329,6 +329,9 @@ func (c *conn) catalogs(ctx context.Context, where string, keep func(tableID) bo
 			col.Scale = num(r[7])
 		case record.FamilyEnum, record.FamilySet:
 			col.Values, col.Charset = record.ParseMySQLType(r[1]).Values, ""
+			if err := c.restoreMembers(ctx, id, &col, quotes); err != nil {
+				return nil, err
+			}
 		case record.FamilyChar, record.FamilyVarchar, record.FamilyBinary, record.FamilyVarbinary:
 			col.Length = num(r[8])
 		case record.FamilyJSON:

@@ -73,8 +73,22 @@ func (s *stream) setWorkingCopy(id tableID, is bool) {
 	s.reportWorkingCopies()
 }
 
+// reportHelpers adds the omitted tables to the task's detail.
+func (s *stream) reportHelpers(detail map[string]string) {
+	var names []string
+	for _, id := range s.schema.workingCopies {
+		names = append(names, id.String())
+	}
+	if len(names) > 0 {
+		detail["helper_tables"] = strings.Join(names, ",")
+	}
+}
+
 // reportWorkingCopies names the omitted tables, because an ordinary table can have such a name.
 func (s *stream) reportWorkingCopies() {
+	if s.set.Shape.Stream { // a finding would fail each wait for a pipeline, whose status shows the detail instead
+		return
+	}
 	var found []connectors.Finding
 	for _, id := range s.schema.workingCopies {
 		if _, ok := workingCopyOf(id); !ok { // an original that was set aside

@@ -5,20 +5,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/google/uuid"
 
-	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
-
-func sortKeys(keys []configdef.Key) {
-	slices.SortFunc(keys, func(a, b configdef.Key) int { return cmp.Compare(a.Name, b.Name) })
-}
 
 // logPos is a place in the binlog of one server.
 type logPos struct {

@@ -168,6 +168,9 @@ func (s *stream) noteCopy(c *tableChange) {
 		s.reread(c.id, "was replaced by an online schema change")
 		return
 	}
+	if s.set.TableEvents && now.hasNewUniqueKey(c.before) { // the tools silently leave out duplicates
+		s.reread(c.id, "got a unique key in an online schema change")
+	}
 	now.keepAdded(c.before)
 	c.rewritten, c.reordered = rewritten(c.before, now), now.hasTextKey()
 	var added []string
@@ -184,6 +187,14 @@ func (s *stream) noteCopy(c *tableChange) {
 			c.renamed = added
 		}
 	}
+}
+
+func (c *catalogTable) hasNewUniqueKey(before *catalogTable) bool {
+	return slices.ContainsFunc(c.uniques, func(u uniqueKey) bool {
+		return !slices.ContainsFunc(before.uniques, func(old uniqueKey) bool {
+			return slices.Equal(old.columns, u.columns) && old.prefix == u.prefix
+		})
+	})
 }
 
 // hasTextKey reports whether a collation decides the order of the primary key.

@@ -108,6 +108,7 @@ func ownKeys() []configdef.Key {
 		cdc.TombstonesKey,
 		cdc.TableEventsKey,
 		cdc.KeylessKey,
+		cdc.AlterKey,
 		cdc.ShardKey,
 		cascadeKey,
 		{Name: keySchemaChanges, Type: configdef.Boolean, Default: "false", Group: cdc.GroupEvents, Doc: "Whether the connector writes DDL statements to the topic topic.prefix."},

@@ -428,5 +428,6 @@ func (s *stream) status() map[string]string {
 		out["source_time"] = time.Unix(s.sec, 0).UTC().Format(time.RFC3339)
 	}
 	s.snap.Report(out)
+	s.reportHelpers(out)
 	return out
 }

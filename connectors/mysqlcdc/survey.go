@@ -36,7 +36,12 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err := s.requireDatabase(ctx, c); err != nil {
 		return nil, err
 	}
+	var notes []connectors.Finding
 	for _, id := range workingCopiesAmong(tables) {
+		notes = append(notes, connectors.Finding{
+			Table: id.String(), Message: fmt.Sprintf("Table %s is left out as a part of an online schema change", id),
+			Fix: "if it is an ordinary table, reload it once after the start",
+		})
 		delete(tables, id)
 	}
 	st := &stream{set: s, server: info, schema: &schema{envelope: s.EnvelopeOf(info.flavor, 0)}}
@@ -48,6 +53,7 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
+	out.Notes = append(out.Notes, notes...)
 	out.Findings = slices.Concat(checked.findings, out.Findings, s.checkLocks(ctx, c, info, tables))
 	return out, nil
 }

@@ -65,7 +65,7 @@ func (s *stream) adopt(ctx context.Context, v *survey) error {
 		changes = s.known.compare(v)
 		news = len(changes)+len(v.expected)+len(s.known.Sightings)+len(s.known.Truncated) > 0 || v.newest > s.known.Newest
 		dropped, unknown := s.unannounced(v)
-		if news = news || len(dropped)+len(unknown) > 0; !news {
+		if news = news || len(dropped)+len(unknown)+len(s.known.Routed) > 0; !news {
 			s.adopted = max(s.adopted, v.number)
 		}
 	}); err != nil || !news {

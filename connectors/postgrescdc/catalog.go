@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -180,9 +181,12 @@ func (t *catalogTable) logColumns(m *relationMsg) ([]record.Column, bool) {
 }
 
 const (
-	// preloadEvery is the number of single lookups after which the stream looks up many tables at once.
-	preloadEvery = 16
-	preloadMax   = 1024
+	// preloadLag is the lag from which on the stream looks up many tables at once. They serve only a backlog.
+	preloadLag = time.Second
+	// preloadAfter single lookups precede that, and one more for every preloadShare tables, which cost about as much.
+	preloadAfter = 16
+	preloadShare = 64
+	preloadMax   = 20_000
 )
 
 // preloaded are tables that the log has not shown yet. They serve the transactions that were visible at their lookup.
@@ -190,6 +194,13 @@ type preloaded struct {
 	tables  map[uint32]*catalogTable
 	visible *visibility
 	misses  int
+	// c serves the lookups until the stream's next tick, because a login costs more than a lookup. It may be nil.
+	c *conn
+}
+
+func (p *preloaded) hangUp() {
+	p.c.close()
+	p.c = nil
 }
 
 // lookup reads the catalog entry of a table that appears in the current transaction.
@@ -200,13 +211,16 @@ func (s *stream) lookup(ctx context.Context, m *relationMsg) (*catalogTable, []r
 	if columns, ok := cat.logColumns(m); ok && p.visible.sees([]uint32{s.txn.xid}) {
 		return cat, columns, nil
 	}
-	c, err := s.set.dial(ctx)
-	if err != nil {
-		return nil, nil, err
+	if p.c == nil {
+		var err error
+		if p.c, err = s.set.dial(ctx); err != nil {
+			return nil, nil, err
+		}
 	}
-	defer c.close()
-	oids := []uint32{m.id}
-	if p.misses++; p.misses%preloadEvery == 0 {
+	c, oids := p.c, []uint32{m.id}
+	behind := time.Since(time.UnixMicro(s.txn.timeUS)) > preloadLag
+	if p.misses++; behind && p.misses >= preloadAfter+len(s.known.byOID)/preloadShare {
+		p.misses = 0
 		for oid := range s.known.byOID {
 			if s.shapes[oid] == nil && len(oids) < preloadMax {
 				oids = append(oids, oid)

@@ -170,6 +170,14 @@ func (k *knownTables) compareRows(c *tableChange, v *survey) {
 			c.lacks(true, "lost a partition")
 		}
 	}
+	for oid, seen := range k.Routed {
+		if seen.Root != now.OID || !v.saw(seen) {
+			continue
+		}
+		if loaded, measured := now.loaded[oid]; now.Parts[oid] == (partState{}) || measured && !loaded {
+			c.lacks(true, "got a partition, and lost it or its rows again")
+		}
+	}
 	for oid, loaded := range now.loaded {
 		if _, had := old.Parts[oid]; loaded && !had {
 			c.lacks(false, "got a partition that had rows")

@@ -108,7 +108,7 @@ func leaves(config map[string]string) []connectors.Diagnosis {
 		return nil
 	}
 	return []connectors.Diagnosis{{
-		Message: fmt.Sprintf("Replication slot %s may still exist in database %s at %s. If so, drop it: the server keeps log for the slot until the disk is full.", s.slot, s.db, s.addr()),
+		Message: fmt.Sprintf("Replication slot %s may still exist in database %s at %s. If so, drop it: the server keeps log for the slot until the disk is full.", s.slot, s.db, s.slotServer().addr()),
 		Fix:     fmt.Sprintf("SELECT pg_drop_replication_slot(%s); DROP PUBLICATION IF EXISTS %s;", quoteText(s.slot), quoteName(s.publication)),
 	}}
 }

@@ -32,6 +32,8 @@
 // An offset also names the timeline of its place. After a failover the connector goes on where a promoted standby has its slot and all that was delivered; the task
 // begins anew then, since offsets that are still under way have places of the old timeline.
 //
-// Not done: standbys as servers, two-phase decoding (PREPARE is seen when it commits), sequences, large objects. Where a synchronous standby
+// standby.go moves the slot and the chunks to a standby.
+//
+// Not done: two-phase decoding (PREPARE is seen when it commits), sequences, large objects. Where a synchronous standby
 // holds commits up at the very moment of a restart within a snapshot, a row that such a commit changed may be emitted with its older state.
 package postgrescdc

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"hash/crc32"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -101,6 +102,8 @@ type sighting struct {
 	// Renamed and Reshaped mean that earlier changes had another name, or columns that were not just fewer.
 	Renamed  bool `json:"renamed,omitempty"`
 	Reshaped bool `json:"reshaped,omitempty"`
+	// Root is the published table above a partition.
+	Root uint32 `json:"root,omitempty"`
 	// At and XID are the commit position and the id of the transaction.
 	At  lsn    `json:"at"`
 	XID uint32 `json:"xid"`
@@ -111,6 +114,9 @@ type knownHead struct {
 	// Newest is survey.newest: a table with a higher OID was created later.
 	Newest    uint32               `json:"newest"`
 	Sightings map[uint32]*sighting `json:"sightings,omitempty"`
+	// Routed has the unknown partitions that got changes, until a survey has seen these. A survey alone would miss a
+	// partition that was created and dropped since the previous one.
+	Routed map[uint32]*sighting `json:"routed,omitempty"`
 	// Truncated has the position of the last truncation of a table in the log, until a survey has seen its effect.
 	Truncated map[uint32]lsn `json:"truncated,omitempty"`
 	// Buckets has a bit for each bucket that is stored.
@@ -142,8 +148,10 @@ type knownTables struct {
 
 func newKnownTables() *knownTables {
 	return &knownTables{
-		knownHead: knownHead{Sightings: map[uint32]*sighting{}, Truncated: map[uint32]lsn{}},
-		byName:    map[tableID]*tableState{}, byOID: map[uint32]*tableState{},
+		knownHead: knownHead{
+			Sightings: map[uint32]*sighting{}, Routed: map[uint32]*sighting{}, Truncated: map[uint32]lsn{},
+		},
+		byName: map[tableID]*tableState{}, byOID: map[uint32]*tableState{},
 	}
 }
 
@@ -188,6 +196,13 @@ func (k *knownTables) sight(m *relationMsg, captured bool, at lsn, xid uint32) b
 	return captured || known != nil
 }
 
+// route notes that a change of a table has gone to a partition.
+func (k *knownTables) route(root, partition uint32, at lsn, xid uint32) {
+	if t := k.byOID[root]; t == nil || t.Parts[partition] == (partState{}) {
+		k.Routed[partition], k.headDirty = &sighting{Root: root, At: at, XID: xid}, true
+	}
+}
+
 func startsWith(list, prefix []string) bool {
 	return len(list) >= len(prefix) && slices.Equal(list[:len(prefix)], prefix)
 }
@@ -219,6 +234,7 @@ func (k *knownTables) prune(v *survey) {
 			delete(k.Sightings, oid)
 		}
 	}
+	maps.DeleteFunc(k.Routed, func(_ uint32, s *sighting) bool { return v.saw(s) })
 	for oid, at := range k.Truncated {
 		if at < v.from {
 			delete(k.Truncated, oid)

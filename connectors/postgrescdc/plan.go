@@ -41,21 +41,28 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 		set: s, log: slog.New(slog.DiscardHandler), unpublished: true, schema: &schema{set: s, envelope: s.Envelope},
 	}
 	st.polls.update(v)
-	tables, rows := map[tableID]snapshot.Listed{}, map[uint32]int64{}
-	for _, t := range v.info.tables {
-		rows[t.oid] = t.rows
+	notes, err := c.keyLossNotes(ctx, v.info.pub)
+	if err != nil {
+		return nil, err
 	}
-	var notes []connectors.Finding
+	sizes, err := c.tableSizes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	tables, bytes := map[tableID]snapshot.Listed{}, map[tableID]int64{}
 	for _, f := range v.info.tables {
 		t := v.tables[f.oid]
 		if t == nil {
 			continue
 		}
-		var parts int64
+		size := sizes[f.oid]
 		for oid := range t.Parts {
-			parts += rows[oid]
+			size.rows, size.bytes = size.rows+sizes[oid].rows, size.bytes+sizes[oid].bytes
 		}
-		if tables[f.id] = (snapshot.Listed{Rows: max(f.rows, parts)}); t.polled {
+		if size.rows == 0 && size.bytes != 0 { // the statistics lack the table
+			size.rows = -1
+		}
+		if tables[f.id], bytes[f.id] = (snapshot.Listed{Rows: size.rows}), size.bytes; t.polled {
 			notes = append(notes, f.pollNote())
 		}
 	}
@@ -63,8 +70,29 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
+	for i, t := range out.Tables {
+		out.Tables[i].Bytes = bytes[tableID{t.Table.Database, t.Table.Name}]
+	}
 	out.Findings, out.Notes = append(s.findings(v), out.Findings...), append(notes, out.Notes...)
 	return out, nil
+}
+
+type tableSize struct{ rows, bytes int64 }
+
+// tableSizes estimates the sizes of all tables, by OID. pg_class has none before a table's first ANALYZE. The query
+// does not measure the files of a locked table, because it would wait for the lock.
+func (c *conn) tableSizes(ctx context.Context) (map[uint32]tableSize, error) {
+	rows, err := c.query(ctx, `SELECT oid,
+		CASE WHEN reltuples>0 THEN reltuples::int8 ELSE pg_stat_get_live_tuples(oid) END,
+		CASE WHEN oid IN (SELECT relation FROM pg_locks WHERE mode='AccessExclusiveLock')
+		THEN relpages*current_setting('block_size')::int8
+		ELSE pg_relation_size(oid)+coalesce(pg_relation_size(nullif(reltoastrelid, 0)), 0) END
+		FROM pg_class WHERE relkind='r' AND relpersistence<>'t' AND oid>=16384`)
+	sizes := make(map[uint32]tableSize, len(rows))
+	for _, r := range rows {
+		sizes[oidOf(r[0])] = tableSize{atoi(r[1]), atoi(r[2])}
+	}
+	return sizes, err
 }
 
 func (f *found) pollNote() connectors.Finding {
@@ -98,7 +126,7 @@ func (*source) Clean(ctx context.Context, config map[string]string) error {
 		return nil
 	}
 	for attempt := range cleanAttempts {
-		err = c.exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "+
+		err = c.execAtSlot(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "+
 			"WHERE database=current_database() AND slot_name="+quoteText(s.slot))
 		wait := backoff.Policy{Min: 50 * time.Millisecond, Max: time.Second}
 		if !connectors.IsRetriable(err) || wait.Wait(ctx, attempt) != nil {
@@ -108,5 +136,8 @@ func (*source) Clean(ctx context.Context, config map[string]string) error {
 	if err != nil || s.shared || s.autocreate == "disabled" {
 		return err
 	}
-	return c.exec(ctx, "DROP PUBLICATION IF EXISTS "+quoteName(s.publication))
+	if err := c.exec(ctx, "DROP PUBLICATION IF EXISTS "+quoteName(s.publication)); err != nil {
+		return err
+	}
+	return c.dropGuard(ctx)
 }

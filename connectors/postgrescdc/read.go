@@ -266,6 +266,9 @@ func (v *visibility) sees(xids []uint32) bool {
 	return true
 }
 
+// flushLogSQL commits a transaction that changes nothing, and so writes the log to disk.
+const flushLogSQL = "SET synchronous_commit=local; SELECT pg_logical_emit_message(true, 'millrace', '')"
+
 // logEnd is a place of the log behind all that any snapshot taken before has seen, and up to which the log is on the disk: the stream gets no
 // further.
 func (c *conn) logEnd(ctx context.Context) (lsn, error) {
@@ -281,7 +284,7 @@ func (c *conn) logEnd(ctx context.Context) (lsn, error) {
 			return end, errors.Join(err1, err2)
 		}
 		if try == 2 { // without a synchronous commit, the end stays unwritten for long: our own commit writes it
-			err = c.exec(ctx, "SET synchronous_commit=local; SELECT pg_logical_emit_message(true, 'millrace', '')")
+			err = c.exec(ctx, flushLogSQL)
 		} else {
 			err = backoff.Sleep(ctx, time.Duration(min(try+1, 5))*time.Millisecond)
 		}

@@ -40,6 +40,8 @@ func (s *stream) Send(ctx context.Context, b *cdc.Batch) error {
 type snapshotConn struct {
 	*conn
 	s *stream
+	// standby is the connection of chunkConn, or nil.
+	standby *conn
 	// frozen means that Freeze has begun the transaction of the next Rows.
 	frozen bool
 	// defines means that Table also reads definitions.
@@ -58,7 +60,10 @@ func (s *stream) snapshotConn(ctx context.Context) (snapshot.Conn[tableID, lsn, 
 }
 
 // Close implements snapshot.Conn.
-func (c *snapshotConn) Close() { c.close() }
+func (c *snapshotConn) Close() {
+	c.close()
+	c.standby.close()
+}
 
 // See implements snapshot.Conn: it waits until all emitted transactions are visible.
 func (c *snapshotConn) See(ctx context.Context, begin func(note func()) error) error {
@@ -112,13 +117,16 @@ func (c *snapshotConn) Freeze(ctx context.Context, r *reader) (lsn, error) {
 
 // Rows implements snapshot.Conn.
 func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at lsn, next func() (*cdc.Batch, error)) (last []string, err error) {
+	from := c.conn
 	switch {
 	case r.polled:
 		err = c.beginPolled(ctx, r)
 	case c.frozen: // only now: the stream may have taken long to reach the snapshot
 		err = c.checkFrozen(ctx, r)
 	default:
-		err = c.lock(ctx, r, beginChunk+";")
+		if from, err = c.chunkConn(ctx); err == nil {
+			err = from.lock(ctx, r, beginChunk+";")
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -126,7 +134,7 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 	c.frozen = false
 	src := readAt(at)
 	src.Incremental = sp.OnDemand
-	err = c.stream(ctx, r.sel+r.where(&sp)+r.orderBy()+"; COMMIT", func(vals [][]byte) error {
+	err = from.stream(ctx, r.sel+r.where(&sp)+r.orderBy()+"; COMMIT", func(vals [][]byte) error {
 		b, err := next()
 		if err != nil {
 			return err
@@ -155,16 +163,20 @@ func (c *snapshotConn) Create(context.Context, *reader, lsn, *cdc.Batch) error {
 
 // Bound implements snapshot.Conn. A bound of a changed table does no harm, because Rows checks the table.
 func (c *snapshotConn) Bound(ctx context.Context, r *reader, sp snapshot.Span, rows int) ([]string, error) {
+	from, err := c.chunkConn(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var out []string
 	sql := beginChunk + ";" + r.shape.keys.setPath + r.keySel + r.where(&sp) + r.orderBy() +
 		" LIMIT 1 OFFSET " + strconv.Itoa(rows-1) + "; COMMIT"
-	err := c.stream(ctx, sql, func(vals [][]byte) error {
+	err = from.stream(ctx, sql, func(vals [][]byte) error {
 		for _, v := range vals {
 			out = append(out, literalOf(v))
 		}
 		return nil
 	})
-	if isOutdated(changed(err)) && errors.Is(c.lock(ctx, r, "ROLLBACK;"), snapshot.ErrOutdated) {
+	if isOutdated(changed(err)) && errors.Is(from.lock(ctx, r, "ROLLBACK;"), snapshot.ErrOutdated) {
 		return nil, snapshot.ErrOutdated
 	}
 	return out, changed(err)

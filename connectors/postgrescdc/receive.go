@@ -41,7 +41,7 @@ var errPromoted = connectors.Retriable(errors.New("the server was promoted or re
 
 // receive opens a connection and asks for the log from a place on. Its goroutines end with ctx; wait returns when they have.
 func (s *stream) receive(ctx context.Context, from lsn) (r *receiver, wait func(), err error) {
-	c, err := s.set.dialReplication(ctx)
+	c, err := s.set.slotServer().dialReplication(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

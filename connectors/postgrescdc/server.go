@@ -99,7 +99,8 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 		return info, problems, nil
 	}
 	if info.standby = row[2] == "t"; info.standby {
-		bad(keyHost, s.host, "The server at %s is a standby; connect to the primary.", s.addr())
+		bad(keyHost, s.host, "The server at %s is a standby; connect to the primary, and name the standby in %s.",
+			s.addr(), keyStandbyHost)
 		return info, problems, nil
 	}
 	if row[1] != "logical" {
@@ -128,6 +129,10 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 	if info.slot, err = c.slot(ctx, s.slot); err != nil {
 		return nil, nil, err
 	}
+	if more, err = s.inspectStandby(ctx, c, info); err != nil {
+		return nil, nil, err
+	}
+	problems = append(problems, more...)
 	switch {
 	case s.copySlot && info.version < 120000:
 		bad(keySlotCopy, "true", "The server at %s is older than PostgreSQL 12, the first version that can copy slots.", s.addr())
@@ -175,7 +180,7 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 	rows, err := c.query(ctx, "SELECT n.nspname, c.relname, EXISTS (SELECT 1 FROM pg_index i WHERE i.indrelid=c.oid AND i.indisprimary), c.relreplident, c.reltuples::int8, "+
 		"has_schema_privilege(n.oid, 'USAGE') AND has_any_column_privilege(c.oid, 'SELECT'), pg_has_role(c.relowner, 'USAGE'), c.relkind, c.relispartition, c.oid, "+
 		"(SELECT i.inhparent FROM pg_inherits i WHERE i.inhrelid=c.oid AND c.relispartition), row_security_active(c.oid), "+told+
-		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+", "+ambiguousSQL+" "+
+		", c.relpersistence, c.relfilenode, c.reltoastrelid, "+unfillable+", "+ambiguousSQL+", c.relnatts=0 "+
 		"FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind IN ('r','p') AND c.relpersistence<>'t' AND n.nspname NOT LIKE 'pg\\_%' AND n.nspname<>'information_schema' ORDER BY 1, 2")
 	if err != nil {
 		return err
@@ -196,6 +201,9 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 			ambiguous: r[17] == "t",
 		}
 		info.names[t.oid], t.told = t.id, t.told && !t.unlogged
+		if r[18] == "t" && s.polls() { // most targets cannot have a table without columns
+			continue
+		}
 		matches := captured[t.oid]
 		if t.unlogged && !s.polls() {
 			for at := above[t.oid]; at != 0 && s.viaRoot; at = above[at] {
@@ -628,7 +636,8 @@ func (c *conn) slot(ctx context.Context, name string) (*slotInfo, error) {
 		failover = "failover"
 	}
 	row, err := c.one(ctx, fmt.Sprintf("SELECT coalesce(plugin, ''), coalesce(database, ''), active, active_pid, confirmed_flush_lsn, restart_lsn, %s, "+
-		"pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn)::int8, %s FROM pg_replication_slots WHERE slot_name=%s",
+		"pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, "+
+		"restart_lsn)::int8, %s FROM pg_replication_slots WHERE slot_name=%s",
 		status, failover, quoteText(name)))
 	if err != nil || row == nil {
 		return nil, err
@@ -654,7 +663,7 @@ func (s *settings) lost(slot *slotInfo, p *position) error {
 // checkSlot checks that the log goes on from p without a gap. After a failover p's place may be one that the new primary's log has put to another use, with
 // nothing of the old one's delivered from there: p then moves back to where the two part.
 func (s *settings) checkSlot(ctx context.Context, p *position) error {
-	c, err := s.dialReplication(ctx) // which takes queries too
+	c, err := s.slotServer().dialReplication(ctx) // which takes queries too
 	if err != nil {
 		return err
 	}
@@ -663,7 +672,7 @@ func (s *settings) checkSlot(ctx context.Context, p *position) error {
 	if err != nil {
 		return err
 	}
-	if err := s.lost(slot, p); err != nil {
+	if err := s.slotServer().lost(slot, p); err != nil {
 		return err
 	}
 	now, err := c.identify(ctx)
@@ -689,7 +698,7 @@ func (s *settings) checkSlot(ctx context.Context, p *position) error {
 	if slot.confirmed > p.at {
 		return &slotLostError{fmt.Errorf("slot %s is already at %s, but the connector has only read up to %s: the slot was created again (after a failover?), or another client has read from it; %s", s.slot, slot.confirmed, p.at, s.lostWay(p))}
 	}
-	row, err := c.one(ctx, "SELECT pg_current_wal_insert_lsn()")
+	row, err := s.insertPosition(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -706,7 +715,7 @@ type identity struct {
 }
 
 func (s *settings) identify(ctx context.Context) (identity, error) {
-	c, err := s.dialReplication(ctx)
+	c, err := s.slotServer().dialReplication(ctx)
 	if err != nil {
 		return identity{}, err
 	}

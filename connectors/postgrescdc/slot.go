@@ -41,7 +41,7 @@ func (t *source) makeSlot(
 	info *serverInfo,
 	tc connectors.TaskContext,
 ) (lsn, error) {
-	repl, err := s.dialReplication(ctx)
+	repl, err := s.slotServer().dialReplication(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -52,6 +52,9 @@ func (t *source) makeSlot(
 	); err != nil { // it would end the wait, which takes as long as the transactions
 		return 0, err
 	}
+	if s.standby != nil {
+		return makeStandbySlot(ctx, c, repl, tc)
+	}
 	options := "LOGICAL pgoutput EXPORT_SNAPSHOT"
 	if s.failover {
 		if info.version < failoverSince {
@@ -61,7 +64,7 @@ func (t *source) makeSlot(
 	}
 	var at lsn
 	var snapshot string
-	if err := c.whileAnswers(ctx, tc.Moved, func() (err error) {
+	if err := c.whileAnswers(ctx, "SELECT 1", tc.Moved, func() (err error) {
 		at, snapshot, err = repl.createSlot(ctx, s.slot, options)
 		return err
 	}); err != nil {
@@ -97,8 +100,8 @@ func (t *source) makeSlot(
 }
 
 // whileAnswers runs f, which waits for the server on another connection. Meanwhile it calls moved every second, as
-// long as the server answers on this connection.
-func (c *conn) whileAnswers(ctx context.Context, moved func(), f func() error) error {
+// long as the server answers the query on this connection.
+func (c *conn) whileAnswers(ctx context.Context, query string, moved func(), f func() error) error {
 	ended := make(chan struct{})
 	var asks errgroup.Group
 	asks.Go(cdc.Guard(func() error {
@@ -108,7 +111,7 @@ func (c *conn) whileAnswers(ctx context.Context, moved func(), f func() error) e
 			case <-ended:
 				return nil
 			}
-			if _, err := c.one(ctx, "SELECT 1"); err != nil {
+			if _, err := c.one(ctx, query); err != nil {
 				return err
 			}
 			moved()
@@ -146,7 +149,7 @@ const watchEvery = time.Minute
 func (s *stream) watchSlot(ctx context.Context) error {
 	told := false
 	for {
-		c, err := s.set.dial(ctx)
+		c, err := s.set.slotServer().dial(ctx)
 		var slot *slotInfo
 		if err == nil {
 			slot, err = c.slot(ctx, s.set.slot)
@@ -211,7 +214,7 @@ func (t *source) release(ctx context.Context, s *settings, log *slog.Logger) err
 
 // dropSlot drops the slot, unless it was made after the place at, by somebody else.
 func (s *settings) dropSlot(ctx context.Context, at lsn) error {
-	c, err := s.dial(ctx)
+	c, err := s.slotServer().dial(ctx)
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,7 @@ const (
 	keyPublication    = "publication.name"
 	keyAutocreate     = "publication.autocreate.mode"
 	keyViaRoot        = "publish.via.partition.root"
+	keyGuard          = "publication.guard.enabled"
 	keyPlugin         = "plugin.name"
 	keyToast          = "toast.mode"
 	keyStatus         = "status.update.interval.ms"
@@ -60,7 +61,8 @@ var spec = newSpec(nil)
 
 // newSpec declares the keys. defaults replaces some of the defaults, for the class that stands in for Debezium's.
 func newSpec(defaults map[string]string) *configdef.Spec {
-	keys := slices.Concat(connectionKeys(), cdc.FilterKeys("the system's"), captureKeys(), cdc.ShapeKeys("schema.table"), ignoredKeys())
+	keys := slices.Concat(connectionKeys(), standbyKeys, cdc.FilterKeys("the system's"), captureKeys(),
+		cdc.ShapeKeys("schema.table"), ignoredKeys())
 	for i, k := range keys {
 		if d, ok := defaults[k.Name]; ok {
 			keys[i].Default, keys[i].NoDefault = d, false
@@ -108,6 +110,11 @@ func connectionKeys() []configdef.Key {
 		},
 		{Name: keyAutocreate, Type: configdef.String, Default: "filtered", OneOf: []string{"filtered", "all_tables", "disabled"}, Group: cdc.GroupConnection, Doc: "How the connector manages the publication. filtered: it creates the publication with the captured tables, and adds and removes tables when the filters change. all_tables: it creates the publication for all tables, which needs a superuser. disabled: the publication must exist."},
 		{Name: keyViaRoot, Type: configdef.Boolean, Default: "false", Group: cdc.GroupConnection, Doc: "Whether a publication that the connector creates publishes rows of partitions under the name of the partitioned table."},
+		{
+			Name: keyGuard, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: cdc.GroupConnection,
+			Doc: "Whether the connector creates the event trigger millrace_guard, which keeps a published table writable " +
+				"when it loses its key. It needs a superuser, table events, and the connector's own publication.",
+		},
 		{Name: keyPlugin, Type: configdef.String, Default: "pgoutput", OneOf: []string{"pgoutput"}, Importance: configdef.Low, Group: cdc.GroupConnection, Doc: "Output plugin of the server. Only pgoutput is supported; every server has it."},
 		{Name: keyStatus, Type: configdef.Int, Default: "10000", HasMin: true, Min: 100, Importance: configdef.Low, Group: cdc.GroupConnection, Doc: "Longest time in ms between two status updates to the server. It must be below the server's wal_sender_timeout."},
 		cdc.PrefixKey,
@@ -143,6 +150,7 @@ func captureKeys() []configdef.Key {
 		cdc.TombstonesKey,
 		cdc.TableEventsKey,
 		cdc.KeylessKey,
+		cdc.AlterKey,
 		cdc.ShardKey,
 		{
 			Name: keyToast, Type: configdef.String, Default: "omit", OneOf: []string{"omit", "read"}, Group: cdc.GroupColumns,
@@ -214,12 +222,15 @@ type settings struct {
 	copySlot                 bool
 	readsToast               bool
 	autocreate               string
+	guard                    bool
 	shared                   bool // the publication has a name of its own: others may use it, too
 	status                   time.Duration
 	filter                   filter
 	listed                   string  // the list that says what is captured: of tables, or of schemas; empty: there is none
 	debezium                 bool    // the class is: its events have a mark where a value is not there
 	signals                  tableID // none: empty
+	// standby has the same settings with the standby's address, or is nil.
+	standby *settings
 }
 
 func parseSettings(connector string, config map[string]string) (*settings, []configdef.Problem) {
@@ -235,6 +246,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		access:         dbaccess.From(v),
 		connectTimeout: v.Duration(keyConnectTimeout), slot: v.String(keySlot), publication: v.String(keyPublication), failover: v.Bool(keySlotFailover), copySlot: v.Bool(keySlotCopy), viaRoot: v.Bool(keyViaRoot),
 		autocreate: v.String(keyAutocreate), status: v.Duration(keyStatus), readsToast: v.String(keyToast) == "read",
+		guard: v.Bool(keyGuard),
 	}
 	if s.slot == "" {
 		s.slot = slotName(cmp.Or(config["name"], connector))
@@ -251,6 +263,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 			s.listed = key
 		}
 	}
+	s.parseStandby(v)
 	return s, nil
 }
 

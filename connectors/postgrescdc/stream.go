@@ -24,6 +24,8 @@ const (
 	// recentXIDs is how many transactions the stream remembers to have emitted. One that was committed before so many others is visible: only
 	// a session that waits for a synchronous standby is late, and there are fewer sessions than this.
 	recentXIDs = 16384
+	// askMin and askMax bound the pause between two questions for the server's position.
+	askMin, askMax = 2 * time.Millisecond, 50 * time.Millisecond
 )
 
 // stream follows the log and makes batches of it. Its fields are owned by the goroutine of run, but for durable, stored and retained; others send it functions
@@ -35,6 +37,8 @@ type stream struct {
 	out    cdc.Outbox
 	schema *schema
 	server identity
+	// lastRelation is the OID of the last relation since the previous change, or 0.
+	lastRelation uint32
 	// published are the captured tables of the publication.
 	published map[tableID]bool
 	// unpublished: tables are read though no publication has them, for a preview.
@@ -191,8 +195,18 @@ func (s *stream) follow(ctx context.Context) error {
 func (s *stream) consume(ctx context.Context, r *receiver) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	impatient := time.NewTicker(50 * time.Millisecond)
+	defer s.preloaded.hangUp()
+	// While a chunk waits, the stream asks for the server's position. The server reports it by itself, but late.
+	impatient, patience := time.NewTimer(askMax), askMax
 	defer impatient.Stop()
+	ask := func(again time.Duration) {
+		if patience = again; !s.snap.Waits() {
+			patience = askMax
+		} else if !s.inTxn {
+			r.tell(true)
+		}
+		impatient.Reset(patience)
+	}
 	lastFlush := time.Now()
 	var buf []byte
 	handle := func() error {
@@ -222,14 +236,11 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			if err := s.snap.Emit(ctx); err != nil {
 				return err
 			}
-			if !s.inTxn && s.snap.Waits() {
-				r.tell(true)
-			}
+			ask(askMin)
 		case <-impatient.C:
-			if !s.inTxn && s.snap.Waits() { // the server tells by itself, but may take its time
-				r.tell(true)
-			}
+			ask(min(2*patience, askMax))
 		case <-tick.C:
+			s.preloaded.hangUp()
 			if s.report != nil {
 				now := s.status()
 				s.said.Store(&now)
@@ -382,6 +393,10 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 		if err := parseRow(kind, body, &s.row); err != nil {
 			return err
 		}
+		// Before a partition's first change, the log has the relations of the published table and of the partition.
+		if s.lastRelation != 0 && s.lastRelation != s.row.relation {
+			s.known.route(s.row.relation, s.lastRelation, s.txn.final, s.txn.xid)
+		}
 		if len(s.outdated) > 0 && s.outdated[s.row.relation] {
 			if err := s.relation(ctx, []byte(s.shapes[s.row.relation].body)); err != nil {
 				return err
@@ -451,6 +466,7 @@ func (s *stream) relation(ctx context.Context, body []byte) error {
 	if err != nil {
 		return err
 	}
+	s.lastRelation = m.id
 	old := s.shapes[m.id]
 	captured := s.set.filter.table(tableID{m.schema, m.name})
 	if s.known.sight(&m, captured, s.txn.final, s.txn.xid) || captured && old != nil && old.body != string(body) {
@@ -492,6 +508,7 @@ func (s *stream) onChange(ctx context.Context, at lsn, kind byte, f func() error
 	if at < s.change {
 		return fmt.Errorf("the log has a change whose position is before the previous one at %s", s.change)
 	}
+	s.lastRelation = 0
 	before, count := s.change, s.count
 	if at > s.change {
 		s.change, s.count = at, 0

@@ -210,6 +210,9 @@ func (c *conn) describe(ctx context.Context, wire []wireColumn) ([]record.Column
 	var arrays []int
 	for _, r := range rows {
 		at := int(atoi(r[0])) - 1
+		if c.set.Shape.Stream { // targets lack the source's domains, but have their base types
+			r[1] = r[2]
+		}
 		col := record.ParsePostgresType(r[2])
 		elem := uint32(atoi(r[5]))
 		if elem == 0 && col.Family == record.FamilyArray {

@@ -87,6 +87,8 @@ type Source struct {
 	// TxnOrder is 0 where they were not asked for.
 	TxnID                   string
 	TxnOrder, TxnTableOrder int64
+	// ProcessedMS is the ts of a Canal message: when its connector processed the change. It is 0 if unknown.
+	ProcessedMS int64
 }
 
 // Table is one version of a table's shape. It is immutable; a changed table is a new Table.

@@ -113,12 +113,12 @@ func (t *task) deletedDocument(c *record.ChangeEvent) *document {
 			d.lacks = append(d.lacks, name)
 		}
 	}
-	d.markDeleted(c.Source.TimeUS)
+	d.setTime(tables.DeletedAt, c.Source.TimeUS)
 	return d
 }
 
-func (d *document) markDeleted(us int64) {
-	d.set(tables.DeletedAt, appendInt(nil, &record.Column{Family: record.FamilyInstant}, us))
+func (d *document) setTime(field string, us int64) {
+	d.set(field, appendInt(nil, &record.Column{Family: record.FamilyInstant}, us))
 }
 
 func (d *document) set(name string, raw json.RawMessage) {

@@ -36,7 +36,28 @@ func (t *task) newFollower() *follow.Follower {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
-	return t.follower.FollowTable(ctx, e, sample)
+	return t.follower.FollowTable(ctx, e, withDeclaredTypes(*sample, e.Definition))
+}
+
+// withDeclaredTypes returns a sample whose guessed types count as declared where the source's definition agrees with
+// them. Otherwise the server would map these fields by their first values, and reject later ones.
+func withDeclaredTypes(sample record.Record, def *connectors.TableDefinition) *record.Record {
+	c, isRow := sample.Value.(*record.ChangeEvent)
+	if !isRow || def == nil {
+		return &sample
+	}
+	fieldTypes := map[string]any{}
+	for _, declared := range def.Columns {
+		fieldTypes[declared.Name] = fieldFor(new(record.ParseCanalType(declared.Type)))["type"]
+	}
+	row, table := *c, *c.Table
+	sample.Value, row.Table, table.Columns = &row, &table, slices.Clone(table.Columns)
+	for i, column := range table.Columns {
+		if column.Guessed = false; fieldTypes[column.Name] != nil && fieldTypes[column.Name] == fieldFor(&column)["type"] {
+			table.Columns[i] = column
+		}
+	}
+	return &sample
 }
 
 // Locate implements follow.Target.
@@ -70,6 +91,15 @@ func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
 	}
 	hasRows := got.Count > 0 || got.Shards.Failed > 0
 	return follow.Copy{Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields))}, err
+}
+
+// IsForeign implements follow.Target.
+func (t *task) IsForeign(ctx context.Context, name string) (bool, error) {
+	if x, err := t.readIndex(ctx, name); err != nil || x.own || len(x.concrete) == 0 {
+		return false, err
+	}
+	found, err := t.Inspect(ctx, name)
+	return found.HasRows, err
 }
 
 // fieldOf is fieldFor if the sink declares fields.
@@ -164,7 +194,7 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	for _, at := range change.Columns {
 		c := &change.Table.Columns[at]
 		have, want := x.fields[c.Name], fieldFor(c)
-		if have == nil || have["type"] == want["type"] || change.Adopted && want == nil ||
+		if have == nil || want != nil && have["type"] == want["type"] || change.Adopted && want == nil ||
 			!slices.Contains(ownTypes, have["type"]) {
 			continue
 		}
@@ -203,9 +233,15 @@ func convertFields(doc source, columns []*record.Column) (lost bool) {
 	return lost
 }
 
-func hasValue(doc source, field string) bool {
-	return doc[field] != nil && string(doc[field]) != "null"
+// valueIn returns a field's JSON, which is null if the document lacks the field.
+func valueIn(doc source, field string) []byte {
+	if doc[field] == nil {
+		return []byte("null")
+	}
+	return doc[field]
 }
+
+func hasValue(doc source, field string) bool { return string(valueIn(doc, field)) != "null" }
 
 // ownTypes are those that the sink or the server chooses. Any other comes from a user's template, and stays.
 var ownTypes = []any{nil, "boolean", "long", "float", "double", "date", "binary", "object", "text"}
@@ -220,7 +256,10 @@ func textOf(value json.RawMessage) string {
 // valueFromText is appendValue for the text of a value of any type.
 func valueFromText(c *record.Column, d record.Datum) (_ []byte, err error) {
 	var n int64
-	switch kind := fieldFor(c)["type"]; {
+	typed := *c
+	typed.Guessed = false // a number stays a number, even if the server chooses its mapping
+	switch kind := fieldFor(&typed)["type"]; {
+	case d.IsNull():
 	case kind == "boolean":
 		v, err := strconv.ParseBool(string(d.B))
 		return strconv.AppendBool(nil, v), err
@@ -253,14 +292,24 @@ func (t *task) Fill(ctx context.Context, name string, c *record.Column, shard fo
 	if err != nil {
 		return err
 	}
+	return t.setField(ctx, name, c.Name, shard, func(source) []byte { return value })
+}
+
+// CopyColumn implements follow.Target.
+func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard follow.Shard) error {
+	return t.setField(ctx, name, to, shard, func(doc source) []byte { return valueIn(doc, from) })
+}
+
+// setField changes a field in the documents of a shard.
+func (t *task) setField(ctx context.Context, name, field string, shard follow.Shard, value func(source) []byte) error {
 	x, err := t.readIndex(ctx, name)
 	if err != nil {
 		return err
 	}
 	return t.edit(ctx, x, "", func(doc source) bool {
-		differs := !bytes.Equal(doc[c.Name], value)
-		doc[c.Name] = value
-		return differs && inShard(doc, shard)
+		old := valueIn(doc, field)
+		doc[field] = value(doc)
+		return !bytes.Equal(old, doc[field]) && inShard(doc, shard)
 	})
 }
 
@@ -270,20 +319,40 @@ func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error 
 	if rows.Stamp > 0 {
 		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
 	}
-	return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
-		w, soft := &write{place: place{h.Index, h.ID}, version: h.Version + 1}, t.follower.Shape == tables.SoftDelete
-		if !inShard(h.Source, rows.Shard) || soft && hasValue(h.Source, tables.DeletedAt) {
-			return nil, nil
-		}
-		if soft {
-			var err error
-			if w.doc, err = h.document(); err != nil || h.Source == nil {
-				return nil, errors.Join(errors.New("a soft delete needs the document's _source"), err)
+	shape := t.follower.Shape
+	replace := func(by func(w *write, old *document) *write) error {
+		return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
+			old, err := h.document()
+			if err == nil && h.Source == nil && (shape != tables.Mirror || rows.Column != "") {
+				err = fmt.Errorf("index %s has no _source, which shapes and shards need", h.Index)
 			}
-			w.doc.markDeleted(rows.TimeUS)
+			if err != nil || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
+				return nil, err
+			}
+			return []*write{by(&write{place: place{h.Index, h.ID}, version: h.Version + 1}, old)}, nil
+		})
+	}
+	if shape == tables.History { // all past versions must be stored before the first delete
+		if err := replace(func(w *write, old *document) *write {
+			old.setTime(tables.ValidTo, max(rows.TimeUS, versionRows{}.Time(old, tables.ValidFrom)+1))
+			return pastVersion(w, 0, old)
+		}); err != nil {
+			return err
 		}
-		return []*write{w}, nil
+	}
+	return replace(func(w *write, old *document) *write {
+		if shape == tables.SoftDelete {
+			w.doc = versionRows{}.WithTime(old, tables.DeletedAt, rows.TimeUS)
+		}
+		return w
 	})
+}
+
+// isPast reports whether the shape keeps a document only as a deleted row or an ended version.
+func isPast(shape tables.Shape, d *document) bool {
+	end := versionRows{}.Time(d, tables.ValidTo)
+	return shape == tables.SoftDelete && hasValue(d.values, tables.DeletedAt) ||
+		shape == tables.History && end != 0 && end != tables.EndOfTime
 }
 
 // PlanTargets implements connectors.TargetPlanner.
@@ -304,9 +373,7 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	}
 	x, err := t.readIndex(ctx, p.Name)
 	if p.Exists = len(x.concrete) > 0; p.Exists && !x.own {
-		var found follow.Copy
-		found, err = t.Inspect(ctx, p.Name)
-		p.Foreign = found.HasRows
+		p.Foreign, err = t.IsForeign(ctx, p.Name)
 	}
 	for i := range src.Columns {
 		from := &src.Columns[i]

@@ -119,7 +119,8 @@ var spec = configdef.New(
 			"needs " + connectors.TableEventsKey + "=true. Not set: the server guesses each type from the first value.",
 	},
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.ShapeKey(tables.SoftDelete),
+	tables.ReplaceKey(),
+	tables.ShapeKey(tables.SoftDelete, tables.History),
 )
 
 func init() {

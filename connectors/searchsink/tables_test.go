@@ -59,7 +59,6 @@ func TestTableCases(t *testing.T) {
 		Crashes: os.Getenv(testkit.Incumbents) != "",
 		Skip: map[string]string{
 			"missing_table": noSchema, "missing_column": noSchema,
-			"history":     "the sink refuses this shape",
 			"changed_key": "the sink continues with a finding, which TestChangedKey checks",
 		},
 	}.Run(t)
@@ -83,4 +82,23 @@ func TestSweepAndPlan(t *testing.T) {
 	if err != nil || !plans[0].Foreign || plans[0].Columns[0].TargetType != "long" || len(plans[1].Findings) != 1 {
 		t.Errorf("plans: %v, %v", plans, err)
 	}
+}
+
+// Formats with a schema have only guessed types. The first values of a column must not decide its mapping.
+func TestGuessedTypes(t *testing.T) {
+	s := testkit.Search(t, "opensearch")
+	prefix, tab := s.Prefix(t), table("x", "id int", "doc json", "note longtext")
+	tab.Columns[1].Guessed, tab.Columns[2].Guessed = true, true
+	row := func(id int64, doc, note string) record.Record {
+		return at(id, record.OpCreate, tab, record.Int(id), record.Text([]byte(doc)), record.Text([]byte(note)))
+	}
+	e := connectors.TableEvent{Kind: connectors.TableDescribed, Definition: &connectors.TableDefinition{
+		Columns: []connectors.ColumnDefinition{{Name: "doc", Type: "jsonb"}, {Name: "note", Type: "character varying"}},
+	}}
+	k := open(t, s, prefix, "schema.evolution", "evolve")
+	if _, err := k.FollowTable(t.Context(), e, new(row(0, "{}", ""))); err != nil {
+		t.Fatal(err)
+	}
+	mustPut(t, k, row(1, `{"a":1}`, "2024-02-29"))
+	mustPut(t, k, row(2, `{"a":{}}`, "no date"))
 }

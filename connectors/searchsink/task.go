@@ -31,6 +31,7 @@ type task struct {
 	names    tables.Namer
 	follower *follow.Follower
 	counts   follow.Counts
+	versions follow.Versions[place, *document]
 	// ownKeys has the topics whose rows contain their keys.
 	ownKeys map[string]bool
 	// keyNotes are the keys of the tables that the task has written, and notes those of earlier tasks.
@@ -55,6 +56,8 @@ type write struct {
 	doc     *document // nil: a delete
 	record  int       // its place in the batch
 	void    bool      // a later one has replaced it
+	timeUS  int64     // of the change, with a shape
+	once    bool      // it does not replace a document of the same version
 	// declared is true for a row of a database's table, whose other rows have the same columns.
 	declared bool
 	// takenBy is the index that has taken the write. It differs from index if that is an alias.
@@ -169,7 +172,9 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 			moved = id != old
 		}
 		if (c.Op == record.OpDelete || moved) && t.v.Bool(keyDeletes) {
-			t.add(&write{place: place{index, old}, version: version, doc: t.deletedDocument(c), record: at})
+			t.add(&write{
+				place: place{index, old}, version: version, doc: t.deletedDocument(c), record: at, timeUS: c.Source.TimeUS,
+			})
 		}
 	}
 	if c.Op == record.OpDelete {
@@ -186,7 +191,9 @@ func (t *task) take(ctx context.Context, r *record.Record, version int64, at int
 	if err != nil {
 		return err
 	}
-	t.add(&write{place: place{index, id}, version: version, doc: doc, record: at, declared: declared})
+	t.add(&write{
+		place: place{index, id}, version: version, doc: doc, record: at, declared: declared, timeUS: c.Source.TimeUS,
+	})
 	return nil
 }
 
@@ -238,6 +245,11 @@ func checkIndex(name string) error {
 // Flush implements connectors.SinkTask.
 func (t *task) Flush(ctx context.Context) error {
 	defer t.reset() // what fails is put again
+	if t.follower.Shape == tables.History {
+		if guilty, err := t.writeHistory(ctx); len(guilty) > 0 || err != nil {
+			return errors.Join(append(guilty, err)...)
+		}
+	}
 	writes := slices.DeleteFunc(t.order, func(w *write) bool { return w.void })
 	guilty, err := t.complete(ctx, writes)
 	if err != nil {
@@ -305,7 +317,11 @@ func (w *write) append(dst []byte) []byte {
 		action = `{"delete":{"_index":`
 	}
 	dst = append(appendString(append(dst, action...), w.index), `,"_id":`...)
-	dst = append(appendString(dst, w.id), `,"version_type":"external_gte","version":`...)
+	condition := `,"version_type":"external_gte","version":`
+	if w.once {
+		condition = `,"version_type":"external","version":`
+	}
+	dst = append(appendString(dst, w.id), condition...)
 	dst = append(strconv.AppendInt(dst, w.version, 10), "}}\n"...)
 	if w.doc != nil {
 		dst = append(w.doc.append(dst), '\n')

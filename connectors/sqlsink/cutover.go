@@ -98,6 +98,9 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	if err := r.moveSequences(ctx); err != nil {
 		return r.objects, err
 	}
+	if err := r.widenKeys(ctx); err != nil {
+		return r.objects, err
+	}
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
 	indexes := func(ctx context.Context, t *cutoverTable) error { return r.moveIndexes(ctx, t, false) }
 	for _, step := range []func(context.Context, *cutoverTable) error{
@@ -172,8 +175,8 @@ func (r *cutoverRun) exec(ctx context.Context, alternatives ...string) (first er
 // note records the outcome of an object's statement.
 func (r *cutoverRun) note(o SchemaObject, err error) {
 	if err != nil {
-		// Without its counters, the application's first insert would collide.
-		essential := o.Kind == "counter" || o.Kind == "sequence" || o.Kind == "auto-increment"
+		// Without its counters, the application's first insert would collide. Its deletes may rely on cascades.
+		essential := slices.Contains([]string{"counter", "sequence", "auto-increment", "foreign key"}, o.Kind)
 		o.Reason, o.Failed = err.Error(), essential || !unsupportedDDL(err)
 		if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == 1062 {
 			o.Reason = "the target's collation makes two rows equal" // the server's text quotes their values

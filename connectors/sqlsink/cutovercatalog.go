@@ -84,6 +84,8 @@ type catalogColumn struct {
 	// sequence is the quoted name of the sequence that the column owns.
 	sequence                       string
 	notNull, hasDefault, generated bool
+	// special is set for PostgreSQL's arrays, and for types that are not built in.
+	special bool
 }
 
 type catalogColumns []catalogColumn
@@ -116,12 +118,12 @@ func (list catalogColumns) spell(names []string) (own []string) {
 
 var catalogColumnsQuery = tableQuery{
 	mysql: `SELECT column_name, column_type, collation_name, column_comment, LOWER(extra), '', is_nullable='NO',
-  column_default IS NOT NULL, generation_expression<>''
+  column_default IS NOT NULL, generation_expression<>'', 0
 FROM information_schema.columns WHERE table_schema=? AND table_name=? ORDER BY ordinal_position`,
 	postgres: `SELECT attname, format_type(atttypid, atttypmod),
   (SELECT nullif(collname, 'default') FROM pg_collation WHERE oid=attcollation), '', attidentity::text,
   pg_get_serial_sequence(attrelid::regclass::text, attname), attnotnull::int, atthasdef::int,
-  (to_json(a)->>'attgenerated'<>'')::int
+  (to_json(a)->>'attgenerated'<>'')::int, (atttypid>=16384 OR format_type(atttypid, NULL) LIKE '%[]')::int
 FROM pg_attribute a WHERE attrelid=to_regclass($1) AND attnum>0 AND NOT attisdropped ORDER BY attnum`,
 }
 
@@ -130,7 +132,7 @@ func (d *Database) catalogColumns(ctx context.Context, schema, table string) (li
 	for _, v := range rows {
 		list = append(list, catalogColumn{
 			name: v[0], declared: v[1], collation: v[2], comment: v[3], extra: v[4], sequence: v[5],
-			notNull: v[6] == "1", hasDefault: v[7] == "1", generated: v[8] == "1",
+			notNull: v[6] == "1", hasDefault: v[7] == "1", generated: v[8] == "1", special: v[9] == "1",
 		})
 	}
 	return list, err

@@ -37,7 +37,7 @@ func (r *cutoverRun) moveColumns(ctx context.Context, t *cutoverTable) (err erro
 			r.leave(t.object("column", d.Name), "the pipeline does not copy it")
 		case to.generated:
 		case from.generated:
-			r.leave(t.object("generation", d.Name), "the copy has the values, but does not compute "+d.Generated)
+			r.leave(t.object("generation", d.Name), "the copy has the values, but new rows get NULL in place of "+d.Generated)
 		default:
 			attributes, err := r.columnAttributes(ctx, t, d, from, to)
 			if err != nil {
@@ -136,8 +136,7 @@ func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
 			}
 			continue
 		}
-		if r.Target.Postgres && (r.Source.Postgres && !samePostgresType(from.declared, to.declared) ||
-			strings.HasPrefix(from.declared, "enum(") || strings.HasPrefix(from.declared, "set(")) {
+		if r.losesType(from, &to) {
 			r.leave(t.object("type", to.name), "the copy has "+to.declared+" in place of "+from.declared)
 		}
 		if r.Source.Postgres && from.collation != "" && from.collation != to.collation {
@@ -150,6 +149,17 @@ func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
 		r.leave(SchemaObject{Kind: "collation", Name: t.sourceName()},
 			"the target compares text by other rules, such as case, in "+strings.Join(collated, ", "))
 	}
+}
+
+// losesType reports whether a copy's column has lost the checks or operators of its type.
+func (r *cutoverRun) losesType(from, to *catalogColumn) bool {
+	switch {
+	case !r.Target.Postgres:
+		return from.special
+	case r.Source.Postgres:
+		return !samePostgresType(from.declared, to.declared)
+	}
+	return strings.HasPrefix(from.declared, "enum(") || strings.HasPrefix(from.declared, "set(")
 }
 
 func samePostgresType(a, b string) bool {

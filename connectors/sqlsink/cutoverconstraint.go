@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,8 +11,10 @@ import (
 )
 
 const pgConstraintsQuery = `SELECT conname, pg_get_constraintdef(oid),
-  CASE contype WHEN 'c' THEN 'check' WHEN 'x' THEN 'exclusion constraint' ELSE 'unique constraint' END
-FROM pg_constraint WHERE conrelid=to_regclass($1) AND contype IN ('c','u','x') ORDER BY 1`
+  CASE contype WHEN 'c' THEN 'check' WHEN 'x' THEN 'exclusion constraint' WHEN 'p' THEN 'deferral'
+  ELSE 'unique constraint' END
+FROM pg_constraint WHERE conrelid=to_regclass($1) AND (contype IN ('c','u','x') OR contype='p' AND condeferrable)
+ORDER BY 1`
 
 // mysqlCheckSQL matches a line of SHOW CREATE TABLE with the check of a table or a column.
 var mysqlCheckSQL = regexp.MustCompile(`(?m)^  (?:CONSTRAINT )?(` + mysqlIdentifier + `).*? (CHECK \(.*\))`)
@@ -37,6 +40,8 @@ func (r *cutoverRun) moveConstraints(ctx context.Context, t *cutoverTable) error
 	for _, v := range wanted {
 		name, definition, o := v[0], v[1], t.object(v[2], v[0])
 		switch {
+		case o.Kind == "deferral":
+			r.leave(o, "the copy's primary key is not deferrable")
 		case slices.ContainsFunc(existing, func(e []string) bool { return e[0] == name || e[1] == definition }):
 			r.note(o, nil)
 		case r.Target.Postgres:
@@ -66,6 +71,42 @@ FROM pg_constraint JOIN pg_class c ON c.oid=confrelid WHERE conrelid=to_regclass
 
 // pgForeignKeyOptions matches the text after the parent's columns: MATCH, actions, DEFERRABLE and NOT VALID.
 var pgForeignKeyOptions = regexp.MustCompile(`(?s)^FOREIGN KEY \((?:"[^"]*"|[^")])*\)(?:"[^"]*"|[^")])*\)(.*)$`)
+
+// widenKeys gives both ends of each foreign key the same integer type. MySQL needs that, and PostgreSQL does not.
+func (r *cutoverRun) widenKeys(ctx context.Context) error {
+	if !r.Source.Postgres || r.Target.Postgres {
+		return nil
+	}
+	for t, column, wider := r.narrowKey(); t != nil; t, column, wider = r.narrowKey() {
+		column.declared = wider
+		if err := r.exec(ctx, "ALTER TABLE "+t.quoted+" "+r.alterClause(column, nil)); err != nil {
+			return fmt.Errorf("cannot widen column %s of %s for its foreign key: %w", column.name, t.quoted, err)
+		}
+	}
+	return nil
+}
+
+// narrowKey returns an integer column, and the wider type at the other end of its foreign key. t is nil if all match.
+func (r *cutoverRun) narrowKey() (t *cutoverTable, column *catalogColumn, wider string) {
+	width := func(c *catalogColumn) int {
+		return slices.Index([]string{"smallint", "int", "bigint"}, typeArgument.ReplaceAllString(c.declared, ""))
+	}
+	for _, child := range r.copies {
+		for _, k := range child.Definition.ForeignKeys {
+			parent := r.copyOf(k.Parent)
+			for i := 0; parent != nil && i < len(k.Columns); i++ {
+				switch from, to := child.target.find(k.Columns[i]), parent.target.find(k.ParentColumns[i]); {
+				case from == nil || to == nil || width(from) < 0 || width(to) < 0:
+				case width(from) < width(to):
+					return child, from, to.declared
+				case width(from) > width(to):
+					return parent, to, from.declared
+				}
+			}
+		}
+	}
+	return nil, nil, ""
+}
 
 func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error {
 	existing, err := r.Target.askCatalog(ctx, catalogForeignKeysQuery, t.Schema, t.Name)

@@ -73,7 +73,8 @@ func (t *task) makeShape(ctx context.Context, tgt *target, src *record.Table) (*
 	}
 	s := newShape(src, fields, keys)
 	for _, f := range fields {
-		if f.to.precision.MayChange(f.from) || t.policy.Evolve && f.to.bytesMax > 0 || f.textForEnum() {
+		mayWiden := t.policy.Evolve && (f.to.bytesMax > 0 || f.lacksEmptyMember())
+		if f.to.precision.MayChange(f.from) || mayWiden || f.textForEnum() {
 			s.checked = append(s.checked, f)
 		}
 	}
@@ -122,15 +123,25 @@ func (t *task) stays(tgt *target, to *column, wide string, inKey bool, err error
 }
 
 func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+	if t.stream != nil && t.stream.hasLost(tgt.name, c.Name) {
+		return fmt.Errorf("table %s no longer has column %s: add it again, and reload the source's table", tgt.name, c.Name)
+	}
 	var filled *string // the value of the source's rows from before the column; nil: null or unknown
 	if _, postgres := t.dialect.(pgDialect); postgres && tables.FilledWithZeroDate(c) {
 		if t.v.String(ZeroDates) != "null" {
 			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, errZeroDate)
 		}
 	} else if c.Added && c.HasDefault {
-		filled = &c.Default
+		value, err := t.storableDefault(c, typ)
+		if err != nil {
+			return fmt.Errorf("cannot add column %s to %s: %w", c.Name, tgt.name, err)
+		}
+		filled = &value
 	}
 	err := t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
+	if hasNumber(err, 1067) && t.stream != nil && t.stream.awaitsReload(tgt.name) { // the default had an earlier type
+		filled, err = nil, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, nil))
+	}
 	if tight := t.dialect.tight(typ, false, 0); err != nil && t.db.unfit(err) != "" && tight != typ {
 		typ, err = tight, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
 	}
@@ -138,6 +149,26 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 		typ, err = "text", t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, "text", filled))
 	}
 	return t.altered(ctx, tgt, "add", c.Name, typ, err)
+}
+
+// storableDefault returns the default of an added column, converted like the values of rows.
+func (t *task) storableDefault(c *record.Column, typ string) (string, error) {
+	if strings.HasSuffix(typ, "[]") && strings.HasPrefix(c.Default, "[") && !hasBounds([]byte(c.Default)) {
+		array, err := arrayOf([]byte(c.Default), typ == "bytea[]" && tables.Base64Items(c))
+		return string(array), err
+	}
+	value := strings.ReplaceAll(c.Default, "\x00", "\uFFFD")
+	if typ == "jsonb" {
+		value = jsonNULs.Replace(value)
+	}
+	switch {
+	case value == c.Default || !t.postgres() || typ == "bytea":
+		return c.Default, nil
+	case !t.replacer.nulBytes:
+		return "", fmt.Errorf("the default has a NUL byte, which PostgreSQL cannot store: set %s=replace", tables.NULBytes)
+	}
+	t.replacer.pending.nulBytes++
+	return value, nil
 }
 
 func (t *task) widenColumn(ctx context.Context, tgt *target, to *column, typ string) error {
@@ -200,6 +231,14 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 // textForEnum reports whether the source's texts go into an ENUM or SET of MySQL.
 func (f *field) textForEnum() bool { return len(f.to.typ.Members) > 0 && tables.DeclaredText(f.from) }
 
+// lacksEmptyMember reports whether an ENUM cannot take the error value of the source's ENUM, which reads as "".
+func (f *field) lacksEmptyMember() bool {
+	return f.to.typ.Base == "enum" && f.from.Family == record.FamilyEnum && !slices.Contains(f.to.typ.Members, "")
+}
+
+// withEmptyMember adds "" to the members of an ENUM.
+func withEmptyMember(typ string) string { return strings.TrimSuffix(typ, ")") + ",'')" }
+
 // numbersMember reports whether MySQL would take a text for the number of a member.
 func numbersMember(members []string, text []byte) bool {
 	_, err := strconv.ParseUint(string(text), 10, 64)
@@ -210,7 +249,10 @@ func (f *field) inKey(s *shape) bool {
 	return slices.ContainsFunc(s.keys, func(k field) bool { return k.at == f.at })
 }
 
-var errTooLong = errors.New("the value is too long")
+var (
+	errTooLong   = errors.New("the value is too long")
+	errEmptyEnum = errors.New("the source's ENUM has the error value ''")
+)
 
 // checkValues returns the first field whose column must not take the row's value as the column is now.
 func (t *task) checkValues(s *shape, row record.Row) (*field, error) {
@@ -222,6 +264,9 @@ func (t *task) checkValues(s *shape, row record.Row) (*field, error) {
 		}
 		if f.textForEnum() && numbersMember(f.to.typ.Members, row[f.at].B) {
 			lost = tables.ErrOtherKind
+		}
+		if d := row[f.at]; d.Kind > record.KindNull && len(d.B) == 0 && d.Uint() == 0 && f.lacksEmptyMember() {
+			return f, errEmptyEnum
 		}
 		if lost == nil {
 			continue
@@ -252,6 +297,8 @@ func (t *task) widerFor(f *field, lost error) string {
 	switch p := f.to.precision; {
 	case errors.Is(lost, errTooLong):
 		return map[string]string{"text": "longtext", "bytes": "longblob"}[f.to.kind]
+	case errors.Is(lost, errEmptyEnum):
+		return withEmptyMember(f.to.text)
 	case errors.Is(lost, tables.ErrOtherKind):
 		old := max(f.to.typ.N+2, len(strings.Join(f.to.typ.Members, ",")), 40) // the old values must fit, too
 		if !tables.DeclaredText(f.from) {

@@ -181,7 +181,7 @@ func (t *task) flush(ctx context.Context, together int, cuts []int) error {
 // store writes the offsets, in an order that all tasks share.
 func (t *task) store(ctx context.Context, tx transaction) error {
 	tps := slices.SortedFunc(maps.Keys(t.offsets), func(a, b connectors.TopicPartition) int {
-		return strings.Compare(fmt.Sprintf("%s-%08d", a.Topic, a.Partition), fmt.Sprintf("%s-%08d", b.Topic, b.Partition))
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	for _, tp := range tps {
 		mine, err := tx.store(ctx, t.claim(tp, 0), t.offsets[tp])

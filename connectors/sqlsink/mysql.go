@@ -69,6 +69,10 @@ func (mysqlDialect) typeOf(c *record.Column, inKey bool) (string, error) {
 	if err = cmp.Or(err, checkMySQLName(c.Name)); err != nil {
 		return "", err
 	}
+	// The catalog prints members beyond U+FFFF as "?", and some collations take them all for equal.
+	if len(typ.Members) > 0 && strings.ContainsFunc(c.Type, func(r rune) bool { return r > 0xFFFF }) {
+		return longVarchar(inKey || typ.Base == "enum"), nil
+	}
 	template := m.MySQL
 	if inKey && m.MySQLKey != "" {
 		if template == "=" && declaration.MatchString(c.Type) && strings.HasPrefix(typ.Base, "var") {
@@ -89,6 +93,8 @@ func (mysqlDialect) typeOf(c *record.Column, inKey bool) (string, error) {
 			return "decimal(65,30)", nil
 		}
 		return c.Type, nil
+	case typ.Base == "bpchar" && typ.N == 0:
+		return longVarchar(inKey), nil
 	case typ.Base == "numeric" && (typ.N == 0 || typ.N > 65 || typ.S > 30):
 		return "decimal(65,30)", nil
 	case strings.HasPrefix(template, "varchar{") && (typ.N == 0 || typ.N > 16383), strings.HasPrefix(template, "char{") && typ.N > 255:

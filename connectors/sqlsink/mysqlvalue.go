@@ -50,8 +50,8 @@ func mysqlValue(f field, d record.Datum) (any, error) {
 		}
 		return d.Int(), nil
 	case record.KindUint:
-		// Members go by their names: the target may have others, or another order. MySQL's error value, 0, has none.
-		if (f.from.Family == record.FamilyEnum && d.Uint() > 0 || f.from.Family == record.FamilySet) && f.to.kind != "whole" {
+		// Members go by their names: the target may have others, or another order. MySQL's error value, 0, is "".
+		if (f.from.Family == record.FamilyEnum || f.from.Family == record.FamilySet) && f.to.kind != "whole" {
 			names, err := tables.AppendMembers(nil, f.from, d.Uint())
 			return string(names), err
 		}

@@ -23,12 +23,21 @@ const (
 	pipelineBytes = 1 << 20
 	// preparedMax bounds the prepared statements of a connection, which take memory in the server.
 	preparedMax = 4000
+	// stagesCheap is the number of temporary tables from which on upsertFew avoids them. A commit empties them all.
+	stagesCheap = 8
 )
 
 // pipelines reports whether a table's changes suit writePipelined.
 func (s *stream) pipelines(p *pending) bool {
-	if !s.postgres() || s.mode != doUpsert || p.versions || p.keyless && p.deletes || len(p.changes) >= pipelineRows ||
-		len(p.changes) >= binaryLeast && allFresh(p.changes) {
+	if !s.postgres() || s.mode != doUpsert || p.versions || p.keyless && p.deletes {
+		return false
+	}
+	return (len(p.changes) < binaryLeast || !allFresh(p.changes)) && p.fitsPipeline()
+}
+
+// fitsPipeline reports whether the changes are few and small, and pipelineSQL can write all columns.
+func (p *pending) fitsPipeline() bool {
+	if len(p.changes) >= pipelineRows {
 		return false
 	}
 	size := 0
@@ -64,6 +73,31 @@ func (s *stream) writePipelined(ctx context.Context, list []*pending) error {
 		return err
 	}
 	return s.writePipelined(ctx, list[len(list)/2:])
+}
+
+// upsertFew writes whole rows with a prepared statement if the connection serves many tables. It reports whether it
+// has written them. Otherwise the transaction is as before, and the general way finds the cause.
+func (t *pgTransaction) upsertFew(ctx context.Context, tgt *target, list []change) (bool, error) {
+	p, stages := &pending{t: tgt, changes: list}, stagesCheap
+	if len(list) >= binaryLeast { // so many rows repay a temporary table, unless it replaces another one
+		stages = stagesMax
+	}
+	if len(t.p.stages) < stages || !p.fitsPipeline() {
+		return false, nil
+	}
+	p.changes = slices.Clone(list)
+	p.changes[0].shape = new(*list[0].shape) // it gets the statement, and parallel connections share shapes
+	if err := t.exec(ctx, "SAVEPOINT few"); err != nil {
+		return false, err
+	}
+	complete, err := t.p.sendPipeline(ctx, []*pending{p})
+	if complete {
+		return true, t.exec(ctx, "RELEASE SAVEPOINT few")
+	}
+	if v := t.p.judge(err); err != nil && (v == passing || v == gaveWay) {
+		return false, err
+	}
+	return false, t.exec(ctx, "ROLLBACK TO SAVEPOINT few; RELEASE SAVEPOINT few")
 }
 
 // pipeline collects statements.

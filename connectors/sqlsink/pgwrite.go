@@ -95,6 +95,9 @@ func (t *pgTransaction) apply(ctx context.Context, do action, tgt *target, s *sh
 		tgt.fresh.wrong()
 	}
 	if do == doUpsert && direct {
+		if done, err := t.upsertFew(ctx, tgt, list); done || err != nil {
+			return int64(len(list)), err
+		}
 		if done, err := t.upsertApart(ctx, tgt, w); done || err != nil {
 			return int64(len(list)), err
 		}

@@ -40,10 +40,14 @@ func (*task) PlanTargets(
 	if err != nil {
 		return nil, err
 	}
+	index, err := t.readTableIndex(ctx)
+	if err != nil {
+		return nil, err
+	}
 	plans, sources := make([]connectors.TargetPlan, len(list)), map[string]string{}
 	for i, table := range list {
 		plan := &plans[i]
-		if err := t.planTarget(ctx, table, plan); err != nil {
+		if err := t.planTarget(ctx, index, table, plan); err != nil {
 			return nil, err
 		}
 		source := table.Table.Database + "." + table.Table.Name
@@ -84,7 +88,55 @@ func checkCreation(plans []connectors.TargetPlan, missing []connectors.Finding) 
 	return fmt.Errorf("%s. Fix: %s", strings.Join(messages, ". "), strings.Join(fixes, " "))
 }
 
-func (t *task) planTarget(ctx context.Context, table connectors.SurveyedTable, plan *connectors.TargetPlan) error {
+// tableIndex saves a plan the queries for each table that does not exist yet.
+type tableIndex struct {
+	// names has the tables of all schemas in lower case, without the schema.
+	names map[string]bool
+	// checked are the schemas whose privileges for new tables the plan has.
+	checked map[string]bool
+}
+
+func (t *task) readTableIndex(ctx context.Context) (tableIndex, error) {
+	query := "SELECT table_name FROM information_schema.tables WHERE table_schema=DATABASE()"
+	if t.postgres() {
+		query = "SELECT relname::text FROM pg_class"
+	}
+	rows, err := t.db.texts(ctx, query)
+	index := tableIndex{names: map[string]bool{}, checked: map[string]bool{}}
+	for _, row := range rows {
+		index.names[strings.ToLower(row[0])] = true
+	}
+	return index, t.failed("list tables", err)
+}
+
+// inspectTarget returns a table, or nil if it does not exist, and the privileges that the user lacks for it.
+func (t *task) inspectTarget(
+	ctx context.Context, index tableIndex, name, source string,
+) (*target, []connectors.Finding, error) {
+	schema, table := "", name
+	if t.postgres() {
+		schema, table = splitName(name)
+	}
+	if !index.names[strings.ToLower(table)] {
+		if index.checked[schema] {
+			return nil, nil, nil
+		}
+		index.checked[schema] = true
+	}
+	missing, err := t.tablePrivileges(ctx, name, source)
+	if err != nil {
+		return nil, nil, err
+	}
+	tgt, err := t.readTarget(ctx, name)
+	if hasCode(err, "42501") { // a finding names the privilege
+		err = nil
+	}
+	return tgt, missing, err
+}
+
+func (t *task) planTarget(
+	ctx context.Context, index tableIndex, table connectors.SurveyedTable, plan *connectors.TargetPlan,
+) error {
 	source, dialect := table.Table.Database+"."+table.Table.Name, ""
 	if table.Definition != nil {
 		dialect = table.Definition.Dialect
@@ -99,11 +151,8 @@ func (t *task) planTarget(ctx context.Context, table connectors.SurveyedTable, p
 	if refuse(cmp.Or(err, t.dialect.checkTable(plan.Name))); len(plan.Findings) > 0 {
 		return nil
 	}
-	if plan.Findings, err = t.tablePrivileges(ctx, plan.Name, source); err != nil {
-		return err
-	}
-	tgt, err := t.readTarget(ctx, plan.Name)
-	if err != nil && !hasCode(err, "42501") { // a finding names the privilege
+	var tgt *target
+	if tgt, plan.Findings, err = t.inspectTarget(ctx, index, plan.Name, source); err != nil {
 		return err
 	}
 	planned := *src
@@ -162,6 +211,8 @@ func (t *task) planColumn(
 	plan := connectors.ColumnPlan{Name: c.Name, SourceType: c.Type, TargetType: typ}
 	from, to := tables.ParseType(c.Type), tables.ParseType(typ)
 	switch kind := t.dialect.ladder()[to.Base].kind; {
+	case kind == "text" && (strings.HasSuffix(from.Base, "[]") || strings.HasSuffix(from.Base, "hstore")):
+		plan.Loss = "the values become JSON text"
 	case t.postgres() && dialect == "postgres":
 	case t.postgres() && dialect == "mysql" && timesOf(to.Base) == moments:
 		if plan.Loss = "zero dates are errors"; t.replacer.zeroDates && required {

@@ -36,6 +36,8 @@ type stream struct {
 	eventID string
 	// outdated are the tables whose last error may have come from cached columns.
 	outdated map[string]bool
+	// nextKeys has the new key of each shard that waits for the others, by copyID. Retries fill it after a restart.
+	nextKeys map[string][]string
 }
 
 // errWriteAgain reports that the sink has rolled its transaction back, because DDL would wait for its locks.

@@ -20,7 +20,7 @@ func TestStream(t *testing.T) {
 			"transactions": streamTransactions, "reload": streamReload, "keyless": streamKeyless, "values": streamValues,
 			"cascades": streamCascades, "history": streamHistory, "soft delete": streamSoftDelete, "shards": streamShards,
 			"columns": streamColumns, "crashes": streamCrashes, "keys": streamKeys, "tables": streamTables,
-			"limits": streamLimits, "adoption": streamAdoption,
+			"limits": streamLimits, "adoption": streamAdoption, "lost column": streamLostColumn,
 		} {
 			t.Run(name, func(t *testing.T) { run(t, s) })
 		}
@@ -145,6 +145,12 @@ func streamValues(t *testing.T, s server) {
 	}
 	f.write(a.delete("0000-00-00", nil, nil, nil, nil))
 	f.want("SELECT v FROM odd", "\\N\t'\\")
+
+	a = declare("a", "odd", "1 *day date", "6 added text", "7 list integer[]")
+	a.Columns[2].Added, a.Columns[2].HasDefault, a.Columns[2].Default = true, true, "[1,null]"
+	a.Columns[1].Added, a.Columns[1].HasDefault, a.Columns[1].Default = true, true, "a\x00b"
+	f.describe(a)
+	f.want("SELECT CHAR_LENGTH(added), CHAR_LENGTH(CONCAT(list)) FROM odd", "3:8")
 
 	b := declare("b", "verbatim", "1 *id int", "2 j json", "3 *c character(4)")
 	b.def.Indexes = []connectors.Index{{Primary: true, Columns: []string{"c", "id"}}}

@@ -52,7 +52,7 @@ func (s *stream) changeCopy(ctx context.Context, d *description, tgt *target) (e
 		s.dropColumns, s.changeKey,
 	}
 	if len(s.others(c)) > 0 {
-		steps = append(steps[:0], s.addShardColumns, s.fillShardColumns, s.dropColumns)
+		steps = append(steps[:0], s.changeShardKey, s.addShardColumns, s.fillShardColumns, s.relaxColumns, s.dropColumns)
 	}
 	for _, step := range steps {
 		if tgt, err = s.presentTarget(ctx, c.Target); err != nil {
@@ -208,6 +208,21 @@ func (s *stream) addColumns(ctx context.Context, d *description, tgt *target) er
 	return err
 }
 
+// hasLost reports whether a missing column had values, and no running reload brings them back.
+func (s *stream) hasLost(table, column string) bool {
+	created := func(c tables.KnownColumn) bool { return c.Name == column && c.Type != "" }
+	return !s.inEvent && slices.ContainsFunc(s.byTarget[table], func(c *tableCopy) bool {
+		return c.Reload == nil && slices.ContainsFunc(c.Layout.Columns, created)
+	})
+}
+
+// awaitsReload reports whether the status names a table as wrong until a reload that has not begun yet.
+func (s *stream) awaitsReload(table string) bool {
+	return slices.ContainsFunc(s.byTarget[table], func(c *tableCopy) bool {
+		return c.Differs != "" && (c.Reload == nil || !c.Reload.Heals)
+	})
+}
+
 // relaxColumns lets the columns accept null that the source has dropped, or that accept it there.
 func (s *stream) relaxColumns(ctx context.Context, d *description, tgt *target) error {
 	var nullable, clauses []string
@@ -277,11 +292,7 @@ func (s *stream) addKey(ctx context.Context, d *description) error {
 	if err != nil {
 		return err
 	}
-	var columns []string
-	for _, at := range d.table.Key {
-		columns = append(columns, tgt.spelling(d.table.Columns[at].Name))
-	}
-	err = s.alterTable(ctx, tgt.name, s.addKeyClauses(tgt, d.table, columns))
+	err = s.alterTable(ctx, tgt.name, s.addKeyClauses(tgt, d.table, tgt.keySpelling(d.table)))
 	if err != nil && !hasNumber(err, 1068) { // an earlier task has added it
 		return err
 	}
@@ -325,6 +336,14 @@ func (tgt *target) spelling(name string) string {
 		return c.name
 	}
 	return name
+}
+
+// keySpelling returns the table's names for the key columns of src.
+func (tgt *target) keySpelling(src *record.Table) (names []string) {
+	for _, at := range src.Key {
+		names = append(names, tgt.spelling(src.Columns[at].Name))
+	}
+	return names
 }
 
 // columnAt is target.column for a source's table. It returns an index, or -1.

@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
@@ -29,6 +30,26 @@ func streamColumns(t *testing.T, s server) {
 	f.describe(b)
 	f.write(b.insert(2, record.Uint(5), "long"))
 	f.want("SELECT v FROM retyped WHERE bits=b'0101'", "a long")
+
+	c := declare("c", "members", "1 *id int", "2 e enum('a','b')")
+	f.load(c, c.insert(1, "a"))
+	c = declare("c", "members", "1 *id int", "2 e enum('b','c')")
+	c.Columns[1].Added, c.Columns[1].HasDefault, c.Columns[1].Default = true, true, "a"
+	f.load(c, c.insert(1, "c"))
+	f.want("SELECT e FROM members", "c")
+	f.wantFindings(0)
+}
+
+// A column that a user drops in the target comes back only with its values.
+func streamLostColumn(t *testing.T, s server) {
+	f, a := newFeed(t, s), declare("a", "lost", "1 *id int", "2 v bpchar")
+	f.load(a, a.insert(1, "one"))
+	s.exec(t, "ALTER TABLE lost DROP v")
+	if err := f.put(a.insert(2, "two")).Flush(t.Context()); err == nil || !strings.Contains(err.Error(), "reload") {
+		t.Fatalf("got %v, want the advice to reload", err)
+	}
+	f.load(a, a.insert(1, "one"), a.insert(2, "two"))
+	f.want("SELECT v FROM lost", "one two")
 }
 
 func streamCrashes(t *testing.T, s server) {

@@ -63,9 +63,9 @@ const verbatimJSON = "pg_catalog.json"
 
 var (
 	// paddedText matches PostgreSQL's char(n). A varchar would compare its padding too.
-	paddedText = regexp.MustCompile(`^character\(\d+\)$`)
+	paddedText = regexp.MustCompile(`^(?:character(\(\d+\))|bpchar)$`)
 	// keptTypes matches the types that adaptTable has chosen for PostgreSQL.
-	keptTypes = regexp.MustCompile(`^pg_catalog\.(json(\[\])*|bpchar\(\d+\))$`)
+	keptTypes = regexp.MustCompile(`^pg_catalog\.(json(\[\])*|bpchar(\(\d+\))?)$`)
 )
 
 // adaptTable returns a table of a stream topic as the target stores it. Its columns keep their places.
@@ -93,7 +93,7 @@ func (t *task) adaptTable(name string, src *record.Table, dialect string) (*reco
 			c.Type = verbatimJSON + strings.TrimPrefix(c.Type, "json")
 		}
 		if t.postgres() && f.Retype && dialect == "postgres" && paddedText.MatchString(c.Type) {
-			c.Type = "pg_catalog.bpchar" + strings.TrimPrefix(c.Type, "character")
+			c.Type = paddedText.ReplaceAllString(c.Type, "pg_catalog.bpchar$1")
 		}
 	}
 	shaped := f.Shape.Table(&out)

@@ -93,6 +93,9 @@ func (s *stream) convertPostgres(ctx context.Context, table string, c *column, t
 
 func (s *stream) convertMySQL(ctx context.Context, table string, c *column, typ string) error {
 	attributes, want := " NULL", tables.ParseType(typ)
+	if want.Base == "enum" && slices.Contains(c.typ.Members, "") && !slices.Contains(want.Members, "") {
+		typ = withEmptyMember(typ) // rows may have the source's error value
+	}
 	switch {
 	case !c.special && want.Base == c.typ.Base && want.N > c.typ.N:
 		attributes = c.attributes

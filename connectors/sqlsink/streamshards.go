@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -81,6 +82,65 @@ func (s *stream) dropShard(ctx context.Context, d *description) error {
 	return s.drop(ctx, c.Target)
 }
 
+// changeShardKey renames or replaces the key's columns. A shard waits until all shards have reached the same change.
+func (s *stream) changeShardKey(ctx context.Context, d *description, tgt *target) error {
+	c, key := d.copy, d.layout.Key
+	if c.Shard == "" || len(c.Layout.Key) == 0 || len(key) == 0 || slices.Equal(c.Layout.Key, key) ||
+		!s.following.Rename || !s.following.Retype {
+		return nil
+	}
+	if s.nextKeys == nil {
+		s.nextKeys = map[string][]string{}
+	}
+	s.nextKeys[copyID(c.Copy)], c.Todo.Relax = key, c.Layout.Key
+	if tgt.hasKeyOf(d.table) {
+		return nil
+	}
+	for _, o := range s.others(c) {
+		if !o.Dropped && !slices.Equal(s.nextKeys[copyID(o.Copy)], key) {
+			return tables.Errorf(c.Target, "the key of table %s has changed to (%s), but shard %s still has the old key: "+
+				"the table continues when all shards have changed", d.Name, strings.Join(key, ", "), o.Shard)
+		}
+	}
+	var moves []tables.Move
+	for _, was := range c.Layout.Columns {
+		now, _ := d.layout.Successor(c.Layout, was)
+		if slices.Contains(key, now.Name) && tgt.column(now.Name) == nil {
+			moves = append(moves, tables.Move{From: tgt.spelling(was.Name), To: now.Name})
+		}
+	}
+	if len(moves) > 0 {
+		if err := s.alterTable(ctx, c.Target, s.renameClauses(c.Target, moves)); err != nil {
+			return err
+		}
+	}
+	return s.replaceShardKey(ctx, d)
+}
+
+func (s *stream) replaceShardKey(ctx context.Context, d *description) error {
+	tgt, err := s.presentTarget(ctx, d.copy.Target)
+	if err != nil || tgt.hasKeyOf(d.table) {
+		return err
+	}
+	drop, err := s.dropKeyClauses(ctx, tgt)
+	if err == nil {
+		err = s.alterTable(ctx, tgt.name, drop+", "+s.addKeyClauses(tgt, d.table, tgt.keySpelling(d.table)))
+	}
+	if err != nil {
+		return fmt.Errorf("cannot give the merged rows their new key; if they do not fit it, rename or drop table %s, "+
+			"and the shards' reloads fill a new one: %w", tgt.name, err)
+	}
+	return nil
+}
+
+// hasKeyOf reports whether the primary key consists of the key columns of src.
+func (tgt *target) hasKeyOf(src *record.Table) bool {
+	return len(tgt.key) == len(src.Key) && !slices.ContainsFunc(src.Key, func(at int) bool {
+		c := tgt.column(src.Columns[at].Name)
+		return c == nil || !c.key
+	})
+}
+
 // addShardColumns adds columns without their defaults, which can differ between shards.
 func (s *stream) addShardColumns(ctx context.Context, d *description, tgt *target) error {
 	src := *d.table
@@ -103,6 +163,7 @@ func (s *stream) fillShardColumns(ctx context.Context, d *description, tgt *targ
 		case to == nil || at < 0 || len(old.Columns) == 0 || known && was.Name == now.Name:
 		case known && c.Shard == "":
 			s.differ(c, "the rename of column "+was.Name+" in a merged table needs "+tables.ShardColumn)
+		case known && tgt.column(was.Name) == nil: // changeShardKey has renamed it
 		case known:
 			sets = append(sets, assignment{to: to, from: tgt.spelling(was.Name)})
 		default:
@@ -169,7 +230,11 @@ func (s *stream) filledLiteral(from *record.Column, to *column) (string, error) 
 	if !from.Added || !from.HasDefault {
 		return "NULL", nil
 	}
-	value := record.Text([]byte(from.Default))
+	text, err := s.storableDefault(from, to.text)
+	if err != nil {
+		return "", err
+	}
+	value := record.Text([]byte(text))
 	if bits, err := strconv.ParseUint(from.Default, 10, 64); err == nil && to.kind == "bit" {
 		value = record.Uint(bits)
 	} else if to.kind == "bytes" {

@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,7 +114,10 @@ func (t *task) pendingOf(ctx context.Context, name string, src *record.Table) (*
 	if err != nil {
 		return nil, tables.OfTable(name, err)
 	}
-	p := &pending{t: tgt, last: make(map[string]int, tgt.rows), changes: make([]change, 0, tgt.rows)}
+	// Each table had whole batches in its first load. The share keeps a batch of many tables from reserving them all.
+	share := len(t.batch) / (len(t.order) + 1)
+	rows := min(cmp.Or(tgt.rows, share), share)
+	p := &pending{t: tgt, last: make(map[string]int, rows), changes: make([]change, 0, rows)}
 	t.pending[name] = p
 	t.order = append(t.order, name)
 	return p, nil

@@ -14,6 +14,7 @@ const (
 	State          = "transform.state.enabled"
 	Event          = "function.event"
 	Runtime        = "function.runtime"
+	Renames        = "function.renames.accepted"
 )
 
 // The values of Event.
@@ -45,6 +46,12 @@ func stepKeys() []configdef.Key {
 			OneOf: []string{EventNone, EventLambda, EventDTS},
 			Doc: "Events for a handler(event, context): those of AWS Lambda's Kafka trigger, or of Function Compute's " +
 				"DTS trigger. The records pass unchanged.",
+		},
+		{
+			Name: Renames, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",
+			Example: "customers.mail,clients",
+			Doc: "New names, as TABLE or TABLE.COLUMN, that hide nothing from the function's masks. With table events, " +
+				"another rename at the source stops the task. Use * for a function that masks nothing.",
 		},
 		{
 			Name: Runtime, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Function",

@@ -80,6 +80,7 @@ type Herder struct {
 	links   links
 	audited audited
 	letters letters
+	known   knownPlugins
 
 	pipelines *pipeline.Service
 }
@@ -93,6 +94,7 @@ func New(c Cluster, k Kafka) *Herder {
 		looks:    make(chan struct{}, earlierMost),
 		reads:    make(chan struct{}, readersMost),
 		letters:  letters{queues: map[string]*counted{}},
+		known:    knownPlugins{names: map[string]bool{}},
 		previews: make(chan struct{}, previewsMost),
 	}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
@@ -139,11 +141,12 @@ func (h *Herder) check(ctx context.Context, given map[string]string) error {
 	if err := refuseMember(h.c, given[config.Name]); err != nil {
 		return err
 	}
+	learnErr := h.learnPlugins(ctx) // a worker may just have joined
 	p, err := requested(given)
 	if err != nil {
-		return err
+		return errors.Join(err, learnErr)
 	}
-	problems, _ := problemsOf(ctx, p, given)
+	problems, _ := h.inspect(ctx, p, pluginRequest{Config: given})
 	problems = append(problems, h.noFunction(p, given)...)
 	if len(problems) == 0 {
 		return nil
@@ -193,14 +196,8 @@ func tooLong(p *connectors.Plugin, given map[string]string) []configdef.Problem 
 	return smt.SpecOf(given).TooLong(given)
 }
 
-// problemsOf returns all that is wrong with a config, and what the connector says of its keys. It ends with ctx.
-func problemsOf(ctx context.Context, p *connectors.Plugin, given map[string]string) ([]configdef.Problem,
-	[]connectors.KeyState,
-) {
-	return problemsWithin(ctx, p, given, cmp.Or(p.ValidateTime, config.ValidateLimit))
-}
-
-// problemsWithin is problemsOf with a time limit for the connector's own check.
+// problemsWithin returns all that is wrong with a config, and what the connector says of its keys. The connector's own
+// check ends after limit.
 func problemsWithin(
 	ctx context.Context, p *connectors.Plugin, given map[string]string, limit time.Duration,
 ) ([]configdef.Problem, []connectors.KeyState) {
@@ -625,6 +622,9 @@ func (h *Herder) Expand(withStatus, withInfo bool) map[string]api.Expanded {
 
 // SetTarget pauses, resumes or stops.
 func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetState) error {
+	if err := refuseAfterCutover(h.pipelines, name); err != nil && t == commandv1.TargetState_TARGET_STATE_RUNNING {
+		return err
+	}
 	if err := h.claims.free(ctx, name); err != nil {
 		return err
 	}
@@ -738,6 +738,9 @@ func (h *Herder) Signal(ctx context.Context, name string, in api.Signal) error {
 	}
 	if in.Type == "" {
 		return fault.New(fault.Invalid, "The signal needs a type, such as execute-snapshot")
+	}
+	if err := refuseAfterCutover(h.pipelines, name); err != nil && in.Type != connectors.SyncSignal {
+		return err
 	}
 	data := ""
 	if len(in.Data) > 0 {

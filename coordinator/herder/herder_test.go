@@ -25,9 +25,10 @@ func TestWrongRegistryShowsNoLogin(t *testing.T) {
 	t.Parallel()
 	p := &connectors.Plugin{Class: "x", Kind: connectors.KindSink, Spec: configdef.New()}
 	const key = "value.converter.schema.registry.url"
-	problems, _ := problemsOf(t.Context(), p, map[string]string{
+	q := pluginRequest{Config: map[string]string{
 		"name": "x", "connector.class": "x", "topics": "a", "value.converter": "avro", key: "http://u:gehe/im@registry:8081",
-	})
+	}}
+	problems, _ := q.inspect(t.Context(), p)
 	for _, x := range problems {
 		if strings.Contains(x.Message+x.Value, "im@") || x.Key != key {
 			t.Errorf("%+v", x)

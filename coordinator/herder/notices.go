@@ -71,9 +71,7 @@ func (h *Herder) note(name, text string) {
 // noted returns the notices of a connector.
 func (h *Herder) noted(name string) (notices []string) {
 	if c, err := h.connector(name); err == nil {
-		if text := config.OverrideNotice(c.Config); text != "" {
-			notices = append(notices, text)
-		}
+		notices = config.IgnoredNotices(c.Config)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -68,6 +68,9 @@ func (h *Herder) Skip(ctx context.Context, name string, in api.SkipRequest) (lis
 	if len(list) == 0 {
 		return nil, fault.New(fault.Conflict, "No task of connector %s has failed at a record of a topic", name)
 	}
+	if err := refuseAfterCutover(h.pipelines, name); err != nil { // the connector could not resume
+		return nil, err
+	}
 	// The dead letters come first: a failure in between leaves a duplicate, and never a gap.
 	if in.DeadLetter {
 		if err := h.writeDeadLetters(ctx, c, list); err != nil {

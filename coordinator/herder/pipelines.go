@@ -6,9 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/keyed"
@@ -33,6 +35,22 @@ func refuseMember(c Cluster, connector string) (err error) {
 	return err
 }
 
+// refuseAfterCutover returns a conflict if a connector belongs to a pipeline that had a cut-over.
+func refuseAfterCutover(pipelines *pipeline.Service, connector string) error {
+	for _, p := range pipelines.All() {
+		if slices.ContainsFunc(p.Members, func(m pipeline.Member) bool { return m.Name == connector }) {
+			return p.RefuseAfterCutover()
+		}
+	}
+	return nil
+}
+
+// storedSpec is the JSON of a pipeline in the Raft state.
+type storedSpec struct {
+	api.PipelineSpec
+	CutOver bool `json:"cut_over,omitempty"`
+}
+
 // pipelineCluster implements pipeline.Cluster.
 type pipelineCluster struct{ h *Herder }
 
@@ -43,7 +61,9 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 				continue
 			}
 			p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
-			_ = json.Unmarshal([]byte(stored.Spec), &p.Spec) // a pipeline from a damaged backup can still be deleted
+			var spec storedSpec
+			_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
+			p.Spec, p.CutOver = spec.PipelineSpec, spec.CutOver
 			p.Spec.Name = stored.Name
 			for _, m := range stored.Members {
 				if connector, ok := s.Connector(m.Connector); ok {
@@ -59,7 +79,7 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 }
 
 func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
-	spec, err := json.Marshal(p.Spec)
+	spec, err := json.Marshal(storedSpec{p.Spec, p.CutOver})
 	if err != nil {
 		return err
 	}
@@ -100,11 +120,15 @@ func (c pipelineCluster) propose(ctx context.Context, name string, command *comm
 }
 
 func (c pipelineCluster) Check(ctx context.Context, given map[string]string) []configdef.Problem {
+	class := given[config.ConnectorClass]
+	if _, installed := connectors.Lookup(class); !installed {
+		return []configdef.Problem{{Message: config.HowToInstall(class)}}
+	}
 	p, err := requested(given)
 	if err != nil {
 		return []configdef.Problem{{Message: err.Error()}}
 	}
-	problems, _ := problemsWithin(ctx, p, given, max(p.ValidateTime, memberCheckTime))
+	problems, _ := c.h.inspect(ctx, p, pluginRequest{Config: given, Limit: max(p.ValidateTime, memberCheckTime)})
 	return append(problems, c.h.noFunction(p, given)...)
 }
 

@@ -196,13 +196,8 @@ func (h *Herder) validate(ctx context.Context, path string, given map[string]str
 	if len(tooLong(p, given)) == 0 {
 		spec = spec.With(smt.SpecOf(given), convert.SpecOf(given))
 	}
-	if !online && (p.Kind != connectors.KindTransform || given["transform.mapping"] == "") { // a mapping only compiles
-		offline := *p
-		offline.Inspect = nil
-		offline.Validate = func(context.Context, map[string]string) []configdef.Problem { return nil }
-		p = &offline
-	}
-	problems, states := problemsOf(ctx, p, given)
+	online = online || p.Kind == connectors.KindTransform && given["transform.mapping"] != "" // a mapping only compiles
+	problems, states := h.inspect(ctx, p, pluginRequest{Config: given, Offline: !online})
 	said := map[string]connectors.KeyState{}
 	var keys []configdef.Key
 	for _, x := range states {

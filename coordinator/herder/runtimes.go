@@ -31,8 +31,11 @@ func (h *Herder) checkRuntime(settings map[string]string) error {
 	return nil
 }
 
-// missingRuntime says that no worker can run a connector's function. It returns "" if one can.
+// missingRuntime says that no worker has a connector's plugins or runtime. It returns "" if one has.
 func (h *Herder) missingRuntime(c *state.Connector) string {
+	if workers := h.announced(); workers.AllLack(workers.Needed(c.Config)...) {
+		return noWorkerHas(workers.Needed(c.Config)).Error()
+	}
 	var labels map[string]string
 	h.c.View(func(s *state.State) { labels = reconcile.NeededLabels(s, c) })
 	if h.lacksWorker(labels) {

@@ -180,7 +180,8 @@ type want struct {
 
 // assign moves units one step nearer to where they should be. now is what was there before the round began.
 func (l *Loop) assign(ctx context.Context, now facts) (bool, error) {
-	wants, changes := l.wants()
+	plugins := &pluginLabels{Announced: l.Sessions.Plugins(), scarce: map[string]bool{}}
+	wants, changes := l.wants(plugins)
 	settled := now.settled
 	current := make(map[state.UnitID]string, len(wants))
 	units, free := make([]assign.Unit, 0, len(wants)), make([]want, 0, len(wants))
@@ -197,7 +198,7 @@ func (l *Loop) assign(ctx context.Context, now facts) (bool, error) {
 		units = append(units, w.unit)
 		free = append(free, w)
 	}
-	workers := l.workers(settled)
+	workers := plugins.label(l.workers(settled))
 	moves := l.moves.begin(l, free)
 	at, repaired := l.wishes(free, workers, current, moves)
 	plan := assign.Plan(workers, units, at, moves-repaired)
@@ -359,25 +360,26 @@ func (l *Loop) workers(settled bool) []assign.Worker {
 }
 
 // wants lists what should run, and the take-backs of what should not.
-func (l *Loop) wants() (wants []want, changes []*commandv1.Assignment) {
+func (l *Loop) wants(plugins *pluginLabels) (wants []want, changes []*commandv1.Assignment) {
 	l.View(func(s *state.State) {
 		all := s.Assignments()
 		wanted := make(map[state.UnitID]bool, len(all))
 		wants = make([]want, 0, len(all))
-		add := func(c *state.Connector, task int32) {
+		add := func(c *state.Connector, task int32, labels map[string]string) {
 			u := state.UnitID{Connector: c.Name, Task: task}
 			now, _ := s.Assignment(u)
 			wanted[u] = true
 			wants = append(wants, want{
-				unit: assign.Unit{ID: u, Labels: NeededLabels(s, c), Weight: weight(c.Config, task)},
+				unit: assign.Unit{ID: u, Labels: labels, Weight: weight(c.Config, task)},
 				now:  now, config: c.ConfigIndex, generation: c.Generation,
 				fresh: task != state.PlanningHalf && now.Epoch < c.Generation,
 			})
 		}
 		for _, c := range s.Connectors() {
-			add(c, state.PlanningHalf)
+			labels := plugins.require(NeededLabels(s, c), c.Config)
+			add(c, state.PlanningHalf, labels)
 			for i := range c.TaskConfigs {
-				add(c, int32(i))
+				add(c, int32(i), labels)
 			}
 		}
 		for _, a := range all {

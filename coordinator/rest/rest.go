@@ -28,6 +28,7 @@ import (
 	"github.com/millrace/millrace/coordinator/raftnode"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/httpclient"
 	"github.com/millrace/millrace/internal/login"
 	"github.com/millrace/millrace/internal/loglevel"
 	"github.com/millrace/millrace/internal/logring"
@@ -149,7 +150,9 @@ func transport(connect func(ctx context.Context, network, addr string) (net.Conn
 		defer cancel()
 		return connect(ctx, network, addr)
 	}
-	return &http.Transport{DialContext: dial, DialTLSContext: dial, IdleConnTimeout: 90 * time.Second}
+	t := httpclient.Transport(httpclient.Options{DialTLS: dial, Proxy: httpclient.Direct})
+	t.DialContext = dial
+	return t
 }
 
 // Run serves until ctx ends; requests on their way get a few seconds to finish.

@@ -58,7 +58,7 @@ type Registry struct {
 	// deaths of earlier processes of the workers, until they are stored.
 	deaths []*clusterv1.Death
 	// waiting are the signals that were sent and not answered yet, by id.
-	waiting map[uint64]chan string
+	waiting map[uint64]chan *clusterv1.SignalResult
 	signals uint64
 	version uint64
 
@@ -80,6 +80,8 @@ type worker struct {
 	young time.Time
 	// draining: it is about to end.
 	draining bool
+	// plugins are the sorted names that it has announced.
+	plugins []string
 }
 
 // Worker is a worker with a lease.
@@ -111,7 +113,7 @@ func (r *Registry) reset() {
 	r.planned = map[string]*clusterv1.Planned{}
 	r.events, r.unstored, r.restored = map[string][]Event{}, map[string]uint64{}, false
 	r.deaths = nil
-	r.waiting = map[uint64]chan string{}
+	r.waiting = map[uint64]chan *clusterv1.SignalResult{}
 }
 
 // Lead begins a leadership: everything learnt in an earlier one is forgotten.
@@ -178,6 +180,7 @@ func (r *Registry) Hello(h *clusterv1.Hello) bool {
 		!slices.ContainsFunc(r.deaths, func(x *clusterv1.Death) bool { return x.BootId == d.BootId }) {
 		r.deaths = append(r.deaths, d)
 	}
+	w.plugins = slices.Sorted(slices.Values(h.Plugins))
 	r.workers[id] = w
 	delete(r.left, id)
 	r.changed()
@@ -220,8 +223,11 @@ func (r *Registry) Heartbeat(id, boot string, h *clusterv1.Heartbeat) bool {
 	for _, s := range h.Signals {
 		if c := r.waiting[s.Id]; c != nil {
 			delete(r.waiting, s.Id)
-			c <- s.Error // has room for it
+			c <- s // has room for it
 		}
+	}
+	if len(h.Plugins) > 0 {
+		w.plugins, news = slices.Sorted(slices.Values(h.Plugins)), true
 	}
 	if h.Draining && !w.draining {
 		w.draining, news = true, true
@@ -249,34 +255,63 @@ func (r *Registry) Signal(ctx context.Context, u state.UnitID, kind, data string
 			to = w
 		}
 	}
+	r.mu.Unlock()
+	_, err := r.send(ctx, to, &clusterv1.Signal{
+		Unit: &clusterv1.Unit{Connector: u.Connector, Task: u.Task}, Type: kind, Data: data,
+	})
+	return err
+}
+
+// Ask sends a request to a worker's plugins, and waits for the response until ctx ends.
+func (r *Registry) Ask(ctx context.Context, id, kind, data string) (string, error) {
+	r.mu.Lock()
+	to := r.workers[id]
+	r.mu.Unlock()
+	return r.send(ctx, to, &clusterv1.Signal{Type: kind, Data: data})
+}
+
+func (r *Registry) send(ctx context.Context, to *worker, sig *clusterv1.Signal) (string, error) {
+	r.mu.Lock()
 	if to == nil || !r.leading {
 		r.mu.Unlock()
-		return ErrNotRunning
+		return "", ErrNotRunning
 	}
 	r.signals++
-	id, done := r.signals, make(chan string, 1)
-	r.waiting[id] = done
+	done := make(chan *clusterv1.SignalResult, 1)
+	sig.Id, r.waiting[r.signals] = r.signals, done
 	r.mu.Unlock()
 	defer func() {
 		r.mu.Lock()
-		delete(r.waiting, id)
+		delete(r.waiting, sig.Id)
 		r.mu.Unlock()
 	}()
-	sig := &clusterv1.Signal{Id: id, Unit: &clusterv1.Unit{Connector: u.Connector, Task: u.Task}, Type: kind, Data: data}
 	select {
 	case to.out <- sig:
 	case <-ctx.Done():
-		return ctx.Err()
+		return "", ctx.Err()
 	}
 	select {
-	case msg := <-done:
-		if msg != "" {
-			return errors.New(msg)
+	case result := <-done:
+		if result.Error != "" {
+			return "", errors.New(result.Error)
 		}
-		return nil
+		return result.Data, nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return "", ctx.Err()
 	}
+}
+
+// Plugins returns the sorted names that each worker with a lease has announced. The caller must not change them.
+func (r *Registry) Plugins() map[string][]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := map[string][]string{}
+	for id, w := range r.workers {
+		if r.alive(id) {
+			out[id] = w.plugins
+		}
+	}
+	return out
 }
 
 // Signals is where a session finds the signals that it is to send.

@@ -33,6 +33,27 @@ func FuzzCodec(f *testing.F) {
 	})
 }
 
+func TestOmittedColumnBecomesNull(t *testing.T) {
+	t.Parallel()
+	codec, err := NewCodec(convert.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &kafka.Fetched{Value: []byte(`{"id":1}`)}
+	flagged := Row{{Name: "flag", Type: Text, Value: []byte("big")}}
+	for i, want := range []string{`{"id":1,"flag":"big"}`, `{"id":1,"flag":null}`} {
+		decoded, err := codec.Decode(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := decoded.Changes[0].Unchanged()
+		r.Row = append(r.Row, flagged[i:]...)
+		if out, err := codec.Encode(m, &decoded.Changes[0], r, "t"); string(out.Value) != want {
+			t.Errorf("%s, %v; want %s", out.Value, err, want)
+		}
+	}
+}
+
 func TestKeyText(t *testing.T) {
 	t.Parallel()
 	row := Row{

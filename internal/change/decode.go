@@ -89,7 +89,7 @@ func NewCodec(config convert.Config) (*Codec, error) {
 	}
 	if c.structs = c.encoder; !c.encoder.Registers() {
 		c.structs, err = convert.NewEncoder(convert.Config{
-			Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": "true"},
+			Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": "true"}, ExactNames: true,
 		})
 	}
 	return c, err

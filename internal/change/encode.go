@@ -56,7 +56,11 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	if r.Op == Delete && len(r.Key) > 0 {
 		r.Row = r.Row.Only(r.Key)
 	}
-	table, row, err := c.outputOf(from.Table).convert(from, &r)
+	shape := c.outputOf(from.Table)
+	if r.Op != Delete && len(from.Row) == len(from.Table.Columns) {
+		shape.complete(&r, subject)
+	}
+	table, row, err := shape.convert(from, &r)
 	if err != nil {
 		return out, err
 	}

@@ -64,6 +64,9 @@ var keyEscapes = strings.NewReplacer(`\`, `\\`, ",", `\,`, "\x00", `\0`)
 // KeyText returns the named columns' values, separated by commas. Equal values have the same text, whatever their
 // columns' scale. The text has no NUL byte. NULL is \N.
 func (r Row) KeyText(names []string) string {
+	if len(names) == 1 {
+		return keyText(r.Get(names[0]))
+	}
 	parts := make([]string, len(names))
 	for i, name := range names {
 		parts[i] = keyText(r.Get(name))

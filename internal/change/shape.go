@@ -2,6 +2,7 @@ package change
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -20,13 +21,17 @@ type output struct {
 	// table is the shape of the last insert or update, made of used. Encoders cache by its address.
 	table *record.Table
 	used  []*record.Column
+	// returned has the columns of all results so far, by their topic and table.
+	returned map[[2]string][]string
 }
 
 func (c *Codec) outputOf(input *record.Table) *output {
-	if o := c.outputs[input]; o != nil && len(o.columns) < columnsMax {
+	if o := c.outputs[input]; o != nil && len(o.columns)+len(o.returned) < columnsMax {
 		return o
 	}
-	o := &output{columns: map[string]*record.Column{}, dropped: map[string]bool{}}
+	o := &output{
+		columns: map[string]*record.Column{}, dropped: map[string]bool{}, returned: map[[2]string][]string{},
+	}
 	for i := range input.Columns {
 		o.columns[input.Columns[i].Name] = &input.Columns[i]
 	}
@@ -35,6 +40,25 @@ func (c *Codec) outputOf(input *record.Table) *output {
 	}
 	c.outputs[input] = o
 	return o
+}
+
+// complete adds NULL for each column that only earlier results had. Otherwise a sink would keep the row's old value.
+func (o *output) complete(r *Result, topic string) {
+	at := [2]string{topic, r.Table}
+	names := o.returned[at]
+	if slices.EqualFunc(names, r.Row, func(name string, f *Field) bool { return name == f.Name }) {
+		return
+	}
+	for _, f := range r.Row {
+		if !slices.Contains(names, f.Name) {
+			names = append(names, f.Name)
+		}
+	}
+	row := make(Row, len(names))
+	for i, name := range names {
+		row[i] = cmp.Or(r.Row.Get(name), &Field{Name: name})
+	}
+	r.Row, o.returned[at] = row, names
 }
 
 // convert returns a result's table and values. The columns that the source has not logged come last, as absent.
@@ -46,7 +70,8 @@ func (o *output) convert(from *Change, r *Result) (*record.Table, record.Row, er
 			return nil, nil, err
 		}
 	}
-	same := o.table != nil && o.table.Name == r.Table && slices.Equal(KeyOf(o.table), slices.Sorted(slices.Values(r.Key)))
+	same := o.table != nil && o.table.Name == r.Table && len(o.table.Key) == len(r.Key) &&
+		!slices.ContainsFunc(o.table.Key, func(at int) bool { return !slices.Contains(r.Key, o.table.Columns[at].Name) })
 	if r.Op == Delete {
 		if whole, ok := o.spread(columns, row); ok && same {
 			return o.table, whole, nil
@@ -87,6 +112,10 @@ func (o *output) spread(columns []*record.Column, values record.Row) (record.Row
 func (o *output) fit(f *Field, input Row) (*record.Column, record.Datum, error) {
 	if c := o.columns[f.Name]; c != nil {
 		d, ok := datumOf(c, f)
+		if ok && c.Added && !bytes.Equal(f.Value, input.Get(f.Name).GetValue()) {
+			c = new(*c) // a sink must not fill older rows with a default that the function would change
+			c.Added, c.HasDefault, o.columns[f.Name] = false, false, c
+		}
 		if ok && (f.Type == Null || !hasSyntax(c) || bytes.Equal(f.Value, input.Get(f.Name).GetValue())) {
 			return c, d, nil
 		}

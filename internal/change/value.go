@@ -62,6 +62,23 @@ func rowOf(t *record.Table, values record.Row) Row {
 	return row
 }
 
+// Filled returns the value that existing rows got when a decoded table's column was added, or nil if it is unknown.
+func Filled(c *record.Column) *Field {
+	if !c.Added {
+		return &Field{Name: c.Name}
+	}
+	f := &Field{Name: c.Name, Type: TypeOf(c), Value: []byte(c.Default)}
+	if truth, err := strconv.ParseBool(c.Default); f.Type == Boolean && err == nil {
+		f.Value = strconv.AppendBool(nil, truth)
+	}
+	d, ok := datumOf(c, f)
+	if !ok {
+		return nil
+	}
+	f.Value = textOf(c, d)
+	return f
+}
+
 func textOf(c *record.Column, d record.Datum) []byte {
 	switch kind := TypeOf(c); {
 	case kind == DateTime:

@@ -223,7 +223,7 @@ func (c *client) print(w io.Writer, m kafka.Fetched) error {
 		var parts []string
 		for _, col := range slices.Sorted(maps.Keys(row)) {
 			part := col + "=" + value(row[col])
-			if i < len(ev.Old) {
+			if i < len(ev.Old) && len(ev.Old[i]) > 0 { // the output of a function has no old values
 				old, changed := ev.Old[i][col]
 				if !changed {
 					continue

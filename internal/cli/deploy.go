@@ -22,7 +22,7 @@ import (
 type deployment struct {
 	version, command, dir, file string
 	handler, event              string
-	addresses                   []string
+	addresses, renames          []string
 	tls                         bool
 	ca, cert, key               string
 	config, env, set            []string
@@ -121,6 +121,8 @@ func functionDeployCommand(c *client) *cobra.Command {
 		"Directory with the function's project. Without --command, it is built for the workers, with its dependencies.")
 	f.StringVar(&d.handler, "handler", "", "With --dir: a handler(event, context) to run, such as index.handler.")
 	f.StringVar(&d.event, "event", "", "With --handler: the trigger for which it was written, lambda-kafka or fc-dts.")
+	f.StringSliceVar(&d.renames, "accept-rename", nil,
+		"New name at the source, TABLE or TABLE.COLUMN, that hides nothing from the function's masks; * accepts all.")
 	f.StringVar(&d.file, "file", "", "Single file with the function's code. Without --command, the file itself is executed.")
 	f.StringArrayVar(&d.addresses, "address", nil, "Address of a running function, host:port; several addresses share the work.")
 	f.BoolVar(&d.tls, "tls", false, "Use TLS for --address.")
@@ -175,6 +177,7 @@ func (d *deployment) request(cmd *cobra.Command, c *client) (in api.DeployFuncti
 	}
 	put("command", "function.command", d.command)
 	put("event", "function.event", d.event)
+	put("accept-rename", "function.renames.accepted", strings.Join(d.renames, ","))
 	put("address", "function.address", strings.Join(d.addresses, ","))
 	put("tls", "function.tls", strconv.FormatBool(d.tls))
 	put("tls-ca", "function.tls.ca", d.ca)

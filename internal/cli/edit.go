@@ -33,7 +33,7 @@ func validateCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if notice := config.OverrideNotice(d.config); notice != "" {
+			for _, notice := range config.IgnoredNotices(d.config) {
 				say(cmd.ErrOrStderr(), "%s\n", notice)
 			}
 			err = c.show(cmd, list, func(w io.Writer) {

@@ -29,9 +29,11 @@ func showPipelinePlan(w io.Writer, plan *api.PipelinePlan, columns bool) {
 	if plan.Action == api.PlanReload {
 		say(w, "This change reloads all tables.\n")
 	}
-	if len(plan.Tables) > 0 {
-		say(w, "TABLE\tROWS (ABOUT)\tSIZE\tCOPY\n")
+	if len(plan.Tables) == 0 || len(plan.Tables[0].Copies) == 0 { // an error says why no target has a plan
+		showPipelineProblems(w, withoutErrors(plan.Problems))
+		return
 	}
+	say(w, "TABLE\tROWS (ABOUT)\tSIZE\tCOPY\n")
 	withSource := qualifier(plan.Tables, func(t api.PlannedTable) string { return t.Source })
 	types := map[string]bool{}
 	losses := map[string][]string{}
@@ -135,7 +137,10 @@ func lastVerified(proof *api.TableProof) string {
 	case api.ProofPartial:
 		return "equal" + asOf + ", except: " + proof.Reason
 	case api.ProofUnknown:
-		return saying("not compared: %.60s", proof.Reason) // pipeline verify prints the whole reason
+		if short := saying("%.60s", proof.Reason); len(short) < len(proof.Reason) {
+			return "not compared: " + short + "…" // pipeline verify prints the whole reason
+		}
+		return "not compared: " + proof.Reason
 	}
 	return proof.Result + asOf
 }

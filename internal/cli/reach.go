@@ -79,6 +79,7 @@ func (r *reach) complete() error {
 			r.flag("token"))
 	}
 	if !files.Set() {
+		r.transport = httpclient.Transport(httpclient.Options{})
 		return nil
 	}
 	s, err := tlsfile.Load(files, slog.New(slog.DiscardHandler))

@@ -418,6 +418,7 @@ func Inspect(ctx context.Context, p *connectors.Plugin, given map[string]string)
 		problems = append(problems, NewRedactor(given).static(smt.Check(resolved, p.Kind == connectors.KindSource))...)
 	}
 	problems = append(problems, spec.Unknown(given)...)
+	problems = append(problems, checkIgnored(spec, resolved)...)
 	problems = append(problems, checkBoundary(p, resolved)...)
 	problems = append(problems, checkOutput(p, resolved)...)
 	problems = append(problems, notSecrets(given)...)

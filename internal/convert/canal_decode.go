@@ -22,6 +22,7 @@ type canalMessage struct {
 	Table     *string                      `json:"table"`
 	Type      *string                      `json:"type"`
 	ES        int64                        `json:"es"`
+	TS        json.RawMessage              `json:"ts"`
 	GTID      string                       `json:"gtid"`
 	IsDDL     bool                         `json:"isDdl"`
 	SQL       string                       `json:"sql"`
@@ -29,6 +30,14 @@ type canalMessage struct {
 	SQLType   json.RawMessage              `json:"sqlType"`
 	PKNames   json.RawMessage              `json:"pkNames"`
 	Added     json.RawMessage              `json:"added"` // of Millrace's: appendAdded
+}
+
+// processedMS reads a message's ts. An invalid value is no reason to reject the rows, so it gives 0.
+func processedMS(raw []byte) int64 {
+	if ms, err := strconv.ParseInt(string(raw), 10, 64); err == nil {
+		return ms
+	}
+	return 0
 }
 
 // canal appends the records of a message that canalKnown has not read: one for each row. A value that is JSON but no
@@ -60,7 +69,7 @@ func (d *Decoder) canal(dst []record.Record, r record.Record, value []byte) ([]r
 	default:
 		op = record.OpDDL
 	}
-	src := record.Source{TimeMS: m.ES, GTID: m.GTID}
+	src := record.Source{TimeMS: m.ES, GTID: m.GTID, ProcessedMS: processedMS(m.TS)}
 	for _, h := range r.Headers {
 		src.Snapshot = src.Snapshot || h.Key == "snapshot"
 	}

@@ -39,7 +39,10 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 	if t == nil {
 		return dst, false
 	}
-	src := record.Source{GTID: string(gtid)}
+	src := record.Source{GTID: string(gtid), ProcessedMS: processedMS(m.ts)}
+	if src.ProcessedMS == 0 && m.ts != nil && string(m.ts) != "0" {
+		return dst, false
+	}
 	if m.es != nil {
 		var err error
 		if src.TimeMS, err = strconv.ParseInt(string(m.es), 10, 64); err != nil {
@@ -255,7 +258,7 @@ func (d *Decoder) otherDatum(c *record.Column, raw []byte) (record.Datum, bool) 
 
 // canalFields are the values of a message's members, as they are written.
 type canalFields struct {
-	data, old, database, table, kind, es, gtid, isDDL, mysqlType, sqlType, pkNames, added []byte
+	data, old, database, table, kind, es, ts, gtid, isDDL, mysqlType, sqlType, pkNames, added []byte
 	// rows are the data if it could be read at once.
 	rows []record.Row
 }
@@ -301,6 +304,8 @@ func (m *canalFields) read(value []byte, d *Decoder) bool {
 			m.kind = raw
 		case "es":
 			m.es = raw
+		case "ts":
+			m.ts = raw
 		case "gtid":
 			m.gtid = raw
 		case "isDdl":

@@ -106,7 +106,7 @@ type Config struct {
 	// JSONSchemas: that class writes schemas unless it is told otherwise.
 	JSONSchemas bool
 	// ExactNames escapes the names that Avro and Protobuf forbid, so that a decoder can restore them. It is set for
-	// stream topics, whose schemas also get the parameters of describeForStream.
+	// stream topics, whose schemas also get the parameters of describeForStream, and Protobuf's field options.
 	ExactNames bool
 	// Header is the name or class name of the converter of headers; empty: simple.
 	Header string
@@ -211,8 +211,8 @@ func NewEncoder(c Config) (*Encoder, error) {
 	}
 	e := &Encoder{s: s, coders: s.coders()}
 	if len(e.coders) > 0 {
-		e.unfold = NewUnfolder()
-		e.unfold.forConverter, e.unfold.enc.s.exactNames = true, s.exactNames
+		e.unfold = e.Unfolder()
+		e.unfold.forConverter = true
 	}
 	return e, nil
 }

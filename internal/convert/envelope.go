@@ -113,7 +113,11 @@ func (e *Encoder) dbzTable(t *record.Table, topic string) *dbzTable {
 		}
 	}
 	for _, at := range t.RecordKey() {
-		r.key = append(r.key, dbzColumnOf(&t.Columns[at], env, e.s.keyJSON.numeric))
+		c := dbzColumnOf(&t.Columns[at], env, e.s.keyJSON.numeric)
+		if e.s.exactNames && c.form == formWrapped { // a tombstone has only its key
+			c.describeForStream(false)
+		}
+		r.key = append(r.key, c)
 	}
 	if e.s.keyJSON.schemas || e.s.headerJSON.schemas {
 		r.keySchema = opening(rowSchema(topic+".Key", r.key), &e.s.keyJSON)

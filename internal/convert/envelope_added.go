@@ -11,7 +11,7 @@ const addedParam = "__millrace.added"
 func (e *dbzColumn) describeForStream(postgres bool) {
 	if d, ok := filledDatum(e.col, postgres); ok && e.form != formArray && e.refuse(d) == nil {
 		e.schema.Params = append(e.schema.Params, [2]string{addedParam, string(e.append(nil, d))})
-	} else if !e.col.Added && (e.schema.Default != nil || e.form == formWrapped) {
+	} else if !e.col.Added && e.schema.Default != nil || e.form == formWrapped {
 		e.schema.Params = append(e.schema.Params, [2]string{addedParam, "null"})
 	}
 	if e.form == formWrapped && paramOf(e.schema, sourceType) == "" {
@@ -23,6 +23,8 @@ func (e *dbzColumn) describeForStream(postgres bool) {
 func filledDatum(c *record.Column, postgres bool) (record.Datum, bool) {
 	as := *c
 	switch {
+	case postgres && c.Filled == nil && !c.HasDefault: // only MySQL fills NOT NULL columns by itself
+		return record.Datum{}, false
 	case c.Filled == nil:
 		as.Default, as.HasDefault = c.FilledWith()
 	case postgres || c.Filled.Kind != record.KindText:
@@ -31,9 +33,7 @@ func filledDatum(c *record.Column, postgres bool) (record.Datum, bool) {
 		as.Default, as.HasDefault = string(c.Filled.B), true
 	}
 	switch {
-	case postgres:
-		return record.Datum{}, false
-	case c.Family == record.FamilyText, c.Family == record.FamilyJSON:
+	case c.Family == record.FamilyText, c.Family == record.FamilyJSON, asText(c.Family):
 		return record.Text([]byte(as.Default)), as.HasDefault
 	case c.Family == record.FamilyBlob:
 		return record.Bytes([]byte(as.Default)), as.HasDefault

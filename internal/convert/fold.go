@@ -310,6 +310,11 @@ func (f *Folder) setDefault(c *record.Column, s *record.Schema) {
 	if err != nil {
 		return // no reason to refuse a row
 	}
+	setAdded(c, d)
+}
+
+// setAdded notes the value that older rows have for a column.
+func setAdded(c *record.Column, d record.Datum) {
 	text, ok := textOf(c, d)
 	if d.Kind == record.KindBytes && c.Family == record.FamilyBlob {
 		text, ok = string(d.B), true

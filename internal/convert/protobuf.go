@@ -25,26 +25,35 @@ import (
 // same way, by the text that is registered for it.
 type protoCoder struct {
 	reg     *registered
+	typed   bool // write the options and boxes of protobuf_typed.go
 	writers map[written]*protoWriter
 	files   map[int]protoreflect.FileDescriptor
-	schemas map[protoreflect.MessageDescriptor]*record.Schema
+	readers map[protoreflect.MessageDescriptor]protoReader
 }
 
 type protoWriter struct {
 	id   int
 	desc protoreflect.MessageDescriptor
+	wire *record.Schema
 }
 
-func newProtobuf(r *registered) coder {
+type protoReader struct {
+	wire     *record.Schema
+	restorer *protoRestorer // may be nil
+}
+
+func newProtobuf(r *registered, typed bool) coder {
 	return &protoCoder{
-		reg: r, writers: map[written]*protoWriter{}, files: map[int]protoreflect.FileDescriptor{},
-		schemas: map[protoreflect.MessageDescriptor]*record.Schema{},
+		reg: r, typed: typed, writers: map[written]*protoWriter{}, files: map[int]protoreflect.FileDescriptor{},
+		readers: map[protoreflect.MessageDescriptor]protoReader{},
 	}
 }
 
+const metaFile = "confluent/meta.proto"
+
 // imports are the files that Confluent's own converter refers to without registering them.
 var imports = map[string]string{
-	"confluent/meta.proto": `syntax = "proto3"; package confluent; import "google/protobuf/descriptor.proto";
+	metaFile: `syntax = "proto3"; package confluent; import "google/protobuf/descriptor.proto";
 message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
 extend google.protobuf.FileOptions { Meta file_meta = 1088; }
 extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
@@ -110,6 +119,9 @@ func (c *protoCoder) append(dst []byte, topic string, v any) ([]byte, bool, erro
 	if err != nil {
 		return dst, false, err
 	}
+	if c.typed {
+		st = wireValue(st.Schema, w.wire, st, false).(*record.Struct)
+	}
 	m := dynamicpb.NewMessage(w.desc)
 	if err := fillProto(m, st); err != nil {
 		return dst, false, fmt.Errorf("cannot write Protobuf: %w", err)
@@ -123,6 +135,9 @@ func (c *protoCoder) writer(topic string, s *record.Schema) (*protoWriter, error
 	k := written{topic, s}
 	if w := c.writers[k]; w != nil {
 		return w, nil
+	}
+	if c.typed {
+		s = wireSchema(s, false, true)
 	}
 	text, err := protoText(s)
 	if err != nil {
@@ -146,7 +161,7 @@ func (c *protoCoder) writer(topic string, s *record.Schema) (*protoWriter, error
 	if len(c.writers) >= cacheMax {
 		clear(c.writers)
 	}
-	w := &protoWriter{id, f.Messages().Get(0)}
+	w := &protoWriter{id, f.Messages().Get(0), s}
 	c.writers[k] = w
 	return w, nil
 }

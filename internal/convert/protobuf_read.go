@@ -32,7 +32,7 @@ func (c *protoCoder) read(b []byte) (any, error) {
 		}
 		if len(c.files) >= cacheMax {
 			clear(c.files)
-			clear(c.schemas)
+			clear(c.readers)
 		}
 		c.files[id] = f
 	}
@@ -40,18 +40,24 @@ func (c *protoCoder) read(b []byte) (any, error) {
 	if err != nil {
 		return nil, fmt.Errorf("schema %d: %w", id, err)
 	}
-	s := c.schemas[d]
-	if s == nil {
-		if s, err = schemaFromProto(d, nil); err != nil {
+	r, known := c.readers[d]
+	if !known {
+		if r.wire, err = schemaFromProto(d, nil); err == nil {
+			r.restorer, err = newProtoRestorer(d, r.wire)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("schema %d: %w", id, err)
 		}
-		c.schemas[d] = s
+		c.readers[d] = r
 	}
 	m := dynamicpb.NewMessage(d)
 	if err := proto.Unmarshal(body, m); err != nil {
 		return nil, fmt.Errorf("cannot read Protobuf with schema %d: %w", id, err)
 	}
-	out, err := structFromProto(s, m)
+	out, err := structFromProto(r.wire, m)
+	if err == nil && r.restorer != nil {
+		err = r.restorer.restore(out)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot read Protobuf with schema %d: %w", id, err)
 	}
@@ -182,6 +188,9 @@ func singleFromProto(s *record.Schema, fd protoreflect.FieldDescriptor, v protor
 	case protoreflect.StringKind:
 		return v.String(), nil
 	case protoreflect.BytesKind:
+		if v.Bytes() == nil {
+			return []byte{}, nil // drivers take nil for NULL
+		}
 		return v.Bytes(), nil
 	case protoreflect.FloatKind, protoreflect.DoubleKind:
 		return v.Float(), nil

@@ -29,6 +29,9 @@ func protoText(s *record.Schema) (string, error) {
 	if space != "" {
 		fmt.Fprintf(&b, "package %s;\n", space)
 	}
+	if p.options {
+		fmt.Fprintf(&b, "\nimport %q;\n", metaFile)
+	}
 	if p.timestamps {
 		b.WriteString("\nimport \"google/protobuf/timestamp.proto\";\n")
 	}
@@ -37,8 +40,8 @@ func protoText(s *record.Schema) (string, error) {
 }
 
 type protoPrinter struct {
-	out        *strings.Builder
-	timestamps bool
+	out                 *strings.Builder
+	timestamps, options bool // the imports that are needed
 }
 
 func (p *protoPrinter) message(s *record.Schema, name, indent string) error {
@@ -93,7 +96,9 @@ func (p *protoPrinter) message(s *record.Schema, name, indent string) error {
 		if f.Schema.Type == record.TypeMap {
 			typ = "map<string, " + typ + ">"
 		}
-		fmt.Fprintf(p.out, "%s  %s%s %s = %d;\n", indent, label, typ, avroWord(f.Name), protoNumber(i))
+		option := fieldOption(f.Schema)
+		p.options = p.options || option != ""
+		fmt.Fprintf(p.out, "%s  %s%s %s = %d%s;\n", indent, label, typ, avroWord(f.Name), protoNumber(i), option)
 	}
 	for i, n := range inner {
 		p.out.WriteString("\n")

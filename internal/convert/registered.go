@@ -31,6 +31,9 @@ const (
 	valueStrategy      = "value.subject.name.strategy"
 )
 
+// ExactSchemas is the key with which a converter with a registry gets Config.ExactNames.
+const ExactSchemas = "exact.schemas.enable"
+
 const strategyPackage = "io.confluent.kafka.serializers.subject."
 
 func strategyKey(name, doc string) configdef.Key {
@@ -70,6 +73,11 @@ func RegistrySpec() *configdef.Spec {
 		},
 		configdef.Key{Name: autoRegister, Type: configdef.Boolean, Default: "true", Doc: "Whether the converter registers new schemas. Otherwise an unregistered schema is an error of its record."},
 		configdef.Key{Name: useLatest, Type: configdef.Boolean, Default: "false", Doc: "With auto.register.schemas=false: write with the subject's newest schema instead of the record's own. A field that this schema lacks is an error."},
+		configdef.Key{
+			Name: ExactSchemas, Type: configdef.Boolean, Default: "false",
+			Doc: "Whether schemas keep all names, unsigned types and the values of added columns. Protobuf then also " +
+				"keeps logical types, defaults and null lists. Stream topics always have exact schemas.",
+		},
 		strategyKey(nameStrategy, "How the subject is named: after the topic, the record's type, or both."),
 		strategyKey(keyStrategy, "Like subject.name.strategy, but only for keys; overrides it."),
 		strategyKey(valueStrategy, "Like subject.name.strategy, but only for values; overrides it."),
@@ -205,11 +213,12 @@ func (s *settings) coders() map[string]coder {
 		}
 		r.strategy = strings.TrimPrefix(r.strategy, strategyPackage)
 		name, _ := s.half(prefix)
+		exact := s.exactNames || v.Bool(ExactSchemas)
 		switch name {
 		case Avro:
-			out[prefix] = withExactNames(newAvro(r), s.exactNames)
+			out[prefix] = withExactNames(newAvro(r), exact)
 		case Protobuf:
-			out[prefix] = withExactNames(newProtobuf(r), s.exactNames)
+			out[prefix] = withExactNames(newProtobuf(r, exact), exact)
 		case JSONSchema:
 			out[prefix] = newJSONSchema(r, v)
 		}

@@ -42,7 +42,7 @@ func message(t *testing.T, conf Config, transforms map[string]string, c *record.
 		t.Fatal(err)
 	}
 	r := record.Record{Topic: "p.shop.t", Key: &record.KeyRow{Table: c.Table, Row: c.After}, Value: c}
-	chain, err := smt.New(transforms, smt.Options{Source: true, Unfold: NewUnfolder(), NamesSchemas: e.NamesSchemas()})
+	chain, err := smt.New(transforms, smt.Options{Source: true, Unfold: e.Unfolder(), NamesSchemas: e.NamesSchemas()})
 	if err == nil && chain != nil {
 		_, err = chain.Apply(&r)
 	}
@@ -102,10 +102,13 @@ func TestLogicalTypesOfFormatsWithSchemas(t *testing.T) {
 		"ints": "int[] [1,2]", "prices": "decimal(4,1)[] [1.5]", "reals": `float[] [0.1,"NaN"]`,
 		"times": InstantType + `[] ["2024-02-29T10:11:12.000000Z"]`,
 	}
-	for _, converter := range []string{Debezium, Avro, JSONSchema} {
+	for _, converter := range []string{Debezium, Avro, JSONSchema, Protobuf} {
 		options := map[string]string{"schemas.enable": "true"}
 		if converter != Debezium {
 			options = map[string]string{"schema.registry.url": testkit.Registry(t, "", "").URL}
+		}
+		if converter == Protobuf {
+			options[ExactSchemas] = "true"
 		}
 		conf := Config{Key: converter, Value: converter, KeyOptions: options, ValueOptions: options}
 		got := received(t, conf, message(t, conf, nil, c))
@@ -241,6 +244,28 @@ func TestPlainRowsAfterTransforms(t *testing.T) {
 			if diff := cmp.Diff(a, b); diff != "" {
 				t.Errorf("%s (-without +with the transforms):\n%s", converter, diff)
 			}
+		}
+	}
+}
+
+func TestSinkTransformsSeeTheTimeOfACanalMessage(t *testing.T) {
+	t.Parallel()
+	d, err := NewDecoder(Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second message takes the fast path
+		out, err := d.Decode(nil, kafka.Fetched{Value: []byte(
+			`{"database":"d","table":"t","type":"INSERT","mysqlType":{"a":"int"},"data":[{"a":"1"}],"es":5,"ts":7}`)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		v, err := NewUnfolder().Value("t", out[0].Value.(*record.ChangeEvent))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if st := v.(*record.Struct); st.Values[st.Schema.Index("ts_ms")] != int64(7) {
+			t.Errorf("ts_ms is not 7: %v", st.Values)
 		}
 	}
 }

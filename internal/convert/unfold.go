@@ -2,6 +2,7 @@ package convert
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -40,6 +41,21 @@ func NewUnfolder() *Unfolder {
 	e := &Encoder{}
 	e.s.key, e.s.value = Debezium, Debezium
 	return &Unfolder{enc: e, rows: map[*record.Table]*unfolded{}, ddl: map[string]*record.Schema{}}
+}
+
+// NewExactUnfolder returns an Unfolder whose schemas have the parameters of describeForStream.
+func NewExactUnfolder() *Unfolder {
+	u := NewUnfolder()
+	u.enc.s.exactNames = true
+	return u
+}
+
+// Unfolder returns a new Unfolder with the schemas that e writes for change events.
+func (e *Encoder) Unfolder() *Unfolder {
+	if v, ok := e.s.registry[valuePrefix]; e.s.exactNames || ok && v.Bool(ExactSchemas) {
+		return NewExactUnfolder()
+	}
+	return NewUnfolder()
 }
 
 func (u *Unfolder) schemas(t *record.Table, topic string) (*unfolded, error) {
@@ -145,7 +161,7 @@ func (u *Unfolder) Value(topic string, c *record.ChangeEvent) (any, error) {
 			keepDay(st, at, &c.Table.Columns[at], row[at])
 		}
 	}
-	now := u.pinned.now().UnixNano()
+	now := cmp.Or(u.pinned, clock(c.Source.ProcessedMS)).now().UnixNano()
 	out.Values[2] = sourceStruct(s.envelope.Fields[2].Schema, c.Table, &c.Source)
 	if x := &c.Source; x.TxnOrder != 0 {
 		out.Values[3] = &record.Struct{Schema: blockSchema, Values: []any{x.TxnID, x.TxnOrder, x.TxnTableOrder}}

@@ -131,7 +131,7 @@ func (a *Admin) EnsureTopic(ctx context.Context, topic string, c TopicConfig) er
 }
 
 func (a *Admin) ensureTopic(ctx context.Context, topic string, c TopicConfig) error {
-	n, err := a.Partitions(ctx, topic)
+	n, err := a.partitionsNow(ctx, topic)
 	if err == nil && n > 0 {
 		if c.Own {
 			a.tend(ctx, topic, c.AtMost)
@@ -147,23 +147,33 @@ func (a *Admin) ensureTopic(ctx context.Context, topic string, c TopicConfig) er
 			create = a.createOwn
 		}
 		if err := create(ctx, topic, c); err != nil {
-			return fmt.Errorf("cannot create topic %s: %w", topic, onTopic.needs("Create", topic, err))
+			if n, _ := a.Partitions(ctx, topic); n == 0 { // the first broker may have lacked a new topic
+				return fmt.Errorf("cannot create topic %s: %w", topic, onTopic.needs("Create", topic, err))
+			}
 		}
 	}
-	for {
-		n, err := a.Partitions(ctx, topic)
+	for attempt := 0; ; attempt++ {
+		n, err := a.partitionsNow(ctx, topic)
 		if err == nil && n > 0 {
 			// The metadata names leaders before they know it themselves: only what a leader alone answers shows that it serves.
 			if _, err = a.ListOffsets(ctx, topic, Latest); err == nil {
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the new topic %s is not ready: %w", topic, errors.Join(err, ctx.Err()))
-		case <-time.After(20 * time.Millisecond):
+		retry := backoff.Policy{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}
+		if ended := retry.Wait(ctx, attempt); ended != nil {
+			return fmt.Errorf("the new topic %s is not ready: %w", topic, errors.Join(err, ended))
 		}
 	}
+}
+
+// partitionsNow is Partitions without sarama's retries for a missing topic, which take 200 ms.
+func (a *Admin) partitionsNow(ctx context.Context, topic string) (int32, error) {
+	resp, err := within(ctx, a, func() (*sarama.MetadataResponse, error) { return a.askMetadata([]string{topic}) })
+	if err == nil && len(resp.Topics) == 1 && resp.Topics[0].Err == sarama.ErrUnknownTopicOrPartition {
+		return 0, kerror(resp.Topics[0].Err)
+	}
+	return a.Partitions(ctx, topic)
 }
 
 // create makes a topic; one that is there is no error.
@@ -262,21 +272,23 @@ func (a *Admin) TopicSizes(ctx context.Context, topics ...string) (map[string]in
 
 // metadata asks any broker about topics; without one: about all.
 func (a *Admin) metadata(ctx context.Context, topics []string) (*sarama.MetadataResponse, error) {
-	return settled(ctx, a, func() (*sarama.MetadataResponse, error) {
-		b := a.client.LeastLoadedBroker()
-		if b == nil {
-			return nil, sarama.ErrOutOfBrokers
-		}
-		resp, err := b.GetMetadata(sarama.NewMetadataRequest(a.client.Config().Version, topics))
-		if err != nil {
-			_ = b.Close() // the next try connects anew
-			return nil, err
-		}
-		if len(resp.Brokers) == 0 { // a broker that just starts knows nothing yet, no topic either (KAFKA-7924)
-			return nil, sarama.ErrOutOfBrokers
-		}
-		return resp, nil
-	})
+	return settled(ctx, a, func() (*sarama.MetadataResponse, error) { return a.askMetadata(topics) })
+}
+
+func (a *Admin) askMetadata(topics []string) (*sarama.MetadataResponse, error) {
+	b := a.client.LeastLoadedBroker()
+	if b == nil {
+		return nil, sarama.ErrOutOfBrokers
+	}
+	resp, err := b.GetMetadata(sarama.NewMetadataRequest(a.client.Config().Version, topics))
+	if err != nil {
+		_ = b.Close() // the next try connects anew
+		return nil, err
+	}
+	if len(resp.Brokers) == 0 { // a broker that just starts knows nothing yet, no topic either (KAFKA-7924)
+		return nil, sarama.ErrOutOfBrokers
+	}
+	return resp, nil
 }
 
 // Refresh has the Admin learn anew which partitions topics have, and who leads them: ListOffsets and CommittedEnds go by what it knows.

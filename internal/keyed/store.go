@@ -2,10 +2,14 @@ package keyed
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/bbolt"
 )
@@ -19,10 +23,12 @@ type Entry struct {
 // KeyBytesMax is the size of the longest key.
 const KeyBytesMax = bbolt.MaxKeySize
 
-// A bbolt transaction holds each changed page in memory, so these limits bound the memory of a Store.
+// These limits bound the memory of a Store.
 const (
-	writesMax     = 2048
-	writeBytesMax = 8 << 20
+	// A bbolt transaction holds each changed page in memory.
+	writesMax, writeBytesMax = 1024, 4 << 20
+	// The buffer grows with the file, so that a flush has several writes for each page that it rewrites.
+	bufferBytesMin, bufferBytesMax = 2 << 20, 32 << 20
 )
 
 var bucketName = []byte("state")
@@ -30,17 +36,25 @@ var bucketName = []byte("state")
 // Store is an ordered map in a temporary file. It is safe for concurrent use. After an error, reads return nothing and
 // writes have no effect: check Err before you commit a result.
 type Store struct {
-	mu            sync.Mutex // guards all fields
+	canceled atomic.Bool
+
+	mu            sync.Mutex // guards the other fields
 	db            *bbolt.DB
 	tx            *bbolt.Tx
 	bucket        *bbolt.Bucket
 	writes, bytes int // of tx
 	err           error
+	// buffer has the writes that tx lacks; nil is a delete.
+	buffer   map[string][]byte
+	buffered int
+	// read estimates the bytes that reads have mapped since the last check. mapped is the lowest recent mappedBytes.
+	read, mapped int
+	written      *filter
 }
 
 // Open creates an empty store in a directory; "" is the one for temporary files.
 func Open(dir string) (*Store, error) {
-	s := &Store{}
+	s := &Store{buffer: map[string][]byte{}, written: new(filter)}
 	if dir != "" {
 		if s.err = os.MkdirAll(dir, 0o700); s.err != nil {
 			return nil, s.Err()
@@ -68,6 +82,9 @@ func (s *Store) begin() {
 	if s.tx, s.err = s.db.Begin(true); s.err == nil {
 		s.bucket, s.err = s.tx.CreateBucketIfNotExists(bucketName)
 	}
+	if s.err == nil {
+		s.bucket.FillPercent = 0.8 // a flush writes in order, and would leave pages half empty
+	}
 }
 
 // Err returns the first error.
@@ -80,6 +97,9 @@ func (s *Store) Err() error {
 	return nil
 }
 
+// Cancel fails a running flush, which can take seconds, and all later ones. It does not block.
+func (s *Store) Cancel() { s.canceled.Store(true) }
+
 // Close discards the store.
 func (s *Store) Close() {
 	s.mu.Lock()
@@ -90,35 +110,81 @@ func (s *Store) Close() {
 	s.err = errors.Join(os.ErrClosed, s.db.Close())
 }
 
-// Get returns a copy of a key's value, or nil.
+// Get returns a key's value, or nil. The caller must not change it.
 func (s *Store) Get(key string) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.err != nil {
 		return nil
 	}
-	return bytes.Clone(s.bucket.Get([]byte(key)))
+	value, buffered := s.buffer[key]
+	if !buffered && s.written.mayHave(key) {
+		value = bytes.Clone(s.bucket.Get([]byte(key)))
+		s.noteRead(len(value))
+	}
+	return value
 }
 
 // Put writes entries in order. The caller must not change their values afterwards.
-func (s *Store) Put(entries ...Entry) {
+func (s *Store) Put(entries ...Entry) { s.put(bufferBytesMin, entries...) }
+
+// Load is Put with the largest buffer, for a restore.
+func (s *Store) Load(e Entry) { s.put(bufferBytesMax, e) }
+
+func (s *Store) put(bufferBytes int64, entries ...Entry) {
+	const overhead = 16 // of an entry in the file
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.err != nil {
+		return
+	}
 	for _, e := range entries {
-		switch {
-		case s.err != nil:
-			return
-		case e.Value == nil:
-			s.err = s.bucket.Delete([]byte(e.Key))
-		default:
-			s.err = s.bucket.Put([]byte(e.Key), e.Value)
+		old, known := s.buffer[e.Key]
+		if s.buffered += len(e.Value) - len(old); !known {
+			s.buffered += len(e.Key) + overhead
 		}
-		s.writes, s.bytes = s.writes+1, s.bytes+len(e.Key)+len(e.Value)
-		if s.err == nil && (s.writes >= writesMax || s.bytes >= writeBytesMax) {
-			if s.err = s.tx.Commit(); s.err == nil {
-				s.begin()
-			}
-		}
+		s.buffer[e.Key] = e.Value
+	}
+	if int64(s.buffered) >= min(max(s.tx.Size()/32, bufferBytes), bufferBytesMax) {
+		s.flush()
+	}
+}
+
+// flush writes the buffer in the order of its keys.
+func (s *Store) flush() {
+	if len(s.buffer) == 0 {
+		return
+	}
+	entries := make([]Entry, 0, len(s.buffer))
+	for key, value := range s.buffer {
+		entries = append(entries, Entry{key, value})
+	}
+	s.buffer, s.buffered = map[string][]byte{}, 0
+	slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Key, b.Key) })
+	for i := 0; i < len(entries) && s.err == nil; i++ {
+		s.write(entries[i])
+	}
+}
+
+func (s *Store) write(e Entry) {
+	switch {
+	case s.canceled.Load():
+		s.err = context.Canceled
+	case e.Value == nil:
+		s.err = s.bucket.Delete([]byte(e.Key))
+	default:
+		s.written.add(e.Key)
+		s.err = s.bucket.Put([]byte(e.Key), e.Value)
+	}
+	s.writes, s.bytes = s.writes+1, s.bytes+len(e.Key)+len(e.Value)
+	if s.err != nil || s.writes < writesMax && s.bytes < writeBytesMax {
+		return
+	}
+	if s.err = s.tx.Commit(); s.err == nil {
+		s.begin()
+	}
+	if s.err == nil {
+		s.noteRead(writesMax * faultBytes)
 	}
 }
 
@@ -127,7 +193,7 @@ func (s *Store) Put(entries ...Entry) {
 func (s *Store) Scan(prefix, after string, limit int) (out []Entry) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err != nil {
+	if s.flush(); s.err != nil {
 		return nil
 	}
 	cursor, size := s.bucket.Cursor(), 0
@@ -136,5 +202,6 @@ func (s *Store) Scan(prefix, after string, limit int) (out []Entry) {
 		out, size = append(out, Entry{string(k), bytes.Clone(v)}), size+len(v)
 		k, v = cursor.Next()
 	}
+	s.noteRead(size + len(out)*faultBytes/32) // neighbouring keys share a page, but pages are scattered
 	return out
 }

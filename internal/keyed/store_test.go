@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// A store equals a map, also across its internal commits and after whole ranges were deleted.
+// A store equals a map, also across its flushes and after whole ranges were deleted.
 func TestStoreEqualsMap(t *testing.T) {
 	t.Parallel()
 	dir, random, want := t.TempDir(), rand.New(rand.NewPCG(1, 2)), map[string]string{}
@@ -18,14 +18,15 @@ func TestStoreEqualsMap(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	for round := range 30 {
-		loader := Loader{Store: s}
+	for round := range 12 {
 		for range 1500 {
-			key, value := fmt.Sprint(random.IntN(9000)), fmt.Sprint(random.Int())
-			loader.Put(key, []byte(value))
+			key, value := fmt.Sprint(random.IntN(9000)), strings.Repeat(fmt.Sprint(random.Int()), 150)
+			s.Put(Entry{key, []byte(value)})
 			want[key] = value
+			if other := fmt.Sprint(random.IntN(9000)); string(s.Get(other)) != want[other] {
+				t.Fatalf("round %d: key %s has a wrong value", round, other)
+			}
 		}
-		loader.Flush()
 		for _, e := range s.Scan(fmt.Sprint(round%9+1), "", 9000) {
 			s.Put(Entry{Key: e.Key})
 		}
@@ -42,21 +43,5 @@ func TestStoreEqualsMap(t *testing.T) {
 	}
 	if files, _ := os.ReadDir(dir); len(files) > 0 {
 		t.Errorf("a crash would leave %v", files)
-	}
-}
-
-// BenchmarkRestore loads b.N keys in random order: use -benchtime 10000000x.
-func BenchmarkRestore(b *testing.B) {
-	s, err := Open(b.TempDir())
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer s.Close()
-	loader := Loader{Store: s}
-	for range b.N {
-		loader.Put(fmt.Sprint("orders:", rand.Int64()), Wrap([]byte("1"), 0))
-	}
-	if loader.Flush(); s.Err() != nil {
-		b.Fatal(s.Err())
 	}
 }

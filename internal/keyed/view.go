@@ -3,6 +3,7 @@ package keyed
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -52,20 +53,30 @@ func From(ctx context.Context) (Access, bool) {
 	return a, ok
 }
 
-// A function's state is stored as {"expires_ms":N,"value":JSON}, so that people can read the changelog.
-const expiresPrefix, valuePrefix = `{"expires_ms":`, `,"value":`
+// A function's state is stored as {"expires_ms":N,"value":JSON}, so that people can read the changelog. A value
+// without an expiry lacks the first member.
+const expiresPrefix, valuePrefix, lastingPrefix = `{"expires_ms":`, `,"value":`, `{"value":`
 
 // Wrap returns the stored form of a function's JSON value. An expiry of 0 means never.
 func Wrap(value []byte, expiresMS int64) []byte {
+	if expiresMS == 0 {
+		return slices.Concat([]byte(lastingPrefix), value, []byte("}"))
+	}
 	out := append(make([]byte, 0, len(value)+40), expiresPrefix...)
 	out = append(strconv.AppendInt(out, expiresMS, 10), valuePrefix...)
 	return append(append(out, value...), '}')
 }
 
+// Expires reports whether a stored form has an expiry.
+func Expires(stored []byte) bool { return bytes.HasPrefix(stored, []byte(expiresPrefix)) }
+
 // Unwrap returns the value of a stored form, or nil if there is none or it has expired.
 func Unwrap(stored []byte, now time.Time) []byte {
+	if !Expires(stored) {
+		return bytes.TrimSuffix(bytes.TrimPrefix(stored, []byte(lastingPrefix)), []byte("}"))
+	}
 	head, value, _ := bytes.Cut(bytes.TrimPrefix(stored, []byte(expiresPrefix)), []byte(valuePrefix))
-	if ms, err := strconv.ParseInt(string(head), 10, 64); err != nil || ms != 0 && ms <= now.UnixMilli() {
+	if ms, err := strconv.ParseInt(string(head), 10, 64); err != nil || ms <= now.UnixMilli() {
 		return nil
 	}
 	return bytes.TrimSuffix(value, []byte("}"))

@@ -372,6 +372,7 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 		Functions:    n.functions,
 		Journal:      filepath.Join(n.v.String(config.NodeData), "running.json"),
 		Crash:        n.crash,
+		Answer:       herder.AnswerLeader,
 	})
 	if err != nil {
 		return err

@@ -17,9 +17,9 @@ func (n *node) setUpComparisons() func(context.Context) {
 	pipelines, results := h.Pipelines(), h.Results()
 	s := proof.New(proof.Cluster{
 		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal,
-		Store: results.Put, Log: log,
+		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log,
 	})
-	h.Comparer, pipelines.Proofs, pipelines.HadCutover = n.compare, s.Proofs, s.HadCutover
+	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {

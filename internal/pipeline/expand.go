@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -16,6 +17,7 @@ import (
 
 const (
 	keyOutputTopic = "transform.output.topic"
+	retryPrefix    = "errors.retry."
 	keySlot        = "slot.name"
 	// stepMessageBytesMax lets the largest row of a stream topic pass a step.
 	stepMessageBytesMax = 96 << 20
@@ -26,6 +28,9 @@ func (d *definition) expand(id, topicPrefix string) (members []Member) {
 	add := func(role, part, label string, c settings) (topic string) {
 		name := d.spec.Name + "." + label + "." + id
 		c[config.Name] = name
+		if role != api.RoleTarget {
+			keepTypes(c)
+		}
 		members = append(members, Member{Name: name, Role: role, Part: part, Config: c})
 		return topicPrefix + name
 	}
@@ -80,12 +85,18 @@ func (d *definition) sourceConfig(s source) settings {
 		}
 	case classPostgres:
 		c[keySlot], c["publish.via.partition.root"] = d.slotName(s), "true"
+		c["publication.guard.enabled"] = "true"
 		if !exact {
 			c["toast.mode"], c["keyless.mode"] = "read", "reload"
 		}
 	}
 	if exact && s.system.class != classMongoDB && !d.readsRecords(s) {
 		c["value.converter.canal.rows"] = "batch"
+	}
+	writesFiles := slices.ContainsFunc(d.targets, func(t target) bool { return t.system.class == classFile })
+	// Without a reload, old rows would get the default of a new column without passing the steps.
+	if (writesFiles || len(d.spec.Steps) > 0) && s.system.class != classMongoDB {
+		c["alter.mode"] = "reload"
 	}
 	maps.Copy(c, settings{
 		config.ConnectorClass: s.system.class, "topic.prefix": s.Name, connectors.TableEventsKey: "true",
@@ -132,6 +143,9 @@ func (d *definition) slotName(s source) string {
 // stepConfig returns the keys of a step as a transform connector has them.
 func stepConfig(s source, step api.PipelineStep) settings {
 	c := settings{"transform.mapping": step.Mapping, "function.name": step.Function}
+	if step.Function != "" {
+		c[retryPrefix+"timeout"] = "-1"
+	}
 	if len(step.Tables) > 0 {
 		c["transform.tables"] = s.Name + `\.` + anyOf(step.Tables...)
 	}
@@ -151,6 +165,8 @@ func embedStep(source, step settings) bool {
 			keys[prefix+"cost.max"] = value
 		case key == "transform.tables":
 			keys[prefix+"tables"] = value
+		case strings.HasPrefix(key, retryPrefix):
+			keys[key] = cmp.Or(source[key], value)
 		case strings.HasPrefix(key, "function."):
 			keys[prefix+key] = value
 		default:
@@ -173,6 +189,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 		c["zero.dates"] = "null"
 	}
 	if t.system.class == classFile {
+		c["add.fields"], c["shard.column"] = "op,source.ts_ms,version", d.spec.ShardColumn
 		return merge(c, t.Config)
 	}
 	maps.Copy(c, settings{
@@ -182,9 +199,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 	if d.spec.ShardColumn != "" {
 		c["shard.column"], c["table.merge.enabled"] = d.spec.ShardColumn, "true"
 	}
-	if t.system.class == classSQL {
-		c["table.replace.enabled"] = strconv.FormatBool(t.OnExisting == "replace")
-	}
+	c["table.replace.enabled"] = strconv.FormatBool(t.OnExisting == "replace")
 	if t.system == postgresTarget && t.Schema != "" {
 		c["offsets.table"] = t.Schema + ".millrace_offsets"
 	}

@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,10 +21,27 @@ const FileBytesMax = 1 << 20
 
 var topLevelKey = regexp.MustCompile(`(?m)^(pipeline|sources|targets):`)
 
+// jsonEscape matches an escaped surrogate pair or slash, which the YAML library rejects, or an escaped backslash.
+var jsonEscape = regexp.MustCompile(`(?i)\\ud[89ab]..\\ud[c-f]..|\\[/\\]`)
+
+// asYAML replaces the escapes that only JSON has. It keeps the lines, and returns other text unchanged.
+func asYAML(text []byte) []byte {
+	if !json.Valid(text) {
+		return text
+	}
+	return jsonEscape.ReplaceAllFunc(text, func(escape []byte) []byte {
+		var s string
+		if json.Unmarshal(fmt.Appendf(nil, `"%s"`, escape), &s) != nil || s == `\` {
+			return escape
+		}
+		return []byte(s)
+	})
+}
+
 // IsFile reports whether YAML or JSON is meant as a pipeline and not as a connector. The text may be invalid.
 func IsFile(text []byte) bool {
 	var keys map[string]yaml.Node
-	if yaml.Unmarshal(text, &keys) != nil {
+	if yaml.Unmarshal(asYAML(text), &keys) != nil {
 		return topLevelKey.Match(text)
 	}
 	has := func(key string) bool { return keys[key].Kind != 0 }
@@ -54,7 +72,7 @@ func parseDocument(text []byte) (root *yaml.Node, err error) {
 	if len(text) > FileBytesMax {
 		return nil, fmt.Errorf("the file is larger than %d bytes", FileBytesMax)
 	}
-	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+	for decoder := yaml.NewDecoder(bytes.NewReader(asYAML(text))); ; {
 		var document yaml.Node
 		switch err := decoder.Decode(&document); {
 		case errors.Is(err, io.EOF) && root == nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/health"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -22,6 +23,17 @@ type Pipeline struct {
 	// Index is the Raft index of the last change, or 0 if the pipeline is not stored yet.
 	Index   uint64
 	Members []Member
+	// CutOver means that a cut-over has begun, so an application may write to the copies.
+	CutOver bool
+}
+
+// RefuseAfterCutover returns a conflict after a cut-over. It guards the requests that can overwrite the copies.
+func (p *Pipeline) RefuseAfterCutover() error {
+	if !p.CutOver {
+		return nil
+	}
+	return fault.New(fault.Conflict, "Pipeline %s had a cut-over, so this could remove the application's new rows. "+
+		"To overwrite the copies all the same, delete the pipeline and create it again", p.Spec.Name)
 }
 
 // Member is a connector of a pipeline.

@@ -94,7 +94,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		Tables: []api.PlannedTable{}, Problems: []api.PipelineProblem{},
 	}}
 	if c.action == api.PlanReload {
-		if err := s.refuseAfterCutover(ctx, c.old); err != nil {
+		if err := c.old.RefuseAfterCutover(); err != nil {
 			p.add(api.SeverityError, "pipeline", connectors.Finding{Message: err.Error()})
 			return p.out
 		}
@@ -118,6 +118,8 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	}
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
+		p.checkMappings(ctx)
+		p.checkFirstStep()
 		p.checkExcludedCase()
 		p.checkHostAliases(ctx)
 		p.checkCollisions(s.foreignCopies(p))
@@ -279,13 +281,17 @@ func (p *planner) checkPatterns() {
 	for _, r := range p.spec.Routes {
 		check(api.SeverityWarning, "routes", r.From)
 	}
-	severity := api.SeverityError
-	if len(p.out.Tables) == 0 || p.next.ID == p.old.ID { // the table may not exist yet, or no longer
-		severity = api.SeverityWarning
-	}
 	for _, step := range p.spec.Steps {
-		check(severity, "steps", step.Tables...)
+		check(p.stepSeverity(), "steps", step.Tables...)
 	}
+}
+
+// stepSeverity returns the severity of a step that does not fit the tables.
+func (p *planner) stepSeverity() string {
+	if len(p.out.Tables) == 0 || p.next.ID == p.old.ID { // the table may not exist yet, or no longer
+		return api.SeverityWarning
+	}
+	return api.SeverityError
 }
 
 // checkExcludedCase reports tables that are copied only because a pattern of exclude has another case.

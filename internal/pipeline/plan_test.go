@@ -1,9 +1,12 @@
 package pipeline
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
 )
 
@@ -13,6 +16,34 @@ func TestTargetWithoutAnyTableIsAnError(t *testing.T) {
 	for want, other := range map[string]connectors.TargetPlan{api.SeverityError: refused, api.SeverityWarning: {}} {
 		if got := severityOf([]connectors.TargetPlan{refused, other}); got != want {
 			t.Errorf("beside %+v: %s, want %s", other, got, want)
+		}
+	}
+}
+
+func TestPlanTriesMappings(t *testing.T) {
+	t.Parallel()
+	table := &record.Table{Database: "shop", Name: "t", Key: []int{0}, Columns: []record.Column{
+		{Name: "id"}, {Name: "email"}, {Name: "paid", Family: record.FamilyBoolean}, {Name: "doc", Family: record.FamilyJSON},
+	}}
+	for mappings, want := range map[string]string{
+		`row.email`: "shop.t: the mapping returns a single value",
+		`row.email != "a"; row.without("email"); row.email != ""`:          "there is no column email",
+		`row.change("Email", "*")`:                                         "masks Email, but no table",
+		`row.change("id", "*")`:                                            "key column id",
+		`row.without("PAID")`:                                              "only in case",
+		`row.paid; row.with("n", 1); row.n > 0; row.doc.active`:            "<nil>",
+		`has(row.age) && row.age > 1; timestamp(row.email) > timestamp(0)`: "<nil>",
+	} {
+		p := planner{
+			change:   &change{definition: &definition{}, old: &Pipeline{}, next: &Pipeline{ID: "new"}},
+			out:      &api.PipelinePlan{Tables: []api.PlannedTable{{Table: "shop.t"}}},
+			surveyed: []connectors.SurveyedTable{{Table: table}},
+		}
+		for text := range strings.SplitSeq(mappings, ";") {
+			p.spec.Steps = append(p.spec.Steps, api.PipelineStep{Mapping: text})
+		}
+		if p.checkMappings(t.Context()); !strings.Contains(fmt.Sprint(Refusal(p.out)), want) {
+			t.Errorf("%s: %v, want %s", mappings, p.out.Problems, want)
 		}
 	}
 }

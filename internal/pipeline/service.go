@@ -23,8 +23,6 @@ const cleanTime = 15 * time.Second
 type Service struct {
 	// Proofs returns the latest comparisons of a pipeline's tables. It is optional, and set before the first request.
 	Proofs func(pipeline string) []api.TableProof
-	// HadCutover reports whether an application may write to the copies. It is set like Proofs.
-	HadCutover func(ctx context.Context, p *Pipeline) bool
 
 	cluster Cluster
 
@@ -109,6 +107,7 @@ func (s *Service) prepare(spec api.PipelineSpec) (*change, error) {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	c.next = &Pipeline{Spec: spec, ID: old.ID, Index: old.Index, Members: c.expand(old.ID, s.cluster.TopicPrefix())}
+	c.next.CutOver = old.CutOver
 	if old.Index == 0 {
 		c.action = api.PlanCreate
 	} else if c.changes = diff(old.Spec, spec); len(c.changes) == 0 {
@@ -314,7 +313,7 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	return s.modify(ctx, name, func(p *Pipeline) error {
 		// After a failed cut-over the pipeline still runs, and the next attempt needs its tasks.
 		if slices.ContainsFunc(p.Members, func(m Member) bool { return m.State != running }) {
-			if err := s.refuseAfterCutover(ctx, p); err != nil {
+			if err := p.RefuseAfterCutover(); err != nil {
 				return err
 			}
 		}
@@ -327,11 +326,14 @@ func (s *Service) Resume(ctx context.Context, name string) error {
 	})
 }
 
-// refuseAfterCutover guards the requests that can overwrite a pipeline's copies.
-func (s *Service) refuseAfterCutover(ctx context.Context, p *Pipeline) error {
-	if s.HadCutover == nil || !s.HadCutover(ctx, p) {
-		return nil
-	}
-	return fault.New(fault.Conflict, "Pipeline %s had a cut-over, so this could remove the application's new rows. "+
-		"To overwrite the copies all the same, delete the pipeline and create it again", p.Spec.Name)
+// MarkCutover stores that an application may write to the copies of a pipeline that the caller has verified.
+func (s *Service) MarkCutover(ctx context.Context, verified *Pipeline) error {
+	return s.modify(ctx, verified.Spec.Name, func(p *Pipeline) error {
+		if p.Index != verified.Index {
+			return fault.New(fault.Conflict, "Pipeline %s has changed during the cut-over; run it again", p.Spec.Name)
+		}
+		marked := *p
+		marked.CutOver = true
+		return s.cluster.Store(ctx, &marked, "cut-over")
+	})
 }

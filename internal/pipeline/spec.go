@@ -290,10 +290,6 @@ func checkOverrides(path string, config settings) error {
 		} else if managed {
 			return invalid(path+".config."+key, "the pipeline sets this key")
 		}
-		if strings.HasSuffix(key, ".converter") && strings.Contains(strings.ToLower(config[key]), "protobuf") {
-			return invalid(path+".config."+key, "Protobuf loses the types of dates, the defaults of added columns, and "+
-				"null arrays; use canal-json, debezium-json, json-schema or avro")
-		}
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -91,7 +92,8 @@ func (o observation) tables() []api.PipelineTable {
 				if t.LagMS < 0 && task.LagRecords == 0 { // the sink has been idle since it started
 					t.LagMS = 0
 				}
-				whole := t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL && !o.isReloaded(t)
+				whole := t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL &&
+					!o.isReloaded(t) && !o.member(t.Source).looksUpDocuments()
 				tables = append(tables, api.PipelineTable{
 					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
 					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: o.lag(t),
@@ -117,6 +119,21 @@ func (o observation) isReloaded(t api.TableProgress) bool {
 		}
 	}
 	return false
+}
+
+// HelperTables returns the tables of online schema changes, which the tasks of a source leave out.
+func HelperTables(tasks []api.TaskProgress) (tables []string) {
+	for _, task := range tasks {
+		if list := task.Detail["helper_tables"]; list != "" {
+			tables = append(tables, strings.Split(list, ",")...)
+		}
+	}
+	return tables
+}
+
+// looksUpDocuments reports whether a source reads a document after its update, and so can get a later version.
+func (m Member) looksUpDocuments() bool {
+	return m.Config[config.ConnectorClass] == classMongoDB && m.Config["capture.mode.full.update.type"] != "post_image"
 }
 
 // lag returns the largest lag on a table's way. A sink has no lag of its own while its source is behind or down.
@@ -166,12 +183,21 @@ func (o observation) concerns(m Member) []health.Problem {
 	})
 }
 
+var stepNumber = regexp.MustCompile(`\.step(\d+)\.\w+$`)
+
 func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if p.Kind == health.Failed {
 		p.Fix = "Fix the cause, then run " + o.resumeCommand() + "."
+		if slices.ContainsFunc(o.reports[m.Name].Tasks, func(t api.TaskProgress) bool { return t.RetryAtUnixMS > 0 }) {
+			p.Severity, p.Fix = health.Warning, "The task retries by itself, and continues when the cause has ended."
+		}
+	}
+	if n := stepNumber.FindStringSubmatch(m.Name); n != nil && m.Role == api.RoleStep {
+		p.Message = "Step " + n[1] + ": " + p.Message
 	}
 	for _, source := range o.With(api.RoleSource) {
 		p.Fix = strings.NewReplacer("connector snapshot "+source.Name, "pipeline table reload "+o.Spec.Name,
+			"with table.events.enabled=true in the source", "with millrace pipeline table reload "+o.Spec.Name+" TABLE",
 			"; the sink needs truncate.enabled=true", "").Replace(p.Fix)
 	}
 	return api.PipelineProblem{Severity: p.Severity, Part: m.Part, Table: p.Table, Message: p.Message, Fix: p.Fix}
@@ -270,7 +296,14 @@ func (o observation) allConnected(tables []api.PipelineTable) bool {
 
 func (o observation) notes(tables []api.PipelineTable) []string {
 	notes := []string{}
+	if o.CutOver {
+		notes = append(notes, "The pipeline had a cut-over. Delete it when the application runs on the copy.")
+	}
 	for _, m := range o.With(api.RoleSource) {
+		if helpers := HelperTables(o.reports[m.Name].Tasks); len(helpers) > 0 {
+			notes = append(notes, m.Part+": These tables of online schema changes are not copied: "+enumerate(helpers)+
+				". If one is an ordinary table, copy it with millrace pipeline table reload.")
+		}
 		for _, loss := range formatLosses(m.Config) {
 			notes = append(notes, m.Part+": "+loss)
 		}

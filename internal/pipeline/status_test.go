@@ -42,6 +42,10 @@ func TestStatusAndSync(t *testing.T) {
 		{"paused paused true final", func(s *scene) { s.Members[0].State, s.Members[1].State = paused, paused }},
 		{"degraded degraded false obstacle", func(s *scene) { s.source.Problems = finding }},
 		{"degraded streaming true done", func(s *scene) { s.Spec.Steps = []api.PipelineStep{{Tables: []string{"old"}}} }},
+		{"degraded streaming true obstacle", func(s *scene) {
+			s.source.Tasks[0].State, s.source.Tasks[0].RetryAtUnixMS = "FAILED", 1
+			s.source.Problems = []health.Problem{{Kind: health.Failed, Severity: health.Error, Message: "x"}}
+		}},
 		{"failed degraded true final", func(s *scene) {
 			s.source.Tasks[0].State = "FAILED"
 			s.source.Problems = []health.Problem{{Kind: health.Failed, Severity: health.Error, Message: "x"}}

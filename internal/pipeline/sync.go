@@ -117,10 +117,12 @@ func (o observation) sync(token int64) *api.PipelineSync {
 func (o observation) obstacle(tables []api.PipelineTable) (cause string, final bool) {
 	// A comparison's finding stays until the next comparison, so it would also fail the wait for a repair.
 	differs := map[[2]string]bool{}
-	for _, t := range tables {
-		if t.Proof != nil && t.Proof.Result == api.ProofDifferent {
-			differs[[2]string{t.Target, t.Table}] = true
+	for id, proof := range o.proofs {
+		if proof.Result == api.ProofDifferent {
+			differs[[2]string{o.member(id.sink).Part, id.table}] = true
 		}
+	}
+	for _, t := range tables {
 		if slices.Contains(o.Spec.Paused, t.Table) {
 			return fmt.Sprintf("table %s is paused; use millrace pipeline table resume", t.Table), true
 		}

@@ -25,6 +25,9 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	return &in, s.modify(ctx, name, func(p *Pipeline) (err error) {
+		if p.CutOver && (in.Action == "add" || in.Action == "reload") {
+			return p.RefuseAfterCutover()
+		}
 		if in.Action == "add" {
 			in.Table, err = s.addTable(ctx, p.Spec, in.Table)
 			return err
@@ -98,6 +101,7 @@ func (o observation) knownTables() []string {
 		known = append(known, t.Table)
 	}
 	for _, m := range o.With(api.RoleSource) {
+		known = append(known, HelperTables(o.reports[m.Name].Tasks)...)
 		for _, p := range o.concerns(m) {
 			known = append(known, p.Table)
 		}
@@ -153,9 +157,6 @@ func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name stri
 }
 
 func (s *Service) reloadTable(ctx context.Context, o observation, table string) error {
-	if err := s.refuseAfterCutover(ctx, o.Pipeline); err != nil {
-		return err
-	}
 	data, err := json.Marshal(map[string][]string{"data-collections": {anyOf(literal(table))}})
 	if err != nil {
 		return err

@@ -22,6 +22,8 @@ type Event struct {
 	// Sample is an invented row of the table, as the source's transforms and converters write it. It is nil for a
 	// dropped table.
 	Sample *Sample `json:"sample,omitempty"`
+	// Added names the fields of Sample that have the value which older rows got for an added column.
+	Added []string `json:"added,omitempty"`
 	// Rename is set in the first event after a rename of the table or of columns.
 	Rename *Rename `json:"rename,omitempty"`
 }

@@ -31,6 +31,9 @@ func (r *row) bucket() uint32 { return uint32(maphash.String(bucketSeed, id(r.ke
 // scanOnly reports whether the table cannot be read by key.
 func (s *side) scanOnly() bool { return s.keys == 0 || s.Scan != nil }
 
+// needsScans reports whether either table cannot be read by key.
+func (c *Comparison) needsScans() bool { return c.sides[0].scanOnly() || c.sides[1].scanOnly() }
+
 // scans compares the tables through buckets.
 func (c *Comparison) scans(ctx context.Context) error {
 	buckets := map[uint32]bucket{}
@@ -99,7 +102,7 @@ func (c *Comparison) scan(ctx context.Context, s *side, each func(*row, []sql.Ra
 		each(last, values)
 	}
 	if s.Scan != nil {
-		return s.scanCopy(ctx, func(values []sql.RawBytes) error {
+		return s.scanRows(ctx, func(values []sql.RawBytes) error {
 			if visit(values); read%c.o.ChunkRows == 0 {
 				return c.pace(ctx, c.o.ChunkRows)
 			}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // ScanFunc reads a whole table, as connectors.TableScanner describes.
@@ -29,7 +30,11 @@ func (p Place) describeScanned(ctx context.Context) (out []*column, err error) {
 	err = p.Scan(ctx, func(columns []connectors.ScannedColumn) error {
 		for _, c := range columns {
 			word := c.Type[:strings.IndexAny(c.Type+"(", "(<[")]
-			out = append(out, clickHouseColumn(c.Name, c.Name, cmp.Or(scannedTypes[word], "String")))
+			col := clickHouseColumn(c.Name, c.Name, cmp.Or(scannedTypes[word], "String"))
+			if word == "json" {
+				col.Family = record.FamilyJSON
+			}
+			out = append(out, col)
 		}
 		described = true
 		return errEnough
@@ -57,8 +62,8 @@ func (c *Comparison) pairScanned(a, b *column) pair {
 	return p
 }
 
-// scanCopy passes the compared columns of each row that the filters select.
-func (s *side) scanCopy(ctx context.Context, each func([]sql.RawBytes) error) error {
+// scanRows passes the compared columns of each row that the filters select.
+func (s *side) scanRows(ctx context.Context, each func([]sql.RawBytes) error) error {
 	var names []string
 	for _, f := range s.Filters {
 		names = append(names, f.Column)

@@ -132,7 +132,7 @@ func (c *Comparison) settle(ctx context.Context, most int) error {
 			}
 		}
 		size := lookupRows
-		if c.sides[1].scanOnly() {
+		if c.needsScans() {
 			size = suspectsMax // each look reads the whole copy
 		}
 		for part := range slices.Chunk(list, size) {

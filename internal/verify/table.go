@@ -19,7 +19,7 @@ type Place struct {
 	Postgres bool
 	// ClickHouse is set instead of DB for a copy there.
 	ClickHouse *ClickHouse
-	// Scan is set instead of DB for a copy that can only be read as a whole.
+	// Scan is set instead of DB for a table that can only be read as a whole.
 	Scan ScanFunc
 	// Filters select the rows of a copy that belong to the source table's present state.
 	Filters []Filter
@@ -81,6 +81,9 @@ WHERE a.attrelid=to_regclass($1) AND a.attnum>0 AND NOT a.attisdropped ORDER BY 
 
 // columns reads what the table is made of.
 func (p Place) columns(ctx context.Context) ([]*column, error) {
+	if p.Scan != nil {
+		return p.describeScanned(ctx)
+	}
 	q, args := mysqlColumns, []any{p.Schema, p.Table, p.Schema, p.Table}
 	if p.Postgres {
 		q, args = pgColumns, []any{p.Quoted()}
@@ -121,10 +124,6 @@ func (p Place) missing() error {
 // describeCopy reads what the copy is made of.
 func (c *Comparison) describeCopy(ctx context.Context) ([]*column, versioned, error) {
 	p := c.o.Copy
-	if p.Scan != nil {
-		columns, err := p.describeScanned(ctx)
-		return columns, versioned{}, err
-	}
 	if p.ClickHouse != nil {
 		return p.describeClickHouse(ctx)
 	}

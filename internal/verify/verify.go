@@ -113,7 +113,7 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 	}
 	if err == nil {
 		switch {
-		case c.sides[1].scanOnly():
+		case c.needsScans():
 			err = c.scans(ctx)
 		case c.ordered():
 			err = c.spans(ctx)

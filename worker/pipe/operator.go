@@ -35,6 +35,9 @@ func newTransaction(l *loop) (t *Transaction, err error) {
 // Get returns a key's value, or nil.
 func (t *Transaction) Get(key string) []byte { return t.loop.state.Get(key) }
 
+// StartedLate reports whether the connector has missed the first records of a topic.
+func (t *Transaction) StartedLate(topic string) bool { return t.Get(latePrefix+topic) != nil }
+
 // Scan returns up to limit entries with a prefix that follow a key. An empty result means that there are no more.
 func (t *Transaction) Scan(prefix, after string, limit int) []keyed.Entry {
 	return t.loop.state.Scan(prefix, after, limit)
@@ -71,13 +74,13 @@ func (t *Transaction) Checkpoint(ctx context.Context) error {
 	if err := t.operator.Flush(ctx); err != nil {
 		return err
 	}
+	t.loop.Live.Moved()
 	r := t.open
 	t.open, t.bytes = newResult(nil), 0
 	if r.in+len(r.msgs)+len(r.state) == 0 {
 		return nil
 	}
 	maps.Copy(t.loop.at, r.next)
-	t.loop.Live.Moved()
 	return t.loop.publish(ctx, &r)
 }
 

@@ -155,6 +155,9 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		defer state.Close()
 	}
 	from, err := d.StartOffsets(ctx, admin, mine, stored, func(begun map[kafka.TopicPartition]int64) error {
+		if err := state.noteStart(ctx, producer, begun); err != nil {
+			return err
+		}
 		producer.AddOffsets(d.Settings.Group, begun) // others may be in the group, and an older owner is fenced
 		return producer.Commit(ctx)
 	})
@@ -169,7 +172,11 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		return err
 	}
 	defer hands.close()
-	consumer, err := kafka.NewConsumer(ctx, d.Kafka, kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes)})
+	fetch := kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes)}
+	if o.State != nil && o.State.Operator != nil {
+		fetch.MaxBytes = d.Settings.FetchBytes(stateFetchBytes)
+	}
+	consumer, err := kafka.NewConsumer(ctx, d.Kafka, fetch)
 	if err != nil {
 		return err
 	}

@@ -15,10 +15,16 @@ import (
 	"github.com/millrace/millrace/internal/tableevent"
 )
 
-// ColumnNamer is a Function whose text may show the columns that it changes or removes, under any condition.
+// ColumnNamer is a Function whose text may show the columns that it uses, under any condition.
 type ColumnNamer interface {
 	// NamedColumns returns those columns for a table's topic. ok is false if the text is not available.
 	NamedColumns(topic string) (columns []string, ok bool)
+}
+
+// RenameAcceptor is a Function whose user can confirm that a rename hides nothing from it.
+type RenameAcceptor interface {
+	// AcceptsRename gets the new name, as TABLE or TABLE.COLUMN.
+	AcceptsRename(name string) bool
 }
 
 // applyChecked is ApplyToRows, but fails at a rename that hides a table or a column from the function. The task then
@@ -73,20 +79,37 @@ func (c *crew) checkRename(ctx context.Context, f Function, m kafka.Fetched, e *
 		return err
 	}
 	if cause := leakOf(e, before, after); cause != "" {
-		return fmt.Errorf("table %s %s: change the step's mapping, function or tables to cover the new name", e.Name, cause)
+		return fmt.Errorf("table %s %s: change the step's mapping, function or tables to cover the new name too",
+			e.Name, cause)
 	}
-	switch {
-	case len(before.made) > 0 && len(after.made) > 0:
+	if names := unproven(f, e, after); !before.hasText && len(names) > 0 {
+		return fmt.Errorf("the source has renamed a table or column to %s, and a mask in the function may miss it: "+
+			"check the function, then add %[1]s to function.renames.accepted (function deploy --accept-rename)",
+			strings.Join(names, ","))
+	}
+	if len(before.made) > 0 && len(after.made) > 0 {
 		r.Before, r.After = before.next, after.next
-	case !after.hasText:
-		c.SetFindings("rename "+e.Name, connectors.Finding{
-			Table: e.Name,
-			Message: fmt.Sprintf("Table %s or one of its columns was renamed. The function returns no sample row, "+
-				"so a mask may now miss a column", e.Name),
-			Fix: "check that the function covers the new name; a restart of the task withdraws this finding",
-		})
 	}
 	return nil
+}
+
+// unproven returns the new names whose values the function does not visibly change, unless its user accepts them. A
+// probe cannot show a mask that applies only to some values or rows.
+func unproven(f Function, e *tableevent.Event, after *probeResult) (names []string) {
+	former := &e.Rename.Former
+	table := strings.TrimPrefix(e.Name, former.Schema+".")
+	if table != former.Name {
+		names = append(names, table)
+	}
+	for _, column := range slices.Sorted(maps.Keys(former.Columns)) {
+		if len(after.made) == 0 || after.copies(column) > 0 {
+			names = append(names, table+"."+column)
+		}
+	}
+	if user, ok := f.(RenameAcceptor); ok {
+		names = slices.DeleteFunc(names, user.AcceptsRename)
+	}
+	return names
 }
 
 // probeResult is what a function does with a probe.
@@ -173,13 +196,14 @@ func leakOf(e *tableevent.Event, before, after *probeResult) string {
 	former := &e.Rename.Former
 	if old := former.Schema + "." + former.Name; old != e.Name {
 		if before.ran && !before.kept && after.kept ||
+			escapes(former.Name, strings.TrimPrefix(e.Name, former.Schema+".")) ||
 			slices.ContainsFunc(after.given, func(f *change.Field) bool { return escapes(f.Name, f.Name) }) {
 			return "was renamed from " + old + ", so its rows would bypass a step"
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(former.Columns)) {
 		if olds := former.Columns[name]; slices.ContainsFunc(olds, func(old string) bool { return escapes(old, name) }) {
-			return fmt.Sprintf("has column %s in place of %s, which a step changes or removes, so its values would "+
+			return fmt.Sprintf("has column %s in place of %s, which a step uses, so values could "+
 				"pass unmasked", name, strings.Join(olds, " or "))
 		}
 	}

@@ -3,6 +3,7 @@ package pipe
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -30,12 +31,20 @@ type StateOptions struct {
 // purposeKey holds StateOptions.Purpose. It also shows that the changelog has not been emptied.
 const purposeKey = "\x00purpose"
 
+// latePrefix begins the keys of noteStart.
+const latePrefix = "\x00late "
+
+// stateFetchBytes bounds the fetches of restores and operators. Compressed records take many times as much in memory.
+const stateFetchBytes = 256 << 10
+
 // taskState is a task's store with its changelog.
 type taskState struct {
 	*keyed.Store
 	topic string
-	// swept is the last key that was checked for expiry. It belongs to the instance that has the task's only lane.
-	swept string
+	// expiring is set once a value has had an expiry, and swept is the last key that was checked for it. Both belong to
+	// the instance that has the task's only lane.
+	expiring bool
+	swept    string
 }
 
 // openState restores the state, after producer has fenced the former owner. A connector without offsets reads its input
@@ -90,26 +99,34 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 	if err := s.ensureChangelog(ctx, d, admin); err != nil {
 		return err
 	}
+	starts, err := admin.ListOffsets(ctx, s.topic, kafka.Earliest)
+	if err != nil {
+		return err
+	}
 	ends, err := admin.ListOffsets(ctx, s.topic, kafka.Latest)
 	if err != nil {
 		return err
 	}
 	end, began, records := ends[kafka.TopicPartition{Topic: s.topic}], time.Now(), 0
-	loader := keyed.Loader{Store: s.Store}
-	err = kafka.ReadToEnd(ctx, d.Kafka, admin, s.topic, []int32{0}, func(m kafka.Fetched) error {
-		loader.Put(string(m.Key), bytes.Clone(m.Value))
-		if records++; records%10_000 != 0 {
+	defer context.AfterFunc(ctx, s.Cancel)() // or the next attempt would restore beside this one
+	fetch := kafka.ConsumerOptions{MaxBytes: stateFetchBytes}
+	err = kafka.ReadRange(ctx, d.Kafka, fetch, starts, ends, func(m kafka.Fetched) error {
+		s.Load(keyed.Entry{Key: string(m.Key), Value: bytes.Clone(m.Value)})
+		s.expiring = s.expiring || keyed.Expires(m.Value)
+		if records++; records%1000 != 0 {
 			return nil
 		}
 		d.Live.Started() // only a started task reports its progress
 		d.Live.Moved()
 		d.Progress.Report(map[string]string{"state": fmt.Sprintf("restoring: offset %d of %d", m.Offset, end)})
-		return s.Err()
+		return errors.Join(ctx.Err(), s.Err())
 	})
+	if errors.Is(err, kafka.ErrOutOfRange) { // the broker has compacted the topic's start
+		err = connectors.Retriable(err)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot restore the state from topic %s: %w", s.topic, err)
 	}
-	loader.Flush()
 	d.Progress.Report(map[string]string{
 		"state":       fmt.Sprintf("restored %d records in %v", records, time.Since(began).Round(time.Millisecond)),
 		"state.topic": s.topic,
@@ -117,12 +134,24 @@ func (s *taskState) restore(ctx context.Context, d runner.Deps, admin *kafka.Adm
 	return s.Err()
 }
 
+// noteStart stores which topics the task does not read from their first record. The state may be nil.
+func (s *taskState) noteStart(ctx context.Context, producer *kafka.Producer, at map[kafka.TopicPartition]int64) error {
+	var entries []keyed.Entry
+	for tp, offset := range at {
+		if s != nil && offset > 0 {
+			entries = append(entries, keyed.Entry{Key: latePrefix + tp.Topic, Value: keyed.Wrap([]byte("true"), 0)})
+			s.Put(entries[len(entries)-1])
+		}
+	}
+	return s.log(ctx, producer, entries)
+}
+
 // reset deletes all keys, and then stores the purpose.
 func (s *taskState) reset(ctx context.Context, producer *kafka.Producer, purpose []byte) error {
-	for done := false; !done; {
-		entries := s.Scan("", "", 10_000)
+	for after, done := "", false; !done; {
+		entries := s.Scan("", after, 10_000)
 		for i := range entries {
-			entries[i].Value = nil
+			after, entries[i].Value = entries[i].Key, nil
 		}
 		if done = len(entries) == 0; done {
 			entries = []keyed.Entry{{Key: purposeKey, Value: purpose}}
@@ -175,7 +204,13 @@ func (s *taskState) accept(outcomes []Outcome) {
 		return
 	}
 	for i := range outcomes {
-		s.Put(outcomes[i].State...)
+		for _, e := range outcomes[i].State {
+			s.Put(e)
+			s.expiring = s.expiring || keyed.Expires(e.Value)
+		}
+	}
+	if !s.expiring {
+		return
 	}
 	last, now := &outcomes[len(outcomes)-1], time.Now()
 	entries := s.Scan("", s.swept, 2*len(outcomes))

@@ -528,7 +528,7 @@ func (d Deps) unclear(offsets map[kafka.TopicPartition]int64, why string) error 
 
 const (
 	// lookEvery is how often tasks look for new input. One that has none begins with shorter waits, for its topic may just be being made.
-	lookFirst, lookEvery = 500 * time.Millisecond, 5 * time.Second
+	lookFirst, lookEvery = 125 * time.Millisecond, 5 * time.Second
 	// looksFailed is after how many looks in a row that failed it is said. A single one is no news.
 	looksFailed = 3
 )

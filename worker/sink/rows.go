@@ -62,7 +62,7 @@ func (l *loop) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outcome) {
 			r.from = append(r.from, msgs[i])
 		}
 		r.ends = append(r.ends, len(r.records))
-		if connectors.IsRetriable(err) {
+		if err != nil && connectors.IsRetriable(err) { // the call allocates
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/runner"
@@ -41,6 +42,9 @@ func (l *loop) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 		}
 		if e.problem == nil && len(own.records) > 0 {
 			e.sample = own.records[0]
+		}
+		if c, ok := e.sample.Value.(*record.ChangeEvent); ok {
+			convert.ReadAdded(c, event.Added)
 		}
 	}
 	if r.events == nil {

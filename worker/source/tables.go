@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tableevent"
 )
@@ -28,10 +29,14 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 		return err
 	}
 	sample := tableevent.SampleRecord(r.Topic, from.Table)
+	if enc, ok := l.enc.(*convert.Encoder); ok && enc.OmitsAdded() || l.Settings.Transform != nil {
+		e.Added = convert.FillAdded(sample.Value.(*record.ChangeEvent))
+	}
 	keep := true
 	if l.Settings.Transform != nil {
 		sample.Headers = append(sample.Headers, commonOf(&sample)...)
 		keep, err = l.Settings.Transform(&sample)
+		e.Added = convert.RenameAdded(sample.Value, e.Added)
 	}
 	if keep && err == nil && e.Kind != connectors.TableDropped {
 		e.Sample, err = l.encodeSample(&sample)

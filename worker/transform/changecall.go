@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/change"
@@ -17,6 +18,11 @@ const functionDeletes = "set the function's option deletes"
 
 // TakesSamples reports whether the function can tell the sample rows of table events from real rows.
 func (f *Function) TakesSamples() bool { return f.changes != nil }
+
+// AcceptsRename implements pipe.RenameAcceptor.
+func (f *Function) AcceptsRename(name string) bool {
+	return slices.Contains(f.opts.Renames, name) || slices.Contains(f.opts.Renames, "*")
+}
 
 // prepareChanges prepares the calls of a function that handles changes. options is nil for other functions.
 func (f *Function) prepareChanges(ctx context.Context, options *transformv1.ChangeOptions) error {

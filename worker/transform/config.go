@@ -158,6 +158,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		Converters:   d.Converters,
 		Output:       outputOf(v),
 		Event:        v.String(spec.Event),
+		Renames:      v.List(spec.Renames),
 		Connector:    d.Connector,
 		Task:         d.Task,
 		Logger:       d.Logger,

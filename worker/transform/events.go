@@ -37,6 +37,9 @@ func withEvents(f *Function) (pipe.Function, error) {
 	return &trigger{f, codec}, nil
 }
 
+// AcceptsRename implements pipe.RenameAcceptor. The records pass unchanged, so the handler masks nothing.
+func (*trigger) AcceptsRename(string) bool { return true }
+
 // Close implements pipe.Function.
 func (t *trigger) Close() error { return t.function.Close() }
 

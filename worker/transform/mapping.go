@@ -56,8 +56,7 @@ func (*expression) TakesSamples() bool { return true }
 
 // NamedColumns implements pipe.ColumnNamer.
 func (e *expression) NamedColumns(string) (columns []string, ok bool) {
-	columns, _ = mapping.ChangedColumns(e.text)
-	return columns, true
+	return mapping.Mentions(e.text), true
 }
 
 // errSlow: a record took too long.

@@ -15,18 +15,25 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// The function replaces email and removes phone.
+// The function replaces email and removes phone. For all that the worker knows, it may also mask some values of a.
 func TestFunctionFailsAtRenameOfMaskedColumn(t *testing.T) {
 	function, o := goChanges(), options(t, "")
 	function.State = false
 	o.Command, o.Addresses = nil, []string{serveAt(t, &millrace.Server{Function: function})}
-	plan := pipe.Plan{Scale: pipe.Scale{Min: 1, Max: 1, Idle: time.Minute, Drain: time.Second}, Open: opener(o)}
 	probe := func(column string) (p tableevent.Probe) {
 		p.Value = fmt.Appendf(nil, `{"type":"INSERT","database":"shop","table":"people","es":7,"pkNames":["id"],`+
 			`"mysqlType":{"id":"int",%q:"text"},"data":[{"id":"1",%[1]q:"clear"}]}`, column)
 		return p
 	}
-	for old, want := range map[string]string{"email": "in place of email", "phone": "in place of phone", "a": "<nil>"} {
+	for _, x := range [][3]string{
+		{"email", "*", "in place of email"},
+		{"phone", "", "in place of phone"},
+		{"a", "people", "add people.b to function.renames.accepted"},
+		{"a", "people.b", "<nil>"},
+	} {
+		old, want := x[0], x[2]
+		o.Renames = x[1:2]
+		plan := pipe.Plan{Scale: pipe.Scale{Min: 1, Max: 1, Idle: time.Minute, Drain: time.Second}, Open: opener(o)}
 		e := tableevent.Event{Rename: &tableevent.Rename{
 			Former: tableevent.Former{Schema: "shop", Name: "people", Columns: map[string][]string{"b": {old}}},
 			Before: probe(old), After: probe("b"),

@@ -35,7 +35,8 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) *transfo
 	switch {
 	case c.Sample && e.mapping.IsFilter(): // a filter changes no columns
 	case err != nil:
-		return &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: err.Error()}
+		reason := fmt.Sprintf("the mapping fails for a row of table %s: %v", c.Table, err)
+		return &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: reason}
 	case action == mapping.Replace:
 		c.Row = make(change.Row, len(row))
 		for i, column := range row {
@@ -52,7 +53,7 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) *transfo
 func columnsOf(row change.Row) []mapping.Column {
 	out := make([]mapping.Column, len(row))
 	for i, f := range row {
-		out[i] = mapping.Column{Name: f.Name, Value: valueOf(f), Origin: f}
+		out[i] = mapping.Column{Name: f.Name, Value: valueOf(f), Decimal: f.Type == change.Decimal, Origin: f}
 	}
 	return out
 }

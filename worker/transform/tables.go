@@ -50,6 +50,12 @@ func (t *tableFilter) NamedColumns(topic string) (columns []string, ok bool) {
 	return nil, false
 }
 
+// AcceptsRename implements pipe.RenameAcceptor.
+func (t *tableFilter) AcceptsRename(name string) bool {
+	inner, ok := t.Function.(pipe.RenameAcceptor)
+	return ok && inner.AcceptsRename(name)
+}
+
 // Apply implements pipe.Function.
 func (t *tableFilter) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
 	inner, ok := t.Function.(interface{ TakesSamples() bool })

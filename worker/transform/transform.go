@@ -24,6 +24,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	spec "github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/kafka"
@@ -38,6 +39,8 @@ import (
 
 // Options of a Function.
 type Options struct {
+	// Renames are the values of function.renames.accepted.
+	Renames []string
 	// Command launches the function; or Addresses say where it runs. Instances take the addresses in turn, and the next one where one does not answer.
 	Command   []string
 	Addresses []string
@@ -507,6 +510,11 @@ func (f *Function) call(ctx context.Context, records []kafka.Fetched) ([]pipe.Ou
 		return nil, fmt.Errorf("function %s answered batch %d instead of batch %d", f.name, r.Id, f.id)
 	case len(r.Results) != len(records):
 		return nil, fmt.Errorf("function %s returned %d results for %d records", f.name, len(r.Results), len(records))
+	}
+	for i, result := range r.Results {
+		for _, x := range result.GetRecords() {
+			x.Value = mapping.WithoutLostTypes(records[i].Value, x.Value)
+		}
 	}
 	return f.outcomes(r.Results)
 }

@@ -117,10 +117,10 @@ func readMarks(tbl *table.Table, connector string) (*marks, error) {
 	return m, nil
 }
 
-// HasOffsets reports whether any connector has committed to the table.
+// HasOffsets reports whether any connector has committed to the table, also before Rename has copied it.
 func (t *Table) HasOffsets() bool {
 	for name := range t.Properties() {
-		if strings.HasPrefix(name, summaryKey) {
+		if strings.HasPrefix(name, summaryKey) || name == copyOf {
 			return true
 		}
 	}

@@ -85,6 +85,17 @@ func (t *task) Inspect(ctx context.Context, name string) (found follow.Copy, err
 	return found, err
 }
 
+// IsForeign implements follow.Target.
+func (t *task) IsForeign(ctx context.Context, name string) (foreign bool, err error) {
+	err = t.with(ctx, name, func(tgt *target) error {
+		foreign = tgt.isForeign()
+		return nil
+	})
+	return foreign, err
+}
+
+func (tgt *target) isForeign() bool { return tgt.HasRows() && !tgt.HasOffsets() }
+
 // Ensure implements follow.Target.
 func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
 	tgt, err := t.target(ctx, name, c)
@@ -144,6 +155,26 @@ func (t *task) Fill(ctx context.Context, name string, c *record.Column, shard fo
 		return err
 	}
 	return t.markFilled(ctx, name, func(column string) bool { return column == c.Name })
+}
+
+// CopyColumn implements follow.Target. It writes the table again.
+func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard follow.Shard) error {
+	return t.with(ctx, name, func(tgt *target) error {
+		old, at := slices.Index(tgt.columnNames(), from), slices.Index(tgt.columnNames(), to)
+		if at < 0 {
+			return nil // the policy has left it out
+		}
+		have, want := tgt.Schema().Field(old).Type, tgt.Schema().Field(at).Type
+		inShard := tgt.selector(follow.Stale{Shard: shard})
+		return tgt.update(ctx, inShard, func(row []record.Datum, write lake.RowFunc) (err error) {
+			if row[at] = row[old]; !row[at].IsNull() && !have.Equals(want) {
+				if row[at], err = valueOf(&textColumn, want, record.Text(printValue(have, row[old]))); err != nil {
+					return err
+				}
+			}
+			return write(row)
+		})
+	})
 }
 
 // Sweep implements follow.Target. It writes the table again if it finds a stale row.

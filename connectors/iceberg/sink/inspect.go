@@ -52,7 +52,7 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	}
 	schema := iceberg.NewSchema(0)
 	if err := t.with(ctx, p.Name, func(tgt *target) error {
-		p.Exists, p.Foreign, schema = true, tgt.HasRows() && !tgt.HasOffsets(), tgt.Schema()
+		p.Exists, p.Foreign, schema = true, tgt.isForeign(), tgt.Schema()
 		return nil
 	}); err != nil {
 		return err

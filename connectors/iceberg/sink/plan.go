@@ -222,9 +222,12 @@ func (tgt *target) apply(ctx context.Context, t *task, steps tables.Steps[iceber
 		}
 	}
 	props, schema := iceberg.Properties{}, tgt.Schema()
+	// Rows of the same batch are still among the items, and other tasks may have uncommitted rows.
+	hasRows := tgt.HasRows() || t.tc.Tasks > 1 ||
+		slices.ContainsFunc(t.items, func(it item) bool { return it.tgt == tgt })
 	defaults := make([]iceberg.Literal, len(steps))
 	for i, s := range steps {
-		if s.Action != tables.Add || !tgt.HasRows() && t.tc.Tasks <= 1 {
+		if s.Action != tables.Add || !hasRows {
 			continue
 		}
 		var filled bool

@@ -186,8 +186,8 @@ func TestAddedColumns(t *testing.T) {
 		c := &after.Columns[i+1]
 		c.Added, c.HasDefault, c.Default = true, true, value
 	}
-	mustWrite(t, k, 0, created(before, record.Int(1)))
-	mustWrite(t, k, 1, created(before, record.Int(2)), created(after, record.Int(3), record.Int(8), record.Null()))
+	mustWrite(t, k, 0, created(before, record.Int(1)), created(before, record.Int(2)),
+		created(after, record.Int(3), record.Int(8), record.Null()))
 	checkRows(t, r, "shop/orders", "[[1 7] [2 7] [3 8]]", "id", "n")
 	again := open(t, r, tables.Evolution, "ignore")
 	kept := findingsOf(again)

@@ -160,6 +160,7 @@ var spec = configdef.New(
 	evolution,
 	rounding,
 	tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
+	tables.ReplaceKey(),
 	tables.ShapeKey(tables.SoftDelete, tables.History),
 	configdef.Key{
 		Name: ZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"},

@@ -9,12 +9,14 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/httpclient"
 )
 
 // The keys, in the words of Confluent's connectors for S3.
@@ -124,16 +126,16 @@ func Open(v configdef.Values, location string) (*Bucket, error) {
 	if bare, ok := strings.CutPrefix(host, b.Name+"."); ok && style != minio.BucketLookupPath {
 		host, style = bare, minio.BucketLookupDNS // the address is the bucket's own, as consoles show it
 	}
-	var err error
-	if b.transport, err = minio.DefaultTransport(secure); err != nil {
-		return nil, err
-	}
+	b.transport = httpclient.Transport(httpclient.Options{HeaderTimeout: time.Minute})
+	b.transport.DisableCompression = true // an object with Content-Encoding: gzip must arrive as it is stored
+	b.transport.ForceAttemptHTTP2 = false // parallel transfers are faster on their own connections
 	login := credentials.NewStaticV4(v.String(AccessKey), v.String(SecretKey), "")
 	if v.String(AccessKey) == "" {
 		login = credentials.NewChainCredentials([]credentials.Provider{
 			&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{Client: &http.Client{Transport: b.transport}},
 		})
 	}
+	var err error
 	// The worker tries again, not the client: it also tells so.
 	b.Core, err = minio.NewCore(host, &minio.Options{
 		Creds: login, Secure: secure, Region: v.String(Region), BucketLookup: style, Transport: b.transport, MaxRetries: 1,

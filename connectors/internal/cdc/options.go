@@ -35,6 +35,7 @@ const (
 	KeyRate         = "snapshot.max.rows.per.second"
 	KeyKeyless      = "keyless.mode"
 	KeyShard        = "shard.column"
+	KeyAlter        = "alter.mode"
 )
 
 // The keys that say the same in each spec.
@@ -85,6 +86,13 @@ var (
 		Doc: "How tables without a key are written. exact: updates and deletes have the whole old row. reload: rows " +
 			"get a number in the key column " + RowColumn + ", and updates and deletes reload the table. " +
 			"reload needs table.events.enabled.",
+	}
+	AlterKey = configdef.Key{
+		Name: KeyAlter, Type: configdef.String, Default: "describe", OneOf: []string{"describe", "reload"},
+		Group: GroupEvents,
+		Doc: "How copies follow a column that is dropped, changes its type, or is added with a default. describe: the " +
+			"sinks change their rows. reload: the connector also reloads the table, for targets that cannot change " +
+			"rows, such as files. reload needs table.events.enabled.",
 	}
 	ShardKey = configdef.Key{
 		Name: KeyShard, Type: configdef.String, Default: "", Group: GroupEvents, Example: "shard",
@@ -145,7 +153,7 @@ func CheckTogether(v configdef.Values, cert, key string) []configdef.Problem {
 			Message: "shard.column cannot be combined with topic.regex; merge the topics with a router instead.",
 		})
 	}
-	return slices.Concat(out, CheckShape(v), NeedsEvents(v, KeylessKey, ShardKey))
+	return slices.Concat(out, CheckShape(v), NeedsEvents(v, KeylessKey, ShardKey, AlterKey))
 }
 
 // NeedsEvents returns a problem for each of the keys that differs from its default although table events are off.
@@ -174,6 +182,7 @@ type Options struct {
 	Envelope             *record.Envelope
 	Tombstones           bool
 	TableEvents          bool
+	ReloadsAltered       bool
 	Extension            Extension
 	RowsPerSecond        int
 	SkipCreate           bool
@@ -199,7 +208,7 @@ func ParseOptions(v configdef.Values, connector, version string) Options {
 		Extension:     Extension{Shard: v.String(KeyShard), Numbers: v.String(KeyKeyless) == "reload"},
 		RowsPerSecond: int(v.Int(KeyRate)),
 	}
-	o.Shape.UniqueAsKey = o.TableEvents
+	o.Shape.UniqueAsKey, o.ReloadsAltered = o.TableEvents, v.String(KeyAlter) == "reload"
 	switch o.SnapshotMode {
 	case "schema_only", "never":
 		o.SnapshotMode = "no_data"

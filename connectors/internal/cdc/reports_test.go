@@ -87,3 +87,52 @@ func TestSurveyRefusesMissingDatabase(t *testing.T) {
 		}
 	})
 }
+
+func TestCascadeChangesGeneratedColumn(t *testing.T) {
+	on(t, []string{"mariadb"}, func(c *capture) {
+		c.change("CREATE TABLE p(id int PRIMARY KEY) SELECT 1 AS id", "CREATE TABLE t(id int PRIMARY KEY, p int, "+
+			"g int AS (p+1), FOREIGN KEY (p) REFERENCES p(id) ON DELETE SET NULL)", "INSERT INTO t(id, p) VALUES (1, 1)")
+		c.change("DELETE FROM p")
+	})
+}
+
+func TestMembersWithEmoji(t *testing.T) {
+	on(t, allServers[1:], func(c *capture) {
+		c.exec("CREATE TABLE t(id int PRIMARY KEY, e enum('a?','😀','😁'), s set('a','b','x😀')) COLLATE utf8mb4_bin")
+		columns := c.survey().Tables[0].Table.Columns
+		if got := columns[1].Type + columns[2].Type; got != "enum('a?','😀','😁')set('a','b','x😀')" {
+			c.t.Errorf("the types are %s", got)
+		}
+	})
+}
+
+func TestTableGetsItsFirstColumn(t *testing.T) {
+	on(t, allServers[:1], func(c *capture) {
+		c.exec("CREATE TABLE t()", "INSERT INTO t DEFAULT VALUES")
+		if c.sync(); len(c.tables) > 0 {
+			c.t.Error("the table without columns has a copy")
+		}
+		c.change("ALTER TABLE t ADD a int DEFAULT 1")
+	})
+}
+
+func TestSurveySizesTableBeforeAnalyze(t *testing.T) {
+	on(t, allServers[:1], func(c *capture) {
+		c.db.SetMaxIdleConns(0) // a session reports its statistics when it ends
+		c.exec(keyedTable, keyedRows)
+		c.until("size", func() bool { t := c.survey().Tables[0]; return t.Rows == 3 && t.Bytes > 0 })
+	})
+}
+
+func TestShortLivedPartitions(t *testing.T) {
+	on(t, allServers[:1], func(c *capture) {
+		c.change("CREATE TABLE t(id int PRIMARY KEY) PARTITION BY LIST (id)")
+		c.streams("t", "CREATE TABLE _rest PARTITION OF t DEFAULT", "INSERT INTO t VALUES (9)")
+		c.set("table.include.list", "public.t")
+		for i, end := range []string{"DROP TABLE", "TRUNCATE", "ALTER TABLE t DETACH PARTITION"} {
+			c.stop()
+			c.change(fmt.Sprintf("CREATE TABLE _p%d PARTITION OF t FOR VALUES IN (%[1]d)", i),
+				fmt.Sprintf("INSERT INTO t VALUES (%d)", i), fmt.Sprint(end, " _p", i))
+		}
+	})
+}

@@ -36,10 +36,14 @@ func (e *event) planColumns(ctx context.Context) error {
 	// dropColumns drops the kept columns later, when the key has changed and no peer has them.
 	may := tables.Following{Retype: e.f.Retype && !e.Approximate}
 	may.Rename = e.f.Rename && !e.concurrent() && e.shared() == "" && len(e.peers())+1 >= int(e.Partitions)
-	plan := tables.PlanColumns(s.Layout, now, e.copy.Columns, false, may)
+	old := s.Layout
+	if e.merged() {
+		old = e.planShard(now)
+	}
+	plan := tables.PlanColumns(old, now, e.copy.Columns, false, may)
 	if slices.ContainsFunc(plan.Rename, func(m tables.Move) bool { return e.belongsToPeer(m.From) }) {
 		may.Rename = false
-		plan = tables.PlanColumns(s.Layout, now, e.copy.Columns, false, may)
+		plan = tables.PlanColumns(old, now, e.copy.Columns, false, may)
 	}
 	for _, m := range plan.Rename {
 		if !may.Rename {
@@ -54,15 +58,17 @@ func (e *event) planColumns(ctx context.Context) error {
 	for _, name := range plan.Unfilled {
 		e.flaw(e.renameFix(), "lacks the older values of the renamed column %q", name)
 	}
-	s.Todo.Fill = append(s.Todo.Fill, e.addedWithDefault(now)...)
+	s.Todo.Fill = append(s.Todo.Fill, e.unfilled(now)...)
 	s.Layout, s.Todo.Retype, s.Todo.Rekey = plan.Layout, append(s.Todo.Retype, plan.Retype...), s.Todo.Rekey || plan.Rekey
 	return e.renameColumns(ctx)
 }
 
-// addedWithDefault returns the new columns in which the source's older rows have a value.
-func (e *event) addedWithDefault(now tables.Layout) (names []string) {
+// unfilled returns the new columns in which the source's older rows have a value, or the target's may have one.
+func (e *event) unfilled(now tables.Layout) (names []string) {
+	merged := e.merged()
 	for i, c := range now.Columns {
-		if from := &e.row.Table.Columns[i]; from.Added && from.HasDefault && !slices.Contains(now.Key, c.Name) {
+		hasValues := !Default(&e.row.Table.Columns[i]).IsNull() || merged && e.has(c.Name)
+		if hasValues && !slices.Contains(now.Key, c.Name) {
 			if _, known := e.s.Layout.Successor(now, c); !known {
 				names = append(names, c.Name)
 			}
@@ -178,8 +184,7 @@ func (e *event) dropColumns(ctx context.Context) error {
 	}
 	for _, name := range e.s.Layout.Kept { // the next plan forgets those that are gone
 		if e.has(name) && !e.peerHas(name) {
-			what := fmt.Sprintf("drop column %q of table %s", name, e.table)
-			if err := e.change(ctx, what, func() error { return e.f.target.DropColumn(ctx, e.table, name) }); err != nil {
+			if err := e.dropColumn(ctx, name); err != nil {
 				return err
 			}
 		}
@@ -187,19 +192,30 @@ func (e *event) dropColumns(ctx context.Context) error {
 	return nil
 }
 
-// ensure creates the table and its columns, and gives older rows the defaults of added columns.
+func (e *event) dropColumn(ctx context.Context, name string) error {
+	what := fmt.Sprintf("drop column %q of table %s", name, e.table)
+	return e.change(ctx, what, func() error { return e.f.target.DropColumn(ctx, e.table, name) })
+}
+
+// ensure creates the table and its columns.
 func (e *event) ensure(ctx context.Context) error {
 	if e.Kind == connectors.TableReloadEnded && e.copy.Exists && !slices.ContainsFunc(e.s.Layout.Columns,
 		func(c tables.KnownColumn) bool { return !e.has(c.Name) }) {
 		return nil
 	}
 	row := e.s.rewrite(e.row)
-	if err := e.f.target.Ensure(ctx, e.table, row); err != nil {
-		return err
+	if e.merged() {
+		row = withoutDefaults(row)
 	}
+	return e.f.target.Ensure(ctx, e.table, row)
+}
+
+// fillColumns gives older rows the defaults of added columns.
+func (e *event) fillColumns(ctx context.Context) error {
+	row := e.s.rewrite(e.row)
 	for i := range row.Table.Columns {
 		switch c := &row.Table.Columns[i]; {
-		case !slices.Contains(e.s.Todo.Fill, c.Name) || e.f.FillsItself || !e.f.Evolves:
+		case !slices.Contains(e.s.Todo.Fill, c.Name) || e.f.FillsItself && !e.merged() || !e.f.Evolves:
 		case e.Partitions > 1 || e.shared() != "":
 			e.flaw(fixByReload, "may lack the default of the added column %q in its older rows", c.Name)
 		default:

@@ -16,6 +16,7 @@
 // # Peers
 //
 // Shards, and the partitions of one topic, reach a schema change at different times. They are peers. The first peer
-// adds or renames a column, and the follower renames that column in the rows of the others. The last peer drops a
-// column or changes the key.
+// adds a column, and the last one drops it or changes the key. A shard's event changes only that shard's rows, so a
+// renamed column has both names until the last shard has renamed it. Key columns, and the columns of partitions, are
+// renamed by the first peer. The follower then renames them in the records of the others.
 package follow

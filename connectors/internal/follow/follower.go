@@ -100,7 +100,8 @@ func (e *event) apply(ctx context.Context) error {
 	s.Next, s.Epoch, s.TimeMS = e.sample.Offset, e.f.tc.Epoch, max(s.TimeMS, e.timeMS)
 	s.AppliedMS = time.Now().UnixMilli()
 	steps := []func(context.Context) error{
-		e.place, e.planColumns, e.convert, e.dropColumns, e.beginReload, e.ensure, e.endReload,
+		e.place, e.planColumns, e.convert, e.dropColumns, e.beginReload, e.ensure, e.copyColumns, e.fillColumns,
+		e.endReload,
 	}
 	if e.Kind == connectors.TableDropped {
 		steps = []func(context.Context) error{e.dropTable}

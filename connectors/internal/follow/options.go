@@ -17,7 +17,7 @@ type Options struct {
 	Fixed []string
 	// Evolves is true if the sink adds columns.
 	Evolves bool
-	// FillsItself is true if an added column shows its default in older rows, so that Target.Fill is not needed.
+	// FillsItself is true if an added column shows its default in older rows, so that only shards need Target.Fill.
 	FillsItself bool
 	// Keeps says why the sink never removes rows. It completes the sentence "… because", and is usually empty.
 	Keeps string

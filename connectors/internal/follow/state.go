@@ -73,6 +73,7 @@ type todo struct {
 	Rename []tables.Move `json:"rename,omitempty"`
 	Retype []string      `json:"retype,omitempty"`
 	Rekey  bool          `json:"rekey,omitempty"`
+	Copy   []tables.Move `json:"copy,omitempty"`
 	Fill   []string      `json:"fill,omitempty"`
 }
 

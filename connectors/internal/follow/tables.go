@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -18,6 +19,9 @@ func (e *event) place(ctx context.Context) (err error) {
 		return err
 	}
 	if s.Target != e.table || s.Origin != e.Origin {
+		if err := e.checkForeign(ctx); err != nil {
+			return err
+		}
 		if err := e.vacate(ctx); err != nil {
 			return err
 		}
@@ -46,6 +50,20 @@ func (e *event) place(ctx context.Context) (err error) {
 		s.Mixed = s.Mixed || o.Target == e.table && !o.Dropped
 	}
 	return e.f.save(ctx, append([]*state{s}, former...)...) // the route must never be without a state
+}
+
+// checkForeign keeps a new table away from a user's rows, which its load would remove.
+func (e *event) checkForeign(ctx context.Context) error {
+	protects := strings.EqualFold(strings.TrimSpace(e.f.tc.Config[tables.ReplaceEnabled]), "false")
+	known := e.f.others(nil, func(o *state) bool { return o.Target == e.table })
+	if !protects || !e.Stream || len(known) > 0 || e.s.Target != "" { // a rename refuses any existing table
+		return nil
+	}
+	if foreign, err := e.f.target.IsForeign(ctx, e.table); !foreign || err != nil {
+		return err
+	}
+	return fmt.Errorf("table %s has rows that Millrace has not written: rename or drop it, or allow their removal with "+
+		"%s=true (in a pipeline, on_existing: replace)", e.table, tables.ReplaceEnabled)
 }
 
 // vacate deals with the copy of an earlier table that had the event's name. It renames that copy if it may. Otherwise

@@ -18,6 +18,8 @@ type Target interface {
 	Locate(ctx context.Context, sample *record.Record) (table string, c *record.ChangeEvent, err error)
 	// Inspect makes the table's pending rows durable, and describes the table.
 	Inspect(ctx context.Context, table string) (Copy, error)
+	// IsForeign reports whether a table exists, and has rows that no sink has written.
+	IsForeign(ctx context.Context, table string) (bool, error)
 	// Ensure creates the table, and adds and widens columns, as the row c would.
 	Ensure(ctx context.Context, table string, c *record.ChangeEvent) error
 	// RenameTable fails if another table has the new name.
@@ -27,8 +29,10 @@ type Target interface {
 	DropColumn(ctx context.Context, table, column string) error
 	// Convert changes types and the key. It reports whether it has lost values or rows.
 	Convert(ctx context.Context, table string, c Conversion) (lost bool, err error)
-	// Fill gives the rows of a shard the default of a column that Ensure has just added.
+	// Fill gives the rows of a shard the Default of a column that is new to the shard.
 	Fill(ctx context.Context, table string, c *record.Column, shard Shard) error
+	// CopyColumn copies the values of one column to another, in the rows of a shard.
+	CopyColumn(ctx context.Context, table, from, to string, shard Shard) error
 	// Sweep removes stale rows, or retires them as the sink's shape says. Other tasks may write newer rows meanwhile.
 	Sweep(ctx context.Context, table string, rows Stale) error
 }

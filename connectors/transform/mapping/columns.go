@@ -12,17 +12,40 @@ import (
 // ChangedColumns returns the columns that a mapping may change or remove through row or value.rows. known is false if
 // the mapping may also drop or route records, or change other columns.
 func ChangedColumns(text string) (columns []string, known bool) {
-	p, err := parser.NewParser(parser.EnableOptionalSyntax(true)) // without macros, rows stays a call
-	if err != nil {
-		return nil, false
-	}
-	tree, problems := p.Parse(common.NewTextSource(text))
-	if len(problems.GetErrors()) > 0 {
+	e := parseText(text)
+	if e == nil {
 		return nil, false
 	}
 	var found columnFinder
-	known = allBranches(tree.Expr(), found.record)
+	known = allBranches(e, found.record)
 	return found.columns, known
+}
+
+// Mentions returns a mapping's constant texts and selected members. Each may be the name of a table or column.
+func Mentions(text string) (names []string) {
+	if e := parseText(text); e != nil {
+		ast.PreOrderVisit(e, ast.NewExprVisitor(func(e ast.Expr) {
+			if name, ok := constantText(e); ok {
+				names = append(names, name)
+			} else if e.Kind() == ast.SelectKind {
+				names = append(names, e.AsSelect().FieldName())
+			}
+		}))
+	}
+	return names
+}
+
+// parseText returns nil for an invalid mapping.
+func parseText(text string) ast.Expr {
+	p, err := parser.NewParser(parser.EnableOptionalSyntax(true)) // without macros, rows stays a call
+	if err != nil {
+		return nil
+	}
+	tree, problems := p.Parse(common.NewTextSource(text))
+	if len(problems.GetErrors()) > 0 {
+		return nil
+	}
+	return tree.Expr()
 }
 
 // columnFinder collects names. Its methods report whether they understand an expression.

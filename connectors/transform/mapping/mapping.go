@@ -152,8 +152,9 @@ func explain(env *cel.Env, issues *cel.Issues, place func(common.Location) (line
 	return errors.New(strings.Join(slices.Compact(out), "; "))
 }
 
-func program(env *cel.Env, checked *cel.Ast, costMax uint64) (cel.Program, error) {
-	return env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(costMax), cel.CostTracking(costs{}), cel.InterruptCheckFrequency(interruptEvery))
+func program(env *cel.Env, checked *cel.Ast, costMax uint64, more ...cel.ProgramOption) (cel.Program, error) {
+	return env.Program(checked, append(more, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(costMax),
+		cel.CostTracking(costs{}), cel.InterruptCheckFrequency(interruptEvery))...)
 }
 
 // evaluate runs a program. tooMuch says what it is to go beyond its steps.

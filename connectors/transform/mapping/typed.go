@@ -28,6 +28,8 @@ type Column struct {
 	Name string
 	// Value is nil, bool, int64, uint64, float64, string, []byte, time.Time, json.Number (a decimal) or json.RawMessage.
 	Value any
+	// Decimal makes a json.Number of the input a double, even if it has no fraction.
+	Decimal bool
 	// Origin belongs to the caller. A result has it instead of Value if the mapping has at most renamed the column.
 	Origin any
 }
@@ -70,7 +72,7 @@ func compileRows(text string, costMax uint64) (*Mapping, error) {
 		m.usesOp = m.usesOp || e.Kind() == ast.IdentKind && e.AsIdent() == "op"
 	}))
 	m.masked = new(maskedColumns(checked.NativeRep().Expr()))
-	m.program, err = program(env, checked, costMax)
+	m.program, err = program(env, checked, costMax, cel.CustomDecoratorV2(withRowOperators))
 	return m, err
 }
 
@@ -116,6 +118,9 @@ func (m *Mapping) ApplyRow(ctx context.Context, c *Change) (Action, []Column, er
 	return Replace, out, nil
 }
 
+// exactDigits is the number of decimal digits that a double always holds.
+const exactDigits = 15
+
 func rowValue(columns []Column) ref.Val {
 	if len(columns) == 0 {
 		return types.NullValue
@@ -125,7 +130,9 @@ func rowValue(columns []Column) ref.Val {
 		m := member{name: c.Name, origin: c.Origin}
 		switch v := c.Value.(type) {
 		case json.Number:
-			m.raw = []byte(v)
+			if m.raw = []byte(v); c.Decimal && len(v) <= exactDigits {
+				m.val = number(string(v)).ConvertToType(types.DoubleType)
+			}
 		case json.RawMessage:
 			m.val = parse(v)
 		default:

@@ -85,7 +85,16 @@ var rules = []rule{
 		why:  "raft's types stay behind coordinator/raftnode and coordinator/fsm; the simulation alone puts a disk of its own under it",
 	},
 	{
-		from: []string{"internal/..."}, except: slices.Concat(assembly, forTests), deny: []string{"coordinator/...", "worker/...", "connectors/*/...", "internal/dev/testkit/..."},
+		from: []string{"internal/pipeline"},
+		allow: []string{
+			"std", "other", "proto/...", "internal/...", "connectors", "connectors/record", "connectors/configdef",
+			"connectors/transform/mapping",
+		},
+		why: "pipelines know connectors only by contract; their plan also needs the language of expressions",
+	},
+	{
+		from: []string{"internal/..."}, except: slices.Concat(assembly, forTests, []string{"internal/pipeline"}),
+		deny:  []string{"coordinator/...", "worker/...", "connectors/*/...", "internal/dev/testkit/..."},
 		allow: []string{"std", "other", "proto/...", "internal/...", "connectors", "connectors/record", "connectors/configdef"},
 		why:   "internal leaves serve both roles and belong to neither",
 	},

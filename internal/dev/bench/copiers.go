@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,6 +48,27 @@ func (s *system) request(method, path string, body any, want int) func(context.C
 	return func(ctx context.Context) error { return s.call(ctx, method, path, body, want) }
 }
 
+// stopSource stops the first connector whose name has a prefix, and waits for its task. A paused source would read a
+// part of the backlog before the clock starts.
+func (s *system) stopSource(ctx context.Context, prefix string) error {
+	client := api.NewClient(s.url)
+	names, err := client.Connectors(ctx)
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) })
+	if len(names) == 0 {
+		return errors.Join(err, fmt.Errorf("no connector begins with %s", prefix))
+	}
+	name := slices.Min(names)
+	if err := s.call(ctx, http.MethodPut, "/connectors/"+name+"/stop", nil, http.StatusNoContent); err != nil {
+		return err
+	}
+	for {
+		if status, err := client.Status(ctx, name); err != nil || len(status.Tasks) == 0 {
+			return err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
 // statements returns a step that runs SQL.
 func (s *side) statements(list ...string) func(context.Context) error {
 	return func(ctx context.Context) error { return execute(ctx, s.db, list...) }
@@ -75,12 +97,12 @@ func pipelineCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
 	}
 	const path = "/millrace/v1/pipelines"
 	spec := api.PipelineSpec{
-		Name: uniqueName(), Sources: []api.PipelineSource{{URL: w.from.url()}},
+		Name: uniqueName(), Sources: []api.PipelineSource{{Name: "source", URL: w.from.url()}},
 		Targets: []api.PipelineTarget{{URL: w.to.url()}},
 	}
 	return &copier{
 		worker: s, create: s.request(http.MethodPost, path, spec, http.StatusCreated),
-		pause:  s.request(http.MethodPut, path+"/"+spec.Name+"/pause", nil, http.StatusAccepted),
+		pause:  func(ctx context.Context) error { return s.stopSource(ctx, spec.Name+".source.") },
 		resume: s.request(http.MethodPut, path+"/"+spec.Name+"/resume", nil, http.StatusAccepted),
 		close:  func(ctx context.Context) error { return errors.Join(s.stop(), e.deleteTopics(ctx, spec.Name)) },
 	}, nil
@@ -97,7 +119,7 @@ func pairCopier(e *env, w *workload, s *system, name string, source, sink map[st
 			return steps(ctx, s.request(http.MethodPut, path+"/config", config, http.StatusCreated),
 				s.request(http.MethodPut, path+"-sink/config", sink, http.StatusCreated))
 		},
-		pause:  s.request(http.MethodPut, path+"/stop", nil, http.StatusNoContent),
+		pause:  func(ctx context.Context) error { return s.stopSource(ctx, name) },
 		resume: s.request(http.MethodPut, path+"/resume", nil, http.StatusAccepted),
 		close: func(ctx context.Context) error {
 			err := steps(ctx, s.request(http.MethodDelete, path, nil, http.StatusNoContent),

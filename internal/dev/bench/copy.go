@@ -50,7 +50,9 @@ type copier struct {
 
 const (
 	// settleTime lets a system finish a pause, or its work after a phase.
-	settleTime = 3 * time.Second
+	settleTime = time.Second
+	// idleTime is how long an idle system is measured.
+	idleTime = 6 * time.Second
 	// copyLimit bounds one run.
 	copyLimit = 30 * time.Minute
 )
@@ -124,7 +126,7 @@ func (r *copied) run(ctx context.Context, e *env, o options) (err error) {
 		return err
 	}
 	if o.seconds > 0 {
-		idle, err := c.phase(ctx, e, w, settle, settle)
+		idle, err := c.phase(ctx, e, w, func(ctx context.Context) error { return backoff.Sleep(ctx, idleTime) })
 		if err != nil {
 			return err
 		}

@@ -36,7 +36,8 @@ func main() {
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
 	flag.StringVar(&parts, "parts", "copy,rates,latency,sink,decoder",
-		"what to measure: copy, rates, latency, sink, decoder, iceberg, failover, function, call; "+
+		"what to measure: copy, rates, latency, sink, decoder, iceberg, failover, function, call, "+
+			"service, counting, join, keys; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
@@ -122,6 +123,9 @@ func run(ctx context.Context, o options) (err error) {
 			return err
 		}
 	}
+	if err := stateParts(ctx, e, o, top); err != nil {
+		return err
+	}
 	if slices.Contains(o.parts, "plugin") {
 		if err := plugins(ctx, e, o); err != nil {
 			return err
@@ -199,9 +203,9 @@ func one(ctx context.Context, e *env, o options, sh shape, round int) ([]result,
 		other.bin = o.against
 		all[2] = variant{name: "other build", start: other.millrace, extra: ours}
 	}
-	if o.alone {
-		all = slices.DeleteFunc(all, func(v variant) bool { return v.name == "Debezium" })
-	}
+	all = slices.DeleteFunc(all, func(v variant) bool {
+		return o.alone && v.name == "Debezium" || v.once && !slices.Contains(o.parts, "latency")
+	})
 	if round%2 == 0 {
 		slices.Reverse(all)
 	}

@@ -45,7 +45,51 @@ func write(ctx context.Context, o options, results []result) error {
 			return err
 		}
 	}
-	return show(o, "bench", heading(ctx)+tableOf(r))
+	var p pairs
+	for _, x := range results {
+		p.add(x.System, x.Table+", snapshot, rows/s", x.Snapshot)
+		p.add(x.System, x.Table+", catch-up, rows/s", x.CatchUp)
+		p.add(x.System, x.Table+", processor time a row, µs", x.CPUPerRow)
+	}
+	return show(o, "bench", heading(ctx)+tableOf(r)+p.table())
+}
+
+// otherBuild names the system of -against.
+const otherBuild = "other build"
+
+// pairs compares this build with the other one.
+type pairs struct {
+	figures []string
+	// rounds has the values of each system and figure.
+	rounds map[[2]string][]float64
+}
+
+func (p *pairs) add(system, figure string, value float64) {
+	if p.rounds == nil {
+		p.rounds = map[[2]string][]float64{}
+	}
+	key := [2]string{system, figure}
+	if p.rounds[key] = append(p.rounds[key], value); system == otherBuild && value > 0 && len(p.rounds[key]) == 1 {
+		p.figures = append(p.figures, figure)
+	}
+}
+
+// table shows the rounds' ratios. It is empty without another build.
+func (p *pairs) table() string {
+	if len(p.figures) == 0 {
+		return ""
+	}
+	var b strings.Builder
+	b.WriteString("\n| figure | this build, % of the other |\n|---|---|\n")
+	for _, figure := range p.figures {
+		var ratios []float64
+		for round, theirs := range p.rounds[[2]string{otherBuild, figure}] {
+			ratios = append(ratios, 100*p.rounds[[2]string{"Millrace", figure}][round]/theirs)
+		}
+		slices.Sort(ratios)
+		fmt.Fprintf(&b, "| %s | %s |\n", figure, spread(ratios))
+	}
+	return b.String()
 }
 
 // show prints a table, and writes it into the page between the comments with its name.
@@ -73,7 +117,7 @@ func sinkTable(o options, results []loaded) string {
 	b.WriteString("| target | sink | new rows/s | of the loader | changed rows/s | of the loader | loader, rows/s |\n")
 	b.WriteString("|---|---|---|---|---|---|---|\n")
 	for _, target := range o.targets {
-		for _, system := range []string{"Millrace", twoConnections, "other build", "Debezium"} {
+		for _, system := range []string{"Millrace", twoConnections, otherBuild, "Debezium"} {
 			get := func(figure func(loaded) float64) (v []float64) {
 				for _, r := range results {
 					if r.Target == target && r.System == system {
@@ -94,7 +138,13 @@ func sinkTable(o options, results []loaded) string {
 				median(get(func(r loaded) float64 { return 100 * r.Changed / r.Limit })), spread(limits))
 		}
 	}
-	return b.String()
+	var p pairs
+	for _, x := range results {
+		p.add(x.System, "sink into "+x.Target+", new rows/s", x.New)
+		p.add(x.System, "sink into "+x.Target+", changed rows/s", x.Changed)
+		p.add(x.System, "sink into "+x.Target+", processor time a row, µs", x.CPUPerRow)
+	}
+	return b.String() + p.table()
 }
 
 // tableOf shows medians with the smallest and the largest of the rounds, and what Millrace's median is to Debezium's.

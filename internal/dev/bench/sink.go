@@ -65,9 +65,7 @@ func sinks(ctx context.Context, e *env, o options) (results []loaded, err error)
 	if o.against != "" {
 		other := *e
 		other.bin = o.against
-		all = append(all, &sinkUnderTest{
-			name: "other build", start: other.millrace, format: canalJSON, config: all[0].config,
-		})
+		all[1] = &sinkUnderTest{name: otherBuild, start: other.millrace, format: canalJSON, config: all[0].config}
 	}
 	var ids []int64
 	for _, k := range all {

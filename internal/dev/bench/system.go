@@ -39,7 +39,8 @@ type env struct {
 	profile   string // where Millrace serves its profiles; empty: nowhere
 }
 
-const instance = "bench"
+// instance names the servers of this run.
+var instance = "bench" + strconv.Itoa(os.Getpid())
 
 // servers runs the script that starts real servers and returns what it printed.
 func (e *env) servers(ctx context.Context, args ...string) (string, error) {

@@ -156,13 +156,17 @@ const latencyRate = 500
 // latency returns the 99th percentile of the time from a transaction's start until the target shows it, in ms.
 func (w *workload) latency(ctx context.Context, seconds int) (float64, error) {
 	total := seconds * latencyRate
+	update := "update t1 set n=%d where id=0"
+	if w.from.kind == postgres { // an asynchronous commit reaches the log only after wal_writer_delay
+		update = "set local synchronous_commit=local; " + update
+	}
 	sent, began := make(chan time.Time, total), time.Now()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		for i := 1; i <= total; i++ {
 			time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / latencyRate)))
 			sent <- time.Now()
-			if err := execute(ctx, w.from.db, fmt.Sprintf("update t1 set n=%d where id=0", i)); err != nil {
+			if err := execute(ctx, w.from.db, fmt.Sprintf(update, i)); err != nil {
 				return err
 			}
 		}

@@ -1,6 +1,7 @@
 package systest
 
 import (
+	"bufio"
 	"crypto/rand"
 	"crypto/rsa"
 	"encoding/json"
@@ -126,9 +127,7 @@ func checkSignOn(t *testing.T, issuer string) (fleet.Cluster, string) {
 		cmd.Env = []string{"HOME=" + home}
 		return cmd
 	}
-	if out, err := command("cluster", "login").CombinedOutput(); !strings.Contains(string(out), "logged in as sso:alice") {
-		t.Fatalf("%v: %s", err, out)
-	}
+	logInDevice(t, command("cluster", "login"), browser, issuer)
 	// Tokens live so briefly that each command renews its token.
 	if out, err := command("connector", "list").CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
@@ -140,16 +139,40 @@ func checkSignOn(t *testing.T, issuer string) (fleet.Cluster, string) {
 	return c, node
 }
 
-// openPage follows redirects as a browser does, and returns the last page.
+// logInDevice runs the login command, and opens the provider's address that it prints.
+func logInDevice(t *testing.T, login *exec.Cmd, browser *http.Client, issuer string) {
+	t.Helper()
+	out, _ := login.StdoutPipe()
+	login.Stderr = login.Stdout
+	if err := login.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var printed []string
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		printed = append(printed, lines.Text())
+		if i := strings.Index(lines.Text(), issuer); i >= 0 {
+			openPage(t, browser, strings.Fields(lines.Text()[i:])[0])
+		}
+	}
+	if err := login.Wait(); err != nil || !strings.Contains(fmt.Sprint(printed), "logged in as sso:alice") {
+		t.Fatalf("%v: %q", err, printed)
+	}
+}
+
+// openPage follows redirects, submits Keycloak's forms, and returns the last page.
 func openPage(t *testing.T, browser *http.Client, address string) string {
 	t.Helper()
 	req, _ := http.NewRequest(http.MethodGet, address, nil)
-	req.Header.Set("Accept", "text/html,*/*")
-	resp, err := browser.Do(req)
-	if err != nil {
-		t.Fatal(err)
+	var body []byte
+	for pages := 0; req != nil && pages < 4; pages++ {
+		req.Header.Set("Accept", "text/html,*/*")
+		resp, err := browser.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, _ = io.ReadAll(resp.Body)
+		resp.Body.Close()
+		req = fillKeycloakForm(resp.Request.URL, string(body))
 	}
-	defer resp.Body.Close()
-	body, _ := io.ReadAll(resp.Body)
 	return string(body)
 }

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Package returns the installation directory of openssh, vault or krb5, and installs the package if necessary.
+// Package returns the installation directory of openssh, vault, krb5 or keycloak, and installs it if necessary.
 func Package(t testing.TB, name string) string {
 	t.Helper()
 	Integration(t, name)

@@ -91,6 +91,9 @@ func normalize(typ string, value any, m mappings) string {
 			return strconv.FormatBool(b)
 		}
 	case "tinyint", "smallint", "mediumint", "int", "integer", "bigint", "decimal", "numeric":
+		if n, ok := map[string]string{"false": "0", "true": "1"}[text]; ok && typ == "tinyint" {
+			return n // Files store tinyint(1) as a boolean until it has another value.
+		}
 		if n, ok := new(big.Rat).SetString(text); ok {
 			return n.RatString()
 		}
@@ -107,6 +110,12 @@ func normalize(typ string, value any, m mappings) string {
 			return "NULL"
 		}
 		return normalizeTime(text)
+	case "time":
+		if at, err := time.Parse(time.TimeOnly, text); err == nil {
+			return at.Format("15:04:05.999999")
+		}
+	case "ARRAY": // of integers, as PostgreSQL's text or as JSON
+		text = strings.NewReplacer("{", "[", "}", "]", "NULL", "null", " ", "").Replace(text)
 	case "json", "jsonb":
 		if parsed, err := parseJSON[any]([]byte(text)); err == nil {
 			return textOf(parsed)

@@ -114,11 +114,13 @@ func (d *database) quote(name string) string {
 func (d *database) tables(t *testing.T) (tables []table) {
 	t.Helper()
 	names := "SELECT table_name FROM information_schema.tables WHERE table_schema=database() AND table_type='BASE TABLE'"
+	dataType := "IF(column_type LIKE 'bigint%unsigned', 'bigint unsigned', data_type)"
 	if d.isPostgres() {
+		dataType = "data_type"
 		names = "SELECT relname FROM pg_class WHERE relkind IN ('r','p') AND NOT relispartition"
 	}
-	found, err := d.query(fmt.Sprintf("SELECT table_name t, column_name c, data_type d FROM information_schema.columns "+
-		"WHERE table_schema='%s' AND table_name IN (%s) ORDER BY 1, ordinal_position", d.schema(), names))
+	found, err := d.query(fmt.Sprintf("SELECT table_name t, column_name c, %s d FROM information_schema.columns "+
+		"WHERE table_schema='%s' AND table_name IN (%s) ORDER BY 1, ordinal_position", dataType, d.schema(), names))
 	check(t, err)
 	for _, r := range found.rows {
 		if name := textOf(r["t"]); len(tables) == 0 || tables[len(tables)-1].name != name {

@@ -16,14 +16,15 @@ type columnType struct {
 }
 
 var (
-	integers = []string{"0", "7", "-2147483648", "2147483647"}
-	texts    = []string{"''", "'a'", "'A'", "'a '", "'it''s'", "'订单 😀'", "'two\nlines'", "'NULL'"}
-	dates    = []string{"'2024-02-29'", "'1971-01-02'", "'2037-12-31'"}
-	times    = []string{"'2024-02-29 23:59:59.123456'", "'1971-01-02 00:00:00'"}
-	decimals = []string{"0", "-0.01", "99999999.99", "12.50"}
-	doubles  = []string{"0", "-1.5", "1048576.25"}
-	bigints  = []string{"9223372036854775807", "-9007199254740993", "1"}
-	objects  = []string{`'{"a": 1, "b": [true, false]}'`, `'{"c": {"d": "é"}}'`}
+	integers   = []string{"0", "7", "-2147483648", "2147483647"}
+	texts      = []string{"''", "'a'", "'A'", "'a '", "'it''s'", "'订单 😀'", "'two\nlines'", "'NULL'"}
+	dates      = []string{"'2024-02-29'", "'1971-01-02'", "'2037-12-31'"}
+	times      = []string{"'2024-02-29 23:59:59.123456'", "'1971-01-02 00:00:00'"}
+	timesOfDay = []string{"'00:00:00'", "'23:59:58.123456'"}
+	decimals   = []string{"0", "-0.01", "99999999.99", "12.50"}
+	doubles    = []string{"0", "-1.5", "1048576.25"}
+	bigints    = []string{"9223372036854775807", "-9007199254740993", "1"}
+	objects    = []string{`'{"a": 1, "b": [true, false]}'`, `'{"c": {"d": "é"}}'`}
 )
 
 // The keys of these maps are the data_type of information_schema.
@@ -42,6 +43,15 @@ var mysqlTypes = map[string]columnType{
 	"timestamp": {"timestamp(6) NULL", times, []string{"datetime(6)"}},
 	"json":      {"json", objects, nil},
 	"longtext":  {"longtext", objects, nil}, // MariaDB's json
+	"tinyint":   {"tinyint(1)", []string{"0", "1", "-7"}, []string{"int"}},
+	"float":     {"float", []string{"0", "-1.5", "0.1"}, []string{"double"}},
+	"char":      {"char(12) CHARACTER SET latin1", []string{"''", "'Größe'", "'€ '"}, []string{"varchar(20)"}},
+	"binary":    {"binary(4)", []string{"x'00ff'", "x'20202020'"}, []string{"binary(6)", "blob"}},
+	"set":       {"set('a','b')", []string{"''", "'b'", "'a,b'"}, []string{"set('b','x','a')", "varchar(20)"}},
+	"year":      {"year", []string{"1901", "2155"}, []string{"int"}},
+	"time":      {"time(6)", timesOfDay, []string{"time", "varchar(40)"}},
+
+	"bigint unsigned": {"bigint unsigned", []string{"0", "18446744073709551615"}, []string{"decimal(24,2)"}},
 }
 
 // toasted is too large for the row, even when compressed. The log omits it from updates that do not change it.
@@ -61,6 +71,11 @@ var postgresTypes = map[string]columnType{
 	"timestamp without time zone": {"timestamp", times, []string{"timestamptz", "date", "timestamp(0)"}},
 	"timestamp with time zone":    {"timestamptz", times, []string{"timestamp"}},
 	"jsonb":                       {"jsonb", objects, []string{"text"}},
+	"real":                        {"real", []string{"0", "-1.5", "0.1"}, []string{"float8"}},
+	"smallint":                    {"smallint", []string{"0", "-32768"}, []string{"int"}},
+	"time without time zone":      {"time", timesOfDay, []string{"time(0)", "text"}},
+	"inet":                        {"inet", []string{"'192.0.2.1'", "'2001:db8::/32'"}, []string{"text"}},
+	"ARRAY":                       {"int[]", []string{"'{}'", "'{7}'", "'{1,NULL,-3}'"}, []string{"bigint[]", "text"}},
 }
 
 // generator makes statements for the tables that the catalog lists. The server may refuse them. Each table starts with
@@ -127,6 +142,15 @@ func (g *generator) createTable(name string) string {
 			head, parent, pick(g, "CASCADE", "SET NULL"), name)
 	}
 	return head + ", PRIMARY KEY (id))"
+}
+
+// createWideTable gives the table a column of each type.
+func (g *generator) createWideTable() string {
+	parts := []string{"id int PRIMARY KEY", "part int NOT NULL"}
+	for _, typ := range slices.Sorted(maps.Keys(g.types)) {
+		parts = append(parts, g.newName()+" "+g.types[typ].declaration)
+	}
+	return "CREATE TABLE " + g.newName() + " (" + strings.Join(parts, ", ") + ")"
 }
 
 func (g *generator) value(c column) string {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/kafka/embedded"
+	"github.com/millrace/millrace/internal/dev/testkit/port"
 )
 
 // bin is the program millrace. millrace-iceberg is in the same folder.
@@ -54,17 +54,16 @@ func output(t *testing.T, cmd *exec.Cmd) []byte {
 	return out
 }
 
-// node is a cluster of one node. Its broker runs in the test's process, so it survives kills of the node.
+// node is a cluster of one node. A kill of the node also kills its embedded broker.
 type node struct {
 	*fleet.Node
 	t *testing.T
 }
 
 func startNode(t *testing.T) node {
-	broker, err := embedded.Start(embedded.Options{Addr: "127.0.0.1:0", DataDir: t.TempDir()})
+	broker, err := port.Free(1)
 	check(t, err)
-	t.Cleanup(broker.Close)
-	f := &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--brokers", broker.Addr()}}
+	f := &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--embedded-kafka", fmt.Sprint("127.0.0.1:", broker)}}
 	process, err := f.Add("node")
 	check(t, err)
 	n := node{process, t}

@@ -23,7 +23,7 @@ var (
 	onlySeed   = flag.Uint64("wholeway.seed", 0, "run only this seed")
 	sourceList = flag.String("wholeway.from", "mysql,mariadb,postgres", "sources")
 	targetList = flag.String("wholeway.to", strings.Join(targetKinds, ","), "targets")
-	formatList = flag.String("wholeway.format", "canal-json,debezium-json,avro,json-schema", "formats")
+	formatList = flag.String("wholeway.format", "canal-json,debezium-json,avro,json-schema,protobuf", "formats")
 	waitLimit  = flag.Duration("wholeway.wait", 6*time.Minute, "limit of each pipeline wait")
 )
 
@@ -36,7 +36,7 @@ type scenario struct {
 var fixedScenarios = map[string][]scenario{
 	"mysql":    {{"postgres", "canal-json", 1}, {"iceberg", "avro", 2}},
 	"mariadb":  {{"mysql", "debezium-json", 3}, {"opensearch", "canal-json", 4}},
-	"postgres": {{"mariadb", "canal-json", 5}, {"clickhouse", "canal-json", 6}},
+	"postgres": {{"mariadb", "protobuf", 5}, {"clickhouse", "canal-json", 6}},
 }
 
 func TestRandom(t *testing.T) {
@@ -60,10 +60,12 @@ func scenarios(source string) iter.Seq[scenario] {
 	targets, formats := strings.Split(*targetList, ","), strings.Split(*formatList, ",")
 	end := time.Now().Add(time.Duration(*minutes * float64(time.Minute)))
 	return func(yield func(scenario) bool) {
-		for i := rand.IntN(1000); ; i++ {
-			s := scenario{targets[i%len(targets)], formats[rand.IntN(len(formats))], cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))}
-			if !yield(s) || time.Now().After(end) {
-				return
+		for { // Each round has all pairs of target and format.
+			for _, i := range rand.Perm(len(targets) * len(formats)) {
+				s := scenario{targets[i%len(targets)], formats[i/len(targets)], cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))}
+				if !yield(s) || time.Now().After(end) {
+					return
+				}
 			}
 		}
 	}
@@ -128,10 +130,14 @@ func (s scenario) writePipeline(t *testing.T, source *database, tg target) (file
 	}
 	smallChunks := map[string]string{"incremental.snapshot.chunk.size": "16"}
 	maps.Copy(smallChunks, format)
+	onDrop := "keep"
+	if s.seed%2 == 1 && tg.kind != "files" { // files refuse it
+		onDrop = "drop"
+	}
 	text, err := json.Marshal(map[string]any{
 		"pipeline": "copy",
 		"sources":  []any{map[string]any{"url": source.url(), "config": smallChunks}},
-		"targets":  []any{map[string]any{"url": tg.url, "config": format, "on_drop": []string{"keep", "drop"}[s.seed%2]}},
+		"targets":  []any{map[string]any{"url": tg.url, "config": format, "on_drop": onDrop}},
 	})
 	check(t, err)
 	file = filepath.Join(t.TempDir(), "pipeline.yaml")
@@ -150,6 +156,7 @@ func (w *workload) note(event string) { w.script = append(w.script, "-- "+event)
 
 // fill creates four tables with rows, and an empty one.
 func (w *workload) fill() {
+	w.execute(w.createWideTable(), true)
 	for len(w.tables) < 5 {
 		for _, tbl := range w.tables {
 			w.execute(w.insert(tbl, 20), false)

@@ -22,7 +22,7 @@ type target struct {
 	sql *database
 }
 
-var targetKinds = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch"}
+var targetKinds = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch", "files"}
 
 func newTarget(t *testing.T, kind string, source *database) target {
 	tg := target{kind: kind, mappings: mappings{zeroDates: true}}
@@ -45,6 +45,10 @@ func newTarget(t *testing.T, kind string, source *database) target {
 		tg.read = func(names []string) map[string]content {
 			return readLake(t, filepath.Join(dir, source.schema()), names)
 		}
+	case "files":
+		dir := t.TempDir()
+		tg.url = "file://" + dir
+		tg.read = func(names []string) map[string]content { return readFiles(t, dir, source, names) }
 	case "opensearch":
 		server := testkit.Search(t, kind)
 		prefix := server.Prefix(t)

@@ -135,6 +135,10 @@ func (c *Cluster) tablePairs(ctx context.Context, x *Comparison) error {
 	if f.Repair && (src.Name == "" || dst.Name == "" || !dst.tables.Repairs) {
 		return fault.New(fault.Invalid, "--repair sends rows through the pipeline again: --source and --sink must be connectors, and the sink must have insert.mode=upsert")
 	}
+	if f.Repair && src.Config[connectors.StreamTopicKey] != "" { // only the pipeline knows of shards and cut-overs
+		return fault.New(fault.Invalid, "connector %s writes a stream topic, so only a reload repairs its copies: "+
+			"use millrace pipeline verify --repair, or millrace connector snapshot", src.Name)
+	}
 	if err := c.matchTables(ctx, x, src, dst); err != nil {
 		return err
 	}

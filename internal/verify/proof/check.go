@@ -43,9 +43,11 @@ func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck
 		return nil, fault.New(fault.Invalid, "A cut-over covers all tables, and does not repair them")
 	case in.Cutover && !slices.ContainsFunc(all[at].With(api.RoleTarget), takesCutover):
 		return nil, fault.New(fault.Invalid, "Pipeline %s has no mirror in MySQL, MariaDB or PostgreSQL to cut over to", name)
-	case in.Repair && s.cutOver(name):
-		return nil, fault.New(fault.Conflict, "Pipeline %s had a cut-over, so a repair could remove the application's "+
-			"new rows. To overwrite the copies all the same, delete the pipeline and create it again", name)
+	case in.Cutover && slices.ContainsFunc(all[at].Members, isMongoDB):
+		return nil, fault.New(fault.Invalid, "A cut-over needs SQL sources, but pipeline %s reads MongoDB. "+
+			"Stop the writes, and run millrace pipeline verify and millrace pipeline pause", name)
+	case in.Repair && all[at].CutOver:
+		return nil, all[at].RefuseAfterCutover()
 	}
 	c := &check{pipeline: name, in: in, out: api.Check{ID: rand.Text(), Tables: []api.TableProof{}}}
 	ctx, c.stop = context.WithTimeout(context.WithoutCancel(ctx), checkTime)
@@ -177,6 +179,7 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 	if r.in.Repair {
 		err = r.repair(ctx, where(pairs, func(p *pair) bool { return results[p.id].Result == api.ProofDifferent }), report)
 	}
+	pairs = r.withoutHelpers(pairs)
 	counts := map[string]int{}
 	for _, p := range pairs {
 		result, ok := results[p.id]

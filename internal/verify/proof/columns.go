@@ -44,7 +44,8 @@ func (s *session) planColumns(p *pair) (plan columnPlan) {
 	}
 	t, declared := p.table.Table, exceptions(s.except, p.id.table)
 	plan.skip = func(column string) bool {
-		return declared(column) || slices.Contains(mapped, column) || !p.source.tables.Captures(t.Database, t.Name, column)
+		captured := p.source.tables == nil || p.source.tables.Captures(t.Database, t.Name, column)
+		return declared(column) || slices.Contains(mapped, column) || !captured
 	}
 	for _, c := range t.Columns {
 		if plan.skip(c.Name) && !p.added(c.Name) {

@@ -141,7 +141,12 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 		a.Result, a.Reason = api.ProofUnknown, "the table is "+string(progress.State)
 	case plan.opaque:
 		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
-		a.Reason += "; if a step causes that, list the columns that it changes in verify.except"
+		if r.Missing > 0 {
+			a.Reason += "; rows are lost unless a step filters them or changes their keys. If one does, add " +
+				p.id.table + ".* to verify.except"
+		} else {
+			a.Reason += "; if a step causes that, list the columns that it changes in verify.except"
+		}
 	}
 	return a
 }
@@ -156,6 +161,9 @@ func (s *session) run(ctx context.Context, p *pair, plan columnPlan, halted bool
 		RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax, OwnRows: true,
 	}
 	o.Source.Schema, o.Source.Table = p.table.Table.Database, p.table.Table.Name
+	if p.source.tables == nil {
+		o.Source.Scan = p.source.scan(p.id.table)
+	}
 	if s.rowsPerSecond > 0 {
 		o.ChunkRows = min(s.rowsPerSecond, defaultRowsPerSecond)
 	}

@@ -23,27 +23,7 @@ const pgWrittenTables = `SELECT coalesce(string_agg(DISTINCT nspname||'.'||relna
 FROM pg_locks JOIN pg_class c ON c.oid=relation JOIN pg_namespace n ON n.oid=relnamespace
 WHERE mode='RowExclusiveLock' AND database=(SELECT oid FROM pg_database WHERE datname=current_database())`
 
-// restoreTime limits the wait of a request for the results of earlier leaders.
-const restoreTime = 15 * time.Second
-
-// HadCutover reports whether a pipeline has begun a cut-over. That of a deleted pipeline of its name does not count.
-func (s *Service) HadCutover(ctx context.Context, p *pipeline.Pipeline) bool {
-	ctx, cancel := context.WithTimeout(ctx, restoreTime)
-	defer cancel()
-	for !s.leading.Load() && ctx.Err() == nil {
-		_ = backoff.Sleep(ctx, 50*time.Millisecond) // the loop checks ctx
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, m := range p.Members {
-		for _, e := range s.entries[m.Name] {
-			if e.CutOver {
-				return true
-			}
-		}
-	}
-	return false
-}
+func isMongoDB(m pipeline.Member) bool { return m.Config[config.ConnectorClass] == "mongodb" }
 
 func takesCutover(m pipeline.Member) bool {
 	return m.Config[config.ConnectorClass] == "sql" && cmp.Or(m.Config[shapeKey], "mirror") == "mirror"
@@ -103,10 +83,10 @@ func (r *checkRun) cutOver(ctx context.Context) error {
 			return fmt.Errorf("the cut-over has changed nothing: %w", err)
 		}
 	}
-	for _, p := range pairs {
-		r.service.update(name, p.id, func(e *entry) { e.CutOver = true })
+	if err := r.cluster.MarkCutover(ctx, r.pipeline); err != nil {
+		return err
 	}
-	if err := r.completeSchemas(ctx, pairs); err != nil {
+	if err := r.completeSchemas(ctx, r.withoutHelpers(pairs)); err != nil {
 		return err
 	}
 	if err := quiet(); err != nil {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -21,10 +20,11 @@ const KeyPrefix = "table/"
 
 // Cluster gives access to the leader's pipelines and connectors.
 type Cluster struct {
-	Pipelines func() []*pipeline.Pipeline
-	Pause     func(ctx context.Context, pipeline string) error
-	Progress  func(connector string) (*api.Progress, error)
-	Signal    func(ctx context.Context, connector string, s api.Signal) error
+	Pipelines   func() []*pipeline.Pipeline
+	Pause       func(ctx context.Context, pipeline string) error
+	MarkCutover func(ctx context.Context, p *pipeline.Pipeline) error
+	Progress    func(connector string) (*api.Progress, error)
+	Signal      func(ctx context.Context, connector string, s api.Signal) error
 	// Store passes a result to later leaders without waiting. nil deletes the key.
 	Store func(key string, value []byte)
 	Log   *slog.Logger
@@ -33,8 +33,6 @@ type Cluster struct {
 // Service holds the latest result of each table, and the checks that users have started.
 type Service struct {
 	cluster Cluster
-	// leading is set while Lead runs, once it has restored the entries.
-	leading atomic.Bool
 
 	mu sync.Mutex // guards: all below
 	// entries has the tables of each sink.
@@ -64,8 +62,6 @@ type entry struct {
 	// Indexed is set if the copy may have got indexes. Indexes is the checksum of the source's when it got them all.
 	Indexed bool   `json:"indexed,omitempty"`
 	Indexes uint32 `json:"indexes,omitempty"`
-	// CutOver prevents automatic repairs, because the application may write to the copy.
-	CutOver bool `json:"cut_over,omitempty"`
 }
 
 func (e entry) id() tableID { return tableID{e.Proof.Source, e.Proof.Sink, e.Proof.Table} }

@@ -40,7 +40,7 @@ type end struct {
 	plugin *connectors.Plugin
 	// resolved is the config with its secrets.
 	resolved map[string]string
-	// tables is nil for a scanned target, and db is nil for anything but MySQL and PostgreSQL.
+	// tables is nil for a scanned end, and db is nil for anything but MySQL and PostgreSQL.
 	tables *connectors.Tables
 	db     *sqlsink.Database
 	// at is the database as a place without a table.
@@ -126,15 +126,12 @@ func (e *end) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// scanner is a sink that names and reads its tables itself.
-type scanner interface {
-	connectors.TargetPlanner
-	connectors.TableScanner
-}
-
-func (e *end) scanner() (s scanner) {
-	if e.plugin.NewSink != nil {
-		s, _ = e.plugin.NewSink().(scanner)
+// scanner returns a task that reads the end's tables itself, or nil. A target must also name its copies.
+func (e *end) scanner() (s connectors.TableScanner) {
+	if e.Role == api.RoleSource {
+		s, _ = e.plugin.NewSource().(connectors.TableScanner)
+	} else if planner, ok := e.plugin.NewSink().(connectors.TargetPlanner); ok {
+		s, _ = planner.(connectors.TableScanner)
 	}
 	return s
 }
@@ -162,7 +159,16 @@ func (s *session) survey(ctx context.Context) (list []*pair) {
 		}
 	}
 	slices.SortFunc(list, func(a, b *pair) int { return cmp.Compare(a.id.key(), b.id.key()) })
-	return list
+	return s.withoutHelpers(list)
+}
+
+// withoutHelpers leaves out the tables of online schema changes. A source names them only when it has read their DDL.
+func (s *session) withoutHelpers(pairs []*pair) []*pair {
+	helpers := map[string][]string{}
+	for _, m := range s.pipeline.With(api.RoleSource) {
+		helpers[m.Name] = pipeline.HelperTables(s.cluster.tasks(m.Name))
+	}
+	return where(pairs, func(p *pair) bool { return !slices.Contains(helpers[p.id.source], p.id.table) })
 }
 
 func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
@@ -185,7 +191,7 @@ func (e *end) pairs(ctx context.Context, source *end, tables []connectors.Survey
 	var plans []connectors.TargetPlan
 	err := e.err
 	if err == nil && e.tables == nil && len(tables) > 0 {
-		plans, err = e.scanner().PlanTargets(ctx, e.resolved, tables)
+		plans, err = e.scanner().(connectors.TargetPlanner).PlanTargets(ctx, e.resolved, tables)
 	}
 	for i, t := range tables {
 		id := tableID{source.Name, e.Name, t.Table.Database + "." + t.Table.Name}

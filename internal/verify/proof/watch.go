@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	roundTime  = 2 * time.Minute
 	// recheckEvery is the longest pause for a table that differs, so that its alert ends soon after a fix.
 	recheckEvery = time.Minute
+	// lookPerTable spaces the searches for due tables in a large pipeline.
+	lookPerTable = 2 * time.Millisecond
 	// tablePause spreads the catalog queries for many small tables.
 	tablePause = 20 * time.Millisecond
 )
@@ -34,12 +37,9 @@ func settingsOf(p *pipeline.Pipeline) api.VerifySettings {
 	return *cmp.Or(p.Spec.Verify, &api.VerifySettings{})
 }
 
-// Lead compares all pipelines in the background until ctx ends. stored has the results of earlier leaders. If it is
-// nil, they are unknown, and nothing is repaired.
+// Lead compares all pipelines in the background until ctx ends. stored has the results of earlier leaders.
 func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 	s.restore(stored)
-	s.leading.Store(true)
-	defer s.leading.Store(false)
 	var running sync.WaitGroup
 	defer running.Wait()
 	watchers := map[string]*watcher{}
@@ -48,7 +48,7 @@ func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 		for _, p := range s.cluster.Pipelines() {
 			w := watchers[p.Spec.Name]
 			if w == nil || !reflect.DeepEqual(w.pipeline, p) {
-				w = s.watch(ctx, &running, p, stored != nil)
+				w = s.watch(ctx, &running, p)
 			}
 			next[p.Spec.Name] = w
 			for _, m := range p.Members {
@@ -74,26 +74,42 @@ type watcher struct {
 	every    time.Duration
 	stop     context.CancelFunc
 	surveyed time.Time
+	// loading is the number of tables in their first load at the last search.
+	loading int
 	// unsurveyed has the time at which a sink listed a table that its source no longer had.
 	unsurveyed map[tableID]time.Time
 }
 
-func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipeline.Pipeline, mayRepair bool) *watcher {
+func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipeline.Pipeline) *watcher {
 	w := &watcher{Service: s, pipeline: p, settings: settingsOf(p), every: defaultEvery}
-	w.settings.Repair = w.settings.Repair && mayRepair
 	if every, err := time.ParseDuration(w.settings.Every); err == nil {
 		w.every = max(every, time.Second)
 	}
 	ctx, w.stop = context.WithCancel(ctx)
 	running.Go(func() {
 		for pause := time.Second; backoff.Sleep(ctx, pause) == nil; {
-			if pause = time.Second; len(w.due(0)) > 0 || w.indexMayBlock() {
+			tables := w.cluster.tables(p)
+			pause = max(time.Second, time.Duration(len(tables))*lookPerTable)
+			if !w.loadAdvances(tables) && (len(w.due(0)) > 0 || w.indexMayBlock() || w.alertMayBeStale()) {
 				w.round(ctx)
 				pause = min(w.every, roundPause)
 			}
 		}
 	})
 	return w
+}
+
+// loadAdvances reports whether a first load has finished tables since the last call, and has more. A round would slow
+// it down. A single large table does not delay the comparison of the others.
+func (w *watcher) loadAdvances(tables map[tableID]api.TableProgress) bool {
+	before := w.loading
+	w.loading = 0
+	for _, t := range tables {
+		if t.State == api.TableLoading {
+			w.loading++
+		}
+	}
+	return w.loading > 0 && w.loading != before
 }
 
 // due returns the streaming tables whose turn comes within some time, with the time of their last one.
@@ -105,7 +121,7 @@ func (w *watcher) due(within time.Duration) map[tableID]time.Time {
 	}
 	for id, t := range w.cluster.tables(w.pipeline) {
 		e, pause := w.entry(id), w.every
-		if e.Proof.Result == api.ProofDifferent {
+		if e.Proof.Result == api.ProofDifferent || strings.HasPrefix(e.Proof.Reason, "the table is ") { // see held
 			pause = min(pause, recheckEvery)
 		}
 		visited := cmp.Or(e.Visited, w.unsurveyed[id])
@@ -127,6 +143,17 @@ func (w *watcher) indexMayBlock() bool {
 		}
 	}
 	return false
+}
+
+// alertMayBeStale reports whether it is time to look for a differing table that its sink no longer lists.
+func (w *watcher) alertMayBeStale() bool {
+	if time.Since(w.surveyed) < min(w.every, recheckEvery) {
+		return false
+	}
+	listed := w.cluster.tables(w.pipeline)
+	return slices.ContainsFunc(w.Proofs(w.pipeline.Spec.Name), func(p api.TableProof) bool {
+		return p.Result == api.ProofDifferent && listed[entry{Proof: p}.id()].State == ""
+	})
 }
 
 // round works on the tables that are due, the longest waiting first.
@@ -181,17 +208,10 @@ func (w *watcher) compare(ctx context.Context, s *session, pairs []*pair) {
 }
 
 // cutOver reports whether a pipeline has begun a cut-over. A reload would then destroy the application's new rows.
-func (s *Service) cutOver(pipeline string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, tables := range s.entries {
-		for _, e := range tables {
-			if e.Pipeline == pipeline && e.CutOver {
-				return true
-			}
-		}
-	}
-	return false
+func (s *Service) cutOver(name string) bool {
+	return slices.ContainsFunc(s.cluster.Pipelines(), func(p *pipeline.Pipeline) bool {
+		return p.Spec.Name == name && p.CutOver
+	})
 }
 
 // forgetDropped removes the results of tables that a pipeline's survey no longer has.
@@ -212,9 +232,12 @@ func (w *watcher) createIndexes(ctx context.Context, s *session, pairs []*pair) 
 		return
 	}
 	defer release()
+	if w.cutOver(w.pipeline.Spec.Name) {
+		return
+	}
 	for _, p := range pairs {
 		e := w.entry(p.id)
-		if e.CutOver || p.err != nil || p.sink.db == nil || p.table.Definition == nil {
+		if p.err != nil || p.source.db == nil || p.sink.db == nil || p.table.Definition == nil {
 			continue
 		}
 		indexes := p.table.Definition.Indexes

@@ -1067,6 +1067,7 @@ func (x *Strays) GetUnits() []*Running {
 }
 
 // Signal asks a running task for something, such as to read a table anew. Answered by a SignalResult in a heartbeat.
+// Without a unit, it is a request to the worker's plugins. Only a worker that has announced plugins gets such requests.
 type Signal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1140,7 +1141,9 @@ type SignalResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Empty: the task has taken the signal.
-	Error         string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// The response to a request without a unit, as JSON.
+	Data          string `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1185,6 +1188,13 @@ func (x *SignalResult) GetId() uint64 {
 func (x *SignalResult) GetError() string {
 	if x != nil {
 		return x.Error
+	}
+	return ""
+}
+
+func (x *SignalResult) GetData() string {
+	if x != nil {
+		return x.Data
 	}
 	return ""
 }
@@ -1253,7 +1263,10 @@ type Hello struct {
 	UpMs           int64  `protobuf:"varint,4,opt,name=up_ms,json=upMs,proto3" json:"up_ms,omitempty"`
 	OldestProtocol uint32 `protobuf:"varint,5,opt,name=oldest_protocol,json=oldestProtocol,proto3" json:"oldest_protocol,omitempty"`
 	// How the process before this one ended; none: it was told to, or nobody knows. Until a leader has answered. Protocol 4.
-	Death         *Death `protobuf:"bytes,6,opt,name=death,proto3" json:"death,omitempty"`
+	Death *Death `protobuf:"bytes,6,opt,name=death,proto3" json:"death,omitempty"`
+	// The names by which configs select the worker's connectors, and the converters, transforms and predicates of its
+	// plugins. An older worker sends none.
+	Plugins       []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1326,6 +1339,13 @@ func (x *Hello) GetOldestProtocol() uint32 {
 func (x *Hello) GetDeath() *Death {
 	if x != nil {
 		return x.Death
+	}
+	return nil
+}
+
+func (x *Hello) GetPlugins() []string {
+	if x != nil {
+		return x.Plugins
 	}
 	return nil
 }
@@ -1543,7 +1563,9 @@ type Heartbeat struct {
 	Leaving bool            `protobuf:"varint,4,opt,name=leaving,proto3" json:"leaving,omitempty"`
 	Signals []*SignalResult `protobuf:"bytes,5,rep,name=signals,proto3" json:"signals,omitempty"`
 	// The worker is about to end: its units are to move to others while they still run here. Protocol 2.
-	Draining      bool `protobuf:"varint,6,opt,name=draining,proto3" json:"draining,omitempty"`
+	Draining bool `protobuf:"varint,6,opt,name=draining,proto3" json:"draining,omitempty"`
+	// Replaces Hello.plugins unless it is empty: a slow program is registered after the worker's start.
+	Plugins       []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1618,6 +1640,13 @@ func (x *Heartbeat) GetDraining() bool {
 		return x.Draining
 	}
 	return false
+}
+
+func (x *Heartbeat) GetPlugins() []string {
+	if x != nil {
+		return x.Plugins
+	}
+	return nil
 }
 
 // HeartbeatAck extends the lease counted from the sending of heartbeat seq (0: the hello).
@@ -4018,20 +4047,22 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12-\n" +
 	"\x04unit\x18\x02 \x01(\v2\x19.millrace.cluster.v1.UnitR\x04unit\x12\x12\n" +
 	"\x04type\x18\x03 \x01(\tR\x04type\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\tR\x04data\"4\n" +
+	"\x04data\x18\x04 \x01(\tR\x04data\"H\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"8\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x12\n" +
+	"\x04data\x18\x03 \x01(\tR\x04data\"8\n" +
 	"\x04Unit\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x12\n" +
-	"\x04task\x18\x02 \x01(\x05R\x04task\"\xfb\x01\n" +
+	"\x04task\x18\x02 \x01(\x05R\x04task\"\x95\x02\n" +
 	"\x05Hello\x121\n" +
 	"\x04node\x18\x01 \x01(\v2\x1d.millrace.cluster.v1.NodeInfoR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x126\n" +
 	"\arunning\x18\x03 \x03(\v2\x1c.millrace.cluster.v1.RunningR\arunning\x12\x13\n" +
 	"\x05up_ms\x18\x04 \x01(\x03R\x04upMs\x12'\n" +
 	"\x0foldest_protocol\x18\x05 \x01(\rR\x0eoldestProtocol\x120\n" +
-	"\x05death\x18\x06 \x01(\v2\x1a.millrace.cluster.v1.DeathR\x05death\"\x9a\x01\n" +
+	"\x05death\x18\x06 \x01(\v2\x1a.millrace.cluster.v1.DeathR\x05death\x12\x18\n" +
+	"\aplugins\x18\a \x03(\tR\aplugins\"\x9a\x01\n" +
 	"\x05Death\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12/\n" +
@@ -4045,14 +4076,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x15heartbeat_interval_ms\x18\x02 \x01(\x03R\x13heartbeatIntervalMs\x125\n" +
 	"\x04info\x18\x03 \x01(\v2!.millrace.cluster.v1.InfoResponseR\x04info\x12\x1a\n" +
 	"\bprotocol\x18\x04 \x01(\rR\bprotocol\x12\x19\n" +
-	"\bnode_key\x18\x05 \x01(\fR\anodeKey\"\x85\x02\n" +
+	"\bnode_key\x18\x05 \x01(\fR\anodeKey\"\x9f\x02\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12;\n" +
 	"\bstatuses\x18\x02 \x03(\v2\x1f.millrace.cluster.v1.UnitStatusR\bstatuses\x126\n" +
 	"\aplanned\x18\x03 \x03(\v2\x1c.millrace.cluster.v1.PlannedR\aplanned\x12\x18\n" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12;\n" +
 	"\asignals\x18\x05 \x03(\v2!.millrace.cluster.v1.SignalResultR\asignals\x12\x1a\n" +
-	"\bdraining\x18\x06 \x01(\bR\bdraining\" \n" +
+	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x18\n" +
+	"\aplugins\x18\a \x03(\tR\aplugins\" \n" +
 	"\fHeartbeatAck\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xb3\x01\n" +
 	"\vAssignments\x12\x14\n" +

@@ -383,6 +383,8 @@ func (r *Reader) source(b []byte, s *record.Source) error {
 			s.TxnOrder = int64(f.number)
 		case 16:
 			s.TxnTableOrder = int64(f.number)
+		case 17:
+			s.ProcessedMS = int64(f.number)
 		}
 		if err != nil {
 			return err

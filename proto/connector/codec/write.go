@@ -279,6 +279,7 @@ func appendSource(dst []byte, s *record.Source) []byte {
 	dst = appendText(dst, 14, s.TxnID)
 	dst = appendNumber(dst, 15, uint64(s.TxnOrder))
 	dst = appendNumber(dst, 16, uint64(s.TxnTableOrder))
+	dst = appendNumber(dst, 17, uint64(s.ProcessedMS))
 	return end(dst, at)
 }
 

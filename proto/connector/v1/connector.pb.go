@@ -3394,6 +3394,7 @@ type ChangeSource struct {
 	TxnId         string `protobuf:"bytes,14,opt,name=txn_id,json=txnId,proto3" json:"txn_id,omitempty"`
 	TxnOrder      int64  `protobuf:"varint,15,opt,name=txn_order,json=txnOrder,proto3" json:"txn_order,omitempty"`
 	TxnTableOrder int64  `protobuf:"varint,16,opt,name=txn_table_order,json=txnTableOrder,proto3" json:"txn_table_order,omitempty"`
+	ProcessedMs   int64  `protobuf:"varint,17,opt,name=processed_ms,json=processedMs,proto3" json:"processed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3536,6 +3537,13 @@ func (x *ChangeSource) GetTxnOrder() int64 {
 func (x *ChangeSource) GetTxnTableOrder() int64 {
 	if x != nil {
 		return x.TxnTableOrder
+	}
+	return 0
+}
+
+func (x *ChangeSource) GetProcessedMs() int64 {
+	if x != nil {
+		return x.ProcessedMs
 	}
 	return 0
 }
@@ -6780,7 +6788,7 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x04kind\"L\n" +
 	"\x06RowKey\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\rR\x05table\x12,\n" +
-	"\x03row\x18\x02 \x01(\v2\x1a.millrace.connector.v1.RowR\x03row\"\xa2\x03\n" +
+	"\x03row\x18\x02 \x01(\v2\x1a.millrace.connector.v1.RowR\x03row\"\xc5\x03\n" +
 	"\fChangeSource\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x12\n" +
 	"\x04gtid\x18\x02 \x01(\tR\x04gtid\x12\x12\n" +
@@ -6799,7 +6807,8 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x03xid\x18\r \x01(\rR\x03xid\x12\x15\n" +
 	"\x06txn_id\x18\x0e \x01(\tR\x05txnId\x12\x1b\n" +
 	"\ttxn_order\x18\x0f \x01(\x03R\btxnOrder\x12&\n" +
-	"\x0ftxn_table_order\x18\x10 \x01(\x03R\rtxnTableOrder\"\xbe\x02\n" +
+	"\x0ftxn_table_order\x18\x10 \x01(\x03R\rtxnTableOrder\x12!\n" +
+	"\fprocessed_ms\x18\x11 \x01(\x03R\vprocessedMs\"\xbe\x02\n" +
 	"\x05Table\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x1a\n" +
 	"\bdatabase\x18\x02 \x01(\tR\bdatabase\x12\x18\n" +

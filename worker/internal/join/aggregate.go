@@ -40,8 +40,37 @@ type totals struct {
 // sum is exact, also for floats, so that removing a row undoes adding it.
 type sum struct {
 	Value big.Rat
-	// Count is the number of values that are not NULL.
-	Count int64
+	// Count is the number of values that are not NULL. The other counts are those of NaN and the two infinities.
+	Count             int64
+	NaN, Above, Below int64 `json:",omitempty"`
+}
+
+// add adds a number, or removes it if sign is -1.
+func (s *sum) add(f *change.Field, sign int64) {
+	s.Count += sign
+	switch n := numberOf(f); {
+	case n != nil:
+		s.Value.Add(&s.Value, n.Mul(n, big.NewRat(sign, 1)))
+	case string(f.Value) == "NaN":
+		s.NaN += sign
+	case strings.HasPrefix(string(f.Value), "-"):
+		s.Below += sign
+	default:
+		s.Above += sign
+	}
+}
+
+func (s *sum) text() string {
+	switch {
+	case s.NaN > 0 || s.Above > 0 && s.Below > 0:
+		return "NaN"
+	case s.Above > 0:
+		return "Infinity"
+	case s.Below > 0:
+		return "-Infinity"
+	}
+	scale, _ := s.Value.FloatPrec()
+	return s.Value.FloatString(scale)
 }
 
 type aggregator struct {
@@ -59,10 +88,24 @@ func NewAggregate(d runner.Deps, tx *pipe.Transaction, config Aggregate) (pipe.O
 	return a, a.open()
 }
 
+var decimalText = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
+
+// summand returns a field as a number, or nil. JSON without a schema has decimals as text.
+func summand(f *change.Field) *change.Field {
+	switch {
+	case isNumber(f):
+		return f
+	case f.GetType() == change.Text && decimalText.Match(f.Value):
+		return &change.Field{Type: change.Decimal, Value: f.Value}
+	}
+	return nil
+}
+
 func (a *aggregator) checkRow(row change.Row) error {
 	for _, name := range a.Sum {
-		if f := row.Get(name); f.Type != change.Null && numberOf(f) == nil {
-			return fmt.Errorf("cannot sum column %s: its value is not a finite number", name)
+		if f := row.Get(name); f.Type != change.Null && summand(f) == nil {
+			return fmt.Errorf("cannot sum column %s: its value is not a number; for decimals in Debezium's JSON, set "+
+				"value.converter.schemas.enable=true or decimal.handling.mode=string in the source", name)
 		}
 	}
 	return nil
@@ -96,9 +139,8 @@ func (a *aggregator) add(row change.Row, sign int64) error {
 	}
 	t.Count += sign
 	for i, name := range a.Sum {
-		if n, s := numberOf(row.Get(name)), &t.Sums[i]; n != nil {
-			s.Value.Add(&s.Value, n.Mul(n, big.NewRat(sign, 1)))
-			s.Count += sign
+		if f := summand(row.Get(name)); f != nil {
+			t.Sums[i].add(f, sign)
 		}
 	}
 	return nil
@@ -192,8 +234,7 @@ func (a *aggregator) resultOf(key string, t *totals) change.Row {
 	for i, name := range a.Sum {
 		f := &change.Field{Name: sumPrefix + name}
 		if s := &t.Sums[i]; s.Count > 0 {
-			scale, _ := s.Value.FloatPrec()
-			f.Type, f.Value = change.Decimal, []byte(s.Value.FloatString(scale))
+			f.Type, f.Value = change.Decimal, []byte(s.text())
 		}
 		row = append(row, f)
 	}

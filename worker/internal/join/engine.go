@@ -83,8 +83,8 @@ func (g *engine) Flush(ctx context.Context) error {
 	return g.tx.Emit(ctx, tableevent.Commit(""))
 }
 
-// inputsOf returns the inputs that read a table.
-func (g *engine) inputsOf(label tableevent.Label, stream bool) ([]*input, error) {
+// inputsOf returns the inputs that read a table from a topic.
+func (g *engine) inputsOf(topic string, label tableevent.Label, stream bool) ([]*input, error) {
 	inputs, known := g.byTopic[label.Topic]
 	if known || label.Topic == "" {
 		return inputs, nil
@@ -96,7 +96,10 @@ func (g *engine) inputsOf(label tableevent.Label, stream bool) ([]*input, error)
 		if other := in.shape.Label.Topic; other != "" && other != label.Topic {
 			return nil, fmt.Errorf("both %s and %s match one table of the config: add the schema", other, label.Topic)
 		}
-		in.shape.Label, in.shape.Stream = label, stream
+		missed := in.shape.Label.Topic == "" && g.tx.StartedLate(topic)
+		if in.shape.Label, in.shape.Stream = label, stream; missed {
+			g.setProblem(in, "had records before the first one that the connector has read")
+		}
 		inputs = append(inputs, in)
 	}
 	g.byTopic[label.Topic] = inputs
@@ -109,7 +112,7 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 	if !stream {
 		label.Topic = m.Topic
 	}
-	inputs, err := g.inputsOf(label, stream)
+	inputs, err := g.inputsOf(m.Topic, label, stream)
 	pass := kafka.Message{Key: m.Key, Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS}
 	g.within = g.within || !tableevent.Is(m) && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) &&
 		!tableevent.Has(m.Headers, deadletter.ReplayedHeader)
@@ -227,6 +230,11 @@ func (g *engine) sampleOf(m *kafka.Fetched, e *tableevent.Event) *change.Change 
 
 func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e *tableevent.Event) error {
 	if sample := g.sampleOf(m, e); sample != nil {
+		if e.Definition != nil && (in.shape.Stream || e.Partitions == 1) {
+			if err := g.migrate(ctx, in, sample.Table, e.Definition.Columns); err != nil {
+				return err
+			}
+		}
 		if err := g.reshape(ctx, in, sample.Table); err != nil {
 			return err
 		}

@@ -3,20 +3,16 @@ package join
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/change"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tableevent"
-	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
 )
 
@@ -44,6 +40,8 @@ type shape struct {
 	Stream bool
 	ID     string
 	Table  *record.Table
+	// IDs has the source's ID of each column in the last table event.
+	IDs map[string]int
 	// Reloads has, by partition, the offset at which a running reload began.
 	Reloads map[int32]int64
 	// Shrunk is set once the table has lost a column. A later new column may be that column under another name.
@@ -92,8 +90,8 @@ func (in *input) stores(name string) bool {
 	return in.whole || slices.Contains(in.needs, name) || slices.Contains(in.key, name)
 }
 
-// reshape adopts the table of a record.
-func (in *input) reshape(t *record.Table) error {
+// checkShape refuses a table whose rows the operator cannot use.
+func (in *input) checkShape(t *record.Table) error {
 	old, key := in.shape.Table, slices.Sorted(slices.Values(change.KeyOf(t)))
 	switch {
 	case len(key) == 0:
@@ -106,7 +104,15 @@ func (in *input) reshape(t *record.Table) error {
 			return fmt.Errorf("table %s has no column %s: correct the connector's config", t.Name, name)
 		}
 	}
-	if old != nil {
+	return nil
+}
+
+// reshape adopts the table of a record.
+func (in *input) reshape(t *record.Table) error {
+	if err := in.checkShape(t); err != nil {
+		return err
+	}
+	if old := in.shape.Table; old != nil {
 		lost := func(c record.Column) bool { return !c.Guessed && columnOf(t, c.Name) == nil }
 		in.shape.Shrunk = in.shape.Shrunk || slices.ContainsFunc(old.Columns, lost)
 		for _, c := range t.Columns {
@@ -115,29 +121,14 @@ func (in *input) reshape(t *record.Table) error {
 			}
 		}
 	}
-	in.shape.Table, in.key = t, key
+	in.shape.Table, in.key = t, slices.Sorted(slices.Values(change.KeyOf(t)))
 	in.saveShape()
 	return nil
 }
 
-// A stored row starts with the partition and the offset of its last record.
-const placeBytes = 12
-
-func placeOf(stored []byte) (partition int32, offset int64) {
-	return int32(binary.BigEndian.Uint32(stored)), int64(binary.BigEndian.Uint64(stored[4:]))
-}
-
 // row returns a stored row, or nil.
 func (in *input) row(key string) (change.Row, error) {
-	stored := in.tx.Get(stateKey("r", in.name, key))
-	if stored == nil {
-		return nil, nil
-	}
-	var c transformv1.Change
-	if err := proto.Unmarshal(stored[placeBytes:], &c); err != nil {
-		return nil, fmt.Errorf("cannot read the state: %w", err)
-	}
-	return c.Row, nil
+	return decodeRow(in.tx.Get(stateKey("r", in.name, key)))
 }
 
 func (in *input) store(e *edit) { in.tx.Put(stateKey("r", in.name, e.key), e.stored) }
@@ -151,6 +142,7 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 	if e.old, err = in.row(e.key); err != nil || c.Op == change.Delete {
 		return e, err
 	}
+	e.row = make(change.Row, 0, len(c.Table.Columns))
 	for i := range c.Table.Columns {
 		name := c.Table.Columns[i].Name
 		if !in.stores(name) {
@@ -166,9 +158,7 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 		}
 		e.row = append(e.row, f)
 	}
-	place := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(nil, uint32(m.Partition)), uint64(m.Offset))
-	e.stored, err = proto.MarshalOptions{}.MarshalAppend(place, &transformv1.Change{Row: e.row})
-	if err == nil && in.check != nil {
+	if e.stored = encodeRow(m.Partition, m.Offset, e.row); in.check != nil {
 		err = in.check(e.row)
 	}
 	return e, err
@@ -183,6 +173,10 @@ func (e *edit) changesNothing() bool {
 // project returns the named columns of a row, or all present columns of the table. Missing ones are NULL.
 func (in *input) project(row change.Row, names []string) (out change.Row) {
 	if len(names) == 0 {
+		same := func(f *change.Field, c record.Column) bool { return f.Name == c.Name }
+		if slices.EqualFunc(row, in.shape.Table.Columns, same) {
+			return slices.Clip(row)
+		}
 		for i := range in.shape.Table.Columns {
 			names = append(names, in.shape.Table.Columns[i].Name)
 		}
@@ -198,8 +192,21 @@ func (in *input) project(row change.Row, names []string) (out change.Row) {
 }
 
 // sweep deletes the rows of a partition whose last record is before an offset. It reports whether other partitions have
-// rows. A crash may interrupt it at any checkpoint, because it can be repeated.
+// rows.
 func (in *input) sweep(ctx context.Context, partition int32, before int64) (others bool, err error) {
+	err = in.eachRow(ctx, func(e *edit, place []byte) error {
+		if p, offset := placeOf(place); p != partition || offset >= before {
+			others = others || p != partition
+			return nil
+		}
+		return in.apply(ctx, e)
+	})
+	return others, err
+}
+
+// eachRow calls visit with an edit that deletes each stored row. It commits after each chunk, so visit must be safe to
+// repeat after a crash.
+func (in *input) eachRow(ctx context.Context, visit func(e *edit, place []byte) error) (err error) {
 	prefix := stateKey("r", in.name, "")
 	for after := ""; err == nil; err = in.tx.Checkpoint(ctx) {
 		entries := in.tx.Scan(prefix, after, chunkRows)
@@ -208,18 +215,14 @@ func (in *input) sweep(ctx context.Context, partition int32, before int64) (othe
 		}
 		for _, entry := range entries {
 			after = entry.Key
-			if p, offset := placeOf(entry.Value); p != partition || offset >= before {
-				others = others || p != partition
-				continue
-			}
 			e := &edit{key: entry.Key[len(prefix):]}
-			if e.old, err = in.row(e.key); err == nil {
-				err = in.apply(ctx, e)
+			if e.old, err = decodeRow(entry.Value); err == nil {
+				err = visit(e, entry.Value[:placeBytes])
 			}
 			if err != nil {
-				return false, err
+				return err
 			}
 		}
 	}
-	return others, err
+	return err
 }

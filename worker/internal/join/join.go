@@ -83,7 +83,7 @@ func (j *joiner) editRoot(_ context.Context, e *edit) error {
 	for _, p := range j.parts {
 		p.roots.update(e)
 	}
-	j.mark(e.key, e)
+	j.mark(e.key, &edit{old: e.old}) // the new row is in the store
 	return nil
 }
 
@@ -117,7 +117,7 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 			}
 		}
 	}
-	if len(j.marked) >= 10*chunkRows {
+	if len(j.marked) >= 5*chunkRows {
 		return j.tx.Checkpoint(ctx)
 	}
 	return nil
@@ -222,9 +222,14 @@ func compareFields(a, b *change.Field) int {
 	return bytes.Compare(a.Value, b.Value)
 }
 
+func isNumber(f *change.Field) bool {
+	t := f.GetType()
+	return t == change.Integer || t == change.Decimal || t == change.Float
+}
+
 // numberOf returns a finite number, or nil.
 func numberOf(f *change.Field) *big.Rat {
-	if t := f.GetType(); t != change.Integer && t != change.Decimal && t != change.Float {
+	if !isNumber(f) {
 		return nil
 	}
 	n, _ := new(big.Rat).SetString(string(f.Value))

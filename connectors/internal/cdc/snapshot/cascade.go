@@ -91,7 +91,7 @@ func (n *Snapshot[K, P, T]) ParentRowChanged(id K, t *record.Table, before, afte
 		child := n.announcer.ID(e.child.Schema, e.child.Name)
 		switch {
 		case !fires:
-		case !literal || !known || !e.Described:
+		case !literal || !known || !e.Described || !n.isIndexed(id, t, e.Key.ParentColumns):
 			n.DoubtCascades(child)
 		default:
 			for _, w := range n.windows[child] {
@@ -100,6 +100,20 @@ func (n *Snapshot[K, P, T]) ParentRowChanged(id K, t *record.Table, before, afte
 			n.checkDescendants(child, map[K]bool{})
 		}
 	}
+}
+
+// isIndexed reports whether an index of a table begins with the columns. MariaDB can replace a primary key that a
+// foreign key refers to. It then keeps the foreign key, but may not run its cascades.
+func (n *Snapshot[K, P, T]) isIndexed(id K, t *record.Table, columns []string) bool {
+	count := len(columns)
+	isColumn := func(at int, name string) bool { return strings.EqualFold(t.Columns[at].Name, name) }
+	if len(t.Key) >= count && slices.EqualFunc(t.Key[:count], columns, isColumn) {
+		return true
+	}
+	e := n.announcer.told.byName[id.String()]
+	return e != nil && slices.ContainsFunc(e.Definition.Indexes, func(x connectors.Index) bool {
+		return !x.Primary && len(x.Columns) >= count && slices.EqualFunc(x.Columns[:count], columns, strings.EqualFold)
+	})
 }
 
 // checkDescendants follows a cascade that the sinks run on a table. They can take it further only through complete

@@ -88,6 +88,9 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	if known && !a.LogsDDL {
 		cause = cmp.Or(cause, e.doubtColumns(d, &next, last))
 	}
+	if known && a.Options.ReloadsAltered {
+		cause = cmp.Or(cause, e.alteredRows(d, &next))
+	}
 	if known && layout != e.Layout {
 		a.epochs[id]++ // chunks of the old shape must not follow
 	}

@@ -1,15 +1,18 @@
 package snapshot
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"unicode"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -181,6 +184,32 @@ func (e *entry) reloadCause(d *Description, next *connectors.TableDefinition, ke
 	return ""
 }
 
+// hasPortableFilling reports whether every format and target has a literal for the value that older rows got for a
+// column. That excludes arrays, bits, intervals, extension types, NaN, infinity and years BC.
+func hasPortableFilling(c *record.Column) bool {
+	d := c.Filled
+	if d == nil {
+		return true
+	}
+	switch c.Family {
+	case record.FamilySmallInt, record.FamilyInt, record.FamilyBigInt, record.FamilyBoolean, record.FamilyChar,
+		record.FamilyVarchar, record.FamilyUUID, record.FamilyLabel, record.FamilyBlob:
+		return true
+	case record.FamilyText, record.FamilyJSON:
+		return slices.Contains([]string{"text", "character varying", "json", "jsonb"}, c.Type)
+	case record.FamilyFloat:
+		return math.Abs(float64(d.Float32())) < math.Inf(1)
+	case record.FamilyDouble:
+		return math.Abs(d.Float64()) < math.Inf(1)
+	case record.FamilyInstant: // MySQL's zero timestamp is 0 too
+		return d.Int() > 0 && d.Int() != record.InfinityMax
+	case record.FamilyDecimal, record.FamilyNumeric, record.FamilyDate, record.FamilyTime, record.FamilyDateTime:
+		return !bytes.ContainsFunc(d.B, unicode.IsLetter)
+	default:
+		return false
+	}
+}
+
 // doubtColumns is reloadCause for a log without DDL, where the steps between two descriptions are unknown. last is the
 // highest column ID before next.
 func (e *entry) doubtColumns(d *Description, next *connectors.TableDefinition, last int) string {
@@ -196,6 +225,8 @@ func (e *entry) doubtColumns(d *Description, next *connectors.TableDefinition, l
 			delete(old, c.ID)
 		case e.Storage != d.Storage && d.Shape.Columns[i].Filled == nil:
 			return "has the new column " + c.Name + ", and may have been rewritten"
+		case !hasPortableFilling(&d.Shape.Columns[i]):
+			return "has the new column " + c.Name + ", whose default some formats cannot carry"
 		default:
 			added++
 		}

@@ -20,6 +20,8 @@ import (
 const (
 	// ChunkBytes is how many bytes of rows a chunk is meant to have; one of twice as many is cut (I8).
 	ChunkBytes = 4 << 20
+	// coldRows limits a chunk until the size of the table's rows is known.
+	coldRows = 2048
 	// reconnects is how often a table is tried again without progress.
 	reconnects = 6
 )
@@ -206,7 +208,7 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
 		if ctx.Err() != nil { // this table is not read, so the result must be an error
 			return cmp.Or(g.Wait(), ctx.Err())
 		}
-		if len(ahead) == 0 {
+		if len(ahead) == 0 || ahead[0] != nil && time.Since(ahead[0].time) >= lookupAge {
 			ahead = n.lookAhead(ctx, tables[i:min(i+lookupTables, len(tables))])
 		}
 		l := ahead[0]
@@ -554,7 +556,7 @@ func (n *Snapshot[K, P, T]) chunk(ctx context.Context, c *Conn[K, P, T], r *read
 // limit is how many rows the next span has: few at first, then as many as ChunkBytes hold.
 func (r *reading[K, T]) limit(most int) int {
 	if !r.warm.Load() {
-		most = min(most, 512)
+		most = min(most, coldRows)
 	}
 	return max(1, min(most, int(ChunkBytes/max(1, r.size.Load()))))
 }

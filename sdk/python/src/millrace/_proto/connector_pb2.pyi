@@ -625,7 +625,7 @@ class RowKey(_message.Message):
     def __init__(self, table: _Optional[int] = ..., row: _Optional[_Union[Row, _Mapping]] = ...) -> None: ...
 
 class ChangeSource(_message.Message):
-    __slots__ = ("time_ms", "gtid", "file", "pos", "row", "server_id", "snapshot", "incremental", "time_us", "thread", "query", "commit_pos", "xid", "txn_id", "txn_order", "txn_table_order")
+    __slots__ = ("time_ms", "gtid", "file", "pos", "row", "server_id", "snapshot", "incremental", "time_us", "thread", "query", "commit_pos", "xid", "txn_id", "txn_order", "txn_table_order", "processed_ms")
     TIME_MS_FIELD_NUMBER: _ClassVar[int]
     GTID_FIELD_NUMBER: _ClassVar[int]
     FILE_FIELD_NUMBER: _ClassVar[int]
@@ -642,6 +642,7 @@ class ChangeSource(_message.Message):
     TXN_ID_FIELD_NUMBER: _ClassVar[int]
     TXN_ORDER_FIELD_NUMBER: _ClassVar[int]
     TXN_TABLE_ORDER_FIELD_NUMBER: _ClassVar[int]
+    PROCESSED_MS_FIELD_NUMBER: _ClassVar[int]
     time_ms: int
     gtid: str
     file: str
@@ -658,7 +659,8 @@ class ChangeSource(_message.Message):
     txn_id: str
     txn_order: int
     txn_table_order: int
-    def __init__(self, time_ms: _Optional[int] = ..., gtid: _Optional[str] = ..., file: _Optional[str] = ..., pos: _Optional[int] = ..., row: _Optional[int] = ..., server_id: _Optional[int] = ..., snapshot: bool = ..., incremental: bool = ..., time_us: _Optional[int] = ..., thread: _Optional[int] = ..., query: _Optional[str] = ..., commit_pos: _Optional[int] = ..., xid: _Optional[int] = ..., txn_id: _Optional[str] = ..., txn_order: _Optional[int] = ..., txn_table_order: _Optional[int] = ...) -> None: ...
+    processed_ms: int
+    def __init__(self, time_ms: _Optional[int] = ..., gtid: _Optional[str] = ..., file: _Optional[str] = ..., pos: _Optional[int] = ..., row: _Optional[int] = ..., server_id: _Optional[int] = ..., snapshot: bool = ..., incremental: bool = ..., time_us: _Optional[int] = ..., thread: _Optional[int] = ..., query: _Optional[str] = ..., commit_pos: _Optional[int] = ..., xid: _Optional[int] = ..., txn_id: _Optional[str] = ..., txn_order: _Optional[int] = ..., txn_table_order: _Optional[int] = ..., processed_ms: _Optional[int] = ...) -> None: ...
 
 class Table(_message.Message):
     __slots__ = ("id", "database", "catalog", "name", "columns", "key", "message_key", "charset", "comment", "envelope")

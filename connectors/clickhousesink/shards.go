@@ -1,0 +1,82 @@
+package clickhousesink
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/backoff"
+)
+
+// syncMutations is a version that has the setting mutations_sync.
+const syncMutations = 2003
+
+// Fill implements follow.Target. Only merged shards need it; other tables get a DEFAULT.
+func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
+	return t.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
+		value, err := t.defaultOf(c, typ)
+		if value == "" && strings.Contains(typ, "Nullable(") && !strings.HasPrefix(typ, "Array(") {
+			value = "NULL"
+		} else if value == "" {
+			value = "defaultValueOfArgumentType(" + quote(c.Name) + ")"
+		}
+		return value, err
+	})
+}
+
+// CopyColumn implements follow.Target.
+func (t *task) CopyColumn(ctx context.Context, table, from, to string, shard follow.Shard) error {
+	return t.updateShard(ctx, table, to, shard, func(string) (string, error) { return quote(from), nil })
+}
+
+// updateShard sets a column in the rows of a shard. valueFor returns the expression for the column's type.
+func (t *task) updateShard(
+	ctx context.Context, table, column string, shard follow.Shard, valueFor func(typ string) (string, error),
+) error {
+	tgt, err := t.reread(ctx, table)
+	at := tgt.find(column)
+	if err != nil || at < 0 { // the policy may have left the column out
+		return err
+	}
+	name, typ := quote(tgt.columns[at].name), tgt.columns[at].text
+	value, err := valueFor(typ)
+	if err != nil {
+		return err
+	}
+	value, inShard := "CAST("+value+" AS "+typ+")", quote(shard.Column)+" = "+literal(shard.Value)
+	// The count also finds a value that does not fit. The server would retry such a mutation forever.
+	differing, err := t.server.query(ctx, fmt.Sprintf(
+		"SELECT toString(count()) FROM %s WHERE %s AND ifNull(%s != %s, isNull(%[3]s) != isNull(%[4]s))",
+		quote(table), inShard, name, value))
+	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
+		return err
+	}
+	if t.serverVersion < syncMutations {
+		value = "materialize(" + value + ")" // these servers fail on a nullable constant
+	}
+	return t.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
+}
+
+// mutate runs a mutation, and waits for its end.
+func (t *task) mutate(ctx context.Context, table, change string) error {
+	statement := "ALTER TABLE " + quote(table) + " " + change
+	if t.serverVersion >= syncMutations {
+		return t.run(ctx, statement+" SETTINGS mutations_sync = 2")
+	}
+	if err := t.run(ctx, statement); err != nil {
+		return err
+	}
+	for {
+		running, err := t.server.query(ctx,
+			"SELECT '' FROM system.mutations WHERE database=currentDatabase() AND NOT is_done AND table="+literal(table))
+		if err != nil || len(running) == 0 {
+			return err
+		}
+		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,17 @@
+// Calls the benchmark's HTTP service for each row. The service's response is one byte.
+import { Agent, request } from "node:http";
+import { onChange, serve } from "../../../../sdk/typescript/dist/src/index.js";
+
+const concurrency = 500;
+const { hostname, port } = new URL(process.argv[2]);
+const options = { hostname, port, method: "POST", agent: new Agent({ keepAlive: true, maxFreeSockets: concurrency }) };
+
+async function handle(change) {
+  const body = await new Promise((resolve, reject) => {
+    request(options, (response) => response.on("data", resolve)).on("error", reject).end(change.id);
+  });
+  change.row.n = String(body);
+  return change;
+}
+
+serve(onChange({ name: "bench", version: "1", concurrency, handle }));
