@@ -47,7 +47,7 @@ func TestWho(t *testing.T) {
 	is := func(header, name string, role Role) {
 		t.Helper()
 		if n, r, err := l.Who(t.Context(), header); n != name || r.Role != role || err != nil {
-			t.Errorf("%q is %q with role %d, %v, want %q with %d", header, n, r, err, name, role)
+			t.Errorf("%q is %q with role %v, %v, want %q with %v", header, n, r, err, name, role)
 		}
 	}
 	for range 2 { // the second time it is known
@@ -126,7 +126,7 @@ func TestGuesses(t *testing.T) {
 		all.Go(func() {
 			_, role, err := l.Who(clients, basic("alice", fmt.Sprint("wrong", i)))
 			if role.Role != None || !errors.Is(err, context.Canceled) {
-				t.Errorf("a client that has gone: role %d, %v", role, err)
+				t.Errorf("a client that has gone: role %v, %v", role, err)
 			}
 		})
 	}
@@ -134,13 +134,13 @@ func TestGuesses(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	if _, role, err := l.Who(t.Context(), basic("alice", "right")); role.Role != None || !errors.Is(err, ErrBusy) {
-		t.Errorf("one more than may wait: role %d, %v", role, err)
+		t.Errorf("one more than may wait: role %v, %v", role, err)
 	}
 	leave()
 	all.Wait()
 	<-l.slow
 	if _, role, err := l.Who(t.Context(), basic("alice", "right")); role.Role != Admin || err != nil {
-		t.Errorf("afterwards: role %d, %v", role, err)
+		t.Errorf("afterwards: role %v, %v", role, err)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestManyRequests(t *testing.T) {
 			defer answered.Add(1)
 			name, role, err := l.Who(t.Context(), basic("alice", "right"))
 			if name != "alice" || role.Role != Admin || err != nil {
-				t.Errorf("%q with role %d, %v", name, role, err)
+				t.Errorf("%q with role %v, %v", name, role, err)
 			}
 		})
 	}
