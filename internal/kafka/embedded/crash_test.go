@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -15,7 +16,10 @@ import (
 	"github.com/millrace/millrace/internal/kafka/embedded"
 )
 
-const brokerDir = "EMBEDDED_TEST_BROKER_DIR"
+const (
+	brokerDir    = "EMBEDDED_TEST_BROKER_DIR"
+	compactEvery = "EMBEDDED_TEST_COMPACT_EVERY"
+)
 
 // TestMain runs a broker instead of the tests if startProcess has started this program.
 func TestMain(m *testing.M) {
@@ -24,7 +28,8 @@ func TestMain(m *testing.M) {
 		m.Run()
 		return
 	}
-	b, err := embedded.Start(embedded.Options{Addr: "127.0.0.1:0", DataDir: dir})
+	interval, _ := time.ParseDuration(os.Getenv(compactEvery))
+	b, err := embedded.Start(embedded.Options{Addr: "127.0.0.1:0", DataDir: dir, CompactEvery: interval})
 	if err != nil {
 		panic(err)
 	}
@@ -40,9 +45,9 @@ func check(t *testing.T, err error) {
 }
 
 // startProcess starts a broker that is killed when ctx ends.
-func startProcess(ctx context.Context, t *testing.T, dir string) (kafka.Config, *exec.Cmd) {
+func startProcess(ctx context.Context, t *testing.T, dir string, env ...string) (kafka.Config, *exec.Cmd) {
 	cmd := exec.CommandContext(ctx, os.Args[0])
-	cmd.Env, cmd.Stderr = append(os.Environ(), brokerDir+"="+dir), os.Stderr
+	cmd.Env, cmd.Stderr = slices.Concat(os.Environ(), env, []string{brokerDir + "=" + dir}), os.Stderr
 	_, err := cmd.StdinPipe()
 	check(t, err)
 	out, err := cmd.StdoutPipe()

@@ -6,16 +6,20 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -30,6 +34,8 @@ type Options struct {
 	// Listen, if set, opens Addr in place of the host's network.
 	Listen func(network, addr string) (net.Listener, error)
 	Logger *slog.Logger
+	// CompactEvery is the interval of compaction and retention in a data directory. 0 means an hour.
+	CompactEvery time.Duration
 }
 
 // Broker is a running broker.
@@ -70,7 +76,9 @@ func Start(o Options) (*Broker, error) {
 			_ = l.Close()
 			return nil, fmt.Errorf("embedded broker: cannot recover from a crash: %w", err)
 		}
-		opts = append(opts, kfake.DataDir(dir), kfake.SyncWrites())
+		// The compactor takes the place of kfake's timer.
+		never := map[string]string{"log.cleaner.backoff.ms": strconv.FormatInt(math.MaxInt64/int64(time.Millisecond), 10)}
+		opts = append(opts, kfake.DataDir(dir), kfake.SyncWrites(), kfake.BrokerConfigs(never))
 	}
 	id, err := clusterID(o.DataDir)
 	if err != nil {
@@ -94,6 +102,8 @@ func Start(o Options) (*Broker, error) {
 			c.Close()
 			return nil, fmt.Errorf("embedded broker: cannot open the commit journal: %w", err)
 		}
+		interval := cmp.Or(o.CompactEvery, time.Hour)
+		b.journal.compactor = &compactor{cluster: c, dir: o.DataDir, interval: interval, next: time.Now().Add(interval)}
 		b.journal.attach(c, o.Logger)
 	}
 	return b, nil
@@ -157,6 +167,7 @@ func (b *Broker) DataBytes() int64 {
 // Close stops the broker and flushes what it holds.
 func (b *Broker) Close() {
 	if b.journal != nil {
+		b.journal.compactor.stop()
 		b.journal.closing.Store(true)
 		defer b.journal.file.Close()
 	}

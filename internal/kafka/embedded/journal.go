@@ -25,8 +25,9 @@ type transaction struct {
 // journal makes commits atomic. kfake writes a commit's markers and offsets one by one, so the journal stores the
 // decision first. kfake handles one request at a time: the commit is complete when the next request arrives.
 type journal struct {
-	file    *os.File
-	closing atomic.Bool
+	file      *os.File
+	closing   atomic.Bool
+	compactor *compactor
 
 	// Only the hook uses these fields.
 	open    map[int64]transaction // by producer
@@ -56,11 +57,14 @@ func (j *journal) attach(c *kfake.Cluster, log *slog.Logger) {
 			c.DropControl()
 			j.attach(c, log)
 		}
-		err := j.observe(request)
+		err := j.compactor.compactIfDue()
+		if err == nil {
+			err = j.observe(request)
+		}
 		if j.closing.Load() { // kfake may have saved its final state while the hook ran.
 			err = net.ErrClosed
 		} else if err != nil && log != nil {
-			log.Error("the embedded broker cannot write its commit journal", "err", err)
+			log.Error("the embedded broker cannot write its data directory", "err", err)
 		}
 		return nil, err, err != nil
 	})

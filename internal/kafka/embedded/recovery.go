@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"cmp"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,6 +22,9 @@ type recovery struct {
 
 // recoverFiles prepares a data directory for kfake. It can be interrupted and repeated.
 func recoverFiles(dir string) error {
+	if err := undoCompaction(dir); err != nil {
+		return err
+	}
 	if _, err := os.Stat(filepath.Join(dir, "session_state.json")); err == nil {
 		return nil // After a clean stop, kfake continues the open transactions.
 	}
@@ -37,12 +39,12 @@ func recoverFiles(dir string) error {
 	if err := r.replayJournal(dir); err != nil {
 		return err
 	}
-	partitions, err := os.ReadDir(filepath.Join(dir, "partitions"))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	partitions, err := readDirIfExists(filepath.Join(dir, partitionsDir))
+	if err != nil {
 		return err
 	}
 	for _, p := range partitions {
-		if err := r.endTransactions(filepath.Join(dir, "partitions", p.Name())); err != nil {
+		if err := r.endTransactions(filepath.Join(dir, partitionsDir, p.Name())); err != nil {
 			return err
 		}
 	}
