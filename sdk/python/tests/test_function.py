@@ -290,3 +290,26 @@ def test_a_handler_of_batches(launched, tmp_path):
     ]
     process.stdin.close()
     assert process.stdout.read().split() == [b"3", b"3", b"1", b"1", b"1", b"2", b"2", b"1", b"1"]
+
+
+SIGNALS_A_THREAD = """
+import signal, threading, time
+from millrace import function
+
+def terminate():
+    time.sleep(0.5)  # the main thread waits for its input by then
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+
+@function(name="signals")
+def handle(record):
+    threading.Thread(target=terminate).start()
+"""
+
+
+def test_sigterm_ends_the_process_from_any_thread(launched, tmp_path):
+    path = tmp_path / "signals.py"
+    path.write_text(SIGNALS_A_THREAD)
+    stub, process = launched(path)
+    batch = pb.ApplyRequest(batch=pb.Batch(id=1, records=[pb.Record(value=b"a")]))
+    list(stub.Apply(iter([pb.ApplyRequest(configure=pb.Configure()), batch])))
+    assert process.wait(timeout=30) == 0

@@ -31,6 +31,7 @@ from ._connector_types import (
     Task,
     read_config,
 )
+from ._input import wait_for_end_of_input
 from ._proto import connector_pb2 as pb
 from ._proto import connector_pb2_grpc as rpc
 from ._record import RetryError
@@ -75,8 +76,7 @@ def serve(*classes: type[Connector]) -> None:
     if server.add_insecure_port(address) == 0:
         raise RuntimeError(f"can't listen on {address}")
     server.start()
-    while sys.stdin.buffer.read(4096):
-        pass
+    wait_for_end_of_input()
     os._exit(0)  # threads of connectors do not hold it up
 
 

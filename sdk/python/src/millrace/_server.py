@@ -13,6 +13,7 @@ from typing import Any, Callable, Dict, Iterable, List, Optional, Tuple, Union
 import grpc
 
 from ._calls import Calls, settle, wait
+from ._input import wait_for_end_of_input
 from ._proto import transform_pb2 as pb
 from ._proto import transform_pb2_grpc as rpc
 from ._record import Record, RetryError
@@ -269,8 +270,7 @@ def serve_forever(f: Function) -> None:
         raise RuntimeError(f"can't listen on {address}")
     server.start()
     if _launched():
-        while sys.stdin.buffer.read(4096):
-            pass
+        wait_for_end_of_input()
     else:
         server.wait_for_termination()
     server.stop(grace=1).wait()
