@@ -143,14 +143,15 @@ func (v *survey) add(s *settings, t found) {
 }
 
 // labelsSQL lists the parts of a type that decide the text of stored values and can change without a rewrite: the
-// labels of enums and the attributes of composite types. OIDs below 16384 are built in.
+// labels of enums and the attributes of composite types. OIDs below 16384 are built in. A label's xmin shows a rename
+// that was undone between two surveys.
 const labelsSQL = `WITH RECURSIVE used(root, typ) AS (
 	SELECT atttypid, atttypid FROM pg_attribute WHERE attrelid=ANY(%s) AND attnum>0 AND atttypid>=16384
 	UNION SELECT root, part.typ FROM used JOIN pg_type t ON t.oid=used.typ, LATERAL (
 		SELECT t.typbasetype UNION ALL SELECT t.typelem UNION ALL SELECT rngsubtype FROM pg_range WHERE rngtypid=t.oid
 		UNION ALL SELECT atttypid FROM pg_attribute WHERE attrelid=t.typrelid AND attnum>0) part(typ)
 	WHERE part.typ>=16384)
-SELECT root, e.oid, e.enumlabel::text FROM used JOIN pg_enum e ON e.enumtypid=typ
+SELECT root, e.oid, e.enumlabel || '@' || e.xmin FROM used JOIN pg_enum e ON e.enumtypid=typ
 UNION ALL SELECT root, t.oid, (SELECT string_agg(attnum::text, ',' ORDER BY attnum) FROM pg_attribute
 	WHERE attrelid=t.typrelid AND attnum>0 AND NOT attisdropped) FROM used JOIN pg_type t ON t.oid=typ AND t.typtype='c'`
 

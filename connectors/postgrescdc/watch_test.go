@@ -237,6 +237,12 @@ var migrations = map[string]migration{
 			"INSERT INTO @ VALUES (1,'a')",
 		change: []string{"ALTER TYPE e_@ RENAME VALUE 'a' TO 'b'"},
 	},
+	"enum_restored": {
+		create: "CREATE TYPE e_@ AS ENUM ('a'); CREATE TABLE @ (id int PRIMARY KEY, v e_@)",
+		change: []string{
+			"ALTER TYPE e_@ RENAME VALUE 'a' TO 'b'; INSERT INTO @ VALUES (1,'b'); ALTER TYPE e_@ RENAME VALUE 'b' TO 'a'",
+		},
+	},
 	"harmless": {quiet: true, change: []string{
 		"ALTER TABLE @ ADD n text DEFAULT 'x', ALTER v SET NOT NULL", "CREATE INDEX ON @ (v)", "INSERT INTO @ VALUES (3,3)",
 	}},
