@@ -39,6 +39,9 @@ func (r *cutoverRun) moveColumns(ctx context.Context, t *cutoverTable) (err erro
 		case from.generated:
 			r.leave(t.object("generation", d.Name), "the copy has the values, but new rows get NULL in place of "+d.Generated)
 		default:
+			if !r.Source.Postgres && from.collation != "" {
+				d.Default = r.exactDefault(ctx, t, d)
+			}
 			attributes, err := r.columnAttributes(ctx, t, d, from, to)
 			if err != nil {
 				return err
@@ -94,6 +97,27 @@ func (r *cutoverRun) columnAttributes(ctx context.Context, t *cutoverTable, d co
 		add("on update", clause)
 	}
 	return list, err
+}
+
+// exactDefault returns the default of a text column of MySQL as a literal. If it has a character beyond U+FFFF, such as
+// an emoji, MySQL declares it in hexadecimal, and MariaDB with a question mark.
+func (r *cutoverRun) exactDefault(ctx context.Context, t *cutoverTable, d connectors.ColumnDefinition) string {
+	value, constant := constantDefault(d.Default, false)
+	if !strings.HasPrefix(d.Default, "0x") && (!constant || !strings.Contains(value, "?")) {
+		return d.Default
+	}
+	table := r.Source.identifier(t.Table.Database, t.Table.Name)
+	// Without a row, the server answers only for a column that accepts NULL.
+	for _, from := range []string{table + " t LIMIT 1", "(SELECT 1) one LEFT JOIN " + table + " t ON false"} {
+		rows, _ := r.Source.texts(ctx, "SELECT DEFAULT(t."+r.Source.identifier(d.Name)+") FROM "+from)
+		if len(rows) > 0 && rows[0][0] != "" {
+			return r.Source.literal(rows[0][0])
+		}
+	}
+	if constant {
+		r.leave(t.object("characters of default", d.Name), "a question mark may stand for an emoji in "+d.Default)
+	}
+	return d.Default
 }
 
 // replacesZeroDates reports whether a NOT NULL column of the source needs NULL in the copy.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -72,7 +73,8 @@ FROM pg_constraint JOIN pg_class c ON c.oid=confrelid WHERE conrelid=to_regclass
 // pgForeignKeyOptions matches the text after the parent's columns: MATCH, actions, DEFERRABLE and NOT VALID.
 var pgForeignKeyOptions = regexp.MustCompile(`(?s)^FOREIGN KEY \((?:"[^"]*"|[^")])*\)(?:"[^"]*"|[^")])*\)(.*)$`)
 
-// widenKeys gives both ends of each foreign key the same integer type. MySQL needs that, and PostgreSQL does not.
+// widenKeys gives both ends of each foreign key the same integer type, and a child of long text its parent's type.
+// MySQL needs that, and PostgreSQL does not.
 func (r *cutoverRun) widenKeys(ctx context.Context) error {
 	if !r.Source.Postgres || r.Target.Postgres {
 		return nil
@@ -80,13 +82,13 @@ func (r *cutoverRun) widenKeys(ctx context.Context) error {
 	for t, column, wider := r.narrowKey(); t != nil; t, column, wider = r.narrowKey() {
 		column.declared = wider
 		if err := r.exec(ctx, "ALTER TABLE "+t.quoted+" "+r.alterClause(column, nil)); err != nil {
-			return fmt.Errorf("cannot widen column %s of %s for its foreign key: %w", column.name, t.quoted, err)
+			return fmt.Errorf("cannot change column %s of %s for its foreign key: %w", column.name, t.quoted, err)
 		}
 	}
 	return nil
 }
 
-// narrowKey returns an integer column, and the wider type at the other end of its foreign key. t is nil if all match.
+// narrowKey returns a column that needs the type at the other end of its foreign key. t is nil if all match.
 func (r *cutoverRun) narrowKey() (t *cutoverTable, column *catalogColumn, wider string) {
 	width := func(c *catalogColumn) int {
 		return slices.Index([]string{"smallint", "int", "bigint"}, typeArgument.ReplaceAllString(c.declared, ""))
@@ -96,7 +98,10 @@ func (r *cutoverRun) narrowKey() (t *cutoverTable, column *catalogColumn, wider 
 			parent := r.copyOf(k.Parent)
 			for i := 0; parent != nil && i < len(k.Columns); i++ {
 				switch from, to := child.target.find(k.Columns[i]), parent.target.find(k.ParentColumns[i]); {
-				case from == nil || to == nil || width(from) < 0 || width(to) < 0:
+				case from == nil || to == nil:
+				case from.declared == "longtext" && strings.HasPrefix(to.declared, "varchar("):
+					return child, from, to.declared
+				case width(from) < 0 || width(to) < 0:
 				case width(from) < width(to):
 					return child, from, to.declared
 				case width(from) > width(to):
@@ -131,6 +136,8 @@ func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error
 			r.note(o, nil)
 		case !r.Target.Postgres && strings.Contains(options, "SET DEFAULT"):
 			r.leave(o, "MySQL has no action SET DEFAULT")
+		case !r.Target.Postgres && r.Source.Postgres && (exceedsMySQLKey(t, from) || exceedsMySQLKey(parent, to)):
+			r.leave(o, "its columns are too long for an index of MySQL")
 		default:
 			r.note(o, r.addConstraint(ctx, t, k.Name, "FOREIGN KEY ("+r.Target.identifiers(from)+") REFERENCES "+
 				parent.quoted+" ("+r.Target.identifiers(to)+")"+options))
@@ -140,6 +147,23 @@ func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error
 		}
 	}
 	return nil
+}
+
+// exceedsMySQLKey reports whether InnoDB cannot index the whole values of some columns.
+func exceedsMySQLKey(t *cutoverTable, columns []string) bool {
+	const keyBytes, characterBytes = 3072, 4
+	size := 0
+	for _, name := range columns {
+		declared := t.target.find(name).declared
+		if strings.HasSuffix(declared, "text") || strings.HasSuffix(declared, "blob") {
+			return true
+		}
+		if length, ok := strings.CutPrefix(declared, "varchar("); ok {
+			n, _ := strconv.Atoi(strings.TrimSuffix(length, ")"))
+			size += characterBytes * n
+		}
+	}
+	return size > keyBytes
 }
 
 func (r *cutoverRun) foreignKeyOptions(ctx context.Context, t *cutoverTable, k connectors.ForeignKey) (string, error) {

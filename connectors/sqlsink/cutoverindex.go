@@ -106,15 +106,19 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 	existing = r.dropOutdated(ctx, t, existing)
 	for _, x := range t.Definition.Indexes {
 		// An operator class would prevent a change of the column's type.
-		if x.Primary || online && (x.Unique || indexParts(x) == nil || strings.Contains(x.SQL, "_pattern_ops")) {
+		if t.isKey(x) || online && (x.Unique || indexParts(x) == nil || strings.Contains(x.SQL, "_pattern_ops")) {
 			continue
 		}
 		o, names := t.object("index", x.Name), []string{x.Name, spareName(t, x.Name, x)}
+		if x.Primary {
+			names = names[1:]
+			r.leave(t.object("primary key", x.Name), "the copy has another primary key, and a unique index in its place")
+		}
 		if x.Unique {
 			o.Kind = "unique index"
 		}
 		if r.Target.Postgres && !r.Source.Postgres {
-			names = names[1:] // MySQL's name is unique only in its table, and could take the name of a later table
+			names = names[len(names)-1:] // MySQL's name is unique only in its table, and could take the name of a later table
 		}
 		present, err := r.hasIndex(ctx, t, x, names, existing)
 		switch statements := r.indexStatements(t, x, names, online); {
@@ -129,6 +133,14 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 		}
 	}
 	return nil
+}
+
+// isKey reports whether an index is the primary key of both the source and the copy. The copy's key is another one
+// with REPLICA IDENTITY USING INDEX.
+func (t *cutoverTable) isKey(x connectors.Index) bool {
+	key := t.Table.RecordKey()
+	return x.Primary && len(key) == len(x.Columns) &&
+		!slices.ContainsFunc(key, func(at int) bool { return !slices.Contains(x.Columns, t.Table.Columns[at].Name) })
 }
 
 // ownIndexComment matches the results of indexComment, which mark the indexes that CreateIndexes has created.

@@ -25,6 +25,10 @@ CREATE TABLE posts (id bigserial PRIMARY KEY, title varchar(200), score int DEFA
 CREATE DOMAIN post AS int;
 CREATE TABLE likes (id int PRIMARY KEY DEFERRABLE, post post REFERENCES posts, fan bigint REFERENCES users);
 CREATE INDEX "by ""odd" ON posts ("odd ""name" DESC, author);
+CREATE TABLE codes (id int PRIMARY KEY, code text NOT NULL UNIQUE, label text UNIQUE);
+ALTER TABLE codes REPLICA IDENTITY USING INDEX codes_code_key;
+CREATE TABLE uses (n int PRIMARY KEY, id int REFERENCES codes, code text REFERENCES codes (code),
+  label text REFERENCES codes (label));
 CREATE INDEX by_author ON posts (author);
 CREATE INDEX by_title ON posts (title varchar_pattern_ops);
 CREATE INDEX by_note ON users (note);
@@ -36,6 +40,7 @@ SELECT setval('unused', 77, false)`
 	cutoverMySQL = `CREATE TABLE users (id bigint unsigned AUTO_INCREMENT PRIMARY KEY, email varchar(99) NOT NULL UNIQUE,
   note varchar(255) DEFAULT 'it''s \\ ?', active boolean NOT NULL DEFAULT true, flags bit(4) DEFAULT b'10',
   made timestamp(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3) ON UPDATE CURRENT_TIMESTAMP(3), raw varbinary(4) DEFAULT 'ab',
+  face varchar(9) NOT NULL DEFAULT 'a😀?',
   mood enum('calm','wild') DEFAULT 'calm', KEY shared (note(191))) COLLATE utf8mb4_general_ci;
 CREATE TABLE posts (id int AUTO_INCREMENT PRIMARY KEY, title text, score int DEFAULT -1 CHECK (score<100),
   author bigint unsigned NOT NULL, twice int AS (score*2) STORED, luck double DEFAULT (rand()*2),
@@ -81,6 +86,9 @@ func TestCutover(t *testing.T) {
 			if from == "postgres" {
 				dst.exec(t.Context(), t, "INSERT INTO legacy VALUES (DEFAULT)")
 				dst.answers(t, "SELECT max(id) FROM legacy", "2")
+				refuses(t, dst, "INSERT INTO codes VALUES (1,'a','a'), (1,'b','b')", "INSERT INTO uses VALUES (1,NULL,'x',NULL)")
+			} else {
+				dst.answers(t, "SELECT face FROM users WHERE email='d'", "a😀?")
 			}
 			switch way {
 			case "postgres-postgres":
@@ -109,10 +117,13 @@ func actsLikeSource(t *testing.T, dst side) {
 		"DELETE FROM users WHERE id=1")
 	dst.answers(t, "SELECT concat(id, note, mood) FROM users WHERE email='d' AND active='1' AND raw='ab'", `4it's \ ?calm`)
 	dst.answers(t, "SELECT concat(count(*), min(id), max(id), sum(score)) FROM posts", "304-3")
-	for _, q := range []string{
-		"INSERT INTO users (email) VALUES ('d')", "INSERT INTO users (email) VALUES (NULL)",
-		"INSERT INTO posts (author) VALUES (99)",
-	} {
+	refuses(t, dst, "INSERT INTO users (email) VALUES ('d')", "INSERT INTO users (email) VALUES (NULL)",
+		"INSERT INTO posts (author) VALUES (99)")
+}
+
+func refuses(t *testing.T, dst side, statements ...string) {
+	t.Helper()
+	for _, q := range statements {
 		if _, err := dst.db.Exec(q); err == nil {
 			t.Errorf("the target accepts %s", q)
 		}
