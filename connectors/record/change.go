@@ -173,6 +173,9 @@ func (c *Column) FilledWith() (string, bool) {
 	case c.Nullable:
 		return "", false
 	}
+	if zero, ok := printedZeros[c.Type]; ok && c.Family == FamilyChar {
+		return zero, true
+	}
 	switch c.Family { // MySQL has a value of its own for NOT NULL
 	case FamilyTinyInt, FamilySmallInt, FamilyMediumInt, FamilyInt, FamilyBigInt, FamilyDecimal, FamilyFloat, FamilyDouble:
 		return "0", !c.AutoIncrement
@@ -189,6 +192,9 @@ func (c *Column) FilledWith() (string, bool) {
 		return "", false
 	}
 }
+
+// printedZeros are the implicit defaults of MariaDB's types that records carry as text.
+var printedZeros = map[string]string{"uuid": "00000000-0000-0000-0000-000000000000", "inet4": "0.0.0.0", "inet6": "::"}
 
 // KeepFilled prepares an added column for another default, which the rows from before do not get.
 func (c *Column) KeepFilled() {

@@ -33,7 +33,7 @@ var addedColumns = map[string][][]string{
 		"int NOT NULL", "bigint unsigned DEFAULT 18446744073709551615", "text DEFAULT 'é'", "varbinary(4) DEFAULT 'ab'",
 		"decimal(5,2) DEFAULT 1.5", "enum('a','b') DEFAULT 'b'", "set('a','b') DEFAULT 'b'", "float DEFAULT 0.1",
 		"date DEFAULT '2024-02-29'", "time DEFAULT '01:02:03'", "datetime DEFAULT '2024-02-29 01:02:03'",
-	}},
+	}, {"uuid NOT NULL"}, {"inet6 NOT NULL"}},
 }
 
 // A row that is older than a column must equal a later row, whatever a format or a transform makes of the default.
