@@ -110,6 +110,9 @@ func (t *task) defaultOf(c *record.Column, typ string) (string, error) {
 }
 
 func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+	if err := t.follower.CheckAddition(tgt.name, c.Name); err != nil {
+		return err
+	}
 	if value, err := t.defaultOf(c, typ); err != nil {
 		return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, err)
 	} else if value != "" {

@@ -137,6 +137,9 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 		if !t.policy.Create {
 			return nil, fmt.Errorf("table %s does not exist: create it, or set schema.evolution=evolve", name)
 		}
+		if err := t.follower.CheckAddition(name, ""); err != nil {
+			return nil, err
+		}
 		q, err := t.createSQL(name, src)
 		if err != nil {
 			return nil, err

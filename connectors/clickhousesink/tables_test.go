@@ -32,6 +32,13 @@ func TestTableCases(t *testing.T) {
 				return k.rows(t, "SELECT ifNull(toString("+quote(column)+"), 'NULL') FROM "+quote(table)+
 					" FINAL WHERE NOT _deleted")
 			},
+			Drop: func(t testing.TB, table, column string) {
+				if column == "" {
+					k.rows(t, "DROP TABLE "+quote(table))
+				} else {
+					k.rows(t, "ALTER TABLE "+quote(table)+" DROP COLUMN "+quote(column))
+				}
+			},
 			Columns: func(t testing.TB, table string) []string {
 				return k.rows(t, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+literal(table))
 			},

@@ -34,6 +34,8 @@ var eventCases = []struct {
 		r.expect("t", "n", "7", "NULL")
 		r.expect("t", "day", "2024-02-29", "NULL")
 	}},
+	{"lost_column", func(r *eventRun) { r.loseByHand("val") }},
+	{"lost_table", func(r *eventRun) { r.loseByHand("") }},
 	{"zero_date", func(r *eventRun) {
 		r.create("t", "1 id* int; 2 day date", cells(1, "0000-00-00"))
 		r.expect("t", "day", "NULL")
@@ -236,4 +238,25 @@ func historyCase(r *eventRun) {
 	} else {
 		r.expect("t", "val", "7")
 	}
+}
+
+// loseByHand drops a column or the table in the target. Neither a row nor an event may restore it silently.
+func (r *eventRun) loseByHand(column string) {
+	if r.Drop == nil {
+		r.t.Skip("the target has no columns to drop, and creates its tables by itself")
+	}
+	t := r.create("t", twoColumns, cells(1, 1))
+	r.settle()
+	r.stop()
+	r.log = nil // the consumer group's offset is behind these messages
+	r.Drop(r.t, r.prefix+"t", column)
+	err := r.try(r.hold(func() { t.put(2, 2) })[0])
+	if err == nil || !strings.Contains(err.Error(), "reload") {
+		r.t.Fatalf("got %v, want the advice to reload", err)
+	}
+	r.stop()
+	t.alter(twoColumns + "; 3 more int")
+	r.expectFinding("t", "reload")
+	t.load(cells(1, 1, 1), cells(2, 2, 2))
+	r.expect("t", "val", "1", "2")
 }

@@ -25,6 +25,8 @@ type Tables struct {
 	// Columns returns the names of a table's columns, or none if the table does not exist. If it is set, the cases of
 	// table events run too.
 	Columns func(t testing.TB, table string) []string
+	// Drop removes a column, or the table if column is empty, as a user would. If it is nil, those cases are skipped.
+	Drop func(t testing.TB, table, column string)
 	// Crashes repeats the cases of table events with a crash at each step, which takes several times as long.
 	Crashes bool
 	// Skip has the reason for each case, by its name, that does not apply to the sink.

@@ -25,7 +25,7 @@ var (
 )
 
 func (t *task) newFollower() *follow.Follower {
-	o := follow.Options{Format: t.v.String(keyIndex), Evolves: true, FillsItself: t.v.Bool(keyIgnore)}
+	o := follow.Options{Format: t.v.String(keyIndex), Evolves: true, Schemaless: true, FillsItself: t.v.Bool(keyIgnore)}
 	if t.v.Bool(keyIgnore) || !t.v.Bool(keyDeletes) {
 		o.Keeps = "the sink has " + keyIgnore + "=true or " + keyDeletes + "=false"
 	}

@@ -40,6 +40,7 @@ func (s *stream) changeCopy(ctx context.Context, d *description, tgt *target) (e
 	if c.Hazards, err = s.hazards(ctx, tgt, d.Name, d.Definition); err != nil {
 		return err
 	}
+	s.noteLostColumns(d, tgt)
 	if d.Approximate { // the sample lacks the columns that a step adds
 		for _, old := range c.Layout.Columns {
 			if old.ID == 0 && !d.layout.Has(old.Name) {
@@ -221,6 +222,15 @@ func (s *stream) awaitsReload(table string) bool {
 	return slices.ContainsFunc(s.byTarget[table], func(c *tableCopy) bool {
 		return c.Differs != "" && (c.Reload == nil || !c.Reload.Heals)
 	})
+}
+
+// noteLostColumns reports the columns that a user has dropped, before an event adds them again.
+func (s *stream) noteLostColumns(d *description, tgt *target) {
+	for _, old := range d.copy.Layout.Columns {
+		if d.settled && !s.policy.LeaveOut && old.Type != "" && d.layout.Has(old.Name) && tgt.column(old.Name) == nil {
+			s.differ(d.copy, "its column "+old.Name+" was dropped in the target")
+		}
+	}
 }
 
 // relaxColumns lets the columns accept null that the source has dropped, or that accept it there.

@@ -21,6 +21,8 @@ type description struct {
 	layout tables.Layout
 	// time is that of the event, in µs.
 	time int64
+	// settled means that the copy's previous description was applied completely.
+	settled bool
 }
 
 // follow applies an event of a stream topic.
@@ -122,10 +124,15 @@ func (s *stream) readSample(ctx context.Context, d *description, sample *record.
 	}
 	digest := shortHash(string(text))
 	if d.copy != nil && d.copy.Digest == digest && d.copy.Target == name && len(d.copy.Hazards) == 0 {
-		if tgt, err := s.cachedTarget(ctx, name); tgt != nil || err != nil {
+		read := s.cachedTarget
+		if d.Kind == connectors.TableReloadBegun { // a user may have dropped the table, and now wants it back
+			read = s.readTarget
+		}
+		if tgt, err := read(ctx, name); tgt != nil || err != nil {
 			return err
 		}
 	}
+	d.settled = d.copy != nil && d.copy.Digest != "" && d.copy.Renaming == nil
 	if err := s.placeCopy(ctx, d, name); err != nil {
 		return err
 	}

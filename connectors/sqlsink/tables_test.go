@@ -43,6 +43,15 @@ func TestTableCases(t *testing.T) {
 				}
 				return out
 			},
+			Drop: func(t testing.TB, table, column string) {
+				statement := "DROP TABLE " + table
+				if column != "" {
+					statement = "ALTER TABLE " + table + " DROP " + column
+				}
+				if _, err := s.db.ExecContext(t.Context(), statement); err != nil {
+					t.Fatal(err)
+				}
+			},
 			Columns: func(t testing.TB, table string) []string {
 				rows, err := s.db.QueryContext(t.Context(), "SELECT * FROM "+table)
 				if hasCode(err, "42P01") || hasNumber(err, 1146) {

@@ -203,6 +203,14 @@ func (tgt *target) evolve(
 		if err := steps.Err(); err != nil || !steps.Changes() {
 			return steps, err
 		}
+		for _, s := range steps {
+			if s.Action != tables.Add {
+				continue
+			}
+			if err := t.follower.CheckAddition(tgt.name, s.Column.Name); err != nil {
+				return nil, err
+			}
+		}
 		last = tgt.apply(ctx, t, steps)
 		if errors.Is(last, lake.ErrLost) || errors.Is(last, lake.ErrMoved) || last != nil && !lake.Passes(last) {
 			return nil, failure(last)

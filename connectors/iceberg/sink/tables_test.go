@@ -83,6 +83,15 @@ func testTableCases(t *testing.T, format string, props map[string]string) {
 			}
 			return found.Columns
 		},
+		Drop: func(t testing.TB, name, column string) {
+			drop := func() error { return reader.DropColumn(t.Context(), "lake."+name, column) }
+			if column == "" {
+				drop = func() error { return reader.DropTable(t.Context(), "lake."+name) }
+			}
+			if err := drop(); err != nil {
+				t.Fatal(err)
+			}
+		},
 		Crashes: os.Getenv(testkit.Incumbents) != "",
 		Skip:    map[string]string{"missing_key": "the sink appends the rows of a table without a key"},
 	}.Run(t)

@@ -56,6 +56,9 @@ func (t *task) target(ctx context.Context, name string, c *record.ChangeEvent) (
 		if !t.policy.Create {
 			return nil, fmt.Errorf("table %s does not exist: create it, or set schema.evolution=evolve", name)
 		}
+		if err := t.follower.CheckAddition(name, ""); err != nil {
+			return nil, err
+		}
 		if err := t.create(ctx, ident, c); err != nil {
 			return nil, err
 		}

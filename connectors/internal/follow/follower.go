@@ -25,6 +25,7 @@ type Follower struct {
 	// routes is an index of states, or nil. changeLogs has the topics whose records are change events.
 	routes     map[routeKey]*state
 	changeLogs map[string]bool
+	inEvent    bool
 }
 
 // New returns the follower of a task.
@@ -63,8 +64,9 @@ func (f *Follower) FollowTable(
 	if sample.Offset < e.s.Next && e.timeMS <= e.s.TimeMS && !f.rewound(e.s) {
 		return e.finding(), nil
 	}
+	f.inEvent = true
 	err := e.apply(ctx)
-	if err == nil {
+	if f.inEvent = false; err == nil {
 		return e.finding(), nil
 	}
 	f.states = nil // only the stored steps count
@@ -97,6 +99,7 @@ func (e *event) apply(ctx context.Context) error {
 	if err := e.inspect(ctx); err != nil { // the older records are durable from here on
 		return err
 	}
+	e.noteLosses()
 	s.Next, s.Epoch, s.TimeMS = e.sample.Offset, e.f.tc.Epoch, max(s.TimeMS, e.timeMS)
 	s.AppliedMS = time.Now().UnixMilli()
 	steps := []func(context.Context) error{
@@ -111,7 +114,7 @@ func (e *event) apply(ctx context.Context) error {
 			return err
 		}
 	}
-	s.Next++
+	s.Next, s.Complete = s.Next+1, e.completes()
 	return e.f.save(ctx, s)
 }
 

@@ -17,6 +17,8 @@ type Options struct {
 	Fixed []string
 	// Evolves is true if the sink adds columns.
 	Evolves bool
+	// Schemaless is true if Copy.Columns may lack columns that the rows have.
+	Schemaless bool
 	// FillsItself is true if an added column shows its default in older rows, so that only shards need Target.Fill.
 	FillsItself bool
 	// Keeps says why the sink never removes rows. It completes the sentence "… because", and is usually empty.

@@ -43,6 +43,8 @@ type state struct {
 	Layout  tables.Layout     `json:"layout"`
 	Aliases map[string]string `json:"aliases,omitempty"`
 	Todo    todo              `json:"todo,omitzero"`
+	// Complete means that the sink has created the table with all typed columns of Layout.
+	Complete bool `json:"complete,omitempty"`
 
 	// Begun is the running reload, and Ended the last finished one.
 	Begun reload `json:"begun,omitzero"`
