@@ -176,9 +176,10 @@ func (s *side) rows(ctx context.Context, where string, keep bool) (map[string]*r
 	return out, err
 }
 
-// collect adds a row to a result, and counts rows with the same key where no unique index prevents them.
+// collect adds a row to a result, and counts rows with the same key where no unique index prevents them. The
+// replacement of NUL bytes can also make two keys equal.
 func (s *side) collect(rows map[string]*row, r *row) {
-	if other := rows[id(r.key)]; other != nil && (s.DB == nil || s.alive != "" || s.keys == 0) {
+	if other := rows[id(r.key)]; other != nil && (s.DB == nil || s.alive != "" || s.keys == 0 || r.stored != nil) {
 		r.repeats = other.repeats + 1
 		r.sum = sum{0: 1} // equal to no single row, in whatever order they come
 		binary.BigEndian.PutUint64(r.sum[8:], uint64(r.repeats))

@@ -111,8 +111,9 @@ func (c *Comparison) difference(key []string, a, b *row) Difference {
 		d.Kind = Missing
 	case a == nil:
 		d.Kind = Extra
-	case b.repeats > 0:
-		d.Columns = []CellPair{{Column: "rows with this key", Source: new("1"), Copy: new(strconv.Itoa(b.repeats + 1))}}
+	case a.repeats+b.repeats > 0:
+		source, copied := strconv.Itoa(a.repeats+1), strconv.Itoa(b.repeats+1)
+		d.Columns = []CellPair{{Column: "rows with this key", Source: &source, Copy: &copied}}
 	default:
 		for i := range a.parts {
 			if a.parts[i] == b.parts[i] {

@@ -39,6 +39,18 @@ func TestReplacedValuesInKeys(t *testing.T) {
 	expect(t, run(t, o), 2, "changed k=a\uFFFD d=-infinity: v", "changed k=ab d=2020-01-01: v")
 }
 
+func TestKeysThatTheReplacementMerges(t *testing.T) {
+	t.Parallel()
+	a, b := empty(t, "mariadb"), empty(t, "postgres")
+	a.exec("CREATE TABLE t (k varchar(9) COLLATE utf8mb4_bin PRIMARY KEY, v int)",
+		"INSERT INTO t VALUES ('a\\0',1), ('a\uFFFD',2)")
+	b.exec("CREATE TABLE t (k text PRIMARY KEY, v int)", "INSERT INTO t VALUES ('a\uFFFD',2)")
+	for _, rows := range []int{1, 10} {
+		o := Options{Source: a.place("t"), Copy: b.place("t"), NULReplaced: true, ChunkRows: rows}
+		expect(t, run(t, o), 2, "changed k=a\uFFFD: rows with this key")
+	}
+}
+
 // The source has the state of the copy only at every eighth read, so each look finds the same difference.
 func TestAlternatingRow(t *testing.T) {
 	t.Parallel()

@@ -284,7 +284,11 @@ func (c *Comparison) lookup(ctx context.Context, s *side, lo []string) ([]*row, 
 	}
 	here, keys := make(map[string]*row, len(list)), make([][]string, len(list))
 	for i, r := range list {
-		here[id(r.key)], keys[i] = r, r.key
+		if keys[i] = r.key; r.stored == nil {
+			here[id(r.key)] = r
+		} else {
+			s.collect(here, r)
+		}
 	}
 	other := c.sides[1-s.at]
 	if source {
