@@ -1,6 +1,7 @@
 package herder
 
 import (
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -10,6 +11,7 @@ import (
 // tableProgress returns the tables and sync tokens of a sink's task. A table that is not held has the task's lag.
 func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced map[string]int64) {
 	now := time.Now().UnixMilli()
+	tables = slices.Grow(tables, len(p.GetStreams().GetTables()))
 	for _, t := range p.GetStreams().GetTables() {
 		lag := p.GetLagMs()
 		if t.HeldSinceUnixMs > 0 {

@@ -101,7 +101,7 @@ func (a *attempt) unknown(reason string) {
 
 // obstacle says why a pair is not compared, or returns nil.
 func (s *session) obstacle(p *pair) error {
-	switch _, progress := s.cluster.synced(p.id); {
+	switch _, progress := s.recent.synced(p.id); {
 	case s.omits(p.id.table):
 		return errOmitted
 	case p.err != nil:
@@ -125,7 +125,7 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 		a.unknown("a large table without a comparable key cannot be read in chunks; run millrace pipeline verify")
 		return a
 	}
-	halted := s.halted(p.id)
+	halted := s.halted(s.recent, p.id)
 	r, err := s.run(ctx, p, plan, halted != nil)
 	a.Rows, a.Excluded = r.Rows, plan.excluded
 	if a.judge(r, err); err != nil {

@@ -65,7 +65,7 @@ func (r *checkRun) cutOver(ctx context.Context) error {
 		if p.err != nil {
 			return p.err
 		}
-		if err := r.halted(p.id); err != nil && !repeated {
+		if err := r.halted(r.recent, p.id); err != nil && !repeated {
 			return fmt.Errorf("a cut-over needs a running pipeline to notice writes, but %w", err)
 		}
 	}

@@ -23,7 +23,9 @@ const catalogTimeout = 5 * time.Minute
 
 // session holds the connections to the sources and targets of a pipeline. It belongs to one goroutine.
 type session struct {
-	cluster  *Cluster
+	cluster *Cluster
+	// recent is the cluster as of the last second.
+	recent   *Cluster
 	pipeline *pipeline.Pipeline
 	ends     map[string]*end
 	// except and rowsPerSecond are as in api.VerifySettings.
@@ -63,7 +65,7 @@ type pair struct {
 func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
-	s := &session{cluster: c, pipeline: p, ends: map[string]*end{}, except: settingsOf(p).Except}
+	s := &session{cluster: c, recent: c.cached(), pipeline: p, ends: map[string]*end{}, except: settingsOf(p).Except}
 	s.step = func(func() string) {}
 	for _, m := range slices.Concat(p.With(api.RoleSource), p.With(api.RoleTarget)) {
 		e := &end{Member: m}

@@ -42,6 +42,24 @@ func (c *Cluster) tasks(connector string) []api.TaskProgress {
 	return nil
 }
 
+// cached returns a view of the cluster that reads each connector's progress at most once a second. A reading lists all
+// tables, so one for each table would take quadratic time. The view belongs to one goroutine.
+func (c *Cluster) cached() *Cluster {
+	view, known, since := *c, map[string]*api.Progress{}, time.Now()
+	view.Progress = func(connector string) (*api.Progress, error) {
+		if time.Since(since) > time.Second {
+			known, since = map[string]*api.Progress{}, time.Now()
+		}
+		if p := known[connector]; p != nil {
+			return p, nil
+		}
+		p, err := c.Progress(connector)
+		known[connector] = p
+		return p, err
+	}
+	return &view
+}
+
 // synced returns the highest token of a source that a sink has made durable, and the table's state at that moment.
 func (c *Cluster) synced(id tableID) (token int64, table api.TableProgress) {
 	for _, task := range c.tasks(id.sink) {
@@ -88,12 +106,12 @@ func (s *session) path(id tableID) []pipeline.Member {
 func wanted(m pipeline.Member) bool { return m.State == commandv1.TargetState_TARGET_STATE_RUNNING }
 
 // halted says why a sink gets no records of a source until a user acts, or returns nil.
-func (s *session) halted(id tableID) error {
+func (s *session) halted(c *Cluster, id tableID) error {
 	for _, m := range s.path(id) {
 		if !wanted(m) {
 			return fmt.Errorf("connector %s is paused or stopped", m.Name)
 		}
-		if final, err := s.cluster.trouble(m.Name); final {
+		if final, err := c.trouble(m.Name); final {
 			return err
 		}
 	}
@@ -119,7 +137,7 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 	healthy := time.Now()
 	return func(ctx context.Context) (bool, error) {
 		reached, table := s.cluster.synced(id)
-		trouble := cmp.Or(held(table), s.halted(id))
+		trouble := cmp.Or(held(table), s.halted(s.cluster, id))
 		if trouble != nil {
 			return false, trouble
 		}
@@ -150,11 +168,12 @@ func (s *session) wait(ctx context.Context, pairs []*pair) (first error) {
 	done := map[tableID]bool{}
 	for _, p := range pairs {
 		stream := tableID{source: p.id.source, sink: p.id.sink}
-		if done[stream] || p.err != nil || s.halted(stream) != nil {
+		if done[stream] || p.err != nil {
 			continue
 		}
-		done[stream] = true
-		first = cmp.Or(first, poll(ctx, s.mark(stream)))
+		if done[stream] = true; s.halted(s.cluster, stream) == nil {
+			first = cmp.Or(first, poll(ctx, s.mark(stream)))
+		}
 	}
 	return first
 }
