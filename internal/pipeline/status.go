@@ -190,6 +190,9 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 		p.Fix = "Fix the cause, then run " + o.resumeCommand() + "."
 		if slices.ContainsFunc(o.reports[m.Name].Tasks, func(t api.TaskProgress) bool { return t.RetryAtUnixMS > 0 }) {
 			p.Severity, p.Fix = health.Warning, "The task retries by itself, and continues when the cause has ended."
+		} else if m.Role == api.RoleSource && strings.Contains(p.Message, "reset the connector's offsets") {
+			p.Fix = fmt.Sprintf("Fix the cause. To load all tables again, run millrace connector stop %s, "+
+				"millrace connector offsets reset %[1]s, and %s.", m.Name, o.resumeCommand())
 		}
 	}
 	if n := stepNumber.FindStringSubmatch(m.Name); n != nil && m.Role == api.RoleStep {
