@@ -139,3 +139,22 @@ func TestJoinsEqualSQL(t *testing.T) {
 		}
 	}
 }
+
+// SQL ignores the padding of char(n) when it compares values.
+func TestJoinOfPaddedText(t *testing.T) {
+	t.Parallel()
+	ctx, from, to := t.Context(), postgresTables(t, "p"), postgresTables(t, "")
+	from.run(t, "CREATE TABLE orders (id int PRIMARY KEY, code char(5))", "INSERT INTO orders VALUES (1, 'ab')",
+		"CREATE TABLE countries (code varchar(9) PRIMARY KEY, name text)", "INSERT INTO countries VALUES ('ab', 'AB')")
+	_, cluster := nodes(t, 1, "--brokers", embeddedBroker(t))
+	create(ctx, t, cluster, "source", plus(from.source, "stream.topic", "stream", "table.events.enabled", "true"))
+	create(ctx, t, cluster, "join", map[string]string{
+		"connector.class": "transform", "topics": "stream", "transform.output.topic": "joined", "join.table": "orders",
+		"join.c.table": "countries", "join.c.on": "code=code", "join.c.columns": "name",
+	})
+	create(ctx, t, cluster, "copy", map[string]string{
+		"connector.class": "sql", "connection.url": to.url, "schema.evolution": "evolve", "topics": "joined",
+	})
+	sameRows(t, from, "SELECT id, name c_name FROM orders LEFT JOIN countries USING (code)",
+		to, "SELECT id, c_name FROM orders")
+}

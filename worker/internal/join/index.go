@@ -18,7 +18,7 @@ func (x *index) valueOf(row change.Row) (string, bool) {
 	if slices.ContainsFunc(x.columns, func(name string) bool { return row.Get(name).GetType() == change.Null }) {
 		return "", false
 	}
-	return row.KeyText(x.columns), true
+	return x.keyText(row, x.columns), true
 }
 
 // isPrimary reports whether the rows themselves are the index.

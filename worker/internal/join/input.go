@@ -133,12 +133,27 @@ func (in *input) row(key string) (change.Row, error) {
 
 func (in *input) store(e *edit) { in.tx.Put(stateKey("r", in.name, e.key), e.stored) }
 
+// keyText is Row.KeyText without the padding of char(n), which SQL ignores in comparisons.
+func (in *input) keyText(row change.Row, names []string) string {
+	for i, f := range row {
+		if !bytes.HasSuffix(f.Value, []byte(" ")) || !slices.Contains(names, f.Name) {
+			continue
+		}
+		padded := func(c record.Column) bool { return c.Name == f.Name && c.Family == record.FamilyChar }
+		if slices.ContainsFunc(in.shape.Table.Columns, padded) {
+			row = slices.Clone(row)
+			row[i] = &change.Field{Name: f.Name, Type: f.Type, Value: bytes.TrimRight(f.Value, " ")}
+		}
+	}
+	return row.KeyText(names)
+}
+
 // editOf returns the effect of a change on the stored rows.
 func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error) {
 	if name := c.Row.Missing(in.key); name != "" {
 		return nil, fmt.Errorf("the %s lacks column %s of the primary key", c.Op, name)
 	}
-	e = &edit{key: c.Row.KeyText(in.key)}
+	e = &edit{key: in.keyText(c.Row, in.key)}
 	if e.old, err = in.row(e.key); err != nil || c.Op == change.Delete {
 		return e, err
 	}
