@@ -155,6 +155,10 @@ func (c *catalog) observe(ctx context.Context, in *input) error {
 			}
 			c.noteEvent(t, e, m.Offset+1)
 			c.joinHeldFamily(t, m)
+			// The hold of a paused table begins with its next message, which now has the new name.
+			if former := c.formerOf(t, m); former != nil && c.isPaused(former) && !former.withholds(m.Offset) {
+				c.hold(former, m)
+			}
 			changed = true
 		}
 		if c.isPaused(t) && !t.withholds(m.Offset) {
@@ -197,6 +201,20 @@ func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
 		}
 	case connectors.StreamSynced:
 	}
+}
+
+// formerOf returns the table under its earlier name if a message has renamed it, or else nil.
+func (c *catalog) formerOf(t *table, m *kafka.Fetched) *table {
+	name, renamed := t.Formers[m.Offset]
+	if !renamed {
+		return nil
+	}
+	forgotten := c.byName[tableKey{t.tp, name}] == nil
+	former := c.named(t.tp, name)
+	if forgotten {
+		former.Source, former.Seen, former.Gone, former.Successor = t.Source, m.Offset+1, m.Offset+1, t.Name
+	}
+	return former
 }
 
 // formersMax bounds the renames that a table remembers while no table is held.

@@ -191,15 +191,14 @@ func (l *loop) superseded(m *kafka.Fetched) bool {
 
 // holdRename keeps the two names of a rename in order: if one of them is held at the event, so is the other.
 func (l *loop) holdRename(ctx context.Context, t *table, m *kafka.Fetched) error {
-	name, renamed := t.Formers[m.Offset]
-	if !renamed {
+	former := l.tables.formerOf(t, m)
+	if former == nil {
 		return nil
 	}
-	former := l.tables.named(t.tp, name)
 	for _, pair := range [][2]*table{{t, former}, {former, t}} {
 		first, second := pair[0], pair[1]
 		if h := first.openHold(); h != nil && h.Next <= m.Offset && l.skips(first, m.Offset) {
-			cause := fmt.Errorf("table %s was renamed to %s, and %s is not up to date", name, t.Name, first.Name)
+			cause := fmt.Errorf("table %s was renamed to %s, and %s is not up to date", former.Name, t.Name, first.Name)
 			return l.suspend(ctx, second, m, cause)
 		}
 	}

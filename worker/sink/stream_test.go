@@ -130,6 +130,19 @@ func TestRenameOfHeldTable(t *testing.T) {
 	}
 }
 
+func TestRenameOfPausedTable(t *testing.T) {
+	r := newRig(t)
+	r.start()
+	r.send("s1", "a:described:1")
+	r.shows("a=streaming")
+	r.start("a")
+	r.send("s1", "b:described:1 b:1 z:1 .")
+	r.shows("a=paused b=suspended z=streaming")
+	r.start()
+	r.shows("b=streaming z=streaming")
+	r.has("ab", "a:described b:described b:1")
+}
+
 func TestCascadeHoldsParentAndChild(t *testing.T) {
 	r := newRig(t)
 	r.start()
