@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"encoding/json"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -44,6 +45,38 @@ func RenameAdded(value any, names []string) (renamed []string) {
 		}
 	}
 	return renamed
+}
+
+// NullAdded returns the JSON of a sample row or envelope with null in the named fields, or nil for other values.
+func NullAdded(value []byte, names []string) []byte {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(value, &fields) != nil || fields == nil {
+		return nil
+	}
+	if fields["op"] != nil && fields["after"] != nil {
+		if fields["after"] = NullAdded(fields["after"], names); fields["after"] == nil {
+			return nil
+		}
+	} else {
+		for _, name := range names {
+			fields[name] = json.RawMessage("null")
+		}
+	}
+	nulled, _ := json.Marshal(fields) // all fields are valid JSON
+	return nulled
+}
+
+// LostValues returns the columns that have a value in a sample, and none in the result of its NullAdded form. These
+// are the added columns under the names that a sink's transforms have given them.
+func LostValues(sample, nulled *record.ChangeEvent) (names []string) {
+	for i, d := range sample.After {
+		name := sample.Table.Columns[i].Name
+		at := slices.IndexFunc(nulled.Table.Columns, func(c record.Column) bool { return c.Name == name })
+		if !d.IsNull() && at >= 0 && at < len(nulled.After) && nulled.After[at].IsNull() {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // ReadAdded is the inverse of FillAdded: it gives the sample a table whose named columns have the sample's values for

@@ -44,7 +44,7 @@ func (l *loop) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 			e.sample = own.records[0]
 		}
 		if c, ok := e.sample.Value.(*record.ChangeEvent); ok {
-			convert.ReadAdded(c, event.Added)
+			convert.ReadAdded(c, l.addedColumns(event, c, inner, m.Topic))
 		}
 	}
 	if r.events == nil {
@@ -52,6 +52,24 @@ func (l *loop) readTableEvent(r *rows, m *kafka.Fetched, at int) error {
 	}
 	r.events[at] = e
 	return nil
+}
+
+// addedColumns returns the names that an event's added columns have in the sample, after the sink's transforms.
+func (l *loop) addedColumns(e *tableevent.Event, sample *record.ChangeEvent, m kafka.Fetched, origin string) []string {
+	if len(e.Added) == 0 {
+		return nil
+	}
+	m = e.Sample.Row(m)
+	if m.Value = convert.NullAdded(m.Value, e.Added); m.Value == nil {
+		return e.Added
+	}
+	var own rows
+	if _, err := l.read(&own, m, origin); err == nil && len(own.records) > 0 {
+		if nulled, ok := own.records[0].Value.(*record.ChangeEvent); ok {
+			return append(convert.LostValues(sample, nulled), e.Added...)
+		}
+	}
+	return e.Added
 }
 
 // passAll is passRows for messages that may contain table events. An event follows the flush of the earlier records of

@@ -190,6 +190,26 @@ func TestTableEvents(t *testing.T) {
 	}
 }
 
+// JSON without schemas has an added default only in the event's sample. It must survive a sink's rename.
+func TestAddedDefaultBehindRename(t *testing.T) {
+	t.Parallel()
+	ctx, prefix := t.Context(), testkit.UniqueName("ev")
+	from, to := mariaTables(t, prefix), mariaTables(t, "")
+	from.run(t, "CREATE TABLE t (id int PRIMARY KEY, v varchar(20))", insertRange("t", 1, 1))
+	_, cluster := nodes(t, 1, "--brokers", embeddedBroker(t))
+	format := []string{"value.converter", "debezium-json", "value.converter.schemas.enable", "false"}
+	create(ctx, t, cluster, prefix, plus(plus(from.source, format...), "table.events.enabled", "true"))
+	create(ctx, t, cluster, "copy", plus(map[string]string{
+		"connector.class": "sql", "topics.regex": prefix + `\..*`, "connection.url": to.url, "schema.evolution": "evolve",
+		"transforms": "row,rename", "transforms.row.type": "io.debezium.transforms.ExtractNewRecordState",
+		"transforms.rename.type":    "org.apache.kafka.connect.transforms.ReplaceField$Value",
+		"transforms.rename.renames": "extra:more", "table.name.format": "t",
+	}, format...))
+	to.becomes(t, "the first load", from.dump)
+	from.run(t, "ALTER TABLE t ADD extra int DEFAULT 7")
+	to.becomes(t, "the default", func() (string, error) { return "t [id more v] [1|7|v1]\n", nil })
+}
+
 // TestReloadThroughKill reloads a table behind a router while its rows change, and kills the node in the middle. Sinks
 // that may not or cannot remove rows keep them, and say so.
 func TestReloadThroughKill(t *testing.T) {
