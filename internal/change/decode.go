@@ -66,6 +66,9 @@ const tablesMax = 2000
 
 // Codec decodes and encodes changes with a connector's converters. It belongs to one goroutine.
 type Codec struct {
+	// Returned can be replaced before the first Encode, to share it with other codecs.
+	Returned *Returned
+
 	decoder *convert.Decoder
 	folder  convert.Folder
 	// encoder writes keys and Canal JSON, and structs writes the values that have a schema.
@@ -77,7 +80,7 @@ type Codec struct {
 // NewCodec returns a Codec. The zero config reads all JSON formats.
 func NewCodec(config convert.Config) (*Codec, error) {
 	c := &Codec{
-		folder: convert.Folder{Rows: true},
+		Returned: NewReturned(), folder: convert.Folder{Rows: true},
 		tables: map[*record.Table]*record.Table{}, outputs: map[*record.Table]*output{},
 	}
 	var err error

@@ -16,6 +16,8 @@ type Result struct {
 	Op, Table string
 	Key       []string
 	Row       Row
+	// Sample marks the result of an invented row.
+	Sample bool
 }
 
 // Unchanged returns the change as its own result.
@@ -56,11 +58,10 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	if r.Op == Delete && len(r.Key) > 0 {
 		r.Row = r.Row.Only(r.Key)
 	}
-	shape := c.outputOf(from.Table)
 	if r.Op != Delete && len(from.Row) == len(from.Table.Columns) {
-		shape.complete(&r, subject)
+		c.Returned.complete(&r, subject, from.Table)
 	}
-	table, row, err := shape.convert(from, &r)
+	table, row, err := c.outputOf(from.Table).convert(from, &r)
 	if err != nil {
 		return out, err
 	}

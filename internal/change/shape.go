@@ -2,14 +2,13 @@ package change
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// columnsMax bounds the column names that an output remembers.
+// columnsMax bounds the column names that are remembered for a table.
 const columnsMax = 5000
 
 // output derives the shape of the results of one input table.
@@ -21,17 +20,13 @@ type output struct {
 	// table is the shape of the last insert or update, made of used. Encoders cache by its address.
 	table *record.Table
 	used  []*record.Column
-	// returned has the columns of all results so far, by their topic and table.
-	returned map[[2]string][]string
 }
 
 func (c *Codec) outputOf(input *record.Table) *output {
-	if o := c.outputs[input]; o != nil && len(o.columns)+len(o.returned) < columnsMax {
+	if o := c.outputs[input]; o != nil && len(o.columns) < columnsMax {
 		return o
 	}
-	o := &output{
-		columns: map[string]*record.Column{}, dropped: map[string]bool{}, returned: map[[2]string][]string{},
-	}
+	o := &output{columns: map[string]*record.Column{}, dropped: map[string]bool{}}
 	for i := range input.Columns {
 		o.columns[input.Columns[i].Name] = &input.Columns[i]
 	}
@@ -40,25 +35,6 @@ func (c *Codec) outputOf(input *record.Table) *output {
 	}
 	c.outputs[input] = o
 	return o
-}
-
-// complete adds NULL for each column that only earlier results had. Otherwise a sink would keep the row's old value.
-func (o *output) complete(r *Result, topic string) {
-	at := [2]string{topic, r.Table}
-	names := o.returned[at]
-	if slices.EqualFunc(names, r.Row, func(name string, f *Field) bool { return name == f.Name }) {
-		return
-	}
-	for _, f := range r.Row {
-		if !slices.Contains(names, f.Name) {
-			names = append(names, f.Name)
-		}
-	}
-	row := make(Row, len(names))
-	for i, name := range names {
-		row[i] = cmp.Or(r.Row.Get(name), &Field{Name: name})
-	}
-	r.Row, o.returned[at] = row, names
 }
 
 // convert returns a result's table and values. The columns that the source has not logged come last, as absent.

@@ -225,6 +225,8 @@ type Fetched struct {
 	TimestampMS int64
 	// Batch is what the record came in, when the consumer was asked to say.
 	Batch *Batch
+	// LogPosition is a hash of a change's position in its source's log. It is set only for a function inside a source.
+	LogPosition uint64
 }
 
 // Batch is what Kafka keeps of the batches that producers sent.

@@ -59,7 +59,12 @@ func (s *Server) handleRecords(ctx context.Context, b *transformv1.Batch, was *o
 
 func (s *Server) handleChanges(ctx context.Context, b *transformv1.ChangeBatch) *transformv1.ChangeBatchResult {
 	out := &transformv1.ChangeBatchResult{Id: b.Id, Results: make([]*transformv1.ChangeResult, len(b.Changes))}
+	var blocked sync.Map // the groups that wait for a retry
 	eachByKey(len(b.Changes), s.Function.Concurrency, func(i int) uint32 { return b.Changes[i].Group }, func(i int) {
+		if _, waits := blocked.Load(b.Changes[i].Group); waits {
+			out.Results[i] = &transformv1.ChangeResult{}
+			return
+		}
 		result, err := s.handleChange(ctx, b.Changes[i], b.States)
 		if err != nil {
 			var again *retry
@@ -67,7 +72,9 @@ func (s *Server) handleChanges(ctx context.Context, b *transformv1.ChangeBatch) 
 				Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error()), Retriable: errors.As(err, &again),
 			}
 		}
-		out.Results[i] = result
+		if out.Results[i] = result; result.Retriable {
+			blocked.Store(b.Changes[i].Group, true)
+		}
 	})
 	return out
 }

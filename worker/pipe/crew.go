@@ -2,7 +2,6 @@ package pipe
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,7 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/worker/runner"
@@ -154,85 +152,6 @@ func (c *crew) fits(o *Outcome) bool {
 	case Fail:
 	}
 	return false
-}
-
-// errNotYet: some records failed and may pass.
-var errNotYet = connectors.Retriable(errors.New("records failed, but a retry may help"))
-
-// apply runs records through an instance, and again those that failed but may pass, for as long as errors.retry.timeout says, or until a change waits for
-// them: nothing of them is committed, so the task can begin anew with it. Several instances' goroutines call it.
-func (c *crew) apply(ctx context.Context, f Function, w work) ([]Outcome, error) {
-	in := w.records()
-	var outcomes []Outcome // nil: no call has ended yet
-	var todo []int         // what failed and may pass, and what came after it
-	retry := c.Settings.Retry
-	retry.Note = c.voice.note(retry.Note)
-	err := retry.Do(w.again, func() (err error) { //nolint:contextcheck // it ends with ctx, or before
-		if outcomes == nil {
-			if outcomes, err = c.applyChecked(c.state.offer(ctx, nil), f, in); err != nil {
-				return err
-			}
-			c.Live.Moved() // a function that works has not stalled, however long it takes for all that is there
-		} else {
-			part := make([]kafka.Fetched, len(todo))
-			for n, i := range todo {
-				part[n] = in[i]
-			}
-			got, err := c.applyChecked(c.state.offer(ctx, outcomes[:todo[0]]), f, part)
-			if err != nil {
-				return err
-			}
-			for n, i := range todo {
-				outcomes[i] = got[n]
-			}
-		}
-		todo = redo(in, func(i int) bool { return again(&outcomes[i]) })
-		if len(todo) > 0 && c.state != nil { // any later record may share the state of the failed one
-			first := todo[0]
-			todo = redo(in, func(i int) bool { return i >= first })
-		}
-		if len(todo) > 0 {
-			return errNotYet
-		}
-		return nil
-	})
-	switch {
-	case err == nil:
-		c.state.accept(outcomes)
-		return outcomes, nil
-	case ctx.Err() != nil:
-		return nil, ctx.Err() // what was to be tried again has not failed for good
-	case w.again.Err() != nil && retry.For != 0 && connectors.IsRetriable(err):
-		return nil, runner.ErrAgain
-	case errors.Is(err, errNotYet):
-		c.state.accept(outcomes)
-		return outcomes, nil
-	}
-	return nil, err
-}
-
-// again reports whether a record failed and may pass.
-func again(o *Outcome) bool { return o.Action == Fail && o.Retriable }
-
-// redo returns which records to do again when some have failed: these, and all that come after them of the same key, or without a key of the same partition.
-// Who has done those already would end with an older record of the key otherwise (I4).
-func redo(in []kafka.Fetched, failed func(int) bool) (list []int) {
-	keys, partitions := map[string]bool{}, map[kafka.TopicPartition]bool{}
-	for i := range in {
-		m := &in[i]
-		tp := kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}
-		switch {
-		case m.Key != nil && keys[string(m.Key)], m.Key == nil && partitions[tp]:
-		case !failed(i):
-			continue
-		case m.Key != nil:
-			keys[string(m.Key)] = true
-		default:
-			partitions[tp] = true
-		}
-		list = append(list, i)
-	}
-	return list
 }
 
 // voice lets several instances share one note of why something is tried again: it is over when it is over for all.

@@ -48,6 +48,8 @@ type Outcome struct {
 	// Reason of a Fail; Retriable when the same record may well pass later.
 	Reason    string
 	Retriable bool
+	// Skipped marks a Fail with ErrSkipped.
+	Skipped bool
 	// State has the writes to the keyed state, whatever the action.
 	State []keyed.Entry
 }

@@ -79,10 +79,13 @@ func (c *crew) checkRename(ctx context.Context, f Function, m kafka.Fetched, e *
 		return err
 	}
 	if cause := leakOf(e, before, after); cause != "" {
-		return fmt.Errorf("table %s %s: change the step's mapping, function or tables to cover the new name too",
-			e.Name, cause)
+		fix := "change the step's mapping or tables to cover the new name too"
+		if !before.hasText {
+			fix = "change the step's function or tables to cover the new name too, and deploy it with --accept-rename"
+		}
+		return fmt.Errorf("table %s %s: %s", e.Name, cause, fix)
 	}
-	if names := unproven(f, e, after); !before.hasText && len(names) > 0 {
+	if names := unproven(f, e, before, after); !before.hasText && len(names) > 0 {
 		return fmt.Errorf("the source has renamed a table or column to %s, and a mask in the function may miss it: "+
 			"check the function, then add %[1]s to function.renames.accepted (function deploy --accept-rename)",
 			strings.Join(names, ","))
@@ -93,16 +96,21 @@ func (c *crew) checkRename(ctx context.Context, f Function, m kafka.Fetched, e *
 	return nil
 }
 
-// unproven returns the new names whose values the function does not visibly change, unless its user accepts them. A
+// unproven returns the new names that the function does not visibly mask as before, unless its user accepts them. A
 // probe cannot show a mask that applies only to some values or rows.
-func unproven(f Function, e *tableevent.Event, after *probeResult) (names []string) {
+func unproven(f Function, e *tableevent.Event, before, after *probeResult) (names []string) {
+	// Both probes have the same values, so a new value in the result may come from a column that was masked before.
+	reveals := slices.ContainsFunc(after.made, func(now *change.Field) bool {
+		same := func(was *change.Field) bool { return bytes.Equal(was.Value, now.Value) }
+		return now.Type != change.Null && !slices.ContainsFunc(before.made, same)
+	})
 	former := &e.Rename.Former
 	table := strings.TrimPrefix(e.Name, former.Schema+".")
 	if table != former.Name {
 		names = append(names, table)
 	}
 	for _, column := range slices.Sorted(maps.Keys(former.Columns)) {
-		if len(after.made) == 0 || after.copies(column) > 0 {
+		if len(after.made) == 0 || reveals || after.copies(column) > 0 {
 			names = append(names, table+"."+column)
 		}
 	}

@@ -22,7 +22,8 @@ const findingNote = "table-event/"
 // stored as a note. The next event of the same kind and partition replaces it. The methods are safe for concurrent use.
 type tableFindings struct {
 	runner.Deps
-	notes   *notes
+	admin   *kafka.Admin
+	notes   *runner.Notes
 	earlier *startNotes
 	mine    []kafka.TopicPartition
 

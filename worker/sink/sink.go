@@ -73,10 +73,12 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err := d.Behind(ctx, admin, mine); err != nil {
 		return err
 	}
-	findings := &tableFindings{Deps: d, notes: &notes{d: d, admin: admin}, mine: mine, earlier: &startNotes{}}
-	defer findings.notes.close()
-	notes := &notes{d: d, admin: admin}
-	defer notes.close()
+	findings := &tableFindings{
+		Deps: d, admin: admin, notes: runner.NewNotes(d, admin), mine: mine, earlier: &startNotes{},
+	}
+	defer findings.notes.Close()
+	notes := runner.NewNotes(d, admin)
+	defer notes.Close()
 	inline, err := pipe.NewInline(ctx, d, function)
 	if err != nil {
 		return err
@@ -226,7 +228,7 @@ type recordPlace struct {
 
 func (l *loop) close() {
 	l.reader.close()
-	l.tables.notes.close()
+	l.tables.notes.Close()
 	if l.behind != nil {
 		l.behind.close()
 	}

@@ -32,7 +32,7 @@ type startNotes struct {
 	loaded atomic.Bool
 }
 
-func (s *startNotes) load(ctx context.Context, n *notes) (map[string]json.RawMessage, error) {
+func (s *startNotes) load(ctx context.Context, n *runner.Notes) (map[string]json.RawMessage, error) {
 	s.once.Do(func() {
 		s.found, s.err = n.Load(ctx)
 		s.loaded.Store(s.err == nil)
@@ -42,7 +42,8 @@ func (s *startNotes) load(ctx context.Context, n *notes) (map[string]json.RawMes
 
 // store is the part of a catalog that reads and writes its notes.
 type store struct {
-	notes   *notes
+	admin   *kafka.Admin
+	notes   *runner.Notes
 	earlier *startNotes
 	// start has the offsets at which the task has started. fresh are the partitions that no task has read before.
 	start map[kafka.TopicPartition]int64
@@ -60,7 +61,7 @@ func newStore(
 	f *tableFindings, start map[kafka.TopicPartition]int64, group map[kafka.TopicPartition]kafka.Committed,
 ) store {
 	s := store{
-		notes: &notes{d: f.Deps, admin: f.notes.admin}, earlier: f.earlier, start: maps.Clone(start),
+		notes: runner.NewNotes(f.Deps, f.admin), admin: f.admin, earlier: f.earlier, start: maps.Clone(start),
 		fresh: map[kafka.TopicPartition]bool{}, confirmed: map[kafka.TopicPartition]int64{}, unsaved: map[*table]bool{},
 	}
 	for tp, offset := range start {
@@ -80,7 +81,7 @@ func (c *catalog) admit(ctx context.Context, topic string) error {
 	if len(c.paused) > 0 && !c.canHold {
 		return fmt.Errorf("this sink cannot pause single tables: remove %s", connectors.PausedTablesKey)
 	}
-	if err := runner.CheckStream(ctx, c.notes.admin, topic); err != nil {
+	if err := runner.CheckStream(ctx, c.admin, topic); err != nil {
 		return err
 	}
 	c.streams[topic] = true

@@ -29,7 +29,7 @@ func (l *loop) watchBacklog(ctx context.Context) error {
 		}
 		polls, gives, more := l.polls.Load(), l.gave.Load(), false
 		switch {
-		case gives != gave || l.Gate.Paused():
+		case gives != gave || l.Gate.Paused() || l.calling.Load():
 			wait = backlogFirst
 		case polls != seen: // it reads on, and nothing there is for us
 			l.Progress.Quiet(true)

@@ -22,6 +22,8 @@ type bundle struct {
 	within bool     // it ends within a transaction of the source's
 	topics []string // of the messages; neighbours mostly share one
 	weight int64    // of the budget
+	// positions has kafka.Fetched.LogPosition by the index in msgs, if the task has a function.
+	positions map[int]uint64
 }
 
 // write lets f append to memory of the bundle, and returns what f has appended.

@@ -21,6 +21,7 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	}
 	b.bytes, b.newest, b.offset, b.notes, b.within, b.topics = 0, 0, batch.Offset, batch.Notes, batch.Within, b.topics[:0]
 	b.more, b.done, b.marks = batch.Offsets, batch.Durable, 0
+	clear(b.positions)
 	var err error
 	if batch.Written == nil {
 		err = l.convertAll(ctx, b, batch.Records)
@@ -159,7 +160,9 @@ func (l *loop) add(ctx context.Context, b *bundle, r *record.Record) error {
 		return err
 	}
 	if change, _ := r.Value.(*record.ChangeEvent); change != nil {
-		b.newest = max(b.newest, change.Source.TimeMS)
+		if b.newest = max(b.newest, change.Source.TimeMS); l.function != nil {
+			b.notePosition(&change.Source)
+		}
 	}
 	if n := len(b.topics); n == 0 || b.topics[n-1] != m.Topic {
 		b.topics = append(b.topics, m.Topic)

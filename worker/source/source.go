@@ -169,6 +169,7 @@ type loop struct {
 	book    *ledger.Book  // nil: the task keeps no ledger; owned by commitAll
 	polls   atomic.Uint64 // batches that came
 	gave    atomic.Uint64 // of them, those with records
+	calling atomic.Bool   // a batch waits for the function
 
 	// The transaction in the making; owned by commitAll. last is the bundle of it that is not sent yet, next the first one of that after it, where it came already.
 	last    *bundle

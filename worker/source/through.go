@@ -3,7 +3,10 @@ package source
 import (
 	"context"
 	"errors"
+	"fmt"
+	"hash/fnv"
 
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -20,11 +23,15 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 	in := make([]kafka.Fetched, 0, len(msgs))
 	for i := range msgs {
 		if m := &msgs[i]; !dead(m) {
-			in = append(in, kafka.Fetched{Topic: m.Topic, Partition: m.Partition, Offset: -1, Key: m.Key, Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS})
+			in = append(in, kafka.Fetched{
+				Topic: m.Topic, Partition: m.Partition, Offset: -1, Key: m.Key, Value: m.Value, Headers: m.Headers,
+				TimestampMS: m.TimestampMS, LogPosition: b.positions[i],
+			})
 		}
 	}
+	l.calling.Store(true)
 	out, err := l.function.Apply(ctx, in)
-	if err != nil {
+	if l.calling.Store(false); err != nil {
 		return err
 	}
 	b.msgs, b.bytes, b.topics = make([]kafka.Message, 0, len(msgs)), 0, b.topics[:0]
@@ -54,6 +61,19 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 		}
 	}
 	return nil
+}
+
+// notePosition notes the log position of the bundle's next message. It tells equal changes of a transaction apart.
+func (b *bundle) notePosition(s *record.Source) {
+	if s.Snapshot { // the position differs when the row is read again
+		return
+	}
+	if b.positions == nil {
+		b.positions = map[int]uint64{}
+	}
+	hash := fnv.New64a()
+	_, _ = fmt.Fprint(hash, s.File, " ", s.Pos, s.Row) // a hash never fails
+	b.positions[len(b.msgs)] = hash.Sum64()
 }
 
 // made adds what the function made of a message. errors.tolerance decides where that is larger than its topic takes.

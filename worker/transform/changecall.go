@@ -36,6 +36,7 @@ func (f *Function) prepareChanges(ctx context.Context, options *transformv1.Chan
 	if err != nil {
 		return err
 	}
+	f.columns.share(codec)
 	f.changes = &changeRunner{
 		codec: codec, options: options, output: f.opts.Output, enableDeletes: functionDeletes,
 	}
@@ -96,9 +97,12 @@ func checkChangeResults(b *transformv1.ChangeBatch, r *transformv1.ChangeBatchRe
 	case len(r.Results) != len(b.Changes):
 		return fmt.Errorf("it has %d results for %d changes", len(r.Results), len(b.Changes))
 	}
+	blocked := map[uint32]bool{}
 	for i, result := range r.Results {
-		switch action, n := result.Action, len(result.Changes); {
+		switch action, n, group := result.Action, len(result.Changes), b.Changes[i].Group; {
 		case action == transformv1.Action_ACTION_FAIL:
+			blocked[group] = blocked[group] || result.Retriable
+		case action == transformv1.Action_ACTION_UNSPECIFIED && blocked[group]:
 		case action == transformv1.Action_ACTION_DROP && n == 0:
 		case action == transformv1.Action_ACTION_REPLACE && n > 0:
 		default:

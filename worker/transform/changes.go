@@ -92,6 +92,7 @@ func (r *changeRunner) apply(in []kafka.Fetched, state *keyed.View, handle handl
 func fail(o *pipe.Outcome, err error) {
 	if o.Action != pipe.Fail {
 		o.Action, o.Records, o.Reason, o.Retriable = pipe.Fail, nil, err.Error(), connectors.IsRetriable(err)
+		o.Skipped = errors.Is(err, pipe.ErrSkipped)
 	}
 }
 
@@ -173,14 +174,14 @@ func (r *changeRunner) groupKey(m *kafka.Fetched, c *change.Change) (key string,
 }
 
 // changeID returns an id that is the same in every retry. A source's messages have no offset yet, so their content
-// identifies them.
+// and their position in the source's log identify them.
 func changeID(m *kafka.Fetched, c *change.Change, nth int) string {
 	if m.Offset < 0 {
 		source := c.Source
 		if source.Snapshot {
 			source.TimeMS, source.GTID = 0, "" // these differ when the row is read again
 		}
-		text := fmt.Appendf(nil, "%s %d %s", c.Op, source.TimeMS, source.GTID)
+		text := fmt.Appendf(nil, "%s %d %s %d", c.Op, source.TimeMS, source.GTID, m.LogPosition)
 		return fmt.Sprintf("%s-%.16x", m.Topic, sha256.Sum256(c.Before.AppendJSON(c.Row.AppendJSON(text))))
 	}
 	id := m.Topic + "-" + strconv.Itoa(int(m.Partition)) + "@" + strconv.FormatInt(m.Offset, 10)
@@ -191,6 +192,9 @@ func changeID(m *kafka.Fetched, c *change.Change, nth int) string {
 }
 
 func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *transformv1.ChangeResult) error {
+	if r.Action == transformv1.Action_ACTION_UNSPECIFIED {
+		return connectors.Retriable(pipe.ErrSkipped)
+	}
 	if r.Action == transformv1.Action_ACTION_FAIL {
 		failed := pipe.Outcome{Reason: cmp.Or(r.Reason, "the function gave no reason"), Retriable: r.Retriable}
 		return failed.Err()
@@ -249,6 +253,7 @@ func (r *changeRunner) addOutput(o *pipe.Outcome, m *kafka.Fetched, from *change
 	if o.Action == pipe.Fail {
 		return nil
 	}
+	to.Sample = isSample(m)
 	// In a source or sink, the topic's own subject has the schema before the function.
 	made, err := r.codec.Encode(m, from, to, cmp.Or(topic, r.output, m.Topic+".function"))
 	if err != nil {

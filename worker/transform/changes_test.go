@@ -47,7 +47,7 @@ func goChanges() millrace.Function {
 			if row["do"] == "delete" {
 				c.State.Delete()
 			}
-			err = map[any]error{"fail": errors.New("no")}[row["do"]]
+			err = map[any]error{"fail": errors.New("no"), "retry": millrace.Retry(errors.New("away"))}[row["do"]]
 		case "waiting":
 			if waiting.Add(1) == 3 {
 				close(barrier)
@@ -259,6 +259,7 @@ func checkStateAndConcurrency(t *testing.T, f pipe.Function) {
 	count := func(id int, do string) kafka.Fetched { return row("counted", id, do) }
 	hasInOrder(t, results(t, f, count(1, ""), count(2, ""), count(1, "fail"), count(1, "")),
 		`"n":1`, `"n":1`, "failed", `"n":2`)
+	hasInOrder(t, results(t, f, count(3, "retry"), count(4, ""), count(3, "")), "away", `"n":1`, pipe.ErrSkipped.Error())
 	hasInOrder(t, results(t, f, count(1, "delete"), count(1, ""), count(2, "expire")), `"n":3`, `"n":1`, `"n":2`)
 	testkit.Eventually(t, 10*time.Second, "the state's expiry", func() error {
 		if got := results(t, f, count(2, "expire")); !strings.Contains(got, `"n":1}`) {
@@ -269,6 +270,15 @@ func checkStateAndConcurrency(t *testing.T, f pipe.Function) {
 	// These calls end only if all three are open at the same time.
 	const id = `"seen":"shop.waiting-0@0"`
 	hasInOrder(t, results(t, f, row("waiting", 1, ""), row("waiting", 2, ""), row("waiting", 3, "")), id, id, id)
+}
+
+// In a source, equal changes of one transaction differ only in their position.
+func TestIDsInSource(t *testing.T) {
+	c := &change.Change{Op: change.Update}
+	id := func(position uint64) string { return changeID(&kafka.Fetched{Offset: -1, LogPosition: position}, c, 0) }
+	if first, again, second := id(1), id(1), id(2); first != again || first == second {
+		t.Errorf("the ids are %s, %s and %s; only the first two must be equal", first, again, second)
+	}
 }
 
 // All SDKs have the same view of a change.

@@ -109,6 +109,7 @@ func planOf(v configdef.Values, d runner.Deps) (pipe.Plan, error) {
 		return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), openExpression(v, d))}, nil
 	}
 	o, err := optionsOf(v, d)
+	o.columns = newColumnStore(d, o.Command, o.Addresses, o.Config)
 	return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), opener(o))}, err
 }
 
@@ -213,7 +214,7 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 	if err != nil {
 		return plan, redact.Error(err)
 	}
-	o.Named, o.Usage = true, usage
+	o.Named, o.Usage, o.columns = true, usage, newColumnStore(d, version.Digest, o.Config)
 	for _, set := range more {
 		set(&o)
 	}

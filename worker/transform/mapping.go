@@ -23,6 +23,7 @@ type expression struct {
 	limit   time.Duration
 	usage   *runner.Usage
 	changes *changeRunner // nil unless it is a row mapping
+	columns columnNotes
 }
 
 // openExpression returns what starts instances of a config's mapping.
@@ -30,6 +31,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 	usage := &d.Progress.Usage
 	m, err := mapping.Compile(v.String(spec.Mapping), uint64(v.Int(spec.MappingCost)))
 	limit := v.Duration(spec.BatchTimeout)
+	columns := newColumnStore(d, v.String(spec.Mapping))
 	return func(context.Context) (pipe.Function, error) {
 		if err != nil { // the spec has looked, so an older version of the language accepted what this one does not
 			return nil, fmt.Errorf("%s: %w", spec.Mapping, err)
@@ -40,6 +42,11 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 			return e, nil
 		}
 		codec, err := change.NewCodec(d.Converters)
+		if err != nil {
+			return nil, err
+		}
+		e.columns.store = columns
+		e.columns.share(codec)
 		e.changes = &changeRunner{
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
@@ -47,7 +54,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		if v.String(spec.Tables) != "" { // otherwise most tables lack the columns
 			e.changes.masked = m.MaskedColumns()
 		}
-		return e, err
+		return e, nil
 	}
 }
 
@@ -64,6 +71,10 @@ var errSlow = errors.New("the mapping takes longer than function.batch.timeout.m
 
 // Apply implements pipe.Function.
 func (e *expression) Apply(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
+	return e.columns.around(ctx, func() ([]pipe.Outcome, error) { return e.mapAll(ctx, records) })
+}
+
+func (e *expression) mapAll(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
 	began := time.Now()
 	out := make([]pipe.Outcome, 0, len(records))
 	for len(out) < len(records) {
@@ -121,4 +132,7 @@ func (e *expression) one(ctx context.Context, m *kafka.Fetched) pipe.Outcome {
 }
 
 // Close implements pipe.Function.
-func (e *expression) Close() error { return nil }
+func (e *expression) Close() error {
+	e.columns.close()
+	return nil
+}

@@ -90,6 +90,7 @@ func (y yard) run(name, evil string, more map[string]string) *line {
 	log := testkit.Logger(y)
 	d := runner.Deps{
 		Kafka: y.kafka, ClusterID: "test", Admins: &kafka.Admins{}, Lease: lease.Hold(), Gate: &runner.Gate{}, Progress: l.progress, Signals: &runner.Signals{}, Logger: log, Connector: name, Tasks: 1,
+		OffsetsTopic: "offsets",
 		Settings: runner.Settings{
 			MaxRecords: 10_000, MaxBytes: 8 << 20, Topics: []string{name}, Group: "connect-" + name,
 			Creation: runner.Creation{Default: kafka.TopicConfig{Partitions: 1, Replication: 1}},

@@ -1,9 +1,11 @@
 package transform
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,8 +19,16 @@ import (
 
 // The function replaces email and removes phone. For all that the worker knows, it may also mask some values of a.
 func TestFunctionFailsAtRenameOfMaskedColumn(t *testing.T) {
+	var upper atomic.Bool // the function changes the renamed column, but does not mask it
 	function, o := goChanges(), options(t, "")
+	handle := function.OnChange
 	function.State = false
+	function.OnChange = func(ctx context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
+		if upper.Load() {
+			c.Row.Replace("b", "CLEAR")
+		}
+		return handle(ctx, c)
+	}
 	o.Command, o.Addresses = nil, []string{serveAt(t, &millrace.Server{Function: function})}
 	probe := func(column string) (p tableevent.Probe) {
 		p.Value = fmt.Appendf(nil, `{"type":"INSERT","database":"shop","table":"people","es":7,"pkNames":["id"],`+
@@ -30,7 +40,9 @@ func TestFunctionFailsAtRenameOfMaskedColumn(t *testing.T) {
 		{"phone", "", "in place of phone"},
 		{"a", "people", "add people.b to function.renames.accepted"},
 		{"a", "people.b", "<nil>"},
+		{"email", "upper", "add people.b to function.renames.accepted"},
 	} {
+		upper.Store(x[1] == "upper")
 		old, want := x[0], x[2]
 		o.Renames = x[1:2]
 		plan := pipe.Plan{Scale: pipe.Scale{Min: 1, Max: 1, Idle: time.Minute, Drain: time.Second}, Open: opener(o)}

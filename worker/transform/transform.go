@@ -72,6 +72,8 @@ type Options struct {
 	Output     string
 	// Event is the value of function.event.
 	Event string
+
+	columns *columnStore // nil outside a task
 }
 
 // maxMessage bounds what one batch may be on the wire.
@@ -104,6 +106,7 @@ type Function struct {
 	deniedAt time.Time
 	// changes is set if the function handles changes of rows.
 	changes *changeRunner
+	columns columnNotes
 	// state is that of the current call. scratch holds it outside a task.
 	state   *keyed.View
 	scratch *keyed.Store
@@ -115,7 +118,7 @@ func Open(ctx context.Context, o Options) (*Function, error) {
 	if o.Usage == nil {
 		o.Usage = &runner.Usage{}
 	}
-	f := &Function{opts: o, max: o.MaxRecords, release: func() {}}
+	f := &Function{opts: o, max: o.MaxRecords, release: func() {}, columns: columnNotes{store: o.columns}}
 	if o.Files != nil {
 		dir, release, err := o.Files(ctx)
 		if err != nil {
@@ -346,6 +349,7 @@ func (f *Function) Close() error {
 	}
 	f.drop()
 	f.release()
+	f.columns.close()
 	if f.scratch != nil {
 		f.scratch.Close()
 	}
@@ -354,6 +358,13 @@ func (f *Function) Close() error {
 
 // Apply implements pipe.Function.
 func (f *Function) Apply(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
+	if f.changes == nil {
+		return f.applyBatches(ctx, records)
+	}
+	return f.columns.around(ctx, func() ([]pipe.Outcome, error) { return f.applyBatches(ctx, records) })
+}
+
+func (f *Function) applyBatches(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
 	var out []pipe.Outcome
 	for len(records) > 0 {
 		n, size := 0, 0

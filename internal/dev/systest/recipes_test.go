@@ -112,7 +112,8 @@ func TestGuideRecipes(t *testing.T) {
 	from.run(t, "INSERT INTO orders VALUES (5,1,'c',3)", "UPDATE orders SET amount = 12 WHERE id = 1",
 		"UPDATE customers SET name = 'Anna', email = 'anna@example.com' WHERE id = 1", "DELETE FROM customers WHERE id = 2",
 		"INSERT INTO customers VALUES (9,'Cy','cy@example.com',NULL)", "UPDATE items SET order_id = 4 WHERE id = 11",
-		"DELETE FROM orders WHERE id = 3", "DELETE FROM items WHERE id = 9")
+		"DELETE FROM orders WHERE id = 3", "DELETE FROM items WHERE id = 9",
+		"INSERT INTO orders VALUES (6,1,'d',1)", "UPDATE orders SET reference = 'a' WHERE id = 6")
 	if err := f.Nodes[0].Start(); err != nil {
 		t.Fatal(err)
 	}

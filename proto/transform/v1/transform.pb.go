@@ -1468,7 +1468,8 @@ func (x *ChangeBatchResult) GetResults() []*ChangeResult {
 
 type ChangeResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// REPLACE, DROP or FAIL.
+	// REPLACE, DROP or FAIL. After a retriable FAIL, the function must not handle the group's later changes of the batch.
+	// Their action is UNSPECIFIED, and the worker sends them again.
 	Action    Action    `protobuf:"varint,1,opt,name=action,proto3,enum=millrace.transform.v1.Action" json:"action,omitempty"`
 	Changes   []*Change `protobuf:"bytes,2,rep,name=changes,proto3" json:"changes,omitempty"`
 	Reason    string    `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`

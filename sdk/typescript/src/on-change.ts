@@ -32,7 +32,11 @@ export function handleChanges<S extends Settings>(
   config: Config<S>,
   { changes, states }: ChangeBatch,
 ): Promise<ChangeResult[]> {
+  const blocked = new Set<number>(); // the groups that wait for a retry
   const handle = async (c: Change): Promise<ChangeResult> => {
+    if (blocked.has(c.group)) {
+      return { action: Action.ACTION_UNSPECIFIED, changes: [], reason: "", retriable: false, state: undefined };
+    }
     try {
       const state = f.state ? new State(states[c.group]) : undefined;
       const made = outputs(await f.handle(input(c, state), config), c);
@@ -44,6 +48,9 @@ export function handleChanges<S extends Settings>(
     } catch (e) {
       console.error(e);
       const retriable = e instanceof RetryError;
+      if (retriable) {
+        blocked.add(c.group);
+      }
       return { action: Action.ACTION_FAIL, changes: [], reason: reason(e), retriable, state: undefined };
     }
   };

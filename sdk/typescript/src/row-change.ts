@@ -100,10 +100,10 @@ export class RowChange {
     return this.#state;
   }
 
-  /** Sets a column, unless it is NULL or missing. */
+  /** Sets a column, unless it is NULL or missing. `value` can be a function of the present value. */
   replace(column: string, value: unknown): this {
     if (this.row[column] !== null && this.row[column] !== undefined) {
-      this.row[column] = value;
+      this.row[column] = typeof value === "function" ? (value as (old: unknown) => unknown)(this.row[column]) : value;
     }
     return this;
   }

@@ -1,5 +1,5 @@
 // The function of changes_test.go. The table's name selects what it does.
-import { Exact, onChange, serve } from "../../../sdk/typescript/dist/src/index.js";
+import { Exact, onChange, RetryError, serve } from "../../../sdk/typescript/dist/src/index.js";
 
 let waiting = 0;
 let open;
@@ -10,13 +10,14 @@ async function handle(change) {
   if (change.table === "renamed") {
     change.row = Object.fromEntries(Object.entries(row).map(([name, v]) => [name === "id" ? name : `${name}2`, v]));
   } else if (change.table === "people") {
-    change.replace("email", "hidden address");
+    change.replace("email", () => "hidden address");
     delete row.phone;
     row.fee = new Exact("decimal", "0.10");
   } else if (change.table === "counted") {
     row.n = (state.get() ?? 0) + 1;
     state.set(row.n, row.do === "expire" ? { ttlMs: 1 } : {});
     if (row.do === "delete") state.delete();
+    if (row.do === "retry") throw new RetryError("away");
     if (row.do === "fail") throw new Error("no");
   } else if (change.table === "waiting") {
     if (++waiting === 3) open();

@@ -4,7 +4,7 @@ import asyncio
 import copy
 from decimal import Decimal
 
-from millrace import RowChange, on_change
+from millrace import RetryError, RowChange, on_change
 
 barrier: list[asyncio.Event] = []
 
@@ -23,6 +23,8 @@ async def handle(change: RowChange) -> RowChange:
         change.state.set(row["n"], ttl=0.001 if row["do"] == "expire" else None)
         if row["do"] == "delete":
             change.state.delete()
+        if row["do"] == "retry":
+            raise RetryError("away")
         if row["do"] == "fail":
             raise ValueError("no")
     elif change.table == "waiting":

@@ -165,5 +165,8 @@ def _text_of(name: str, value: Any) -> tuple[Any, str]:
     if isinstance(value, time) and not value.tzinfo:
         return pb.TYPE_TIME, value.isoformat()
     if isinstance(value, (dict, list)):
-        return pb.TYPE_JSON, _dump(value)
+        try:
+            return pb.TYPE_JSON, _dump(value)
+        except TypeError as e:
+            raise TypeError(f"column {name}: {e}; convert the value with str() or float()") from None
     raise TypeError(f"column {name} cannot hold a {type(value).__name__}")

@@ -21,12 +21,17 @@ class ChangeFunction(Function):
 
     def _changes(self, batch: pb.ChangeBatch, config: dict[str, Any]) -> list[pb.ChangeResult]:
         states = list(batch.states)
+        blocked: set[int] = set()  # the groups that wait for a retry
 
         async def call(change: pb.Change) -> pb.ChangeResult:
+            if change.group in blocked:
+                return pb.ChangeResult()
             try:
                 return await self._change(change, states, config)
             except Exception as e:  # noqa: BLE001 - any error of the handler fails only its change
                 failed = _failed(e)
+                if failed.retriable:
+                    blocked.add(change.group)
                 return pb.ChangeResult(action=failed.action, reason=failed.reason, retriable=failed.retriable)
 
         return self._calls.run(batch.changes, lambda change: change.group, call)

@@ -226,7 +226,10 @@ export interface ChangeBatchResult {
 }
 
 export interface ChangeResult {
-  /** REPLACE, DROP or FAIL. */
+  /**
+   * REPLACE, DROP or FAIL. After a retriable FAIL, the function must not handle the group's later changes of the batch.
+   * Their action is UNSPECIFIED, and the worker sends them again.
+   */
   action: Action;
   changes: Change[];
   reason: string;

@@ -1,4 +1,4 @@
-package sink
+package runner
 
 import (
 	"context"
@@ -8,23 +8,25 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/worker/runner"
 )
 
-// notes implements connectors.Notes on the topic of the source offsets. It belongs to the task's goroutine.
-type notes struct {
-	d        runner.Deps
+// Notes implements connectors.Notes on the topic of the source offsets. It belongs to one goroutine.
+type Notes struct {
+	d        Deps
 	admin    *kafka.Admin
 	producer *kafka.Producer // nil until something is saved, and after an error
 	parts    int32           // of the topic, when the producer was made
 	undo     func()
 }
 
+// NewNotes returns the notes of a task's connector.
+func NewNotes(d Deps, admin *kafka.Admin) *Notes { return &Notes{d: d, admin: admin} }
+
 // notesLimit bounds how long a note may take.
 const notesLimit = 30 * time.Second
 
 // Load implements connectors.Notes.
-func (n *notes) Load(ctx context.Context) (map[string]json.RawMessage, error) {
+func (n *Notes) Load(ctx context.Context) (map[string]json.RawMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, notesLimit)
 	defer cancel()
 	found, err := kafka.ReadNotes(ctx, n.d.Kafka, n.admin, n.d.OffsetsTopic, n.d.Connector)
@@ -36,17 +38,17 @@ func (n *notes) Load(ctx context.Context) (map[string]json.RawMessage, error) {
 }
 
 // Save implements connectors.Notes.
-func (n *notes) Save(ctx context.Context, list ...connectors.Note) error {
+func (n *Notes) Save(ctx context.Context, list ...connectors.Note) error {
 	ctx, cancel := context.WithTimeout(ctx, notesLimit)
 	defer cancel()
 	if err := n.save(ctx, list); err != nil {
-		n.close()
+		n.Close()
 		return connectors.Retriable(fmt.Errorf("cannot write notes of the connector to topic %s: %w", n.d.OffsetsTopic, err))
 	}
 	return nil
 }
 
-func (n *notes) save(ctx context.Context, list []connectors.Note) error {
+func (n *Notes) save(ctx context.Context, list []connectors.Note) error {
 	if n.producer == nil {
 		if err := n.admin.EnsureTopic(ctx, n.d.OffsetsTopic, kafka.OffsetsTopicConfig()); err != nil {
 			return err
@@ -74,7 +76,8 @@ func (n *notes) save(ctx context.Context, list []connectors.Note) error {
 	return n.producer.Commit(ctx)
 }
 
-func (n *notes) close() {
+// Close releases the producer. A later Save creates a new one.
+func (n *Notes) Close() {
 	if n.producer != nil {
 		n.undo()
 		_ = n.producer.Close()

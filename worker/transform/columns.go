@@ -1,0 +1,135 @@
+package transform
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// columnStore keeps the columns of a function's results in the connector's notes, so that they outlive the task. All
+// instances of one version share it.
+type columnStore struct {
+	deps     runner.Deps
+	returned *change.Returned
+	// prefix begins the names of the version's notes.
+	prefix string
+
+	mu     sync.Mutex
+	loaded bool
+}
+
+// columnNote is the stored form of one table.
+type columnNote struct {
+	Table   change.OutputTable      `json:"table"`
+	Columns []change.ReturnedColumn `json:"columns"`
+}
+
+// newColumnStore returns nil outside a task. version identifies the function's code and settings.
+func newColumnStore(d runner.Deps, version ...any) *columnStore {
+	if d.OffsetsTopic == "" {
+		return nil
+	}
+	return &columnStore{deps: d, returned: change.NewReturned(), prefix: "columns/" + shortHash(version...) + "/"}
+}
+
+func shortHash(values ...any) string {
+	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", values)))
+}
+
+// columnNotes is one instance's connection to a columnStore. Its methods do nothing without a store.
+type columnNotes struct {
+	store *columnStore
+	notes *runner.Notes // nil until it is needed
+	// release returns the admin client of notes.
+	release func(error)
+}
+
+// share makes a codec use the store.
+func (n *columnNotes) share(codec *change.Codec) {
+	if n.store != nil {
+		codec.Returned = n.store.returned
+	}
+}
+
+// around runs a call of the function, and returns when the new columns of its results are durable.
+func (n *columnNotes) around(ctx context.Context, call func() ([]pipe.Outcome, error)) ([]pipe.Outcome, error) {
+	if n.store == nil {
+		return call()
+	}
+	if err := n.load(ctx); err != nil {
+		return nil, err
+	}
+	out, err := call()
+	if err != nil {
+		return nil, err
+	}
+	return out, n.store.returned.Save(func(tables map[change.OutputTable][]change.ReturnedColumn) error {
+		return n.save(ctx, tables)
+	})
+}
+
+func (n *columnNotes) connect(ctx context.Context) error {
+	if n.notes != nil {
+		return nil
+	}
+	d := n.store.deps
+	admin, release, err := d.Admins.Get(ctx, d.Kafka)
+	if err == nil {
+		n.notes, n.release = runner.NewNotes(d, admin), release
+	}
+	return err
+}
+
+func (n *columnNotes) load(ctx context.Context) error {
+	s := n.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.loaded {
+		return nil
+	}
+	if err := n.connect(ctx); err != nil {
+		return err
+	}
+	stored, err := n.notes.Load(ctx)
+	for name, value := range stored {
+		var note columnNote
+		if strings.HasPrefix(name, s.prefix) && json.Unmarshal(value, &note) == nil {
+			s.returned.Restore(note.Table, note.Columns)
+		}
+	}
+	s.loaded = err == nil
+	return err
+}
+
+func (n *columnNotes) save(ctx context.Context, tables map[change.OutputTable][]change.ReturnedColumn) error {
+	if err := n.connect(ctx); err != nil {
+		return err
+	}
+	var list []connectors.Note
+	for table, columns := range tables {
+		value, err := json.Marshal(columnNote{table, columns})
+		if err != nil {
+			return err
+		}
+		// Each task has its own notes, or it would overwrite the columns that only another task has seen.
+		name := fmt.Sprintf("%s%d/%s", n.store.prefix, n.store.deps.Task, shortHash(table))
+		list = append(list, connectors.Note{Name: name, Value: value})
+	}
+	return n.notes.Save(ctx, list...)
+}
+
+func (n *columnNotes) close() {
+	if n.notes != nil {
+		n.notes.Close()
+		n.release(nil)
+		n.notes = nil
+	}
+}
