@@ -24,8 +24,8 @@ const (
 	// recentXIDs is how many transactions the stream remembers to have emitted. One that was committed before so many others is visible: only
 	// a session that waits for a synchronous standby is late, and there are fewer sessions than this.
 	recentXIDs = 16384
-	// askMin and askMax bound the pause between two questions for the server's position.
-	askMin, askMax = 2 * time.Millisecond, 50 * time.Millisecond
+	// askShortest and askLongest bound the pause between two questions for the server's position.
+	askShortest, askLongest = 2 * time.Millisecond, 50 * time.Millisecond
 )
 
 // stream follows the log and makes batches of it. Its fields are owned by the goroutine of run, but for durable, stored and retained; others send it functions
@@ -197,11 +197,11 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 	defer tick.Stop()
 	defer s.preloaded.hangUp()
 	// While a chunk waits, the stream asks for the server's position. The server reports it by itself, but late.
-	impatient, patience := time.NewTimer(askMax), askMax
+	impatient, patience := time.NewTimer(askLongest), askLongest
 	defer impatient.Stop()
 	ask := func(again time.Duration) {
 		if patience = again; !s.snap.Waits() {
-			patience = askMax
+			patience = askLongest
 		} else if !s.inTxn {
 			r.tell(true)
 		}
@@ -236,9 +236,9 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			if err := s.snap.Emit(ctx); err != nil {
 				return err
 			}
-			ask(askMin)
+			ask(askShortest)
 		case <-impatient.C:
-			ask(min(2*patience, askMax))
+			ask(min(2*patience, askLongest))
 		case <-tick.C:
 			s.preloaded.hangUp()
 			if s.report != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
@@ -44,7 +45,8 @@ func (versionRows) Equal(stored, d *document) bool {
 // the id depends only on the record, and the first write stays.
 func pastVersion(w *write, nth int32, doc *document) *write {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d", w.id, w.version, nth))
-	return &write{place: place{w.index, fmt.Sprintf("%x", sum[:16])}, version: 1, once: true, doc: doc, record: w.record}
+	id := hex.EncodeToString(sum[:16])
+	return &write{place: place{w.index, id}, version: 1, once: true, doc: doc, record: w.record}
 }
 
 // writeHistory stores the versions that the pending writes end, and gives the new versions their times.

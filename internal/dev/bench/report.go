@@ -184,7 +184,8 @@ func tableOf(r report) string {
 			if len(theirs) > 0 {
 				ratio = fmt.Sprintf("%.2g ×", median(ours)/median(theirs))
 			}
-			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", sh.name, f.name, spread(theirs), spread(ours), ratio, spread(again))
+			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n", sh.name, f.name,
+				spread(theirs), spread(ours), ratio, spread(again))
 			if loose := get("Millrace at least once"); len(loose) > 0 {
 				fmt.Fprintf(&b, "| %s | %s, at least once | | %s | | |\n", sh.name, f.name, spread(loose))
 			}
