@@ -99,9 +99,11 @@ func (e *event) apply(ctx context.Context) error {
 	if err := e.inspect(ctx); err != nil { // the older records are durable from here on
 		return err
 	}
-	e.noteLosses()
 	s.Next, s.Epoch, s.TimeMS = e.sample.Offset, e.f.tc.Epoch, max(s.TimeMS, e.timeMS)
 	s.AppliedMS = time.Now().UnixMilli()
+	if err := e.noteLosses(ctx); err != nil {
+		return err
+	}
 	steps := []func(context.Context) error{
 		e.place, e.planColumns, e.convert, e.dropColumns, e.beginReload, e.ensure, e.copyColumns, e.fillColumns,
 		e.endReload,

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"context"
 	"slices"
 	"strings"
 
@@ -26,12 +27,12 @@ func (f *Follower) CheckAddition(table, column string) error {
 	return nil
 }
 
-// noteLosses reports a table or column that a user has dropped, before the event creates it again.
-func (e *event) noteLosses() {
+// noteLosses stores a flaw for a table or column that a user has dropped, before the event creates it again.
+func (e *event) noteLosses(ctx context.Context) error {
 	s := e.s
 	complete := s.Complete && s.Target != "" && !s.Dropped
 	if s.Complete = false; !complete {
-		return
+		return nil
 	}
 	lost := func(c tables.KnownColumn) bool {
 		same := func(name string) bool { return strings.EqualFold(name, c.Name) }
@@ -42,7 +43,10 @@ func (e *event) noteLosses() {
 		s.Flaw, s.Heals = &connectors.Finding{Table: e.Name, Message: message, Fix: fixByReload}, false
 	} else if at := slices.IndexFunc(s.Layout.Columns, lost); at >= 0 && !e.f.Schemaless && len(e.peers()) == 0 {
 		e.flaw(fixByReload, "lacks the older values of column %q, which was dropped in the target", s.Layout.Columns[at].Name)
+	} else {
+		return nil
 	}
+	return e.f.save(ctx, s)
 }
 
 // completes reports whether the target is known to have all typed columns of the layout after the event.

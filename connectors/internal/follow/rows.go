@@ -33,13 +33,17 @@ func (f *Follower) Row(
 		return c, err
 	}
 	s := f.stateOf(table, r, c)
-	switch {
-	case s == nil && tables.IsTombstone(c) && f.changeLogs[r.From()]:
-		return nil, nil // it repeats a delete
-	case s == nil: // a function may give rows another table name than the sample, and they need the stamp too
+	own := s != nil
+	if !own {
+		if tables.IsTombstone(c) && f.changeLogs[r.From()] {
+			return nil, nil // it repeats a delete
+		}
+		// A function may give rows another table name than the sample, and they need the stamp too.
 		s = f.routes[routeKey{partitionOf(r), route{Target: table}}]
-	case r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s):
-		return nil, nil
+		own = s != nil && s.Origin == r.Topic
+	}
+	if own && r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s) {
+		return nil, nil // the row was written before the table's last event
 	}
 	c, err := f.withShape(s, r, c)
 	if s == nil || err != nil {
