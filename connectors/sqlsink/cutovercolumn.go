@@ -230,7 +230,7 @@ func (r *cutoverRun) alterClause(c *catalogColumn, forms []string) string {
 	}
 	// MODIFY resets every attribute that it does not repeat.
 	clause := "MODIFY " + name + " " + c.declared
-	if c.collation != "" && !strings.HasPrefix(forms[0], "COLLATE ") {
+	if c.collation != "" && (len(forms) == 0 || !strings.HasPrefix(forms[0], "COLLATE ")) {
 		clause += " COLLATE " + r.Target.identifier(c.collation)
 	}
 	clause += " " + strings.Join(forms, " ")
