@@ -205,7 +205,7 @@ func (c *Comparison) sample(ctx context.Context, list []*suspect, rows [2]map[st
 	const samples, pause = 16, 60 * time.Millisecond
 	var keys [][]string
 	for _, s := range list {
-		if k := id(s.key); c.o.Marks > 1 && s.looks+1 >= c.o.Marks && rows[1][k].state() == s.copy {
+		if k := id(s.key); c.o.Marks > 1 && s.looks > 0 && rows[1][k].state() == s.copy {
 			keys = append(keys, s.key)
 		}
 	}

@@ -134,7 +134,7 @@ func (s *Service) runCheck(ctx context.Context, p *pipeline.Pipeline, c *check) 
 	if c.in.Cutover {
 		run = r.cutOver
 	}
-	if err := run(ctx); ctx.Err() != nil {
+	if err := s.guard(func() error { return run(ctx) }); ctx.Err() != nil {
 		r.out.Error = "the check was stopped"
 	} else if err != nil {
 		r.out.Error = r.explain(err)

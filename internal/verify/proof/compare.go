@@ -23,9 +23,10 @@ const (
 	keysShown   = 10
 	// keylessRowsMax is the largest table that the background comparison reads in one statement.
 	keylessRowsMax = 1_000_000
-	// A row differs if it does so at marksNeeded marks in a row. After looksMax reads, it changes too often.
-	marksNeeded = 2
-	looksMax    = 8
+	// A row differs if it does so at marksNeeded marks in a row. With fewer marks, a row that alternates between two
+	// states too often differs by chance. After looksMax reads, a row changes too often to be compared.
+	marksNeeded = 4
+	looksMax    = 10
 )
 
 var errOmitted = errors.New("except excludes the whole table")

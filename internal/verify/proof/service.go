@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -165,6 +166,17 @@ func (s *Service) Findings(sink string) (list []health.Problem) {
 		list = append(list, found[key])
 	}
 	return list
+}
+
+// guard logs a panic and returns it as an error, so that it does not end the node (I9).
+func (s *Service) guard(run func() error) (err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("the check panicked: %v", cause)
+			s.cluster.Log.Error("a check of a pipeline panicked", "err", cause, "stack", string(debug.Stack()))
+		}
+	}()
+	return run()
 }
 
 // claimTargets reserves a pipeline's targets for DDL. It returns nil if they are reserved already.

@@ -91,7 +91,7 @@ func (s *Service) watch(ctx context.Context, running *sync.WaitGroup, p *pipelin
 			tables := w.cluster.tables(p)
 			pause = max(time.Second, time.Duration(len(tables))*lookPerTable)
 			if !w.loadAdvances(tables) && (len(w.due(0)) > 0 || w.indexMayBlock() || w.alertMayBeStale()) {
-				w.round(ctx)
+				_ = s.guard(func() error { w.round(ctx); return nil }) // guard logs a panic
 				pause = min(w.every, roundPause)
 			}
 		}
