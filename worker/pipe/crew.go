@@ -2,6 +2,7 @@ package pipe
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -52,12 +53,26 @@ func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState) (*
 	}
 	if o.Canary != nil {
 		// Before the first record: its keys are with it already, and stay.
-		if _, _, err := c.followCanary(ctx, c.pool.current(), &patience{}); err != nil {
+		if err := c.resumeCanary(ctx); err != nil {
 			c.close()
 			return nil, err
 		}
 	}
 	return c, nil
+}
+
+// resumeCanary gives the canary its keys. If it was promoted while the function started, it becomes the current version
+// first, so that its keys do not return to the older one.
+func (c *crew) resumeCanary(ctx context.Context) error {
+	if c.opts.Now != nil {
+		if now, err := c.opts.Now(); err == nil && now.Digest != c.opts.Plan.Digest {
+			if _, _, err := c.followVersion(ctx, &patience{}); err != nil && !errors.Is(err, errOutdated) {
+				return err
+			}
+		}
+	}
+	_, _, err := c.followCanary(ctx, c.pool.current(), &patience{})
+	return err
 }
 
 // begin starts the current version, or the one that it falls back to.
