@@ -239,6 +239,25 @@ func keepCanary(t *testing.T, seed uint64, ill string) {
 	}
 }
 
+// A canary is promoted while the task starts. The first record already goes through it.
+func TestCanaryPromotedDuringStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := &deployment{plan: always("1", Outcome{Action: Keep, Reason: "old"})}
+		options := d.options()
+		d.change(func() { d.plan = always("2", Outcome{Action: Keep, Reason: "promoted"}) })
+		deps := runner.Deps{Logger: slog.New(slog.DiscardHandler), Progress: runner.NewProgress()}
+		f, err := NewInline(t.Context(), deps, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if out, err := f.Apply(t.Context(), input(1, someKey).in); err != nil || out[0].Reason != "promoted" {
+			t.Errorf("got %v, %v", out, err)
+		}
+	})
+}
+
 // A canary that hangs is taken back, and its function is not asked again: the answer to what was broken off may still come.
 func TestCanaryIsCutOnce(t *testing.T) {
 	t.Parallel()
