@@ -23,8 +23,8 @@ const (
 	keysShown   = 10
 	// keylessRowsMax is the largest table that the background comparison reads in one statement.
 	keylessRowsMax = 1_000_000
-	// A row differs if it does so at marksNeeded marks in a row. With fewer marks, a row that alternates between two
-	// states too often differs by chance. After looksMax reads, a row changes too often to be compared.
+	// A row is reported if it differs at marksNeeded consecutive marks. Fewer marks raise false alarms for rows that
+	// alternate between two states. After looksMax reads, a row counts as changing too often to be compared.
 	marksNeeded = 4
 	looksMax    = 10
 )
