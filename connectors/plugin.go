@@ -48,6 +48,10 @@ type Plugin struct {
 	// Transactions, of a source, says that its batches tell where its transactions end, if they are asked to (SourceContext.Whole).
 	Transactions bool
 
+	// Helpers, of a source without a Plan, gives it tasks.max tasks, if it has Kafka's transactions. Task 0 follows
+	// the source and takes the signals. The others only write rows of its snapshot; see SourceContext.Peers.
+	Helpers bool
+
 	// Watches, of a source, says that its tasks have something to tell while they are paused, as of the log that a server keeps for them: they begin then, too.
 	Watches bool
 

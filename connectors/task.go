@@ -100,6 +100,8 @@ type SourceContext struct {
 	// Whole asks a source whose plugin has Transactions for a batch at the end of each transaction that an earlier batch has ended within, though it has no records:
 	// the worker waits for it.
 	Whole bool
+	// Peers reaches the connector's other tasks. It is nil without Kafka's transactions.
+	Peers Peers
 }
 
 // Cluster is a Kafka cluster as a source sees it.

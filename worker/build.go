@@ -61,7 +61,7 @@ func (w *Worker) task(
 		StateDir:     w.opts.CodeDir + "-state",
 		Faults:       w.opts.Faults,
 	}
-	raw := a.Config
+	raw := taskConfig(a.Config)
 	if p, ok := connectors.Lookup(raw[config.ConnectorClass]); ok {
 		u.Eager = p.Watches
 	}
@@ -253,6 +253,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 	}
 	if p.Kind == connectors.KindSource {
 		s.AtLeastOnce, s.OffsetsEnd = v.String(config.ExactlyOnce) == "disabled", p.OffsetsEnd
+		s.Helpers = p.Helpers
 		s.Stream = strings.TrimSpace(d.Config[connectors.StreamTopicKey])
 		switch v.String(config.Boundary) {
 		case config.BoundaryConnector:
@@ -446,6 +447,20 @@ func usable(raw map[string]string) (parsed, error) {
 	return parsed{p, v, resolved}, nil
 }
 
+// helperSuffix ends the class in the config of a helper task. A worker of an earlier release refuses that class.
+// Otherwise it would run the task as a second reader of the log.
+const helperSuffix = " (helper)"
+
+// taskConfig returns an assigned config without helperSuffix.
+func taskConfig(assigned map[string]string) map[string]string {
+	class, isHelper := strings.CutSuffix(assigned[config.ConnectorClass], helperSuffix)
+	if isHelper {
+		assigned = maps.Clone(assigned)
+		assigned[config.ConnectorClass] = class
+	}
+	return assigned
+}
+
 // plan splits a connector's config into task configs.
 func plan(ctx context.Context, raw map[string]string) ([]map[string]string, error) {
 	c, err := usable(raw)
@@ -455,13 +470,15 @@ func plan(ctx context.Context, raw map[string]string) ([]map[string]string, erro
 	p, resolved := c.plugin, c.resolved
 	limit := int(c.values.Int(config.TasksMax))
 	if p.Plan == nil {
-		n := limit
-		if p.Kind == connectors.KindSource {
+		n, helpers := limit, p.Helpers && c.values.String(config.ExactlyOnce) != "disabled"
+		if p.Kind == connectors.KindSource && !helpers {
 			n = 1
 		}
 		out := make([]map[string]string, n)
 		for i := range out {
-			out[i] = maps.Clone(raw)
+			if out[i] = maps.Clone(raw); i > 0 && helpers {
+				out[i][config.ConnectorClass] += helperSuffix
+			}
 		}
 		return out, nil
 	}

@@ -33,10 +33,7 @@ func preview(ctx context.Context, config map[string]string, most int) ([]record.
 		return nil, err
 	}
 	log := slog.New(slog.DiscardHandler)
-	tc := connectors.SourceContext{TaskContext: connectors.TaskContext{Logger: log}}
-	if err := s.Shape.Prepare(ctx, &cdc.Task{}, tc, s.Partition()); err != nil {
-		return nil, err
-	}
+	s.Shape.WarnTo(log)
 	found, err := s.tables(ctx, c)
 	if err != nil {
 		return nil, err

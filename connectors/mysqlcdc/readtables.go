@@ -11,6 +11,7 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
@@ -96,16 +97,34 @@ func (s *stream) snapshotConn(ctx context.Context) (snapshot.Conn[tableID, logPo
 // Close implements snapshot.Conn.
 func (c *snapshotConn) Close() { c.close() }
 
+// Emitted has the result of emitted in three lines: file, position and GTIDs.
+func (s *stream) Emitted() string {
+	at, gtids := s.emitted()
+	return fmt.Sprintf("%s\n%d\n%s", at.file, at.pos, gtids)
+}
+
 // See implements snapshot.Conn.
-func (c *snapshotConn) See(ctx context.Context, begin func(note func()) error) error {
-	var from logPos
-	var gtids string
-	err := begin(func() { from, gtids = c.s.emitted() })
-	if err == nil {
-		c.suffix, err = c.visible(ctx, from, gtids)
+func (c *snapshotConn) See(ctx context.Context, emitted string) (from logPos, err error) {
+	file, rest, _ := strings.Cut(emitted, "\n")
+	pos, gtids, _ := strings.Cut(rest, "\n")
+	from, c.open = logPos{file, atoi(pos)}, c.s.server.flavor == mysql.MariaDBFlavor
+	c.suffix, err = c.visible(ctx, from, gtids)
+	return from, err
+}
+
+// help runs a task after the first one, which does not read the binlog.
+func (t *source) help(ctx context.Context, tc connectors.SourceContext, s *settings) error {
+	c, info, err := s.dialChecked(ctx)
+	if err != nil {
+		return err
 	}
-	c.open = c.s.server.flavor == mysql.MariaDBFlavor
-	return err
+	c.close()
+	s.Shape.WarnTo(tc.Logger)
+	st := &stream{set: s, server: info, log: tc.Logger, schema: &schema{envelope: s.EnvelopeOf(info.flavor, 0)}}
+	h := &snapshot.Helper[tableID, logPos, *reader]{
+		Options: &s.Options, Dial: st.snapshotConn, Named: st.Named, Literal: literal,
+	}
+	return h.Start(ctx, &t.Task, tc)
 }
 
 // Freeze implements snapshot.Conn. MariaDB tells the position of a snapshot. Otherwise a lock keeps writers out for the
@@ -151,13 +170,14 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 		b = into
 		return r.row(vals, b, &src)
 	})
-	switch {
-	case err != nil && len(r.key) > 0 && b != nil && len(b.Records) > 0:
-		return r.keyOf(b.Records[len(b.Records)-1].Value.(*record.ChangeEvent).After), changed(err)
-	case err == nil && c.open:
+	if len(r.key) > 0 && b != nil && len(b.Records) > 0 {
+		e, _ := b.Records[len(b.Records)-1].Value.(*record.ChangeEvent)
+		last = r.keyOf(e.After)
+	}
+	if err == nil && c.open {
 		err = c.exec(ctx, "COMMIT")
 	}
-	return nil, changed(err)
+	return last, changed(err)
 }
 
 // changed makes snapshot.ErrChanged of what a statement says when its table was altered or dropped since it was looked up.
@@ -239,7 +259,7 @@ func (c *snapshotConn) lookUp(ctx context.Context, id tableID, partial bool) (ca
 	if cat.versioned {
 		return nil, errVersioned(id.String())
 	}
-	if c.s.snap == nil { // a preview or a survey
+	if c.s.snap == nil { // a preview, a survey or a helper
 		return cat, nil
 	}
 	if err := c.s.snap.Do(ctx, func() {

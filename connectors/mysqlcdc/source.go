@@ -1,6 +1,7 @@
 package mysqlcdc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ func init() {
 	connectors.Register(connectors.Plugin{
 		Class:          "mysql",
 		Kind:           connectors.KindSource,
+		Helpers:        true,
 		Version:        version,
 		Doc:            "Captures the rows of MySQL and MariaDB tables and all their changes, from a lock-free snapshot and the binlog.",
 		Spec:           spec,
@@ -109,6 +111,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := configdef.AsError(problems); err != nil {
 		return err
 	}
+	if tc.Task > 0 {
+		return t.help(ctx, tc, s)
+	}
 	if err := s.Shape.Prepare(ctx, &t.Task, tc, s.Partition()); err != nil {
 		return err
 	}
@@ -117,23 +122,11 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 			return err
 		}
 	}
-	c, err := s.dial(ctx)
+	c, info, err := s.dialChecked(ctx)
 	if err != nil {
 		return err
 	}
 	defer c.close()
-	info, problems, err := s.inspect(ctx, c)
-	if err != nil {
-		return err
-	}
-	if err := configdef.AsError(problems); err != nil {
-		return err
-	}
-	if info.lowerNames {
-		for name, own := range s.Overrides {
-			s.Overrides[strings.ToLower(name)] = own
-		}
-	}
 	p, first, err := t.place(ctx, tc, s, c, info)
 	if err != nil {
 		return err
@@ -190,6 +183,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
 		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Connector: tc.Connector,
 	}, st, p.Stored, st.snapshotConn)
+	if err := st.snap.Share(ctx, tc, literal); err != nil {
+		return err
+	}
 	if err := st.announceTables(ctx, tc, p, first); err != nil {
 		return err
 	}
@@ -218,6 +214,25 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	t.Start(run, st.out.C, st.run, st.snap.Run, st.watch.run)
 	return nil
+}
+
+// dialChecked opens a task's first connection, and checks the server.
+func (s *settings) dialChecked(ctx context.Context) (*conn, *serverInfo, error) {
+	c, err := s.dial(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	info, problems, err := s.inspect(ctx, c)
+	if err = cmp.Or(err, configdef.AsError(problems)); err != nil {
+		c.close()
+		return nil, nil, err
+	}
+	if info.lowerNames {
+		for name, own := range s.Overrides {
+			s.Overrides[strings.ToLower(name)] = own
+		}
+	}
+	return c, info, nil
 }
 
 // place is the position to go on from: the stored one, or, for a first start, the log's end with a snapshot where the
@@ -334,7 +349,7 @@ func (t *source) Signal(ctx context.Context, kind, data string) error {
 
 // Backlog implements connectors.Backlogger.
 func (t *source) Backlog(ctx context.Context) (bool, error) {
-	if t.Complete() {
+	if t.Complete() || t.stream == nil {
 		return false, nil
 	}
 	return cdc.StandsStill(ctx, t.stream.place, func(ctx context.Context) (logPos, error) {

@@ -324,7 +324,7 @@ func (s *stream) Flush(ctx context.Context, idle bool) error {
 
 // send hands a batch of records on, with the position after them.
 func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) error {
-	described, err := s.snap.Finish(b)
+	described, err := s.snap.Finish(ctx, b)
 	if err != nil {
 		return err
 	}

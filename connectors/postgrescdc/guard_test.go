@@ -36,7 +36,7 @@ func TestStatementBeforeChunk(t *testing.T) {
 		}
 		table, err := c.Table(t.Context(), tableID{"public", "t"}, false)
 		if err == nil {
-			err = c.See(t.Context(), func(note func()) error { note(); return nil })
+			_, err = c.See(t.Context(), st.Emitted())
 		}
 		if err != nil {
 			t.Fatal(err)

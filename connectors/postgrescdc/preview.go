@@ -25,10 +25,7 @@ func preview(ctx context.Context, config map[string]string, most int) ([]record.
 	}
 	defer c.close()
 	log := slog.New(slog.DiscardHandler)
-	tc := connectors.SourceContext{TaskContext: connectors.TaskContext{Logger: log}}
-	if err := s.Shape.Prepare(ctx, &cdc.Task{}, tc, s.Partition()); err != nil {
-		return nil, err
-	}
+	s.Shape.WarnTo(log)
 	info := &serverInfo{}
 	if err := s.listTables(ctx, c, info); err != nil {
 		return nil, err

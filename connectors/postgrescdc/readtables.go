@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
+	"github.com/millrace/millrace/internal/backoff"
 )
 
 // InTxn implements snapshot.Log, as those below do.
@@ -65,30 +67,60 @@ func (c *snapshotConn) Close() {
 	c.standby.close()
 }
 
-// See implements snapshot.Conn: it waits until all emitted transactions are visible.
-func (c *snapshotConn) See(ctx context.Context, begin func(note func()) error) error {
-	var emitted []uint32
-	if err := begin(func() { emitted = slices.Clone(c.s.recent) }); err != nil || len(emitted) == 0 {
-		return err
+// timedVisibility is a visibility with the time of its query.
+type timedVisibility struct {
+	*visibility
+	time time.Time
+}
+
+// Emitted lists the position, and the emitted transactions that no reader has seen lately.
+func (s *stream) Emitted() string {
+	out, seen := strconv.AppendUint(nil, uint64(s.at), 10), s.visible.Load()
+	fresh := seen != nil && time.Since(seen.time) < time.Minute // later, transaction IDs may have wrapped
+	for i, xid := range s.recent {
+		if !fresh || !seen.sees(s.recent[i:i+1]) {
+			out = strconv.AppendUint(append(out, ' '), uint64(xid), 10)
+		}
 	}
-	for {
+	return string(out)
+}
+
+// See implements snapshot.Conn.
+func (c *snapshotConn) See(ctx context.Context, emitted string) (lsn, error) {
+	position, list, _ := strings.Cut(emitted, " ")
+	var xids []uint32
+	for xid := range strings.FieldsSeq(list) {
+		xids = append(xids, uint32(atoi(xid)))
+	}
+	at, err := strconv.ParseUint(position, 10, 64)
+	for err == nil && len(xids) > 0 {
+		began := time.Now()
 		row, err := c.one(ctx, "SELECT txid_current_snapshot()")
 		if err != nil {
-			return err
+			return 0, err
 		}
 		snap, err := parseVisibility(row[0])
 		if err != nil {
-			return err
+			return 0, err
 		}
-		if snap.sees(emitted) {
-			return nil
+		if c.s.visible.Store(&timedVisibility{snap, began}); snap.sees(xids) {
+			break
 		}
-		select {
-		case <-time.After(2 * time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := backoff.Sleep(ctx, 2*time.Millisecond); err != nil {
+			return 0, err
 		}
 	}
+	return lsn(at), err
+}
+
+// help runs a task after the first one, which has no slot and only reads chunks.
+func (t *source) help(ctx context.Context, tc connectors.SourceContext, s *settings) error {
+	s.Shape.WarnTo(tc.Logger)
+	st := &stream{set: s, log: tc.Logger, schema: &schema{set: s, envelope: s.EnvelopeOf(s.Envelope.Connector, 0)}}
+	h := &snapshot.Helper[tableID, lsn, *reader]{
+		Options: &s.Options, Dial: st.snapshotConn, Named: parseTableID, Literal: literal,
+	}
+	return h.Start(ctx, &t.Task, tc)
 }
 
 // Freeze implements snapshot.Conn: a slot that ends with its connection has a snapshot of the database at its place.
@@ -149,10 +181,7 @@ func (c *snapshotConn) Rows(ctx context.Context, r *reader, sp snapshot.Span, at
 		}
 		return nil
 	})
-	if err != nil {
-		return last, changed(err)
-	}
-	return nil, nil
+	return last, changed(err)
 }
 
 // End implements snapshot.Conn.

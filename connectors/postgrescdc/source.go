@@ -19,6 +19,7 @@ func init() {
 		Class:          "postgres",
 		Kind:           connectors.KindSource,
 		Watches:        true,
+		Helpers:        true,
 		Version:        version,
 		Doc:            "Captures the rows of PostgreSQL tables and all their changes, from a lock-free snapshot and a logical replication slot.",
 		Spec:           spec,
@@ -117,6 +118,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := configdef.AsError(problems); err != nil {
 		return err
 	}
+	if tc.Task > 0 {
+		return t.help(ctx, tc, s)
+	}
 	if err := s.Shape.Prepare(ctx, &t.Task, tc, s.Partition()); err != nil {
 		return err
 	}
@@ -205,6 +209,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
 		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Connector: tc.Connector,
 	}, st, p.Stored, st.snapshotConn)
+	if err := st.snap.Share(ctx, tc, literal); err != nil {
+		return err
+	}
 	if err := st.announceTables(ctx, tc); err != nil {
 		return err
 	}
@@ -371,7 +378,7 @@ func (t *source) Signal(ctx context.Context, kind, data string) error {
 
 // Backlog implements connectors.Backlogger.
 func (t *source) Backlog(ctx context.Context) (bool, error) {
-	if t.Complete() {
+	if t.Complete() || t.stream == nil {
 		return false, nil
 	}
 	return cdc.StandsStill(ctx, t.stream.place, func(ctx context.Context) (lsn, error) {

@@ -93,6 +93,8 @@ type stream struct {
 	skip       position
 	recent     []uint32 // xids of transactions with rows that were emitted, a ring
 	recentNext int
+	// visible is the latest result of a snapshot reader's query. Any goroutine may use it.
+	visible atomic.Pointer[timedVisibility]
 
 	filler filler
 	recv   *receiver
@@ -296,7 +298,7 @@ func (s *stream) Flush(ctx context.Context, idle bool) error {
 
 // send hands a batch of records on, with the position after them.
 func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) error {
-	described, err := s.snap.Finish(b)
+	described, err := s.snap.Finish(ctx, b)
 	if err != nil {
 		return err
 	}

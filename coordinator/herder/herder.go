@@ -751,7 +751,11 @@ func (h *Herder) Signal(ctx context.Context, name string, in api.Signal) error {
 	if len(c.TaskConfigs) == 0 {
 		return fault.New(fault.Conflict, "Connector %s has no tasks yet; try again when it runs", name)
 	}
-	for i := range c.TaskConfigs {
+	tasks := len(c.TaskConfigs)
+	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok && p.Helpers {
+		tasks = 1
+	}
+	for i := range tasks {
 		err := h.c.Signal(ctx, state.UnitID{Connector: name, Task: int32(i)}, in.Type, data)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):

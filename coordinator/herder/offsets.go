@@ -63,7 +63,7 @@ func (h *Herder) storedBy(c *state.Connector) (*stored, error) {
 	}
 	out := &stored{plugin: p, resolved: resolved}
 	tasks := int(v.Int(config.TasksMax))
-	if p.Kind == connectors.KindSource && p.Plan == nil {
+	if p.Kind == connectors.KindSource && p.Plan == nil && !p.Helpers {
 		tasks = 1
 	}
 	var ids []string

@@ -285,6 +285,9 @@ var managedKeys = settings{
 
 func checkOverrides(path string, config settings) error {
 	for _, key := range slices.Sorted(maps.Keys(config)) {
+		if key == "tasks.max" && strings.HasPrefix(path, "sources[") { // further tasks only share the first load
+			continue
+		}
 		if field, managed := managedKeys[key]; field != "" {
 			return invalid(path+".config."+key, "the pipeline sets this key; use %s instead", field)
 		} else if managed {

@@ -49,6 +49,8 @@ type Settings struct {
 	Ledger string
 	// OffsetsEnd: the source forgets offsets when it is done with what they are of, so there may be none again.
 	OffsetsEnd bool
+	// Helpers is that of the plugin.
+	Helpers bool
 	// Transform changes a record in place before it is written or put; false: it is dropped. nil: there is none.
 	Transform func(*record.Record) (bool, error)
 	// Recoded: a sink's task gets bytes that differ from its messages, so dead letters cannot use what it rejects.

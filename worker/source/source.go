@@ -82,7 +82,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	if err := d.Open(func(tc connectors.TaskContext) error {
 		return task.Open(ctx, connectors.SourceContext{
 			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole || stream != nil,
-			Offset: stored.of,
+			Offset: stored.of, Peers: peersOf(d, admin),
 		})
 	}); err != nil {
 		return err

@@ -19,7 +19,7 @@ type stream struct {
 	topic string
 	// prefix and heartbeats begin the source's topic names.
 	prefix, heartbeats string
-	// open is true if a change may have no commit mark after it. An earlier task may have left such changes.
+	// open is true if a change may have no commit mark after it. An earlier task 0 may have left such changes.
 	open bool
 
 	// table and snapshot describe the records that are being converted. table is empty if they keep their own topic.
@@ -35,11 +35,11 @@ func openStream(ctx context.Context, d runner.Deps, topics *runner.Topics) (*str
 	if d.Settings.Stream == "" {
 		return nil, nil
 	}
-	if d.Tasks > 1 {
+	if d.Tasks > 1 && !d.Settings.Helpers {
 		return nil, fmt.Errorf("%s keeps the order of only one task: set tasks.max=1", connectors.StreamTopicKey)
 	}
 	return &stream{
-		topic: d.Settings.Stream, open: true, prefix: d.Config["topic.prefix"],
+		topic: d.Settings.Stream, open: d.Task == 0, prefix: d.Config["topic.prefix"],
 		heartbeats: cmp.Or(d.Config["topic.heartbeat.prefix"], "__debezium-heartbeat"),
 	}, topics.EnsureStream(ctx, d.Settings.Stream)
 }

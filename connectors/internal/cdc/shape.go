@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
+	"log/slog"
 	"hash"
 	"regexp"
 	"slices"
@@ -140,24 +141,30 @@ type Shaping struct {
 	Damaged func(column string, text []byte)
 }
 
-// Prepare adds what only a task knows: which topics are there, and whom to warn. Each column is warned of once.
+// Prepare adds what only a task knows: which topics are there, and whom to warn.
 func (s *Shaping) Prepare(ctx context.Context, t *Task, tc connectors.SourceContext,
 	partition map[string]any,
 ) (err error) {
+	s.WarnTo(tc.Logger)
+	s.Topics, err = t.ExistingTopics(ctx, tc, partition)
+	return err
+}
+
+// WarnTo sets the log for warnings about columns. Each column is warned of once.
+func (s *Shaping) WarnTo(log *slog.Logger) {
 	var unchanged, damaged sync.Map
 	s.AsItIs = func(column, key string) {
 		if _, had := unchanged.LoadOrStore(column, true); !had {
-			tc.Logger.Warn("the connector writes this column unchanged, because it can mask only text columns; to hide the column, use column.exclude.list", "column", column, "key", key)
+			log.Warn("the connector writes this column unchanged, because it can mask only text columns; "+
+				"to hide the column, use column.exclude.list", "column", column, "key", key)
 		}
 	}
 	s.Damaged = func(column string, text []byte) {
 		if _, had := damaged.LoadOrStore(column, true); !had {
-			tc.Logger.Warn("a text has bytes that are invalid in its character set; the connector replaces them by the character U+FFFD",
+			log.Warn("a text has bytes that are invalid in its character set; the connector replaces them by the character U+FFFD",
 				"column", column, "begins", hex.EncodeToString(text[:min(len(text), 32)]))
 		}
 	}
-	s.Topics, err = t.ExistingTopics(ctx, tc, partition)
-	return err
 }
 
 // keyRule gives the tables that it matches their key columns.

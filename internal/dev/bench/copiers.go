@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -23,6 +24,7 @@ const (
 	asPipeline     = "pipeline"
 	asStream       = "stream"
 	asTopics       = "topics"
+	asSource       = "source"
 	asSubscription = "subscription"
 	asReplica      = "replica"
 	asPgloader     = "pgloader"
@@ -37,7 +39,7 @@ var routes = map[string][]string{
 }
 
 var copiers = map[string]func(context.Context, *env, *workload) (*copier, error){
-	asPipeline: pipelineCopier, asStream: plainCopier(true), asTopics: plainCopier(false),
+	asPipeline: pipelineCopier, asStream: plainCopier(true), asTopics: plainCopier(false), asSource: sourceCopier,
 	asSubscription: subscriptionCopier, asReplica: replicaCopier, asPgloader: pgloaderCopier, asDebezium: debeziumCopier,
 }
 
@@ -97,7 +99,7 @@ func pipelineCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
 	}
 	const path = "/millrace/v1/pipelines"
 	spec := api.PipelineSpec{
-		Name: uniqueName(), Sources: []api.PipelineSource{{Name: "source", URL: w.from.url()}},
+		Name: uniqueName(), Sources: []api.PipelineSource{{Name: "source", URL: w.from.url(), Config: e.tasks()}},
 		Targets: []api.PipelineTarget{{URL: w.to.url()}},
 	}
 	return &copier{
@@ -143,8 +145,50 @@ func plainCopier(stream bool) func(context.Context, *env, *workload) (*copier, e
 			source["stream.topic"] = name + ".all"
 		}
 		sink := map[string]string{"connector.class": "sql", "topics.regex": name + `\..*`, "connection.url": w.to.url()}
+		maps.Copy(source, e.tasks())
+		maps.Copy(sink, e.tasks())
 		return pairCopier(e, w, s, name, source, sink), nil
 	}
+}
+
+// sourceCopier is a source without a sink. Its load ends when its offset says so.
+func sourceCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
+	s, err := e.millrace(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := uniqueName()
+	path := "/connectors/" + name
+	config := s.config(e, ordersInPostgres, name, canalJSON)
+	config["database.dbname"], config["table.include.list"] = w.from.database, `public\..*`
+	config["stream.topic"] = name + ".all"
+	maps.Copy(config, e.tasks())
+	return &copier{
+		worker: s, create: s.request(http.MethodPut, path+"/config", config, http.StatusCreated),
+		written: func(ctx context.Context) error { return s.awaitRecords(ctx, name, w.tables*w.rows) },
+		close: func(ctx context.Context) error {
+			err := s.call(ctx, http.MethodDelete, path, nil, http.StatusNoContent)
+			return errors.Join(err, s.stop(), e.deleteTopics(ctx, name))
+		},
+	}, nil
+}
+
+// awaitRecords waits until the tasks of a connector have committed exactly so many records.
+func (s *system) awaitRecords(ctx context.Context, name string, want int) error {
+	for got := 0; got != want; {
+		progress, err := api.NewClient(s.url).Progress(ctx, name)
+		if err = errors.Join(err, backoff.Sleep(ctx, 50*time.Millisecond)); err != nil {
+			return err
+		}
+		got = 0
+		for _, t := range progress.Tasks {
+			got += int(t.RecordsOut) //nolint:gosec // far below the limit
+		}
+		if got > want {
+			return fmt.Errorf("connector %s has written %d records, not %d", name, got, want)
+		}
+	}
+	return nil
 }
 
 // debeziumCopier is Debezium with its JDBC sink. The sink looks for new topics each second, not every five minutes.

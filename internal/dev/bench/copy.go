@@ -44,6 +44,8 @@ type copier struct {
 	// pause and resume are nil for a system that only loads.
 	pause, resume func(context.Context) error
 	close         func(context.Context) error
+	// written waits for the first load of a system without a target. It is nil for the others.
+	written func(context.Context) error
 	// replays is true if the system has no first load of its own.
 	replays bool
 }
@@ -59,10 +61,8 @@ const (
 
 // copies measures the whole way from the command that creates a copy until the target equals the source.
 func copies(ctx context.Context, e *env, o options) error {
-	small := options{rows: o.copyRows() / 5, transactions: o.transactions / 5}
-	first := copied{Route: "postgres-postgres", System: asPipeline, Tables: 1}
-	if err := first.run(ctx, e, small); err != nil { // a new broker is slow, and lacks its internal topics
-		return fmt.Errorf("warm up: %w", err)
+	if err := warmBroker(ctx, e, o); err != nil {
+		return err
 	}
 	var results []copied
 	for route := range strings.SplitSeq(o.routes, ",") {
@@ -96,6 +96,15 @@ func copies(ctx context.Context, e *env, o options) error {
 	return show(o, "copies", sizes+heading(ctx)+copyTable(results)+copyChart(results))
 }
 
+// warmBroker makes a small copy, because a new broker is slow and lacks its internal topics.
+func warmBroker(ctx context.Context, e *env, o options) error {
+	first := copied{Route: "postgres-postgres", System: asPipeline, Tables: 1}
+	if err := first.run(ctx, e, options{rows: o.copyRows() / 5, transactions: o.transactions / 5}); err != nil {
+		return fmt.Errorf("warm up: %w", err)
+	}
+	return nil
+}
+
 func (o options) copyRows() int { return cmp.Or(o.rows, 1_000_000) }
 
 func (r *copied) run(ctx context.Context, e *env, o options) (err error) {
@@ -111,7 +120,11 @@ func (r *copied) run(ctx context.Context, e *env, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.close(context.WithoutCancel(ctx))) }()
-	if r.Load, err = c.phase(ctx, e, w, c.create, w.loaded); err != nil || c.pause == nil {
+	if c.written != nil {
+		r.Load, err = c.measure(ctx, e, c.create, c.written)
+		return err
+	}
+	if r.Load, err = c.phase(ctx, e, w, c.create, w.loaded); err != nil || c.pause == nil || o.transactions == 0 {
 		return err
 	}
 	if c.replays {
@@ -157,6 +170,14 @@ func (c *copier) phase(ctx context.Context, e *env, w *workload, list ...func(co
 	if err := w.checkpoint(ctx); err != nil {
 		return cost{}, err
 	}
+	spent, err := c.measure(ctx, e, list...)
+	if err != nil {
+		return cost{}, err
+	}
+	return spent, w.compare(ctx)
+}
+
+func (c *copier) measure(ctx context.Context, e *env, list ...func(context.Context) error) (cost, error) {
 	before, err := c.spent(e)
 	if err != nil {
 		return cost{}, err
@@ -167,7 +188,7 @@ func (c *copier) phase(ctx context.Context, e *env, w *workload, list ...func(co
 	}
 	took := time.Since(began).Seconds()
 	after, err := c.spent(e)
-	return cost{took, after.Worker - before.Worker, after.Broker - before.Broker}, errors.Join(err, w.compare(ctx))
+	return cost{took, after.Worker - before.Worker, after.Broker - before.Broker}, err
 }
 
 // spent returns the processor time of the worker and the broker so far.

@@ -35,8 +35,8 @@ func main() {
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
-	flag.StringVar(&parts, "parts", "copy,rates,latency,sink,decoder",
-		"what to measure: copy, rates, latency, sink, decoder, iceberg, failover, function, call, "+
+	flag.StringVar(&parts, "parts", "copy,fleet,rates,latency,sink,decoder",
+		"what to measure: copy, fleet, rates, latency, sink, decoder, iceberg, failover, function, call, "+
 			"service, counting, join, keys; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
@@ -84,13 +84,14 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, e.down(context.WithoutCancel(ctx))) }()
-	if slices.Contains(o.parts, "copy") {
-		if err := copies(ctx, e, o); err != nil {
-			return err
+	for _, part := range []struct {
+		name string
+		run  func(context.Context, *env, options) error
+	}{{"copy", copies}, {"fleet", fleetLoads}, {"failover", failover}} {
+		if !slices.Contains(o.parts, part.name) {
+			continue
 		}
-	}
-	if slices.Contains(o.parts, "failover") {
-		if err := failover(ctx, e, o); err != nil {
+		if err := part.run(ctx, e, o); err != nil {
 			return err
 		}
 	}

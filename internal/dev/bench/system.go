@@ -37,6 +37,7 @@ type env struct {
 	bin       string // the millrace binary
 	dir       string
 	profile   string // where Millrace serves its profiles; empty: nowhere
+	workers   int    // 0: Millrace is one node without limits
 }
 
 // instance names the servers of this run.
@@ -108,7 +109,20 @@ func (e *env) connect(ctx context.Context, options ...string) (*system, error) {
 	}}, nil
 }
 
-func (e *env) millrace(ctx context.Context) (*system, error) { return e.node(ctx) }
+func (e *env) millrace(ctx context.Context) (*system, error) {
+	if e.workers > 0 {
+		return e.limitedFleet(ctx)
+	}
+	return e.node(ctx)
+}
+
+// tasks returns the config that gives a connector a task for each worker.
+func (e *env) tasks() map[string]string {
+	if e.workers == 0 {
+		return nil
+	}
+	return map[string]string{"tasks.max": strconv.Itoa(e.workers)}
+}
 
 func (e *env) node(ctx context.Context, args ...string) (*system, error) {
 	dir := filepath.Join(e.dir, strconv.FormatInt(time.Now().UnixNano(), 10))

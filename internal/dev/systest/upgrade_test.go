@@ -17,16 +17,22 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
 )
 
-// firstRelease is the commit that upgrades begin at.
-const firstRelease = "304200e"
+// releases are the commits that upgrades begin at.
+var releases = []string{"304200e", "1ca0c546"}
 
-// TestRollingUpgrade fills a cluster of the first release and upgrades it in the order of the Helm chart: the last
+// TestRollingUpgrade fills a cluster of each release and upgrades it in the order of the Helm chart: the last
 // coordinator and the last worker at the same time, then those before them. Meanwhile a source, a function and a sink
 // work under load. No change is lost or doubled.
 func TestRollingUpgrade(t *testing.T) {
 	if os.Getenv("MILLRACE_UPGRADE") == "" {
-		t.Skip("SKIP: builds the first release; make test-upgrade runs it")
+		t.Skip("SKIP: builds the releases; make test-upgrade runs it")
 	}
+	for _, release := range releases {
+		t.Run(release, func(t *testing.T) { rollingUpgrade(t, release) })
+	}
+}
+
+func rollingUpgrade(t *testing.T, release string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	server, broker := testkit.MySQL(t), testkit.Kafka(t)
@@ -38,7 +44,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	args := on(broker)
 	f := &fleet.Fleet{
-		Bin: buildRelease(ctx, t, firstRelease), Dir: t.TempDir(),
+		Bin: buildRelease(ctx, t, release), Dir: t.TempDir(),
 		Args: append(args, "--roles", "coordinator"),
 	}
 	t.Cleanup(func() {
@@ -76,7 +82,9 @@ func TestRollingUpgrade(t *testing.T) {
 	cluster := fleet.Cluster{Client: api.NewClient(f.Nodes[0].REST)}
 	prefix := testkit.UniqueName("up")
 	topic, masked := prefix+"."+name+".orders", prefix+".masked"
-	create(ctx, t, cluster, prefix+"-source", sourceConfig(server, name, prefix))
+	source := sourceConfig(server, name, prefix)
+	source["tasks.max"] = "3" // the releases ignore it, and their workers must not run helpers
+	create(ctx, t, cluster, prefix+"-source", source)
 	create(ctx, t, cluster, prefix+"-mask", map[string]string{
 		"connector.class": "transform", "tasks.max": "2", "topics": topic, "transform.output.topic": masked,
 		"function.command":                  mask,

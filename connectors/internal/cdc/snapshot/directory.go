@@ -108,10 +108,10 @@ func (d *directory) changed(e *entry) {
 }
 
 // Finish adds the connector's own columns to a batch, and returns the notes to store with it. The stream calls it once
-// for each batch, before it encodes the offset.
-func (n *Snapshot[K, P, T]) Finish(b *cdc.Batch) (notes []connectors.Offset, err error) {
-	if !n.Announces() {
-		return nil, nil
+// for each batch, before it encodes the offset. Records wait here for the rows that helpers are writing.
+func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []connectors.Offset, err error) {
+	if notes, err = n.meetHelpers(ctx, b); err != nil || !n.Announces() {
+		return notes, err
 	}
 	if err := n.extend(b); err != nil {
 		return nil, err

@@ -54,10 +54,7 @@ func (a *announcer[K, P]) extendEvent(e *connectors.TableEvent) (err error) {
 func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *record.KeyRow) (keep bool, err error) {
 	a, x, t := n.announcer, n.announcer.Options.Extension, key.Table
 	change, _ := r.Value.(*record.ChangeEvent) // nil for a tombstone
-	added := make(record.Row, 0, 2)
-	if x.Shard != "" {
-		added = append(added, record.Text(append(b.Bytes.Take(len(r.Topic))[:0], r.Topic...)))
-	}
+	added := shardOf(x, b, r)
 	if x.Numbered(t) {
 		switch id := a.ID(t.Database, t.Name); {
 		case change != nil && change.Op == record.OpRead:
@@ -82,15 +79,30 @@ func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 			return false, err
 		}
 	}
+	addColumns(b, r, a.extended[t], added)
+	return true, nil
+}
+
+// shardOf returns the value of a record's shard column, or no value without shards.
+func shardOf(x cdc.Extension, b *cdc.Batch, r *record.Record) record.Row {
+	if x.Shard == "" {
+		return nil
+	}
+	return record.Row{record.Text(append(b.Bytes.Take(len(r.Topic))[:0], r.Topic...))}
+}
+
+// addColumns appends values to the rows of a record with a key, which makes them rows of table t.
+func addColumns(b *cdc.Batch, r *record.Record, t *record.Table, added record.Row) {
 	extend := func(row record.Row) record.Row {
 		if row == nil {
 			return nil
 		}
 		return append(append(b.Datums.Take(len(row) + len(added))[:0], row...), added...)
 	}
-	key.Table, key.Row = a.extended[t], extend(key.Row)
-	if change != nil {
-		change.Table, change.Before, change.After = key.Table, extend(change.Before), extend(change.After)
+	if key, ok := r.Key.(*record.KeyRow); ok {
+		key.Table, key.Row = t, extend(key.Row)
 	}
-	return true, nil
+	if change, ok := r.Value.(*record.ChangeEvent); ok {
+		change.Table, change.Before, change.After = t, extend(change.Before), extend(change.After)
+	}
 }

@@ -85,6 +85,9 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 		if err = n.log.Flush(ctx, false); err != nil {
 			return
 		}
+		if err = n.settle(ctx); err != nil { // Send must not fail after the progress has moved
+			return
+		}
 		if n.announcer != nil && (n.passes[r.id] != r.pass || n.epoch(r.id) != r.epoch || ctx.Err() != nil) {
 			err = ErrOutdated
 			return

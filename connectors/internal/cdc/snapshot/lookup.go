@@ -31,6 +31,7 @@ type lookup[K Name, T any] struct {
 	// err is a lasting error of this table.
 	err            error
 	id             K
+	partial        bool
 	epoch, version uint64
 	owed           *owed
 	time           time.Time
@@ -43,7 +44,8 @@ func (n *Snapshot[K, P, T]) lookUp(
 	list := make([]*lookup[K, T], len(ids))
 	if err := n.Do(ctx, func() {
 		for i, id := range ids {
-			if list[i] = (&lookup[K, T]{id: id, epoch: n.epoch(id), time: time.Now()}); n.announcer != nil {
+			list[i] = &lookup[K, T]{id: id, partial: partial, epoch: n.epoch(id), time: time.Now()}
+			if n.announcer != nil {
 				list[i].version, list[i].owed = n.Version(), n.at.Events.owed[id.String()]
 			}
 		}

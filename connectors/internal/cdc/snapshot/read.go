@@ -13,7 +13,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/backoff"
 )
 
@@ -35,13 +34,14 @@ type Conn[K Name, P, T any] interface {
 	Table(ctx context.Context, id K, partial bool) (*Table[T], error)
 	// Bound is the key of the last of so many rows of a span, as SQL literals; nil: there are fewer.
 	Bound(ctx context.Context, t T, s Span, rows int) ([]string, error)
-	// See has the next Rows see all that the stream has emitted: a log is written before its transactions show. It calls begin once, which registers the chunk; note runs in the same
-	// moment, on the stream's goroutine, for what has to be known of it.
-	See(ctx context.Context, begin func(note func()) error) error
+	// See makes the next Rows see the transactions of a Log.Emitted, which the log has before they become visible. It
+	// returns the stream's position in that description.
+	See(ctx context.Context, emitted string) (P, error)
 	// Freeze has the next Rows see the table as it is at the returned place of the log.
 	Freeze(ctx context.Context, t T) (P, error)
 	// Rows reads a span, in the order of its key, and ends the transaction that See or Freeze has begun. For each row next gives the batch to put it into, or an error, which Rows returns
 	// with the key of the row before; then the connection is closed. at is where the stream was.
+	// Without an error, last is the key of the last row if s.MayEnd.
 	Rows(ctx context.Context, t T, s Span, at P, next func() (*cdc.Batch, error)) (last []string, err error)
 	// Create adds what tells of the table itself, before its initial snapshot; most add nothing.
 	Create(ctx context.Context, t T, at P, b *cdc.Batch) error
@@ -55,6 +55,8 @@ type Table[T any] struct {
 	Key      int    // columns of its primary key; 0: it has none
 	Order    string // names what the key orders the rows by: a key of another order says nothing of what was read
 	RowBytes int64  // of a row, about
+	// Version may change with the table's definition where Shape does not.
+	Version string
 	// Identified means that the records have a key although Key is 0, so that a second read doubles no rows.
 	Identified bool
 	// Polled means that the log has no changes of the table. Key is 0, and one call of Rows reads it without Freeze.
@@ -70,6 +72,7 @@ type Span struct {
 	OnDemand bool // its changes have been streamed all along
 	limit    int  // how many rows it is meant to have
 	seq      int
+	gap      bool
 }
 
 // MayEnd reports whether next may end the read behind the last row of b: its key must be known then.
@@ -136,7 +139,7 @@ func (n *Snapshot[K, P, T]) requested(ctx context.Context) error {
 	}); err != nil || len(todo) == 0 {
 		return err
 	}
-	if err := n.read(ctx, todo); err != nil {
+	if err := n.read(ctx, todo, n.Threads); err != nil {
 		return err
 	}
 	n.hangUp()
@@ -144,7 +147,7 @@ func (n *Snapshot[K, P, T]) requested(ctx context.Context) error {
 }
 
 func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
-	if err := n.read(ctx, n.todo); err != nil {
+	if err := n.readShared(ctx); err != nil {
 		return err
 	}
 	n.hangUp()
@@ -199,10 +202,10 @@ func (n *Snapshot[K, P, T]) save(ctx context.Context) error {
 	return err
 }
 
-// read reads all of the tables and returns when all of it was handed on.
-func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
+// read reads tables, so many at a time, and returns when all of them were handed on.
+func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K, parallel int) error {
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(n.Threads)
+	g.SetLimit(parallel)
 	var ahead []*lookup[K, T]
 	for i, id := range tables {
 		if ctx.Err() != nil { // this table is not read, so the result must be an error
@@ -226,10 +229,14 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K) error {
 // patiently reads a table, again and again while the errors are such as pass, and while there is progress.
 func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K, T]) error {
 	var before string
-	rows := n.ChunkRows
+	how := approach{rows: n.ChunkRows, shared: n.roster != nil}
 	for attempt := 0; ; attempt++ {
-		err := n.attempt(ctx, id, rows, ahead)
+		err := n.attempt(ctx, id, how, ahead)
 		ahead = nil
+		if how.shared && errors.Is(err, errUnshared) {
+			n.Logger.Info("task 0 reads the rest of a table alone", "table", id, "reason", err)
+			how.shared = false
+		}
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -243,10 +250,10 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 			return derr
 		}
 		if now != before {
-			attempt, before, rows = 0, now, n.ChunkRows
+			attempt, before, how.rows = 0, now, n.ChunkRows
 		}
 		if errors.Is(err, errSpoiled) {
-			rows = max(1, rows/8) // less is read sooner
+			how.rows = max(1, how.rows/8) // less is read sooner
 		}
 		switch {
 		case errors.Is(err, ErrOutdated):
@@ -269,9 +276,20 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 	}
 }
 
+// approach is what an attempt has learned from the earlier ones.
+type approach struct {
+	// rows limits the first span.
+	rows int
+	// shared means that helpers may read spans.
+	shared bool
+}
+
 // reading is a table that is being read.
 type reading[K Name, T any] struct {
 	*lookup[K, T]
+	approach
+	// order has the fields that all orders of the pass share.
+	order    order
 	where    string
 	onDemand bool
 	pass     *pass
@@ -285,7 +303,7 @@ type reading[K Name, T any] struct {
 var errStopped = errors.New("the read was stopped")
 
 // attempt reads a table once. It keeps the connection for the next table, because a login costs more than a small one.
-func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *lookup[K, T]) (err error) {
+func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahead *lookup[K, T]) (err error) {
 	var c Conn[K, P, T]
 	select {
 	case c = <-n.spare:
@@ -296,7 +314,7 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *
 	}
 	l, err := n.lookUpOne(ctx, c, id, ahead)
 	if err == nil {
-		err = n.table(ctx, c, l, rows)
+		err = n.table(ctx, c, l, how)
 	}
 	if err == nil {
 		n.spare <- c
@@ -309,14 +327,17 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, rows int, ahead *
 }
 
 // table reads one table in spans of its key. They are read in parallel and emitted in order, so that one key gives the
-// progress. The first span has at most so many rows.
-func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], rows int) (err error) {
+// progress.
+func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], how approach) (err error) {
 	id, t := l.id, l.Table
-	r := &reading[K, T]{lookup: l, pass: &pass{}}
+	if err := n.abandonPass(ctx, id); err != nil {
+		return err
+	}
+	r := &reading[K, T]{lookup: l, approach: how, pass: &pass{}}
 	if t != nil {
 		r.pass.topic = t.Topic
 	}
-	var lo []string
+	var from Progress
 	var stopped, dropping bool
 	tableCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -336,13 +357,11 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			req.cancel, r.where, r.onDemand = cancel, req.Where, true
 		}
 		n.passes[id], dropping = r.pass, n.drop[id]
-		if p := n.of(id); t != nil && len(p.After) == t.Key && (p.Order == "" || p.Order == t.Order) { // else the key is another one now
-			lo = p.After
-		}
+		from = n.resumeAt(id, t)
 	}); err != nil || stopped {
 		return err
 	}
-	switch err = n.beginReload(tableCtx, c, r, len(lo) > 0); {
+	switch err = n.beginReload(tableCtx, c, r, len(from.After) > 0); {
 	case err != nil:
 	case t == nil:
 		err = n.gone(tableCtx, c, r)
@@ -354,7 +373,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			err = n.admit(tableCtx, c, r)
 		}
 		if err == nil {
-			err = n.spans(tableCtx, c, r, lo, rows)
+			err = n.spans(tableCtx, c, r, from)
 		}
 	}
 	if r.holds { // The stream must go on whatever has happened, a signal that has ended tableCtx too.
@@ -366,6 +385,19 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 		return errStopped
 	}
 	return err
+}
+
+// resumeAt returns the progress of a table, or none if the table is gone or has another key now.
+func (n *Snapshot[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
+	p := n.of(id)
+	if t != nil && len(p.After) == t.Key && (p.Order == "" || p.Order == t.Order) {
+		return p
+	}
+	if len(p.Gaps) > 0 {
+		p.Gaps = nil
+		n.advance(id, p)
+	}
+	return Progress{}
 }
 
 // gone ends the read of a table that is not there any more, when the stream has come to where it went: had it got another name there, what is left to
@@ -425,146 +457,4 @@ func (n *Snapshot[K, P, T]) forget(id K) {
 	}
 	clear(n.ready[len(kept):])
 	n.ready = kept
-}
-
-// spans walks along the key on c and hands the spans to readers. The first has at most so many rows, and each after it twice as many, up to ChunkRows.
-func (n *Snapshot[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *reading[K, T], lo []string, rows int) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(cdc.Guard(func() error {
-		for seq := 0; ; seq++ {
-			if err := n.whilePaused(ctx, r.onDemand); err != nil {
-				return err
-			}
-			if err := n.ahead.Acquire(ctx, 1); err != nil {
-				return err
-			}
-			sp := Span{Lo: lo, Where: r.where, OnDemand: r.onDemand, limit: r.limit(rows), seq: seq}
-			rows = min(2*rows, n.ChunkRows)
-			hi, err := c.Bound(ctx, r.Of, sp, sp.limit)
-			if err != nil {
-				n.ahead.Release(1)
-				return err
-			}
-			sp.Hi = hi
-			g.Go(cdc.Guard(func() error {
-				defer n.ahead.Release(1)
-				return n.span(ctx, r, sp)
-			}))
-			if hi == nil {
-				return nil
-			}
-			lo = hi
-		}
-	}))
-	return g.Wait()
-}
-
-func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) error {
-	for onDemand {
-		var paused bool
-		if err := n.Do(ctx, func() { paused = n.paused }); err != nil || !paused {
-			return err
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// span reads one span, in as many chunks as its bytes need, and waits until they are emitted.
-func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span) error {
-	for {
-		var c Conn[K, P, T]
-		select {
-		case c = <-n.idle:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		k, err := n.chunk(ctx, &c, r, sp)
-		if err != nil && c != nil {
-			c.Close()
-			c = nil
-		}
-		n.idle <- c
-		if err != nil {
-			return err
-		}
-		rows := len(k.batch.Records)
-		r.learn(rows, k.batch.Size)
-		k.read.Store(true)
-		if err := n.hand(ctx, k); err != nil {
-			return err
-		}
-		if err := n.pace.Wait(ctx, rows); err != nil || !k.cut {
-			return err
-		}
-		sp.Lo = k.after
-	}
-}
-
-// chunk reads a span, or as much of it as a chunk may hold. *c is nil where there is no connection yet, or none any more.
-func (n *Snapshot[K, P, T]) chunk(ctx context.Context, c *Conn[K, P, T], r *reading[K, T], sp Span) (k *chunk[K, P], err error) {
-	if *c == nil {
-		if *c, err = n.dial(ctx); err != nil {
-			return nil, err
-		}
-	}
-	k = &chunk[K, P]{
-		id: r.id, pass: r.pass, seq: sp.seq, epoch: r.epoch, touched: map[string]record.Row{}, result: make(chan bool, 1), batch: cdc.NewBatch(), last: sp.Hi == nil, after: sp.Hi,
-		onDemand: r.onDemand, order: r.Order,
-	}
-	var from P
-	if err := (*c).See(ctx, func(note func()) error {
-		return n.Do(ctx, func() {
-			from = n.log.Reached()
-			n.windows[r.id] = append(n.windows[r.id], k)
-			note()
-		})
-	}); err != nil {
-		return nil, err
-	}
-	last, err := (*c).Rows(ctx, r.Of, sp, from, func() (*cdc.Batch, error) {
-		if k.batch.Size >= 2*ChunkBytes || len(k.batch.Records) >= 4*sp.limit {
-			return nil, errCut
-		}
-		return k.batch, nil
-	})
-	if errors.Is(err, errCut) { // the rest of the answer is still in the connection
-		k.cut, k.after = true, last
-		(*c).Close()
-		*c, err = n.dial(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if k.at, err = (*c).End(ctx); err != nil {
-		return nil, err
-	}
-	if len(sp.Lo) == 0 && !r.onDemand {
-		before := len(k.batch.Records)
-		if err := (*c).Create(ctx, r.Of, from, k.batch); err != nil {
-			return nil, err
-		}
-		k.extra = len(k.batch.Records) - before
-	}
-	return k, nil
-}
-
-// limit is how many rows the next span has: few at first, then as many as ChunkBytes hold.
-func (r *reading[K, T]) limit(most int) int {
-	if !r.warm.Load() {
-		most = min(most, coldRows)
-	}
-	return max(1, min(most, int(ChunkBytes/max(1, r.size.Load()))))
-}
-
-// learn takes over how big the rows were.
-func (r *reading[K, T]) learn(rows, size int) {
-	if rows > 0 {
-		r.size.Store(max(1, int64(size/rows)))
-		r.warm.Store(true)
-	}
 }

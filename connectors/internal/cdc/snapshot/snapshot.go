@@ -8,6 +8,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,6 +37,8 @@ type Log[K Name, P Place[P]] interface {
 	InTxn() bool
 	// Reached is the furthest place up to which all is handled.
 	Reached() P
+	// Emitted describes the transactions that the stream has emitted, and Reached, for Conn.See.
+	Emitted() string
 	// Epoch grows with each change of a table's shape.
 	Epoch(table K) uint64
 	// Named is the table whose String is name.
@@ -82,6 +85,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	rows  atomic.Int64
 	// announcer is nil without table events.
 	announcer *announcer[K, P]
+	// roster is nil without helpers. literal matches the keys that they report.
+	roster  *roster
+	literal *regexp.Regexp
 
 	// Owned by the stream's goroutine from here on. at has no Through: Tables has them all.
 	at     Stored
@@ -103,6 +109,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	chunks    int64
 	estimates int64
 	empty     map[K]string // see noteEmpty
+	// granted are the chunks whose outcome is not in the progress yet. sendsChunk is set while a chunk is handed on.
+	granted    []*chunk[K, P]
+	sendsChunk bool
 }
 
 // New makes one that goes on from a stored place. dial opens a connection for a reader.
@@ -169,6 +178,8 @@ type chunk[K Name, P any] struct {
 	last          bool
 	onDemand      bool
 	extra         int       // records that are no rows
+	gap           bool      // it begins the table's first gap
+	remote        *remote   // nil: its rows are in batch
 	result        chan bool // true: emitted; false: the table's shape changed meanwhile, or too much of it, read it again
 }
 
@@ -382,11 +393,13 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 	if err := n.emitDue(ctx); err != nil {
 		return err
 	}
+	n.reap()
 	for again := true; again; { // one chunk may make way for another that is earlier in the list
 		again = false
 		for i := 0; i < len(n.ready); i++ {
 			c := n.ready[i]
-			if n.log.Reached().Compare(c.at) < 0 || c.pass != n.passes[c.id] || c.seq != c.pass.next {
+			if n.log.Reached().Compare(c.at) < 0 || c.pass != n.passes[c.id] || c.seq != c.pass.next ||
+				c.ends() && n.hasGrants(c.id) {
 				continue
 			}
 			n.ready = slices.Delete(n.ready, i, i+1)
@@ -395,6 +408,11 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 			if err := n.emit(ctx, c); err != nil {
 				return err
 			}
+		}
+	}
+	if n.roster.isDue() {
+		if err := n.log.Send(ctx, cdc.NewBatch()); err != nil {
+			return err
 		}
 	}
 	at := n.log.Reached()
@@ -453,13 +471,14 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		return err
 	}
 	c.spoiled = c.spoiled || c.hasOrphans()
-	if c.epoch != n.epoch(c.id) || c.spoiled || c.onDemand && n.request(c.id) == nil {
+	was := n.of(c.id)
+	if c.epoch != n.epoch(c.id) || c.spoiled || c.onDemand && n.request(c.id) == nil ||
+		c.ends() && len(was.Gaps) > 0 || c.gap && len(was.Gaps) == 0 || c.remote != nil && !n.grant(c) {
 		c.batch.Release()
 		c.result <- false
 		return nil
 	}
-	if c.last && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 &&
-		len(n.of(c.id).After) == 0 {
+	if c.ends() && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 && len(was.After) == 0 {
 		n.noteEmpty(c.id, c.pass.topic)
 	} else {
 		delete(n.empty, c.id)
@@ -467,19 +486,40 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 	c.dropTouched()
 	n.rows.Add(int64(len(c.batch.Records) - c.extra))
 	n.chunks++
-	if c.after == nil { // nothing was in it
-		c.after = n.of(c.id).After
-	}
-	n.advance(c.id, Progress{After: c.after, Order: c.order, Done: c.last && !c.cut})
+	n.advance(c.id, c.progress(was))
 	if !c.cut {
 		c.pass.next++
 	}
-	if c.last && !c.cut {
+	if c.ends() {
 		n.endPass(c.id, c.pass, c.batch)
 	}
-	if err := n.log.Send(ctx, c.batch); err != nil {
+	n.sendsChunk = true
+	err := n.log.Send(ctx, c.batch)
+	if n.sendsChunk = false; err != nil {
 		return err
 	}
 	c.result <- true
 	return nil
+}
+
+// ends reports whether the chunk completes its table.
+func (c *chunk[K, P]) ends() bool { return c.last && !c.cut }
+
+// progress returns the table's progress after the chunk.
+func (c *chunk[K, P]) progress(p Progress) Progress {
+	switch {
+	case c.gap && c.cut:
+		p.Gaps = slices.Clone(p.Gaps)
+		p.Gaps[0].Lo = c.after
+	case c.gap:
+		p.Gaps = p.Gaps[1:]
+	case c.remote != nil:
+		t := c.remote.ticket
+		p.Gaps = append(slices.Clip(p.Gaps), Gap{Lo: c.remote.lo, Hi: c.after, Task: t.Task, Ticket: t.ID})
+		p.After = c.after
+	case c.after != nil:
+		p.After = c.after
+	}
+	p.Order, p.Done = c.order, c.ends()
+	return p
 }

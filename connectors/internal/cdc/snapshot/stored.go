@@ -13,6 +13,7 @@ type Progress struct {
 	After []string
 	// Order is that of the table's rows to which After belongs; empty: not noted.
 	Order string
+	Gaps  []Gap
 	Done  bool
 }
 
@@ -75,6 +76,9 @@ func (p *Stored) Encode(out map[string]any) {
 		tables := map[string]any{}
 		for name, r := range p.Requests {
 			table := map[string]any{"after": literals(r.After), "order": r.Order, "where": r.Where}
+			if len(r.Gaps) > 0 {
+				table[gapsField] = encodeGaps(r.Gaps)
+			}
 			if r.Expected {
 				table["expected"] = true
 			}
@@ -105,20 +109,47 @@ func (p *Stored) Encode(out map[string]any) {
 		}
 		out["snapshot_runs"] = names
 	}
-	tables, orders := map[string]any{}, map[string]any{}
+	p.encodeTables(out)
+}
+
+func (p *Stored) encodeTables(out map[string]any) {
+	tables, orders, gaps := map[string]any{}, map[string]any{}, map[string]any{}
 	for name, t := range p.Tables {
 		if t.Done {
 			tables[name] = true
 			continue
 		}
-		tables[name], orders[name] = literals(t.After), t.Order
+		if tables[name], orders[name] = literals(t.After), t.Order; len(t.Gaps) > 0 {
+			gaps[name] = encodeGaps(t.Gaps)
+		}
 	}
-	if len(tables) > 0 {
-		out["snapshot_tables"] = tables
+	for field, value := range map[string]map[string]any{
+		"snapshot_tables": tables, "snapshot_orders": orders, gapsField: gaps,
+	} {
+		if len(value) > 0 {
+			out[field] = value
+		}
 	}
-	if len(orders) > 0 {
-		out["snapshot_orders"] = orders
+}
+
+func decodeKey(literal *regexp.Regexp, table string, stored any) (key []string, err error) {
+	list, _ := stored.([]any)
+	for _, k := range list {
+		lit, _ := k.(string)
+		key = append(key, lit)
 	}
+	if err := checkLiterals(literal, table, key); err != nil {
+		return nil, fmt.Errorf("stored offset: %w", err)
+	}
+	return key, nil
+}
+
+func decodeProgress(literal *regexp.Regexp, table string, after, order, gaps any) (p Progress, err error) {
+	p.Order, _ = order.(string)
+	if p.After, err = decodeKey(literal, table, after); err == nil {
+		p.Gaps, err = decodeGaps(literal, table, gaps)
+	}
+	return p, err
 }
 
 func literals(key []string) []any {
@@ -148,47 +179,34 @@ func Decode(m map[string]any, literal *regexp.Regexp) (Stored, error) {
 	p.Empty, _ = m["empty_tables"].(map[string]any)
 	p.Captured, _ = m["captured"].(string)
 	p.Stale, p.Events = decodeStale(m["stale_tables"]), decodeEvents(m)
-	read := func(table string, list []any) ([]string, error) {
-		var out []string
-		for _, k := range list {
-			lit, _ := k.(string)
-			if !literal.MatchString(lit) {
-				return nil, fmt.Errorf("stored offset: key %q of table %s is not a valid literal", lit, table)
-			}
-			out = append(out, lit)
-		}
-		return out, nil
-	}
 	tables, _ := m["snapshot_tables"].(map[string]any)
 	orders, _ := m["snapshot_orders"].(map[string]any)
+	gaps, _ := m[gapsField].(map[string]any)
 	for name, v := range tables {
 		switch v := v.(type) {
 		case bool:
 			p.Tables[name] = Progress{Done: v}
 		case []any:
-			key, err := read(name, v)
+			at, err := decodeProgress(literal, name, v, orders[name], gaps[name])
 			if err != nil {
 				return p, err
 			}
-			order, _ := orders[name].(string)
-			p.Tables[name] = Progress{After: key, Order: order}
+			p.Tables[name] = at
 		}
 	}
 	requested, _ := m["snapshot_requested"].(map[string]any)
 	for name, v := range requested {
 		m, _ := v.(map[string]any)
-		after, _ := m["after"].([]any)
-		key, err := read(name, after)
+		at, err := decodeProgress(literal, name, m["after"], m["order"], m[gapsField])
 		if err != nil {
 			return p, err
 		}
 		where, _ := m["where"].(string)
-		order, _ := m["order"].(string)
 		expected, _ := m["expected"].(bool)
 		isNew, _ := m["new"].(bool)
 		cause, _ := m["cause"].(string)
 		p.Requests[name] = &Request{
-			Progress: Progress{After: key, Order: order},
+			Progress: at,
 			Where:    where,
 			Expected: expected,
 			New:      isNew,

@@ -1,0 +1,271 @@
+package snapshot
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+)
+
+// delegateRows is the fewest rows for which the end of a table goes to a helper.
+const delegateRows = 1000
+
+var (
+	errHelperGone = fmt.Errorf("%w: a helper has stopped", ErrOutdated)
+	// errUnshared leaves the rest of a table to task 0.
+	errUnshared = fmt.Errorf("a helper cannot read it%.0w", ErrOutdated)
+)
+
+// remote is the part of a chunk whose rows are at a helper.
+type remote struct {
+	ticket *ticket
+	lo     []string
+	// rows includes those that the helper skips.
+	rows int
+	// crowded means that the changes since the order do not fit into a grant.
+	crowded bool
+}
+
+// Share lets the other tasks help with the initial snapshot. literal matches the keys that statements may contain. It
+// is called before Plan, also by a single task, whose predecessor may have had helpers.
+func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceContext, literal *regexp.Regexp) error {
+	if tc.Peers == nil || !n.at.Active {
+		return nil
+	}
+	if tc.Tasks > 1 {
+		n.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, 2*n.Threads), literal
+		n.spare = make(chan Conn[K, P, T], n.Threads*tc.Tasks)
+	}
+	return n.at.takeOver(ctx, tc.Peers)
+}
+
+// readShared reads the tables of the initial snapshot.
+func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
+	if n.roster == nil {
+		return n.read(ctx, n.todo, n.Threads)
+	}
+	g, reading := errgroup.WithContext(ctx)
+	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
+	errDone := errors.New("all tables are read")
+	g.Go(cdc.Guard(func() (err error) {
+		if err := n.read(reading, n.todo, cap(n.spare)); err != nil {
+			return err
+		}
+		if derr := n.Do(reading, func() { err = n.settle(reading) }); derr != nil || err != nil {
+			return errors.Join(derr, err)
+		}
+		return errDone
+	}))
+	if err := g.Wait(); !errors.Is(err, errDone) {
+		return err
+	}
+	return nil
+}
+
+// reserve waits for a free slot, and returns its task. Helpers come first, because task 0 also follows the log.
+func (n *Snapshot[K, P, T]) reserve(ctx context.Context, shared bool) (int, error) {
+	for shared {
+		task, again := n.roster.take()
+		if task > 0 || n.ahead.TryAcquire(1) {
+			return task, nil
+		}
+		select {
+		case <-again:
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	}
+	return 0, n.ahead.Acquire(ctx, 1)
+}
+
+func (n *Snapshot[K, P, T]) release(task int) {
+	if task == 0 {
+		n.ahead.Release(1)
+	}
+	if n.roster != nil {
+		n.roster.release(task)
+	}
+}
+
+func (r *reading[K, T]) prepareOrders() (err error) {
+	if r.shared = r.shared && !r.onDemand; r.shared {
+		r.order = order{Table: r.id.String(), Pass: rand.Text(), Partial: r.partial}
+		r.order.Shape, err = r.fingerprint()
+	}
+	return err
+}
+
+// delegate is span for a helper. Task 0 reads what follows the helper's last row of a table, which is mostly nothing.
+// So the chunk that ends a table is never granted.
+func (n *Snapshot[K, P, T]) delegate(ctx context.Context, r *reading[K, T], sp Span, task int) error {
+	for {
+		k, cut, err := n.remoteChunk(ctx, r, sp, task)
+		if err != nil {
+			return err
+		}
+		if err := n.pace.Wait(ctx, k.remote.rows); err != nil || !k.cut {
+			return err
+		}
+		if sp.Lo = k.after; !cut {
+			return n.span(ctx, r, sp)
+		}
+	}
+}
+
+// remoteChunk has a helper read and write one chunk. cut means that the helper has left rows of the span.
+func (n *Snapshot[K, P, T]) remoteChunk(
+	ctx context.Context, r *reading[K, T], sp Span, task int,
+) (k *chunk[K, P], cut bool, err error) {
+	k = newChunk[K, P](r, sp)
+	o, from := r.order, *new(P)
+	o.Lo, o.Hi, o.Limit = sp.Lo, sp.Hi, sp.limit
+	if err := n.Do(ctx, func() {
+		n.windows[r.id], from = append(n.windows[r.id], k), n.log.Reached()
+		k.remote = &remote{ticket: n.roster.open(task, &o), lo: sp.Lo}
+	}); err != nil {
+		return nil, false, err
+	}
+	t := k.remote.ticket
+	defer n.roster.withdraw(t)
+	var result readPost
+	select {
+	case result = <-t.result:
+	case <-t.closed:
+		return nil, false, errHelperGone
+	case <-ctx.Done():
+		return nil, false, ctx.Err()
+	}
+	if result.Failed != "" {
+		return nil, false, fmt.Errorf("%w: %s", errUnshared, result.Failed)
+	}
+	if k.remote.rows, k.cut = result.Rows, result.Cut || sp.Hi == nil; k.cut {
+		if k.after = result.After; len(k.after) != r.Key || checkLiterals(n.literal, o.Table, k.after) != nil {
+			return nil, false, fmt.Errorf("%w: it has found no last row", errUnshared)
+		}
+	}
+	r.learn(result.Rows, result.Bytes)
+	if err := n.withConn(ctx, func(c *Conn[K, P, T]) error { return n.complete(ctx, *c, r, sp, from, k) }); err != nil {
+		return nil, false, err
+	}
+	return k, result.Cut, n.handRemote(ctx, k)
+}
+
+// handRemote is hand for the chunk of a helper. It returns when the helper has written the rows.
+func (n *Snapshot[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) error {
+	if err := n.hand(ctx, k); err != nil {
+		if ctx.Err() == nil && k.remote.crowded {
+			return fmt.Errorf("%w: its changes cannot be passed on", errUnshared)
+		}
+		return err
+	}
+	select {
+	case <-k.remote.ticket.closed:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !k.remote.ticket.written {
+		return errHelperGone
+	}
+	return n.Do(ctx, n.reap)
+}
+
+// abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps are final.
+func (n *Snapshot[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
+	if n.roster == nil {
+		return nil
+	}
+	derr := n.Do(ctx, func() {
+		if n.forget(id); n.hasGrants(id) {
+			err = n.settle(ctx)
+		}
+	})
+	return errors.Join(derr, err)
+}
+
+// The methods below are called on the stream's goroutine.
+
+// grant lets a helper write a chunk, and reports whether it could. A grant can only name rows to leave out: it carries
+// neither parts of rows nor cascades.
+func (n *Snapshot[K, P, T]) grant(k *chunk[K, P]) bool {
+	var skip []byte
+	k.remote.crowded = len(k.orphans) > 0
+	for key, part := range k.touched {
+		d := digestKey([]byte(key))
+		skip, k.remote.crowded = append(skip, d[:]...), k.remote.crowded || part != nil
+	}
+	if k.remote.crowded {
+		return false
+	}
+	if !n.roster.grant(k.remote.ticket, skip) {
+		k.remote.crowded = !k.remote.ticket.isClosed()
+		return false
+	}
+	n.granted = append(n.granted, k)
+	return true
+}
+
+func (t *ticket) isClosed() bool {
+	select {
+	case <-t.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+func (n *Snapshot[K, P, T]) hasGrants(id K) bool {
+	return slices.ContainsFunc(n.granted, func(k *chunk[K, P]) bool { return k.id == id })
+}
+
+// reap removes the gaps that helpers have written.
+func (n *Snapshot[K, P, T]) reap() {
+	n.granted = slices.DeleteFunc(n.granted, func(k *chunk[K, P]) bool {
+		t := k.remote.ticket
+		if !t.isClosed() {
+			return false
+		}
+		if p := n.of(k.id); t.written && slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
+			n.rows.Add(int64(k.remote.rows))
+			n.advance(k.id, p.without(t.ID))
+		}
+		return true
+	})
+}
+
+// settle waits for the outcome of all grants.
+func (n *Snapshot[K, P, T]) settle(ctx context.Context) error {
+	for _, k := range n.granted {
+		select {
+		case <-k.remote.ticket.closed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	n.reap()
+	return nil
+}
+
+// meetHelpers keeps changes and events behind the granted rows, and returns the post for a batch. n may be nil.
+func (n *Snapshot[K, P, T]) meetHelpers(ctx context.Context, b *cdc.Batch) ([]connectors.Offset, error) {
+	if n == nil || n.roster == nil {
+		return nil, nil
+	}
+	if len(b.Records) > 0 && !n.sendsChunk {
+		if err := n.settle(ctx); err != nil {
+			return nil, err
+		}
+	}
+	p := n.roster.nextPost(n.log.Emitted)
+	if p == nil {
+		return nil, nil
+	}
+	note, err := p.note(0)
+	return []connectors.Offset{note}, err
+}

@@ -1,0 +1,208 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// spans reads the gaps of a table, and then walks along its key on c. Each span may have twice as many rows as the one
+// before it, up to ChunkRows.
+func (n *Snapshot[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *reading[K, T], from Progress) error {
+	if err := r.prepareOrders(); err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(cdc.Guard(func() error {
+		for seq, lo, rows := 0, from.After, r.rows; ; seq++ {
+			if err := n.whilePaused(ctx, r.onDemand); err != nil {
+				return err
+			}
+			sp := Span{Lo: lo, Where: r.where, OnDemand: r.onDemand, seq: seq, gap: seq < len(from.Gaps)}
+			if sp.gap {
+				sp.Lo, sp.Hi = from.Gaps[seq].Lo, from.Gaps[seq].Hi
+			}
+			task, err := n.assign(ctx, c, r, &sp, rows)
+			if err != nil {
+				return err
+			}
+			g.Go(cdc.Guard(func() error {
+				defer n.release(task)
+				if task > 0 {
+					return n.delegate(ctx, r, sp, task)
+				}
+				return n.span(ctx, r, sp)
+			}))
+			if sp.Hi == nil {
+				return nil
+			}
+			if rows = min(2*rows, n.ChunkRows); !sp.gap {
+				lo = sp.Hi
+			}
+		}
+	}))
+	return g.Wait()
+}
+
+// assign reserves a slot for a span of at most so many rows, and finds the span's end. It returns the slot's task.
+func (n *Snapshot[K, P, T]) assign(
+	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp *Span, rows int,
+) (task int, err error) {
+	if task, err = n.reserve(ctx, r.shared && !sp.gap); err != nil {
+		return 0, err
+	}
+	if sp.limit = r.limit(rows); !sp.gap {
+		sp.Hi, err = c.Bound(ctx, r.Of, *sp, sp.limit)
+	}
+	worth := sp.Hi
+	if err == nil && task > 0 && sp.Hi == nil && sp.limit > delegateRows {
+		worth, err = c.Bound(ctx, r.Of, *sp, delegateRows)
+	}
+	if err != nil {
+		n.release(task)
+		return 0, err
+	}
+	if task > 0 && worth == nil {
+		n.release(task)
+		return n.reserve(ctx, false)
+	}
+	return task, nil
+}
+
+func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) error {
+	for onDemand {
+		var paused bool
+		if err := n.Do(ctx, func() { paused = n.paused }); err != nil || !paused {
+			return err
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// span reads one span, in as many chunks as its bytes need, and waits until they are emitted.
+func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span) error {
+	for {
+		var k *chunk[K, P]
+		if err := n.withConn(ctx, func(c *Conn[K, P, T]) (err error) {
+			k, err = n.chunk(ctx, c, r, sp)
+			return err
+		}); err != nil {
+			return err
+		}
+		rows := len(k.batch.Records)
+		r.learn(rows, k.batch.Size)
+		k.read.Store(true)
+		if err := n.hand(ctx, k); err != nil {
+			return err
+		}
+		if err := n.pace.Wait(ctx, rows); err != nil || !k.cut {
+			return err
+		}
+		sp.Lo = k.after
+	}
+}
+
+// withConn lends a reader's connection to f, which may replace it. It is closed after an error.
+func (n *Snapshot[K, P, T]) withConn(ctx context.Context, f func(*Conn[K, P, T]) error) (err error) {
+	var c Conn[K, P, T]
+	select {
+	case c = <-n.idle:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if c == nil {
+		c, err = n.dial(ctx)
+	}
+	if err == nil {
+		err = f(&c)
+	}
+	if err != nil && c != nil {
+		c.Close()
+		c = nil
+	}
+	n.idle <- c
+	return err
+}
+
+// chunk reads a span, or as much of it as a chunk may hold.
+func (n *Snapshot[K, P, T]) chunk(ctx context.Context, c *Conn[K, P, T], r *reading[K, T], sp Span) (k *chunk[K, P], err error) {
+	k = newChunk[K, P](r, sp)
+	var emitted string
+	if err := n.Do(ctx, func() {
+		n.windows[r.id], emitted = append(n.windows[r.id], k), n.log.Emitted()
+	}); err != nil {
+		return nil, err
+	}
+	from, err := (*c).See(ctx, emitted)
+	if err != nil {
+		return nil, err
+	}
+	last, err := fill(ctx, *c, r.Of, sp, from, k.batch, sp.limit)
+	if errors.Is(err, errCut) { // the rest of the answer is still in the connection
+		k.cut, k.after = true, last
+		(*c).Close()
+		*c, err = n.dial(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return k, n.complete(ctx, *c, r, sp, from, k)
+}
+
+func newChunk[K Name, P, T any](r *reading[K, T], sp Span) *chunk[K, P] {
+	return &chunk[K, P]{
+		id: r.id, pass: r.pass, seq: sp.seq, epoch: r.epoch, touched: map[string]record.Row{}, result: make(chan bool, 1),
+		batch: cdc.NewBatch(), last: sp.Hi == nil, after: sp.Hi, onDemand: r.onDemand, order: r.Order, gap: sp.gap,
+	}
+}
+
+// fill reads a span that is meant to have so many rows. It returns errCut if the span is far larger.
+func fill[K Name, P, T any](
+	ctx context.Context, c Conn[K, P, T], t T, sp Span, from P, b *cdc.Batch, rows int,
+) (last []string, err error) {
+	return c.Rows(ctx, t, sp, from, func() (*cdc.Batch, error) {
+		if b.Size >= 2*ChunkBytes || len(b.Records) >= 4*rows {
+			return nil, errCut
+		}
+		return b, nil
+	})
+}
+
+// complete gives a chunk that was read its position in the log. The first chunk of a table also gets Conn.Create.
+func (n *Snapshot[K, P, T]) complete(
+	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp Span, from P, k *chunk[K, P],
+) (err error) {
+	if k.at, err = c.End(ctx); err != nil || len(sp.Lo) > 0 || r.onDemand || sp.gap {
+		return err
+	}
+	before := len(k.batch.Records)
+	err = c.Create(ctx, r.Of, from, k.batch)
+	k.extra = len(k.batch.Records) - before
+	return err
+}
+
+// limit is how many rows the next span has: few at first, then as many as ChunkBytes hold.
+func (r *reading[K, T]) limit(most int) int {
+	if !r.warm.Load() {
+		most = min(most, coldRows)
+	}
+	return max(1, min(most, int(ChunkBytes/max(1, r.size.Load()))))
+}
+
+// learn takes over how big the rows were.
+func (r *reading[K, T]) learn(rows, size int) {
+	if rows > 0 {
+		r.size.Store(max(1, int64(size/rows)))
+		r.warm.Store(true)
+	}
+}

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/dev/testkit/fleet"
+)
+
+const (
+	// workerShare is the part of a core that each worker may use. Database and broker get the rest of the machine.
+	workerShare = 0.15
+	// throttleStep is the time between two looks at a worker's processor time.
+	throttleStep = 10 * time.Millisecond
+)
+
+// fleetLoads compares the first load of 10 tables on one worker and on three.
+func fleetLoads(ctx context.Context, e *env, o options) error {
+	o.transactions = 0
+	if err := warmBroker(ctx, e, o); err != nil {
+		return err
+	}
+	var table strings.Builder
+	table.WriteString("| system | one worker, s | three workers, s | rate of three |\n|---|---|---|---|\n")
+	for _, name := range []string{asPipeline, asSource, asTopics} {
+		seconds, order := map[int][]float64{}, []int{1, 3}
+		var ratios []float64
+		for round := range o.rounds {
+			for _, workers := range order {
+				limited := *e
+				limited.workers = workers
+				r := copied{Route: "postgres-postgres", System: name, Tables: 10, Round: round + 1}
+				if err := errors.Join(r.run(ctx, &limited, o), json.NewEncoder(os.Stdout).Encode(r)); err != nil {
+					return fmt.Errorf("%s on %d workers: %w", name, workers, err)
+				}
+				seconds[workers] = append(seconds[workers], r.Load.Seconds)
+			}
+			ratios = append(ratios, seconds[1][round]/seconds[3][round])
+			slices.Reverse(order)
+		}
+		cell := func(v []float64) string { return spread(slices.Sorted(slices.Values(v))) }
+		fmt.Fprintf(&table, "| `%s` | %s | %s | %s × |\n", name, cell(seconds[1]), cell(seconds[3]), cell(ratios))
+	}
+	return show(o, "fleet", fmt.Sprintf("%d rows. ", o.copyRows())+heading(ctx)+table.String())
+}
+
+// limitedFleet starts a coordinator, and workers that each get workerShare once they have started.
+func (e *env) limitedFleet(ctx context.Context) (*system, error) {
+	dir := filepath.Join(e.dir, strconv.FormatInt(time.Now().UnixNano(), 10))
+	f := &fleet.Fleet{Bin: e.bin, Dir: dir, Args: []string{"--brokers", e.brokers, "--roles", "coordinator"}}
+	err := f.Group("coordinator")
+	f.Args = []string{"--brokers", e.brokers, "--roles", "worker"}
+	for i := 0; i < e.workers && err == nil; i++ {
+		var n *fleet.Node
+		if n, err = f.Add(fmt.Sprint("worker", i), "--profile", []string{e.profile, ""}[min(i, 1)]); err == nil {
+			err = n.Start()
+		}
+	}
+	for i := 0; i < len(f.Nodes) && err == nil; i++ {
+		err = f.Nodes[i].WaitReady(ctx)
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	limited, release := context.WithCancel(ctx)
+	var throttles sync.WaitGroup
+	failures := make([]error, e.workers)
+	for i, n := range f.Nodes[1:] {
+		throttles.Go(func() { failures[i] = throttle(limited, n) })
+	}
+	return &system{name: "Millrace", url: f.Nodes[0].REST, pid: f.Nodes[1].PID(), stop: func() error {
+		release()
+		throttles.Wait()
+		f.Close()
+		return errors.Join(append(failures, os.RemoveAll(dir))...)
+	}}, nil
+}
+
+// throttle suspends a node while it has used more than its share. Unlike a cgroup, that needs no root. As with a
+// cgroup's quota, a node can save the share of at most 100 ms.
+func throttle(ctx context.Context, n *fleet.Node) error {
+	var credit time.Duration
+	_, used, err := usageOf(n.PID())
+	for last := time.Now(); err == nil && backoff.Sleep(ctx, throttleStep) == nil; {
+		before, now := used, time.Now()
+		if _, used, err = usageOf(n.PID()); err != nil {
+			break
+		}
+		credit += time.Duration(workerShare*float64(now.Sub(last))) - (used - before)
+		credit, last = min(credit, workerShare*100*1e6), now
+		signal := syscall.SIGCONT
+		if credit < 0 {
+			signal = syscall.SIGSTOP
+		}
+		err = n.Signal(signal)
+	}
+	return errors.Join(err, n.Signal(syscall.SIGCONT))
+}
