@@ -64,6 +64,9 @@ type Message struct {
 // tablesMax bounds the table shapes that a Codec remembers.
 const tablesMax = 2000
 
+// scratchBytesMax bounds the buffer that a Codec keeps.
+const scratchBytesMax = 1 << 20
+
 // Codec decodes and encodes changes with a connector's converters. It belongs to one goroutine.
 type Codec struct {
 	// Returned can be replaced before the first Encode, to share it with other codecs.
@@ -75,6 +78,8 @@ type Codec struct {
 	encoder, structs *convert.Encoder
 	tables           map[*record.Table]*record.Table // results of restore
 	outputs          map[*record.Table]*output
+	// scratch takes a message while its size is unknown.
+	scratch []byte
 }
 
 // NewCodec returns a Codec. The zero config reads all JSON formats.

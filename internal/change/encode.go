@@ -1,6 +1,7 @@
 package change
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -88,7 +89,10 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	case structured:
 		out.Value, _, err = c.structs.Value(nil, subject, eventOf(from, r.Op, table, row))
 	case canal:
-		out.Value, _, err = c.encoder.Value(nil, subject, eventOf(from, r.Op, table, row))
+		c.scratch, _, err = c.encoder.Value(c.scratch[:0], subject, eventOf(from, r.Op, table, row))
+		if out.Value = bytes.Clone(c.scratch); cap(c.scratch) > scratchBytesMax {
+			c.scratch = nil
+		}
 	}
 	return out, err
 }

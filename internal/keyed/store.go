@@ -28,7 +28,7 @@ const (
 	// A bbolt transaction holds each changed page in memory.
 	writesMax, writeBytesMax = 1024, 4 << 20
 	// The buffer grows with the file, so that a flush has several writes for each page that it rewrites.
-	bufferBytesMin, bufferBytesMax = 2 << 20, 32 << 20
+	bufferBytesMin, bufferBytesMax = 8 << 20, 32 << 20
 )
 
 var bucketName = []byte("state")
@@ -159,7 +159,7 @@ func (s *Store) flush() {
 	for key, value := range s.buffer {
 		entries = append(entries, Entry{key, value})
 	}
-	s.buffer, s.buffered = map[string][]byte{}, 0
+	s.buffer, s.buffered = make(map[string][]byte, min(len(entries), 1<<16)), 0
 	slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Key, b.Key) })
 	for i := 0; i < len(entries) && s.err == nil; i++ {
 		s.write(entries[i])

@@ -76,7 +76,8 @@ func (t *Transaction) Checkpoint(ctx context.Context) error {
 	}
 	t.loop.Live.Moved()
 	r := t.open
-	t.open, t.bytes = newResult(nil), 0
+	t.open, t.bytes = newResult(make([]kafka.Message, 0, len(r.msgs))), 0
+	t.open.state = make([]keyed.Entry, 0, len(r.state))
 	if r.in+len(r.msgs)+len(r.state) == 0 {
 		return nil
 	}

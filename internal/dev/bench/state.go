@@ -28,6 +28,7 @@ type stateBench struct {
 	top string
 	// keys is the size of the part keys. The other parts take a share of it.
 	keys, rounds int
+	alone        bool
 	// figures has the value of each round, and names the order of the figures.
 	figures map[string][]float64
 	names   []string
@@ -35,7 +36,7 @@ type stateBench struct {
 
 // stateParts runs those of the parts service, counting, join and keys that the options name.
 func stateParts(ctx context.Context, e *env, o options, top string) error {
-	b := &stateBench{env: e, top: top, keys: cmp.Or(o.rows, 10_000_000), rounds: o.rounds}
+	b := &stateBench{env: e, top: top, keys: cmp.Or(o.rows, 10_000_000), rounds: o.rounds, alone: o.alone}
 	b.figures = map[string][]float64{}
 	parts := map[string]func(context.Context) error{
 		"service": b.service, "counting": b.counting, "join": b.join, "keys": b.manyKeys,
@@ -155,6 +156,9 @@ func (b *stateBench) join(ctx context.Context) error {
 	for round := range b.rounds {
 		var r [2]joined
 		for _, i := range []int{round % 2, 1 - round%2} {
+			if b.alone && i == 0 {
+				continue
+			}
 			if err := b.withFeed(ctx, starts[i], func(f *feed) error { return r[i].run(ctx, f, b.keys/40) }); err != nil {
 				return err
 			}
@@ -162,6 +166,9 @@ func (b *stateBench) join(ctx context.Context) error {
 			b.notePace(name+": new orders", r[i].orders)
 			b.notePace(name+": results of renamed customers", r[i].renames)
 			b.note(name+": peak memory, MB", float64(r[i].peak)/1e6)
+		}
+		if b.alone {
+			continue
 		}
 		b.note("**join, % of Kafka Streams: rate of new orders**", 100*r[1].orders.Rate/r[0].orders.Rate)
 		b.note("**join, % of Kafka Streams: rate of renamed customers**", 100*r[1].renames.Rate/r[0].renames.Rate)

@@ -2,7 +2,6 @@ package join
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"math/big"
@@ -34,9 +33,21 @@ type Part struct {
 // matchBytesMax bounds the rows of one part in one result.
 const matchBytesMax = 16 << 20
 
+// cacheBytesMax bounds the cached columns of one part.
+const cacheBytesMax = 4 << 20
+
 type part struct {
 	Part
 	rows, roots index
+	// cache has the part's columns for recent values of the roots. It holds no lists, which few roots share.
+	cache      map[string]match
+	cacheBytes int
+}
+
+// match is what a part adds to a root.
+type match struct {
+	fields change.Row
+	found  bool
 }
 
 type joiner struct {
@@ -45,19 +56,19 @@ type joiner struct {
 	parts []*part
 	// marked has the roots whose results are out of date, in the order of their first change.
 	marked []string
-	// first has the first edit of each marked root; it is nil if only parts have changed.
-	first map[string]*edit
+	// edits has the first and the last row of each marked root. An entry is nil if only parts have changed.
+	edits map[string]*edit
 }
 
 // New returns the operator that extends the rows of a root table.
 func New(d runner.Deps, tx *pipe.Transaction, root *regexp.Regexp, parts []Part) (pipe.Operator, error) {
-	j := &joiner{first: map[string]*edit{}}
+	j := &joiner{edits: map[string]*edit{}}
 	j.root = &input{pattern: root, whole: true, apply: j.editRoot}
 	j.engine = engine{
 		deps: d, tx: tx, inputs: []*input{j.root}, write: j.writeMarked, replaced: j.root, sample: j.extendSample,
 	}
 	for _, config := range parts {
-		p := &part{Part: config}
+		p := &part{Part: config, cache: map[string]match{}}
 		in := &input{
 			name: p.Name, pattern: p.Table, needs: slices.Concat(p.On, p.Columns), whole: len(p.Columns) == 0,
 			apply: func(ctx context.Context, e *edit) error { return j.editPart(ctx, p, e) },
@@ -70,11 +81,15 @@ func New(d runner.Deps, tx *pipe.Transaction, root *regexp.Regexp, parts []Part)
 }
 
 func (j *joiner) mark(key string, e *edit) {
-	first, marked := j.first[key]
+	earlier, marked := j.edits[key]
 	if !marked {
 		j.marked = append(j.marked, key)
 	}
-	j.first[key] = cmp.Or(first, e)
+	if earlier == nil {
+		j.edits[key] = e
+	} else if e != nil {
+		earlier.row = e.row
+	}
 }
 
 // editRoot also marks an unchanged row, because a sink removes the rows that a reload does not repeat.
@@ -83,7 +98,7 @@ func (j *joiner) editRoot(_ context.Context, e *edit) error {
 	for _, p := range j.parts {
 		p.roots.update(e)
 	}
-	j.mark(e.key, &edit{old: e.old}) // the new row is in the store
+	j.mark(e.key, &edit{old: e.old, row: e.row})
 	return nil
 }
 
@@ -104,6 +119,9 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 	}
 	p.rows.store(e)
 	p.rows.update(e)
+	for _, value := range values {
+		delete(p.cache, value)
+	}
 	for _, value := range values {
 		for keys := range p.roots.chunks(value) {
 			for _, key := range keys {
@@ -129,18 +147,20 @@ func (p *part) hasManyRoots(value string) bool {
 
 func (j *joiner) writeMarked(ctx context.Context) error {
 	for _, key := range j.marked {
-		if err := j.writeResult(ctx, key, j.first[key]); err != nil {
+		if err := j.writeResult(ctx, key, j.edits[key]); err != nil {
 			return fmt.Errorf("cannot write the result for key %s of %s: %w", key, j.root.shape.Label.Topic, err)
 		}
 	}
 	j.marked = j.marked[:0]
-	clear(j.first)
+	clear(j.edits)
 	return nil
 }
 
-func (j *joiner) writeResult(ctx context.Context, key string, first *edit) error {
-	row, err := j.root.row(key)
-	if err != nil || row == nil && first == nil {
+func (j *joiner) writeResult(ctx context.Context, key string, e *edit) (err error) {
+	var row change.Row
+	if e != nil {
+		row = e.row
+	} else if row, err = j.root.row(key); row == nil {
 		return err
 	}
 	if err := j.shapeResults(); err != nil {
@@ -148,11 +168,11 @@ func (j *joiner) writeResult(ctx context.Context, key string, first *edit) error
 	}
 	var result change.Row
 	if row == nil {
-		row = first.old
-	} else if result, err = j.extend(row, (*part).matches); err != nil {
+		row = e.old
+	} else if result, err = j.extend(row, (*part).match); err != nil {
 		return err
 	}
-	switch isNew, label := first != nil && first.old == nil, j.root.shape.Label; {
+	switch isNew, label := e != nil && e.old == nil, j.root.shape.Label; {
 	case result == nil && isNew:
 		return nil
 	case result == nil:
@@ -165,14 +185,14 @@ func (j *joiner) writeResult(ctx context.Context, key string, first *edit) error
 }
 
 // extend returns a root's result, or nil if a required part has no row.
-func (j *joiner) extend(root change.Row, find func(*part, change.Row) ([]change.Row, error)) (change.Row, error) {
+func (j *joiner) extend(root change.Row, find func(*part, change.Row) (match, error)) (change.Row, error) {
 	result := j.root.project(root, nil)
 	for _, p := range j.parts {
-		rows, err := find(p, root)
-		if err != nil || p.Required && len(rows) == 0 {
+		m, err := find(p, root)
+		if err != nil || p.Required && !m.found {
 			return nil, err
 		}
-		result = append(result, p.fields(rows)...)
+		result = append(result, m.fields...)
 	}
 	return result, nil
 }
@@ -181,16 +201,45 @@ func (j *joiner) extendSample(root change.Row) (kafka.Message, error) {
 	if err := j.shapeResults(); err != nil {
 		return kafka.Message{}, err
 	}
-	row, _ := j.extend(root, func(*part, change.Row) ([]change.Row, error) { return []change.Row{nil}, nil })
+	row, _ := j.extend(root, func(p *part, _ change.Row) (match, error) {
+		return match{p.fields([]change.Row{nil}), true}, nil
+	})
 	return j.encode(change.Insert, row)
 }
 
-// matches returns the part's rows for a root, in the order of their primary key.
-func (p *part) matches(root change.Row) (rows []change.Row, err error) {
+// match returns the part's columns for a root.
+func (p *part) match(root change.Row) (match, error) {
+	const overhead = 256 // bytes of an entry and its fields
 	value, ok := p.roots.valueOf(root)
 	if !ok {
-		return nil, nil
+		return match{fields: p.fields(nil)}, nil
 	}
+	if m, ok := p.cache[value]; ok {
+		return m, nil
+	}
+	rows, err := p.matches(value)
+	m := match{p.fields(rows), len(rows) > 0}
+	if err != nil || p.List {
+		return m, err
+	}
+	if p.cacheBytes > cacheBytesMax {
+		p.clearCache()
+	}
+	p.cache[value], p.cacheBytes = m, p.cacheBytes+len(value)+overhead
+	for _, f := range m.fields {
+		f.Value = bytes.Clone(f.Value) // or it would keep the whole stored row
+		p.cacheBytes += len(f.Value)
+	}
+	return m, nil
+}
+
+func (p *part) clearCache() {
+	clear(p.cache)
+	p.cacheBytes = 0
+}
+
+// matches returns the part's rows with a value, in the order of their primary key.
+func (p *part) matches(value string) (rows []change.Row, err error) {
 	size := 0
 	for keys := range p.rows.chunks(value) {
 		for _, key := range keys {
@@ -270,6 +319,7 @@ func (j *joiner) shapeResults() error {
 	t := *j.root.shape.Table
 	t.Columns = slices.Clone(t.Columns)
 	for _, p := range j.parts {
+		p.clearCache()
 		for i, f := range p.fields(nil) {
 			if columnOf(&t, f.Name) != nil {
 				return fmt.Errorf("the result would have column %s twice: rename the join's part %s", f.Name, p.Name)
