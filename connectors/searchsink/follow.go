@@ -90,7 +90,7 @@ func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
 		err = t.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
 	}
 	hasRows := got.Count > 0 || got.Shards.Failed > 0
-	return follow.Copy{Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields))}, err
+	return follow.Copy{Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields)), Own: x.hasOwn}, err
 }
 
 // IsForeign implements follow.Target.

@@ -25,6 +25,8 @@ type index struct {
 	fields   map[string]object
 	// own is true if the sink has created the only index, and so may replace it.
 	own bool
+	// hasOwn is true if the sink has created any of the indexes.
+	hasOwn bool
 }
 
 func pathOf(index string) string { return "/" + url.PathEscape(index) }
@@ -55,16 +57,22 @@ func except(err error, kind string) error {
 const notFound = "index_not_found_exception"
 
 func (t *task) readIndex(ctx context.Context, name string) (*index, error) {
+	defer t.moved()
+	return t.client.readIndex(ctx, name)
+}
+
+func (c *client) readIndex(ctx context.Context, name string) (*index, error) {
 	var got map[string]struct {
 		Mappings struct {
 			Meta       object `json:"_meta"`
 			Properties map[string]object
 		}
 	}
-	err := t.request(ctx, http.MethodGet, pathOf(name)+"/_mapping", nil, &got)
+	err := c.call(ctx, http.MethodGet, pathOf(name)+"/_mapping", nil, &got)
 	x := &index{name: name, fields: map[string]object{}}
 	for concrete, m := range got {
 		x.concrete, x.own = append(x.concrete, concrete), len(got) == 1 && m.Mappings.Meta["millrace"] != nil
+		x.hasOwn = x.hasOwn || m.Mappings.Meta["millrace"] != nil
 		maps.Copy(x.fields, m.Mappings.Properties)
 	}
 	return x, except(err, notFound)

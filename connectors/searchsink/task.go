@@ -42,6 +42,8 @@ type task struct {
 	pending map[place]*write
 	order   []*write
 	batch   []record.Record // what was put since the last flush
+	// stopWatch ends the search for deleted indexes. It may be nil.
+	stopWatch func()
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -78,8 +80,10 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.ownKeys, t.keyNotes = map[string]bool{}, map[route]*keyNote{}
 	t.follower = t.newFollower()
 	var err error
-	t.client, err = connect(ctx, v)
-	return err
+	if t.client, err = connect(ctx, v); err != nil {
+		return err
+	}
+	return t.watchIndexes(ctx)
 }
 
 // Put implements connectors.SinkTask.
@@ -419,6 +423,9 @@ func (t *task) bulk(ctx context.Context, writes []*write, body []byte) (guilty [
 
 // Close implements connectors.SinkTask.
 func (t *task) Close() error {
+	if t.stopWatch != nil {
+		t.stopWatch()
+	}
 	if t.client != nil {
 		t.client.close()
 	}

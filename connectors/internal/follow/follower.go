@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -26,6 +27,8 @@ type Follower struct {
 	routes     map[routeKey]*state
 	changeLogs map[string]bool
 	inEvent    bool
+	// own has the OwnTable of each state that has one, by the state's note.
+	own sync.Map
 }
 
 // New returns the follower of a task.
@@ -106,7 +109,7 @@ func (e *event) apply(ctx context.Context) error {
 	}
 	steps := []func(context.Context) error{
 		e.place, e.planColumns, e.convert, e.dropColumns, e.beginReload, e.ensure, e.copyColumns, e.fillColumns,
-		e.endReload,
+		e.endReload, e.findOwner,
 	}
 	if e.Kind == connectors.TableDropped {
 		steps = []func(context.Context) error{e.dropTable}

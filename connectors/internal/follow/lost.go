@@ -38,7 +38,8 @@ func (e *event) noteLosses(ctx context.Context) error {
 		same := func(name string) bool { return strings.EqualFold(name, c.Name) }
 		return c.Type != "" && !slices.ContainsFunc(e.copy.Columns, same)
 	}
-	if !e.copy.Exists {
+	replaced := s.Own && !e.copy.Own
+	if s.Own = e.copy.Own; !e.copy.Exists || replaced {
 		message := "The copy of table " + e.Name + " lacks its older rows, because it was dropped in the target"
 		s.Flaw, s.Heals = &connectors.Finding{Table: e.Name, Message: message, Fix: fixByReload}, false
 	} else if at := slices.IndexFunc(s.Layout.Columns, lost); at >= 0 && !e.f.Schemaless && len(e.peers()) == 0 {
@@ -47,6 +48,41 @@ func (e *event) noteLosses(ctx context.Context) error {
 		return nil
 	}
 	return e.f.save(ctx, s)
+}
+
+// findOwner notes whether the sink has created the table. Otherwise it could not tell a table that a user has dropped,
+// and that the server has created again for the next row.
+func (e *event) findOwner(ctx context.Context) error {
+	if !e.f.Schemaless || e.s.Own && e.copy.Own {
+		return nil
+	}
+	err := e.inspect(ctx)
+	e.s.Own = e.copy.Own
+	return err
+}
+
+// OwnTable is a table that the sink has created for a source table.
+type OwnTable struct{ Target, Source string }
+
+func (f *Follower) noteOwn(s *state) {
+	if s.Own && s.Complete && !s.Dropped && s.Target != "" {
+		f.own.Store(s.note(), OwnTable{s.Target, s.Name})
+	} else {
+		f.own.Delete(s.note())
+	}
+}
+
+// Load reads the stored states before the first record, so that OwnTables knows them.
+func (f *Follower) Load(ctx context.Context) error { return f.load(ctx) }
+
+// OwnTables returns the tables that must exist with Copy.Own. Any goroutine may call it.
+func (f *Follower) OwnTables() map[OwnTable]bool {
+	tables := map[OwnTable]bool{}
+	for _, value := range f.own.Range {
+		t, _ := value.(OwnTable)
+		tables[t] = true
+	}
+	return tables
 }
 
 // completes reports whether the target is known to have all typed columns of the layout after the event.

@@ -45,6 +45,8 @@ type state struct {
 	Todo    todo              `json:"todo,omitzero"`
 	// Complete means that the sink has created the table with all typed columns of Layout.
 	Complete bool `json:"complete,omitempty"`
+	// Own is Copy.Own after the last event.
+	Own bool `json:"own,omitempty"`
 
 	// Begun is the running reload, and Ended the last finished one.
 	Begun reload `json:"begun,omitzero"`
@@ -153,6 +155,9 @@ func (f *Follower) load(ctx context.Context) error {
 		}
 	}
 	f.states, f.saved, f.routes = states, saved, nil
+	for _, s := range states {
+		f.noteOwn(s)
+	}
 	return nil
 }
 
@@ -172,6 +177,7 @@ func (f *Follower) save(ctx context.Context, states ...*state) error {
 	var notes []connectors.Note
 	for _, s := range states {
 		s.shapes = nil
+		f.noteOwn(s)
 		value, err := json.Marshal(s)
 		if err != nil {
 			return err

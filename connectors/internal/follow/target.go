@@ -61,6 +61,8 @@ func Default(c *record.Column) record.Datum {
 type Copy struct {
 	Exists, HasRows bool
 	Columns         []string
+	// Own is true if the sink has created the table. Only targets whose server also creates tables set it.
+	Own bool
 }
 
 // Conversion is a change of column types, of the key, or of both.

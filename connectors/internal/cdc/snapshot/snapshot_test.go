@@ -53,7 +53,7 @@ type server struct {
 
 func (s *server) InTxn() bool                       { return false }
 func (s *server) Reached() place                    { return s.at }
-func (s *server) Emitted() string { return "0" }
+func (s *server) Emitted() string                   { return "0" }
 func (s *server) Epoch(t name) uint64               { return s.epochs[t] }
 func (s *server) Named(n string) name               { return name(n) }
 func (s *server) Captured() iter.Seq[name]          { return maps.Keys(s.tables) }
@@ -110,8 +110,8 @@ func (r reader) Bound(_ context.Context, id name, s Span, rows int) ([]string, e
 	return nil, ErrChanged
 }
 
-func (r reader) See(context.Context, string) (place, error) { return 0, nil }
-func (r reader) Freeze(context.Context, name) (place, error)           { return r.End(context.Background()) }
+func (r reader) See(context.Context, string) (place, error)  { return 0, nil }
+func (r reader) Freeze(context.Context, name) (place, error) { return r.End(context.Background()) }
 
 func (r reader) Rows(ctx context.Context, id name, s Span, _ place, next func() (*cdc.Batch, error)) ([]string, error) {
 	r.mu.Lock()
