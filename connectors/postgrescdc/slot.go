@@ -222,3 +222,25 @@ func (s *settings) dropSlot(ctx context.Context, at lsn) error {
 	return c.exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name="+
 		quoteText(s.slot)+" AND confirmed_flush_lsn<="+quoteText(at.String()))
 }
+
+// awaitFreeSlot keeps a new connector from changing the publication of another one, which reads the same slot. It waits
+// a moment for the connection of a task that has just ended.
+func (s *settings) awaitFreeSlot(ctx context.Context, c *conn, info *serverInfo) error {
+	const tries = 10
+	for try := 0; !s.copySlot && info.slot != nil && info.slot.active && info.slot.confirmed != 0; try++ {
+		if try == tries {
+			return connectors.Retriable(fmt.Errorf("another connection (process %s) reads slot %s. If that is another "+
+				"connector, or a pipeline of the same name in another cluster, give this one another %s or name",
+				info.slot.pid, s.slot, keySlot))
+		}
+		if err := backoff.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+		now, _, err := s.inspect(ctx, c)
+		if err != nil {
+			return err
+		}
+		*info = *now
+	}
+	return nil
+}

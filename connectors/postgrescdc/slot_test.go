@@ -58,3 +58,23 @@ func TestSlotInCreation(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// A new connector with the slot of a running one must not take tables out of their common publication.
+func TestSlotOfRunningConnector(t *testing.T) {
+	t.Parallel()
+	srv := testkit.PostgreSQL(t)
+	db, name := srv.Database(t)
+	run := runner(t, db)
+	run("CREATE TABLE a (id INT PRIMARY KEY)", "CREATE TABLE b (id INT PRIMARY KEY)")
+	first := open(t, config(srv, name, "snapshot.mode", "no_data"), nil)
+	run("INSERT INTO a VALUES (1)")
+	until(t, first, func(s step) bool { return len(s.events) > 0 })
+	_, err := tryOpen(t, config(srv, name, "table.include.list", "public.b"), nil)
+	if !connectors.IsRetriable(err) || !strings.Contains(err.Error(), "reads slot") {
+		t.Errorf("the second connector: %v", err)
+	}
+	var tables int
+	if err := db.QueryRow("SELECT count(*) FROM pg_publication_tables").Scan(&tables); err != nil || tables != 2 {
+		t.Errorf("%d published tables, %v", tables, err)
+	}
+}

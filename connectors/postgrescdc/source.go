@@ -152,6 +152,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	var refusals []configdef.Problem
 	if before == nil {
+		if err := s.awaitFreeSlot(ctx, c, info); err != nil {
+			return err
+		}
 		refusals, _ = s.refusals(info, info.tables)
 	} else {
 		refusals = s.leaveOut(info, before.Active)

@@ -78,6 +78,12 @@ func judgeNodes(nodes []examined, gone map[string]bool) (list []finding) {
 	var first, last *examined
 	for i, n := range nodes {
 		part := "node " + n.id
+		if fault.KindOf(n.err) == fault.Invalid {
+			list = append(list, finding{
+				minor, part, "The node was not examined: " + n.err.Error(), "Run doctor with a role for the whole cluster.",
+			})
+			continue
+		}
 		if n.err != nil {
 			list = append(list, finding{minor, part, "This machine cannot reach the node's REST API: " + n.err.Error(), "Set rest-advertise to an address that clients can reach, or open its port."})
 			continue

@@ -36,7 +36,7 @@ func (d *definition) expand(id, topicPrefix string) (members []Member) {
 	}
 	var streams []string
 	for _, s := range d.sources {
-		c := d.sourceConfig(s)
+		c := d.sourceConfig(s, topicPrefix)
 		topic := add(api.RoleSource, s.Name, s.Name, c)
 		c[connectors.StreamTopicKey] = topic
 		for i, step := range d.spec.Steps {
@@ -71,7 +71,7 @@ func (d *definition) mirrorsExactly() bool {
 		!slices.ContainsFunc(d.targets, func(t target) bool { return t.system.class != classSQL || t.Shape != shapeMirror })
 }
 
-func (d *definition) sourceConfig(s source) settings {
+func (d *definition) sourceConfig(s source, topicPrefix string) settings {
 	c := s.system.connect(s.address)
 	noun, exact := "table", d.mirrorsExactly()
 	switch s.system.class {
@@ -84,7 +84,7 @@ func (d *definition) sourceConfig(s source) settings {
 			c["cascade.mode"], c["keyless.mode"] = "reload", "reload"
 		}
 	case classPostgres:
-		c[keySlot], c["publish.via.partition.root"] = d.slotName(s), "true"
+		c[keySlot], c["publish.via.partition.root"] = d.slotName(s, topicPrefix), "true"
 		c["publication.guard.enabled"] = "true"
 		if !exact {
 			c["toast.mode"], c["keyless.mode"] = "read", "reload"
@@ -135,8 +135,10 @@ func (d *definition) excluded(s source) []string {
 
 // slotName does not depend on the pipeline's ID. So the SQL in a plan names the right publication, and a pipeline that
 // is created again takes over the slot, which would otherwise fill the server's disk.
-func (d *definition) slotName(s source) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s.%s.%s", d.spec.Name, s.Name, s.path))
+// The topic prefix begins with the cluster's name, which keeps the slots of two clusters apart.
+func (d *definition) slotName(s source, topicPrefix string) string {
+	cluster := strings.TrimSuffix(topicPrefix, "millrace.")
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s%s.%s.%s", cluster, d.spec.Name, s.Name, s.path))
 	return fmt.Sprintf("millrace_%.32s_%x", strings.ToLower(strings.ReplaceAll(d.spec.Name, "-", "_")), sum[:4])
 }
 

@@ -118,3 +118,14 @@ func TestSearchTargetHasNoKeyForZeroDates(t *testing.T) {
 		t.Error("the sink refuses the key zero.dates")
 	}
 }
+
+func TestClustersHaveTheirOwnSlots(t *testing.T) {
+	d := defined(t, api.PipelineSpec{
+		Name: "shop", Sources: []api.PipelineSource{{URL: "postgres://cdc@db/shop?tasks.max=3"}},
+		Targets: []api.PipelineTarget{{URL: "postgres://loader@dw/copy"}},
+	})
+	plain, named := d.expand("id", "millrace.")[0].Config, d.expand("id", "prod.millrace.")[0].Config
+	if plain[keySlot] == named[keySlot] || named["tasks.max"] != "3" {
+		t.Errorf("without a cluster name: %v\nwith one: %v", plain, named)
+	}
+}

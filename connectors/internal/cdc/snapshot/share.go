@@ -51,6 +51,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 	if n.roster == nil {
 		return n.read(ctx, n.todo, n.Threads)
 	}
+	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.roster.helpers)-1)
 	g, reading := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
