@@ -58,17 +58,10 @@ func fleetLoads(ctx context.Context, e *env, o options) error {
 // limitedFleet starts a coordinator, and workers that each get workerShare once they have started.
 func (e *env) limitedFleet(ctx context.Context) (*system, error) {
 	dir := filepath.Join(e.dir, strconv.FormatInt(time.Now().UnixNano(), 10))
-	f := &fleet.Fleet{Bin: e.bin, Dir: dir, Args: []string{"--brokers", e.brokers, "--roles", "coordinator"}}
-	err := f.Group("coordinator")
-	f.Args = []string{"--brokers", e.brokers, "--roles", "worker"}
-	for i := 0; i < e.workers && err == nil; i++ {
-		var n *fleet.Node
-		if n, err = f.Add(fmt.Sprint("worker", i), "--profile", []string{e.profile, ""}[min(i, 1)]); err == nil {
-			err = n.Start()
-		}
-	}
-	for i := 0; i < len(f.Nodes) && err == nil; i++ {
-		err = f.Nodes[i].WaitReady(ctx)
+	f := &fleet.Fleet{Bin: e.bin, Dir: dir, Args: []string{"--brokers", e.brokers}}
+	err := startNode(ctx, f, "coordinator", "--roles", "coordinator")
+	for i, profile := 0, e.profile; i < e.workers && err == nil; i, profile = i+1, "" {
+		err = startNode(ctx, f, fmt.Sprint("worker", i), "--roles", "worker", "--profile", profile)
 	}
 	if err != nil {
 		f.Close()
@@ -86,6 +79,19 @@ func (e *env) limitedFleet(ctx context.Context) (*system, error) {
 		f.Close()
 		return errors.Join(append(failures, os.RemoveAll(dir))...)
 	}}, nil
+}
+
+func startNode(ctx context.Context, f *fleet.Fleet, id string, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	n, err := f.Add(id, args...)
+	if err == nil {
+		err = n.Start()
+	}
+	if err != nil {
+		return err
+	}
+	return n.WaitReady(ctx)
 }
 
 // throttle suspends a node while it has used more than its share. Unlike a cgroup, that needs no root. As with a

@@ -127,17 +127,11 @@ func (e *env) tasks() map[string]string {
 func (e *env) node(ctx context.Context, args ...string) (*system, error) {
 	dir := filepath.Join(e.dir, strconv.FormatInt(time.Now().UnixNano(), 10))
 	f := &fleet.Fleet{Bin: e.bin, Dir: dir, Args: append(args, "--brokers", e.brokers, "--profile", e.profile)}
-	n, err := f.Add("bench")
-	if err != nil {
-		return nil, err
-	}
-	if err := n.Start(); err != nil {
-		return nil, err
-	}
-	if err := n.WaitReady(ctx); err != nil {
+	if err := startNode(ctx, f, "bench"); err != nil {
 		f.Close()
 		return nil, err
 	}
+	n := f.Nodes[0]
 	return &system{name: "Millrace", url: n.REST, pid: n.PID(), stop: func() error {
 		err := n.Stop(20 * time.Second)
 		return errors.Join(err, os.RemoveAll(f.Dir))
