@@ -16,7 +16,7 @@ import (
 
 const (
 	// ordersMax exceeds the slots of a helper with the most threads.
-	ordersMax = 512
+	ordersMax = 1024
 	// lookupsMax bounds the tables that a helper's reader remembers (I8).
 	lookupsMax = 64
 )
@@ -169,8 +169,8 @@ func (h *Helper[K, P, T]) write(ctx context.Context, j *job, skip []byte) error 
 		addColumns(b, &b.Records[i], j.extended, shardOf(h.Options.Extension, b, &b.Records[i]))
 	}
 	delete(h.own.Read, j.id)
-	// An offset of task 0 has at most the gaps of two rounds of this helper's slots.
-	keep := max(0, len(h.own.Written)-8*h.Options.Threads)
+	// The stored offset of task 0 is at most two rounds of this helper's slots behind. Four leave a margin.
+	keep := max(0, len(h.own.Written)-4*helperSlots*h.Options.Threads)
 	j.batch, h.own.Written = nil, append(h.own.Written[keep:], j.id)
 	return h.send(ctx, b)
 }

@@ -14,8 +14,13 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
-// delegateRows is the fewest rows for which the end of a table goes to a helper.
-const delegateRows = 1000
+const (
+	// delegateRows is the fewest rows for which the end of a table goes to a helper.
+	delegateRows = 1000
+	// helperSlots is the number of chunks for each thread of a helper. Task 0 has two, but a helper's chunks also wait
+	// for posts.
+	helperSlots = 5
+)
 
 var (
 	errHelperGone = fmt.Errorf("%w: a helper has stopped", ErrOutdated)
@@ -40,8 +45,9 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 		return nil
 	}
 	if tc.Tasks > 1 {
-		n.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, 2*n.Threads), literal
-		n.spare = make(chan Conn[K, P, T], n.Threads*tc.Tasks)
+		n.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
+		n.spare, n.asker = make(chan Conn[K, P, T], n.Threads*tc.Tasks), make(chan Conn[K, P, T], 1)
+		n.asker <- nil
 	}
 	return n.at.takeOver(ctx, tc.Peers)
 }
@@ -52,6 +58,11 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 		return n.read(ctx, n.todo, n.Threads)
 	}
 	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.roster.helpers)-1)
+	defer func() {
+		if c := <-n.asker; c != nil {
+			c.Close()
+		}
+	}()
 	g, reading := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
@@ -152,7 +163,8 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 		}
 	}
 	r.learn(result.Rows, result.Bytes)
-	if err := n.withConn(ctx, func(c *Conn[K, P, T]) error { return n.complete(ctx, *c, r, sp, from, k) }); err != nil {
+	complete := func(c *Conn[K, P, T]) error { return n.complete(ctx, *c, r, sp, from, k) }
+	if err := n.withConn(ctx, n.asker, complete); err != nil {
 		return nil, false, err
 	}
 	return k, result.Cut, n.handRemote(ctx, k)

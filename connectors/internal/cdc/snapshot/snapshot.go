@@ -88,6 +88,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	// roster is nil without helpers. literal matches the keys that they report.
 	roster  *roster
 	literal *regexp.Regexp
+	// asker is like idle, with one connection for the short queries that a helper's chunk waits for.
+	asker chan Conn[K, P, T]
 
 	// Owned by the stream's goroutine from here on. at has no Through: Tables has them all.
 	at     Stored

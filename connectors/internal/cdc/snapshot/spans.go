@@ -93,7 +93,7 @@ func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) erro
 func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span) error {
 	for {
 		var k *chunk[K, P]
-		if err := n.withConn(ctx, func(c *Conn[K, P, T]) (err error) {
+		if err := n.withConn(ctx, n.idle, func(c *Conn[K, P, T]) (err error) {
 			k, err = n.chunk(ctx, c, r, sp)
 			return err
 		}); err != nil {
@@ -112,11 +112,13 @@ func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span)
 	}
 }
 
-// withConn lends a reader's connection to f, which may replace it. It is closed after an error.
-func (n *Snapshot[K, P, T]) withConn(ctx context.Context, f func(*Conn[K, P, T]) error) (err error) {
+// withConn lends a connection of a pool to f, which may replace it. It is closed after an error.
+func (n *Snapshot[K, P, T]) withConn(
+	ctx context.Context, pool chan Conn[K, P, T], f func(*Conn[K, P, T]) error,
+) (err error) {
 	var c Conn[K, P, T]
 	select {
-	case c = <-n.idle:
+	case c = <-pool:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -130,7 +132,7 @@ func (n *Snapshot[K, P, T]) withConn(ctx context.Context, f func(*Conn[K, P, T])
 		c.Close()
 		c = nil
 	}
-	n.idle <- c
+	pool <- c
 	return err
 }
 
