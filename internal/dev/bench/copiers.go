@@ -19,7 +19,7 @@ import (
 )
 
 // The systems that copy a database. asStream and asTopics are a pair of Millrace's plain connectors, with one stream
-// topic or a topic for each table.
+// topic or a topic for each table. asSource is the source of asStream alone.
 const (
 	asPipeline     = "pipeline"
 	asStream       = "stream"
@@ -99,7 +99,7 @@ func pipelineCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
 	}
 	const path = "/millrace/v1/pipelines"
 	spec := api.PipelineSpec{
-		Name: uniqueName(), Sources: []api.PipelineSource{{Name: "source", URL: w.from.url(), Config: e.tasks()}},
+		Name: uniqueName(), Sources: []api.PipelineSource{{Name: "source", URL: w.from.url(), Config: e.tasks(1)}},
 		Targets: []api.PipelineTarget{{URL: w.to.url()}},
 	}
 	return &copier{
@@ -145,8 +145,6 @@ func plainCopier(stream bool) func(context.Context, *env, *workload) (*copier, e
 			source["stream.topic"] = name + ".all"
 		}
 		sink := map[string]string{"connector.class": "sql", "topics.regex": name + `\..*`, "connection.url": w.to.url()}
-		maps.Copy(source, e.tasks())
-		maps.Copy(sink, e.tasks())
 		return pairCopier(e, w, s, name, source, sink), nil
 	}
 }
@@ -162,7 +160,7 @@ func sourceCopier(ctx context.Context, e *env, w *workload) (*copier, error) {
 	config := s.config(e, ordersInPostgres, name, canalJSON)
 	config["database.dbname"], config["table.include.list"] = w.from.database, `public\..*`
 	config["stream.topic"] = name + ".all"
-	maps.Copy(config, e.tasks())
+	maps.Copy(config, e.tasks(0))
 	return &copier{
 		worker: s, create: s.request(http.MethodPut, path+"/config", config, http.StatusCreated),
 		written: func(ctx context.Context) error { return s.awaitRecords(ctx, name, w.tables*w.rows) },

@@ -116,12 +116,12 @@ func (e *env) millrace(ctx context.Context) (*system, error) {
 	return e.node(ctx)
 }
 
-// tasks returns the config that gives a connector a task for each worker.
-func (e *env) tasks() map[string]string {
-	if e.workers == 0 {
+// tasks returns the config that gives a source a task for each worker, except those that are left for sinks.
+func (e *env) tasks(sinks int) map[string]string {
+	if e.workers <= sinks {
 		return nil
 	}
-	return map[string]string{"tasks.max": strconv.Itoa(e.workers)}
+	return map[string]string{"tasks.max": strconv.Itoa(e.workers - sinks)}
 }
 
 func (e *env) node(ctx context.Context, args ...string) (*system, error) {
