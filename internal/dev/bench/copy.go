@@ -235,7 +235,8 @@ func backlogTime(r copied) float64 { return r.Backlog.Seconds }
 func copyTable(results []copied) string {
 	var b strings.Builder
 	b.WriteString("| route | tables | system | first load, s | pipeline's time | backlog, s | pipeline's time " +
-		"| latency p99, ms | worker, CPU s | broker, CPU s | worker, MB |\n" + strings.Repeat("|---", 11) + "|\n")
+		"| latency p99, ms | worker, CPU s | broker, CPU s | worker, MB | idle, % of a core |\n" +
+		strings.Repeat("|---", 12) + "|\n")
 	for _, r := range results {
 		if r.Round > 1 {
 			continue
@@ -249,7 +250,7 @@ func copyTable(results []copied) string {
 			cell(func(x copied) float64 { return x.P99 }),
 			cell(func(x copied) float64 { return x.Load.Worker + x.Backlog.Worker }),
 			cell(func(x copied) float64 { return x.Load.Broker + x.Backlog.Broker }),
-			cell(func(x copied) float64 { return x.PeakMB }),
+			cell(func(x copied) float64 { return x.PeakMB }), cell(func(x copied) float64 { return x.Idle }),
 		}, " | "))
 	}
 	return b.String()
