@@ -156,7 +156,9 @@ func (f *Follower) load(ctx context.Context) error {
 	}
 	f.states, f.saved, f.routes = states, saved, nil
 	for _, s := range states {
-		f.noteOwn(s)
+		if f.tc.Tasks <= 1 { // another task could drop its table without this one's knowledge
+			f.noteOwn(s)
+		}
 	}
 	return nil
 }

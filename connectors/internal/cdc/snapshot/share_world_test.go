@@ -216,7 +216,9 @@ func (s *worldStream) Send(ctx context.Context, b *cdc.Batch) error {
 	}
 	offset := map[string]any{"at": s.at}
 	stored.Encode(offset)
-	return s.out.Send(ctx, &connectors.Batch{Records: b.Records, Notes: notes, Offset: connectors.Offset{Position: offset}})
+	return s.out.Send(ctx, &connectors.Batch{
+		Records: b.Records, Notes: notes, Offset: connectors.Offset{Position: offset},
+	})
 }
 
 func (s *worldStream) run(ctx context.Context) (err error) {

@@ -137,7 +137,9 @@ func (n *Snapshot[K, P, T]) withConn(
 }
 
 // chunk reads a span, or as much of it as a chunk may hold.
-func (n *Snapshot[K, P, T]) chunk(ctx context.Context, c *Conn[K, P, T], r *reading[K, T], sp Span) (k *chunk[K, P], err error) {
+func (n *Snapshot[K, P, T]) chunk(
+	ctx context.Context, c *Conn[K, P, T], r *reading[K, T], sp Span,
+) (k *chunk[K, P], err error) {
 	k = newChunk[K, P](r, sp)
 	var emitted string
 	if err := n.Do(ctx, func() {
