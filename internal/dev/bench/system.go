@@ -116,7 +116,7 @@ func (e *env) millrace(ctx context.Context) (*system, error) {
 	return e.node(ctx)
 }
 
-// tasks returns the config that gives a source a task for each worker, except those that are left for sinks.
+// tasks returns the config that gives a source a task on each worker that no sink needs.
 func (e *env) tasks(sinks int) map[string]string {
 	if e.workers <= sinks {
 		return nil

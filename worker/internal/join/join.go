@@ -44,7 +44,7 @@ type part struct {
 	cacheBytes int
 }
 
-// match is what a part adds to a root.
+// match holds a part's columns for one root.
 type match struct {
 	fields change.Row
 	found  bool

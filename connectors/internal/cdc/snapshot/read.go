@@ -276,7 +276,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 	}
 }
 
-// approach is what an attempt has learned from the earlier ones.
+// approach holds the settings that a failed attempt changes for the next one.
 type approach struct {
 	// rows limits the first span.
 	rows int

@@ -21,7 +21,7 @@ var helperPatience = 20 * time.Second
 // skipBytesMax bounds the digests of keys in one post (I8).
 const skipBytesMax = 256 << 10
 
-// roster is what task 0 knows of its helpers and their tickets. It is safe for concurrent use.
+// roster tracks the helpers and their tickets for task 0. It is safe for concurrent use.
 type roster struct {
 	peers connectors.Peers
 	log   *slog.Logger
@@ -80,7 +80,7 @@ func (r *roster) take() (task int, again <-chan struct{}) {
 	return task, r.changed
 }
 
-// release frees a slot. For task 0, it only wakes those that wait.
+// release frees a slot. For task 0, it only wakes the callers that wait for a slot.
 func (r *roster) release(task int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -170,7 +170,7 @@ func (r *roster) nextPost(emitted func() string) *post {
 	return p
 }
 
-// watch follows the helpers' posts, and gives up those that stay silent.
+// watch follows the helpers' posts, and dismisses silent helpers.
 func (r *roster) watch(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error {

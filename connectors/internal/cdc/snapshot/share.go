@@ -32,7 +32,7 @@ var (
 type remote struct {
 	ticket *ticket
 	lo     []string
-	// rows includes those that the helper skips.
+	// rows counts the rows that were read, including skipped ones.
 	rows int
 	// crowded means that the changes since the order do not fit into a grant.
 	crowded bool
@@ -114,8 +114,8 @@ func (r *reading[K, T]) prepareOrders() (err error) {
 	return err
 }
 
-// delegate is span for a helper. Task 0 reads what follows the helper's last row of a table, which is mostly nothing.
-// So the chunk that ends a table is never granted.
+// delegate has a helper read a span. In a table's last span, task 0 then reads the rows after the helper's last one,
+// of which there are usually none. So the chunk that ends a table is never granted.
 func (n *Snapshot[K, P, T]) delegate(ctx context.Context, r *reading[K, T], sp Span, task int) error {
 	for {
 		k, cut, err := n.remoteChunk(ctx, r, sp, task)
