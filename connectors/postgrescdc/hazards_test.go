@@ -350,13 +350,9 @@ func TestRefusals(t *testing.T) {
 	}
 	task := open(t, config(srv, name, keyed...), nil)
 	testkit.Eventually(t, 10*time.Second, "refusal of a slot that is taken", func() error {
-		other := open(t, config(srv, name, keyed...), nil)
+		other, err := tryOpen(t, config(srv, name, keyed...), nil)
 		defer other.Close()
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		err := other.stream.follow(ctx)
-		if err == nil || !strings.Contains(err.Error(), "another connection uses slot") ||
-			!connectors.IsRetriable(err) {
+		if !connectors.IsRetriable(err) || !strings.Contains(err.Error(), "reads slot") {
 			return fmt.Errorf("error is %w", err)
 		}
 		return nil

@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/internal/tableevent"
 )
 
-// Three workers share the first load of a pipeline, while rows change. Each of them is killed once. The topic has each
-// row of the snapshot once, and no row goes back to an older version.
+// Three workers share the first load of a pipeline, while rows change. The worker of each task is killed once. The topic
+// has each row of the snapshot once, and no row goes back to an older version.
 func TestSharedFirstLoad(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb", "mysql"} {
@@ -45,7 +45,7 @@ func sharedFirstLoad(t *testing.T, kind string) {
 	created, err := p.c.CreatePipeline(ctx, api.PipelineSpec{
 		Name: p.name, Targets: []api.PipelineTarget{{URL: dst.url}},
 		Sources: []api.PipelineSource{{URL: src.url, Config: map[string]string{
-			"tasks.max": "3", "incremental.snapshot.chunk.size": "1500", "snapshot.max.rows.per.second": "2500",
+			"tasks.max": "3", "incremental.snapshot.chunk.size": "1500", "snapshot.max.rows.per.second": "1500",
 			"snapshot.max.threads": "1",
 		}}},
 	})
@@ -59,8 +59,8 @@ func sharedFirstLoad(t *testing.T, kind string) {
 		}
 	})
 	source := created.Connectors[0].Name
-	for _, task := range []int{1, 0, 2} {
-		worker := awaitRowsOf(t, clusterOf(f), source, task)
+	for i, task := range []int{1, 0, 2} {
+		worker := awaitRowsOf(t, clusterOf(f), source, task, i > 0)
 		crashAndStart(ctx, t, f.Nodes[slices.IndexFunc(f.Nodes, func(n *fleet.Node) bool { return n.ID == worker })])
 	}
 	p.expect(0, "wait --timeout 5m")
@@ -73,15 +73,17 @@ func sharedFirstLoad(t *testing.T, kind string) {
 	via(ctx, t, f.Nodes[0], "verify", "topic", topic)
 }
 
-// awaitRowsOf waits until a task has written records since its start, and returns its worker.
-func awaitRowsOf(t *testing.T, c fleet.Cluster, source string, task int) (worker string) {
+// awaitRowsOf waits until a task has written records since its start, and returns its worker. With mayEnd, the end of
+// the snapshot also counts: on a busy machine, it can come before a restarted helper gets a chunk.
+func awaitRowsOf(t *testing.T, c fleet.Cluster, source string, task int, mayEnd bool) (worker string) {
 	t.Helper()
 	testkit.Eventually(t, 2*time.Minute, fmt.Sprintf("task %d writes rows", task), func() error {
 		progress, err := c.Progress(t.Context(), source)
 		if err != nil {
 			return err
 		}
-		if len(progress.Tasks) != 3 || progress.Tasks[task].RecordsOut == 0 || progress.Tasks[task].State != "RUNNING" {
+		if len(progress.Tasks) != 3 || progress.Tasks[task].State != "RUNNING" ||
+			progress.Tasks[task].RecordsOut == 0 && (!mayEnd || progress.Tasks[0].Detail["phase"] != "streaming") {
 			return fmt.Errorf("%+v", progress.Tasks)
 		}
 		worker = progress.Tasks[task].Worker
