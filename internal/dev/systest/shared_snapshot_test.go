@@ -17,8 +17,8 @@ import (
 	"github.com/millrace/millrace/internal/tableevent"
 )
 
-// Three workers share the first load of a pipeline, while rows change. The worker of each task is killed once. The topic
-// has each row of the snapshot once, and no row goes back to an older version.
+// Three workers share the first load of a pipeline, while rows change. The worker of each task is killed once. The
+// topic has each row of the snapshot once, and no row goes back to an older version.
 func TestSharedFirstLoad(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"postgres", "mariadb", "mysql"} {
