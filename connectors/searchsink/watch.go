@@ -39,8 +39,8 @@ func (t *task) watchIndexes(ctx context.Context) error {
 	return nil
 }
 
-// findDeleted returns the indexes that are missing or replaced. It reports those that already were in the last round,
-// so that an event which is just changing an index raises no alarm.
+// findDeleted returns the indexes that are missing or replaced. A finding needs two rounds in a row, so that
+// the sink's own rename or rebuild of an index raises no alarm.
 func (t *task) findDeleted(ctx context.Context, c *client, before map[follow.OwnTable]bool) map[follow.OwnTable]bool {
 	suspects := map[follow.OwnTable]bool{}
 	var findings []connectors.Finding

@@ -141,7 +141,7 @@ type Shaping struct {
 	Damaged func(column string, text []byte)
 }
 
-// Prepare adds what only a task knows: which topics are there, and whom to warn.
+// Prepare sets the existing topics and the log for warnings, which only a task has.
 func (s *Shaping) Prepare(ctx context.Context, t *Task, tc connectors.SourceContext,
 	partition map[string]any,
 ) (err error) {
