@@ -161,7 +161,8 @@ func (s *Shaping) WarnTo(log *slog.Logger) {
 	}
 	s.Damaged = func(column string, text []byte) {
 		if _, had := damaged.LoadOrStore(column, true); !had {
-			log.Warn("a text has bytes that are invalid in its character set; the connector replaces them by the character U+FFFD",
+			log.Warn("a text has bytes that are invalid in its character set; "+
+				"the connector replaces them by the character U+FFFD",
 				"column", column, "begins", hex.EncodeToString(text[:min(len(text), 32)]))
 		}
 	}
