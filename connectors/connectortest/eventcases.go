@@ -60,14 +60,10 @@ var eventCases = []struct {
 		t.load()
 		r.expect("t", "val")
 	}},
-	{"reload_of_renamed_rows", func(r *eventRun) { // as a function makes them that takes no samples
-		t := r.create("t", twoColumns, cells(1, 1), cells(2, 2))
-		t.begin()
-		row := r.hold(func() { r.declare("other.t", twoColumns).put(1, 1) })[0]
-		row.Topic = t.topic()
-		r.must(r.try(row))
-		t.end()
-		r.expect("t", "val", "1")
+	{"reload_of_renamed_rows", (*eventRun).reloadRenamedRows},
+	{"reload_of_routed_rows", func(r *eventRun) {
+		r.topicPrefix = "routed."
+		r.reloadRenamedRows()
 	}},
 	{"reload_forbidden", func(r *eventRun) {
 		r.config["truncate.enabled"] = "false"
@@ -259,4 +255,15 @@ func (r *eventRun) loseByHand(column string) {
 	r.expectFinding("t", "reload")
 	t.load(cells(1, 1, 1), cells(2, 2, 2))
 	r.expect("t", "val", "1", "2")
+}
+
+// reloadRenamedRows reloads a table behind a function that renames the rows' table, but takes no samples.
+func (r *eventRun) reloadRenamedRows() {
+	t := r.create("t", twoColumns, cells(1, 1), cells(2, 2))
+	t.begin()
+	row := r.hold(func() { r.declare("other.t", twoColumns).put(1, 1) })[0]
+	row.Topic = r.topicPrefix + t.topic()
+	r.must(r.try(row))
+	t.end()
+	r.expect("t", "val", "1")
 }

@@ -53,6 +53,8 @@ type eventRun struct {
 	crashes bool
 	// partitions is that number of a plain topic, or 0 for a stream topic. partition gets the next messages.
 	partitions, partition int32
+	// topicPrefix stands for a transform that changes the topic of each message.
+	topicPrefix string
 	// held has the messages of a table that the worker holds back, or is nil.
 	held *[]message
 
@@ -163,6 +165,7 @@ func (r *eventRun) send(m message) {
 	r.t.Helper()
 	r.clock, r.offset = r.clock.Add(time.Millisecond), r.offset+1
 	m.Origin, m.Partition, m.Offset, m.TimestampMS = r.connector, r.partition, r.offset, r.clock.UnixMilli()
+	m.Topic = r.topicPrefix + m.Topic
 	if c, ok := m.Value.(*record.ChangeEvent); ok {
 		c.Source.TimeMS = m.TimestampMS
 	}

@@ -33,16 +33,16 @@ func (f *Follower) Row(
 		return c, err
 	}
 	s := f.stateOf(table, r, c)
-	own := s != nil
-	if !own {
+	renamed := s == nil
+	if renamed {
 		if tables.IsTombstone(c) && f.changeLogs[r.From()] {
 			return nil, nil // it repeats a delete
 		}
 		// A function may give rows another table name than the sample, and they need the stamp too.
 		s = f.routes[routeKey{partitionOf(r), route{Target: table}}]
-		own = s != nil && s.Origin == r.Topic
 	}
-	if own && r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s) {
+	old := s != nil && r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s)
+	if old && (!renamed || f.ownsTopic(s, r.Topic)) {
 		return nil, nil // the row was written before the table's last event
 	}
 	c, err := f.withShape(s, r, c)
@@ -50,6 +50,12 @@ func (f *Follower) Row(
 		return c, tables.OfTable(table, err)
 	}
 	return s.rewrite(c), nil
+}
+
+// ownsTopic reports whether the rows of a topic come only from the state's table.
+func (f *Follower) ownsTopic(s *state, topic string) bool {
+	shares := func(o *state) bool { return o.partition() == s.partition() && o.Routed == topic && o.Origin != s.Origin }
+	return topic == s.Origin || topic == s.Routed && len(f.others(s, shares)) == 0
 }
 
 // Rekeys reports whether the follower applies key changes of the record's table.

@@ -24,6 +24,8 @@ type state struct {
 	ID     string `json:"id"`
 	Origin string `json:"origin"`
 	Name   string `json:"name"`
+	// Routed is the topic of the last sample, if a transform has changed it.
+	Routed string `json:"routed,omitempty"`
 	// Target is the table with the rows. It is empty after that table was dropped or taken over.
 	Target  string `json:"target,omitempty"`
 	Dropped bool   `json:"dropped,omitempty"`

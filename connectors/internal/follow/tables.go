@@ -34,6 +34,9 @@ func (e *event) place(ctx context.Context) (err error) {
 		}
 	}
 	s.Origin, s.Name, s.Dropped = e.Origin, e.Name, false
+	if s.Routed = e.sample.Topic; s.Routed == s.Origin {
+		s.Routed = ""
+	}
 	to := route{Target: e.table, Database: e.row.Table.Database, Table: e.row.Table.Name}
 	if e.f.shardIndex(e.row.Table) >= 0 {
 		to.Shard = e.Origin
