@@ -124,7 +124,18 @@ func (s *stream) checkTables(ctx context.Context, publish bool) (*survey, error)
 	if err != nil {
 		return nil, publishError{fmt.Errorf("publication %s: %w", s.set.publication, err)}
 	}
-	return s.takeSurvey(ctx, c)
+	after, err := s.takeSurvey(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	// A table that is missing again would count as dropped, and a sync would not wait for its reload.
+	for oid, t := range after.tables {
+		if old := v.tables[oid]; !t.published && old != nil && (old.published || slices.Contains(joined, old.id())) {
+			return nil, connectors.Retriable(
+				fmt.Errorf("another session has removed table %s from publication %s", t.id(), s.set.publication))
+		}
+	}
+	return after, nil
 }
 
 func (s *stream) takeSurvey(ctx context.Context, c *conn) (*survey, error) {

@@ -83,6 +83,12 @@ func (r *replica) start() {
 // settle returns when the task has applied a survey, delivered all earlier changes, and ended its snapshots.
 func (r *replica) settle() {
 	r.t.Helper()
+	if err := r.trySettle(); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *replica) trySettle() error {
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Until(testkit.Deadline(time.Minute)))
 	defer cancel()
 	st := r.task.stream
@@ -111,9 +117,9 @@ func (r *replica) settle() {
 		if err != nil {
 			cancel()
 			if wg.Wait(); settleErr != nil {
-				r.t.Fatalf("poll: %v; settle: %v", err, settleErr)
+				return fmt.Errorf("poll: %w; settle: %w", err, settleErr)
 			}
-			return
+			return nil
 		}
 		r.take(b)
 	}
@@ -460,6 +466,28 @@ func TestFindings(t *testing.T) {
 		if found := r.found(table); found != "" {
 			t.Errorf("%q keeps the findings %q", table, found)
 		}
+	}
+}
+
+// A table that another session removes from the publication, just after the connector has added it, is not dropped.
+func TestTableIsUnpublishedAtOnce(t *testing.T) {
+	t.Parallel()
+	r := newReplica(t, testkit.PostgreSQL(t), keyAutocreate, "filtered")
+	r.run("CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 1); CREATE PUBLICATION pub",
+		"ALTER TABLE t OWNER TO "+r.user, "ALTER PUBLICATION pub OWNER TO "+r.user)
+	r.start()
+	r.run("ALTER PUBLICATION pub DROP TABLE t; UPDATE t SET v=2",
+		`CREATE FUNCTION unpublish() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF EXISTS (SELECT FROM pg_publication_rel) THEN ALTER PUBLICATION pub DROP TABLE t; END IF;
+		END $$`,
+		"CREATE EVENT TRIGGER unpublish ON ddl_command_end EXECUTE PROCEDURE unpublish()")
+	const want = "another session has removed table public.t"
+	if err := r.trySettle(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Fatalf("the check of the tables returned %v, want %q", err, want)
+	}
+	r.run("DROP EVENT TRIGGER unpublish")
+	if r.settle(); !maps.Equal(r.source("t"), r.rows["t"]) {
+		t.Errorf("the copy has %v, want %v", r.rows["t"], r.source("t"))
 	}
 }
 
