@@ -162,6 +162,9 @@ func TestRestoredServer(t *testing.T) {
 	cfg[keyURI] = restored.URL
 	other := restored.Database(t).Collection("other")
 	testkit.Eventually(t, 30*time.Second, "a later change", func() error {
+		if float64(time.Now().Unix()) <= offset[offSec].(float64) {
+			return errors.New("a change in this second could get the timestamp of the last change")
+		}
 		must[*mongo.InsertOneResult](t)(other.InsertOne(t.Context(), bson.D{}))
 		h := must[*hello](t)(ask(t.Context(), other.Database().Client()))
 		if float64(h.now()>>32) <= offset[offSec].(float64) {
