@@ -54,7 +54,9 @@ func (f *Follower) Row(
 
 // ownsTopic reports whether the rows of a topic come only from the state's table.
 func (f *Follower) ownsTopic(s *state, topic string) bool {
-	shares := func(o *state) bool { return o.partition() == s.partition() && o.Routed == topic && o.Origin != s.Origin }
+	shares := func(o *state) bool {
+		return o.partition() == s.partition() && o.Routed == topic && o.Origin != s.Origin
+	}
 	return topic == s.Origin || topic == s.Routed && len(f.others(s, shares)) == 0
 }
 
