@@ -67,10 +67,10 @@ test-packages:
 
 test-chart: bin/release-tools/helm
 	$(PYTHON) -m venv $(CACHE)/chart-venv && $(CACHE)/chart-venv/bin/pip install -q --disable-pip-version-check kubernetes-validate==1.37.0
-	cd $(RELEASE_TOOLS) && PATH="$(CURDIR)/bin/release-tools:$(CACHE)/chart-venv/bin:$$PATH" go test -vet=off .
+	cd $(RELEASE_TOOLS) && PATH="$(CURDIR)/bin/release-tools:$(CACHE)/chart-venv/bin:$$PATH" go test -vet=off -count 1 .
 
 test-upgrade:
-	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off ./internal/dev/systest -run TestRollingUpgrade -v
+	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 ./internal/dev/systest -run TestRollingUpgrade -v
 
 # deb, rpm and the images. Completions are the same for all architectures; this machine's program writes them.
 HOST_PROGRAM = $(STAGE)/linux-$(shell go env GOHOSTARCH)/millrace
