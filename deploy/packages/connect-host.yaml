@@ -12,8 +12,10 @@ description: |
 homepage: https://github.com/millrace/millrace
 license: Apache-2.0
 
+# With type: tree, the jars would keep their own times, and the folder would get their mode.
 contents:
-  - {src: sdk/java/connect-host/target/connect-host/, dst: /usr/lib/millrace/connect-host/, type: tree, file_info: {mode: 0644}}
+  - {dst: /usr/lib/millrace/connect-host, type: dir, file_info: {mode: 0755}}
+  - {src: sdk/java/connect-host/target/connect-host/*.jar, dst: /usr/lib/millrace/connect-host/, file_info: {mode: 0644}}
 
 overrides:
   deb:

@@ -92,6 +92,12 @@ eventually inside millrace connector create outside connector.class=file topics=
   rotate.interval.ms=1000
 eventually inside grep -r '\*\*\*' /srv/archive
 
+say "the service's user can read the program for Java plugins"
+host_jar=/usr/lib/millrace/connect-host/millrace-connect-host.jar
+inside sh -c 'dpkg -i --force-depends /packages/millrace-connect-host_*.deb' # the system has no Java
+inside runuser -u millrace -- test -r "$host_jar"
+inside dpkg --purge millrace-connect-host
+
 say "upgrading to the same version"
 before=$(inside systemctl show -P MainPID millrace)
 inside dpkg -i "/packages/$(basename "$deb")"
@@ -118,6 +124,9 @@ mkdir -p "$root/var/lib/rpm"
 rpm --root "$root" --dbpath /var/lib/rpm --nodeps --ignorearch -i dist/millrace-[0-9]*."$(uname -m)".rpm
 chroot "$root" getent passwd millrace
 chroot "$root" /usr/bin/millrace version
+rpm --root "$root" --dbpath /var/lib/rpm --nodeps -i dist/millrace-connect-host-*.rpm
+chroot --userspec=millrace "$root" test -r "$host_jar"
+rpm --root "$root" --dbpath /var/lib/rpm -e millrace-connect-host
 mkdir -p "$root/var/lib/millrace" && touch "$root/var/lib/millrace/data"
 rpm --root "$root" --dbpath /var/lib/rpm -e millrace
 [ ! -e "$root/usr/lib/millrace/millrace" ] && [ -e "$root/var/lib/millrace/data" ]
