@@ -12,12 +12,15 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"sync"
 	"sync/atomic"
 )
 
 const (
 	first = 10_000
 	count = 10_000
+	// blockSize is the number of ports that a process reserves at a time.
+	blockSize = 100
 )
 
 // next walks through the ports from a random one on: what was given out once is not given out again while others are left, though nobody
@@ -30,7 +33,7 @@ func init() { next.Store(rand.Uint32N(count)) }
 func Free(n int) (int, error) {
 	for range count / n {
 		at := int(next.Add(uint32(n))-uint32(n)) % count
-		if at+n <= count && free(first+at, n) {
+		if at+n <= count && reserve(first+at, n) && free(first+at, n) {
 			return first + at, nil
 		}
 	}
@@ -41,6 +44,31 @@ func Free(n int) (int, error) {
 func Addr() (string, error) {
 	p, err := Free(1)
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(p)), err
+}
+
+var (
+	mu sync.Mutex // guards: blocks
+	// blocks has a listener on the first port of each reserved block. It stays open until the process ends.
+	blocks = map[int]net.Listener{}
+)
+
+// reserve reports whether n ports lie in a block of this process, and reserves their block if it is free. Otherwise
+// two test processes could get the same port before either one listens on it.
+func reserve(from, n int) bool {
+	block := from - from%blockSize
+	if from == block || from+n > block+blockSize {
+		return false
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	if blocks[block] == nil {
+		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(block)))
+		if err != nil {
+			return false
+		}
+		blocks[block] = l
+	}
+	return true
 }
 
 func free(from, n int) bool {

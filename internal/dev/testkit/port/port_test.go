@@ -41,6 +41,21 @@ func TestFreeSkipsTaken(t *testing.T) {
 	}
 }
 
+func TestFreeSkipsBlocksOfOtherProcesses(t *testing.T) {
+	p, err := Free(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	block := p - p%blockSize
+	other := blocks[block] // its listener stands for another process
+	delete(blocks, block)
+	defer func() { blocks[block] = other }()
+	next.Store(uint32(block - first))
+	if got, err := Free(1); err != nil || got-got%blockSize == block {
+		t.Errorf("Free() = %d, %v; another process has the ports from %d on", got, err, block)
+	}
+}
+
 // The kernel gives none of these ports to a client.
 func TestBelowClients(t *testing.T) {
 	b, err := os.ReadFile("/proc/sys/net/ipv4/ip_local_port_range")
