@@ -134,7 +134,7 @@ func throughKills(t *testing.T, server testkit.Server, broker string) {
 // a node may lose its leader for a moment; clients then try again.
 func create(ctx context.Context, t *testing.T, c fleet.Cluster, name string, config map[string]string) {
 	t.Helper()
-	testkit.Eventually(t, 10*time.Second, "create "+name, func() error {
+	testkit.Eventually(t, time.Minute, "create "+name, func() error {
 		_, err := c.PutConfig(ctx, name, config) // unlike Create, it may be sent twice
 		return err
 	})

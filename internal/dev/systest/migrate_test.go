@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -58,6 +59,8 @@ func migrateWhileWriting(t *testing.T, url, kind, class string, args ...string) 
 	reached := func(when string) {
 		t.Helper()
 		reach, began := w.count()+5, time.Now()
+		w.limit.Store(int64(reach) + 250) // on a slow machine, the backlog would grow as long as the test waits
+		defer w.limit.Store(0)
 		defer func() {
 			t.Logf("%s: changes %s after %v", time.Now().Format("05.000"), when, time.Since(began).Round(time.Millisecond))
 		}()
@@ -179,6 +182,8 @@ type writer struct {
 	ended   chan error
 	counted chan int
 	total   int // once ended has told
+	// limit is the number of transactions after which the writer pauses, or 0.
+	limit atomic.Int64
 }
 
 func writeOn(every time.Duration, transaction func(n int) error) *writer {
@@ -194,6 +199,9 @@ func writeOn(every time.Duration, transaction func(n int) error) *writer {
 				return
 			case w.counted <- n:
 			case <-tick.C:
+				if limit := w.limit.Load(); limit > 0 && int64(n) >= limit {
+					continue
+				}
 				n++
 				if err := transaction(n); err != nil {
 					w.ended <- err
