@@ -29,7 +29,7 @@ SERVERS := internal/dev/testkit/servers/servers
 VENV    := $(CACHE)/venv
 PYTHON  ?= python3
 # Tests that wait for real servers, not for the processor, are most of the time: a hang must still end well before CI does.
-TIMEOUT ?= 35m
+TIMEOUT ?= 50m
 PKG     ?= ./...
 RUN     ?=
 BENCH   ?= .

@@ -175,6 +175,26 @@ func TestDefaultPortIsTaken(t *testing.T) {
 	}
 }
 
+// A run does not inherit the data of a stopped server, and leaves none behind.
+func TestRunStartsEmpty(t *testing.T) {
+	Integration(t, "redis")
+	home := t.TempDir()
+	t.Setenv("MILLRACE_SERVERS", home)
+	for _, kind := range []string{"mariadb", "mysql", "postgres", "kafka"} {
+		t.Setenv(variables[kind], "given") // so that they are not started
+	}
+	data := filepath.Join(home, "redis-default")
+	if err := os.Mkdir(data, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := script("run", "mkdir", data); err != nil {
+		t.Fatalf("before the command: %v", err)
+	}
+	if _, err := os.Stat(data); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the data is still there after the command: %v", err)
+	}
+}
+
 func TestKafka(t *testing.T) {
 	if addr := Kafka(t); !listening(addr) {
 		t.Errorf("nobody listens at %s", addr)
