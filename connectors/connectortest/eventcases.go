@@ -149,6 +149,7 @@ var eventCases = []struct {
 	{"shards_swap", shardsSwapCase},
 	{"shards_retype", shardsRetypeCase},
 	{"shards_key", shardsKeyCase},
+	{"shards_renamed_rows", shardsRenamedRowsCase},
 	{"held_table", heldCase},
 	{"partitions", partitionsCase},
 }

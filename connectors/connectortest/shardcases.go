@@ -1,6 +1,9 @@
 package connectortest
 
-import "github.com/millrace/millrace/connectors"
+import (
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+)
 
 // The cases in this file roll schema changes out shard by shard.
 
@@ -83,4 +86,21 @@ func shardsKeyCase(r *eventRun) {
 	}
 	a.put(nil, 3)
 	r.expect("t", "num", "NULL", "2")
+}
+
+// shardsRenamedRowsCase reloads two shards at once, behind a function that renames tables but takes no samples.
+func shardsRenamedRowsCase(r *eventRun) {
+	a, b := r.createShards("2 val int", cells(1, 1), cells(1, 2))
+	putRenamed := func(t *sourceTable, values ...any) {
+		row := r.hold(func() { t.put(values...) })[0]
+		row.Value.(*record.ChangeEvent).Table = r.declare("other.t", shardKey+"2 val int").table
+		r.must(r.try(row))
+	}
+	a.begin()
+	b.begin()
+	putRenamed(a, 2, 3)
+	putRenamed(b, 2, 4)
+	a.end()
+	b.end()
+	r.expect("t", "val", "3", "4")
 }

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -39,10 +40,13 @@ func (f *Follower) Row(
 			return nil, nil // it repeats a delete
 		}
 		// A function may give rows another table name than the sample, and they need the stamp too.
-		s = f.routes[routeKey{partitionOf(r), route{Target: table}}]
+		s = cmp.Or(
+			f.routes[routeKey{partitionOf(r), route{Target: table, Shard: f.shardOf(c)}}],
+			f.routes[routeKey{partitionOf(r), route{Target: table}}],
+		)
 	}
 	old := s != nil && r.Offset < s.Next && !s.Mixed && r.TimestampMS <= s.AppliedMS+skewMS && !f.rewound(s)
-	if old && (!renamed || f.ownsTopic(s, r.Topic)) {
+	if old && (!renamed || f.shardOf(c) == s.Origin || f.ownsTopic(s, r.Topic)) {
 		return nil, nil // the row was written before the table's last event
 	}
 	c, err := f.withShape(s, r, c)
@@ -68,25 +72,36 @@ func (f *Follower) Rekeys(table string, r *record.Record, c *record.ChangeEvent)
 func (f *Follower) stateOf(table string, r *record.Record, c *record.ChangeEvent) *state {
 	if f.routes == nil {
 		f.routes, f.changeLogs = map[routeKey]*state{}, map[string]bool{}
+		index := func(s *state, to route) {
+			if key := (routeKey{s.partition(), to}); f.routes[key] == nil || f.routes[key].Next < s.Next {
+				f.routes[key] = s
+			}
+		}
 		for _, s := range f.states {
 			if key := (routeKey{s.partition(), route{Target: s.Target}}); f.routes[key] == nil || s.Stamping {
 				f.routes[key] = s
 			}
 			for _, to := range s.Routes {
-				if key := (routeKey{s.partition(), to}); f.routes[key] == nil || f.routes[key].Next < s.Next {
-					f.routes[key] = s
+				index(s, to)
+				if to.Shard != "" {
+					index(s, route{Target: to.Target, Shard: to.Shard})
 				}
 				f.changeLogs[s.Topic] = f.changeLogs[s.Topic] || to.Database != ""
 			}
 		}
 	}
-	to := route{Target: table, Database: c.Table.Database, Table: c.Table.Name}
-	if at := f.shardIndex(c.Table); at >= 0 && at < len(c.After) {
-		to.Shard = string(c.After[at].B)
-	} else if at >= 0 && at < len(c.Before) {
-		to.Shard = string(c.Before[at].B)
-	}
+	to := route{Target: table, Database: c.Table.Database, Table: c.Table.Name, Shard: f.shardOf(c)}
 	return f.routes[routeKey{partitionOf(r), to}]
+}
+
+// shardOf returns the value of a change's shard column, or "".
+func (f *Follower) shardOf(c *record.ChangeEvent) string {
+	if at := f.shardIndex(c.Table); at >= 0 && at < len(c.After) {
+		return string(c.After[at].B)
+	} else if at >= 0 && at < len(c.Before) {
+		return string(c.Before[at].B)
+	}
+	return ""
 }
 
 // shardIndex returns the index of the shard column, or -1.
