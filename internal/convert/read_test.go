@@ -235,6 +235,27 @@ func TestJSONRoundTrip(t *testing.T) {
 	})
 }
 
+// The converter's options and a value's schema also apply within a map.
+func TestJSONOfMapValues(t *testing.T) {
+	t.Parallel()
+	const decimal = `{"type":"bytes","name":"` + record.LogicalDecimal + `","parameters":{"scale":"2"}}`
+	_, d := jsonPair(t, map[string]string{"schemas.enable": "true"})
+	e, _ := jsonPair(t, map[string]string{"schemas.enable": "false", "decimal.format": "NUMERIC"})
+	for _, c := range []struct{ schema, value string }{
+		{decimal, `-0.05`},
+		{`{"type":"float"}`, `0.1`},
+		{`{"type":"array","items":` + decimal + `}`, `[1.25]`},
+		{`{"type":"struct","fields":[{"field":"price",` + decimal[1:] + `]}`, `{"price":1.25}`},
+	} {
+		want := `{"m":{"a":` + c.value + `,"b":` + c.value + `}}`
+		v := decodeOne(t, d, `{"schema":{"type":"struct","fields":[{"field":"m","type":"map","keys":{"type":"string"},`+
+			`"values":`+c.schema+`}]},"payload":`+want+`}`)
+		if got, _, err := e.Value(nil, "", v); err != nil || string(got) != want {
+			t.Errorf("got %s, %v, want %s", got, err, want)
+		}
+	}
+}
+
 func FuzzJSONWithSchema(f *testing.F) {
 	f.Add([]byte(orderJSON))
 	f.Fuzz(func(_ *testing.T, b []byte) {

@@ -103,6 +103,14 @@ func appendTyped(dst []byte, s *record.Schema, v any, o *connectOptions) []byte 
 			}
 			return append(dst, ']')
 		}
+	case map[string]any:
+		if s != nil && s.Items != nil {
+			dst = append(dst, '{')
+			for i, k := range slices.Sorted(maps.Keys(x)) {
+				dst = appendTyped(append(appendJSONString(comma(dst, i), k), ':'), s.Items, x[k], o)
+			}
+			return append(dst, '}')
+		}
 	}
 	return appendAny(dst, v)
 }
