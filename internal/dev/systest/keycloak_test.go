@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -51,6 +52,8 @@ func startKeycloak(t *testing.T) (issuer string) {
 	cmd := exec.CommandContext(t.Context(), home+"/bin/kc.sh", "start-dev", "--db=dev-mem", "--import-realm",
 		"--http-host="+host, "--http-port="+port)
 	cmd.Env = append(os.Environ(), "JAVA_OPTS_APPEND="+os.Getenv("SERVERS_JAVA_OPTIONS"))
+	// The script passes SIGTERM on to the server. SIGKILL would leave the server running.
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Minute
 	testkit.Background(t, cmd)
 	issuer = "http://" + addr + "/realms/test"
 	testkit.Eventually(t, 10*time.Minute, "Keycloak serves the realm", func() error {
