@@ -5,7 +5,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// The cases in this file roll schema changes out shard by shard.
+// The cases in this file merge several shards into one table.
 
 const shardKey = "0 shard* varchar(255); 1 id* int; "
 

@@ -211,7 +211,7 @@ func (t *task) planColumn(
 	plan := connectors.ColumnPlan{Name: c.Name, SourceType: c.Type, TargetType: typ}
 	from, to := tables.ParseType(c.Type), tables.ParseType(typ)
 	switch kind := t.dialect.ladder()[to.Base].kind; {
-	case c.Name == t.following.Shard: // the source adds it, and its values are names
+	case c.Name == t.following.Shard: // no loss: the source fills it with table names
 	case kind == "text" && (strings.HasSuffix(from.Base, "[]") || strings.HasSuffix(from.Base, "hstore")):
 		plan.Loss = "the values become JSON text"
 	case t.postgres() && dialect == "postgres":
