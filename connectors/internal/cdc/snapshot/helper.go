@@ -39,6 +39,10 @@ type Helper[K Name, P, T any] struct {
 	own  post
 	jobs map[string]*job
 	rows int
+	// reading counts the jobs that the readers have not finished, including those that task 0 has given up.
+	reading int
+	// dismissed means that task 0 sends no orders until the helper posts again.
+	dismissed bool
 }
 
 // job is a helper's side of a ticket. A reader owns the fields below emitted until it passes the job to results.
@@ -73,7 +77,7 @@ func (h *Helper[K, P, T]) Start(ctx context.Context, t *cdc.Task, tc connectors.
 }
 
 func (h *Helper[K, P, T]) follow(ctx context.Context) error {
-	return followPosts(ctx, h.tc.Peers, 0, 1, func(_ int, p *post) error { return put(ctx, h.posts, p) })
+	return followPosts(ctx, h.tc.Peers, 1, func(_ int, p *post) error { return put(ctx, h.posts, p) })
 }
 
 func put[V any](ctx context.Context, c chan<- V, v V) error {
@@ -92,12 +96,17 @@ func (h *Helper[K, P, T]) run(ctx context.Context) error {
 		case p := <-h.posts:
 			err = h.obey(ctx, p)
 		case j := <-h.results:
-			if h.jobs[j.id] == j {
+			if h.reading--; h.jobs[j.id] == j {
 				h.own.Read[j.id] = j.result
 				err = h.send(ctx, cdc.NewBatch())
 			}
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+		// While a read hangs, the helper stays silent: new orders would wait behind that read.
+		if err == nil && h.dismissed && h.reading == 0 {
+			h.dismissed = false
+			err = h.send(ctx, cdc.NewBatch())
 		}
 	}
 	return err
@@ -118,7 +127,7 @@ func (h *Helper[K, P, T]) send(ctx context.Context, b *cdc.Batch) error {
 // obey starts the new orders of a post, writes its grants, and forgets the tickets that it no longer has.
 func (h *Helper[K, P, T]) obey(ctx context.Context, p *post) error {
 	old := h.jobs
-	h.jobs = map[string]*job{}
+	h.jobs, h.dismissed = map[string]*job{}, slices.Contains(p.Dismissed, h.own.Session)
 	var granted []ticketPost
 	for _, t := range p.Tickets {
 		if t.Session != h.own.Session {
@@ -131,6 +140,7 @@ func (h *Helper[K, P, T]) obey(ctx context.Context, p *post) error {
 			h.jobs[t.ID] = j
 			select {
 			case h.orders <- j:
+				h.reading++
 			default: // the readers hang; task 0 gives the ticket up
 			}
 		}

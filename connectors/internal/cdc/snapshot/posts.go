@@ -29,6 +29,8 @@ type post struct {
 	// Tickets and Emitted are those of task 0. Emitted is Log.Emitted.
 	Tickets []ticketPost `json:"tickets,omitempty"`
 	Emitted string       `json:"emitted,omitempty"`
+	// Dismissed has the sessions that did not answer task 0 in time. They get no orders until they post again.
+	Dismissed []string `json:"dismissed,omitempty"`
 
 	// Session identifies one start of a helper. Read has its unwritten tickets, and Written the latest other ones, also
 	// of earlier sessions.
@@ -128,10 +130,10 @@ func lastPost(ctx context.Context, peers connectors.Peers, task int) (*post, err
 	return decodePost(postName(task), value)
 }
 
-// followPosts calls seen with the posts of the tasks from first up to but not including end.
-func followPosts(ctx context.Context, peers connectors.Peers, first, end int, seen func(int, *post) error) error {
+// followPosts calls seen with the posts of the first n tasks.
+func followPosts(ctx context.Context, peers connectors.Peers, n int, seen func(int, *post) error) error {
 	var names []string
-	for task := first; task < end; task++ {
+	for task := range n {
 		names = append(names, postName(task))
 	}
 	return peers.Follow(ctx, names, func(name string, value json.RawMessage) error {
@@ -139,6 +141,6 @@ func followPosts(ctx context.Context, peers connectors.Peers, first, end int, se
 		if err != nil {
 			return err
 		}
-		return seen(first+slices.Index(names, name), p)
+		return seen(slices.Index(names, name), p)
 	})
 }

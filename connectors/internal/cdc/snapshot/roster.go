@@ -36,9 +36,9 @@ type roster struct {
 }
 
 type helperState struct {
-	// session is empty while the helper takes no orders.
-	session string
-	free    int
+	// session is empty while the helper takes no orders. dismissed is then the session that did not answer, if any.
+	session, dismissed string
+	free               int
 	// silence is the time without a post while an answer is owed.
 	silence time.Duration
 }
@@ -46,7 +46,7 @@ type helperState struct {
 // ticket is a chunk that a helper reads.
 type ticket struct {
 	ticketPost
-	// awaited means that a post has asked the helper for the next step.
+	// awaited means that a committed post has asked the helper for the next step.
 	awaited bool
 	result  chan readPost // has room for one
 	// closed is closed when the outcome is known; written is set before.
@@ -162,20 +162,29 @@ func (r *roster) nextPost(emitted func() string) *post {
 	r.due, r.dirty = false, false
 	for _, id := range slices.Sorted(maps.Keys(r.live)) {
 		t := r.live[id]
-		p.Tickets, t.awaited = append(p.Tickets, t.ticketPost), t.Order != nil || t.Granted
+		p.Tickets = append(p.Tickets, t.ticketPost)
 		if t.Order != nil && p.Emitted == "" {
 			p.Emitted = emitted()
+		}
+	}
+	for _, h := range r.helpers {
+		if h.dismissed != "" {
+			p.Dismissed = append(p.Dismissed, h.dismissed)
 		}
 	}
 	return p
 }
 
-// watch follows the helpers' posts, and dismisses silent helpers.
+// watch follows the posts of all tasks, and dismisses silent helpers.
 func (r *roster) watch(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error {
-		return followPosts(ctx, r.peers, 1, len(r.helpers), func(task int, p *post) error {
-			r.hear(task, p)
+		return followPosts(ctx, r.peers, len(r.helpers), func(task int, p *post) error {
+			if task == 0 {
+				r.await(p)
+			} else {
+				r.hear(task, p)
+			}
 			return nil
 		})
 	}))
@@ -197,11 +206,24 @@ func (r *roster) watch(ctx context.Context) error {
 	return g.Wait()
 }
 
+// await takes a committed post of task 0. A helper's time to answer starts here, so a slow commit does not count.
+func (r *roster) await(p *post) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, posted := range p.Tickets {
+		// The answer to an order can arrive before the post with that order.
+		if t := r.live[posted.ID]; t != nil && (t.Order != nil || posted.Granted) {
+			t.awaited = true
+		}
+	}
+}
+
 // hear takes the post of a helper. A new session has fenced the earlier ones, so their outcomes are final.
 func (r *roster) hear(task int, p *post) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.helpers[task].session, r.helpers[task].silence = p.Session, 0
+	h := &r.helpers[task]
+	h.session, h.dismissed, h.silence = p.Session, "", 0
 	for _, t := range r.live {
 		if t.Task != task {
 			continue
@@ -235,12 +257,13 @@ func (r *roster) silent(passed time.Duration) (tasks []int) {
 	return tasks
 }
 
-// dismiss closes the tickets of a silent helper. The helper gets new orders when it posts again.
+// dismiss closes the tickets of a silent helper. The next post tells the helper, which gets new orders if it answers.
 func (r *roster) dismiss(ctx context.Context, task int) error {
 	r.log.Warn("a task that helps with the snapshot does not answer; other tasks read its rows", "helper", task)
 	var granted []*ticket
 	r.mu.Lock()
-	r.helpers[task].session = ""
+	h := &r.helpers[task]
+	h.session, h.dismissed, r.due = "", h.session, true
 	for _, t := range r.live {
 		if t.Task == task && t.Granted {
 			granted = append(granted, t)

@@ -1,10 +1,12 @@
 package snapshot
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -102,17 +104,20 @@ func (w *world) check() (written [worldTasks]int, err error) {
 	return written, nil
 }
 
+func shortenPatience(t *testing.T) {
+	t.Helper()
+	helper, takeOver := helperPatience, takeOverPatience
+	t.Cleanup(func() { helperPatience, takeOverPatience = helper, takeOver })
+	helperPatience, takeOverPatience = 100*time.Millisecond, 40*time.Millisecond
+}
+
 // Each row is read once and in order with its changes (I3, I4), whichever task dies or hangs at whichever step.
 func TestSharedSnapshot(t *testing.T) {
-	defer func(a, b time.Duration) { helperPatience, takeOverPatience = a, b }(helperPatience, takeOverPatience)
-	helperPatience, takeOverPatience = 100*time.Millisecond, 40*time.Millisecond
+	shortenPatience(t)
 	var gaps, fences int
 	for round := 0; round < 25 && !t.Failed(); round++ {
 		synctest.Test(t, func(t *testing.T) {
-			w := &world{rows: map[int]int{}, notes: map[string][]json.RawMessage{}}
-			for id := range worldRows {
-				w.rows[id+1] = 1
-			}
+			w := newWorld()
 			w.load(t, round > 0)
 			written, err := w.check()
 			if err != nil {
@@ -126,6 +131,34 @@ func TestSharedSnapshot(t *testing.T) {
 	}
 	if gaps == 0 || fences == 0 {
 		t.Errorf("the faults caused %d offsets with gaps and %d fences", gaps, fences)
+	}
+}
+
+// Helpers take part in the load after a delay that is longer than task 0 waits for an answer.
+func TestHelpersWorkAfterDelay(t *testing.T) {
+	shortenPatience(t)
+	for _, slow := range []string{"broker", "database"} {
+		t.Run(slow, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, until := newWorld(), time.Now().Add(3*helperPatience)
+				if w.chunkTime = helperPatience / 4; slow == "broker" {
+					w.postsFrom = until
+				} else {
+					w.dialsFrom = until
+				}
+				w.load(t, false)
+				written, err := w.check()
+				if err != nil || written[1] == 0 || written[2] == 0 {
+					t.Errorf("the tasks wrote %v rows: %v", written, err)
+				}
+				dismissed := slices.ContainsFunc(w.notes[postName(0)], func(post json.RawMessage) bool {
+					return bytes.Contains(post, []byte(`"dismissed"`))
+				})
+				if dismissed != (slow == "database") {
+					t.Errorf("helpers were dismissed: %t", dismissed)
+				}
+			})
+		})
 	}
 }
 

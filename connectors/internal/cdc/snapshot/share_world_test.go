@@ -48,8 +48,20 @@ type world struct {
 	epochs [worldTasks]int
 	kills  [worldTasks]context.CancelFunc
 	stalls [worldTasks]time.Duration
+	// The fields below delay all commits of task 0 with a post, and the helpers' connections, until these times.
+	postsFrom, dialsFrom time.Time
+	// chunkTime is how long a read takes.
+	chunkTime time.Duration
 	// gaps counts the stored offsets that had a gap, and fences the calls of Fence.
 	gaps, fences int
+}
+
+func newWorld() *world {
+	w := &world{rows: map[int]int{}, notes: map[string][]json.RawMessage{}}
+	for id := range worldRows {
+		w.rows[id+1] = 1
+	}
+	return w
 }
 
 func (w *world) with(f func()) {
@@ -101,6 +113,9 @@ func (w *world) commit(task, epoch int, b *connectors.Batch) (err error) {
 	if len(b.Records) > 0 {
 		w.with(func() { delay, w.stalls[task] = delay+w.stalls[task], 0 })
 	}
+	if task == 0 && len(b.Notes) > 0 {
+		delay += max(0, time.Until(w.postsFrom))
+	}
 	time.Sleep(delay)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -136,7 +151,11 @@ func (w *world) attempt(ctx context.Context, task int) error {
 	start := w.lead
 	if task > 0 {
 		start = (&Helper[name, place, name]{
-			Options: &cdc.Options{Threads: 2}, Dial: w.dial, Named: func(s string) name { return name(s) }, Literal: digits,
+			Options: &cdc.Options{Threads: 2}, Named: func(s string) name { return name(s) }, Literal: digits,
+			Dial: func(ctx context.Context) (Conn[name, place, name], error) {
+				time.Sleep(time.Until(w.dialsFrom))
+				return w.dial(ctx)
+			},
 		}).Start
 	}
 	err := start(ctx, &t, tc)
@@ -281,6 +300,7 @@ func (c worldConn) Bound(_ context.Context, _ name, s Span, rows int) ([]string,
 func (c worldConn) Rows(
 	_ context.Context, _ name, s Span, _ place, next func() (*cdc.Batch, error),
 ) (last []string, err error) {
+	time.Sleep(c.w.chunkTime)
 	for _, m := range c.within(s) {
 		b, err := next()
 		if err != nil {
