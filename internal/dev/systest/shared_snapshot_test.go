@@ -42,13 +42,17 @@ func sharedFirstLoad(t *testing.T, kind string) {
 	}
 	f := group(ctx, t, on(broker), "a", "b", "c")
 	p := provenPipeline{t, clusterOf(f), strings.ToLower(testkit.UniqueName("p"))}
-	created, err := p.c.CreatePipeline(ctx, api.PipelineSpec{
-		Name: p.name, Targets: []api.PipelineTarget{{URL: dst.url}},
-		Sources: []api.PipelineSource{{URL: src.url, Config: map[string]string{
-			"tasks.max": "3", "incremental.snapshot.chunk.size": "1500", "snapshot.max.rows.per.second": "1500",
-			"snapshot.max.threads": "1",
-		}}},
-	})
+	spec := func(rowsPerSecond string) api.PipelineSpec {
+		return api.PipelineSpec{
+			Name: p.name, Targets: []api.PipelineTarget{{URL: dst.url}},
+			Sources: []api.PipelineSource{{URL: src.url, Config: map[string]string{
+				"tasks.max": "3", "snapshot.max.threads": "1",
+				"incremental.snapshot.chunk.size": rowsPerSecond, "snapshot.max.rows.per.second": rowsPerSecond,
+			}}},
+		}
+	}
+	// At this rate the load takes more than ten minutes, so it outlasts the kills even on a busy machine.
+	created, err := p.c.CreatePipeline(ctx, spec("50"))
 	noError(t, err)
 	stop := src.keepWriting(t, 5*time.Millisecond, func(n int) []string {
 		table, id := rand.N(tables), rand.N(rows-20)
@@ -59,10 +63,12 @@ func sharedFirstLoad(t *testing.T, kind string) {
 		}
 	})
 	source := created.Connectors[0].Name
-	for i, task := range []int{1, 0, 2} {
-		worker := awaitRowsOf(t, clusterOf(f), source, task, i > 0)
+	for _, task := range []int{1, 0, 2} {
+		worker := awaitRowsOf(t, clusterOf(f), source, task)
 		crashAndStart(ctx, t, f.Nodes[slices.IndexFunc(f.Nodes, func(n *fleet.Node) bool { return n.ID == worker })])
 	}
+	_, err = p.c.PutPipeline(ctx, spec("4000"))
+	noError(t, err)
 	p.expect(0, "wait --timeout 5m")
 	stop()
 	p.expect(0, "verify", "4 of 4 tables are equal")
@@ -73,17 +79,15 @@ func sharedFirstLoad(t *testing.T, kind string) {
 	via(ctx, t, f.Nodes[0], "verify", "topic", topic)
 }
 
-// awaitRowsOf waits until a task has written records since its start, and returns its worker. With mayEnd, the end of
-// the snapshot also counts: on a busy machine, it can come before a restarted helper gets a chunk.
-func awaitRowsOf(t *testing.T, c fleet.Cluster, source string, task int, mayEnd bool) (worker string) {
+// awaitRowsOf waits until a task has written records since its start, and returns its worker.
+func awaitRowsOf(t *testing.T, c fleet.Cluster, source string, task int) (worker string) {
 	t.Helper()
 	testkit.Eventually(t, 2*time.Minute, fmt.Sprintf("task %d writes rows", task), func() error {
 		progress, err := c.Progress(t.Context(), source)
 		if err != nil {
 			return err
 		}
-		if len(progress.Tasks) != 3 || progress.Tasks[task].State != "RUNNING" ||
-			progress.Tasks[task].RecordsOut == 0 && (!mayEnd || progress.Tasks[0].Detail["phase"] != "streaming") {
+		if len(progress.Tasks) != 3 || progress.Tasks[task].State != "RUNNING" || progress.Tasks[task].RecordsOut == 0 {
 			return fmt.Errorf("%+v", progress.Tasks)
 		}
 		worker = progress.Tasks[task].Worker
