@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/millrace/millrace/internal/beside"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/worker/connect"
@@ -81,11 +82,11 @@ func findHost() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	beside := filepath.Join(filepath.Dir(self), name)
-	for _, dir := range []string{beside, filepath.Join(filepath.Dir(self), "../lib/millrace", name)} {
+	first := filepath.Join(filepath.Dir(self), name)
+	for _, dir := range []string{first, filepath.Join(filepath.Dir(self), "../lib/millrace", name)} {
 		if _, err := os.Stat(dir); err == nil {
-			return dir, nil
+			return dir, beside.Check(dir)
 		}
 	}
-	return beside, nil
+	return first, nil
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/beside"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 	"github.com/millrace/millrace/worker/plugin"
 )
@@ -155,9 +156,13 @@ func findPrograms(o ProgramOptions, data string) ([]*program, error) {
 	if o.Beside == "" {
 		return out, nil
 	}
-	beside, _ := filepath.Glob(filepath.Join(o.Beside, besidePrefix+"*"))
-	for _, path := range beside {
-		if err := add(path); err != nil {
+	paths, _ := filepath.Glob(filepath.Join(o.Beside, besidePrefix+"*"))
+	for _, path := range paths {
+		err := beside.Check(path)
+		if err == nil {
+			err = add(path)
+		}
+		if err != nil {
 			o.Logger.Warn("a program beside the millrace binary is ignored", "program", path, "err", err)
 		}
 	}
