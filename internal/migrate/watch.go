@@ -122,11 +122,15 @@ type progress struct {
 	stored place                          // the shadow's offset: it has written everything before it
 	ends   [2]map[kafka.TopicPartition]int64
 	cut    [2]place // what each side had written when the run's end was called
+	// horizon has the ends of the old topics when the wait for a first record ran out, and is nil before.
+	horizon map[kafka.TopicPartition]int64
+	// advanced is when the reader of the old topics last got further.
+	advanced time.Time
 }
 
 // compareUntil takes what both sides read. run is the readers' context, ctx the user's.
 func (s *shadow) compareUntil(ctx, run context.Context, in [2]chan read) (string, error) {
-	var p progress
+	p := progress{advanced: time.Now()}
 	topics, err := s.topics(run, there)
 	if err != nil {
 		return "", err
@@ -165,8 +169,14 @@ func (s *shadow) compareUntil(ctx, run context.Context, in [2]chan read) (string
 			case !s.CaughtUp:
 			case p.caughtUp():
 				reason = "caught up with the records from before the start"
-			case p.goal.file == "" && time.Since(began) > quiet:
-				reason = fmt.Sprintf("Kafka Connect has written nothing to compare for %v", quiet)
+			case p.goal.file != "" || time.Since(began) <= quiet:
+				p.horizon = nil
+			case p.horizon == nil:
+				if p.horizon, err = s.currentEnds(run, &p, there); err != nil {
+					return "", err
+				}
+			default:
+				reason = p.whyGiveUp(quiet)
 			}
 		}
 		if s.Records > 0 && s.pairing.out.Compared >= s.Records {
@@ -193,10 +203,24 @@ func (p *progress) take(pairing *pairing, r read) {
 	for _, e := range r.events {
 		pairing.add(r.side, e)
 	}
+	if r.side == there && !maps.Equal(r.next, p.next[there]) {
+		p.advanced = time.Now()
+	}
 	p.next[r.side] = r.next
 	if r.side == there && p.goal.file == "" && reached(r.next, p.first) {
 		p.goal = pairing.furthest[there]
 	}
+}
+
+// whyGiveUp returns the reason to end a run that has no goal after the time quiet, or "" while there is more to read.
+func (p *progress) whyGiveUp(quiet time.Duration) string {
+	switch {
+	case reached(p.next[there], p.horizon):
+		return fmt.Sprintf("Kafka Connect has written nothing to compare for %v", quiet)
+	case time.Since(p.advanced) > behindLimit:
+		return fmt.Sprintf("the comparison has made no progress in Kafka Connect's topics for %v", behindLimit)
+	}
+	return ""
 }
 
 func reached(next, ends map[kafka.TopicPartition]int64) bool {
@@ -244,19 +268,26 @@ func (s *shadow) ends(ctx context.Context, topics []string) (map[kafka.TopicPart
 	return out, nil
 }
 
+// currentEnds returns the ends of a side's topics. If Kafka Connect is away, it uses the topics that are being read.
+func (s *shadow) currentEnds(ctx context.Context, p *progress, side int) (map[kafka.TopicPartition]int64, error) {
+	topics, err := s.topics(ctx, side)
+	if err != nil {
+		topics = topicsOf(p.next[side])
+	}
+	return s.ends(ctx, topics)
+}
+
 // settle reads what both have written by now, waits a while for what one side owes, and judges.
 func (s *shadow) settle(ctx context.Context, p *progress, in [2]chan read) error {
 	if err := s.look(ctx, p); err != nil {
 		return err
 	}
 	for side := range p.ends {
-		topics, err := s.topics(ctx, side)
-		if err != nil { // Kafka Connect may be away: those that are read are what there is
-			topics = topicsOf(p.next[side])
-		}
-		if p.ends[side], err = s.ends(ctx, topics); err != nil {
+		ends, err := s.currentEnds(ctx, p, side)
+		if err != nil {
 			return err
 		}
+		p.ends[side] = ends
 	}
 	limit := time.NewTimer(settleLimit)
 	defer limit.Stop()
