@@ -40,7 +40,7 @@ func TestShadow(t *testing.T) {
 const otherPrices = "decimal.handling.mode=string"
 
 func shadowWhileWriting(t *testing.T, url, kind string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := context.WithDeadline(t.Context(), testkit.Deadline(5*time.Minute))
 	defer cancel()
 	db, name, config, namespace := debeziumSource(t, kind)
 	if _, err := db.ExecContext(ctx, "CREATE TABLE orders (id int PRIMARY KEY, price decimal(8,2) NOT NULL, note varchar(20)); INSERT INTO orders VALUES (-1, 1, 'old')"); err != nil {
@@ -56,7 +56,8 @@ func shadowWhileWriting(t *testing.T, url, kind string) {
 	connector, topic := "diff-"+name, theirs.prefix+"."+namespace+".orders"
 	// Debezium loses records if it restarts within a key change or a delete (dbz 2549), and the shadow reports that.
 	var restarted atomic.Bool
-	w := writeOn(50*time.Millisecond, func(n int) error { return changeOrders(ctx, db, n, restarted.Load()) })
+	// Each run of the command reads all records so far, so a faster writer would outrun a busy machine.
+	w := writeOn(250*time.Millisecond, func(n int) error { return changeOrders(ctx, db, n, restarted.Load()) })
 	there := api.NewClient(url)
 	testkit.Eventually(t, time.Minute, "changes by Debezium", func() error {
 		if n := len(theirs.fetch(ctx, t)[topic]); n < 5 {

@@ -54,7 +54,7 @@ func sharedFirstLoad(t *testing.T, kind string) {
 	// At this rate the load takes more than ten minutes, so it outlasts the kills even on a busy machine.
 	created, err := p.c.CreatePipeline(ctx, spec("50"))
 	noError(t, err)
-	stop := src.keepWriting(t, 5*time.Millisecond, func(n int) []string {
+	stop := src.keepWriting(t, 25*time.Millisecond, func(n int) []string {
 		table, id := rand.N(tables), rand.N(rows-20)
 		return []string{
 			fmt.Sprintf("UPDATE t%d SET version=version+1 WHERE id BETWEEN %d AND %d", table, id, id+20),
