@@ -50,7 +50,7 @@ eventually() { # COMMAND… until it succeeds, for a minute
   echo "not within a minute: $*" >&2 && cat "$work/last" >&2 && return 1
 }
 for _ in $(seq 60); do
-  init=$(pgrep -P "$container" | head -n 1) && [ -n "$init" ] && break
+  init=$(pgrep -x -P "$container" systemd) && break # an earlier child only sets the container up
   sleep 0.5
 done
 [ -n "$init" ] || { tail -n 5 "$work/boot.log" >&2; skip "systemd-nspawn does not work here"; }
