@@ -122,7 +122,7 @@ type progress struct {
 	stored place                          // the shadow's offset: it has written everything before it
 	ends   [2]map[kafka.TopicPartition]int64
 	cut    [2]place // what each side had written when the run's end was called
-	// horizon has the ends of the old topics when the wait for a first record ran out, and is nil before.
+	// horizon has the end offsets of the old topics at the quiet limit, and is nil before that time.
 	horizon map[kafka.TopicPartition]int64
 	// advanced is when the reader of the old topics last got further.
 	advanced time.Time
@@ -212,7 +212,7 @@ func (p *progress) take(pairing *pairing, r read) {
 	}
 }
 
-// whyGiveUp returns the reason to end a run that has no goal after the time quiet, or "" while there is more to read.
+// whyGiveUp returns the reason to end a run after its quiet limit, or "" while there is more to read.
 func (p *progress) whyGiveUp(quiet time.Duration) string {
 	switch {
 	case reached(p.next[there], p.horizon):

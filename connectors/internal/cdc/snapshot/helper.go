@@ -39,7 +39,7 @@ type Helper[K Name, P, T any] struct {
 	own  post
 	jobs map[string]*job
 	rows int
-	// reading counts the jobs that the readers have not finished, including those that task 0 has given up.
+	// reading counts the unfinished reads, including those of withdrawn orders.
 	reading int
 	// dismissed means that task 0 sends no orders until the helper posts again.
 	dismissed bool

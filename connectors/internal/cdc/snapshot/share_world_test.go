@@ -48,7 +48,7 @@ type world struct {
 	epochs [worldTasks]int
 	kills  [worldTasks]context.CancelFunc
 	stalls [worldTasks]time.Duration
-	// The fields below delay all commits of task 0 with a post, and the helpers' connections, until these times.
+	// Task 0 commits no post before postsFrom, and no helper connects before dialsFrom.
 	postsFrom, dialsFrom time.Time
 	// chunkTime is how long a read takes.
 	chunkTime time.Duration
