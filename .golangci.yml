@@ -127,7 +127,7 @@ linters:
       - path: ^(connectors/configdef|internal/config)/
         linters: [staticcheck, revive]
         text: error string # a problem of a config is a sentence for its user
-      - path: ^internal/(smt|convert)/
+      - path: ^internal/format/(smt|convert)/
         linters: [staticcheck, revive]
         text: error string # the texts are Kafka Connect's, which people search for
       - path: _test\.go$|^internal/dev/(testkit|soak)/|^deploy/|connectortest/

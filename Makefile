@@ -235,7 +235,7 @@ bench: build ## compares Debezium and Millrace on this machine, about an hour; u
 	go run ./internal/dev/bench -json internal/dev/bench/results.json -doc docs/benchmarks.md
 
 .PHONY: bench-go
-bench-go: ## Go benchmarks for benchstat: make bench-go PKG=./internal/convert BENCH=Canal
+bench-go: ## Go benchmarks for benchstat: make bench-go PKG=./internal/format/convert BENCH=Canal
 	go test -run '^$$' -bench '$(BENCH)' -benchmem -count 10 $(PKG)
 
 # Not of stand-ins, whose figures would say nothing: Oracle's battery has a recorded log.
@@ -253,12 +253,12 @@ sim: ## simulates a whole cluster with SEEDS seeds, starting at SEED: make sim S
 	go test ./internal/dev/sim -v -timeout 24h -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 FUZZSQL  ?=
-WHOLEWAY ?=
+PIPELINETEST ?=
 .PHONY: fuzz-sql fuzz-pipelines fuzz-events
 fuzz-sql: $(if $(FUZZSQL),,fuzz-pipelines) fuzz-events ## random SQL on real databases: the next two targets
 
-fuzz-pipelines: venv ## random SQL for MINUTES, compared with each target; to select: WHOLEWAY='-wholeway.from mysql -wholeway.to iceberg'
-	MILLRACE_REQUIRE_SERVERS=1 go test ./internal/dev/wholeway -run Random -v -vet=off -timeout 24h -parallel 3 -args -wholeway.minutes $(MINUTES) $(WHOLEWAY)
+fuzz-pipelines: venv ## random SQL for MINUTES, compared with each target; to select: PIPELINETEST='-pipelinetest.from mysql -pipelinetest.to iceberg'
+	MILLRACE_REQUIRE_SERVERS=1 go test ./internal/dev/pipelinetest -run Random -v -vet=off -timeout 24h -parallel 3 -args -pipelinetest.minutes $(MINUTES) $(PIPELINETEST)
 
 fuzz-events: ## random SQL for MINUTES, compared with the events; to repeat a run: FUZZSQL='-fuzzsql.seed 7 -fuzzsql.only mysql'
 	MILLRACE_REQUIRE_SERVERS=1 go test ./internal/dev/fuzzsql -v -vet=off -timeout 24h -parallel 5 -args -fuzzsql.minutes $(MINUTES) $(FUZZSQL)

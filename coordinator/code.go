@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/clusterclient"
-	"github.com/millrace/millrace/internal/codestore"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/codestore"
+	"github.com/millrace/millrace/internal/network/clusterclient"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"github.com/millrace/millrace/coordinator/raftnode"
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/codestore"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/dev/testkit"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/function/codestore"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 

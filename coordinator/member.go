@@ -17,8 +17,8 @@ import (
 
 	"github.com/millrace/millrace/coordinator/raftnode"
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/clusterclient"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/network/clusterclient"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )

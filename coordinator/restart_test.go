@@ -16,9 +16,9 @@ import (
 
 	"github.com/millrace/millrace/coordinator/fsm"
 	"github.com/millrace/millrace/coordinator/raftnode"
-	"github.com/millrace/millrace/internal/clusterclient"
-	"github.com/millrace/millrace/internal/codestore"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/function/codestore"
+	"github.com/millrace/millrace/internal/network/clusterclient"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/ledger"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 	"github.com/millrace/millrace/worker/runner"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/internal/cgroup"
+	"github.com/millrace/millrace/internal/host/cgroup"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

@@ -3,7 +3,7 @@ package worker
 import (
 	"context"
 
-	"github.com/millrace/millrace/internal/workerplugins"
+	"github.com/millrace/millrace/internal/node/workerplugins"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/internal/clusterclient"
+	"github.com/millrace/millrace/internal/network/clusterclient"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
-	"github.com/millrace/millrace/internal/httpclient"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // server is what a task needs of ClickHouse.

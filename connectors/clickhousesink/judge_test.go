@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/format/convert"
 )
 
 // The target is the judge: rows of every type equal those that an INSERT of the same texts makes in

@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/queue"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 )
 
 // The keys, which are MirrorMaker 2's.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // chunkBytes is how many bytes of documents a chunk has at the most (I8).

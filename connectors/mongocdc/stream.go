@@ -17,7 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // feed is where changes come from: a change stream or the oplog.

@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // conn is one connection for queries. A context given to a call ends the connection when it ends.

@@ -11,7 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // The names of the keys that are read.

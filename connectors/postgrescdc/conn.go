@@ -20,7 +20,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/postgres"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // conn is one connection. A context given to a call ends the connection when it ends.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // PostgreSQL rejects UPDATE and DELETE on a published table that has lost its replica identity. An event trigger, the

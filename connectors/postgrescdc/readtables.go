@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // InTxn implements snapshot.Log, as those below do.

@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/format/convert"
 )
 
 // What users of other connectors have reported as lost or wrong. Each case is a database, what happens to it while the

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // A standby can keep the slot, decode the log and serve the chunks of snapshots. The catalog, the publication and the

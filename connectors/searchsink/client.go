@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/webclient"
-	"github.com/millrace/millrace/internal/httpclient"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // client speaks to a cluster over HTTP.

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/webclient"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 type task struct {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/smt"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/smt"
 )
 
 // Each form of message that is read leads to the same rows on all three: what a source writes with a converter comes back from the bytes, makes its table, and fills it; with updates, a

@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/format/convert"
 )
 
 // Configs of the JDBC sinks run as they are: their names, their defaults, and the keys that they take from the records.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/format/convert"
 )
 
 // plainRow makes the event of a row of plain JSON, whose key is id.

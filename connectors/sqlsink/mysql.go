@@ -20,7 +20,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // mysqlDialect is MySQL's and MariaDB's.

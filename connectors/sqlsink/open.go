@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // Database is a pool of connections for those who look at tables: sessions are in UTC, text is UTF-8, and statements are sent without preparing them.

@@ -22,7 +22,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/postgres"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // pgDialect is PostgreSQL's.

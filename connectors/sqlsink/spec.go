@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
-	"github.com/millrace/millrace/internal/dbaccess"
+	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
 // The keys. Where the JDBC sinks have a key for it, it is theirs.

@@ -9,9 +9,9 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/dlq"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/ledger"
+	"github.com/millrace/millrace/internal/kafka/dlq"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/author"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // Limits of comparisons on this node (I8).

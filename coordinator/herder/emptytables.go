@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // emptyTables returns a problem for each sink that copies tables of a source, and never hears of the empty ones. A

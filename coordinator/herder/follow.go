@@ -13,13 +13,13 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/browse"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/convert"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/smt"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/smt"
-	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/internal/kafka/browse"
 )
 
 // Limits of following a key (I8).

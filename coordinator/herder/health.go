@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 

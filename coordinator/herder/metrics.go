@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/health"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/health"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 var (

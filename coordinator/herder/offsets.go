@@ -15,10 +15,10 @@ import (
 	"github.com/millrace/millrace/coordinator/offset"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 const (

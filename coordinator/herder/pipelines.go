@@ -10,10 +10,10 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/internal/pipeline"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )

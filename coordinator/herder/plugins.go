@@ -8,10 +8,10 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/convert"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // Plugins lists the connector classes: sinks first, then sources, by name. Aliases are listed too, so that a tool that looks for the

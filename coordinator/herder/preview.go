@@ -12,10 +12,10 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/convert"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // Limits of a look into a source (I8).

@@ -16,13 +16,13 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/browse"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/convert"
-	"github.com/millrace/millrace/internal/dlq"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
+	"github.com/millrace/millrace/internal/kafka/browse"
+	"github.com/millrace/millrace/internal/kafka/dlq"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 )
 
 // Limits of a request that reads topics (I8).

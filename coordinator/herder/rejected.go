@@ -8,8 +8,8 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/health"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // newest returns the newest record of the key in the hop's topic, which must have one.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/health"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // Prover compares the tables of pipelines on the leader.

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/coordinator/assign"
 	"github.com/millrace/millrace/coordinator/reconcile"
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/runtimes"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/runtimes"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

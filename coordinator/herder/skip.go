@@ -10,10 +10,10 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/dlq"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafka/dlq"
 )
 
 // notInTopicNames matches the characters that Kafka does not allow in the name of a topic.

@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/workerplugins"
+	"github.com/millrace/millrace/internal/node/workerplugins"
 )
 
 // pluginCluster is a Cluster whose workers announce their plugins.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 var (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/millrace/millrace/internal/tlsfile"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 )
 
 // raftMagic is the first byte of a connection that carries Raft; gRPC's begin with "PRI".

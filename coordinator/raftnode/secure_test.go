@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/pki"
-	"github.com/millrace/millrace/internal/tlsfile"
 )
 
 // A node with TLS that asks one without is told by that one's log, once; somebody who only looks whether the port is open is not mentioned.

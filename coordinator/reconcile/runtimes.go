@@ -5,8 +5,8 @@ import (
 
 	"github.com/millrace/millrace/coordinator/assign"
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/runtimes"
-	"github.com/millrace/millrace/internal/workerplugins"
+	"github.com/millrace/millrace/internal/function/runtimes"
+	"github.com/millrace/millrace/internal/node/workerplugins"
 )
 
 // NeededLabels returns the labels that a worker must have to run a connector: those of placement.labels, and the

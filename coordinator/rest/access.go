@@ -15,8 +15,8 @@ import (
 
 	"github.com/millrace/millrace/coordinator/author"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/login"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 

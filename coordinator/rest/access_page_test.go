@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/dev/testkit"
-	"github.com/millrace/millrace/internal/login"
 )
 
 // guardWith returns a function that reports whether a login with one of the roles gets past the guard. All names in

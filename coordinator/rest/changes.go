@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // historyRoutes are those of what users changed.

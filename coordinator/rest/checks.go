@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/herder"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // checkRoutes run comparisons and cut-overs of pipelines.

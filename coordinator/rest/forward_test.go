@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/rest"
-	"github.com/millrace/millrace/internal/loglevel"
-	"github.com/millrace/millrace/internal/logring"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/loglevel"
+	"github.com/millrace/millrace/internal/telemetry/logring"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 // A follower knows the old leader for a moment after that was killed, or its machine has lost its power. Who asks meanwhile gets the next leader's answer; what would

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/codestore"
+	"github.com/millrace/millrace/internal/function/codestore"
 )
 
 // uploadTime bounds an upload, which other requests' limits would cut off on a slow line.

@@ -18,9 +18,9 @@ import (
 	"github.com/millrace/millrace/coordinator/herder"
 	"github.com/millrace/millrace/coordinator/rest"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/loglevel"
-	"github.com/millrace/millrace/internal/logring"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/loglevel"
+	"github.com/millrace/millrace/internal/telemetry/logring"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 func init() {

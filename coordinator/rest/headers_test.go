@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/coordinator/rest"
-	"github.com/millrace/millrace/internal/loglevel"
-	"github.com/millrace/millrace/internal/logring"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/loglevel"
+	"github.com/millrace/millrace/internal/telemetry/logring"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 // Headers beyond the size of docs/limits.md are refused before anything is done with the request.

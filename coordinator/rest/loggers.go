@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/loglevel"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/telemetry/loglevel"
 )
 
 // maxAnswer bounds what is read of another node's answer (I8).

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/logring"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/telemetry/logring"
 )
 
 // own are this node's lines of a connector.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 var metricRequests = obs.Histogram("millrace_rest_request_duration_seconds",

@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 func getOffsets(s *Server, r *http.Request) (int, any, error) {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/millrace/millrace/coordinator/herder"
 	"github.com/millrace/millrace/internal/api"
-	healthmodel "github.com/millrace/millrace/internal/health"
-	"github.com/millrace/millrace/internal/login"
+	"github.com/millrace/millrace/internal/auth/login"
+	healthmodel "github.com/millrace/millrace/internal/telemetry/health"
 )
 
 const (

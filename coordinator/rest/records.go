@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/coordinator/herder"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/login"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/auth/login"
 )
 
 // recordRoutes are those that show what is in topics. Paths below /millrace/v1/records need the role records.

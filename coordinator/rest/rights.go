@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/login"
+	"github.com/millrace/millrace/internal/auth/login"
 )
 
 // rule says who may use a route. If the path names a connector or pipeline, the permission must cover that name.

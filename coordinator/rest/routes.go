@@ -8,7 +8,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/herder"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 func root(s *Server, _ *http.Request) (int, any, error) {

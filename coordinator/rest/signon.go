@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/login"
-	"github.com/millrace/millrace/internal/sso"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/auth/login"
+	"github.com/millrace/millrace/internal/auth/sso"
 )
 
 const (

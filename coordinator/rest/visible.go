@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/config"
-	healthmodel "github.com/millrace/millrace/internal/health"
-	"github.com/millrace/millrace/internal/login"
+	healthmodel "github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // visible returns the part of a shared route's response that a user may see. It does not change body.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/millrace/millrace/internal/login"
+	"github.com/millrace/millrace/internal/auth/login"
 )
 
 // user is the context's key for who sent a request, as a login.Voucher.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace/millrace/internal/backoff"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 func pipelinePath(name string) string { return Prefix + "/pipelines/" + url.PathEscape(name) }

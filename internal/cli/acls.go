@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 )
 
 // aclFlags select the cluster and the connectors of millrace cluster acls.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 )
 
 // whole refuses to compare a config that the login may not see all of: each secret would look changed.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/node"
-	"github.com/millrace/millrace/internal/tableevent"
 )
 
 func newClusterCommand(c *client) *cobra.Command {

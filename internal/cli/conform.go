@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	spec "github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/worker/transform"
 )
 

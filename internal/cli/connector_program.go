@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	spec "github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/scaffold"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/scaffold"
 	"github.com/millrace/millrace/sdk"
 	"github.com/millrace/millrace/worker/connect"
 )

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	deadletters "github.com/millrace/millrace/internal/dlq"
-	"github.com/millrace/millrace/internal/fault"
+	deadletters "github.com/millrace/millrace/internal/kafka/dlq"
 )
 
 func newDLQCommand(c *client) *cobra.Command {

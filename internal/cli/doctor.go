@@ -12,10 +12,10 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/health"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // finding is something that is wrong, and what to do about it.

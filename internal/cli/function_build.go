@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/internal/bundle"
-	"github.com/millrace/millrace/internal/codestore"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/bundle"
+	"github.com/millrace/millrace/internal/function/codestore"
 	"github.com/millrace/millrace/sdk"
 )
 

@@ -17,10 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	spec "github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/function/replay"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/replay"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 	"github.com/millrace/millrace/worker/transform"

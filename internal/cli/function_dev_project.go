@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/internal/bundle"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/bundle"
 )
 
 // project is how the function in a folder is built and started.

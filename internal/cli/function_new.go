@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/scaffold"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/scaffold"
 	"github.com/millrace/millrace/sdk"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
-	"github.com/millrace/millrace/internal/scaffold"
+	"github.com/millrace/millrace/internal/function/scaffold"
 )
 
 // What `function new` makes is right as it comes: its unit test passes, and the conformance kit, with its samples.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/replay"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/replay"
 )
 
 func functionReplayCommand(c *client) *cobra.Command {

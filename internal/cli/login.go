@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/login"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/auth/login"
 )
 
 func newLoginCommand() *cobra.Command {

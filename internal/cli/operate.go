@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/atomicfile"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/host/atomicfile"
 )
 
 func (c *client) members() *cobra.Command {

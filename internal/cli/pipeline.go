@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 func newPipelineCommand(c *client) *cobra.Command {

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/pipeline"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 func newPipelineVerifyCommand(c *client) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

@@ -12,11 +12,11 @@ import (
 
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
+	"github.com/millrace/millrace/internal/auth/vault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/httpclient"
-	"github.com/millrace/millrace/internal/tlsfile"
-	"github.com/millrace/millrace/internal/vault"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // reach is how to come in at a REST API: this cluster's, or a Kafka Connect's. Each flag has its variable in the environment, which is read late,

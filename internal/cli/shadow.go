@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/migrate"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/sso"
+	"github.com/millrace/millrace/internal/auth/sso"
 )
 
 func (c *client) login() *cobra.Command {

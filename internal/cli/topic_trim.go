@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/millrace/millrace/internal/trim"
+	"github.com/millrace/millrace/internal/kafka/trim"
 )
 
 func topicTrimCommand(c *client, brokers *[]string) *cobra.Command {

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/ledger"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/internal/verify"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/millrace/millrace/connectors/auditsink"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
 )
 

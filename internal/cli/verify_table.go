@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/pipeline"

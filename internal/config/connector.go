@@ -12,7 +12,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // The framework's keys. Where Kafka Connect has a key for it, it is Connect's.

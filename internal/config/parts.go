@@ -6,7 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // partsLimit is how long CheckParts may take. It may have to start Java.

@@ -15,10 +15,10 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/pki"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tlsfile"
 )
 
 // A real broker that asks for TLS and a login: each mechanism carries a transaction there and back, and what is wrong is said.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"github.com/millrace/millrace/internal/httpclient"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // MechanismOAuth is the SASL mechanism that logs in with a token.

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/format/smt"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // ShadowOptions say how to run connectors beside those of Kafka Connect. The first limit that is reached ends the run, and so does the

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/kafka"
 )
 

@@ -3,8 +3,8 @@ package node
 import (
 	"path/filepath"
 
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/worker/plugin"
 	"github.com/millrace/millrace/worker/runner"
 )

@@ -4,9 +4,9 @@ import (
 	"runtime"
 	"slices"
 
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/obs"
-	"github.com/millrace/millrace/internal/tlsfile"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 var (

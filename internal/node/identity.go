@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

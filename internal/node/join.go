@@ -13,10 +13,10 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/atomicfile"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/tlsfile"
+	"github.com/millrace/millrace/internal/host/atomicfile"
 )
 
 // secretMin is how many characters a secret must have that whoever reaches the port may try to guess.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"maps"
 
-	"github.com/millrace/millrace/internal/runtimes"
+	"github.com/millrace/millrace/internal/function/runtimes"
 )
 
 // findLabels returns the node's labels: a worker's runtimes, and the configured ones, which override these.

@@ -5,7 +5,7 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/millrace/millrace/internal/cgroup"
+	"github.com/millrace/millrace/internal/host/cgroup"
 )
 
 // heapShare is how much of the memory that the node may have its heap may take, in percent, before it is collected all

@@ -5,9 +5,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/millrace/millrace/internal/beside"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/host/fileowner"
 	"github.com/millrace/millrace/worker/connect"
 )
 
@@ -85,7 +85,7 @@ func findHost() (string, error) {
 	first := filepath.Join(filepath.Dir(self), name)
 	for _, dir := range []string{first, filepath.Join(filepath.Dir(self), "../lib/millrace", name)} {
 		if _, err := os.Stat(dir); err == nil {
-			return dir, beside.Check(dir)
+			return dir, fileowner.Check(dir)
 		}
 	}
 	return first, nil

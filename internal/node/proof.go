@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/internal/backoff"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 	"github.com/millrace/millrace/internal/verify/proof"
 )
 

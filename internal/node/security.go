@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/auth/login"
+	"github.com/millrace/millrace/internal/auth/sso"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
+	"github.com/millrace/millrace/internal/auth/vault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
-	"github.com/millrace/millrace/internal/login"
-	"github.com/millrace/millrace/internal/sso"
-	"github.com/millrace/millrace/internal/tlsfile"
-	"github.com/millrace/millrace/internal/vault"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 )
 
 // security is the node's certificates, nil where a part of its traffic has no TLS, and who may use REST, nil where everybody may.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/format/convert"
 )
 
 // formatLosses describes the values that a source's format changes before any target sees them.

@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // observation is a pipeline with the reports of its connectors, by their names.

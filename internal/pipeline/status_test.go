@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // scene is a healthy pipeline with one table, which a test case then spoils.

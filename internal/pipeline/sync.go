@@ -9,9 +9,9 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/health"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // restartTime limits the wait for tasks that restart with a new config.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/millrace/millrace/internal/codestore"
+	"github.com/millrace/millrace/internal/function/codestore"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

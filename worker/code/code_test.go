@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/millrace/millrace/internal/codestore"
+	"github.com/millrace/millrace/internal/function/codestore"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

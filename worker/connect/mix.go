@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/convert"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // mix is a plugin's config, divided between Java and the worker. A record crosses between them once:

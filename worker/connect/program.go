@@ -23,7 +23,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/internal/beside"
+	"github.com/millrace/millrace/internal/host/fileowner"
 	connectorv1 "github.com/millrace/millrace/proto/connector/v1"
 	"github.com/millrace/millrace/worker/plugin"
 )
@@ -158,7 +158,7 @@ func findPrograms(o ProgramOptions, data string) ([]*program, error) {
 	}
 	paths, _ := filepath.Glob(filepath.Join(o.Beside, besidePrefix+"*"))
 	for _, path := range paths {
-		err := beside.Check(path)
+		err := fileowner.Check(path)
 		if err == nil {
 			err = add(path)
 		}

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Policy is errors.* of a connector's config.

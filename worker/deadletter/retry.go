@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // Retry is errors.retry.*: for how long a task itself tries again what failed but may pass. What still fails then is the runner's, which

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/worker/runner"
 )
 

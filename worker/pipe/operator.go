@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
 	"github.com/millrace/millrace/worker/deadletter"
 )
 

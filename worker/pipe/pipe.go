@@ -21,10 +21,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
-	"github.com/millrace/millrace/internal/ledger"
-	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
 )

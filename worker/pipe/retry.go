@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/runner"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
 )

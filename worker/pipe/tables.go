@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 )
 

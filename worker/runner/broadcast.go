@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Broadcast returns a message of the event for each partition of a topic. It creates the topic if necessary.

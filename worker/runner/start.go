@@ -5,7 +5,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/ledger"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 )
 
 // What the loops of sources, sinks and transforms do alike when an attempt of a task begins.

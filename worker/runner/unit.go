@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 

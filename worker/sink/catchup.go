@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"

@@ -1,8 +1,8 @@
 package sink
 
 import (
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 )
 

@@ -30,7 +30,7 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// Decoder turns a message into records; internal/convert has them. One message may hold several rows.
+// Decoder turns a message into records; internal/format/convert has them. One message may hold several rows.
 type Decoder interface {
 	Decode(dst []record.Record, m kafka.Fetched) ([]record.Record, error)
 }

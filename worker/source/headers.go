@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // SnapshotHeader marks rows that were read by an initial snapshot; its value is "true".

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // refuse applies errors.tolerance to a record that cannot be transformed or converted. Another converter, which accepts

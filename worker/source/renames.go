@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/tableevent"
+	"github.com/millrace/millrace/internal/format/tableevent"
 )
 
 // renameOf returns the rename that the record of a table's event announces, or nil.

@@ -22,12 +22,12 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/ledger"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// Encoder turns keys and values into the bytes of messages; internal/convert has them. They append to dst and report false for null.
+// Encoder turns keys and values into the bytes of messages; internal/format/convert has them. They append to dst and report false for null.
 type Encoder interface {
 	Key(dst []byte, topic string, key any) ([]byte, bool, error)
 	Value(dst []byte, topic string, value any) ([]byte, bool, error)

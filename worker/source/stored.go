@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/ledger"
+	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/worker/runner"
 )
 

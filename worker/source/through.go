@@ -7,8 +7,8 @@ import (
 	"hash/fnv"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 )

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/dev/testkit/pki"
-	"github.com/millrace/millrace/internal/tlsfile"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	spec "github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
 )

@@ -12,10 +12,10 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
-	"github.com/millrace/millrace/internal/tableevent"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"
 )

@@ -15,9 +15,9 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	spec "github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/change"
-	"github.com/millrace/millrace/internal/convert"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	millrace "github.com/millrace/millrace/sdk/go"
 	"github.com/millrace/millrace/worker/pipe"

@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )

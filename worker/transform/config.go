@@ -12,8 +12,8 @@ import (
 
 	"github.com/millrace/millrace/connectors/configdef"
 	spec "github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/tlsfile"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"

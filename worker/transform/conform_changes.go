@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/millrace/millrace/internal/change"
-	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"

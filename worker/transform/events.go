@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	spec "github.com/millrace/millrace/connectors/transform"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 )

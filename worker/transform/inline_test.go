@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // What is wrong with a function or mapping among a source's or sink's transforms is said with its key, where it stands included.

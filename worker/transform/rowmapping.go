@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/transform/mapping"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/kafka"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	"github.com/millrace/millrace/worker/pipe"

@@ -12,7 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 var (

@@ -21,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/smithy-go"
 
-	"github.com/millrace/millrace/internal/httpclient"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // glueClient sends signed requests to AWS Glue. It never repeats one.

@@ -20,7 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 
-	"github.com/millrace/millrace/internal/httpclient"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // Properties of Java's RESTCatalog.

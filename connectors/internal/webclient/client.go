@@ -21,8 +21,8 @@ import (
 
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/clienttls"
-	"github.com/millrace/millrace/internal/backoff"
-	"github.com/millrace/millrace/internal/httpclient"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // Client talks to one endpoint.

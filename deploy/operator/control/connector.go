@@ -15,7 +15,7 @@ import (
 
 	"github.com/millrace/millrace/deploy/operator/v1alpha1"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // connectors applies the resources of connectors to the cluster.

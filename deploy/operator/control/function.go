@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/deploy/operator/v1alpha1"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // functions deploys the functions of resources, once for each generation: a second deployment of a version would undo

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/httpclient"
-	"github.com/millrace/millrace/internal/tlsfile"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
+	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
 // Reach is how to call the REST API of a cluster.

@@ -141,7 +141,7 @@ func TestRules(t *testing.T) {
 		{"coordinator/session", "other:github.com/hashicorp/raft-boltdb/v2", false},
 		{"coordinator/raftnode", "other:github.com/hashicorp/raft", true},
 		{"internal/kafka", "coordinator/state", false},
-		{"internal/convert", "connectors/mysqlcdc", false},
+		{"internal/format/convert", "connectors/mysqlcdc", false},
 		{"internal/config", "connectors/configdef", true},
 		{"internal/cli", "coordinator", false},
 		{"internal/node", "coordinator", true},

@@ -22,12 +22,12 @@ const command = "millrace/cmd/millrace"
 
 var (
 	assembly = []string{
-		"millrace", "internal/cli/...", "internal/node", "internal/verify/pipeline", "internal/replay",
+		"millrace", "internal/cli/...", "internal/node", "internal/verify/pipeline", "internal/function/replay",
 		"internal/verify/proof", "internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
 	}
 	forConnectors = []string{
 		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
-		"internal/backoff", "internal/httpclient", "internal/dbaccess",
+		"internal/network/backoff", "internal/network/httpclient", "internal/network/dbaccess",
 	}
 	forTests = []string{
 		"internal/dev/testkit/...", "internal/dev/bench/...", "internal/dev/soak", "connectors/connectortest/...",
@@ -66,7 +66,7 @@ var rules = []rule{
 	},
 	{
 		from:  []string{"connectors/kafkamirror"},
-		allow: slices.Concat(forConnectors, []string{"internal/kafka", "internal/kafkaconf"}),
+		allow: slices.Concat(forConnectors, []string{"internal/kafka", "internal/kafka/kafkaconf"}),
 		why:   "the mirror's driver is internal/kafka, which knows how sarama must be driven; a second Kafka client in the binary would have its own bugs",
 	},
 	{
@@ -76,8 +76,9 @@ var rules = []rule{
 		why:   "I6: replicated state is a function of the log: no clock, no random, no I/O; times and ids arrive inside the command",
 	},
 	{
-		from: []string{"..."}, except: []string{"internal/kafka/..."}, deny: []string{"other:github.com/IBM/sarama/..."},
-		why: "sarama's types stay behind internal/kafka, the one place that knows how it must be driven",
+		from: []string{"..."}, except: []string{"internal/kafka", "internal/kafka/embedded"},
+		deny: []string{"other:github.com/IBM/sarama/..."},
+		why:  "sarama's types stay behind internal/kafka, the one place that knows how it must be driven",
 	},
 	{
 		from: []string{"..."}, except: []string{"coordinator/raftnode/...", "coordinator/fsm/...", "internal/dev/sim/..."},
@@ -113,7 +114,7 @@ var rules = []rule{
 		why:  "the product never depends on its development tools",
 	},
 	{
-		from: []string{"internal/node", "internal/verify/...", "internal/replay", "internal/dlq"},
+		from: []string{"internal/node", "internal/verify/...", "internal/function/replay", "internal/kafka/dlq"},
 		deny: []string{"internal/cli/...", "other:github.com/spf13/..."},
 		why:  "only internal/cli knows flags, so that REST and the commands can share the logic",
 	},

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // The systems that copy a database. asStream and asTopics are a pair of Millrace's plain connectors, with one stream

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 const (

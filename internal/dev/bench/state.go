@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/keyed"
 )
 
 // customers is the number of different customers in the orders of value.

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/convert"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 const generated = "<!-- generated from the code by make generate: change the key's declaration, not this page -->\n"

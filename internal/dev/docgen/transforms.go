@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // transforms is the page of the single message transforms and predicates.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/login"
 )
 
 var recordClients = flag.Bool("clients", false, "write what TestClients expects anew, from the real Kafka Connect")

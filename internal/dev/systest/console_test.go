@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/login"
 )
 
 // People's ways through the console, in a browser: internal/console/web/test has them.

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/codestore"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/function/codestore"
 	"github.com/millrace/millrace/internal/kafka"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
-	"github.com/millrace/millrace/internal/tlsfile"
 )
 
 // A node's settings, and those of a command, reach a broker that wants TLS and a login (internal/kafka tests the mechanisms on a real one);

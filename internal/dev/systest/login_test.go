@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/login"
 )
 
 // Who may use REST is the same at each node: a request that is passed on, or for which other nodes are asked, has its login with it.

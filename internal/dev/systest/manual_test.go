@@ -45,7 +45,7 @@ var notRun = []struct{ page, begins, reason string }{
 	{"files.md", "{\n  \"name\": \"shop\"", "TestGuideMongoDBToParquet runs it"},
 	{"files.md", "{\n  \"name\": \"lake\"", "TestGuideMongoDBToParquet runs it"},
 	{"files.md", "SELECT", "TestGuideMongoDBToParquet runs it in DuckDB"},
-	{"files.md", "SET VARIABLE", "the tests of internal/dev/wholeway run it in DuckDB"},
+	{"files.md", "SET VARIABLE", "the tests of internal/dev/pipelinetest run it in DuckDB"},
 	{"files.md", "S3_URL=", "make test-integration runs these tests, on a server of its own"},
 	{"mongodb.md", "{", "TestReference runs both connectors, without logins; internal/dev/docgen checks the keys"},
 	{"queues.md", "{\n  \"name\": \"orders-", "TestGuideQueues runs the connectors"},

@@ -18,7 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/obs"
+	"github.com/millrace/millrace/internal/telemetry/obs"
 )
 
 // A node with a source, a function and a sink shows every metric that is declared, and the numbers are those of the data.

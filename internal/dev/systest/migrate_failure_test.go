@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/dev/testkit"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/migrate"
 )
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/login"
 )
 
 // nodesWithRoles starts a leader and a follower. It returns the Authorization header of each role.

@@ -21,7 +21,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/kafkaconf"
+	"github.com/millrace/millrace/internal/kafka/kafkaconf"
 )
 
 // lineCopy is a source, a transform and a sink that copy the lines of a file.

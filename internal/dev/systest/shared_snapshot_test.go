@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 )
 
 // Three workers share the first load of a pipeline, while rows change. The worker of each task is killed once. The

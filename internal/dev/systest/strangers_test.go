@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/internal/auth/login"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
-	"github.com/millrace/millrace/internal/login"
 )
 
 // loginsFile makes a file with the user alice, an admin, and returns her Authorization header.

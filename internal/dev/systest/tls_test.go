@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/dev/testkit/pki"
-	"github.com/millrace/millrace/internal/tlsfile"
 )
 
 // secured are nodes whose traffic has TLS, and the files it comes from.

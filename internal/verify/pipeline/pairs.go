@@ -18,8 +18,8 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/verify"
 )

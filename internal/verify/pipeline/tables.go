@@ -10,7 +10,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink"
-	"github.com/millrace/millrace/internal/fault"
+	"github.com/millrace/millrace/internal/api/fault"
 )
 
 // capturedTables lists the tables that a source connector captures.

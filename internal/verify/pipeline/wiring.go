@@ -13,9 +13,9 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/fault"
-	"github.com/millrace/millrace/internal/smt"
+	"github.com/millrace/millrace/internal/format/smt"
 )
 
 // Connector is a connector of the cluster, with the topics that it has read or written.

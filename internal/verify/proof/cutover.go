@@ -10,8 +10,8 @@ import (
 
 	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
 )
 

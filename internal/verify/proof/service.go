@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/health"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // KeyPrefix begins the keys of stored results.

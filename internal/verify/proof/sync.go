@@ -9,7 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/change"
-	"github.com/millrace/millrace/internal/convert"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"

@@ -3,7 +3,7 @@ package join
 import (
 	"slices"
 
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 )
 
 // index finds the rows of an input by the values of some columns.

@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/tableevent"
 	"github.com/millrace/millrace/worker/pipe"
 )
 

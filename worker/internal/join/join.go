@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"

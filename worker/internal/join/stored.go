@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 

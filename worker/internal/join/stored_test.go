@@ -3,7 +3,7 @@ package join
 import (
 	"testing"
 
-	"github.com/millrace/millrace/internal/change"
+	"github.com/millrace/millrace/internal/format/change"
 )
 
 func FuzzStoredRow(f *testing.F) {

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // A description from the catalog reaches the stream as a chunk does. The announcer reads the catalog and then the end

@@ -12,7 +12,7 @@
 // row of another shape (describe.go), or from the catalog (announce.go). IDs let sinks keep their structure, but rows
 // never depend on them: each rename and each doubt also reloads the table (reload.go, cascade.go).
 //
-// With several tasks, helpers read and write chunks too; posts.go has the protocol.
+// With several tasks, helpers read and write chunks too; helpernotes.go has the protocol.
 //
 // Goroutines: Run is one, with Options.Threads readers below it. All state is owned by the stream's goroutine, which takes functions from Calls and calls the methods that say so.
 package snapshot

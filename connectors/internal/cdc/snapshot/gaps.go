@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/backoff"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // Gap is a span before Progress.After that was granted to a helper, and is not known to be written.

@@ -21,7 +21,7 @@ const (
 	lookupsMax = 64
 )
 
-// Helper is a task after the first one. It reads and writes the chunks that task 0 orders; see posts.go.
+// Helper is a task after the first one. It reads and writes the chunks that task 0 orders; see helpernotes.go.
 type Helper[K Name, P, T any] struct {
 	Options *cdc.Options
 	Dial    func(context.Context) (Conn[K, P, T], error)

@@ -1,0 +1,249 @@
+package change
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// The operations of changes. A row of a snapshot is an insert.
+const (
+	Insert = "insert"
+	Update = "update"
+	Delete = "delete"
+)
+
+// Change is the change of one row.
+type Change struct {
+	Op string
+	// Table has the columns' types.
+	Table *record.Table
+	// Key names the key's columns.
+	Key []string
+	// Row is the row after an insert or update, or before a delete. Before is the row before an update, or nil.
+	Row, Before Row
+	Source      record.Source
+
+	format   format
+	key      any            // the message's decoded key
+	envelope map[string]any // with jsonEnvelope
+	// rekeyed is set if the message's key belongs to another row.
+	rekeyed bool
+}
+
+// format is the form of a message's value.
+type format uint8
+
+const (
+	canal format = iota
+	// structured values have a schema, in the message or in a registry.
+	structured
+	jsonEnvelope
+	jsonRow
+	tombstone
+)
+
+// IsTombstone reports whether the change comes from a message without a value.
+func (c *Change) IsTombstone() bool { return c.format == tombstone }
+
+// Message is a decoded message.
+type Message struct {
+	// Changes is empty for DDL, and for a tombstone whose key has no columns.
+	Changes []Change
+	// Truncate is set for the truncation of a table.
+	Truncate bool
+	// Statement is set for a logged statement, whose text may contain values of rows.
+	Statement bool
+}
+
+// tablesMax bounds the table shapes that a Codec remembers.
+const tablesMax = 2000
+
+// scratchBytesMax bounds the buffer that a Codec keeps.
+const scratchBytesMax = 1 << 20
+
+// Codec decodes and encodes changes with a connector's converters. It belongs to one goroutine.
+type Codec struct {
+	// Returned can be replaced before the first Encode, to share it with other codecs.
+	Returned *Returned
+
+	decoder *convert.Decoder
+	folder  convert.Folder
+	// encoder writes keys and Canal JSON, and structs writes the values that have a schema.
+	encoder, structs *convert.Encoder
+	tables           map[*record.Table]*record.Table // results of restore
+	outputs          map[*record.Table]*output
+	// scratch takes a message while its size is unknown.
+	scratch []byte
+}
+
+// NewCodec returns a Codec. The zero config reads all JSON formats.
+func NewCodec(config convert.Config) (*Codec, error) {
+	c := &Codec{
+		Returned: NewReturned(), folder: convert.Folder{Rows: true},
+		tables: map[*record.Table]*record.Table{}, outputs: map[*record.Table]*output{},
+	}
+	var err error
+	if c.decoder, err = convert.NewDecoder(config); err != nil {
+		return nil, err
+	}
+	if c.encoder, err = convert.NewEncoder(config); err != nil {
+		return nil, err
+	}
+	if c.structs = c.encoder; !c.encoder.Registers() {
+		c.structs, err = convert.NewEncoder(convert.Config{
+			Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": "true"}, ExactNames: true,
+		})
+	}
+	return c, err
+}
+
+var errNoChange = errors.New("the value is not a Canal message, a Debezium envelope or a row: check value.converter")
+
+// Decode reads a message. An update of the key, or of a row without a key, becomes a delete and an insert.
+func (c *Codec) Decode(m *kafka.Fetched) (Message, error) {
+	records, err := c.decoder.Decode(nil, *m)
+	var out Message
+	for i := 0; i < len(records) && err == nil; i++ {
+		err = c.addRecord(&out, &records[i])
+	}
+	if err != nil {
+		return Message{}, fmt.Errorf("cannot read the record as a change of a row: %w", err)
+	}
+	return out, nil
+}
+
+func (c *Codec) addRecord(out *Message, r *record.Record) error {
+	change := Change{key: r.Key}
+	if err := change.detectFormat(r.Value); err != nil {
+		return err
+	}
+	if err := c.folder.Fold(r); err != nil {
+		return err
+	}
+	e, ok := r.Value.(*record.ChangeEvent)
+	if !ok {
+		return nil
+	}
+	change.Table, change.Source = c.restore(e.Table), e.Source
+	change.Key = KeyOf(change.Table)
+	before, after := rowOf(change.Table, e.Before), rowOf(change.Table, e.After)
+	if before == nil && change.envelope["before"] != nil { // without a schema, the two rows can differ in their types
+		old := record.Record{Value: change.envelope["before"]}
+		if err := c.folder.Fold(&old); err != nil {
+			return err
+		}
+		if e, ok := old.Value.(*record.ChangeEvent); ok {
+			before = rowOf(e.Table, e.After)
+		}
+	}
+	switch keyless := len(change.Key) == 0; {
+	case e.Op == record.OpDDL || e.Op == record.OpTruncate || e.Op == record.OpStatement:
+		out.Truncate, out.Statement = e.Op == record.OpTruncate, e.DDLType == "QUERY"
+	case e.Op == record.OpDelete && before != nil:
+		out.add(change, Delete, before)
+	case after == nil:
+		return errNoChange
+	case e.Op != record.OpUpdate || keyless && before == nil:
+		out.add(change, Insert, after)
+	case keyless || before.Missing(change.Key) == "" && before.KeyText(change.Key) != after.KeyText(change.Key):
+		change.rekeyed = !keyless && r.Key != nil
+		out.add(change, Delete, before)
+		out.add(change, Insert, after)
+	default:
+		change.Before = before
+		out.add(change, Update, after)
+	}
+	return nil
+}
+
+func (m *Message) add(c Change, op string, row Row) {
+	c.Op, c.Row = op, row
+	m.Changes = append(m.Changes, c)
+}
+
+func (c *Change) detectFormat(value any) error {
+	if record.IsNull(value) {
+		c.format = tombstone
+		return nil
+	}
+	switch v := value.(type) {
+	case *record.ChangeEvent:
+		c.format = canal
+	case *record.Struct:
+		c.format = structured
+	case map[string]any:
+		has := func(names ...string) bool {
+			return !slices.ContainsFunc(names, func(name string) bool { _, ok := v[name]; return !ok })
+		}
+		switch {
+		case has("op", "before", "after", "source"):
+			c.format, c.envelope = jsonEnvelope, v
+		case has("op", "after"), has("op", "before"), has("type", "table", "data"), has("schema", "payload"):
+			return errNoChange // a mask would miss the rows inside this unknown envelope
+		default:
+			c.format = jsonRow
+		}
+	default:
+		return errNoChange
+	}
+	return nil
+}
+
+// KeyOf returns the names of a table's key columns.
+func KeyOf(t *record.Table) []string {
+	var names []string
+	for _, at := range t.RecordKey() {
+		names = append(names, t.Columns[at].Name)
+	}
+	return names
+}
+
+// keyNames returns the names of the fields of the message's key.
+func (c *Change) keyNames() (names []string) {
+	switch key := c.key.(type) {
+	case map[string]any:
+		return slices.Collect(maps.Keys(key))
+	case *record.Struct:
+		for _, f := range key.Schema.Fields {
+			names = append(names, f.Name)
+		}
+	case string:
+		for _, f := range c.Row {
+			if f.Type == Text && string(f.Value) == key {
+				names = append(names, f.Name)
+			}
+		}
+	}
+	return names
+}
+
+// restore undoes what decoders change for sinks, so that the encoder writes the source's types again.
+func (c *Codec) restore(decoded *record.Table) *record.Table {
+	if t := c.tables[decoded]; t != nil {
+		return t
+	}
+	t := *decoded
+	t.Columns = slices.Clone(t.Columns)
+	t.Envelope = &record.Envelope{Connector: "millrace", Name: "millrace", UnsignedBigInt: "precise"}
+	for i := range t.Columns {
+		column := &t.Columns[i]
+		restoreInstant(column)
+		if column.Type == "pg_catalog.text" {
+			column.Type, t.Envelope.Connector = "text", "postgresql"
+		}
+	}
+	if t.Catalog != "" {
+		t.Envelope.Connector = "postgresql"
+	}
+	if len(c.tables) >= tablesMax {
+		clear(c.tables)
+	}
+	c.tables[decoded] = &t
+	return &t
+}

@@ -1,0 +1,214 @@
+package kafkaconf
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/keyed"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafka/ledger"
+)
+
+// Needs lists the topics and ACLs of a cluster and its connectors. No ACL allows creating topics.
+type Needs struct {
+	Topics []Topic `json:"topics"`
+	ACLs   []ACL   `json:"acls"`
+	// Notes describe needs that do not follow from the configs.
+	Notes []string `json:"notes,omitempty"`
+
+	names kafka.Names
+}
+
+// Topic is a topic that must exist.
+type Topic struct {
+	Name string `json:"name"`
+	// Partitions is 0 if any number works.
+	Partitions int32             `json:"partitions,omitempty"`
+	Configs    map[string]string `json:"configs,omitempty"`
+}
+
+// ACL allows operations on a resource. Its words are those of kafka-acls.
+type ACL struct {
+	// Resource is topic, group or transactional-id.
+	Resource string `json:"resource"`
+	Name     string `json:"name"`
+	// Pattern is literal or prefixed.
+	Pattern    string   `json:"pattern"`
+	Operations []string `json:"operations"`
+}
+
+const literal, prefixed = "literal", "prefixed"
+
+var (
+	reading = []string{"DescribeConfigs", "Read"}
+	// Writers also read their topics, to compare them with the ledger.
+	writing = []string{"DescribeConfigs", "Read", "Write"}
+	// Delete resets offsets.
+	committing = []string{"Delete", "Read"}
+)
+
+// ClusterNeeds returns the needs of a cluster without connectors. Only a cluster without a name needs its id.
+func ClusterNeeds(names kafka.Names, id, offsetsTopic string) *Needs {
+	n := &Needs{names: names}
+	n.write(names.Offsets(offsetsTopic), kafka.OffsetsTopicConfig())
+	n.write(names.Ledger(""), ledger.TopicConfig())
+	n.write(names.Leader(offsetsTopic, "events"), kafka.EventsTopicConfig())
+	n.write(names.Leader(offsetsTopic, "history"), kafka.HistoryTopicConfig())
+	n.write(names.Leader(offsetsTopic, "comparisons"), kafka.TopicConfig{
+		Partitions: 1, Configs: map[string]string{"cleanup.policy": "compact", "segment.bytes": "16777216"},
+	})
+	n.allow("transactional-id", prefixed, cmp.Or(names.Prefixed(""), id+"-"), "Write")
+	n.allow("group", prefixed, names.Prefixed(""), committing...)
+	return n
+}
+
+// Add adds the needs of a connector.
+func (n *Needs) Add(name string, kind connectors.Kind, given map[string]string) {
+	if kind != connectors.KindSource {
+		n.addInput(name, given)
+	}
+	if kind != connectors.KindSink {
+		n.addOutput(name, given)
+		n.write(n.names.Ledger(given[config.LedgerTopic]), ledger.TopicConfig())
+		n.write(given[config.OffsetsTopic], kafka.OffsetsTopicConfig())
+	}
+	if kind == connectors.KindTransform && keepsState(given) {
+		n.write(keyed.Changelog(n.names.Group(name, given[config.GroupOverride])),
+			kafka.TopicConfig{Partitions: 1, Configs: keyed.ChangelogConfigs()})
+	}
+	if dead := given[config.DeadTopic]; dead != "" {
+		n.write(dead, kafka.TopicConfig{})
+		n.allow("topic", literal, dead, "Delete") // for deleting replayed letters
+		n.allow("transactional-id", literal, n.names.Prefixed("millrace-replay-"+dead), "Write")
+	}
+}
+
+func keepsState(given map[string]string) bool {
+	return given["join.table"] != "" || given["aggregate.table"] != "" ||
+		strings.EqualFold(strings.TrimSpace(given["transform.state.enabled"]), "true")
+}
+
+func (n *Needs) addInput(name string, given map[string]string) {
+	if override := given[config.GroupOverride]; override != "" || n.names == "" {
+		n.allow("group", literal, n.names.Group(name, override), committing...)
+	}
+	for topic := range strings.SplitSeq(given[config.Topics], ",") {
+		n.allow("topic", literal, strings.TrimSpace(topic), reading...)
+	}
+	if pattern := given[config.TopicsRegex]; pattern != "" {
+		prefix := ""
+		if re, err := regexp.Compile(strings.TrimPrefix(pattern, "^")); err == nil {
+			prefix, _ = re.LiteralPrefix()
+		}
+		if n.allow("topic", prefixed, prefix, reading...); prefix == "" {
+			n.note(name, "allow Read and DescribeConfigs on the topics that match %q; Kafka hides all others", pattern)
+		}
+	}
+}
+
+func (n *Needs) addOutput(name string, given map[string]string) {
+	stream := given[connectors.StreamTopicKey]
+	topic := cmp.Or(given["transform.output.topic"], given["topic"], given["kafka.topic"])
+	fixed, _, variable := strings.Cut(topic, "${")
+	switch {
+	case stream != "":
+		n.write(stream, streamTopicConfig())
+		return
+	case topic != "" && !variable:
+		partitions, _ := strconv.ParseInt(given[config.CreationPartitions], 10, 32)
+		n.write(topic, kafka.TopicConfig{Partitions: int32(max(partitions, 0))})
+	case fixed != "" || given["topic.prefix"] != "":
+		prefix := cmp.Or(fixed, given["topic.prefix"]+cmp.Or(given["topic.delimiter"], "."))
+		n.allow("topic", prefixed, prefix, writing...)
+		n.note(name, "create its topics, which begin with %q; a database source has one for each table", prefix)
+	default:
+		n.note(name, "create its topics, and allow Read, Write and DescribeConfigs on them")
+	}
+	for _, key := range []string{"transforms", "transform.routes", "heartbeat.interval.ms", "include.schema.changes"} {
+		if !slices.Contains([]string{"", "0", "false"}, given[key]) {
+			n.note(name, "%s can add topics; create them, and allow Read, Write and DescribeConfigs on them", key)
+		}
+	}
+}
+
+func streamTopicConfig() kafka.TopicConfig {
+	return kafka.TopicConfig{
+		Partitions: 1, Configs: map[string]string{"cleanup.policy": "delete", "max.message.bytes": "67108864"},
+	}
+}
+
+func (n *Needs) note(connector, format string, args ...any) {
+	n.Notes = append(n.Notes, fmt.Sprintf("Connector %q: %s.", connector, fmt.Sprintf(format, args...)))
+}
+
+// write adds a topic that Millrace writes. It ignores an empty name.
+func (n *Needs) write(name string, c kafka.TopicConfig) {
+	if name == "" || slices.ContainsFunc(n.Topics, func(t Topic) bool { return t.Name == name }) {
+		return
+	}
+	configs := map[string]string{}
+	maps.Copy(configs, c.Configs)
+	for key, value := range c.AtMost {
+		configs[key] = strconv.FormatInt(value, 10)
+	}
+	n.Topics = append(n.Topics, Topic{name, c.Partitions, configs})
+	n.allow("topic", literal, name, writing...)
+}
+
+// allow adds operations to the ACL of a resource. It ignores an empty name.
+func (n *Needs) allow(resource, pattern, name string, operations ...string) {
+	if name == "" {
+		return
+	}
+	for i, a := range n.ACLs {
+		if a.Resource == resource && a.Pattern == pattern && a.Name == name {
+			all := slices.Concat(a.Operations, operations)
+			slices.Sort(all)
+			n.ACLs[i].Operations = slices.Compact(all)
+			return
+		}
+	}
+	n.ACLs = append(n.ACLs, ACL{resource, name, pattern, operations})
+}
+
+// Script returns a shell script for Kafka's own tools. It passes its arguments on to them.
+func (n *Needs) Script(principal string) string {
+	var b strings.Builder
+	b.WriteString("# Run as Kafka's administrator: sh FILE --bootstrap-server HOST:PORT [--command-config FILE]\n")
+	for _, note := range n.Notes {
+		fmt.Fprintln(&b, "#", note)
+	}
+	b.WriteString("set -e\n")
+	for _, t := range n.Topics {
+		fmt.Fprintf(&b, `kafka-topics.sh "$@" --create --if-not-exists --topic %s`, shellWord(t.Name))
+		if t.Partitions > 0 {
+			fmt.Fprintf(&b, " --partitions %d", t.Partitions)
+		}
+		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+			fmt.Fprintf(&b, " --config %s", shellWord(key+"="+t.Configs[key]))
+		}
+		b.WriteByte('\n')
+	}
+	for _, a := range n.ACLs {
+		fmt.Fprintf(&b, `kafka-acls.sh "$@" --add --allow-principal %s --%s %s --resource-pattern-type %s`,
+			shellWord(principal), a.Resource, shellWord(a.Name), a.Pattern)
+		fmt.Fprintln(&b, " --operation", strings.Join(a.Operations, " --operation "))
+	}
+	return b.String()
+}
+
+var plainWord = regexp.MustCompile(`^[\w.,:=-]+$`)
+
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
