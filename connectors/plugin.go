@@ -158,9 +158,6 @@ type Listed struct {
 	Topic    string
 }
 
-// Diagnosis is something in the system that a connector connects to that is not as it should be, and the way out.
-type Diagnosis struct{ Message, Fix string }
-
 // PlanRequest is what Plan works on.
 type PlanRequest struct {
 	// Config has its secrets resolved; Raw has the references.

@@ -75,7 +75,7 @@ func (e *TableEvent) Unapplied(why string) *Finding {
 		return nil
 	}
 	return &Finding{
-		Table: e.Name,
+		Code: CodeStaleRows, Table: e.Name,
 		Message: fmt.Sprintf("Table %s %s. Its copy may keep rows that the source no longer has, because %s",
 			e.Name, e.Cause, why),
 		Fix: "empty the copy, or repair it with millrace verify table --repair",

@@ -35,6 +35,8 @@ type TaskContext struct {
 	SchemaChanged func(table, change string)
 	// Findings receives the arguments of SetFindings, which tasks call instead. It may be nil.
 	Findings func(check string, findings []Finding)
+	// Marks receives the arguments of MarkTables, which tasks call instead. It may be nil.
+	Marks func(mark TableMark, tables []string)
 	// Notes is what a sink may keep of its own over restarts, for a target that can't be asked what it has had. nil: nothing.
 	Notes Notes
 }

@@ -265,7 +265,7 @@ func (m Member) clean(ctx context.Context) error {
 func sourceLeftovers(m Member) (left []api.Leftover) {
 	if p, ok := connectors.Lookup(m.Config[config.ConnectorClass]); ok && p.Leaves != nil {
 		for _, d := range p.Leaves(m.Config) {
-			left = append(left, api.Leftover(d))
+			left = append(left, api.Leftover{Message: d.Message, Fix: d.Fix})
 		}
 	}
 	return left

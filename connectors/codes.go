@@ -1,0 +1,145 @@
+package connectors
+
+// Code is the kind of a problem. A released code keeps its value and meaning. A connector outside
+// this repository may define its own.
+//
+// docs/reference/findings.md is generated from the comments below.
+type Code string
+
+// Copies.
+const (
+	// CodeCopyDiffers means that a copy may lack rows or values of its source until the table is
+	// reloaded.
+	CodeCopyDiffers Code = "copy-differs"
+	// CodeStaleRows means that a copy may keep rows that its source no longer has.
+	CodeStaleRows Code = "stale-rows"
+	// CodeRemovedColumnKept means that a step has removed a column, but a history or soft-delete
+	// copy still has its values. No reload removes them.
+	CodeRemovedColumnKept Code = "removed-column-kept"
+	// CodeEventNotApplied means that a table event, such as a changed column or a rename, has not
+	// reached the copy.
+	CodeEventNotApplied Code = "event-not-applied"
+	// CodeCascadeNotFollowed means that a copy misses the changes that a foreign key's cascade
+	// makes at the source.
+	CodeCascadeNotFollowed Code = "cascade-not-followed"
+	// CodeValuesChanged means that the target rounds, shortens or rewrites some values.
+	CodeValuesChanged Code = "values-changed"
+	// CodeKeysCollide means that different keys of the source are equal in the target, so their
+	// rows replace each other.
+	CodeKeysCollide Code = "keys-collide"
+	// CodeRecordsLost means that a sink or step has missed records of its topic. Kafka has deleted
+	// them, or its offsets were moved.
+	CodeRecordsLost Code = "records-lost"
+	// CodeComparisonDiffers means that the latest comparison has found differences between a table
+	// and its copy.
+	CodeComparisonDiffers Code = "comparison-differs"
+	// CodeEmptyTableMissing means that a sink does not create the copies of empty tables.
+	CodeEmptyTableMissing Code = "empty-table-missing"
+)
+
+// Targets.
+const (
+	// CodeTableNotWritable means that the sink cannot create or write a table.
+	CodeTableNotWritable Code = "table-not-writable"
+	// CodeTableSuspended means that the sink holds back the changes of a table after an error. It
+	// retries them by itself.
+	CodeTableSuspended Code = "table-suspended"
+	// CodeTableUnsuitable means that a table that a user has designed cannot hold the copy, for
+	// example because of its key or engine.
+	CodeTableUnsuitable Code = "table-unsuitable"
+	// CodeTargetTrigger means that a trigger or rule in the target acts on the copy's rows.
+	CodeTargetTrigger Code = "target-trigger"
+	// CodeTargetConstraint means that a constraint or policy in the target can reject or hide the
+	// source's rows.
+	CodeTargetConstraint Code = "target-constraint"
+	// CodeCollationFoldsKeys means that a collation in the target treats different keys as equal,
+	// for example in case or accents.
+	CodeCollationFoldsKeys Code = "collation-folds-keys"
+	// CodeNameConflict means that two tables would share a topic or a table of the target.
+	CodeNameConflict Code = "name-conflict"
+	// CodeViewDetached means that a view, grant or index that a user has put on a copy no longer
+	// follows it.
+	CodeViewDetached Code = "view-detached"
+	// CodeTargetHasRows means that the target already has tables or rows that a load would
+	// replace.
+	CodeTargetHasRows Code = "target-has-rows"
+	// CodeTargetIsSource means that a target is the database of a source.
+	CodeTargetIsSource Code = "target-is-source"
+	// CodeTargetReadOnly means that the target accepts no writes, as a standby does.
+	CodeTargetReadOnly Code = "target-read-only"
+	// CodeLeftover means that an object that Millrace no longer uses remains in an external
+	// system.
+	CodeLeftover Code = "leftover"
+)
+
+// Sources.
+const (
+	// CodeNoTables means that the source captures no table.
+	CodeNoTables Code = "no-tables"
+	// CodeTableNotCaptured means that the source cannot follow a table that its config selects.
+	CodeTableNotCaptured Code = "table-not-captured"
+	// CodeTableNotReadable means that the source cannot read the rows of a table.
+	CodeTableNotReadable Code = "table-not-readable"
+	// CodeTableReloaded means that the source follows a table by reloading it, so its copies lag
+	// behind the others.
+	CodeTableReloaded Code = "table-reloaded"
+	// CodeNoKey means that a table has no key that identifies its rows, or may lose it.
+	CodeNoKey Code = "no-key"
+	// CodeHelperTable means that the source leaves out a table as the working copy of an online
+	// schema change.
+	CodeHelperTable Code = "helper-table"
+	// CodeLogIncomplete means that the source's log lacks changes or columns because of a setting
+	// of the server, a table or a publication.
+	CodeLogIncomplete Code = "log-incomplete"
+	// CodeLogRetention means that the server keeps its log so briefly that an outage loses
+	// changes, or so long that its disk can fill.
+	CodeLogRetention Code = "log-retention"
+	// CodePositionLost means that the source cannot continue at its stored position.
+	CodePositionLost Code = "position-lost"
+	// CodeSnapshotWaits means that the load of a table waits for other transactions.
+	CodeSnapshotWaits Code = "snapshot-waits"
+)
+
+// Configs and steps.
+const (
+	// CodeMissingPrivilege means that the connector's user lacks a privilege.
+	CodeMissingPrivilege Code = "missing-privilege"
+	// CodeServerSetting means that a setting or the version of a server puts the connector at
+	// risk.
+	CodeServerSetting Code = "server-setting"
+	// CodeInvalidConfig means that a config or a pipeline's file is invalid.
+	CodeInvalidConfig Code = "invalid-config"
+	// CodeNoEffect means that a setting or a URL's parameter has no effect.
+	CodeNoEffect Code = "no-effect"
+	// CodeNoMatch means that a pattern matches no table, or differs from a table's name only in
+	// case.
+	CodeNoMatch Code = "no-match"
+	// CodeStepFails means that a step cannot process the rows of a table.
+	CodeStepFails Code = "step-fails"
+	// CodeUnmaskedInKafka means that rows reach Kafka before the first step changes them.
+	CodeUnmaskedInKafka Code = "unmasked-in-kafka"
+	// CodeCheckFailed means that a check could not run, so other problems may be unknown.
+	CodeCheckFailed Code = "check-failed"
+	// CodeStateDamaged means that the stored state of a connector is unreadable or incomplete.
+	CodeStateDamaged Code = "state-damaged"
+)
+
+// Tasks.
+const (
+	// CodeTaskFailed means that a task has failed, and its error has no code of its own.
+	CodeTaskFailed Code = "task-failed"
+	// CodeTaskStalled means that a task has input, but waits for another system.
+	CodeTaskStalled Code = "task-stalled"
+	// CodeTaskUnassigned means that a task runs on no worker.
+	CodeTaskUnassigned Code = "task-unassigned"
+	// CodeTaskRetrying means that a task retries an operation.
+	CodeTaskRetrying Code = "task-retrying"
+	// CodeRecordsRejected means that a task has dropped records, or sent them to the dead letter
+	// queue.
+	CodeRecordsRejected Code = "records-rejected"
+	// CodeConnectorPaused means that a connector of a running pipeline is paused or stopped.
+	CodeConnectorPaused Code = "connector-paused"
+	// CodeMoreFindings means that a task has more findings than its status shows. Its log has all
+	// of them.
+	CodeMoreFindings Code = "more-findings"
+)
