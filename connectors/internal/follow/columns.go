@@ -113,7 +113,7 @@ func (e *event) renameColumns(ctx context.Context) error {
 
 // adopt converts a table that is older than the connector. The source may have changed since it was last written.
 func (e *event) adopt(ctx context.Context, now tables.Layout) error {
-	if !e.f.Retype || !e.copy.Exists || e.Approximate || e.concurrent() || len(e.peers()) > 0 {
+	if !e.f.Retype || !e.copy.Exists || e.copy.Designed || e.Approximate || e.concurrent() || len(e.peers()) > 0 {
 		return nil
 	}
 	change := Conversion{Table: e.s.shape(e.row.Table), Rekey: e.row.Table.HasKey(), Adopted: true}

@@ -63,6 +63,8 @@ type Copy struct {
 	Columns         []string
 	// Own is true if the sink has created the table. Only targets whose server also creates tables set it.
 	Own bool
+	// Designed is true if a user has designed the table. The follower does not convert such a table when it adopts it.
+	Designed bool
 }
 
 // Conversion is a change of column types, of the key, or of both.
