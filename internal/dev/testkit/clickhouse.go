@@ -20,9 +20,28 @@ type ClickHouse struct {
 // ClickHouseServer returns the shared server, starting it on first use.
 func ClickHouseServer(t testing.TB) ClickHouse {
 	t.Helper()
-	u, err := url.Parse(start(t, "clickhouse"))
+	return clickHouse(t, "clickhouse")
+}
+
+// ClickHouseCurrent returns the shared server of a current version, starting it on first use. It is chDB's library with
+// ClickHouse's own HTTP handler.
+func ClickHouseCurrent(t testing.TB) ClickHouse {
+	t.Helper()
+	return clickHouse(t, "chdb")
+}
+
+// Loader returns a [ClickHouseCurrent] server with the login of a user that has only the guide's privileges, in the
+// databases that [ClickHouse.Database] creates.
+func (s ClickHouse) Loader() ClickHouse {
+	s.User, s.Password = "loader", "secret"
+	return s
+}
+
+func clickHouse(t testing.TB, kind string) ClickHouse {
+	t.Helper()
+	u, err := url.Parse(start(t, kind))
 	if err != nil {
-		t.Fatalf("CLICKHOUSE_URL: %v", err)
+		t.Fatalf("%s: %v", variables[kind], err)
 	}
 	password, _ := u.User.Password()
 	return ClickHouse{Addr: u.Host, User: u.User.Username(), Password: password}
@@ -34,7 +53,7 @@ func (s ClickHouse) Database(t testing.TB) ClickHouse {
 	name := uniqueDatabase()
 	s.Query(t, "CREATE DATABASE "+name)
 	t.Cleanup(func() {
-		if _, err := s.query("DROP DATABASE " + name); err != nil {
+		if _, err := s.Try("DROP DATABASE " + name); err != nil {
 			t.Errorf("drop database %s: %v", name, err)
 		}
 	})
@@ -45,14 +64,15 @@ func (s ClickHouse) Database(t testing.TB) ClickHouse {
 // Query runs a statement and returns the lines of its answer, with tabs between the values.
 func (s ClickHouse) Query(t testing.TB, q string) []string {
 	t.Helper()
-	out, err := s.query(q)
+	out, err := s.Try(q)
 	if err != nil {
 		t.Fatalf("%s: %v", q, err)
 	}
 	return out
 }
 
-func (s ClickHouse) query(q string) ([]string, error) {
+// Try is [ClickHouse.Query] for a statement that may fail.
+func (s ClickHouse) Try(q string) ([]string, error) {
 	// No context: databases are dropped when the test's own has ended. The client has a time limit.
 	req, err := http.NewRequest(http.MethodPost, "http://"+s.Addr+"/?database="+s.Name, strings.NewReader(q))
 	if err != nil {

@@ -210,7 +210,7 @@ var variables = map[string]string{
 	"mariadb": "MARIADB_DSN", "mysql": "MYSQL_DSN", "postgres": "POSTGRES_URL", "mongo": "MONGODB_URL",
 	"clickhouse": "CLICKHOUSE_URL", "opensearch": "OPENSEARCH_URL", "elasticsearch": "ELASTICSEARCH_URL",
 	"kafka": "KAFKA_BROKERS", "connect": "CONNECT_URL", "registry": "REGISTRY_URL", "redis": "REDIS_URL",
-	"rabbitmq": "RABBITMQ_URL", "mosquitto": "MQTT_URL", "s3": "S3_URL",
+	"rabbitmq": "RABBITMQ_URL", "mosquitto": "MQTT_URL", "s3": "S3_URL", "chdb": "CHDB_URL",
 }
 
 // started remembers what one process has asked the script, which takes some 50 ms: a *server for each kind.
