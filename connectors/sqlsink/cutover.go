@@ -1,23 +1,15 @@
 package sqlsink
 
 import (
-	"cmp"
 	"context"
-	"database/sql"
-	"database/sql/driver"
-	"errors"
-	"fmt"
-	"slices"
-	"strings"
-
-	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/cutover"
 )
 
-// Cutover gives copies the parts of the source's schema that the sink does not create. It only reads the source. It
-// keeps no state and looks at the target's catalog first, so its methods can be repeated after any failure.
+// Cutover gives copies the parts of the source's schema that the sink does not create. It only
+// reads the source. It keeps no state and looks at the target's catalog first, so its methods can
+// be repeated after any failure.
 type Cutover struct {
 	Source, Target *Database
 	Tables         []CopiedTable
@@ -41,172 +33,28 @@ type SchemaObject struct {
 	Failed bool
 }
 
-// cutoverRun is one call of a Cutover method.
-type cutoverRun struct {
-	Cutover
-	// conn is a session of the target with the settings for DDL.
-	conn      *sql.Conn
-	copies    []*cutoverTable
-	sequences []*sourceSequence
-	objects   []SchemaObject
-	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
-	caseless int
-}
-
-// cutoverTable is a copied table with the catalogs of both sides.
-type cutoverTable struct {
-	CopiedTable
-	quoted         string
-	source, target catalogColumns
-}
-
-func (t *cutoverTable) sourceName() string { return t.Table.Database + "." + t.Table.Name }
-
-func (t *cutoverTable) object(kind, name string) SchemaObject {
-	return SchemaObject{Kind: kind, Name: t.sourceName() + "." + name}
-}
-
-// CreateIndexes creates plain indexes without blocking the sink's writes, and drops them after the source has.
+// CreateIndexes creates plain indexes without blocking the sink's writes, and drops them after the
+// source has.
 func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
-	r := &cutoverRun{Cutover: c}
-	defer r.close()
-	if err := r.open(ctx); err != nil {
-		return nil, err
-	}
-	for _, t := range r.copies {
-		if err := r.moveIndexes(ctx, t, true); err != nil {
-			return r.objects, err
-		}
-	}
-	return r.objects, ctx.Err()
+	return c.run(ctx, cutover.Cutover.CreateIndexes)
 }
 
-// Complete creates indexes, NOT NULL, defaults, sequences and foreign keys, and lists the objects that it cannot move.
-// Writes to the source must have stopped.
+// Complete creates indexes, NOT NULL, defaults, sequences and foreign keys, and lists the objects
+// that it cannot move. Writes to the source must have stopped.
 func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
-	r := &cutoverRun{Cutover: c}
-	defer r.close()
-	if err := r.open(ctx); err != nil {
-		return nil, err
-	}
-	r.copies = slices.DeleteFunc(r.copies, func(t *cutoverTable) bool {
-		if t.Reshaped != "" {
-			r.leave(SchemaObject{Kind: "constraints", Name: t.sourceName()}, t.Reshaped)
-		}
-		return t.Reshaped != ""
-	})
-	if err := r.moveSequences(ctx); err != nil {
-		return r.objects, err
-	}
-	if err := r.widenKeys(ctx); err != nil {
-		return r.objects, err
-	}
-	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
-	indexes := func(ctx context.Context, t *cutoverTable) error { return r.moveIndexes(ctx, t, false) }
-	for _, step := range []func(context.Context, *cutoverTable) error{
-		r.moveConstraints, indexes, r.moveColumns, r.moveCounters, r.moveForeignKeys,
-	} {
-		for _, t := range r.copies {
-			if err := step(ctx, t); err != nil {
-				return r.objects, fmt.Errorf("table %s: %w", t.sourceName(), err)
-			}
-		}
-	}
-	if r.caseless > 0 {
-		r.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.caseless)},
-			"comparisons and unique indexes ignore case at the source, but not in the target")
-	}
-	err := r.listUnmoved(ctx)
-	return r.objects, cmp.Or(err, ctx.Err())
+	return c.run(ctx, cutover.Cutover.Complete)
 }
 
-func (r *cutoverRun) open(ctx context.Context) (err error) {
-	if r.conn, err = r.Target.Conn(ctx); err != nil {
-		return err
+func (c Cutover) run(ctx context.Context, step func(cutover.Cutover, context.Context) ([]cutover.SchemaObject, error),
+) (objects []SchemaObject, err error) {
+	pool := func(d *Database) *cutover.Pool { return &cutover.Pool{DB: d.DB, Postgres: d.Postgres, Server: d.Server} }
+	work := cutover.Cutover{Source: pool(c.Source), Target: pool(c.Target), ColumnName: ColumnName}
+	for _, t := range c.Tables {
+		work.Tables = append(work.Tables, cutover.CopiedTable(t))
 	}
-	// Without these modes, ALTER TABLE would replace NULL by a default, and renumber a row with the id 0.
-	settings := "SET lock_wait_timeout=30, sql_mode='STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'"
-	query, home := "SELECT DATABASE()", sql.NullString{}
-	if r.Target.Postgres {
-		settings, query = "SET lock_timeout='30s'; SET statement_timeout=0", "SELECT current_schema()"
+	done, err := step(work, ctx)
+	for _, o := range done {
+		objects = append(objects, SchemaObject(o))
 	}
-	if err := errors.Join(r.exec(ctx, settings), r.conn.QueryRowContext(ctx, query).Scan(&home)); err != nil {
-		return err
-	}
-	for _, given := range r.Tables {
-		t := &cutoverTable{CopiedTable: given}
-		t.Schema = cmp.Or(t.Schema, home.String)
-		t.quoted = r.Target.identifier(t.Schema, t.Name)
-		if t.source, err = r.Source.catalogColumns(ctx, t.Table.Database, t.Table.Name); err != nil {
-			return err
-		}
-		if t.target, err = r.Target.catalogColumns(ctx, t.Schema, t.Name); err != nil {
-			return err
-		}
-		if t.Definition == nil || len(t.target) == 0 {
-			return fmt.Errorf("table %s has no definition, or its copy %s does not exist", t.sourceName(), t.quoted)
-		}
-		r.copies = append(r.copies, t)
-	}
-	return nil
-}
-
-// close discards the session, so that its settings do not return to the pool.
-func (r *cutoverRun) close() {
-	if r.conn != nil {
-		_ = r.conn.Raw(func(any) error { return driver.ErrBadConn })
-	}
-}
-
-func (r *cutoverRun) sameDialect() bool { return r.Source.Postgres == r.Target.Postgres }
-
-// exec runs statements until one succeeds, and otherwise returns the first error.
-func (r *cutoverRun) exec(ctx context.Context, alternatives ...string) (first error) {
-	for _, statement := range alternatives {
-		_, err := r.conn.ExecContext(ctx, statement)
-		if err == nil {
-			return nil
-		}
-		first = cmp.Or(first, err)
-	}
-	return first
-}
-
-// note records the outcome of an object's statement.
-func (r *cutoverRun) note(o SchemaObject, err error) {
-	if err != nil {
-		// Without its counters, the application's first insert would collide. Its deletes may rely on cascades.
-		essential := slices.Contains([]string{"counter", "sequence", "auto-increment", "foreign key"}, o.Kind)
-		o.Reason, o.Failed = err.Error(), essential || !unsupportedDDL(err)
-		if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == 1062 {
-			o.Reason = "the target's collation makes two rows equal" // the server's text quotes their values
-		}
-	}
-	r.objects = append(r.objects, o)
-}
-
-func (r *cutoverRun) leave(o SchemaObject, reason string) {
-	o.Reason = reason
-	r.objects = append(r.objects, o)
-}
-
-// unsupportedDDL reports whether the target lacks a function, type or feature, so that a repetition cannot help.
-func unsupportedDDL(err error) bool {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		// Class 22 is a bad literal, and class 42 an unknown or mismatched object, except for a missing privilege.
-		return strings.HasPrefix(e.Code, "22") || strings.HasPrefix(e.Code, "42") && e.Code != "42501" ||
-			e.Code == "0A000" || e.Code == "3F000"
-	}
-	e, ok := errors.AsType[*mysql.MySQLError](err)
-	// Syntax, a key that is too long, an unknown collation, and types or values that defaults and keys cannot have.
-	return ok && slices.Contains([]uint16{1064, 1067, 1071, 1101, 1170, 1252, 1273, 1901, 3152, 3770}, e.Number)
-}
-
-// lockedDDL reports whether a statement has waited too long for its table.
-func lockedDDL(err error) bool {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return e.Code == "55P03"
-	}
-	e, ok := errors.AsType[*mysql.MySQLError](err)
-	return ok && e.Number == 1205
+	return objects, err
 }

@@ -1,4 +1,4 @@
-package sqlsink
+package cutover
 
 import (
 	"context"
@@ -152,7 +152,7 @@ func (r *cutoverRun) defaultForms(d connectors.ColumnDefinition, to *catalogColu
 // listColumnDifferences lists the ways in which the copy's columns still behave differently.
 func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
 	var collated []string
-	for _, to := range t.target {
+	for _, to := range t.target.list {
 		from := t.source.find(to.name)
 		if from == nil {
 			if to.notNull && !to.hasDefault && to.extra == "" {

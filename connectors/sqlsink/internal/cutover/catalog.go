@@ -1,4 +1,4 @@
-package sqlsink
+package cutover
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 )
 
 // identifier quotes the parts of a name.
-func (d *Database) identifier(parts ...string) string {
+func (d *Pool) identifier(parts ...string) string {
 	quote := "`"
 	if d.Postgres {
 		quote = `"`
@@ -21,7 +21,7 @@ func (d *Database) identifier(parts ...string) string {
 	return strings.Join(quoted, ".")
 }
 
-func (d *Database) identifiers(names []string) string {
+func (d *Pool) identifiers(names []string) string {
 	quoted := make([]string, len(names))
 	for i, name := range names {
 		quoted[i] = d.identifier(name)
@@ -30,7 +30,7 @@ func (d *Database) identifiers(names []string) string {
 }
 
 // literal quotes a text for the session of a cutoverRun.
-func (d *Database) literal(text string) string {
+func (d *Pool) literal(text string) string {
 	quoted := "'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(text) + "'"
 	if d.Postgres {
 		return "E" + quoted
@@ -39,7 +39,7 @@ func (d *Database) literal(text string) string {
 }
 
 // texts returns the rows of a query. NULL is an empty text.
-func (d *Database) texts(ctx context.Context, query string, args ...any) (out [][]string, err error) {
+func (d *Pool) texts(ctx context.Context, query string, args ...any) (out [][]string, err error) {
 	rows, err := d.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", d.Server, err)
@@ -69,7 +69,7 @@ func (d *Database) texts(ctx context.Context, query string, args ...any) (out []
 // tableQuery asks the catalog about one table. MySQL's form gets schema and name, and PostgreSQL's the quoted name.
 type tableQuery struct{ mysql, postgres string }
 
-func (d *Database) askCatalog(ctx context.Context, q tableQuery, schema, table string) ([][]string, error) {
+func (d *Pool) askCatalog(ctx context.Context, q tableQuery, schema, table string) ([][]string, error) {
 	if d.Postgres {
 		return d.texts(ctx, q.postgres, d.identifier(schema, table))
 	}
@@ -88,12 +88,17 @@ type catalogColumn struct {
 	special bool
 }
 
-type catalogColumns []catalogColumn
+// catalogColumns are the columns of a table.
+type catalogColumns struct {
+	list       []catalogColumn
+	columnName func(postgres bool, name string) string
+}
 
 // find returns the column with a name, else one that differs only in case, else nil.
-func (list catalogColumns) find(name string) *catalogColumn {
+func (t catalogColumns) find(name string) *catalogColumn {
+	list := t.list
 	at := slices.IndexFunc(list, func(c catalogColumn) bool {
-		return c.name == name || c.name == ColumnName(true, name)
+		return c.name == name || c.name == t.columnName(true, name)
 	})
 	if at < 0 {
 		at = slices.IndexFunc(list, func(c catalogColumn) bool { return strings.EqualFold(c.name, name) })
@@ -105,9 +110,9 @@ func (list catalogColumns) find(name string) *catalogColumn {
 }
 
 // spell returns the table's own spelling of columns, or nil if it lacks one.
-func (list catalogColumns) spell(names []string) (own []string) {
+func (t catalogColumns) spell(names []string) (own []string) {
 	for _, name := range names {
-		c := list.find(name)
+		c := t.find(name)
 		if c == nil {
 			return nil
 		}
@@ -127,7 +132,8 @@ FROM information_schema.columns WHERE table_schema=? AND table_name=? ORDER BY o
 FROM pg_attribute a WHERE attrelid=to_regclass($1) AND attnum>0 AND NOT attisdropped ORDER BY attnum`,
 }
 
-func (d *Database) catalogColumns(ctx context.Context, schema, table string) (list catalogColumns, err error) {
+func (c Cutover) catalogColumns(ctx context.Context, d *Pool, schema, table string) (catalogColumns, error) {
+	var list []catalogColumn
 	rows, err := d.askCatalog(ctx, catalogColumnsQuery, schema, table)
 	for _, v := range rows {
 		list = append(list, catalogColumn{
@@ -135,7 +141,7 @@ func (d *Database) catalogColumns(ctx context.Context, schema, table string) (li
 			notNull: v[6] == "1", hasDefault: v[7] == "1", generated: v[8] == "1", special: v[9] == "1",
 		})
 	}
-	return list, err
+	return catalogColumns{list, c.ColumnName}, err
 }
 
 // The queries for a schema's unmoved objects return kind, name, and the table that the object belongs to.

@@ -1,4 +1,4 @@
-package sqlsink
+package cutover
 
 import (
 	"slices"
@@ -14,7 +14,7 @@ func FuzzCutoverDeclarations(f *testing.F) {
 	for _, seed := range []string{"a", `it's \`, "`\"), (x", "列\n'::text || '", "b'1'", "now()"} {
 		f.Add(seed)
 	}
-	my, pg := &Database{}, &Database{Postgres: true}
+	my, pg := &Pool{}, &Pool{Postgres: true}
 	f.Fuzz(func(t *testing.T, text string) {
 		indexParts(connectors.Index{SQL: text})
 		Cutover{Source: my, Target: pg}.translateDefault(text, "text")
