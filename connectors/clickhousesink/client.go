@@ -195,6 +195,9 @@ var exception = regexp.MustCompile(`^\s*Code: (\d+)[.,]`)
 // accessDenied is the server's exception for a missing privilege.
 const accessDenied = 497
 
+// unknownIdentifier is the exception for a query that names a missing column.
+const unknownIdentifier = 47
+
 // serverError is an exception of ClickHouse's.
 type serverError struct {
 	code int

@@ -34,6 +34,8 @@ func (t *task) newFollower() *follow.Follower {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
+	defer t.checkNotices(ctx)
+	t.notices.checked = time.Time{} // the event may create the table for which a view waits
 	return t.follower.FollowTable(ctx, e, sample)
 }
 
@@ -57,17 +59,32 @@ func (t *task) reread(ctx context.Context, table string) (*target, error) {
 	delete(t.targets, table)
 	delete(t.engines, table)
 	tgt := &target{name: table}
-	return tgt, t.read(ctx, tgt)
+	if err := t.read(ctx, tgt); err != nil {
+		return tgt, err
+	}
+	return tgt, t.dropPlaceholder(ctx, tgt)
 }
 
-// Inspect implements follow.Target.
+// Inspect implements follow.Target. It also drops the working copies that a crash has left.
 func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 	tgt, err := t.reread(ctx, table)
 	if err != nil || len(tgt.names) == 0 {
 		return follow.Copy{}, err
 	}
+	b, err := t.blueprintOf(ctx, tgt)
+	if err == nil && !b.designed {
+		err = t.dropScratch(ctx, table)
+	}
+	if err != nil {
+		return follow.Copy{}, err
+	}
+	hasRows, err := t.hasRows(ctx, table)
+	return follow.Copy{Exists: true, HasRows: hasRows, Columns: tgt.names, Designed: b.designed}, err
+}
+
+func (t *task) hasRows(ctx context.Context, table string) (bool, error) {
 	rows, err := t.readAll(ctx, table, "SELECT '' FROM "+quote(table)+" LIMIT 1", 1)
-	return follow.Copy{Exists: true, HasRows: len(rows) > 0, Columns: tgt.names}, err
+	return len(rows) > 0, err
 }
 
 // Ensure implements follow.Target.
@@ -77,11 +94,6 @@ func (t *task) Ensure(ctx context.Context, table string, c *record.ChangeEvent) 
 		_, err = t.fit(ctx, tgt, c.Table)
 	}
 	return err
-}
-
-// RenameTable implements follow.Target.
-func (t *task) RenameTable(ctx context.Context, from, to string) error {
-	return t.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to))
 }
 
 // DropTable implements follow.Target.
@@ -102,13 +114,32 @@ func (t *task) RenameColumn(ctx context.Context, table, from, to string) error {
 	if err != nil {
 		return err
 	}
+	if b.designed {
+		return unsuitable(fmt.Errorf("ClickHouse needs a new table for that, and the sink does not replace a table that it "+
+			"has not designed: create the table again with the column %s", to))
+	}
 	b.column(from).name = to
+	for i, x := range b.indexes {
+		b.indexes[i] = x.renamed(from, to)
+	}
 	return t.rebuild(ctx, b)
 }
 
-// DropColumn implements follow.Target.
+// DropColumn implements follow.Target. It also drops the column's skip indexes, as PostgreSQL does.
 func (t *task) DropColumn(ctx context.Context, table, column string) error {
-	return t.run(ctx, "ALTER TABLE "+quote(table)+" DROP COLUMN "+quote(column))
+	tgt, err := t.reread(ctx, table)
+	if err != nil || !slices.Contains(tgt.names, column) {
+		return err
+	}
+	b, err := t.blueprintOf(ctx, tgt)
+	if err != nil {
+		return err
+	}
+	statement := "ALTER TABLE " + quote(table)
+	for _, x := range b.indexesOn(column) {
+		statement += " DROP INDEX " + x.name + ","
+	}
+	return t.run(ctx, statement+" DROP COLUMN "+quote(column))
 }
 
 // Sweep implements follow.Target. It inserts a delete for each stale row, one version after the row. Any later record
@@ -124,7 +155,7 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 			names = append(names, quote(c.name))
 		}
 	}
-	from := t.liveRows(table)
+	from := t.liveRows(tgt)
 	if rows.Stamp > 0 {
 		from += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
 	}
@@ -142,15 +173,22 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 	case tables.Mirror:
 	}
 	values := append(slices.Clone(names), quote(t.version)+" + 1", "1")
-	return t.insertFrom(ctx, quote(table), append(names, quote(t.version), quote(t.deleted)), values, from)
+	return t.insertFrom(ctx, table, append(names, quote(t.version), quote(t.deleted)), values, tgt, from)
 }
 
-func (t *task) insertFrom(ctx context.Context, table string, names, values []string, from string) error {
-	q := "INSERT INTO " + table + " (" + strings.Join(names, ", ") + ") SELECT " + strings.Join(values, ", ") +
-		" FROM " + from
-	err := t.run(ctx, q)
-	if tooManyPartitions(err) && t.server.anyPartitions() {
+// insertFrom inserts the rows of a FROM clause on the table src. The clause ends in a condition.
+func (t *task) insertFrom(ctx context.Context, table string, names, values []string, src *target, from string) error {
+	guard, err := t.staleGuard(ctx, src.name)
+	if err != nil {
+		return err
+	}
+	q := "INSERT INTO " + quote(table) + " (" + strings.Join(names, ", ") + ") SELECT " + strings.Join(values, ", ") +
+		" FROM " + from + guard
+	if err = t.run(ctx, q); tooManyPartitions(err) && t.server.anyPartitions() {
 		err = t.run(ctx, q)
+	}
+	if guard != "" && hasCode(err, thrown) {
+		return errBehind(src.name)
 	}
 	return err
 }

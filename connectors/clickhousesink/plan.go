@@ -51,9 +51,35 @@ func (t *task) checkCreate(ctx context.Context, table string) error {
 	if !hasCode(err, readOnly, accessDenied, noDDL) {
 		return nil
 	}
-	user, database := cmp.Or(t.tc.Config[keyUser], "default"), cmp.Or(t.tc.Config[keyDatabase], "default")
-	return errors.New("the target's user may not create tables: run GRANT SELECT, INSERT, CREATE TABLE, DROP TABLE, " +
-		"ALTER ON " + quote(database) + ".* TO " + quote(user) + ", and give the user readonly=0 and allow_ddl=1")
+	return connectors.WithCode(errors.New("the target's user may not create tables: run GRANT SELECT, INSERT, "+
+		"CREATE TABLE, DROP TABLE, ALTER ON "+quote(cmp.Or(t.tc.Config[keyDatabase], "default"))+".* TO "+t.quotedUser()+
+		", and give the user readonly=0 and allow_ddl=1"), connectors.CodeMissingPrivilege, "")
+}
+
+func (t *task) quotedUser() string { return quote(cmp.Or(t.tc.Config[keyUser], "default")) }
+
+func unsuitable(err error) error { return connectors.WithCode(err, connectors.CodeTableUnsuitable, "") }
+
+// checkKey returns an error if ORDER BY of a table does not identify the source's rows.
+// partialOldRows says that updates and deletes have only the key of the old row.
+func (t *task) checkKey(tgt *target, src *record.Table, partialOldRows bool) error {
+	s, err := t.locate(tgt, src, src.Key)
+	if err != nil {
+		return unsuitable(err)
+	}
+	for to, c := range tgt.columns {
+		switch at := s.at[to]; {
+		case !c.sorting || slices.Contains(src.Key, at):
+		case at < 0 && t.mode.deletes:
+			return unsuitable(fmt.Errorf("ORDER BY of table %s has column %q, which the source's deletes lack: "+
+				"create the table again without that column in ORDER BY", tgt.name, c.name))
+		case at >= 0 && partialOldRows:
+			return unsuitable(fmt.Errorf("ORDER BY of table %s has column %q, whose old value the source's updates and "+
+				"deletes lack: order the table by the primary key only, or let the source log whole rows "+
+				"(REPLICA IDENTITY FULL in PostgreSQL)", tgt.name, c.name))
+		}
+	}
+	return nil
 }
 
 func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {

@@ -2,13 +2,9 @@ package clickhousesink
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
@@ -18,59 +14,10 @@ import (
 // ClickHouse cannot change a table's key, and an ALTER that cannot convert one value leaves a broken column. So the
 // sink copies the rows into a new table, and swaps the two.
 
-// blueprint is the next version of a table.
-type blueprint struct {
-	table        string
-	columns, key []*plannedColumn
-	// designed is true if the table has features that the copy would lose.
-	designed bool
-}
-
-type plannedColumn struct {
-	name, typ, defaultSQL string
-	// value is an expression on the old table. Empty means null.
-	value string
-	// changed is true if value may be null where the old table has a value.
-	changed bool
-}
-
-func (b *blueprint) column(name string) *plannedColumn {
-	if i := slices.IndexFunc(b.columns, func(c *plannedColumn) bool { return c.name == name }); i >= 0 {
-		return b.columns[i]
-	}
-	return nil
-}
-
-var (
-	quotedText = regexp.MustCompile("`(?:[^`\\\\]|\\\\.)*`|'(?:[^'\\\\]|\\\\.)*'")
-	ownEngine  = regexp.MustCompile(`ENGINE = (Shared)?ReplacingMergeTree\([^)]*\) ORDER BY`)
-	ownDesign  = regexp.MustCompile(
-		`\b(CODEC|INDEX|PROJECTION|CONSTRAINT|TTL|SAMPLE|MATERIALIZED|ALIAS|EPHEMERAL|storage_policy =|disk =)[ (]`,
-	)
-)
-
-// blueprintOf returns the blueprint of an unchanged copy.
-func (t *task) blueprintOf(ctx context.Context, tgt *target) (*blueprint, error) {
-	rows, err := t.server.query(ctx, "SELECT create_table_query, sorting_key FROM system.tables "+
-		"WHERE database=currentDatabase() AND name="+literal(tgt.name))
-	if err != nil {
-		return nil, err
-	}
-	if len(rows) != 1 || len(rows[0]) != 2 {
-		return nil, connectors.Retriable(fmt.Errorf("table %s has disappeared", tgt.name))
-	}
-	declaration := quotedText.ReplaceAllString(rows[0][0], "x")
-	b := &blueprint{table: tgt.name, designed: !ownEngine.MatchString(declaration) || ownDesign.MatchString(declaration)}
-	for _, c := range tgt.columns {
-		same := &plannedColumn{name: c.name, typ: c.text, defaultSQL: c.defaultSQL, value: quote(c.name)}
-		b.columns = append(b.columns, same)
-	}
-	for _, part := range splitOutside([]byte(strings.Trim(rows[0][1], "()")), ',') {
-		name, _ := unquote(part)
-		c := b.column(string(name))
-		b.key, b.designed = append(b.key, c), b.designed || c == nil
-	}
-	return b, nil
+// mayAdopt reports whether a new connector may convert an existing table. On old servers, a user's
+// table can look exactly like the sink's. It is then told by being empty.
+func (t *task) mayAdopt(b *blueprint, hasRows bool) bool {
+	return !b.designed && (hasRows || t.serverVersion >= tokens)
 }
 
 // Convert implements follow.Target.
@@ -80,8 +27,15 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 		return false, err
 	}
 	b, err := t.blueprintOf(ctx, tgt)
-	if err != nil || b.designed && (change.Adopted || !change.Rekey) {
-		return false, err // the user's types stay, and the sink checks each value
+	if err != nil {
+		return false, err
+	}
+	hasRows, err := t.hasRows(ctx, table)
+	switch {
+	case err != nil || change.Adopted && !t.mayAdopt(b, hasRows):
+		return false, err
+	case b.designed:
+		return false, t.keepDesign(b, change)
 	}
 	oldKey := b.key
 	if change.Rekey && !t.mode.insert {
@@ -95,8 +49,8 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 		if c == nil {
 			continue
 		}
-		chosen := change.Adopted && parseType(c.typ).kind == kindString // by a user, for dates that are out of range
-		if slices.Contains(change.Columns, i) && !chosen || slices.Contains(b.key, c) != slices.Contains(oldKey, c) {
+		if slices.Contains(change.Columns, i) && !(change.Adopted && isChosen(c.typ)) ||
+			slices.Contains(b.key, c) != slices.Contains(oldKey, c) {
 			loses, err := t.retype(ctx, b, c, from)
 			if err != nil {
 				return false, err
@@ -107,10 +61,41 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	if slices.Equal(oldKey, b.key) && !slices.ContainsFunc(b.columns, func(c *plannedColumn) bool { return c.changed }) {
 		return false, nil
 	}
-	if change.Lossless && (lost || !slices.Equal(oldKey, b.key)) {
+	if change.Lossless && hasRows && (lost || !slices.Equal(oldKey, b.key)) {
 		return true, nil
 	}
-	return lost, t.rebuild(ctx, b)
+	return lost && hasRows, t.rebuild(ctx, b)
+}
+
+// isChosen reports whether a user may have given a column its type, for dates that are out of range.
+func isChosen(typ string) bool { return parseType(typ).kind == kindString }
+
+// keepDesign is Convert for a user's table. Its types stay, and the sink checks each value.
+func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
+	table := b.tgt.name
+	for _, i := range change.Columns {
+		from := &change.Table.Columns[i]
+		c := b.column(from.Name)
+		want, err := typeOf(from, false, t.serverVersion)
+		if c == nil || err != nil || isChosen(c.typ) || parseType(c.typ).kind == parseType(want).kind {
+			continue
+		}
+		if _, widens := wider(c.typ, want); widens && !slices.Contains(b.key, c) && t.policy.Evolve {
+			continue
+		}
+		lasts := "SELECT '' FROM system.columns WHERE database=currentDatabase() AND table=" + literal(table) +
+			" AND name=" + literal(c.name) + " AND type=" + literal(c.typ)
+		t.notices.add("type of "+table+"."+c.name, lasts, connectors.Finding{
+			Code: connectors.CodeEventNotApplied, Table: table,
+			Message: fmt.Sprintf("Column %s of table %s keeps type %s after the source has changed it to %s, because "+
+				"the sink has not designed the table. A value that does not fit is an error", c.name, table, c.typ, from.Type),
+			Fix: "give the column a suitable type, such as " + want,
+		})
+	}
+	if change.Rekey && !t.mode.insert {
+		return t.checkKey(b.tgt, change.Table, false)
+	}
+	return nil
 }
 
 // rekey gives the blueprint the source's key. It reports whether the old rows lack a part of that key.
@@ -148,16 +133,17 @@ func (t *task) rekey(b *blueprint, src *record.Table) (lost bool, err error) {
 func (t *task) retype(ctx context.Context, b *blueprint, c *plannedColumn, from *record.Column) (lost bool, err error) {
 	inKey := slices.Contains(b.key, c)
 	want, err := typeOf(from, inKey, t.serverVersion)
-	if wide, _ := wider(c.typ, want); err != nil || want == c.typ || wide == want && !inKey && t.policy.Evolve {
+	alters := !inKey && t.policy.Evolve && len(b.indexesOn(c.name)) == 0 // older servers refuse an indexed column
+	if wide, _ := wider(c.typ, want); err != nil || want == c.typ || wide == want && alters {
 		return false, err // an ALTER widens it
 	}
 	old := c.value
 	c.value, c.typ, c.defaultSQL, c.changed = t.conversion(old, c.typ, want), want, "", true
 	// The length makes the server convert each value.
-	rows, err := t.server.query(ctx, fmt.Sprintf(
+	rows, err := t.readAll(ctx, b.tgt.name, fmt.Sprintf(
 		"SELECT toString(countIf(isNotNull(%s) AND isNull(%s))), toString(sum(length(toString(%[2]s)))) FROM %s",
-		old, c.value, t.liveRows(b.table),
-	))
+		old, c.value, t.liveRows(b.tgt),
+	), 2)
 	if hasCode(err, refused...) || hasCode(err, 32, 43, 48, 53, 349) {
 		c.value = ""
 		return true, nil
@@ -187,47 +173,101 @@ func (t *task) conversion(value, from, to string) string {
 }
 
 // liveRows returns a FROM clause that ends in a condition.
-func (t *task) liveRows(table string) string {
-	if t.mode.insert {
-		return quote(table) + " FINAL WHERE 1"
+func (t *task) liveRows(tgt *target) string {
+	if t.mode.insert || tgt.deleted < 0 {
+		return quote(tgt.name) + " FINAL WHERE 1"
 	}
-	return quote(table) + " FINAL WHERE NOT " + quote(t.deleted)
+	return quote(tgt.name) + " FINAL WHERE NOT " + quote(t.deleted)
 }
 
-// rebuild replaces a table. It leaves out rows without a value for the key.
+// rebuild replaces one of the sink's own tables. It leaves out rows without a value for the key.
 func (t *task) rebuild(ctx context.Context, b *blueprint) error {
-	if b.designed {
-		return errors.New("ClickHouse needs a new table for that, which would lack the table's own engine, partitions, " +
-			"codecs or indexes: create the table again with the change")
-	}
-	var columns, key, names, values []string
-	filters := []string{t.liveRows(b.table)}
+	table, from := b.tgt.name, t.liveRows(b.tgt)
 	for _, c := range b.key {
-		if key = append(key, quote(c.name)); c.value == "" {
-			filters = append(filters, "0")
+		if c.value == "" {
+			from += " AND 0"
 		} else if c.changed {
-			filters = append(filters, "isNotNull("+c.value+")")
+			from += " AND isNotNull(" + c.value + ")"
 		}
 	}
-	from := strings.Join(filters, " AND ")
-	for _, c := range b.columns {
-		column := quote(c.name) + " " + c.typ
-		if c.defaultSQL != "" {
-			column += " DEFAULT " + c.defaultSQL
+	if err := t.dropScratch(ctx, table); err != nil {
+		return err
+	}
+	next := scratchName(table)
+	if err := t.run(ctx, t.tableSQL(next, b)); err != nil {
+		return err
+	}
+	for _, x := range b.indexes {
+		if err := t.addIndex(ctx, table, next, x); err != nil {
+			return err
 		}
-		if columns = append(columns, column); c.value != "" {
+	}
+	if err := t.copyInto(ctx, next, b, from); err != nil {
+		return err
+	}
+	return t.swap(ctx, table, next)
+}
+
+// addIndex gives the next version of a table a user's index. A finding names an index that does not
+// suit the new types.
+func (t *task) addIndex(ctx context.Context, table, next string, x skipIndex) error {
+	err := t.run(ctx, "ALTER TABLE "+next+" ADD INDEX "+x.String())
+	if err == nil || connectors.IsRetriable(err) || hasCode(err, accessDenied) || ctx.Err() != nil {
+		return err
+	}
+	lasts := "SELECT ''" + fromTables(table) + " AND position(create_table_query, " + literal("INDEX "+x.name+" ") + ")=0"
+	t.notices.add("index "+x.name+" of "+table, lasts, connectors.Finding{
+		Code: connectors.CodeViewDetached, Table: table, Fix: "add an index with that name that suits the new types",
+		Message: fmt.Sprintf("Table %s has lost its index %s, because the types have changed: %v", table, x, err),
+	})
+	return nil
+}
+
+// copyInto inserts the rows of a FROM clause into a table that was created from the blueprint.
+func (t *task) copyInto(ctx context.Context, table string, b *blueprint, from string) error {
+	var names, values []string
+	for _, c := range b.columns {
+		if c.value != "" {
 			names, values = append(names, quote(c.name)), append(values, c.value)
 		}
 	}
-	next := fmt.Sprintf("millrace_next_%016x", xxhash.Sum64String(b.table))
-	old := strings.Replace(next, "next", "old", 1)
-	err := t.run(ctx, "DROP TABLE IF EXISTS "+next, "DROP TABLE IF EXISTS "+old, t.tableSQL(next, columns, key))
-	if err == nil {
-		err = t.insertFrom(ctx, next, names, values, from)
-	}
+	return t.insertFrom(ctx, table, names, values, b.tgt, from)
+}
+
+// CopyRows implements follow.Target. The copy of a user's table has the sink's engine, because a
+// replicated or distributed table would share its rows with the copy.
+func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	defer delete(t.targets, to)
+	tgt, err := t.reread(ctx, from)
 	if err != nil {
 		return err
 	}
-	// Not EXCHANGE: the HTTP client may send a statement twice, and a second exchange would undo the first.
-	return t.run(ctx, fmt.Sprintf("RENAME TABLE %s TO %s, %s TO %[1]s", quote(b.table), old, next), "DROP TABLE "+old)
+	b, err := t.blueprintOf(ctx, tgt)
+	if err != nil {
+		return err
+	}
+	rows := t.liveRows(tgt)
+	if !b.replaces() {
+		rows, b.key = quote(from)+" WHERE 1", nil
+	}
+	if shard.Column != "" {
+		rows += " AND " + quote(shard.Column) + " = " + literal(shard.Value)
+	}
+	if b.designed {
+		if b.settings = ""; t.serverVersion >= tokens {
+			b.settings = " SETTINGS " + ownSetting + ", allow_nullable_key = 1"
+		}
+	}
+	if err := t.dropCopy(ctx, to); err != nil {
+		return err
+	}
+	if err := t.run(ctx, t.tableSQL(to, b)); err != nil {
+		return err
+	}
+	return t.copyInto(ctx, to, b, rows)
+}
+
+// Clear implements follow.Target. TRUNCATE would need another privilege.
+func (t *task) Clear(ctx context.Context, table string) error {
+	return t.mutate(ctx, table, "DELETE WHERE 1")
 }

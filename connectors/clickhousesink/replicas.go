@@ -16,8 +16,33 @@ import (
 
 // caughtUp asks for the replica's name, and whether its table lacks inserts that others have: those
 // that it has not heard of, and those that it has yet to fetch.
-const caughtUp = "SELECT hostName(), toString(count()) FROM system.replicas " +
+const caughtUp = "SELECT hostName(), toString(count())" + fromLagging
+
+const fromLagging = " FROM system.replicas " +
 	"WHERE database=currentDatabase() AND table=%s AND (log_pointer<=log_max_index OR inserts_in_queue>0)"
+
+const sequential = " SETTINGS select_sequential_consistency=1"
+
+// thrown is the server's exception for throwIf.
+const thrown = 395
+
+// staleGuard returns an end for the condition of an INSERT SELECT, with which it reads all rows of
+// a table or fails. A separate check could reach another replica.
+func (t *task) staleGuard(ctx context.Context, table string) (string, error) {
+	switch engine, err := t.engine(ctx, table); {
+	case strings.HasPrefix(engine, "Shared"):
+		return sequential, nil
+	case strings.HasPrefix(engine, "Replicated"):
+		return fmt.Sprintf(" AND NOT (SELECT throwIf(count()>0)"+fromLagging+")", literal(table)), nil
+	default:
+		return "", err
+	}
+}
+
+func errBehind(table string) error {
+	return connectors.Retriable(fmt.Errorf("the replicas of %s are behind, but the sink needs the newest rows. "+
+		"It tries again; see inserts_in_queue in system.replicas", table))
+}
 
 // replicaWait is how long to look for a replica that has all; replicaPause is the pause between two
 // questions. Tests shorten them.
@@ -31,7 +56,7 @@ func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]s
 	case err != nil:
 		return nil, err
 	case strings.HasPrefix(engine, "Shared"): // ClickHouse Cloud's
-		return t.server.query(ctx, q+" SETTINGS select_sequential_consistency=1")
+		return t.server.query(ctx, q+sequential)
 	case !strings.HasPrefix(engine, "Replicated"):
 		return t.server.query(ctx, q)
 	}
@@ -42,7 +67,10 @@ func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]s
 	for round := 1; ; round++ {
 		for range round { // ever more, or a balancer that takes turns would have the same ones answer each time
 			state, err := t.server.query(ctx, fmt.Sprintf(caughtUp, literal(table)))
-			if err != nil {
+			if se, ok := errors.AsType[*serverError](err); ok && se.code == accessDenied {
+				return nil, connectors.WithCode(fmt.Errorf("table %s is replicated, so the sink must check its replicas: "+
+					"run GRANT SELECT ON system.replicas TO %s: %w", table, t.quotedUser(), se), connectors.CodeMissingPrivilege, "")
+			} else if err != nil {
 				return nil, err
 			}
 			if len(state) != 1 || len(state[0]) != 2 {
@@ -55,7 +83,7 @@ func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]s
 			return rows, err
 		}
 		if time.Since(begun) > replicaWait {
-			return nil, connectors.Retriable(fmt.Errorf("the replicas of %s are behind, but updates with missing columns need the newest rows. The sink tries the batch again; see inserts_in_queue in system.replicas", table))
+			return nil, errBehind(table)
 		}
 		select {
 		case <-ctx.Done():
@@ -84,8 +112,7 @@ func (t *task) engine(ctx context.Context, table string) (string, error) {
 	if e, ok := t.engines[table]; ok {
 		return e, nil
 	}
-	const q = "SELECT engine FROM system.tables WHERE database=currentDatabase() AND name="
-	rows, err := t.server.query(ctx, q+literal(table))
+	rows, err := t.server.query(ctx, "SELECT engine"+fromTables(table))
 	if err != nil || len(rows) == 0 {
 		return "", err
 	}

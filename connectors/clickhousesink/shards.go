@@ -48,9 +48,9 @@ func (t *task) updateShard(
 	}
 	value, inShard := "CAST("+value+" AS "+typ+")", quote(shard.Column)+" = "+literal(shard.Value)
 	// The count also finds a value that does not fit. The server would retry such a mutation forever.
-	differing, err := t.server.query(ctx, fmt.Sprintf(
+	differing, err := t.readAll(ctx, table, fmt.Sprintf(
 		"SELECT toString(count()) FROM %s WHERE %s AND ifNull(%s != %s, isNull(%[3]s) != isNull(%[4]s))",
-		quote(table), inShard, name, value))
+		quote(table), inShard, name, value), 1)
 	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
 		return err
 	}

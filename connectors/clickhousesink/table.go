@@ -164,7 +164,8 @@ func (t *task) createSQL(name string, src *record.Table) (string, error) {
 	if err := t.checkNames(src); err != nil {
 		return "", err
 	}
-	var columns, key []string
+	b := &blueprint{}
+	add := func(name, typ string) { b.columns = append(b.columns, &plannedColumn{name: name, typ: typ}) }
 	for i := range src.Columns {
 		c := &src.Columns[i]
 		inKey := !t.mode.insert && slices.Contains(src.Key, i)
@@ -175,32 +176,53 @@ func (t *task) createSQL(name string, src *record.Table) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		columns = append(columns, quote(c.Name)+" "+typ)
+		add(c.Name, typ)
 	}
 	if t.mode.insert {
-		columns = append(columns, quote(topicColumn)+" String", quote(partitionColumn)+" Int32", quote(t.version)+" UInt64", quote(rowColumn)+" UInt32")
-		key = []string{quote(topicColumn), quote(partitionColumn), quote(t.version), quote(rowColumn)}
+		add(topicColumn, "String")
+		add(partitionColumn, "Int32")
+		add(t.version, "UInt64")
+		add(rowColumn, "UInt32")
+		b.key = b.columns[len(b.columns)-4:]
 	} else {
-		columns = append(columns, quote(t.version)+" UInt64", quote(t.deleted)+" UInt8")
+		add(t.version, "UInt64")
+		add(t.deleted, "UInt8")
 		for _, at := range src.Key {
-			key = append(key, quote(src.Columns[at].Name))
+			b.key = append(b.key, b.column(src.Columns[at].Name))
 		}
 	}
-	return t.tableSQL(name, columns, key), nil
+	if t.serverVersion >= tokens {
+		b.settings = " SETTINGS " + ownSetting
+	}
+	return t.tableSQL(name, b), nil
 }
 
-// tableSQL returns the statement that creates a table with the sink's engine.
-func (t *task) tableSQL(name string, columns, key []string) string {
+// tableSQL returns the statement that creates a table with the sink's engine. Without a key or a
+// version column, the table keeps all rows.
+func (t *task) tableSQL(name string, b *blueprint) string {
+	var columns []string
+	for _, c := range b.columns {
+		column, comment := quote(c.name)+" "+c.typ, c.comment
+		if c.defaultSQL != "" {
+			column += " DEFAULT " + c.defaultSQL
+		}
+		if c.name == t.version && t.serverVersion >= tokens {
+			comment = ownComment(b.keySQL())
+		}
+		if comment != "" {
+			column += " COMMENT " + literal(comment)
+		}
+		columns = append(columns, column)
+	}
 	engine := "ReplacingMergeTree(" + quote(t.version)
-	if !t.mode.insert && t.serverVersion >= 2302 {
+	if !t.mode.insert && t.serverVersion >= 2302 && b.column(t.deleted) != nil {
 		engine += ", " + quote(t.deleted)
 	}
-	q := "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") +
-		"\n) ENGINE = " + engine + ") ORDER BY (" + strings.Join(key, ", ") + ")"
-	if t.serverVersion >= 2202 { // so that the tokens count there, too
-		q += " SETTINGS non_replicated_deduplication_window = 1000"
+	if engine += ") ORDER BY (" + strings.Join(b.keySQL(), ", ") + ")"; len(b.key) == 0 || b.column(t.version) == nil {
+		engine = "MergeTree ORDER BY tuple()"
 	}
-	return q
+	return "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") +
+		"\n) ENGINE = " + engine + b.settings
 }
 
 // place finds the places of the source's columns and changes nothing.

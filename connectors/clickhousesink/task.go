@@ -47,8 +47,9 @@ type task struct {
 	buffers []*buffer
 	block   []byte
 
-	left   tables.Left
-	counts follow.Counts
+	left    tables.Left
+	counts  follow.Counts
+	notices notices
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -97,8 +98,11 @@ func (t *task) open(ctx context.Context, tc connectors.TaskContext, v configdef.
 	t.events, t.namer = tables.Reader{Sink: "clickhouse"}, tables.Namer{Format: t.mode.format, Routes: tables.RoutesOf(v)}
 	t.targets, t.pending, t.partitions, t.left = map[string]*target{}, map[string]*pending{}, map[connectors.TopicPartition]*partition{}, tables.Left{Logger: tc.Logger}
 	t.byTopic, err = parseMap(v.String(keyTableMap))
-	if t.follower = t.newFollower(); err != nil || !t.mode.insert {
+	if t.follower = t.newFollower(); err != nil {
 		return err
+	}
+	if t.loadViews(ctx); !t.mode.insert {
+		return nil
 	}
 	t.noted, err = loadNoted(ctx, tc)
 	return err
@@ -351,6 +355,9 @@ func (t *task) Flush(ctx context.Context) (err error) {
 			}
 			if hasCode(err, accessDenied) {
 				err = tables.OfTable(name, err)
+			} else if hasCode(err, unknownIdentifier) {
+				err = tables.OfTable(name, connectors.WithCode(fmt.Errorf("a materialized view of table %s reads a column that "+
+					"was renamed or dropped: change the view's query: %w", name, err), connectors.CodeViewDetached, ""))
 			}
 			return tables.Blocks(partition, first, err)
 		}
@@ -360,6 +367,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 		return t.confirm(ctx, guilty)
 	}
 	t.counts.Report(t.tc)
+	t.checkNotices(ctx)
 	return nil
 }
 

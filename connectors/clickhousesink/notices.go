@@ -1,0 +1,137 @@
+package clickhousesink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// notices are findings about objects that a user must repair in ClickHouse. The sink withdraws
+// each when the server shows the repair.
+type notices struct {
+	open    map[string]notice
+	checked time.Time
+}
+
+type notice struct {
+	connectors.Finding
+	// lasts is a query that returns a row until the repair.
+	lasts string
+}
+
+// add notes a problem. The next check reports it.
+func (n *notices) add(name, lasts string, f connectors.Finding) {
+	if n.open == nil {
+		n.open = map[string]notice{}
+	}
+	n.open[name], n.checked = notice{f, lasts}, time.Time{}
+}
+
+// checkNotices reports and withdraws notices, at most once in lookAge. A failed check is repeated.
+func (t *task) checkNotices(ctx context.Context) {
+	if len(t.notices.open) == 0 || time.Since(t.notices.checked) < lookAge {
+		return
+	}
+	t.notices.checked = time.Now()
+	for name, n := range t.notices.open {
+		if rows, err := t.server.query(ctx, n.lasts); err != nil || len(rows) > 0 {
+			t.tc.SetFindings(name, n.Finding)
+			continue
+		}
+		t.tc.SetFindings(name)
+		stored := t.tc.Notes != nil && strings.HasPrefix(name, noteView)
+		if !stored || t.tc.Notes.Save(ctx, connectors.Note{Name: name}) == nil {
+			delete(t.notices.open, name)
+		}
+	}
+}
+
+// noteView begins the names of the notes that hold a view.
+const noteView = "view/"
+
+// view is a materialized view that may have lost its table. The server does not show that
+// afterwards, so the sink stores it as a note.
+type view struct {
+	Database string `json:"database"`
+	Name     string `json:"name"`
+	// Changed is when the view's definition has last changed.
+	Changed string `json:"changed"`
+	// Table is the name in the view's query. The server lists the view with table Stuck, if that is
+	// not empty, but gives it no rows.
+	Table string `json:"table"`
+	Stuck string `json:"stuck,omitempty"`
+}
+
+const fromViews = " FROM system.tables ARRAY JOIN dependencies_database AS d, dependencies_table AS v " +
+	"WHERE database=currentDatabase()"
+
+// viewsOf returns the materialized views that read a table.
+func (t *task) viewsOf(ctx context.Context, table string) (views []view, err error) {
+	rows, err := t.server.query(ctx, "SELECT d, v"+fromViews+" AND name="+literal(table))
+	for _, r := range rows {
+		views = append(views, view{Database: r[0], Name: r[1], Table: table})
+	}
+	return views, err
+}
+
+// changedSQL returns a query for Changed. It has one row, also if the user may not see the view.
+func (v view) changedSQL() string {
+	return "SELECT toString(sum(toUInt32(metadata_modification_time))) FROM system.tables WHERE database=" +
+		literal(v.Database) + " AND name=" + literal(v.Name)
+}
+
+func (v view) note() string { return noteView + v.Database + "." + v.Name }
+
+func (t *task) watchView(v view) {
+	lasts := fmt.Sprintf("SELECT '' WHERE (%s)=%s AND (SELECT count()%s AND d=%s AND v=%s AND name!=%s)=0",
+		v.changedSQL(), literal(v.Changed), fromViews, literal(v.Database), literal(v.Name), literal(v.Stuck))
+	t.notices.add(v.note(), lasts, connectors.Finding{
+		Code: connectors.CodeViewDetached, Table: v.Table,
+		Message: fmt.Sprintf("Materialized view %s.%s gets no rows, because table %s was renamed or replaced",
+			v.Database, v.Name, v.Table),
+		Fix: "drop the view, and create it again on the table that has the rows now",
+	})
+}
+
+// watchViews runs a rename of a table, and reports the views that it leaves without rows.
+func (t *task) watchViews(ctx context.Context, table, stuck string, rename func() error) error {
+	views, err := t.viewsOf(ctx, table)
+	if err != nil {
+		return err
+	}
+	for _, v := range views {
+		changed, err := t.server.query(ctx, v.changedSQL())
+		if err != nil || len(changed) == 0 {
+			return fmt.Errorf("cannot read the definition of view %s: %w", v.Name, err)
+		}
+		v.Changed, v.Stuck = changed[0][0], stuck
+		if t.watchView(v); t.tc.Notes != nil {
+			value, _ := json.Marshal(v) // it has only text
+			if err := t.tc.Notes.Save(ctx, connectors.Note{Name: v.note(), Value: value}); err != nil {
+				return err
+			}
+		}
+	}
+	t.notices.checked = time.Time{} // the table may have the name for which a view waits
+	return rename()
+}
+
+// loadViews continues to watch the views that earlier tasks have noted. Without access to the
+// notes, it only loses these findings.
+func (t *task) loadViews(ctx context.Context) {
+	if t.tc.Notes == nil || !t.follower.Rename && !t.follower.Retype {
+		return
+	}
+	notes, _ := t.tc.Notes.Load(ctx) // the follower reports the error
+	for name, value := range notes {
+		var v view
+		if strings.HasPrefix(name, noteView) && json.Unmarshal(value, &v) == nil {
+			t.watchView(v)
+		}
+	}
+	t.checkNotices(ctx)
+}
