@@ -90,7 +90,9 @@ func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
 		err = t.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
 	}
 	hasRows := got.Count > 0 || got.Shards.Failed > 0
-	return follow.Copy{Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields)), Own: x.hasOwn}, err
+	return follow.Copy{
+		Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields)), Own: x.hasOwn, Designed: !x.own,
+	}, err
 }
 
 // IsForeign implements follow.Target.
@@ -142,7 +144,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	case !x.own:
 		return fmt.Errorf("the sink has not created index %s, and a copy would lack its settings: reindex and delete it", from)
 	}
-	return t.rebuild(ctx, x, to, func(source) bool { return false })
+	return t.rebuild(ctx, x, to, func(source) {})
 }
 
 // DropTable implements follow.Target.
@@ -167,8 +169,8 @@ func (t *task) RenameColumn(ctx context.Context, name, from, to string) error {
 	if !x.own || t.tc.Tasks > 1 { // a copy would miss the writes of other tasks
 		return t.edit(ctx, x, "", change)
 	}
-	moveField(x.fields, from, to)
-	return t.rebuild(ctx, x, name, change)
+	moveMapping(x.fields, from, to)
+	return t.rebuild(ctx, x, name, func(doc source) { change(doc) })
 }
 
 func moveField[T any](fields map[string]T, from, to string) bool {
@@ -186,9 +188,13 @@ func (t *task) DropColumn(ctx context.Context, name, column string) error {
 
 // Convert implements follow.Target. Documents keep their ids, so a new key needs the reload.
 func (t *task) Convert(ctx context.Context, name string, change follow.Conversion) (lost bool, err error) {
-	x, err := t.readIndex(ctx, name)
-	if lost = change.Rekey && !change.Adopted; err != nil || !x.own {
+	found, err := t.Inspect(ctx, name)
+	if lost = change.Rekey && !change.Adopted && found.HasRows; err != nil || !found.Exists || found.Designed {
 		return lost, err
+	}
+	x, err := t.readIndex(ctx, name)
+	if err != nil {
+		return false, err
 	}
 	var changed []*record.Column
 	for _, at := range change.Columns {
@@ -202,17 +208,14 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 			delete(x.fields, c.Name)
 		}
 		// The id of a key with several columns shows the types of its values.
-		lost = lost || len(change.Table.Key) > 1 && slices.Contains(change.Table.Key, at)
+		lost = lost || found.HasRows && len(change.Table.Key) > 1 && slices.Contains(change.Table.Key, at)
 	}
 	if len(changed) == 0 {
 		return lost, nil
 	}
-	convert := func(doc source) bool {
-		lost = convertFields(doc, changed) || lost
-		return false // so that edit writes nothing
-	}
+	convert := func(doc source) { lost = convertFields(doc, changed) || lost }
 	if change.Lossless {
-		if err := t.edit(ctx, x, "", convert); lost || err != nil {
+		if err := t.edit(ctx, x, "", func(doc source) bool { convert(doc); return false }); lost || err != nil {
 			return lost, err
 		}
 	}

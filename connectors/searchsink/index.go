@@ -195,7 +195,7 @@ func (t *task) rewritePage(ctx context.Context, hits []hit, change func(*hit) ([
 type source = map[string]json.RawMessage
 
 // edit changes the documents of an index, and keeps their versions. It writes them to another index if to is not empty.
-// change reports whether it has changed a document.
+// change reports whether a document must be written.
 func (t *task) edit(ctx context.Context, x *index, to string, change func(source) bool) error {
 	for _, concrete := range x.concrete {
 		m, err := t.mappingOf(ctx, concrete)
@@ -207,42 +207,10 @@ func (t *task) edit(ctx context.Context, x *index, to string, change func(source
 		}
 	}
 	return t.rewrite(ctx, x.name, everything, func(h *hit) ([]*write, error) {
-		if !change(h.Source) && to == "" {
+		if !change(h.Source) {
 			return nil, nil
 		}
 		doc, err := h.document()
 		return []*write{{place: place{cmp.Or(to, h.Index), h.ID}, version: h.Version, doc: doc}}, err
 	})
-}
-
-// rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or change its type.
-// One request then makes name an alias of the new index, and deletes the old one.
-func (t *task) rebuild(ctx context.Context, x *index, name string, change func(source) bool) error {
-	next := name + "__millrace1"
-	if next == x.concrete[0] {
-		next = name + "__millrace2"
-	}
-	if err := except(t.request(ctx, http.MethodDelete, pathOf(next), nil, nil), notFound); err != nil {
-		return err
-	}
-	if err := t.createIndex(ctx, next, x.fields); err != nil {
-		return err
-	}
-	if err := t.edit(ctx, x, next, change); err != nil {
-		return err
-	}
-	if err := t.refresh(ctx, next); err != nil {
-		return err
-	}
-	var old map[string]struct{ Aliases map[string]object }
-	if err := t.request(ctx, http.MethodGet, pathOf(x.concrete[0])+"/_alias", nil, &old); err != nil {
-		return err
-	}
-	actions := []object{{"remove_index": object{"index": x.concrete[0]}}, {"add": object{"index": next, "alias": name}}}
-	for alias, settings := range old[x.concrete[0]].Aliases {
-		if settings["index"], settings["alias"] = next, alias; alias != x.name {
-			actions = append(actions, object{"add": settings})
-		}
-	}
-	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }

@@ -1,0 +1,170 @@
+package searchsink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+)
+
+// design is what an index has besides documents. Numbers stay text, so that none is rounded.
+type design struct {
+	Aliases  map[string]map[string]json.RawMessage
+	Mappings map[string]json.RawMessage
+	Settings map[string]json.RawMessage
+}
+
+func (t *task) designOf(ctx context.Context, concrete string) (design, error) {
+	var got map[string]design
+	err := t.request(ctx, http.MethodGet, pathOf(concrete)+"?flat_settings=true", nil, &got)
+	return got[concrete], err
+}
+
+// Prefixes of settings, without "index.".
+var (
+	// serverSettings describe one index's state and origin, so no other index can have them.
+	serverSettings = []string{
+		"uuid", "creation_date", "provided_name", "version.", "history.uuid", "resize.", "shrink.", "blocks.",
+		"routing.allocation.initial_recovery.", "verified_before_close", "remote_store.", "frozen",
+	}
+	// lifecycleSettings would let the server delete or roll over rows that were set aside.
+	lifecycleSettings = []string{"lifecycle.", "plugins.index_state_management.", "opendistro.index_state_management."}
+	// pipelineSettings wait for the end of a copy, because its documents have been through them.
+	pipelineSettings = []string{"default_pipeline", "final_pipeline"}
+)
+
+// createLike creates an index with a design and the given fields, but without aliases and the
+// settings in skip. It runs fill while the index has no ingest pipelines.
+func (t *task) createLike(
+	ctx context.Context, name string, d design, fields map[string]object, skip []string, fill func() error,
+) error {
+	settings, pipelines, meta, mappings := object{}, object{}, object{}, object{}
+	for key, value := range d.Settings {
+		has := func(prefix string) bool { return strings.HasPrefix(key, "index."+prefix) }
+		if slices.ContainsFunc(pipelineSettings, has) {
+			settings[key], pipelines[key] = "_none", value
+		} else if !slices.ContainsFunc(serverSettings, has) && !slices.ContainsFunc(skip, has) {
+			settings[key] = value
+		}
+	}
+	for key, value := range d.Mappings {
+		mappings[key] = value
+	}
+	_ = json.Unmarshal(d.Mappings["_meta"], &meta) // a user's index may have none
+	meta["millrace"], mappings["_meta"], mappings["properties"] = t.tc.Connector, meta, fields
+	err := t.request(ctx, http.MethodPut, pathOf(name), object{"settings": settings, "mappings": mappings}, nil)
+	if err != nil {
+		return err
+	}
+	if err := t.removeAliases(ctx, name); err != nil {
+		return err
+	}
+	if err := fill(); err != nil {
+		return err
+	}
+	if len(pipelines) > 0 {
+		if err := t.request(ctx, http.MethodPut, pathOf(name)+"/_settings", pipelines, nil); err != nil {
+			return err
+		}
+	}
+	return t.refresh(ctx, name)
+}
+
+// removeAliases removes the aliases that a template has given a copy. They would show each row twice.
+func (t *task) removeAliases(ctx context.Context, name string) error {
+	d, err := t.designOf(ctx, name)
+	var actions []object
+	for alias := range d.Aliases {
+		actions = append(actions, object{"remove": object{"index": name, "alias": alias}})
+	}
+	if len(actions) == 0 {
+		return err
+	}
+	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+}
+
+// rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or change its type.
+// One request then makes name an alias of the new index, and deletes the old one.
+func (t *task) rebuild(ctx context.Context, x *index, name string, change func(source)) error {
+	next := name + "__millrace1"
+	if next == x.concrete[0] {
+		next = name + "__millrace2"
+	}
+	if err := except(t.request(ctx, http.MethodDelete, pathOf(next), nil, nil), notFound); err != nil {
+		return err
+	}
+	old, err := t.designOf(ctx, x.concrete[0])
+	if err != nil {
+		return err
+	}
+	if err := t.createLike(ctx, next, old, x.fields, nil, func() error {
+		return t.edit(ctx, x, next, func(doc source) bool { change(doc); return true })
+	}); err != nil {
+		return err
+	}
+	actions := []object{{"remove_index": object{"index": x.concrete[0]}}, {"add": object{"index": next, "alias": name}}}
+	for alias, settings := range old.Aliases {
+		add := object{"index": next, "alias": alias}
+		for key, value := range settings {
+			add[key] = value
+		}
+		if alias != x.name {
+			actions = append(actions, object{"add": add})
+		}
+	}
+	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
+}
+
+// CopyRows implements follow.Target. The documents keep their ids and versions.
+func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	x, err := t.readIndex(ctx, from)
+	if err != nil || len(x.concrete) == 0 {
+		return err
+	}
+	earlier, err := t.readIndex(ctx, to)
+	if err != nil {
+		return err
+	}
+	if len(earlier.concrete) > 0 && !earlier.own {
+		return fmt.Errorf("index %s exists, and the sink has not created it: rename or delete it", to)
+	}
+	if err := t.DropTable(ctx, to); err != nil {
+		return err
+	}
+	d, err := t.designOf(ctx, slices.Max(x.concrete)) // after a rollover, the newest
+	if err != nil {
+		return err
+	}
+	return t.createLike(ctx, to, d, x.fields, lifecycleSettings, func() error {
+		return t.edit(ctx, x, to, func(doc source) bool { return inShard(doc, shard) })
+	})
+}
+
+// Clear implements follow.Target. As in Sweep, each delete loses against a later record.
+func (t *task) Clear(ctx context.Context, name string) error {
+	if err := t.rewrite(ctx, name, everything, func(h *hit) ([]*write, error) {
+		return []*write{{place: place{h.Index, h.ID}, version: h.Version + 1}}, nil
+	}); err != nil {
+		return err
+	}
+	return t.refresh(ctx, name)
+}
+
+// moveMapping renames a field of a mapping, and follows it in the alias fields that a user has
+// added. An empty new name removes them all.
+func moveMapping(fields map[string]object, from, to string) {
+	moveField(fields, from, to)
+	maps.DeleteFunc(fields, func(_ string, f object) bool {
+		path, _ := f["path"].(string)
+		if f["type"] != "alias" || path != from && !strings.HasPrefix(path, from+".") {
+			return false
+		}
+		f["path"] = to + strings.TrimPrefix(path, from)
+		return to == ""
+	})
+}
