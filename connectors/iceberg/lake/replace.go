@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,8 +26,11 @@ func (t *Table) NextFieldID() int { return t.tbl.Metadata().LastColumnID() + 1 }
 func (t *Table) Replace(
 	ctx context.Context, fields []iceberg.NestedField, key []int, rows func(write RowFunc) error,
 ) error {
-	cat, meta := t.withSchema(fields, key), t.tbl.Metadata()
-	meta, err := table.UpdateTableMetadata(meta, cat.updates, "")
+	meta := t.tbl.Metadata()
+	cat, err := t.withSchema(fields, key)
+	if err == nil {
+		meta, err = table.UpdateTableMetadata(meta, cat.updates, "")
+	}
 	if err != nil {
 		return lastingError{fmt.Errorf("cannot change the columns of table %s: %w", t.name, err)}
 	}
@@ -64,15 +66,19 @@ type schemaFirst struct {
 	sent    bool
 }
 
-func (t *Table) withSchema(fields []iceberg.NestedField, key []int) *schemaFirst {
+func (t *Table) withSchema(fields []iceberg.NestedField, key []int) (*schemaFirst, error) {
 	cat, id := &schemaFirst{Catalog: t.cat, old: t.Schema().ID}, 0
 	for _, s := range t.tbl.Metadata().Schemas() {
 		id = max(id, s.ID+1)
 	}
-	if schema := iceberg.NewSchemaWithIdentifiers(id, key, fields...); !schema.Equals(t.Schema()) {
-		cat.updates = []table.Update{table.NewAddSchemaUpdate(schema), table.NewSetCurrentSchemaUpdate(-1)}
+	schema := iceberg.NewSchemaWithIdentifiers(id, key, fields...)
+	if schema.Equals(t.Schema()) {
+		return cat, nil
 	}
-	return cat
+	sorting, err := t.followSortOrder(schema)
+	cat.updates = slices.Concat([]table.Update{table.NewAddSchemaUpdate(schema), table.NewSetCurrentSchemaUpdate(-1)},
+		t.followPartitions(schema), sorting)
+	return cat, err
 }
 
 // CommitTable implements catalog.Catalog.
@@ -108,7 +114,7 @@ func (t *Table) Remove(ctx context.Context) error {
 	return t.cat.DropTable(ctx, t.ident)
 }
 
-// copyOf is the property with the UUID of the table that Rename has copied.
+// copyOf is the property with the UUID of the table that Copy has copied.
 const copyOf = "millrace.copy.of"
 
 // Rename gives the table another name. If the catalog cannot rename, it copies the rows and drops the table.
@@ -124,30 +130,75 @@ func (t *Table) Rename(ctx context.Context, to table.Identifier) error {
 		!errors.Is(err, catalog.ErrTableAlreadyExists) {
 		return err
 	}
-	id, props, spec := t.tbl.Metadata().TableUUID().String(), maps.Clone(t.Properties()), t.tbl.Spec()
-	maps.DeleteFunc(props, func(name, _ string) bool { return strings.HasPrefix(name, summaryKey) })
-	if props == nil {
-		props = iceberg.Properties{}
+	for ref := range t.tbl.Metadata().Refs() {
+		if ref != table.MainBranch {
+			return lastingError{fmt.Errorf("the catalog cannot rename table %s, and a copy would lack its tag or branch %q: "+
+				"remove that, or move the table yourself", t.name, ref)}
+		}
 	}
-	props[copyOf], props[table.PropertyFormatVersion] = id, strconv.Itoa(t.Version())
-	delete(props, table.DefaultNameMappingKey) // the copy numbers its columns anew
-	_, err = t.cat.CreateTable(ctx, to, t.Schema(), catalog.WithPartitionSpec(&spec), catalog.WithProperties(props))
-	if err != nil && !errors.Is(err, catalog.ErrTableAlreadyExists) {
-		return err
-	}
-	next, err := Open(ctx, t.cat, to, t.opts)
-	if err != nil {
-		return err
-	}
-	defer next.Close()
-	if next.Properties()[copyOf] != id {
-		return lastingError{fmt.Errorf("another table has the name %s: rename or drop it", next.name)}
-	}
-	rows := func(write RowFunc) error { return t.Scan(ctx, write) }
-	if err := next.Replace(ctx, next.Schema().Fields(), next.Schema().IdentifierFieldIDs, rows); err != nil {
+	if err := t.Copy(ctx, to, func([]record.Datum) bool { return true }); err != nil {
 		return err
 	}
 	return t.Remove(ctx)
+}
+
+// Copy creates a table with the design of t and the selected rows, but without its offsets. It
+// replaces an earlier copy of t with that name, and no other table.
+func (t *Table) Copy(ctx context.Context, to table.Identifier, selects func([]record.Datum) bool) error {
+	next, err := t.createCopy(ctx, to)
+	if err != nil {
+		return err
+	}
+	sameColumn := func(a, b iceberg.NestedField) bool {
+		_, nested := a.Type.(iceberg.NestedType) // its IDs differ in a copy
+		return a.Name == b.Name && a.Required == b.Required && (nested || a.Type.Equals(b.Type))
+	}
+	if !slices.EqualFunc(t.Schema().Fields(), next.Schema().Fields(), sameColumn) {
+		err := next.Remove(ctx)
+		if next.Close(); err != nil {
+			return err
+		}
+		if next, err = t.createCopy(ctx, to); err != nil {
+			return err
+		}
+	}
+	defer next.Close()
+	return next.Replace(ctx, next.Schema().Fields(), next.Schema().IdentifierFieldIDs, func(write RowFunc) error {
+		return t.Scan(ctx, func(row []record.Datum) error {
+			if !selects(row) {
+				return nil
+			}
+			return write(row)
+		})
+	})
+}
+
+// createCopy opens the table for a copy of t, and creates it if it is missing.
+func (t *Table) createCopy(ctx context.Context, to table.Identifier) (*Table, error) {
+	id, props, spec := t.tbl.Metadata().TableUUID().String(), iceberg.Properties{}, t.tbl.Spec()
+	for name, value := range t.Properties() {
+		// In a shared folder, each table would take the other's files for orphans.
+		if isFolder := strings.HasPrefix(name, "write.") && strings.HasSuffix(name, ".path"); !isFolder &&
+			!strings.HasPrefix(name, summaryKey) {
+			props[name] = value
+		}
+	}
+	props[copyOf], props[table.PropertyFormatVersion] = id, strconv.Itoa(t.Version())
+	delete(props, table.DefaultNameMappingKey) // the copy numbers its columns anew
+	if err := createNamespaces(ctx, t.cat, to); err != nil {
+		return nil, err
+	}
+	_, err := t.cat.CreateTable(ctx, to, t.Schema(), catalog.WithPartitionSpec(&spec),
+		catalog.WithSortOrder(t.tbl.SortOrder()), catalog.WithProperties(props))
+	if err != nil && !errors.Is(err, catalog.ErrTableAlreadyExists) {
+		return nil, err
+	}
+	next, err := Open(ctx, t.cat, to, t.opts)
+	if err == nil && next.Properties()[copyOf] != id {
+		next.Close()
+		return nil, lastingError{fmt.Errorf("another table has the name %s: rename or drop it", next.name)}
+	}
+	return next, err
 }
 
 // lacksEndpoint reports whether a REST catalog does not implement a request for a table that exists.

@@ -32,8 +32,8 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 			old: schema.Fields(), fields: slices.Clone(schema.Fields()), key: slices.Clone(schema.IdentifierFieldIDs),
 			nextID: tgt.NextFieldID(),
 		}
-		if change.Adopted && tgt.Properties()[createdBy] == "" {
-			return nil
+		if tgt.isDesigned() {
+			return nil // its types stay; the sink checks each value, and Ensure checks the key
 		}
 		places := tables.Match(change.Table, tgt.columnNames())
 		for _, i := range change.Columns {
@@ -48,7 +48,7 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 		if iceberg.NewSchemaWithIdentifiers(0, c.key, c.fields...).Equals(schema) {
 			return nil
 		}
-		if change.Lossless {
+		if change.Lossless && tgt.HasRows() {
 			discard := func([]record.Datum) error { return nil }
 			err := tgt.Scan(ctx, func(row []record.Datum) error { return c.convertRow(row, discard) })
 			sameKey := slices.EqualFunc(c.old, c.fields, func(a, b iceberg.NestedField) bool { return a.Required == b.Required })

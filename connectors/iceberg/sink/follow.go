@@ -79,7 +79,7 @@ func (t *task) with(ctx context.Context, name string, f func(*target) error) err
 // Inspect implements follow.Target.
 func (t *task) Inspect(ctx context.Context, name string) (found follow.Copy, err error) {
 	err = t.with(ctx, name, func(tgt *target) error {
-		found = follow.Copy{Exists: true, HasRows: tgt.HasRows(), Columns: tgt.columnNames()}
+		found = follow.Copy{Exists: true, HasRows: tgt.HasRows(), Columns: tgt.columnNames(), Designed: tgt.isDesigned()}
 		return nil
 	})
 	return found, err
@@ -95,6 +95,37 @@ func (t *task) IsForeign(ctx context.Context, name string) (foreign bool, err er
 }
 
 func (tgt *target) isForeign() bool { return tgt.HasRows() && !tgt.HasOffsets() }
+
+// isDesigned reports whether a user has created the table. Tables of earlier releases lack
+// createdBy, but have the sink's default properties.
+func (tgt *target) isDesigned() bool {
+	props := tgt.Properties()
+	return props[createdBy] == "" && slices.ContainsFunc(slices.Collect(maps.Keys(defaults)), func(name string) bool {
+		return props[name] != defaults[name]
+	})
+}
+
+// CopyRows implements follow.Target.
+func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	if err := t.release(ctx, to); err != nil {
+		return err
+	}
+	return t.with(ctx, from, func(tgt *target) error {
+		return failure(tgt.Copy(ctx, strings.Split(to, "."), tgt.selector(follow.Stale{Shard: shard})))
+	})
+}
+
+// Clear implements follow.Target. It adds an empty snapshot, so tags keep their rows, and the table
+// keeps its offsets.
+func (t *task) Clear(ctx context.Context, name string) error {
+	if err := t.with(ctx, name, func(tgt *target) error {
+		none := func(lake.RowFunc) error { return nil }
+		return failure(tgt.Replace(ctx, tgt.Schema().Fields(), tgt.Schema().IdentifierFieldIDs, none))
+	}); err != nil {
+		return err
+	}
+	return t.markFilled(ctx, name, func(string) bool { return true })
+}
 
 // Ensure implements follow.Target.
 func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
@@ -124,9 +155,17 @@ func (t *task) RenameColumn(ctx context.Context, name, from, to string) error {
 	})
 }
 
-// DropColumn implements follow.Target.
+// DropColumn implements follow.Target. It writes the table again if the column arranges its files.
 func (t *task) DropColumn(ctx context.Context, name, column string) error {
 	return t.with(ctx, name, func(tgt *target) error {
+		at, fields := slices.Index(tgt.columnNames(), column), slices.Clone(tgt.Schema().Fields())
+		if at < 0 {
+			return nil
+		}
+		if tgt.Arranges(fields[at].ID) && !tgt.isDesigned() {
+			return tgt.rewrite(ctx, slices.Delete(fields, at, at+1), tgt.Schema().IdentifierFieldIDs,
+				func(row []record.Datum, write lake.RowFunc) error { return write(slices.Concat(row[:at], row[at+1:])) })
+		}
 		return failure(tgt.Evolve(ctx, func(u *table.UpdateSchema) { u.DeleteColumn([]string{column}) }))
 	})
 }

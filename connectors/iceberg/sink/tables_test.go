@@ -140,7 +140,7 @@ func TestRewrittenTable(t *testing.T) {
 	for _, format := range []string{"2", "3"} {
 		r, ctx := icetest.NewREST(t), t.Context()
 		k := open(t, r)
-		createOwn(t, k, map[string]string{"format-version": format}, `
+		createOwn(t, k, map[string]string{"format-version": format, createdBy: "test"}, `
 			{"id":1,"name":"id","type":"int","required":true},
 			{"id":2,"name":"doc","required":false,"type":{"type":"map","key-id":3,"key":"string","value-id":4,
 				"value-required":false,"value":{"type":"struct","fields":[{"id":5,"name":"n","required":false,
