@@ -60,10 +60,13 @@ type node struct {
 	t *testing.T
 }
 
-func startNode(t *testing.T) node {
-	broker, err := port.Free(1)
+func startNode(t *testing.T) node { return startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir()}) }
+
+// startNodeOf adds the only node to a fleet, and starts it.
+func startNodeOf(t *testing.T, f *fleet.Fleet) node {
+	broker, err := port.Addr()
 	check(t, err)
-	f := &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--embedded-kafka", fmt.Sprint("127.0.0.1:", broker)}}
+	f.Args = append(f.Args, "--embedded-kafka", broker)
 	process, err := f.Add("node")
 	check(t, err)
 	n := node{process, t}

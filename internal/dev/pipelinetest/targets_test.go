@@ -20,6 +20,8 @@ type target struct {
 	read func(names []string) map[string]content
 	// sql is nil unless the target is an SQL database.
 	sql *database
+	// analyst is set for chdb, iceberg and opensearch. SQL databases get one from newSQLAnalyst.
+	analyst analyst
 }
 
 var targetKinds = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch", "files"}
@@ -39,9 +41,15 @@ func newTarget(t *testing.T, kind string, source *database) target {
 		tg.mappings.zeroDates = len(server.Query(t, "SELECT 1 FROM system.data_type_families WHERE name='Date32'")) > 0
 		tg.url = fmt.Sprintf("clickhouse://%s:%s@%s/%s", server.User, server.Password, server.Addr, server.Name)
 		tg.read = func(names []string) map[string]content { return readClickHouse(t, server, names) }
+	case "chdb":
+		server := testkit.ClickHouseCurrent(t).Database(t)
+		loader := server.Loader()
+		tg.url = fmt.Sprintf("clickhouse://%s:%s@%s/%s", loader.User, loader.Password, server.Addr, server.Name)
+		tg.read = func(names []string) map[string]content { return readClickHouse(t, server, names) }
+		tg.analyst = clickHouseAnalyst{t, server}
 	case "iceberg":
 		dir := t.TempDir()
-		tg.url = "iceberg+file://" + dir
+		tg.url, tg.analyst = "iceberg+file://"+dir, newLakeAnalyst(t, filepath.Join(dir, source.schema()))
 		tg.read = func(names []string) map[string]content {
 			return readLake(t, filepath.Join(dir, source.schema()), names)
 		}
@@ -52,7 +60,7 @@ func newTarget(t *testing.T, kind string, source *database) target {
 	case "opensearch":
 		server := testkit.Search(t, kind)
 		prefix := server.Prefix(t)
-		tg.url = "opensearch://" + server.Addr() + "/" + prefix
+		tg.url, tg.analyst = "opensearch://"+server.Addr()+"/"+prefix, searchAnalyst{t, server, prefix}
 		tg.read = func(names []string) map[string]content { return readIndexes(t, server, prefix, names) }
 	default:
 		t.Fatalf("unknown target %q; use one of %q", kind, targetKinds)
@@ -102,11 +110,14 @@ func readClickHouse(t *testing.T, server testkit.ClickHouse, names []string) map
 }
 
 func readLake(t *testing.T, folder string, names []string) map[string]content {
-	args := append([]string{"testdata/read_lake.py", folder}, names...)
+	script, err := filepath.Abs("testdata/read_lake.py")
+	check(t, err)
+	reader := exec.Command(testkit.PythonWith(t, "duckdb"), append([]string{script, folder}, names...)...)
+	reader.Dir = filepath.Dir(filepath.Dir(folder)) // The paths in a release's stored tables begin with /proc/self/cwd.
 	found, err := parseJSON[map[string]struct {
 		Columns []string
 		Rows    []row
-	}](output(t, exec.Command(testkit.PythonWith(t, "duckdb"), args...)))
+	}](output(t, reader))
 	check(t, err)
 	tables := map[string]content{}
 	for name, tbl := range found {

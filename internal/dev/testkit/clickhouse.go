@@ -20,14 +20,20 @@ type ClickHouse struct {
 // ClickHouseServer returns the shared server, starting it on first use.
 func ClickHouseServer(t testing.TB) ClickHouse {
 	t.Helper()
-	return clickHouse(t, "clickhouse")
+	return clickHouse(t, start(t, "clickhouse"))
 }
 
 // ClickHouseCurrent returns the shared server of a current version, starting it on first use. It is chDB's library with
 // ClickHouse's own HTTP handler.
 func ClickHouseCurrent(t testing.TB) ClickHouse {
 	t.Helper()
-	return clickHouse(t, "chdb")
+	return clickHouse(t, start(t, "chdb"))
+}
+
+// ClickHouseInstance starts a private server like [ClickHouseCurrent], and removes it when the test ends.
+func ClickHouseInstance(t testing.TB) ClickHouse {
+	t.Helper()
+	return clickHouse(t, instance(t, "chdb", "", nil))
 }
 
 // Loader returns a [ClickHouseCurrent] server with the login of a user that has only the guide's privileges, in the
@@ -37,11 +43,11 @@ func (s ClickHouse) Loader() ClickHouse {
 	return s
 }
 
-func clickHouse(t testing.TB, kind string) ClickHouse {
+func clickHouse(t testing.TB, address string) ClickHouse {
 	t.Helper()
-	u, err := url.Parse(start(t, kind))
+	u, err := url.Parse(address)
 	if err != nil {
-		t.Fatalf("%s: %v", variables[kind], err)
+		t.Fatalf("the address of ClickHouse: %v", err)
 	}
 	password, _ := u.User.Password()
 	return ClickHouse{Addr: u.Host, User: u.User.Username(), Password: password}

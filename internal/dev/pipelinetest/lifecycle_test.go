@@ -1,0 +1,364 @@
+package pipelinetest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+var (
+	fullMatrix = flag.Bool("pipelinetest.all", os.Getenv(testkit.Incumbents) != "", "run all life-cycle cases")
+	logFolder  = flag.String("pipelinetest.logs", "", "keep the node's log of each life-cycle run in this folder")
+)
+
+var lifeTargets = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch"}
+
+// usualKills is the number of kills without -pipelinetest.all. With it, a kill follows each event.
+const usualKills = 2
+
+// TestLifecycle has the subtests SOURCE/MODE/SCENARIO/TARGET. Only the selected ones cause work, for example with
+//
+//	-run 'Lifecycle/postgres/calm/swap|recreate/clickhouse' -pipelinetest.all
+//
+// In the mode crash, the node is killed after the events, at moments that -pipelinetest.seed chooses.
+func TestLifecycle(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	for _, source := range []string{"postgres", "mysql"} {
+		for _, mode := range []string{"calm", "crash"} {
+			if *fullMatrix || source == "postgres" && mode == "crash" {
+				t.Run(source+"/"+mode, func(t *testing.T) { runLifecycle(t, source, mode == "crash") })
+			}
+		}
+	}
+}
+
+// lifeCase is a scenario in one target.
+type lifeCase struct {
+	*lifeScenario
+	kind string
+	// design describes a designed table before the pipeline starts.
+	design string
+	// setback is a failure before the verdict.
+	setback, verdict error
+}
+
+func (s *lifeScenario) table() string { return strings.ReplaceAll(s.name, "-", "_") }
+
+// lifeRun is a pipeline with its own source database. All pipelines share the node and the targets.
+type lifeRun struct {
+	*lifePipeline
+	node
+	source   *database
+	targets  map[string]target
+	spec     api.PipelineSpec
+	selected []*lifeScenario
+	cases    []*lifeCase
+	// lastWait is the result of the latest pipeline wait.
+	lastWait error
+}
+
+// selectCases starts a subtest for each case. Those that -run selects wait for the parent, and report their verdicts.
+func selectCases(t *testing.T, p *lifePipeline) *lifeRun {
+	r := &lifeRun{lifePipeline: p}
+	for i := range p.scenarios {
+		s := &p.scenarios[i]
+		for _, kind := range lifeTargets {
+			if cmp.Or(p.only, kind) != kind || !*fullMatrix && !slices.Contains(strings.Fields(p.usual), kind) {
+				continue
+			}
+			t.Run(s.name+"/"+kind, func(t *testing.T) {
+				c := &lifeCase{lifeScenario: s, kind: kind, verdict: errors.New("the run has ended early")}
+				r.cases, r.selected = append(r.cases, c), slices.Compact(append(r.selected, s))
+				t.Parallel()
+				check(t, errors.Join(c.setback, c.verdict))
+			})
+		}
+	}
+	return r
+}
+
+func runLifecycle(t *testing.T, sourceKind string, crash bool) {
+	var runs []*lifeRun
+	for i := range lifePipelines {
+		if r := selectCases(t, &lifePipelines[i]); len(r.cases) > 0 {
+			runs = append(runs, r)
+		}
+	}
+	if len(runs) == 0 {
+		return
+	}
+	newSource, targets := sourceServer(t, sourceKind), map[string]target{}
+	for _, r := range runs {
+		r.source, r.targets = newSource(t), targets
+		r.prepare(t)
+	}
+	n := startNode(t)
+	t.Cleanup(func() {
+		if *logFolder != "" {
+			file := filepath.Join(*logFolder, strings.ReplaceAll(t.Name(), "/", "-")+".log")
+			check(t, os.WriteFile(file, []byte(n.Log(math.MaxInt64)), 0o600))
+		}
+	})
+	for _, r := range runs {
+		r.node = n
+		r.fail(nil, r.apply(r.before))
+	}
+	waitForAll(runs)
+	for _, r := range runs {
+		r.attachAndWrite()
+	}
+	waitForAll(runs)
+	causeEvents(runs, crash)
+	for _, r := range runs {
+		for _, c := range r.cases {
+			if c.intervene != nil && c.setback == nil {
+				c.setback = c.intervene(r, c)
+			}
+		}
+	}
+	waitForAll(runs)
+	for _, r := range runs {
+		for _, s := range r.selected {
+			for _, tbl := range r.sourceTables(s) {
+				r.execute(statements{lateWrites}, tbl.name)
+			}
+		}
+	}
+	waitForAll(runs)
+	judgeAll(runs)
+}
+
+func newLifeTarget(t *testing.T, kind string) target {
+	switch kind {
+	case "postgres", "mysql", "mariadb":
+		return newSQLTarget(t, kind)
+	case "clickhouse":
+		return newTarget(t, "chdb", nil)
+	case "iceberg":
+		tg := newTarget(t, kind, &database{name: "copies"})
+		tg.url += "?namespace=copies"
+		return tg
+	}
+	return newTarget(t, kind, nil)
+}
+
+// prepare creates the source's tables, the targets that are still missing, and the designed tables.
+func (r *lifeRun) prepare(t *testing.T) {
+	r.t = t
+	r.spec = api.PipelineSpec{Name: r.name, Sources: []api.PipelineSource{{URL: r.source.url()}}}
+	for _, s := range r.selected {
+		if s.sources == nil {
+			r.execute(filledTable, s.table())
+		}
+		for _, suffix := range s.sources {
+			r.execute(filledTable, s.table()+suffix)
+		}
+		r.execute(s.prepare, s.table())
+	}
+	for _, c := range r.cases {
+		tg, exists := r.targets[c.kind]
+		if !exists {
+			tg = newLifeTarget(t, c.kind)
+			r.targets[c.kind] = tg
+		}
+		if !slices.ContainsFunc(r.spec.Targets, func(other api.PipelineTarget) bool { return other.Name == c.kind }) {
+			r.spec.Targets = append(r.spec.Targets, api.PipelineTarget{Name: c.kind, URL: tg.url})
+		}
+		if c.designed {
+			tg.analyst.design(c.table())
+			c.design, c.setback = tg.analyst.describeDesign(c.table())
+		}
+	}
+}
+
+func (r *lifeRun) execute(s statements, table string) {
+	if !r.source.isPostgres() && len(s) > 1 {
+		s = s[1:]
+	}
+	if len(s) > 0 && s[0] != "" {
+		execute(r.t, r.source.db, strings.ReplaceAll(s[0], "{t}", table))
+	}
+}
+
+// sourceTables returns the tables that a scenario has now.
+func (r *lifeRun) sourceTables(s *lifeScenario) []table {
+	return slices.DeleteFunc(r.source.tables(r.t), func(tbl table) bool {
+		return tbl.name != s.table() && !strings.HasPrefix(tbl.name, s.table()+"_")
+	})
+}
+
+// fail notes a setback for the cases of a scenario, or for all cases if s is nil.
+func (r *lifeRun) fail(s *lifeScenario, err error) {
+	for _, c := range r.cases {
+		if c.setback == nil && (s == nil || c.lifeScenario == s) {
+			c.setback = err
+		}
+	}
+}
+
+func run(cmd *exec.Cmd) error {
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("millrace %s: %w\n%s", strings.Join(cmd.Args[1:], " "), err, out)
+	}
+	return nil
+}
+
+func (r *lifeRun) apply(edit func(*api.PipelineSpec, string)) error {
+	if edit != nil {
+		edit(&r.spec, r.source.schema())
+	}
+	return r.applySpec(r.spec)
+}
+
+// applySpec runs millrace apply.
+func (n node) applySpec(spec api.PipelineSpec) error {
+	text, err := json.Marshal(spec)
+	check(n.t, err)
+	file := filepath.Join(n.t.TempDir(), "pipeline.yaml")
+	check(n.t, os.WriteFile(file, text, 0o600))
+	return run(exec.CommandContext(n.t.Context(), bin, "apply", "--url", n.REST, "-f", file))
+}
+
+func (r *lifeRun) wait(limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(r.t.Context(), limit)
+	defer cancel()
+	return api.NewClient(r.REST).WaitForPipeline(ctx, r.name, nil)
+}
+
+// waitForAll only notes failures, because the other tables and targets of a pipeline may be right.
+func waitForAll(runs []*lifeRun) {
+	began := time.Now()
+	var waits sync.WaitGroup
+	for _, r := range runs {
+		waits.Go(func() {
+			if r.lastWait = r.wait(*waitLimit); r.lastWait != nil {
+				r.t.Logf("wait for %s: %v", r.name, r.lastWait)
+			}
+		})
+	}
+	waits.Wait()
+	runs[0].t.Logf("waited %.0f s for the pipelines", time.Since(began).Seconds())
+}
+
+func (r *lifeRun) attachAndWrite() {
+	for _, c := range r.cases {
+		if err := r.targets[c.kind].analyst.attach(c.table(), c.retyped); err != nil && c.setback == nil {
+			c.setback = fmt.Errorf("cannot use the first copy: %w", errors.Join(err, r.lastWait))
+		}
+	}
+	for _, s := range r.selected {
+		for _, tbl := range r.sourceTables(s) {
+			r.execute(statements{earlyWrites}, tbl.name)
+		}
+	}
+}
+
+// causeEvents runs the events in a seeded order. With crash, kills are spread evenly among them.
+func causeEvents(runs []*lifeRun, crash bool) {
+	type event struct {
+		*lifeRun
+		s *lifeScenario
+	}
+	var events []event
+	for _, r := range runs {
+		for _, s := range r.selected {
+			events = append(events, event{r, s})
+		}
+	}
+	seed := cmp.Or(*onlySeed, 1)
+	random, kills := rand.New(rand.NewPCG(seed, 0)), usualKills
+	random.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+	if *fullMatrix {
+		kills = len(events)
+	}
+	for i, e := range events {
+		e.execute(e.s.change, e.s.table())
+		if e.s.act != nil {
+			e.fail(e.s, e.s.act(e.lifeRun, e.s.table()))
+		}
+		if e.after != nil {
+			e.fail(e.s, e.apply(e.after))
+		}
+		if !crash || (i+1)*kills/len(events) == i*kills/len(events) {
+			continue
+		}
+		delay := time.Duration(random.IntN(1500)) * time.Millisecond
+		e.t.Logf("seed %d: kill %v after %s", seed, delay, e.s.name)
+		time.Sleep(delay)
+		e.Kill()
+		e.start()
+		if i+1 < len(events) {
+			_ = events[i+1].wait(time.Minute) // The next event must meet running tasks. The verdicts show a failure.
+		}
+	}
+}
+
+func (r *lifeRun) reloadTable(table string) error {
+	return run(r.pipeline("table", "reload", r.name, table))
+}
+
+// restoreSource replaces the source database by a backup with other rows. PostgreSQL thereby loses the slot.
+func (r *lifeRun) restoreSource(table string) error {
+	if err := run(r.pipeline("pause", r.name)); err != nil {
+		return err
+	}
+	script := "DROP DATABASE {db}; CREATE DATABASE {db}; USE {db}"
+	expand := strings.NewReplacer("{db}", r.source.name, "{user}", r.source.user).Replace
+	if r.source.isPostgres() {
+		server := testkit.PostgreSQL(r.t)
+		admin := open(r.t, "pgx", server.URL)
+		script = "ALTER DATABASE {db} ALLOW_CONNECTIONS false;" +
+			"SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE datname = '{db}';" +
+			"DROP DATABASE {db}; CREATE DATABASE {db}; GRANT CREATE ON DATABASE {db} TO {user}"
+		for statement := range strings.SplitSeq(expand(script), ";") {
+			execute(r.t, admin, statement)
+		}
+		execute(r.t, open(r.t, "pgx", server.WithDatabase(r.source.name)), expand("GRANT CREATE ON SCHEMA public TO {user}"))
+		r.source.db = open(r.t, "pgx", r.source.url()+"?default_query_exec_mode=simple_protocol")
+	} else {
+		execute(r.t, r.source.db, expand(script))
+	}
+	r.execute(statements{createTable + "; INSERT INTO {t}" + otherRows}, table)
+	return run(r.pipeline("resume", r.name))
+}
+
+// admitToView waits until the status names the view that blocks a new type. Then it lets the sink act as its owner.
+func (r *lifeRun) admitToView(c *lifeCase) error {
+	a := r.targets[c.kind].analyst.(sqlAnalyst)
+	defer execute(r.t, a.admin.db, "ALTER VIEW "+c.table()+"_view OWNER TO "+a.team)
+	var problems []api.PipelineProblem
+	for end := time.Now().Add(*waitLimit / 4); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		problems = r.currentStatus().Problems
+		for _, p := range problems {
+			if p.Fix != "" && strings.Contains(p.Message+p.Fix, c.table()+"_view") {
+				return nil
+			}
+		}
+	}
+	return fmt.Errorf("no problem of the status names the view and a fix: %+v", problems)
+}
+
+func (r *lifeRun) currentStatus() *api.PipelineStatus {
+	status, err := api.NewClient(r.REST).PipelineStatus(r.t.Context(), r.name)
+	if err != nil {
+		return &api.PipelineStatus{Problems: []api.PipelineProblem{{Message: err.Error()}}}
+	}
+	return status
+}
