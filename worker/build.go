@@ -49,6 +49,7 @@ func (w *Worker) task(
 		Logger:       u.Logger,
 		Secrets:      secrets,
 		Connector:    k.connector,
+		Pipeline:     a.Pipeline,
 		Task:         int(k.task),
 		Tasks:        int(a.TaskCount),
 		Epoch:        a.Epoch,

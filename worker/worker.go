@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/clusterclient"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/internal/telemetry/loglevel"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/code"
@@ -460,6 +461,7 @@ func (w *Worker) start(ctx context.Context, k unitKey, a *clusterv1.Assignment, 
 	}
 	u.Gate.Set(a.TargetState == clusterv1.TargetState_TARGET_STATE_PAUSED)
 	u.Progress.TopicsSince(a.TopicsSince)
+	u.Progress.Advise(health.Advisor{Connector: k.connector, Pipeline: a.Pipeline})
 	u.Progress.Deployed.Set(a.Function)
 	if a.HasOffsets {
 		u.Progress.NoteOffsets()

@@ -28,7 +28,7 @@ func (h *Herder) emptyTables(source *state.Connector, task unit) (problems []hea
 		}
 		if topics := subscribedTopics(sink, strings.Split(empty, ",")); len(topics) > 0 {
 			problems = append(problems, health.Problem{
-				Connector: source.Name, Kind: health.Finding, Severity: health.Warning,
+				Connector: source.Name, Kind: health.Finding, Severity: health.Warning, Code: connectors.CodeEmptyTableMissing,
 				Message: fmt.Sprintf("Sink %s does not create the tables of %s, because they are empty.",
 					sink.Name, strings.Join(topics, ", ")),
 				Fix: fmt.Sprintf("Set %s=true in connector %s. If the copy needs no empty tables, set it to false.",

@@ -32,6 +32,7 @@ func (h *Herder) Problems(name string) (*health.Report, error) {
 func (h *Herder) judge(c *state.Connector, units map[int32]unit) []health.Problem {
 	in := health.Connector{
 		Name: c.Name, Stopped: c.Target == commandv1.TargetState_TARGET_STATE_STOPPED, Tolerates: tolerates(c),
+		Pipeline: h.pipelineOf(c.Name),
 	}
 	for task := state.PlanningHalf; int(task) < len(c.TaskConfigs); task++ {
 		u := units[task]

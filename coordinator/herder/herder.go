@@ -560,6 +560,7 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 		if p != nil {
 			t.LagRecords, t.LagMS = p.LagRecords, p.LagMs
 			t.Tables, t.Synced = tableProgress(p)
+			t.MarkedTables = markedTables(p)
 		}
 		out.Tasks = append(out.Tasks, t)
 	}

@@ -240,6 +240,9 @@ func (h *Herder) renew(ctx context.Context, name string) error {
 
 // AlterOffsets changes offsets of a stopped connector. Those of partitions that are not named stay.
 func (h *Herder) AlterOffsets(ctx context.Context, name string, in api.Offsets) error {
+	if err := h.noteSkip(ctx, name, &in); err != nil {
+		return err
+	}
 	err := h.alterOffsets(ctx, name, in)
 	if err == nil {
 		h.noteOffsets(ctx, name, in)
@@ -338,6 +341,9 @@ func (s *stored) tell(ctx context.Context, c *state.Connector, change api.Offset
 
 // ResetOffsets forgets all offsets of a stopped connector.
 func (h *Herder) ResetOffsets(ctx context.Context, name string) error {
+	if err := h.noteSkip(ctx, name, nil); err != nil {
+		return err
+	}
 	err := h.resetOffsets(ctx, name)
 	if err == nil {
 		h.noteOffsets(ctx, name, api.Offsets{})
@@ -386,7 +392,8 @@ func (h *Herder) resetOffsets(ctx context.Context, name string) error {
 // void makes what a sink keeps of its own offsets, at its target or in its notes, count no more. The group's are changed before: when this fails the sink goes on from
 // where it was, and the request can be repeated. Of a source it says that it may have no offsets any more.
 func (h *Herder) void(ctx context.Context, p *connectors.Plugin, v *commandv1.VoidOffsets) error {
-	if p.Kind == connectors.KindTransform {
+	// A pipeline's step must know that a user has deleted its offsets, and not Kafka.
+	if p.Kind == connectors.KindTransform && h.pipelineOf(v.Connector) == "" {
 		return nil
 	}
 	r, err := h.c.Propose(ctx, &commandv1.Command{Kind: &commandv1.Command_VoidOffsets{VoidOffsets: v}})

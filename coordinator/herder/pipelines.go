@@ -48,7 +48,8 @@ func refuseAfterCutover(pipelines *pipeline.Service, connector string) error {
 // storedSpec is the JSON of a pipeline in the Raft state.
 type storedSpec struct {
 	api.PipelineSpec
-	CutOver bool `json:"cut_over,omitempty"`
+	CutOver bool     `json:"cut_over,omitempty"`
+	Skipped []string `json:"skipped,omitempty"`
 }
 
 // pipelineCluster implements pipeline.Cluster.
@@ -63,7 +64,7 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 			p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
 			var spec storedSpec
 			_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
-			p.Spec, p.CutOver = spec.PipelineSpec, spec.CutOver
+			p.Spec, p.CutOver, p.Skipped = spec.PipelineSpec, spec.CutOver, spec.Skipped
 			p.Spec.Name = stored.Name
 			for _, m := range stored.Members {
 				if connector, ok := s.Connector(m.Connector); ok {
@@ -79,7 +80,7 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 }
 
 func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
-	spec, err := json.Marshal(storedSpec{p.Spec, p.CutOver})
+	spec, err := json.Marshal(storedSpec{p.Spec, p.CutOver, p.Skipped})
 	if err != nil {
 		return err
 	}

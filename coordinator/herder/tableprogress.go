@@ -24,3 +24,15 @@ func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced ma
 	}
 	return tables, p.GetStreams().GetSynced()
 }
+
+// markedTables returns the tables of a source's task by their marks.
+func markedTables(p *clusterv1.Progress) map[string][]string {
+	if len(p.GetMarkedTables()) == 0 {
+		return nil
+	}
+	marked := map[string][]string{}
+	for mark, list := range p.MarkedTables {
+		marked[mark] = list.GetNames()
+	}
+	return marked
+}

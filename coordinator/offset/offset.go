@@ -156,6 +156,33 @@ func (g Group) Read(ctx context.Context) ([]Partition, error) {
 	return out, nil
 }
 
+// WouldSkip reports whether Alter with these offsets may leave records unread. That is also so if
+// records are already lost, because the topic or the stored offset was deleted.
+func (g Group) WouldSkip(ctx context.Context, offsets map[kafka.TopicPartition]*int64) (bool, error) {
+	a, err := kafka.NewAdmin(ctx, g.Kafka)
+	if err != nil {
+		return false, err
+	}
+	defer a.Close()
+	stored, err := a.GroupOffsets(ctx, g.Name)
+	if err != nil {
+		return false, err
+	}
+	for tp, next := range offsets {
+		first, startErr := a.ListOffsets(ctx, tp.Topic, kafka.Earliest)
+		end, endErr := a.ListOffsets(ctx, tp.Topic, kafka.Latest)
+		if err := errors.Join(startErr, endErr); err != nil && !errors.Is(err, kafka.ErrUnknownTopic) {
+			return false, err
+		}
+		// Without an offset a sink forgets its held tables, so it then needs the whole topic.
+		at, known := stored[tp]
+		if !known || at > end[tp] || next == nil && first[tp] > 0 || next != nil && *next > at {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 // ErrNoPartition means that an offset names a partition which its topic does not have.
 var ErrNoPartition = errors.New("this partition does not exist")
 

@@ -28,6 +28,7 @@ type sight struct {
 	deaths    *commandv1.Deaths
 	function  *commandv1.Function
 	round     uint64
+	pipeline  string // it never changes, so Next looks it up only for a message
 }
 
 // Next returns what to send; nil: nothing is new. Units that are claimed for another worker count as gone.
@@ -45,12 +46,13 @@ func (f *Feed) Next(s *state.State, claimed func(state.Assignment) bool) *cluste
 			return
 		}
 		units++
-		now := sight{a.Epoch, c, s.Voids(c.Name), s.Deaths(a.Unit), functionOf(s, c), f.round}
+		now := sight{a.Epoch, c, s.Voids(c.Name), s.Deaths(a.Unit), functionOf(s, c), f.round, ""}
 		was, known := f.sent[a.Unit]
 		f.sent[a.Unit] = now
 		if !known || was.epoch != now.epoch || was.connector != now.connector || was.deaths != now.deaths ||
 			was.function != now.function ||
 			!slices.Equal(was.voids, now.voids) {
+			now.pipeline = s.PipelineOf(c.Name)
 			out.Assignments = append(out.Assignments, message(c, a, now))
 		}
 	})
@@ -76,10 +78,9 @@ func AssignmentsOf(s *state.State, worker string, claimed func(state.Assignment)
 	out := &clusterv1.Assignments{Index: s.Index()}
 	s.Owned(worker, func(a state.Assignment) {
 		if c, ok := s.Connector(a.Unit.Connector); ok && due(c, a) && !claimed(a) {
-			out.Assignments = append(
-				out.Assignments,
-				message(c, a, sight{voids: s.Voids(c.Name), deaths: s.Deaths(a.Unit), function: functionOf(s, c)}),
-			)
+			out.Assignments = append(out.Assignments, message(c, a, sight{
+				voids: s.Voids(c.Name), deaths: s.Deaths(a.Unit), function: functionOf(s, c), pipeline: s.PipelineOf(c.Name),
+			}))
 		}
 	})
 	return out
@@ -115,7 +116,7 @@ func message(c *state.Connector, a state.Assignment, of sight) *clusterv1.Assign
 		return x
 	}
 	x.Config, x.TopicsSince = c.TaskConfigs[a.Unit.Task], c.TopicsSince
-	x.HasOffsets = state.HasOffsets(c, of.voids)
+	x.HasOffsets, x.Pipeline = state.HasOffsets(c, of.voids), of.pipeline
 	x.Suspected, x.Quarantine = suspected(of.deaths), quarantine(of.deaths)
 	x.Function = functionMessage(of.function)
 	for _, v := range of.voids {

@@ -50,6 +50,10 @@ func pipelineRoutes() []route {
 			about: "Resume a pipeline, and restart its failed tasks.",
 		},
 		{
+			method: http.MethodPost, path: one + "/reload", handle: reloadPipeline, out: ok(api.Pipeline{}),
+			about: "Replace the connectors and topics of a pipeline, and load all tables again.",
+		},
+		{
 			method: http.MethodPost, path: one + "/tables", handle: changePipelineTable, in: api.TableAction{},
 			out: ok(api.TableAction{}), about: "Add, remove, pause, resume or reload one table.",
 		},
@@ -136,6 +140,11 @@ func pausePipeline(s *Server, r *http.Request) (int, any, error) {
 
 func resumePipeline(s *Server, r *http.Request) (int, any, error) {
 	return http.StatusAccepted, nil, s.opts.Herder.Pipelines().Resume(r.Context(), seg(r, 3))
+}
+
+func reloadPipeline(s *Server, r *http.Request) (int, any, error) {
+	out, err := s.opts.Herder.Pipelines().Reload(r.Context(), seg(r, 3))
+	return http.StatusOK, out, err
 }
 
 func changePipelineTable(s *Server, r *http.Request) (int, any, error) {

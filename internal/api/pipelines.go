@@ -152,6 +152,10 @@ const (
 // PipelineProblem is a problem in a plan or a status.
 type PipelineProblem struct {
 	Severity string `json:"severity" enum:"error,warning,note"`
+	// Code is the kind of problem; see docs/reference/findings.md.
+	Code string `json:"code,omitempty"`
+	// Action is the part of Fix that a command of Millrace does.
+	Action string `json:"action,omitempty"`
 	// Part is the name of the source or target in the spec.
 	Part    string `json:"part"`
 	Table   string `json:"table,omitempty"`

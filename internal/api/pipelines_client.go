@@ -65,6 +65,12 @@ func (c *Client) ResumePipeline(ctx context.Context, name string) error {
 	return c.Do(ctx, http.MethodPut, pipelinePath(name)+"/resume", nil, nil)
 }
 
+// ReloadPipeline replaces the connectors and topics of a pipeline, which then loads all tables again.
+func (c *Client) ReloadPipeline(ctx context.Context, name string) (out *Pipeline, err error) {
+	err = c.Do(ctx, http.MethodPost, pipelinePath(name)+"/reload", nil, &out)
+	return out, err
+}
+
 // ChangeTable adds, removes, pauses, resumes or reloads a table. The result has the table's full name.
 func (c *Client) ChangeTable(ctx context.Context, pipeline string, in TableAction) (out *TableAction, err error) {
 	err = c.Do(ctx, http.MethodPost, pipelinePath(pipeline)+"/tables", in, &out)

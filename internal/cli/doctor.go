@@ -26,6 +26,19 @@ type finding struct {
 	Fix      string `json:"fix"`
 }
 
+// codedFinding is a finding with the code of a connector's problem. Those of nodes and brokers have none.
+type codedFinding struct {
+	finding
+	Code connectors.Code `json:"code,omitempty"`
+}
+
+func withoutCodes(list []finding) (out []codedFinding) {
+	for _, f := range list {
+		out = append(out, codedFinding{finding: f})
+	}
+	return out
+}
+
 const (
 	severe = health.Error
 	minor  = health.Warning
@@ -43,16 +56,17 @@ func newDoctorCommand(c *client) *cobra.Command {
 			whole := cmd.Context()
 			ctx, cancel := context.WithTimeout(whole, 30*time.Second)
 			defer cancel()
-			list, cluster := c.examineCluster(ctx)
+			found, cluster := c.examineCluster(ctx)
+			list := withoutCodes(found)
 			if cluster != nil {
-				list = append(list, c.examineNodes(ctx, cluster)...)
+				list = append(list, withoutCodes(c.examineNodes(ctx, cluster))...)
 				list = append(list, c.examineConnectors(ctx)...)
 			}
 			ctx, cancel = context.WithTimeout(whole, 30*time.Second)
 			defer cancel()
 			cmd.SetContext(ctx)
 			if len(brokers) > 0 || cluster != nil && (!cluster.EmbeddedBroker || trial) {
-				list = append(list, c.examineBrokers(cmd, brokers, trial)...)
+				list = append(list, withoutCodes(c.examineBrokers(cmd, brokers, trial))...)
 			}
 			return c.report(cmd, list)
 		},
@@ -222,14 +236,15 @@ func doctorSource(c *client) *cobra.Command {
 	return cmd
 }
 
-func examineSource(ctx context.Context, given map[string]string) (list []finding, err error) {
+func examineSource(ctx context.Context, given map[string]string) (list []codedFinding, err error) {
 	p, ok := connectors.Lookup(given[config.ConnectorClass])
 	if !ok {
 		return nil, fault.New(fault.Invalid, "unknown connector.class %q; `millrace connector plugins` lists the classes. %s",
 			given[config.ConnectorClass], config.HowToInstall(given[config.ConnectorClass]))
 	}
 	for _, x := range config.Check(ctx, p, given) {
-		list = append(list, finding{severe, x.Key, x.Message, ""}) // a problem's message says the way out
+		// A problem's message says the way out.
+		list = append(list, codedFinding{finding{severe, x.Key, x.Message, ""}, connectors.CodeInvalidConfig})
 	}
 	if len(list) > 0 || p.Diagnose == nil {
 		return list, nil
@@ -240,20 +255,20 @@ func examineSource(ctx context.Context, given map[string]string) (list []finding
 		return nil, fault.New(fault.Unavailable, "%v", config.NewRedactor(given).Error(err))
 	}
 	for _, d := range found {
-		list = append(list, finding{minor, p.Class, d.Message, d.Fix})
+		list = append(list, codedFinding{finding{minor, p.Class, d.Message, d.Fix}, d.Code})
 	}
 	return list, nil
 }
 
 // report shows findings and returns the error that sets the exit code.
-func (c *client) report(cmd *cobra.Command, list []finding) error {
+func (c *client) report(cmd *cobra.Command, list []codedFinding) error {
 	if list == nil {
-		list = []finding{}
+		list = []codedFinding{}
 	}
 	errs := 0
 	err := c.show(cmd, list, func(w io.Writer) {
 		for _, f := range list {
-			say(w, "%s: %s: %s\n", f.Severity, f.Part, lines(f.Message, "  "))
+			say(w, "%s: %s: %s%s\n", f.Severity, f.Part, lines(f.Message, "  "), codeTag(string(f.Code)))
 			if f.Fix != "" {
 				say(w, "  fix: %s\n", lines(f.Fix, "    "))
 			}

@@ -19,7 +19,7 @@ func newPipelineCommand(c *client) *cobra.Command {
 	cmd.AddCommand(
 		pipelineCreateCommand(c), pipelinePlanCommand(c), pipelineStatusCommand(c), pipelineWaitCommand(c),
 		pipelineListCommand(c), pipelineGetCommand(c), pipelineDeleteCommand(c), pipelineTableCommand(c),
-		newPipelineVerifyCommand(c), newPipelineCutoverCommand(c),
+		pipelineReloadCommand(c), newPipelineVerifyCommand(c), newPipelineCutoverCommand(c),
 		pipelineStateCommand(c, "pause", "Pause a pipeline", (*api.Client).PausePipeline),
 		pipelineStateCommand(c, "resume", "Resume a pipeline, and restart its failed tasks", (*api.Client).ResumePipeline),
 	)
@@ -121,6 +121,24 @@ func pipelineDeleteCommand(c *client) *cobra.Command {
 	cmd.Flags().BoolVar(&clean, "clean", false,
 		"Also remove its replication slots, publications and topics. Otherwise the command lists them.")
 	return cmd
+}
+
+func pipelineReloadCommand(c *client) *cobra.Command {
+	return &cobra.Command{
+		Use: "reload NAME", Short: "Load all tables again, for example after lost records", Args: cobra.ExactArgs(1),
+		Long: "Replace the connectors and topics of a pipeline, and load all tables again.\n" +
+			"Changes that still wait in Kafka are discarded, so a history copy lacks their versions.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p, err := c.api().ReloadPipeline(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			return c.show(cmd, p, func(w io.Writer) {
+				say(w, "pipeline %s is reloading\n", args[0])
+				showLeftovers(w, p.Leftovers)
+			})
+		},
+	}
 }
 
 func pipelineStateCommand(c *client, verb, short string, call func(*api.Client, context.Context, string) error,

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
@@ -24,7 +26,7 @@ func (c *client) healthOf(ctx context.Context, name string) ([]health.Problem, e
 }
 
 // examineConnectors returns the problems of all connectors, and the dead letters that wait for a replay.
-func (c *client) examineConnectors(ctx context.Context) (list []finding) {
+func (c *client) examineConnectors(ctx context.Context) (list []codedFinding) {
 	problems, err := c.healthOf(ctx, "")
 	if fault.KindOf(err) == fault.NotFound { // the leader runs an older version
 		var all map[string]api.Expanded
@@ -33,20 +35,20 @@ func (c *client) examineConnectors(ctx context.Context) (list []finding) {
 	}
 	if err != nil {
 		message := fmt.Sprintf("Cannot read the states of the connectors: %v", err)
-		return []finding{{minor, "connectors", message, "Try again."}}
+		return []codedFinding{{finding{minor, "connectors", message, "Try again."}, connectors.CodeCheckFailed}}
 	}
 	for _, p := range problems {
-		list = append(list, finding{p.Severity, "connector " + p.Connector, p.Message, p.Fix})
+		list = append(list, codedFinding{finding{p.Severity, "connector " + p.Connector, p.Message, p.Fix}, p.Code})
 	}
 	// A task forgets its count of rejected records when it restarts, but their dead letters stay.
 	queues, _ := c.api().DeadLetters(ctx) // examineBrokers reports brokers that do not answer
 	for _, q := range queues {
 		if q.Records > 0 {
-			list = append(list, finding{
+			list = append(list, codedFinding{finding{
 				minor, "topic " + q.Topic,
 				fmt.Sprintf("%d dead letters of %s have not been replayed.", q.Records, strings.Join(q.Connectors, ", ")),
-				"See millrace dlq show " + q.Topic + ", fix the cause, and replay them.",
-			})
+				"See " + shell.Command("millrace dlq show", q.Topic) + ", fix the cause, and replay them.",
+			}, connectors.CodeRecordsRejected})
 		}
 	}
 	return list
@@ -79,13 +81,21 @@ func showDataProblems(w io.Writer, problems []health.Problem, p *api.Progress) {
 		if !x.LosesData() {
 			continue
 		}
-		say(w, "%s: %s\n  fix: %s\n", x.Severity, lines(x.Message, "  "), lines(x.Fix, "    "))
+		say(w, "%s: %s%s\n  fix: %s\n", x.Severity, lines(x.Message, "  "), codeTag(string(x.Code)), lines(x.Fix, "    "))
 		for _, t := range p.Tasks {
 			if before, _, found := strings.Cut(t.Detail[notice], x.Message); found {
 				t.Detail[notice] = strings.TrimSuffix(before, "; ")
 			}
 		}
 	}
+}
+
+// codeTag returns the end of a problem's line, which names its code.
+func codeTag(code string) string {
+	if code == "" {
+		return ""
+	}
+	return " [" + code + "]"
 }
 
 // warningsOf summarizes the problems of a connector that its tasks' states do not show.

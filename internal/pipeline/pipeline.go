@@ -25,6 +25,8 @@ type Pipeline struct {
 	Members []Member
 	// CutOver means that a cut-over has begun, so an application may write to the copies.
 	CutOver bool
+	// Skipped names the sinks and steps that a user has made skip records. A reload replaces them.
+	Skipped []string
 }
 
 // RefuseAfterCutover returns a conflict after a cut-over. It guards the requests that can overwrite the copies.

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // planTime is below the timeouts of REST and its client.
@@ -141,8 +142,12 @@ func withoutURLKey(problem configdef.Problem) string {
 
 func (p *planner) add(severity, part string, findings ...connectors.Finding) {
 	for _, f := range findings {
+		if f.Action == connectors.ActionExclude { // no command can change a pipeline that is only planned
+			f.Fix, f.Action = strings.TrimPrefix(f.Fix+", or add the table to exclude", ", or "), ""
+		}
 		p.out.Problems = append(p.out.Problems, api.PipelineProblem{
-			Severity: severity, Part: part, Table: f.Table, Message: f.Message, Fix: f.Fix,
+			Severity: severity, Code: string(f.Code), Action: string(f.Action), Part: part, Table: f.Table,
+			Message: f.Message, Fix: health.Advisor{Pipeline: p.spec.Name}.Fix(f),
 		})
 	}
 }

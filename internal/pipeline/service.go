@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -107,7 +106,7 @@ func (s *Service) prepare(spec api.PipelineSpec) (*change, error) {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	c.next = &Pipeline{Spec: spec, ID: old.ID, Index: old.Index, Members: c.expand(old.ID, s.cluster.TopicPrefix())}
-	c.next.CutOver = old.CutOver
+	c.next.CutOver, c.next.Skipped = old.CutOver, old.Skipped
 	if old.Index == 0 {
 		c.action = api.PlanCreate
 	} else if c.changes = diff(old.Spec, spec); len(c.changes) == 0 {
@@ -115,9 +114,8 @@ func (s *Service) prepare(spec api.PipelineSpec) (*change, error) {
 	} else if needsReload(old, c.next.Members) {
 		c.action = api.PlanReload
 	}
-	for (c.action == api.PlanCreate || c.action == api.PlanReload) && c.next.ID == old.ID {
-		c.next.ID = fmt.Sprintf("%06x", rand.N(1<<24))
-		c.next.Members = c.expand(c.next.ID, s.cluster.TopicPrefix())
+	if c.action == api.PlanCreate || c.action == api.PlanReload {
+		s.renew(c)
 	}
 	return c, nil
 }

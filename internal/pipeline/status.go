@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -111,25 +112,22 @@ func (o observation) tables() []api.PipelineTable {
 
 // isReloaded reports whether the source follows a table by repeated reloads, so that its copies lag behind the others.
 func (o observation) isReloaded(t api.TableProgress) bool {
-	for _, task := range o.reports[t.Source].Tasks {
-		for _, key := range []string{"polled_tables", "reloaded_tables", "reloads_waiting"} {
-			if strings.Contains(","+task.Detail[key]+",", ","+t.Table+",") { // a name can contain a comma
-				return true
-			}
-		}
-	}
-	return false
+	return slices.Contains(marked(o.reports[t.Source].Tasks,
+		connectors.MarkPolled, connectors.MarkReloaded, connectors.MarkReloadWaiting), t.Table)
 }
 
-// HelperTables returns the tables of online schema changes, which the tasks of a source leave out.
-func HelperTables(tasks []api.TaskProgress) (tables []string) {
+// marked returns the tables to which the tasks of a source have given one of the marks.
+func marked(tasks []api.TaskProgress, marks ...connectors.TableMark) (tables []string) {
 	for _, task := range tasks {
-		if list := task.Detail["helper_tables"]; list != "" {
-			tables = append(tables, strings.Split(list, ",")...)
+		for _, mark := range marks {
+			tables = append(tables, task.MarkedTables[string(mark)]...)
 		}
 	}
 	return tables
 }
+
+// HelperTables returns the tables of online schema changes, which the tasks of a source leave out.
+func HelperTables(tasks []api.TaskProgress) []string { return marked(tasks, connectors.MarkHelper) }
 
 // looksUpDocuments reports whether a source reads a document after its update, and so can get a later version.
 func (m Member) looksUpDocuments() bool {
@@ -168,7 +166,9 @@ func (o observation) isPaused() bool {
 	return !slices.ContainsFunc(o.Members, func(m Member) bool { return m.State == running })
 }
 
-func (o observation) resumeCommand() string { return "millrace pipeline resume " + o.Spec.Name }
+func (o observation) resumeCommand() string {
+	return shell.Command("millrace pipeline resume", o.Spec.Name)
+}
 
 // concerns returns the problems of a member, except the normal wait for a worker and those of removed tables.
 func (o observation) concerns(m Member) []health.Problem {
@@ -178,32 +178,34 @@ func (o observation) concerns(m Member) []health.Problem {
 			removed[t.Table] = !selected(t.Table)
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(o.reports[m.Name].Problems), func(p health.Problem) bool {
+	return slices.DeleteFunc(slices.Concat(o.reports[m.Name].Problems, o.skipped(m)), func(p health.Problem) bool {
 		return p.Kind == health.Unassigned && p.Severity == health.Warning || removed[p.Table]
 	})
 }
 
-var stepNumber = regexp.MustCompile(`\.step(\d+)\.\w+$`)
+// stepNumber returns the place of a step's connector in the spec, from 1. Only the first step may
+// lack a connector, so it counts from the end.
+func (o observation) stepNumber(step Member) int {
+	chain := slices.DeleteFunc(o.With(api.RoleStep), func(m Member) bool { return m.Part != step.Part })
+	return len(o.Spec.Steps) - len(chain) + 1 + slices.IndexFunc(chain, func(m Member) bool { return m.Name == step.Name })
+}
 
 func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
-	if p.Kind == health.Failed {
-		p.Fix = "Fix the cause, then run " + o.resumeCommand() + "."
-		if slices.ContainsFunc(o.reports[m.Name].Tasks, func(t api.TaskProgress) bool { return t.RetryAtUnixMS > 0 }) {
-			p.Severity, p.Fix = health.Warning, "The task retries by itself, and continues when the cause has ended."
-		} else if m.Role == api.RoleSource && strings.Contains(p.Message, "reset the connector's offsets") {
-			p.Fix = fmt.Sprintf("Fix the cause. To load all tables again, run millrace connector stop %s, "+
-				"millrace connector offsets reset %[1]s, and %s.", m.Name, o.resumeCommand())
+	retries := func(t api.TaskProgress) bool { return t.RetryAtUnixMS > 0 }
+	if p.Kind == health.Failed && slices.ContainsFunc(o.reports[m.Name].Tasks, retries) {
+		p.Severity = health.Warning
+		p.Fix = "The task retries by itself, and continues when the cause has ended."
+		if fix := (health.Advisor{Pipeline: o.Spec.Name}).Fix(connectors.Finding{Action: p.Action}); fix != "" {
+			p.Fix += " If it does not end, " + fix
 		}
 	}
-	if n := stepNumber.FindStringSubmatch(m.Name); n != nil && m.Role == api.RoleStep {
-		p.Message = "Step " + n[1] + ": " + p.Message
+	if m.Role == api.RoleStep {
+		p.Message = fmt.Sprintf("Step %d: %s", o.stepNumber(m), p.Message)
 	}
-	for _, source := range o.With(api.RoleSource) {
-		p.Fix = strings.NewReplacer("connector snapshot "+source.Name, "pipeline table reload "+o.Spec.Name,
-			"with table.events.enabled=true in the source", "with millrace pipeline table reload "+o.Spec.Name+" TABLE",
-			"; the sink needs truncate.enabled=true", "").Replace(p.Fix)
+	return api.PipelineProblem{
+		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
+		Message: p.Message, Fix: p.Fix,
 	}
-	return api.PipelineProblem{Severity: p.Severity, Part: m.Part, Table: p.Table, Message: p.Message, Fix: p.Fix}
 }
 
 func (o observation) problems() []api.PipelineProblem {
@@ -211,7 +213,7 @@ func (o observation) problems() []api.PipelineProblem {
 	for _, m := range o.Members {
 		if m.State != running && !o.isPaused() {
 			problems = append(problems, api.PipelineProblem{
-				Severity: api.SeverityWarning, Part: m.Part, Fix: o.resumeCommand(),
+				Severity: api.SeverityWarning, Code: string(connectors.CodeConnectorPaused), Part: m.Part, Fix: o.resumeCommand(),
 				Message: fmt.Sprintf("Connector %s is paused or stopped.", m.Name),
 			})
 		}
@@ -232,7 +234,7 @@ func (o observation) idleSteps(tables []api.PipelineTable) (problems []api.Pipel
 			matches := matcher(pattern)
 			if !slices.ContainsFunc(tables, func(t api.PipelineTable) bool { return matches(t.Table) }) {
 				problems = append(problems, api.PipelineProblem{
-					Severity: api.SeverityWarning, Part: fmt.Sprint("step ", i+1),
+					Severity: api.SeverityWarning, Code: string(connectors.CodeNoMatch), Part: fmt.Sprint("step ", i+1),
 					Message: fmt.Sprintf("No table matches %q. If the table was renamed, its rows now bypass the step.", pattern),
 					Fix:     "Correct the step's tables with millrace apply, which reloads the copies.",
 				})
@@ -246,7 +248,7 @@ func (o observation) idleSteps(tables []api.PipelineTable) (problems []api.Pipel
 func (o observation) markFindings(status *api.PipelineStatus) {
 	causes := map[[2]string]string{}
 	for _, p := range status.Problems {
-		if p.Table != "" || p.Severity == api.SeverityError {
+		if p.Table != "" || p.Severity == api.SeverityError || p.Code == string(connectors.CodeRecordsLost) {
 			causes[[2]string{p.Part, p.Table}] = p.Message
 		}
 	}
@@ -305,7 +307,8 @@ func (o observation) notes(tables []api.PipelineTable) []string {
 	for _, m := range o.With(api.RoleSource) {
 		if helpers := HelperTables(o.reports[m.Name].Tasks); len(helpers) > 0 {
 			notes = append(notes, m.Part+": These tables of online schema changes are not copied: "+enumerate(helpers)+
-				". If one is an ordinary table, copy it with millrace pipeline table reload.")
+				". If one is an ordinary table, copy it with "+
+				shell.Command("millrace pipeline table reload", o.Spec.Name, "TABLE"))
 		}
 		for _, loss := range formatLosses(m.Config) {
 			notes = append(notes, m.Part+": "+loss)

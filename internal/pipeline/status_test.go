@@ -20,8 +20,8 @@ func TestStatusAndSync(t *testing.T) {
 	t.Parallel()
 	const source, sink, table = "shop.source.id", "shop.target.id", "shop.orders"
 	finding := []health.Problem{{Kind: health.Finding, Severity: health.Warning, Table: table, Message: "x"}}
-	detail := func(key, value string) func(*scene) {
-		return func(s *scene) { s.source.Tasks[0].Detail = map[string]string{key: value} }
+	mark := func(mark string, tables ...string) func(*scene) {
+		return func(s *scene) { s.source.Tasks[0].MarkedTables = map[string][]string{mark: tables} }
 	}
 	for i, c := range []struct {
 		want  string // states of pipeline and table, whole transactions, outcome of a wait
@@ -29,10 +29,11 @@ func TestStatusAndSync(t *testing.T) {
 	}{
 		{"streaming streaming true done", func(*scene) {}},
 		{"streaming streaming true waits", func(s *scene) { s.sink.Tasks[0].Synced[source] = 6 }},
-		{"streaming streaming false done", detail("polled_tables", table)},
-		{"streaming streaming false done", detail("reloaded_tables", "shop.a,"+table)},
-		{"streaming streaming false done", detail("reloads_waiting", table+",shop.z")},
-		{"streaming streaming true done", detail("reloads_waiting", table+"2")},
+		{"streaming streaming false done", mark("polled_tables", table)},
+		{"streaming streaming false done", mark("reloaded_tables", "shop.a", table)},
+		{"streaming streaming false done", mark("reloads_waiting", table, "shop.z")},
+		{"streaming streaming true done", mark("reloads_waiting", table+",2")},
+		{"degraded degraded true final", func(s *scene) { s.Skipped = []string{sink} }},
 		{"starting streaming true obstacle", func(s *scene) { s.source.Current = false }},
 		{"loading catching-up false waits", func(s *scene) { s.table.State = api.TableCatchingUp }},
 		{"degraded suspended false obstacle", func(s *scene) { s.table.State = api.TableSuspended }},

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -124,7 +125,8 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 	}
 	for _, t := range tables {
 		if slices.Contains(o.Spec.Paused, t.Table) {
-			return fmt.Sprintf("table %s is paused; use millrace pipeline table resume", t.Table), true
+			return fmt.Sprintf("table %s is paused; use %s", t.Table,
+				shell.Command("millrace pipeline table resume", o.Spec.Name, t.Table)), true
 		}
 		if t.State == api.TableSuspended {
 			cause = fmt.Sprintf("%s: table %s is suspended: %s", t.Target, t.Table, t.Cause)
@@ -138,7 +140,8 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 		}
 		report := o.reports[m.Name]
 		for _, p := range o.concerns(m) {
-			if p.Kind == health.Failed && report.Current && slices.ContainsFunc(report.Tasks, gaveUp) {
+			final := p.Kind == health.Failed && report.Current && slices.ContainsFunc(report.Tasks, gaveUp)
+			if final || p.Kind == health.Finding && p.Action == connectors.ActionReset {
 				return describeProblem(o.problemOf(m, p)), true
 			}
 			if p.Kind != health.Stalled && !differs[[2]string{m.Part, p.Table}] { // large transactions stall tasks

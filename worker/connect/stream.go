@@ -183,6 +183,9 @@ func failure(f *connectorv1.Failure, log *slog.Logger) error {
 		log.Debug("the plugin has failed", "trace", f.Trace)
 	}
 	err := errors.New(f.Message)
+	if f.Code != "" || f.Action != "" {
+		err = connectors.WithCode(err, connectors.Code(f.Code), connectors.Action(f.Action))
+	}
 	if f.Restart {
 		return connectors.Restart(err)
 	}

@@ -148,6 +148,10 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	if err != nil {
 		return err
 	}
+	defer func() { err = d.NoteGap(ctx, admin, err) }()
+	if err := checkGap(ctx, d, admin, o.Output, runner.Input{Partitions: mine, Stored: stored}); err != nil {
+		return err
+	}
 	var state *taskState
 	if o.State != nil {
 		connected() // other tasks must not wait for a long restore
@@ -163,6 +167,9 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		producer.AddOffsets(d.Settings.Group, begun) // others may be in the group, and an older owner is fenced
 		return producer.Commit(ctx)
 	})
+	if err == nil {
+		err = d.CheckRange(ctx, admin, from)
+	}
 	if err != nil {
 		return err
 	}

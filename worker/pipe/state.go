@@ -61,15 +61,17 @@ func openState(ctx context.Context, d runner.Deps, o *StateOptions, admin *kafka
 	}
 	s := &taskState{Store: store, topic: keyed.Changelog(d.Settings.Group)}
 	purpose := keyed.Wrap(strconv.AppendQuote(nil, o.Purpose), 0)
-	reset := "stop the connector, and run millrace connector offsets reset " + d.Connector
+	damaged := func(format string) error {
+		return connectors.WithCode(fmt.Errorf(format, s.topic), connectors.CodeStateDamaged, connectors.ActionReset)
+	}
 	switch err = s.restore(ctx, d, admin); {
 	case err != nil:
 	case !hasOffsets:
 		err = s.reset(ctx, producer, purpose)
 	case s.Get(purposeKey) == nil:
-		err = fmt.Errorf("the connector has offsets, but topic %s does not have its state: %s", s.topic, reset)
+		err = damaged("the connector has offsets, but topic %s does not have its state")
 	case !bytes.Equal(s.Get(purposeKey), purpose):
-		err = fmt.Errorf("the state in topic %s was built with another config: undo the change, or %s", s.topic, reset)
+		err = damaged("the state in topic %s was built with another config; to keep the state, undo the change")
 	}
 	if err != nil {
 		s.Close()

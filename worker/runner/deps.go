@@ -131,6 +131,8 @@ type Deps struct {
 	// StateDir is the node's folder for the state of functions.
 	StateDir string
 
+	// Pipeline is the name of the connector's pipeline; empty: it has none.
+	Pipeline    string
 	Connector   string
 	Task, Tasks int
 	Epoch       uint64
@@ -463,15 +465,6 @@ func (d Deps) StartOffsets(ctx context.Context, a *kafka.Admin, mine []kafka.Top
 	return out, a.CommitGroup(ctx, d.Settings.Group, list)
 }
 
-// Explain adds the way out to an error of reading the input.
-func (d Deps) Explain(err error) error {
-	if errors.Is(err, kafka.ErrOutOfRange) {
-		return fmt.Errorf(`%w: records were deleted before the task had read them, or the topic was created again. To continue with the records that exist, stop the connector and delete the partition's offset: millrace connector offsets set %s -f FILE, with "offset": null`,
-			err, d.Connector)
-	}
-	return err
-}
-
 // RenewOffsets is how often a group's offsets are stored again where nothing comes. Kafka forgets those of a group without members, as all of ours are, when they
 // are older than offsets.retention.minutes (a week), though a task is at work; it would begin anew then, and do all again that the topic still holds. Of a group
 // that Kafka Connect had before, it forgets all offsets at once, however new, a week after the last member has left: that must not last long.
@@ -524,8 +517,9 @@ func (d Deps) unclear(offsets map[kafka.TopicPartition]int64, why string) error 
 		list = append(list, fmt.Sprintf("%v up to offset %d", tp, o))
 	}
 	slices.Sort(list)
-	return fmt.Errorf("the target has %s, but %s. Stop the connector, and either restart from the first record (millrace connector offsets reset %s), or set the offsets to continue from (millrace connector offsets set %s -f FILE)",
-		strings.Join(list, ", "), why, d.Connector, d.Connector)
+	return d.Stranded(fmt.Errorf("the target has %s, but %s", strings.Join(list, ", "), why), connectors.CodeStateDamaged,
+		fmt.Sprintf("Stop the connector, and either restart from the first record (%s), or set the offsets to continue "+
+			"from (%s -f FILE)", d.Command("connector offsets reset"), d.Command("connector offsets set")))
 }
 
 const (

@@ -68,7 +68,7 @@ func (n noticing) Unwrap() slog.Handler { return n.Handler }
 func (p *Progress) forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.notices, p.findings = nil, nil
+	p.notices, p.findings, p.marked = nil, nil, nil
 }
 
 // Notice adds a sentence to what status shows beside the task's own details.

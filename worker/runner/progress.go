@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
@@ -45,9 +46,13 @@ type Progress struct {
 	notices []string
 	// findings are the current findings of each check of the connector.
 	findings map[string][]connectors.Finding
-	rateAt   time.Time
-	rateN    uint64
-	rate     float64
+	advisor  health.Advisor
+	// sources has the source connector of each table.
+	sources map[string]string
+	marked  map[string]*clusterv1.TableNames
+	rateAt  time.Time
+	rateN   uint64
+	rate    float64
 	// schemas are the latest changes of captured tables' columns.
 	schemas []*clusterv1.SchemaChange
 	// topics used since the list was reset, which since names.
@@ -257,7 +262,7 @@ func (p *Progress) Message() *clusterv1.Progress {
 		p.rateAt, p.rateN = time.Now(), m.RecordsOut
 	}
 	m.RecordsPerSecond = p.rate
-	m.Findings = p.shownFindings()
+	m.Findings, m.MarkedTables = p.shownFindings(), maps.Clone(p.marked)
 	m.Detail, m.SchemaChanges = p.details(m.Findings), slices.Clone(p.schemas)
 	if f := m.FunctionState; f != nil {
 		f.Error = p.hide(f.Error)

@@ -49,7 +49,7 @@ func (d Deps) Open(open func(connectors.TaskContext) error) error {
 	return open(connectors.TaskContext{
 		Connector: d.Connector, Task: d.Task, Tasks: d.Tasks, Epoch: d.Epoch, Config: d.Config, ClusterID: d.ClusterID,
 		Logger: log, Report: d.Progress.Report, Moved: d.Live.Moved,
-		SchemaChanged: d.Progress.SchemaChanged,
+		SchemaChanged: d.Progress.SchemaChanged, Marks: d.Progress.markTables,
 		Findings: func(check string, findings []connectors.Finding) {
 			d.Progress.setFindings(d.Logger, check, findings)
 		},

@@ -181,8 +181,11 @@ func (u *Unit) fail(ctx context.Context, err error) {
 		n, limit, again = u.crashes, u.Policy.Crashes, true
 	}
 	u.mu.Unlock()
+	code, action := connectors.CodeOf(err)
+	text := trace(err) + u.Progress.wayOut(action)
 	st := func(s *clusterv1.UnitStatus) {
-		s.State, s.Trace, s.Failure, s.Attempts, s.MaxAttempts = clusterv1.State_STATE_FAILED, trace(err), kind, int32(n), int32(limit)
+		s.State, s.Trace, s.Code, s.Action = clusterv1.State_STATE_FAILED, text, string(code), string(action)
+		s.Failure, s.Attempts, s.MaxAttempts = kind, int32(n), int32(limit)
 	}
 	if !again || limit > 0 && n >= limit {
 		u.Logger.Error("task failed; it does not restart by itself", "err", err, "attempt", n, "limit", limit)
@@ -333,7 +336,7 @@ func (u *Unit) Up() {
 		if u.Gate.Resting() { // asked here, so that of two reports the later one has the newer word
 			s.State = clusterv1.State_STATE_PAUSED
 		}
-		s.Trace, s.Failure, s.RetryAtUnixMs, s.Move = "", "", 0, false
+		s.Trace, s.Code, s.Action, s.Failure, s.RetryAtUnixMs, s.Move = "", "", "", "", 0, false
 		if u.failures == 0 {
 			s.Attempts, s.MaxAttempts = 0, 0
 		}

@@ -83,6 +83,9 @@ type catalog struct {
 	reported      time.Time
 }
 
+// unescapePaused restores the characters that a name in the list of paused tables cannot contain.
+var unescapePaused = strings.NewReplacer(`\x2c`, ",", `\x20`, " ")
+
 func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
 	c := &catalog{
 		Deps: d, store: s, paused: map[string]bool{}, byName: map[tableKey]*table{}, byID: map[tableKey]*table{},
@@ -94,7 +97,7 @@ func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
 	}
 	for name := range strings.SplitSeq(d.Config[connectors.PausedTablesKey], ",") {
 		if name = strings.TrimSpace(name); name != "" {
-			c.paused[name] = true
+			c.paused[name], c.paused[unescapePaused.Replace(name)] = true, true
 		}
 	}
 	return c
@@ -267,10 +270,15 @@ func (c *catalog) count(records []record.Record, from []kafka.Fetched) {
 	}
 }
 
+// truncates reports whether a reload removes the rows that it does not find.
+func (c *catalog) truncates() bool {
+	return strings.EqualFold(strings.TrimSpace(c.Config["truncate.enabled"]), "true")
+}
+
 // supersededBefore returns the offset before which the copy needs none of a table's records, because a complete reload
 // or a drop follows. It returns 0 if there is no such offset.
 func (c *catalog) supersededBefore(t *table) int64 {
-	if !strings.EqualFold(strings.TrimSpace(c.Config["truncate.enabled"]), "true") {
+	if !c.truncates() {
 		return 0 // the reload would leave the rows of skipped deletes
 	}
 	successor := c.byName[tableKey{t.tp, t.Successor}]

@@ -69,11 +69,15 @@ func (f *tableFindings) set(
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.load(ctx)
+	f.Progress.NoteSource(e.Name, e.Connector)
 	table := partitionNote(tp) + e.Origin + "/" + e.Name
 	rows, columns := table+"/rows", table+"/columns"
-	if found != nil && e.Kind != connectors.TableDropped {
-		found.Fix += fmt.Sprintf("; then run millrace connector snapshot %s %s, which also withdraws this finding",
-			e.Connector, e.Name)
+	if found != nil {
+		found.Source = e.Connector
+		// The reload repeats the event, which withdraws the finding.
+		if found.Action == "" && e.Kind != connectors.TableDropped && found.Code != connectors.CodeRemovedColumnKept {
+			found.Action = connectors.ActionReload
+		}
 	}
 	switch e.Kind {
 	case connectors.TableReloadEnded:

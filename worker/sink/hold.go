@@ -27,6 +27,8 @@ type hold struct {
 	// Cause is the error of the message at offset Failed. It is empty if the table is paused or catching up.
 	Cause  string `json:"cause,omitempty"`
 	Failed int64  `json:"failed,omitempty"`
+	// Code is that of the error, if it has one.
+	Code connectors.Code `json:"code,omitempty"`
 	// SinceMS is the time of the message at Next, in Unix ms.
 	SinceMS int64 `json:"since_ms"`
 
@@ -150,6 +152,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 	if b, ok := errors.AsType[*connectors.BlockedError](cause); ok {
 		h.target = b.Table
 	}
+	h.Code, _ = connectors.CodeOf(cause)
 	if hide := l.Settings.Dead.Hide; hide != nil {
 		cause = hide(cause)
 	}

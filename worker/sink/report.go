@@ -114,22 +114,24 @@ func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
 }
 
 func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
-	what, cause := "table "+t.Name, h.Cause
-	fix := "correct the cause before Kafka deletes the records; the sink then continues by itself"
-	reload := fmt.Sprintf("reload the table (millrace connector snapshot %s %s; the sink needs truncate.enabled=true)",
-		cmp.Or(t.Source, "SOURCE"), t.Name)
-	switch {
-	case t.Name == "" && h.lost:
-		what, cause = "topic "+t.tp.Topic, causeLost
-		fix = "stop the connector, delete the topic's offsets (millrace connector offsets set), and load the table again"
-	case t.Name == "":
-		what = "topic " + t.tp.Topic
-	case h.lost:
-		cause, fix = causeLost, reload
-	default:
-		fix += ". If you correct a row at the source, " + reload
+	f := connectors.Finding{
+		Code: cmp.Or(h.Code, connectors.CodeTableSuspended), Table: cmp.Or(t.Name, h.target), Source: t.Source,
+		Fix: "correct the cause before Kafka deletes the records; the sink then continues by itself",
 	}
-	return connectors.Finding{
-		Table: cmp.Or(t.Name, h.target), Message: fmt.Sprintf("The sink has suspended %s: %s", what, cause), Fix: fix,
+	what, cause := "topic "+t.tp.Topic, h.Cause
+	if h.lost {
+		f.Code, cause = connectors.CodeRecordsLost, causeLost
+		f.Fix = "stop the connector, delete the topic's offsets (millrace connector offsets set), and load the table again"
 	}
+	if t.Name != "" {
+		what, f.Action = "table "+t.Name, connectors.ActionReload
+		if f.Fix += ". If a row is the cause, correct it at the source"; h.lost {
+			f.Fix = ""
+		}
+		if !c.truncates() {
+			f.Fix = strings.TrimPrefix(f.Fix+"; set truncate.enabled=true", "; ")
+		}
+	}
+	f.Message = fmt.Sprintf("The sink has suspended %s: %s", what, cause)
+	return f
 }

@@ -47,7 +47,9 @@ const fetchBytes = 8 << 20
 // Run runs the task until ctx ends or it fails.
 //
 // Messages go through the function, if there is one, before they are decoded.
-func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decoder, function *pipe.Options) error {
+func Run(
+	ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decoder, function *pipe.Options,
+) (err error) {
 	connected, err := d.Connect(ctx)
 	if err != nil {
 		return err
@@ -62,6 +64,14 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err != nil {
 		return err
 	}
+	findings := &tableFindings{
+		Deps: d, admin: admin, notes: runner.NewNotes(d, admin), mine: mine, earlier: &startNotes{},
+	}
+	defer findings.notes.Close()
+	defer func() { err = d.NoteGap(ctx, admin, err) }()
+	if err := checkGap(ctx, findings); err != nil {
+		return err
+	}
 	member, ok := task.(connectors.Member)
 	joins := ok && member.Joins(d.Config)
 	var store func(map[kafka.TopicPartition]int64) error // nil: the worker stores start offsets
@@ -73,10 +83,6 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 	if err := d.Behind(ctx, admin, mine); err != nil {
 		return err
 	}
-	findings := &tableFindings{
-		Deps: d, admin: admin, notes: runner.NewNotes(d, admin), mine: mine, earlier: &startNotes{},
-	}
-	defer findings.notes.Close()
 	notes := runner.NewNotes(d, admin)
 	defer notes.Close()
 	inline, err := pipe.NewInline(ctx, d, function)
@@ -100,6 +106,9 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SinkTask, dec Decod
 		return err
 	}
 	from, err := d.StartOffsets(ctx, admin, mine, stored, store)
+	if err == nil {
+		err = d.CheckRange(ctx, admin, from)
+	}
 	if err != nil {
 		return err
 	}

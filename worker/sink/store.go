@@ -73,6 +73,30 @@ func newStore(
 
 func noteOf(t *table) string { return tableNote + t.tp.Topic + "/" + t.Name }
 
+// checkGap fails if a pipeline's sink has missed records. Its tables' notes show that it has read a topic.
+func checkGap(ctx context.Context, f *tableFindings) (err error) {
+	if f.Pipeline == "" {
+		return nil
+	}
+	in := runner.Input{Partitions: f.mine}
+	if in.Notes, err = f.earlier.load(ctx, f.notes); err != nil {
+		return err
+	}
+	if in.Stored, err = f.Stored(ctx, f.admin); err != nil {
+		return err
+	}
+	in.WasRead = func(tp kafka.TopicPartition, since uint64) (bool, error) {
+		for name, value := range in.Notes {
+			var t table
+			if strings.HasPrefix(name, noteOf(&table{tp: tp})) && json.Unmarshal(value, &t) == nil && t.Epoch >= since {
+				return true, nil
+			}
+		}
+		return false, nil
+	}
+	return f.CheckGap(ctx, f.admin, in)
+}
+
 // admit prepares the catalog for the messages of a stream topic.
 func (c *catalog) admit(ctx context.Context, topic string) error {
 	if c.streams[topic] {
@@ -113,14 +137,22 @@ func (c *catalog) restore(ctx context.Context) error {
 		if _, mine := c.start[t.tp]; !ours || !mine {
 			continue
 		}
-		if c.fresh[t.tp] { // the offsets were reset, or the topic was created again
+		damaged := json.Unmarshal(value, t) != nil || slices.Contains(t.Holds, nil)
+		switch {
+		case !c.fresh[t.tp] && damaged:
+			err := fmt.Errorf("note %s in topic %s is damaged", name, c.OffsetsTopic)
+			return connectors.WithCode(err, connectors.CodeStateDamaged, connectors.ActionReset)
+		case !c.fresh[t.tp]:
+			c.adopt(t)
+		case !damaged && t.Gone == 0 && t.Loaded > 0 && t.Epoch < c.VoidBelow(connectors.TopicPartition(t.tp)):
+			// After a reset, the table's events may have expired. Status and comparisons still need its source.
+			kept := c.named(t.tp, t.Name)
+			kept.Source = t.Source
+			c.touch(kept)
+		default: // the offsets were reset, or the topic was created again
 			obsolete = append(obsolete, connectors.Note{Name: name})
-			continue
 		}
-		if err := json.Unmarshal(value, t); err != nil || slices.Contains(t.Holds, nil) {
-			return fmt.Errorf("note %s in topic %s is damaged: reset the connector's offsets", name, c.OffsetsTopic)
-		}
-		c.adopt(t)
+		c.Progress.NoteSource(t.Name, t.Source)
 	}
 	return c.save(ctx, obsolete...)
 }

@@ -179,7 +179,7 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	}
 	if e.problem != nil {
 		found = &connectors.Finding{
-			Table: event.Name,
+			Code: connectors.CodeEventNotApplied, Table: event.Name,
 			Message: fmt.Sprintf("The sink cannot apply the event %s of table %s, because its sample row fails: %v",
 				event.Kind, event.Name, e.problem),
 			Fix: "correct the converters and transforms",

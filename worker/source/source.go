@@ -79,6 +79,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	}
 	defer inline.Close()
 	defer d.Live.Close(task)
+	d.Progress.NoteSource("", d.Connector)
 	if err := d.Open(func(tc connectors.TaskContext) error {
 		return task.Open(ctx, connectors.SourceContext{
 			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole || stream != nil,

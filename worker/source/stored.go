@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/worker/runner"
@@ -62,14 +63,17 @@ func (o *offsets) noted() {
 }
 
 func (o *offsets) lost(ctx context.Context) error {
-	goOn := "store the offset to continue from (millrace connector offsets set " + o.Connector + " -f FILE)"
+	set := o.Command("connector offsets set") + " -f FILE"
+	goOn := "store the offset to continue from (" + set + ")"
 	if file := o.booked(ctx, math.MaxUint64); file != "" {
-		goOn = "continue at the old position, if the source still has it: millrace connector offsets set " + o.Connector + " -f FILE, with " + file + " in the file"
+		goOn = "continue at the old position, if the source still has it: " + set + ", with " + file + " in the file"
 	}
-	return fmt.Errorf(
-		"topic %s has no offset of this connector, although the connector has stored some: the topic was deleted or emptied, or the connector now uses another one (offsets.storage.topic). Stop the connector, and either %s, or start again from the beginning (millrace connector offsets reset %s). In the second case, rows that were deleted at the source in the meantime stay in the copies; millrace verify table --source %s --sink SINK --repair deletes them",
-		o.OffsetsTopic, goOn, o.Connector, o.Connector,
-	)
+	err := fmt.Errorf("topic %s has no offset of this connector, although the connector has stored some: the topic was "+
+		"deleted or emptied, or the connector now uses another one (offsets.storage.topic)", o.OffsetsTopic)
+	return o.Stranded(err, connectors.CodePositionLost, fmt.Sprintf("Stop the connector, and either %s, or start again "+
+		"from the beginning (%s). In the second case, rows that were deleted at the source in the meantime stay in the "+
+		"copies; %s --sink SINK --repair deletes them",
+		goOn, o.Command("connector offsets reset"), o.Command("verify table --source")))
 }
 
 // tellAnew says that a connector begins as if for the first time though one of its name has written before: it was

@@ -46,6 +46,7 @@ func (l *loop) addTableEvent(ctx context.Context, b *bundle, r *record.Record, f
 		return err
 	case err != nil:
 		l.SetFindings("table events "+e.Name, connectors.Finding{
+			Code:  connectors.CodeEventNotApplied,
 			Table: e.Name,
 			Message: fmt.Sprintf("Sinks do not get the event %s of table %s, because its sample row fails: %v",
 				e.Kind, e.Name, err),

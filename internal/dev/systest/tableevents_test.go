@@ -185,7 +185,7 @@ func TestTableEvents(t *testing.T) {
 			}
 			to.becomes(t, "the changed tables", from.dump)
 			statusSays(t, cluster, prefix, "may keep rows", false)
-			statusSays(t, cluster, "copy", "withdraws this finding", false)
+			statusSays(t, cluster, "copy", "millrace connector snapshot", false)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
@@ -187,28 +188,19 @@ func (n *Needs) Script(principal string) string {
 	}
 	b.WriteString("set -e\n")
 	for _, t := range n.Topics {
-		fmt.Fprintf(&b, `kafka-topics.sh "$@" --create --if-not-exists --topic %s`, shellWord(t.Name))
+		fmt.Fprintf(&b, `kafka-topics.sh "$@" --create --if-not-exists --topic %s`, shell.Word(t.Name))
 		if t.Partitions > 0 {
 			fmt.Fprintf(&b, " --partitions %d", t.Partitions)
 		}
 		for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-			fmt.Fprintf(&b, " --config %s", shellWord(key+"="+t.Configs[key]))
+			fmt.Fprintf(&b, " --config %s", shell.Word(key+"="+t.Configs[key]))
 		}
 		b.WriteByte('\n')
 	}
 	for _, a := range n.ACLs {
 		fmt.Fprintf(&b, `kafka-acls.sh "$@" --add --allow-principal %s --%s %s --resource-pattern-type %s`,
-			shellWord(principal), a.Resource, shellWord(a.Name), a.Pattern)
+			shell.Word(principal), a.Resource, shell.Word(a.Name), a.Pattern)
 		fmt.Fprintln(&b, " --operation", strings.Join(a.Operations, " --operation "))
 	}
 	return b.String()
-}
-
-var plainWord = regexp.MustCompile(`^[\w.,:=-]+$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

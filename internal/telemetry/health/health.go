@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+
+	"github.com/millrace/millrace/connectors"
 )
 
 // Path is the REST endpoint that answers with a Report.
@@ -43,6 +45,10 @@ type Problem struct {
 	Task     int32  `json:"task"`
 	Kind     string `json:"kind" enum:"failed,stalled,unassigned,finding,rejected,retrying"`
 	Severity string `json:"severity" enum:"error,warning"`
+	// Code is the kind of problem; see docs/reference/findings.md. Connectors may give none.
+	Code connectors.Code `json:"code,omitempty"`
+	// Action is the part of Fix that a command of Millrace does.
+	Action connectors.Action `json:"action,omitempty"`
 	// Table is the affected table of a finding. It is empty if all tables are affected.
 	Table   string `json:"table,omitempty"`
 	Message string `json:"message"`
@@ -55,6 +61,8 @@ func (p Problem) LosesData() bool { return p.Kind == Finding || p.Kind == Reject
 // Connector is the input of Judge.
 type Connector struct {
 	Name string
+	// Pipeline is the name of its pipeline, if it has one.
+	Pipeline string
 	// Stopped is true if the user has stopped the connector.
 	Stopped bool
 	// Tolerates is true with errors.tolerance=all.
@@ -96,6 +104,8 @@ func Judge(c Connector) (list []Problem) {
 	return list
 }
 
+func (c Connector) advisor() Advisor { return Advisor{Connector: c.Name, Pipeline: c.Pipeline} }
+
 func (u Unit) subject() string {
 	if u.Task < 0 {
 		return "The connector"
@@ -111,19 +121,24 @@ func (c Connector) judgeState(u Unit) []Problem {
 	case u.State == "FAILED", u.State == "RESTARTING" && u.Status.GetTrace() != "":
 		cause, _, _ := strings.Cut(strings.TrimSpace(u.Status.GetTrace()), "\n")
 		p = Problem{Kind: Failed, Severity: Error, Message: "has failed: " + cause}
-		p.Fix = fmt.Sprintf("Fix the cause, then run millrace connector restart %[1]s --only-failed; millrace connector status %[1]s shows whether it restarts by itself.", c.Name)
+		p.Code = cmp.Or(connectors.Code(u.Status.GetCode()), connectors.CodeTaskFailed)
+		p.Action = connectors.Action(u.Status.GetAction())
+		p.Fix = c.advisor().Failure(p.Action)
 	case u.State == "UNASSIGNED" && c.Unplaceable != "":
-		p = Problem{Kind: Unassigned, Severity: Error, Message: "cannot run: " + c.Unplaceable}
+		p = Problem{Kind: Unassigned, Code: connectors.CodeTaskUnassigned, Severity: Error}
+		p.Message = "cannot run: " + c.Unplaceable
 		p.Fix = "Start such a worker, or change the connector's config."
 	case u.State == "UNASSIGNED":
-		p = Problem{Kind: Unassigned, Severity: Warning, Message: "runs on no worker."}
+		p = Problem{Kind: Unassigned, Code: connectors.CodeTaskUnassigned, Severity: Warning, Message: "runs on no worker."}
 		p.Fix = "This is normal for a few seconds after a change. If it lasts, see millrace cluster status."
 	case u.State == "RUNNING" && progress.GetStall() != nil:
-		p = Problem{Kind: Stalled, Severity: Error, Message: "is stalled: it waits for " + progress.Stall.WaitsFor + "."}
-		p.Fix = "Check that system for outages, locks and overload; see millrace connector logs " + c.Name + "."
+		p = Problem{Kind: Stalled, Code: connectors.CodeTaskStalled, Severity: Error}
+		p.Message = "is stalled: it waits for " + progress.Stall.WaitsFor + "."
+		p.Fix = "Check that system for outages, locks and overload; see " + c.advisor().command("connector logs")
 	case progress.GetRetrying() != "":
 		cause, _, _ := strings.Cut(progress.Retrying, "\n")
-		p = Problem{Kind: Retrying, Severity: Warning, Message: "retries an operation: " + cause}
+		p = Problem{Kind: Retrying, Code: connectors.CodeTaskRetrying, Severity: Warning}
+		p.Message = "retries an operation: " + cause
 		p.Fix = "Fix the cause; the task continues by itself."
 	default:
 		return nil
@@ -136,15 +151,18 @@ func (c Connector) judgeState(u Unit) []Problem {
 func (c Connector) judgeOutput(u Unit) (list []Problem) {
 	progress := u.Status.GetProgress()
 	for _, f := range progress.GetFindings() {
-		list = append(list, Problem{Kind: Finding, Severity: Warning, Table: f.Table, Message: f.Message, Fix: f.Fix})
+		list = append(list, Problem{
+			Kind: Finding, Severity: Warning, Code: connectors.Code(f.Code), Action: connectors.Action(f.Action),
+			Table: f.Table, Message: f.Message, Fix: f.Fix,
+		})
 	}
 	const clears = " A restart of the task resets this count."
-	rejected := Problem{Kind: Rejected, Severity: Warning}
+	rejected := Problem{Kind: Rejected, Code: connectors.CodeRecordsRejected, Severity: Warning}
 	switch {
 	case progress.GetDeadLetters() > 0:
 		rejected.Message = fmt.Sprintf("%s has rejected %d records since it started, and sent them to the dead letter queue.",
 			u.subject(), progress.DeadLetters)
-		rejected.Fix = "See millrace dlq show " + c.Name + ", fix the cause, and replay the records." + clears
+		rejected.Fix = "See " + c.advisor().command("dlq show") + ", fix the cause, and replay the records." + clears
 	case c.Tolerates && progress.GetRecordErrors() > 0:
 		rejected.Message = fmt.Sprintf("%s has rejected and dropped %d records since it started (errors.tolerance=all).",
 			u.subject(), progress.RecordErrors)

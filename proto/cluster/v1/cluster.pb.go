@@ -1791,7 +1791,9 @@ type Assignment struct {
 	// Several workers in a row have died with the task. Such tasks begin one after the other. Protocol 4.
 	Suspected bool `protobuf:"varint,41,opt,name=suspected,proto3" json:"suspected,omitempty"`
 	// Why the task must not run; empty: it may. Protocol 4.
-	Quarantine    string `protobuf:"bytes,42,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
+	Quarantine string `protobuf:"bytes,42,opt,name=quarantine,proto3" json:"quarantine,omitempty"`
+	// The name of the connector's pipeline; empty: it has none.
+	Pipeline      string `protobuf:"bytes,50,opt,name=pipeline,proto3" json:"pipeline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1913,6 +1915,13 @@ func (x *Assignment) GetSuspected() bool {
 func (x *Assignment) GetQuarantine() string {
 	if x != nil {
 		return x.Quarantine
+	}
+	return ""
+}
+
+func (x *Assignment) GetPipeline() string {
+	if x != nil {
+		return x.Pipeline
 	}
 	return ""
 }
@@ -2365,7 +2374,10 @@ type UnitStatus struct {
 	// What kind of failure the last one was: "" (an error), "hang" or "panic".
 	Failure string `protobuf:"bytes,10,opt,name=failure,proto3" json:"failure,omitempty"`
 	// Of a planning half whose connector keeps a ledger: what the auditor has found.
-	Audit         *Audit `protobuf:"bytes,11,opt,name=audit,proto3" json:"audit,omitempty"`
+	Audit *Audit `protobuf:"bytes,11,opt,name=audit,proto3" json:"audit,omitempty"`
+	// The code and the action of the error in trace; empty: it has none.
+	Code          string `protobuf:"bytes,12,opt,name=code,proto3" json:"code,omitempty"`
+	Action        string `protobuf:"bytes,13,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2475,6 +2487,20 @@ func (x *UnitStatus) GetAudit() *Audit {
 		return x.Audit
 	}
 	return nil
+}
+
+func (x *UnitStatus) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *UnitStatus) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
 }
 
 // Audit is how the connector's topics compare with its ledger, since the planning half began to look.
@@ -3446,7 +3472,9 @@ type Progress struct {
 	RecordErrors uint64 `protobuf:"varint,61,opt,name=record_errors,json=recordErrors,proto3" json:"record_errors,omitempty"`
 	DeadLetters  uint64 `protobuf:"varint,62,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
 	// Of a sink that reads stream topics.
-	Streams       *StreamProgress `protobuf:"bytes,70,opt,name=streams,proto3" json:"streams,omitempty"`
+	Streams *StreamProgress `protobuf:"bytes,70,opt,name=streams,proto3" json:"streams,omitempty"`
+	// The tables that a source treats in a special way, by their mark, such as polled_tables.
+	MarkedTables  map[string]*TableNames `protobuf:"bytes,71,rep,name=marked_tables,json=markedTables,proto3" json:"marked_tables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3635,6 +3663,58 @@ func (x *Progress) GetStreams() *StreamProgress {
 	return nil
 }
 
+func (x *Progress) GetMarkedTables() map[string]*TableNames {
+	if x != nil {
+		return x.MarkedTables
+	}
+	return nil
+}
+
+// TableNames lists tables as schema.name.
+type TableNames struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TableNames) Reset() {
+	*x = TableNames{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TableNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TableNames) ProtoMessage() {}
+
+func (x *TableNames) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TableNames.ProtoReflect.Descriptor instead.
+func (*TableNames) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *TableNames) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 // StreamProgress is the state of a sink's tables at one moment.
 type StreamProgress struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3647,7 +3727,7 @@ type StreamProgress struct {
 
 func (x *StreamProgress) Reset() {
 	*x = StreamProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3659,7 +3739,7 @@ func (x *StreamProgress) String() string {
 func (*StreamProgress) ProtoMessage() {}
 
 func (x *StreamProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3672,7 +3752,7 @@ func (x *StreamProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
 func (*StreamProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StreamProgress) GetTables() []*TableProgress {
@@ -3710,7 +3790,7 @@ type TableProgress struct {
 
 func (x *TableProgress) Reset() {
 	*x = TableProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3802,7 @@ func (x *TableProgress) String() string {
 func (*TableProgress) ProtoMessage() {}
 
 func (x *TableProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3815,7 @@ func (x *TableProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
 func (*TableProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TableProgress) GetSource() string {
@@ -3799,7 +3879,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3811,7 +3891,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3824,7 +3904,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -3862,7 +3942,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +3954,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +3967,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -3915,16 +3995,19 @@ func (x *Stall) GetLastRecordUnixMs() int64 {
 type Finding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The affected table, as schema.name; empty: all tables.
-	Table         string `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
-	Message       string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	Table   string `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// It includes the command of the action.
 	Fix           string `protobuf:"bytes,3,opt,name=fix,proto3" json:"fix,omitempty"`
+	Code          string `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`
+	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4019,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4032,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Finding) GetTable() string {
@@ -3969,6 +4052,20 @@ func (x *Finding) GetMessage() string {
 func (x *Finding) GetFix() string {
 	if x != nil {
 		return x.Fix
+	}
+	return ""
+}
+
+func (x *Finding) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Finding) GetAction() string {
+	if x != nil {
+		return x.Action
 	}
 	return ""
 }
@@ -4091,7 +4188,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12A\n" +
 	"\vassignments\x18\x02 \x03(\v2\x1f.millrace.cluster.v1.AssignmentR\vassignments\x12\x16\n" +
 	"\x06change\x18\x03 \x01(\bR\x06change\x123\n" +
-	"\aremoved\x18\x04 \x03(\v2\x19.millrace.cluster.v1.UnitR\aremoved\"\xfa\x04\n" +
+	"\aremoved\x18\x04 \x03(\v2\x19.millrace.cluster.v1.UnitR\aremoved\"\x96\x05\n" +
 	"\n" +
 	"Assignment\x12-\n" +
 	"\x04unit\x18\x01 \x01(\v2\x19.millrace.cluster.v1.UnitR\x04unit\x12\x14\n" +
@@ -4111,7 +4208,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\tsuspected\x18) \x01(\bR\tsuspected\x12\x1e\n" +
 	"\n" +
 	"quarantine\x18* \x01(\tR\n" +
-	"quarantine\x1a9\n" +
+	"quarantine\x12\x1a\n" +
+	"\bpipeline\x182 \x01(\tR\bpipeline\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x04\n" +
@@ -4157,7 +4255,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06config\x18\x01 \x03(\v2+.millrace.cluster.v1.TaskConfig.ConfigEntryR\x06config\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9c\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc8\x03\n" +
 	"\n" +
 	"UnitStatus\x12-\n" +
 	"\x04unit\x18\x01 \x01(\v2\x19.millrace.cluster.v1.UnitR\x04unit\x12\x14\n" +
@@ -4171,7 +4269,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04move\x18\t \x01(\bR\x04move\x12\x18\n" +
 	"\afailure\x18\n" +
 	" \x01(\tR\afailure\x120\n" +
-	"\x05audit\x18\v \x01(\v2\x1a.millrace.cluster.v1.AuditR\x05audit\"\x88\x04\n" +
+	"\x05audit\x18\v \x01(\v2\x1a.millrace.cluster.v1.AuditR\x05audit\x12\x12\n" +
+	"\x04code\x18\f \x01(\tR\x04code\x12\x16\n" +
+	"\x06action\x18\r \x01(\tR\x06action\"\x88\x04\n" +
 	"\x05Audit\x12\x1c\n" +
 	"\n" +
 	"at_unix_ms\x18\x01 \x01(\x03R\batUnixMs\x12\x18\n" +
@@ -4263,7 +4363,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x18\n" +
 	"\acurrent\x18\x05 \x01(\tR\acurrent\x12\x16\n" +
-	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\x96\b\n" +
+	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xce\t\n" +
 	"\bProgress\x12\x1d\n" +
 	"\n" +
 	"records_in\x18\x01 \x01(\x04R\trecordsIn\x12\x1f\n" +
@@ -4291,10 +4391,17 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bfindings\x18< \x03(\v2\x1c.millrace.cluster.v1.FindingR\bfindings\x12#\n" +
 	"\rrecord_errors\x18= \x01(\x04R\frecordErrors\x12!\n" +
 	"\fdead_letters\x18> \x01(\x04R\vdeadLetters\x12=\n" +
-	"\astreams\x18F \x01(\v2#.millrace.cluster.v1.StreamProgressR\astreams\x1a9\n" +
+	"\astreams\x18F \x01(\v2#.millrace.cluster.v1.StreamProgressR\astreams\x12T\n" +
+	"\rmarked_tables\x18G \x03(\v2/.millrace.cluster.v1.Progress.MarkedTablesEntryR\fmarkedTables\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a`\n" +
+	"\x11MarkedTablesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x125\n" +
+	"\x05value\x18\x02 \x01(\v2\x1f.millrace.cluster.v1.TableNamesR\x05value:\x028\x01\"\"\n" +
+	"\n" +
+	"TableNames\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xd0\x01\n" +
 	"\x0eStreamProgress\x12:\n" +
 	"\x06tables\x18\x01 \x03(\v2\".millrace.cluster.v1.TableProgressR\x06tables\x12G\n" +
 	"\x06synced\x18\x02 \x03(\v2/.millrace.cluster.v1.StreamProgress.SyncedEntryR\x06synced\x1a9\n" +
@@ -4318,11 +4425,13 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05Stall\x12\x1b\n" +
 	"\twaits_for\x18\x01 \x01(\tR\bwaitsFor\x12\"\n" +
 	"\rsince_unix_ms\x18\x02 \x01(\x03R\vsinceUnixMs\x12-\n" +
-	"\x13last_record_unix_ms\x18\x03 \x01(\x03R\x10lastRecordUnixMs\"K\n" +
+	"\x13last_record_unix_ms\x18\x03 \x01(\x03R\x10lastRecordUnixMs\"w\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x10\n" +
-	"\x03fix\x18\x03 \x01(\tR\x03fix*x\n" +
+	"\x03fix\x18\x03 \x01(\tR\x03fix\x12\x12\n" +
+	"\x04code\x18\x04 \x01(\tR\x04code\x12\x16\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action*x\n" +
 	"\vTargetState\x12\x1c\n" +
 	"\x18TARGET_STATE_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14TARGET_STATE_RUNNING\x10\x01\x12\x17\n" +
@@ -4356,7 +4465,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -4402,24 +4511,26 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*FieldDifference)(nil),  // 41: millrace.cluster.v1.FieldDifference
 	(*ShadowSample)(nil),     // 42: millrace.cluster.v1.ShadowSample
 	(*Progress)(nil),         // 43: millrace.cluster.v1.Progress
-	(*StreamProgress)(nil),   // 44: millrace.cluster.v1.StreamProgress
-	(*TableProgress)(nil),    // 45: millrace.cluster.v1.TableProgress
-	(*SchemaChange)(nil),     // 46: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 47: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 48: millrace.cluster.v1.Finding
-	nil,                      // 49: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 50: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 51: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 52: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 53: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 54: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 55: millrace.cluster.v1.Progress.DetailEntry
-	nil,                      // 56: millrace.cluster.v1.StreamProgress.SyncedEntry
+	(*TableNames)(nil),       // 44: millrace.cluster.v1.TableNames
+	(*StreamProgress)(nil),   // 45: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 46: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 47: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 48: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 49: millrace.cluster.v1.Finding
+	nil,                      // 50: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 51: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 52: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 53: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 54: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 55: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 56: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 57: millrace.cluster.v1.Progress.MarkedTablesEntry
+	nil,                      // 58: millrace.cluster.v1.StreamProgress.SyncedEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	10, // 0: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
 	9,  // 1: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	49, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	50, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
 	10, // 3: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
 	8,  // 4: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
 	19, // 5: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
@@ -4445,55 +4556,57 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	18, // 25: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
 	18, // 26: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
 	0,  // 27: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	50, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	51, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
 	30, // 29: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
 	27, // 30: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
 	28, // 31: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	51, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	52, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
 	28, // 33: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 34: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 35: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
-	52, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	53, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
 	29, // 37: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
 	32, // 38: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	53, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	54, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
 	18, // 40: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
 	1,  // 41: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
 	43, // 42: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
 	34, // 43: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
 	35, // 44: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
 	36, // 45: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	54, // 46: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	55, // 46: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
 	40, // 47: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
 	39, // 48: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
 	37, // 49: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
 	37, // 50: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
 	41, // 51: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
 	42, // 52: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	55, // 53: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	47, // 54: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	56, // 53: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	48, // 54: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
 	37, // 55: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
 	38, // 56: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	46, // 57: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	48, // 58: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	44, // 59: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
-	45, // 60: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	56, // 61: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	7,  // 62: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	11, // 63: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	13, // 64: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	2,  // 65: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	4,  // 66: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	8,  // 67: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	12, // 68: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	14, // 69: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	3,  // 70: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	5,  // 71: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	67, // [67:72] is the sub-list for method output_type
-	62, // [62:67] is the sub-list for method input_type
-	62, // [62:62] is the sub-list for extension type_name
-	62, // [62:62] is the sub-list for extension extendee
-	0,  // [0:62] is the sub-list for field type_name
+	47, // 57: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	49, // 58: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	45, // 59: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	57, // 60: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
+	46, // 61: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	58, // 62: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	44, // 63: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	7,  // 64: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	11, // 65: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	13, // 66: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	2,  // 67: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	4,  // 68: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	8,  // 69: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	12, // 70: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	14, // 71: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	3,  // 72: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	5,  // 73: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	69, // [69:74] is the sub-list for method output_type
+	64, // [64:69] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4518,7 +4631,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   55,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

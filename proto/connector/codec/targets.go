@@ -45,12 +45,17 @@ func FollowOf(m *connectorv1.FollowTable) (connectors.TableEvent, *record.Record
 
 // FindingMessage returns the message of a finding.
 func FindingMessage(f connectors.Finding) *connectorv1.Finding {
-	return &connectorv1.Finding{Table: valid(f.Table), Message: valid(f.Message), Fix: valid(f.Fix)}
+	return &connectorv1.Finding{
+		Table: valid(f.Table), Message: valid(f.Message), Fix: valid(f.Fix),
+		Code: valid(string(f.Code)), Action: valid(string(f.Action)),
+	}
 }
 
 // FindingOf is the inverse of FindingMessage.
 func FindingOf(m *connectorv1.Finding) connectors.Finding {
-	return connectors.Finding{Table: m.Table, Message: m.Message, Fix: m.Fix}
+	return connectors.Finding{
+		Table: m.Table, Message: m.Message, Fix: m.Fix, Code: connectors.Code(m.Code), Action: connectors.Action(m.Action),
+	}
 }
 
 // SurveyedMessage returns the message of a source's table.

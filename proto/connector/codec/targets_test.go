@@ -27,6 +27,9 @@ func TestEveryTableField(t *testing.T) {
 		f.fill(reflect.ValueOf(&want).Elem())
 		bools = f.bools
 		want.Event.Table, want.Event.Within = nil, false // only sources and stagers have them
+		for i := range want.Plan.Findings {
+			want.Plan.Findings[i].Source = "" // only the worker sets it
+		}
 		want.Sample.Value = &record.ChangeEvent{Table: want.Surveyed.Table, After: record.Row{record.Int(1)}}
 
 		m, err := (&Writer{}).FollowMessage(want.Event, want.Sample)

@@ -1117,7 +1117,10 @@ type Failure struct {
 	// Only a new start of the task helps: the same call would fail again.
 	Restart bool `protobuf:"varint,4,opt,name=restart,proto3" json:"restart,omitempty"`
 	// In put and flushed: the failure concerns only one table. Millrace may suspend it, and send the other records again.
-	Blocked       *Blocked `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Blocked *Blocked `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// As in Finding. Both are optional.
+	Code          string `protobuf:"bytes,6,opt,name=code,proto3" json:"code,omitempty"`
+	Action        string `protobuf:"bytes,7,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1185,6 +1188,20 @@ func (x *Failure) GetBlocked() *Blocked {
 		return x.Blocked
 	}
 	return nil
+}
+
+func (x *Failure) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Failure) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
 }
 
 // Blocked names a table of the target, and a record of the last put that the sink cannot write to it.
@@ -1537,8 +1554,12 @@ type Finding struct {
 	Table string `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
 	// The problem and its cause. It names the table, so that it can be read alone.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// How to solve the problem.
-	Fix           string `protobuf:"bytes,3,opt,name=fix,proto3" json:"fix,omitempty"`
+	// How to solve the problem. With an action, only what the user must do besides.
+	Fix string `protobuf:"bytes,3,opt,name=fix,proto3" json:"fix,omitempty"`
+	// The kind of problem: a code of docs/reference/findings.md, or the program's own.
+	Code string `protobuf:"bytes,4,opt,name=code,proto3" json:"code,omitempty"`
+	// A fix that Millrace words as a command: "reload", "exclude" or "reset". Empty: none.
+	Action        string `protobuf:"bytes,5,opt,name=action,proto3" json:"action,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1590,6 +1611,20 @@ func (x *Finding) GetMessage() string {
 func (x *Finding) GetFix() string {
 	if x != nil {
 		return x.Fix
+	}
+	return ""
+}
+
+func (x *Finding) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Finding) GetAction() string {
+	if x != nil {
+		return x.Action
 	}
 	return ""
 }
@@ -6615,13 +6650,15 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\vrecommended\x18\x04 \x03(\tR\vrecommended\x12\x16\n" +
 	"\x06errors\x18\x05 \x03(\tR\x06errors\x12\x18\n" +
 	"\avisible\x18\x06 \x01(\bR\avisibleB\b\n" +
-	"\x06_value\"\xab\x01\n" +
+	"\x06_value\"\xd7\x01\n" +
 	"\aFailure\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x1c\n" +
 	"\tretriable\x18\x02 \x01(\bR\tretriable\x12\x14\n" +
 	"\x05trace\x18\x03 \x01(\tR\x05trace\x12\x18\n" +
 	"\arestart\x18\x04 \x01(\bR\arestart\x128\n" +
-	"\ablocked\x18\x05 \x01(\v2\x1e.millrace.connector.v1.BlockedR\ablocked\"k\n" +
+	"\ablocked\x18\x05 \x01(\v2\x1e.millrace.connector.v1.BlockedR\ablocked\x12\x12\n" +
+	"\x04code\x18\x06 \x01(\tR\x04code\x12\x16\n" +
+	"\x06action\x18\a \x01(\tR\x06action\"k\n" +
 	"\aBlocked\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x14\n" +
 	"\x05topic\x18\x02 \x01(\tR\x05topic\x12\x1c\n" +
@@ -6654,11 +6691,13 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\\\n" +
 	"\bFindings\x12\x14\n" +
 	"\x05check\x18\x01 \x01(\tR\x05check\x12:\n" +
-	"\bfindings\x18\x02 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\"K\n" +
+	"\bfindings\x18\x02 \x03(\v2\x1e.millrace.connector.v1.FindingR\bfindings\"w\n" +
 	"\aFinding\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x10\n" +
-	"\x03fix\x18\x03 \x01(\tR\x03fix\"\x06\n" +
+	"\x03fix\x18\x03 \x01(\tR\x03fix\x12\x12\n" +
+	"\x04code\x18\x04 \x01(\tR\x04code\x12\x16\n" +
+	"\x06action\x18\x05 \x01(\tR\x06action\"\x06\n" +
 	"\x04Stop\"Z\n" +
 	"\fSourceOffset\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1f\n" +

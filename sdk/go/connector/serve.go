@@ -198,6 +198,8 @@ func failure(err error) *connectorv1.Failure {
 		Message: plain(err.Error()), Restart: connectors.WantsRestart(err),
 		Retriable: connectors.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded),
 	}
+	code, action := connectors.CodeOf(err)
+	f.Code, f.Action = plain(string(code)), plain(string(action))
 	if b, ok := errors.AsType[*connectors.BlockedError](err); ok {
 		f.Blocked = &connectorv1.Blocked{Table: plain(b.Table), Topic: b.Topic, Partition: b.Partition, Offset: b.Offset}
 	}

@@ -55,14 +55,22 @@ func (g *engine) open() (err error) {
 	return err
 }
 
+// prepareReload returns what a user must do before a reload. A pipeline's sources always send events.
+func (g *engine) prepareReload() string {
+	if g.deps.Pipeline != "" {
+		return ""
+	}
+	return "set " + connectors.TableEventsKey + "=true in the source"
+}
+
 // report shows an input's problem in the task's status.
 func (g *engine) report(in *input) {
 	var found []connectors.Finding
 	if s := &in.shape; s.Problem != "" {
 		found = append(found, connectors.Finding{
-			Table:   s.Label.Table,
+			Code: connectors.CodeCopyDiffers, Action: connectors.ActionReload, Table: s.Label.Table,
 			Message: fmt.Sprintf("The results may be wrong, because the table of %s %s", s.Label.Topic, s.Problem),
-			Fix:     "reload the table, with table.events.enabled=true in the source",
+			Fix:     g.prepareReload(),
 		})
 	}
 	g.deps.SetFindings("join "+in.name, found...)
@@ -195,6 +203,7 @@ func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*in
 			g.setProblem(in, "was renamed to "+e.Name)
 		case e.Kind == connectors.StreamSynced && in.shape.Label.Topic == "":
 			g.deps.SetFindings("join "+in.name, connectors.Finding{
+				Code:    connectors.CodeNoMatch,
 				Message: fmt.Sprintf("No table of the stream matches %s", in.pattern), Fix: "correct the table's name",
 			})
 		}

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/change"
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
@@ -31,7 +32,8 @@ func encodeRow(partition int32, offset int64, row change.Row) []byte {
 	return b
 }
 
-var errDamaged = errors.New("a row of the state is damaged: reset the connector's offsets")
+var errDamaged = connectors.WithCode(
+	errors.New("a row of the state is damaged"), connectors.CodeStateDamaged, connectors.ActionReset)
 
 // decodeRow returns nil for nil. The values share the memory of stored.
 func decodeRow(stored []byte) (change.Row, error) {

@@ -265,18 +265,22 @@ class CheckedKey(_message.Message):
     def __init__(self, definition: _Optional[_Union[ConfigKey, _Mapping]] = ..., name: _Optional[str] = ..., value: _Optional[str] = ..., recommended: _Optional[_Iterable[str]] = ..., errors: _Optional[_Iterable[str]] = ..., visible: bool = ...) -> None: ...
 
 class Failure(_message.Message):
-    __slots__ = ("message", "retriable", "trace", "restart", "blocked")
+    __slots__ = ("message", "retriable", "trace", "restart", "blocked", "code", "action")
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]
     TRACE_FIELD_NUMBER: _ClassVar[int]
     RESTART_FIELD_NUMBER: _ClassVar[int]
     BLOCKED_FIELD_NUMBER: _ClassVar[int]
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
     message: str
     retriable: bool
     trace: str
     restart: bool
     blocked: Blocked
-    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ...) -> None: ...
+    code: str
+    action: str
+    def __init__(self, message: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., restart: bool = ..., blocked: _Optional[_Union[Blocked, _Mapping]] = ..., code: _Optional[str] = ..., action: _Optional[str] = ...) -> None: ...
 
 class Blocked(_message.Message):
     __slots__ = ("table", "topic", "partition", "offset")
@@ -356,14 +360,18 @@ class Findings(_message.Message):
     def __init__(self, check: _Optional[str] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ...) -> None: ...
 
 class Finding(_message.Message):
-    __slots__ = ("table", "message", "fix")
+    __slots__ = ("table", "message", "fix", "code", "action")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     FIX_FIELD_NUMBER: _ClassVar[int]
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    ACTION_FIELD_NUMBER: _ClassVar[int]
     table: str
     message: str
     fix: str
-    def __init__(self, table: _Optional[str] = ..., message: _Optional[str] = ..., fix: _Optional[str] = ...) -> None: ...
+    code: str
+    action: str
+    def __init__(self, table: _Optional[str] = ..., message: _Optional[str] = ..., fix: _Optional[str] = ..., code: _Optional[str] = ..., action: _Optional[str] = ...) -> None: ...
 
 class Stop(_message.Message):
     __slots__ = ()
