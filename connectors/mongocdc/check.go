@@ -22,6 +22,7 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 	var out []connectors.Finding
 	for _, id := range series {
 		out = append(out, connectors.Finding{
+			Code:  connectors.CodeTableNotCaptured,
 			Table: id.String(),
 			Message: id.String() + " is a time series collection. " +
 				"MongoDB reports no changes of it, so the connector leaves it out",
@@ -30,6 +31,7 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 	}
 	if len(colls) == 0 && !s.stream { // a pipeline can start before its application
 		out = append(out, connectors.Finding{
+			Code:    connectors.CodeNoTables,
 			Message: "The config captures no collection: no collection matches it, or the user may not read them",
 			Fix:     "check database.include.list, collection.include.list and the user's roles",
 		})
@@ -41,6 +43,7 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 		}
 		if types.mixed() {
 			out = append(out, connectors.Finding{
+				Code:  connectors.CodeKeysCollide,
 				Table: id.String(),
 				Message: fmt.Sprintf("Collection %s has strings and other types in _id. "+
 					"If two values have the same text, their documents share one row in a table", id),
@@ -60,6 +63,7 @@ func (s *stream) watch(ctx context.Context) error {
 			s.setFindings("capture", found...)
 		case ctx.Err() == nil && !connectors.IsRetriable(err):
 			s.setFindings("capture", connectors.Finding{
+				Code:    connectors.CodeCheckFailed,
 				Message: "The connector cannot check whether it sees all documents: " + err.Error(),
 				Fix:     "run millrace doctor source with the connector's config",
 			})

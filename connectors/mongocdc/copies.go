@@ -54,10 +54,10 @@ func (s *stream) copiesChanged() {
 	for _, name := range slices.Sorted(maps.Keys(s.copies.Stale)) {
 		if s.set.filter.collection(split(name)) && (!s.set.events || s.copies.Requested[name] == 0) {
 			found = append(found, connectors.Finding{
+				Code: connectors.CodeCopyDiffers, Action: connectors.ActionReload,
 				Table:   name,
 				Message: fmt.Sprintf("Collection %s %s, so its copies may differ from it", name, s.copies.Stale[name]),
-				Fix: fmt.Sprintf("empty the copies if they have documents of an earlier collection; then run "+
-					"millrace connector snapshot %s %s, which also withdraws this finding", s.connector, name),
+				Fix:     "empty the copies if they have documents of an earlier collection",
 			})
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 )
 
@@ -26,10 +27,7 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 		return nil, err
 	}
 	defer mongoclient.Close(ctx, c)
-	var out []connectors.Diagnosis
-	add := func(fix, format string, args ...any) {
-		out = append(out, connectors.Diagnosis{Message: fmt.Sprintf(format, args...), Fix: fix})
-	}
+	var out cdc.Diagnoses
 	h, err := ask(ctx, c)
 	if err != nil {
 		return nil, err
@@ -40,7 +38,8 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 		err := oplog.FindOne(ctx, bson.D{}, options.FindOne().SetSort(bson.D{{Key: "$natural", Value: 1}})).Decode(&oldest)
 		switch {
 		case hasCode(err, codeUnauthorized) && !s.oplog:
-			add("Grant the user read on local. Only this check needs it.", "The user cannot read for how many hours the server keeps its oplog.")
+			out.Add(connectors.CodeMissingPrivilege, "Grant the user read on local. Only this check needs it.",
+				"The user cannot read for how many hours the server keeps its oplog.")
 		case err != nil:
 			return nil, explain(err)
 		default:
@@ -49,7 +48,9 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 				return nil, err
 			}
 			if window := time.Duration(uint32(newest.ts>>32)-oldest.TS.T) * time.Second; window < shortestWindow {
-				add("db.adminCommand({replSetResizeOplog: 1, minRetentionHours: 24}), or a larger size", "The server keeps its oplog for %v: after a longer stop, the connector needs a new snapshot.", window)
+				out.Add(connectors.CodeLogRetention, "db.adminCommand({replSetResizeOplog: 1, minRetentionHours: 24}), or a "+
+					"larger size", "The server keeps its oplog for %v: after a longer stop, the connector needs a new snapshot.",
+					window)
 			}
 		}
 	}
@@ -57,9 +58,7 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 	if err != nil {
 		return nil, err
 	}
-	for _, f := range found {
-		add(f.Fix, "%s.", f.Message)
-	}
+	out.AddFindings(found)
 	if s.full == fullRequired || s.before == fullRequired {
 		colls, _, err := s.collections(ctx, c)
 		if err != nil {
@@ -72,7 +71,9 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 			}
 			for _, sp := range specs {
 				if on, ok := sp.Options.Lookup("changeStreamPreAndPostImages", "enabled").BooleanOK(); !ok || !on {
-					add(fmt.Sprintf("db.getSiblingDB(%q).runCommand({collMod: %q, changeStreamPreAndPostImages: {enabled: true}})", id.db, id.name), "The server stores no images for collection %s, but the config requires them: the first update will stop the task.", id)
+					out.Add(connectors.CodeLogIncomplete, fmt.Sprintf("db.getSiblingDB(%q).runCommand({collMod: %q, "+
+						"changeStreamPreAndPostImages: {enabled: true}})", id.db, id.name), "The server stores no images for "+
+						"collection %s, but the config requires them: the first update will stop the task.", id)
 				}
 			}
 		}

@@ -148,7 +148,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	st := &stream{
 		set: s, client: t.client, log: tc.Logger, report: tc.Report, in: make(chan fed, 1), ctl: make(chan func()),
 		out: cdc.NewOutbox(), shapes: newShapes(s),
-		at: p.mark, within: p.done > 0, connector: tc.Connector, setFindings: tc.SetFindings,
+		at: p.mark, within: p.done > 0, setFindings: tc.SetFindings,
 		recheck: make(chan struct{}, 1), requests: make(chan struct{}, 1),
 		told: told, syncs: cdc.NewSyncs(),
 		snap: &snapshotState{active: p.snapshot, completed: p.completed, collections: list, progress: p.progress, windows: map[collection][]*chunk{}, next: map[collection]int{}},
@@ -252,9 +252,10 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 		}
 		if !s.events { // otherwise the reloads remove the extra documents
 			tc.SetFindings("offset", connectors.Finding{
+				Code: connectors.CodeStaleRows, Action: connectors.ActionReload,
 				Message: "The server's log lacks the stored offset, so the connector reads all documents again (" +
 					lost.err.Error() + "). Copies may keep documents that the source no longer has",
-				Fix: "empty the copies and run millrace connector snapshot; then restart the task to clear this message",
+				Fix: "empty the copies, and restart the task to clear this message",
 			})
 		}
 	}

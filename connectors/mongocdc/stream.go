@@ -105,7 +105,6 @@ type stream struct {
 	synced int64
 	// copiesText is copies as JSON, or empty.
 	copiesText string
-	connector  string
 	// setFindings is TaskContext.SetFindings. Any goroutine may call it.
 	setFindings func(check string, findings ...connectors.Finding)
 	// recheck starts the checks, and requests the reader of requested collections. Each has room for one.

@@ -58,8 +58,7 @@ func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 	}
 	out := &checkResult{}
 	for _, p := range problems {
-		message, fix, _ := strings.Cut(strings.TrimSuffix(p.Message, "."), "; ")
-		out.findings = append(out.findings, connectors.Finding{Message: message, Fix: fix})
+		out.findings = append(out.findings, p.Finding(""))
 	}
 	streams := k.set.SnapshotMode != cdc.InitialOnly
 	if streams {
@@ -83,12 +82,14 @@ func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 	}
 	if len(visible) == 0 {
 		out.findings = append(out.findings, connectors.Finding{
+			Code:    connectors.CodeNoTables,
 			Message: "The config captures no table: no table matches it, or the user may not read them",
 			Fix:     "check database.include.list, table.include.list and the user's SELECT privilege",
 		})
 	}
 	for _, shared := range k.set.sharedTopics(visible) {
 		out.findings = append(out.findings, connectors.Finding{
+			Code:    connectors.CodeNameConflict,
 			Message: "Tables share a topic, because their names differ only in characters that Kafka forbids: " + shared,
 			Fix:     "capture them with separate connectors, each with its own topic.prefix, or rename the tables",
 		})
@@ -130,14 +131,12 @@ func (s *settings) sharedTopics(ids []tableID) []string {
 	return out
 }
 
-// readAgain ends the fix of a problem that may have lost changes already.
-const readAgain = "then read the tables again (millrace connector snapshot)"
-
 // checkBinlog finds server settings that keep changes or columns out of the binlog.
 func checkBinlog(ctx context.Context, c *conn, info *serverInfo, tables []tableID) ([]connectors.Finding, error) {
 	var out []connectors.Finding
 	if info.rowImage != "" {
 		out = append(out, connectors.Finding{
+			Code: connectors.CodeLogIncomplete,
 			Message: "The server has binlog_row_image=" + info.rowImage + ", so events lack columns. " +
 				"Debezium's format and sinks that need whole rows reject them",
 			Fix: "run SET GLOBAL binlog_row_image='FULL'",
@@ -149,9 +148,10 @@ func checkBinlog(ctx context.Context, c *conn, info *serverInfo, tables []tableI
 	}
 	if setting != "" {
 		out = append(out, connectors.Finding{
+			Code: connectors.CodeLogIncomplete, Action: connectors.ActionReload,
 			Message: "The server replicates from another server with " + setting + "=OFF, " +
 				"so its binlog lacks all replicated changes",
-			Fix: "restart the server with " + setting + "=ON, or connect to the primary; " + readAgain,
+			Fix: "restart the server with " + setting + "=ON, or connect to the primary",
 		})
 	}
 	status, err := c.logStatus(ctx)
@@ -161,8 +161,9 @@ func checkBinlog(ctx context.Context, c *conn, info *serverInfo, tables []tableI
 	for _, db := range databasesOf(tables) {
 		if option := excludingOption(db, status[2], status[3], info.lowerNames); option != "" {
 			out = append(out, connectors.Finding{
+				Code: connectors.CodeLogIncomplete, Action: connectors.ActionReload,
 				Message: fmt.Sprintf("The binlog lacks all changes of database %s, because the server runs with %s", db, option),
-				Fix:     "restart the server without that binlog filter; " + readAgain,
+				Fix:     "restart the server without that binlog filter",
 			})
 		}
 	}

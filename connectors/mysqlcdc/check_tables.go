@@ -85,10 +85,11 @@ func (c *conn) access(ctx context.Context, id tableID) (access, error) {
 // accessFinding describes the missing privilege on a table.
 func (s *settings) accessFinding(id tableID, a access) connectors.Finding {
 	f := connectors.Finding{
+		Code: connectors.CodeMissingPrivilege, Action: connectors.ActionExclude,
 		Table: id.String(),
 		Message: fmt.Sprintf("User %q lacks the SELECT privilege on table %s, so the connector cannot read its rows",
 			s.user, id),
-		Fix: fmt.Sprintf("run GRANT SELECT ON %s TO %s, or leave the table out of the config", id.quoted(), quoteText(s.user)),
+		Fix: fmt.Sprintf("run GRANT SELECT ON %s TO %s", id.quoted(), quoteText(s.user)),
 	}
 	if a == accessColumns {
 		f.Message = fmt.Sprintf("User %q has the SELECT privilege on only some columns of table %s. "+
@@ -181,10 +182,10 @@ func (s *settings) checkVersioned(ctx context.Context, c *conn, info *serverInfo
 	for _, r := range rows {
 		if id := (tableID{r[0], r[1]}); s.filter.table(id) {
 			out = append(out, connectors.Finding{
+				Code: connectors.CodeTableNotCaptured, Action: connectors.ActionExclude,
 				Table: id.String(),
 				Message: fmt.Sprintf("Table %s is not copied, because the binlog mixes the old and current rows of tables "+
 					"WITH SYSTEM VERSIONING", id),
-				Fix: "exclude the table with " + keyTableExclude + ", or in a pipeline with exclude",
 			})
 		}
 	}
@@ -198,6 +199,7 @@ func cascadeFinding(id tableID, keys []string, info *serverInfo) connectors.Find
 		fix += ", or use MySQL 9.6 or later with innodb_native_foreign_keys=OFF"
 	}
 	return connectors.Finding{
+		Code:  connectors.CodeCascadeNotFollowed,
 		Table: id.String(),
 		Message: fmt.Sprintf("The binlog has no events for rows that foreign key cascades change in table %s (%s)",
 			id, strings.Join(keys, ", ")),
@@ -261,6 +263,7 @@ func (s *settings) checkDatabases(ctx context.Context, c *conn, visible []tableI
 		}
 		if a.denied() {
 			out = append(out, connectors.Finding{
+				Code: connectors.CodeMissingPrivilege,
 				Message: fmt.Sprintf("User %q lacks the SELECT privilege on database %s as a whole. "+
 					"The server hides tables without a grant, so the connector cannot read their rows", s.user, db),
 				Fix: fmt.Sprintf("run GRANT SELECT ON %s.* TO %s, or name each table in %s",
@@ -280,7 +283,8 @@ func (s *settings) explainAccess(ctx context.Context, id tableID, cause error) e
 	defer c.close()
 	if a, _ := c.access(ctx, id); a.denied() { // after an error, a is accessUnknown
 		f := s.accessFinding(id, a)
-		return fmt.Errorf("cannot read the changes of table %s: %s; %s", id, f.Message, f.Fix)
+		err := fmt.Errorf("cannot read the changes of table %s: %s; %s, or exclude the table", id, f.Message, f.Fix)
+		return connectors.WithCode(err, f.Code, "")
 	}
 	return cause
 }

@@ -155,7 +155,7 @@ func (s *settings) explain(doing string, err error) error {
 			return fmt.Errorf("%s: another replica has connected with server id %d, and the server keeps only the newer one; set database.server.id of one of them to a number that no other replica uses: %w", doing, s.serverID, err)
 		}
 		return &purgedError{fmt.Errorf("%s: the server no longer has the binlog at the stored offset: %w; "+
-			"keep binlogs longer (binlog_expire_logs_seconds), and reset the connector's offsets so that it makes a new snapshot, or set snapshot.mode=when_needed", doing, err)}
+			"keep binlogs longer (binlog_expire_logs_seconds), or set snapshot.mode=when_needed", doing, err)}
 	}
 	if err = fmt.Errorf("%s: %w", doing, err); passes(my) {
 		return connectors.Retriable(err)
@@ -180,7 +180,7 @@ func (s *settings) grant() string {
 type purgedError struct{ err error }
 
 func (p *purgedError) Error() string { return p.err.Error() + ". " + cdc.Leftovers }
-func (p *purgedError) Unwrap() error { return p.err }
+func (p *purgedError) Unwrap() error { return cdc.PositionLost(p.err) }
 
 func (c *conn) close() {
 	if c != nil {

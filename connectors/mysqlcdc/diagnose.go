@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 // shortestRetention is for how long a log should be kept: a weekend without anybody who looks.
@@ -34,18 +35,15 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 	if err != nil {
 		return nil, err
 	}
-	var out []connectors.Diagnosis
-	for _, f := range checked.findings {
-		out = append(out, connectors.Diagnosis{Message: f.Message + ".", Fix: f.Fix})
-	}
-	add := func(fix, format string, args ...any) {
-		out = append(out, connectors.Diagnosis{Message: fmt.Sprintf(format, args...), Fix: fix})
-	}
+	var out cdc.Diagnoses
+	out.AddFindings(checked.findings)
 	if !info.gtid {
-		add("Set gtid_mode=ON and enforce_gtid_consistency=ON.", "The server has no GTIDs: after a failover, the connector cannot continue on another server.")
+		out.Add(connectors.CodeServerSetting, "Set gtid_mode=ON and enforce_gtid_consistency=ON.",
+			"The server has no GTIDs: after a failover, the connector cannot continue on another server.")
 	}
 	if !info.fullMetadata {
-		add("SET GLOBAL binlog_row_metadata='FULL'", "binlog_row_metadata is not FULL, so events have no column names. After a table was altered, the connector may have to stop.")
+		out.Add(connectors.CodeServerSetting, "SET GLOBAL binlog_row_metadata='FULL'", "binlog_row_metadata is not FULL, "+
+			"so events have no column names. After a table was altered, the connector may have to stop.")
 	}
 	kept, err := c.retention(ctx)
 	if err != nil {
@@ -53,7 +51,8 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 	}
 	if kept > 0 && kept < shortestRetention {
 		fix := fmt.Sprintf("SET GLOBAL binlog_expire_logs_seconds=%d", int(shortestRetention.Seconds()))
-		add(fix, "The server keeps its binlog for %v: after a longer stop, the connector needs a new snapshot.", kept)
+		out.Add(connectors.CodeLogRetention, fix, "The server keeps its binlog for %v: after a longer stop, the "+
+			"connector needs a new snapshot.", kept)
 	}
 	tables, err := s.tables(ctx, c)
 	if err != nil {
@@ -66,7 +65,8 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 		}
 	}
 	if slices.Sort(without); len(without) > 0 {
-		add("Give them a primary key, or name columns that are unique in message.key.columns.", "Tables without primary key: %s. A sql sink rejects their rows.", strings.Join(without, ", "))
+		out.Add(connectors.CodeNoKey, "Give them a primary key, or name columns that are unique in message.key.columns.",
+			"Tables without primary key: %s. A sql sink rejects their rows.", strings.Join(without, ", "))
 	}
 	return out, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 const (
@@ -72,7 +73,8 @@ func (s *stream) startDump(ctx context.Context, at logPos, gtids *gtidSet, o dum
 	case gtids == nil:
 		if at.pos > 1<<32-1 {
 			c.close()
-			return nil, fmt.Errorf("the connector cannot continue at binlog position %s, because the replication protocol cannot start beyond 4 GiB; turn on GTIDs, or reset the connector's offsets", at)
+			return nil, cdc.PositionLost(fmt.Errorf("the connector cannot continue at binlog position %s, because the "+
+				"replication protocol cannot start beyond 4 GiB; turn on GTIDs", at))
 		}
 		command = dumpAt(at.file, uint32(max(at.pos, 4)), flags, o.id)
 	case s.server.flavor == mysql.MariaDBFlavor:

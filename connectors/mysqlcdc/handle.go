@@ -6,6 +6,8 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 // handle applies one binlog event to the stream. A compressed transaction is one event that contains others.
@@ -258,10 +260,10 @@ func (s *stream) generic(ctx context.Context, e *replication.BinlogEvent, move f
 		s.commit()
 		return s.snap.Emit(ctx)
 	case replication.INCIDENT_EVENT:
-		return fmt.Errorf(
-			"the server logged an incident at %s: changes may be missing from its binlog; make a new snapshot (reset the connector's offsets)",
+		return cdc.PositionLost(fmt.Errorf(
+			"the server logged an incident at %s: changes may be missing from its binlog",
 			s.read,
-		)
+		))
 	default:
 		if e.Header.Flags&replication.LOG_EVENT_IGNORABLE_F != 0 {
 			move()
@@ -277,9 +279,10 @@ func (s *stream) generic(ctx context.Context, e *replication.BinlogEvent, move f
 }
 
 func (s *stream) notRows(verb string) error {
-	return fmt.Errorf(
-		"the server logged %s as a statement at %s, without its rows: set binlog_format=ROW for all sessions (SET GLOBAL binlog_format='ROW'), then make a new snapshot (reset the connector's offsets)",
+	return cdc.PositionLost(fmt.Errorf(
+		"the server logged %s as a statement at %s, without its rows: set binlog_format=ROW for all sessions (SET GLOBAL "+
+			"binlog_format='ROW')",
 		verb,
 		s.read,
-	)
+	))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pingcap/tidb/pkg/parser/ast"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 // outlook knows which statements the log has ahead. What the server says of a table is what the table was at an
@@ -372,10 +373,13 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 			return nil, errReadLater
 		}
 		return nil, &unknownShapeError{
-			fmt.Errorf(
-				"the binlog event of table %s after %s has no column names, and %q has altered the table at %s, so the connector does not know its earlier columns. To prevent this in future, run SET GLOBAL binlog_row_metadata='FULL' on the server. Then make a new snapshot: reset the connector's offsets, or set %s=when_needed", id,
+			cdc.PositionLost(fmt.Errorf(
+				"the binlog event of table %s after %s has no column names, and %q has altered the table at %s, so the "+
+					"connector does not know its earlier columns. To prevent this in future, run SET GLOBAL "+
+					"binlog_row_metadata='FULL' on the server. With %s=when_needed, the connector makes a new snapshot by itself",
+				id,
 				s.read, a.sql, a.at, keySnapshotMode,
-			),
+			)),
 		}
 	}
 	if cat != nil {

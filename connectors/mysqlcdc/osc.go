@@ -79,9 +79,7 @@ func (s *stream) reportHelpers(detail map[string]string) {
 	for _, id := range s.schema.workingCopies {
 		names = append(names, id.String())
 	}
-	if len(names) > 0 {
-		detail["helper_tables"] = strings.Join(names, ",")
-	}
+	s.snap.Mark.Report(detail, connectors.MarkHelper, names)
 }
 
 // reportWorkingCopies names the omitted tables, because an ordinary table can have such a name.
@@ -95,9 +93,10 @@ func (s *stream) reportWorkingCopies() {
 			continue
 		}
 		found = append(found, connectors.Finding{
+			Code: connectors.CodeHelperTable, Action: connectors.ActionReload,
 			Table:   id.String(),
 			Message: fmt.Sprintf("The connector leaves out table %s as the working copy of an online schema change", id),
-			Fix:     "if it is an ordinary table, read it once (millrace connector snapshot) to capture it from then on",
+			Fix:     "to capture it from now on, check that it is an ordinary table",
 		})
 	}
 	s.setFindings("working copies", found...)

@@ -218,8 +218,8 @@ func TestOldLogNewTables(t *testing.T) {
 		delete(old, "tables")
 		delete(old, "notes")
 		n, _, err := w.read(open(t, cfg, old), rows)
-		if err == nil || !strings.Contains(err.Error(), "does not know its earlier columns") ||
-			!strings.Contains(err.Error(), "reset the connector's offsets") {
+		if _, action := connectors.CodeOf(err); action != connectors.ActionReset ||
+			!strings.Contains(err.Error(), "does not know its earlier columns") {
 			t.Errorf("an offset without columns: %d rows, %v", n, err)
 		}
 		last := maps.Clone(offset)

@@ -25,9 +25,9 @@ func preview(ctx context.Context, config map[string]string, most int) ([]record.
 		return nil, err
 	}
 	defer c.close()
-	info, problems, err := s.inspect(ctx, c)
+	info, refusals, err := s.inspect(ctx, c)
 	if err == nil {
-		err = configdef.AsError(problems)
+		err = refusals.Err()
 	}
 	if err != nil {
 		return nil, err

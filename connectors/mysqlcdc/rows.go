@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -217,8 +218,9 @@ func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *sh
 		return s.errColumnCount(sh)
 	}
 	if len(body.rows) == 0 && body.op == record.OpCreate { // INSERT INTO t VALUES (), (): not even the number of rows
-		return fmt.Errorf("the row event of %s after %s has no column of the inserted rows: binlog_row_image must be FULL "+
-			"(run SET GLOBAL binlog_row_image='FULL'), then make a new snapshot (reset the connector's offsets)", sh.id, s.read)
+		return cdc.PositionLost(fmt.Errorf("the row event of %s after %s has no column of the inserted rows: "+
+			"binlog_row_image must be FULL "+
+			"(run SET GLOBAL binlog_row_image='FULL')", sh.id, s.read))
 	}
 	size := max(len(e.RawData), len(body.rows))
 	var from int64

@@ -10,7 +10,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 )
 
@@ -27,7 +27,7 @@ type serverInfo struct {
 }
 
 // inspect checks that the server can be captured from. Problems are for the user; err is for a server that does not answer.
-func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configdef.Problem, error) {
+func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, cdc.Refusals, error) {
 	info := &serverInfo{flavor: mysql.MySQLFlavor, version: c.c.GetServerVersion()}
 	row, err := c.one(ctx, "SELECT VERSION()")
 	if err != nil {
@@ -55,38 +55,36 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 	info.rowEvent = atoi(v["binlog_row_event_max_size"])
 	info.gtid = info.flavor == mysql.MariaDBFlavor || v["gtid_mode"] == "ON"
 	info.fullMetadata = strings.EqualFold(v["binlog_row_metadata"], "FULL")
-	var problems []configdef.Problem
-	bad := func(format string, args ...any) {
-		problems = append(problems, configdef.Problem{Key: keyHost, Value: s.host, Message: fmt.Sprintf(format, args...)})
+	var problems cdc.Refusals
+	incomplete := func(format string, args ...any) *cdc.Refusal {
+		return problems.Add(connectors.CodeLogIncomplete, keyHost, s.host, format, args...)
 	}
 	if v["log_bin"] != "ON" {
-		bad("The server at %s writes no binlog; start it with log_bin and binlog_format=ROW.", s.addr())
+		incomplete("The server at %s writes no binlog", s.addr()).Advise("start it with log_bin and binlog_format=ROW")
 	}
 	if f, ok := v["binlog_format"]; ok && f != "ROW" {
-		bad("The server at %s has binlog_format=%s, which does not log rows; run SET GLOBAL binlog_format='ROW'.", s.addr(), f)
+		incomplete("The server at %s has binlog_format=%s, which does not log rows", s.addr(), f).
+			Advise("run SET GLOBAL binlog_format='ROW'")
 	}
 	if f := v["binlog_row_image"]; f != "" && f != "FULL" {
 		info.rowImage = f
 	}
 	if f := v["binlog_row_value_options"]; f != "" && info.rowImage != "" {
-		bad("The server at %s has binlog_row_value_options=%s and binlog_row_image=%s, which log parts of JSON documents without the documents; "+
-			"run SET GLOBAL binlog_row_value_options=''.", s.addr(), f, info.rowImage)
+		incomplete("The server at %s has binlog_row_value_options=%s and binlog_row_image=%s, which log parts of JSON "+
+			"documents without the documents", s.addr(), f, info.rowImage).
+			Advise("run SET GLOBAL binlog_row_value_options=''")
 	}
 	if s.serverID == uint32(atoi(v["server_id"])) {
-		problems = append(problems, configdef.Problem{
-			Key: keyServerID, Value: v["server_id"],
-			Message: "The server itself uses this id; choose another one.",
-		})
+		problems.Add(connectors.CodeInvalidConfig, keyServerID, v["server_id"], "The server itself uses this id").
+			Advise("choose another one")
 	}
 	grants, err := c.query(ctx, "SHOW GRANTS")
 	if err != nil {
 		return nil, nil, err
 	}
 	if missing := missingPrivileges(grants); len(missing) > 0 {
-		problems = append(problems, configdef.Problem{
-			Key: keyUser, Value: s.user,
-			Message: fmt.Sprintf("User %q lacks the privilege %s; run %s.", s.user, strings.Join(missing, ", "), s.grant()),
-		})
+		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
+			"User %q lacks the privilege %s", s.user, strings.Join(missing, ", ")).Advise("run %s", s.grant())
 	}
 	return info, problems, nil
 }
@@ -196,7 +194,9 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 	if info.gtid && p.gtids != "" {
 		// How much of a transaction was delivered is counted in row events, which another server must cut alike.
 		if p.serverUUID != "" && p.serverUUID != info.uuid && p.event+p.row > 0 && p.rowEvent != info.rowEvent {
-			return fmt.Errorf("the stored offset is inside transaction %s, which server %s logged in row events of %d bytes. This server, %s, has events of %d bytes: start it with binlog_row_event_max_size=%[3]d, or reset the connector's offsets", p.txn, p.serverUUID, p.rowEvent, info.uuid, info.rowEvent)
+			return cdc.PositionLost(fmt.Errorf("the stored offset is inside transaction %s, which server %s logged in row "+
+				"events of %d bytes. This server, %s, has events of %d bytes: start it with binlog_row_event_max_size=%[3]d",
+				p.txn, p.serverUUID, p.rowEvent, info.uuid, info.rowEvent))
 		}
 		if info.flavor == mysql.MariaDBFlavor {
 			return s.reachesBack(ctx, c, p)
@@ -219,12 +219,14 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 			return errLacks(row[1])
 		}
 		if row[0] != "" {
-			return &purgedError{fmt.Errorf("the server has purged transactions %s, which the connector has not read; reset the connector's offsets to make a new snapshot, or set %s=when_needed", row[0], keySnapshotMode)}
+			return &purgedError{fmt.Errorf("the server has purged transactions %s, which the connector has not read; with "+
+				"%s=when_needed, it makes a new snapshot by itself", row[0], keySnapshotMode)}
 		}
 		return nil
 	}
 	if p.serverUUID != "" && p.serverUUID != info.uuid {
-		return fmt.Errorf("the stored offset %s belongs to server %s, but this server is %s: a binlog position is only valid on its own server. Use GTIDs for failover, or reset the connector's offsets", p.at, p.serverUUID, info.uuid)
+		return cdc.PositionLost(fmt.Errorf("the stored offset %s belongs to server %s, but this server is %s: a binlog "+
+			"position is only valid on its own server. Use GTIDs for failover", p.at, p.serverUUID, info.uuid))
 	}
 	logs, err := c.query(ctx, "SHOW BINARY LOGS")
 	if err != nil {
@@ -235,14 +237,17 @@ func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *
 			return nil
 		}
 	}
-	return &purgedError{fmt.Errorf("the server no longer has binlog %s, where the connector must continue; reset the connector's offsets to make a new snapshot, or set %s=when_needed", p.at.file, keySnapshotMode)}
+	return &purgedError{fmt.Errorf("the server no longer has binlog %s, where the connector must continue; with "+
+		"%s=when_needed, it makes a new snapshot by itself", p.at.file, keySnapshotMode)}
 }
 
 const systemDatabases = "'mysql','sys','information_schema','performance_schema'"
 
 // errLacks says that the server is behind the stored offset. A replica that has taken over a moment ago may still have to catch up.
 func errLacks(gtids string) error {
-	return connectors.Retriable(fmt.Errorf("the server lacks transactions %s, which the stored offset contains. If it is a replica that lags behind, wait. If it was reset or replaced, reset the connector's offsets to make a new snapshot", gtids))
+	return connectors.Retriable(cdc.PositionLost(fmt.Errorf("the server lacks transactions %s, which the stored "+
+		"offset contains. If it is a replica that lags behind, wait. If it was reset or replaced, the connector needs a "+
+		"new snapshot", gtids)))
 }
 
 // lacks checks that a MariaDB has got as far as a position.
@@ -291,7 +296,9 @@ func (s *settings) reachesBack(ctx context.Context, c *conn, p *position) error 
 	}
 	for domain, g := range begin.(*mysql.MariadbGTIDSet).Sets {
 		if h := have.Sets[domain]; h == nil || h.SequenceNumber < g.SequenceNumber {
-			return &purgedError{fmt.Errorf("the server's oldest binlog %s starts at GTID %s, but the connector has only read up to %s; reset the connector's offsets to make a new snapshot, or set %s=when_needed", oldest[0], row[0], p.gtids, keySnapshotMode)}
+			return &purgedError{fmt.Errorf("the server's oldest binlog %s starts at GTID %s, but the connector has only "+
+				"read up to %s; with %s=when_needed, it makes a new snapshot by itself", oldest[0], row[0], p.gtids,
+				keySnapshotMode)}
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -292,7 +293,7 @@ func loadShapes(ctx context.Context, prefix string, versions []int64,
 			}
 			tables, err := unpackPart(position, version)
 			if err != nil {
-				return fmt.Errorf("the stored table definitions are damaged; reset the connector's offsets: %w", err)
+				return cdc.PositionLost(fmt.Errorf("the stored table definitions are damaged: %w", err))
 			}
 			s.parts[i] = shapesPart{version: version, tables: tables}
 			return nil

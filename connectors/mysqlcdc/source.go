@@ -74,11 +74,11 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 		return dialProblems(s, err)
 	}
 	defer c.close()
-	_, problems, err = s.inspect(ctx, c)
+	_, refusals, err := s.inspect(ctx, c)
 	if err != nil {
 		return []configdef.Problem{{Key: keyHost, Value: s.host, Message: fmt.Sprintf("The server at %s does not answer: %v.", s.addr(), err)}}
 	}
-	return problems
+	return refusals.Problems()
 }
 
 func dialProblems(s *settings, err error) []configdef.Problem {
@@ -181,7 +181,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	st.ends.Resume(st.skipping && !st.foreign)
 	st.snap = snapshot.New(snapshot.Options{
 		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
-		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Connector: tc.Connector,
+		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Mark: tc.MarkTables,
 	}, st, p.Stored, st.snapshotConn)
 	if err := st.snap.Share(ctx, tc, literal); err != nil {
 		return err
@@ -223,7 +223,7 @@ func (s *settings) dialChecked(ctx context.Context) (*conn, *serverInfo, error) 
 		return nil, nil, err
 	}
 	info, problems, err := s.inspect(ctx, c)
-	if err = cmp.Or(err, configdef.AsError(problems)); err != nil {
+	if err = cmp.Or(err, problems.Err()); err != nil {
 		c.close()
 		return nil, nil, err
 	}

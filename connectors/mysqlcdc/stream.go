@@ -14,7 +14,6 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
@@ -152,7 +151,7 @@ func (s *stream) sameServer(ctx context.Context) error {
 	if len(problems) == 0 && info.uuid != s.server.uuid {
 		return errOtherServer
 	}
-	return configdef.AsError(problems)
+	return problems.Err()
 }
 
 // purged looks whether the next task finds the log gone, too: the server refuses to send it for other reasons as well, and those would not pass.

@@ -39,6 +39,7 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	var notes []connectors.Finding
 	for _, id := range workingCopiesAmong(tables) {
 		notes = append(notes, connectors.Finding{
+			Code:  connectors.CodeHelperTable,
 			Table: id.String(), Message: fmt.Sprintf("Table %s is left out as a part of an online schema change", id),
 			Fix: "if it is an ordinary table, reload it once after the start",
 		})
@@ -84,6 +85,7 @@ func (s *settings) checkLocks(
 		}
 		if t, _ := reader.Table(ctx, id, false); t != nil && t.Key == 0 && t.Of.locks { // snapshot.Survey reports errors
 			out = append(out, connectors.Finding{
+				Code:    connectors.CodeMissingPrivilege,
 				Table:   id.String(),
 				Message: fmt.Sprintf("User %q may not lock table %s, which has no key, for its snapshot", s.user, id),
 				Fix:     fmt.Sprintf("run GRANT SELECT, LOCK TABLES ON %s.* TO %s", quoteName(id.db), quoteText(s.user)),

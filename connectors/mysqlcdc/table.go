@@ -437,8 +437,9 @@ func (s *schema) fit(sh *shape, m *replication.TableMapEvent) (*shape, error) {
 				at = cat.index(name)
 			}
 			if at < 0 || !fits(&cat.columns[at], typ, meta, 0) {
-				return nil, fmt.Errorf("column %s of table %s has MariaDB's old format of times, which the connector cannot "+
-					"read because the column has changed since; make a new snapshot (reset the connector's offsets)", name, id)
+				return nil, cdc.PositionLost(fmt.Errorf("column %s of table %s has MariaDB's old format of times, which the "+
+					"connector cannot "+
+					"read because the column has changed since", name, id))
 			}
 			columns[i] = cat.columns[at]
 		case full:

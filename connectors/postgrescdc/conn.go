@@ -150,7 +150,8 @@ func (s *settings) explain(doing string, err error) error {
 	case pg.Code == statePrerequisite && (strings.Contains(pg.Message, "can no longer get changes") || strings.Contains(pg.Message, "invalidated")):
 		return &slotLostError{wrap(s.lostWay(nil))}
 	case pg.Code == stateNotThere && strings.Contains(pg.Message, "publication") && pg.Routine != "PublicationDropTables":
-		return wrap(fmt.Sprintf("the publication was dropped, or is newer than the slot's position: create it, then drop slot %s and reset the connector's offsets, or set %s=when_needed", s.slot, keySnapshotMode))
+		return cdc.PositionLost(wrap(fmt.Sprintf("the publication was dropped, or is newer than the slot's position: "+
+			"create it, then drop slot %s", s.slot)))
 	case pg.Code == stateNotThere && strings.Contains(pg.Message, "replication slot"):
 		return &slotLostError{wrap(s.lostWay(nil))}
 	case pg.Code == stateLimit && strings.Contains(pg.Message, "slots"):
@@ -190,7 +191,7 @@ func (s *settings) sslRefusal(err error) error {
 type slotLostError struct{ err error }
 
 func (e *slotLostError) Error() string { return e.err.Error() + ". " + cdc.Leftovers }
-func (e *slotLostError) Unwrap() error { return e.err }
+func (e *slotLostError) Unwrap() error { return cdc.PositionLost(e.err) }
 
 // lostWay says what may be missing behind a place, and the way out.
 func (s *settings) lostWay(p *position) string {
@@ -201,7 +202,8 @@ func (s *settings) lostWay(p *position) string {
 			what += " (" + time.UnixMicro(p.timeUS).UTC().Format(time.RFC3339) + ")"
 		}
 	}
-	return fmt.Sprintf("the connector may have missed %s: drop slot %s if it still exists, and reset the connector's offsets to make a new snapshot, or set %s=when_needed", what, s.slot, keySnapshotMode)
+	return fmt.Sprintf("the connector may have missed %s: drop slot %s if it still exists, or set %s=when_needed",
+		what, s.slot, keySnapshotMode)
 }
 
 func (c *conn) close() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 const (
@@ -33,15 +34,11 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 		return nil, err
 	}
 	info := v.info
-	var out []connectors.Diagnosis
-	for _, f := range s.findings(v) {
-		out = append(out, connectors.Diagnosis{Message: f.Message + ".", Fix: f.Fix})
-	}
-	add := func(fix, format string, args ...any) {
-		out = append(out, connectors.Diagnosis{Message: fmt.Sprintf(format, args...), Fix: fix})
-	}
+	var out cdc.Diagnoses
+	out.AddFindings(s.findings(v))
 	if len(info.tables) == 0 {
-		add("Check schema.include.list and table.include.list; their expressions match schema.table.", "The config captures no table.")
+		out.Add(connectors.CodeNoTables, "Check schema.include.list and table.include.list; their expressions match "+
+			"schema.table.", "The config captures no table.")
 	}
 	var without, imageless []string
 	for _, t := range info.tables {
@@ -54,40 +51,46 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 		}
 	}
 	if len(without) > 0 {
-		add("Give them a primary key, or name columns that are unique in message.key.columns.", "Tables without primary key: %s. A sql sink rejects their rows.", some(without))
+		out.Add(connectors.CodeNoKey, "Give them a primary key, or name columns that are unique in message.key.columns.",
+			"Tables without primary key: %s. A sql sink rejects their rows.", some(without))
 	}
 	if len(imageless) > 0 {
-		add("ALTER TABLE … REPLICA IDENTITY FULL, if consumers need the old rows; it makes the server's log larger.",
+		out.Add(connectors.CodeLogIncomplete, "ALTER TABLE … REPLICA IDENTITY FULL, if consumers need the old rows; it "+
+			"makes the server's log larger.",
 			"Tables with the default replica identity: %s. Their updates and deletes have only the key of the old row, and updates lack large values that did not change.", some(imageless))
 	}
-	if err := s.diagnoseLog(ctx, c, info, add); err != nil {
+	if err := s.diagnoseLog(ctx, c, info, &out); err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
 // diagnoseLog looks at what keeps the server's log, and what may cut it.
-func (s *settings) diagnoseLog(ctx context.Context, c *conn, info *serverInfo, add func(fix, format string, args ...any)) error {
+func (s *settings) diagnoseLog(ctx context.Context, c *conn, info *serverInfo, out *cdc.Diagnoses) error {
 	row, err := c.one(ctx, "SELECT current_setting('max_replication_slots'), (SELECT count(*) FROM pg_replication_slots), current_setting('max_wal_senders'), "+
 		"(SELECT count(*) FROM pg_stat_replication), (SELECT setting FROM pg_settings WHERE name='max_slot_wal_keep_size'), (SELECT setting FROM pg_settings WHERE name='wal_sender_timeout')")
 	if err != nil {
 		return err
 	}
 	if free := atoi(row[0]) - atoi(row[1]); free == 0 {
-		add("Raise max_replication_slots, or drop unused slots.", "All %s replication slots are in use; the snapshot of tables without primary key needs one more.", row[0])
+		out.Add(connectors.CodeServerSetting, "Raise max_replication_slots, or drop unused slots.",
+			"All %s replication slots are in use; the snapshot of tables without primary key needs one more.", row[0])
 	}
 	if free := atoi(row[2]) - atoi(row[3]); free == 0 {
-		add("Raise max_wal_senders.", "All %s WAL senders are in use.", row[2])
+		out.Add(connectors.CodeServerSetting, "Raise max_wal_senders.", "All %s WAL senders are in use.", row[2])
 	}
 	if row[4] == "-1" {
-		add("ALTER SYSTEM SET max_slot_wal_keep_size='…', to about half of the disk's free space, and watch the slot.",
+		out.Add(connectors.CodeLogRetention, "ALTER SYSTEM SET max_slot_wal_keep_size='…', to about half of the disk's "+
+			"free space, and watch the slot.",
 			"max_slot_wal_keep_size is not set: while the connector is stopped, its slot can fill the server's disk.")
 	}
 	if timeout := time.Duration(atoi(row[5])) * time.Millisecond; timeout > 0 && timeout < 2*s.status {
-		add(fmt.Sprintf("Set %s below half of it.", keyStatus), "wal_sender_timeout is %v: the server may consider the connector dead.", timeout)
+		out.Add(connectors.CodeServerSetting, fmt.Sprintf("Set %s below half of it.", keyStatus),
+			"wal_sender_timeout is %v: the server may consider the connector dead.", timeout)
 	}
 	if slot := info.slot; slot != nil && slot.retained > muchRetained {
-		add("Check that the connector runs, and that no old transaction is open. If you no longer need the connector, drop the slot.",
+		out.Add(connectors.CodeLogRetention, "Check that the connector runs, and that no old transaction is open. If you "+
+			"no longer need the connector, drop the slot.",
 			"Slot %s keeps %d MB of the server's log.", s.slot, slot.retained>>20)
 	}
 	row, err = c.one(ctx, fmt.Sprintf("SELECT count(*), string_agg(pid::text, ', ') FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND xact_start < now() - interval '%d seconds'", int(longTransaction.Seconds())))
@@ -95,7 +98,8 @@ func (s *settings) diagnoseLog(ctx context.Context, c *conn, info *serverInfo, a
 		return err
 	}
 	if atoi(row[0]) > 0 {
-		add("End them: SELECT pg_terminate_backend(…).", "Sessions with write transactions older than %v: %s. The server keeps all log since their start.",
+		out.Add(connectors.CodeLogRetention, "End them: SELECT pg_terminate_backend(…).", "Sessions with write "+
+			"transactions older than %v: %s. The server keeps all log since their start.",
 			longTransaction, strings.TrimSpace(row[1]))
 	}
 	return nil
@@ -108,6 +112,7 @@ func leaves(config map[string]string) []connectors.Diagnosis {
 		return nil
 	}
 	return []connectors.Diagnosis{{
+		Code:    connectors.CodeLeftover,
 		Message: fmt.Sprintf("Replication slot %s may still exist in database %s at %s. If so, drop it: the server keeps log for the slot until the disk is full.", s.slot, s.db, s.slotServer().addr()),
 		Fix:     fmt.Sprintf("SELECT pg_drop_replication_slot(%s); DROP PUBLICATION IF EXISTS %s;", quoteText(s.slot), quoteName(s.publication)),
 	}}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 // From PostgreSQL 18 on, UPDATE and DELETE fail on a published table if its replica identity has a generated column
@@ -46,11 +49,15 @@ func (s *settings) needsGenerated(info *serverInfo) bool {
 	return slices.ContainsFunc(s.wanted(info), func(t found) bool { _, has := info.generated[t.id]; return has })
 }
 
-// generatedAdvice explains lacksGenerated for tables, given by their quoted names.
-func (s *settings) generatedAdvice(tables []string) string {
-	return fmt.Sprintf("The replica identity of %s has generated columns that publication %s cannot send, "+
-		"so PostgreSQL rejects all UPDATE and DELETE statements while these tables are published; "+
-		"for stored columns, run ALTER PUBLICATION %s SET (publish_generated_columns = stored). "+
-		"For virtual columns, run ALTER TABLE … REPLICA IDENTITY DEFAULT, or leave the tables out.",
-		some(tables), s.publication, quoteName(s.publication))
+// generatedRefusal explains lacksGenerated for tables, given by their quoted names.
+func (s *settings) generatedRefusal(key, value string, tables []string) *cdc.Refusal {
+	return &cdc.Refusal{
+		Code: connectors.CodeNoKey, Key: key, Value: value,
+		Cause: fmt.Sprintf("The replica identity of %s has generated columns that publication %s cannot send, "+
+			"so PostgreSQL rejects all UPDATE and DELETE statements while these tables are published",
+			some(tables), s.publication),
+		Fix: fmt.Sprintf("for stored columns, run ALTER PUBLICATION %s SET (publish_generated_columns = stored). "+
+			"For virtual columns, run ALTER TABLE … REPLICA IDENTITY DEFAULT, or leave the tables out",
+			quoteName(s.publication)),
+	}
 }

@@ -106,6 +106,7 @@ func (f *found) pollNote() connectors.Finding {
 		cause, fix = "has generated columns that the log lacks", "use a primary key without them as replica identity"
 	}
 	return connectors.Finding{
+		Code:  connectors.CodeTableReloaded,
 		Table: f.id.String(), Fix: "to stream its changes, " + fix,
 		Message: fmt.Sprintf("Table %s %s, so it is not published. It is reloaded whenever it has changed", f.id, cause),
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -53,14 +54,13 @@ func (p *polls) tables() map[uint32]*surveyed {
 }
 
 // report adds the polled tables to the task's detail.
-func (p *polls) report(out map[string]string) {
+func (p *polls) report(out map[string]string, mark cdc.Marker) {
 	var names []string
 	for _, t := range p.tables() {
 		names = append(names, t.id().String())
 	}
-	if slices.Sort(names); len(names) > 0 {
-		out["polled_tables"] = strings.Join(names, ",")
-	}
+	slices.Sort(names)
+	mark.Report(out, connectors.MarkPolled, names)
 }
 
 func (p *polls) update(v *survey) {
@@ -147,6 +147,7 @@ func (s *stream) probe(ctx context.Context) error {
 		p.c = nil
 		if failures++; failures == watchFailures && len(s.polls.tables()) > 0 {
 			s.findings(checkPolls, connectors.Finding{
+				Code:    connectors.CodeCheckFailed,
 				Message: fmt.Sprintf("The connector cannot check its tables without replica identity for changes: %v", err),
 				Fix:     "remove the cause; the connector keeps trying",
 			})

@@ -105,7 +105,8 @@ func (s *stream) copySlot(ctx context.Context, c *conn, from lsn) (name string, 
 		return name, from, err
 	}
 	if s.last > 0 || s.durable.Load() > 0 {
-		return "", 0, &slotLostError{fmt.Errorf("slot %s has advanced to %s, but this copy has only read up to %s and misses the changes in between; reset the connector's offsets to start again", s.set.slot, at, from)}
+		return "", 0, &slotLostError{fmt.Errorf("slot %s has advanced to %s, but this copy has only read up to %s and "+
+			"misses the changes in between", s.set.slot, at, from)}
 	}
 	s.at, s.begun = at, at
 	return name, at, nil

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 func atoi(s string) int64 {
@@ -77,7 +77,7 @@ type found struct {
 func (f *found) writersFail() bool { return !f.told }
 
 // inspect checks that the server can be captured from; refusals does so for the tables. Problems are for the user; err is for a server that does not answer.
-func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configdef.Problem, error) {
+func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, cdc.Refusals, error) {
 	info := &serverInfo{}
 	row, err := c.one(ctx, "SELECT current_setting('server_version_num'), current_setting('wal_level'), pg_is_in_recovery(), "+
 		"current_setting('max_replication_slots'), pg_encoding_to_char(d.encoding), r.rolsuper OR r.rolreplication, has_database_privilege(d.oid, 'CREATE'), r.rolsuper, "+
@@ -90,28 +90,32 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 		return nil, nil, fmt.Errorf("the server accepts the login, but pg_roles does not contain the role %s", s.user)
 	}
 	info.version, info.pendingLevel = int(atoi(row[0])), row[9] == "t" && row[1] == "logical"
-	var problems []configdef.Problem
-	bad := func(key, value, format string, args ...any) {
-		problems = append(problems, configdef.Problem{Key: key, Value: value, Message: fmt.Sprintf(format, args...)})
-	}
+	var problems cdc.Refusals
 	if info.version < 100000 {
-		bad(keyHost, s.host, "The server at %s is older than PostgreSQL 10, the first version with pgoutput.", s.addr())
+		problems.Add(connectors.CodeServerSetting, keyHost, s.host,
+			"The server at %s is older than PostgreSQL 10, the first version with pgoutput", s.addr())
 		return info, problems, nil
 	}
 	if info.standby = row[2] == "t"; info.standby {
-		bad(keyHost, s.host, "The server at %s is a standby; connect to the primary, and name the standby in %s.",
-			s.addr(), keyStandbyHost)
+		problems.Add(connectors.CodeServerSetting, keyHost, s.host,
+			"The server at %s is a standby", s.addr()).
+			Advise("connect to the primary, and name the standby in %s", keyStandbyHost)
 		return info, problems, nil
 	}
 	if row[1] != "logical" {
-		bad(keyHost, s.host, "The server at %s has wal_level=%s, which logs too little; run ALTER SYSTEM SET wal_level='logical' and restart it "+
-			"(RDS: rds.logical_replication=1).", s.addr(), row[1])
+		problems.Add(connectors.CodeLogIncomplete, keyHost, s.host,
+			"The server at %s has wal_level=%s, which logs too little", s.addr(), row[1]).
+			Advise("run ALTER SYSTEM SET wal_level='logical' and restart it (RDS: rds.logical_replication=1)")
 	}
 	if row[4] != "UTF8" {
-		bad(keyDatabase, s.db, "Database %s is in %s; only UTF8 can be captured.", s.db, row[4])
+		problems.Add(connectors.CodeServerSetting, keyDatabase, s.db,
+			"Database %s is in %s", s.db, row[4]).
+			Advise("only UTF8 can be captured")
 	}
 	if row[5] != "t" && !s.delegated(ctx, c) {
-		bad(keyUser, s.user, "User %q lacks the replication privilege; run ALTER ROLE %s REPLICATION (RDS: GRANT rds_replication TO %[2]s).", s.user, quoteName(s.user))
+		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
+			"User %q lacks the replication privilege", s.user).
+			Advise("run ALTER ROLE %s REPLICATION (RDS: GRANT rds_replication TO %s)", quoteName(s.user), quoteName(s.user))
 	}
 	if err = s.listTables(ctx, c, info); err != nil {
 		return nil, nil, err
@@ -135,16 +139,25 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, []configd
 	problems = append(problems, more...)
 	switch {
 	case s.copySlot && info.version < 120000:
-		bad(keySlotCopy, "true", "The server at %s is older than PostgreSQL 12, the first version that can copy slots.", s.addr())
+		problems.Add(connectors.CodeServerSetting, keySlotCopy, "true",
+			"The server at %s is older than PostgreSQL 12, the first version that can copy slots", s.addr())
 	case s.copySlot && info.slot == nil:
-		bad(keySlot, s.slot, "The server at %s has no slot %s to copy; name an existing slot, or leave out %s.", s.addr(), s.slot, keySlotCopy)
+		problems.Add(connectors.CodeInvalidConfig, keySlot, s.slot,
+			"The server at %s has no slot %s to copy", s.addr(), s.slot).
+			Advise("name an existing slot, or leave out %s", keySlotCopy)
 	case (s.copySlot || info.slot == nil) && atoi(row[8]) >= atoi(row[3]):
-		bad(keySlot, s.slot, "All %s replication slots of the server are in use; raise max_replication_slots, or drop unused slots (SELECT * FROM pg_replication_slots WHERE NOT active).", row[3])
+		problems.Add(connectors.CodeServerSetting, keySlot, s.slot,
+			"All %s replication slots of the server are in use", row[3]).
+			Advise("raise max_replication_slots, or drop unused slots (SELECT * FROM pg_replication_slots WHERE NOT active)")
 	case info.slot == nil:
 	case info.slot.plugin != "pgoutput":
-		bad(keySlot, s.slot, "Slot %s uses the plugin %q, not pgoutput; choose another name.", s.slot, info.slot.plugin)
+		problems.Add(connectors.CodeInvalidConfig, keySlot, s.slot,
+			"Slot %s uses the plugin %q, not pgoutput", s.slot, info.slot.plugin).
+			Advise("choose another name")
 	case info.slot.database != s.db:
-		bad(keySlot, s.slot, "Slot %s belongs to database %s; choose another name.", s.slot, info.slot.database)
+		problems.Add(connectors.CodeInvalidConfig, keySlot, s.slot,
+			"Slot %s belongs to database %s", s.slot, info.slot.database).
+			Advise("choose another name")
 	}
 	return info, problems, nil
 }
@@ -323,11 +336,10 @@ func (s *settings) wanted(info *serverInfo) []found {
 }
 
 // inspectPublication checks that the publication is there or can be made.
-func (s *settings) inspectPublication(ctx context.Context, c *conn, info *serverInfo, superuser bool) ([]configdef.Problem, error) {
-	var problems []configdef.Problem
-	bad := func(key, value, format string, args ...any) {
-		problems = append(problems, configdef.Problem{Key: key, Value: value, Message: fmt.Sprintf(format, args...)})
-	}
+func (s *settings) inspectPublication(
+	ctx context.Context, c *conn, info *serverInfo, superuser bool,
+) (cdc.Refusals, error) {
+	var problems cdc.Refusals
 	var err error
 	if info.pub, err = c.publication(ctx, s.publication, info.version); err != nil {
 		return nil, err
@@ -342,7 +354,9 @@ func (s *settings) inspectPublication(ctx context.Context, c *conn, info *server
 			info.have[t.id] = t
 		}
 		if !pub.insert || !pub.update || !pub.del {
-			bad(keyPublication, s.publication, "Publication %s leaves out some kinds of changes; run ALTER PUBLICATION %s SET (publish = 'insert, update, delete, truncate').", s.publication, quoteName(s.publication))
+			problems.Add(connectors.CodeLogIncomplete, keyPublication, s.publication,
+				"Publication %s leaves out some kinds of changes", s.publication).
+				Advise("run ALTER PUBLICATION %s SET (publish = 'insert, update, delete, truncate')", quoteName(s.publication))
 		}
 		return problems, nil
 	}
@@ -354,7 +368,10 @@ func (s *settings) inspectPublication(ctx context.Context, c *conn, info *server
 	}
 	switch {
 	case s.autocreate == "disabled":
-		bad(keyPublication, s.publication, "Publication %s does not exist; run CREATE PUBLICATION %s FOR TABLE %s, or set %s=filtered.", s.publication, quoteName(s.publication), cmp.Or(some(missing), "…"), keyAutocreate)
+		problems.Add(connectors.CodeInvalidConfig, keyPublication, s.publication,
+			"Publication %s does not exist", s.publication).
+			Advise("run CREATE PUBLICATION %s FOR TABLE %s, or set %s=filtered", quoteName(s.publication),
+				cmp.Or(some(missing), "…"), keyAutocreate)
 	case s.autocreate == "all_tables" && superuser:
 		untold, err := c.query(ctx, "SELECT n.nspname, c.relname FROM pg_class c JOIN pg_namespace n ON n.oid=c.relnamespace WHERE c.relkind='r' AND c.relpersistence='p' "+
 			"AND n.nspname NOT LIKE 'pg\\_%' AND n.nspname<>'information_schema' AND NOT "+told+" ORDER BY 1, 2")
@@ -369,7 +386,10 @@ func (s *settings) inspectPublication(ctx context.Context, c *conn, info *server
 			}
 		}
 		if len(list) > 0 {
-			bad(keyAutocreate, s.autocreate, "A publication for all tables would make all UPDATE and DELETE statements fail on %s, which have neither primary key nor replica identity; set %s=filtered, or run ALTER TABLE … REPLICA IDENTITY FULL.", some(list), keyAutocreate)
+			problems.Add(connectors.CodeNoKey, keyAutocreate, s.autocreate,
+				"A publication for all tables would make all UPDATE and DELETE statements fail on %s, which have neither "+
+					"primary key nor replica identity", some(list)).
+				Advise("set %s=filtered, or run ALTER TABLE … REPLICA IDENTITY FULL", keyAutocreate)
 		}
 		var virtual []string
 		for id := range info.generated {
@@ -378,23 +398,27 @@ func (s *settings) inspectPublication(ctx context.Context, c *conn, info *server
 			}
 		}
 		if slices.Sort(virtual); len(virtual) > 0 {
-			bad(keyAutocreate, s.autocreate, "%s With %s=filtered, the publication has only captured tables.",
-				s.generatedAdvice(virtual), keyAutocreate)
+			r := s.generatedRefusal(keyAutocreate, s.autocreate, virtual)
+			r.Fix += ". With " + keyAutocreate + "=filtered, the publication has only captured tables"
+			problems = append(problems, r)
 		}
 	case s.autocreate == "all_tables":
-		bad(keyAutocreate, s.autocreate, "Only a superuser can create a publication for all tables; ask one to run CREATE PUBLICATION %s FOR ALL TABLES, or set %s=filtered.", quoteName(s.publication), keyAutocreate)
+		problems.Add(connectors.CodeMissingPrivilege, keyAutocreate, s.autocreate,
+			"Only a superuser can create a publication for all tables").
+			Advise("ask one to run CREATE PUBLICATION %s FOR ALL TABLES, or set %s=filtered", quoteName(s.publication),
+				keyAutocreate)
 	case s.autocreate == "filtered" && !info.mayCreate:
-		bad(keyUser, s.user, "User %q may not create publication %s; run GRANT CREATE ON DATABASE %s TO %s, or ask an owner of the tables to run CREATE PUBLICATION %s FOR TABLE %s and set %s=disabled.",
-			s.user, s.publication, quoteName(s.db), quoteName(s.user), quoteName(s.publication), cmp.Or(some(missing), "…"), keyAutocreate)
+		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
+			"User %q may not create publication %s", s.user, s.publication).
+			Advise("run GRANT CREATE ON DATABASE %s TO %s, or ask an owner of the tables to run CREATE PUBLICATION %s FOR "+
+				"TABLE %s and set %s=disabled", quoteName(s.db), quoteName(s.user), quoteName(s.publication),
+				cmp.Or(some(missing), "…"), keyAutocreate)
 	}
 	return problems, nil
 }
 
 // refusals says why tables can't be captured, and which they are.
-func (s *settings) refusals(info *serverInfo, tables []found) (problems []configdef.Problem, refused map[tableID]bool) {
-	bad := func(key, value, format string, args ...any) {
-		problems = append(problems, configdef.Problem{Key: key, Value: value, Message: fmt.Sprintf(format, args...)})
-	}
+func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refusals, refused map[tableID]bool) {
 	pub, viaRoot := info.pub, s.root(info)
 	var unreadable, hidden, missing, lacking, foreign, unowned, failing, generated, missed []string
 	refused = map[tableID]bool{}
@@ -439,36 +463,48 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems []config
 		}
 	}
 	if len(generated) > 0 {
-		bad(keyTableInclude, strings.Join(generated, ","), "%s", s.generatedAdvice(generated))
+		problems = append(problems, s.generatedRefusal(keyTableInclude, strings.Join(generated, ","), generated))
 	}
 	if len(unreadable) > 0 {
-		bad(keyUser, s.user, "User %q may not read %s; run GRANT SELECT ON %s TO %s (and GRANT USAGE ON their schemas).", s.user, some(unreadable), some(unreadable), quoteName(s.user))
+		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
+			"User %q may not read %s", s.user, some(unreadable)).
+			Advise("run GRANT SELECT ON %s TO %s (and GRANT USAGE ON their schemas)", some(unreadable), quoteName(s.user))
 	}
 	if len(hidden) > 0 {
-		bad(keyUser, s.user, "%s", s.rowSecurityAdvice(hidden))
+		problems = append(problems, s.rowSecurityRefusal(hidden))
 	}
 	if len(lacking) > 0 {
-		bad(keyPublication, s.publication, "Publication %s lacks %s; run ALTER PUBLICATION %s ADD TABLE %s, set %s=filtered, or exclude the tables in %s.",
-			s.publication, some(lacking), quoteName(s.publication), some(lacking), keyAutocreate, keyTableInclude)
+		problems.Add(connectors.CodeTableNotCaptured, keyPublication, s.publication,
+			"Publication %s lacks %s", s.publication, some(lacking)).
+			Advise("run ALTER PUBLICATION %s ADD TABLE %s, set %s=filtered, or exclude the tables in %s",
+				quoteName(s.publication), some(lacking), keyAutocreate, keyTableInclude)
 	}
 	if len(foreign) > 0 {
-		bad(keyPublication, s.publication, "Publication %s lacks %s, and user %q is not its owner and cannot add tables; ask the owner to run %[4]s, or set another name so that the connector creates its own publication.",
-			s.publication, some(foreign), s.user, publicationSQL(s, pub, foreign))
+		problems.Add(connectors.CodeMissingPrivilege, keyPublication, s.publication,
+			"Publication %s lacks %s, and user %q is not its owner and cannot add tables", s.publication, some(foreign), s.user).
+			Advise("ask the owner to run %s, or set another name so that the connector creates its own publication",
+				publicationSQL(s, pub, foreign))
 	}
 	if len(unowned) > 0 {
-		bad(keyUser, s.user, "User %q does not own %s, and only owners can add tables to a publication; ask an owner to run %s, and set %s=disabled.",
-			s.user, some(unowned), publicationSQL(s, pub, missing), keyAutocreate)
+		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
+			"User %q does not own %s, and only owners can add tables to a publication", s.user, some(unowned)).
+			Advise("ask an owner to run %s, and set %s=disabled", publicationSQL(s, pub, missing), keyAutocreate)
 	}
 	if len(missed) > 0 {
 		way := fmt.Sprintf("set %s=true", keyViaRoot)
 		if pub != nil {
 			way = fmt.Sprintf("run ALTER PUBLICATION %s SET (publish_via_partition_root = true)", quoteName(s.publication))
 		}
-		bad(s.listed, strings.Join(missed, ","), "The rows of %s are in partitions with their own names, and %s matches none of them, so the connector would capture nothing; match the partitions too, or %s.",
-			some(missed), s.listed, way)
+		problems.Add(connectors.CodeTableNotCaptured, s.listed, strings.Join(missed, ","),
+			"The rows of %s are in partitions with their own names, and %s matches none of them, so the connector would "+
+				"capture nothing", some(missed), s.listed).
+			Advise("match the partitions too, or %s", way)
 	}
 	if len(failing) > 0 {
-		bad(keyTableInclude, strings.Join(failing, ","), "Tables without primary key and replica identity cannot be published safely: all UPDATE and DELETE statements on %s would fail from then on; give them a primary key, run ALTER TABLE … REPLICA IDENTITY FULL, or leave them out.", some(failing))
+		problems.Add(connectors.CodeNoKey, keyTableInclude, strings.Join(failing, ","),
+			"Tables without primary key and replica identity cannot be published safely: all UPDATE and DELETE statements "+
+				"on %s would fail from then on", some(failing)).
+			Advise("give them a primary key, run ALTER TABLE … REPLICA IDENTITY FULL, or leave them out")
 	}
 	return problems, refused
 }
@@ -483,7 +519,7 @@ func publicationSQL(s *settings, pub *publication, missing []string) string {
 // leaveOut is refusals for a connector that has run. It removes new tables that cannot be captured from info.tables;
 // the task reports them as findings. It returns the problems of the tables in the publication. reading means that the
 // initial snapshot still runs.
-func (s *settings) leaveOut(info *serverInfo, reading bool) []configdef.Problem {
+func (s *settings) leaveOut(info *serverInfo, reading bool) cdc.Refusals {
 	if info.pub == nil { // nothing tells what was captured
 		problems, _ := s.refusals(info, info.tables)
 		return problems

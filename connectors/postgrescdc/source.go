@@ -75,12 +75,12 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 		return dialProblems(s, err)
 	}
 	defer c.close()
-	info, problems, err := s.inspect(ctx, c)
+	info, general, err := s.inspect(ctx, c)
 	if err != nil {
 		return []configdef.Problem{{Key: keyHost, Value: s.host, Message: fmt.Sprintf("The server at %s does not answer: %v.", s.addr(), err)}}
 	}
 	refusals, _ := s.refusals(info, info.tables)
-	return append(problems, refusals...)
+	return append(general, refusals...).Problems()
 }
 
 func dialProblems(s *settings, err error) []configdef.Problem {
@@ -146,11 +146,11 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	defer c.close()
-	info, problems, err := s.inspect(ctx, c)
+	info, general, err := s.inspect(ctx, c)
 	if err != nil {
 		return err
 	}
-	var refusals []configdef.Problem
+	var refusals cdc.Refusals
 	if before == nil {
 		if err := s.awaitFreeSlot(ctx, c, info); err != nil {
 			return err
@@ -159,7 +159,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	} else {
 		refusals = s.leaveOut(info, before.Active)
 	}
-	if err := configdef.AsError(append(problems, refusals...)); err != nil {
+	if err := append(general, refusals...).Err(); err != nil {
 		if info.standby { // which may be promoted in a moment
 			return connectors.Retriable(err)
 		}
@@ -210,7 +210,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	st.snap = snapshot.New(snapshot.Options{
 		Threads: s.Threads, ChunkRows: s.ChunkRows, RowsPerSecond: s.RowsPerSecond,
-		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Connector: tc.Connector,
+		Only: s.SnapshotMode == cdc.InitialOnly, Logger: tc.Logger, Findings: tc.SetFindings, Mark: tc.MarkTables,
 	}, st, p.Stored, st.snapshotConn)
 	if err := st.snap.Share(ctx, tc, literal); err != nil {
 		return err

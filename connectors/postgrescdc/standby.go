@@ -58,7 +58,7 @@ func (c *conn) execAtSlot(ctx context.Context, sql string) (err error) {
 }
 
 // inspectStandby checks the standby, and replaces info.slot, which is the primary's, by the standby's slot.
-func (s *settings) inspectStandby(ctx context.Context, primary *conn, info *serverInfo) ([]configdef.Problem, error) {
+func (s *settings) inspectStandby(ctx context.Context, primary *conn, info *serverInfo) (cdc.Refusals, error) {
 	if s.standby == nil {
 		return nil, nil
 	}
@@ -77,28 +77,30 @@ func (s *settings) inspectStandby(ctx context.Context, primary *conn, info *serv
 	if err != nil {
 		return nil, err
 	}
-	var problem string
+	var problem, fix string
 	switch {
 	case row[0] != origin[0] || row[1] != "t":
-		problem = fmt.Sprintf("is not a standby of %s; if it was promoted, make it %s and remove %s",
-			s.addr(), keyHost, keyStandbyHost)
+		problem = "is not a standby of " + s.addr()
+		fix = fmt.Sprintf("if it was promoted, make it %s and remove %s", keyHost, keyStandbyHost)
 	case c.major() < standbySince:
-		problem = "cannot decode the log as a standby; upgrade to PostgreSQL 16, or remove " + keyStandbyHost
+		problem, fix = "cannot decode the log as a standby", "upgrade to PostgreSQL 16, or remove "+keyStandbyHost
 	case row[2] != "on":
-		problem = "would lose the slot after a vacuum of the primary; set hot_standby_feedback=on there"
+		problem, fix = "would lose the slot after a vacuum of the primary", "set hot_standby_feedback=on there"
 	case row[3] != "logical":
-		problem = "cannot decode the log; set wal_level=logical there, and restart it"
+		problem, fix = "cannot decode the log", "set wal_level=logical there, and restart it"
 	case s.failover:
-		problem = "cannot have a failover slot; remove " + keySlotFailover
+		problem, fix = "cannot have a failover slot", "remove "+keySlotFailover
 	case info.slot != nil:
-		problem = fmt.Sprintf("cannot take slot %s over from the primary; run SELECT pg_drop_replication_slot(%s) on "+
-			"the primary, after which the connector needs a new snapshot", s.slot, quoteText(s.slot))
+		problem = fmt.Sprintf("cannot take slot %s over from the primary", s.slot)
+		fix = fmt.Sprintf("run SELECT pg_drop_replication_slot(%s) on the primary, after which the connector needs a "+
+			"new snapshot", quoteText(s.slot))
 	}
 	if info.slot, err = c.slot(ctx, s.slot); err != nil || problem == "" {
 		return nil, err
 	}
-	return []configdef.Problem{{
-		Key: keyStandbyHost, Value: s.standby.host, Message: "The server at " + s.standby.addr() + " " + problem + ".",
+	return cdc.Refusals{{
+		Code: connectors.CodeServerSetting, Key: keyStandbyHost, Value: s.standby.host,
+		Cause: "The server at " + s.standby.addr() + " " + problem, Fix: fix,
 	}}, nil
 }
 

@@ -579,6 +579,6 @@ func (s *stream) status() map[string]string {
 		out["source_time"] = time.UnixMicro(s.timeUS).UTC().Format(time.RFC3339)
 	}
 	s.snap.Report(out)
-	s.polls.report(out)
+	s.polls.report(out, s.snap.Mark)
 	return out
 }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -16,7 +16,7 @@ import (
 // locks only partitions that were attached, to read their size.
 type survey struct {
 	info     *serverInfo
-	problems []configdef.Problem // of the server and the publication
+	problems cdc.Refusals // of the server and the publication
 	// tables are the tables that the config captures, also those that the publication lacks.
 	tables map[uint32]*surveyed
 	// from is a position of the log from before the reading. The survey sees all earlier commits.

@@ -49,6 +49,7 @@ func (s *stream) watchTables(ctx context.Context) error {
 			s.log.Warn("the connector cannot check its tables", "err", err)
 			if failures++; failures == watchFailures {
 				s.findings(checkWatcher, connectors.Finding{
+					Code:    connectors.CodeCheckFailed,
 					Message: fmt.Sprintf("The connector cannot check its tables, and may miss changes of them: %v", err),
 					Fix:     "remove the cause; the connector keeps trying",
 				})

@@ -36,7 +36,8 @@ func ReadNote(ctx context.Context, tc connectors.SourceContext, partition map[st
 		err = json.NewDecoder(r).Decode(value)
 	}
 	if err != nil {
-		return false, fmt.Errorf("the stored note %s is damaged: %w; reset the connector's offsets", partition["note"], err)
+		return false, connectors.WithCode(fmt.Errorf("the stored note %s is damaged: %w", partition["note"], err),
+			connectors.CodeStateDamaged, connectors.ActionReset)
 	}
 	return true, nil
 }

@@ -135,8 +135,9 @@ func Survey[K Name, P, T any](
 			}
 			if err != nil {
 				out.Findings = append(out.Findings, connectors.Finding{
+					Code: connectors.CodeTableNotReadable, Action: connectors.ActionExclude,
 					Table: name, Message: fmt.Sprintf("The connector cannot read table %s: %v", name, err),
-					Fix: "remove the cause, or exclude the table",
+					Fix: "remove the cause",
 				})
 			} else if t != nil {
 				out.Notes = append(out.Notes, t.notes(name, o)...)
@@ -154,15 +155,16 @@ func Survey[K Name, P, T any](
 
 // notes explains why a table is reloaded again and again.
 func (t *Table[T]) notes(name string, o *cdc.Options) (out []connectors.Finding) {
-	add := func(message, fix string) {
-		out = append(out, connectors.Finding{Table: name, Message: "Table " + name + " " + message, Fix: fix})
+	add := func(code connectors.Code, message, fix string) {
+		out = append(out, connectors.Finding{Code: code, Table: name, Message: "Table " + name + " " + message, Fix: fix})
 	}
 	if o.Extension.Numbered(t.Shape) && !t.Polled {
-		add("has no key. Its copies get the key column "+cdc.RowColumn+", and updates and deletes reload the table",
+		add(connectors.CodeNoKey, "has no key. Its copies get the key column "+cdc.RowColumn+", and updates and deletes "+
+			"reload the table",
 			"give a large table a primary key")
 	}
 	if slices.ContainsFunc(t.Cascades, func(c Cascade) bool { return !c.Described }) {
-		add("is reloaded after each foreign key cascade, because the log lacks these changes",
+		add(connectors.CodeTableReloaded, "is reloaded after each foreign key cascade, because the log lacks these changes",
 			"for a large table, replace the cascade by statements of the application")
 	}
 	return out

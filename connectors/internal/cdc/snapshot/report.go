@@ -3,7 +3,8 @@ package snapshot
 import (
 	"maps"
 	"slices"
-	"strings"
+
+	"github.com/millrace/millrace/connectors"
 )
 
 // reportRepeats lists the tables that wait for a repeated reload, and those whose ordinary changes cause one.
@@ -11,12 +12,8 @@ func (n *Snapshot[K, P, T]) reportRepeats(out map[string]string) {
 	if n.announcer == nil {
 		return
 	}
-	if len(n.at.Events.repeats) > 0 {
-		out["reloads_waiting"] = strings.Join(slices.Sorted(maps.Keys(n.at.Events.repeats)), ",")
-	}
-	if names := n.announcer.told.reloaded(n.announcer.Options.Extension.Numbers); len(names) > 0 {
-		out["reloaded_tables"] = strings.Join(names, ",")
-	}
+	n.Mark.Report(out, connectors.MarkReloadWaiting, slices.Sorted(maps.Keys(n.at.Events.repeats)))
+	n.Mark.Report(out, connectors.MarkReloaded, n.announcer.told.reloaded(n.announcer.Options.Extension.Numbers))
 }
 
 // reloaded returns the tables with numbered rows, and all tables below a cascade that the sinks do not run.

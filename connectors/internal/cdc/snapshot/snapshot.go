@@ -60,9 +60,9 @@ type Options struct {
 	// Only: nothing comes behind the initial snapshot.
 	Only   bool
 	Logger *slog.Logger
-	// Findings is TaskContext.SetFindings, and Connector the connector's name. Without them, stale tables are logged.
-	Findings  func(check string, findings ...connectors.Finding)
-	Connector string
+	// Findings is TaskContext.SetFindings. Without it, stale tables are logged.
+	Findings func(check string, findings ...connectors.Finding)
+	Mark     cdc.Marker
 }
 
 // Snapshot reads tables. K names them, P is a place of the log, T what a connection knows of a table that it reads.

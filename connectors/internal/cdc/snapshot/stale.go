@@ -3,7 +3,6 @@ package snapshot
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
@@ -126,29 +125,21 @@ func (n *Snapshot[K, P, T]) publishStale() {
 	n.Findings(checkCopies, findings...)
 }
 
-// plainName matches names that a signal and a shell take without quoting.
-var plainName = regexp.MustCompile(`^[\w.]+$`)
-
 func (n *Snapshot[K, P, T]) finding(name string, s Stale) connectors.Finding {
-	arg := name
-	if !plainName.MatchString(name) {
-		arg = "'" + regexp.QuoteMeta(name) + "'"
-	}
-	read := fmt.Sprintf("run millrace connector snapshot %s %s, which also withdraws this finding", n.Connector, arg)
 	f := connectors.Finding{
-		Table:   name,
+		Code: connectors.CodeStaleRows, Action: connectors.ActionReload, Table: name,
 		Message: fmt.Sprintf("table %s %s: its copies may keep rows that the source no longer has", name, s.Cause),
-		Fix:     "empty the copies of the table, or repair them with millrace verify table --repair; then " + read,
+		Fix:     "empty the copies of the table, or repair them with millrace verify table --repair",
 	}
 	switch {
 	case s.Unread:
 		f.Message = fmt.Sprintf("table %s %s: its copies may differ from it", name, s.Cause)
-		f.Fix = "empty the copies of the table; then " + read
+		f.Code, f.Fix = connectors.CodeCopyDiffers, "empty the copies of the table"
 	case s.Cause == causeTruncated:
 		f.Fix = "set " + cdc.KeySkipped + "=none to deliver later truncations; " + f.Fix
 	}
 	if n.announcer == nil && !s.Unread {
-		f.Fix += "; with " + connectors.TableEventsKey + "=true, that snapshot also removes the rows from sql sinks"
+		f.Fix += " (with " + connectors.TableEventsKey + "=true, a reload also removes the rows from sql sinks)"
 	}
 	return f
 }

@@ -11,7 +11,7 @@ import (
 // An automatic read skips a table without a key. Its finding outlives a restart, and ends with a signal for the table.
 func TestRereadWithoutKey(t *testing.T) {
 	var findings []connectors.Finding
-	o := Options{Connector: "c", Findings: func(_ string, now ...connectors.Finding) { findings = now }}
+	o := Options{Findings: func(_ string, now ...connectors.Finding) { findings = now }}
 	tables := map[name]*table{"d.keyed": {rows: 3, key: 1}, "d.plain": {rows: 3}}
 	s := &server{tables: tables}
 	n := beginWith(t, o, s, Begin(false), nil)
