@@ -40,10 +40,7 @@ func copyIn(t *testing.T, k kitchen) verify.Place {
 	db, err := Open(t.Context(), at.Database)
 	must(t, err)
 	t.Cleanup(func() { _ = db.Close() })
-	return verify.Place{
-		Server: db.Server, Schema: db.Name,
-		ClickHouse: &verify.ClickHouse{Query: db.Query, Version: db.VersionColumn, Deleted: db.DeletedColumn},
-	}
+	return verify.Place{Server: db.Server, Schema: db.Name, Reader: copyReader{db}}
 }
 
 // differences compares a table with its copy in chunks of two rows. It lists the kind and the columns

@@ -5,6 +5,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/cutover"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Cutover gives copies the parts of the source's schema that the sink does not create. It only
@@ -47,12 +48,11 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 
 func (c Cutover) run(ctx context.Context, step func(cutover.Cutover, context.Context) ([]cutover.SchemaObject, error),
 ) (objects []SchemaObject, err error) {
-	pool := func(d *Database) *cutover.Pool { return &cutover.Pool{DB: d.DB, Postgres: d.Postgres, Server: d.Server} }
-	work := cutover.Cutover{Source: pool(c.Source), Target: pool(c.Target), ColumnName: ColumnName}
+	copies := contract.Copies{Source: c.Source.opened(), Target: c.Target.opened()}
 	for _, t := range c.Tables {
-		work.Tables = append(work.Tables, cutover.CopiedTable(t))
+		copies.Tables = append(copies.Tables, contract.CopiedTable(t))
 	}
-	done, err := step(work, ctx)
+	done, err := step(cutoverOf(copies), ctx)
 	for _, o := range done {
 		objects = append(objects, SchemaObject(o))
 	}

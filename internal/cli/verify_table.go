@@ -18,12 +18,12 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/verify"
-	"github.com/millrace/millrace/internal/verify/pipeline"
+	"github.com/millrace/millrace/internal/verify/connectorcheck"
 )
 
 // tableFlags are what verify table was asked for.
 type tableFlags struct {
-	pipeline.Request
+	connectorcheck.Request
 	follow  bool
 	every   time.Duration
 	brokers []string
@@ -39,8 +39,8 @@ postgres://user:password@host:port/database. A copy can also be in ClickHouse:
 clickhouse://user:password@host:port/database, with ?ssl=false for a port without TLS.
 For a connector, the command takes the database from its config and resolves references to
 secrets on this machine. If a row differs, the command reads it again until the change has
-had time to arrive. It sends both databases only short statements without locks. Exit code:
-0 only if all tables, columns and rows were compared and are equal, otherwise 1.
+had time to arrive. It takes no locks, and reads tables with a key in short statements. Exit
+code: 0 only if all tables, columns and rows were compared and are equal, otherwise 1.
 
   millrace verify table --source shop --sink warehouse
   millrace verify table --source mysql://cdc@db/shop --sink postgres://loader@wh/copies \
@@ -55,8 +55,8 @@ had time to arrive. It sends both databases only short statements without locks.
 			if o := f.Options; min(o.RowsPerSecond, o.ChunkRows, o.Most) < 0 || min(o.Settle, f.every) < 0 {
 				return fault.New(fault.Invalid, "--rows-per-second, --chunk-rows, --most, --settle and --every cannot be negative")
 			}
-			cluster := pipeline.Cluster{
-				API: pipeline.REST{Client: c.api()},
+			cluster := connectorcheck.Cluster{
+				API: connectorcheck.REST{Client: c.api()},
 				Admin: func(context.Context) (*kafka.Admin, error) {
 					_, a, err := c.kafka(cmd, f.brokers) //nolint:contextcheck // cmd has it
 					return a, err
@@ -98,10 +98,10 @@ had time to arrive. It sends both databases only short statements without locks.
 }
 
 // compareTables runs a comparison and shows its progress. It also returns the reports of a run that failed.
-func compareTables(cmd *cobra.Command, work *pipeline.Comparison) (reports []*verify.Report, unfit, err error) {
+func compareTables(cmd *cobra.Command, work *connectorcheck.Comparison) (reports []*verify.Report, unfit, err error) {
 	var far atomic.Value
 	far.Store(func() string { return "" })
-	tell := pipeline.Events{
+	tell := connectorcheck.Events{
 		At: func(table string, rows func() int64) {
 			far.Store(func() string { return saying("%s: %d rows compared", table, rows()) })
 		},
@@ -115,7 +115,7 @@ func compareTables(cmd *cobra.Command, work *pipeline.Comparison) (reports []*ve
 }
 
 // followTables compares again and again, and shows what has come and gone.
-func (c *client) followTables(cmd *cobra.Command, work *pipeline.Comparison, every time.Duration) error {
+func (c *client) followTables(cmd *cobra.Command, work *connectorcheck.Comparison, every time.Duration) error {
 	before := map[string]bool{}
 	verdict := errors.New("no comparison has finished")
 	for {

@@ -9,7 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/verify"
-	"github.com/millrace/millrace/internal/verify/pipeline"
+	"github.com/millrace/millrace/internal/verify/connectorcheck"
 )
 
 // leaderPipelines answers a comparison on the node that leads.
@@ -31,10 +31,11 @@ func (l leaderPipelines) Signal(ctx context.Context, name string, s api.Signal) 
 	return l.h.Signal(ctx, name, s)
 }
 
-func (l leaderPipelines) List(context.Context) (list []pipeline.Connector, _ error) {
+func (l leaderPipelines) List(context.Context) (list []connectorcheck.Connector, _ error) {
 	for _, name := range l.h.Names() {
 		if info, err := l.h.Get(name); err == nil { // else deleted meanwhile
-			list = append(list, pipeline.Connector{Name: name, Config: info.Config, Topics: l.h.Topics(name)[name].Topics})
+			topics := l.h.Topics(name)[name].Topics
+			list = append(list, connectorcheck.Connector{Name: name, Config: info.Config, Topics: topics})
 		}
 	}
 	return list, nil
@@ -42,7 +43,7 @@ func (l leaderPipelines) List(context.Context) (list []pipeline.Connector, _ err
 
 // compare is millrace verify table on the leader, for REST and the console.
 func (n *node) compare(ctx context.Context, in api.CompareTables, tell herder.ComparisonEvents) error {
-	cluster := pipeline.Cluster{
+	cluster := connectorcheck.Cluster{
 		API: leaderPipelines{n.herder},
 		Admin: func(ctx context.Context) (*kafka.Admin, error) {
 			k := n.clients()
@@ -53,7 +54,7 @@ func (n *node) compare(ctx context.Context, in api.CompareTables, tell herder.Co
 		},
 		Remark: tell.Remark,
 	}
-	work, err := cluster.Open(ctx, pipeline.Request{
+	work, err := cluster.Open(ctx, connectorcheck.Request{
 		Source: in.Source, Sink: in.Sink, Tables: in.Tables, SinkTable: in.SinkTable, Except: in.Except,
 		Repair: in.Repair, Options: verify.Options{RowsPerSecond: in.RowsPerSecond, Settle: 30 * time.Second},
 	})
@@ -61,7 +62,7 @@ func (n *node) compare(ctx context.Context, in api.CompareTables, tell herder.Co
 		return err
 	}
 	defer work.Close()
-	return errors.Join(work.Run(ctx, pipeline.Events{
+	return errors.Join(work.Run(ctx, connectorcheck.Events{
 		At: tell.At, Report: func(r *verify.Report) { tell.Report(reportOf(r)) },
 	}))
 }

@@ -8,8 +8,12 @@
 // (Comparison.lookups). forms.go has what makes values of different databases comparable: equal text means equal values, and where databases write the
 // same value differently it is brought into one form here. What the sql sink makes of a value is
 // the measure (internal/dev/systest TestVerifyTypes).
-// clickhouse.go and clickhouse_forms.go do the same for copies that the clickhouse sink writes. scan.go compares tables
-// that cannot be read by key: those without a key, and copies in Iceberg.
+// neutral.go does the same for copies that a connector reads, by key (reader.go) or as a whole
+// (scanner.go). buckets.go compares the tables that cannot be read by key.
+//
+// Package pairing finds the copy of each table, for connectorcheck (millrace verify table) and
+// pipelinecheck (millrace pipeline verify). All of them know connectors only through package
+// contract and the registry.
 //
 // A Comparison belongs to the goroutine that runs it, but for Progress.
 package verify

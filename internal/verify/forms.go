@@ -76,11 +76,8 @@ func (c *column) filled() bool { return c.pg && strings.HasPrefix(c.Type, "chara
 
 // pair says how a column of the source and its copy are compared.
 func (c *Comparison) pair(a, b *column) pair {
-	if c.o.Copy.Scan != nil {
-		return c.pairScanned(a, b)
-	}
-	if b.clickhouse {
-		return c.pairClickHouse(a, b)
+	if b.neutral {
+		return c.pairNeutral(a, b)
 	}
 	p := pair{scale: -1}
 	either := func(f ...record.Family) bool { return a.is(f...) || b.is(f...) }
@@ -149,8 +146,8 @@ func (c *Comparison) pair(a, b *column) pair {
 
 // read is the expression that selects the column's value as text or, of asBytes and asGeometry, as bytes.
 func (c *column) read(p pair, source bool) string {
-	if c.clickhouse {
-		return c.readClickHouse(p)
+	if c.neutral {
+		return c.sql.Select
 	}
 	if c.pg {
 		return c.readPostgres(p, source)
@@ -320,8 +317,8 @@ var plain = regexp.MustCompile(`^-?[0-9]+(\.[0-9]+)?$`)
 
 // literal writes a value of the key, as read selects it, into a condition.
 func (c *column) literal(p pair, v string) string {
-	if c.clickhouse {
-		return c.literalClickHouse(v)
+	if c.neutral {
+		return c.sql.Literal(v)
 	}
 	if c.pg {
 		if p.kind != asBytes && strings.IndexByte(v, 0) >= 0 {
@@ -374,7 +371,7 @@ func (c *column) member(v string) (string, bool) {
 
 // alike reports whether both databases order the values of the columns in the same way.
 func alike(a, b *column, p pair) bool {
-	if b.clickhouse {
+	if b.neutral {
 		return p.kind == asNumber && p.fold[0] == nil && b.is(record.FamilyBigInt, record.FamilyDecimal)
 	}
 	if p.trim && p.kind == asText || p.nullDates || p.scale >= 0 {

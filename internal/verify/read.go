@@ -63,7 +63,7 @@ func (s *side) reads(n int) string {
 func (s *side) order() string {
 	out := make([]string, s.keys)
 	for i := range out {
-		if out[i] = s.columns[i].quoted; s.ClickHouse == nil {
+		if out[i] = s.columns[i].quoted; s.Reader == nil {
 			out[i] = s.quote(s.Table) + "." + out[i]
 		}
 	}
@@ -81,13 +81,12 @@ func (s *side) from(where string) string {
 	if s.only {
 		from = "ONLY " + from
 	}
-	if s.final {
-		from += " FINAL"
+	if s.described != nil {
+		if from = s.described.From; s.described.Alive != "" {
+			where += " AND " + s.described.Alive
+		}
 	}
-	if s.alive != "" {
-		where += " AND " + s.alive
-	}
-	return from + " WHERE " + where
+	return from + " WHERE " + where + s.filtered
 }
 
 func (s *side) literal(i int, v string) string { return s.columns[i].literal(s.pairs[i], v) }
@@ -179,7 +178,7 @@ func (s *side) rows(ctx context.Context, where string, keep bool) (map[string]*r
 // collect adds a row to a result, and counts rows with the same key where no unique index prevents them. The
 // replacement of NUL bytes can also make two keys equal.
 func (s *side) collect(rows map[string]*row, r *row) {
-	if other := rows[id(r.key)]; other != nil && (s.DB == nil || s.alive != "" || s.keys == 0 || r.stored != nil) {
+	if other := rows[id(r.key)]; other != nil && (s.DB == nil || s.filtered != "" || s.keys == 0 || r.stored != nil) {
 		r.repeats = other.repeats + 1
 		r.sum = sum{0: 1} // equal to no single row, in whatever order they come
 		binary.BigEndian.PutUint64(r.sum[8:], uint64(r.repeats))
@@ -277,8 +276,8 @@ func (c *cell) Scan(value any) error {
 
 // query runs a statement, each in a transaction of its own.
 func (s *side) query(ctx context.Context, q string, each func([]sql.RawBytes)) error {
-	if s.ClickHouse != nil {
-		return s.queryClickHouse(ctx, q, each)
+	if s.Reader != nil {
+		return s.queryReader(ctx, q, each)
 	}
 	rows, err := s.DB.QueryContext(ctx, q)
 	if err != nil {

@@ -23,6 +23,12 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 	if ask == nil {
 		return errors.New("a repair needs connectors on both sides")
 	}
+	if c.needsScans() && len(c.report.Differences) > 0 {
+		return &TableError{
+			Cause:  fmt.Sprintf("cannot repair single rows of table %s, because they cannot be read by key", c.o.Source),
+			Advice: "Name columns that are unique and not null with --key-columns, or empty the copy and load it again",
+		}
+	}
 	var open []*Difference
 	for i := range c.report.Differences {
 		if d := &c.report.Differences[i]; d.Kind != Extra || !keep {
@@ -59,13 +65,13 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 	return nil
 }
 
-// deleteRows deletes rows by their keys. ClickHouse does it in the background. It removes all
-// versions: a version that only marks the delete could hide the sink's later ones.
+// deleteRows deletes rows by their keys. A Reader may do that in the background.
 func (s *side) deleteRows(ctx context.Context, keys [][]string) error {
-	if s.ClickHouse != nil {
-		return s.queryClickHouse(ctx, "ALTER TABLE "+s.Quoted()+" DELETE WHERE "+s.among(keys), nil)
+	where := s.among(keys) + s.filtered
+	if s.Reader != nil {
+		return s.readerError(s.Reader.Query(ctx, s.described.Delete(where), nil))
 	}
-	if _, err := s.DB.ExecContext(ctx, "DELETE FROM "+s.Quoted()+" WHERE "+s.among(keys)); err != nil {
+	if _, err := s.DB.ExecContext(ctx, "DELETE FROM "+s.Quoted()+" WHERE "+where); err != nil {
 		return fmt.Errorf("%s: %w", s.Place, err)
 	}
 	return nil
@@ -73,7 +79,7 @@ func (s *side) deleteRows(ctx context.Context, keys [][]string) error {
 
 // mended waits until rows are equal, and returns those that are not in the end, as they are then.
 func (c *Comparison) mended(ctx context.Context, open []*Difference) ([]*Difference, error) {
-	awaited := func(d *Difference) bool { return d.Kind != Extra || c.o.Copy.ClickHouse != nil }
+	awaited := func(d *Difference) bool { return d.Kind != Extra || c.o.Copy.Reader != nil }
 	for end := time.Now().Add(repairWait); ; {
 		var left []*Difference
 		for part := range slices.Chunk(open, lookupRows) {

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Place is a table in a database.
@@ -17,12 +19,12 @@ type Place struct {
 	DB *sql.DB
 	// Postgres: it speaks PostgreSQL's SQL, otherwise MySQL's.
 	Postgres bool
-	// ClickHouse is set instead of DB for a copy there.
-	ClickHouse *ClickHouse
+	// Reader is set instead of DB for a copy in another kind of database.
+	Reader contract.Reader
 	// Scan is set instead of DB for a table that can only be read as a whole.
 	Scan ScanFunc
 	// Filters select the rows of a copy that belong to the source table's present state.
-	Filters []Filter
+	Filters []contract.Filter
 	// Schema is the table's schema, on MySQL its database; empty: the connection's own.
 	Schema, Table string
 	// Server says where that is, for people.
@@ -38,9 +40,6 @@ func (p Place) String() string {
 
 // quote quotes a name.
 func (p Place) quote(name string) string {
-	if p.ClickHouse != nil {
-		return "`" + strings.NewReplacer(`\`, `\\`, "`", "\\`").Replace(name) + "`"
-	}
 	if p.Postgres {
 		return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 	}
@@ -62,8 +61,10 @@ type column struct {
 	collation string
 	place     int // in the primary key, from 1; 0: not in it
 	quoted    string
-	// clickhouse: quoted may be an expression, see pairClickHouse.
-	clickhouse bool
+	// neutral marks a column of a Reader or a scanner. The other fields are as in contract.Column.
+	neutral, opaque bool
+	in              func(contract.Form) contract.Expression
+	sql             contract.Expression
 }
 
 // LIMIT keeps the subquery apart. In a join, MariaDB would open every table of the server.
@@ -117,15 +118,17 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 }
 
 func (p Place) missing() error {
-	return &TableError{Absent: true, text: fmt.Sprintf("table %s does not exist, or the user has no access to it. "+
-		"A sink creates the copy of an empty table only if the source has table.events.enabled=true", p)}
+	return &TableError{
+		Absent: true, Cause: fmt.Sprintf("table %s does not exist, or the user has no access to it", p),
+		Advice: "A sink creates the copy of an empty table only if the source has " + connectors.TableEventsKey + "=true",
+	}
 }
 
-// describeCopy reads what the copy is made of.
-func (c *Comparison) describeCopy(ctx context.Context) ([]*column, versioned, error) {
+// describeCopy reads what the copy is made of. Only a Reader also describes the table.
+func (c *Comparison) describeCopy(ctx context.Context) ([]*column, *contract.Table, error) {
 	p := c.o.Copy
-	if p.ClickHouse != nil {
-		return p.describeClickHouse(ctx)
+	if p.Reader != nil {
+		return p.describeByReader(ctx)
 	}
 	columns, err := p.columns(ctx)
 	if p.Postgres && errors.As(err, new(*TableError)) { // the sql sink also uses tables made without quotes
@@ -134,7 +137,7 @@ func (c *Comparison) describeCopy(ctx context.Context) ([]*column, versioned, er
 			c.o.Copy, c.report.Copy, columns, err = p, p.String(), lower, nil
 		}
 	}
-	return columns, versioned{}, err
+	return columns, nil, err
 }
 
 // find returns the column of that name, else one that differs only in case, as the sql sink does.
@@ -155,10 +158,16 @@ func find(columns []*column, name string) *column {
 type TableError struct {
 	// Absent is set if the source table or the copy does not exist.
 	Absent bool
-	text   string
+	// Advice is a sentence that follows Cause. It may be empty.
+	Cause, Advice string
 }
 
-func (e *TableError) Error() string { return e.text }
+func (e *TableError) Error() string {
+	if e.Advice == "" {
+		return e.Cause
+	}
+	return e.Cause + ". " + e.Advice
+}
 
 // keyOf returns the names of the primary key's columns, in its order.
 func keyOf(columns []*column) []string {
@@ -179,7 +188,11 @@ func keyOf(columns []*column) []string {
 // side is one of the two tables, with what is read of it.
 type side struct {
 	Place
-	versioned
+	// described is set if a Reader reads the table.
+	described *contract.Table
+	// filtered has the conditions of Place.Filters.
+	filtered string
+
 	columns []*column // those that are compared, the key's first
 	pairs   []pair
 	keys    int // how many of them are the key's
@@ -200,17 +213,16 @@ func (s *side) excludeHeirs(ctx context.Context) error {
 // match finds the columns that both have, the key's first, and names the others.
 func (c *Comparison) match(ctx context.Context) error {
 	var all [2][]*column
-	var v versioned
+	var described *contract.Table
 	var err error
 	if all[0], err = c.o.Source.columns(ctx); err != nil {
 		return err
 	}
-	if all[1], v, err = c.describeCopy(ctx); err != nil {
+	if all[1], described, err = c.describeCopy(ctx); err != nil {
 		return err
 	}
-	clickhouse := c.o.Copy.ClickHouse != nil
-	c.sums = c.sums && !clickhouse // its SQL cannot write all values in the source's form
-	if v.replicated && c.o.Marks <= 1 {
+	c.sums = c.sums && described == nil // a Reader's SQL cannot write all values in the source's form
+	if described != nil && described.Replicated && c.o.Marks <= 1 {
 		c.o.Mark = nil // the sink's progress says nothing about the replica that answers
 	}
 	for _, a := range all[0] {
@@ -221,33 +233,27 @@ func (c *Comparison) match(ctx context.Context) error {
 			b.Name = a.Name
 		}
 	}
-	if err := v.addFilters(c.o.Copy, all[1]); err != nil {
+	filtered, err := c.o.Copy.filterSQL(all[1])
+	if err != nil {
 		return err
 	}
-	key := c.o.Key
-	if c.o.Multiset && slices.ContainsFunc(key, func(name string) bool { return !c.selectsBy(all, name) }) {
-		key = nil
+	key, err := c.chooseKey(all)
+	if err != nil {
+		return err
 	}
-	if len(key) == 0 && !c.o.Multiset {
-		key = keyOf(all[0])
-		if len(key) == 0 {
-			return &TableError{text: fmt.Sprintf("table %s has no primary key: name columns that are unique and not null with --key-columns, and check that both tables have an index on them", c.o.Source)}
-		}
-		there := keyOf(all[1])
-		if !slices.Equal(sorted(key), sorted(there)) && !(clickhouse && orderedBy(there, key)) {
-			return &TableError{text: fmt.Sprintf("the primary key of %s is (%s), but that of %s is (%s): name the columns to compare by with --key-columns, and check that both tables have an index on them",
-				c.o.Source, strings.Join(key, ", "), c.o.Copy, strings.Join(there, ", "))}
-		}
+	c.sides = [2]*side{
+		{Place: c.o.Source, keys: len(key)},
+		{Place: c.o.Copy, described: described, filtered: filtered, keys: len(key), at: 1},
 	}
-	c.sides = [2]*side{{Place: c.o.Source, keys: len(key)}, {Place: c.o.Copy, versioned: v, keys: len(key), at: 1}}
 	for _, name := range key {
 		a, b := find(all[0], name), find(all[1], name)
 		if a == nil || b == nil {
-			return &TableError{text: fmt.Sprintf("key column %s does not exist in both tables", name)}
+			return &TableError{Cause: fmt.Sprintf("key column %s does not exist in both tables", name)}
 		}
 		p := c.pair(a, b)
 		if !p.kind.keys() {
-			return &TableError{text: fmt.Sprintf("column %s cannot be used as the key: it is %s at the source and %s in the copy; name other columns with --key-columns", name, a.Type, b.Type)}
+			return &TableError{Cause: fmt.Sprintf("column %s cannot be used as the key: it is %s at the source and %s in "+
+				"the copy; name other columns with --key-columns", name, a.Type, b.Type)}
 		}
 		if p.nullDates && b.pg {
 			p.nullDates, p.fold[0] = false, foldZeroDate
@@ -278,6 +284,25 @@ func (c *Comparison) match(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// chooseKey returns the columns that tell rows apart. Without any, whole rows are compared.
+func (c *Comparison) chooseKey(all [2][]*column) ([]string, error) {
+	key, check := c.o.Key, c.o.CheckKey
+	if len(key) == 0 && !c.o.Multiset {
+		key, check = keyOf(all[0]), true
+	}
+	if c.o.Multiset && slices.ContainsFunc(key, func(name string) bool { return !c.selectsBy(all, name) }) {
+		key = nil
+	}
+	there := slices.DeleteFunc(keyOf(all[1]), c.o.Copy.filtersBy)
+	fits := slices.Equal(sorted(key), sorted(there)) || c.o.Copy.DB == nil && orderedBy(there, key)
+	if len(key) == 0 || !check || fits {
+		return key, nil
+	}
+	return nil, &TableError{Cause: fmt.Sprintf("the primary key of %s is (%s), but that of %s is (%s): name the columns "+
+		"to compare by with --key-columns, and check that both tables have an index on them",
+		c.o.Source, strings.Join(key, ", "), c.o.Copy, strings.Join(there, ", "))}
 }
 
 // selectsBy reports whether conditions on both sides can select rows by a column.

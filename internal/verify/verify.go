@@ -19,8 +19,10 @@ import (
 // Options say what to compare, and how gently.
 type Options struct {
 	Source, Copy Place
-	// Key are the columns that tell rows apart; empty: those of the primary key.
+	// Key are the columns that tell rows apart; empty: those of the primary key, or else whole rows.
 	Key []string
+	// CheckKey requires that Key is also the copy's primary key.
+	CheckKey bool
 	// Multiset compares whole rows and their numbers if Key is empty, or if no condition can select its values.
 	Multiset bool
 	// OwnRows leaves out the rows of PostgreSQL tables that inherit from the compared ones.

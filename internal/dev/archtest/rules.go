@@ -22,14 +22,16 @@ const command = "millrace/cmd/millrace"
 
 var (
 	assembly = []string{
-		"millrace", "internal/cli/...", "internal/node", "internal/verify/pipeline", "internal/function/replay",
-		"internal/verify/proof", "internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
+		"millrace", "internal/cli/...", "internal/node", "internal/function/replay",
+		"internal/dev/sim/...", "internal/dev/docgen/...", "internal/dev/archtest/...",
 	}
 	forConnectors = []string{
 		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
-		"internal/network/backoff", "internal/network/httpclient", "internal/network/dbaccess",
+		"internal/network/backoff", "internal/network/httpclient", "internal/network/dbaccess", "internal/verify/contract",
 	}
-	forTests = []string{
+	// byContract are the packages that work with all connectors, and may know none of them.
+	byContract = []string{"internal/pipeline/...", "internal/verify/..."}
+	forTests   = []string{
 		"internal/dev/testkit/...", "internal/dev/bench/...", "internal/dev/soak", "connectors/connectortest/...",
 		"deploy/...",
 	}
@@ -86,15 +88,20 @@ var rules = []rule{
 		why:  "raft's types stay behind coordinator/raftnode and coordinator/fsm; the simulation alone puts a disk of its own under it",
 	},
 	{
-		from: []string{"internal/pipeline"},
+		from: byContract,
 		allow: []string{
 			"std", "other", "proto/...", "internal/...", "connectors", "connectors/record", "connectors/configdef",
 			"connectors/transform/mapping",
 		},
-		why: "pipelines know connectors only by contract; their plan also needs the language of expressions",
+		why: "pipelines and comparisons know connectors only by contract, and also need the language of expressions",
 	},
 	{
-		from: []string{"internal/..."}, except: slices.Concat(assembly, forTests, []string{"internal/pipeline"}),
+		from:  []string{"internal/verify/contract"},
+		allow: []string{"std", "connectors", "connectors/record", "connectors/configdef"},
+		why:   "connectors import this contract, so it knows no implementation",
+	},
+	{
+		from: []string{"internal/..."}, except: slices.Concat(assembly, forTests, byContract),
 		deny:  []string{"coordinator/...", "worker/...", "connectors/*/...", "internal/dev/testkit/..."},
 		allow: []string{"std", "other", "proto/...", "internal/...", "connectors", "connectors/record", "connectors/configdef"},
 		why:   "internal leaves serve both roles and belong to neither",

@@ -15,7 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Cutover gives copies the parts of the source's schema that the sink does not create. It only reads the source. It
@@ -36,23 +36,12 @@ type Pool struct {
 	Server string
 }
 
-// CopiedTable is a source table and the name of its copy.
-type CopiedTable struct {
-	connectors.SurveyedTable
-	// Schema is empty for the connection's own.
-	Schema, Name string
-	// Reshaped says why the source's constraints do not hold in the copy. It is empty for a mirror.
-	Reshaped string
-}
-
-// SchemaObject is a part of the source's schema.
-type SchemaObject struct {
-	Kind, Name string
-	// Reason says why the target lacks the object. It is empty if the target has it.
-	Reason string
-	// Failed is set if the object has a translation, but could not be created.
-	Failed bool
-}
+type (
+	// CopiedTable is a source table and the name of its copy.
+	CopiedTable = contract.CopiedTable
+	// SchemaObject is a part of the source's schema.
+	SchemaObject = contract.SchemaObject
+)
 
 // cutoverRun is one call of a Cutover method.
 type cutoverRun struct {

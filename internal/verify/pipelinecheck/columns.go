@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"regexp"
@@ -42,30 +42,16 @@ func (s *session) planColumns(p *pair) (plan columnPlan) {
 	for _, target := range s.pipeline.Spec.Targets {
 		plan.opaque = plan.opaque || target.Config["transforms"] != ""
 	}
-	t, declared := p.table.Table, exceptions(s.except, p.id.table)
+	declared := exceptions(s.except, p.id.table)
 	plan.skip = func(column string) bool {
-		captured := p.source.tables == nil || p.source.tables.Captures(t.Database, t.Name, column)
-		return declared(column) || slices.Contains(mapped, column) || !captured
+		return declared(column) || slices.Contains(mapped, column) || !p.Copied(column)
 	}
-	for _, c := range t.Columns {
-		if plan.skip(c.Name) && !p.added(c.Name) {
+	for _, c := range p.Table.Table.Columns {
+		if plan.skip(c.Name) && !p.Added(c.Name) {
 			plan.excluded = append(plan.excluded, c.Name)
 		}
 	}
 	// A user who lists a table's changed columns says that the others stay.
 	plan.opaque = plan.opaque && !slices.ContainsFunc(plan.excluded, declared)
 	return plan
-}
-
-// added reports whether the source connector adds a column to the table's own.
-func (p *pair) added(column string) bool {
-	return column == rowNumberColumn || column == p.source.Config[shardKey]
-}
-
-// key returns the columns that identify a row at the source.
-func (p *pair) key() (names []string) {
-	for _, at := range p.table.Table.Key {
-		names = append(names, p.table.Table.Columns[at].Name)
-	}
-	return slices.DeleteFunc(names, p.added)
 }

@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"cmp"
@@ -43,8 +43,8 @@ func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck
 		return nil, fault.New(fault.Invalid, "A cut-over covers all tables, and does not repair them")
 	case in.Cutover && !slices.ContainsFunc(all[at].With(api.RoleTarget), takesCutover):
 		return nil, fault.New(fault.Invalid, "Pipeline %s has no mirror in MySQL, MariaDB or PostgreSQL to cut over to", name)
-	case in.Cutover && slices.ContainsFunc(all[at].Members, isMongoDB):
-		return nil, fault.New(fault.Invalid, "A cut-over needs SQL sources, but pipeline %s reads MongoDB. "+
+	case in.Cutover && slices.ContainsFunc(all[at].With(api.RoleSource), lacksSQL):
+		return nil, fault.New(fault.Invalid, "A cut-over needs SQL sources, but pipeline %s has another source. "+
 			"Stop the writes, and run millrace pipeline verify and millrace pipeline pause", name)
 	case in.Repair && all[at].CutOver:
 		return nil, all[at].RefuseAfterCutover()
@@ -169,8 +169,8 @@ func (r *checkRun) verify(ctx context.Context) error {
 // compareAll returns nil only if all pairs that the user has not excluded are equal.
 func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 	results := map[tableID]api.TableProof{}
-	report := func(p api.TableProof) {
-		results[entry{Proof: p}.id()] = p
+	report := func(p result) {
+		results[p.id()] = p.TableProof
 		if len(r.in.Except) == 0 && p.Table != "*" { // further exceptions must not end an alert
 			r.service.record(r.pipeline.Spec.Name, p)
 		}
@@ -182,15 +182,15 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 	pairs = r.withoutHelpers(pairs)
 	counts := map[string]int{}
 	for _, p := range pairs {
-		result, ok := results[p.id]
+		proof, ok := results[p.id]
 		if !ok {
-			result = api.TableProof{
+			proof = api.TableProof{
 				Source: p.id.source, Sink: p.id.sink, Table: p.id.table, Result: api.ProofUnknown,
 				Reason: "the source has dropped or renamed the table meanwhile, or the check was stopped",
 			}
 		}
-		if r.out.Tables = append(r.out.Tables, result); !r.omits(p.id.table) {
-			counts[result.Result]++
+		if r.out.Tables = append(r.out.Tables, proof); !r.omits(p.id.table) {
+			counts[proof.Result]++
 		}
 	}
 	if len(counts) == 0 {

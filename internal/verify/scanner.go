@@ -1,8 +1,6 @@
 package verify
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -17,11 +15,17 @@ import (
 // ScanFunc reads a whole table, as connectors.TableScanner describes.
 type ScanFunc func(ctx context.Context, columns func([]connectors.ScannedColumn) error, row func([][]byte) error) error
 
-// scannedTypes gives the ClickHouse type with the same text form, so that both kinds of copy share their rules.
-var scannedTypes = map[string]string{
-	"boolean": "UInt8", "int": "Int32", "long": "Int64", "float": "Float32", "double": "Float64", "decimal": "Decimal",
-	"date": "Date32", "timestamp": "DateTime64(6)", "timestamptz": "DateTime64(6)", "timestamp_ns": "DateTime64(9)",
-	"timestamptz_ns": "DateTime64(9)", "uuid": "UUID", "list": "Array", "map": "Map", "struct": "Tuple",
+// scannedTypes describes the types of connectors.ScannedColumn. All others hold the source's text.
+var scannedTypes = map[string]record.Column{
+	"boolean": {Family: record.FamilyBigInt}, "int": {Family: record.FamilyBigInt},
+	"long": {Family: record.FamilyBigInt}, "decimal": {Family: record.FamilyDecimal},
+	"float": {Family: record.FamilyFloat}, "double": {Family: record.FamilyDouble},
+	"date": {Family: record.FamilyDate}, "uuid": {Family: record.FamilyUUID}, "json": {Family: record.FamilyJSON},
+	"timestamp": momentOf(6), "timestamptz": momentOf(6), "timestamp_ns": momentOf(9), "timestamptz_ns": momentOf(9),
+}
+
+func momentOf(digits int) record.Column {
+	return record.Column{Family: record.FamilyDateTime, Scale: digits}
 }
 
 // describeScanned starts a scan only to learn the columns.
@@ -30,10 +34,8 @@ func (p Place) describeScanned(ctx context.Context) (out []*column, err error) {
 	err = p.Scan(ctx, func(columns []connectors.ScannedColumn) error {
 		for _, c := range columns {
 			word := c.Type[:strings.IndexAny(c.Type+"(", "(<[")]
-			col := clickHouseColumn(c.Name, c.Name, cmp.Or(scannedTypes[word], "String"))
-			if word == "json" {
-				col.Family = record.FamilyJSON
-			}
+			col := &column{Column: scannedTypes[word], neutral: true}
+			col.Name, col.Type, col.opaque = c.Name, c.Type, word == "list" || word == "map" || word == "struct"
 			out = append(out, col)
 		}
 		described = true
@@ -46,20 +48,6 @@ func (p Place) describeScanned(ctx context.Context) (out []*column, err error) {
 		return nil, p.missing()
 	}
 	return out, nil
-}
-
-// pairScanned says how a column and its scanned copy are compared. The folds do the work of ClickHouse's SQL.
-func (c *Comparison) pairScanned(a, b *column) pair {
-	p := c.pairClickHouse(a, b)
-	switch {
-	case p.kind == asBytes, p.kind == asGeometry:
-		p.fold[1] = nil
-	case p.kind == asClock:
-		p.fold[1] = trimFraction
-	case p.kind == asText && p.trim:
-		p.fold[1] = func(text []byte) []byte { return text[:len(bytes.TrimRight(text, " "))] }
-	}
-	return p
 }
 
 // scanRows passes the compared columns of each row that the filters select.
@@ -82,7 +70,7 @@ func (s *side) scanRows(ctx context.Context, each func([]sql.RawBytes) error) er
 		return nil
 	}, func(values [][]byte) error {
 		for i, f := range s.Filters {
-			if !f.matches(values[places[i]]) {
+			if !matches(f, values[places[i]]) {
 				return nil
 			}
 		}

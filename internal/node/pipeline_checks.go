@@ -7,7 +7,7 @@ import (
 
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/telemetry/obs"
-	"github.com/millrace/millrace/internal/verify/proof"
+	"github.com/millrace/millrace/internal/verify/pipelinecheck"
 )
 
 // setUpComparisons connects the herder with the comparisons of tables. The returned function runs their background
@@ -15,7 +15,7 @@ import (
 func (n *node) setUpComparisons() func(context.Context) {
 	h, log := n.herder, n.log.With("component", "coordinator")
 	pipelines, results := h.Pipelines(), h.Results()
-	s := proof.New(proof.Cluster{
+	s := pipelinecheck.New(pipelinecheck.Cluster{
 		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal,
 		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log,
 	})
@@ -43,7 +43,7 @@ func (n *node) leads() bool {
 }
 
 // proveDuringTerm returns when the leadership, or the knowledge of earlier results, changes.
-func (n *node) proveDuringTerm(ctx context.Context, s *proof.Service) {
+func (n *node) proveDuringTerm(ctx context.Context, s *pipelinecheck.Service) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, stop := context.WithCancel(ctx)
@@ -53,7 +53,7 @@ func (n *node) proveDuringTerm(ctx context.Context, s *proof.Service) {
 	if !leading {
 		s.StopChecks()
 	} else if term.Settled {
-		running.Go(func() { s.Lead(ctx, results.Restored(proof.KeyPrefix)) })
+		running.Go(func() { s.Lead(ctx, results.Restored(pipelinecheck.KeyPrefix)) })
 	}
 	for ctx.Err() == nil && results.Term() == term && n.leads() == leading {
 		_ = backoff.Sleep(ctx, 250*time.Millisecond) // the loop checks ctx

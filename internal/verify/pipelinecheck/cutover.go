@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"cmp"
@@ -8,11 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/connectors/sqlsink"
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
 // quietTime is how long the sources must be without writes before the comparison starts.
@@ -23,18 +25,29 @@ const pgWrittenTables = `SELECT coalesce(string_agg(DISTINCT nspname||'.'||relna
 FROM pg_locks JOIN pg_class c ON c.oid=relation JOIN pg_namespace n ON n.oid=relnamespace
 WHERE mode='RowExclusiveLock' AND database=(SELECT oid FROM pg_database WHERE datname=current_database())`
 
-func isMongoDB(m pipeline.Member) bool { return m.Config[config.ConnectorClass] == "mongodb" }
-
-func takesCutover(m pipeline.Member) bool {
-	return m.Config[config.ConnectorClass] == "sql" && cmp.Or(m.Config[shapeKey], "mirror") == "mirror"
+// lacksSQL reports whether a source has no database from which a cut-over could read the schema.
+func lacksSQL(m pipeline.Member) bool {
+	p, ok := connectors.Lookup(m.Config[config.ConnectorClass])
+	return ok && p.Tables == nil
 }
 
-// cutoverOf describes pairs that share their source and their SQL target.
-func cutoverOf(pairs []*pair) sqlsink.Cutover {
-	c := sqlsink.Cutover{Source: pairs[0].source.db, Target: pairs[0].sink.db}
+// takesCutover reports whether a target is a mirror whose sink can complete its schema.
+func takesCutover(m pipeline.Member) bool {
+	p, ok := connectors.Lookup(m.Config[config.ConnectorClass])
+	if !ok {
+		return false
+	}
+	task := pairing.TaskOf(p)
+	_, moves := task.(contract.SchemaMover)
+	return moves && len(contract.LayoutOf(task, m.Config).Current) == 0
+}
+
+// copiesOf describes pairs that share their source and their target.
+func copiesOf(pairs []*pair) contract.Copies {
+	c := contract.Copies{Source: pairs[0].From.DB, Target: pairs[0].To.DB}
 	for _, p := range pairs {
-		t := sqlsink.CopiedTable{SurveyedTable: p.table, Schema: p.copy.Schema, Name: p.copy.Table}
-		if p.sink.Config[shardKey] != "" {
+		t := contract.CopiedTable{SurveyedTable: p.Table, Schema: p.Copy.Schema, Name: p.Copy.Table}
+		if p.To.Copies.Shard != "" {
 			t.Reshaped = "the copy merges shards, whose values and counters may collide"
 		}
 		c.Tables = append(c.Tables, t)
@@ -128,9 +141,9 @@ func (r *checkRun) checkQuiet(ctx context.Context, pairs []*pair, before map[tab
 func uncommitted(ctx context.Context, pairs []*pair) (tables []string, err error) {
 	locked := map[*end][]string{}
 	for _, p := range pairs {
-		if p.source.db.Postgres && locked[p.source] == nil {
+		if p.From.DB.Postgres && locked[p.source] == nil {
 			var lines string
-			if err := p.source.db.QueryRowContext(ctx, pgWrittenTables).Scan(&lines); err != nil {
+			if err := p.From.DB.SQL.QueryRowContext(ctx, pgWrittenTables).Scan(&lines); err != nil {
 				return nil, err
 			}
 			locked[p.source] = strings.Split(lines, "\n")
@@ -149,7 +162,7 @@ func (r *checkRun) completeSchemas(ctx context.Context, pairs []*pair) error {
 		group := where(pairs, func(p *pair) bool { return p.source == first.source && p.sink == first.sink })
 		pairs = pairs[len(group):] // they are sorted by sink and source
 		r.announce("creating indexes, constraints and sequences in " + first.sink.Part)
-		objects, err := cutoverOf(group).Complete(ctx)
+		objects, err := first.To.Task.(contract.SchemaMover).CompleteSchema(ctx, copiesOf(group))
 		for _, o := range objects {
 			shown := api.SchemaObject{Sink: first.id.sink, Kind: o.Kind, Name: o.Name, Outcome: "moved", Reason: o.Reason}
 			if o.Failed {

@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"context"
@@ -29,6 +29,8 @@ type Cluster struct {
 	// Store passes a result to later leaders without waiting. nil deletes the key.
 	Store func(key string, value []byte)
 	Log   *slog.Logger
+
+	stalls *stalls
 }
 
 // Service holds the latest result of each table, and the checks that users have started.
@@ -45,6 +47,7 @@ type Service struct {
 
 // New returns a service that compares in the background while Lead runs.
 func New(c Cluster) *Service {
+	c.stalls = &stalls{sinks: map[string]stall{}}
 	return &Service{cluster: c, entries: map[string]map[tableID]entry{}, altering: map[string]bool{}}
 }
 
@@ -58,6 +61,8 @@ type entry struct {
 	Pipeline string `json:"pipeline"`
 	// Proof has no Result before the first comparison.
 	Proof api.TableProof `json:"proof"`
+	// Cause belongs to Proof.
+	Cause cause `json:"cause,omitempty"`
 	// Visited is the end of the latest work on the table.
 	Visited time.Time `json:"visited"`
 	// Indexed is set if the copy may have got indexes. Indexes is the checksum of the source's when it got them all.
@@ -94,15 +99,15 @@ func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
 }
 
 // record stores a result. Neither an older result nor a failed comparison hides a known difference.
-func (s *Service) record(pipeline string, p api.TableProof) {
-	s.update(pipeline, entry{Proof: p}.id(), func(e *entry) {
+func (s *Service) record(pipeline string, p result) {
+	s.update(pipeline, p.id(), func(e *entry) {
 		e.Visited = time.Now()
-		failed := p.Result == api.ProofUnknown && p.Reason != errOmitted.Error()
+		failed := p.Result == api.ProofUnknown && p.cause != causeOmitted
 		if p.AsOfUnixMS < e.Proof.AsOfUnixMS || failed && e.Proof.Result == api.ProofDifferent {
 			return
 		}
 		p.EqualUnixMS = max(p.EqualUnixMS, e.Proof.EqualUnixMS)
-		e.Proof = p
+		e.Proof, e.Cause = p.TableProof, p.cause
 	})
 }
 

@@ -1,4 +1,4 @@
-package pipeline
+package connectorcheck
 
 import (
 	"context"
@@ -122,9 +122,9 @@ type wiring struct {
 }
 
 // wire reads the cluster's connectors. Both ends must be connectors.
-func (c *Cluster) wire(ctx context.Context, src, dst *end, captured []*record.Table) (w *wiring, err error) {
+func (c *Cluster) wire(ctx context.Context, src, dst *end, captured []connectors.SurveyedTable) (w *wiring, err error) {
 	w = &wiring{
-		src: src, dst: dst, all: []Connector{src.Connector, dst.Connector}, captured: captured,
+		src: src, dst: dst, all: []Connector{src.Connector, dst.Connector},
 		tablesOf: map[string][]*record.Table{}, topics: map[string]bool{},
 	}
 	if l, ok := c.API.(Lister); ok {
@@ -134,8 +134,9 @@ func (c *Cluster) wire(ctx context.Context, src, dst *end, captured []*record.Ta
 		w.listed = true
 	}
 	for _, t := range captured {
-		topic, _ := src.topic(dst, t.Database, t.Name)
-		w.tablesOf[topic], w.topics[topic] = append(w.tablesOf[topic], t), true
+		topic := src.carrier(t)
+		w.tablesOf[topic], w.topics[topic] = append(w.tablesOf[topic], t.Table), true
+		w.captured = append(w.captured, t.Table)
 	}
 	for _, x := range w.all {
 		for _, topic := range slices.Concat(x.Topics, x.list(config.Topics), x.list("transform.output.topic")) {

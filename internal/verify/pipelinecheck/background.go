@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"cmp"
@@ -7,15 +7,14 @@ import (
 	"hash/crc32"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 const (
@@ -61,6 +60,7 @@ func (s *Service) Lead(ctx context.Context, stored map[string][]byte) {
 			}
 		}
 		watchers = next
+		s.cluster.stalls.keep(members)
 		s.forget(func(e entry) bool { return !members[e.Proof.Sink] || !members[e.Proof.Source] })
 		_ = backoff.Sleep(ctx, time.Second) // the loop checks ctx
 	}
@@ -121,7 +121,7 @@ func (w *watcher) due(within time.Duration) map[tableID]time.Time {
 	}
 	for id, t := range w.cluster.tables(w.pipeline) {
 		e, pause := w.entry(id), w.every
-		if e.Proof.Result == api.ProofDifferent || strings.HasPrefix(e.Proof.Reason, "the table is ") { // see held
+		if e.Proof.Result == api.ProofDifferent || e.Cause == causeBusy {
 			pause = min(pause, recheckEvery)
 		}
 		visited := cmp.Or(e.Visited, w.unsurveyed[id])
@@ -173,7 +173,7 @@ func (w *watcher) round(ctx context.Context) {
 	}
 	pairs := where(all, func(p *pair) bool { _, ok := due[p.id]; return ok })
 	slices.SortStableFunc(pairs, func(a, b *pair) int {
-		return cmp.Or(due[a.id].Compare(due[b.id]), cmp.Compare(a.table.Rows, b.table.Rows))
+		return cmp.Or(due[a.id].Compare(due[b.id]), cmp.Compare(a.rows(), b.rows()))
 	})
 	progress := w.cluster.tables(w.pipeline)
 	suspended := where(all, func(p *pair) bool {
@@ -191,8 +191,8 @@ func (w *watcher) round(ctx context.Context) {
 
 func (w *watcher) compare(ctx context.Context, s *session, pairs []*pair) {
 	name, broken := w.pipeline.Spec.Name, map[tableID]bool{}
-	s.prove(ctx, pairs, time.Now().Add(roundTime), func(p api.TableProof) {
-		id := entry{Proof: p}.id()
+	s.prove(ctx, pairs, time.Now().Add(roundTime), func(p result) {
+		id := p.id()
 		// A difference gets one repair, so that a lasting cause does not reload the table again and again.
 		if before := w.entry(id); p.Result == api.ProofDifferent && before.Proof.Result != api.ProofDifferent {
 			w.cluster.Log.Warn("a table differs from its copy", "connector", p.Sink, "table", p.Table, "reason", p.Reason)
@@ -202,7 +202,7 @@ func (w *watcher) compare(ctx context.Context, s *session, pairs []*pair) {
 		_ = backoff.Sleep(ctx, tablePause) // prove checks ctx
 	})
 	pairs = where(pairs, func(p *pair) bool { return broken[p.id] && !w.cutOver(name) })
-	if err := s.repair(ctx, pairs, func(p api.TableProof) { w.record(name, p) }); err != nil && ctx.Err() == nil {
+	if err := s.repair(ctx, pairs, func(p result) { w.record(name, p) }); err != nil && ctx.Err() == nil {
 		w.cluster.Log.Warn("cannot repair tables", "pipeline", name, "err", s.explain(err))
 	}
 }
@@ -225,7 +225,7 @@ func (s *Service) forgetDropped(pipeline string, pairs []*pair) {
 	})
 }
 
-// createIndexes gives SQL copies the plain indexes of their tables, once for each change of these.
+// createIndexes gives copies the plain indexes of their tables, once for each change of these.
 func (w *watcher) createIndexes(ctx context.Context, s *session, pairs []*pair) {
 	release := w.claimTargets(w.pipeline.Spec.Name)
 	if release == nil {
@@ -237,20 +237,24 @@ func (w *watcher) createIndexes(ctx context.Context, s *session, pairs []*pair) 
 	}
 	for _, p := range pairs {
 		e := w.entry(p.id)
-		if p.err != nil || p.source.db == nil || p.sink.db == nil || p.table.Definition == nil {
+		if p.err != nil || p.From.DB == nil || p.Table.Definition == nil {
 			continue
 		}
-		indexes := p.table.Definition.Indexes
-		checksum := crc32.ChecksumIEEE(fmt.Append(nil, p.table.Definition.ID, indexes))
+		mover, ok := p.To.Task.(contract.SchemaMover)
+		if !ok {
+			continue
+		}
+		indexes := p.Table.Definition.Indexes
+		checksum := crc32.ChecksumIEEE(fmt.Append(nil, p.Table.Definition.ID, indexes))
 		plain := slices.ContainsFunc(indexes, func(x connectors.Index) bool { return !x.Primary && !x.Unique })
 		if !plain && !e.Indexed || e.Indexes == checksum || backoff.Sleep(ctx, tablePause) != nil {
 			continue
 		}
-		objects, err := cutoverOf([]*pair{p}).CreateIndexes(ctx)
-		if at := slices.IndexFunc(objects, func(o sqlsink.SchemaObject) bool { return o.Failed }); at >= 0 {
+		objects, err := mover.CreateIndexes(ctx, copiesOf([]*pair{p}))
+		if at := slices.IndexFunc(objects, func(o contract.SchemaObject) bool { return o.Failed }); at >= 0 {
 			err = fmt.Errorf("index %s: %s", objects[at].Name, objects[at].Reason)
 		}
-		if err != nil || slices.ContainsFunc(objects, func(o sqlsink.SchemaObject) bool { return o.Reason != "" }) {
+		if err != nil || slices.ContainsFunc(objects, func(o contract.SchemaObject) bool { return o.Reason != "" }) {
 			checksum = 0 // a new column may still be on its way
 		}
 		w.update(w.pipeline.Spec.Name, p.id, func(e *entry) { e.Indexed, e.Indexes = true, checksum })

@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"cmp"
@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/verify"
 )
@@ -31,9 +30,27 @@ const (
 
 var errOmitted = errors.New("except excludes the whole table")
 
+// cause says why a result is unknown, where that matters for later comparisons. Entries store it.
+type cause string
+
+const (
+	// causeOmitted means that the user has excluded the table.
+	causeOmitted cause = "omitted"
+	// causeBusy means that the table was paused, suspended or loading.
+	causeBusy cause = "busy"
+)
+
+// result is a table's result with its cause.
+type result struct {
+	api.TableProof
+	cause cause
+}
+
+func (r result) id() tableID { return tableID{r.Source, r.Sink, r.Table} }
+
 // attempt is the result of one comparison.
 type attempt struct {
-	api.TableProof
+	result
 	pair *pair
 	// doubtful is set if DDL during the comparison could explain the result. With structural, so could earlier DDL
 	// that had not reached the copy.
@@ -42,7 +59,7 @@ type attempt struct {
 
 // prove compares pairs, and reports each result once it is certain. It starts no further table after stop, unless
 // that is zero. A table that the source drops meanwhile gets no result.
-func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, report func(api.TableProof)) {
+func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, report func(result)) {
 	earlier := map[tableID]attempt{}
 	for n := 1; len(pairs) > 0; n++ {
 		doubts := map[tableID]attempt{}
@@ -57,7 +74,7 @@ func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, repo
 			case a.doubtful:
 				doubts[p.id], open = a, append(open, p)
 			default:
-				report(a.TableProof)
+				report(a.result)
 			}
 		}
 		if len(open) == 0 {
@@ -69,7 +86,7 @@ func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, repo
 
 // confirm reports the doubtful results that DDL does not explain, and returns the pairs to compare again.
 func (s *session) confirm(ctx context.Context, open []*pair, doubts, earlier map[tableID]attempt, last bool,
-	report func(api.TableProof),
+	report func(result),
 ) (again []*pair) {
 	behind := s.wait(ctx, open)
 	for _, p := range s.survey(ctx) {
@@ -87,13 +104,13 @@ func (s *session) confirm(ctx context.Context, open []*pair, doubts, earlier map
 			again = append(again, p)
 			continue
 		}
-		report(a.TableProof)
+		report(a.result)
 	}
 	return again
 }
 
 func sameDefinition(a, b *pair) bool {
-	return a != nil && b.err == nil && reflect.DeepEqual(a.table.Definition, b.table.Definition)
+	return a != nil && a.err == nil && b.err == nil && reflect.DeepEqual(a.Table.Definition, b.Table.Definition)
 }
 
 func (a *attempt) unknown(reason string) {
@@ -101,28 +118,28 @@ func (a *attempt) unknown(reason string) {
 }
 
 // obstacle says why a pair is not compared, or returns nil.
-func (s *session) obstacle(p *pair) error {
+func (s *session) obstacle(p *pair) (cause, error) {
 	switch _, progress := s.recent.synced(p.id); {
 	case s.omits(p.id.table):
-		return errOmitted
+		return causeOmitted, errOmitted
 	case p.err != nil:
-		return p.err
+		return "", p.err
 	default:
-		return held(progress)
+		return causeBusy, held(progress)
 	}
 }
 
 // compare compares a pair once.
 func (s *session) compare(ctx context.Context, p *pair) attempt {
-	a := attempt{pair: p, TableProof: api.TableProof{
-		Source: p.id.source, Sink: p.id.sink, Table: p.id.table, AsOfUnixMS: time.Now().UnixMilli(),
-	}}
-	if err := s.obstacle(p); err != nil {
+	a := attempt{pair: p}
+	a.Source, a.Sink, a.Table, a.AsOfUnixMS = p.id.source, p.id.sink, p.id.table, time.Now().UnixMilli()
+	if why, err := s.obstacle(p); err != nil {
+		a.cause = why
 		a.unknown(s.explain(err))
 		return a
 	}
-	plan, key := s.planColumns(p), p.key()
-	if s.background && p.table.Rows > keylessRowsMax && (len(key) == 0 || slices.ContainsFunc(key, plan.skip)) {
+	plan, key := s.planColumns(p), p.Key()
+	if s.background && p.rows() > keylessRowsMax && (len(key) == 0 || slices.ContainsFunc(key, plan.skip)) {
 		a.unknown("a large table without a comparable key cannot be read in chunks; run millrace pipeline verify")
 		return a
 	}
@@ -132,6 +149,9 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 	if a.judge(r, err); err != nil {
 		a.Reason = s.explain(errors.New(a.Reason))
 	}
+	if a.Result == api.ProofUnknown && errors.As(err, new(heldError)) {
+		a.cause = causeBusy
+	}
 	if a.Result != api.ProofDifferent {
 		return a
 	}
@@ -139,7 +159,7 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 	case cmp.Or(halted, held(progress)) != nil:
 		a.unknown(a.Reason + ", but " + cmp.Or(halted, held(progress)).Error())
 	case a.structural && progress.State != "" && progress.State != api.TableStreaming:
-		a.Result, a.Reason = api.ProofUnknown, "the table is "+string(progress.State)
+		a.Result, a.Reason, a.cause = api.ProofUnknown, "the table is "+string(progress.State), causeBusy
 	case plan.opaque:
 		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
 		if r.Missing > 0 {
@@ -156,20 +176,11 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 func (s *session) run(ctx context.Context, p *pair, plan columnPlan, halted bool) (*verify.Report, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
-	o := verify.Options{
-		Source: p.source.at, Copy: p.copy, Key: p.key(), Multiset: true, Skip: plan.skip, Hidden: true,
-		ZeroNull: p.sink.Config["zero.dates"] == "null", NULReplaced: p.sink.Config["nul.bytes"] == "replace",
-		RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax, OwnRows: true,
-	}
-	o.Source.Schema, o.Source.Table = p.table.Table.Database, p.table.Table.Name
-	if p.source.tables == nil {
-		o.Source.Scan = p.source.scan(p.id.table)
-	}
+	o := p.Options(verify.Options{
+		Skip: plan.skip, Hidden: true, RowsPerSecond: s.rowsPerSecond, Marks: marksNeeded, Looks: looksMax,
+	})
 	if s.rowsPerSecond > 0 {
 		o.ChunkRows = min(s.rowsPerSecond, defaultRowsPerSecond)
-	}
-	if db := p.sink.db; db != nil {
-		o.CopyColumn = func(name string) string { return sqlsink.ColumnName(db.Postgres, name) }
 	}
 	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {
 		reached := s.mark(p.id)
@@ -196,7 +207,7 @@ func (a *attempt) judge(r *verify.Report, err error) {
 		a.Reason, a.Keys = describeDifferences(r)
 	case unfit != nil && unfit.Absent:
 		a.Result, a.doubtful, a.structural = api.ProofDifferent, true, true
-		a.Reason, _, _ = strings.Cut(err.Error(), ". ")
+		a.Reason = unfit.Cause
 	case err != nil:
 		a.Result, a.Reason, a.doubtful, a.structural = api.ProofUnknown, err.Error(), true, true
 	case len(r.Lacking) > 0:
@@ -239,7 +250,7 @@ func inParentheses(names []string) string {
 }
 
 // repair reloads the tables of some pairs, and compares them again.
-func (s *session) repair(ctx context.Context, pairs []*pair, report func(api.TableProof)) error {
+func (s *session) repair(ctx context.Context, pairs []*pair, report func(result)) error {
 	patterns := map[string][]string{}
 	for _, p := range pairs {
 		patterns[p.id.source] = append(patterns[p.id.source], "(?-i:"+regexp.QuoteMeta(p.id.table)+")")
@@ -254,7 +265,7 @@ func (s *session) repair(ctx context.Context, pairs []*pair, report func(api.Tab
 	if err := s.wait(ctx, pairs); err != nil {
 		return err
 	}
-	s.prove(ctx, pairs, time.Time{}, func(p api.TableProof) {
+	s.prove(ctx, pairs, time.Time{}, func(p result) {
 		p.Repaired = p.Result == api.ProofEqual
 		report(p)
 	})

@@ -1,7 +1,10 @@
-// Package pipeline compares the tables of a source connector with the copies that a sink connector
-// writes. It derives the pairs of tables from the connectors' configs, and internal/verify compares
-// each pair. The command line and the leader both use it.
-package pipeline
+// Package connectorcheck is millrace verify table: it compares the tables of one source with the
+// copies of one sink, each a connector or a URL. The command line and the leader both use it.
+//
+// Package pairing finds the copies. This package chooses the tables (choose.go), tells when a
+// change must have arrived (progress.go), and traces the cluster's topics (wiring.go) to learn
+// which rows a repair may delete (owners.go).
+package connectorcheck
 
 import (
 	"context"
@@ -26,7 +29,8 @@ type Request struct {
 	// Except lists columns to ignore.
 	Except []string
 	Repair bool
-	// Options apply to each table. The comparison sets the places, Skip, ZeroNull and Mark itself.
+	// Options apply to each table. The comparison sets Skip, Mark and all that pairing.Pair.Options
+	// sets.
 	Options verify.Options
 }
 
@@ -55,7 +59,7 @@ type Comparison struct {
 	pairs   []*tablePair
 	// leftOut names the tables that were asked for, but have no pair.
 	leftOut error
-	open    []func() error
+	open    []func()
 }
 
 // Open connects to both databases and finds the copy of each table. The caller closes the result.
@@ -71,7 +75,7 @@ func (c *Cluster) Open(ctx context.Context, r Request) (*Comparison, error) {
 // Close closes the connections.
 func (c *Comparison) Close() {
 	for _, closeOne := range c.open {
-		_ = closeOne()
+		closeOne()
 	}
 }
 
@@ -89,7 +93,7 @@ func (c *Comparison) Run(ctx context.Context, tell Events) (unfit, err error) {
 	unfit = c.leftOut
 	for _, p := range c.pairs {
 		work := c.prepare(p)
-		tell.At(p.source.Table, work.Progress)
+		tell.At(p.Source.Table, work.Progress)
 		r, err := work.Run(ctx)
 		if err == nil && c.request.Repair {
 			err = work.Repair(ctx, p.ask, p.keeps)
@@ -107,10 +111,10 @@ func (c *Comparison) Run(ctx context.Context, tell Events) (unfit, err error) {
 
 func (c *Comparison) prepare(p *tablePair) *verify.Comparison {
 	o := c.request.Options
-	o.Source, o.Copy, o.ZeroNull, o.Mark = p.source, p.copy, p.zeroNull, p.mark
+	o.Mark = p.mark
 	o.Skip = func(column string) bool {
-		return slices.ContainsFunc(c.request.Except, func(s string) bool { return strings.EqualFold(s, column) }) ||
-			!p.copied(column)
+		excepted := slices.ContainsFunc(c.request.Except, func(s string) bool { return strings.EqualFold(s, column) })
+		return excepted && !slices.Contains(p.Key(), column) // the key still finds the rows
 	}
-	return verify.New(o)
+	return verify.New(p.Options(o))
 }

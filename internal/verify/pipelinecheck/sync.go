@@ -1,4 +1,4 @@
-package proof
+package pipelinecheck
 
 import (
 	"cmp"
@@ -26,10 +26,8 @@ const (
 func (c *Cluster) tables(p *pipeline.Pipeline) map[tableID]api.TableProgress {
 	all := map[tableID]api.TableProgress{}
 	for _, sink := range p.With(api.RoleTarget) {
-		for _, task := range c.tasks(sink.Name) {
-			for _, t := range task.Tables {
-				all[tableID{t.Source, sink.Name, t.Table}] = t
-			}
+		for _, t := range c.stalls.tables(sink.Name, c.tasks(sink.Name), time.Now()) {
+			all[tableID{t.Source, sink.Name, t.Table}] = t
 		}
 	}
 	return all
@@ -62,9 +60,17 @@ func (c *Cluster) cached() *Cluster {
 
 // synced returns the highest token of a source that a sink has made durable, and the table's state at that moment.
 func (c *Cluster) synced(id tableID) (token int64, table api.TableProgress) {
-	for _, task := range c.tasks(id.sink) {
+	tasks := c.tasks(id.sink)
+	for _, task := range tasks {
 		token = max(token, task.Synced[id.source])
 		for _, t := range task.Tables {
+			if t.Source == id.source && t.Table == id.table {
+				table = t
+			}
+		}
+	}
+	if loading(table) {
+		for _, t := range c.stalls.tables(id.sink, tasks, time.Now()) {
 			if t.Source == id.source && t.Table == id.table {
 				table = t
 			}
@@ -118,10 +124,17 @@ func (s *session) halted(c *Cluster, id tableID) error {
 	return nil
 }
 
+// heldError says why a sink keeps a table's changes back.
+type heldError struct{ table api.TableProgress }
+
+func (e heldError) Error() string {
+	return "the table is " + strings.TrimSuffix(string(e.table.State)+": "+e.table.Cause, ": ")
+}
+
 // held says why a sink keeps a table's changes back, or returns nil.
 func held(t api.TableProgress) error {
 	if t.State == api.TablePaused || t.State == api.TableSuspended {
-		return fmt.Errorf("the table is %s", strings.TrimSuffix(string(t.State)+": "+t.Cause, ": "))
+		return heldError{t}
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package pipeline
+package connectorcheck
 
 import (
 	"cmp"
@@ -13,9 +13,10 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
 // identifyWithin limits the time to learn which server another sink writes to.
@@ -42,9 +43,9 @@ func (c *Cluster) protect(ctx context.Context, w *wiring, pairs []*tablePair) er
 	for _, p := range pairs {
 		var why string
 		switch {
-		case !w.dst.tables.Deletes:
+		case !w.dst.Tables.Deletes:
 			why = "the sink does not delete rows"
-		case slices.Contains(w.src.list("skipped.operations"), "d"):
+		case w.src.Source.SkipsDeletes:
 			why = "the source skips deletes"
 		case !complete:
 			why = "the other writers of the database are unknown here; run millrace verify table --repair"
@@ -52,7 +53,7 @@ func (c *Cluster) protect(ctx context.Context, w *wiring, pairs []*tablePair) er
 			why = w.otherOwner(writers, p)
 		}
 		if p.keeps = why != ""; p.keeps {
-			c.warn("the repair does not delete rows that exist only in the copy of %s: %s", p.source.Table, why)
+			c.warn("the repair does not delete rows that exist only in the copy of %s: %s", p.Source.Table, why)
 		}
 	}
 	return nil
@@ -86,51 +87,35 @@ func (w *wiring) writers(ctx context.Context) (list []writer, complete bool) {
 			w.topics[topic] = true
 		}
 		if x.Name == w.dst.Name {
-			list = append(list, writer{Connector: x, tables: w.dst.tables})
+			list = append(list, writer{Connector: x, tables: w.dst.Tables})
 		} else if tables, shares := w.dst.sharedWith(ctx, x); shares || len(topics) > 0 {
 			list = append(list, writer{Connector: x, tables: tables})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
 		unknown := Connector{Name: name, Topics: stored[name]}
-		list = append(list, writer{Connector: unknown, tables: w.dst.tables, foreign: true})
+		list = append(list, writer{Connector: unknown, tables: w.dst.Tables, foreign: true})
 	}
 	return list, w.listed || stored != nil && err == nil
 }
 
-// storedTopics returns the topics of each sql sink that has stored offsets in the copy's database.
-// It returns nil for ClickHouse.
+// storedTopics returns the topics of each sink that the copy's database has recorded. It returns
+// nil if the database records none.
 func (e *end) storedTopics(ctx context.Context) (map[string][]string, error) {
-	if e.db == nil {
-		return nil, nil
+	if l, ok := e.Task.(contract.WriterLister); ok {
+		return l.ListWriters(ctx, e.v, e.DB)
 	}
-	at := e.at
-	at.Table = e.v.String(sqlsink.OffsetsTable)
-	if schema, table, ok := strings.Cut(at.Table, "."); ok && at.Postgres {
-		at.Schema, at.Table = schema, table
-	}
-	rows, err := e.db.QueryContext(ctx, "SELECT DISTINCT connector, topic FROM "+at.Quoted())
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	topics := map[string][]string{}
-	for rows.Next() {
-		var connector, topic string
-		if err := rows.Scan(&connector, &topic); err != nil {
-			return nil, err
-		}
-		topics[connector] = append(topics[connector], topic)
-	}
-	return topics, rows.Err()
+	return nil, nil
 }
 
 // sharedWith reports whether another sink may write to this database, and how it names its tables.
 func (e *end) sharedWith(ctx context.Context, other Connector) (tables *connectors.Tables, shares bool) {
 	p, _ := connectors.Lookup(other.Config[config.ConnectorClass])
-	name := cmp.Or(e.at.Schema, e.name)
+	name := e.DB.Name
 	if p.Tables == nil { // a JDBC plugin, for example
-		return nil, strings.Contains(other.Config[sqlsink.URL], "/"+name)
+		return nil, slices.ContainsFunc(slices.Collect(maps.Values(other.Config)), func(value string) bool {
+			return strings.Contains(value, "/"+name) && (strings.HasPrefix(value, "jdbc:") || strings.Contains(value, "${"))
+		})
 	}
 	_, resolved, problems := config.Parse(config.Full(p), other.Config)
 	tables, err := p.Tables(resolved)
@@ -141,7 +126,7 @@ func (e *end) sharedWith(ctx context.Context, other Connector) (tables *connecto
 	}) {
 		return nil, true
 	}
-	here, errHere := url.Parse(strings.TrimPrefix(e.tables.Database.URL, "jdbc:"))
+	here, errHere := url.Parse(strings.TrimPrefix(e.Tables.Database.URL, "jdbc:"))
 	there, errThere := url.Parse(strings.TrimPrefix(tables.Database.URL, "jdbc:"))
 	if errHere != nil || errThere != nil {
 		return tables, true
@@ -153,7 +138,7 @@ func (e *end) sharedWith(ctx context.Context, other Connector) (tables *connecto
 		return tables, false
 	}
 	// Two addresses can lead to one server. A login with an unresolved password could lock the account.
-	return tables, here.Host == there.Host || e.db == nil || len(problems) > 0 || e.mayBe(ctx, tables.Database)
+	return tables, here.Host == there.Host || e.DB.SQL == nil || len(problems) > 0 || e.mayBe(ctx, tables.Database)
 }
 
 func familyOf(u *url.URL) string {
@@ -164,18 +149,18 @@ func familyOf(u *url.URL) string {
 func (e *end) mayBe(ctx context.Context, at connectors.Database) bool {
 	ctx, cancel := context.WithTimeout(ctx, identifyWithin)
 	defer cancel()
-	other, err := sqlsink.Open(ctx, at)
-	if err != nil {
+	other := &pairing.End{Task: e.Task, Tables: &connectors.Tables{Database: at}}
+	if other.Connect(ctx) != nil {
 		return true
 	}
 	defer other.Close()
 	query := "SELECT CONCAT_WS(':', @@hostname, @@port, @@datadir)"
-	if e.db.Postgres {
+	if e.DB.Postgres {
 		query = "SELECT system_identifier::text FROM pg_control_system()"
 	}
 	var here, there string
-	return e.db.QueryRowContext(ctx, query).Scan(&here) != nil || other.QueryRowContext(ctx, query).Scan(&there) != nil ||
-		here == there
+	return e.DB.SQL.QueryRowContext(ctx, query).Scan(&here) != nil ||
+		other.DB.SQL.QueryRowContext(ctx, query).Scan(&there) != nil || here == there
 }
 
 // otherOwner explains which other records may have written rows of a copy. It returns "" if none have.
@@ -188,7 +173,7 @@ func (w *wiring) otherOwner(writers []writer, p *tablePair) string {
 		}
 		for _, topic := range topics {
 			for _, o := range w.origins(topic) {
-				if o.table == p.table {
+				if o.table == p.Table.Table {
 					arrives = arrives || x.Name == w.dst.Name
 				} else if w.mayLead(x, topic, o, p) {
 					return fmt.Sprintf("connector %s may also write rows of %s to this table", x.Name, o)
@@ -207,19 +192,19 @@ func (w *wiring) mayLead(x writer, topic string, o origin, p *tablePair) bool {
 	if x.tables == nil || x.reroutes() {
 		return true
 	}
-	leads := func(t *record.Table, topic string) bool { return targets(x.tables, t, topic, p.copy) }
+	leads := func(t *record.Table, topic string) bool { return targets(x.tables, t, topic, p.Copy) }
 	// A function or a transform has renamed the compared table, so it may rename others too.
 	if p.renamed && (o.via != "" || o.source == w.src.Name && w.src.reroutes()) {
 		return true
 	}
-	from := *cmp.Or(o.table, p.table) // an unknown table may have the compared table's name
-	if x.foreign && strings.EqualFold(from.Name, p.copy.Table) {
+	from := *cmp.Or(o.table, p.Table.Table) // an unknown table may have the compared table's name
+	if x.foreign && strings.EqualFold(from.Name, p.Copy.Table) {
 		return true
 	}
 	other := from
-	other.Catalog = w.src.catalog
+	other.Catalog = p.Table.Table.Catalog
 	return leads(&from, topic) || leads(&other, topic) || leads(tableIn(topic), topic) ||
-		o.table == nil && leads(&record.Table{Database: p.copy.Schema, Name: p.copy.Table}, topic)
+		o.table == nil && leads(&record.Table{Database: p.Copy.Schema, Name: p.Copy.Table}, topic)
 }
 
 // targets reports whether a sink writes a table's records from a topic to a place. It ignores case,

@@ -1,21 +1,17 @@
-package proof
+package pipelinecheck
 
 import (
 	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/clickhousesink"
-	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/connectors/sqlsink"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/pipeline"
-	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
 // catalogTimeout bounds the logins, and the survey of all sources.
@@ -39,15 +35,8 @@ type session struct {
 // end is a source or a target.
 type end struct {
 	pipeline.Member
-	plugin *connectors.Plugin
-	// resolved is the config with its secrets.
-	resolved map[string]string
-	// tables is nil for a scanned end, and db is nil for anything but MySQL and PostgreSQL.
-	tables *connectors.Tables
-	db     *sqlsink.Database
-	// at is the database as a place without a table.
-	at    verify.Place
-	close func() error
+	// End is nil if the config cannot be used.
+	*pairing.End
 	// err says why the end cannot be read.
 	err error
 }
@@ -56,9 +45,8 @@ type end struct {
 type pair struct {
 	id           tableID
 	source, sink *end
-	table        connectors.SurveyedTable
-	copy         verify.Place
-	// err says why the pair cannot be compared. Then table and copy may be empty.
+	*pairing.Pair
+	// err says why the pair cannot be compared. Then Pair is nil.
 	err error
 }
 
@@ -76,9 +64,7 @@ func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 
 func (s *session) close() {
 	for _, e := range s.ends {
-		if e.close != nil {
-			_ = e.close() // nothing is left to commit
-		}
+		e.Close()
 	}
 }
 
@@ -95,47 +81,21 @@ func (s *session) explain(err error) string {
 
 func (e *end) connect(ctx context.Context) (err error) {
 	class := e.Config[config.ConnectorClass]
-	if e.plugin, _ = connectors.Lookup(class); e.plugin == nil {
+	plugin, ok := connectors.Lookup(class)
+	if !ok {
 		return fmt.Errorf("the leader lacks the connector class %s", class)
 	}
-	var problems []configdef.Problem
-	if e.resolved, problems = config.Resolve(e.Config); len(problems) > 0 {
+	resolved, problems := config.Resolve(e.Config)
+	if len(problems) > 0 {
 		return fmt.Errorf("the leader cannot use the config of %s %s: %s", e.Role, e.Part, problems[0].Message)
 	}
-	if e.plugin.Tables == nil {
-		if e.scanner() == nil {
-			return fmt.Errorf("a %s of class %s cannot be compared", e.Role, class)
-		}
-		e.at.Server = e.Part
-		return nil
+	if !pairing.Comparable(plugin) {
+		return fmt.Errorf("a %s of class %s cannot be compared", e.Role, class)
 	}
-	if e.tables, err = e.plugin.Tables(e.resolved); err != nil {
+	if e.End, err = pairing.OfConnector(plugin, resolved, e.Part); err != nil {
 		return err
 	}
-	if strings.HasPrefix(e.tables.Database.URL, clickhousesink.Scheme+"://") {
-		db, err := clickhousesink.Open(ctx, e.tables.Database)
-		if err != nil {
-			return err
-		}
-		e.close, e.at = db.Close, verify.Place{Server: db.Server, Schema: db.Name}
-		e.at.ClickHouse = &verify.ClickHouse{Query: db.Query, Version: db.VersionColumn, Deleted: db.DeletedColumn}
-		return nil
-	}
-	if e.db, err = sqlsink.Open(ctx, e.tables.Database); err != nil {
-		return err
-	}
-	e.close, e.at = e.db.Close, verify.Place{DB: e.db.DB, Postgres: e.db.Postgres, Server: e.db.Server}
-	return nil
-}
-
-// scanner returns a task that reads the end's tables itself, or nil. A target must also name its copies.
-func (e *end) scanner() (s connectors.TableScanner) {
-	if e.Role == api.RoleSource {
-		s, _ = e.plugin.NewSource().(connectors.TableScanner)
-	} else if planner, ok := e.plugin.NewSink().(connectors.TargetPlanner); ok {
-		s, _ = planner.(connectors.TableScanner)
-	}
-	return s
+	return e.Connect(ctx)
 }
 
 // survey returns all pairs in the order of their names. For a source that it cannot read, it returns the tables that
@@ -177,11 +137,7 @@ func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
 	if e.err != nil {
 		return nil, e.err
 	}
-	surveyor, ok := e.plugin.NewSource().(connectors.Surveyor)
-	if !ok {
-		return nil, fmt.Errorf("a source of class %s cannot be compared", e.plugin.Class)
-	}
-	found, err := surveyor.Survey(ctx, e.resolved)
+	found, err := e.Survey(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -190,55 +146,26 @@ func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
 
 // pairs finds a target's copies of a source's tables.
 func (e *end) pairs(ctx context.Context, source *end, tables []connectors.SurveyedTable) (list []*pair) {
-	var plans []connectors.TargetPlan
+	var found []*pairing.Pair
 	err := e.err
-	if err == nil && e.tables == nil && len(tables) > 0 {
-		plans, err = e.scanner().(connectors.TargetPlanner).PlanTargets(ctx, e.resolved, tables)
+	if err == nil && len(tables) > 0 {
+		found, err = pairing.Pairs(ctx, source.End, e.End, tables)
 	}
 	for i, t := range tables {
 		id := tableID{source.Name, e.Name, t.Table.Database + "." + t.Table.Name}
-		p := &pair{id: id, source: source, sink: e, table: t, copy: e.at, err: err}
-		p.copy.Filters = e.filters(t.Topic)
-		switch {
-		case err != nil:
-		case e.tables == nil:
-			p.copy.Table, p.copy.Scan = plans[i].Name, e.scan(plans[i].Name)
-		default:
-			schema, table := e.tables.Target(t.Table, t.Topic)
-			p.copy.Schema, p.copy.Table = cmp.Or(schema, e.at.Schema), table
+		p := &pair{id: id, source: source, sink: e, err: err}
+		if err == nil {
+			p.Pair = found[i]
 		}
 		list = append(list, p)
 	}
 	return list
 }
 
-func (e *end) scan(name string) verify.ScanFunc {
-	return func(ctx context.Context, columns func([]connectors.ScannedColumn) error, row func([][]byte) error) error {
-		return e.scanner().ScanTable(ctx, e.resolved, name, columns, row)
+// rows estimates the size of the source table.
+func (p *pair) rows() int64 {
+	if p.err != nil {
+		return 0
 	}
-}
-
-// The keys and columns that all table sinks share.
-const (
-	shapeKey        = "table.shape"
-	shardKey        = "shard.column"
-	rowNumberColumn = "_millrace_row"
-)
-
-// filters select the current rows that a target has from one table's topic.
-func (e *end) filters(topic string) (list []verify.Filter) {
-	if column := e.Config[shardKey]; column != "" {
-		list = append(list, verify.Filter{Column: column, Value: &topic})
-	}
-	switch e.Config[shapeKey] {
-	case "soft-delete":
-		list = append(list, verify.Filter{Column: "_millrace_deleted_at"})
-	case "history":
-		endOfTime := "9999-12-31 00:00:00"
-		if e.at.ClickHouse != nil {
-			endOfTime = "2299-12-31 00:00:00.000000" // old servers store it as text
-		}
-		list = append(list, verify.Filter{Column: "_millrace_valid_to", Value: &endOfTime})
-	}
-	return list
+	return p.Table.Rows
 }

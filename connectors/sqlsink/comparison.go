@@ -1,0 +1,99 @@
+package sqlsink
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/cutover"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+var _ interface {
+	contract.DatabaseOpener
+	contract.CopyDescriber
+	contract.WriterLister
+	contract.SchemaMover
+} = (*task)(nil)
+
+// DatabaseSchemes implements contract.DatabaseOpener.
+func (*task) DatabaseSchemes() []string {
+	return []string{"mysql", "mariadb", "postgres", "postgresql"}
+}
+
+// OpenDatabase implements contract.DatabaseOpener.
+func (*task) OpenDatabase(ctx context.Context, at connectors.Database) (*contract.Database, error) {
+	db, err := Open(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	return db.opened(), nil
+}
+
+func (d *Database) opened() *contract.Database {
+	out := &contract.Database{Server: d.Server, Name: d.Name, SQL: d.DB, Postgres: d.Postgres, Close: d.Close}
+	if !d.Postgres {
+		out.Schema = d.Name
+	}
+	return out
+}
+
+// DescribeCopies implements contract.CopyDescriber.
+func (*task) DescribeCopies(config map[string]string) contract.CopyLayout {
+	list := func(key string) []string {
+		return strings.FieldsFunc(config[key], func(r rune) bool { return r == ',' || r == ' ' || r == '\n' })
+	}
+	only, include, exclude := list(Fields), list("field.include.list"), list("field.exclude.list")
+	layout := contract.SharedLayout(config)
+	layout.ColumnName = func(db *contract.Database, name string) string { return ColumnName(db.Postgres, name) }
+	layout.Stores = func(topic, column string) bool {
+		in := func(list []string) bool {
+			return slices.ContainsFunc(list, func(s string) bool {
+				return strings.EqualFold(s, column) || strings.EqualFold(s, topic+":"+column)
+			})
+		}
+		return (len(only) == 0 || in(only)) && (len(include) == 0 || in(include)) && !in(exclude)
+	}
+	return layout
+}
+
+// ListWriters implements contract.WriterLister with the table of offsets.
+func (*task) ListWriters(ctx context.Context, v configdef.Values, db *contract.Database) (map[string][]string, error) {
+	name := "`" + strings.ReplaceAll(v.String(OffsetsTable), "`", "``") + "`"
+	if db.Postgres {
+		name = `"` + strings.Replace(strings.ReplaceAll(v.String(OffsetsTable), `"`, `""`), ".", `"."`, 1) + `"`
+	}
+	rows, err := db.SQL.QueryContext(ctx, "SELECT DISTINCT connector, topic FROM "+name)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	topics := map[string][]string{}
+	for rows.Next() {
+		var connector, topic string
+		if err := rows.Scan(&connector, &topic); err != nil {
+			return nil, err
+		}
+		topics[connector] = append(topics[connector], topic)
+	}
+	return topics, rows.Err()
+}
+
+// CreateIndexes implements contract.SchemaMover.
+func (*task) CreateIndexes(ctx context.Context, c contract.Copies) ([]contract.SchemaObject, error) {
+	return cutoverOf(c).CreateIndexes(ctx)
+}
+
+// CompleteSchema implements contract.SchemaMover.
+func (*task) CompleteSchema(ctx context.Context, c contract.Copies) ([]contract.SchemaObject, error) {
+	return cutoverOf(c).Complete(ctx)
+}
+
+func cutoverOf(c contract.Copies) cutover.Cutover {
+	pool := func(d *contract.Database) *cutover.Pool {
+		return &cutover.Pool{DB: d.SQL, Postgres: d.Postgres, Server: d.Server}
+	}
+	return cutover.Cutover{Source: pool(c.Source), Target: pool(c.Target), Tables: c.Tables, ColumnName: ColumnName}
+}

@@ -1,0 +1,102 @@
+package pairing
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+// Pair is a source table with one of its copies.
+type Pair struct {
+	From, To *End
+	// Table has no columns and no key if only its name is known.
+	Table        connectors.SurveyedTable
+	Source, Copy verify.Place
+}
+
+// Pairs finds a sink's copies of a source's tables, in the same order. Both ends are connected.
+func Pairs(ctx context.Context, from, to *End, tables []connectors.SurveyedTable) (list []*Pair, err error) {
+	if to.Copies.Shard != "" && from.Plugin == nil {
+		return nil, fmt.Errorf("the copies merge shards by column %s, whose values only the source connector knows: "+
+			"name that connector instead of a URL", to.Copies.Shard)
+	}
+	var plans []connectors.TargetPlan
+	if to.Tables == nil && len(tables) > 0 {
+		if plans, err = TaskOf(to.Plugin).(connectors.TargetPlanner).PlanTargets(ctx, to.resolved, tables); err != nil {
+			return nil, err
+		}
+	}
+	for i, t := range tables {
+		p := &Pair{From: from, To: to, Table: t}
+		p.Source = from.place(t.Table.Database, t.Table.Name, t.Table.Database+"."+t.Table.Name)
+		switch {
+		case to.Tables == nil:
+			p.setCopy("", plans[i].Name)
+		case to.Plugin == nil:
+			p.setCopy("", t.Table.Name)
+		default:
+			p.setCopy(to.Tables.Target(t.Table, t.Topic))
+		}
+		list = append(list, p)
+	}
+	return list, nil
+}
+
+func (p *Pair) setCopy(schema, table string) {
+	p.Copy = p.To.place(schema, table, table)
+	if shard := p.To.Copies.Shard; shard != "" {
+		p.Copy.Filters = []contract.Filter{{Column: shard, Value: new(p.Table.Topic)}}
+	}
+	p.Copy.Filters = append(p.Copy.Filters, p.To.Copies.Current...)
+}
+
+// UseCopy replaces the copy by the one that a user has named, as table or schema.table.
+func (p *Pair) UseCopy(name string) {
+	if schema, table, ok := strings.Cut(name, "."); ok && p.To.DB != nil {
+		p.setCopy(schema, table)
+	} else {
+		p.setCopy("", name)
+	}
+}
+
+// Added reports whether the source connector adds a column to the table's own.
+func (p *Pair) Added(column string) bool { return slices.Contains(p.From.Source.Added, column) }
+
+// Key returns the columns that identify a row at the source.
+func (p *Pair) Key() (names []string) {
+	for _, at := range p.Table.Table.Key {
+		names = append(names, p.Table.Table.Columns[at].Name)
+	}
+	return slices.DeleteFunc(names, p.Added)
+}
+
+// Copied reports whether both connectors take a column to the copy unchanged.
+func (p *Pair) Copied(column string) bool {
+	t, source, stores := p.Table.Table, p.From.Tables, p.To.Copies.Stores
+	if source != nil && source.Captures != nil && !source.Captures(t.Database, t.Name, column) {
+		return false
+	}
+	return stores == nil || stores(p.Table.Topic, column) || slices.Contains(p.Key(), column)
+}
+
+// Options completes a caller's options with all that the connectors know of the pair. The caller's
+// Key replaces the source's, and its Skip names further columns.
+func (p *Pair) Options(o verify.Options) verify.Options {
+	layout, skip := p.To.Copies, o.Skip
+	o.Source, o.Copy, o.ZeroNull, o.NULReplaced = p.Source, p.Copy, layout.ZeroNull, layout.NULReplaced
+	o.OwnRows = p.From.Plugin != nil // a connector captures each heir as a table of its own
+	o.Skip = func(column string) bool { return skip != nil && skip(column) || !p.Copied(column) }
+	if layout.ColumnName != nil {
+		o.CopyColumn = func(name string) string { return layout.ColumnName(p.To.DB, name) }
+	}
+	if len(o.Key) == 0 && len(p.Table.Table.Columns) > 0 {
+		// The sink of a stream topic keeps the copy's key right. Other sinks write to any table.
+		o.Key, o.Multiset, o.CheckKey = p.Key(), true, p.From.Stream() == ""
+	}
+	return o
+}

@@ -1,0 +1,9 @@
+// Package pipelinecheck compares the tables of pipelines with their copies, and cuts over to their
+// targets. It runs on the leader.
+//
+// A session connects to all ends of a pipeline, and has package pairing find the copies
+// (session.go). Package verify compares a pair, and a sync signal tells it when a change must have
+// arrived (sync.go). A difference counts only if the table's definition stayed the same meanwhile
+// (compare.go). One goroutine for each pipeline repeats this in the background (background.go), and
+// users start further runs (check.go, cutover.go).
+package pipelinecheck

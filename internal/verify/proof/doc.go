@@ -1,8 +1,0 @@
-// Package proof compares the tables of pipelines with their copies, and cuts over to SQL targets. It runs on the
-// leader.
-//
-// A session connects to all ends of a pipeline, and pairs each surveyed table with its copies (session.go).
-// internal/verify compares a pair, and a sync signal tells it when a change must have arrived (sync.go). A difference
-// counts only if the table's definition stayed the same meanwhile (compare.go). One goroutine for each pipeline repeats
-// this in the background (watch.go), and users start further runs (check.go, cutover.go).
-package proof
