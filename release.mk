@@ -69,8 +69,16 @@ test-chart: bin/release-tools/helm
 	$(PYTHON) -m venv $(CACHE)/chart-venv && $(CACHE)/chart-venv/bin/pip install -q --disable-pip-version-check kubernetes-validate==1.37.0
 	cd $(RELEASE_TOOLS) && PATH="$(CURDIR)/bin/release-tools:$(CACHE)/chart-venv/bin:$$PATH" go test -vet=off -count 1 .
 
-test-upgrade:
+# The last release. Its running pipelines must continue.
+RELEASED := $(CACHE)/release-bbe71f0f
+$(RELEASED)/bin/millrace-iceberg:
+	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive bbe71f0f | tar -xC $(RELEASED)
+	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=bbe71f0f COMMIT=bbe71f0f
+
+test-upgrade: venv $(RELEASED)/bin/millrace-iceberg
 	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 ./internal/dev/systest -run TestRollingUpgrade -v
+	MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 -timeout $(TIMEOUT) ./internal/dev/pipelinetest \
+	  -run TestUpgrade -v -args -pipelinetest.release $(RELEASED)/bin/millrace
 
 # deb, rpm and the images. Completions are the same for all architectures; this machine's program writes them.
 HOST_PROGRAM = $(STAGE)/linux-$(shell go env GOHOSTARCH)/millrace

@@ -49,14 +49,16 @@ func sameLabels(what string, got, want []row) error {
 	return nil
 }
 
-// sqlAnalyst has two roles in PostgreSQL. The sink's user is a member of team, but not of the reader's role.
+// sqlAnalyst has two roles in PostgreSQL. The sink's user is a member of team, but not of the
+// reader's role.
 type sqlAnalyst struct {
 	t                   *testing.T
 	sink, admin, reader *database
 	team                string
 }
 
-// newSQLTarget returns a target with an analyst. The roles must outlast the database, so it creates them first.
+// newSQLTarget returns a target with an analyst. The roles must outlast the database, so it creates
+// them first.
 func newSQLTarget(t *testing.T, kind string) target {
 	a := sqlAnalyst{t: t, team: newUserName()}
 	name := newUserName()
@@ -98,7 +100,8 @@ func (a sqlAnalyst) attach(table, retyped string) error {
 	if a.sink.isPostgres() {
 		script += "; GRANT SELECT ON {t} TO {owner}; ALTER VIEW {t}_view OWNER TO {owner}"
 	}
-	_, err := a.admin.db.Exec(strings.NewReplacer("{t}", table, "{reader}", a.reader.user, "{owner}", owner).Replace(script))
+	names := strings.NewReplacer("{t}", table, "{reader}", a.reader.user, "{owner}", owner)
+	_, err := a.admin.db.Exec(names.Replace(script))
 	return err
 }
 
@@ -141,7 +144,8 @@ func (a sqlAnalyst) describeDesign(table string) (string, error) {
 	return fmt.Sprint(valuesOf(columns.rows, "c"), valuesOf(checks.rows, "c")), err
 }
 
-// clickHouseAnalyst has a materialized view and a skip index. ClickHouse's grants name tables, so no step loses them.
+// clickHouseAnalyst has a materialized view and a skip index. ClickHouse's grants name tables, so
+// no step loses them.
 type clickHouseAnalyst struct {
 	t      *testing.T
 	server testkit.ClickHouse
@@ -238,8 +242,8 @@ func (a searchAnalyst) describeDesign(table string) (string, error) {
 	return fmt.Sprint(indexes), nil
 }
 
-// lakeAnalyst commits to the tables of a namespace's folder, as Hadoop's catalog does. It sets a property, and knows
-// each table by its UUID.
+// lakeAnalyst commits to the tables of a namespace's folder, as Hadoop's catalog does. It sets a
+// property, and knows each table by its UUID.
 type lakeAnalyst struct {
 	t      *testing.T
 	folder string

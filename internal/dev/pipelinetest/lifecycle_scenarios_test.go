@@ -20,8 +20,8 @@ const (
 	otherRows = " (id, label, n) VALUES (2, 'other 2', 2), (3, 'other 3', 3), (30, 'other 30', 30)"
 )
 
-// lifeScenario is one event in the life of a copy. Afterwards the copy must equal its source, and the view, grant and
-// index of an analyst must work on the table of that name.
+// lifeScenario is one event in the life of a copy. Afterwards the copy must equal its source, and
+// the view, grant and index of an analyst must work on the table of that name.
 type lifeScenario struct {
 	name string
 	// sources are the suffixes of the source tables. The default is one table without a suffix.
@@ -34,13 +34,14 @@ type lifeScenario struct {
 	intervene func(r *lifeRun, c *lifeCase) error
 	// retyped is a column that changes its type. The view reads it.
 	retyped string
-	// renamed is the suffix of the table's name after the event. The analyst's objects are then not checked.
+	// renamed is the suffix of the table's name after the event. The analyst's objects are then not
+	// checked.
 	renamed string
 	// designed lets the analyst create the table. Its definition must stay.
 	designed bool
 	// past are the rows whose first label must survive, in the copy or in a table NAME__old_HASH.
 	past []int
-	// pastOf is the suffix of their source table.
+	// pastOf is the suffix of their source table, if that is a dropped shard.
 	pastOf string
 	// removed is a column whose values must leave the target.
 	removed string

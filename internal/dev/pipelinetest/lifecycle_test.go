@@ -32,11 +32,13 @@ var lifeTargets = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceber
 // usualKills is the number of kills without -pipelinetest.all. With it, a kill follows each event.
 const usualKills = 2
 
-// TestLifecycle has the subtests SOURCE/MODE/SCENARIO/TARGET. Only the selected ones cause work, for example with
+// TestLifecycle has the subtests SOURCE/MODE/SCENARIO/TARGET. Only the selected ones cause work,
+// for example with
 //
 //	-run 'Lifecycle/postgres/calm/swap|recreate/clickhouse' -pipelinetest.all
 //
-// In the mode crash, the node is killed after the events, at moments that -pipelinetest.seed chooses.
+// In the mode crash, the node is killed after the events, at moments that -pipelinetest.seed
+// chooses.
 func TestLifecycle(t *testing.T) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
@@ -74,7 +76,8 @@ type lifeRun struct {
 	lastWait error
 }
 
-// selectCases starts a subtest for each case. Those that -run selects wait for the parent, and report their verdicts.
+// selectCases starts a subtest for each case. Those that -run selects wait for the parent, and
+// report their verdicts.
 func selectCases(t *testing.T, p *lifePipeline) *lifeRun {
 	r := &lifeRun{lifePipeline: p}
 	for i := range p.scenarios {
@@ -314,7 +317,8 @@ func (r *lifeRun) reloadTable(table string) error {
 	return run(r.pipeline("table", "reload", r.name, table))
 }
 
-// restoreSource replaces the source database by a backup with other rows. PostgreSQL thereby loses the slot.
+// restoreSource replaces the source database by a backup with other rows. PostgreSQL thereby loses
+// the slot.
 func (r *lifeRun) restoreSource(table string) error {
 	if err := run(r.pipeline("pause", r.name)); err != nil {
 		return err
@@ -339,15 +343,18 @@ func (r *lifeRun) restoreSource(table string) error {
 	return run(r.pipeline("resume", r.name))
 }
 
-// admitToView waits until the status names the view that blocks a new type. Then it lets the sink act as its owner.
+// admitToView waits until the status names the view that blocks a new type. Then it lets the sink
+// act as its owner.
 func (r *lifeRun) admitToView(c *lifeCase) error {
 	a := r.targets[c.kind].analyst.(sqlAnalyst)
-	defer execute(r.t, a.admin.db, "ALTER VIEW "+c.table()+"_view OWNER TO "+a.team)
+	// A membership in the reader's role would also reach the other scenarios' views.
+	defer execute(r.t, a.admin.db, fmt.Sprintf("GRANT SELECT ON %s TO %s; ALTER VIEW %[1]s_view OWNER TO %[2]s;"+
+		"GRANT SELECT ON %[1]s_view TO %[3]s", c.table(), a.team, a.reader.user))
 	var problems []api.PipelineProblem
 	for end := time.Now().Add(*waitLimit / 4); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		problems = r.currentStatus().Problems
 		for _, p := range problems {
-			if p.Fix != "" && strings.Contains(p.Message+p.Fix, c.table()+"_view") {
+			if text := p.Message + p.Fix; strings.Contains(text, c.table()+"_view") && strings.Contains(text, "GRANT ") {
 				return nil
 			}
 		}

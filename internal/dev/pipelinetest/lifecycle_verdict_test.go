@@ -10,8 +10,9 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
-// judgeAll gives each case its verdict. After a successful wait it reads once, so it also tests the wait. A failed wait
-// can end before the healthy targets have caught up, so then it reads again while that improves the result.
+// judgeAll gives each case its verdict. After a successful wait it reads once, so it also tests the
+// wait. A failed wait can end before the healthy targets have caught up, so then it reads again
+// while that improves the result.
 func judgeAll(runs []*lifeRun) {
 	waitFailed := slices.ContainsFunc(runs, func(r *lifeRun) bool { return r.lastWait != nil })
 	failed := judgeOnce(runs)
@@ -80,6 +81,9 @@ func (r *lifeRun) judgeRows(c *lifeCase, copies map[string]content) error {
 			failures = append(failures, fmt.Errorf("table %s: %w", tbl.name, err))
 		}
 	}
+	if c.pastOf != "" { // Only SQL targets move the rows of a dropped shard aside.
+		shardRows += len(shardOf(copies[c.table()], c.table()+c.pastOf).rows)
+	}
 	if all := len(currentRows(copies[c.table()]).rows); r.spec.ShardColumn != "" && all != shardRows {
 		failures = append(failures, fmt.Errorf("%d rows belong to no source table", all-shardRows))
 	}
@@ -102,7 +106,8 @@ func shardOf(merged content, table string) content {
 	return merged
 }
 
-// judgeOldValues checks the values that must survive, and those that must leave, in the copy and its set-aside tables.
+// judgeOldValues checks the values that must survive, and those that must leave, in the copy and
+// its set-aside tables.
 func judgeOldValues(c *lifeCase, copies map[string]content) error {
 	var failures []error
 	var labels []string

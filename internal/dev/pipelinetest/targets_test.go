@@ -113,7 +113,8 @@ func readLake(t *testing.T, folder string, names []string) map[string]content {
 	script, err := filepath.Abs("testdata/read_lake.py")
 	check(t, err)
 	reader := exec.Command(testkit.PythonWith(t, "duckdb"), append([]string{script, folder}, names...)...)
-	reader.Dir = filepath.Dir(filepath.Dir(folder)) // The paths in a release's stored tables begin with /proc/self/cwd.
+	// The paths in a release's stored tables begin with /proc/self/cwd.
+	reader.Dir = filepath.Dir(filepath.Dir(folder))
 	found, err := parseJSON[map[string]struct {
 		Columns []string
 		Rows    []row

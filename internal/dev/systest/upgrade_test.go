@@ -18,7 +18,7 @@ import (
 )
 
 // releases are the commits that upgrades begin at.
-var releases = []string{"304200e", "1ca0c546"}
+var releases = []string{"304200e", "1ca0c546", "bbe71f0f"}
 
 // TestRollingUpgrade fills a cluster of each release and upgrades it in the order of the Helm chart: the last
 // coordinator and the last worker at the same time, then those before them. Meanwhile a source, a function and a sink
@@ -83,7 +83,7 @@ func rollingUpgrade(t *testing.T, release string) {
 	prefix := testkit.UniqueName("up")
 	topic, masked := prefix+"."+name+".orders", prefix+".masked"
 	source := sourceConfig(server, name, prefix)
-	source["tasks.max"] = "3" // the releases ignore it, and their workers must not run helpers
+	source["tasks.max"] = "3" // the first two releases ignore it, and their workers must not run helpers
 	create(ctx, t, cluster, prefix+"-source", source)
 	create(ctx, t, cluster, prefix+"-mask", map[string]string{
 		"connector.class": "transform", "tasks.max": "2", "topics": topic, "transform.output.topic": masked,
@@ -172,7 +172,9 @@ func buildRelease(ctx context.Context, t *testing.T, commit string) string {
 	src := t.TempDir()
 	script := `set -eo pipefail
 git -C ../../.. archive "$1" | tar -xC "$2"
-cd "$2" && go build -o "$3.part" . && mv "$3.part" "$3"`
+cd "$2"
+[ ! -d millrace/cmd/millrace ] || cd millrace/cmd/millrace
+go build -o "$3.part" . && mv "$3.part" "$3"`
 	cmd := exec.CommandContext(ctx, "bash", "-c", script, "build", commit, src, out)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if b, err := cmd.CombinedOutput(); err != nil {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// ClickHouse is a running server. What the script starts is Debian's, which is of 2018; with CLICKHOUSE_URL the tests run on any.
+// ClickHouse is a running server. ClickHouseServer starts that of Debian, which is of 2018, unless
+// CLICKHOUSE_URL names another.
 type ClickHouse struct {
 	Addr, User, Password string // host:port of HTTP
 	// Name is the database; empty: the default one.
@@ -23,21 +24,22 @@ func ClickHouseServer(t testing.TB) ClickHouse {
 	return clickHouse(t, start(t, "clickhouse"))
 }
 
-// ClickHouseCurrent returns the shared server of a current version, starting it on first use. It is chDB's library with
-// ClickHouse's own HTTP handler.
+// ClickHouseCurrent returns the shared server of a current version, starting it on first use. It is
+// chDB's library with ClickHouse's own HTTP handler.
 func ClickHouseCurrent(t testing.TB) ClickHouse {
 	t.Helper()
 	return clickHouse(t, start(t, "chdb"))
 }
 
-// ClickHouseInstance starts a private server like [ClickHouseCurrent], and removes it when the test ends.
+// ClickHouseInstance starts a private server like [ClickHouseCurrent], and removes it when the test
+// ends.
 func ClickHouseInstance(t testing.TB) ClickHouse {
 	t.Helper()
 	return clickHouse(t, instance(t, "chdb", "", nil))
 }
 
-// Loader returns a [ClickHouseCurrent] server with the login of a user that has only the guide's privileges, in the
-// databases that [ClickHouse.Database] creates.
+// Loader returns a [ClickHouseCurrent] server with the login of a user that has only the guide's
+// privileges, in the databases that [ClickHouse.Database] creates.
 func (s ClickHouse) Loader() ClickHouse {
 	s.User, s.Password = "loader", "secret"
 	return s
