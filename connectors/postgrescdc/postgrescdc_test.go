@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/millrace/millrace/connectors"
+	sinktables "github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/format/convert"
@@ -321,9 +322,40 @@ func TestNamesOfMySQL(t *testing.T) {
 	if row, want := show(got.Table, got.After), `id=i1|p="(1,2)"|g="((0,0),(1,1))"|v="[1,2,3]"|ps="{\"(1,2)\"}"`; row != want {
 		t.Errorf("read as %s, want %s", row, want)
 	}
-	for i, want := range []string{"integer", "pg_catalog.point", "pg_catalog.polygon", "public.vector", "point[]"} {
+	for i, want := range []string{"integer", "pg_catalog.point", "pg_catalog.polygon", "pg_catalog.text", "point[]"} {
 		if typ := got.Table.Columns[i].Type; typ != want {
 			t.Errorf("column %s has the type %s, want %s", got.Table.Columns[i].Name, typ, want)
+		}
+	}
+}
+
+// No sink takes an enum, a composite type or an array of them for the built-in type of the same name.
+func TestUserTypesNamedLikeBuiltins(t *testing.T) {
+	t.Parallel()
+	srv := testkit.PostgreSQL(t)
+	db, name := srv.Database(t)
+	words := []string{"hstore", "citext", "interval_kind", "character_set"}
+	for _, m := range sinktables.Types {
+		words = append(words, m.Words...)
+	}
+	statements := []string{"CREATE SCHEMA composite"}
+	columns, values := []string{"id int PRIMARY KEY"}, []string{"1"}
+	for i, word := range words {
+		enum, composite := "public."+quoteName(word), "composite."+quoteName(word)
+		statements = append(statements, "CREATE TYPE "+enum+" AS ENUM ('x')", "CREATE TYPE "+composite+" AS (a int)")
+		columns = append(columns, fmt.Sprintf("e%[1]d %[2]s, a%[1]d %[2]s[], c%[1]d %[3]s", i, enum, composite))
+		values = append(values, "'x', '{x}', '(1)'")
+	}
+	runner(t, db)(append(statements, "CREATE TABLE t ("+strings.Join(columns, ",")+")",
+		"INSERT INTO t VALUES ("+strings.Join(values, ",")+")")...)
+	got := readCanal(t, open(t, config(srv, name), nil), 1)[0]
+	for i := 1; i < len(got.After); i++ {
+		c := &got.Table.Columns[i]
+		element := record.ParseCanalType(strings.TrimSuffix(c.Type, "[]"))
+		m, _, err := sinktables.TypeOf(&element)
+		want := []string{"(1)", "x", "{x}"}[i%3]
+		if m != &sinktables.Other || err != nil || element.Family != record.FamilyUnknown || string(got.After[i].B) != want {
+			t.Errorf("type %s is read as %s, with the value %q: %v", words[(i-1)/3], c.Type, got.After[i].B, err)
 		}
 	}
 }

@@ -186,8 +186,16 @@ base AS (SELECT DISTINCT ON (ord) ord, typ, mod FROM chain ORDER BY ord, depth D
 SELECT g.ord, format_type(g.typ, g.mod), format_type(b.typ, b.mod), t.typname, t.typtype,
 	CASE WHEN t.typoutput='pg_catalog.array_out'::regproc AND t.typdelim=',' THEN t.typelem ELSE 0 END,
 	(SELECT string_agg(quote_ident(e.enumlabel), ',' ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid=t.oid), b.mod,
-	(SELECT format('%%I.%%I', n.nspname, y.typname) FROM pg_type y JOIN pg_namespace n ON n.oid=y.typnamespace WHERE y.oid=g.typ)
-FROM given g JOIN base b USING (ord) JOIN pg_type t ON t.oid=b.typ ORDER BY g.ord`
+	(SELECT format('%%I.%%I', n.nspname, y.typname) FROM pg_type y JOIN pg_namespace n ON n.oid=y.typnamespace WHERE y.oid=g.typ),
+	gn.schema, gn.base, bn.schema, bn.base, g.typ<>b.typ
+FROM given g JOIN base b USING (ord) JOIN pg_type t ON t.oid=b.typ,
+	LATERAL (` + typeOrigin + `g.typ) gn, LATERAL (` + typeOrigin + `b.typ) bn ORDER BY g.ord`
+
+// typeOrigin selects the rest of a record.PostgresType. The type's OID follows.
+const typeOrigin = `SELECT quote_ident(n.nspname) AS schema, e.typtype='b' AS base FROM pg_type y
+	JOIN pg_type e ON e.oid=CASE WHEN y.typtype='b' AND y.typoutput='pg_catalog.array_out'::regproc
+		THEN y.typelem ELSE y.oid END
+	JOIN pg_namespace n ON n.oid=e.typnamespace WHERE y.oid=`
 
 // describe makes columns of types.
 func (c *conn) describe(ctx context.Context, wire []wireColumn) ([]record.Column, error) {
@@ -210,10 +218,15 @@ func (c *conn) describe(ctx context.Context, wire []wireColumn) ([]record.Column
 	var arrays []int
 	for _, r := range rows {
 		at := int(atoi(r[0])) - 1
-		if c.set.Shape.Stream { // targets lack the source's domains, but have their base types
-			r[1] = r[2]
+		declared := record.PostgresType{Name: r[1], Schema: r[9], Base: r[10] == "t"}.Declaration()
+		base := record.PostgresType{Name: r[2], Schema: r[11], Base: r[12] == "t"}
+		// Targets lack the source's domains, but have their base types. Other topics keep a domain's name, unless
+		// readers would know it: a domain year over integer stays a number.
+		if c.set.Shape.Stream || r[13] == "t" && declared != r[1] &&
+			record.ParseCanalType(r[1]).Family != record.FamilyGeometry {
+			declared = base.Declaration()
 		}
-		col := record.ParsePostgresType(r[2])
+		col := record.ParsePostgresType(base.Declaration())
 		elem := uint32(atoi(r[5]))
 		if elem == 0 && col.Family == record.FamilyArray {
 			// Arrays of box and of PostGIS types have no commas between their elements, so they are text. Readers of
@@ -228,20 +241,14 @@ func (c *conn) describe(ctx context.Context, wire []wireColumn) ([]record.Column
 		switch {
 		case r[4] == "e":
 			col.Family, col.Values = record.FamilyLabel, splitIdents(r[6])
-		case col.Family != record.FamilyUnknown:
+		case col.Family != record.FamilyUnknown || !base.Base:
 		case r[3] == "hstore":
 			col.Family, col.Type = record.FamilyJSON, "hstore"
 		case r[3] == "citext":
 			col.Family = record.FamilyText
 		}
 		if col.Type != "hstore" && col.Type != "money" { // which say how to read the value
-			col.Type = r[1]
-		}
-		if f := record.ParseCanalType(col.Type).Family; f == record.FamilyGeometry || f == record.FamilyVector {
-			if at := strings.IndexByte(col.Type, '('); at >= 0 && f == record.FamilyVector {
-				r[8] += col.Type[at:] // the dimensions
-			}
-			col.Type = r[8] // point, vector: by the bare name readers of Canal's messages know MySQL's, whose values are bytes
+			col.Type = declared
 		}
 		col.Name, col.Nullable = wire[at].name, true
 		out[at] = col

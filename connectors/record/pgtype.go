@@ -78,7 +78,7 @@ func ParsePostgresType(decl string) Column {
 	case "hstore":
 		c.Family = FamilyJSON
 	default:
-		if c.Family = postgresFamilies[base]; strings.HasPrefix(base, "interval") {
+		if c.Family = postgresFamilies[base]; base == "interval" || strings.HasPrefix(base, "interval ") {
 			c.Family = FamilyInterval
 		}
 	}

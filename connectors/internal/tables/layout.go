@@ -113,7 +113,7 @@ func PlanColumns(old, now Layout, existing []string, foldsCase bool, f Following
 			if next.Name != c.Name && next.Name != name {
 				p.Rename = append(p.Rename, Move{name, next.Name})
 			}
-			if f.Retype && c.Type != next.Type && c.Type != "" && next.Type != "" {
+			if f.Retype && !record.SameType(c.Type, next.Type) && c.Type != "" && next.Type != "" {
 				p.Retype = append(p.Retype, next.Name)
 			}
 		case f.Drop && !lives:

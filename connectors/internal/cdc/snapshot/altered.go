@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // alteredRows is reloadCause for targets that cannot change the rows that they have.
@@ -15,7 +16,7 @@ func (e *entry) alteredRows(d *Description, next *connectors.TableDefinition) st
 	for i, c := range next.Columns {
 		was, known := old[c.ID]
 		switch column := &d.Shape.Columns[i]; {
-		case known && typeName(was) != typeName(c.Type):
+		case known && !record.SameType(typeName(was), typeName(c.Type)):
 			return "has another type in column " + c.Name
 		case !known && (column.Filled != nil || column.HasDefault || !column.Nullable):
 			return "has the new column " + c.Name + " with values"

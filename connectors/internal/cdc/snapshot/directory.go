@@ -219,7 +219,7 @@ func (e *entry) doubtColumns(d *Description, next *connectors.TableDefinition, l
 	}
 	for i, c := range next.Columns {
 		switch was, known := old[c.ID]; {
-		case was.Generated != c.Generated, c.Generated != "" && was.Type != c.Type:
+		case was.Generated != c.Generated, c.Generated != "" && !record.SameType(was.Type, c.Type):
 			return "has the generated column " + c.Name + " with new values"
 		case known:
 			delete(old, c.ID)
