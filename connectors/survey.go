@@ -31,6 +31,8 @@ type SurveyedTable struct {
 	Topic      string
 	// Rows and Bytes are estimates. They are negative if unknown.
 	Rows, Bytes int64
+	// PartialOldRows is true if updates and deletes are known to have only the key of the old row.
+	PartialOldRows bool
 }
 
 // TargetPlanner is a sink task that can predict how it stores a source's tables.

@@ -262,6 +262,38 @@ func TestWhoHasDesignedATable(t *testing.T) {
 	}
 }
 
+// The plan shows the types after the load, and refuses a design that cannot work.
+func TestPlanOfExistingTable(t *testing.T) {
+	b := newBench(t, false)
+	const own = ", _version UInt64, _deleted UInt8) ENGINE = "
+	b.add(shop("converted", "id int", "tenant int"), 1, 1)
+	b.sql("CREATE TABLE sorted (id Int32, tenant Int32" + own + "ReplacingMergeTree(_version) ORDER BY (tenant, id)")
+	b.sql("CREATE TABLE narrow (id Int32, tenant Int32" + own + "ReplacingMergeTree(_version) ORDER BY tenant")
+	b.sql("CREATE TABLE extra (id Int32, day Date" + own + "ReplacingMergeTree(_version) ORDER BY (day, id)")
+	b.sql("CREATE TABLE plain (id Int32" + own + "MergeTree ORDER BY id")
+	for _, c := range []struct {
+		table   string
+		partial bool
+		want    string
+	}{
+		{"converted", true, "Int64 Nullable(String) []"},
+		{"sorted", false, "Int32 Int32 []"},
+		{"sorted", true, "REPLICA IDENTITY FULL"},
+		{"narrow", false, `does not have "id" in ORDER BY`},
+		{"extra", false, "which the source's deletes lack"},
+		{"plain", false, "keeps all versions"},
+	} {
+		plans, err := b.PlanTargets(t.Context(), b.tc.Config, []connectors.SurveyedTable{
+			{Table: shop(c.table, "id bigint", "tenant text"), PartialOldRows: c.partial},
+		})
+		must(t, err)
+		p := plans[0]
+		if got := fmt.Sprint(p.Columns[0].TargetType, " ", p.Columns[1].TargetType, " ", p.Findings); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
 // The guard for replicas is valid SQL. No test server has replicas.
 func TestReplicatedTable(t *testing.T) {
 	b := newBench(t, false)

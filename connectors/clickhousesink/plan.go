@@ -28,8 +28,12 @@ func (*task) PlanTargets(
 		return nil, err
 	}
 	var denied error
+	partial := map[string]bool{}
+	for _, s := range surveyed {
+		partial[s.Topic] = s.PartialOldRows
+	}
 	plan := func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
-		err := t.planTarget(ctx, p, topic, src)
+		err := t.planTarget(ctx, p, topic, src, partial[topic])
 		if err == nil && !p.Exists {
 			err = t.checkCreate(ctx, p.Name)
 			denied = cmp.Or(denied, err)
@@ -82,29 +86,30 @@ func (t *task) checkKey(tgt *target, src *record.Table, partialOldRows bool) err
 	return nil
 }
 
-func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+func (t *task) planTarget(
+	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, partialOldRows bool,
+) (err error) {
 	p.Name = cmp.Or(t.byTopic[topic], t.namer.Name(src, topic))
-	tgt, err := t.reread(ctx, p.Name)
-	if err != nil {
+	tgt, b, converts := &target{name: p.Name}, &blueprint{}, false
+	if err := t.read(ctx, tgt); err != nil {
 		return err
 	}
 	if p.Exists = len(tgt.names) > 0; p.Exists {
 		if p.Foreign, err = t.isForeign(ctx, tgt); err != nil {
 			return err
 		}
+		if b, err = t.blueprintOf(ctx, tgt); err != nil {
+			return err
+		}
+		hasRows, err := t.hasRows(ctx, p.Name)
+		if err != nil {
+			return err
+		}
+		converts = t.follower.Retype && t.mayAdopt(b, hasRows)
 	}
 	steps := t.plan(tgt, src)
 	for i, s := range steps {
-		c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
-		if s.Action == tables.Keep {
-			c.TargetType = tgt.columns[s.At].text
-		} else if s.Action == tables.Add && !t.mode.insert && slices.Contains(src.Key, i) {
-			c.TargetType, _ = typeOf(s.Column, true, t.serverVersion) // the planner has checked the type
-		}
-		if c.Loss = t.lossOf(c.TargetType); s.Action == tables.LeaveOut {
-			c.Loss = "the column is left out"
-		}
-		p.Columns = append(p.Columns, c)
+		p.Columns = append(p.Columns, t.planColumn(tgt, s, !t.mode.insert && slices.Contains(src.Key, i), converts))
 	}
 	switch {
 	case !t.mode.insert && !src.HasKey():
@@ -113,7 +118,53 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 		return follow.ErrNoTable
 	}
 	_, err = t.target(ctx, p.Name, src, false)
+	if err == nil && p.Exists && !converts && !t.mode.insert {
+		err = cmp.Or(t.checkEngine(b), t.checkKey(tgt, src, partialOldRows))
+	}
 	return cmp.Or(err, t.checkNames(src), steps.Err())
+}
+
+// planColumn returns the type that a column has after the load. converts says that the sink gives
+// the existing table its own types.
+func (t *task) planColumn(tgt *target, s tables.Step[string], inKey, converts bool) connectors.ColumnPlan {
+	c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
+	own, err := typeOf(s.Column, inKey, t.serverVersion)
+	switch s.Action {
+	case tables.Add:
+		c.TargetType = own
+	case tables.Keep, tables.Widen:
+		have := &tgt.columns[s.At]
+		if converts && err == nil && (!isChosen(have.text) || have.sorting != inKey) {
+			c.TargetType = own
+		} else if s.Action == tables.Keep {
+			c.TargetType = have.text
+		}
+	case tables.LeaveOut:
+		c.Loss = "the column is left out"
+		return c
+	case tables.Refuse:
+	}
+	losses := []string{t.lossOf(c.TargetType)}
+	if s.Column.Nullable && !inKey && c.TargetType != "" && c.TargetType != nullable(c.TargetType) {
+		if losses = append(losses, "null is an error"); t.options.nullDefault {
+			losses[1] = "null becomes the type's default"
+		}
+	}
+	c.Loss = strings.Trim(strings.Join(losses, "; "), "; ")
+	return c
+}
+
+// checkEngine returns an error if a table cannot replace and delete rows.
+func (t *task) checkEngine(b *blueprint) error {
+	switch {
+	case strings.HasSuffix(b.engine, "MergeTree") && !b.replaces():
+		return unsuitable(fmt.Errorf("table %s has the engine %s, which keeps all versions of a row: create it again "+
+			"with ReplacingMergeTree(%s)", b.tgt.name, b.engine, t.version))
+	case b.tgt.deleted < 0 && t.mode.deletes:
+		return unsuitable(fmt.Errorf("table %s lacks the column that marks deletes: run ALTER TABLE %s ADD COLUMN %s UInt8",
+			b.tgt.name, quote(b.tgt.name), quote(t.deleted)))
+	}
+	return nil
 }
 
 // IsForeign implements follow.Target.

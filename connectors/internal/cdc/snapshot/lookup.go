@@ -143,7 +143,7 @@ func Survey[K Name, P, T any](
 				out.Notes = append(out.Notes, t.notes(name, o)...)
 				out.Tables = append(out.Tables, connectors.SurveyedTable{
 					Table: shape, Definition: o.Extension.Definition(t.Shape, t.Definition), Topic: t.Topic,
-					Rows: tables[ids[i]].Rows, Bytes: tables[ids[i]].Rows * t.RowBytes,
+					Rows: tables[ids[i]].Rows, Bytes: tables[ids[i]].Rows * t.RowBytes, PartialOldRows: t.PartialOldRows,
 				})
 			}
 		}); err != nil {

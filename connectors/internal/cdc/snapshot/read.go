@@ -61,6 +61,8 @@ type Table[T any] struct {
 	Identified bool
 	// Polled means that the log has no changes of the table. Key is 0, and one call of Rows reads it without Freeze.
 	Polled bool
+	// PartialOldRows is as in connectors.SurveyedTable.
+	PartialOldRows bool
 	// Description is complete only with table events.
 	Description
 }
