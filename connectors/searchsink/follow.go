@@ -383,7 +383,11 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 		c := connectors.ColumnPlan{
 			Name: from.Name, SourceType: from.Type, TargetType: "dynamic", Loss: follow.ZeroDateLoss(from, true),
 		}
-		for _, field := range []object{t.fieldOf(from), x.fields[from.Name]} {
+		have, want := x.fields[from.Name], fieldFor(from)
+		if x.own && t.follower.Retype && have != nil && want != nil && slices.Contains(ownTypes, have["type"]) {
+			have = want // Convert does so
+		}
+		for _, field := range []object{t.fieldOf(from), have} {
 			if typ, ok := field["type"].(string); ok {
 				c.TargetType = typ
 			}

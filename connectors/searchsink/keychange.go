@@ -60,10 +60,10 @@ func (t *task) watchKey(ctx context.Context, to route, src *record.Table) error 
 	}
 	if t.keyNotes[to] = &now; now.Changed {
 		t.tc.SetFindings(name, connectors.Finding{
-			Table: src.Database + "." + src.Name,
+			Code: connectors.CodeStaleRows, Action: connectors.ActionReload, Table: src.Database + "." + src.Name,
 			Message: fmt.Sprintf("The primary key of table %s.%s has changed to (%s), so index %s may keep outdated "+
 				"documents with earlier ids.", src.Database, src.Name, strings.Join(now.Columns, ", "), to.index),
-			Fix: "Stop the connector, delete the index, resume the connector, and let the source read the table again.",
+			Fix: "stop the connector, delete the index, and resume the connector",
 		})
 	}
 	return ctx.Err()

@@ -53,7 +53,7 @@ func (t *task) findDeleted(ctx context.Context, c *client, before map[follow.Own
 		}
 		if suspects[table] && before[table] {
 			findings = append(findings, connectors.Finding{
-				Table: table.Source, Fix: "reload the table, with table.events.enabled=true in the source",
+				Code: connectors.CodeCopyDiffers, Table: table.Source, Action: connectors.ActionReload,
 				Message: fmt.Sprintf("The copy of table %s lacks its older rows, because index %s was deleted or replaced",
 					table.Source, table.Target),
 			})

@@ -104,10 +104,13 @@ func complaints(v configdef.Values) (out []complaint) {
 func (t *task) reportConfig() {
 	var findings []connectors.Finding
 	for _, c := range complaints(t.v) {
-		findings = append(findings, connectors.Finding{Message: c.Property + " " + c.Reason, Fix: "remove it"})
+		findings = append(findings, connectors.Finding{
+			Code: connectors.CodeNoEffect, Message: c.Property + " " + c.Reason, Fix: "remove it",
+		})
 	}
 	if folder := t.cat.EscapedWarehouse(); folder != "" {
 		findings = append(findings, connectors.Finding{
+			Code:    connectors.CodeInvalidConfig,
 			Message: fmt.Sprintf("other readers cannot find the tables' files, because the path %q needs escapes", folder),
 			Fix:     "set " + Warehouse + " to a path of ASCII letters and digits",
 		})

@@ -32,8 +32,11 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 			old: schema.Fields(), fields: slices.Clone(schema.Fields()), key: slices.Clone(schema.IdentifierFieldIDs),
 			nextID: tgt.NextFieldID(),
 		}
-		if tgt.isDesigned() {
-			return nil // its types stay; the sink checks each value, and Ensure checks the key
+		if tgt.isDesigned() { // its types stay, and the sink checks each value
+			if change.Rekey && !change.Adopted {
+				return tgt.checkKey(change.Table)
+			}
+			return nil
 		}
 		places := tables.Match(change.Table, tgt.columnNames())
 		for _, i := range change.Columns {

@@ -66,7 +66,7 @@ func (tgt *target) reportUnfilled(t *task) {
 	for _, name := range slices.Sorted(maps.Keys(tgt.Properties())) {
 		if column, ok := strings.CutPrefix(name, unfilledPrefix); ok {
 			findings = append(findings, connectors.Finding{
-				Table: tgt.name,
+				Code: connectors.CodeCopyDiffers, Table: tgt.name,
 				Message: fmt.Sprintf("older rows of table %s have null in column %q, because the sink cannot store "+
 					"the default that the source gave them", tgt.name, column),
 				Fix: "let the source read the table again, remove the table property " + name + ", and restart the task",

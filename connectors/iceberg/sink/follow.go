@@ -3,6 +3,7 @@ package sink
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -97,12 +98,29 @@ func (t *task) IsForeign(ctx context.Context, name string) (foreign bool, err er
 func (tgt *target) isForeign() bool { return tgt.HasRows() && !tgt.HasOffsets() }
 
 // isDesigned reports whether a user has created the table. Tables of earlier releases lack
-// createdBy, but have the sink's default properties.
+// createdBy, but have the sink's default properties, of which the config may have changed one.
 func (tgt *target) isDesigned() bool {
-	props := tgt.Properties()
-	return props[createdBy] == "" && slices.ContainsFunc(slices.Collect(maps.Keys(defaults)), func(name string) bool {
-		return props[name] != defaults[name]
-	})
+	props, changed := tgt.Properties(), 0
+	for name, value := range defaults {
+		if props[name] != value {
+			changed++
+		}
+	}
+	return props[createdBy] == "" && changed > 1
+}
+
+// checkKey returns an error if a user's table has identifier fields other than the source's key.
+func (tgt *target) checkKey(src *record.Table) error {
+	if len(tgt.Schema().IdentifierFieldIDs) == 0 || !src.HasKey() || tgt.deletesBy(src, src.Key) {
+		return nil
+	}
+	var names []string
+	for _, at := range src.Key {
+		names = append(names, src.Columns[at].Name)
+	}
+	return connectors.WithCode(fmt.Errorf("the identifier fields of table %s differ from the key (%s), and the sink has "+
+		"not created the table: change them, or drop the table", tgt.name, strings.Join(names, ", ")),
+		connectors.CodeTableUnsuitable, "")
 }
 
 // CopyRows implements follow.Target.

@@ -7,6 +7,7 @@ import (
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/table"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/iceberg/icetest"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -79,7 +80,12 @@ func TestDesignedTable(t *testing.T) {
 	for want, props := range map[string]iceberg.Properties{"int": nil, "string": defaults} {
 		k := open(t, icetest.NewREST(t))
 		createOwn(t, k, props, `{"id":1,"name":"id","type":"int","required":true}`)
-		_, err := k.Convert(t.Context(), "shop.orders", follow.Conversion{Table: source("id text"), Columns: []int{0}})
+		k.tc.Config[tables.RetypeEnabled] = "true"
+		plans, err := k.PlanTargets(t.Context(), k.tc.Config, []connectors.SurveyedTable{{Table: source("id text")}})
+		if err != nil || plans[0].Columns[0].TargetType != want {
+			t.Errorf("plans: %v, %v, want type %s", plans, err, want)
+		}
+		_, err = k.Convert(t.Context(), "shop.orders", follow.Conversion{Table: source("id text"), Columns: []int{0}})
 		if err != nil {
 			t.Fatal(err)
 		}

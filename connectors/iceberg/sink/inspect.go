@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -50,9 +51,13 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	if !strings.Contains(p.Name, ".") {
 		return errors.New("its name in Iceberg needs a namespace before the table")
 	}
-	schema := iceberg.NewSchema(0)
+	schema, converts := iceberg.NewSchema(0), false
+	var unsuitable error
 	if err := t.with(ctx, p.Name, func(tgt *target) error {
 		p.Exists, p.Foreign, schema = true, tgt.isForeign(), tgt.Schema()
+		if converts = t.follower.Retype && !tgt.isDesigned(); tgt.isDesigned() {
+			unsuitable = tgt.checkKey(src)
+		}
 		return nil
 	}); err != nil {
 		return err
@@ -63,7 +68,11 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 		c.Loss = follow.ZeroDateLoss(s.Column, t.v.String(ZeroDates) == "null" && !slices.Contains(src.Key, i))
 		switch s.Action {
 		case tables.Keep:
-			c.TargetType = schema.Field(s.At).Type.String()
+			f := schema.Field(s.At)
+			if converts {
+				new(conversion).retype(&f, typeOf(s.Column))
+			}
+			c.TargetType = f.Type.String()
 		case tables.Add, tables.Widen:
 			c.TargetType = s.Type.String()
 		case tables.LeaveOut, tables.Refuse:
@@ -77,7 +86,7 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	case !p.Exists && !t.policy.Create:
 		return follow.ErrNoTable
 	}
-	return steps.Err()
+	return cmp.Or(unsuitable, steps.Err())
 }
 
 // ScanTable implements connectors.TableScanner. The values of structs, lists and maps are opaque.

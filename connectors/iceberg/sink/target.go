@@ -143,7 +143,7 @@ func (tgt *target) has(t *task, r *record.Record, l lane) (bool, error) {
 func (tgt *target) reportPlainKey(t *task) {
 	tgt.appendsKeyed = true
 	t.tc.SetFindings("keys of "+tgt.name, connectors.Finding{
-		Table: tgt.name,
+		Code: connectors.CodeNoKey, Table: tgt.name,
 		Message: "the sink appends updates to table " + tgt.name + " and ignores tombstones, because the records' keys " +
 			"are plain values without a column name",
 		Fix: "set " + PlainKeyColumn + " to replace and delete rows by these keys, or set " + PlainKeyIgnore + "=true",
