@@ -102,6 +102,9 @@ func ownComment(key []string) string { return ownCommentPrefix + strings.Join(ke
 var ownType = regexp.MustCompile(`^(LowCardinality\(Nullable\(String\)\)|LowCardinality\(String\)|Array\(Float32\)|` +
 	`(Nullable\()?(U?Int\d+|Float\d+|Decimal\(\d+, \d+\)|String|Date32|DateTime64\(\d, 'UTC'\)|Bool|UUID)\)?)$`)
 
+// defaultSettings matches the settings of a table as the sink has created it.
+var defaultSettings = regexp.MustCompile(`^ SETTINGS (` + ownSetting + `, )?index_granularity = \d+$`)
+
 // isOwn reports whether a table is as the sink creates tables, apart from skip indexes, comments
 // and settings. Tables of earlier releases lack ownComment, but have ownSetting.
 func (t *task) isOwn(b *blueprint) bool {

@@ -2,6 +2,7 @@ package clickhousesink
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,6 +35,8 @@ func (t *task) newFollower() *follow.Follower {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
+	t.event = sample
+	defer func() { t.event = nil }()
 	defer t.checkNotices(ctx)
 	t.notices.checked = time.Time{} // the event may create the table for which a view waits
 	return t.follower.FollowTable(ctx, e, sample)
@@ -184,6 +187,14 @@ func (t *task) insertFrom(ctx context.Context, table string, names, values []str
 	}
 	q := "INSERT INTO " + quote(table) + " (" + strings.Join(names, ", ") + ") SELECT " + strings.Join(values, ", ") +
 		" FROM " + from + guard
+	if t.serverVersion >= tokens { // otherwise the server drops the rows if it has had them before a Clear
+		if guard == sequential {
+			q += ","
+		} else {
+			q += " SETTINGS"
+		}
+		q += " insert_deduplication_token=" + literal(rand.Text())
+	}
 	if err = t.run(ctx, q); tooManyPartitions(err) && t.server.anyPartitions() {
 		err = t.run(ctx, q)
 	}

@@ -157,6 +157,39 @@ func TestViewOfRenamedTable(t *testing.T) {
 	})
 }
 
+// Moved rows lose against later changes, whatever their own versions, and can be moved twice.
+func TestMoveRows(t *testing.T) {
+	bothServers(t, func(t *testing.T, b *bench) {
+		ctx, src := t.Context(), shop("t", "id bigint", "val int")
+		b.add(src, 1, 10)
+		b.offset = 100
+		for id := range int64(2) {
+			b.add(shop("next", "id int", "val int"), id, 20)
+		}
+		for _, want := range []bool{false, true} {
+			if has, err := b.HasDependents(ctx, "t"); has != want || err != nil {
+				t.Errorf("dependents: %t, %v", has, err)
+			} else if !want {
+				b.addView()
+			}
+		}
+		b.offset, b.event = 5, &record.Record{Topic: "t", Offset: 5}
+		for range 2 {
+			must(t, b.Clear(ctx, "t"))
+			must(t, b.MoveRows(ctx, "next", "t"))
+		}
+		b.add(src, 1, 30)
+		b.expect("SELECT val FROM t FINAL ORDER BY id", "20 30")
+		must(t, b.Fill(ctx, "t", &record.Column{Name: "val"}, follow.Shard{}))
+		b.expect("SELECT count() FROM t WHERE isNotNull(val)", "0")
+
+		b.add(src, 1<<40, 1)
+		if code, _ := connectors.CodeOf(b.MoveRows(ctx, "t", "next")); code != connectors.CodeTableUnsuitable && b.serverVersion >= tokens {
+			t.Errorf("a key that does not fit gives the code %q", code)
+		}
+	})
+}
+
 // unsteady lets a test repeat or lose statements on their way to the server.
 type unsteady struct {
 	server

@@ -144,11 +144,15 @@ func (t *task) retype(ctx context.Context, b *blueprint, c *plannedColumn, from 
 		"SELECT toString(countIf(isNotNull(%s) AND isNull(%s))), toString(sum(length(toString(%[2]s)))) FROM %s",
 		old, c.value, t.liveRows(b.tgt),
 	), 2)
-	if hasCode(err, refused...) || hasCode(err, 32, 43, 48, 53, 349) {
+	if cannotConvert(err) {
 		c.value = ""
 		return true, nil
 	}
 	return len(rows) > 0 && rows[0][0] != "0", err
+}
+
+func cannotConvert(err error) bool {
+	return hasCode(err, refused...) || hasCode(err, 32, 43, 48, 53, 349)
 }
 
 // conversion returns an expression that converts a value. It gives null or an exception if the value does not fit.
@@ -232,42 +236,4 @@ func (t *task) copyInto(ctx context.Context, table string, b *blueprint, from st
 		}
 	}
 	return t.insertFrom(ctx, table, names, values, b.tgt, from)
-}
-
-// CopyRows implements follow.Target. The copy of a user's table has the sink's engine, because a
-// replicated or distributed table would share its rows with the copy.
-func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	defer delete(t.targets, to)
-	tgt, err := t.reread(ctx, from)
-	if err != nil {
-		return err
-	}
-	b, err := t.blueprintOf(ctx, tgt)
-	if err != nil {
-		return err
-	}
-	rows := t.liveRows(tgt)
-	if !b.replaces() {
-		rows, b.key = quote(from)+" WHERE 1", nil
-	}
-	if shard.Column != "" {
-		rows += " AND " + quote(shard.Column) + " = " + literal(shard.Value)
-	}
-	if b.designed {
-		if b.settings = ""; t.serverVersion >= tokens {
-			b.settings = " SETTINGS " + ownSetting + ", allow_nullable_key = 1"
-		}
-	}
-	if err := t.dropCopy(ctx, to); err != nil {
-		return err
-	}
-	if err := t.run(ctx, t.tableSQL(to, b)); err != nil {
-		return err
-	}
-	return t.copyInto(ctx, to, b, rows)
-}
-
-// Clear implements follow.Target. TRUNCATE would need another privilege.
-func (t *task) Clear(ctx context.Context, table string) error {
-	return t.mutate(ctx, table, "DELETE WHERE 1")
 }

@@ -14,7 +14,7 @@ import (
 // syncMutations is a version that has the setting mutations_sync.
 const syncMutations = 2003
 
-// Fill implements follow.Target. Only merged shards need it; other tables get a DEFAULT.
+// Fill implements follow.Target. An added column needs it only in merged shards; other tables get a DEFAULT.
 func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
 	return t.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
 		value, err := t.defaultOf(c, typ)
@@ -46,7 +46,10 @@ func (t *task) updateShard(
 	if err != nil {
 		return err
 	}
-	value, inShard := "CAST("+value+" AS "+typ+")", quote(shard.Column)+" = "+literal(shard.Value)
+	value, inShard := "CAST("+value+" AS "+typ+")", "1"
+	if shard.Column != "" {
+		inShard = quote(shard.Column) + " = " + literal(shard.Value)
+	}
 	// The count also finds a value that does not fit. The server would retry such a mutation forever.
 	differing, err := t.readAll(ctx, table, fmt.Sprintf(
 		"SELECT toString(count()) FROM %s WHERE %s AND ifNull(%s != %s, isNull(%[3]s) != isNull(%[4]s))",

@@ -29,6 +29,7 @@ type task struct {
 	events           tables.Reader
 	keys             tables.Keys
 	owners           *tables.Owners
+	event            *record.Record // the sample of the table event that is being applied
 	follower         *follow.Follower
 	rounder          *tables.Rounder
 	namer            tables.Namer

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 )
 
@@ -145,14 +146,55 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 	})
 }
 
-// Clear implements follow.Target. As in Sweep, each delete loses against a later record.
+// eventVersion returns the version of the table event that is being applied, or 0. It lies between
+// those of the earlier and the later records.
+func (t *task) eventVersion(ctx context.Context) (int64, error) {
+	if t.event == nil {
+		return 0, nil
+	}
+	base, err := t.baseOf(ctx, connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
+	return base + t.event.Offset, err
+}
+
+// Clear implements follow.Target. Its deletes lose against later records, and against MoveRows.
 func (t *task) Clear(ctx context.Context, name string) error {
+	version, err := t.eventVersion(ctx)
+	if err != nil {
+		return err
+	}
 	if err := t.rewrite(ctx, name, everything, func(h *hit) ([]*write, error) {
-		return []*write{{place: place{h.Index, h.ID}, version: h.Version + 1}}, nil
+		return []*write{{place: place{h.Index, h.ID}, version: max(h.Version, version)}}, nil
 	}); err != nil {
 		return err
 	}
 	return t.refresh(ctx, name)
+}
+
+// HasDependents is true for each index: the server does not tell a user's settings from its own,
+// and a rename would copy all documents too.
+func (*task) HasDependents(context.Context, string) (bool, error) { return true, nil }
+
+// MoveRows fills an empty index with the documents of another. They get the version of the table
+// event, because their own may be lower than those of the deleted documents.
+func (t *task) MoveRows(ctx context.Context, from, to string) error {
+	version, err := t.eventVersion(ctx)
+	if err != nil {
+		return err
+	}
+	x, err := t.readIndex(ctx, from)
+	if err != nil {
+		return err
+	}
+	var moved int64
+	if err := t.editAs(ctx, x, to, version, func(source) bool { moved++; return true }); err != nil {
+		return err
+	}
+	got, err := t.count(ctx, to)
+	if err == nil && got.Count < moved { // the server forgets deletes after index.gc_deletes
+		return connectors.Retriable(fmt.Errorf("index %s has taken only %d of %d documents, because it remembers newer "+
+			"deletes", to, got.Count, moved))
+	}
+	return err
 }
 
 // moveMapping renames a field of a mapping, and follows it in the alias fields that a user has

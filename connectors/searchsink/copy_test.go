@@ -2,6 +2,7 @@ package searchsink
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -56,4 +57,26 @@ func TestIndexKeepsIdentity(t *testing.T) {
 			t.Errorf("the index lacks %s: %s", part, got)
 		}
 	}
+}
+
+// Moved documents win against the cleared ones, and lose against later changes.
+func TestMoveRows(t *testing.T) {
+	s := testkit.Search(t, "opensearch")
+	prefix, ctx := s.Prefix(t), t.Context()
+	k, tab, next := open(t, s, prefix), table("x", "id int", "v text"), table("next", "id int", "v text")
+	row := func(offset int64, tab *record.Table, id int64, v string) record.Record {
+		return at(offset, record.OpCreate, tab, record.Int(id), text(v))
+	}
+	mustPut(t, k, row(0, next, 1, "moved"), row(1, next, 2, "moved"), row(2, tab, 1, "old"))
+	k.event = &record.Record{Topic: "t", Offset: 3}
+	for range 2 {
+		if err := errors.Join(k.Clear(ctx, prefix+"x"), k.MoveRows(ctx, prefix+"next", prefix+"x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := k.Fill(ctx, prefix+"x", &record.Column{Name: "id"}, follow.Shard{}); err != nil {
+		t.Fatal(err)
+	}
+	mustPut(t, k, row(4, tab, 2, "later"))
+	checkContents(t, s, prefix+"x", map[string]string{"1": `{"id":null,"v":"moved"}`, "2": `{"id":2,"v":"later"}`})
 }

@@ -36,6 +36,8 @@ func (t *task) newFollower() *follow.Follower {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
+	t.event = sample
+	defer func() { t.event = nil }()
 	return t.follower.FollowTable(ctx, e, withDeclaredTypes(*sample, e.Definition))
 }
 
@@ -82,17 +84,23 @@ func (t *task) Inspect(ctx context.Context, name string) (follow.Copy, error) {
 	if err != nil || len(x.concrete) == 0 {
 		return follow.Copy{}, err
 	}
-	var got struct {
-		completeness
-		Count int64
-	}
-	if err = t.refresh(ctx, name); err == nil {
-		err = t.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
-	}
+	got, err := t.count(ctx, name)
 	hasRows := got.Count > 0 || got.Shards.Failed > 0
 	return follow.Copy{
 		Exists: true, HasRows: hasRows, Columns: slices.Sorted(maps.Keys(x.fields)), Own: x.hasOwn, Designed: !x.own,
 	}, err
+}
+
+type counted struct {
+	completeness
+	Count int64
+}
+
+func (t *task) count(ctx context.Context, name string) (got counted, err error) {
+	if err = t.refresh(ctx, name); err == nil {
+		err = t.request(ctx, http.MethodGet, pathOf(name)+"/_count", nil, &got)
+	}
+	return got, err
 }
 
 // IsForeign implements follow.Target.

@@ -197,6 +197,11 @@ type source = map[string]json.RawMessage
 // edit changes the documents of an index, and keeps their versions. It writes them to another index if to is not empty.
 // change reports whether a document must be written.
 func (t *task) edit(ctx context.Context, x *index, to string, change func(source) bool) error {
+	return t.editAs(ctx, x, to, 0, change)
+}
+
+// editAs is edit with a version for all documents, unless that is 0.
+func (t *task) editAs(ctx context.Context, x *index, to string, version int64, change func(source) bool) error {
 	for _, concrete := range x.concrete {
 		m, err := t.mappingOf(ctx, concrete)
 		if err != nil {
@@ -211,6 +216,6 @@ func (t *task) edit(ctx context.Context, x *index, to string, change func(source
 			return nil, nil
 		}
 		doc, err := h.document()
-		return []*write{{place: place{cmp.Or(to, h.Index), h.ID}, version: h.Version, doc: doc}}, err
+		return []*write{{place: place{cmp.Or(to, h.Index), h.ID}, version: cmp.Or(version, h.Version), doc: doc}}, err
 	})
 }

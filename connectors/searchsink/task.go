@@ -30,6 +30,7 @@ type task struct {
 	owners   *tables.Owners
 	names    tables.Namer
 	follower *follow.Follower
+	event    *record.Record // the sample of the table event that is being applied
 	counts   follow.Counts
 	versions follow.Versions[place, *document]
 	// ownKeys has the topics whose rows contain their keys.

@@ -123,28 +123,6 @@ func (tgt *target) checkKey(src *record.Table) error {
 		connectors.CodeTableUnsuitable, "")
 }
 
-// CopyRows implements follow.Target.
-func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	if err := t.release(ctx, to); err != nil {
-		return err
-	}
-	return t.with(ctx, from, func(tgt *target) error {
-		return failure(tgt.Copy(ctx, strings.Split(to, "."), tgt.selector(follow.Stale{Shard: shard})))
-	})
-}
-
-// Clear implements follow.Target. It adds an empty snapshot, so tags keep their rows, and the table
-// keeps its offsets.
-func (t *task) Clear(ctx context.Context, name string) error {
-	if err := t.with(ctx, name, func(tgt *target) error {
-		none := func(lake.RowFunc) error { return nil }
-		return failure(tgt.Replace(ctx, tgt.Schema().Fields(), tgt.Schema().IdentifierFieldIDs, none))
-	}); err != nil {
-		return err
-	}
-	return t.markFilled(ctx, name, func(string) bool { return true })
-}
-
 // Ensure implements follow.Target.
 func (t *task) Ensure(ctx context.Context, name string, c *record.ChangeEvent) error {
 	tgt, err := t.target(ctx, name, c)
@@ -224,10 +202,8 @@ func (t *task) CopyColumn(ctx context.Context, name, from, to string, shard foll
 		have, want := tgt.Schema().Field(old).Type, tgt.Schema().Field(at).Type
 		inShard := tgt.selector(follow.Stale{Shard: shard})
 		return tgt.update(ctx, inShard, func(row []record.Datum, write lake.RowFunc) (err error) {
-			if row[at] = row[old]; !row[at].IsNull() && !have.Equals(want) {
-				if row[at], err = valueOf(&textColumn, want, record.Text(printValue(have, row[old]))); err != nil {
-					return err
-				}
+			if row[at], err = movedValue(have, want, row[old]); err != nil {
+				return err
 			}
 			return write(row)
 		})

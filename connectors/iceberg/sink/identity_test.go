@@ -63,6 +63,11 @@ func TestTableKeepsIdentity(t *testing.T) {
 
 	checkRows(t, r, "shop/orders", "[[1]]", "id")
 	checkRows(t, r, "shop/aside", "[[2 VARCHAR b]]", "id", "typeof(id)", "shard")
+	must(k.MoveRows(ctx, "shop.aside", name))
+	mustWrite(t, k, 3, created(tab, text("2")), created(tab, text("3")))
+	must(k.Fill(ctx, "shop.aside", &record.Column{Name: "shard"}, follow.Shard{}))
+	checkRows(t, r, "shop/orders", "[[2] [3]]", "id")
+	checkRows(t, r, "shop/aside", "[[<nil>]]", "shard")
 	after, err := k.cat.LoadTable(ctx, ident)
 	must(err)
 	spec, id := after.Spec(), after.Schema().Field(0).ID

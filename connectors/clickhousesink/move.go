@@ -1,0 +1,116 @@
+package clickhousesink
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+)
+
+// CopyRows implements follow.Target. The copy of a user's table has the sink's engine, because a
+// replicated or distributed table would share its rows with the copy.
+func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	defer delete(t.targets, to)
+	tgt, err := t.reread(ctx, from)
+	if err != nil {
+		return err
+	}
+	b, err := t.blueprintOf(ctx, tgt)
+	if err != nil {
+		return err
+	}
+	rows := t.liveRows(tgt)
+	if !b.replaces() {
+		rows, b.key = quote(from)+" WHERE 1", nil
+	}
+	if shard.Column != "" {
+		rows += " AND " + quote(shard.Column) + " = " + literal(shard.Value)
+	}
+	if b.designed {
+		if b.settings = ""; t.serverVersion >= tokens {
+			b.settings = " SETTINGS " + ownSetting + ", allow_nullable_key = 1"
+		}
+	}
+	if err := t.dropCopy(ctx, to); err != nil {
+		return err
+	}
+	if err := t.run(ctx, t.tableSQL(to, b)); err != nil {
+		return err
+	}
+	return t.copyInto(ctx, to, b, rows)
+}
+
+// Clear implements follow.Target. TRUNCATE would need another privilege.
+func (t *task) Clear(ctx context.Context, table string) error {
+	return t.mutate(ctx, table, "DELETE WHERE 1")
+}
+
+// HasDependents reports whether a user has designed a table, or has put something on it.
+func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
+	tgt, err := t.reread(ctx, table)
+	if err != nil || len(tgt.names) == 0 {
+		return false, err
+	}
+	b, err := t.blueprintOf(ctx, tgt)
+	if err != nil {
+		return false, err
+	}
+	delete(b.comments, t.version)
+	views, err := t.viewsOf(ctx, table)
+	return b.designed || len(b.indexes)+len(b.comments)+len(views) > 0 || !defaultSettings.MatchString(b.settings), err
+}
+
+// MoveRows fills an empty table with the rows of another, by column name. They get the version of
+// the table event, because their own may come from another partition and exceed that of later rows.
+func (t *task) MoveRows(ctx context.Context, from, to string) error {
+	src, err := t.reread(ctx, from)
+	if err != nil {
+		return err
+	}
+	dst, err := t.reread(ctx, to)
+	if err != nil {
+		return err
+	}
+	var names, values []string
+	for i := range src.columns {
+		c, at := &src.columns[i], dst.find(src.columns[i].name)
+		if at < 0 || dst.columns[at].generated {
+			continue
+		}
+		value, err := t.movedValue(ctx, src, c, &dst.columns[at])
+		if i == src.version && t.event != nil && !t.mode.insert {
+			p := t.partitionOf(connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
+			err = t.base(ctx)
+			value = strconv.FormatUint(p.version(t.event.Offset), 10)
+		}
+		if err != nil {
+			return err
+		}
+		names, values = append(names, quote(dst.columns[at].name)), append(values, value)
+	}
+	return t.insertFrom(ctx, to, names, values, src, t.liveRows(src))
+}
+
+// movedValue returns the expression for a column of another type. It fails if a value does not fit,
+// because the server would change that value silently.
+func (t *task) movedValue(ctx context.Context, src *target, from, to *column) (string, error) {
+	value := quote(from.name)
+	if from.text == to.text {
+		return value, nil
+	}
+	if nullable(from.text) != nullable(to.text) {
+		value = t.conversion(value, from.text, to.text)
+	}
+	unfit := "isNull(" + value + ")"
+	if to.typ.nullable || t.options.nullDefault {
+		unfit += " AND isNotNull(" + quote(from.name) + ")"
+	}
+	rows, err := t.readAll(ctx, src.name, "SELECT '' FROM "+t.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
+	if len(rows) > 0 || cannotConvert(err) {
+		return "", unsuitable(fmt.Errorf("values of column %s in table %s do not fit type %s: give the column type %s",
+			from.name, src.name, to.text, from.text))
+	}
+	return value, err
+}
