@@ -2,17 +2,18 @@
 package all
 
 import (
-	_ "github.com/millrace/millrace/connectors/auditsink"      // logs that nobody changes unseen
-	_ "github.com/millrace/millrace/connectors/clickhousesink" // tables of ClickHouse
-	_ "github.com/millrace/millrace/connectors/filesink"       // files and object storage
-	_ "github.com/millrace/millrace/connectors/filesource"     // files and object storage
-	_ "github.com/millrace/millrace/connectors/filestream"     // Kafka Connect's own, for one text file
-	_ "github.com/millrace/millrace/connectors/httpsink"       // HTTP endpoints
-	_ "github.com/millrace/millrace/connectors/httpsource"     // HTTP APIs
-	_ "github.com/millrace/millrace/connectors/kafkamirror"    // topics of other Kafka clusters
-	_ "github.com/millrace/millrace/connectors/mongocdc"       // MongoDB
-	_ "github.com/millrace/millrace/connectors/mongosink"      // MongoDB collections
-	_ "github.com/millrace/millrace/connectors/mqttqueue"      // MQTT
+	_ "github.com/millrace/millrace/connectors/auditsink"                // logs that nobody changes unseen
+	_ "github.com/millrace/millrace/connectors/clickhousesink"           // tables of ClickHouse
+	_ "github.com/millrace/millrace/connectors/filesink"                 // files and object storage
+	_ "github.com/millrace/millrace/connectors/filesource"               // files and object storage
+	_ "github.com/millrace/millrace/connectors/filestream"               // Kafka Connect's own, for one text file
+	_ "github.com/millrace/millrace/connectors/httpsink"                 // HTTP endpoints
+	_ "github.com/millrace/millrace/connectors/httpsource"               // HTTP APIs
+	_ "github.com/millrace/millrace/connectors/internal/icebergendpoint" // a target in another program
+	_ "github.com/millrace/millrace/connectors/kafkamirror"              // topics of other Kafka clusters
+	_ "github.com/millrace/millrace/connectors/mongocdc"                 // MongoDB
+	_ "github.com/millrace/millrace/connectors/mongosink"                // MongoDB collections
+	_ "github.com/millrace/millrace/connectors/mqttqueue"                // MQTT
 	_ "github.com/millrace/millrace/connectors/mysqlcdc"
 	_ "github.com/millrace/millrace/connectors/natsqueue"  // NATS and JetStream
 	_ "github.com/millrace/millrace/connectors/notifysink" // mail, chats, gateways

@@ -22,6 +22,11 @@ const (
 // DefaultTable is where entries go in a database.
 const DefaultTable = "millrace_audit"
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{Path, URL, Table, Secret},
+	Stay:   []string{RotateBytes, User, Password},
+}
+
 var spec = configdef.New(
 	configdef.Key{
 		Name: Path, Type: configdef.String, Default: "", Importance: configdef.High, Group: "Files", Width: configdef.WidthLong, Begin: true, Example: "/srv/audit",
@@ -39,7 +44,7 @@ var spec = configdef.New(
 		Name: Secret, Type: configdef.Password, Default: "", Importance: configdef.Medium, Group: "Chain", Example: "${file:/etc/millrace/audit.properties:secret}",
 		Doc: "Secret that goes into each hash (HMAC). Without it, somebody who can write to both the log and Kafka can forge a whole valid chain. It cannot change once the log has entries.",
 	},
-).Cross(func(v configdef.Values) []configdef.Problem {
+).Declare(rowEffects).Cross(func(v configdef.Values) []configdef.Problem {
 	path, url := v.String(Path), v.String(URL)
 	if (path == "") == (url == "") {
 		return []configdef.Problem{{Key: Path, Value: path, Message: fmt.Sprintf("Set either %s or %s.", Path, URL)}}

@@ -37,6 +37,21 @@ const (
 // official is the class of ClickHouse's own sink. It appends rows to the table that is named as the topic.
 const official = "com.clickhouse.kafka.connect.ClickHouseSinkConnector"
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		keyHost, keyDatabase, keyTableFormat, keyTableMap, keyMode, keyVersion, keyDeleted, keyVersions,
+	},
+	Stay: []string{
+		keySSL, keyUser, keyPassword, "https.ssl.ca", "https.ssl.cert", "https.ssl.key", keyCompression,
+		keySettings,
+	},
+	Unless: map[string]configdef.Harmless{
+		keyPort:    samePort,
+		keyDeletes: configdef.From("true"),
+		keyNulls:   configdef.From("false"),
+	},
+}
+
 var evolution = func() configdef.Key {
 	k := tables.EvolutionKey(" With ClickHouse's own class name the default is ignore.")
 	k.NoDefault, k.Default = false, "evolve"
@@ -67,7 +82,10 @@ func ignored() (out []configdef.Key) {
 		{"reportInsertedOffsets", "the sink commits only offsets of stored rows"},
 		{"clientVersion", "the sink has only one client"},
 	} {
-		out = append(out, configdef.Key{Name: k[0], Type: configdef.String, NoDefault: true, Hidden: true, Importance: configdef.Low, Group: "Accepted without effect", Doc: "Accepted without effect: " + k[1] + "."})
+		out = append(out, configdef.Key{
+			Name: k[0], Type: configdef.String, NoDefault: true, Hidden: true, Importance: configdef.Low,
+			Rows: configdef.RowsStay, Group: "Accepted without effect", Doc: "Accepted without effect: " + k[1] + ".",
+		})
 	}
 	return out
 }
@@ -115,7 +133,7 @@ var spec = configdef.New(append([]configdef.Key{
 	{Name: keyNulls, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Schema", Doc: "Whether the sink writes the type's default (0, empty text) for null in a column that is not Nullable. Otherwise such a null is an error of its record. Columns that the sink creates are Nullable, except those of the key."},
 	tables.RoundingKey(),
 	{Name: keyZeroDates, Type: configdef.String, Default: "fail", OneOf: []string{"fail", "null"}, Importance: configdef.Medium, Group: "Schema", Doc: "How the sink writes dates that ClickHouse does not support: MySQL's 0000-00-00 and dates with month or day zero. fail: an error of the record. null: NULL, if the column is Nullable."},
-}, ignored()...)...).Cross(func(v configdef.Values) []configdef.Problem {
+}, ignored()...)...).Declare(tables.RowEffects, rowEffects).Cross(func(v configdef.Values) []configdef.Problem {
 	if (v.String(webclient.SSLCert) == "") != (v.String(webclient.SSLKey) == "") {
 		return []configdef.Problem{{
 			Key: webclient.SSLKey, Value: v.String(webclient.SSLKey),

@@ -90,6 +90,10 @@ type Key struct {
 	Env string
 	// Hidden keys work but are not shown in docs or forms.
 	Hidden bool
+	// Rows says whether another value invalidates copied rows. Spec.Declare sets it for many keys.
+	Rows RowEffect
+	// Harmless makes exceptions for a key with RowsChange. Optional.
+	Harmless Harmless `json:"-"`
 
 	fallback any // Default, parsed; nil: none
 }

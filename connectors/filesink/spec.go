@@ -61,6 +61,11 @@ const (
 	rowGroup  = 32 << 20
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{Path, Format, Layout, TimeField, TimeZone, AddFields, AddPrefix, Formulas},
+	Stay:   []string{Compression, RotateBytes, RotateRecords, RotateInterval, Memory},
+}
+
 var routesKey = tables.RoutesKey("File")
 
 // spec is the class's own keys.
@@ -164,7 +169,8 @@ func newSpec() *configdef.Spec {
 		Doc: "Whether the sink writes rows that mark table events. Their op is b and e at the beginning and end of a " +
 			"load, and s for a schema change. The source needs " + connectors.TableEventsKey + "=true.",
 	})
-	return configdef.New(append(keys, bucket.Keys()...)...).Cross(crossCheck)
+	return configdef.New(append(keys, bucket.Keys()...)...).
+		Declare(tables.RowEffects, bucket.RowEffects, rowEffects).Cross(crossCheck)
 }
 
 func checkLayout(text string) error {

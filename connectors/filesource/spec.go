@@ -53,6 +53,14 @@ const (
 	cleanMove   = "move"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		Path, Topic, Pattern, Format, Sheet, Order, DecimalMode, Encoding, Separator, SkipLines, Columns, Escape,
+		Decimal,
+	},
+	Stay: []string{AtOnce, MinimumAge, Interval, Cleanup, Finished, BatchSize, MaxRecord},
+}
+
 var spec = configdef.New(append([]configdef.Key{
 	{
 		Name: Path, Type: configdef.String, Required: true, Importance: configdef.High, Group: "Files", Width: configdef.WidthLong, Example: "/srv/incoming",
@@ -94,7 +102,7 @@ var spec = configdef.New(append([]configdef.Key{
 		Name: DecimalMode, Type: configdef.String, Default: "string", OneOf: []string{"string", "precise"}, Importance: configdef.Low, Group: "Records",
 		Doc: "How the source writes decimals of Parquet and Avro. string: their digits. precise: Kafka Connect's type Decimal, for converters with schemas.",
 	},
-}, append(textKeys(), bucket.Keys()...)...)...).Cross(together)
+}, append(textKeys(), bucket.Keys()...)...)...).Declare(bucket.RowEffects, rowEffects).Cross(together)
 
 func together(v configdef.Values) []configdef.Problem {
 	out := bucket.Check(v)

@@ -15,6 +15,11 @@ const (
 	BatchSize = "batch.size"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{File, Topic},
+	Stay:   []string{BatchSize},
+}
+
 var (
 	sourceSpec = configdef.New(
 		configdef.Key{
@@ -26,11 +31,11 @@ var (
 			Name: BatchSize, Type: configdef.Int, Default: "2000", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: "File",
 			Doc: "Largest number of lines in one batch.",
 		},
-	)
+	).Declare(rowEffects)
 	sinkSpec = configdef.New(configdef.Key{
 		Name: File, Type: configdef.String, Default: "", Importance: configdef.High, Group: "File", Width: configdef.WidthLong, Example: "/tmp/lines.txt", Begin: true,
 		Doc: "File to which the sink appends lines, on the worker that runs the task. Empty: the node's standard output.",
-	})
+	}).Declare(rowEffects)
 )
 
 func init() {

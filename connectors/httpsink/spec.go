@@ -44,6 +44,11 @@ const (
 	recordValue    = "value"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{Method, BatchFormat, RecordFormat, NullValues, AtLimit},
+	Stay:   []string{BatchSize, BatchBytes, InFlight, IdempotencyName, Secret, SignatureName, TimestampName},
+}
+
 var spec = configdef.New(
 	configdef.Key{
 		Name: Method, Type: configdef.String, Default: http.MethodPost, OneOf: []string{http.MethodPost, http.MethodPut, http.MethodPatch}, Importance: configdef.Medium, Group: webclient.GroupEndpoint, Width: configdef.WidthShort,
@@ -87,7 +92,10 @@ var spec = configdef.New(
 		Name: TimestampName, Type: configdef.String, Default: "X-Millrace-Timestamp", Check: headerName, Importance: configdef.Low, Group: groupSignature, DependsOn: []string{Secret},
 		Doc: "Header with the time of sending in seconds. The signature covers it, so that a receiver can reject old requests. Empty: no such header, and the signature covers only the body.",
 	},
-).With(webclient.Spec(webclient.Defaults{Redirects: "never", ResponseMax: "1048576", Example: "https://functions.example.com/${topic}", Doc: " ${topic} is replaced by the record's topic."})).Cross(together)
+).Declare(rowEffects).With(webclient.Spec(webclient.Defaults{
+	Redirects: "never", ResponseMax: "1048576", Example: "https://functions.example.com/${topic}",
+	Doc: " ${topic} is replaced by the record's topic.",
+})).Cross(together)
 
 func init() {
 	connectors.Register(connectors.Plugin{

@@ -39,6 +39,13 @@ const (
 	modeTimestamp = "timestamp"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		Topic, RecordKey, Items, Mode, Parameter, Start, Size, SizeParameter, NextCursor, RecordCursor,
+	},
+	Stay: []string{Interval},
+}
+
 // parameters are what the modes' query parameters mostly are called.
 var parameters = map[string]string{modeCursor: "cursor", modePage: "page", modeOffset: "offset", modeTimestamp: "since"}
 
@@ -102,7 +109,7 @@ var spec = configdef.New(
 		Doc: "JSON pointer to an item's time or growing number, for paging.mode=timestamp. The source compares numbers as numbers, RFC 3339 times as times, and all else as text.",
 	},
 	configdef.Key{Name: Interval, Type: configdef.Int, Default: "10000", HasMin: true, Min: 1, Importance: configdef.High, Group: groupPaging, Doc: "Time in milliseconds to wait after the last page before the next request. The source sends ETag and Last-Modified of the last response, so that the API can skip an unchanged body; not with paging.mode=link, where an unchanged page can have a new link."},
-).With(webclient.Spec(webclient.Defaults{
+).Declare(rowEffects).With(webclient.Spec(webclient.Defaults{
 	Redirects: "same-host", ResponseMax: "8388608", RetryAfterMax: "3600000", Example: "https://api.example.com/v1/orders",
 })).Cross(together)
 

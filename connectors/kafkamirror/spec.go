@@ -44,6 +44,11 @@ const (
 	groupTopics    = "Topics"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{Brokers, Alias, Topics, Exclude, Policy, Separator, Target, Reset, "gap.policy"},
+	Stay:   []string{Protocol, Mechanism, tokenURL, JAAS, TrustStore, KeyStore, Refresh, SyncConfig, FetchBytes},
+}
+
 // Files are PEM: the own certificate and its key are in one.
 var tlsKeys = clienttls.Keys{CA: TrustStore, Cert: KeyStore, Key: KeyStore}
 
@@ -88,7 +93,7 @@ var spec = configdef.New(
 		Doc: "Size in bytes of one response from a broker, compressed as it is stored. Each broker can need up to twice this in memory, uncompressed. A larger value is faster over long distances.",
 	},
 	queue.GapKey("What to do when the source cluster has deleted records before the connector copied them."),
-)
+).Declare(rowEffects)
 
 func init() {
 	connectors.Register(connectors.Plugin{

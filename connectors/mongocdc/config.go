@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/endpoint"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -64,6 +65,17 @@ const (
 	fullAvailable = "whenAvailable"
 	beforeOff     = "off"
 )
+
+var rowEffects = configdef.RowEffects{
+	Change: []string{keyDBInclude, keyCapture, keyFull, keyFormat, keyJSON, keyScope, keyTarget, keyFields},
+	Stay: []string{
+		keyUser, keyPassword, keyAuthSource, keySelection, keyDBExclude, keyCollInclude, keyCollExclude,
+		keyUpdateType, keyBefore, keyAwait, keyTLS, keyAnyHost, keyDial,
+	},
+	Unless: map[string]configdef.Harmless{
+		keyURI: endpoint.SameMongoDB,
+	},
+}
 
 func checkRegexes(list string) error {
 	_, err := compileList(strings.Split(list, ","))
@@ -160,7 +172,7 @@ var spec = configdef.New(append(ignoredKeys(),
 			"columns _id, as text, and doc, as with document.format=document.",
 	},
 	cdc.RateKey, cdc.ShardKey,
-)...).Cross(checkTogether)
+)...).Declare(cdc.RowEffects, rowEffects).Cross(checkTogether)
 
 // ignoredKeys are keys of Debezium's connector that have nothing to act on here.
 func ignoredKeys() []configdef.Key {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/endpoint"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 )
 
@@ -39,6 +40,15 @@ const (
 	writeUpdate  = "update"
 	writeInsert  = "insert"
 )
+
+var rowEffects = configdef.RowEffects{
+	Change: []string{keyDatabase, keyCollection, keyStrategy, keyID, keyTypes},
+	Stay:   []string{keyUser, keyPassword, keyBatch},
+	Unless: map[string]configdef.Harmless{
+		keyURI:     endpoint.SameMongoDB,
+		keyDeletes: configdef.From("true"),
+	},
+}
 
 var strategies = map[string]string{
 	writeReplace: writeReplace, writeUpdate: writeUpdate, writeInsert: writeInsert,
@@ -77,7 +87,7 @@ var spec = configdef.New(
 	configdef.Key{Name: keyDeletes, Type: configdef.Boolean, Default: "true", Group: "Documents", Doc: "Whether a delete, or a tombstone of a plain row, deletes the document. Otherwise the document stays."},
 	configdef.Key{Name: keyTypes, Type: configdef.String, Default: "bson", OneOf: []string{"bson", "plain"}, Group: "Documents", Doc: "bson: converts values to MongoDB's types by column type: DECIMAL to Decimal128, DATE and DATETIME to Date, JSON to documents, and a char(24) column _id with hexadecimal digits to ObjectId. plain: decimals, times and JSON stay text."},
 	configdef.Key{Name: keyBatch, Type: configdef.Int, Default: "1000", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: "Documents", Doc: "Largest number of documents in one bulk write."},
-)
+).Declare(rowEffects)
 
 func init() {
 	connectors.Register(connectors.Plugin{

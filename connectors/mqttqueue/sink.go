@@ -15,6 +15,11 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sinkEffects = configdef.RowEffects{
+	Change: []string{Target, QoS, Retained},
+	Stay:   []string{InFlight, ClientID},
+}
+
 var sinkSpec = server.Spec().With(configdef.New(
 	configdef.Key{Name: Target, Type: configdef.String, Default: "${topic}", Check: queue.CheckName("topic", "key"), Importance: configdef.High, Group: queue.GroupMessage, Example: "shop/orders/${key}", Doc: "Topic of the MQTT messages. ${topic} and ${key} are replaced by those of the record."},
 	qosKey("MQTT quality of service: 0 at most once, 1 at least once, 2 exactly once. With 0, the connector cannot know whether the broker has received a message."),
@@ -25,7 +30,7 @@ var sinkSpec = server.Spec().With(configdef.New(
 	},
 	configdef.Key{Name: Retained, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: queue.GroupMessage, Doc: "Whether the broker keeps the last message of each topic for later subscribers. A tombstone deletes it."},
 	configdef.Key{Name: ClientID, Type: configdef.String, Default: "", Importance: configdef.Low, Group: queue.GroupConnection, Doc: "Client id of the connector; each task adds its number. Empty: millrace- and the connector's name."},
-))
+).Declare(sinkEffects))
 
 func init() {
 	connectors.Register(connectors.Plugin{

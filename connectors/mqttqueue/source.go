@@ -17,13 +17,17 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sourceEffects = configdef.RowEffects{
+	Change: []string{Topics, QoS, "topic", KeyFrom, ClientID},
+}
+
 var sourceSpec = server.Spec().With(configdef.New(
 	configdef.Key{Name: Topics, Type: configdef.List, Required: true, Check: queue.CheckList, Importance: configdef.High, Group: queue.GroupMessage, Example: "sensors/+/temperature", Doc: "MQTT topics to read; wildcards are allowed. If you remove one, the broker's session keeps it: also set a new mqtt.client.id."},
 	qosKey("Highest quality of service of the subscription. The connector acknowledges messages with 1 and 2 when they are durable in Kafka; messages with 0 can be lost. If the publisher used a lower quality of service for a message, the lower one applies."),
 	queue.TopicKey("", "", ""),
 	configdef.Key{Name: KeyFrom, Type: configdef.String, Default: "topic", OneOf: []string{"topic", "none"}, Importance: configdef.Medium, Group: queue.GroupRecord, Doc: "Source of the record's key: the MQTT topic, so that messages of one topic keep their order, or none."},
 	configdef.Key{Name: ClientID, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: queue.GroupConnection, Doc: "Client id of the session, in which the broker keeps messages while the task does not run. Empty: millrace- and the connector's name."},
-))
+).Declare(sourceEffects))
 
 func init() {
 	connectors.Register(connectors.Plugin{

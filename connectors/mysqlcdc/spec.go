@@ -50,6 +50,16 @@ const (
 	keyOverrides      = cdc.KeyOverrides
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{keyDBInclude, keyUnsigned},
+	Stay: []string{
+		keyServerID, keySSLMode, keySSLCA, keySSLCert, keySSLKey, keyDBExclude, keyQuery, keyStatements,
+	},
+	Unless: map[string]configdef.Harmless{
+		"cascade.mode": configdef.From("describe", "reload"),
+	},
+}
+
 var spec = newSpec(nil)
 
 // newSpec declares the keys. defaults replaces some of the defaults, for the classes that stand in for another connector.
@@ -60,7 +70,7 @@ func newSpec(defaults map[string]string) *configdef.Spec {
 			keys[i].Default = d
 		}
 	}
-	return configdef.New(keys...).With(dbaccess.Spec()).Cross(checkTogether)
+	return configdef.New(keys...).Declare(cdc.RowEffects, rowEffects).With(dbaccess.Spec()).Cross(checkTogether)
 }
 
 func ownKeys() []configdef.Key {

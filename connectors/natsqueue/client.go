@@ -24,6 +24,10 @@ const (
 	JetStream   = "nats.jetstream"
 )
 
+var loginEffects = configdef.RowEffects{
+	Stay: []string{Credentials},
+}
+
 var server = queue.Server{
 	Schemes: map[string]bool{"nats": false, "tls": true}, Port: "4222", Example: "nats://nats1:4222,nats://nats2:4222", Several: true,
 	Doc: " Separate several servers of a cluster by commas.",
@@ -32,7 +36,7 @@ var server = queue.Server{
 func serverSpec() *configdef.Spec {
 	return server.Spec().With(configdef.New(
 		configdef.Key{Name: Credentials, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: queue.GroupConnection, Doc: "Credentials file (.creds) with the user's JWT and key, for servers that use it instead of a password."},
-	))
+	).Declare(loginEffects))
 }
 
 // dial logs in. The connection does not mend itself: what was under way is the task's to repeat.

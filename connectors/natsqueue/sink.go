@@ -20,10 +20,14 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sinkEffects = configdef.RowEffects{
+	Change: []string{Subject, JetStream},
+}
+
 var sinkSpec = serverSpec().With(configdef.New(
 	configdef.Key{Name: Subject, Type: configdef.String, Default: "${topic}", Check: queue.CheckName("topic", "key"), Importance: configdef.High, Group: queue.GroupMessage, Example: "orders.${key}", Doc: "Subject of the messages. ${topic} and ${key} are replaced by those of the record."},
 	configdef.Key{Name: JetStream, Type: configdef.Boolean, Default: "true", Importance: configdef.High, Group: queue.GroupMessage, Doc: "Whether a JetStream stream must confirm each message. Otherwise the server passes messages only to the current subscribers."},
-))
+).Declare(sinkEffects))
 
 func init() {
 	connectors.Register(connectors.Plugin{

@@ -20,6 +20,11 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sourceEffects = configdef.RowEffects{
+	Change: []string{Stream, Subject, "topic", KeyFrom, "gap.policy"},
+	Stay:   []string{"max.poll.records"},
+}
+
 var sourceSpec = serverSpec().With(configdef.New(
 	configdef.Key{Name: Stream, Type: configdef.String, Default: "", Importance: configdef.High, Group: queue.GroupMessage, Begin: true, Example: "ORDERS", Doc: "JetStream stream to read, from its oldest message on. Empty: a plain subscription to nats.subject, which loses messages while the task does not run."},
 	configdef.Key{Name: Subject, Type: configdef.String, Default: "", Importance: configdef.High, Group: queue.GroupMessage, Example: "orders.>", Doc: "Subject to read; wildcards are allowed. Empty: all subjects of the stream."},
@@ -27,7 +32,7 @@ var sourceSpec = serverSpec().With(configdef.New(
 	configdef.Key{Name: KeyFrom, Type: configdef.String, Default: "", Check: checkKeyFrom, Importance: configdef.High, Group: queue.GroupRecord, Example: "header:customer", Doc: "Source of the record's key: subject, or header:NAME. Empty: records have no key. Records with the same key keep their order."},
 	queue.GapKey("What to do when the stream has deleted messages before the connector read them. The connector cannot check this if nats.subject selects only a part of the stream."),
 	queue.BatchKey("500"),
-)).Cross(func(v configdef.Values) []configdef.Problem {
+).Declare(sourceEffects)).Cross(func(v configdef.Values) []configdef.Problem {
 	var out []configdef.Problem
 	if v.String(Stream) == "" && v.String(Subject) == "" {
 		out = append(out, configdef.Problem{Key: Stream, Message: "Set nats.stream or nats.subject."})

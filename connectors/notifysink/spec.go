@@ -52,6 +52,16 @@ const (
 	groupWhen    = "When"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		Channel, "http.api.url", MailFrom, MailTo, MailCc, Title, Template, Format, Mention, Body, Condition,
+		MaxAge, QuietKey, QuietWindow, Digest, DigestMax,
+	},
+	Stay: []string{
+		Secret, SMTPHost, SMTPPort, SMTPSecurity, Success, RatePerMin, "rate.limit.requests.per.second",
+	},
+}
+
 var spec = configdef.New(
 	configdef.Key{
 		Name: Channel, Type: configdef.String, Required: true, Example: "slack", OneOf: channels(), Importance: configdef.High, Group: webclient.GroupEndpoint,
@@ -125,7 +135,8 @@ var spec = configdef.New(
 	},
 	// Requests are limited as messages are.
 	configdef.Key{Name: webclient.Rate, Type: configdef.Double, Default: "0", Hidden: true, Doc: "See " + RatePerMin + "."},
-).With(webclient.Spec(webclient.Defaults{Redirects: "never", ResponseMax: "65536"})).Cross(together).Cross(sound)
+).Declare(rowEffects).With(webclient.Spec(webclient.Defaults{Redirects: "never", ResponseMax: "65536"})).
+	Cross(together).Cross(sound)
 
 func init() {
 	connectors.Register(connectors.Plugin{

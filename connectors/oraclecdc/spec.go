@@ -44,6 +44,13 @@ const (
 
 const groupMining = "LogMiner"
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{keyService, keyPDB, "lob.enabled"},
+	Stay: []string{
+		keySSL, keyFetch, keySleep, "database.connection.adapter", keyStrategy, keyMemory, keyBufferDir,
+	},
+}
+
 // spec leaves out the keys of cdc.ShapeKeys that this source has nothing for.
 var spec = func() *configdef.Spec {
 	keys := slices.Concat([]configdef.Key{
@@ -84,7 +91,8 @@ var spec = func() *configdef.Spec {
 	})
 	without := []string{cdc.KeyTxnMetadata, cdc.KeyTxnTopic, cdc.KeyBeatQuery, cdc.KeyBeatPrefix}
 	keys = append(keys, slices.DeleteFunc(cdc.ShapeKeys("schema.table"), func(k configdef.Key) bool { return slices.Contains(without, k.Name) })...)
-	return configdef.New(append(keys, ignored()...)...).Cross(func(v configdef.Values) []configdef.Problem {
+	declared := configdef.New(append(keys, ignored()...)...).Declare(cdc.RowEffects, rowEffects)
+	return declared.Cross(func(v configdef.Values) []configdef.Problem {
 		return append(cdc.CheckExclusive(v, cdc.FilterPairs...), cdc.CheckShape(v)...)
 	})
 }()
@@ -102,7 +110,7 @@ func ignored() (out []configdef.Key) {
 		for _, name := range names {
 			out = append(out, configdef.Key{
 				Name: name, Type: configdef.String, NoDefault: !strings.HasSuffix(name, "."), Prefix: strings.HasSuffix(name, "."), Hidden: true, Importance: configdef.Low, Group: cdc.GroupIgnored,
-				Doc: "Accepted without effect: " + why + ".",
+				Doc: "Accepted without effect: " + why + ".", Rows: configdef.RowsStay,
 			})
 		}
 	}

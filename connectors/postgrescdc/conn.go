@@ -61,6 +61,9 @@ func (s *settings) connect(ctx context.Context, params map[string]string) (*conn
 	if tlsConfig != nil && (s.sslMode == "prefer" || s.sslMode == "allow") {
 		cfg.Fallbacks = []*pgconn.FallbackConfig{{Host: s.host, Port: uint16(s.port)}}
 	}
+	if cfg.ChannelBinding = s.channelBinding; s.channelBinding == "require" {
+		cfg.RequireAuth = "scram-sha-256" // the driver checks the binding only in such a login
+	}
 	cfg.ConnectTimeout = s.connectTimeout
 	cfg.RuntimeParams = map[string]string{"application_name": "millrace " + s.name}
 	maps.Copy(cfg.RuntimeParams, sessionParams)

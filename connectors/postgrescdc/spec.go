@@ -45,6 +45,7 @@ const (
 	keySSLCA          = "database.sslrootcert"
 	keySSLCert        = "database.sslcert"
 	keySSLKey         = "database.sslkey"
+	keyChannelBinding = "database.channel.binding"
 	keyTombstones     = cdc.KeyTombstones
 	keyBatchRows      = cdc.KeyBatchRows
 	keyQueueBytes     = cdc.KeyQueueBytes
@@ -56,6 +57,17 @@ const (
 	keyNewTables      = cdc.KeyNewTables
 	keyOverrides      = cdc.KeyOverrides
 )
+
+var rowEffects = configdef.RowEffects{
+	Change: []string{keyDatabase, keySlot, keyPublication, keyViaRoot, keyInterval},
+	Stay: []string{
+		keySSLMode, keySSLCA, keySSLCert, keySSLKey, keyChannelBinding, keySlotFailover, keySlotCopy, keyAutocreate,
+		keyGuard, keyPlugin, keyStatus, keyStandbyHost, keyStandbyPort,
+	},
+	Unless: map[string]configdef.Harmless{
+		keyToast: configdef.From("read"),
+	},
+}
 
 var spec = newSpec(nil)
 
@@ -71,7 +83,7 @@ func newSpec(defaults map[string]string) *configdef.Spec {
 			keys[i].Doc += " For a deleted row, the log has columns outside the primary key only with REPLICA IDENTITY FULL; without it they are null in the keys of deletes."
 		}
 	}
-	return configdef.New(keys...).With(dbaccess.Spec()).Cross(checkTogether)
+	return configdef.New(keys...).Declare(cdc.RowEffects, rowEffects).With(dbaccess.Spec()).Cross(checkTogether)
 }
 
 var nameRE = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
@@ -87,6 +99,12 @@ func connectionKeys() []configdef.Key {
 		{Name: keySSLCA, Type: configdef.String, Default: "", Group: cdc.GroupConnection, Doc: "PEM file with the certificate authorities to trust. Empty: those of the system."},
 		{Name: keySSLCert, Type: configdef.String, Default: "", Group: cdc.GroupConnection, Doc: "PEM file with the connector's own certificate, for servers that require one. Needs database.sslkey."},
 		{Name: keySSLKey, Type: configdef.String, Default: "", Group: cdc.GroupConnection, DependsOn: []string{keySSLCert}, Doc: "PEM file with the private key of database.sslcert."},
+		{
+			Name: keyChannelBinding, Type: configdef.String, Default: "prefer", OneOf: []string{"disable", "prefer", "require"},
+			Importance: configdef.Low, Group: cdc.GroupConnection,
+			Doc: "Whether the login is bound to the TLS connection, which proves that the server knows the password. " +
+				"prefer: if the server supports it. require: the connector refuses any other login.",
+		},
 		cdc.ConnectTimeoutKey,
 		{
 			Name: keySlot, Type: configdef.String, NoDefault: true, Importance: configdef.High, Group: cdc.GroupConnection,
@@ -215,6 +233,7 @@ type settings struct {
 	port                     int
 	sslMode, sslCA           string
 	sslCert, sslKey          string
+	channelBinding           string
 	access                   connectors.DatabaseAccess
 	connectTimeout           time.Duration
 	slot, publication        string
@@ -246,7 +265,7 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		access:         dbaccess.From(v),
 		connectTimeout: v.Duration(keyConnectTimeout), slot: v.String(keySlot), publication: v.String(keyPublication), failover: v.Bool(keySlotFailover), copySlot: v.Bool(keySlotCopy), viaRoot: v.Bool(keyViaRoot),
 		autocreate: v.String(keyAutocreate), status: v.Duration(keyStatus), readsToast: v.String(keyToast) == "read",
-		guard: v.Bool(keyGuard),
+		guard: v.Bool(keyGuard), channelBinding: v.String(keyChannelBinding),
 	}
 	if s.slot == "" {
 		s.slot = slotName(cmp.Or(config["name"], connector))

@@ -18,7 +18,7 @@ func places(config map[string]string) (*connectors.Tables, error) {
 		return nil, configdef.AsError(problems)
 	}
 	t := s.Tables(s.filter.Filter, connectors.Database{
-		URL: "postgres://" + s.addr() + "/" + s.db, User: s.user, Password: s.password, SSLMode: sslModes[s.sslMode],
+		URL: s.url(), User: s.user, Password: s.password, SSLMode: sslModes[s.sslMode],
 		SSLCA: s.sslCA, SSLCert: s.sslCert, SSLKey: s.sslKey, Access: s.access,
 	})
 	t.Head = logHead

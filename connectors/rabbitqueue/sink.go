@@ -17,13 +17,17 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sinkEffects = configdef.RowEffects{
+	Change: []string{Exchange, RoutingKey},
+}
+
 var sinkSpec = server.Spec().With(configdef.New(
 	configdef.Key{Name: Exchange, Type: configdef.String, Default: "", Importance: configdef.High, Group: queue.GroupMessage, Example: "orders", Doc: "Exchange to send to. Empty: the default exchange, whose routing keys are queue names."},
 	configdef.Key{
 		Name: RoutingKey, Type: configdef.String, Default: "${topic}", Check: queue.CheckName("topic", "key"), Importance: configdef.High, Group: queue.GroupMessage, Example: "orders.${key}",
 		Doc: "Routing key of the messages. ${topic} and ${key} are replaced by those of the record. If no queue accepts a message, it is an error of its record.",
 	},
-))
+).Declare(sinkEffects))
 
 func init() {
 	connectors.Register(connectors.Plugin{

@@ -22,6 +22,11 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sourceEffects = configdef.RowEffects{
+	Change: []string{Queue, Stream, "topic", KeyFrom, "gap.policy"},
+	Stay:   []string{Prefetch, Limit},
+}
+
 var sourceSpec = server.Spec().With(configdef.New(
 	configdef.Key{Name: Queue, Type: configdef.String, Required: true, Importance: configdef.High, Group: queue.GroupMessage, Example: "orders", Doc: "Queue or stream to read. It must exist. Nobody else can read a queue at the same time, because that would break the order; a stream can have several readers."},
 	configdef.Key{Name: Stream, Type: configdef.Boolean, Default: "false", Importance: configdef.High, Group: queue.GroupMessage, Doc: "Whether rabbitmq.queue is a stream. The connector reads a stream by message number, from its beginning."},
@@ -39,7 +44,7 @@ var sourceSpec = server.Spec().With(configdef.New(
 		Doc: "The quorum queue's x-delivery-limit: how often the queue redelivers a message before it deletes it. Shortly before that, the connector stops a task that keeps failing, and then allows one attempt for each manual restart. 0: the queue has no limit, as on servers older than RabbitMQ 4 by default.",
 	},
 	queue.GapKey("What to do when a stream has deleted messages before the connector read them, or was created again."),
-))
+).Declare(sourceEffects))
 
 func checkKeyFrom(text string) error {
 	if header, ok := strings.CutPrefix(text, "header:"); ok && header != "" || slices.Contains([]string{"", "routing-key", "message-id", "correlation-id"}, text) {

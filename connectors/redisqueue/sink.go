@@ -16,13 +16,17 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sinkEffects = configdef.RowEffects{
+	Change: []string{Stream, ValueField, KeyField, MaxLength, Offsets},
+}
+
 var sinkSpec = server.Spec().With(configdef.New(
 	configdef.Key{Name: Stream, Type: configdef.String, Default: "${topic}", Check: queue.CheckName("topic"), Importance: configdef.High, Group: queue.GroupMessage, Example: "orders", Doc: "Stream to append to; the connector creates it if it is missing. ${topic} is replaced by the record's topic."},
 	configdef.Key{Name: ValueField, Type: configdef.String, Default: "value", Importance: configdef.Medium, Group: queue.GroupMessage, Doc: "Field of an entry for the record's value. A tombstone has no such field."},
 	configdef.Key{Name: KeyField, Type: configdef.String, Default: "key", Importance: configdef.Medium, Group: queue.GroupMessage, Doc: "Field of an entry for the record's key. Each header has a field with its own name."},
 	configdef.Key{Name: MaxLength, Type: configdef.Long, Default: "0", HasMin: true, Importance: configdef.Medium, Group: queue.GroupMessage, Doc: "Approximate number of entries that a stream keeps (MAXLEN ~). Redis deletes older ones, even unread ones. 0: all."},
 	configdef.Key{Name: Offsets, Type: configdef.String, Default: "millrace:", Importance: configdef.Low, Group: queue.GroupMessage, Doc: "Prefix of the Redis keys that store the offsets, one for each topic partition. They prevent duplicates: do not change them, and exclude them from eviction."},
-))
+).Declare(sinkEffects))
 
 func init() {
 	connectors.Register(connectors.Plugin{

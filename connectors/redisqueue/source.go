@@ -22,6 +22,11 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+var sourceEffects = configdef.RowEffects{
+	Change: []string{Stream, "topic", ValueField, KeyField, Start, "gap.policy"},
+	Stay:   []string{Trim, "max.poll.records"},
+}
+
 var sourceSpec = server.Spec().With(configdef.New(
 	configdef.Key{Name: Stream, Type: configdef.List, Required: true, Check: queue.CheckList, Importance: configdef.High, Group: queue.GroupMessage, Example: "orders", Doc: "Streams to read. If one does not exist yet, the connector waits for it."},
 	queue.TopicKey("stream", "${stream}", "${stream} is replaced by the stream's name."),
@@ -37,7 +42,7 @@ var sourceSpec = server.Spec().With(configdef.New(
 	queue.GapKey("What to do when entries were trimmed or deleted before the connector read them."),
 	configdef.Key{Name: Trim, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: queue.GroupMessage, Doc: "Whether the connector removes entries from the stream (XTRIM) when their records are durable in Kafka. Do not use it if others read the stream too."},
 	queue.BatchKey("500"),
-))
+).Declare(sourceEffects))
 
 func init() {
 	connectors.Register(connectors.Plugin{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/endpoint"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/internal/webclient"
@@ -36,6 +37,18 @@ const (
 	groupDocuments  = "Documents"
 	groupBulk       = "Bulk requests"
 )
+
+var rowEffects = configdef.RowEffects{
+	Change: []string{keyIndex, keyIgnore, keyVersions},
+	Stay: []string{
+		keyUser, keyPassword, keyAPIKey, "https.ssl.ca", "https.ssl.cert", "https.ssl.key", keyTimeout, keyBatch,
+		keyBytes, keyRetries, keyBackoff,
+	},
+	Unless: map[string]configdef.Harmless{
+		keyURL:     endpoint.SameHTTP,
+		keyDeletes: configdef.From("true"),
+	},
+}
 
 var spec = configdef.New(
 	configdef.Key{
@@ -121,7 +134,7 @@ var spec = configdef.New(
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
 	tables.ReplaceKey(),
 	tables.ShapeKey(tables.SoftDelete, tables.History),
-)
+).Declare(tables.RowEffects, rowEffects)
 
 func init() {
 	connectors.Register(connectors.Plugin{

@@ -157,6 +157,11 @@ func jdbcKeys() []configdef.Key {
 	} {
 		out = append(out, configdef.Key{Name: name, Type: configdef.String, NoDefault: true, Hidden: true, Importance: configdef.Low, Group: "Ignored", Doc: "Accepted without effect: " + why + "."})
 	}
+	for i := range out {
+		if out[i].Group == "Ignored" {
+			out[i].Rows = configdef.RowsStay
+		}
+	}
 	slices.SortStableFunc(out, func(a, b configdef.Key) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }

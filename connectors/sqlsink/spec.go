@@ -48,6 +48,20 @@ const (
 	Fields          = "fields.whitelist"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		TableFormat, InsertMode, OffsetsTable, KeyMode, KeyFields, Fields, excludeFields, includeFields,
+	},
+	Stay: []string{
+		User, Password, SSLMode, SSLCA, SSLCert, SSLKey, ConnectionsMax, AutoCreate, AutoEvolve, BatchSize,
+		LoadData,
+	},
+	Unless: map[string]configdef.Harmless{
+		URL:           samePlace,
+		DeleteEnabled: configdef.From("true"),
+	},
+}
+
 // spec is the keys of the class sql.
 var spec = newSpec(nil)
 
@@ -59,7 +73,7 @@ func newSpec(defaults map[string]string) *configdef.Spec {
 			keys[i].Default, keys[i].NoDefault = d, false
 		}
 	}
-	return configdef.New(keys...).With(dbaccess.Spec()).Cross(crossCheck)
+	return configdef.New(keys...).Declare(tables.RowEffects, rowEffects).With(dbaccess.Spec()).Cross(crossCheck)
 }
 
 func ownKeys() []configdef.Key {

@@ -43,6 +43,17 @@ const (
 	User         = "function.user"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		Output, Routes, Mapping, Name, Command, Address, Dir, EnvPrefix, ConfigPrefix, Tables, MappingDeletes,
+		State, Event, JoinTable, JoinPrefix, AggregateTable, AggregateBy, AggregateSum, AggregateInto,
+	},
+	Stay: []string{
+		MappingCost, TLS, TLSCA, TLSCert, TLSKey, StartTimeout, BatchTimeout, BatchMax, Crashes, InstancesMin,
+		InstancesMax, DrainTarget, IdleTimeout, MemoryMax, CPUMax, FilesMax, ProcessesMax, User, Renames, Runtime,
+	},
+}
+
 // Spec is the class's own keys.
 func Spec() *configdef.Spec {
 	return configdef.New(
@@ -300,7 +311,8 @@ func Spec() *configdef.Spec {
 			Example:    "millrace-fn",
 			Doc:        "User that runs the command: a name, UID or UID:GID. Only a node that runs as root can use another user than its own. The user must be able to read and execute the command. Empty: the node's setting function-user.",
 		},
-	).With(configdef.New(stepKeys()...), configdef.New(joinKeys()...)).Cross(checkTables).Cross(checkJoin).
+	).With(configdef.New(stepKeys()...), configdef.New(joinKeys()...)).Declare(rowEffects).
+		Cross(checkTables).Cross(checkJoin).
 		Cross(oneOf).Cross(tlsFiles).Cross(leastMost).Cross(ownUser).Cross(soundMapping)
 }
 

@@ -58,6 +58,15 @@ const (
 	formatLines  = "lines"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{Topic, Format, RecordKey, RecordHeaders, Idempotency},
+	Stay: []string{
+		Listen, Path, Cert, CertKey, ClientCA, "auth.type", "connection.user", "connection.password",
+		"bearer.token", Secret, Scheme, SignatureName, TimestampName, SignatureAge, Window, RequestMax, PendingMax,
+		PendingBytes, AckTimeout,
+	},
+}
+
 var spec = configdef.New(
 	configdef.Key{
 		Name: Listen, Type: configdef.String, Required: true, Check: hostPort, Importance: configdef.High, Group: groupListen, Example: "0.0.0.0:8090",
@@ -129,7 +138,7 @@ var spec = configdef.New(
 	configdef.Key{Name: PendingMax, Type: configdef.Int, Default: "1000", HasMin: true, Min: 1, Importance: configdef.Medium, Group: groupLimits, Doc: "Largest number of requests that wait for their response. The connector answers more with 429 and Retry-After."},
 	configdef.Key{Name: PendingBytes, Type: configdef.Int, Default: "16777216", HasMin: true, Min: 1024, Importance: configdef.Medium, Group: groupLimits, Doc: "Largest total size of the bodies of waiting requests, in bytes. A body without Content-Length counts as request.max.bytes."},
 	configdef.Key{Name: AckTimeout, Type: configdef.Int, Default: "10000", HasMin: true, Min: 1, Importance: configdef.Medium, Group: groupLimits, Doc: "Longest time in milliseconds that a request waits until its records are durable. After that, the connector answers with 503 and Retry-After; records that are already on their way may still be written."},
-).Cross(together)
+).Declare(rowEffects).Cross(together)
 
 func init() {
 	connectors.Register(connectors.Plugin{

@@ -65,6 +65,26 @@ const (
 	Unfinished          = "migrate.unfinished"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{
+		Name, ConnectorClass, KeyConverter, "key.converter.", ValueConverter, "value.converter.", HeaderConverter,
+		"header.converter.", "transforms", "transforms.", "predicates", "predicates.", "stream.topic", OffsetsTopic,
+		GroupOverride, Topics, TopicsRegex,
+	},
+	Stay: []string{
+		TasksMax, ActionReload, TasksMaxEnforce, "connector.plugin.version", Unfinished, PlacementLabels,
+		TasksWeight, RestartMaxAttempts, RestartMaxCrashes, RestartMoveAfter, RestartBackoff, RestartBackoffMax,
+		StallAfter, HangTimeout, ErrorsRetryTimeout, ErrorsRetryDelayMax, ErrorsLogEnable, ErrorsLogMessages,
+		DeadTopic, DeadReplication, DeadContext, Linger, BatchMaxRecords, MaxBytesInFlight, MaxRecordsPerSecond,
+		ExactlyOnce, Boundary, BoundaryInterval, CreationGroups, CreationReplication, CreationPartitions,
+		"topic.creation.", CompressionType, Ledger, LedgerTopic, AuditInterval, AuditRate, "paused.tables",
+	},
+	Unless: map[string]configdef.Harmless{
+		ErrorsTolerance: configdef.From("none"),
+		OffsetReset:     configdef.From("earliest"),
+	},
+}
+
 func controlFree(v string) error {
 	if strings.TrimSpace(v) == "" {
 		return errors.New("String may not be empty")
@@ -327,7 +347,7 @@ func declared(kind connectors.Kind) *configdef.Spec {
 	switch kind {
 	case connectors.KindSource:
 		keys = slices.Concat(keys, sourceOnly(), creation(), book())
-		return configdef.New(append(keys, overrides(kind, keys)...)...).Cross(checkLogin(kind))
+		return configdef.New(append(keys, overrides(kind, keys)...)...).Declare(rowEffects).Cross(checkLogin(kind))
 	case connectors.KindTransform:
 		keys = slices.Concat(keys, input(), creation(), book())
 	default:
@@ -342,7 +362,8 @@ func declared(kind connectors.Kind) *configdef.Spec {
 			}
 		}
 	}
-	return configdef.New(append(keys, overrides(kind, keys)...)...).Cross(oneInput).Cross(checkLogin(kind))
+	return configdef.New(append(keys, overrides(kind, keys)...)...).Declare(rowEffects).
+		Cross(oneInput).Cross(checkLogin(kind))
 }
 
 func oneInput(v configdef.Values) []configdef.Problem {

@@ -107,6 +107,9 @@ func overrides(kind connectors.Kind, declared []configdef.Key) []configdef.Key {
 			keys = append(keys, configdef.Key{Name: prefix + saslLogin, Type: configdef.Password, Default: "", Hidden: true, Doc: "Accepted for existing configs."})
 		}
 	}
+	for i := range keys {
+		keys[i].Rows = configdef.RowsStay
+	}
 	return keys
 }
 

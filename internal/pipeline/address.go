@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/url"
 	"regexp"
@@ -13,28 +12,31 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/millrace/millrace/connectors"
 )
 
 // address is the URL of a source or target. Its parts are decoded, and may contain references to secrets.
 // net/url cannot parse it: references and unescaped passwords contain delimiters, and its errors quote the password.
 type address struct {
-	system         *system
-	scheme         string
-	user, password string
-	host, port     string
-	// path has no leading slash.
-	path   string
-	params map[string]string
+	connectors.Address
+	endpoint *connectors.Endpoint
 	// tunnel is the SSH server that resolves the host, if there is one.
 	tunnel string
+	// remarks are what the plan says about the URL's parameters.
+	remarks []remark
 }
 
 var (
 	reference  = regexp.MustCompile(`\$\{[a-zA-Z]\w*:[^}]*\}`)
-	schemeForm = regexp.MustCompile(`^[a-z][a-z0-9+]{0,30}$`)
-	hostForm   = regexp.MustCompile(`^([\pL\pN_.-]+|\[[0-9a-fA-F:.]+\])(?::(.*))?$`)
+	schemeForm = regexp.MustCompile(`^[a-z][a-z0-9+_]{0,30}$`)
+	hostForm   = regexp.MustCompile(`^([\pL\pN_.-]+|\[[0-9a-fA-F:.]+\]|%2[fF][\w.%-]*)(?::(.*))?$`)
 	paramForm  = regexp.MustCompile(`^[\w.-]+$`)
 	queryForm  = regexp.MustCompile(`/[^?]*\?[\w.-]+=`)
+	// loginInQuery matches a URL whose first @ follows the parameter user or password, as in JDBC.
+	loginInQuery = regexp.MustCompile(`^[\w.-]+(:\d+)?/[^@?]*\?([^@]*&)?(user|password)=`)
+
+	errHost = errors.New("the URL's host is missing or invalid")
 )
 
 // mask overwrites references with letters, so that a search for delimiters skips them.
@@ -61,63 +63,88 @@ func unescape(text string) string {
 	return text
 }
 
-// escape encodes a part of a URL, except its references.
-func escape(text string) string {
-	if at := reference.FindStringIndex(text); at != nil {
-		return escape(text[:at[0]]) + text[at[0]:at[1]] + escape(text[at[1]:])
-	}
-	return strings.ReplaceAll(url.QueryEscape(text), "+", "%20")
-}
-
-// parseAddress parses the URL of one of the systems. Its errors quote only the scheme and names of parameters.
-func parseAddress(text string, systems map[string]*system) (*address, error) {
+// parseAddress parses the URL of a source or target. Its errors quote only the scheme and names of parameters.
+func parseAddress(text string, kind connectors.Kind) (*address, error) {
 	if !utf8.ValidString(text) || strings.ContainsFunc(strings.TrimSpace(text), unicode.IsControl) {
 		return nil, errors.New("the URL contains a control character or invalid UTF-8")
 	}
-	scheme, rest := cut(strings.TrimPrefix(strings.TrimSpace(text), "jdbc:"), "://")
-	a := &address{scheme: strings.ToLower(scheme), params: map[string]string{}}
-	if rest == "" || !schemeForm.MatchString(a.scheme) {
-		return nil, errors.New("the URL must have the form postgres://user:password@host:port/database")
+	scheme, rest := cut(strings.TrimSpace(text), "://")
+	if nested, ok := strings.CutPrefix(strings.ToLower(scheme), "jdbc:"); ok {
+		scheme = strings.ReplaceAll(nested, ":", "+") // as in jdbc:system:https
 	}
-	if a.system = systems[a.scheme]; a.system == nil {
-		return nil, fmt.Errorf("the scheme %s is not supported here; %s",
-			a.scheme, suggest(a.scheme, slices.Sorted(maps.Keys(systems))))
+	if scheme = strings.ToLower(scheme); rest == "" || !schemeForm.MatchString(scheme) {
+		return nil, errors.New("the URL must have the form scheme://user:password@host:port/database")
 	}
-	if at := strings.LastIndex(mask(rest), "@"); at >= 0 && !a.isLocal() {
+	a, err := addressFor(scheme, kind)
+	if err != nil {
+		return nil, err
+	}
+	if at := strings.LastIndex(mask(rest), "@"); at >= 0 && !a.Scheme.Local && !loginInQuery.MatchString(mask(rest)) {
 		if queryForm.MatchString(mask(rest[:at])) {
 			return nil, errors.New("the URL is ambiguous: write @ in a parameter as %40, and ? in a password as %3F")
 		}
 		user, password := cut(rest[:at], ":")
-		a.user, a.password, rest = unescape(user), unescape(password), rest[at+1:]
+		a.User, a.Password, rest = unescape(user), unescape(password), rest[at+1:]
 	}
 	rest, query := cut(rest, "?")
 	host, path := cut(rest, "/")
-	a.path = unescape(strings.TrimRight(path, "/"))
-	if err := cmp.Or(a.parseHost(host), a.parseQuery(query)); err != nil {
+	a.Path = unescape(strings.TrimRight(path, "/"))
+	if err := cmp.Or(a.parseHosts(host), a.parseQuery(query)); err != nil {
 		return nil, err
 	}
 	return a, nil
 }
 
-func (a *address) isLocal() bool { return strings.HasSuffix(a.scheme, "file") }
+// addressFor returns an empty address with the endpoint that has a scheme.
+func addressFor(name string, kind connectors.Kind) (*address, error) {
+	var known []string
+	for _, e := range connectors.Endpoints() {
+		if e.Kind() != kind {
+			continue
+		}
+		if scheme, ok := e.Scheme(name); ok {
+			return &address{Address: connectors.Address{Scheme: scheme, Params: settings{}}, endpoint: e}, nil
+		}
+		for _, scheme := range e.Schemes {
+			known = append(known, scheme.Name)
+		}
+	}
+	slices.Sort(known)
+	return nil, fmt.Errorf("the scheme %s is not supported here; %s", name, suggest(name, known))
+}
+
+// parseHosts accepts an empty host, because a parameter can name it.
+func (a *address) parseHosts(text string) error {
+	if inner, ok := strings.CutPrefix(text, "tcp("); ok { // as Go's driver for MySQL writes it
+		text = strings.TrimSuffix(inner, ")")
+	}
+	switch {
+	case a.Scheme.Local && (text != "" || a.Path == ""):
+		return fmt.Errorf("the URL needs an absolute path, as in %s:///data/copy", a.Scheme.Name)
+	case text == "":
+		return nil
+	case !a.endpoint.ManyHosts || !strings.Contains(mask(text), ","):
+		return a.parseHost(text)
+	}
+	for item := range strings.SplitSeq(mask(text), ",") {
+		if err := a.parseHost(item); err != nil {
+			return err
+		}
+	}
+	a.Host, a.Port = text, ""
+	return nil
+}
 
 func (a *address) parseHost(text string) error {
-	if a.isLocal() {
-		if text != "" || a.path == "" {
-			return fmt.Errorf("the URL needs an absolute path, as in %s:///data/copy", a.scheme)
-		}
-		return nil
-	}
-	if a.system.class == classMongoDB && strings.Contains(text, ",") {
-		a.host = text // the driver checks a list of hosts
-		return nil
-	}
 	match := hostForm.FindStringSubmatch(mask(text))
 	if match == nil {
-		return errors.New("the URL's host is missing or invalid")
+		return errHost
 	}
-	a.host, a.port = strings.Trim(text[:len(match[1])], "[]"), text[len(text)-len(match[2]):]
-	if n, err := strconv.ParseUint(a.port, 10, 16); a.port != "" && !isReference(a.port) && (err != nil || n == 0) {
+	a.Host, a.Port = unescape(strings.Trim(text[:len(match[1])], "[]")), text[len(text)-len(match[2]):]
+	if strings.HasPrefix(a.Host, "%") {
+		return errHost
+	}
+	if n, err := strconv.ParseUint(a.Port, 10, 16); a.Port != "" && !isReference(a.Port) && (err != nil || n == 0) {
 		return errors.New("the URL's port must be a number from 1 to 65535; a login needs @ before the host")
 	}
 	return nil
@@ -127,63 +154,41 @@ func isReference(text string) bool { return text != "" && reference.FindString(t
 
 func (a *address) parseQuery(query string) error {
 	for pair := range strings.SplitSeq(query, "&") {
-		name, value, ok := strings.Cut(pair, "=")
-		switch _, repeated := a.params[name]; {
+		name, value, hasValue := strings.Cut(pair, "=")
+		_, known := a.param(name) // any other word without a value may be the rest of a password
+		switch _, repeated := a.Params[name]; {
 		case pair == "":
-		case !ok || !paramForm.MatchString(name):
+		case !hasValue && !known || !paramForm.MatchString(name):
 			return errors.New("the URL's parameters must have the form ?name=value&name=value")
 		case repeated:
 			return fmt.Errorf("the URL has the parameter %s twice", name)
 		case name == "user":
-			a.user = unescape(value)
+			a.User = unescape(value)
 		case name == "password":
-			a.password = unescape(value)
+			a.Password = unescape(value)
 		default:
-			a.params[name] = unescape(value)
+			a.Params[name] = unescape(value)
 		}
 	}
 	return nil
 }
 
-func (a *address) portOrDefault() string { return cmp.Or(a.port, a.system.port) }
-
-// String returns the URL with its password.
-func (a *address) String() string {
-	text := a.scheme + "://"
-	if a.password != "" {
-		text += escape(a.user) + ":" + escape(a.password) + "@"
-	} else if a.user != "" {
-		text += escape(a.user) + "@"
+// servers identifies the URL's servers as far as its text can.
+func (a *address) servers() (servers []string) {
+	for _, one := range a.Hosts() {
+		host := strings.ToLower(one.Host)
+		if net.ParseIP(host).IsLoopback() {
+			host = "localhost"
+		}
+		servers = append(servers, a.tunnel+" "+host+":"+one.PortOrDefault())
 	}
-	if strings.Contains(mask(a.host), ":") && !strings.Contains(a.host, ",") {
-		text += "[" + a.host + "]"
-	} else {
-		text += a.host
-	}
-	if a.port != "" {
-		text += ":" + a.port
-	}
-	if a.path != "" || len(a.params) > 0 {
-		text += "/" + strings.ReplaceAll(escape(a.path), "%2F", "/")
-	}
-	separator := "?"
-	for _, name := range slices.Sorted(maps.Keys(a.params)) {
-		text, separator = text+separator+name+"="+escape(a.params[name]), "&"
-	}
-	return text
+	slices.Sort(servers)
+	return servers
 }
 
-// httpURL returns the HTTP address behind a scheme such as iceberg+https, without login and parameters.
-func (a *address) httpURL(path string) string {
-	_, scheme, _ := strings.Cut(a.scheme, "+")
-	return (&address{scheme: cmp.Or(scheme, "http"), host: a.host, port: a.portOrDefault(), path: path}).String()
-}
+// sharesServer reports whether two URLs name one server.
+func (a *address) sharesServer(other *address) bool { return intersect(a.servers(), other.servers()) }
 
-// server identifies the server as far as the URL's text can.
-func (a *address) server() string {
-	host := strings.ToLower(a.host)
-	if net.ParseIP(host).IsLoopback() {
-		host = "localhost"
-	}
-	return a.tunnel + " " + host + ":" + a.portOrDefault()
+func intersect(a, b []string) bool {
+	return slices.ContainsFunc(a, func(item string) bool { return slices.Contains(b, item) })
 }

@@ -27,7 +27,7 @@ func expanded(t *testing.T, spec api.PipelineSpec) *Pipeline {
 	return &Pipeline{Spec: spec, Members: defined(t, spec).expand("id", "millrace.")}
 }
 
-// A change of a content key in this file reloads users' pipelines at their next change.
+// A change of a key with RowsChange in this file reloads users' pipelines at their next change.
 func TestExpansion(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -88,9 +88,59 @@ func TestChangesThatReload(t *testing.T) {
 		}
 	}
 	check(false, edited("s3cret", "new", "loader", "other"), minimal+"tables: [a]", minimal+"paused: [shop.a]",
-		minimal+"    on_drop: drop", minimal+"    config: {batch.size: 5}")
+		minimal+"exclude: [a]", minimal+"verify: {every: 1h}", minimal+"    on_drop: drop", minimal+"    on_existing: replace")
 	check(true, edited("@db", "@db2"), edited("warehouse", "other"), minimal+"    shape: history",
 		minimal+"  - {name: b, url: 'mysql://b/b'}", minimal+"steps: [{mapping: keep}]", minimal+"routes: [{from: a, to: b}]")
+}
+
+// Each case is a line: a part of a file, then the same part after a change.
+func TestKeysThatReload(t *testing.T) {
+	t.Parallel()
+	pipelineWith := func(part string) *Pipeline {
+		switch role, value, _ := strings.Cut(part, " "); role {
+		case "from":
+			return expanded(t, mustParse(t, edited("mysql://cdc:s3cret@db/shop", value)))
+		case "to":
+			return expanded(t, mustParse(t, edited("postgres://loader@dw/warehouse", value)))
+		}
+		return expanded(t, mustParse(t, minimal+part))
+	}
+	for want, cases := range map[bool]string{
+		true: `from postgres://u@a/b?snapshot.select.statement.overrides=s.t | from postgres://u@a/b
+			from mysql://u@a?snapshot.select.statement.overrides.b.t=1 | from mysql://u@a
+			from mysql://u@a/b?snapshot.mode=no_data | from mysql://u@a/b
+			from mysql://u@a/b | from mysql://u@a/b?column.mask.with.3.chars=b.t.c
+			from mysql://u@a/b | from mysql://u@a/b?decimal.handling.mode=double
+			from mysql://u@a/b | from mysql://u@a/b?value.converter.timestamp.zone=CET
+			from mongodb://a/b | from mongodb://c/b
+			to mysql://a/b?delete.enabled=false | to mysql://a/b
+			to mysql://a/b?errors.tolerance=all | to mysql://a/b
+			to mysql://a/b | to mysql://a/b?zero.dates=fail
+			to mysql://a/b | to mysql://a/b?primary.key.mode=record_value
+			to mysql://a/b | to mysql://a/b?key.of.a.later.release=1
+			to postgres://a/b | to postgres://a/b?currentSchema=c
+			to postgres://a/b | to postgres://a/b?options=-csearch_path%3Dc
+			to clickhouse://a/b | to clickhouse://a:8124/b
+			steps: [{function: f}] | steps: [{function: f, config: {function.config.salt: x}}]`,
+		false: `from postgres://u@a/b | from postgres://u@a/b?sslmode=verify-full&connect_timeout=5&channel_binding=require
+			from mysql://u@a/b | from mysql://u@a/b?useSSL=true&snapshot.max.threads=8&tasks.max=2&errors.tolerance=all
+			from mongodb://a | from mongodb://u:p@a/?tls=true&connectTimeoutMS=5000&authSource=c
+			from mysql://u@a/b | from mysql://u@a/b?value.converter.basic.auth.user.info=u
+			to postgres://a/b | to postgres://a/b?sslmode=require&connect_timeout=5&options=-cstatement_timeout%3D0
+			to mysql://a/b | to mysql://a/b?ssl-mode=required&batch.size=5&insert.mode=upsert&connection.username=u
+			to mysql://a/b?zero.dates=fail | to mysql://a/b
+			to clickhouse://a/b | to clickhouse://a/b?secure
+			to opensearch://a | to opensearch+https://u:p@a?read.timeout.ms=5
+			steps: [{function: f}] | steps: [{function: f, config: {function.instances.max: "2", errors.retry.timeout: "9"}}]
+			steps: [{mapping: keep}, {function: f}] | steps: [{mapping: keep}, {function: f, config: {function.tls: "true"}}]`,
+	} {
+		for line := range strings.Lines(cases) {
+			before, after, _ := strings.Cut(strings.TrimSpace(line), " | ")
+			if needsReload(pipelineWith(before), pipelineWith(after).Members) != want {
+				t.Errorf("reload is not %v for %s", want, line)
+			}
+		}
+	}
 }
 
 func TestSecrets(t *testing.T) {
@@ -125,7 +175,7 @@ func TestClustersHaveTheirOwnSlots(t *testing.T) {
 		Targets: []api.PipelineTarget{{URL: "postgres://loader@dw/copy"}},
 	})
 	plain, named := d.expand("id", "millrace.")[0].Config, d.expand("id", "prod.millrace.")[0].Config
-	if plain[keySlot] == named[keySlot] || named["tasks.max"] != "3" {
+	if plain["slot.name"] == named["slot.name"] || named["tasks.max"] != "3" {
 		t.Errorf("without a cluster name: %v\nwith one: %v", plain, named)
 	}
 }

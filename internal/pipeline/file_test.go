@@ -2,10 +2,10 @@ package pipeline
 
 import (
 	"os"
-	"reflect"
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 )
 
@@ -47,7 +47,7 @@ func TestBadFilesNameTheLine(t *testing.T) {
 		{edited("- url: mysql", "url: mysql"), "line 2: sources: the value must be a list"},
 		{edited("mysql:", "mysgl:"), "line 3: sources[0].url: the scheme mysgl is not supported here; did you mean mysql?"},
 		{edited("@db", ""), "line 3: sources[0].url: the URL's port"},
-		{edited("/shop", "/shop?ssl=1"), "line 3: sources[0].url: the parameter ssl is unknown"},
+		{edited("/shop", "/shop?ssl-mod=1"), "line 3: sources[0].url: the parameter ssl-mod is unknown; did you mean ssl-mode?"},
 		{edited("/warehouse", ""), "line 5: targets[0].url: the URL needs a database"},
 		{edited("postgres://loader@dw/warehouse", "mariadb://x@DB:3306/shop"), "line 5: targets[0].url: the target is the"},
 		{edited("mysql", "postgres", "dw/warehouse", "db/shop"), "a new schema"},
@@ -76,8 +76,8 @@ func TestPasswordsInURLs(t *testing.T) {
 		"p%40ss": "p@ss", "p@ss/w#rd?:": "p@ss/w#rd?:", "100%": "100%", "a+b": "a+b", "密码": "密码",
 		"${file:/run/a@b:key}": "${file:/run/a@b:key}",
 	} {
-		a, err := parseAddress("mysql://cdc:"+written+"@[::1]:3307/shop", sourceSystems)
-		if err != nil || a.password != want || a.user+" "+a.host+" "+a.port+" "+a.path != "cdc ::1 3307 shop" {
+		a, err := parseAddress("mysql://cdc:"+written+"@[::1]:3307/shop", connectors.KindSource)
+		if err != nil || a.Password != want || a.User+" "+a.Host+" "+a.Port+" "+a.Path != "cdc ::1 3307 shop" {
 			t.Errorf("%s: %#v, %v", written, a, err)
 		}
 	}
@@ -96,21 +96,6 @@ func FuzzParseFile(f *testing.F) {
 		selection(spec)("a.b")
 		if restored, err := restoreSecrets(hideSecrets(spec), spec); err != nil || Validate(restored) != nil {
 			t.Errorf("the printed spec cannot be applied: %v, %v", err, Validate(restored))
-		}
-	})
-}
-
-func FuzzParseAddress(f *testing.F) {
-	f.Add("postgres://u:${env:P}@[::1]:5432/d%20b?sslmode=require")
-	f.Add("postgres://${A:%} @0")
-	f.Add("iceberg+file:///data/a@b?namespace=x")
-	f.Fuzz(func(t *testing.T, text string) {
-		a, err := parseAddress(text, targetSystems)
-		if err != nil {
-			return
-		}
-		if again, err := parseAddress(a.String(), targetSystems); err != nil || !reflect.DeepEqual(a, again) {
-			t.Errorf("%#v is printed as %s, which gives %#v, %v", a, a, again, err)
 		}
 	})
 }

@@ -3,17 +3,16 @@ package pipeline
 import (
 	"cmp"
 
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
 )
 
 // formatLosses describes the values that a source's format changes before any target sees them.
 func formatLosses(source settings) (losses []string) {
-	format, class := convert.NameOf(source["value.converter"]), source[config.ConnectorClass]
-	if format == "" || format == convert.CanalJSON || class == classMongoDB {
+	format, system := convert.NameOf(source["value.converter"]), Member{Config: source}.AsSource()
+	if format == "" || format == convert.CanalJSON || system.Documents {
 		return nil
 	}
-	if class == classMySQL && format != convert.JSON {
+	if system.ZeroDates && format != convert.JSON {
 		losses = append(losses, "The format "+format+" writes zero dates as NULL. "+
 			"In a NOT NULL column they become its default, or 1970-01-01.")
 	}

@@ -64,12 +64,13 @@ func (d *definition) namingOf(t target) (n naming) {
 	add := func(s source, tables, format string) {
 		n.rules = append(n.rules, rule{regexp.MustCompile("^" + s.Name + `\.` + tables + "$"), format})
 	}
-	prefix, qualified := "", t.system.qualified
+	can := t.endpoint.Target
+	prefix, qualified := "", can.Qualified
 	switch {
 	case t.Schema != "":
-		prefix, qualified = t.Schema+".", flatName
-	case t.system.class == classSearch:
-		prefix = t.path
+		prefix, qualified = t.Schema+".", "${database}_${table}"
+	case can.PathPrefix:
+		prefix = t.Path
 	}
 	for _, s := range d.sources {
 		for _, r := range d.spec.Routes {
@@ -78,14 +79,14 @@ func (d *definition) namingOf(t target) (n naming) {
 			}
 			format := strings.NewReplacer("${schema}", "${database}", "${source}", s.Name).Replace(r.To)
 			switch hasSchema := strings.Contains(format, "."); {
-			case qualified != schemaName:
+			case !can.Schemas || t.Schema != "":
 				format = strings.ReplaceAll(format, ".", "_")
-			case t.system.class == classIceberg && !hasSchema:
-				format = "default." + format
+			case can.DefaultSchema != "" && !hasSchema:
+				format = can.DefaultSchema + "." + format
 			}
 			add(s, expression(r.From), prefix+format)
 		}
-		if home := s.homeSchema(); home != "" && (prefix != "" || !t.system.alwaysQualified) {
+		if home := s.homeSchema(); home != "" && (prefix != "" || !can.AlwaysQualified) {
 			add(s, quote(home)+`\..*`, prefix+"${table}")
 		}
 	}

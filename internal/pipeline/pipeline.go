@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -55,6 +56,27 @@ const (
 // Topic returns the stream topic that the member writes. It is empty for a target.
 func (m Member) Topic() string {
 	return cmp.Or(m.Config[connectors.StreamTopicKey], m.Config[keyOutputTopic])
+}
+
+// endpoint returns the endpoint of the member's connector. It is zero for a step.
+func (m Member) endpoint() connectors.Endpoint {
+	return *cmp.Or(connectors.EndpointOf(m.Config[config.ConnectorClass]), &connectors.Endpoint{})
+}
+
+// AsSource returns the capabilities of a source. They are zero for other members.
+func (m Member) AsSource() connectors.SourceEndpoint {
+	return *cmp.Or(m.endpoint().Source, &connectors.SourceEndpoint{})
+}
+
+// AsTarget returns the capabilities of a target. They are zero for other members.
+func (m Member) AsTarget() connectors.TargetEndpoint {
+	return *cmp.Or(m.endpoint().Target, &connectors.TargetEndpoint{})
+}
+
+// readsLaterVersions reports whether a source reads a row after its update, and so can get a later version.
+func (m Member) readsLaterVersions() bool {
+	later := m.AsSource().ReadsLater
+	return later != nil && later(m.Config)
 }
 
 // With returns the members that have a role, in the order of the spec.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -96,15 +95,18 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	}}
 	if c.action == api.PlanReload {
 		if err := c.old.RefuseAfterCutover(); err != nil {
-			p.add(api.SeverityError, "pipeline", connectors.Finding{Message: err.Error()})
+			p.add(api.SeverityError, "pipeline", connectors.Finding{Code: connectors.CodeTargetHasRows, Message: err.Error()})
 			return p.out
 		}
 	}
 	for _, m := range c.next.Members {
 		problems := s.cluster.Check(ctx, m.Config)
 		for _, problem := range problems {
-			p.add(api.SeverityError, m.Part, connectors.Finding{Message: withoutURLKey(problem)})
+			p.add(api.SeverityError, m.Part, connectors.Finding{
+				Code: connectors.CodeInvalidConfig, Message: m.withoutURLKey(problem),
+			})
 		}
+		p.addRemarks(m, len(problems) > 0)
 		var err error
 		switch {
 		case len(problems) > 0:
@@ -114,13 +116,17 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.place(ctx, m, plugin, resolved) })
 		}
 		if err != nil {
-			p.add(api.SeverityError, m.Part, connectors.Finding{Message: err.Error()})
+			code, _ := connectors.CodeOf(err)
+			p.add(api.SeverityError, m.Part, connectors.Finding{
+				Code: cmp.Or(code, connectors.CodeCheckFailed), Message: err.Error(),
+			})
 		}
 	}
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
 		p.checkMappings(ctx)
 		p.checkFirstStep()
+		p.checkPastRows()
 		p.checkExcludedCase()
 		p.checkHostAliases(ctx)
 		p.checkCollisions(s.foreignCopies(p))
@@ -129,12 +135,10 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	return p.out
 }
 
-var urlKeys = regexp.MustCompile(`^(database\.|connection\.)?(url|hostname|port|user|username|password|dbname)$`)
-
 // withoutURLKey returns a problem's message. It drops the name of a key that the user knows only as a part of a URL.
-func withoutURLKey(problem configdef.Problem) string {
+func (m Member) withoutURLKey(problem configdef.Problem) string {
 	_, cause, named := strings.Cut(problem.Message, " for configuration "+problem.Key+": ")
-	if named && urlKeys.MatchString(problem.Key) {
+	if named && slices.Contains(m.endpoint().URLKeys, problem.Key) {
 		return cause
 	}
 	return problem.Message
@@ -165,7 +169,9 @@ func (p *planner) addFrom(m Member, severity string, findings []connectors.Findi
 func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugin, resolved settings) error {
 	surveyor, ok := plugin.NewSource().(connectors.Surveyor)
 	if !ok {
-		p.add(api.SeverityWarning, m.Part, connectors.Finding{Message: "The connector cannot list its tables in advance."})
+		p.add(api.SeverityWarning, m.Part, connectors.Finding{
+			Code: connectors.CodeCheckFailed, Message: "The connector cannot list its tables in advance.",
+		})
 		return nil
 	}
 	survey, err := surveyor.Survey(ctx, resolved)
@@ -175,10 +181,13 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 	p.addFrom(m, api.SeverityWarning, survey.Findings)
 	p.addFrom(m, api.SeverityNote, survey.Notes)
 	for _, loss := range formatLosses(m.Config) {
-		p.add(api.SeverityWarning, m.Part, connectors.Finding{Message: loss, Fix: "Use the default format, canal-json."})
+		p.add(api.SeverityWarning, m.Part, connectors.Finding{
+			Code: connectors.CodeValuesChanged, Message: loss, Fix: "Use the default format, canal-json.",
+		})
 	}
 	if len(survey.Tables) == 0 && len(survey.Findings) == 0 {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
+			Code:    connectors.CodeNoTables,
 			Message: "The source has no matching table yet.",
 			Fix:     "Check the database's name, the table patterns, and the user's privileges.",
 		})
@@ -234,12 +243,14 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 	}
 	if len(foreign) > 0 {
 		p.add(api.SeverityError, m.Part, connectors.Finding{
+			Code:    connectors.CodeTargetHasRows,
 			Message: "These tables have rows that Millrace has not written: " + enumerate(foreign) + ".",
 			Fix:     "Choose another database or schema. To replace the rows, use --replace or on_existing: replace.",
 		})
 	}
 	if len(existing) > 0 && (p.action == api.PlanCreate || p.action == api.PlanReload) {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
+			Code:    connectors.CodeTargetHasRows,
 			Message: "These tables exist, and the load replaces their rows: " + enumerate(existing) + ".",
 			Fix:     "To keep them, choose another database or schema, or add routes.",
 		})
@@ -275,6 +286,7 @@ func (p *planner) checkPatterns() {
 			matches := matcher(pattern)
 			if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return matches(t.Table) }) {
 				p.add(severity, field, connectors.Finding{
+					Code:    connectors.CodeNoMatch,
 					Message: fmt.Sprintf("No copied table matches %q.", pattern),
 					Fix:     "Check its spelling and case. Patterns are table or schema.table, and * is the only wildcard.",
 				})
@@ -306,6 +318,7 @@ func (p *planner) checkExcludedCase() {
 		for _, t := range p.out.Tables {
 			if matches(strings.ToLower(t.Table)) {
 				p.add(api.SeverityWarning, "exclude", connectors.Finding{
+					Code:  connectors.CodeNoMatch,
 					Table: t.Table, Message: fmt.Sprintf("%s is copied, because %q differs in case.", t.Table, pattern),
 				})
 			}
@@ -317,12 +330,12 @@ func (p *planner) checkExcludedCase() {
 func (p *planner) checkHostAliases(ctx context.Context) {
 	for _, s := range p.sources {
 		for _, t := range p.targets {
-			if !overlaps(s, t) || s.server() == t.server() || s.tunnel != t.tunnel {
+			if !overlaps(s, t) || s.sharesServer(t.address) || s.tunnel != t.tunnel {
 				continue
 			}
-			sockets := s.lookUp(ctx)
-			if slices.ContainsFunc(t.lookUp(ctx), func(socket string) bool { return slices.Contains(sockets, socket) }) {
+			if intersect(s.lookUp(ctx), t.lookUp(ctx)) {
 				p.add(api.SeverityError, t.Name, connectors.Finding{
+					Code:    connectors.CodeTargetIsSource,
 					Message: fmt.Sprintf("The target has the IP address, port and database of the source %q.", s.Name),
 					Fix:     "Choose another database, or write the host in the same way in both URLs.",
 				})
@@ -331,22 +344,31 @@ func (p *planner) checkHostAliases(ctx context.Context) {
 	}
 }
 
-// lookUp returns the server's IP addresses with its port. It returns none for a name that only a tunnel can resolve.
-func (a *address) lookUp(ctx context.Context) []string {
-	resolved, _ := config.Resolve(settings{"host": a.host, "port": a.portOrDefault()}) // Check reports errors
-	sockets, _ := net.DefaultResolver.LookupHost(ctx, resolved["host"])
-	for i, ip := range sockets {
-		sockets[i] = net.JoinHostPort(ip, resolved["port"])
+// lookUp returns the servers' IP addresses with their ports. It returns none for a name that only a tunnel can resolve.
+// A socket counts as this machine.
+func (a *address) lookUp(ctx context.Context) (sockets []string) {
+	for _, one := range a.Hosts() {
+		resolved, _ := config.Resolve(settings{"host": one.Host, "port": one.PortOrDefault()}) // Check reports errors
+		if strings.HasPrefix(resolved["host"], "/") {
+			if sockets = append(sockets, resolved["host"]+":"+resolved["port"]); strings.Contains(resolved["host"], ":") {
+				continue // the folder of a proxy, named after its remote server
+			}
+			resolved["host"] = "localhost"
+		}
+		ips, _ := net.DefaultResolver.LookupHost(ctx, resolved["host"])
+		for _, ip := range ips {
+			sockets = append(sockets, net.JoinHostPort(ip, resolved["port"]))
+		}
 	}
 	return sockets
 }
 
 // locate identifies a table of a target across pipelines.
 func (t target) locate(name string) string {
-	if t.system == postgresTarget && !strings.Contains(name, ".") {
-		name = cmp.Or(t.params["search_path"], t.params["currentSchema"], "public") + "." + name
+	if locate := t.endpoint.Target.Locate; locate != nil {
+		name = locate(&t.Address, t.Config, name)
 	}
-	return fmt.Sprintf("%q", []string{t.system.class, t.server(), t.path, t.Config[catalogPrefix+"warehouse"], name})
+	return fmt.Sprintf("%q", append(t.servers(), t.endpoint.Class, t.Path, name))
 }
 
 // foreignCopies describes the tables that other pipelines write, by their locations.
@@ -374,7 +396,7 @@ func (p *planner) sharedWith(other *definition) (shared []api.PipelineTable) {
 	for _, table := range p.out.Tables {
 		own := p.sources[slices.Index(names, table.Source)]
 		for _, s := range other.sources {
-			if s.server() == own.server() && s.path == own.path && selected(table.Table) {
+			if s.sharesServer(own.address) && s.Path == own.Path && selected(table.Table) {
 				shared = append(shared, api.PipelineTable{Source: s.Name, Table: table.Table})
 			}
 		}
@@ -391,6 +413,7 @@ func (p *planner) checkCollisions(owners map[string]string) {
 			location, writer := t.locate(name), fmt.Sprintf("%s (%s to %s)", table.Table, table.Source, t.Name)
 			if owner, taken := owners[location]; taken && !shards[location] {
 				p.add(api.SeverityError, t.Name, connectors.Finding{
+					Code:    connectors.CodeNameConflict,
 					Table:   table.Table,
 					Message: fmt.Sprintf("%s and %s would both be written to %s.", owner, writer, name),
 					Fix:     "Add a route that renames one of them. To merge shards within one pipeline, set shard_column.",

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,7 +33,8 @@ func (p *planner) checkMappings(ctx context.Context) {
 		}
 		for _, message := range p.tryMapping(ctx, step, m, rows) {
 			p.add(p.stepSeverity(), fmt.Sprint(api.RoleStep, " ", n+1), connectors.Finding{
-				Message: message, Fix: "Correct the mapping or the step's tables. The case of names matters.",
+				Code: connectors.CodeStepFails, Message: message,
+				Fix: "Correct the mapping or the step's tables. The case of names matters.",
 			})
 		}
 	}
@@ -100,10 +102,55 @@ func (p *planner) checkFirstStep() {
 	steps := p.spec.Steps
 	if len(steps) > 0 && steps[0].Mapping+steps[0].Function != "" && !embedStep(settings{}, steps[0].Config) {
 		p.add(api.SeverityWarning, "step 1", connectors.Finding{
+			Code:    connectors.CodeUnmaskedInKafka,
 			Message: "The step's config needs a connector of its own, so the rows reach Kafka before the step changes them.",
 			Fix:     "To keep values out of Kafka, mask them in a first step without such a config.",
 		})
 	}
+}
+
+// checkPastRows warns of targets that keep the values which a new or changed step masks or removes.
+func (p *planner) checkPastRows() {
+	isNew := func(step api.PipelineStep) bool {
+		return !slices.ContainsFunc(p.old.Spec.Steps, func(old api.PipelineStep) bool { return reflect.DeepEqual(old, step) })
+	}
+	if !slices.ContainsFunc(p.spec.Steps, isNew) || p.action == api.PlanChange {
+		return
+	}
+	var before []target
+	if d, err := define(p.old.Spec); err == nil {
+		before = d.targets
+	}
+	for _, t := range p.targets {
+		shape, written := t.Shape, p.hasCopies(t)
+		for _, old := range before {
+			if old.locate(old.Schema+".") == t.locate(t.Schema+".") {
+				if written = true; shape == shapeMirror {
+					shape = old.Shape // its rows go aside
+				}
+			}
+		}
+		kept, fix := "With the shape "+shape+", it keeps past rows", "another database or schema. Then drop the old copies, "+
+			"and their tables NAME__old_HASH."
+		if t.endpoint.Target.Log {
+			kept, fix = "It keeps its earlier files", "another path. Then delete the old files."
+		}
+		if written && (shape != shapeMirror || t.endpoint.Target.Log) {
+			p.add(api.SeverityWarning, t.Name, connectors.Finding{
+				Code: connectors.CodeRemovedColumnKept,
+				Message: fmt.Sprintf("The new steps cannot remove data from the target %q. %s, with the values that a "+
+					"step now masks or removes.", t.Name, kept),
+				Fix: "If these values must go, give the target " + fix,
+			})
+		}
+	}
+}
+
+// hasCopies reports whether a target already has one of the planned tables.
+func (p *planner) hasCopies(t target) bool {
+	return slices.ContainsFunc(p.out.Tables, func(table api.PlannedTable) bool {
+		return slices.ContainsFunc(table.Copies, func(c api.PlannedCopy) bool { return c.Target == t.Name && c.Exists })
+	})
 }
 
 // certainFailure describes a mapping's error, unless invented values may have caused it.

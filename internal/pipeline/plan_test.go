@@ -47,3 +47,33 @@ func TestPlanTriesMappings(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanNamesTargetsThatKeepMaskedValues(t *testing.T) {
+	t.Parallel()
+	const targets = `  - {name: past, url: "mysql://dw/a", shape: history}
+  - {name: soft, url: "mysql://dw/b", shape: soft-delete}
+  - {name: files, url: "file:///c"}
+`
+	const mask = `steps: [{mapping: 'row.without("email")'}]`
+	for _, c := range [][3]string{
+		{targets, targets + mask, "past soft files"},
+		{targets, strings.Replace(targets, ", shape: history", "", 1) + mask, "past soft files"},
+		{targets, strings.NewReplacer("dw/a", "dw/new", "///c", "///new").Replace(targets) + mask, "soft"},
+		{targets + mask, targets + mask + "\nshard_column: s", ""},
+		{targets + mask, targets, ""},
+		{"", targets + mask, ""},
+	} {
+		p := planner{out: &api.PipelinePlan{}, change: &change{
+			definition: defined(t, mustParse(t, minimal+c[1])), action: api.PlanReload,
+			old: expanded(t, mustParse(t, minimal+c[0])),
+		}}
+		p.checkPastRows()
+		var named []string
+		for _, problem := range p.out.Problems {
+			named = append(named, problem.Part)
+		}
+		if strings.Join(named, " ") != c[2] {
+			t.Errorf("from\n%s\nto\n%s\nthe plan names %v, want %s", c[0], c[1], named, c[2])
+		}
+	}
+}

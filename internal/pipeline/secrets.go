@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 )
@@ -24,10 +27,10 @@ func rewriteSecrets(spec api.PipelineSpec, rewrite func(place, value, shown stri
 		}
 		return out
 	}
-	rewritePart := func(name, url string, given settings, systems map[string]*system) (string, settings) {
+	rewritePart := func(name, url string, given settings, kind connectors.Kind) (string, settings) {
 		class, shown := "", hidden
-		if a, err := parseAddress(url, systems); err == nil {
-			class, shown = a.system.class, a.shown()
+		if a, err := parseAddress(url, kind); err == nil {
+			class, shown = a.endpoint.Class, a.shown()
 			if !strings.Contains(shown, hidden) {
 				shown = url // keep the user's spelling
 			}
@@ -38,36 +41,38 @@ func rewriteSecrets(spec api.PipelineSpec, rewrite func(place, value, shown stri
 	spec.Steps = slices.Clone(spec.Steps)
 	for i := range spec.Sources {
 		s := &spec.Sources[i]
-		s.URL, s.Config = rewritePart(cmp.Or(s.Name, api.RoleSource), s.URL, s.Config, sourceSystems)
+		s.URL, s.Config = rewritePart(cmp.Or(s.Name, api.RoleSource), s.URL, s.Config, connectors.KindSource)
 	}
 	for i := range spec.Targets {
 		t := &spec.Targets[i]
-		t.URL, t.Config = rewritePart(cmp.Or(t.Name, api.RoleTarget), t.URL, t.Config, targetSystems)
+		t.URL, t.Config = rewritePart(cmp.Or(t.Name, api.RoleTarget), t.URL, t.Config, connectors.KindSink)
 	}
 	for i, step := range spec.Steps {
-		spec.Steps[i].Config = rewriteConfig(fmt.Sprint("step ", i+1, " ", step.Function), classTransform, step.Config)
+		spec.Steps[i].Config = rewriteConfig(fmt.Sprint("step ", i+1, " ", step.Function), stepClass(), step.Config)
 	}
 	return spec
 }
 
+// secretParam matches the names of parameters that set no key, and may have a secret.
+var secretParam = regexp.MustCompile(`(?i)passw|pwd|secret|token|credential|(api|access).?key|mechanismproperties`)
+
 // shown returns the URL without its secrets.
 func (a *address) shown() string {
-	out := *a
-	if a.password != "" && !isReference(a.password) {
-		out.password = hidden
+	out := a.Address
+	if a.Password != "" && !isReference(a.Password) {
+		out.Password = hidden
 	}
-	out.params = settings{}
-	show := config.Shower(settings{config.ConnectorClass: a.system.class})
-	for name, value := range a.params {
-		lower := strings.ToLower(name)
-		if key := a.system.keyOf(name); key != "" {
-			value = *show(key, value)
-		} else if !isReference(value) && (strings.Contains(lower, "password") || lower == "authmechanismproperties") {
+	out.Params = settings{}
+	show := config.Shower(settings{config.ConnectorClass: a.endpoint.Class})
+	for name, value := range a.Params {
+		if p, _ := a.param(name); p.Key != "" {
+			value = *show(p.Key, value)
+		} else if !isReference(value) && secretParam.MatchString(name) {
 			value = hidden
 		}
-		out.params[name] = value
+		out.Params[name] = value
 	}
-	return strings.ReplaceAll(out.String(), escape(hidden), hidden)
+	return strings.ReplaceAll(out.URL(), url.QueryEscape(hidden), hidden)
 }
 
 func hideSecrets(spec api.PipelineSpec) api.PipelineSpec {

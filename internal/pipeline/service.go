@@ -173,7 +173,7 @@ func (s *Service) replace(ctx context.Context, c *change) (left []api.Leftover, 
 		return nil, err
 	}
 	for _, m := range c.old.With(api.RoleSource) {
-		if !slices.ContainsFunc(c.next.Members, m.sharesSlot) && m.clean(ctx) != nil {
+		if !slices.ContainsFunc(c.next.Members, m.sharesObjects) && m.clean(ctx) != nil {
 			left = append(left, sourceLeftovers(m)...)
 		}
 	}
@@ -185,8 +185,9 @@ func (s *Service) replace(ctx context.Context, c *change) (left []api.Leftover, 
 	return append(left, s.releaseTopics(ctx, c.old, true)...), nil
 }
 
-func (m Member) sharesSlot(other Member) bool {
-	return !slices.ContainsFunc([]string{keySlot, "database.hostname", "database.port", "database.dbname"},
+// sharesObjects reports whether another connector takes over a source's objects, such as its replication slot.
+func (m Member) sharesObjects(other Member) bool {
+	return !slices.ContainsFunc(append([]string{config.ConnectorClass}, m.AsSource().ObjectKeys...),
 		func(key string) bool { return m.Config[key] != other.Config[key] })
 }
 

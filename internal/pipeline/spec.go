@@ -11,7 +11,9 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 )
 
 // fieldError is a problem in one field of a spec.
@@ -36,6 +38,8 @@ const (
 
 const shapeMirror = "mirror"
 
+type settings = map[string]string
+
 // definition is a valid spec with its defaults and parsed URLs.
 type definition struct {
 	spec    api.PipelineSpec
@@ -55,12 +59,7 @@ type target struct {
 }
 
 // homeSchema returns the schema whose tables keep their plain names. It is empty if the source is a whole server.
-func (s source) homeSchema() string {
-	if s.system.class == classPostgres {
-		return "public"
-	}
-	return s.path
-}
+func (s source) homeSchema() string { return cmp.Or(s.endpoint.Source.HomeSchema, s.Path) }
 
 // Validate checks a spec without contacting any server. Its error names the field.
 func Validate(spec api.PipelineSpec) error {
@@ -190,128 +189,123 @@ func (d *definition) targetNames() (names []string) {
 }
 
 // parsePart checks the name and the URL of a source or target.
-func (d *definition) parsePart(path, name, url string, systems map[string]*system) (*address, error) {
+func (d *definition) parsePart(path, name, url string, kind connectors.Kind) (*address, error) {
 	if slices.Contains(slices.Concat(d.sourceNames(), d.targetNames()), name) {
 		return nil, invalid(path+".name", "the name %s is taken; give each source and target its own name", name)
 	}
-	a, err := parseAddress(url, systems)
-	switch {
-	case err != nil:
+	a, err := parseAddress(url, kind)
+	if err != nil {
 		return nil, invalid(path+".url", "%v", err)
-	case a.system.needsDatabase && a.path == "":
-		return nil, invalid(path+".url", "the URL needs a database, as in %s://user@host/shop", a.scheme)
-	case a.scheme == "s3" && a.port != "":
-		return nil, invalid(path+".url", "write s3://bucket/prefix, and name another server with ?store.url=")
 	}
-	return a, cmp.Or(checkName(path+".name", name), checkText(path+".url", a.path))
+	return a, checkName(path+".name", name)
+}
+
+// overrides returns the user's keys for a source or target, from its URL and its config.
+func overrides(path string, a *address, given settings) (settings, error) {
+	keys, err := a.applyParams(given)
+	if err != nil {
+		return nil, invalid(path+".url", "%v", err)
+	}
+	checked := maps.Clone(keys)
+	if a.endpoint.Source != nil {
+		delete(checked, config.TasksMax) // further tasks only share the first load
+	}
+	return keys, cmp.Or(checkText(path+".url", a.Path), checkManaged(path, checked, a.endpoint.Managed))
 }
 
 func (d *definition) addSource(path string, s api.PipelineSource) error {
 	s.Name = cmp.Or(s.Name, api.RoleSource)
-	a, err := d.parsePart(path, s.Name, s.URL, sourceSystems)
+	a, err := d.parsePart(path, s.Name, s.URL, connectors.KindSource)
 	if err != nil {
 		return err
 	}
 	if s.Config, err = overrides(path, a, s.Config); err != nil {
 		return err
 	}
-	if a.system.dialect != "" && cmp.Or(a.user, s.Config["database.user"]) == "" {
-		return invalid(path+".url", "the URL needs a user, as in %s://user:password@host/shop", a.scheme)
+	if key := a.endpoint.UserKey; key != "" && cmp.Or(a.User, s.Config[key]) == "" {
+		return invalid(path+".url", "the URL needs a user, as in %s://user:password@host/shop", a.Scheme.Name)
 	}
 	d.sources = append(d.sources, source{s, a})
 	return nil
 }
 
+// schemaParams are the parameters of a target's URL that set its schema.
+var schemaParams = []string{"schema", "namespace"}
+
 func (d *definition) addTarget(path string, given api.PipelineTarget) (err error) {
 	t := target{PipelineTarget: given}
 	t.Name, t.Shape = cmp.Or(t.Name, api.RoleTarget), cmp.Or(t.Shape, shapeMirror)
-	if t.address, err = d.parsePart(path, t.Name, t.URL, targetSystems); err != nil {
+	if t.address, err = d.parsePart(path, t.Name, t.URL, connectors.KindSink); err != nil {
 		return err
 	}
-	t.Schema = cmp.Or(t.Schema, t.params["schema"], t.params["namespace"])
-	delete(t.params, "schema")
-	delete(t.params, "namespace")
+	for _, name := range schemaParams {
+		t.Schema = cmp.Or(t.Schema, t.Params[name])
+		delete(t.Params, name)
+	}
 	if t.Config, err = overrides(path, t.address, t.Config); err != nil {
 		return err
 	}
-	switch {
-	case t.Schema != "" && t.system.qualified != schemaName:
-		return invalid(path+".schema", "only PostgreSQL and Iceberg have schemas")
-	case strings.ContainsAny(t.Schema, `$"`) || t.system.class == classSQL && strings.Contains(t.Schema, "."):
+	if err := checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"); err != nil {
+		return err
+	}
+	switch can := t.endpoint.Target; {
+	case t.Schema != "" && !can.Schemas:
+		return invalid(path+".schema", "a target of the kind %s has no schemas", t.Scheme.Name)
+	case strings.ContainsAny(t.Schema, `$"`) || !can.NestedSchemas && strings.Contains(t.Schema, "."):
 		return invalid(path+".schema", "the name cannot contain a dot, a quote or $")
-	case t.system.class == classFile && (t.Shape != shapeMirror || t.OnDrop == "drop"):
-		return invalid(path, "files are a log of all changes, so shape and on_drop do not apply")
+	case can.Log && (t.Shape != shapeMirror || t.OnDrop == "drop"):
+		return invalid(path, "the target is a log of all changes, so shape and on_drop do not apply")
+	case t.Shape != shapeMirror && !slices.Contains(can.Shapes, t.Shape):
+		return invalid(path+".shape", "a target of the kind %s cannot have the shape %s", t.Scheme.Name, t.Shape)
 	}
 	d.targets = append(d.targets, t)
 	return cmp.Or(
-		checkText(path+".schema", t.Schema), checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"),
-		checkChoice(path+".on_drop", t.OnDrop, "keep", "drop"), d.checkNoLoop(path, t),
+		checkText(path+".schema", t.Schema), checkChoice(path+".on_drop", t.OnDrop, "keep", "drop"), d.checkNoLoop(path, t),
 		checkChoice(path+".on_existing", t.OnExisting, "refuse", "replace"),
 	)
 }
 
 // overlaps reports whether a source would read the target's database, if both are on one server.
 func overlaps(s source, t target) bool {
-	return s.system.dialect != "" && s.system.dialect == t.system.dialect && (s.path == t.path || s.path == "")
+	return s.endpoint.System != "" && s.endpoint.System == t.endpoint.System && (s.Path == t.Path || s.Path == "")
 }
 
 // checkNoLoop refuses a target whose tables a source cannot exclude.
 func (d *definition) checkNoLoop(path string, t target) error {
 	for _, s := range d.sources {
-		if !overlaps(s, t) || s.server() != t.server() {
+		if !overlaps(s, t) || !s.sharesServer(t.address) {
 			continue
 		}
 		const loop = "the target is the database of the source %q, so the copies would overwrite their originals: %s"
-		if t.system == mysqlTarget && s.path != "" {
+		switch schemas := t.endpoint.Target.Schemas; {
+		case !schemas && s.Path != "":
 			return invalid(path+".url", loop, s.Name, "choose another database")
-		}
-		if t.system == postgresTarget && (t.Schema == "" || t.Schema == s.homeSchema()) {
+		case schemas && (t.Schema == "" || t.Schema == s.homeSchema()):
 			return invalid(path+".url", loop, s.Name, "choose another database, or a new schema with ?schema=copy")
 		}
 	}
 	return nil
 }
 
-// managedKeys are the config keys that cannot be overridden, each with the field to use instead, if there is one.
+// managedKeys are the framework's keys that cannot be overridden, each with the field to use instead, if there is one.
 var managedKeys = settings{
-	"name": "", "connector.class": "", "tasks.max": "", "topics": "", "topics.regex": "", "stream.topic": "",
-	"table.events.enabled": "", "transform.output.topic": "", "topic.delimiter": "", "topic.prefix": "name",
-	"database.hostname": "url", "database.port": "url", "database.dbname": "url", "connection.url": "url",
-	"table.include.list": "tables", "collection.include.list": "tables", "table.exclude.list": "exclude",
-	"collection.exclude.list": "exclude", "paused.tables": "paused", "shard.column": "shard_column",
-	"table.shape": "shape", "table.routes": "routes", "table.name.format": "routes", "index.name.format": "routes",
-	"topic.regex": "routes", "consumer.override.group.id": "",
+	config.Name: "", config.ConnectorClass: "", config.TasksMax: "", config.Topics: "", config.TopicsRegex: "",
+	config.GroupOverride: "", connectors.StreamTopicKey: "", connectors.TableEventsKey: "",
+	connectors.PausedTablesKey: "paused",
 }
 
-func checkOverrides(path string, config settings) error {
-	for _, key := range slices.Sorted(maps.Keys(config)) {
-		if key == "tasks.max" && strings.HasPrefix(path, "sources[") { // further tasks only share the first load
-			continue
-		}
-		if field, managed := managedKeys[key]; field != "" {
-			return invalid(path+".config."+key, "the pipeline sets this key; use %s instead", field)
-		} else if managed {
-			return invalid(path+".config."+key, "the pipeline sets this key")
+// checkManaged refuses the keys that the pipeline sets. own has those of the connector, like managedKeys.
+func checkManaged(path string, given, own settings) error {
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		for _, keys := range []settings{managedKeys, own} {
+			if field, managed := keys[key]; field != "" {
+				return invalid(path+".config."+key, "the pipeline sets this key; use %s instead", field)
+			} else if managed {
+				return invalid(path+".config."+key, "the pipeline sets this key")
+			}
 		}
 	}
 	return nil
-}
-
-// overrides moves the parameters that are config keys out of the address, and returns them with the given keys.
-func overrides(path string, a *address, given settings) (settings, error) {
-	config := settings{}
-	for _, name := range slices.Sorted(maps.Keys(a.params)) {
-		if key := a.system.keyOf(name); key != "" {
-			config[key] = a.params[name]
-			delete(a.params, name)
-		} else if !a.system.passesParams {
-			known := append(slices.Sorted(maps.Keys(a.system.aliases)), "the connector's config keys")
-			return nil, invalid(path+".url", "the parameter %s is unknown; %s", name, suggest(name, known))
-		}
-	}
-	maps.Copy(config, given)
-	a.tunnel = config["ssh.host"]
-	return config, checkOverrides(path, config)
 }
 
 var placeholder = regexp.MustCompile(`\$(\{[^}]*\}?|\d)`)
@@ -342,5 +336,5 @@ func checkStep(path string, s api.PipelineStep) error {
 	if s.Mapping != "" && s.Function != "" || s.Mapping == "" && s.Function == "" && len(s.Config) == 0 {
 		return invalid(path, "a step needs either a mapping, a function, or a config with a join or sum")
 	}
-	return cmp.Or(checkSelection(path+".tables", s.Tables), checkOverrides(path, s.Config))
+	return cmp.Or(checkSelection(path+".tables", s.Tables), checkManaged(path, s.Config, settings{keyOutputTopic: ""}))
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -93,8 +92,8 @@ func (o observation) tables() []api.PipelineTable {
 				if t.LagMS < 0 && task.LagRecords == 0 { // the sink has been idle since it started
 					t.LagMS = 0
 				}
-				whole := t.State == api.TableStreaming && m.Config[config.ConnectorClass] == classSQL &&
-					!o.isReloaded(t) && !o.member(t.Source).looksUpDocuments()
+				whole := t.State == api.TableStreaming && m.AsTarget().Transactions &&
+					!o.isReloaded(t) && !o.member(t.Source).readsLaterVersions()
 				tables = append(tables, api.PipelineTable{
 					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
 					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: o.lag(t),
@@ -128,11 +127,6 @@ func marked(tasks []api.TaskProgress, marks ...connectors.TableMark) (tables []s
 
 // HelperTables returns the tables of online schema changes, which the tasks of a source leave out.
 func HelperTables(tasks []api.TaskProgress) []string { return marked(tasks, connectors.MarkHelper) }
-
-// looksUpDocuments reports whether a source reads a document after its update, and so can get a later version.
-func (m Member) looksUpDocuments() bool {
-	return m.Config[config.ConnectorClass] == classMongoDB && m.Config["capture.mode.full.update.type"] != "post_image"
-}
 
 // lag returns the largest lag on a table's way. A sink has no lag of its own while its source is behind or down.
 func (o observation) lag(t api.TableProgress) int64 {
@@ -321,7 +315,7 @@ func (o observation) notes(tables []api.PipelineTable) []string {
 				outside = append(outside, t.Table)
 			}
 		}
-		if m.Config[config.ConnectorClass] != classSQL {
+		if !m.AsTarget().Transactions {
 			notes = append(notes, m.Part+": Readers can see parts of a transaction. Only SQL targets apply whole transactions.")
 		} else if len(outside) > 0 {
 			notes = append(notes, m.Part+": These tables are outside the promise of whole transactions: "+enumerate(outside))

@@ -31,6 +31,12 @@ const (
 // Scheme is how a path in a bucket begins.
 const Scheme = "s3://"
 
+// RowEffects declares which of Keys invalidate copied rows.
+var RowEffects = configdef.RowEffects{
+	Change: []string{URL},
+	Stay:   []string{Region, AccessKey, SecretKey, PathStyle},
+}
+
 // Keys declares them.
 func Keys() []configdef.Key {
 	const group = "S3"

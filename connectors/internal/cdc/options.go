@@ -121,7 +121,7 @@ func Ignored(reasons map[string]string) []configdef.Key {
 		family := strings.HasSuffix(name, ".")
 		out = append(out, configdef.Key{
 			Name: name, Type: configdef.String, Prefix: family, NoDefault: !family, Hidden: true, Importance: configdef.Low,
-			Group: GroupIgnored,
+			Group: GroupIgnored, Rows: configdef.RowsStay,
 			Doc:   "Accepted without effect: " + reasons[name] + ".",
 		})
 	}

@@ -41,6 +41,11 @@ const (
 	GapContinue = "continue"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{URL},
+	Stay:   []string{User, Password, SSLCA, SSLCert, SSLKey},
+}
+
 var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
 
 // Server says what a system's addresses are like.
@@ -77,7 +82,7 @@ func (s Server) Spec() *configdef.Spec {
 		configdef.Key{Name: SSLCA, Type: configdef.String, Default: "", Importance: configdef.Low, Group: GroupConnection, Doc: "PEM file with the certificate authorities to trust. Empty: those of the system."},
 		configdef.Key{Name: SSLCert, Type: configdef.String, Default: "", Importance: configdef.Low, Group: GroupConnection, Doc: "PEM file with the connector's own certificate, for servers that require one. Needs ssl.key."},
 		configdef.Key{Name: SSLKey, Type: configdef.String, Default: "", Importance: configdef.Low, Group: GroupConnection, DependsOn: []string{SSLCert}, Doc: "PEM file with the private key of ssl.cert."},
-	).Cross(func(v configdef.Values) []configdef.Problem {
+	).Declare(rowEffects).Cross(func(v configdef.Values) []configdef.Problem {
 		if (v.String(SSLCert) == "") != (v.String(SSLKey) == "") {
 			return []configdef.Problem{{
 				Key: SSLKey, Value: v.String(SSLKey),

@@ -56,6 +56,15 @@ const (
 	GroupRetry    = "Retries"
 )
 
+var rowEffects = configdef.RowEffects{
+	Change: []string{URL, Headers, HeaderSeparator},
+	Stay: []string{
+		Redirects, AuthType, User, Password, Bearer, TokenURL, ClientID, ClientSecret, ClientScope, ClientAuthMode,
+		SSLCA, SSLCert, SSLKey, ProxyHost, ProxyPort, ProxyUser, ProxyPassword, ConnectTimeout, RequestTimeout,
+		ResponseMax, Rate, MaxRetries, Backoff, BackoffMax, RetryAfterMax, RetryOn,
+	},
+}
+
 // Defaults are those that differ between connectors.
 type Defaults struct {
 	// Redirects is never or same-host; ResponseMax is in bytes.
@@ -158,7 +167,7 @@ func Spec(d Defaults) *configdef.Spec {
 			Name: RetryOn, Type: configdef.String, Default: "408,425,429,500-", Check: checkCodes, Importance: configdef.Medium, Group: GroupRetry, Example: "429,502-504",
 			Doc: "HTTP statuses to retry: numbers and ranges, separated by commas; 500- means 500 and above. The connector always retries requests without a response, and a 403 that reports too many requests.",
 		},
-	).Cross(together)
+	).Declare(rowEffects).Cross(together)
 }
 
 // together looks at what the keys say to each other.

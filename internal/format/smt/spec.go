@@ -286,7 +286,7 @@ func SpecOf(given map[string]string) *configdef.Spec {
 			if m.class != nil {
 				spec = list.common.With(m.class.specs())
 			}
-			for _, k := range spec.Keys() {
+			for _, k := range spec.Declare(rowEffects).Keys() {
 				k.Group, k.Display, k.Name = list.one+m.alias, k.Name, m.prefix+k.Name
 				if k.DeprecatedBy != "" {
 					k.DeprecatedBy = m.prefix + k.DeprecatedBy

@@ -9,14 +9,22 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
+// TunnelKey is the key with the SSH server, which resolves the database's host name.
+const TunnelKey = "ssh.host"
+
 const (
-	keyHost         = "ssh.host"
+	keyHost         = TunnelKey
 	keyHostKey      = "ssh.host.key"
 	keyUser         = "ssh.user"
 	keyPrivateKey   = "ssh.private.key"
 	keyPasswordFile = "password.file"
 	keyIAMRegion    = "rds.iam.region"
 )
+
+var rowEffects = configdef.RowEffects{
+	Change: []string{TunnelKey},
+	Stay:   []string{keyHostKey, keyUser, keyPrivateKey, keyPasswordFile, keyIAMRegion},
+}
 
 // Spec declares the keys, which are the same in all connectors.
 func Spec() *configdef.Spec {
@@ -47,7 +55,7 @@ func Spec() *configdef.Spec {
 	for i := range keys {
 		keys[i].Group, keys[i].Importance = "Tunnel and login", configdef.Low
 	}
-	return configdef.New(keys...).Cross(check)
+	return configdef.New(keys...).Declare(rowEffects).Cross(check)
 }
 
 func check(v configdef.Values) (problems []configdef.Problem) {

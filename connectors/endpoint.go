@@ -1,0 +1,227 @@
+package connectors
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/millrace/millrace/connectors/configdef"
+)
+
+// Endpoint makes a connector a source or target of pipelines. It turns a URL into the connector's
+// config, and says what the connector can do. Its functions do no I/O.
+//
+// It is not a part of Plugin, because commands need it without the program that may have the connector.
+// A class can have several endpoints, which must agree in all capabilities.
+type Endpoint struct {
+	// Class is the connector's class.
+	Class string
+	// System names the kind of server if it can be both source and target, so that a pipeline notices
+	// a target that is its own source.
+	System string
+	// Schemes are the URL schemes. One source and one target can have the same.
+	Schemes []Scheme
+	// Aliases gives the scheme for other clients' spellings, such as postgresql+psycopg2.
+	Aliases map[string]string
+	// Example is a URL, and Help a sentence about its special parts. Both are for help texts and forms.
+	Example, Help string
+	// WholeURL makes forms ask for a URL instead of host, login and database.
+	WholeURL bool
+	// NeedsDatabase refuses a URL without a path.
+	NeedsDatabase bool
+	// ManyHosts accepts hosts that are separated by commas, and Sockets a socket as host.
+	ManyHosts, Sockets bool
+	// UserKey is set if the URL needs a user. It names the key that can replace it.
+	UserKey string
+	// TunnelKey names the key with an SSH server that resolves the host, if the connector has one.
+	TunnelKey string
+
+	// Normalize rewrites what other clients write differently, before Params apply. config has the
+	// user's keys, and is read only. The findings become warnings of the plan. Optional.
+	Normalize func(a *Address, config map[string]string) ([]Finding, error)
+	// Params are the known parameters. Any other name with a dot sets the config key with that name.
+	Params []Param
+	// OtherParams, if set, keeps the unknown parameters in the URL for the driver.
+	OtherParams OtherParams
+
+	// Managed are the keys that users cannot set, each with the pipeline's field to use instead, or "".
+	Managed map[string]string
+	// URLKeys are the keys that users know only as parts of the URL. The plan leaves out their names.
+	URLKeys []string
+	// RecordKeys are the prefixes of the connector's keys that need one message with a key for each row.
+	RecordKeys []string
+	// RowEffects completes the spec of a connector in another program, whose keys arrive without effects.
+	RowEffects []configdef.RowEffects
+
+	// Exactly one of Source and Target is set.
+	Source *SourceEndpoint
+	Target *TargetEndpoint
+}
+
+// Scheme is a URL scheme.
+type Scheme struct {
+	// Port is the default port, if there is one.
+	Name, Port string
+	// Label names the system. Help texts and forms list only the schemes that have one.
+	Label string
+	// Local means that the URL has an absolute path, and no host.
+	Local bool
+}
+
+// Param describes URL parameters. It has either Key, or Keep and Ignored, of which one is enough.
+type Param struct {
+	// Names are separated by spaces, and their case does not matter. A name that ends in a dot is a prefix.
+	Names string
+	// Key is the config key that the parameter sets. For a prefix, the parameter's name is appended to it.
+	Key string
+	// Keep leaves the parameter in Address.Params.
+	Keep bool
+	// Ignored says why the parameter has no effect, as a clause. The plan reports it.
+	Ignored string
+}
+
+// OtherParams says what a driver does with parameters that Endpoint.Params lacks.
+type OtherParams string
+
+// The treatments of unknown parameters by a driver.
+const (
+	// ParamsChecked means that the driver or the server applies them, or refuses the connection.
+	ParamsChecked OtherParams = "checked"
+	// ParamsIgnored means that they have no effect.
+	ParamsIgnored OtherParams = "ignored"
+)
+
+// SourceEndpoint is the part of an Endpoint that only sources have.
+type SourceEndpoint struct {
+	// Config returns the connector's keys. Empty values are left out, and the user's keys override them.
+	// For the same request it must always return the same, or an upgrade reloads users' pipelines.
+	Config func(r SourceRequest) map[string]string
+	// HomeSchema is the schema whose tables keep their plain names. Empty means the URL's database.
+	HomeSchema string
+	// Documents means that rows are whole documents as JSON, whose values no format changes.
+	Documents bool
+	// ZeroDates means that columns can have dates such as 0000-00-00.
+	ZeroDates bool
+	// ReadsLater reports whether a change can carry a later version of its row. Optional.
+	ReadsLater func(config map[string]string) bool
+	// ObjectKeys identify the objects that the source keeps on its server, such as a replication slot.
+	// A new connector with the same values takes them over.
+	ObjectKeys []string
+}
+
+// SourceRequest is what a pipeline asks of a source.
+type SourceRequest struct {
+	*Address
+	// Name begins the topics of the source's tables, which are name.schema.table.
+	Name string
+	// Database is a regular expression for the URL's path. Tables and Exclude are regular expressions
+	// on schema.table. All can be items of a list, and Database and Tables are empty for all.
+	Database, Tables, Exclude string
+	ShardColumn               string
+	// ObjectName is for objects on the server. It stays the same when the pipeline is created again.
+	ObjectName string
+	// Exact means that all targets have TargetEndpoint.Exact, and get the rows unchanged.
+	Exact bool
+	// ReloadAltered asks for a reload of each table whose existing rows a schema change alters.
+	ReloadAltered bool
+}
+
+// TargetEndpoint is the part of an Endpoint that only targets have.
+type TargetEndpoint struct {
+	// Config is as in SourceEndpoint.
+	Config func(r TargetRequest) map[string]string
+	// Shapes are the supported shapes besides mirror.
+	Shapes []string
+	// Log means that the target appends all changes, and never alters or removes earlier rows.
+	Log bool
+	// Transactions means that readers see only whole transactions of a source.
+	Transactions bool
+	// Exact means that a mirror can run a cascade, delete one of several equal rows, and keep a value
+	// that an update omits.
+	Exact bool
+
+	// Qualified is the format of names for tables outside the source's home schema, with ${database} and
+	// ${table}. With AlwaysQualified it applies to all tables.
+	Qualified       string
+	AlwaysQualified bool
+	// Schemas means that a dot in a name separates a schema. With NestedSchemas, that can contain dots.
+	Schemas, NestedSchemas bool
+	// DefaultSchema is for routes that name no schema. Empty leaves the choice to the target.
+	DefaultSchema string
+	// PathPrefix means that the URL's path begins each name.
+	PathPrefix bool
+	// Locate returns a text that identifies a table among all with the URL's server and path. config has
+	// only the user's keys. Optional: the name does.
+	Locate func(a *Address, config map[string]string, name string) string
+}
+
+// TargetRequest is what a pipeline asks of a target.
+type TargetRequest struct {
+	*Address
+	// Routes has a line EXPRESSION => FORMAT for particular topics. Format names all other tables.
+	Routes, Format string
+	// Schema is already a part of these names.
+	Schema             string
+	Shape, ShardColumn string
+	// Drop asks to drop what the source drops. Replace allows a load into a table with foreign rows.
+	Drop, Replace bool
+}
+
+var endpoints struct {
+	mu   sync.RWMutex // guards: list
+	list []*Endpoint
+}
+
+// RegisterEndpoint adds an endpoint to the binary. It is called from init, and panics if the endpoint is
+// incomplete or one of its schemes is taken.
+func RegisterEndpoint(e Endpoint) {
+	if e.Class == "" || len(e.Schemes) == 0 || (e.Source == nil) == (e.Target == nil) {
+		panic(fmt.Sprintf("connectors: endpoint %q needs a class, a scheme, and either Source or Target", e.Class))
+	}
+	endpoints.mu.Lock()
+	defer endpoints.mu.Unlock()
+	for _, other := range endpoints.list {
+		for _, s := range e.Schemes {
+			if _, taken := other.Scheme(s.Name); taken && other.Kind() == e.Kind() {
+				panic(fmt.Sprintf("connectors: scheme %s registered twice", s.Name))
+			}
+		}
+	}
+	endpoints.list = append(endpoints.list, &e)
+	slices.SortFunc(endpoints.list, func(a, b *Endpoint) int { return cmp.Compare(a.Schemes[0].Name, b.Schemes[0].Name) })
+}
+
+// Endpoints returns all endpoints, sorted by their first scheme. They must not be changed.
+func Endpoints() []*Endpoint {
+	endpoints.mu.RLock()
+	defer endpoints.mu.RUnlock()
+	return slices.Clone(endpoints.list)
+}
+
+// EndpointOf returns an endpoint of a class, or nil.
+func EndpointOf(class string) *Endpoint {
+	for _, e := range Endpoints() {
+		if e.Class == class {
+			return e
+		}
+	}
+	return nil
+}
+
+// Kind returns KindSource for a source, and KindSink for a target.
+func (e *Endpoint) Kind() Kind {
+	if e.Source != nil {
+		return KindSource
+	}
+	return KindSink
+}
+
+// Scheme finds one of the endpoint's schemes by its name or an alias.
+func (e *Endpoint) Scheme(name string) (Scheme, bool) {
+	name = cmp.Or(e.Aliases[name], name)
+	if i := slices.IndexFunc(e.Schemes, func(s Scheme) bool { return s.Name == name }); i >= 0 {
+		return e.Schemes[i], true
+	}
+	return Scheme{}, false
+}

@@ -1,0 +1,16 @@
+package tables
+
+import "github.com/millrace/millrace/connectors/configdef"
+
+// RowEffects declares which of the keys that sinks share invalidate copied rows.
+var RowEffects = configdef.RowEffects{
+	Change: []string{keyRoutes, TableShape, ShardColumn},
+	// Without Merge and KeylessEnabled a sink refuses a table, and continues when they are set.
+	Stay: []string{DropEnabled, ReplaceEnabled, Merge, KeylessEnabled},
+	Unless: map[string]configdef.Harmless{
+		Evolution: configdef.From("evolve", "basic", "exception", "none"), // the others leave out columns
+		Rounding:  func(before, after string) bool { return before == "false" || after != "false" },
+		ZeroDates: configdef.From("fail"), NULBytes: configdef.From("fail"),
+		TruncateEnabled: configdef.From("true"), RenameEnabled: configdef.From("true"), RetypeEnabled: configdef.From("true"),
+	},
+}

@@ -1,0 +1,96 @@
+package pipeline
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// releasedFiles returns pipeline files that the release bbe71f0f accepts.
+func releasedFiles() (files []string) {
+	add := func(sources, targets []string, more string) {
+		list := func(role string, parts []string) (out []string) {
+			for i, part := range parts {
+				url, fields, _ := strings.Cut(part, " ")
+				out = append(out, fmt.Sprintf("{name: %s%d, url: '%s', %s}", role, i, url, fields))
+			}
+			return out
+		}
+		files = append(files, fmt.Sprintf("{pipeline: My-shop, sources: [%s], targets: [%s], %s}",
+			strings.Join(list("s", sources), ", "), strings.Join(list("t", targets), ", "), more))
+	}
+	sources := []string{"mysql://cdc:pw@db/shop", "postgres://cdc:pw@db/shop", "mongodb://cdc:pw@db/shop"}
+	sql := []string{"postgres://l:pw@dw/copy", "mysql://l:pw@dw/copy"}
+	all := append(slices.Clone(sql), "clickhouse://l:pw@dw/copy", "opensearch://l:pw@dw/p-", "iceberg+http://c:pw@dw/api",
+		"s3://k:pw@bucket/raw", "postgres://l@dw/copy?schema=own", "iceberg+file:///lake?namespace=a.b")
+	add(append(slices.Clone(sources),
+		"mariadb://cdc@[::1]:3307", "MySQL://db/a%20b,c?user=u&password=p%40", "jdbc:mysql://db/a?user=u&password=p",
+		"mysql://${env:U}:${file:/a@b:c}@${env:H}:${env:P}/shop?ssl-mode=${env:M}&ssl-ca=/ca&ssl-cert=/c&ssl-key=/k",
+		"mysql://u@db/shop?ssl-mode=VERIFY_CA&tasks.max=3", "mysql://u@db/shop?ssl-cert=/c&ssl-ca=/ca&snapshot.max.threads=8",
+		"mysql://db/shop config: {database.user: u, cascade.mode: report, snapshot.mode: initial}",
+		"postgresql://u@db:5433/shop?sslmode=verify-full&sslrootcert=/ca&sslcert=/c&sslkey=/k",
+		"postgres://u@db/shop?sslmode=require&sslrootcert=/ca&connect.timeout.ms=900 config: {slot.name: own}",
+		"mongodb://db", "mongodb://u:p@a:1,b,[::1]:3/shop?replicaSet=rs&authSource=admin&tls=true&appName=x&unknown=1",
+		"mongodb+srv://u:p@cluster.example/?retryWrites=true&w=majority&readPreference=secondary&tasks.max=2",
+		"mysql://u@db/a config: {value.converter: debezium-json}", "postgres://u@db/a config: {value.converter: avro}",
+		"mysql://u@db/a config: {message.key.columns: 'a.t:c'}", "postgres://u@db/a config: {tombstones.on.delete: 'true'}",
+		"mysql://u@db/a config: {errors.tolerance: all}", "mysql://u@db/a config: {key.converter.schemas.enable: 'true'}",
+		"mysql://u@db/a config: {transforms: x}", "mysql://u@db/a config: {header.converter: json}",
+	), sql, "")
+	add(sources[:1], append(slices.Clone(all),
+		"mariadb://l@dw:3307/copy?ssl-mode=required&ssl-ca=/ca&ssl-cert=/c&ssl-key=/k&batch.size=9",
+		"jdbc:postgresql://dw/copy?user=l&password=pw&currentSchema=x&ssl=true",
+		"postgresql://l@[::1]:5433/a%20b?sslmode=require&channel_binding=require&sslrootcert=system&sslpassword=${env:P}",
+		"postgres://l@localhost/copy?host=/run/postgresql&port=5433&dbname=other&options=-c%20search_path%3Dx",
+		"postgres://l@dw/copy?connect_timeout=9&application_name=a&statement_timeout=0&TimeZone=UTC&search_path=a,b",
+		"postgres://l@dw/copy?target_session_attrs=read-write&default_query_exec_mode=exec&sslnegotiation=direct",
+		"postgres://l@dw/copy schema: s, shape: history, on_drop: drop, on_existing: replace",
+		"clickhouse://dw", "clickhouse+http://dw:9000/copy shape: soft-delete", "clickhouse+https://l:pw@dw/c?https.ssl.ca=/c",
+		"elasticsearch://dw", "elasticsearch+http://dw:1", "elasticsearch+https://l:pw@[::1]/p", "opensearch+http://dw",
+		"opensearch+https://dw shape: history, on_drop: drop", "iceberg+file:///lake shape: history",
+		"iceberg+https://dw:8181/a/b?warehouse=w&token=t&s3.endpoint=http://s3&client.region=r&format.version=3",
+		"file:///data/a@b?format=csv", "s3://bucket?store.url=http://s3 config: {file.path.format: '${table}/${yyyy}'}",
+	), "")
+	for _, target := range []string{
+		sql[0] + " shape: soft-delete", sql[0] + " config: {pk.mode: record_key}", sql[1] + "?primary.key.mode=record_key",
+		sql[1] + "?errors.tolerance=all", all[2], all[5], "postgres://l@DB:5432/shop?schema=copy",
+	} {
+		add(sources, []string{target}, "")
+	}
+	add([]string{"mysql://u@127.0.0.1", "mysql://u@localhost?ssh.host=b"}, []string{"mysql://l@localhost/co*py"}, "")
+	add(sources, all, `tables: [a, "s*.b c"], exclude: ["x,*"], paused: [s.a, s.b], shard_column: _shard,
+		routes: [{from: "a_*", to: a}, {from: "s.*", to: "old.${source}_$1", source: s1}, {from: b, to: "${schema}", target: t4}]`)
+	add(sources, sql[:1], `steps: [{mapping: keep, tables: [a], config: {transform.mapping.cost.max: "9"}},
+		{function: f, config: {function.instances.max: "2"}}, {config: {aggregate.table: a}}]`)
+	add(sources[:1], sql[:1], `steps: [{function: f, config: {errors.retry.timeout: "5", function.env.A: b}}]`)
+	add(sources[:1], sql[:1], `steps: [{mapping: keep, config: {transform.mapping.deletes: "true"}}]`)
+	return files
+}
+
+// The release wrote the expected configs, so never rewrite them. A difference changes or reloads users' pipelines.
+func TestExpansionOfRelease(t *testing.T) {
+	t.Parallel()
+	var got []string
+	for _, file := range releasedFiles() {
+		for _, m := range expanded(t, mustParse(t, file)).Members {
+			var pairs []string
+			for _, key := range slices.Sorted(maps.Keys(m.Config)) {
+				pairs = append(pairs, fmt.Sprintf("%s=%q", key, m.Config[key]))
+			}
+			got = append(got, strings.Join(pairs, " "))
+		}
+	}
+	text, err := os.ReadFile("testdata/connectors-bbe71f0f.txt")
+	want := strings.Split(strings.TrimSpace(string(text)), "\n")
+	if err != nil || len(got) != len(want) {
+		t.Fatalf("%d connectors, want %d: %v", len(got), len(want), err)
+	}
+	for i := range want {
+		if got[i] != want[i] {
+			t.Errorf("line %d:\ngot  %s\nwant %s", i+1, got[i], want[i])
+		}
+	}
+}
