@@ -56,7 +56,7 @@ func BenchmarkPostgres(b *testing.B) {
 			b.Fatal(err)
 		}
 		defer conn.Close(b.Context())
-		shape, err := k.fit(b.Context(), k.tables["orders"], orders())
+		shape, err := k.topics.schema.fit(b.Context(), k.topics.schema.tables["orders"], orders())
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -19,20 +19,25 @@ import (
 // cascadeRows bounds the rows of one statement.
 const cascadeRows = 1000
 
-// cascades are the unlogged foreign keys, and the changes that wait to be passed on.
-type cascades struct {
+// cascader knows the unlogged foreign keys, and the changes that wait to be passed on.
+type cascader struct {
+	*session
+	schema   *schema
+	txn      *streamTx
+	copies   *copyStore
+	follower *follow.Follower
 	// children has the foreign keys by their parent. It is nil after an event.
 	children map[parentID][]reference
 	queue    []cascade
 	// affected are the descendants of the queue's tables.
-	affected map[*tableCopy]bool
+	affected map[*follow.State]bool
 }
 
 type parentID struct{ connector, table string }
 
 type reference struct {
 	connectors.ForeignKey
-	child *tableCopy
+	child *follow.State
 }
 
 // literals are values of a row as SQL, by the lower-case names of their columns.
@@ -47,7 +52,7 @@ func (l literals) of(columns []string) (tuple []string) {
 
 // cascade is a change of rows of a parent. set has the new values of an update, and is nil for deletes.
 type cascade struct {
-	parent *tableCopy
+	parent *follow.State
 	rows   []literals
 	set    literals
 	index  int // of a record in the batch
@@ -55,69 +60,22 @@ type cascade struct {
 
 func passesOn(rule string) bool { return rule == "CASCADE" || rule == "SET NULL" }
 
-// defineCascades stores a table's unlogged foreign keys, and indexes their columns.
-func (s *stream) defineCascades(ctx context.Context, d *description) error {
-	c := d.copy
-	c.Cascades = nil
-	for _, fk := range d.Definition.ForeignKeys {
-		if !fk.Unlogged || !passesOn(fk.OnDelete) && !passesOn(fk.OnUpdate) {
-			continue
-		}
-		fk.Columns, fk.ParentColumns = s.columnNames(fk.Columns), s.columnNames(fk.ParentColumns)
-		lacks := slices.ContainsFunc(fk.Columns, func(name string) bool { return columnAt(d.table, name) < 0 })
-		if lacks || s.following.Shape != tables.Mirror || s.following.Merge {
-			c.Hazards = append(c.Hazards, connectors.Finding{
-				Table: c.Source, Fix: "set cascade.mode=reload in the source",
-				Message: fmt.Sprintf("Table %s misses the changes that its foreign key %s makes, because it is not a "+
-					"plain mirror of its source", c.Target, fk.Name),
-			})
-			continue
-		}
-		if c.Cascades = append(c.Cascades, fk); s.policy.Evolve {
-			if err := s.indexColumn(ctx, c.Target, fk.Columns); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// indexColumn creates an index on columns, unless one begins with the first of them. Cascades work without it, slowly.
-func (s *stream) indexColumn(ctx context.Context, table string, columns []string) error {
-	name, query := table, "SELECT '' FROM information_schema.statistics WHERE table_schema=DATABASE() AND "+
-		"seq_in_index=1 AND table_name=? AND column_name=?"
-	if s.postgres() {
-		name, query = s.dialect.quote(table), "SELECT '' FROM pg_index JOIN pg_attribute ON attrelid=indrelid AND "+
-			"attnum=indkey[0] WHERE indrelid=to_regclass(?) AND attname=?"
-	}
-	if rows, err := s.db.texts(ctx, query, name, columns[0]); err != nil || len(rows) > 0 {
-		return s.failed("read indexes of "+table, err)
-	}
-	err := s.define(ctx, "CREATE INDEX millrace_fk_"+shortHash(s.eventID, columns[0])+" ON "+s.dialect.quote(table)+
-		" ("+s.columnList(columns)+")")
-	if err = s.failed("index "+table, err); err != nil && lasts(err) {
-		s.tc.Logger.Warn("cascades will read the whole table", "table", table, "err", err)
-		return nil
-	}
-	return err
-}
-
-func (s *stream) references(parent *tableCopy) []reference {
+func (s *cascader) references(parent *follow.State) []reference {
 	if s.children == nil {
 		s.children = map[parentID][]reference{}
-		for _, c := range s.copies {
-			for _, fk := range c.Cascades {
-				if id := (parentID{c.Connector, fk.Parent}); !c.Dropped {
+		for _, c := range s.follower.States() {
+			for _, fk := range detailsOf(c).Cascades {
+				if id := (parentID{detailsOf(c).Connector, fk.Parent}); !c.Dropped && c.Target != "" {
 					s.children[id] = append(s.children[id], reference{fk, c})
 				}
 			}
 		}
 	}
-	return s.children[parentID{parent.Connector, parent.Source}]
+	return s.children[parentID{detailsOf(parent).Connector, parent.Name}]
 }
 
 // referenced returns the columns of a table that unlogged foreign keys refer to.
-func (s *stream) referenced(parent *tableCopy) (columns []string) {
+func (s *cascader) referenced(parent *follow.State) (columns []string) {
 	for _, ref := range s.references(parent) {
 		columns = append(columns, ref.ParentColumns...)
 	}
@@ -126,7 +84,7 @@ func (s *stream) referenced(parent *tableCopy) (columns []string) {
 }
 
 // queueCascades queues a delete, or an update of referenced columns.
-func (s *stream) queueCascades(way *route, fitted *shape, c *record.ChangeEvent, index int) error {
+func (s *cascader) queueCascades(way *route, fitted *shape, c *record.ChangeEvent, index int) error {
 	columns := s.referenced(way.copy)
 	if len(columns) == 0 {
 		return nil
@@ -139,10 +97,10 @@ func (s *stream) queueCascades(way *route, fitted *shape, c *record.ChangeEvent,
 		}
 		var err error
 		if !isAbsent(c.Before[f.at]) {
-			row[name], err = s.comparable(f, c.Before[f.at])
+			row[name], err = s.sql.comparable(f, c.Before[f.at])
 		}
 		if err == nil && c.After != nil && !isAbsent(c.After[f.at]) && !c.After[f.at].Equal(c.Before[f.at]) {
-			set[name], err = s.literal(f, c.After[f.at])
+			set[name], err = s.sql.literal(f, c.After[f.at])
 		}
 		if err != nil {
 			return err
@@ -162,9 +120,9 @@ func (s *stream) queueCascades(way *route, fitted *shape, c *record.ChangeEvent,
 	return nil
 }
 
-func (s *stream) affect(parent *tableCopy) {
+func (s *cascader) affect(parent *follow.State) {
 	if s.affected == nil {
-		s.affected = map[*tableCopy]bool{}
+		s.affected = map[*follow.State]bool{}
 	}
 	for _, ref := range s.references(parent) {
 		if !s.affected[ref.child] {
@@ -174,10 +132,10 @@ func (s *stream) affect(parent *tableCopy) {
 	}
 }
 
-func (s *stream) runCascades(ctx context.Context) error {
+func (s *cascader) runCascades(ctx context.Context, batch []record.Record) error {
 	for _, c := range s.queue {
 		if err := s.passOn(ctx, c); err != nil {
-			return s.blocked(c.parent.Target, &s.batch[c.index], err)
+			return s.txn.blocked(c.parent.Target, &batch[c.index], err)
 		}
 	}
 	s.queue, s.affected = nil, nil
@@ -185,7 +143,7 @@ func (s *stream) runCascades(ctx context.Context) error {
 }
 
 // passOn applies a parent's change to its children.
-func (s *stream) passOn(ctx context.Context, c cascade) error {
+func (s *cascader) passOn(ctx context.Context, c cascade) error {
 	for _, ref := range s.references(c.parent) {
 		set, applies := ref.effect(c.set)
 		if !applies {
@@ -194,7 +152,7 @@ func (s *stream) passOn(ctx context.Context, c cascade) error {
 		var tuples [][]string
 		for _, row := range c.rows {
 			if tuple := row.of(ref.ParentColumns); slices.Contains(tuple, "") {
-				s.differ(ref.child, "a change of its parent lacks the columns of foreign key "+ref.Name)
+				s.copies.differ(ref.child, "a change of its parent lacks the columns of foreign key "+ref.Name)
 			} else {
 				tuples = append(tuples, tuple)
 			}
@@ -231,12 +189,12 @@ func (ref *reference) effect(parent literals) (set literals, applies bool) {
 }
 
 // changeChildren deletes or updates the rows that refer to the parents, and then their own children.
-func (s *stream) changeChildren(ctx context.Context, ref reference, parents [][]string, set literals) error {
-	tgt, err := s.presentTarget(ctx, ref.child.Target)
+func (s *cascader) changeChildren(ctx context.Context, ref reference, parents [][]string, set literals) error {
+	tgt, err := s.schema.presentTarget(ctx, ref.child.Target)
 	if err != nil {
 		return err
 	}
-	table, where := s.dialect.quote(tgt.name), " WHERE "+s.among(ref.Columns, parents)
+	table, where := s.dialect.quote(tgt.name), " WHERE "+s.sql.among(ref.Columns, parents)
 	statement, needed := "DELETE FROM "+table, s.referenced(ref.child)
 	if set != nil {
 		var clauses []string
@@ -246,7 +204,7 @@ func (s *stream) changeChildren(ctx context.Context, ref reference, parents [][]
 		statement = "UPDATE " + table + " SET " + strings.Join(clauses, ",")
 	}
 	if len(needed) == 0 || set != nil && strings.Join(set.of(needed), "") == "" {
-		_, err := s.exec(ctx, tgt.name, statement+where)
+		_, err := s.txn.exec(ctx, tgt.name, statement+where)
 		return err
 	}
 	key, limit := ref.child.Layout.Key, ""
@@ -264,9 +222,9 @@ func (s *stream) changeChildren(ctx context.Context, ref reference, parents [][]
 			for _, row := range rows {
 				keys = append(keys, row.of(key))
 			}
-			page = " WHERE " + s.among(key, keys)
+			page = " WHERE " + s.sql.among(key, keys)
 		}
-		if n, err := s.exec(ctx, tgt.name, statement+page); err != nil {
+		if n, err := s.txn.exec(ctx, tgt.name, statement+page); err != nil {
 			return err
 		} else if n == 0 {
 			return fmt.Errorf("a cascade cannot find the rows of %s by their key: set cascade.mode=reload", tgt.name)
@@ -278,22 +236,12 @@ func (s *stream) changeChildren(ctx context.Context, ref reference, parents [][]
 }
 
 // readLiterals lets the server write columns of some rows as SQL.
-func (s *stream) readLiterals(ctx context.Context, tgt *target, columns []string, where string) ([]literals, error) {
+func (s *cascader) readLiterals(ctx context.Context, tgt *target, columns []string, where string) ([]literals, error) {
 	var selected []string
 	for _, name := range columns {
-		form := "QUOTE(CONVERT(%s USING utf8mb4))"
-		switch c := tgt.column(name); {
-		case s.postgres():
-			form = "quote_nullable(%s)"
-		case c == nil: // the server names the missing column
-		case c.kind == "whole" || c.kind == "bit" || c.kind == "float":
-			form = "COALESCE(CONCAT(%s+0),'NULL')"
-		case c.kind == "bytes":
-			form = "COALESCE(CONCAT('X''',HEX(%s),''''),'NULL')"
-		}
-		selected = append(selected, fmt.Sprintf(form, s.dialect.column(tgt.spelling(name))))
+		selected = append(selected, s.dialect.asLiteral(tgt.spelling(name), tgt.column(name)))
 	}
-	rows, err := s.query(ctx, tgt.name, "SELECT "+strings.Join(selected, ",")+" FROM "+s.dialect.quote(tgt.name)+where)
+	rows, err := s.txn.query(ctx, tgt.name, "SELECT "+strings.Join(selected, ",")+" FROM "+s.dialect.quote(tgt.name)+where)
 	out := make([]literals, len(rows))
 	for i, row := range rows {
 		out[i] = literals{}

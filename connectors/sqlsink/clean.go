@@ -21,25 +21,25 @@ func (*task) Clean(ctx context.Context, config map[string]string) error {
 	if err != nil {
 		return err
 	}
-	defer t.Close()
-	own := " WHERE connector=" + t.textLiteral(t.tc.Connector)
-	states, err := t.db.texts(ctx, "SELECT state FROM "+t.dialect.quote(t.positionsTable())+own)
+	defer func() { _ = t.db.close() }()
+	own := " WHERE connector=" + t.dialect.textLiteral(t.tc.Connector)
+	states, err := t.db.texts(ctx, "SELECT state FROM "+t.dialect.quote(t.statesTable())+own)
 	if err != nil && t.db.judge(err) != outdated { // a missing table has nothing to remove
-		return t.failure("read "+t.positionsTable(), err)
+		return t.failure("read "+t.statesTable(), err)
 	}
 	var statements []string
 	for _, row := range states {
-		if c := (&tableCopy{}); json.Unmarshal([]byte(row[0]), c) == nil && c.ID != "" {
-			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(t.sideTable(c)))
-		} else if p := (&position{}); json.Unmarshal([]byte(row[0]), p) == nil && p.marking() {
+		if c := (&copyDetails{}); json.Unmarshal([]byte(row[0]), c) == nil && c.ID != "" {
+			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(t.sideTableOf(c)))
+		} else if p := (&position{}); json.Unmarshal([]byte(row[0]), p) == nil && (p.Phase == begun || p.Phase == ended) {
 			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(p.Marks))
 		}
 	}
-	positions := t.dialect.quote(t.positionsTable())
+	positions := t.dialect.quote(t.statesTable())
 	statements = append(statements,
 		"DELETE FROM "+positions+" WHERE connector LIKE '/cleaned/%' AND kpartition="+copyLost,
 		"UPDATE "+positions+" SET connector='/cleaned/"+rand.Text()+"'"+own+" AND kpartition="+copyOwned)
-	for _, table := range []string{t.positionsTable(), t.v.String(OffsetsTable)} {
+	for _, table := range []string{t.statesTable(), t.v.String(OffsetsTable)} {
 		statements = append(statements, "DELETE FROM "+t.dialect.quote(table)+own)
 	}
 	for _, statement := range statements {

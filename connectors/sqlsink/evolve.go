@@ -8,13 +8,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
 // fit makes the table suit the source's columns, as far as the policy allows, and returns which column goes where. It
 // needs no row. Its errors belong to the table.
-func (t *task) fit(ctx context.Context, tgt *target, src *record.Table) (*shape, error) {
+func (t *schema) fit(ctx context.Context, tgt *target, src *record.Table) (*shape, error) {
 	if s := tgt.shapes[src]; s != nil {
 		return s, nil
 	}
@@ -30,7 +31,7 @@ func (t *task) fit(ctx context.Context, tgt *target, src *record.Table) (*shape,
 	return s, nil
 }
 
-func (t *task) makeShape(ctx context.Context, tgt *target, src *record.Table) (*shape, error) {
+func (t *schema) makeShape(ctx context.Context, tgt *target, src *record.Table) (*shape, error) {
 	steps, err := t.plan(tgt, src)
 	if err != nil || steps.Changes() { // somebody may have changed the table meanwhile
 		if err := t.columns(ctx, tgt); err != nil {
@@ -73,8 +74,8 @@ func (t *task) makeShape(ctx context.Context, tgt *target, src *record.Table) (*
 	}
 	s := newShape(src, fields, keys)
 	for _, f := range fields {
-		mayWiden := t.policy.Evolve && (f.to.bytesMax > 0 || f.lacksEmptyMember())
-		if f.to.precision.MayChange(f.from) || mayWiden || f.textForEnum() {
+		mayWiden := t.policy.Evolve && (f.to.bytesMax > 0 || lacksEmptyMember(&f))
+		if f.to.precision.MayChange(f.from) || mayWiden || textForEnum(&f) {
 			s.checked = append(s.checked, f)
 		}
 	}
@@ -82,17 +83,16 @@ func (t *task) makeShape(ctx context.Context, tgt *target, src *record.Table) (*
 }
 
 // plan returns the planner's steps, or why the table cannot take the source's rows.
-func (t *task) plan(tgt *target, src *record.Table) (tables.Steps[string], error) {
+func (t *schema) plan(tgt *target, src *record.Table) (tables.Steps[string], error) {
 	if t.mode != doInsert {
 		if _, err := tgt.keysOf(src); err != nil {
 			return nil, err // a key's column is never added: no index would have it
 		}
 	}
-	_, foldsCase := t.dialect.(mysqlDialect)
 	steps := tables.Plan(src, tables.Target[string]{
-		Name: tgt.name, Columns: tgt.names, FoldsCase: foldsCase, TypeOf: t.dialect.typeOf,
+		Name: tgt.name, Columns: tgt.names, FoldsCase: t.traits.foldsCase, TypeOf: t.dialect.typeOf,
 		Compare: func(at int, _ *record.Column, want string) (tables.Verdict, string) {
-			if wide, grow := wider(t.dialect.ladder(), tgt.read[at].text, want); grow && !tgt.read[at].stays {
+			if wide, grow := wider(t.traits, tgt.read[at].text, want); grow && !tgt.read[at].stays {
 				return tables.Widens, wide
 			}
 			return tables.Fits, "" // the server or checkValues rejects a value that does not fit
@@ -102,16 +102,10 @@ func (t *task) plan(tgt *target, src *record.Table) (tables.Steps[string], error
 }
 
 // leavesOut reports whether the policy continues after a change of a table that has failed with err.
-func (t *task) leavesOut(err error) bool { return t.policy.LeaveOut && lasts(err) }
-
-// lasts reports whether a retry cannot help against err.
-func lasts(err error) bool {
-	se, ok := errors.AsType[*serverError](err)
-	return !ok || se.verdict != passing && se.verdict != gaveWay
-}
+func (t *schema) leavesOut(err error) bool { return t.policy.LeaveOut && lasts(err) }
 
 // stays reports whether the sink continues with a column that it has failed to widen. It then checks each value.
-func (t *task) stays(tgt *target, to *column, wide string, inKey bool, err error) bool {
+func (t *schema) stays(tgt *target, to *column, wide string, inKey bool, err error) bool {
 	shortened := inKey && t.db.unfit(err) != "" // create has made it fit the index
 	if !lasts(err) || !shortened && !mayStay(to.text, wide) && !t.policy.LeaveOut {
 		return false
@@ -122,12 +116,14 @@ func (t *task) stays(tgt *target, to *column, wide string, inKey bool, err error
 	return true
 }
 
-func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
-	if t.stream != nil && t.stream.hasLost(tgt.name, c.Name) {
-		return fmt.Errorf("table %s no longer has column %s: add it again, and reload the source's table", tgt.name, c.Name)
+func (t *schema) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+	if t.follower != nil {
+		if err := t.follower.CheckAddition(tgt.name, c.Name); err != nil {
+			return err
+		}
 	}
 	var filled *string // the value of the source's rows from before the column; nil: null or unknown
-	if _, postgres := t.dialect.(pgDialect); postgres && tables.FilledWithZeroDate(c) {
+	if t.traits.strictValues && tables.FilledWithZeroDate(c) {
 		if t.v.String(ZeroDates) != "null" {
 			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, errZeroDate)
 		}
@@ -139,49 +135,54 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 		filled = &value
 	}
 	err := t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
-	if hasNumber(err, 1067) && t.stream != nil && t.stream.awaitsReload(tgt.name) { // the default had an earlier type
+	if t.db.causeOf(err) == invalidDefault && t.awaitsReload(tgt.name) { // the default had an earlier type
 		filled, err = nil, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, nil))
 	}
-	if tight := t.dialect.tight(typ, false, 0); err != nil && t.db.unfit(err) != "" && tight != typ {
+	if tight := t.dialect.tight(typ, nil); err != nil && t.db.unfit(err) != "" && tight != typ {
 		typ, err = tight, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
 	}
-	if hasNumber(err, 1118) && fillsRow(typ) {
-		typ, err = "text", t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, "text", filled))
+	if long := t.dialect.outOfRow(typ); t.db.causeOf(err) == rowTooLarge && long != typ {
+		typ, err = long, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, long, filled))
 	}
 	return t.altered(ctx, tgt, "add", c.Name, typ, err)
 }
 
+// awaitsReload reports whether the status names a table as wrong until a reload that has not begun yet.
+func (t *schema) awaitsReload(table string) bool {
+	return t.follower != nil && slices.ContainsFunc(t.follower.StatesOf(table), func(s *follow.State) bool {
+		return s.Flaw != nil && !s.Heals
+	})
+}
+
 // storableDefault returns the default of an added column, converted like the values of rows.
-func (t *task) storableDefault(c *record.Column, typ string) (string, error) {
-	if strings.HasSuffix(typ, "[]") && strings.HasPrefix(c.Default, "[") && !hasBounds([]byte(c.Default)) {
-		array, err := arrayOf([]byte(c.Default), typ == "bytea[]" && tables.Base64Items(c))
-		return string(array), err
-	}
-	value := strings.ReplaceAll(c.Default, "\x00", "\uFFFD")
+func (t *schema) storableDefault(c *record.Column, typ string) (string, error) {
+	text, err := t.dialect.defaultText(c, typ)
+	value := strings.ReplaceAll(text, "\x00", "\uFFFD")
 	if typ == "jsonb" {
 		value = jsonNULs.Replace(value)
 	}
 	switch {
-	case value == c.Default || !t.postgres() || typ == "bytea":
-		return c.Default, nil
-	case !t.replacer.nulBytes:
-		return "", fmt.Errorf("the default has a NUL byte, which PostgreSQL cannot store: set %s=replace", tables.NULBytes)
+	case err != nil || value == text || !t.traits.strictValues || typ == "bytea":
+		return text, err
+	case t.v.String(tables.NULBytes) != "replace":
+		return "", fmt.Errorf("the default has a NUL byte, which the target cannot store: set %s=replace", tables.NULBytes)
 	}
-	t.replacer.pending.nulBytes++
+	t.counts.uncommitted.nulBytes++
 	return value, nil
 }
 
-func (t *task) widenColumn(ctx context.Context, tgt *target, to *column, typ string) error {
+func (t *schema) widenColumn(ctx context.Context, tgt *target, to *column, typ string) error {
 	q := t.dialect.widenColumn(tgt.name, to, typ)
 	if q == "" {
 		return fmt.Errorf("the sink cannot widen column %s of table %s, which is %s, because it also has a comment or an "+
 			"expression as its default: change it to %s yourself", to.name, tgt.name, to.text, typ)
 	}
-	return t.altered(ctx, tgt, "widen", to.name, typ, t.define(ctx, q))
+	err := t.run(ctx, func() error { return t.db.widen(ctx, tgt.name, to.name, q) })
+	return t.altered(ctx, tgt, "widen", to.name, typ, err)
 }
 
 // altered reads the table after a statement that has changed a column, or explains the statement's error.
-func (t *task) altered(ctx context.Context, tgt *target, verb, column, typ string, err error) error {
+func (t *schema) altered(ctx context.Context, tgt *target, verb, column, typ string, err error) error {
 	if err == nil {
 		t.tc.Logger.Info("changed a table", "table", tgt.name, "column", column, "type", typ)
 		return t.columns(ctx, tgt)
@@ -195,7 +196,7 @@ func (t *task) altered(ctx context.Context, tgt *target, verb, column, typ strin
 
 // fitRow is fit for one row. It also widens a column that would change the row's value: a guessed type, or one of
 // another kind, does not tell in advance whether the values fit.
-func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row record.Row) (*shape, error) {
+func (t *schema) fitRow(ctx context.Context, tgt *target, src *record.Table, row record.Row) (*shape, error) {
 	for fresh := false; ; fresh = true {
 		s, err := t.fit(ctx, tgt, src)
 		if err != nil {
@@ -229,24 +230,17 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 }
 
 // textForEnum reports whether the source's texts go into an ENUM or SET of MySQL.
-func (f *field) textForEnum() bool { return len(f.to.typ.Members) > 0 && tables.DeclaredText(f.from) }
+func textForEnum(f *field) bool { return len(f.to.typ.Members) > 0 && tables.DeclaredText(f.from) }
 
 // lacksEmptyMember reports whether an ENUM cannot take the error value of the source's ENUM, which reads as "".
-func (f *field) lacksEmptyMember() bool {
+func lacksEmptyMember(f *field) bool {
 	return f.to.typ.Base == "enum" && f.from.Family == record.FamilyEnum && !slices.Contains(f.to.typ.Members, "")
 }
-
-// withEmptyMember adds "" to the members of an ENUM.
-func withEmptyMember(typ string) string { return strings.TrimSuffix(typ, ")") + ",'')" }
 
 // numbersMember reports whether MySQL would take a text for the number of a member.
 func numbersMember(members []string, text []byte) bool {
 	_, err := strconv.ParseUint(string(text), 10, 64)
 	return err == nil && !slices.Contains(members, string(text))
-}
-
-func (f *field) inKey(s *shape) bool {
-	return slices.ContainsFunc(s.keys, func(k field) bool { return k.at == f.at })
 }
 
 var (
@@ -255,17 +249,17 @@ var (
 )
 
 // checkValues returns the first field whose column must not take the row's value as the column is now.
-func (t *task) checkValues(s *shape, row record.Row) (*field, error) {
+func (t *schema) checkValues(s *shape, row record.Row) (*field, error) {
 	for i := range s.checked {
 		f := &s.checked[i]
 		lost := f.to.precision.Check(f.from, row[f.at])
 		if f.to.bytesMax > 0 && len(row[f.at].B) > f.to.bytesMax {
 			lost = errTooLong
 		}
-		if f.textForEnum() && numbersMember(f.to.typ.Members, row[f.at].B) {
+		if textForEnum(f) && numbersMember(f.to.typ.Members, row[f.at].B) {
 			lost = tables.ErrOtherKind
 		}
-		if d := row[f.at]; d.Kind > record.KindNull && len(d.B) == 0 && d.Uint() == 0 && f.lacksEmptyMember() {
+		if d := row[f.at]; d.Kind > record.KindNull && len(d.B) == 0 && d.Uint() == 0 && lacksEmptyMember(f) {
 			return f, errEmptyEnum
 		}
 		if lost == nil {
@@ -283,16 +277,9 @@ func (t *task) checkValues(s *shape, row record.Row) (*field, error) {
 }
 
 // widerFor returns the type that a column needs for a value that has failed with lost, or "" if it must stay.
-func (t *task) widerFor(f *field, lost error) string {
+func (t *schema) widerFor(f *field, lost error) string {
 	if !t.policy.Evolve || f.to.stays {
 		return ""
-	}
-	_, postgres := t.dialect.(pgDialect)
-	choose := func(pg, mysql string) string {
-		if postgres {
-			return pg
-		}
-		return mysql
 	}
 	switch p := f.to.precision; {
 	case errors.Is(lost, errTooLong):
@@ -310,11 +297,11 @@ func (t *task) widerFor(f *field, lost error) string {
 		}
 		return want
 	case p.Form == tables.Float32:
-		return choose("double precision", "double")
+		return t.traits.double
 	case p.Form == tables.Day && (f.from.Family == record.FamilyTimestamp || f.from.Family == record.FamilyInstant):
-		return choose("timestamptz(6)", "datetime(6)")
+		return t.traits.instant
 	case p.Form == tables.Day:
-		return choose("timestamp(6)", "datetime(6)")
+		return t.traits.dateTime
 	case (p.Form == tables.Moment || p.Form == tables.Clock) && p.Digits < 6:
 		return map[string]string{
 			"timestamp": "timestamp(6)", "instant": "timestamptz(6)", "datetime": "datetime(6)", "time": "time(6)",

@@ -19,10 +19,6 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 	if len(problems) > 0 {
 		return nil, configdef.AsError(problems)
 	}
-	d, c, err := address(v)
-	if err != nil {
-		return nil, err
-	}
 	events, keyer := tables.Reader{Sink: "sql"}, newKeyer(v)
 	event, err := events.Read(r)
 	if err == nil {
@@ -42,24 +38,18 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 	if len(key) == 0 || row == nil {
 		return nil, nil
 	}
-	format, underscores := naming(config, v)
-	topic := r.Topic
-	if underscores {
-		topic = strings.ReplaceAll(topic, ".", "_")
-	}
-	n := namer(format, v, d)
-	name := n.Name(event.Table, topic)
-	db, err := c.connect(ctx)
+	t, err := inspect(ctx, config)
 	if err != nil {
 		return nil, err
 	}
-	defer db.close()
-	t := &task{dialect: d, db: db, shown: c.shown(), unquoted: unquoted(config, v, d)}
-	if name, err = t.existing(ctx, name); err != nil {
+	defer func() { _ = t.db.close() }()
+	namer := newTableNamer(ctx, t)
+	name, err := namer.existing(ctx, namer.name(event.Table, r.Topic))
+	if err != nil {
 		return nil, err
 	}
-	tgt, out := &target{name: name}, &connectors.Found{Table: c.shown() + " " + name}
-	if err := t.columns(ctx, tgt); err != nil {
+	tgt, out := &target{name: name}, &connectors.Found{Table: t.connector.shown() + " " + name}
+	if err := newSchema(t).columns(ctx, tgt); err != nil {
 		return nil, err
 	}
 	if len(tgt.read) == 0 {
@@ -81,37 +71,26 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 	}
 	tgt.read = slices.Clone(tgt.read) // fields point into the old list
 	slices.SortStableFunc(tgt.read, func(a, b column) int { return cmp.Compare(place(a), place(b)) })
-	return out, readRow(ctx, v, d, tgt, fields, row, out)
+	return out, readRow(ctx, t, tgt, fields, row, out)
 }
 
 // readRow reads all columns of the row with a key as text.
-func readRow(ctx context.Context, v configdef.Values, d dialect, tgt *target, key []field, row record.Row,
-	out *connectors.Found,
-) error {
-	pool, err := Open(ctx, databaseOf(v))
+func readRow(ctx context.Context, t *session, tgt *target, key []field, row record.Row, out *connectors.Found) error {
+	condition, err := t.sql.hasKey(key, row)
+	if err != nil {
+		return err
+	}
+	pool, _, _, err := t.connector.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	selected, conditions, args := make([]string, len(tgt.read)), make([]string, len(key)), make([]any, len(key))
+	selected := make([]string, len(tgt.read))
 	for i, col := range tgt.read {
-		if selected[i] = d.column(col.name); pool.Postgres {
-			selected[i] += "::text"
-		}
+		selected[i] = t.dialect.column(col.name) + t.traits.asText
 	}
-	for i, f := range key {
-		conditions[i] = d.column(f.to.name) + "=" + mark(f)
-		args[i], err = mysqlArgument(f, row[f.at])
-		if pool.Postgres {
-			conditions[i] = fmt.Sprintf("%s=$%d", d.column(f.to.name), i+1)
-			args[i], err = pgArgument(f, row[f.at])
-		}
-		if err != nil {
-			return err
-		}
-	}
-	rows, err := pool.QueryContext(ctx, "SELECT "+strings.Join(selected, ", ")+" FROM "+d.quote(tgt.name)+
-		" WHERE "+strings.Join(conditions, " AND ")+" LIMIT 1", args...)
+	rows, err := pool.QueryContext(ctx, "SELECT "+strings.Join(selected, ", ")+" FROM "+t.dialect.quote(tgt.name)+
+		" WHERE "+condition+" LIMIT 1")
 	if err != nil {
 		return err
 	}
@@ -134,13 +113,4 @@ func readRow(ctx context.Context, v configdef.Values, d dialect, tgt *target, ke
 		})
 	}
 	return rows.Err()
-}
-
-// pgArgument writes a key's value as text that the server reads as the column's type.
-func pgArgument(f field, d record.Datum) (any, error) {
-	if d.Kind == record.KindText {
-		return string(d.B), nil
-	}
-	b, err := appendField(nil, &f, &d, false)
-	return strings.ReplaceAll(string(b), `\\`, `\`), err // COPY's text form has backslashes twice
 }

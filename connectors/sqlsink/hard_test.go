@@ -358,7 +358,7 @@ func TestSessionAge(t *testing.T) {
 	sessionAge = time.Second
 	s := pgServer(t)
 	k := s.sink(t, 1)
-	session := func() uint32 { return k.db.(*pgDatabase).conn.PgConn().PID() }
+	session := func() string { return askSession(t, k.db, "SELECT pg_backend_pid()::text") }
 	write := func() {
 		t.Helper()
 		if err := put(t, k, ev(simple(), record.OpUpdate, 1, "a")); err != nil {
@@ -447,4 +447,14 @@ func TestOtherTypes(t *testing.T) {
 			t.Errorf("%s rows are left, want 2", got)
 		}
 	})
+}
+
+// askSession returns the value of a query in the sink's own session.
+func askSession(t *testing.T, db database, query string) string {
+	t.Helper()
+	rows, err := db.texts(t.Context(), query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rows[0][0]
 }

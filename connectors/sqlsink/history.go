@@ -20,7 +20,7 @@ import (
 const versionsAtOnce = 500
 
 // takeVersion adds a change. Its key is the row whose version has the values that a partial row lacks.
-func (s *stream) takeVersion(ctx context.Context, p *pending, c *record.ChangeEvent, index int, moved bool) error {
+func (s *streamReader) takeVersion(ctx context.Context, p *pending, c *record.ChangeEvent, index int, moved bool) error {
 	p.versions = true
 	before := c.After
 	if moved || c.Op == record.OpDelete {
@@ -36,7 +36,7 @@ func (s *stream) takeVersion(ctx context.Context, p *pending, c *record.ChangeEv
 			return nil
 		}
 	}
-	fitted, err := s.fitRow(ctx, p.t, c.Table, c.After)
+	fitted, err := s.schema.fitRow(ctx, p.t, c.Table, c.After)
 	if err != nil {
 		return err
 	}
@@ -47,13 +47,13 @@ func (s *stream) takeVersion(ctx context.Context, p *pending, c *record.ChangeEv
 	return nil
 }
 
-func (s *stream) writeVersions(ctx context.Context, p *pending) (guilty []error, err error) {
+func (s *streamWriter) writeVersions(ctx context.Context, p *pending) (guilty []error, err error) {
 	for list := range slices.Chunk(p.changes, versionsAtOnce) {
 		first, err := s.firstVersions(ctx, p.t, list)
 		switch {
 		case err != nil:
 		case first:
-			guilty, err = s.write(ctx, s.tx, &pending{t: p.t, changes: list})
+			guilty, err = s.writer.write(ctx, s.txn.tx, &pending{t: p.t, changes: list})
 		default:
 			guilty, err = s.writeEachVersion(ctx, p.t, list)
 		}
@@ -72,7 +72,7 @@ func sourceFields(fields []field) []field {
 }
 
 // firstVersions reports whether each change is the first version of its key, so that a plain insert is enough.
-func (s *stream) firstVersions(ctx context.Context, tgt *target, list []change) (bool, error) {
+func (s *streamWriter) firstVersions(ctx context.Context, tgt *target, list []change) (bool, error) {
 	keys, seen := sourceFields(list[0].shape.keys), map[string]bool{}
 	var tuples [][]string
 	for _, c := range list {
@@ -80,19 +80,19 @@ func (s *stream) firstVersions(ctx context.Context, tgt *target, list []change) 
 			return false, nil
 		}
 		seen[keyOf(keys, c.row)] = true
-		tuple, err := s.valuesOrColumns(keys, c.row)
+		tuple, err := s.sql.valuesOrColumns(keys, c.row)
 		if err != nil {
 			return false, nil //nolint:nilerr // writeEachVersion blames the record
 		}
 		tuples = append(tuples, tuple)
 	}
-	rows, err := s.query(ctx, tgt.name, "SELECT '' FROM "+s.dialect.quote(tgt.name)+" WHERE "+
-		s.among(columnsOf(keys), tuples)+" LIMIT 1")
+	rows, err := s.txn.query(ctx, tgt.name, "SELECT '' FROM "+s.dialect.quote(tgt.name)+" WHERE "+
+		s.sql.among(columnsOf(keys), tuples)+" LIMIT 1")
 	return len(rows) == 0, err
 }
 
 // writeEachVersion stops at the first record that the server refuses.
-func (s *stream) writeEachVersion(ctx context.Context, tgt *target, list []change) ([]error, error) {
+func (s *streamWriter) writeEachVersion(ctx context.Context, tgt *target, list []change) ([]error, error) {
 	var statements []string
 	for _, c := range list {
 		more, err := s.versionSQL(tgt, c)
@@ -102,8 +102,8 @@ func (s *stream) writeEachVersion(ctx context.Context, tgt *target, list []chang
 		statements = append(statements, more...)
 	}
 	var cause error
-	undone, err := s.attempt(ctx, func() (bool, error) {
-		if cause = s.execAll(ctx, tgt.name, statements); s.db.judge(cause) == refused {
+	undone, err := s.txn.attempt(ctx, func() (bool, error) {
+		if cause = s.txn.execAll(ctx, tgt.name, statements); s.db.judge(cause) == refused {
 			return false, nil
 		}
 		return true, cause
@@ -121,38 +121,28 @@ func (s *stream) writeEachVersion(ctx context.Context, tgt *target, list []chang
 }
 
 // versionSQL returns the statements for one change.
-func (s *stream) versionSQL(tgt *target, c change) ([]string, error) {
+func (s *streamWriter) versionSQL(tgt *target, c change) ([]string, error) {
 	keys, fields, at := sourceFields(c.shape.keys), sourceFields(c.shape.fields), c.key[len(c.key)-2].Int()
-	before, err := s.hasKey(keys, c.key)
+	before, err := s.sql.hasKey(keys, c.key)
 	if err != nil || c.row == nil {
-		return []string{s.closeVersions(tgt.name, before, at)}, err
+		return []string{s.sql.closeVersions(tgt.name, before, at)}, err
 	}
 	present := slices.DeleteFunc(slices.Clone(fields), func(f field) bool { return isAbsent(c.row[f.at]) })
-	key, errKey := s.hasKey(keys, c.row)
-	equal, errEqual := s.hasValues(present, c.row)
-	values, err := s.valuesOrColumns(fields, c.row)
+	key, errKey := s.sql.hasKey(keys, c.row)
+	equal, errEqual := s.sql.hasValues(present, c.row)
+	values, err := s.sql.valuesOrColumns(fields, c.row)
 	if err := errors.Join(errKey, errEqual, err); err != nil {
 		return nil, err
 	}
-	table, now, end := s.dialect.quote(tgt.name), s.timeLiteral(at), s.timeLiteral(tables.EndOfTime)
+	table, now, end := s.dialect.quote(tgt.name), s.sql.timeLiteral(at), s.sql.timeLiteral(tables.EndOfTime)
 	from := fmt.Sprintf("(SELECT GREATEST(%[1]s, COALESCE(MAX(%[2]s), %[1]s)) millrace_since "+
 		"FROM %[3]s WHERE %[4]s) latest", now, tables.ValidTo, table, key)
 	if len(present) < len(fields) {
 		from += fmt.Sprintf(", (SELECT * FROM %s WHERE %s ORDER BY %s DESC LIMIT 1) former", table, before, tables.ValidTo)
 	}
 	return []string{
-		s.closeVersions(tgt.name, key+" AND ("+equal+") IS NOT TRUE", at),
-		s.insertInto(tgt.name, append(columnsOf(fields), tables.ValidFrom, tables.ValidTo)) + " SELECT " +
+		s.sql.closeVersions(tgt.name, key+" AND ("+equal+") IS NOT TRUE", at),
+		s.sql.insertInto(tgt.name, append(columnsOf(fields), tables.ValidFrom, tables.ValidTo)) + " SELECT " +
 			strings.Join(values, ",") + ", millrace_since, " + end + " FROM " + from + " WHERE millrace_since<" + end,
 	}, nil
-}
-
-// closeVersions returns the statement that ends the current versions that meet a condition.
-func (s *stream) closeVersions(table, condition string, at int64) string {
-	tick := "INTERVAL 1 MICROSECOND"
-	if s.postgres() {
-		tick = "INTERVAL '1 microsecond'"
-	}
-	return fmt.Sprintf("UPDATE %s SET %s=GREATEST(%s, %s + %s) WHERE %s=%s AND %s", s.dialect.quote(table), tables.ValidTo,
-		s.timeLiteral(at), tables.ValidFrom, tick, tables.ValidTo, s.timeLiteral(tables.EndOfTime), condition)
 }

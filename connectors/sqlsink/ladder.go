@@ -15,27 +15,9 @@ type rung struct {
 	sized bool
 }
 
-var pgLadder = map[string]rung{
-	"smallint": {"whole", 1, false}, "integer": {"whole", 2, false}, "bigint": {"whole", 3, false}, "numeric": {"whole", 4, false},
-	"real": {"float", 1, false}, "double precision": {"float", 2, false},
-	"character varying": {"text", 1, true}, "varchar": {"text", 1, true}, "text": {"text", 2, false},
-	"timestamp without time zone": {"timestamp", 1, true}, "timestamp": {"timestamp", 1, true},
-	"timestamp with time zone": {"instant", 1, true}, "timestamptz": {"instant", 1, true},
-	"time without time zone": {"time", 1, true}, "time": {"time", 1, true},
-	"bit": {"bit", 1, true},
-}
-
-var mysqlLadder = map[string]rung{
-	"tinyint": {"whole", 1, false}, "smallint": {"whole", 2, false}, "mediumint": {"whole", 3, false}, "int": {"whole", 4, false}, "bigint": {"whole", 5, false},
-	"decimal": {"whole", 6, false}, "float": {"float", 1, false}, "double": {"float", 2, false},
-	"char": {"text", 1, true}, "varchar": {"text", 2, true}, "tinytext": {"text", 3, false}, "text": {"text", 4, false}, "mediumtext": {"text", 5, false}, "longtext": {"text", 6, false},
-	"binary": {"bytes", 1, true}, "varbinary": {"bytes", 2, true}, "tinyblob": {"bytes", 3, false}, "blob": {"bytes", 4, false}, "mediumblob": {"bytes", 5, false}, "longblob": {"bytes", 6, false},
-	"datetime": {"datetime", 1, true}, "timestamp": {"timestamp", 1, true}, "time": {"time", 1, true}, "bit": {"bit", 1, true},
-}
-
 // wider returns the type that a column must get to hold what another type holds as well; false: it does already, or is of another kind, so that whoever
 // made it had a reason.
-func wider(ladder map[string]rung, have, want string) (string, bool) {
+func wider(d *traits, have, want string) (string, bool) {
 	h, w := tables.ParseType(have), tables.ParseType(want)
 	if h.Base == w.Base && (h.Base == "enum" || h.Base == "set") {
 		// Members are added behind those that are there: values are kept as their numbers.
@@ -52,18 +34,18 @@ func wider(ladder map[string]rung, have, want string) (string, bool) {
 		return h.Base + "(" + strings.Join(all, ",") + ")", grown
 	}
 	if h.Base == "date" && w.Base != "date" && timesOf(w.Base) == moments {
-		if _, postgres := ladder["integer"]; !postgres {
-			return "datetime" + w.Args(), true // MySQL's timestamp does not hold all dates
+		if d.wideDate != "" {
+			return d.wideDate + w.Args(), true
 		}
 		return want, true
 	}
-	hr, hok := ladder[h.Base]
-	wr, wok := ladder[w.Base]
+	hr, hok := d.ladder[h.Base]
+	wr, wok := d.ladder[w.Base]
 	if !hok || !wok {
 		return "", false
 	}
 	if hr.kind != wr.kind {
-		return acrossKinds(ladder, h, w, hr, wr)
+		return acrossKinds(d, h, w, hr, wr)
 	}
 	switch hd, wd := isDecimal(h), isDecimal(w); {
 	case hd != wd && hr.kind == "whole":
@@ -76,9 +58,9 @@ func wider(ladder map[string]rung, have, want string) (string, bool) {
 		t := tables.Type{Base: w.Base, N: whole + scale, S: scale}
 		return t.Base + t.Args(), whole > h.N-h.S || scale > h.S
 	case hr.kind == "whole" && h.Unsigned != w.Unsigned:
-		return wholeOfBoth(h, w, hr, wr)
+		return wholeOfBoth(d, h, w, hr, wr)
 	case slices.Contains([]string{"datetime", "timestamp", "instant", "time"}, hr.kind):
-		return want, fraction(ladder, want) > fraction(ladder, have)
+		return want, fraction(d, want) > fraction(d, have)
 	case hr.sized && wr.sized && hr.kind != "bit" && h.N != 0 && w.N != 0: // char and varchar, binary and varbinary
 		if wr.height < hr.height {
 			w.Base = h.Base
@@ -98,20 +80,15 @@ func wider(ladder map[string]rung, have, want string) (string, bool) {
 
 // acrossKinds widens integers for numbers with a fraction, and floats for decimals that have more digits than these.
 // Decimals were given their digits on purpose, and stay.
-func acrossKinds(ladder map[string]rung, h, w tables.Type, hr, wr rung) (string, bool) {
-	_, postgres := ladder["integer"]
-	double, any := "double", "decimal(65,30)"
-	if postgres {
-		double, any = "double precision", "numeric"
-	}
+func acrossKinds(d *traits, h, w tables.Type, hr, wr rung) (string, bool) {
 	switch {
 	case hr.kind == "whole" && wr.kind == "float" && !isDecimal(h):
 		if digits[h.Base] <= digits["int"] {
-			return double, true // which holds all of them
+			return d.double, true // which holds all of them
 		}
-		return any, true
-	case hr.kind == "float" && isDecimal(w) && postgres: // on MySQL no decimal holds all doubles
-		return any, w.N == 0 || w.N > 15
+		return d.anyNumber, true
+	case hr.kind == "float" && isDecimal(w) && tables.ParseType(d.anyNumber).N == 0: // a limited one lacks some doubles
+		return d.anyNumber, w.N == 0 || w.N > 15
 	}
 	return "", false
 }
@@ -124,7 +101,7 @@ func mayStay(have, wide string) bool {
 }
 
 // precisionOf says how exactly a column stores its values.
-func precisionOf(d dialect, c *column) tables.Precision {
+func precisionOf(d *traits, c *column) tables.Precision {
 	switch {
 	case c.typ.Base == "date":
 		return tables.Precision{Form: tables.Day}
@@ -133,9 +110,9 @@ func precisionOf(d dialect, c *column) tables.Precision {
 	case (c.typ.Base == "varchar" || c.typ.Base == "character varying") && c.typ.N > 0:
 		return tables.Precision{Form: tables.Varchar, Digits: c.typ.N}
 	case c.times == moments:
-		return tables.Precision{Form: tables.Moment, Digits: fraction(d.ladder(), c.text)}
+		return tables.Precision{Form: tables.Moment, Digits: fraction(d, c.text)}
 	case c.times == clocks:
-		return tables.Precision{Form: tables.Clock, Digits: fraction(d.ladder(), c.text)}
+		return tables.Precision{Form: tables.Clock, Digits: fraction(d, c.text)}
 	case c.typ.Base == "real" || c.typ.Base == "float":
 		return tables.Precision{Form: tables.Float32}
 	case c.kind == "float":
@@ -148,31 +125,17 @@ func precisionOf(d dialect, c *column) tables.Precision {
 	return tables.Precision{}
 }
 
-// bytesMax returns the size of a column that has one of MySQL's smaller text and blob types, else 0.
-func bytesMax(d dialect, c *column) int {
-	if _, mysql := d.(mysqlDialect); !mysql {
-		return 0
-	}
-	return map[string]int{
-		"tinytext": 1<<8 - 1, "text": 1<<16 - 1, "mediumtext": 1<<24 - 1,
-		"tinyblob": 1<<8 - 1, "blob": 1<<16 - 1, "mediumblob": 1<<24 - 1,
-	}[c.typ.Base]
-}
-
 // roomier is what takes the place of types of 255 bytes.
 var roomier = map[string]string{"tinytext": "text", "tinyblob": "blob"}
 
 func isDecimal(t tables.Type) bool { return t.Base == "numeric" || t.Base == "decimal" }
 
-// fraction is how many digits of a second a type has. Where none are given PostgreSQL has six, and MySQL none.
-func fraction(ladder map[string]rung, text string) int {
+// fraction is how many digits of a second a type has.
+func fraction(d *traits, text string) int {
 	if t := tables.ParseType(text); t.N > 0 || strings.Contains(text, "(") {
 		return t.N
 	}
-	if _, postgres := ladder["integer"]; postgres {
-		return 6
-	}
-	return 0
+	return d.fraction
 }
 
 // digits of the largest integers.
@@ -199,7 +162,7 @@ func decimalOfBoth(h, w tables.Type, want string) (string, bool) {
 }
 
 // wholeOfBoth is MySQL's integer that holds a signed and an unsigned one.
-func wholeOfBoth(h, w tables.Type, hr, wr rung) (string, bool) {
+func wholeOfBoth(d *traits, h, w tables.Type, hr, wr rung) (string, bool) {
 	if w.Unsigned && hr.height > wr.height {
 		return "", false
 	}
@@ -207,13 +170,10 @@ func wholeOfBoth(h, w tables.Type, hr, wr rung) (string, bool) {
 	if h.Unsigned && hr.height >= wr.height || w.Unsigned && wr.height >= hr.height {
 		need++
 	}
-	for base, r := range mysqlLadder {
+	for base, r := range d.ladder {
 		if r.kind == "whole" && r.height == need && base != "decimal" {
 			return base, true
 		}
 	}
 	return "decimal(20)", true
 }
-
-// Types is the table of types, for the reference page.
-var Types = tables.Types

@@ -2,6 +2,7 @@ package sqlsink
 
 import (
 	"fmt"
+	"strconv"
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
@@ -28,7 +29,8 @@ func TestFewChangesOfManyTables(t *testing.T) {
 			}
 		}
 	}
-	if n := len(k.db.(*pgDatabase).stages); n > stagesCheap {
+	const stages = "SELECT count(*)::text FROM pg_class WHERE relkind='r' AND relnamespace=pg_my_temp_schema()"
+	if n, _ := strconv.Atoi(askSession(t, k.db, stages)); n > stagesCheap {
 		t.Errorf("the sink has %d temporary tables", n)
 	}
 	x := tableOf("checked", "id", "int", "v", "text")

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -129,49 +131,44 @@ func (f *field) isGuessedDecimal() bool {
 	return f.from.Guessed && f.from.Family == record.FamilyDouble && isDecimal(f.to.typ) && f.to.typ.N > 0
 }
 
-// appendMoment writes text for a column of PostgreSQL's that holds dates.
-func appendMoment(dst []byte, f *field, b []byte, zeroNull bool) ([]byte, error) {
-	if plainMoment(b) && !zeroDated(b) {
-		return append(dst, b...), nil
+// timeOfDay reports whether a TIME of MySQL's, which may be negative or have up to 838 hours, is one of a day.
+func timeOfDay(b []byte) bool {
+	if len(b) == 0 || b[0] == '-' {
+		return false
 	}
-	t, err := record.ParseTime(b)
-	switch {
-	case errors.Is(err, record.ErrZeroDate):
-		return zeroDate(dst, f, string(b), zeroNull)
-	case errors.Is(err, record.ErrNoTime):
-		return appendEscaped(dst, b), nil // the server may know it
-	case err != nil:
-		return dst, err
-	case f.to.typ.Base == "date" && t.End == 0:
-		return record.AppendDay(dst, t.Day()), nil
-	}
-	return appendInstant(dst, t.Micros()), nil
+	hours, _, _ := bytes.Cut(b, []byte(":"))
+	return len(hours) <= 2 && (string(hours) < "24" || string(bytes.TrimRight(b, "0.")) == "24:00:")
 }
 
-// mysqlMoment writes text for a column of MySQL's that holds dates.
-func mysqlMoment(f field, b []byte) (any, error) {
-	if plainMoment(b) {
-		return string(b), nil
+// appendInstant writes PostgreSQL's own time, which has infinity and years BC.
+func appendInstant(dst []byte, us int64) []byte {
+	switch us {
+	case record.InfinityMax:
+		return append(dst, "infinity"...)
+	case record.InfinityMin:
+		return append(dst, "-infinity"...)
 	}
-	t, err := record.ParseTime(b)
-	switch {
-	case errors.Is(err, record.ErrZeroDate), errors.Is(err, record.ErrNoTime):
-		return string(b), nil // the server may know it
-	case err != nil:
-		return nil, err
+	t := time.UnixMicro(us).UTC()
+	if t.Year() > 0 {
+		from := len(dst)
+		dst = t.AppendFormat(dst, time.RFC3339Nano) // the one layout that package time does not interpret
+		dst[from+bytes.IndexByte(dst[from:], 'T')] = ' '
+		return append(dst[:len(dst)-len("Z")], "+00"...)
 	}
-	return mysqlInstant(f, t)
+	dst = fmt.Appendf(dst, "%04d", 1-t.Year())
+	return append(t.AppendFormat(dst, "-01-02 15:04:05.999999+00"), " BC"...)
 }
 
-func mysqlInstant(f field, t record.Time) (any, error) {
-	switch text := string(appendInstant(nil, t.Micros())); {
-	case t.End != 0:
-		return onlyText(f, text)
-	case strings.HasSuffix(text, " BC"):
-		return onlyText(f, "a year BC")
-	case f.to.typ.Base == "date":
-		return string(record.AppendDay(nil, t.Day())), nil
-	default:
-		return strings.TrimSuffix(text, "+00"), nil
+// errZeroDate is what becomes of MySQL's zero dates.
+var errZeroDate = errors.New("PostgreSQL does not support dates whose year, month or day is zero: set zero.dates=null, or make the column text")
+
+// appendFloat writes a float in its shortest exact form.
+func appendFloat(dst []byte, v float64, bits int) []byte {
+	switch {
+	case math.IsInf(v, 1):
+		return append(dst, "Infinity"...)
+	case math.IsInf(v, -1):
+		return append(dst, "-Infinity"...)
 	}
+	return strconv.AppendFloat(dst, v, 'g', -1, bits)
 }

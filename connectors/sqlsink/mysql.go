@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -51,14 +52,12 @@ func (mysqlDialect) checkColumns(src *record.Table) error {
 // checkMySQLName refuses what MySQL would write as a question mark, so that the column or table is never found again.
 func checkMySQLName(name string) error {
 	if strings.ContainsFunc(name, func(c rune) bool { return c > 0xFFFF }) {
-		return fmt.Errorf("the name %q has a character outside the Basic Multilingual Plane, which MySQL does not allow in names: rename it at the source, or in a transform (ReplaceField for columns, %s for tables)", name, TableFormat)
+		return fmt.Errorf("the name %q has a character outside the Basic Multilingual Plane, which MySQL does not allow in names: rename it at the source, or in a transform (ReplaceField for columns, %s for tables)", name, keyTableFormat)
 	}
 	return nil
 }
 
 func (mysqlDialect) atOnce(batch int) int { return batch }
-
-func (mysqlDialect) ladder() map[string]rung { return mysqlLadder }
 
 // declaration is the only form in which a type's text from a message goes into a statement: a word, sizes or quoted members, and the known
 // attributes. No member has \', which ends the text on servers that take a backslash for itself.
@@ -151,8 +150,8 @@ const indexBytes = innoDBKeyBytes - 128
 
 // tight implements dialect: of a long text only a pointer is in the row. A vector becomes bytes, for older servers lack
 // its type.
-func (mysqlDialect) tight(typ string, inKey bool, texts int) string {
-	t := tables.ParseType(typ)
+func (mysqlDialect) tight(typ string, keyOf *record.Table) string {
+	t, inKey := tables.ParseType(typ), keyOf != nil
 	if t.Base == "vector" && !inKey {
 		return "blob"
 	}
@@ -163,7 +162,7 @@ func (mysqlDialect) tight(typ string, inKey bool, texts int) string {
 	switch {
 	case width == 0:
 	case inKey:
-		if most := indexBytes / width / max(texts, 1); t.N > most {
+		if most := indexBytes / width / max(keyTexts(keyOf), 1); t.N > most {
 			return fmt.Sprintf("%s(%d)", t.Base, most)
 		}
 	case t.N*width < 256: // it would need as much
@@ -196,7 +195,7 @@ func (mysqlDialect) parse(u *url.URL, k settings) (connector, error) {
 		"sql_mode": "'STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO,NO_ENGINE_SUBSTITUTION'",
 	}
 	c.Logger = silent{}
-	return mysqlConnector{c, k, u.Hostname()}, nil
+	return mysqlConnector{conf: c, keys: k, host: u.Hostname()}, nil
 }
 
 // silent: the driver's own log lines say nothing that its errors do not.
@@ -208,6 +207,8 @@ type mysqlConnector struct {
 	conf *mysql.Config
 	keys settings
 	host string
+	// stream is set by forStream.
+	stream bool
 }
 
 func (m mysqlConnector) shown() string { return m.conf.Addr + "/" + m.conf.DBName }
@@ -225,7 +226,7 @@ func (m mysqlConnector) pool(of func(driver.Connector) driver.Connector) (*sql.D
 	}
 	conn, err := mysql.NewConnector(c)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", URL, err)
+		return nil, fmt.Errorf("%s: %w", keyURL, err)
 	}
 	if of != nil {
 		conn = of(conn)
@@ -252,7 +253,10 @@ func (m mysqlConnector) connect(ctx context.Context) (database, error) {
 		return nil, err
 	}
 	pool.SetConnMaxIdleTime(30 * time.Second) // before the server ends them
-	db := &mysqlDatabase{db: pool, conf: m.conf}
+	if m.stream {
+		pool.SetMaxOpenConns(3) // a transaction, the session for DDL, and catalog queries
+	}
+	db := &mysqlDatabase{mysqlConnector: m, db: pool}
 	if err := db.db.PingContext(ctx); err != nil {
 		_ = db.close()
 		return nil, retriableIf(db.judge(err) == passing, db.explain(err))
@@ -260,117 +264,56 @@ func (m mysqlConnector) connect(ctx context.Context) (database, error) {
 	return db, nil
 }
 
-var tlsKeys = clienttls.Keys{CA: SSLCA, Cert: SSLCert, Key: SSLKey}
+func (m *mysqlDatabase) forStream(ctx context.Context) (database, error) {
+	c := m.mysqlConnector
+	c.conf, c.stream = c.conf.Clone(), true
+	c.conf.ReadTimeout = 0 // statements may read or rewrite a whole table
+	c.conf.Params["foreign_key_checks"], c.conf.Params["lock_wait_timeout"] = "0", lockWaitSeconds
+	db, err := c.connect(ctx)
+	if err == nil {
+		_ = m.close()
+	}
+	return db, err
+}
+
+func (m mysqlConnector) forSweep() connector {
+	m.conf = m.conf.Clone()
+	m.conf.ReadTimeout = 0 // task.hang.timeout.ms still applies
+	return m
+}
+
+func (m mysqlConnector) open(ctx context.Context) (pool *sql.DB, server, database string, err error) {
+	if pool, err = m.pool(nil); err != nil {
+		return nil, "", "", err
+	}
+	if err := pool.PingContext(ctx); err != nil {
+		_ = pool.Close()
+		return nil, "", "", (&mysqlDatabase{mysqlConnector: m}).explain(err)
+	}
+	return pool, m.conf.Addr, m.conf.DBName, nil
+}
+
+var tlsKeys = clienttls.Keys{CA: keySSLCA, Cert: keySSLCert, Key: keySSLKey}
 
 // mysqlDatabase is a pool, which connects anew by itself.
 type mysqlDatabase struct {
-	db   *sql.DB
-	conf *mysql.Config
-	// ddl is the session of lockDDL, or nil.
+	mysqlConnector
+	db *sql.DB
+	// ddl is the session of lock, or nil.
 	ddl *sql.Conn
+	// outdated means that the next transaction must not use an idle session.
+	outdated atomic.Bool
 	// collation caches the result of binaryCollation.
 	collation string
 }
 
 func (m *mysqlDatabase) close() error { return m.db.Close() }
 
-func (m *mysqlDatabase) columns(ctx context.Context, table string) ([]column, error) {
-	// Columns that the server fills are VIRTUAL GENERATED or STORED GENERATED. DEFAULT_GENERATED ones have an expression as their default, such as CURRENT_TIMESTAMP.
-	rows, err := m.db.QueryContext(
-		ctx,
-		"SELECT column_name, column_type, column_key='PRI', column_comment<>'' OR extra<>'', extra LIKE '% GENERATED%', "+
-			"CONCAT(COALESCE(CONCAT(' COLLATE ',collation_name),''), IF(is_nullable='NO',' NOT NULL',' NULL'), "+
-			"CASE WHEN column_default IS NULL OR VERSION() LIKE '%MariaDB%' AND column_default='NULL' THEN '' WHEN VERSION() LIKE '%MariaDB%' OR data_type='bit' THEN CONCAT(' DEFAULT ',column_default) "+ // MariaDB has it as SQL
-			"ELSE CONCAT(' DEFAULT ',QUOTE(column_default)) END) "+
-			"FROM information_schema.columns WHERE table_schema=DATABASE() AND table_name=? ORDER BY ordinal_position",
-		table,
-	)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var out []column
-	for rows.Next() {
-		var c column
-		if err := rows.Scan(&c.name, &c.text, &c.key, &c.special, &c.generated, &c.attributes); err != nil {
-			return nil, err
-		}
-		out = append(out, c)
-	}
-	if err := rows.Err(); err != nil || len(out) == 0 {
-		return nil, err
-	}
-	var astray bool
-	err = m.db.QueryRowContext(ctx, "SELECT COUNT(DISTINCT index_name)>1 OR COUNT(sub_part)>0 FROM information_schema.statistics WHERE table_schema=DATABASE() AND table_name=? AND non_unique=0", table).Scan(&astray)
-	if err != nil && m.judge(err) == passing {
-		return nil, err
-	}
-	for i := range out {
-		out[i].astray = astray // not where the server can't tell
-	}
-	return out, nil
-}
+func (m *mysqlDatabase) renew() { m.outdated.Store(true) }
 
-// unique implements database: ON DUPLICATE KEY takes whatever index there is. Without one each update would add a row, and by another one rows would replace each other.
-func (m *mysqlDatabase) unique(ctx context.Context, table string, columns []string) (bool, error) {
-	args := []any{table}
-	for _, c := range columns {
-		args = append(args, strings.ToLower(c))
-	}
-	var n int
-	err := m.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM (SELECT index_name FROM information_schema.statistics WHERE table_schema=DATABASE() AND table_name=? AND non_unique=0 GROUP BY index_name "+
-		"HAVING SUM(sub_part IS NULL AND LOWER(column_name) IN (?"+strings.Repeat(",?", len(columns)-1)+"))=COUNT(*) AND COUNT(*)="+strconv.Itoa(len(columns))+") i", args...).Scan(&n)
-	return n > 0, err
-}
+func (*mysqlDatabase) checksForeignKeys() bool { return false }
 
-// parents implements database. It looks at this database only, for MariaDB opens each table that it looks at: 2,000 take 0.1 s.
-func (m *mysqlDatabase) parents(ctx context.Context) ([]string, error) {
-	rows, err := m.db.QueryContext(ctx, "SELECT DISTINCT referenced_table_name FROM information_schema.referential_constraints "+
-		"WHERE constraint_schema=DATABASE() AND unique_constraint_schema=DATABASE() AND delete_rule IN ('CASCADE','SET NULL','SET DEFAULT')")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var out []string
-	for rows.Next() {
-		var name string
-		if err := rows.Scan(&name); err != nil {
-			return nil, err
-		}
-		out = append(out, name)
-	}
-	return out, rows.Err()
-}
-
-// define implements database. In tables that it makes text compares by its bytes, as keys do in Kafka. To utf8mb4_bin "a" and "a " are one, so it is for servers that have nothing better.
-func (m *mysqlDatabase) define(ctx context.Context, statement string) error {
-	if strings.HasPrefix(statement, "CREATE TABLE") {
-		collation, err := m.binaryCollation(ctx)
-		if err != nil {
-			return err
-		}
-		statement += " COLLATE=" + collation
-	}
-	for attempt := 1; ; attempt++ {
-		_, err := m.db.ExecContext(ctx, statement)
-		me, ok := errors.AsType[*mysql.MySQLError](err)
-		switch {
-		case ok && me.Number == 1060: // the column is there
-			return nil
-		case ok && me.Number == 1213 && attempt < 5: // a deadlock with a task that creates the same table
-		default:
-			return err
-		}
-	}
-}
-
-func (m *mysqlDatabase) binaryCollation(ctx context.Context) (_ string, err error) {
-	if m.collation == "" {
-		err = m.db.QueryRowContext(ctx, "SELECT COALESCE(MAX(collation_name),'utf8mb4_bin') FROM "+
-			"information_schema.collations WHERE collation_name IN ('utf8mb4_0900_bin','utf8mb4_nopad_bin')").Scan(&m.collation)
-	}
-	return m.collation, err
-}
+func (*mysqlDatabase) foreignKeyFix() string { return "drop the foreign key" }
 
 func (m *mysqlDatabase) claim(ctx context.Context, o claim) (next int64, epoch uint64, err error) {
 	table := mysqlDialect{}.quote(o.table)
@@ -385,6 +328,13 @@ func (m *mysqlDatabase) claim(ctx context.Context, o claim) (next int64, epoch u
 }
 
 func (m *mysqlDatabase) begin(ctx context.Context) (transaction, error) {
+	if m.outdated.Swap(false) {
+		m.db.SetMaxIdleConns(0)
+		m.db.SetMaxIdleConns(2)
+	}
+	if m.stream { // the transaction outlives the call, and database/sql would roll it back with ctx
+		ctx = context.WithoutCancel(ctx)
+	}
 	tx, err := m.db.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -435,13 +385,13 @@ func (m *mysqlDatabase) unfit(err error) string {
 	}
 	switch number {
 	case 1070:
-		return "the key has more columns than the server allows: choose fewer with " + KeyMode + "=record_value and " + KeyFields
+		return "the key has more columns than the server allows: choose fewer with " + keyKeyMode + "=record_value and " + keyKeyFields
 	case 1071:
-		return "the key is longer than the server allows: choose other columns with " + KeyMode + "=record_value and " + KeyFields
+		return "the key is longer than the server allows: choose other columns with " + keyKeyMode + "=record_value and " + keyKeyFields
 	case 1117, 1118:
-		return "the table has more or larger columns than the server allows: leave some out with " + excludeFields + ", or create the table yourself"
+		return "the table has more or larger columns than the server allows: leave some out with " + keyExclude + ", or create the table yourself"
 	case 4161:
-		return "the server lacks the type of a column: create the table yourself, or leave the column out with " + excludeFields
+		return "the server lacks the type of a column: create the table yourself, or leave the column out with " + keyExclude
 	case 1059, 1166:
 		return "the server does not allow this name: change it in a transform (ReplaceField)"
 	}
@@ -470,7 +420,7 @@ func (m *mysqlDatabase) unfilled(err error, s *shape) bool {
 const beyond = "18446744073709551615"
 
 // updates are the assignments for a row that is there. ON DUPLICATE KEY takes the first that it finds by any unique index: where there are several, it must have the key.
-func (s *shape) updates() string {
+func updates(s *shape) string {
 	q := mysqlDialect{}.quote
 	keys := slices.DeleteFunc(slices.Clone(s.keys), func(f field) bool { return f.to.generated })
 	if len(keys) == 0 || !keys[0].to.astray {
@@ -693,7 +643,7 @@ func mysqlStatement(do action, tgt *target, s *shape, list []change) (string, []
 func insertAround(do action, tgt *target, s *shape) (head, tail string) {
 	q := mysqlDialect{}.quote
 	if do == doUpsert {
-		tail = " ON DUPLICATE KEY UPDATE " + s.updates()
+		tail = " ON DUPLICATE KEY UPDATE " + updates(s)
 	}
 	return "INSERT INTO " + q(tgt.name) + " (" + names(q, s.fields, ",", "%s") + ") VALUES ", tail
 }
@@ -715,11 +665,11 @@ func matches(keys []field) string {
 	return strings.Join(parts, " AND ")
 }
 
-// names lists fields' columns, each in the form given.
-func names(quote func(string) string, fields []field, between, form string) string {
-	parts := make([]string, len(fields))
-	for i, f := range fields {
-		parts[i] = fmt.Sprintf(form, quote(f.to.name))
+// beginSlice implements database. With REPEATABLE READ, slices would lock the gaps that the others insert into.
+func (m *mysqlDatabase) beginSlice(ctx context.Context) (transaction, error) {
+	tx, err := m.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
+		return nil, err
 	}
-	return strings.Join(parts, between)
+	return &mysqlTransaction{db: m, tx: tx}, nil
 }

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -17,70 +15,12 @@ import (
 // an invalid row, and only warns. So each statement has a savepoint. At any warning or error the sink goes back to it,
 // and INSERT writes the rows or finds the guilty ones.
 
-// The number of rows in one LOAD DATA begins at loadLeast, and follows the server's speed. Fewer rows are not worth
-// the checks. Galera can commit in the middle of a statement with more than 10,000.
-const loadLeast, loadMost = 500, 5000
+// The number of rows in one LOAD DATA begins at loadLeast, and follows the server's speed.
+// Galera can commit in the middle of a statement with more than 10,000.
+const loadMost = 5000
 
 // loadPace is how long a statement should take at most. It may lock the table's AUTO_INCREMENT for so long.
 const loadPace = 500 * time.Millisecond
-
-// loading is what the sink remembers of LOAD DATA into a table.
-type loading struct {
-	// insert and replace say when to try again after the table or its rows did not suit.
-	insert, replace guess
-	rows            int    // of the next statement
-	reported        string // the last reason for INSERT in the log
-}
-
-// unloaded is the reason why INSERT must write some rows. The transaction can go on.
-type unloaded string
-
-func (u unloaded) Error() string { return string(u) }
-
-// load writes the first changes of a list with LOAD DATA where that gives the same result as INSERT, and returns their
-// number.
-func (t *task) load(ctx context.Context, tx transaction, tgt *target, list []change) (int, error) {
-	m, ok := tx.(*mysqlTransaction)
-	if !ok || len(list) < loadLeast || !t.v.Bool(LoadData) {
-		return 0, nil
-	}
-	if end := slices.IndexFunc(list, func(c change) bool { return !c.joins(list[0]) }); end >= 0 {
-		list = list[:end]
-	}
-	do := t.actionFor(list[0])
-	if len(list) < loadLeast || do != doInsert && do != doUpsert {
-		return 0, nil
-	}
-	again := &tgt.loading.insert
-	replace := do == doUpsert && !allFresh(list) || !again.due()
-	if replace {
-		if again = &tgt.loading.replace; do == doInsert || !again.due() {
-			return 0, nil
-		}
-		if err := t.look(ctx); err != nil {
-			return 0, err
-		}
-	}
-	// REPLACE would delete the rows that refer to a parent's, if only until the sink undoes it.
-	n, err := 0, error(unloaded("a foreign key refers to the table"))
-	if !replace || !t.parents[strings.ToLower(tgt.name)] {
-		n, err = m.load(ctx, tgt, list, replace)
-	}
-	if err == nil {
-		*again = guess{}
-		return n, nil
-	}
-	again.wrong() // also if the transaction is lost: a proxy may hang up on each LOAD DATA
-	why, ok := errors.AsType[unloaded](err)
-	if !ok {
-		return 0, t.failure(do.String()+" "+tgt.name, err)
-	}
-	if tgt.loading.reported != string(why) {
-		tgt.loading.reported = string(why)
-		t.tc.Logger.Info("writing with INSERT, which is slower than LOAD DATA", "table", tgt.name, "reason", string(why))
-	}
-	return n, nil
-}
 
 // load returns the number of rows that it has written, also with an error of the type unloaded.
 func (m *mysqlTransaction) load(ctx context.Context, tgt *target, list []change, replace bool) (int, error) {

@@ -36,13 +36,13 @@ func many(op record.Op, first int, v string) (events []*record.ChangeEvent) {
 // loads puts the events, and checks the sink's reason for INSERT. Without a reason, LOAD DATA must have run.
 func loads(t *testing.T, k *task, reason string, events []*record.ChangeEvent) {
 	t.Helper()
-	for _, tgt := range k.tables {
+	for _, tgt := range k.topics.schema.tables {
 		tgt.loading = loading{}
 	}
 	if err := put(t, k, events...); err != nil {
 		t.Fatal(err)
 	}
-	for _, tgt := range k.tables {
+	for _, tgt := range k.topics.schema.tables {
 		l := tgt.loading
 		if !strings.Contains(l.reported, reason) || reason == "" && (l.reported != "" || l.rows == 0) {
 			t.Fatalf("%+v, want the reason %q", l, reason)
@@ -158,7 +158,7 @@ func TestLoadIntoOtherTypes(t *testing.T) {
 				events[0].After[1] = v.is
 				results := map[string]bool{}
 				for name, k := range by {
-					if tgt := k.tables[name]; tgt != nil {
+					if tgt := k.topics.schema.tables[name]; tgt != nil {
 						tgt.loading = loading{}
 					}
 					failed := put(t, k, events...) != nil
@@ -378,8 +378,8 @@ func TestLoadDeadlock(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := s.value(t, "SELECT CONCAT(SUM(v LIKE 'b%'), ' ', (SELECT next_offset FROM millrace_offsets)) FROM orders")
-		if got != "500 500" || k.tables["orders"].loading.replace.step == 0 {
-			t.Errorf("changed rows and offset: %s; %+v", got, k.tables["orders"].loading)
+		if got != "500 500" || k.topics.schema.tables["orders"].loading.replace.step == 0 {
+			t.Errorf("changed rows and offset: %s; %+v", got, k.topics.schema.tables["orders"].loading)
 		}
 	})
 }

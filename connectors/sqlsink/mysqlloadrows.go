@@ -48,8 +48,6 @@ func formOf(c *column) loadForm {
 	return notLoaded
 }
 
-func notNull(c *column) bool { return strings.Contains(c.attributes, " NOT NULL") }
-
 // loadColumns returns the end of a LOAD DATA for rows of a shape, or an unloaded.
 func loadColumns(tgt *target, s *shape) (string, error) {
 	for i := range tgt.read {

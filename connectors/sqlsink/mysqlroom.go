@@ -2,7 +2,6 @@ package sqlsink
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -12,8 +11,8 @@ import (
 
 const innoDBKeyBytes = 3072
 
-// boundKey shares the room in MySQL's index among the key's long columns.
-func boundKey(src *record.Table) {
+// adapt shares the room in MySQL's index among the key's long columns.
+func (mysqlDialect) adapt(src *record.Table, _ string, _ bool) {
 	var unbounded []*record.Column
 	for _, at := range src.Key {
 		c := &src.Columns[at]
@@ -27,13 +26,12 @@ func boundKey(src *record.Table) {
 		base := tables.ParseType(c.Type).Base
 		c.Type = fmt.Sprintf("%s(%d)", base, room/characterBytes[base])
 	}
-	texts := keyTexts(src)
-	if keyBytes(src)+8*(len(src.Key)-texts) <= innoDBKeyBytes {
+	if keyBytes(src)+8*(len(src.Key)-keyTexts(src)) <= innoDBKeyBytes {
 		return
 	}
 	for _, at := range src.Key {
 		typ, _ := mysqlDialect{}.typeOf(&src.Columns[at], true)
-		if tight := (mysqlDialect{}).tight(typ, true, texts); tight != typ {
+		if tight := (mysqlDialect{}).tight(typ, src); tight != typ {
 			src.Columns[at].Type = tight
 		}
 	}
@@ -63,21 +61,9 @@ func keyTexts(src *record.Table) (texts int) {
 	return texts
 }
 
-// withLongTexts gives the texts outside the key types that MySQL can store outside the row.
-func withLongTexts(src *record.Table) *record.Table {
-	out := *src
-	out.Columns = slices.Clone(src.Columns)
-	for i := range out.Columns {
-		text, _ := mysqlDialect{}.typeOf(&out.Columns[i], false)
-		if fillsRow(text) && !slices.Contains(src.Key, i) {
-			out.Columns[i].Type = "text"
-		}
+func (mysqlDialect) outOfRow(text string) string {
+	if typ := tables.ParseType(text); characterBytes[typ.Base] == 4 && typ.N > 10 {
+		return "text"
 	}
-	return &out
-}
-
-// fillsRow reports whether MySQL's text holds the values of a type, and needs less room in the row.
-func fillsRow(text string) bool {
-	typ := tables.ParseType(text)
-	return characterBytes[typ.Base] == 4 && typ.N > 10
+	return text
 }

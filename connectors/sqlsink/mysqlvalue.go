@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -144,4 +145,32 @@ func integer(b []byte) (any, bool) {
 	}
 	n, err := strconv.ParseUint(digits, 10, 64)
 	return n, err == nil
+}
+
+// mysqlMoment writes text for a column of MySQL's that holds dates.
+func mysqlMoment(f field, b []byte) (any, error) {
+	if plainMoment(b) {
+		return string(b), nil
+	}
+	t, err := record.ParseTime(b)
+	switch {
+	case errors.Is(err, record.ErrZeroDate), errors.Is(err, record.ErrNoTime):
+		return string(b), nil // the server may know it
+	case err != nil:
+		return nil, err
+	}
+	return mysqlInstant(f, t)
+}
+
+func mysqlInstant(f field, t record.Time) (any, error) {
+	switch text := string(appendInstant(nil, t.Micros())); {
+	case t.End != 0:
+		return onlyText(f, text)
+	case strings.HasSuffix(text, " BC"):
+		return onlyText(f, "a year BC")
+	case f.to.typ.Base == "date":
+		return string(record.AppendDay(nil, t.Day())), nil
+	default:
+		return strings.TrimSuffix(text, "+00"), nil
+	}
 }

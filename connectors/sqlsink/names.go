@@ -6,69 +6,54 @@ import (
 
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
 )
 
-// PostgreSQL's tables are called SCHEMA.TABLE or TABLE in a config, in errors and in maps here.
-// Where a point is part of a name, the name stands in quotes, as in SQL: "v1.orders". So a point
-// that a source's table has in its name can't lead into another schema.
-
-// namePart is a name as it stands between points.
-func namePart(name string) string {
-	if !strings.ContainsAny(name, `."`) {
-		return name
-	}
-	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
+// nameFormat makes the names of targets. The points of a topic's name separate, as with the JDBC
+// sinks; those of a database's or a table's do not.
+type nameFormat struct {
+	namer tables.Namer
+	// underscores replace the points of a topic's name.
+	underscores bool
 }
 
-// splitName takes SCHEMA.TABLE apart; an empty schema: there is none.
-func splitName(name string) (schema, table string) {
-	if !strings.Contains(name, `"`) {
-		if schema, table, ok := strings.Cut(name, "."); ok {
-			return schema, table
-		}
-		return "", name
-	}
-	var b strings.Builder
-	quoted, cut := false, false
-	for i := 0; i < len(name); i++ {
-		switch c := name[i]; {
-		case c == '"' && quoted && i+1 < len(name) && name[i+1] == '"':
-			b.WriteByte(c)
-			i++
-		case c == '"':
-			quoted = !quoted
-		case c == '.' && !quoted && !cut:
-			schema, cut = b.String(), true
-			b.Reset()
-		default:
-			b.WriteByte(c)
-		}
-	}
-	return schema, b.String()
+func nameFormatOf(config map[string]string, v configdef.Values, d dialect) nameFormat {
+	format, underscores := naming(config, v)
+	part := func(name string) string { return d.join("", name) }
+	return nameFormat{tables.Namer{Format: format, Routes: tables.RoutesOf(v), Part: part}, underscores}
 }
 
-// namer makes the names of targets. The points of a topic's name separate, as with the JDBC sinks;
-// those of a database's or a table's do not.
-func namer(format string, v configdef.Values, d dialect) tables.Namer {
-	n := tables.Namer{Format: format, Routes: tables.RoutesOf(v)}
-	if _, postgres := d.(pgDialect); postgres {
-		n.Part = namePart
+func (n *nameFormat) name(src *record.Table, topic string) string {
+	if n.underscores {
+		topic = strings.ReplaceAll(topic, ".", "_")
 	}
-	return n
+	return n.namer.Name(src, topic)
 }
 
-// unquoted reports whether a JDBC sink with this config would not quote names. PostgreSQL has then
-// put the names of that sink's tables into lower case.
-func unquoted(config map[string]string, v configdef.Values, d dialect) bool {
-	_, postgres := d.(pgDialect)
-	_, debezium := naming(config, v)
-	return postgres && (strings.EqualFold(v.String("quote.sql.identifiers"), "never") ||
-		debezium && !strings.EqualFold(v.String("quote.identifiers"), "true"))
+// tableNamer finds the target of a source's table.
+type tableNamer struct {
+	*session
+	nameFormat
+	owners *tables.Owners
+	// unquoted is true if a JDBC sink with this config would not quote names, so that the server has
+	// put its tables' names into lower case. spellings are the names that were found.
+	unquoted  bool
+	spellings map[string]string
+	// foldsNames is true if the server ignores the case of tables' names.
+	foldsNames bool
+}
+
+func newTableNamer(ctx context.Context, s *session) *tableNamer {
+	t := &tableNamer{session: s, nameFormat: nameFormatOf(s.tc.Config, s.v, s.dialect), foldsNames: s.db.foldsNames(ctx)}
+	t.owners = tables.NewOwners(s.tc, TableFormat, t.namer.Format)
+	t.unquoted = !s.traits.foldsCase && (strings.EqualFold(s.v.String("quote.sql.identifiers"), "never") ||
+		t.underscores && !strings.EqualFold(s.v.String("quote.identifiers"), "true"))
+	return t
 }
 
 // existing returns the name in lower case if the config does not quote names, and only that table
 // exists. Otherwise it returns the name.
-func (t *task) existing(ctx context.Context, name string) (string, error) {
+func (t *tableNamer) existing(ctx context.Context, name string) (string, error) {
 	if !t.unquoted {
 		return name, nil
 	}
@@ -95,8 +80,15 @@ func (t *task) existing(ctx context.Context, name string) (string, error) {
 	return name, nil
 }
 
-// foldsNames reports whether the server ignores the case of tables' names. A server that cannot tell does not.
-func (m *mysqlDatabase) foldsNames(ctx context.Context) bool {
-	var mode int
-	return m.db.QueryRowContext(ctx, "SELECT @@lower_case_table_names").Scan(&mode) == nil && mode != 0
+// targetName returns the table for the rows of a record, unless it belongs to another topic.
+func (t *tableNamer) targetName(ctx context.Context, r *record.Record, src *record.Table) (string, error) {
+	name, err := t.existing(ctx, t.name(src, r.Topic))
+	if err != nil {
+		return "", err
+	}
+	owned := name
+	if t.foldsNames {
+		owned = strings.ToLower(name)
+	}
+	return name, t.owners.Claim(ctx, owned, r, src)
 }

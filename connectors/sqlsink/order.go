@@ -24,9 +24,9 @@ type run struct {
 }
 
 // mixes reports whether what is pending is written in another order than it was done at the source.
-func (t *task) mixes() bool {
-	for _, p := range t.pending {
-		if p.replaced || p.deletes && p.writes || len(t.order) > 1 {
+func (t *topicSink) mixes() bool {
+	for _, p := range t.changes.pending {
+		if p.replaced || p.deletes && p.writes || len(t.changes.order) > 1 {
 			return true
 		}
 	}
@@ -38,16 +38,16 @@ const lookAge = time.Minute
 
 // cuts are the positions in the batch where the source's order counts: where deletes that the server carries on to other rows follow other changes, or the other way round. Otherwise a row
 // that had left its parent would go with it, and come back without its own children. What is only inserted was not there to go.
-func (t *task) cuts(ctx context.Context) (cuts []int, err error) {
+func (t *topicSink) cuts(ctx context.Context) (cuts []int, err error) {
 	if t.mode == doInsert || len(t.runs) < 2 || !slices.ContainsFunc(t.runs, func(r run) bool { return r.from != nil }) {
 		return nil, nil
 	}
-	if err := t.look(ctx); err != nil {
+	if err := t.writer.look(ctx); err != nil {
 		return nil, err
 	}
 	before := false
 	for i, r := range t.runs {
-		carries := r.from != nil && t.parents[strings.ToLower(r.from.name)]
+		carries := r.from != nil && t.writer.parents[strings.ToLower(r.from.name)]
 		if i > 0 && carries != before {
 			cuts = append(cuts, r.at)
 		}
@@ -56,31 +56,8 @@ func (t *task) cuts(ctx context.Context) (cuts []int, err error) {
 	return cuts, nil
 }
 
-// look asks for the parents if it is time. A server that can't tell, or not in good time, has none.
-func (t *task) look(ctx context.Context) error {
-	if time.Since(t.looked) <= lookAge {
-		return nil
-	}
-	short, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	names, err := t.db.parents(short)
-	if err != nil && (ctx.Err() != nil || short.Err() == nil && t.db.judge(err) == passing) {
-		return t.failure("cannot read foreign keys", err)
-	}
-	t.looked = time.Now()
-	if err != nil {
-		t.tc.Logger.Warn("cannot read the target's foreign keys; a cascading delete may run before earlier changes of other tables", "err", err)
-		return nil
-	}
-	t.parents = make(map[string]bool, len(names))
-	for _, name := range names {
-		t.parents[strings.ToLower(name)] = true
-	}
-	return nil
-}
-
 // clashes reports whether rows were refused because of others, by a unique index or a foreign key. Then the order may be to blame: where two rows change places in a unique index, say, only what the source
 // did in between makes way.
-func (t *task) clashes(err error) bool {
+func (t *topicSink) clashes(err error) bool {
 	return slices.ContainsFunc(connectors.Blamed(err), func(b *connectors.RecordError) bool { return t.db.clash(b.Err) })
 }

@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,7 +38,7 @@ func TestDeletesThatCascade(t *testing.T) {
 			}
 			if table == "later" { // as many are made, once the first load is done
 				s.exec(t, "ALTER TABLE later ADD "+key+" ON DELETE CASCADE")
-				k.looked = k.looked.Add(-lookAge)
+				k.topics.writer.looked = k.topics.writer.looked.Add(-lookAge)
 			}
 			if err := put(t, k, row(record.OpUpdate, 3, record.Int(2)), row(record.OpDelete, 1, record.Null())); err != nil {
 				t.Errorf("%s: %v", table, err)
@@ -74,7 +75,7 @@ func TestCuts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, err := k.cuts(t.Context()); err != nil || !slices.Equal(got, []int{2, 6, 8}) {
+	if got, err := k.topics.cuts(t.Context()); err != nil || !slices.Equal(got, []int{2, 6, 8}) {
 		t.Errorf("%v, %v", got, err)
 	}
 	if err := k.Flush(t.Context()); err != nil {
@@ -131,12 +132,8 @@ func TestUniqueBeside(t *testing.T) {
 		if err := put(t, k, ev(simple(), record.OpCreate, 1, "a")); err != nil {
 			t.Fatal(err)
 		}
-		shape, err := k.fit(t.Context(), k.tables["orders"], simple())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := shape.updates(); got != "`id`=VALUES(`id`),`v`=VALUES(`v`)" {
-			t.Errorf("%s: %s", s.kind, got)
+		if k.topics.schema.tables["orders"].read[0].astray {
+			t.Errorf("%s: the sink guards its upserts against another index", s.kind)
 		}
 	}
 }
@@ -205,27 +202,22 @@ func TestSilentSession(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer tx.rollback()
-		if mine, err := tx.store(t.Context(), k.claim(tp0, 0), 7); !mine || err != nil {
+		if mine, err := tx.store(t.Context(), k.topics.offsets.claim(tp0, 0), 7); !mine || err != nil {
 			t.Fatal(mine, err)
 		}
-		var ends, soon string
-		switch tx := tx.(type) {
-		case *mysqlTransaction:
-			if err = tx.tx.QueryRowContext(t.Context(), "SELECT @@wait_timeout").Scan(&ends); err == nil {
-				_, err = tx.tx.ExecContext(t.Context(), "SET wait_timeout=1")
-			}
-			soon = "60"
-		case *pgTransaction:
-			if err = tx.tx.QueryRow(t.Context(), "SELECT concat_ws(' ', current_setting('idle_in_transaction_session_timeout'), current_setting('tcp_keepalives_idle'), current_setting('tcp_keepalives_interval'), current_setting('tcp_keepalives_count'))").Scan(&ends); err == nil {
-				_, err = tx.tx.Exec(t.Context(), "SET idle_in_transaction_session_timeout='1s'")
-			}
-			soon = "1min 15 5 6"
+		query, want, shorten := "SELECT @@wait_timeout", "60", "SET wait_timeout=1"
+		if s.kind == "postgres" {
+			query = "SELECT concat_ws(' ', current_setting('idle_in_transaction_session_timeout'), " +
+				"current_setting('tcp_keepalives_idle'), current_setting('tcp_keepalives_interval'), " +
+				"current_setting('tcp_keepalives_count'))"
+			want, shorten = "1min 15 5 6", "SET idle_in_transaction_session_timeout='1s'"
 		}
-		if err != nil || ends != soon {
-			t.Fatalf("the session's limits are %s, want %s: %v", ends, soon, err)
+		limits, err := tx.query(t.Context(), query)
+		if err = errors.Join(err, tx.exec(t.Context(), shorten)); err != nil || limits[0][0] != want {
+			t.Fatalf("the session's limits are %s, want %s: %v", limits, want, err)
 		}
 		s.sink(t, 2) // waits for the lock
-		if _, err := tx.store(t.Context(), k.claim(tp0, 0), 8); err == nil || k.db.judge(err) != passing {
+		if _, err := tx.store(t.Context(), k.topics.offsets.claim(tp0, 0), 8); err == nil || k.db.judge(err) != passing {
 			t.Errorf("what the sink hears if it was only slow: %v, want an error that may pass", err)
 		}
 	})

@@ -17,7 +17,7 @@ import (
 //	slice 0: write ──► offsets, commit
 //	slice 1: write ──► wait ─────────► keys that slice 0 has too, offsets, commit
 //
-// A slice that meets an error rolls back, as do those after it. Flush then writes the rest with one connection.
+// A slice that meets an error rolls back, as do those after it. The task then writes the rest with one connection.
 
 // sliceLeast is the least number of records that is worth a transaction of its own.
 const sliceLeast = 500
@@ -37,8 +37,7 @@ var (
 
 // parallel is what a task keeps for writing slices.
 type parallel struct {
-	connector connector
-	further   []database // the connections beside the task's own
+	further []database // the connections beside the task's own
 	// connect and write say when to try again after a failure.
 	connect, write guess
 	reported       string // the last reason for fewer connections in the log
@@ -54,8 +53,8 @@ func (p *parallel) close() (err error) {
 
 // writeSlices commits as much of the batch as goes in parallel, and reports whether that was all. Otherwise the rest is
 // pending.
-func (t *task) writeSlices(ctx context.Context) (all bool, err error) {
-	n := min(int(t.v.Int(ConnectionsMax)), len(t.batch)/sliceLeast)
+func (t *topicSink) writeSlices(ctx context.Context) (all bool, err error) {
+	n := min(int(t.v.Int(ConnectionsMax)), len(t.changes.batch)/sliceLeast)
 	if n < 2 || !t.parallel.write.due() {
 		return false, nil
 	}
@@ -76,7 +75,7 @@ func (t *task) writeSlices(ctx context.Context) (all bool, err error) {
 	}
 	running.Wait()
 	for _, s := range list {
-		s.teach(t.pending)
+		s.teach(t.changes.pending)
 	}
 	for i, s := range list {
 		if s.err != nil {
@@ -88,11 +87,11 @@ func (t *task) writeSlices(ctx context.Context) (all bool, err error) {
 }
 
 // connections returns at most n connections, with the task's own first.
-func (t *task) connections(ctx context.Context, n int) []database {
+func (t *topicSink) connections(ctx context.Context, n int) []database {
 	p := &t.parallel
 	for len(p.further) < n-1 && p.connect.due() {
 		short, cancel := context.WithTimeout(ctx, connectWithin)
-		db, err := p.connector.connect(short)
+		db, err := t.connector.connect(short)
 		if err == nil && short.Err() != nil {
 			_, err = db.close(), short.Err()
 		}
@@ -108,7 +107,7 @@ func (t *task) connections(ctx context.Context, n int) []database {
 }
 
 // fewer logs a reason for not using all connections, unless it was the last one too.
-func (t *task) fewer(why string) {
+func (t *topicSink) fewer(why string) {
 	if t.parallel.reported != why {
 		t.parallel.reported = why
 		t.tc.Logger.Info("writing with fewer connections than "+ConnectionsMax+" allows", "reason", why)
@@ -116,24 +115,24 @@ func (t *task) fewer(why string) {
 }
 
 // resume leaves the records pending that no slice has committed. If the batch is put again, the others are passed over.
-func (t *task) resume(ctx context.Context, committed []*slice, failed *slice) error {
+func (t *topicSink) resume(ctx context.Context, committed []*slice, failed *slice) error {
 	t.parallel.write.wrong()
 	if !failed.begun {
 		_ = t.parallel.close() // the next batch takes as many as it can get
 	}
 	for _, s := range committed {
-		maps.Copy(t.known, s.offsets)
-		maps.Copy(t.behind, s.offsets)
+		maps.Copy(t.offsets.known, s.offsets.next)
+		maps.Copy(t.offsets.behind, s.offsets.next)
 	}
 	if failed.committing && t.db.judge(failed.err) != gaveWay {
-		t.unsure = true
+		t.offsets.unsure = true
 		return t.failure("cannot commit", failed.err)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	t.fewer(failed.err.Error())
-	return t.retake(ctx, 0, len(t.batch))
+	return t.retake(ctx, 0, len(t.changes.batch))
 }
 
 // run writes and commits the slice, or leaves the reason in err.
@@ -164,7 +163,7 @@ func (s *slice) transact(ctx context.Context) error {
 	if err := s.writeAll(ctx, tx, s.late); err != nil {
 		return err
 	}
-	if err := s.store(ctx, tx); err != nil {
+	if err := s.offsets.store(ctx, tx); err != nil {
 		return err
 	}
 	s.committing = true
@@ -173,7 +172,7 @@ func (s *slice) transact(ctx context.Context) error {
 
 func (s *slice) writeAll(ctx context.Context, tx transaction, tables []*pending) error {
 	for _, p := range tables {
-		if guilty, err := s.write(ctx, tx, p); err != nil || len(guilty) > 0 {
+		if guilty, err := s.writer.write(ctx, tx, p); err != nil || len(guilty) > 0 {
 			return cmp.Or(err, errRefusedRows)
 		}
 	}

@@ -96,8 +96,8 @@ func TestSlicesCommitStatesOfTheSource(t *testing.T) {
 				t.Errorf("at offset %d the target had %+v, and the source %+v", next, got, want)
 			}
 		}
-		if err := rows.Err(); err != nil || k.parallel.reported != "" {
-			t.Fatal(err, k.parallel.reported)
+		if err := rows.Err(); err != nil || k.topics.parallel.reported != "" {
+			t.Fatal(err, k.topics.parallel.reported)
 		}
 		s.shows(t, "SELECT COUNT(*) FROM states", batches*connections)
 		s.shows(t, storedOffset, len(source.states))
@@ -188,7 +188,7 @@ func TestSliceWithRefusedRow(t *testing.T) {
 		s.exec(t, "UPDATE orders SET v='seen'")
 		mustPutAll(t, k, records[:10])
 		s.shows(t, storedOffset, sliceLeast)
-		k.parallel.write = guess{}
+		k.topics.parallel.write = guess{}
 		mustPutAll(t, k, slices.Delete(records, bad, bad+1))
 		s.shows(t, storedOffset, 3*sliceLeast)
 		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='seen'", sliceLeast)
@@ -239,8 +239,8 @@ func TestSliceCommitWithoutAnswer(t *testing.T) {
 	patient(t)
 	servers(t, func(t *testing.T, s server) {
 		k := s.sink(t, 1, ConnectionsMax, "3")
-		second := k.connections(t.Context(), 3)[1]
-		k.parallel.further[0] = hooked{database: second, committed: func() error { return errors.New("connection reset") }}
+		second := k.topics.connections(t.Context(), 3)[1]
+		k.topics.parallel.further[0] = hooked{database: second, committed: func() error { return errors.New("connection reset") }}
 		records := backlog(simple(), 0, 3, "v")
 		if err := putAll(t, k, records); !connectors.IsRetriable(err) {
 			t.Fatalf("%v, want an error that may pass", err)
@@ -290,13 +290,13 @@ func TestSliceGivesWay(t *testing.T) {
 		records := backlog(table, 1, 2, "v")
 		records[0].Value = change(record.OpUpdate, "0.5", "first")
 		records[sliceLeast].Value = change(record.OpUpdate, "0.50", "last")
-		second := k.connections(t.Context(), 2)[1]
+		second := k.topics.connections(t.Context(), 2)[1]
 		written := make(chan struct{})
-		k.parallel.further[0] = telling{second, written}
+		k.topics.parallel.further[0] = telling{second, written}
 		k.db = hooked{database: k.db, begins: func() { <-written }}
 		mustPutAll(t, k, records)
-		if k.parallel.reported != errNoTurn.Error() {
-			t.Errorf("the reason is %q", k.parallel.reported)
+		if k.topics.parallel.reported != errNoTurn.Error() {
+			t.Errorf("the reason is %q", k.topics.parallel.reported)
 		}
 		s.shows(t, "SELECT v FROM orders WHERE id=0.5", "last")
 		s.shows(t, "SELECT COUNT(*) FROM orders", 2*sliceLeast-1)
@@ -334,10 +334,10 @@ func TestSlicesKeepDeleteBeforeInsert(t *testing.T) {
 		records[0].Value = change(record.OpCreate, "0.5", "first")
 		records[sliceLeast].Value = change(record.OpDelete, "0.5", "first")
 		records[sliceLeast+1].Value = change(record.OpCreate, "0.50", "last")
-		second := k.connections(t.Context(), 2)[1]
+		second := k.topics.connections(t.Context(), 2)[1]
 		first := make(chan struct{})
 		k.db = hooked{database: k.db, committed: func() error { close(first); return nil }}
-		k.parallel.further[0] = hooked{database: second, begins: func() { <-first }}
+		k.topics.parallel.further[0] = hooked{database: second, begins: func() { <-first }}
 		mustPutAll(t, k, records)
 		s.shows(t, "SELECT MAX(v) FROM orders WHERE id=0.5", "last")
 	})
@@ -384,7 +384,7 @@ func TestSlicesNeedIndependentRows(t *testing.T) {
 				k := s.sink(t, 1, ConnectionsMax, "2")
 				mustPutAll(t, k, backlog(simple(), 0, 2, "v"))
 				s.shows(t, "SELECT COUNT(*) FROM orders", 2*sliceLeast)
-				why, alone := k.parallel.reported, len(k.parallel.further) == 0
+				why, alone := k.topics.parallel.reported, len(k.topics.parallel.further) == 0
 				if !strings.Contains(why, c.reason) || alone != (c.reason != "") || !alone && why != "" {
 					t.Errorf("alone: %t, reason %q, want %q", alone, why, c.reason)
 				}
@@ -402,16 +402,16 @@ func TestSlicesWithoutTheirConnections(t *testing.T) {
 	_, at, _ := strings.Cut(s.url, "@")
 	k := s.sink(t, 1, ConnectionsMax, "3", URL, "postgres://"+user+":p@"+at)
 	mustPutAll(t, k, backlog(table, 0, 3, "v"))
-	if p := k.parallel; len(p.further) != 1 || !strings.Contains(p.reported, "too many connections") {
+	if p := k.topics.parallel; len(p.further) != 1 || !strings.Contains(p.reported, "too many connections") {
 		t.Fatalf("%d further connections: %s", len(p.further), p.reported)
 	}
-	pid := k.parallel.further[0].(*pgDatabase).conn.PgConn().PID()
-	s.exec(t, fmt.Sprintf("SELECT pg_terminate_backend(%d, 60000)", pid))
+	pid := askSession(t, k.topics.parallel.further[0], "SELECT pg_backend_pid()::text")
+	s.exec(t, fmt.Sprintf("SELECT pg_terminate_backend(%s, 60000)", pid))
 	for batch := 1; batch <= 3; batch++ {
 		mustPutAll(t, k, backlog(table, batch*3*sliceLeast, 3, "v"))
 	}
 	s.shows(t, "SELECT COUNT(*) FROM orders", 12*sliceLeast)
-	if k.parallel.write != (guess{}) {
-		t.Errorf("the sink has not returned to slices: %s", k.parallel.reported)
+	if k.topics.parallel.write != (guess{}) {
+		t.Errorf("the sink has not returned to slices: %s", k.topics.parallel.reported)
 	}
 }

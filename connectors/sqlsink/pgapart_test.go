@@ -31,7 +31,7 @@ func TestUpsertApart(t *testing.T) {
 			if err := put(t, k, evenChangedOddNew()...); err != nil {
 				t.Fatal(err)
 			}
-			if apart := k.tables["orders"].apart == (guess{}); apart != c.apart {
+			if apart := k.topics.schema.tables["orders"].apart == (guess{}); apart != c.apart {
 				t.Errorf("apart is %t", apart)
 			}
 			s.shows(t, "SELECT COUNT(*) FROM orders WHERE v = '"+c.value+"'", 2*apartLeast)
@@ -62,7 +62,7 @@ func TestUpsertApartLeavesNothingBehind(t *testing.T) {
 		if guilty := connectors.Blamed(err); len(guilty) != 1 || guilty[0].Index != bad {
 			t.Fatalf("%v, want the blame of record %d", err, bad)
 		}
-		k.tables["orders"].guesses = guesses{}
+		k.topics.schema.tables["orders"].guesses = guesses{}
 	}
 	next := simple()
 	next.Name = "next"
@@ -70,7 +70,7 @@ func TestUpsertApartLeavesNothingBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.shows(t, "SELECT hash FROM next", "on")
-	if k.tables["orders"].apart != (guess{}) {
+	if k.topics.schema.tables["orders"].apart != (guess{}) {
 		t.Error("the rows were not written apart")
 	}
 }

@@ -37,7 +37,7 @@ func (b binaryAndText) equal(t *testing.T, table *record.Table, op record.Op, ro
 	}
 	var results [2]string
 	for i, form := range [...]string{"_binary", "_text"} {
-		tgt, err := b.tasks[i].target(t.Context(), table.Name+form, table)
+		tgt, err := b.tasks[i].topics.schema.target(t.Context(), table.Name+form, table)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +73,7 @@ func TestBinaryEqualsText(t *testing.T) {
 				rows = append(rows, record.Row{record.Int(int64(id)), g.Rows[(id+shift)%len(g.Rows)][i+1]})
 			}
 			binary := b.equal(t, table, op, rows)
-			typ := b.tasks[0].tables[table.Name+"_binary"].read[1].typ.Base
+			typ := b.tasks[0].topics.schema.tables[table.Name+"_binary"].read[1].typ.Base
 			if binary != (binaryTypes[typ] != 0) {
 				t.Errorf("%s into %s: binary is %t", c.Type, typ, binary)
 			}
@@ -174,7 +174,7 @@ func TestBinaryAfterChangedType(t *testing.T) {
 		if err := put(t, k, events...); err != nil {
 			t.Fatal(err)
 		}
-		k.tables["t"].guesses = guesses{}
+		k.topics.schema.tables["t"].guesses = guesses{}
 	}
 	write(record.OpCreate, 0)
 	s.exec(t, "ALTER TABLE t ALTER v TYPE double precision")

@@ -27,70 +27,41 @@ const (
 	stagesCheap = 8
 )
 
-// pipelines reports whether a table's changes suit writePipelined.
-func (s *stream) pipelines(p *pending) bool {
-	if !s.postgres() || s.mode != doUpsert || p.versions || p.keyless && p.deletes {
-		return false
-	}
-	return (len(p.changes) < binaryLeast || !allFresh(p.changes)) && p.fitsPipeline()
+func (*pgTransaction) pipelines(tgt *target, list []change) bool {
+	return (len(list) < binaryLeast || !allFresh(list)) && fitsPipeline(tgt, list)
 }
 
 // fitsPipeline reports whether the changes are few and small, and pipelineSQL can write all columns.
-func (p *pending) fitsPipeline() bool {
-	if len(p.changes) >= pipelineRows {
+func fitsPipeline(tgt *target, list []change) bool {
+	if len(list) >= pipelineRows {
 		return false
 	}
 	size := 0
-	for i := range p.changes {
-		for _, d := range p.changes[i].key {
+	for i := range list {
+		for _, d := range list[i].key {
 			size += len(d.B)
 		}
 	}
 	special := func(c column) bool { return c.always && !c.key || c.cast == "" }
-	return size < pipelineBytes && !slices.ContainsFunc(p.t.read, special)
-}
-
-// writePipelined writes tables in one round trip. After an error it halves the list, and writeTable finds the cause.
-func (s *stream) writePipelined(ctx context.Context, list []*pending) error {
-	if len(list) == 0 {
-		return nil
-	}
-	db := s.db.(*pgDatabase)
-	undone, err := s.attempt(ctx, func() (bool, error) {
-		complete, err := db.sendPipeline(ctx, list)
-		if v := db.judge(err); err != nil && (v == passing || v == gaveWay) {
-			return false, s.failure("write rows", err)
-		}
-		return complete, nil
-	})
-	switch {
-	case err != nil || !undone:
-		return err
-	case len(list) == 1:
-		return s.writeTable(ctx, list[0])
-	}
-	if err := s.writePipelined(ctx, list[:len(list)/2]); err != nil {
-		return err
-	}
-	return s.writePipelined(ctx, list[len(list)/2:])
+	return size < pipelineBytes && !slices.ContainsFunc(tgt.read, special)
 }
 
 // upsertFew writes whole rows with a prepared statement if the connection serves many tables. It reports whether it
 // has written them. Otherwise the transaction is as before, and the general way finds the cause.
 func (t *pgTransaction) upsertFew(ctx context.Context, tgt *target, list []change) (bool, error) {
-	p, stages := &pending{t: tgt, changes: list}, stagesCheap
+	stages := stagesCheap
 	if len(list) >= binaryLeast { // so many rows repay a temporary table, unless it replaces another one
 		stages = stagesMax
 	}
-	if len(t.p.stages) < stages || !p.fitsPipeline() {
+	if len(t.p.stages) < stages || !fitsPipeline(tgt, list) {
 		return false, nil
 	}
-	p.changes = slices.Clone(list)
-	p.changes[0].shape = new(*list[0].shape) // it gets the statement, and parallel connections share shapes
+	list = slices.Clone(list)
+	list[0].shape = new(*list[0].shape) // it gets the statement, and parallel connections share shapes
 	if err := t.exec(ctx, "SAVEPOINT few"); err != nil {
 		return false, err
 	}
-	complete, err := t.p.sendPipeline(ctx, []*pending{p})
+	complete, err := t.sendPipeline(ctx, []tableChanges{{table: tgt, rows: list}})
 	if complete {
 		return true, t.exec(ctx, "RELEASE SAVEPOINT few")
 	}
@@ -111,25 +82,23 @@ type pipeline struct {
 	invalid bool
 }
 
-// sendPipeline reports whether all changes were written.
-func (p *pgDatabase) sendPipeline(ctx context.Context, list []*pending) (complete bool, err error) {
-	b := &pipeline{db: p}
-	for _, table := range list {
-		deletes, rows := table.split(doUpsert)
-		for _, changes := range [][]change{deletes, rows} {
+func (t *pgTransaction) sendPipeline(ctx context.Context, list []tableChanges) (complete bool, err error) {
+	b := &pipeline{db: t.p}
+	for _, one := range list {
+		for _, changes := range [][]change{one.deletes, one.rows} {
 			for len(changes) > 0 {
 				n := 1
 				for n < len(changes) && changes[0].row != nil && !changes[0].partial && changes[n].joins(changes[0]) {
 					n++
 				}
-				if err := b.add(ctx, table.t, changes[:n]); err != nil || b.invalid {
+				if err := b.add(ctx, one.table, changes[:n]); err != nil || b.invalid {
 					return false, err
 				}
 				changes = changes[n:]
 			}
 		}
 	}
-	results, err := p.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
+	results, err := t.p.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
 	missed := func(r *pgconn.Result) bool { return r.CommandTag.Update() && r.CommandTag.RowsAffected() == 0 }
 	return err == nil && !slices.ContainsFunc(results, missed), err
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -71,9 +70,6 @@ func appendField(dst []byte, f *field, d *record.Datum, zeroNull bool) ([]byte, 
 	return append(dst, pgNull...), nil
 }
 
-// errZeroDate is what becomes of MySQL's zero dates.
-var errZeroDate = errors.New("PostgreSQL does not support dates whose year, month or day is zero: set zero.dates=null, or make the column text")
-
 func zeroDate(dst []byte, f *field, text string, zeroNull bool) ([]byte, error) {
 	switch {
 	case textual(f.to):
@@ -82,14 +78,6 @@ func zeroDate(dst []byte, f *field, text string, zeroNull bool) ([]byte, error) 
 		return append(dst, pgNull...), nil
 	}
 	return dst, errZeroDate
-}
-
-func textual(c *column) bool {
-	switch c.typ.Base {
-	case "text", "character varying", "character", "citext":
-		return true
-	}
-	return false
 }
 
 func appendInt(dst []byte, f *field, v int64, zeroNull bool) ([]byte, error) {
@@ -107,25 +95,6 @@ func appendInt(dst []byte, f *field, v int64, zeroNull bool) ([]byte, error) {
 		return appendBool(dst, uint64(v))
 	}
 	return strconv.AppendInt(dst, v, 10), nil
-}
-
-// appendInstant writes PostgreSQL's own time, which has infinity and years BC.
-func appendInstant(dst []byte, us int64) []byte {
-	switch us {
-	case record.InfinityMax:
-		return append(dst, "infinity"...)
-	case record.InfinityMin:
-		return append(dst, "-infinity"...)
-	}
-	t := time.UnixMicro(us).UTC()
-	if t.Year() > 0 {
-		from := len(dst)
-		dst = t.AppendFormat(dst, time.RFC3339Nano) // the one layout that package time does not interpret
-		dst[from+bytes.IndexByte(dst[from:], 'T')] = ' '
-		return append(dst[:len(dst)-len("Z")], "+00"...)
-	}
-	dst = fmt.Appendf(dst, "%04d", 1-t.Year())
-	return append(t.AppendFormat(dst, "-01-02 15:04:05.999999+00"), " BC"...)
 }
 
 // appendSpan writes µs as an interval: in hours, for servers before 15 have 32 bits for the number of a unit.
@@ -178,16 +147,6 @@ func appendUint(dst []byte, f *field, v uint64) ([]byte, error) {
 	return strconv.AppendUint(dst, v, 10), nil
 }
 
-func appendFloat(dst []byte, v float64, bits int) []byte {
-	switch {
-	case math.IsInf(v, 1):
-		return append(dst, "Infinity"...)
-	case math.IsInf(v, -1):
-		return append(dst, "-Infinity"...)
-	}
-	return strconv.AppendFloat(dst, v, 'g', -1, bits)
-}
-
 func appendText(dst []byte, f *field, b []byte, zeroNull bool) ([]byte, error) {
 	switch {
 	case f.to.times == moments:
@@ -238,15 +197,6 @@ func appendText(dst []byte, f *field, b []byte, zeroNull bool) ([]byte, error) {
 		return dst, errors.New("the text has a NUL byte, which PostgreSQL's text types do not support: make the column bytea, or replace the byte in a transform")
 	}
 	return appendEscaped(dst, b), nil
-}
-
-// timeOfDay reports whether a TIME of MySQL's, which may be negative or have up to 838 hours, is one of a day.
-func timeOfDay(b []byte) bool {
-	if len(b) == 0 || b[0] == '-' {
-		return false
-	}
-	hours, _, _ := bytes.Cut(b, []byte(":"))
-	return len(hours) <= 2 && (string(hours) < "24" || string(bytes.TrimRight(b, "0.")) == "24:00:")
 }
 
 var copyEscapes = [256]bool{'\\': true, '\t': true, '\n': true, '\r': true}
@@ -383,4 +333,23 @@ func appendSparse(dst []byte, list []float64) []byte {
 		dst = appendFloat(append(strconv.AppendInt(dst, int64(i+1), 10), ':'), v, 32)
 	}
 	return strconv.AppendInt(append(dst, "}/"...), int64(len(list)), 10)
+}
+
+// appendMoment writes text for a column of PostgreSQL's that holds dates.
+func appendMoment(dst []byte, f *field, b []byte, zeroNull bool) ([]byte, error) {
+	if plainMoment(b) && !zeroDated(b) {
+		return append(dst, b...), nil
+	}
+	t, err := record.ParseTime(b)
+	switch {
+	case errors.Is(err, record.ErrZeroDate):
+		return zeroDate(dst, f, string(b), zeroNull)
+	case errors.Is(err, record.ErrNoTime):
+		return appendEscaped(dst, b), nil // the server may know it
+	case err != nil:
+		return dst, err
+	case f.to.typ.Base == "date" && t.End == 0:
+		return record.AppendDay(dst, t.Day()), nil
+	}
+	return appendInstant(dst, t.Micros()), nil
 }

@@ -1,204 +1,192 @@
 package sqlsink
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"strconv"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
 // phase is how far a partition is in a reload or a drop. Its values are stored.
 type phase string
 
 const (
-	idle phase = ""
-	// begun and ended: the partition marks the keys of its rows.
+	// In the phases begun and ended, the partition marks the keys of its rows.
 	begun phase = "begun"
 	ended phase = "ended"
-	// missed: the reload has ended, but the partition has not marked all of its keys.
+	// missed means that the reload has ended, but the partition has not marked all of its keys.
 	missed phase = "missed"
-	// finished: the reload has ended in all partitions.
+	// finished means that the reload has ended in all partitions.
 	finished phase = "finished"
 	dropped  phase = "dropped"
 )
 
-// position is the state of one source table in one partition. It is stored as JSON in the table of positions.
+// position is the stored form of a table's state in one partition of an ordinary topic.
 type position struct {
-	partition int32
-	Table     string `json:"table"`
-	Target    string `json:"target"`
+	Table  string `json:"table"`
+	Target string `json:"target"`
 	// Columns are those of the last description. Former are earlier ones that the sink has not dropped yet.
 	Columns []string `json:"columns,omitempty"`
 	Former  []string `json:"former,omitempty"`
 	Reload  string   `json:"reload,omitempty"`
 	Phase   phase    `json:"phase,omitempty"`
-	// Marks is the table of the reload's keys.
-	Marks string `json:"marks,omitempty"`
+	// Marks is the table of the reload's keys. Keeps says why the reload has none.
+	Marks string              `json:"marks,omitempty"`
+	Keeps string              `json:"keeps,omitempty"`
+	Flaw  *connectors.Finding `json:"flaw,omitempty"`
+	Heals bool                `json:"heals,omitempty"`
 }
 
-func (p *position) marking() bool { return p.Phase == begun || p.Phase == ended }
-
-// positions are those of one source table in all partitions of its topic.
-type positions struct {
-	own  *position
-	list []*position // with own
-	// claimed is the number of the topic's partitions that the connector reads.
-	claimed int
-	stored  map[int32]string // the JSON in the database
-}
-
-// agree reports whether a condition holds in all n partitions of an event. It is false if the topic has more by now.
-func (all *positions) agree(n int32, holds func(*position) bool) bool {
-	return len(all.list) == int(n) && all.claimed == int(n) &&
-		!slices.ContainsFunc(all.list, func(p *position) bool { return !holds(p) })
-}
-
-// marks returns the tables of marks that are in use.
-func (all *positions) marks() (names []string) {
-	for _, p := range all.list {
-		if p.marking() && !slices.Contains(names, p.Marks) {
-			names = append(names, p.Marks)
-		}
-	}
-	return names
-}
-
-// besideOffsets returns the name of a table of the sink's own, in the schema of the offsets.
-func (t *task) besideOffsets(name string) string {
-	if _, postgres := t.dialect.(pgDialect); postgres {
-		if schema, _ := splitName(t.v.String(OffsetsTable)); schema != "" {
-			return namePart(schema) + "." + name
-		}
-	}
+// marksOf returns the table of marks of a state that has one.
+func marksOf(s *follow.State) string {
+	name, _ := s.Details.(string)
 	return name
 }
 
-func (t *task) positionsTable() string { return t.besideOffsets("millrace_tables") }
-
-func shortHash(parts ...string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", parts))
-	return hex.EncodeToString(sum[:8])
+func positionOf(s *follow.State) position {
+	p := position{Table: s.Name, Target: s.Target, Former: s.Layout.Kept, Flaw: s.Flaw, Heals: s.Heals}
+	for _, c := range s.Layout.Columns {
+		p.Columns = append(p.Columns, c.Name)
+	}
+	r := cmp.Or(s.Begun, s.Ended)
+	switch p.Reload, p.Keeps = r.ID, r.Keeps; {
+	case s.Dropped:
+		p.Reload, p.Phase = "", dropped
+	case s.Begun.Side != "":
+		p.Phase, p.Marks = begun, marksOf(s)
+	case s.Loading():
+	case r.Side != "":
+		p.Phase, p.Marks = ended, marksOf(s)
+	case r.Keeps != "":
+		p.Phase = missed
+	case r.ID != "":
+		p.Phase = finished
+	}
+	return p
 }
 
-// sourceID identifies an event's table. A router can send several tables to one topic.
-func sourceID(f *following) string { return shortHash(f.Origin, f.Name) }
-
-func (t *task) createPositions(ctx context.Context) error {
-	if t.hasPositions {
-		return nil
+func (p position) restore(s *follow.State) {
+	s.Name, s.Target, s.Details, s.Flaw, s.Heals = p.Table, p.Target, p.Marks, p.Flaw, p.Heals
+	s.Layout.Kept = p.Former
+	for _, name := range p.Columns {
+		s.Layout.Columns = append(s.Layout.Columns, tables.KnownColumn{Name: name})
 	}
-	text := "text"
-	if _, mysql := t.dialect.(mysqlDialect); mysql {
-		text = "mediumtext"
+	marks := follow.Reload{ID: p.Reload, Side: follow.SideKeys, Stamp: 1}
+	unmarked := follow.Reload{ID: p.Reload, Keeps: cmp.Or(p.Keeps, "the sink has not followed the whole reload")}
+	switch p.Phase {
+	case begun:
+		s.Begun = marks
+	case ended:
+		s.Ended = marks
+	case missed:
+		s.Ended = unmarked
+	case finished:
+		s.Ended.ID = p.Reload
+	case dropped:
+		s.Dropped = true
+	default:
+		if p.Reload != "" {
+			s.Begun = unmarked
+		}
 	}
-	err := t.db.define(ctx, t.dialect.createTable(t.positionsTable(), []string{
-		"connector varchar(191) NOT NULL", "topic varchar(249) NOT NULL", "source varchar(16) NOT NULL",
-		"kpartition int NOT NULL", "target text NOT NULL", "state " + text + " NOT NULL",
-	}, []string{"connector", "topic", "source", "kpartition"}))
-	t.hasPositions = err == nil
-	return t.failed("create table "+t.positionsTable(), err)
 }
 
-// lockPositions stores the event's offset, and reads the positions of its table. It first locks the offsets of all
-// partitions of the topic. Every flush locks its offsets, so no task commits rows of the topic meanwhile.
-func (t *task) lockPositions(ctx context.Context, tx eventTx, f *following) (*positions, error) {
-	claimed, err := tx.query(ctx, "SELECT topic FROM "+t.dialect.quote(t.v.String(OffsetsTable))+
-		" WHERE connector=? AND topic=? ORDER BY kpartition FOR UPDATE", t.tc.Connector, f.tp.Topic)
+// parsePosition reads the partition and the state of a row of the states' table.
+func parsePosition(table, partition, state string) (*follow.State, error) {
+	var p position
+	n, err := strconv.ParseInt(partition, 10, 32)
+	if err == nil && n >= 0 { // other rows belong to stream topics
+		err = json.Unmarshal([]byte(state), &p)
+	}
 	if err != nil {
-		return nil, t.failure("lock offsets", err)
+		return nil, fmt.Errorf("a row of table %s is damaged; delete it: %w", table, err)
 	}
-	if mine, err := tx.store(ctx, t.claim(f.tp, 0), f.next); err != nil {
-		return nil, t.failure("store offsets", err)
-	} else if !mine {
-		return nil, notMine{f.tp}
-	}
-	rows, err := tx.query(ctx, "SELECT concat(kpartition), state FROM "+t.dialect.quote(t.positionsTable())+
-		" WHERE connector=? AND topic=? AND source=?", t.tc.Connector, f.tp.Topic, sourceID(f))
-	if err != nil {
-		return nil, t.failure("read "+t.positionsTable(), err)
-	}
-	all := &positions{claimed: len(claimed), stored: map[int32]string{}}
+	s := &follow.State{Key: partition, Partition: int32(n)}
+	p.restore(s)
+	return s, nil
+}
+
+// positionStore is the follow.Store of one event of an ordinary topic. It has the states of the
+// event's table in all partitions, and writes them in the event's transaction.
+type positionStore struct {
+	*session
+	tx transaction
+	// source identifies the table. A router can send several tables to one topic.
+	topic, source, origin string
+	// stored has the JSON of each state by its key, and states the result.
+	stored map[string]string
+	states map[string]*follow.State
+}
+
+const ofTablePositions = " WHERE connector=? AND topic=? AND source=?"
+
+// Identify implements follow.Store.
+func (p *positionStore) Identify(_ *connectors.TableEvent, tp connectors.TopicPartition) *follow.State {
+	return &follow.State{Key: strconv.Itoa(int(tp.Partition)), ID: p.source, Topic: p.topic, Partition: tp.Partition}
+}
+
+// Load implements follow.Store.
+func (p *positionStore) Load(ctx context.Context) (states []*follow.State, err error) {
+	rows, err := p.tx.query(ctx, "SELECT concat(kpartition), state FROM "+p.dialect.quote(p.statesTable())+
+		ofTablePositions, p.tc.Connector, p.topic, p.source)
 	for _, row := range rows {
-		p, err := t.parsePosition(row[0], row[1])
-		if err != nil {
+		if err := p.remember(row[0], row[1]); err != nil {
 			return nil, err
 		}
-		if all.list, all.stored[p.partition] = append(all.list, p), row[1]; p.partition == f.tp.Partition {
-			all.own = p
-		}
+		s, _ := parsePosition("", row[0], row[1])
+		s.ID, s.Topic, s.Origin = p.source, p.topic, p.origin
+		states = append(states, s)
 	}
-	if all.own == nil {
-		all.own = &position{partition: f.tp.Partition, Table: f.Name}
-		all.list = append(all.list, all.own)
-	}
-	return all, nil
+	return states, p.failed("read "+p.statesTable(), err)
 }
 
-func (t *task) parsePosition(partition, state string) (*position, error) {
-	n, err := strconv.ParseInt(partition, 10, 32)
-	p := &position{partition: int32(n)}
-	if err == nil {
-		err = json.Unmarshal([]byte(state), p)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("a row of table %s is damaged; delete it: %w", t.positionsTable(), err)
-	}
-	return p, nil
+func (p *positionStore) remember(key, state string) (err error) {
+	p.stored[key] = state
+	p.states[key], err = parsePosition(p.statesTable(), key, state)
+	return err
 }
 
-// storePositions writes the positions that have changed, and deletes those that are no longer in the list.
-func (t *task) storePositions(ctx context.Context, tx eventTx, f *following, all *positions) error {
-	table, where := t.dialect.quote(t.positionsTable()), " WHERE connector=? AND topic=? AND source=?"
-	key := []any{t.tc.Connector, f.tp.Topic, sourceID(f)}
-	if len(all.list) == 0 {
-		return t.failed("write to "+t.positionsTable(), tx.exec(ctx, "DELETE FROM "+table+where, key...))
-	}
-	for _, p := range all.list {
-		state, err := json.Marshal(p)
-		values := slices.Concat([]any{p.Target, string(state)}, key, []any{p.partition})
-		switch old, had := all.stored[p.partition]; {
+// Save implements follow.Store.
+func (p *positionStore) Save(ctx context.Context, states ...*follow.State) error {
+	table, where := p.dialect.quote(p.statesTable()), ofTablePositions+" AND kpartition=?"
+	for _, s := range states {
+		state, err := json.Marshal(positionOf(s))
+		values := []any{s.Target, string(state), p.tc.Connector, p.topic, p.source, s.Partition}
+		switch old, had := p.stored[s.Key]; {
 		case err != nil || old == string(state):
+		case s.Target == "":
+			err = p.tx.exec(ctx, "DELETE FROM "+table+where, values[2:]...)
 		case had:
-			err = tx.exec(ctx, "UPDATE "+table+" SET target=?, state=?"+where+" AND kpartition=?", values...)
+			err = p.tx.exec(ctx, "UPDATE "+table+" SET target=?, state=?"+where, values...)
 		default:
-			err = tx.exec(ctx, "INSERT INTO "+table+" (target, state, connector, topic, source, kpartition) "+
+			err = p.tx.exec(ctx, "INSERT INTO "+table+" (target, state, connector, topic, source, kpartition) "+
 				"VALUES (?,?,?,?,?,?)", values...)
 		}
-		if err != nil {
-			return t.failure("write to "+t.positionsTable(), err)
+		if err != nil { // the transaction is lost
+			return connectors.Restart(p.failure("write to "+p.statesTable(), err))
+		}
+		if err := p.remember(s.Key, string(state)); err != nil {
+			return err
+		}
+		if s.Target == "" {
+			delete(p.stored, s.Key)
 		}
 	}
 	return nil
 }
 
-// restoreMarkings finds the reloads that are in progress. The task has claimed the partitions.
-func (t *task) restoreMarkings(ctx context.Context) error {
-	columns, err := t.db.columns(ctx, t.positionsTable())
-	if t.hasPositions = len(columns) > 0; !t.hasPositions {
-		return t.failed("read columns of "+t.positionsTable(), err)
-	}
-	rows, err := t.db.texts(ctx, "SELECT topic, concat(kpartition), state FROM "+t.dialect.quote(t.positionsTable())+
-		" WHERE connector=?", t.tc.Connector)
-	if err != nil && t.db.judge(err) == lasting { // the table is another user's, so this sink has written nothing to it
-		t.tc.Logger.Debug("cannot read the positions of table events", "err", err)
-		return nil
-	}
-	for _, row := range rows {
-		p, err := t.parsePosition(row[1], row[2])
-		if err != nil {
-			return err
-		}
-		if p.partition < 0 { // the state of a stream topic's table
-			return t.enterStream(ctx)
-		}
-		if p.marking() {
-			t.setMarking(connectors.TopicPartition{Topic: row[0], Partition: p.partition}, p)
+// marks returns the tables of marks that are in use.
+func (p *positionStore) marks() (names []string) {
+	for _, s := range p.states {
+		if s.Side() != "" && !slices.Contains(names, marksOf(s)) {
+			names = append(names, marksOf(s))
 		}
 	}
-	return t.failed("read "+t.positionsTable(), err)
+	return names
 }

@@ -3,6 +3,7 @@ package sqlsink
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/millrace/millrace/connectors/internal/postgres"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -53,10 +55,10 @@ func checkName(name string) error {
 func (pgDialect) checkTable(name string) error {
 	schema, table := splitName(name)
 	if table == "" {
-		return fmt.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name", name, TableFormat)
+		return fmt.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name", name, keyTableFormat)
 	}
 	if err := cmp.Or(checkName(schema), checkName(table)); err != nil {
-		return fmt.Errorf("%w: set %s so that names are shorter", err, TableFormat)
+		return fmt.Errorf("%w: set %s so that names are shorter", err, keyTableFormat)
 	}
 	return nil
 }
@@ -66,8 +68,6 @@ func (pgDialect) checkColumns(*record.Table) error { return nil }
 
 // atOnce: a COPY has no limit.
 func (pgDialect) atOnce(int) int { return math.MaxInt }
-
-func (pgDialect) ladder() map[string]rung { return pgLadder }
 
 func (pgDialect) typeOf(c *record.Column, _ bool) (string, error) {
 	m, typ, err := tables.TypeOf(c)
@@ -164,7 +164,7 @@ func (p pgConnector) shown() string { return p.at }
 func (p pgConnector) config() (*pgx.ConnConfig, error) {
 	conf, err := pgx.ParseConfig(p.url) // reads the files of certificates, which may have changed
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", URL, err)
+		return nil, fmt.Errorf("%s: %w", keyURL, err)
 	}
 	conf.User, conf.Password = p.keys.user, p.keys.password
 	// Text goes in and comes out in one form whatever the server's settings are.
@@ -182,6 +182,27 @@ func (p pgConnector) connect(ctx context.Context) (database, error) {
 		return nil, retriableIf(db.judge(err) == passing, db.explain(err))
 	}
 	return db, nil
+}
+
+func (pgConnector) forSweep() connector { return nil }
+
+func (p pgConnector) open(ctx context.Context) (pool *sql.DB, server, database string, err error) {
+	conf, err := p.config()
+	if err != nil {
+		return nil, "", "", err
+	}
+	maps.Copy(conf.RuntimeParams, map[string]string{
+		"extra_float_digits": "3", "IntervalStyle": "iso_8601", "bytea_output": "hex",
+	})
+	conf.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
+	pool = stdlib.OpenDB(*conf, stdlib.OptionBeforeConnect(func(ctx context.Context, conf *pgx.ConnConfig) error {
+		return dbaccess.Postgres(ctx, p.keys.access, &conf.Config)
+	}))
+	if err := pool.PingContext(ctx); err != nil {
+		_ = pool.Close()
+		return nil, "", "", (&pgDatabase{pgConnector: p}).explain(err)
+	}
+	return pool, p.at, p.database, nil
 }
 
 // sessionAge is when a session is replaced by the next transaction, and how long it may idle. No vacuum can freeze another session's temporary tables: if they stayed for
@@ -235,6 +256,8 @@ func (p *pgDatabase) ensure(ctx context.Context) error {
 	return p.askForRole(ctx)
 }
 
+func (p *pgDatabase) renew() { p.born = time.Time{} }
+
 // rest leaves the connection to the timer, unless it is in a transaction.
 func (p *pgDatabase) rest() {
 	if conn := p.conn; conn != nil && p.idle == nil && !conn.IsClosed() && conn.PgConn().TxStatus() == 'I' {
@@ -271,89 +294,6 @@ func (p *pgDatabase) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	return p.conn.Close(ctx)
-}
-
-func (p *pgDatabase) columns(ctx context.Context, table string) ([]column, error) {
-	if err := p.ensure(ctx); err != nil {
-		return nil, err
-	}
-	defer p.rest()
-	rows, err := p.conn.Query(
-		ctx,
-		`SELECT a.attname, format_type(a.atttypid, a.atttypmod), coalesce(a.attnum = ANY (i.indkey), false),
-		NOT coalesce(i.indisvalid AND i.indimmediate, true), a.attgenerated <> '', a.attidentity = 'a',
-		c.relkind = 'v' AND NOT c.relhastriggers OR row_security_active(c.oid),
-		CASE WHEN a.attnotnull THEN ' NOT NULL' ELSE '' END,
-		(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
-			ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
-		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion))
-		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
-		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
-		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, pgDialect{}.quote(table))
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c column, err error) {
-		err = row.Scan(&c.name, &c.text, &c.key, &c.loose, &c.generated, &c.always, &c.staged,
-			&c.attributes, &c.cast, &c.astray)
-		return c, err
-	})
-}
-
-// unique implements database. ON CONFLICT would miss the index, but rows that are copied straight into the table never get there. It takes none of several indexes when one
-// is deferrable. A view has those of the table behind it.
-func (p *pgDatabase) unique(ctx context.Context, table string, columns []string) (there bool, err error) {
-	if err := p.ensure(ctx); err != nil {
-		return false, err
-	}
-	defer p.rest()
-	err = p.conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass($1) AND relkind = 'v') OR coalesce((SELECT bool_and(i.indimmediate) FROM pg_index i
-		WHERE i.indrelid = to_regclass($1) AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indnkeyatts = cardinality($2::text[]) AND i.indnkeyatts =
-		(SELECT count(*) FROM pg_attribute a WHERE a.attrelid = i.indrelid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts-1]) AND a.attname = ANY ($2::text[]))), false)`,
-		pgDialect{}.quote(table), columns).Scan(&there)
-	return there, err
-}
-
-func (p *pgDatabase) parents(ctx context.Context) ([]string, error) {
-	if err := p.ensure(ctx); err != nil {
-		return nil, err
-	}
-	defer p.rest()
-	rows, err := p.conn.Query(ctx, `WITH p AS (SELECT c.oid, c.relname, n.nspname FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE c.oid IN (SELECT confrelid FROM pg_constraint WHERE contype = 'f' AND confdeltype IN ('c', 'n', 'd')))
-		SELECT nspname, relname FROM p UNION ALL SELECT '', relname FROM p WHERE pg_table_is_visible(oid)`)
-	if err != nil {
-		return nil, err
-	}
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (string, error) {
-		var schema, table string
-		err := row.Scan(&schema, &table)
-		if table = namePart(table); schema != "" {
-			table = namePart(schema) + "." + table
-		}
-		return table, err
-	})
-}
-
-func (p *pgDatabase) define(ctx context.Context, statement string) error {
-	if err := p.ensure(ctx); err != nil {
-		return err
-	}
-	defer p.rest()
-	if p.open {
-		return p.defineWithin(ctx, statement)
-	}
-	_, err := p.conn.Exec(ctx, statement)
-	if madeMeanwhile(err) {
-		_, err = p.conn.Exec(ctx, statement)
-	}
-	return err
-}
-
-// madeMeanwhile reports whether somebody made the same table or column at the same moment. IF NOT EXISTS fails on that; once more, it sees what is there.
-func madeMeanwhile(err error) bool {
-	pe, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pe.Code == "23505" && pe.SchemaName == "pg_catalog" || slices.Contains([]string{"42P07", "42701", "42710"}, pe.Code)) // table, column, the table's type
 }
 
 func (p *pgDatabase) claim(ctx context.Context, o claim) (next int64, epoch uint64, err error) {
@@ -415,7 +355,7 @@ func (p *pgDatabase) judge(err error) verdict {
 
 // tight implements dialect: no type takes less room than another one for the same text. But a database without pgvector
 // has other types for vectors.
-func (pgDialect) tight(typ string, _ bool, _ int) string {
+func (pgDialect) tight(typ string, _ *record.Table) string {
 	switch tables.PGVector(tables.ParseType(typ).Base) {
 	case "vector", "halfvec":
 		return "real[]"
@@ -433,8 +373,8 @@ func (p *pgDatabase) unfit(err error) string {
 	case pe.Code == "42704", pe.Code == "22023": // no such type, more dimensions than it has
 		return "for columns of vectors the database needs pgvector: run CREATE EXTENSION vector"
 	case pe.Code == "54011":
-		return "the table or its key has more columns than the server allows: leave some out with " + excludeFields +
-			", or choose another key with " + KeyMode + "=record_value and " + KeyFields
+		return "the table or its key has more columns than the server allows: leave some out with " + keyExclude +
+			", or choose another key with " + keyKeyMode + "=record_value and " + keyKeyFields
 	}
 	return ""
 }
@@ -467,7 +407,7 @@ func (p *pgDatabase) explain(err error) error {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
 		if p.judge(err) == lasting {
-			return fmt.Errorf("%s: %w", URL, err)
+			return fmt.Errorf("%s: %w", keyURL, err)
 		}
 		return fmt.Errorf("the database at %s does not answer: %w", p.at, err)
 	}
@@ -496,3 +436,6 @@ func (p *pgDatabase) explain(err error) error {
 	}
 	return err
 }
+
+// beginSlice implements database.
+func (p *pgDatabase) beginSlice(ctx context.Context) (transaction, error) { return p.begin(ctx) }

@@ -13,26 +13,34 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// replacer replaces and counts the values that PostgreSQL cannot store, and reports text that a column rewrites.
+// replacer replaces and counts the values that the target cannot store, and reports text that a column rewrites.
 type replacer struct {
+	*session
+	schema              *schema
+	counts              *counters
 	zeroDates, nulBytes bool
-	// pending are not committed yet.
-	pending, committed replaced
-	rewritten          []connectors.Finding
+	// onStream is true if the task reads stream topics.
+	onStream  bool
+	rewritten []connectors.Finding
 }
 
-type replaced struct{ zeroDates, nulBytes int64 }
+func newReplacer(s *schema) *replacer {
+	return &replacer{
+		session: s.session, schema: s, counts: s.counts,
+		zeroDates: s.v.String(ZeroDates) == "null", nulBytes: s.v.String(tables.NULBytes) == "replace",
+	}
+}
 
 // watches returns the fields of a shape whose values replaceValues must look at.
-func (t *task) watches(s *shape) []field {
+func (t *replacer) watches(s *shape) []field {
 	if s.watched != nil {
 		return s.watched
 	}
 	s.watched = []field{}
 	for _, f := range s.fields {
-		zero := t.replacer.zeroDates && f.to.times == moments
-		nul := t.replacer.nulBytes && (textual(f.to) || f.to.typ.Base == "jsonb")
-		if t.postgres() && (zero || nul || t.widensClock(f)) || rewritesText(f) {
+		zero := t.zeroDates && f.to.times == moments
+		nul := t.nulBytes && (textual(f.to) || f.to.typ.Base == "jsonb")
+		if t.traits.strictValues && (zero || nul || t.widensClock(f)) || rewritesText(f) {
 			s.watched = append(s.watched, f)
 		}
 	}
@@ -40,8 +48,8 @@ func (t *task) watches(s *shape) []field {
 }
 
 // widensClock reports whether a column becomes an interval for a TIME of MySQL that is no time of day.
-func (t *task) widensClock(f field) bool {
-	return t.stream != nil && t.policy.Evolve && f.from.Family == record.FamilyTime &&
+func (t *replacer) widensClock(f field) bool {
+	return t.onStream && t.policy.Evolve && f.from.Family == record.FamilyTime &&
 		f.to.typ.Base == "time without time zone"
 }
 
@@ -53,18 +61,18 @@ func rewritesText(f field) bool {
 }
 
 // replaceValues gives c rows that the target can store. The record's own rows stay as they are.
-func (t *task) replaceValues(ctx context.Context, tgt *target, s *shape, c *record.ChangeEvent) error {
+func (t *replacer) replaceValues(ctx context.Context, tgt *target, s *shape, c *record.ChangeEvent) error {
 	var uncounted replaced
 	for _, f := range t.watches(s) {
-		if t.postgres() {
-			c.Before, c.After = t.replaceValue(f, c.Before, &uncounted), t.replaceValue(f, c.After, &t.replacer.pending)
+		if t.traits.strictValues {
+			c.Before, c.After = t.replaceValue(f, c.Before, &uncounted), t.replaceValue(f, c.After, &t.counts.uncommitted)
 		}
 		if f.at >= len(c.After) || c.After[f.at].Kind != record.KindText {
 			continue
 		}
 		switch text := c.After[f.at].B; {
 		case f.to.times == clocks && !timeOfDay(text):
-			if err := t.widenColumn(ctx, tgt, f.to, "interval"); err != nil {
+			if err := t.schema.widenColumn(ctx, tgt, f.to, "interval"); err != nil {
 				return tables.OfTable(tgt.name, err)
 			}
 		case !f.to.rounds && rewritesText(f) && !unchangedText.Match(text):
@@ -81,22 +89,22 @@ var unchangedText = regexp.MustCompile(`^([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{
 // rewrittenMax bounds the reported columns (I8).
 const rewrittenMax = 1000
 
-func (t *task) reportRewritten(tgt *target, c *column) {
+func (t *replacer) reportRewritten(tgt *target, c *column) {
 	f := connectors.Finding{
-		Table: tgt.name,
+		Code: connectors.CodeValuesChanged, Table: tgt.name,
 		Message: fmt.Sprintf("Column %s of table %s is %s, which does not keep the spelling of the source's text.",
 			c.name, tgt.name, c.text),
 		Fix: "Make the column text, or set " + tables.Rounding + "=true to accept this.",
 	}
-	r, accepted := &t.replacer, t.v.IsSet(tables.Rounding) && t.v.Bool(tables.Rounding)
-	if !accepted && len(r.rewritten) < rewrittenMax && !slices.Contains(r.rewritten, f) {
-		r.rewritten = append(r.rewritten, f)
-		t.tc.SetFindings("rewritten text", slices.Clone(r.rewritten)...)
+	accepted := t.v.IsSet(tables.Rounding) && t.v.Bool(tables.Rounding)
+	if !accepted && len(t.rewritten) < rewrittenMax && !slices.Contains(t.rewritten, f) {
+		t.rewritten = append(t.rewritten, f)
+		t.tc.SetFindings("rewritten text", slices.Clone(t.rewritten)...)
 	}
 }
 
 // replaceValue returns the row, or a copy with a replacement for the field's value.
-func (t *task) replaceValue(f field, row record.Row, count *replaced) record.Row {
+func (t *replacer) replaceValue(f field, row record.Row, count *replaced) record.Row {
 	if f.at >= len(row) {
 		return row
 	}
@@ -108,7 +116,7 @@ func (t *task) replaceValue(f field, row record.Row, count *replaced) record.Row
 			return row
 		}
 		count.zeroDates++
-	case !t.replacer.nulBytes || d.Kind != record.KindText:
+	case !t.nulBytes || d.Kind != record.KindText:
 		return row
 	case f.to.typ.Base == "jsonb" && bytes.Contains(d.B, []byte(`\u0000`)):
 		if d.B = []byte(jsonNULs.Replace(string(d.B))); d.Equal(row[f.at]) {
@@ -131,7 +139,7 @@ var jsonNULs = strings.NewReplacer(`\\`, `\\`, `\u0000`, `\ufffd`)
 
 // zeroDateFor returns the replacement of a zero date. On a stream topic, a column that needs a value gets -infinity. In
 // a key that stands only for 0000-00-00, so that keys stay distinct.
-func (t *task) zeroDateFor(f field, d record.Datum) (record.Datum, bool) {
+func (t *replacer) zeroDateFor(f field, d record.Datum) (record.Datum, bool) {
 	zero := d.Kind == record.KindText && zeroDated(d.B) && plainMoment(d.B) ||
 		d.Kind == record.KindInt && d.Int() == 0 && f.from.Family == record.FamilyTimestamp && !tables.Zoned(f.from)
 	switch {
@@ -140,5 +148,5 @@ func (t *task) zeroDateFor(f field, d record.Datum) (record.Datum, bool) {
 	case !notNull(f.to):
 		return record.Null(), true
 	}
-	return record.Text([]byte("-infinity")), t.stream != nil && (!f.to.key || len(bytes.Trim(d.B, "0-:. ")) == 0)
+	return record.Text([]byte("-infinity")), t.onStream && (!f.to.key || len(bytes.Trim(d.B, "0-:. ")) == 0)
 }

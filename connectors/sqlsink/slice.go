@@ -10,8 +10,10 @@ import (
 
 // slice is a part of a batch with a transaction of its own (parallel.go). It shares nothing that it changes.
 type slice struct {
-	// task is a copy with the slice's connection and offsets, which knows the offsets of the slices before it.
-	task
+	// These are copies with the slice's connection and offsets. They know the offsets of the slices before it.
+	*session
+	writer  *writer
+	offsets *offsetTable
 	// early are the changes that it writes at once; late must wait until the slices before it have committed.
 	early, late []*pending
 	place, from int // among the slices, and of its first record in the batch
@@ -24,33 +26,33 @@ type slice struct {
 }
 
 // slices cuts the batch into a slice for each connection, or fewer. The rows of one message stay together.
-func (t *task) slices(connections []database) (list []*slice) {
+func (t *topicSink) slices(connections []database) (list []*slice) {
 	if len(connections) < 2 {
 		return nil
 	}
-	for from := 0; from < len(t.batch); {
+	for from := 0; from < len(t.changes.batch); {
 		place := len(list)
-		to := from + max(1, (len(t.batch)-from)/(len(connections)-place))
-		for to < len(t.batch) && sameMessage(&t.batch[to-1], &t.batch[to]) {
+		to := from + max(1, (len(t.changes.batch)-from)/(len(connections)-place))
+		for to < len(t.changes.batch) && sameMessage(&t.changes.batch[to-1], &t.changes.batch[to]) {
 			to++
 		}
-		s := &slice{task: *t, place: place, from: from, done: make(chan struct{})}
-		s.db, s.offsets = connections[place], t.offsetsAfter(t.batch[from:to])
+		s := &slice{
+			session: new(*t.session), writer: new(*t.writer), offsets: new(*t.offsets),
+			place: place, from: from, done: make(chan struct{}),
+		}
+		s.writer.session, s.offsets.session = s.session, s.session
+		s.db, s.offsets.next = connections[place], t.offsetsAfter(t.changes.batch[from:to])
 		if place > 0 {
 			s.before = list[place-1]
-			s.known = maps.Clone(s.before.known)
-			maps.Copy(s.known, s.before.offsets)
+			s.offsets.known = maps.Clone(s.before.offsets.known)
+			maps.Copy(s.offsets.known, s.before.offsets.next)
 		}
-		for _, name := range t.order {
-			s.add(t.pending[name], to)
+		for _, name := range t.changes.order {
+			s.add(t.changes.pending[name], to)
 		}
 		list, from = append(list, s), to
 	}
 	return list
-}
-
-func partitionOf(r *record.Record) connectors.TopicPartition {
-	return connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}
 }
 
 func sameMessage(a, b *record.Record) bool {
@@ -58,12 +60,12 @@ func sameMessage(a, b *record.Record) bool {
 }
 
 // offsetsAfter returns the next offset of each partition of which some of the records are not committed yet.
-func (t *task) offsetsAfter(records []record.Record) map[connectors.TopicPartition]int64 {
+func (t *topicSink) offsetsAfter(records []record.Record) map[connectors.TopicPartition]int64 {
 	out := map[connectors.TopicPartition]int64{}
 	for i := range records {
 		tp := partitionOf(&records[i])
 		lastOfRun := i == len(records)-1 || partitionOf(&records[i+1]) != tp
-		if lastOfRun && records[i].Offset >= t.behind[tp] {
+		if lastOfRun && records[i].Offset >= t.offsets.behind[tp] {
 			out[tp] = max(out[tp], records[i].Offset+1)
 		}
 	}

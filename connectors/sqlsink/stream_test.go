@@ -234,7 +234,7 @@ func streamLimits(t *testing.T, s server) {
 		f.load(a, rows...)
 		f.load(b, b.insert("k", record.Bytes([]byte{255})))
 	}
-	f.want("SELECT COUNT(*) FROM "+f.task.dialect.quote(f.task.streamName(a.Table, "")), "5")
+	f.want("SELECT COUNT(*) FROM "+f.task.dialect.quote(f.task.topics.names.streamName(a.Table, "")), "5")
 }
 
 func streamAdoption(t *testing.T, s server) {
@@ -245,7 +245,7 @@ func streamAdoption(t *testing.T, s server) {
 	b := declare("a", "adopted", "3 *id int", "1 v date", "2 *w int")
 	second.load(b, b.insert(2, "2024-01-01", 2), b.insert(2, nil, 3))
 	second.want("SELECT id, w FROM adopted", "2:2 2:3")
-	first.task.stream.lostSeen = time.Time{}
+	first.task.stream.copies.lostSeen = time.Time{}
 	if err := first.put(a.insert(3, 3, 3)).Flush(t.Context()); !strings.Contains(fmt.Sprint(err), "another connector") {
 		t.Errorf("the former owner: %v", err)
 	}

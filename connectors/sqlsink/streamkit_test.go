@@ -185,7 +185,7 @@ func (f *feed) tryEvent(kind connectors.TableEventKind, s sourceTable, reload st
 	}
 	e := connectors.TableEvent{
 		Kind: kind, Reload: reload, Definition: s.def, Name: s.Database + "." + s.Name, Origin: r.Topic, Connector: "source",
-		Cause: f.cause, Partitions: 1, Stream: true, Within: f.task.stream != nil && f.task.stream.staged,
+		Cause: f.cause, Partitions: 1, Stream: true, Within: f.task.stream != nil && f.task.stream.txn.staged,
 	}
 	for uses := int64(2); f.crashes; uses += 2 {
 		inner, cancel := context.WithCancel(f.t.Context())

@@ -1,10 +1,8 @@
 package sqlsink
 
 import (
-	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -14,45 +12,24 @@ import (
 // ColumnName returns the name that a column of a stream topic has in PostgreSQL or MySQL. It differs from the source's
 // if the target does not allow that name.
 func ColumnName(postgres bool, name string) string {
-	if postgres && slices.Contains([]string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}, name) {
-		return name + "_"
+	if postgres {
+		return dialects["postgres"].columnName(name)
 	}
-	return shortName(postgres, name)
+	return dialects["mysql"].columnName(name)
 }
 
-func shortName(postgres bool, name string) string {
-	if !postgres && utf8.RuneCountInString(name) <= 64 {
-		return name
-	}
-	return tables.Shorten(name, nameMax)
-}
-
-// joinName is the inverse of splitName.
-func joinName(schema, table string) string {
-	if schema == "" {
-		return namePart(table)
-	}
-	return namePart(schema) + "." + namePart(table)
-}
-
-func (t *task) columnNames(names []string) (out []string) {
+func (t *tableNamer) columnNames(names []string) (out []string) {
 	for _, name := range names {
-		out = append(out, ColumnName(t.postgres(), name))
+		out = append(out, t.dialect.columnName(name))
 	}
 	return out
 }
 
 // streamName returns the target of a table of a stream topic.
-func (t *task) streamName(src *record.Table, topic string) string {
-	if t.underscores {
-		topic = strings.ReplaceAll(topic, ".", "_")
-	}
-	name := t.namer.Name(src, topic)
-	if t.postgres() {
-		schema, table := splitName(name)
-		return joinName(shortName(true, schema), shortName(true, table))
-	}
-	if name = shortName(false, name); t.foldsNames {
+func (t *tableNamer) streamName(src *record.Table, topic string) string {
+	schema, table := t.dialect.split(t.name(src, topic))
+	name := t.dialect.join(t.dialect.shorten(schema), t.dialect.shorten(table))
+	if t.foldsNames {
 		return strings.ToLower(name)
 	}
 	return name
@@ -61,15 +38,8 @@ func (t *task) streamName(src *record.Table, topic string) string {
 // verbatimJSON is PostgreSQL's json, which keeps blanks, order and repeated keys. MySQL's json and jsonb do not.
 const verbatimJSON = "pg_catalog.json"
 
-var (
-	// paddedText matches PostgreSQL's char(n). A varchar would compare its padding too.
-	paddedText = regexp.MustCompile(`^(?:character(\(\d+\))|bpchar)$`)
-	// keptTypes matches the types that adaptTable has chosen for PostgreSQL.
-	keptTypes = regexp.MustCompile(`^pg_catalog\.(json(\[\])*|bpchar(\(\d+\))?)$`)
-)
-
 // adaptTable returns a table of a stream topic as the target stores it. Its columns keep their places.
-func (t *task) adaptTable(name string, src *record.Table, dialect string) (*record.Table, error) {
+func (t *tableNamer) adaptTable(name string, src *record.Table, dialect string) (*record.Table, error) {
 	out, f := *src, t.following
 	out.Columns = slices.Clone(src.Columns)
 	if f.Shard != "" {
@@ -89,22 +59,17 @@ func (t *task) adaptTable(name string, src *record.Table, dialect string) (*reco
 	for i := range out.Columns {
 		c := &out.Columns[i]
 		c.Guessed = c.Guessed && c.Type != tables.UnboundedText
-		if c.Name = ColumnName(t.postgres(), c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
+		if c.Name = t.dialect.columnName(c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
 			c.Type = verbatimJSON + strings.TrimPrefix(c.Type, "json")
-		}
-		if t.postgres() && f.Retype && dialect == "postgres" && paddedText.MatchString(c.Type) {
-			c.Type = paddedText.ReplaceAllString(c.Type, "pg_catalog.bpchar$1")
 		}
 	}
 	shaped := f.Shape.Table(&out)
-	if !t.postgres() {
-		boundKey(shaped)
-	}
+	t.dialect.adapt(shaped, dialect, f.Retype)
 	return shaped, nil
 }
 
 // declaredOrder returns a table's key in the order of the source's index. Records may list it in column order.
-func (t *task) declaredOrder(src *record.Table, def *connectors.TableDefinition) []int {
+func (t *tableNamer) declaredOrder(src *record.Table, def *connectors.TableDefinition) []int {
 	var key []int
 	for _, index := range def.Indexes {
 		var columns []int
@@ -122,4 +87,12 @@ func (t *task) declaredOrder(src *record.Table, def *connectors.TableDefinition)
 		}
 	}
 	return key
+}
+
+// columnAt returns the index of a column, in another case if need be, or -1.
+func columnAt(src *record.Table, name string) int {
+	if at := slices.IndexFunc(src.Columns, func(c record.Column) bool { return c.Name == name }); at >= 0 {
+		return at
+	}
+	return slices.IndexFunc(src.Columns, func(c record.Column) bool { return strings.EqualFold(c.Name, name) })
 }

@@ -8,9 +8,27 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
+
+// streamReader turns the records of stream topics into pending changes.
+type streamReader struct {
+	*session
+	schema   *schema
+	changes  *changeSet
+	names    *tableNamer
+	replacer *replacer
+	offsets  *offsetTable
+	txn      *streamTx
+	copies   *copyStore
+	cascades *cascader
+	output   *streamWriter
+	editor   *tableEditor
+	follower *follow.Follower
+	routes   map[routeID]*route
+}
 
 type routeID struct {
 	table *record.Table
@@ -24,7 +42,7 @@ type route struct {
 	// shard is the index of the shard column, or -1.
 	shard int
 	// copy is that of the last row. It is nil for a table without events, which a function can make.
-	copy *tableCopy
+	copy *follow.State
 	// side and sideFrom are the results of sideShape, if the copy has a side table.
 	sideName string
 	side     *record.Table
@@ -35,53 +53,41 @@ type route struct {
 const routesMax = 50_000
 
 // writeRecords writes the batch in the transaction.
-func (s *stream) writeRecords(ctx context.Context) error {
-	s.forget()
-	for i := range s.batch {
-		r := &s.batch[i]
-		if last := i == len(s.batch)-1; last || partitionOf(&s.batch[i+1]) != partitionOf(r) {
-			s.offsets[partitionOf(r)] = max(s.offsets[partitionOf(r)], r.Offset+1)
+func (s *streamReader) writeRecords(ctx context.Context) error {
+	s.changes.forget()
+	for i := range s.changes.batch {
+		r := &s.changes.batch[i]
+		if last := i == len(s.changes.batch)-1; last || partitionOf(&s.changes.batch[i+1]) != partitionOf(r) {
+			s.offsets.next[partitionOf(r)] = max(s.offsets.next[partitionOf(r)], r.Offset+1)
 		}
 	}
-	for i := range s.batch {
-		err := s.takeRecord(ctx, &s.batch[i], i)
-		if s.interrupted && err == nil {
+	for i := range s.changes.batch {
+		err := s.takeRecord(ctx, &s.changes.batch[i], i)
+		if s.txn.interrupted && err == nil {
 			err = errWriteAgain
 		}
-		if s.interrupted = false; err != nil {
+		if s.txn.interrupted = false; err != nil {
 			return s.blameRecord(i, err)
 		}
 	}
-	return s.drain(ctx)
+	return s.output.drain(ctx)
 }
 
 // blameRecord attributes an error of takeRecord, unless it belongs to an earlier record.
-func (s *stream) blameRecord(index int, err error) error {
+func (s *streamReader) blameRecord(index int, err error) error {
 	if _, ok := errors.AsType[*connectors.BlockedError](err); ok || connectors.Blamed(err) != nil {
 		return err
 	}
 	if te, ok := errors.AsType[*tables.TableError](err); ok && !connectors.IsRetriable(err) {
-		delete(s.tables, te.Table)
+		delete(s.schema.tables, te.Table)
 	}
-	return tables.BlameRecord(index, &s.batch[index], err)
+	return tables.BlameRecord(index, &s.changes.batch[index], err)
 }
 
-// readChange returns a record's change with its key, or nil if it changes no row.
-func (t *task) readChange(r *record.Record) (*record.ChangeEvent, error) {
-	if r.Value == nil {
-		return nil, nil
-	}
-	c, err := t.events.Read(r)
-	if c == nil || err != nil || tables.IsTombstone(c) {
-		return nil, err
-	}
-	return t.keyer.event(r, c)
-}
-
-func (s *stream) takeRecord(ctx context.Context, r *record.Record, index int) error {
-	read, err := s.readChange(r)
+func (s *streamReader) takeRecord(ctx context.Context, r *record.Record, index int) error {
+	read, err := s.changes.readChange(r)
 	switch {
-	case read == nil || err != nil || read.Op == record.OpDelete && !s.keyer.deletes:
+	case read == nil || err != nil || read.Op == record.OpDelete && !s.changes.keyer.deletes:
 		return err
 	case read.Op == record.OpTruncate:
 		return s.truncateCopy(ctx, r, read)
@@ -90,8 +96,8 @@ func (s *stream) takeRecord(ctx context.Context, r *record.Record, index int) er
 	if err != nil {
 		return err
 	}
-	if s.affected[way.copy] {
-		if err := s.drain(ctx); err != nil {
+	if s.cascades.affected[way.copy] {
+		if err := s.output.drain(ctx); err != nil {
 			return err
 		}
 	}
@@ -100,7 +106,7 @@ func (s *stream) takeRecord(ctx context.Context, r *record.Record, index int) er
 		at = tables.ChangeTime(r, read)
 		c.Before, c.After = shape.Row(c.Before, at), shape.Row(c.After, at)
 	}
-	replaces := way.side != nil && way.copy.Reload.Method == replacing
+	replaces := way.side != nil && way.copy.Side() == follow.SideRows
 	if c.Table = way.table; replaces {
 		c.Table, name = way.side, way.sideName
 	}
@@ -108,9 +114,9 @@ func (s *stream) takeRecord(ctx context.Context, r *record.Record, index int) er
 	if err != nil {
 		return err
 	}
-	fitted, err := s.fit(ctx, p.t, c.Table)
+	fitted, err := s.schema.fit(ctx, p.t, c.Table)
 	if err == nil {
-		err = s.replaceValues(ctx, p.t, fitted, &c)
+		err = s.replacer.replaceValues(ctx, p.t, fitted, &c)
 	}
 	if err == nil && replaces {
 		err = s.fitReplaced(ctx, way, &c)
@@ -124,26 +130,26 @@ func (s *stream) takeRecord(ctx context.Context, r *record.Record, index int) er
 	if err != nil || c.Before == nil || way.copy == nil {
 		return err
 	}
-	return s.queueCascades(way, fitted, &c, index)
+	return s.cascades.queueCascades(way, fitted, &c, index)
 }
 
 // fitReplaced widens the target for a row that goes to the side table first.
-func (s *stream) fitReplaced(ctx context.Context, way *route, c *record.ChangeEvent) error {
+func (s *streamReader) fitReplaced(ctx context.Context, way *route, c *record.ChangeEvent) error {
 	if c.After == nil || way.copy.Todo.AddKey {
 		return nil
 	}
-	tgt, err := s.presentTarget(ctx, way.name)
+	tgt, err := s.schema.presentTarget(ctx, way.name)
 	if err != nil {
 		return tables.OfTable(way.name, err)
 	}
-	fitted, err := s.fitRow(ctx, tgt, way.table, c.After)
+	fitted, err := s.schema.fitRow(ctx, tgt, way.table, c.After)
 	if err != nil {
 		return err
 	}
-	return s.replaceValues(ctx, tgt, fitted, c)
+	return s.replacer.replaceValues(ctx, tgt, fitted, c)
 }
 
-func (s *stream) routeOf(r *record.Record, c *record.ChangeEvent) (*route, error) {
+func (s *streamReader) routeOf(r *record.Record, c *record.ChangeEvent) (*route, error) {
 	row := c.After
 	if c.Op == record.OpDelete {
 		row = c.Before
@@ -153,23 +159,27 @@ func (s *stream) routeOf(r *record.Record, c *record.ChangeEvent) (*route, error
 	}
 	id := routeID{c.Table, r.Topic}
 	way := s.routes[id]
-	owns := func(o *tableCopy) bool { return !o.Dropped && (way.shard < 0 || o.Shard == string(row[way.shard].B)) }
+	owns := func(o *follow.State) bool {
+		return !o.Dropped && (way.shard < 0 || o.Origin == string(row[way.shard].B))
+	}
 	if way != nil && (way.copy == nil && way.shard < 0 || way.copy != nil && owns(way.copy)) {
 		return way, nil
 	}
-	way = &route{name: s.streamName(c.Table, r.Topic), shard: columnAt(c.Table, s.following.Shard)}
+	way = &route{name: s.names.streamName(c.Table, r.Topic), shard: columnAt(c.Table, s.following.Shard)}
 	dialect := ""
-	if at := slices.IndexFunc(s.byTarget[way.name], owns); at >= 0 {
-		way.copy = s.byTarget[way.name][at]
-		dialect = way.copy.Dialect
+	if copies := s.follower.StatesOf(way.name); slices.ContainsFunc(copies, owns) {
+		way.copy = copies[slices.IndexFunc(copies, owns)]
+		dialect = detailsOf(way.copy).Dialect
 	}
 	var err error
-	if way.table, err = s.adaptTable(way.name, c.Table, dialect); err != nil {
+	if way.table, err = s.names.adaptTable(way.name, c.Table, dialect); err != nil {
 		return nil, err
 	}
-	if o := way.copy; o != nil && o.Reload != nil && o.Reload.Method != direct {
-		way.sideName = s.sideTable(o)
-		way.side, way.sideFrom = o.sideShape(way.table, o.Reload.Method)
+	if o := way.copy; o != nil {
+		if way.table = o.Aliased(way.table); o.Side() != "" {
+			way.sideName = s.sideTableOf(detailsOf(o))
+			way.side, way.sideFrom = sideShape(o, way.table, o.Side())
+		}
 	}
 	if len(s.routes) >= routesMax {
 		clear(s.routes)
@@ -180,17 +190,17 @@ func (s *stream) routeOf(r *record.Record, c *record.ChangeEvent) (*route, error
 
 // pendingFor returns the pending changes of a target or side table. Only an event creates the tables of a copy: a
 // table that somebody has dropped needs a reload.
-func (s *stream) pendingFor(ctx context.Context, name string, src *record.Table, c *tableCopy) (*pending, error) {
-	p := s.pending[name]
+func (s *streamReader) pendingFor(ctx context.Context, name string, src *record.Table, c *follow.State) (*pending, error) {
+	p := s.changes.pending[name]
 	if p == nil {
-		err := s.checkOwner(ctx, name)
+		err := s.copies.checkOwner(ctx, name)
 		if err == nil && c != nil {
-			_, err = s.presentTarget(ctx, name)
+			_, err = s.schema.presentTarget(ctx, name)
 		}
 		if err != nil {
 			return nil, tables.OfTable(name, err)
 		}
-		if p, err = s.pendingOf(ctx, name, src); err != nil {
+		if p, err = s.changes.pendingOf(ctx, name, src); err != nil {
 			return nil, err
 		}
 	}
@@ -200,7 +210,7 @@ func (s *stream) pendingFor(ctx context.Context, name string, src *record.Table,
 	return p, nil
 }
 
-func (s *stream) takeChange(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
+func (s *streamReader) takeChange(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
 	moved := c.Op == record.OpUpdate && changesKey(c)
 	if c.Op == record.OpUpdate && c.Before != nil {
 		c.After = completed(c.After, c.Before)
@@ -216,11 +226,11 @@ func (s *stream) takeChange(ctx context.Context, p *pending, c *record.ChangeEve
 		if err := s.takeSoftDelete(ctx, p, c, index, at); err != nil || !moved {
 			return err
 		}
-		return s.takeRow(ctx, p, &record.ChangeEvent{Table: c.Table, Op: c.Op, After: c.After}, index)
+		return s.changes.takeRow(ctx, p, &record.ChangeEvent{Table: c.Table, Op: c.Op, After: c.After}, index)
 	case c.Op == record.OpDelete:
-		return s.takeDelete(p, c, index)
+		return s.changes.takeDelete(p, c, index)
 	}
-	return s.takeRow(ctx, p, c, index)
+	return s.changes.takeRow(ctx, p, c, index)
 }
 
 func isAbsent(d record.Datum) bool { return d.Kind == record.KindAbsent }
@@ -247,16 +257,16 @@ func completed(after, before record.Row) record.Row {
 }
 
 // takeSoftDelete sets the time of the delete, and keeps the row's other values.
-func (s *stream) takeSoftDelete(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
+func (s *streamReader) takeSoftDelete(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
 	row := make(record.Row, len(c.Before))
 	for _, i := range c.Table.Key {
 		row[i] = c.Before[i]
 	}
 	row[len(row)-1] = record.Int(at)
-	return s.takeRow(ctx, p, &record.ChangeEvent{Table: c.Table, Op: record.OpUpdate, After: row}, index)
+	return s.changes.takeRow(ctx, p, &record.ChangeEvent{Table: c.Table, Op: record.OpUpdate, After: row}, index)
 }
 
-func (s *stream) takeMark(ctx context.Context, way *route, c *record.ChangeEvent, index int) error {
+func (s *streamReader) takeMark(ctx context.Context, way *route, c *record.ChangeEvent, index int) error {
 	p, err := s.pendingFor(ctx, way.sideName, way.side, way.copy)
 	if err != nil {
 		return err
@@ -265,22 +275,22 @@ func (s *stream) takeMark(ctx context.Context, way *route, c *record.ChangeEvent
 	for i, at := range way.sideFrom {
 		key[i] = c.After[at]
 	}
-	return s.takeRow(ctx, p, &record.ChangeEvent{Table: way.side, Op: c.Op, After: key}, index)
+	return s.changes.takeRow(ctx, p, &record.ChangeEvent{Table: way.side, Op: c.Op, After: key}, index)
 }
 
 // moveRow changes a row's key in place, because the update lacks the values that an insert would need.
-func (s *stream) moveRow(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
-	fitted, err := s.fitRow(ctx, p.t, c.Table, c.After)
+func (s *streamReader) moveRow(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
+	fitted, err := s.schema.fitRow(ctx, p.t, c.Table, c.After)
 	if err != nil {
 		return err
 	}
-	old, errOld := s.hasKey(fitted.keys, c.Before)
-	now, errNow := s.hasKey(fitted.keys, c.After)
-	values, err := s.valuesOrColumns(fitted.fields, c.After)
+	old, errOld := s.sql.hasKey(fitted.keys, c.Before)
+	now, errNow := s.sql.hasKey(fitted.keys, c.After)
+	values, err := s.sql.valuesOrColumns(fitted.fields, c.After)
 	if err := errors.Join(errOld, errNow, err); err != nil {
 		return err
 	}
-	if err := s.drain(ctx); err != nil {
+	if err := s.output.drain(ctx); err != nil {
 		return err
 	}
 	table, columns := s.dialect.quote(p.t.name), columnsOf(fitted.fields)
@@ -289,51 +299,38 @@ func (s *stream) moveRow(ctx context.Context, p *pending, c *record.ChangeEvent,
 		sets = append(sets, s.dialect.column(name)+"="+values[i])
 	}
 	// A load or a soft delete may have left a row with the new key.
-	rows, err := s.query(ctx, p.t.name, "SELECT '' FROM "+table+" WHERE "+old)
+	rows, err := s.txn.query(ctx, p.t.name, "SELECT '' FROM "+table+" WHERE "+old)
 	statements := []string{"DELETE FROM " + table + " WHERE " + now + " AND NOT (" + old + ")"}
 	if s.following.Shape == tables.SoftDelete {
-		sets = []string{tables.DeletedAt + "=" + s.timeLiteral(at)}
-		statements = append(statements, s.insertInto(p.t.name, columns)+" SELECT "+strings.Join(values, ",")+
+		sets = []string{tables.DeletedAt + "=" + s.sql.timeLiteral(at)}
+		statements = append(statements, s.sql.insertInto(p.t.name, columns)+" SELECT "+strings.Join(values, ",")+
 			" FROM "+table+" WHERE "+old)
 	}
 	if err == nil && len(rows) > 0 {
-		err = s.execAll(ctx, p.t.name, append(statements, "UPDATE "+table+" SET "+strings.Join(sets, ",")+" WHERE "+old))
+		err = s.txn.execAll(ctx, p.t.name, append(statements, "UPDATE "+table+" SET "+strings.Join(sets, ",")+" WHERE "+old))
 	} else if err == nil {
-		s.missRows(p)
+		s.output.missRows(p)
 	}
 	if err != nil {
-		return s.blocked(p.t.name, &s.batch[index], err)
+		return s.txn.blocked(p.t.name, &s.changes.batch[index], err)
 	}
 	return nil
 }
 
-// valuesOrColumns returns the literal of each field, or its column if the row lacks the value.
-func (s *stream) valuesOrColumns(fields []field, row record.Row) (values []string, err error) {
-	values = make([]string, len(fields))
-	for i, f := range fields {
-		if isAbsent(row[f.at]) {
-			values[i] = s.dialect.column(f.to.name)
-		} else if values[i], err = s.literal(f, row[f.at]); err != nil {
-			return nil, err
-		}
-	}
-	return values, nil
-}
-
 // truncateCopy applies a truncation record. Sources send one only if skipped.operations lacks t.
-func (s *stream) truncateCopy(ctx context.Context, r *record.Record, c *record.ChangeEvent) error {
-	name := s.streamName(c.Table, r.Topic)
-	copies := s.byTarget[name]
+func (s *streamReader) truncateCopy(ctx context.Context, r *record.Record, c *record.ChangeEvent) error {
+	name := s.names.streamName(c.Table, r.Topic)
+	copies := s.follower.StatesOf(name)
 	if !s.following.Truncate || len(copies) != 1 {
 		return fmt.Errorf("table %s.%s was truncated at the source: set %s=true in the sink, and skipped.operations=t "+
 			"in the source", c.Table.Database, c.Table.Name, TruncateEnabled)
 	}
-	if err := s.drain(ctx); err != nil {
+	if err := s.output.drain(ctx); err != nil {
 		return err
 	}
-	err := s.removeRows(ctx, copies[0], "", tables.ChangeTime(r, c))
-	if load := copies[0].Reload; err == nil && load != nil && load.Method == replacing {
-		_, err = s.exec(ctx, name, "DELETE FROM "+s.dialect.quote(s.sideTable(copies[0])))
+	err := s.editor.retire(ctx, name, s.sql.inShard(shardOf(s.session, copies[0])), tables.ChangeTime(r, c))
+	if err == nil && copies[0].Side() == follow.SideRows {
+		_, err = s.txn.exec(ctx, name, "DELETE FROM "+s.dialect.quote(s.sideTableOf(detailsOf(copies[0]))))
 	}
 	return tables.OfTable(name, err)
 }

@@ -8,155 +8,34 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// column is a column of a target table.
-type column struct {
-	name string // as the table has it
-	text string // its type as the server prints it
-	// cast is PostgreSQL's type without its length. It is empty for a domain, which may hide one.
-	cast string
-	typ  tables.Type
-	kind string // of the ladder
-	// times is the kind of times that it holds.
-	times uint8
-	// precision says which values the server would round. bytesMax is the size of MySQL's text and blob types.
-	precision tables.Precision
-	bytesMax  int
-	key       bool
-	// loose: the table's primary key is deferrable or not valid yet, as PostgreSQL's may be. Upserts can't rely on it.
-	loose bool
-	// special: it has more than a type, such as a comment, which a statement that changes its type would have to repeat.
-	special bool
-	// attributes are what such a statement does repeat, as MySQL has them: the collation, whether it may be NULL, and the
-	// default.
-	attributes string
-	// generated: the server makes its values. always: it makes them for new rows, and refuses to change them: GENERATED
-	// ALWAYS AS IDENTITY.
-	generated, always bool
-	// astray: the table has a further unique index, or one on the beginnings of values, by which MySQL may take another row for the one that is written.
-	astray bool
-	// staged: PostgreSQL refuses to COPY into the table, which is a view or has row-level security.
-	staged bool
-	// stays: it could not be widened, and need not be.
-	stays bool
-	// rounds: it could not be widened, and the status says that it rounds values.
-	rounds bool
+// schema knows the target's tables. It creates them, and adds and widens columns for rows.
+type schema struct {
+	*session
+	counts  *counters
+	tables  map[string]*target
+	rounder *tables.Rounder
+	left    tables.Left
+	// changed is told of a table whose columns differ from those that were read before.
+	changed func(table string)
+	// beforeDDL and follower are nil unless the task reads stream topics.
+	beforeDDL func(ctx context.Context) error
+	follower  *follow.Follower
 }
 
-// same compares what the server says.
-func (c column) same(o column) bool {
-	return c.name == o.name && c.text == o.text && c.key == o.key && c.loose == o.loose && c.special == o.special &&
-		c.generated == o.generated &&
-		c.always == o.always &&
-		c.astray == o.astray &&
-		c.staged == o.staged &&
-		c.attributes == o.attributes
-}
-
-// target is a table that is written to.
-type target struct {
-	name   string
-	read   []column                 // as the server told them
-	names  []string                 // of read
-	key    []string                 // lower-case names of the primary key's columns, sorted
-	shapes map[*record.Table]*shape // of the source, that were found to fit
-	parts  map[part]*shape          // for rows that lack columns
-	guesses
-	rows int       // changes in the last batch: room for the next
-	seen time.Time // when the columns were read
-	// ties is why its changes must be written in order; empty: they need not. tiesSeen is when that was read.
-	ties     string
-	tiesSeen time.Time
-	// tombstone is the last shape of a tombstone's key that was found to be the table's key.
-	tombstone *owned
-}
-
-// guesses are what the sink has learnt of the faster ways into a table.
-type guesses struct {
-	fresh, binary, apart guess
-	loading              loading
-}
-
-// waits is how long they are not tried, together.
-func (g *guesses) waits() int {
-	return g.fresh.wait + g.binary.wait + g.apart.wait + g.loading.insert.wait + g.loading.replace.wait
-}
-
-// guess says whether to try a faster way, such as taking rows for new ones. Each time that this was wrong it waits
-// twice as long: a try in vain costs time, and leaves dead rows behind.
-type guess struct{ wait, step int }
-
-func (g *guess) likely(list []change) bool { return allFresh(list) && g.due() }
-
-func allFresh(list []change) bool {
-	return !slices.ContainsFunc(list, func(c change) bool { return !c.fresh })
-}
-
-// due reports whether the wait is over, and shortens it otherwise.
-func (g *guess) due() bool {
-	if g.wait > 0 {
-		g.wait--
-		return false
+func newSchema(s *session) *schema {
+	return &schema{
+		session: s, counts: &counters{}, tables: map[string]*target{}, changed: func(string) {},
+		rounder: tables.NewRounder(s.tc, s.v), left: tables.Left{Logger: s.tc.Logger},
 	}
-	return true
 }
-
-func (g *guess) wrong() {
-	g.step = min(max(1, 2*g.step), 256)
-	g.wait = g.step
-}
-
-// owned is a key's shape, and that of the table's key made of it.
-type owned struct{ of, table *record.Table }
-
-// shape is a source's table as it fits a target: which values go where.
-type shape struct {
-	src *record.Table
-	// fields are what is written; keys the fields of the primary key, which are among them.
-	fields, keys []field
-	// checked are the fields whose columns could change a value without an error.
-	checked []field
-	// places names the columns of both: shapes that have the same can be written together.
-	places string
-	// watched and statement cache the results of watches and pipelineSQL.
-	watched   []field
-	statement string
-}
-
-// newShape makes a shape.
-func newShape(src *record.Table, fields, keys []field) *shape {
-	s := &shape{src: src, fields: fields, keys: keys}
-	for _, list := range [][]field{fields, keys} {
-		for _, f := range list {
-			s.places += f.to.name + "\x00"
-		}
-		s.places += "\x00"
-	}
-	return s
-}
-
-// field is a value's way from a row into a column.
-type field struct {
-	at   int // in the row
-	from *record.Column
-	to   *column
-}
-
-// part names the fields of a shape that a row has: one letter each. Deletes have the keys of a source's table.
-type part struct {
-	of      *shape
-	deletes *record.Table
-	present string
-}
-
-// maxShapes bounds the shapes that are remembered of each table (I8).
-const maxShapes = 100
 
 // target finds the table, or creates it.
-func (t *task) target(ctx context.Context, name string, src *record.Table) (*target, error) {
+func (t *schema) target(ctx context.Context, name string, src *record.Table) (*target, error) {
 	tgt := t.tables[name]
 	if tgt != nil && time.Since(tgt.seen) < lookAge {
 		return tgt, nil
@@ -183,13 +62,13 @@ func (t *task) target(ctx context.Context, name string, src *record.Table) (*tar
 	return tgt, nil
 }
 
-func (t *task) errNoTable(name string) error {
-	return fmt.Errorf("table %s does not exist at %s: create it, or set schema.evolution=evolve", name, t.shown)
+func (t *schema) errNoTable(name string) error {
+	return fmt.Errorf("table %s does not exist at %s: create it, or set schema.evolution=evolve", name, t.connector.shown())
 }
 
 // create makes a table with the source's columns and key; where the server does not take it, one whose columns need
 // less room.
-func (t *task) create(ctx context.Context, name string, src *record.Table) error {
+func (t *schema) create(ctx context.Context, name string, src *record.Table) error {
 	q, err := t.createSQL(name, src, false)
 	if err != nil {
 		return err
@@ -203,8 +82,8 @@ func (t *task) create(ctx context.Context, name string, src *record.Table) error
 			return t.failed("create table "+name, terr)
 		}
 	}
-	if hasNumber(err, 1118) { // many short texts exceed a page of InnoDB, too
-		if q, terr := t.createSQL(name, withLongTexts(src), true); terr == nil && t.define(ctx, q) == nil {
+	if t.db.causeOf(err) == rowTooLarge { // many short texts exceed a page of InnoDB, too
+		if q, terr := t.createSQL(name, t.withLongTexts(src), true); terr == nil && t.define(ctx, q) == nil {
 			return nil
 		}
 	}
@@ -212,11 +91,10 @@ func (t *task) create(ctx context.Context, name string, src *record.Table) error
 }
 
 // createSQL makes the statement for a table with the source's columns and key. tight: its texts need less room.
-func (t *task) createSQL(name string, src *record.Table, tight bool) (string, error) {
+func (t *schema) createSQL(name string, src *record.Table, tight bool) (string, error) {
 	if err := t.dialect.checkColumns(src); err != nil {
 		return "", err
 	}
-	texts := keyTexts(src)
 	var columns, key []string
 	for i := range src.Columns {
 		c := &src.Columns[i]
@@ -229,7 +107,7 @@ func (t *task) createSQL(name string, src *record.Table, tight bool) (string, er
 			return "", err
 		}
 		if tight {
-			typ = t.dialect.tight(typ, inKey, texts)
+			typ = t.dialect.tight(typ, keyed(src, i))
 		}
 		null := " NULL DEFAULT NULL"
 		if inKey {
@@ -244,7 +122,7 @@ func (t *task) createSQL(name string, src *record.Table, tight bool) (string, er
 }
 
 // owns returns the shape of a tombstone's key as that of a table's key, nil where they differ or there is no such table.
-func (t *task) owns(ctx context.Context, name string, src *record.Table) (*record.Table, error) {
+func (t *schema) owns(ctx context.Context, name string, src *record.Table) (*record.Table, error) {
 	tgt := t.tables[name]
 	if tgt == nil {
 		tgt = &target{name: name}
@@ -273,7 +151,7 @@ func (t *task) owns(ctx context.Context, name string, src *record.Table) (*recor
 }
 
 // columns reads the table's columns anew. What is known of them stays when they are as they were.
-func (t *task) columns(ctx context.Context, tgt *target) error {
+func (t *schema) columns(ctx context.Context, tgt *target) error {
 	if err := t.dialect.checkTable(tgt.name); err != nil {
 		return err
 	}
@@ -285,16 +163,14 @@ func (t *task) columns(ctx context.Context, tgt *target) error {
 	if tgt.shapes != nil && slices.EqualFunc(list, tgt.read, column.same) {
 		return nil
 	}
-	if p := t.pending[tgt.name]; p != nil && len(p.changes) > 0 {
-		t.stale = true
-	}
+	t.changed(tgt.name)
 	tgt.read, tgt.names, tgt.key = list, nil, nil
 	tgt.shapes, tgt.parts = map[*record.Table]*shape{}, map[part]*shape{}
 	for i := range list {
 		c := &list[i]
 		c.typ = tables.ParseType(c.text)
-		c.kind, c.times = t.dialect.ladder()[c.typ.Base].kind, timesOf(c.typ.Base)
-		c.precision, c.bytesMax = precisionOf(t.dialect, c), bytesMax(t.dialect, c)
+		c.kind, c.times = t.traits.ladder[c.typ.Base].kind, timesOf(c.typ.Base)
+		c.precision, c.bytesMax = precisionOf(t.traits, c), t.traits.bytesMax[c.typ.Base]
 		tgt.names = append(tgt.names, c.name)
 		if c.key {
 			tgt.key = append(tgt.key, strings.ToLower(c.name))
@@ -305,7 +181,7 @@ func (t *task) columns(ctx context.Context, tgt *target) error {
 }
 
 // checkKey makes sure that rows which are written by their key find the one that is there, and no other one.
-func (t *task) checkKey(ctx context.Context, tgt *target, keys []field) error {
+func (t *schema) checkKey(ctx context.Context, tgt *target, keys []field) error {
 	if t.mode != doUpsert || len(keys) == 0 {
 		return nil
 	}
@@ -328,25 +204,8 @@ func (t *task) checkKey(ctx context.Context, tgt *target, keys []field) error {
 	return nil
 }
 
-// keysOf finds the columns of the source's key.
-func (tgt *target) keysOf(src *record.Table) ([]field, error) {
-	var keys []field
-	places := tables.Match(src, tgt.names)
-	for _, at := range src.Key {
-		c := &src.Columns[at]
-		if places[at] < 0 {
-			return nil, tables.Errorf(tgt.name, "table %s lacks column %q of the source's primary key; its own key is (%s). "+
-				"If the source has renamed the column, rename it here, too; "+
-				"else add it to the key, or write to another table (table.name.format)", tgt.name, c.Name, strings.Join(tgt.key, ", "))
-		}
-		keys = append(keys, field{at: at, from: c, to: &tgt.read[places[at]]})
-	}
-	slices.SortFunc(keys, func(a, b field) int { return strings.Compare(a.to.name, b.to.name) }) // a tombstone may have them in another order than its row
-	return keys, nil
-}
-
 // unchanged fails when somebody has changed one of the tables since its columns were read: then it may be for that that its rows were refused.
-func (t *task) unchanged(ctx context.Context, refusing []*target) error {
+func (t *schema) unchanged(ctx context.Context, refusing []*target) error {
 	for _, tgt := range refusing {
 		had := tgt.read
 		if err := t.columns(ctx, tgt); err != nil {
@@ -362,72 +221,91 @@ func (t *task) unchanged(ctx context.Context, refusing []*target) error {
 	return nil
 }
 
-// piece returns the shape of a row that lacks columns.
-func (tgt *target) piece(s *shape, row record.Row) *shape {
-	present := make([]byte, len(s.fields))
-	for i, f := range s.fields {
-		present[i] = 'x'
-		if row[f.at].Kind == record.KindAbsent {
-			present[i] = '-'
-		}
+// keyed returns src if one of its columns is in the key, and nil otherwise.
+func keyed(src *record.Table, column int) *record.Table {
+	if slices.Contains(src.Key, column) {
+		return src
 	}
-	id := part{of: s, present: string(present)}
-	if p := tgt.parts[id]; p != nil {
-		return p
-	}
-	var fields []field
-	for i, f := range s.fields {
-		if present[i] == 'x' {
-			fields = append(fields, f)
-		}
-	}
-	p := newShape(s.src, fields, s.keys)
-	if len(tgt.parts) >= maxShapes {
-		clear(tgt.parts)
-	}
-	tgt.parts[id] = p
-	return p
+	return nil
 }
 
-// declared reports whether the rows come from a database's table. A plain row can lack a field by its own fault.
-func (s *shape) declared() bool { return s.src.Database != "" }
-
-// rest are the fields that are not in the key.
-func (s *shape) rest() []field {
-	var out []field
-	for _, f := range s.fields {
-		if !slices.ContainsFunc(s.keys, func(k field) bool { return k.at == f.at }) {
-			out = append(out, f)
+// withLongTexts gives the texts outside the key types that the server can store outside the row.
+func (t *schema) withLongTexts(src *record.Table) *record.Table {
+	out := *src
+	out.Columns = slices.Clone(src.Columns)
+	for i := range out.Columns {
+		typ, _ := t.dialect.typeOf(&out.Columns[i], false)
+		if long := t.dialect.outOfRow(typ); long != typ && !slices.Contains(src.Key, i) {
+			out.Columns[i].Type = long
 		}
 	}
-	return out
+	return &out
 }
 
-// deletes returns the shape of deletes of a source's table.
-func (tgt *target) deletes(src *record.Table) (*shape, error) {
-	id := part{deletes: src}
-	if p := tgt.parts[id]; p != nil {
-		return p, nil
+// readTarget reads a table's columns. It returns nil if the table does not exist.
+func (t *schema) readTarget(ctx context.Context, name string) (*target, error) {
+	tgt := t.tables[name]
+	if tgt == nil {
+		tgt = &target{name: name}
 	}
-	keys, err := tgt.keysOf(src) // its other columns are of no interest
-	if err != nil {
+	if err := t.columns(ctx, tgt); err != nil || len(tgt.read) == 0 {
+		delete(t.tables, name)
 		return nil, err
 	}
-	if len(tgt.parts) >= maxShapes {
-		clear(tgt.parts)
-	}
-	p := newShape(src, keys, keys)
-	p.checked = slices.DeleteFunc(slices.Clone(keys), func(f field) bool { return !f.to.precision.MayChange(f.from) })
-	tgt.parts[id] = p
-	return p, nil
+	t.tables[name] = tgt
+	return tgt, nil
 }
 
-// leaves counts the values of a row that have no place in the target.
-func (s *shape) leaves(row record.Row) (n int64) {
-	for i := range row {
-		if row[i].Kind > record.KindNull && !slices.ContainsFunc(s.fields, func(f field) bool { return f.at == i }) {
-			n++
+// cachedTarget is readTarget, unless the columns were read recently.
+func (t *schema) cachedTarget(ctx context.Context, name string) (*target, error) {
+	if tgt := t.tables[name]; tgt != nil && time.Since(tgt.seen) < lookAge {
+		return tgt, nil
+	}
+	return t.readTarget(ctx, name)
+}
+
+// presentTarget is cachedTarget for a table that must exist.
+func (t *schema) presentTarget(ctx context.Context, name string) (*target, error) {
+	tgt, err := t.cachedTarget(ctx, name)
+	if tgt == nil && err == nil {
+		err = follow.ErrLost(name, "no longer exists at "+t.connector.shown())
+	}
+	return tgt, err
+}
+
+// run runs DDL that only adds or widens, and so can be repeated at any time. It returns the driver's error.
+func (t *schema) run(ctx context.Context, ddl func() error) error {
+	if t.beforeDDL != nil {
+		if err := t.beforeDDL(ctx); err != nil {
+			return err
 		}
 	}
-	return n
+	return ddl()
+}
+
+func (t *schema) define(ctx context.Context, statement string) error {
+	return t.run(ctx, func() error { return t.db.define(ctx, statement) })
+}
+
+// defineInSchema is define for a statement that needs the schema of a table.
+func (t *schema) defineInSchema(ctx context.Context, table, statement string) error {
+	return t.inSchema(ctx, table, func() error { return t.define(ctx, statement) })
+}
+
+// inSchema repeats DDL after it has created the missing schema of a table.
+func (t *schema) inSchema(ctx context.Context, table string, ddl func() error) error {
+	err := ddl()
+	if name, _ := t.dialect.split(table); name != "" && t.policy.Create && t.db.causeOf(err) == noSchema {
+		if err = t.define(ctx, "CREATE SCHEMA IF NOT EXISTS "+t.dialect.column(name)); err == nil {
+			err = ddl()
+		}
+	}
+	return err
+}
+
+// afterFailure forgets the columns that a rollback has changed.
+func (t *schema) afterFailure() {
+	if t.db.afterFailure() {
+		clear(t.tables)
+	}
 }

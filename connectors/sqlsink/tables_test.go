@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,7 +55,7 @@ func TestTableCases(t *testing.T) {
 			},
 			Columns: func(t testing.TB, table string) []string {
 				rows, err := s.db.QueryContext(t.Context(), "SELECT * FROM "+table)
-				if hasCode(err, "42P01") || hasNumber(err, 1146) {
+				if missing := regexp.MustCompile(`42P01|Error 1146`); missing.MatchString(fmt.Sprint(err)) {
 					return nil
 				} else if err != nil {
 					t.Fatal(err)

@@ -9,86 +9,86 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
-func (t *task) take(ctx context.Context, r *record.Record, index int) error {
-	c, err := t.events.Read(r)
-	if err != nil {
-		return err
-	}
-	if c, err = t.keyer.event(r, c); c == nil || err != nil {
-		return err
-	}
-	name, err := t.targetName(ctx, r, c.Table)
-	if err != nil {
-		return err
-	}
-	switch {
-	case c.Op == record.OpTruncate:
-		return t.truncated(ctx, c, name, index)
-	case c.Op == record.OpDelete && !t.v.Bool(DeleteEnabled):
-		return nil
-	}
-	if tables.IsTombstone(c) {
-		own, err := t.owns(ctx, name, c.Table)
-		if err != nil || own == nil {
-			return tables.OfTable(name, err) // a tombstone whose key is not the table's says nothing on its rows
-		}
-		gone := *c
-		gone.Table = own
-		c = &gone
-	}
-	if err := t.needsKey(c); err != nil {
-		return tables.NoKey(name, c.Table, err)
-	}
-	p, err := t.pendingOf(ctx, name, c.Table)
-	if err != nil {
-		return err
-	}
-	t.did.changes = true
-	var fitted *shape
-	if c.Op == record.OpDelete {
-		fitted, err = p.t.deletes(c.Table)
-	} else {
-		fitted, err = t.fit(ctx, p.t, c.Table)
-	}
-	if err == nil && len(t.watches(fitted)) > 0 {
-		c = new(*c)
-		err = t.replaceValues(ctx, p.t, fitted, c)
-	}
-	if err != nil {
-		return err
-	}
-	if c.Op == record.OpDelete {
-		return t.takeDelete(p, c, index)
-	}
-	if err := t.takeRow(ctx, p, c, index); err != nil || len(t.markings) == 0 {
-		return err
-	}
-	return t.mark(ctx, r, name, c, index)
+// changeSet collects the changes of a batch by table.
+type changeSet struct {
+	*session
+	schema *schema
+	counts *counters
+	events tables.Reader
+	keyer  keyer
+
+	batch   []record.Record     // that were put since the last flush
+	pending map[string]*pending // by target table
+	order   []string
+	// stale is true if a table has changed since some of its pending changes were taken.
+	stale bool
+	// did is the effect of the record that was taken last.
+	did deed
 }
 
-// targetName returns the table for the rows of a record, unless it belongs to another topic.
-func (t *task) targetName(ctx context.Context, r *record.Record, src *record.Table) (string, error) {
-	topic := r.Topic
-	if t.underscores {
-		topic = strings.ReplaceAll(topic, ".", "_")
+func newChangeSet(s *schema) *changeSet {
+	t := &changeSet{
+		session: s.session, schema: s, counts: s.counts, events: tables.Reader{Sink: "sql"}, keyer: newKeyer(s.v),
+		pending: map[string]*pending{},
 	}
-	name, err := t.existing(ctx, t.namer.Name(src, topic))
-	if err != nil {
-		return "", err
+	s.changed = func(table string) {
+		t.stale = t.stale || t.pending[table] != nil && len(t.pending[table].changes) > 0
 	}
-	owned := name
-	if t.foldsNames {
-		owned = strings.ToLower(name)
+	return t
+}
+
+// pending are the changes of one table since the last flush: the last of each key.
+type pending struct {
+	t *target
+	// changes are in the order of their records. Those that a later change of their key has replaced stay.
+	changes []change
+	last    map[string]int // of each key, in changes
+	// replaced: a key has had more than one change.
+	replaced bool
+	// deletes and writes: there are, or were, such among them.
+	deletes, writes bool
+	// emptied: the table was truncated before all of them, by the record of that index.
+	emptied bool
+	index   int
+	// copies are the source tables of the changes, on a stream topic.
+	copies []*follow.State
+	// keyless and versions mean that each change counts: the table has no key, or the shape history.
+	keyless, versions bool
+}
+
+// add appends records to the batch.
+func (t *changeSet) add(records []record.Record) {
+	if t.batch == nil {
+		t.batch = records
+	} else {
+		t.batch = append(slices.Clip(t.batch), records...)
 	}
-	return name, t.owners.Claim(ctx, owned, r, src)
+}
+
+func (t *changeSet) forget() {
+	clear(t.pending)
+	t.order, t.stale = t.order[:0], false
+}
+
+// readChange returns a record's change with its key, or nil if it changes no row.
+func (t *changeSet) readChange(r *record.Record) (*record.ChangeEvent, error) {
+	if r.Value == nil {
+		return nil, nil
+	}
+	c, err := t.events.Read(r)
+	if c == nil || err != nil || tables.IsTombstone(c) {
+		return nil, err
+	}
+	return t.keyer.event(r, c)
 }
 
 // needsKey refuses what can't be done to rows without a key: anything but to insert them.
-func (t *task) needsKey(c *record.ChangeEvent) error {
+func (t *changeSet) needsKey(c *record.ChangeEvent) error {
 	switch {
 	case c.Table.HasKey():
 		return nil
@@ -103,11 +103,11 @@ func (t *task) needsKey(c *record.ChangeEvent) error {
 	return nil
 }
 
-func (t *task) pendingOf(ctx context.Context, name string, src *record.Table) (*pending, error) {
+func (t *changeSet) pendingOf(ctx context.Context, name string, src *record.Table) (*pending, error) {
 	if p := t.pending[name]; p != nil {
 		return p, nil
 	}
-	tgt, err := t.target(ctx, name, src)
+	tgt, err := t.schema.target(ctx, name, src)
 	if err != nil && src.Name == "" && t.dialect.checkTable(name) != nil {
 		return nil, err // the record names no table
 	}
@@ -123,35 +123,7 @@ func (t *task) pendingOf(ctx context.Context, name string, src *record.Table) (*
 	return p, nil
 }
 
-// truncated: what was there before, and what came before in this batch, is gone.
-func (t *task) truncated(ctx context.Context, c *record.ChangeEvent, name string, index int) error {
-	if !t.v.Bool(TruncateEnabled) {
-		return fmt.Errorf("table %s.%s was truncated at the source: set truncate.enabled=true to truncate the target too, "+
-			"or truncate it yourself and skip the record", c.Table.Database, c.Table.Name)
-	}
-	p := t.pending[name]
-	if p == nil {
-		tgt := t.tables[name]
-		if tgt == nil {
-			tgt = &target{name: name}
-			if err := t.columns(ctx, tgt); err != nil {
-				return tables.OfTable(name, err)
-			}
-			if len(tgt.read) == 0 {
-				return nil // nothing was ever written
-			}
-			t.tables[name] = tgt
-		}
-		p = &pending{t: tgt}
-		t.pending[name] = p
-		t.order = append(t.order, name)
-	}
-	p.last, p.changes, p.emptied, p.deletes, p.index = map[string]int{}, nil, true, true, index
-	t.did = deed{changes: true, from: p.t}
-	return nil
-}
-
-func (t *task) takeDelete(p *pending, c *record.ChangeEvent, index int) error {
+func (t *changeSet) takeDelete(p *pending, c *record.ChangeEvent, index int) error {
 	if c.Before == nil {
 		return errors.New("the delete has no key")
 	}
@@ -174,17 +146,17 @@ func (t *task) takeDelete(p *pending, c *record.ChangeEvent, index int) error {
 	return nil
 }
 
-func (t *task) takeRow(ctx context.Context, p *pending, c *record.ChangeEvent, index int) error {
+func (t *changeSet) takeRow(ctx context.Context, p *pending, c *record.ChangeEvent, index int) error {
 	if len(c.After) != len(c.Table.Columns) {
 		return fmt.Errorf("a row of table %s has %d values for %d columns", p.t.name, len(c.After), len(c.Table.Columns))
 	}
-	s, err := t.fitRow(ctx, p.t, c.Table, c.After)
+	s, err := t.schema.fitRow(ctx, p.t, c.Table, c.After)
 	if err != nil {
 		return err
 	}
 	ch := change{table: c.Table, shape: s, row: c.After, key: c.After, index: index, fresh: c.Op != record.OpUpdate}
 	if len(s.fields) < len(c.After) {
-		t.valuesLeft += s.leaves(c.After)
+		t.counts.valuesLeft += s.leaves(c.After)
 	}
 	if !c.Table.HasKey() {
 		if lacks := absent(s, ch.row); lacks != "" {
@@ -320,4 +292,13 @@ func keyOf(keys []field, row record.Row) string {
 		b = append(b, text...)
 	}
 	return string(b)
+}
+
+// readSample returns the row of a table event's sample.
+func (t *changeSet) readSample(sample *record.Record) (*record.ChangeEvent, error) {
+	c, err := t.readChange(sample)
+	if c == nil && err == nil {
+		err = follow.ErrNoRow
+	}
+	return c, err
 }

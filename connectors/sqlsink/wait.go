@@ -22,14 +22,14 @@ type taken struct{ error }
 func (e taken) Unwrap() error { return e.error }
 
 // orphans reports whether a foreign key has rejected one of the records that err blames.
-func (t *task) orphans(err error) bool {
+func (t *topicSink) orphans(err error) bool {
 	return slices.ContainsFunc(connectors.Blamed(err), func(b *connectors.RecordError) bool {
 		return t.db.foreignKey(b.Err)
 	})
 }
 
 // waiting returns the blames in err whose records wait for a change of another row.
-func (t *task) waiting(err error) []*connectors.RecordError {
+func (t *topicSink) waiting(err error) []*connectors.RecordError {
 	return slices.DeleteFunc(connectors.Blamed(err), func(b *connectors.RecordError) bool {
 		_, unique := errors.AsType[taken](b.Err)
 		return !unique && !t.db.foreignKey(b.Err)
@@ -37,8 +37,8 @@ func (t *task) waiting(err error) []*connectors.RecordError {
 }
 
 // skips reports whether a record is committed already, or behind one that waits.
-func (t *task) skips(r *record.Record, tp connectors.TopicPartition) bool {
-	if r.Offset < t.behind[tp] {
+func (t *topicSink) skips(r *record.Record, tp connectors.TopicPartition) bool {
+	if r.Offset < t.offsets.behind[tp] {
 		return true // committed by a slice, beside a waiting record, or by a commit whose answer was lost
 	}
 	limit, waits := t.limits[tp]
@@ -46,11 +46,11 @@ func (t *task) skips(r *record.Record, tp connectors.TopicPartition) bool {
 }
 
 // flushWaiting writes a batch whose flush has failed with err, in as many transactions as its constraints need.
-func (t *task) flushWaiting(ctx context.Context, err error) error {
+func (t *topicSink) flushWaiting(ctx context.Context, err error) error {
 	if len(t.waiting(err)) == 0 {
 		return err
 	}
-	batch, valuesLeft, behind := t.batch, t.valuesLeft, maps.Clone(t.behind)
+	batch, valuesLeft, behind := t.changes.batch, t.counts.valuesLeft, maps.Clone(t.offsets.behind)
 	defer func() { t.limits = nil }()
 	// Writing each record by itself is slow, so inOrder is the last resort.
 	for inOrder := false; ; {
@@ -66,10 +66,10 @@ func (t *task) flushWaiting(ctx context.Context, err error) error {
 		case err != nil:
 			return err
 		case t.limits == nil:
-			t.behind = behind // the batch does not come again
+			t.offsets.behind = behind // the batch does not come again
 			return nil
 		default:
-			maps.Copy(t.behind, t.offsets)
+			maps.Copy(t.offsets.behind, t.offsets.next)
 			t.limits, inOrder = nil, false
 		}
 		if !slices.ContainsFunc(batch, func(r record.Record) bool { return !t.skips(&r, partitionOf(&r)) }) {
@@ -83,10 +83,13 @@ func (t *task) flushWaiting(ctx context.Context, err error) error {
 		}
 		t.reset()
 		t.moved()
-		if err := t.Put(ctx, batch); err != nil {
+		if err := t.offsets.settle(ctx, batch); err != nil {
 			return err
 		}
-		t.valuesLeft = valuesLeft // they are counted
+		if err := t.put(ctx, batch); err != nil {
+			return err
+		}
+		t.counts.valuesLeft = valuesLeft // they are counted
 		err = t.flushBatch(ctx, inOrder)
 	}
 }

@@ -15,16 +15,22 @@ func (f *Follower) CheckAddition(table, column string) error {
 	if f.inEvent {
 		return nil
 	}
-	for _, s := range f.states {
+	for _, s := range f.StatesOf(table) {
 		switch {
-		case s.Target != table || !s.Complete || s.Dropped:
+		case !s.Complete || s.Dropped:
 		case column == "":
-			return tables.Errorf(table, "table %s no longer exists: reload its source table", table)
-		case columnOf(s.Layout, column).Type != "":
-			return tables.Errorf(table, "table %s no longer has column %s: reload its source table", table, column)
+			return ErrLost(table, "no longer exists")
+		case columnOf(s.Layout, column).Type != "" && !f.LeavesOut:
+			return ErrLost(table, "no longer has column "+column)
 		}
 	}
 	return nil
+}
+
+// ErrLost returns the error of a copy that a user has damaged. what completes "table t …".
+func ErrLost(table, what string) error {
+	err := tables.Errorf(table, "table %s %s: reload its source table", table, what)
+	return connectors.WithCode(err, connectors.CodeCopyDiffers, connectors.ActionReload)
 }
 
 // noteLosses stores a flaw for a table or column that a user has dropped, before the event creates it again.
@@ -38,17 +44,23 @@ func (e *event) noteLosses(ctx context.Context) error {
 		same := func(name string) bool { return strings.EqualFold(name, c.Name) }
 		return c.Type != "" && !slices.ContainsFunc(e.copy.Columns, same)
 	}
-	replaced := s.Own && !e.copy.Own
+	replaced, damaged := s.Own && !e.copy.Own, []*State{s}
 	if s.Own = e.copy.Own; !e.copy.Exists || replaced {
-		message := "The copy of table " + e.Name + " lacks its older rows, because it was dropped in the target"
-		s.Flaw, s.Heals = &connectors.Finding{Table: e.Name, Message: message, Fix: fixByReload}, false
-	} else if at := slices.IndexFunc(s.Layout.Columns, lost); at >= 0 && !e.f.Schemaless && len(e.peers()) == 0 {
-		e.flaw(fixByReload, "lacks the older values of column %q, which was dropped in the target", s.Layout.Columns[at].Name)
+		if !e.concurrent() {
+			damaged = append(e.peers(), s)
+		}
+		for _, o := range damaged {
+			o.setFlaw(o.Name, "", "lacks its older rows, because it was dropped in the target")
+		}
+	} else if at := slices.IndexFunc(s.Layout.Columns, lost); at >= 0 && e.f.hasAllColumns() && len(e.peers()) == 0 {
+		e.flaw("", "lacks the older values of column %q, which was dropped in the target", s.Layout.Columns[at].Name)
 	} else {
 		return nil
 	}
-	return e.f.save(ctx, s)
+	return e.f.save(ctx, damaged...)
 }
+
+func (f *Follower) hasAllColumns() bool { return !f.Schemaless && !f.LeavesOut }
 
 // findOwner notes whether the sink has created the table. Otherwise it could not tell a table that a user has dropped,
 // and that the server has created again for the next row.
@@ -64,18 +76,15 @@ func (e *event) findOwner(ctx context.Context) error {
 // OwnTable is a table that the sink has created for a source table.
 type OwnTable struct{ Target, Source string }
 
-func (f *Follower) noteOwn(s *state) {
+func (f *Follower) noteOwn(s *State) {
 	if s.Own && s.Complete && !s.Dropped && s.Target != "" {
-		f.own.Store(s.note(), OwnTable{s.Target, s.Name})
+		f.own.Store(s.Key, OwnTable{s.Target, s.Name})
 	} else {
-		f.own.Delete(s.note())
+		f.own.Delete(s.Key)
 	}
 }
 
-// Load reads the stored states before the first record, so that OwnTables knows them.
-func (f *Follower) Load(ctx context.Context) error { return f.load(ctx) }
-
-// OwnTables returns the tables that must exist with Copy.Own. Any goroutine may call it.
+// OwnTables returns the loaded tables that must exist with Copy.Own. Any goroutine may call it.
 func (f *Follower) OwnTables() map[OwnTable]bool {
 	tables := map[OwnTable]bool{}
 	for _, value := range f.own.Range {
@@ -87,5 +96,6 @@ func (f *Follower) OwnTables() map[OwnTable]bool {
 
 // completes reports whether the target is known to have all typed columns of the layout after the event.
 func (e *event) completes() bool {
-	return e.Stream && !e.Approximate && strings.TrimSpace(e.f.tc.Config[tables.Evolution]) == "evolve"
+	evolves := strings.TrimSpace(e.f.tc.Config[tables.Evolution]) == "evolve"
+	return e.Stream && (e.f.transactional() || evolves && !e.Approximate)
 }

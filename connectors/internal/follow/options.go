@@ -25,6 +25,15 @@ type Options struct {
 	Keeps string
 	// EndOfTime replaces tables.EndOfTime, unless it is 0.
 	EndOfTime int64
+	// FoldsCase is true if the target ignores the case of columns' names.
+	FoldsCase bool
+	// LeavesOut is true if the sink continues without a column that it cannot add.
+	LeavesOut bool
+	// AsideName replaces tables.AsideName for targets whose names have quoted parts, unless it is nil.
+	AsideName func(table, id string) string
+	// Store is set by a target that commits the states with its rows and offsets. Other targets
+	// leave it nil, and get the connector's notes.
+	Store Store
 }
 
 // TruncateKey declares truncate.enabled for a sink that applies reloads, but no truncation records.

@@ -1,6 +1,7 @@
 package follow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,21 +33,27 @@ func PlanTargets(
 		if connectors.IsRetriable(err) || err != nil && ctx.Err() != nil {
 			return nil, err
 		}
-		if err != nil {
+		if code, _ := connectors.CodeOf(err); err != nil {
 			p.Findings = append(p.Findings, connectors.Finding{
-				Table: name, Message: fmt.Sprintf("The sink cannot write table %s: %v", name, err),
-				Fix: "remove the cause, or exclude the table",
+				Code: cmp.Or(code, connectors.CodeTableNotWritable), Table: name, Fix: "remove the cause",
+				Message: fmt.Sprintf("The sink cannot write table %s: %v", name, err), Action: connectors.ActionExclude,
 			})
 		}
 		if other, taken := owners[p.Name]; taken && !f.Merge {
-			p.Findings = append(p.Findings, connectors.Finding{
-				Table: name, Message: fmt.Sprintf("Tables %s and %s would both be written to %s", other, name, p.Name),
-				Fix: "give each its own name with a route, or merge them with a shard column",
-			})
+			p.Findings = append(p.Findings, NameConflict(other, name, p.Name))
 		}
 		owners[p.Name] = name
 	}
 	return plans, nil
+}
+
+// NameConflict returns the finding of a plan in which two source tables have one target.
+func NameConflict(first, second, target string) connectors.Finding {
+	return connectors.Finding{
+		Code: connectors.CodeNameConflict, Table: second,
+		Message: fmt.Sprintf("Tables %s and %s would both be written to %s", first, second, target),
+		Fix:     "give each its own name with a route, or merge them with a shard column",
+	}
 }
 
 // ZeroDateLoss is the ColumnPlan.Loss of a column of dates, in a target without zero dates and infinity.

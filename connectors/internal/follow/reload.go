@@ -10,14 +10,17 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
-// beginReload starts the event's reload, and abandons any other.
-func (e *event) beginReload(context.Context) error {
+// reloader begins and ends the reloads of a copy.
+type reloader struct{ *event }
+
+// beginWithStamp starts the event's reload, and abandons any other.
+func (e reloader) beginWithStamp(context.Context) error {
 	s := e.s
-	if s.Begun.ID == e.Reload {
+	if e.f.sides != nil || s.Begun.ID == e.Reload {
 		return nil
 	}
 	// The rows of a partition that is ahead need their stamp until the slowest partition has ended the reload.
-	s.Begun, s.Heals, s.Stamping, s.shapes = reload{}, false, s.Stamping && e.Partitions > 1, nil
+	s.Begun, s.Heals, s.Stamping, s.shapes = Reload{}, false, s.Stamping && e.Partitions > 1, nil
 	if e.Kind != connectors.TableReloadBegun {
 		return nil
 	}
@@ -26,65 +29,219 @@ func (e *event) beginReload(context.Context) error {
 		return nil
 	}
 	if s.Begun.Keeps = e.keeps(); s.Begun.Keeps == "" {
-		s.Stamp, s.Stamping = max(s.Stamp+1, e.timeMS), true
+		s.Stamp, s.Stamping = max(s.Stamp+1, e.timeMS()), true
 		s.Begun.Stamp = s.Stamp
 	}
 	return nil
 }
 
-// keeps returns why a reload must not remove rows, or "".
-func (e *event) keeps() string {
+// beginWithSide is beginWithStamp for a target with side tables. These need the table's columns.
+func (e reloader) beginWithSide(ctx context.Context) error {
+	s, begins := e.s, e.Kind == connectors.TableReloadBegun
 	switch {
-	case !e.f.Truncate:
-		return "the sink has " + tables.TruncateEnabled + "=false"
-	case !e.f.Evolves && !slices.Contains(e.copy.Columns, StampColumn):
-		return "the sink needs schema.evolution=evolve to add its column " + StampColumn
+	case e.f.sides == nil:
+		return nil
+	case begins && (s.Begun.ID != e.Reload || !e.row.Table.HasKey()): // without a key, the rows would be there twice
+		s.Ended = Reload{ID: s.Ended.ID, Side: s.Ended.Side}
+		if err := e.abandon(ctx); err != nil {
+			return err
+		}
+		return e.startLoad(ctx)
+	case s.Todo.AddKey && s.Side() == "": // readers see the old rows until the source's reload has ended
+		return e.createSide(ctx, Reload{Side: SideRows, Stamp: 1})
+	case begins || !s.Loading() || s.Begun.ID == e.Reload || s.Todo.AddKey:
+		return nil
+	case s.Begun.Side == SideRows:
+		s.Differ("its reload was stopped")
 	}
-	return cmp.Or(e.f.Keeps, e.shared())
+	return e.abandon(ctx)
 }
 
-// endReload removes the rows that the reload has not written, when all partitions have ended it.
-func (e *event) endReload(ctx context.Context) error {
-	s := e.s
-	if e.Kind != connectors.TableReloadEnded {
+func (e reloader) startLoad(ctx context.Context) (err error) {
+	s, r := e.s, Reload{ID: e.Reload, Side: SideKeys, Stamp: 1}
+	hasRows, keeps := e.copy.HasRows || e.Partitions > 1, e.keeps()
+	if hasRows && e.shard() != (Shard{}) {
+		if hasRows, err = e.f.sides.HasRows(ctx, e.table, e.shard()); err != nil {
+			return err
+		}
+	}
+	switch keyless := !e.row.Table.HasKey(); {
+	case s.Todo.AddKey:
+		r.Side = SideRows
+	case !hasRows:
+		r = Reload{ID: e.Reload}
+	case keeps != "":
+		if s.Begun, s.Heals = (Reload{ID: e.Reload, Keeps: keeps}), true; keyless && e.Stream {
+			s.Differ("a reload has repeated its rows, and " + keeps)
+		}
+		return nil
+	case e.Cause != "" && e.Stream: // a truncation needs no side table, whose DDL may commit the transaction
+		r, err = Reload{ID: e.Reload}, e.sweep(ctx, s, 0)
+	case keyless:
+		r.Side = SideRows
+	}
+	if err == nil {
+		err = e.createSide(ctx, r)
+	}
+	s.Heals = err == nil
+	return err
+}
+
+// createSide makes r the running reload, with a side table if it needs one.
+func (e reloader) createSide(ctx context.Context, r Reload) error {
+	if r.Side != "" {
+		if err := e.f.save(ctx, e.s); err != nil {
+			return err
+		}
+		if err := e.f.sides.CreateSide(ctx, e.s, e.s.Aliased(e.row.Table), r); err != nil {
+			return fmt.Errorf("cannot prepare the reload of table %s: %w", e.table, err)
+		}
+	}
+	e.s.Begun = r
+	return nil
+}
+
+// abandon ends a reload without removing rows.
+func (e reloader) abandon(ctx context.Context) error {
+	s, side := e.s, e.s.Side()
+	if s.Begun, s.Ended.Side, s.Heals = (Reload{}), "", false; side == "" {
 		return nil
 	}
-	if s.Begun.ID == e.Reload {
+	s.Ended.Stamp = 0
+	if err := e.f.save(ctx, s); err != nil {
+		return err
+	}
+	return e.f.sides.DropSide(ctx, s)
+}
+
+// followConversion keeps a running reload in step with the table's types and key.
+func (e reloader) followConversion(ctx context.Context, change Conversion, lost bool) (err error) {
+	s := e.s
+	if e.f.sides == nil {
+		return nil
+	}
+	s.Todo.AddKey = lost && e.copy.Keyless || s.Todo.AddKey && !change.Rekey
+	if s.Side() == "" {
+		return nil
+	}
+	fits := !change.Rekey || s.Todo.RowsFrom != "" // moved rows keep their key
+	if fits {
+		fits, err = e.f.sides.ConvertSide(ctx, s, change)
+	}
+	if fits || err != nil {
+		return err
+	}
+	s.Differ("its key or a type has changed during a reload")
+	return e.abandon(ctx)
+}
+
+// keeps returns why a reload must not remove rows, or "".
+func (e reloader) keeps() string {
+	f, keyless := e.f, !e.row.Table.HasKey()
+	switch {
+	case f.sides != nil && e.Stream && (keyless && f.Keyless || e.s.Todo.AddKey): // the reload replaces all rows
+		return e.shared()
+	case !f.Truncate:
+		return "the sink has " + tables.TruncateEnabled + "=false"
+	case f.sides != nil && keyless:
+		return cmp.Or(f.Keeps, "the table has no key")
+	case f.sides == nil && !f.Evolves && !e.has(StampColumn):
+		return "the sink needs schema.evolution=evolve to add its column " + StampColumn
+	}
+	return cmp.Or(f.Keeps, e.shared())
+}
+
+// finding says why the ended reload has kept rows, or is nil.
+func (e reloader) finding() *connectors.Finding {
+	if e.s.Ended.Keeps == "" {
+		return nil
+	}
+	found := e.Unapplied(e.s.Ended.Keeps)
+	if found != nil && !e.f.Truncate {
+		found.Fix = "set " + tables.TruncateEnabled + "=true"
+	}
+	return found
+}
+
+// end removes the rows that the reload has not written, when all partitions have ended it.
+func (e reloader) end(ctx context.Context) error {
+	s := e.s
+	switch {
+	case e.Kind != connectors.TableReloadEnded:
+		return nil
+	case s.Begun.ID == e.Reload:
 		if s.Heals {
 			s.Flaw = nil
 		}
-		s.Ended, s.Begun, s.Stamping = s.Begun, reload{}, s.Stamping && e.Partitions > 1
-	} else if s.Ended.ID != e.Reload {
-		s.Ended = reload{ID: e.Reload, Keeps: "the sink has not applied the beginning of the reload"}
+		s.Ended, s.Begun, s.Stamping = s.Begun, Reload{}, s.Stamping && e.Partitions > 1
+	case s.Ended.ID != e.Reload:
+		s.Ended = Reload{ID: e.Reload, Keeps: "the sink has not followed the whole reload"}
+		if e.Stream && e.f.transactional() {
+			s.Differ(s.Ended.Keeps)
+		}
+	case e.f.sides != nil && s.Side() == "" && e.Stream: // an earlier attempt has committed the result
+		return e.f.sides.DropSide(ctx, s)
 	}
-	if s.Ended.Stamp == 0 {
+	if s.Ended.Stamp == 0 && (e.f.sides == nil || e.Stream) {
 		return nil
 	}
 	all, err := e.partitions(ctx)
-	if all == nil {
+	waits := func(o *State) bool {
+		return o.Ended.ID != e.Reload || o.Target != s.Target || o.Ended.Stamp == 0 && o.Ended.Keeps == ""
+	}
+	if all == nil || slices.ContainsFunc(all, waits) {
 		return err
 	}
-	stamp := s.Ended.Stamp
+	err = e.removeStale(ctx, all)
+	if e.f.sides == nil || err != nil && (e.blocks() || !isLasting(ctx, err)) {
+		return err
+	}
 	for _, o := range all {
-		if stamp = min(stamp, o.Ended.Stamp); stamp == 0 || o.Ended.ID != e.Reload || o.Target != s.Target {
-			return nil
-		}
+		o.Ended.Stamp, o.Ended.Side = 0, ""
 	}
-	if s.Ended.Keeps = e.keeps(); s.Ended.Keeps == "" && !slices.Contains(e.copy.Columns, StampColumn) {
-		s.Ended.Keeps = fmt.Sprintf("table %s lacks the sink's column %s", s.Target, StampColumn)
-	}
-	if s.Ended.Keeps != "" {
-		return nil
-	}
-	return e.sweep(ctx, stamp)
+	return cmp.Or(e.f.save(ctx, all...), e.f.sides.DropSide(ctx, s), err)
 }
 
-func (e *event) sweep(ctx context.Context, stamp int64) error {
-	if !e.copy.Exists {
+func (e reloader) removeStale(ctx context.Context, all []*State) error {
+	s := e.s
+	stamp := slices.MinFunc(all, func(a, b *State) int { return cmp.Compare(a.Ended.Stamp, b.Ended.Stamp) }).Ended.Stamp
+	if stamp == 0 { // a partition has reported why
 		return nil
 	}
-	e.s.SweptUS = 1000 * cmp.Or(e.timeMS, e.s.AppliedMS)
-	return e.change(ctx, "remove stale rows of table "+e.s.Target, func() error {
-		return e.f.target.Sweep(ctx, e.s.Target, Stale{Shard: e.shard(), Stamp: stamp, TimeUS: e.s.SweptUS})
+	if s.Ended.Keeps = e.keeps(); s.Ended.Keeps == "" && e.f.sides == nil && !e.has(StampColumn) {
+		s.Ended.Keeps = fmt.Sprintf("table %s lacks the sink's column %s", s.Target, StampColumn)
+	}
+	switch {
+	case s.Ended.Keeps != "" && s.Ended.Side == SideRows:
+		s.Differ("its reload could not replace the rows: " + s.Ended.Keeps)
+		return nil
+	case s.Ended.Keeps != "":
+		return nil
+	case e.f.sides == nil:
+		return e.sweep(ctx, s, stamp)
+	}
+	return e.applySide(ctx)
+}
+
+func (e reloader) applySide(ctx context.Context) error {
+	s, src, found := e.s, e.s.Aliased(e.row.Table), false
+	rows := e.stale(s, 0)
+	err := e.change(ctx, "remove stale rows of table "+e.table, func() (err error) {
+		found, err = e.f.sides.ApplySide(ctx, s, src, rows)
+		return err
 	})
+	if why := "the side table of its reload was missing"; err == nil && !found && e.Stream {
+		s.Differ(why)
+	} else if err == nil && !found {
+		s.Ended.Keeps = why
+	}
+	if err != nil || !found || !s.Todo.AddKey {
+		return err
+	}
+	lost, err := converter(e).convertTable(ctx, Conversion{Table: src, Rekey: true, Lossless: true})
+	if err == nil && lost {
+		err = fmt.Errorf("the reloaded rows of table %s do not fit its key: reload it again", e.table)
+	}
+	s.Todo.AddKey = err != nil
+	return err
 }

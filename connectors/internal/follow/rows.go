@@ -30,7 +30,7 @@ func partitionOf(r *record.Record) connectors.TopicPartition {
 func (f *Follower) Row(
 	ctx context.Context, table string, r *record.Record, c *record.ChangeEvent,
 ) (*record.ChangeEvent, error) {
-	if err := f.load(ctx); err != nil || len(f.states) == 0 && f.Shape == tables.Mirror {
+	if err := f.Load(ctx); err != nil || len(f.states) == 0 && f.Shape == tables.Mirror {
 		return c, err
 	}
 	s := f.stateOf(table, r, c)
@@ -57,8 +57,8 @@ func (f *Follower) Row(
 }
 
 // ownsTopic reports whether the rows of a topic come only from the state's table.
-func (f *Follower) ownsTopic(s *state, topic string) bool {
-	shares := func(o *state) bool {
+func (f *Follower) ownsTopic(s *State, topic string) bool {
+	shares := func(o *State) bool {
 		return o.partition() == s.partition() && o.Routed == topic && o.Origin != s.Origin
 	}
 	return topic == s.Origin || topic == s.Routed && len(f.others(s, shares)) == 0
@@ -69,10 +69,10 @@ func (f *Follower) Rekeys(table string, r *record.Record, c *record.ChangeEvent)
 	return f.Retype && f.Truncate && f.stateOf(table, r, c) != nil
 }
 
-func (f *Follower) stateOf(table string, r *record.Record, c *record.ChangeEvent) *state {
+func (f *Follower) stateOf(table string, r *record.Record, c *record.ChangeEvent) *State {
 	if f.routes == nil {
-		f.routes, f.changeLogs = map[routeKey]*state{}, map[string]bool{}
-		index := func(s *state, to route) {
+		f.routes, f.changeLogs = map[routeKey]*State{}, map[string]bool{}
+		index := func(s *State, to route) {
 			if key := (routeKey{s.partition(), to}); f.routes[key] == nil || f.routes[key].Next < s.Next {
 				f.routes[key] = s
 			}
@@ -113,8 +113,8 @@ func (f *Follower) shardIndex(t *record.Table) int {
 }
 
 // rewrite gives a change the target's column names, and the stamp.
-func (s *state) rewrite(c *record.ChangeEvent) *record.ChangeEvent {
-	table := s.shape(c.Table)
+func (s *State) rewrite(c *record.ChangeEvent) *record.ChangeEvent {
+	table := s.Aliased(c.Table)
 	if table == c.Table {
 		return c
 	}
@@ -128,8 +128,8 @@ func (s *state) rewrite(c *record.ChangeEvent) *record.ChangeEvent {
 	return &out
 }
 
-// shape returns the table of rewritten rows. It returns the same copy for each row, since sinks cache plans by it.
-func (s *state) shape(src *record.Table) *record.Table {
+// Aliased returns the table of rewritten rows. It returns the same copy for each row, since sinks cache plans by it.
+func (s *State) Aliased(src *record.Table) *record.Table {
 	if t := s.shapes[src]; t != nil {
 		return t
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // withShape adds the columns of the sink's shape to a change, and sets Source.TimeUS to the time of the change.
-func (f *Follower) withShape(s *state, r *record.Record, c *record.ChangeEvent) (*record.ChangeEvent, error) {
+func (f *Follower) withShape(s *State, r *record.Record, c *record.ChangeEvent) (*record.ChangeEvent, error) {
 	if f.Shape == tables.Mirror {
 		return c, nil
 	}
@@ -34,7 +34,7 @@ func (f *Follower) withShape(s *state, r *record.Record, c *record.ChangeEvent) 
 	return &out, nil
 }
 
-func (f *Follower) checkShape(s *state, c *record.ChangeEvent) error {
+func (f *Follower) checkShape(s *State, c *record.ChangeEvent) error {
 	switch {
 	case s == nil:
 		return errors.New("the source has not described it: set table.events.enabled=true there")

@@ -2,22 +2,20 @@ package follow
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
-const notePrefix = "followed/"
+// State is the progress of one source table in one topic partition. Notes store it as JSON.
+type State struct {
+	// Key identifies the state in its Store, and Details are the target's own.
+	Key     string `json:"-"`
+	Details any    `json:"-"`
 
-// state is the progress of one source table in one topic partition. It is stored as a note.
-type state struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	// ID identifies the source's table. Origin and Name are those of its last event.
@@ -29,6 +27,7 @@ type state struct {
 	// Target is the table with the rows. It is empty after that table was dropped or taken over.
 	Target  string `json:"target,omitempty"`
 	Dropped bool   `json:"dropped,omitempty"`
+	Naming  Naming `json:"naming,omitzero"`
 	// Routes identify the table's records, also under its former names.
 	Routes []route `json:"routes,omitempty"`
 
@@ -44,15 +43,15 @@ type state struct {
 	// Layout has the target's names. Aliases has them by the source's names, where a peer has renamed a column.
 	Layout  tables.Layout     `json:"layout"`
 	Aliases map[string]string `json:"aliases,omitempty"`
-	Todo    todo              `json:"todo,omitzero"`
+	Todo    Todo              `json:"todo,omitzero"`
 	// Complete means that the sink has created the table with all typed columns of Layout.
 	Complete bool `json:"complete,omitempty"`
 	// Own is Copy.Own after the last event.
 	Own bool `json:"own,omitempty"`
 
 	// Begun is the running reload, and Ended the last finished one.
-	Begun reload `json:"begun,omitzero"`
-	Ended reload `json:"ended,omitzero"`
+	Begun Reload `json:"begun,omitzero"`
+	Ended Reload `json:"ended,omitzero"`
 	// Stamp is the latest stamp. Rows get it while Stamping is true.
 	Stamp    int64 `json:"stamp,omitempty"`
 	Stamping bool  `json:"stamping,omitempty"`
@@ -62,8 +61,19 @@ type state struct {
 	Flaw  *connectors.Finding `json:"flaw,omitempty"`
 	Heals bool                `json:"heals,omitempty"`
 
-	shapes map[*record.Table]*record.Table // results of shape
+	shapes map[*record.Table]*record.Table // results of Aliased
 	shaped map[*record.Table]*record.Table // tables of withShape
+}
+
+// Naming is a copy's part in a change of tables' names.
+type Naming struct {
+	// Former is the name that the target had until a rename at FormerMS.
+	Former   string `json:"former,omitempty"`
+	FormerMS int64  `json:"former_ms,omitempty"`
+	// YieldTo is the table that gets the rows, because another source table takes the target over.
+	YieldTo string `json:"yield_to,omitempty"`
+	// Aside is true while the target is a table NAME__old_HASH.
+	Aside bool `json:"aside,omitempty"`
 }
 
 // route identifies the records of a source table within a partition.
@@ -74,32 +84,91 @@ type route struct {
 	Shard    string `json:"shard,omitempty"`
 }
 
-// todo has the steps that the target needs to reach the state's layout.
-type todo struct {
+// Todo has the steps that the target needs to reach the state's layout, in their order.
+type Todo struct {
+	// CopyTo is the table that gets the present rows, before Clear removes them.
+	CopyTo string `json:"copy_to,omitempty"`
+	Clear  bool   `json:"clear,omitempty"`
+	// Retire ends the present rows as the shape says.
+	Retire bool `json:"retire,omitempty"`
+	// Reset means that the table was cleared, so that its types and key change in any case.
+	Reset  bool          `json:"reset,omitempty"`
 	Rename []tables.Move `json:"rename,omitempty"`
 	Retype []string      `json:"retype,omitempty"`
 	Rekey  bool          `json:"rekey,omitempty"`
-	Copy   []tables.Move `json:"copy,omitempty"`
-	Fill   []string      `json:"fill,omitempty"`
+	// AddKey means that the table has no key until a reload has replaced its rows.
+	AddKey bool     `json:"add_key,omitempty"`
+	Drop   []string `json:"drop,omitempty"`
+	// Purge are the columns that a step removes. They leave a mirror with its next reload.
+	Purge []string `json:"purge,omitempty"`
+	// Copy, Fill and Empty change only the rows of the state's shard.
+	Copy  []tables.Move `json:"copy,omitempty"`
+	Fill  []string      `json:"fill,omitempty"`
+	Empty []string      `json:"empty,omitempty"`
+	// RowsFrom is the former target, whose rows move to the present one.
+	RowsFrom string `json:"rows_from,omitempty"`
 }
 
-type reload struct {
+// Reload is a snapshot of all rows of a table.
+type Reload struct {
 	ID string `json:"id"`
 	// Stamp is 0 if the reload removes nothing. Keeps then says why, unless the table was empty.
 	Stamp int64  `json:"stamp,omitempty"`
 	Keeps string `json:"keeps,omitempty"`
+	// Side is empty unless the reload has a side table.
+	Side Side `json:"side,omitempty"`
 }
 
-func (s *state) partition() connectors.TopicPartition {
+// Side returns the content of the side table that the sink must write to, or "" if there is none.
+// An ended reload keeps its side table until all partitions have ended it.
+func (s *State) Side() Side { return cmp.Or(s.Begun.Side, s.Ended.Side) }
+
+// Loading reports whether a reload has begun, and has not ended.
+func (s *State) Loading() bool { return s.Begun != Reload{} }
+
+// Differ marks the copy as wrong until a later reload has ended. why completes "… because".
+func (s *State) Differ(why string) {
+	s.setFlaw(s.Name, "", "may differ from its source, because "+why)
+}
+
+// setFlaw takes the end of the sentence "the copy of table t …", and what must precede the reload.
+func (s *State) setFlaw(table, fix, text string) {
+	s.Flaw, s.Heals = &connectors.Finding{
+		Code: connectors.CodeCopyDiffers, Table: table, Message: "The copy of table " + table + " " + text,
+		Fix: fix, Action: connectors.ActionReload,
+	}, false
+}
+
+// Findings returns the known differences between a state's copy and its source.
+func (f *Follower) Findings(s *State) (found []connectors.Finding) {
+	if s.Naming.Aside {
+		return nil
+	}
+	if s.Flaw != nil && !s.Heals {
+		flaw := *s.Flaw
+		flaw.Code, flaw.Table = cmp.Or(flaw.Code, connectors.CodeCopyDiffers), cmp.Or(s.Name, flaw.Table)
+		found = append(found, flaw)
+	}
+	if len(s.Todo.Purge) > 0 && !s.Dropped {
+		kept := connectors.Finding{
+			Code: connectors.CodeRemovedColumnKept, Table: s.Name, Action: connectors.ActionReload,
+			Message: fmt.Sprintf("A step removes the columns %q of table %s, but %s still has their older values",
+				s.Todo.Purge, s.Name, s.Target),
+		}
+		if f.Shape != tables.Mirror {
+			kept.Fix = "drop the columns in the target, which also removes their past values"
+		}
+		found = append(found, kept)
+	}
+	return found
+}
+
+func (s *State) partition() connectors.TopicPartition {
 	return connectors.TopicPartition{Topic: s.Topic, Partition: s.Partition}
 }
 
-func (s *state) note() string {
-	return fmt.Sprintf("%s%s/%d/%s", notePrefix, s.Topic, s.Partition, s.ID)
-}
-
 // alias follows a peer's rename of a column in the target.
-func (s *state) alias(m tables.Move) {
+func (s *State) alias(m tables.Move) {
 	if s.Layout.Has(m.From) {
 		name := m.From
 		for source, stored := range s.Aliases {
@@ -134,79 +203,15 @@ func columnOf(l tables.Layout, name string) tables.KnownColumn {
 	return tables.KnownColumn{}
 }
 
-// load reads the states, unless they are in memory.
-func (f *Follower) load(ctx context.Context) error {
-	if f.states != nil {
-		return nil
-	}
-	notes := f.saved
-	if f.tc.Notes != nil {
-		var err error
-		if notes, err = f.tc.Notes.Load(ctx); f.needsNotes(ctx, err) {
-			return err
-		}
-	}
-	states, saved := map[string]*state{}, map[string]json.RawMessage{}
-	for name, value := range notes {
-		if !strings.HasPrefix(name, notePrefix) {
-			continue
-		}
-		states[name], saved[name] = &state{}, value
-		if err := json.Unmarshal(value, states[name]); err != nil {
-			return connectors.Restart(fmt.Errorf("cannot read the connector's note %s: %w", name, err))
-		}
-	}
-	f.states, f.saved, f.routes = states, saved, nil
-	for _, s := range states {
-		if f.tc.Tasks <= 1 { // another task could drop its table without this one's knowledge
-			f.noteOwn(s)
-		}
-	}
-	return nil
+func cloneLayout(l tables.Layout) tables.Layout {
+	return tables.Layout{Columns: slices.Clone(l.Columns), Key: slices.Clone(l.Key), Kept: slices.Clone(l.Kept)}
 }
 
-// needsNotes reports whether an error of the notes must end the call. A sink that only adds tables and columns
-// continues without notes, because its Kafka user may have no access to them.
-func (f *Follower) needsNotes(ctx context.Context, err error) bool {
-	if err == nil || ctx.Err() != nil || f.Truncate || f.Drop || f.Rename || f.Retype {
-		return err != nil
+// withoutIDs returns the layout of another source table, whose columns only their names identify.
+func withoutIDs(l tables.Layout) tables.Layout {
+	l = cloneLayout(l)
+	for i := range l.Columns {
+		l.Columns[i].ID = 0
 	}
-	f.tc.Logger.Warn("the sink will not notice tables and columns that are renamed during a restart", "err", err)
-	f.tc.Notes = nil
-	return false
-}
-
-// save stores the states that have changed, in this order.
-func (f *Follower) save(ctx context.Context, states ...*state) error {
-	var notes []connectors.Note
-	for _, s := range states {
-		s.shapes = nil
-		f.noteOwn(s)
-		value, err := json.Marshal(s)
-		if err != nil {
-			return err
-		}
-		if !slices.Equal(value, f.saved[s.note()]) {
-			notes = append(notes, connectors.Note{Name: s.note(), Value: value})
-		}
-	}
-	if f.routes = nil; f.tc.Notes != nil && len(notes) > 0 {
-		if err := f.tc.Notes.Save(ctx, notes...); f.needsNotes(ctx, err) {
-			return err
-		}
-	}
-	for _, n := range notes {
-		f.saved[n.Name] = n.Value
-	}
-	return nil
-}
-
-// others returns the states that match, except s.
-func (f *Follower) others(s *state, match func(*state) bool) []*state {
-	return slices.DeleteFunc(slices.Collect(maps.Values(f.states)), func(o *state) bool { return o == s || !match(o) })
-}
-
-// rewound reports whether a user has changed the partition's offset since the state was stored.
-func (f *Follower) rewound(s *state) bool {
-	return f.tc.VoidBelow != nil && s.Epoch < f.tc.VoidBelow(s.partition())
+	return l
 }

@@ -11,8 +11,9 @@ import (
 // StampColumn holds the stamp of the reload that has written a row.
 const StampColumn = "_millrace_reload"
 
-// Target is the side of a sink that changes tables. Each change is durable when its method returns, and a repeated
-// call changes nothing. The follower calls the methods that change a table only if the table exists.
+// Target is the side of a sink that changes tables. A change is durable when its method
+// returns, or else commits with the states in the Store. A repeated call changes nothing. The
+// follower calls the methods that change a table only if the table exists.
 type Target interface {
 	// Locate returns the table of a sample row, and the row with its key.
 	Locate(ctx context.Context, sample *record.Record) (table string, c *record.ChangeEvent, err error)
@@ -33,15 +34,23 @@ type Target interface {
 	Fill(ctx context.Context, table string, c *record.Column, shard Shard) error
 	// CopyColumn copies the values of one column to another, in the rows of a shard.
 	CopyColumn(ctx context.Context, table, from, to string, shard Shard) error
+	// CopyRows creates a table with the columns, the key and a shard's rows of another one. It
+	// replaces the result of an earlier attempt.
+	CopyRows(ctx context.Context, from, to string, shard Shard) error
+	// Clear removes all rows, whatever the shape. The table keeps its views, grants and indexes.
+	Clear(ctx context.Context, table string) error
 	// Sweep removes stale rows, or retires them as the sink's shape says. Other tasks may write newer rows meanwhile.
 	Sweep(ctx context.Context, table string, rows Stale) error
 }
+
+// ErrNoRow is the error of a sample that the sink cannot read as a row.
+var ErrNoRow = errors.New("the event's sample is not a row after the transforms")
 
 // ReadSample returns the row of a sample record.
 func ReadSample(events *tables.Reader, sample *record.Record) (*record.ChangeEvent, error) {
 	c, err := events.Read(sample)
 	if c == nil && err == nil {
-		err = errors.New("the event's sample is not a row after the transforms")
+		err = ErrNoRow
 	}
 	return c, err
 }
@@ -65,6 +74,10 @@ type Copy struct {
 	Own bool
 	// Designed is true if a user has designed the table. The follower does not convert such a table when it adopts it.
 	Designed bool
+	// Keyless is true if a table of a target with SideTables has no primary key.
+	Keyless bool
+	// Shared says why the table may have rows that the follower's states do not show, or is empty.
+	Shared string
 }
 
 // Conversion is a change of column types, of the key, or of both.

@@ -57,21 +57,6 @@ func TestPlanColumnsKeepsValuesWithTheirColumn(t *testing.T) {
 	}
 }
 
-func TestPlanTable(t *testing.T) {
-	a, b := Copy{ID: "1", Source: "s.a", Target: "a"}, Copy{ID: "2", Source: "s.b", Target: "b"}
-	known, swapped := []Copy{a, b}, Copy{ID: "1", Source: "s.b", Target: "b"}
-	got, err := PlanTable(known, swapped, Following{Rename: true})
-	if err != nil || got != (TableChanges{SetAside: &known[1], RenameFrom: "a"}) {
-		t.Errorf("a swap: %+v, %v", got, err)
-	}
-	if got, _ := PlanTable(known, swapped, Following{}); !got.Unfilled || got.RenameFrom != "" {
-		t.Errorf("a forbidden rename: %+v", got)
-	}
-	if _, err := PlanTable(known, Copy{ID: "3", Source: "other.a", Target: "a"}, Following{}); err == nil {
-		t.Error("two tables share a target")
-	}
-}
-
 func TestShorten(t *testing.T) {
 	long := "x" + strings.Repeat("订单", 20)
 	if a, b := Shorten(long+"a", 63), Shorten(long+"b", 63); a == b || len(a) > 63 || !utf8.ValidString(a) {

@@ -1,0 +1,251 @@
+package sqlsink
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// followOptions describes the sink to the driver.
+func followOptions(s *session, format string, store follow.Store) follow.Options {
+	o := follow.Options{
+		Format: format, Evolves: s.policy.Evolve, LeavesOut: s.policy.LeaveOut, FillsItself: true,
+		FoldsCase: s.traits.foldsCase, Store: store,
+		AsideName: func(name, id string) string {
+			schema, table := s.dialect.split(name)
+			return s.dialect.join(schema, tables.AsideName(table, id))
+		},
+	}
+	if !s.v.Bool(DeleteEnabled) {
+		o.Keeps = "the sink lacks " + DeleteEnabled + "=true"
+	} else if s.mode != doUpsert {
+		o.Keeps = "the sink lacks " + InsertMode + "=upsert"
+	}
+	return o
+}
+
+// eventRunner runs statements in the transaction of a table event.
+type eventRunner interface {
+	// exec returns the number of rows that a statement on a table has found.
+	exec(ctx context.Context, table, statement string) (int64, error)
+	query(ctx context.Context, table, statement string, args ...any) ([][]string, error)
+	// lock waits for DDL of a killed task. beforeAlter also commits the states if DDL would.
+	lock(ctx context.Context) error
+	beforeAlter(ctx context.Context) error
+	checkDeletes(ctx context.Context, table string) error
+}
+
+// tableEditor has the methods of follow.Target that stream topics and ordinary topics share.
+type tableEditor struct {
+	*session
+	schema *schema
+	run    eventRunner
+	// differ marks the copies in a table as wrong. It is nil for ordinary topics, which convert nothing.
+	differ func(table, why string)
+}
+
+// current reads a table after the DDL of any killed task. It returns nil if the table does not exist.
+func (t *tableEditor) current(ctx context.Context, table string) (*target, error) {
+	if err := t.run.lock(ctx); err != nil {
+		return nil, err
+	}
+	return t.schema.readTarget(ctx, table)
+}
+
+// alter runs DDL that an old task must not run.
+func (t *tableEditor) alter(ctx context.Context, table string, ddl func() error) error {
+	if err := t.run.beforeAlter(ctx); err != nil {
+		return err
+	}
+	delete(t.schema.tables, table)
+	return t.failed("change table "+table, ddl())
+}
+
+func (t *tableEditor) alterTable(ctx context.Context, table, clauses string) error {
+	statement := "ALTER TABLE " + t.dialect.quote(table) + " " + clauses
+	t.tc.Logger.Info("the sink changes a table", "statement", statement)
+	return t.alter(ctx, table, func() error { return t.db.alter(ctx, statement) })
+}
+
+// IsForeign implements follow.Target.
+func (t *tableEditor) IsForeign(ctx context.Context, table string) (bool, error) {
+	if tgt, err := t.schema.readTarget(ctx, table); tgt == nil {
+		return false, err
+	}
+	return t.schema.isForeign(ctx, table)
+}
+
+// HasRows implements follow.SideTables.
+func (t *tableEditor) HasRows(ctx context.Context, table string, shard follow.Shard) (bool, error) {
+	rows, err := t.run.query(ctx, table, "SELECT '' FROM "+t.dialect.quote(table)+" WHERE "+t.sql.inShard(shard)+" LIMIT 1")
+	return len(rows) > 0, err
+}
+
+// Ensure implements follow.Target.
+func (t *tableEditor) Ensure(ctx context.Context, table string, c *record.ChangeEvent) error {
+	tgt, err := t.schema.target(ctx, table, c.Table)
+	if err == nil {
+		_, err = t.schema.fit(ctx, tgt, c.Table)
+	}
+	return err
+}
+
+// RenameTable implements follow.Target.
+func (t *tableEditor) RenameTable(ctx context.Context, from, to string) error {
+	delete(t.schema.tables, to)
+	if tgt, err := t.current(ctx, from); tgt == nil {
+		return err
+	}
+	return t.alter(ctx, from, func() error {
+		return t.schema.inSchema(ctx, to, func() error { return t.db.renameTable(ctx, from, to) })
+	})
+}
+
+// DropTable implements follow.Target.
+func (t *tableEditor) DropTable(ctx context.Context, table string) error {
+	return t.alter(ctx, table, func() error { return t.db.alter(ctx, "DROP TABLE IF EXISTS "+t.dialect.quote(table)) })
+}
+
+// RenameColumn implements follow.Target.
+func (t *tableEditor) RenameColumn(ctx context.Context, table, from, to string) error {
+	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.names, from) {
+		return err
+	}
+	return t.alterTable(ctx, table, "RENAME COLUMN "+t.dialect.column(from)+" TO "+t.dialect.column(to))
+}
+
+// DropColumn implements follow.Target. A column of the primary key stays.
+func (t *tableEditor) DropColumn(ctx context.Context, table, name string) error {
+	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.names, name) || tgt.column(name).key {
+		return err
+	}
+	return t.alterTable(ctx, table, "DROP COLUMN "+t.dialect.column(name))
+}
+
+// relax lets columns accept NULL.
+func (t *tableEditor) relax(ctx context.Context, table string, names ...string) error {
+	tgt, err := t.schema.presentTarget(ctx, table)
+	if err != nil {
+		return err
+	}
+	var clauses []string
+	for i := range tgt.read {
+		if c := &tgt.read[i]; !c.key && !c.generated && notNull(c) && slices.Contains(names, c.name) {
+			clauses = append(clauses, t.dialect.relaxClause(c))
+		}
+	}
+	if len(clauses) == 0 {
+		return nil
+	}
+	return t.alterTable(ctx, table, strings.Join(clauses, ", "))
+}
+
+func (t *tableEditor) update(ctx context.Context, table, name, value, condition string) error {
+	_, err := t.run.exec(ctx, table, "UPDATE "+t.dialect.quote(table)+" SET "+t.dialect.column(name)+"="+value+
+		" WHERE "+condition)
+	return err
+}
+
+// Fill implements follow.Target.
+func (t *tableEditor) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
+	tgt, err := t.schema.presentTarget(ctx, table)
+	if err != nil || tgt.column(c.Name) == nil || tgt.column(c.Name).generated {
+		return err
+	}
+	to := tgt.column(c.Name)
+	if !c.Added || !c.HasDefault {
+		if err := t.relax(ctx, table, to.name); err != nil {
+			return err
+		}
+		return t.update(ctx, table, to.name, "NULL", t.sql.inShard(shard)+" AND "+t.dialect.column(to.name)+" IS NOT NULL")
+	}
+	text, err := t.schema.storableDefault(c, to.text)
+	if err != nil {
+		return err
+	}
+	value := record.Text([]byte(text))
+	if bits, err := strconv.ParseUint(c.Default, 10, 64); err == nil && to.kind == "bit" {
+		value = record.Uint(bits)
+	} else if to.kind == "bytes" {
+		value = record.Bytes(value.B)
+	}
+	literal, err := t.sql.literal(field{from: c, to: to}, value)
+	if err != nil {
+		return err
+	}
+	return t.update(ctx, table, to.name, literal, t.sql.inShard(shard))
+}
+
+// CopyColumn implements follow.Target.
+func (t *tableEditor) CopyColumn(ctx context.Context, table, from, to string, shard follow.Shard) error {
+	tgt, err := t.schema.presentTarget(ctx, table)
+	if err != nil || tgt.column(to) == nil {
+		return err
+	}
+	c := tgt.column(to)
+	return t.update(ctx, table, c.name, t.dialect.cast(t.dialect.column(from), c), t.sql.inShard(shard))
+}
+
+// CopyRows implements follow.Target.
+func (t *tableEditor) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	tgt, err := t.schema.presentTarget(ctx, from)
+	if err != nil {
+		return err
+	}
+	rows := "SELECT " + columnList(t.dialect, tgt.names) + " FROM " + t.dialect.quote(from)
+	if err := t.createAs(ctx, to, rows+" LIMIT 0"); err != nil {
+		return err
+	}
+	if key := slices.DeleteFunc(slices.Clone(tgt.names), func(name string) bool { return !tgt.column(name).key }); len(key) > 0 {
+		// The rows are safe without a key that the server refuses, such as a user's on a part of a long text.
+		if err := t.alterTable(ctx, to, "ADD PRIMARY KEY ("+columnList(t.dialect, key)+")"); err != nil && !lasts(err) {
+			return err
+		}
+	}
+	_, err = t.run.exec(ctx, to, t.sql.insertInto(to, tgt.names)+" "+rows+" WHERE "+t.sql.inShard(shard))
+	return err
+}
+
+// createAs replaces a table by one with the columns of a query.
+func (t *tableEditor) createAs(ctx context.Context, table, query string) error {
+	if err := t.DropTable(ctx, table); err != nil {
+		return err
+	}
+	return t.alter(ctx, table, func() error { return t.db.createAs(ctx, table, query) })
+}
+
+// Clear implements follow.Target.
+func (t *tableEditor) Clear(ctx context.Context, table string) error {
+	return t.deleteRows(ctx, table, "true")
+}
+
+func (t *tableEditor) deleteRows(ctx context.Context, table, condition string) error {
+	err := t.run.checkDeletes(ctx, table)
+	if err == nil {
+		_, err = t.run.exec(ctx, table, "DELETE FROM "+t.dialect.quote(table)+" WHERE "+condition)
+	}
+	return err
+}
+
+// Sweep implements follow.Target. Reloads have side tables, so it always takes the whole shard.
+func (t *tableEditor) Sweep(ctx context.Context, table string, rows follow.Stale) error {
+	return t.retire(ctx, table, t.sql.inShard(rows.Shard), rows.TimeUS)
+}
+
+// retire deletes rows as the sink's shape demands.
+func (t *tableEditor) retire(ctx context.Context, table, condition string, at int64) (err error) {
+	switch t.following.Shape {
+	case tables.SoftDelete:
+		err = t.update(ctx, table, tables.DeletedAt, t.sql.timeLiteral(at), tables.DeletedAt+" IS NULL AND "+condition)
+	case tables.History:
+		_, err = t.run.exec(ctx, table, t.sql.closeVersions(table, condition, at))
+	case tables.Mirror:
+		err = t.deleteRows(ctx, table, condition)
+	}
+	return err
+}

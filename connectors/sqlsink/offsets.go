@@ -1,0 +1,136 @@
+package sqlsink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// ErrFenced: a newer owner of the same partitions writes to this database.
+var ErrFenced = errors.New("a newer task has taken over these partitions")
+
+// offsetTable keeps a task's offsets in the target, where they commit with the rows.
+type offsetTable struct {
+	*session
+	// next are the offsets that the next commit stores.
+	next map[connectors.TopicPartition]int64
+	// known are the offsets that the database has confirmed. After a failover it may have earlier
+	// ones, and lack the rows between.
+	known map[connectors.TopicPartition]int64
+	// unsure means that the last commit may have happened. Before the records come again, behind gets
+	// the database's offsets.
+	unsure bool
+	behind map[connectors.TopicPartition]int64
+}
+
+func newOffsetTable(s *session) *offsetTable {
+	type byPartition = map[connectors.TopicPartition]int64
+	return &offsetTable{session: s, next: byPartition{}, known: byPartition{}, behind: byPartition{}}
+}
+
+// offsetsSQL makes the table of offsets.
+func (t *offsetTable) offsetsSQL() string {
+	q := t.dialect.quote
+	return t.dialect.createTable(t.v.String(OffsetsTable), []string{
+		q("connector") + " varchar(191) NOT NULL", q("topic") + " varchar(249) NOT NULL", q("kpartition") + " int NOT NULL",
+		q("next_offset") + " bigint NOT NULL", q("epoch") + " bigint NOT NULL",
+	}, []string{q("connector"), q("topic"), q("kpartition")})
+}
+
+func (t *offsetTable) claim(tp connectors.TopicPartition, void uint64) claim {
+	return claim{table: t.v.String(OffsetsTable), connector: t.tc.Connector, tp: tp, epoch: t.tc.Epoch, void: void, next: t.confirmed(tp)}
+}
+
+func (t *offsetTable) takeOver(ctx context.Context, tp connectors.TopicPartition, void uint64) (int64, error) {
+	next, epoch, err := t.db.claim(ctx, t.claim(tp, void))
+	if err != nil {
+		return 0, t.failure("cannot take over the offsets", err)
+	}
+	if epoch > t.tc.Epoch {
+		return 0, fmt.Errorf("partition %s-%d: %w (the newer task has epoch %d, this task has %d)", tp.Topic, tp.Partition, ErrFenced, epoch, t.tc.Epoch)
+	}
+	return next, nil
+}
+
+// settle finds out what became of a commit whose answer was lost: inserts must not be done twice.
+func (t *offsetTable) settle(ctx context.Context, records []record.Record) error {
+	if !t.unsure {
+		return nil
+	}
+	clear(t.behind)
+	for i := range records {
+		tp := connectors.TopicPartition{Topic: records[i].From(), Partition: records[i].Partition}
+		if _, known := t.behind[tp]; known {
+			continue
+		}
+		next, err := t.takeOver(ctx, tp, 0)
+		if err == nil {
+			err = t.lost(tp, next)
+		}
+		if err != nil {
+			return err
+		}
+		t.behind[tp], t.known[tp] = next, next
+	}
+	t.unsure = false
+	return nil
+}
+
+func (t *offsetTable) confirmed(tp connectors.TopicPartition) int64 {
+	if next, ok := t.known[tp]; ok {
+		return next
+	}
+	return -1 // as the row begins
+}
+
+// lost is an error where the database has an earlier offset than it had confirmed.
+func (t *offsetTable) lost(tp connectors.TopicPartition, next int64) error {
+	if next >= t.confirmed(tp) {
+		return nil
+	}
+	return connectors.Restart(fmt.Errorf("the database has offset %d of %s-%d, although it had confirmed %d: it has lost its last changes, for example by a failover to a replica that was behind. The task continues from the database's offset", next, tp.Topic, tp.Partition, t.known[tp]))
+}
+
+// store writes the offsets, in an order that all tasks share.
+func (t *offsetTable) store(ctx context.Context, tx transaction) error {
+	tps := slices.SortedFunc(maps.Keys(t.next), func(a, b connectors.TopicPartition) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	for _, tp := range tps {
+		mine, err := tx.store(ctx, t.claim(tp, 0), t.next[tp])
+		if err != nil {
+			return t.failure("store offsets", err)
+		}
+		if !mine {
+			return notMine{tp}
+		}
+	}
+	return nil
+}
+
+// notMine: the row of a partition's offset is not as the task left it.
+type notMine struct{ connectors.TopicPartition }
+
+func (n notMine) Error() string {
+	return fmt.Sprintf("the offset of %s-%d belongs to another task", n.Topic, n.Partition)
+}
+
+// whose finds out why.
+func (t *offsetTable) whose(ctx context.Context, tp connectors.TopicPartition) error {
+	next, err := t.takeOver(ctx, tp, 0)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(t.lost(tp, next), connectors.Restart(notMine{tp}))
+}
+
+func partitionOf(r *record.Record) connectors.TopicPartition {
+	return connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}
+}

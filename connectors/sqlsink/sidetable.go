@@ -1,0 +1,125 @@
+package sqlsink
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// sideTable is the table millrace_reload_… of a running reload. It has the keys of the reloaded rows,
+// or whole rows. So readers never see an empty table, and an abandoned reload removes nothing.
+type sideTable struct {
+	*tableEditor
+	copy *follow.State
+	name string
+}
+
+// sideColumn returns a column's name in the side table, which stays the same when the source renames the column.
+func sideColumn(c *follow.State, name string) string {
+	for _, known := range c.Layout.Columns {
+		if known.Name == name && known.ID != 0 {
+			return "millrace_" + strconv.Itoa(known.ID)
+		}
+	}
+	return name
+}
+
+// sideShape returns the columns of the side table for rows of src, and their indexes in src.
+func sideShape(c *follow.State, src *record.Table, content follow.Side) (side *record.Table, from []int) {
+	side = &record.Table{Database: src.Database, Name: src.Name}
+	for i, column := range src.Columns {
+		if content == follow.SideRows || slices.Contains(src.Key, i) {
+			column.Name = sideColumn(c, column.Name)
+			side.Columns, from = append(side.Columns, column), append(from, i)
+		}
+	}
+	for _, at := range src.Key {
+		side.Key = append(side.Key, slices.Index(from, at))
+	}
+	return side, from
+}
+
+// create creates the empty table, whose columns have the target's types and collations.
+func (s sideTable) create(ctx context.Context, src *record.Table, content follow.Side) error {
+	tgt, err := s.schema.presentTarget(ctx, s.copy.Target)
+	if err != nil {
+		return err
+	}
+	side, from := sideShape(s.copy, src, content)
+	var selected, key []string
+	for i, at := range from {
+		if to := tgt.column(src.Columns[at].Name); to != nil {
+			selected = append(selected, "t."+s.dialect.column(to.name)+" AS "+s.dialect.column(side.Columns[i].Name))
+		}
+	}
+	for _, at := range side.Key {
+		key = append(key, side.Columns[at].Name)
+	}
+	// The outer join keeps MySQL from copying NOT NULL.
+	err = s.createAs(ctx, s.name, "SELECT "+strings.Join(selected, ",")+" FROM (SELECT 1) one LEFT JOIN "+
+		s.dialect.quote(tgt.name)+" t ON false LIMIT 0")
+	if err == nil && len(key) > 0 {
+		err = s.alterTable(ctx, s.name, s.dialect.addKeyClauses(tgt, src, key))
+	}
+	return err
+}
+
+// convert gives the table the changed types, and reports whether its rows fit them.
+func (s sideTable) convert(ctx context.Context, c follow.Conversion) (fits bool, err error) {
+	if tgt, err := s.schema.readTarget(ctx, s.name); tgt == nil {
+		return false, err
+	}
+	r := retyper{s.tableEditor, s.name, c}
+	for _, at := range c.Columns {
+		if err := r.retype(ctx, sideColumn(s.copy, c.Table.Columns[at].Name), at); r.isInconvertible(err) {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// apply sweeps or replaces the target's rows, and reports whether the table exists. It can be repeated.
+func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Stale) (found bool, err error) {
+	c, q := s.copy, s.dialect.quote
+	tgt, err := s.schema.presentTarget(ctx, c.Target)
+	if err != nil {
+		return false, err
+	}
+	side, err := s.schema.readTarget(ctx, s.name)
+	if side == nil {
+		return false, err
+	}
+	shape, _ := sideShape(c, src, c.Side())
+	if _, err := s.schema.fit(ctx, side, shape); err != nil { // a column may have been added after the last row
+		return true, err
+	}
+	var columns, values, equal []string
+	for _, from := range side.names {
+		name := from
+		for _, known := range c.Layout.Columns {
+			if sideColumn(c, known.Name) == from {
+				name = known.Name
+			}
+		}
+		to, own := tgt.column(name), q(c.Target)+"."+s.dialect.column(tgt.spelling(name))
+		equal = append(equal, "millrace_mark."+s.dialect.column(from)+"="+own)
+		if to != nil && !to.generated {
+			columns, values = append(columns, to.name), append(values, from)
+		}
+	}
+	stale := s.sql.inShard(rows.Shard)
+	if c.Side() == follow.SideKeys {
+		stale += " AND NOT EXISTS (SELECT 1 FROM " + q(s.name) + " millrace_mark WHERE " + strings.Join(equal, " AND ") + ")"
+	}
+	if err = s.retire(ctx, c.Target, stale, rows.TimeUS); err == nil && c.Side() == follow.SideRows {
+		_, err = s.run.exec(ctx, c.Target, s.sql.insertInto(c.Target, columns)+" SELECT "+columnList(s.dialect, values)+
+			" FROM "+q(s.name))
+	}
+	return true, err
+}

@@ -1,0 +1,137 @@
+package sqlsink
+
+import (
+	"cmp"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+)
+
+// copyDetails are the follow.State.Details of a stream's table.
+type copyDetails struct {
+	// Connector and ID identify the source's table.
+	Connector string `json:"connector"`
+	ID        string `json:"id"`
+	Dialect   string `json:"dialect,omitempty"`
+	// Digest identifies the last description that was applied completely.
+	Digest string `json:"digest,omitempty"`
+	// Cascades are the source's unlogged foreign keys, and Unique its second unique indexes.
+	Cascades []connectors.ForeignKey `json:"cascades,omitempty"`
+	Unique   [][]string              `json:"unique,omitempty"`
+	// Hazards are properties of the target that can make the copy wrong.
+	Hazards []connectors.Finding `json:"hazards,omitempty"`
+	// relax are columns that must accept NULL, from the unfinished event of an earlier release.
+	relax []string
+}
+
+func detailsOf(s *follow.State) *copyDetails { return s.Details.(*copyDetails) }
+
+// newCopy returns the empty state of a source's table.
+func newCopy(d copyDetails) *follow.State {
+	return &follow.State{Key: shortHash(d.Connector, d.ID), ID: d.Connector + "/" + d.ID, Details: &d}
+}
+
+// storedCopy is the stored form of a stream's table. Fields are only added, so that a task can move
+// to a node of an earlier release during an upgrade.
+type storedCopy struct {
+	copyDetails
+	// Source is the table's present name, as schema.name. Shard is its value in the shard column.
+	Source  string            `json:"source"`
+	Origin  string            `json:"origin,omitempty"`
+	Shard   string            `json:"shard,omitempty"`
+	Target  string            `json:"target"`
+	Dropped bool              `json:"dropped,omitempty"`
+	Naming  follow.Naming     `json:"naming,omitzero"`
+	Layout  tables.Layout     `json:"layout"`
+	Aliases map[string]string `json:"aliases,omitempty"`
+	Todo    storedTodo        `json:"todo,omitzero"`
+	// Renaming is only read.
+	Renaming *renaming `json:"renaming,omitempty"`
+	// Reload is in progress, and Reloaded is the ID of the last finished one.
+	Reload   *storedReload `json:"loading,omitempty"`
+	Reloaded string        `json:"reloaded,omitempty"`
+	// Differs says why the copy is wrong until its next reload. Earlier releases store no Flaw.
+	Differs string              `json:"differs,omitempty"`
+	Flaw    *connectors.Finding `json:"flaw,omitempty"`
+}
+
+type storedTodo struct {
+	follow.Todo
+	Relax   []string `json:"relax,omitempty"`
+	DropKey bool     `json:"drop_key,omitempty"`
+}
+
+// renaming is an earlier release's journal of a statement that renames several columns. The statement
+// has run if the table's columns are no longer Before, in that order.
+type renaming struct {
+	Before []string      `json:"before"`
+	Layout tables.Layout `json:"layout"`
+	Todo   storedTodo    `json:"todo"`
+}
+
+type storedReload struct {
+	ID string `json:"id"`
+	// Method is a follow.Side, or withoutSide.
+	Method follow.Side `json:"method"`
+	Keeps  string      `json:"keeps,omitempty"`
+	// Heals means that the copy will be right at the end.
+	Heals bool `json:"heals,omitempty"`
+}
+
+const withoutSide = "direct"
+
+func storedCopyOf(s *follow.State, shardColumn string) storedCopy {
+	c := storedCopy{
+		copyDetails: *detailsOf(s), Source: s.Name, Origin: s.Origin, Target: s.Target, Dropped: s.Dropped, Naming: s.Naming,
+		Layout: s.Layout, Aliases: s.Aliases, Todo: storedTodo{s.Todo, detailsOf(s).relax, s.Todo.Rekey}, Flaw: s.Flaw,
+	}
+	if s.Layout.Has(shardColumn) {
+		c.Shard = s.Origin
+	}
+	if !s.Complete {
+		c.Digest = ""
+	}
+	if s.Flaw != nil {
+		c.Differs = s.Flaw.Message
+	}
+	switch r := s.Begun; {
+	case s.Ended.Side != "": // its event comes again, and ends it again
+		c.Reload = &storedReload{ID: s.Ended.ID, Method: s.Ended.Side, Heals: s.Flaw == nil}
+		return c
+	case s.Loading():
+		c.Reload = &storedReload{ID: r.ID, Method: cmp.Or(r.Side, withoutSide), Keeps: r.Keeps, Heals: s.Heals}
+	}
+	c.Reloaded = s.Ended.ID
+	return c
+}
+
+func (c *storedCopy) state() *follow.State {
+	c.relax = c.Todo.Relax
+	s := newCopy(c.copyDetails)
+	s.Name, s.Origin, s.Target, s.Dropped, s.Naming = c.Source, cmp.Or(c.Origin, c.Shard), c.Target, c.Dropped, c.Naming
+	s.Layout, s.Aliases, s.Todo, s.Complete = c.Layout, c.Aliases, c.Todo.Todo, c.Digest != ""
+	s.Todo.Rekey, s.Ended.ID = s.Todo.Rekey || c.Todo.DropKey, c.Reloaded
+	if s.Flaw = c.Flaw; c.Flaw == nil && c.Differs != "" {
+		s.Differ(c.Differs)
+	}
+	if r := c.Reload; r != nil {
+		if s.Begun, s.Heals = (follow.Reload{ID: r.ID, Keeps: r.Keeps}), r.Heals; r.Method != withoutSide {
+			s.Begun.Side, s.Begun.Stamp = r.Method, 1
+		}
+	}
+	return s
+}
+
+// sideTableOf returns the name of the side table of a stream's table.
+func (t *session) sideTableOf(d *copyDetails) string {
+	return t.besideOffsets("millrace_reload_" + shortHash(t.tc.Connector, d.Connector, d.ID))
+}
+
+// shardOf selects the rows of a stream's table.
+func shardOf(t *session, s *follow.State) follow.Shard {
+	if !s.Layout.Has(t.following.Shard) {
+		return follow.Shard{}
+	}
+	return follow.Shard{Column: t.following.Shard, Value: s.Origin}
+}

@@ -1,0 +1,265 @@
+package sqlsink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
+)
+
+// writer writes pending changes in a transaction, and finds the records that the server refuses.
+type writer struct {
+	*session
+	counts *counters
+	// size is the number of rows of one statement.
+	size int
+	// parents are the tables, in lower case, whose deletes cascade. looked is when they were read.
+	parents map[string]bool
+	looked  time.Time
+	// missed is nil unless the task reads stream topics. It is told of a table whose updates have not
+	// found their rows, and reports whether the status shows that.
+	missed func(table string) bool
+}
+
+func newWriter(s *schema) *writer {
+	return &writer{session: s.session, counts: s.counts, size: s.dialect.atOnce(int(s.v.Int(BatchSize)))}
+}
+
+// write brings a table's pending changes into it: deletes first, then rows; each key has one change, so their order is
+// free, but for what constraints make of it (cuts, mixes). It returns blame for those that the server refuses.
+func (t *writer) write(ctx context.Context, tx transaction, p *pending) (guilty []error, err error) {
+	if p.emptied {
+		if err := tx.truncate(ctx, p.t, t.moved); err != nil {
+			what := "truncate " + p.t.name
+			if t.db.judge(err) == refused { // for the sake of rows that refer to its own
+				return []error{&connectors.RecordError{Index: p.index, Err: fmt.Errorf("%s: %w", what, t.db.explain(err))}}, nil
+			}
+			return nil, t.failure(what, err)
+		}
+	}
+	p.t.rows = len(p.changes)
+	deletes, rows := p.split(t.mode)
+	for _, list := range [][]change{deletes, rows} {
+		loaded, err := t.load(ctx, tx, p.t, list)
+		if err != nil {
+			return nil, err
+		}
+		list = list[loaded:]
+		for part := t.statement(list); len(part) > 0; {
+			list = list[len(part):]
+			next := t.statement(list)
+			if e, ok := tx.(expecter); ok && len(next) > 0 {
+				e.expect(t.actionFor(next[0]), next)
+			}
+			found, err := t.apply(ctx, tx, p.t, t.actionFor(part[0]), part)
+			if err != nil {
+				return nil, err
+			}
+			if guilty, part = append(guilty, found...), next; t.endsWaiting(found) {
+				return guilty, nil
+			}
+		}
+	}
+	return guilty, nil
+}
+
+// split returns the deletes and the rows to write.
+func (p *pending) split(mode action) (deletes, rows []change) {
+	if !p.replaced && !p.deletes {
+		return nil, p.changes
+	}
+	rows = make([]change, 0, len(p.last))
+	for _, c := range p.changes {
+		switch {
+		case c.until > 0: // replaced
+		case c.row == nil:
+			deletes = append(deletes, c)
+		default:
+			rows = append(rows, c)
+			if mode == doInsert && c.gone != nil {
+				deletes = append(deletes, *c.gone)
+			}
+		}
+	}
+	return deletes, rows
+}
+
+// statement returns the first changes of a list that go into one statement.
+func (t *writer) statement(list []change) []change {
+	n := min(1, len(list))
+	for n < len(list) && n < t.size && list[n].joins(list[0]) {
+		n++
+	}
+	return list[:n]
+}
+
+func (t *writer) actionFor(c change) action {
+	switch {
+	case c.row == nil:
+		return doDelete
+	case c.partial:
+		return doUpdate
+	case len(c.shape.keys) == 0:
+		return doInsert
+	}
+	return t.mode
+}
+
+// apply does one thing to the rows of all changes of the list. When the server refuses it, which undoes that and
+// nothing else, the list is halved until the guilty are found.
+func (t *writer) apply(
+	ctx context.Context, tx transaction, tgt *target, do action, list []change,
+) (guilty []error, err error) {
+	what := do.String() + " " + tgt.name
+	n, err := tx.apply(ctx, do, tgt, list[0].shape, list)
+	if bad, ok := errors.AsType[valueErrors](err); ok {
+		var rest []change
+		for i, c := range list {
+			if len(bad) > 0 && bad[0].row == i {
+				guilty = append(guilty, &connectors.RecordError{Index: c.index, Err: fmt.Errorf("%s: %w", what, bad[0])})
+				bad = bad[1:]
+				continue
+			}
+			rest = append(rest, c)
+		}
+		if len(rest) > 0 {
+			found, err := t.apply(ctx, tx, tgt, do, rest)
+			return append(guilty, found...), err
+		}
+		return guilty, nil
+	}
+	switch {
+	case err == nil && (do != doUpdate || n < 0 || n >= int64(len(list))):
+		return nil, nil
+	case err == nil && t.mode == doUpdate:
+		t.counts.rowsGone += int64(len(list)) - n
+		return nil, nil
+	case err == nil && t.missed != nil && t.missed(tgt.name):
+		return nil, nil
+	case err == nil && len(list) == 1:
+		err = fmt.Errorf("%s: the target lacks the row, and the change does not contain all columns to insert it: "+
+			"load the table again", what)
+		return []error{&connectors.RecordError{Index: list[0].index, Err: err}}, nil
+	case err != nil && t.db.judge(err) != refused:
+		return nil, t.failure(what, err)
+	case err != nil && t.db.unfilled(err, list[0].shape):
+		return nil, tables.Errorf(tgt.name, "%s: the table requires a column that the source lacks: give it a default, "+
+			"or allow NULL: %w", what, err)
+	case len(list) == 1:
+		clash := t.db.clash(err)
+		err = fmt.Errorf("%s: %w", what, t.db.explain(err))
+		if clash { // it may pass: what makes way, or comes first, can be in another partition
+			err = connectors.Retriable(err)
+		}
+		if clash && do != doInsert && list[0].shape.declared() {
+			err = taken{err}
+		}
+		return []error{&connectors.RecordError{Index: list[0].index, Err: err}}, nil
+	}
+	for part := range slices.Chunk(list, (len(list)+1)/2) {
+		found, err := t.apply(ctx, tx, tgt, do, part)
+		if err != nil {
+			return nil, err
+		}
+		if guilty = append(guilty, found...); t.endsWaiting(found) {
+			break
+		}
+	}
+	return guilty, nil
+}
+
+// endsWaiting reports whether the last blamed record waits. The search then ends: all later rows may wait, too.
+func (t *writer) endsWaiting(guilty []error) bool {
+	if len(guilty) == 0 {
+		return false
+	}
+	last := guilty[len(guilty)-1]
+	return t.db.foreignKey(last) || t.missed != nil && t.db.clash(last)
+}
+
+// load writes the first changes of a list with LOAD DATA where that gives the same result as INSERT, and returns their
+// number.
+func (t *writer) load(ctx context.Context, tx transaction, tgt *target, list []change) (int, error) {
+	m, ok := tx.(loader)
+	if !ok || len(list) < loadLeast || !t.v.Bool(LoadData) {
+		return 0, nil
+	}
+	if end := slices.IndexFunc(list, func(c change) bool { return !c.joins(list[0]) }); end >= 0 {
+		list = list[:end]
+	}
+	do := t.actionFor(list[0])
+	if len(list) < loadLeast || do != doInsert && do != doUpsert {
+		return 0, nil
+	}
+	again := &tgt.loading.insert
+	replace := do == doUpsert && !allFresh(list) || !again.due()
+	if replace {
+		if again = &tgt.loading.replace; do == doInsert || !again.due() {
+			return 0, nil
+		}
+		if err := t.look(ctx); err != nil {
+			return 0, err
+		}
+	}
+	// REPLACE would delete the rows that refer to a parent's, if only until the sink undoes it.
+	n, err := 0, error(unloaded("a foreign key refers to the table"))
+	if !replace || !t.parents[strings.ToLower(tgt.name)] {
+		n, err = m.load(ctx, tgt, list, replace)
+	}
+	if err == nil {
+		*again = guess{}
+		return n, nil
+	}
+	again.wrong() // also if the transaction is lost: a proxy may hang up on each LOAD DATA
+	why, ok := errors.AsType[unloaded](err)
+	if !ok {
+		return 0, t.failure(do.String()+" "+tgt.name, err)
+	}
+	if tgt.loading.reported != string(why) {
+		tgt.loading.reported = string(why)
+		t.tc.Logger.Info("writing with INSERT, which is slower than LOAD DATA", "table", tgt.name, "reason", string(why))
+	}
+	return n, nil
+}
+
+// look asks for the parents if it is time. A server that can't tell, or not in good time, has none.
+func (t *writer) look(ctx context.Context) error {
+	if time.Since(t.looked) <= lookAge {
+		return nil
+	}
+	short, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	names, err := t.db.parents(short)
+	if err != nil && (ctx.Err() != nil || short.Err() == nil && t.db.judge(err) == passing) {
+		return t.failure("cannot read foreign keys", err)
+	}
+	t.looked = time.Now()
+	if err != nil {
+		t.tc.Logger.Warn("cannot read the target's foreign keys; a cascading delete may run before earlier changes of other tables", "err", err)
+		return nil
+	}
+	t.parents = make(map[string]bool, len(names))
+	for _, name := range names {
+		t.parents[strings.ToLower(name)] = true
+	}
+	return nil
+}
+
+// checkDeletes refuses a stream's deletes that the target would pass on to other tables. A changed
+// key and a reload also delete rows, whose children must stay.
+func (t *writer) checkDeletes(ctx context.Context, table string) error {
+	if !t.db.checksForeignKeys() {
+		return nil
+	}
+	if err := t.look(ctx); err != nil || !t.parents[strings.ToLower(table)] || !t.db.checksForeignKeys() {
+		return err
+	}
+	err := fmt.Errorf("a delete from table %s would cascade in the target, and the sink may not switch that off: %s",
+		table, t.db.foreignKeyFix())
+	return connectors.WithCode(err, connectors.CodeMissingPrivilege, "")
+}
