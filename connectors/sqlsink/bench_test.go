@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/postgres"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -66,7 +68,7 @@ func BenchmarkPostgres(b *testing.B) {
 			var rows []byte
 			for range batchRows {
 				n++
-				if rows, err = appendRow(rows, &change{row: order(n), shape: shape}, false, false); err != nil {
+				if rows, err = postgres.AppendRow(rows, &sqldb.Change{Row: order(n), Shape: shape}, false, false); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // MariaDB and older MySQL do not log the changes that foreign keys make. The sink repeats them in the transaction of
@@ -84,23 +85,23 @@ func (s *cascader) referenced(parent *follow.State) (columns []string) {
 }
 
 // queueCascades queues a delete, or an update of referenced columns.
-func (s *cascader) queueCascades(way *route, fitted *shape, c *record.ChangeEvent, index int) error {
+func (s *cascader) queueCascades(way *route, fitted *sqldb.Shape, c *record.ChangeEvent, index int) error {
 	columns := s.referenced(way.copy)
 	if len(columns) == 0 {
 		return nil
 	}
 	row, set := literals{}, literals{}
-	for _, f := range slices.Concat(fitted.fields, fitted.keys) {
-		name := strings.ToLower(way.table.Columns[f.at].Name)
+	for _, f := range slices.Concat(fitted.Fields, fitted.Keys) {
+		name := strings.ToLower(way.table.Columns[f.At].Name)
 		if !lists(columns, name) {
 			continue
 		}
 		var err error
-		if !isAbsent(c.Before[f.at]) {
-			row[name], err = s.sql.comparable(f, c.Before[f.at])
+		if !isAbsent(c.Before[f.At]) {
+			row[name], err = s.sql.comparable(f, c.Before[f.At])
 		}
-		if err == nil && c.After != nil && !isAbsent(c.After[f.at]) && !c.After[f.at].Equal(c.Before[f.at]) {
-			set[name], err = s.sql.literal(f, c.After[f.at])
+		if err == nil && c.After != nil && !isAbsent(c.After[f.At]) && !c.After[f.At].Equal(c.Before[f.At]) {
+			set[name], err = s.sql.literal(f, c.After[f.At])
 		}
 		if err != nil {
 			return err
@@ -194,17 +195,17 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 	if err != nil {
 		return err
 	}
-	table, where := s.dialect.quote(tgt.name), " WHERE "+s.sql.among(ref.Columns, parents)
+	table, where := s.dialect.Quote(tgt.Name), " WHERE "+s.sql.among(ref.Columns, parents)
 	statement, needed := "DELETE FROM "+table, s.referenced(ref.child)
 	if set != nil {
 		var clauses []string
 		for _, name := range slices.Sorted(maps.Keys(set)) {
-			clauses = append(clauses, s.dialect.column(tgt.spelling(name))+"="+set[name])
+			clauses = append(clauses, s.dialect.Column(tgt.Spelling(name))+"="+set[name])
 		}
 		statement = "UPDATE " + table + " SET " + strings.Join(clauses, ",")
 	}
 	if len(needed) == 0 || set != nil && strings.Join(set.of(needed), "") == "" {
-		_, err := s.txn.exec(ctx, tgt.name, statement+where)
+		_, err := s.txn.exec(ctx, tgt.Name, statement+where)
 		return err
 	}
 	key, limit := ref.child.Layout.Key, ""
@@ -224,10 +225,10 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 			}
 			page = " WHERE " + s.sql.among(key, keys)
 		}
-		if n, err := s.txn.exec(ctx, tgt.name, statement+page); err != nil {
+		if n, err := s.txn.exec(ctx, tgt.Name, statement+page); err != nil {
 			return err
 		} else if n == 0 {
-			return fmt.Errorf("a cascade cannot find the rows of %s by their key: set cascade.mode=reload", tgt.name)
+			return fmt.Errorf("a cascade cannot find the rows of %s by their key: set cascade.mode=reload", tgt.Name)
 		}
 		if err := s.passOn(ctx, cascade{parent: ref.child, rows: rows, set: set}); err != nil || !more {
 			return err
@@ -236,12 +237,12 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 }
 
 // readLiterals lets the server write columns of some rows as SQL.
-func (s *cascader) readLiterals(ctx context.Context, tgt *target, columns []string, where string) ([]literals, error) {
+func (s *cascader) readLiterals(ctx context.Context, tgt *sqldb.Table, columns []string, where string) ([]literals, error) {
 	var selected []string
 	for _, name := range columns {
-		selected = append(selected, s.dialect.asLiteral(tgt.spelling(name), tgt.column(name)))
+		selected = append(selected, s.dialect.AsLiteral(tgt.Spelling(name), tgt.Column(name)))
 	}
-	rows, err := s.txn.query(ctx, tgt.name, "SELECT "+strings.Join(selected, ",")+" FROM "+s.dialect.quote(tgt.name)+where)
+	rows, err := s.txn.query(ctx, tgt.Name, "SELECT "+strings.Join(selected, ",")+" FROM "+s.dialect.Quote(tgt.Name)+where)
 	out := make([]literals, len(rows))
 	for i, row := range rows {
 		out[i] = literals{}

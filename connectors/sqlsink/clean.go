@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 var _ connectors.Cleaner = (*task)(nil)
@@ -21,29 +22,29 @@ func (*task) Clean(ctx context.Context, config map[string]string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = t.db.close() }()
-	own := " WHERE connector=" + t.dialect.textLiteral(t.tc.Connector)
-	states, err := t.db.texts(ctx, "SELECT state FROM "+t.dialect.quote(t.statesTable())+own)
-	if err != nil && t.db.judge(err) != outdated { // a missing table has nothing to remove
+	defer func() { _ = t.db.Close() }()
+	own := " WHERE connector=" + t.dialect.TextLiteral(t.tc.Connector)
+	states, err := t.db.Texts(ctx, "SELECT state FROM "+t.dialect.Quote(t.statesTable())+own)
+	if err != nil && t.db.Judge(err) != sqldb.Outdated { // a missing table has nothing to remove
 		return t.failure("read "+t.statesTable(), err)
 	}
 	var statements []string
 	for _, row := range states {
 		if c := (&copyDetails{}); json.Unmarshal([]byte(row[0]), c) == nil && c.ID != "" {
-			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(t.sideTableOf(c)))
+			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.Quote(t.sideTableOf(c)))
 		} else if p := (&position{}); json.Unmarshal([]byte(row[0]), p) == nil && (p.Phase == begun || p.Phase == ended) {
-			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.quote(p.Marks))
+			statements = append(statements, "DROP TABLE IF EXISTS "+t.dialect.Quote(p.Marks))
 		}
 	}
-	positions := t.dialect.quote(t.statesTable())
+	positions := t.dialect.Quote(t.statesTable())
 	statements = append(statements,
 		"DELETE FROM "+positions+" WHERE connector LIKE '/cleaned/%' AND kpartition="+copyLost,
 		"UPDATE "+positions+" SET connector='/cleaned/"+rand.Text()+"'"+own+" AND kpartition="+copyOwned)
 	for _, table := range []string{t.statesTable(), t.v.String(OffsetsTable)} {
-		statements = append(statements, "DELETE FROM "+t.dialect.quote(table)+own)
+		statements = append(statements, "DELETE FROM "+t.dialect.Quote(table)+own)
 	}
 	for _, statement := range statements {
-		if err := t.db.define(ctx, statement); err != nil && t.db.judge(err) != outdated {
+		if err := t.db.Define(ctx, statement); err != nil && t.db.Judge(err) != sqldb.Outdated {
 			return t.failure("remove the connector's state", err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // The states of stream topics have one of these values as their kpartition.
@@ -45,7 +46,7 @@ func (*copyStore) Identify(e *connectors.TableEvent, _ connectors.TopicPartition
 
 // Load implements follow.Store.
 func (c *copyStore) Load(ctx context.Context) (states []*follow.State, err error) {
-	rows, err := c.db.texts(ctx, "SELECT state FROM "+c.dialect.quote(c.statesTable())+
+	rows, err := c.db.Texts(ctx, "SELECT state FROM "+c.dialect.Quote(c.statesTable())+
 		" WHERE kpartition<0 AND connector=?", c.tc.Connector)
 	if err != nil {
 		return nil, c.failure("read "+c.statesTable(), err)
@@ -71,12 +72,12 @@ func (c *copyStore) finishRenaming(ctx context.Context, stored *storedCopy) erro
 	if stored.Renaming == nil {
 		return nil
 	}
-	defer c.db.unlock()
+	defer c.db.Unlock()
 	if err := c.lockDDL(ctx); err != nil {
 		return err
 	}
-	columns, err := c.db.columns(ctx, stored.Target)
-	if !slices.EqualFunc(columns, stored.Renaming.Before, func(c column, name string) bool { return c.name == name }) {
+	columns, err := c.db.Columns(ctx, stored.Target)
+	if !slices.EqualFunc(columns, stored.Renaming.Before, func(c sqldb.Column, name string) bool { return c.Name == name }) {
 		stored.Layout, stored.Todo = stored.Renaming.Layout, stored.Renaming.Todo
 	}
 	return c.failed("read columns of "+stored.Target, err)
@@ -117,19 +118,19 @@ func (c *copyStore) findings(s *follow.State) []connectors.Finding {
 }
 
 // write stores the saved states in a transaction.
-func (c *copyStore) write(ctx context.Context, tx transaction) error {
-	table, where := c.dialect.quote(c.statesTable()), " WHERE connector=? AND topic='' AND source=?"
+func (c *copyStore) write(ctx context.Context, tx sqldb.Transaction) error {
+	table, where := c.dialect.Quote(c.statesTable()), " WHERE connector=? AND topic='' AND source=?"
 	for key, now := range c.saved {
 		var err error
 		switch was := c.committed[key]; {
 		case now.state == was.state:
 		case now.state == "":
-			err = tx.exec(ctx, "DELETE FROM "+table+where, c.tc.Connector, key)
+			err = tx.Exec(ctx, "DELETE FROM "+table+where, c.tc.Connector, key)
 		case was.state == "":
-			err = tx.exec(ctx, "INSERT INTO "+table+" (target, state, connector, source, topic, kpartition) "+
+			err = tx.Exec(ctx, "INSERT INTO "+table+" (target, state, connector, source, topic, kpartition) "+
 				"VALUES (?,?,?,?,'',"+copyOwned+")", now.target, now.state, c.tc.Connector, key)
 		default:
-			err = tx.exec(ctx, "UPDATE "+table+" SET target=?, state=?"+where, now.target, now.state, c.tc.Connector, key)
+			err = tx.Exec(ctx, "UPDATE "+table+" SET target=?, state=?"+where, now.target, now.state, c.tc.Connector, key)
 		}
 		if err != nil {
 			return c.failure("write to "+c.statesTable(), err)
@@ -163,9 +164,9 @@ func (c *copyStore) report() {
 
 // adopt takes a table or shard over from the connector that has written it before, and returns that
 // connector's layout of a whole table.
-func (c *copyStore) adopt(ctx context.Context, tx transaction, target, shard string) (layout tables.Layout, err error) {
-	table, where := c.dialect.quote(c.statesTable()), " WHERE kpartition="+copyOwned
-	rows, err := tx.query(ctx, "SELECT connector, source, state FROM "+table+where+" AND target=? AND connector<>?",
+func (c *copyStore) adopt(ctx context.Context, tx sqldb.Transaction, target, shard string) (layout tables.Layout, err error) {
+	table, where := c.dialect.Quote(c.statesTable()), " WHERE kpartition="+copyOwned
+	rows, err := tx.Query(ctx, "SELECT connector, source, state FROM "+table+where+" AND target=? AND connector<>?",
 		target, c.tc.Connector)
 	for _, row := range rows {
 		var former storedCopy
@@ -177,7 +178,7 @@ func (c *copyStore) adopt(ctx context.Context, tx transaction, target, shard str
 			layout = former.Layout
 		}
 		lose := "UPDATE " + table + " SET kpartition=" + copyLost + where + " AND connector=? AND topic='' AND source=?"
-		if err = tx.exec(ctx, lose, row[0], row[1]); err != nil {
+		if err = tx.Exec(ctx, lose, row[0], row[1]); err != nil {
 			break
 		}
 	}
@@ -190,7 +191,7 @@ const lostAge = 5 * time.Second
 // checkOwner returns an error if another connector has adopted a target.
 func (c *copyStore) checkOwner(ctx context.Context, target string) error {
 	if time.Since(c.lostSeen) > lostAge {
-		rows, err := c.db.texts(ctx, "SELECT target FROM "+c.dialect.quote(c.statesTable())+
+		rows, err := c.db.Texts(ctx, "SELECT target FROM "+c.dialect.Quote(c.statesTable())+
 			" WHERE kpartition="+copyLost+" AND connector=?", c.tc.Connector)
 		if err != nil {
 			return c.failure("read "+c.statesTable(), err)

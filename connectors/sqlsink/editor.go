@@ -9,21 +9,22 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // followOptions describes the sink to the driver.
 func followOptions(s *session, format string, store follow.Store) follow.Options {
 	o := follow.Options{
 		Format: format, Evolves: s.policy.Evolve, LeavesOut: s.policy.LeaveOut, FillsItself: true,
-		FoldsCase: s.traits.foldsCase, Store: store,
+		FoldsCase: s.traits.FoldsCase, Store: store,
 		AsideName: func(name, id string) string {
-			schema, table := s.dialect.split(name)
-			return s.dialect.join(schema, tables.AsideName(table, id))
+			schema, table := s.dialect.Split(name)
+			return s.dialect.Join(schema, tables.AsideName(table, id))
 		},
 	}
 	if !s.v.Bool(DeleteEnabled) {
 		o.Keeps = "the sink lacks " + DeleteEnabled + "=true"
-	} else if s.mode != doUpsert {
+	} else if s.mode != sqldb.DoUpsert {
 		o.Keeps = "the sink lacks " + InsertMode + "=upsert"
 	}
 	return o
@@ -50,7 +51,7 @@ type tableEditor struct {
 }
 
 // current reads a table after the DDL of any killed task. It returns nil if the table does not exist.
-func (t *tableEditor) current(ctx context.Context, table string) (*target, error) {
+func (t *tableEditor) current(ctx context.Context, table string) (*sqldb.Table, error) {
 	if err := t.run.lock(ctx); err != nil {
 		return nil, err
 	}
@@ -67,9 +68,9 @@ func (t *tableEditor) alter(ctx context.Context, table string, ddl func() error)
 }
 
 func (t *tableEditor) alterTable(ctx context.Context, table, clauses string) error {
-	statement := "ALTER TABLE " + t.dialect.quote(table) + " " + clauses
+	statement := "ALTER TABLE " + t.dialect.Quote(table) + " " + clauses
 	t.tc.Logger.Info("the sink changes a table", "statement", statement)
-	return t.alter(ctx, table, func() error { return t.db.alter(ctx, statement) })
+	return t.alter(ctx, table, func() error { return t.db.Alter(ctx, statement) })
 }
 
 // IsForeign implements follow.Target.
@@ -82,7 +83,7 @@ func (t *tableEditor) IsForeign(ctx context.Context, table string) (bool, error)
 
 // HasRows implements follow.SideTables.
 func (t *tableEditor) HasRows(ctx context.Context, table string, shard follow.Shard) (bool, error) {
-	rows, err := t.run.query(ctx, table, "SELECT '' FROM "+t.dialect.quote(table)+" WHERE "+t.sql.inShard(shard)+" LIMIT 1")
+	rows, err := t.run.query(ctx, table, "SELECT '' FROM "+t.dialect.Quote(table)+" WHERE "+t.sql.inShard(shard)+" LIMIT 1")
 	return len(rows) > 0, err
 }
 
@@ -102,29 +103,29 @@ func (t *tableEditor) RenameTable(ctx context.Context, from, to string) error {
 		return err
 	}
 	return t.alter(ctx, from, func() error {
-		return t.schema.inSchema(ctx, to, func() error { return t.db.renameTable(ctx, from, to) })
+		return t.schema.inSchema(ctx, to, func() error { return t.db.RenameTable(ctx, from, to) })
 	})
 }
 
 // DropTable implements follow.Target.
 func (t *tableEditor) DropTable(ctx context.Context, table string) error {
-	return t.alter(ctx, table, func() error { return t.db.alter(ctx, "DROP TABLE IF EXISTS "+t.dialect.quote(table)) })
+	return t.alter(ctx, table, func() error { return t.db.Alter(ctx, "DROP TABLE IF EXISTS "+t.dialect.Quote(table)) })
 }
 
 // RenameColumn implements follow.Target.
 func (t *tableEditor) RenameColumn(ctx context.Context, table, from, to string) error {
-	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.names, from) {
+	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.Names, from) {
 		return err
 	}
-	return t.alterTable(ctx, table, "RENAME COLUMN "+t.dialect.column(from)+" TO "+t.dialect.column(to))
+	return t.alterTable(ctx, table, "RENAME COLUMN "+t.dialect.Column(from)+" TO "+t.dialect.Column(to))
 }
 
 // DropColumn implements follow.Target. A column of the primary key stays.
 func (t *tableEditor) DropColumn(ctx context.Context, table, name string) error {
-	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.names, name) || tgt.column(name).key {
+	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.Names, name) || tgt.Column(name).Key {
 		return err
 	}
-	return t.alterTable(ctx, table, "DROP COLUMN "+t.dialect.column(name))
+	return t.alterTable(ctx, table, "DROP COLUMN "+t.dialect.Column(name))
 }
 
 // relax lets columns accept NULL.
@@ -134,9 +135,9 @@ func (t *tableEditor) relax(ctx context.Context, table string, names ...string) 
 		return err
 	}
 	var clauses []string
-	for i := range tgt.read {
-		if c := &tgt.read[i]; !c.key && !c.generated && notNull(c) && slices.Contains(names, c.name) {
-			clauses = append(clauses, t.dialect.relaxClause(c))
+	for i := range tgt.Columns {
+		if c := &tgt.Columns[i]; !c.Key && !c.Generated && sqldb.NotNull(c) && slices.Contains(names, c.Name) {
+			clauses = append(clauses, t.dialect.RelaxClause(c))
 		}
 	}
 	if len(clauses) == 0 {
@@ -146,7 +147,7 @@ func (t *tableEditor) relax(ctx context.Context, table string, names ...string) 
 }
 
 func (t *tableEditor) update(ctx context.Context, table, name, value, condition string) error {
-	_, err := t.run.exec(ctx, table, "UPDATE "+t.dialect.quote(table)+" SET "+t.dialect.column(name)+"="+value+
+	_, err := t.run.exec(ctx, table, "UPDATE "+t.dialect.Quote(table)+" SET "+t.dialect.Column(name)+"="+value+
 		" WHERE "+condition)
 	return err
 }
@@ -154,41 +155,41 @@ func (t *tableEditor) update(ctx context.Context, table, name, value, condition 
 // Fill implements follow.Target.
 func (t *tableEditor) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
 	tgt, err := t.schema.presentTarget(ctx, table)
-	if err != nil || tgt.column(c.Name) == nil || tgt.column(c.Name).generated {
+	if err != nil || tgt.Column(c.Name) == nil || tgt.Column(c.Name).Generated {
 		return err
 	}
-	to := tgt.column(c.Name)
+	to := tgt.Column(c.Name)
 	if !c.Added || !c.HasDefault {
-		if err := t.relax(ctx, table, to.name); err != nil {
+		if err := t.relax(ctx, table, to.Name); err != nil {
 			return err
 		}
-		return t.update(ctx, table, to.name, "NULL", t.sql.inShard(shard)+" AND "+t.dialect.column(to.name)+" IS NOT NULL")
+		return t.update(ctx, table, to.Name, "NULL", t.sql.inShard(shard)+" AND "+t.dialect.Column(to.Name)+" IS NOT NULL")
 	}
-	text, err := t.schema.storableDefault(c, to.text)
+	text, err := t.schema.storableDefault(c, to.Text)
 	if err != nil {
 		return err
 	}
 	value := record.Text([]byte(text))
-	if bits, err := strconv.ParseUint(c.Default, 10, 64); err == nil && to.kind == "bit" {
+	if bits, err := strconv.ParseUint(c.Default, 10, 64); err == nil && to.Kind == "bit" {
 		value = record.Uint(bits)
-	} else if to.kind == "bytes" {
+	} else if to.Kind == "bytes" {
 		value = record.Bytes(value.B)
 	}
-	literal, err := t.sql.literal(field{from: c, to: to}, value)
+	literal, err := t.sql.literal(sqldb.Field{From: c, To: to}, value)
 	if err != nil {
 		return err
 	}
-	return t.update(ctx, table, to.name, literal, t.sql.inShard(shard))
+	return t.update(ctx, table, to.Name, literal, t.sql.inShard(shard))
 }
 
 // CopyColumn implements follow.Target.
 func (t *tableEditor) CopyColumn(ctx context.Context, table, from, to string, shard follow.Shard) error {
 	tgt, err := t.schema.presentTarget(ctx, table)
-	if err != nil || tgt.column(to) == nil {
+	if err != nil || tgt.Column(to) == nil {
 		return err
 	}
-	c := tgt.column(to)
-	return t.update(ctx, table, c.name, t.dialect.cast(t.dialect.column(from), c), t.sql.inShard(shard))
+	c := tgt.Column(to)
+	return t.update(ctx, table, c.Name, t.dialect.Cast(t.dialect.Column(from), c), t.sql.inShard(shard))
 }
 
 // CopyRows implements follow.Target.
@@ -197,17 +198,17 @@ func (t *tableEditor) CopyRows(ctx context.Context, from, to string, shard follo
 	if err != nil {
 		return err
 	}
-	rows := "SELECT " + columnList(t.dialect, tgt.names) + " FROM " + t.dialect.quote(from)
+	rows := "SELECT " + sqldb.ColumnList(t.dialect, tgt.Names) + " FROM " + t.dialect.Quote(from)
 	if err := t.createAs(ctx, to, rows+" LIMIT 0"); err != nil {
 		return err
 	}
-	if key := slices.DeleteFunc(slices.Clone(tgt.names), func(name string) bool { return !tgt.column(name).key }); len(key) > 0 {
+	if key := slices.DeleteFunc(slices.Clone(tgt.Names), func(name string) bool { return !tgt.Column(name).Key }); len(key) > 0 {
 		// The rows are safe without a key that the server refuses, such as a user's on a part of a long text.
-		if err := t.alterTable(ctx, to, "ADD PRIMARY KEY ("+columnList(t.dialect, key)+")"); err != nil && !lasts(err) {
+		if err := t.alterTable(ctx, to, "ADD PRIMARY KEY ("+sqldb.ColumnList(t.dialect, key)+")"); err != nil && !lasts(err) {
 			return err
 		}
 	}
-	_, err = t.run.exec(ctx, to, t.sql.insertInto(to, tgt.names)+" "+rows+" WHERE "+t.sql.inShard(shard))
+	_, err = t.run.exec(ctx, to, t.sql.insertInto(to, tgt.Names)+" "+rows+" WHERE "+t.sql.inShard(shard))
 	return err
 }
 
@@ -216,7 +217,7 @@ func (t *tableEditor) createAs(ctx context.Context, table, query string) error {
 	if err := t.DropTable(ctx, table); err != nil {
 		return err
 	}
-	return t.alter(ctx, table, func() error { return t.db.createAs(ctx, table, query) })
+	return t.alter(ctx, table, func() error { return t.db.CreateAs(ctx, table, query) })
 }
 
 // Clear implements follow.Target.
@@ -227,7 +228,7 @@ func (t *tableEditor) Clear(ctx context.Context, table string) error {
 func (t *tableEditor) deleteRows(ctx context.Context, table, condition string) error {
 	err := t.run.checkDeletes(ctx, table)
 	if err == nil {
-		_, err = t.run.exec(ctx, table, "DELETE FROM "+t.dialect.quote(table)+" WHERE "+condition)
+		_, err = t.run.exec(ctx, table, "DELETE FROM "+t.dialect.Quote(table)+" WHERE "+condition)
 	}
 	return err
 }

@@ -11,27 +11,28 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // fit makes the table suit the source's columns, as far as the policy allows, and returns which column goes where. It
 // needs no row. Its errors belong to the table.
-func (t *schema) fit(ctx context.Context, tgt *target, src *record.Table) (*shape, error) {
-	if s := tgt.shapes[src]; s != nil {
+func (t *schema) fit(ctx context.Context, tgt *sqldb.Table, src *record.Table) (*sqldb.Shape, error) {
+	if s := tgt.Shapes[src]; s != nil {
 		return s, nil
 	}
 	s, err := t.makeShape(ctx, tgt, src)
 	if err != nil {
-		return nil, tables.OfTable(tgt.name, err)
+		return nil, tables.OfTable(tgt.Name, err)
 	}
-	if len(tgt.shapes) >= maxShapes {
-		clear(tgt.shapes)
-		clear(tgt.parts)
+	if len(tgt.Shapes) >= sqldb.MaxShapes {
+		clear(tgt.Shapes)
+		clear(tgt.Parts)
 	}
-	tgt.shapes[src] = s
+	tgt.Shapes[src] = s
 	return s, nil
 }
 
-func (t *schema) makeShape(ctx context.Context, tgt *target, src *record.Table) (*shape, error) {
+func (t *schema) makeShape(ctx context.Context, tgt *sqldb.Table, src *record.Table) (*sqldb.Shape, error) {
 	steps, err := t.plan(tgt, src)
 	if err != nil || steps.Changes() { // somebody may have changed the table meanwhile
 		if err := t.columns(ctx, tgt); err != nil {
@@ -41,7 +42,7 @@ func (t *schema) makeShape(ctx context.Context, tgt *target, src *record.Table) 
 			return nil, err
 		}
 	}
-	planned := tgt.read
+	planned := tgt.Columns
 	for i := range steps {
 		switch s, inKey := &steps[i], slices.Contains(src.Key, i); s.Action {
 		case tables.Add:
@@ -56,43 +57,43 @@ func (t *schema) makeShape(ctx context.Context, tgt *target, src *record.Table) 
 		default:
 		}
 	}
-	var fields []field
-	for i, at := range tables.Match(src, tgt.names) {
+	var fields []sqldb.Field
+	for i, at := range tables.Match(src, tgt.Names) {
 		switch s := &steps[i]; {
 		case s.Reason != nil:
-			t.left.Out(tgt.name, s.Column.Name, s.Reason.Error())
-		case at >= 0 && !tgt.read[at].generated:
-			fields = append(fields, field{at: i, from: s.Column, to: &tgt.read[at]})
+			t.left.Out(tgt.Name, s.Column.Name, s.Reason.Error())
+		case at >= 0 && !tgt.Columns[at].Generated:
+			fields = append(fields, sqldb.Field{At: i, From: s.Column, To: &tgt.Columns[at]})
 		}
 	}
-	keys, err := tgt.keysOf(src)
+	keys, err := tgt.KeysOf(src)
 	if err == nil {
 		err = t.checkKey(ctx, tgt, keys)
 	}
 	if err != nil {
 		return nil, err
 	}
-	s := newShape(src, fields, keys)
+	s := sqldb.NewShape(src, fields, keys)
 	for _, f := range fields {
-		mayWiden := t.policy.Evolve && (f.to.bytesMax > 0 || lacksEmptyMember(&f))
-		if f.to.precision.MayChange(f.from) || mayWiden || textForEnum(&f) {
-			s.checked = append(s.checked, f)
+		mayWiden := t.policy.Evolve && (f.To.BytesMax > 0 || lacksEmptyMember(&f))
+		if f.To.Precision.MayChange(f.From) || mayWiden || textForEnum(&f) {
+			s.Checked = append(s.Checked, f)
 		}
 	}
 	return s, nil
 }
 
 // plan returns the planner's steps, or why the table cannot take the source's rows.
-func (t *schema) plan(tgt *target, src *record.Table) (tables.Steps[string], error) {
-	if t.mode != doInsert {
-		if _, err := tgt.keysOf(src); err != nil {
+func (t *schema) plan(tgt *sqldb.Table, src *record.Table) (tables.Steps[string], error) {
+	if t.mode != sqldb.DoInsert {
+		if _, err := tgt.KeysOf(src); err != nil {
 			return nil, err // a key's column is never added: no index would have it
 		}
 	}
 	steps := tables.Plan(src, tables.Target[string]{
-		Name: tgt.name, Columns: tgt.names, FoldsCase: t.traits.foldsCase, TypeOf: t.dialect.typeOf,
+		Name: tgt.Name, Columns: tgt.Names, FoldsCase: t.traits.FoldsCase, TypeOf: t.dialect.TypeOf,
 		Compare: func(at int, _ *record.Column, want string) (tables.Verdict, string) {
-			if wide, grow := wider(t.traits, tgt.read[at].text, want); grow && !tgt.read[at].stays {
+			if wide, grow := sqldb.Wider(t.traits, tgt.Columns[at].Text, want); grow && !tgt.Columns[at].Stays {
 				return tables.Widens, wide
 			}
 			return tables.Fits, "" // the server or checkValues rejects a value that does not fit
@@ -105,44 +106,44 @@ func (t *schema) plan(tgt *target, src *record.Table) (tables.Steps[string], err
 func (t *schema) leavesOut(err error) bool { return t.policy.LeaveOut && lasts(err) }
 
 // stays reports whether the sink continues with a column that it has failed to widen. It then checks each value.
-func (t *schema) stays(tgt *target, to *column, wide string, inKey bool, err error) bool {
-	shortened := inKey && t.db.unfit(err) != "" // create has made it fit the index
-	if !lasts(err) || !shortened && !mayStay(to.text, wide) && !t.policy.LeaveOut {
+func (t *schema) stays(tgt *sqldb.Table, to *sqldb.Column, wide string, inKey bool, err error) bool {
+	shortened := inKey && t.db.Unfit(err) != "" // create has made it fit the index
+	if !lasts(err) || !shortened && !sqldb.MayStay(to.Text, wide) && !t.policy.LeaveOut {
 		return false
 	}
 	t.tc.Logger.Warn("the sink cannot widen a column: values that do not fit are record errors",
-		"table", tgt.name, "column", to.name, "type", to.text, "wanted", wide, "err", err)
-	to.stays = true
+		"table", tgt.Name, "column", to.Name, "type", to.Text, "wanted", wide, "err", err)
+	to.Stays = true
 	return true
 }
 
-func (t *schema) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
+func (t *schema) addColumn(ctx context.Context, tgt *sqldb.Table, c *record.Column, typ string) error {
 	if t.follower != nil {
-		if err := t.follower.CheckAddition(tgt.name, c.Name); err != nil {
+		if err := t.follower.CheckAddition(tgt.Name, c.Name); err != nil {
 			return err
 		}
 	}
 	var filled *string // the value of the source's rows from before the column; nil: null or unknown
-	if t.traits.strictValues && tables.FilledWithZeroDate(c) {
+	if t.traits.StrictValues && tables.FilledWithZeroDate(c) {
 		if t.v.String(ZeroDates) != "null" {
-			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, errZeroDate)
+			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.Name, c.Default, sqldb.ErrZeroDate)
 		}
 	} else if c.Added && c.HasDefault {
 		value, err := t.storableDefault(c, typ)
 		if err != nil {
-			return fmt.Errorf("cannot add column %s to %s: %w", c.Name, tgt.name, err)
+			return fmt.Errorf("cannot add column %s to %s: %w", c.Name, tgt.Name, err)
 		}
 		filled = &value
 	}
-	err := t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, filled))
-	if t.db.causeOf(err) == invalidDefault && t.awaitsReload(tgt.name) { // the default had an earlier type
-		filled, err = nil, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, typ, nil))
+	err := t.define(ctx, t.dialect.AddColumn(tgt.Name, c.Name, typ, filled))
+	if t.db.CauseOf(err) == sqldb.InvalidDefault && t.awaitsReload(tgt.Name) { // the default had an earlier type
+		filled, err = nil, t.define(ctx, t.dialect.AddColumn(tgt.Name, c.Name, typ, nil))
 	}
-	if tight := t.dialect.tight(typ, nil); err != nil && t.db.unfit(err) != "" && tight != typ {
-		typ, err = tight, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, tight, filled))
+	if tight := t.dialect.Tight(typ, nil); err != nil && t.db.Unfit(err) != "" && tight != typ {
+		typ, err = tight, t.define(ctx, t.dialect.AddColumn(tgt.Name, c.Name, tight, filled))
 	}
-	if long := t.dialect.outOfRow(typ); t.db.causeOf(err) == rowTooLarge && long != typ {
-		typ, err = long, t.define(ctx, t.dialect.addColumn(tgt.name, c.Name, long, filled))
+	if long := t.dialect.OutOfRow(typ); t.db.CauseOf(err) == sqldb.RowTooLarge && long != typ {
+		typ, err = long, t.define(ctx, t.dialect.AddColumn(tgt.Name, c.Name, long, filled))
 	}
 	return t.altered(ctx, tgt, "add", c.Name, typ, err)
 }
@@ -156,13 +157,13 @@ func (t *schema) awaitsReload(table string) bool {
 
 // storableDefault returns the default of an added column, converted like the values of rows.
 func (t *schema) storableDefault(c *record.Column, typ string) (string, error) {
-	text, err := t.dialect.defaultText(c, typ)
+	text, err := t.dialect.DefaultText(c, typ)
 	value := strings.ReplaceAll(text, "\x00", "\uFFFD")
 	if typ == "jsonb" {
 		value = jsonNULs.Replace(value)
 	}
 	switch {
-	case err != nil || value == text || !t.traits.strictValues || typ == "bytea":
+	case err != nil || value == text || !t.traits.StrictValues || typ == "bytea":
 		return text, err
 	case t.v.String(tables.NULBytes) != "replace":
 		return "", fmt.Errorf("the default has a NUL byte, which the target cannot store: set %s=replace", tables.NULBytes)
@@ -171,24 +172,24 @@ func (t *schema) storableDefault(c *record.Column, typ string) (string, error) {
 	return value, nil
 }
 
-func (t *schema) widenColumn(ctx context.Context, tgt *target, to *column, typ string) error {
-	q := t.dialect.widenColumn(tgt.name, to, typ)
+func (t *schema) widenColumn(ctx context.Context, tgt *sqldb.Table, to *sqldb.Column, typ string) error {
+	q := t.dialect.WidenColumn(tgt.Name, to, typ)
 	if q == "" {
 		return fmt.Errorf("the sink cannot widen column %s of table %s, which is %s, because it also has a comment or an "+
-			"expression as its default: change it to %s yourself", to.name, tgt.name, to.text, typ)
+			"expression as its default: change it to %s yourself", to.Name, tgt.Name, to.Text, typ)
 	}
-	err := t.run(ctx, func() error { return t.db.widen(ctx, tgt.name, to.name, q) })
-	return t.altered(ctx, tgt, "widen", to.name, typ, err)
+	err := t.run(ctx, func() error { return t.db.Widen(ctx, tgt.Name, to.Name, q) })
+	return t.altered(ctx, tgt, "widen", to.Name, typ, err)
 }
 
 // altered reads the table after a statement that has changed a column, or explains the statement's error.
-func (t *schema) altered(ctx context.Context, tgt *target, verb, column, typ string, err error) error {
+func (t *schema) altered(ctx context.Context, tgt *sqldb.Table, verb, column, typ string, err error) error {
 	if err == nil {
-		t.tc.Logger.Info("changed a table", "table", tgt.name, "column", column, "type", typ)
+		t.tc.Logger.Info("changed a table", "table", tgt.Name, "column", column, "type", typ)
 		return t.columns(ctx, tgt)
 	}
-	what := verb + " column " + column + " of " + tgt.name
-	if way := t.db.unfit(err); way != "" {
+	what := verb + " column " + column + " of " + tgt.Name
+	if way := t.db.Unfit(err); way != "" {
 		what += ": " + way
 	}
 	return t.failure(what, err)
@@ -196,7 +197,7 @@ func (t *schema) altered(ctx context.Context, tgt *target, verb, column, typ str
 
 // fitRow is fit for one row. It also widens a column that would change the row's value: a guessed type, or one of
 // another kind, does not tell in advance whether the values fit.
-func (t *schema) fitRow(ctx context.Context, tgt *target, src *record.Table, row record.Row) (*shape, error) {
+func (t *schema) fitRow(ctx context.Context, tgt *sqldb.Table, src *record.Table, row record.Row) (*sqldb.Shape, error) {
 	for fresh := false; ; fresh = true {
 		s, err := t.fit(ctx, tgt, src)
 		if err != nil {
@@ -208,33 +209,35 @@ func (t *schema) fitRow(ctx context.Context, tgt *target, src *record.Table, row
 		}
 		if !fresh { // somebody may have widened the column meanwhile
 			if err := t.columns(ctx, tgt); err != nil {
-				return nil, tables.OfTable(tgt.name, err)
+				return nil, tables.OfTable(tgt.Name, err)
 			}
 			continue
 		}
 		wide := t.widerFor(f, lost)
-		if wide == "" && !f.inKey(s) && t.rounder.Allows(lost) {
-			t.rounder.Report(tgt.name, f.to.name, f.to.text)
-			f.to.rounds = true
+		if wide == "" && !f.InKey(s) && t.rounder.Allows(lost) {
+			t.rounder.Report(tgt.Name, f.To.Name, f.To.Text)
+			f.To.Rounds = true
 			continue
 		}
 		if wide == "" {
-			return nil, tables.Changed(tgt.name, f.to.name, f.to.text, lost)
+			return nil, tables.Changed(tgt.Name, f.To.Name, f.To.Text, lost)
 		}
-		err = t.widenColumn(ctx, tgt, f.to, wide)
-		if err != nil && !t.stays(tgt, f.to, wide, false, err) {
-			return nil, tables.OfTable(tgt.name, err)
+		err = t.widenColumn(ctx, tgt, f.To, wide)
+		if err != nil && !t.stays(tgt, f.To, wide, false, err) {
+			return nil, tables.OfTable(tgt.Name, err)
 		}
-		f.to.stays = true // ends the loop if the statement has changed nothing
+		f.To.Stays = true // ends the loop if the statement has changed nothing
 	}
 }
 
 // textForEnum reports whether the source's texts go into an ENUM or SET of MySQL.
-func textForEnum(f *field) bool { return len(f.to.typ.Members) > 0 && tables.DeclaredText(f.from) }
+func textForEnum(f *sqldb.Field) bool {
+	return len(f.To.Type.Members) > 0 && tables.DeclaredText(f.From)
+}
 
 // lacksEmptyMember reports whether an ENUM cannot take the error value of the source's ENUM, which reads as "".
-func lacksEmptyMember(f *field) bool {
-	return f.to.typ.Base == "enum" && f.from.Family == record.FamilyEnum && !slices.Contains(f.to.typ.Members, "")
+func lacksEmptyMember(f *sqldb.Field) bool {
+	return f.To.Type.Base == "enum" && f.From.Family == record.FamilyEnum && !slices.Contains(f.To.Type.Members, "")
 }
 
 // numbersMember reports whether MySQL would take a text for the number of a member.
@@ -249,17 +252,17 @@ var (
 )
 
 // checkValues returns the first field whose column must not take the row's value as the column is now.
-func (t *schema) checkValues(s *shape, row record.Row) (*field, error) {
-	for i := range s.checked {
-		f := &s.checked[i]
-		lost := f.to.precision.Check(f.from, row[f.at])
-		if f.to.bytesMax > 0 && len(row[f.at].B) > f.to.bytesMax {
+func (t *schema) checkValues(s *sqldb.Shape, row record.Row) (*sqldb.Field, error) {
+	for i := range s.Checked {
+		f := &s.Checked[i]
+		lost := f.To.Precision.Check(f.From, row[f.At])
+		if f.To.BytesMax > 0 && len(row[f.At].B) > f.To.BytesMax {
 			lost = errTooLong
 		}
-		if textForEnum(f) && numbersMember(f.to.typ.Members, row[f.at].B) {
+		if textForEnum(f) && numbersMember(f.To.Type.Members, row[f.At].B) {
 			lost = tables.ErrOtherKind
 		}
-		if d := row[f.at]; d.Kind > record.KindNull && len(d.B) == 0 && d.Uint() == 0 && lacksEmptyMember(f) {
+		if d := row[f.At]; d.Kind > record.KindNull && len(d.B) == 0 && d.Uint() == 0 && lacksEmptyMember(f) {
 			return f, errEmptyEnum
 		}
 		if lost == nil {
@@ -267,9 +270,9 @@ func (t *schema) checkValues(s *shape, row record.Row) (*field, error) {
 		}
 		switch {
 		case errors.Is(lost, errTooLong) && t.widerFor(f, lost) == "": // the server counts in the column's character set
-		case errors.Is(lost, errTooLong) || f.inKey(s):
+		case errors.Is(lost, errTooLong) || f.InKey(s):
 			return f, lost
-		case !t.rounder.Ignores(lost) && (!f.to.rounds || !t.rounder.Allows(lost)):
+		case !t.rounder.Ignores(lost) && (!f.To.Rounds || !t.rounder.Allows(lost)):
 			return f, lost
 		}
 	}
@@ -277,35 +280,35 @@ func (t *schema) checkValues(s *shape, row record.Row) (*field, error) {
 }
 
 // widerFor returns the type that a column needs for a value that has failed with lost, or "" if it must stay.
-func (t *schema) widerFor(f *field, lost error) string {
-	if !t.policy.Evolve || f.to.stays {
+func (t *schema) widerFor(f *sqldb.Field, lost error) string {
+	if !t.policy.Evolve || f.To.Stays {
 		return ""
 	}
-	switch p := f.to.precision; {
+	switch p := f.To.Precision; {
 	case errors.Is(lost, errTooLong):
-		return map[string]string{"text": "longtext", "bytes": "longblob"}[f.to.kind]
+		return map[string]string{"text": "longtext", "bytes": "longblob"}[f.To.Kind]
 	case errors.Is(lost, errEmptyEnum):
-		return withEmptyMember(f.to.text)
+		return sqldb.WithEmptyMember(f.To.Text)
 	case errors.Is(lost, tables.ErrOtherKind):
-		old := max(f.to.typ.N+2, len(strings.Join(f.to.typ.Members, ",")), 40) // the old values must fit, too
-		if !tables.DeclaredText(f.from) {
+		old := max(f.To.Type.N+2, len(strings.Join(f.To.Type.Members, ",")), 40) // the old values must fit, too
+		if !tables.DeclaredText(f.From) {
 			return fmt.Sprintf("varchar(%d)", old)
 		}
-		want, err := t.dialect.typeOf(f.from, f.to.key)
+		want, err := t.dialect.TypeOf(f.From, f.To.Key)
 		if n := tables.ParseType(want).N; err == nil && n > 0 {
 			return fmt.Sprintf("varchar(%d)", max(n, old))
 		}
 		return want
 	case p.Form == tables.Float32:
-		return t.traits.double
-	case p.Form == tables.Day && (f.from.Family == record.FamilyTimestamp || f.from.Family == record.FamilyInstant):
-		return t.traits.instant
+		return t.traits.Double
+	case p.Form == tables.Day && (f.From.Family == record.FamilyTimestamp || f.From.Family == record.FamilyInstant):
+		return t.traits.Instant
 	case p.Form == tables.Day:
-		return t.traits.dateTime
+		return t.traits.DateTime
 	case (p.Form == tables.Moment || p.Form == tables.Clock) && p.Digits < 6:
 		return map[string]string{
 			"timestamp": "timestamp(6)", "instant": "timestamptz(6)", "datetime": "datetime(6)", "time": "time(6)",
-		}[f.to.kind]
+		}[f.To.Kind]
 	}
 	return ""
 }

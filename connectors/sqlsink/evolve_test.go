@@ -15,6 +15,9 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/mysql"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/postgres"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/format/convert"
 )
@@ -186,10 +189,10 @@ func TestTruncate(t *testing.T) {
 
 // Types are widened, and only that; those of another kind are somebody's choice.
 func TestWider(t *testing.T) {
-	pg, my := pgDialect{}.traits(), mysqlDialect{}.traits()
+	pg, my := postgres.Dialect{}.Traits(), mysql.Dialect{}.Traits()
 	t.Parallel()
 	for _, c := range []struct {
-		ladder     *traits
+		ladder     *sqldb.Traits
 		have, want string
 		wide       string // empty: it stays
 	}{
@@ -236,7 +239,7 @@ func TestWider(t *testing.T) {
 		{my, "datetime(3)", "datetime(6)", "datetime(6)"},
 		{my, "varchar(10)", "int", ""},
 	} {
-		got, grow := wider(c.ladder, c.have, c.want)
+		got, grow := sqldb.Wider(c.ladder, c.have, c.want)
 		if !grow {
 			got = ""
 		}
@@ -446,11 +449,11 @@ func TestLostCommit(t *testing.T) {
 		}
 		_, _ = s.db.ExecContext(t.Context(), kill) // it may be its own that it kills
 		done()
-		k.db = &deaf{database: k.db}
+		k.db = &deaf{Database: k.db}
 		if err := write(); err == nil || !connectors.IsRetriable(err) {
 			t.Fatalf("a commit without answer: %v, want one that may pass", err)
 		}
-		k.db = k.db.(*deaf).database
+		k.db = k.db.(*deaf).Database
 		done()
 		if got := s.value(t, "SELECT COUNT(*) FROM orders"); got != fmt.Sprint(next) {
 			t.Errorf("%s rows, want %d", got, next)
@@ -459,17 +462,17 @@ func TestLostCommit(t *testing.T) {
 }
 
 // deaf commits and loses the answer.
-type deaf struct{ database }
+type deaf struct{ sqldb.Database }
 
-type deafTransaction struct{ transaction }
+type deafTransaction struct{ sqldb.Transaction }
 
-func (d *deaf) begin(ctx context.Context) (transaction, error) {
-	tx, err := d.database.begin(ctx)
+func (d *deaf) Begin(ctx context.Context) (sqldb.Transaction, error) {
+	tx, err := d.Database.Begin(ctx)
 	return &deafTransaction{tx}, err
 }
 
-func (d *deafTransaction) commit(ctx context.Context) error {
-	return errors.Join(errors.New("connection reset"), d.transaction.commit(ctx))
+func (d *deafTransaction) Commit(ctx context.Context) error {
+	return errors.Join(errors.New("connection reset"), d.Transaction.Commit(ctx))
 }
 
 // Two tasks that begin at once make the same table.
@@ -517,12 +520,12 @@ func TestDefineTogether(t *testing.T) {
 		}
 		for round := range 30 {
 			for _, q := range []string{
-				tasks[0].dialect.createTable(fmt.Sprintf("made_%d", round), []string{"id int"}, nil),
-				tasks[0].dialect.addColumn(fmt.Sprintf("made_%d", round), "v", "int", nil),
+				tasks[0].dialect.CreateTable(fmt.Sprintf("made_%d", round), []string{"id int"}, nil),
+				tasks[0].dialect.AddColumn(fmt.Sprintf("made_%d", round), "v", "int", nil),
 			} {
 				var all errgroup.Group
 				for _, k := range tasks {
-					all.Go(func() error { return k.db.define(t.Context(), q) })
+					all.Go(func() error { return k.db.Define(t.Context(), q) })
 				}
 				if err := all.Wait(); err != nil {
 					t.Fatalf("round %d: %s: %v", round, q, err)
@@ -545,10 +548,10 @@ func TestDefineAfterDeadlock(t *testing.T) {
 	END`)
 	k := s.sink(t, 1)
 	defer k.Close()
-	if err := k.db.define(t.Context(), "CALL fails(2)"); err != nil {
+	if err := k.db.Define(t.Context(), "CALL fails(2)"); err != nil {
 		t.Errorf("two deadlocks: %v", err)
 	}
-	if err := k.db.define(t.Context(), "CALL fails(100)"); err == nil || !strings.Contains(err.Error(), "1213") {
+	if err := k.db.Define(t.Context(), "CALL fails(100)"); err == nil || !strings.Contains(err.Error(), "1213") {
 		t.Errorf("deadlocks that go on: got %v, want the server's error", err)
 	}
 }
@@ -561,10 +564,10 @@ func TestURLs(t *testing.T) {
 		"oracle://h/d": "unknown database type", "postgres://h": "no database name", "h:1": "form",
 		"jdbc:postgresql://h/d?user=u&password=s3cret": "h/d",
 	} {
-		_, c, err := parseURL(text, settings{})
+		_, c, err := parseURL(text, sqldb.Settings{})
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = c.shown()
+			got = c.Shown()
 		}
 		if !strings.Contains(got, want) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s: %s, want %s", text, got, want)

@@ -10,15 +10,16 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // The functions in this file judge the tables that exist before the sink writes to them.
 
 // isRecorded reports whether another connector has recorded a table as its copy.
 func (t *schema) isRecorded(ctx context.Context, name string) (bool, error) {
-	rows, err := t.db.texts(ctx, "SELECT '' FROM "+t.dialect.quote(t.statesTable())+
+	rows, err := t.db.Texts(ctx, "SELECT '' FROM "+t.dialect.Quote(t.statesTable())+
 		" WHERE target=? AND connector<>? LIMIT 1", name, t.tc.Connector)
-	if err != nil && t.db.judge(err) == outdated { // no sink has created the table of states
+	if err != nil && t.db.Judge(err) == sqldb.Outdated { // no sink has created the table of states
 		return false, nil
 	}
 	return len(rows) > 0, t.failed("read "+t.statesTable(), err)
@@ -26,7 +27,7 @@ func (t *schema) isRecorded(ctx context.Context, name string) (bool, error) {
 
 // isForeign reports whether an existing table has rows, and is no recorded copy.
 func (t *schema) isForeign(ctx context.Context, name string) (bool, error) {
-	if rows, err := t.db.texts(ctx, "SELECT '' FROM "+t.dialect.quote(name)+" LIMIT 1"); len(rows) == 0 {
+	if rows, err := t.db.Texts(ctx, "SELECT '' FROM "+t.dialect.Quote(name)+" LIMIT 1"); len(rows) == 0 {
 		return false, t.failed("read "+name, err)
 	}
 	recorded, err := t.isRecorded(ctx, name)
@@ -35,37 +36,37 @@ func (t *schema) isForeign(ctx context.Context, name string) (bool, error) {
 
 // isDesigned reports whether a user has chosen a table's primary key, so that the sink must keep it.
 // A config with a history or with shards asks for another key.
-func (t *schema) isDesigned(ctx context.Context, tgt *target) (bool, error) {
-	if len(tgt.key) == 0 || t.following.Shape == tables.History || t.following.Shard != "" {
+func (t *schema) isDesigned(ctx context.Context, tgt *sqldb.Table) (bool, error) {
+	if len(tgt.Key) == 0 || t.following.Shape == tables.History || t.following.Shard != "" {
 		return false, nil
 	}
-	recorded, err := t.isRecorded(ctx, tgt.name)
+	recorded, err := t.isRecorded(ctx, tgt.Name)
 	return !recorded && err == nil, err
 }
 
 // hazards returns the properties of an existing table that can make it differ from its source without an error.
 func (t *schema) hazards(
-	ctx context.Context, tgt *target, source string, def *connectors.TableDefinition,
+	ctx context.Context, tgt *sqldb.Table, source string, def *connectors.TableDefinition,
 ) (found []connectors.Finding, err error) {
 	report := func(code connectors.Code, fix, format string, args ...any) {
 		found = append(found, connectors.Finding{Code: code, Table: source, Message: fmt.Sprintf(format, args...), Fix: fix})
 	}
-	triggers, err := t.db.triggers(ctx, tgt.name)
+	triggers, err := t.db.Triggers(ctx, tgt.Name)
 	for _, row := range triggers {
 		report(connectors.CodeTargetTrigger, row[1], "Trigger %s of table %s runs for the copied rows, and may change "+
-			"them. A table that is loaded already needs a reload after the fix", row[0], tgt.name)
+			"them. A table that is loaded already needs a reload after the fix", row[0], tgt.Name)
 	}
-	folds := func(c column) bool {
-		return c.key && c.kind == "text" && strings.Contains(c.attributes, "_ci ") && distinguishesCase(def, c.name)
+	folds := func(c sqldb.Column) bool {
+		return c.Key && c.Kind == "text" && strings.Contains(c.Attributes, "_ci ") && distinguishesCase(def, c.Name)
 	}
-	if at := slices.IndexFunc(tgt.read, folds); at >= 0 {
-		c := tgt.read[at]
-		fix := fmt.Sprintf("ALTER TABLE %s MODIFY %s %s COLLATE utf8mb4_bin NOT NULL;", t.dialect.quote(tgt.name),
-			t.dialect.column(c.name), c.text)
+	if at := slices.IndexFunc(tgt.Columns, folds); at >= 0 {
+		c := tgt.Columns[at]
+		fix := fmt.Sprintf("ALTER TABLE %s MODIFY %s %s COLLATE utf8mb4_bin NOT NULL;", t.dialect.Quote(tgt.Name),
+			t.dialect.Column(c.Name), c.Text)
 		report(connectors.CodeCollationFoldsKeys, fix, "The collation of column %s of table %s ignores case, so rows with "+
-			"distinct keys may replace each other", c.name, tgt.name)
+			"distinct keys may replace each other", c.Name, tgt.Name)
 	}
-	return found, t.failed("read triggers of "+tgt.name, err)
+	return found, t.failed("read triggers of "+tgt.Name, err)
 }
 
 // distinguishesCase reports whether a key column of the source can have values that differ only in case. A MySQL
@@ -82,8 +83,8 @@ func distinguishesCase(def *connectors.TableDefinition, name string) bool {
 }
 
 // checkKeyOf returns an error unless upserts into a table find the rows by the key of src.
-func (t *schema) checkKeyOf(ctx context.Context, tgt *target, src *record.Table) error {
-	keys, err := tgt.keysOf(src)
+func (t *schema) checkKeyOf(ctx context.Context, tgt *sqldb.Table, src *record.Table) error {
+	keys, err := tgt.KeysOf(src)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // find reads the row that a record leads to. It implements connectors.Plugin.Find.
@@ -42,54 +43,54 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = t.db.close() }()
+	defer func() { _ = t.db.Close() }()
 	namer := newTableNamer(ctx, t)
 	name, err := namer.existing(ctx, namer.name(event.Table, r.Topic))
 	if err != nil {
 		return nil, err
 	}
-	tgt, out := &target{name: name}, &connectors.Found{Table: t.connector.shown() + " " + name}
+	tgt, out := &sqldb.Table{Name: name}, &connectors.Found{Table: t.connector.Shown() + " " + name}
 	if err := newSchema(t).columns(ctx, tgt); err != nil {
 		return nil, err
 	}
-	if len(tgt.read) == 0 {
+	if len(tgt.Columns) == 0 {
 		return out, nil // the sink has made no table yet
 	}
-	fields, places := make([]field, len(key)), tables.Match(event.Table, tgt.names)
+	fields, places := make([]sqldb.Field, len(key)), tables.Match(event.Table, tgt.Names)
 	for i, at := range key {
 		if places[at] < 0 {
 			return nil, fmt.Errorf("table %s has no column %s, which is part of the key", name, event.Table.Columns[at].Name)
 		}
-		fields[i] = field{at: at, from: &event.Table.Columns[at], to: &tgt.read[places[at]]}
+		fields[i] = sqldb.Field{At: at, From: &event.Table.Columns[at], To: &tgt.Columns[places[at]]}
 	}
-	place := func(c column) int { // people look for columns where the source has them
-		i := slices.IndexFunc(event.Table.Columns, func(o record.Column) bool { return strings.EqualFold(o.Name, c.name) })
+	place := func(c sqldb.Column) int { // people look for columns where the source has them
+		i := slices.IndexFunc(event.Table.Columns, func(o record.Column) bool { return strings.EqualFold(o.Name, c.Name) })
 		if i < 0 {
 			return len(event.Table.Columns)
 		}
 		return i
 	}
-	tgt.read = slices.Clone(tgt.read) // fields point into the old list
-	slices.SortStableFunc(tgt.read, func(a, b column) int { return cmp.Compare(place(a), place(b)) })
+	tgt.Columns = slices.Clone(tgt.Columns) // fields point into the old list
+	slices.SortStableFunc(tgt.Columns, func(a, b sqldb.Column) int { return cmp.Compare(place(a), place(b)) })
 	return out, readRow(ctx, t, tgt, fields, row, out)
 }
 
 // readRow reads all columns of the row with a key as text.
-func readRow(ctx context.Context, t *session, tgt *target, key []field, row record.Row, out *connectors.Found) error {
+func readRow(ctx context.Context, t *session, tgt *sqldb.Table, key []sqldb.Field, row record.Row, out *connectors.Found) error {
 	condition, err := t.sql.hasKey(key, row)
 	if err != nil {
 		return err
 	}
-	pool, _, _, err := t.connector.open(ctx)
+	pool, _, _, err := t.connector.Open(ctx)
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	selected := make([]string, len(tgt.read))
-	for i, col := range tgt.read {
-		selected[i] = t.dialect.column(col.name) + t.traits.asText
+	selected := make([]string, len(tgt.Columns))
+	for i, col := range tgt.Columns {
+		selected[i] = t.dialect.Column(col.Name) + t.traits.AsText
 	}
-	rows, err := pool.QueryContext(ctx, "SELECT "+strings.Join(selected, ", ")+" FROM "+t.dialect.quote(tgt.name)+
+	rows, err := pool.QueryContext(ctx, "SELECT "+strings.Join(selected, ", ")+" FROM "+t.dialect.Quote(tgt.Name)+
 		" WHERE "+condition+" LIMIT 1")
 	if err != nil {
 		return err
@@ -106,9 +107,9 @@ func readRow(ctx context.Context, t *session, tgt *target, key []field, row reco
 	if err := rows.Scan(into...); err != nil {
 		return err
 	}
-	for i, col := range tgt.read {
+	for i, col := range tgt.Columns {
 		out.Columns = append(out.Columns, connectors.FoundColumn{
-			Name: col.name, Type: col.text, Key: col.key,
+			Name: col.Name, Type: col.Text, Key: col.Key,
 			Value: values[i],
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
@@ -57,10 +58,10 @@ func (t *topicSink) flushBatch(ctx context.Context, persist bool) error {
 			continue
 		}
 		se, ok := errors.AsType[*serverError](err)
-		if ok && se.verdict == outdated {
+		if ok && se.verdict == sqldb.Outdated {
 			clear(t.schema.tables) // somebody has changed the table; the next put looks at it again
 		}
-		if n == flushes || !ok || se.verdict != gaveWay {
+		if n == flushes || !ok || se.verdict != sqldb.GaveWay {
 			return err
 		}
 		t.tc.Logger.Debug("the database rolled back the transaction because of a conflict with another transaction",
@@ -75,18 +76,18 @@ func (t *topicSink) flushBatch(ctx context.Context, persist bool) error {
 // flush writes what was put: the last change of each key of so many records that follow each other, with no cut between
 // them.
 func (t *topicSink) flush(ctx context.Context, together int, cuts []int) error {
-	tx, err := t.db.begin(ctx)
+	tx, err := t.db.Begin(ctx)
 	if err != nil {
 		return t.failure("begin", err)
 	}
-	defer tx.rollback()
+	defer tx.Rollback()
 	gone := t.counts.rowsGone
 	// The offsets' rows first: their locks keep two owners apart, and a fenced one writes nothing.
 	if err := t.offsets.store(ctx, tx); err != nil {
 		return err
 	}
 	var guilty []error
-	var refusing []*target
+	var refusing []*sqldb.Table
 	for from := 0; from < len(t.changes.batch); {
 		to := min(from+together, len(t.changes.batch))
 		if len(cuts) > 0 && cuts[0] <= to {
@@ -120,9 +121,9 @@ func (t *topicSink) flush(ctx context.Context, together int, cuts []int) error {
 		}
 		return errors.Join(guilty...)
 	}
-	if err := tx.commit(ctx); err != nil {
+	if err := tx.Commit(ctx); err != nil {
 		t.counts.rowsGone = gone
-		if t.db.foreignKey(err) { // a deferred one: the missing change may come with a later batch
+		if t.db.ForeignKey(err) { // a deferred one: the missing change may come with a later batch
 			return connectors.Retriable(t.failure("cannot commit", err))
 		}
 		err = t.failure("cannot commit", err)
@@ -151,12 +152,12 @@ func (t *topicSink) retake(ctx context.Context, from, to int) error {
 
 // blocks marks an error of a table's statement as the table's, unless it is an outage or a conflict.
 func (t *topicSink) blocks(p *pending, err error) error {
-	if se, ok := errors.AsType[*serverError](err); ok && se.verdict == lasting {
-		err = tables.OfTable(p.t.name, err)
+	if se, ok := errors.AsType[*serverError](err); ok && se.verdict == sqldb.Lasting {
+		err = tables.OfTable(p.t.Name, err)
 	}
 	first := p.index
 	if !p.emptied {
-		first = p.changes[0].index
+		first = p.changes[0].Index
 	}
 	r := &t.changes.batch[first]
 	return tables.Blocks(partitionOf(r), r.Offset, err)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/postgres"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -316,7 +318,7 @@ func (s server) upserts(t *testing.T, what, table string, good bool) {
 		if good == (err != nil) || !good && !strings.Contains(err.Error(), "unique index on the source's key (a, b), which upserts need: create one") {
 			t.Errorf("%s, %v: %v", what, op, err)
 		}
-		if n := s.value(t, "SELECT count(*) FROM "+k.dialect.quote(table)); good && n != "2" || !good && n != "0" {
+		if n := s.value(t, "SELECT count(*) FROM "+k.dialect.Quote(table)); good && n != "2" || !good && n != "0" {
 			t.Errorf("%s, %v: %s rows", what, op, n)
 		}
 	}
@@ -354,8 +356,8 @@ func TestPostgresKey(t *testing.T) {
 
 // A session of PostgreSQL ends with its time, at work and at rest, and its temporary tables with it, but never within a transaction.
 func TestSessionAge(t *testing.T) {
-	defer func(d time.Duration) { sessionAge = d }(sessionAge)
-	sessionAge = time.Second
+	defer func(d time.Duration) { postgres.SessionAge = d }(postgres.SessionAge)
+	postgres.SessionAge = time.Second
 	s := pgServer(t)
 	k := s.sink(t, 1)
 	session := func() string { return askSession(t, k.db, "SELECT pg_backend_pid()::text") }
@@ -373,17 +375,17 @@ func TestSessionAge(t *testing.T) {
 		}
 		return nil
 	})
-	tx, err := k.db.begin(t.Context())
+	tx, err := k.db.Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer tx.rollback()
+	defer tx.Rollback()
 	within := session()
-	time.Sleep(sessionAge + 100*time.Millisecond)
-	if list, err := k.db.columns(t.Context(), "orders"); err != nil || len(list) != 2 || session() != within {
+	time.Sleep(postgres.SessionAge + 100*time.Millisecond)
+	if list, err := k.db.Columns(t.Context(), "orders"); err != nil || len(list) != 2 || session() != within {
 		t.Errorf("a transaction lost its session: %v, %v", list, err)
 	}
-	if err := tx.commit(t.Context()); err != nil {
+	if err := tx.Commit(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	write()
@@ -450,9 +452,9 @@ func TestOtherTypes(t *testing.T) {
 }
 
 // askSession returns the value of a query in the sink's own session.
-func askSession(t *testing.T, db database, query string) string {
+func askSession(t *testing.T, db sqldb.Database, query string) string {
 	t.Helper()
-	rows, err := db.texts(t.Context(), query)
+	rows, err := db.Texts(t.Context(), query)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // In the shape history, a change closes the current version of its key unless the values are equal, and then opens a
@@ -24,7 +25,7 @@ func (s *streamReader) takeVersion(ctx context.Context, p *pending, c *record.Ch
 	p.versions = true
 	before := c.After
 	if moved || c.Op == record.OpDelete {
-		keys, err := p.t.deletes(c.Table)
+		keys, err := p.t.Deletes(c.Table)
 		if err != nil {
 			return err
 		}
@@ -32,7 +33,7 @@ func (s *streamReader) takeVersion(ctx context.Context, p *pending, c *record.Ch
 			return lacksColumn(lacks)
 		}
 		before = c.Before
-		if p.changes = append(p.changes, change{table: c.Table, shape: keys, key: before, index: index}); !moved {
+		if p.changes = append(p.changes, sqldb.Change{Table: c.Table, Shape: keys, Key: before, Index: index}); !moved {
 			return nil
 		}
 	}
@@ -40,9 +41,9 @@ func (s *streamReader) takeVersion(ctx context.Context, p *pending, c *record.Ch
 	if err != nil {
 		return err
 	}
-	p.changes = append(p.changes, change{
-		table: c.Table, shape: fitted, row: c.After, key: before, index: index,
-		fresh: c.Op != record.OpUpdate && absent(fitted, c.After) == "",
+	p.changes = append(p.changes, sqldb.Change{
+		Table: c.Table, Shape: fitted, Row: c.After, Key: before, Index: index,
+		Fresh: c.Op != record.OpUpdate && absent(fitted, c.After) == "",
 	})
 	return nil
 }
@@ -65,45 +66,45 @@ func (s *streamWriter) writeVersions(ctx context.Context, p *pending) (guilty []
 }
 
 // sourceFields returns the fields without those of the shape.
-func sourceFields(fields []field) []field {
-	return slices.DeleteFunc(slices.Clone(fields), func(f field) bool {
-		return f.to.name == tables.ValidFrom || f.to.name == tables.ValidTo
+func sourceFields(fields []sqldb.Field) []sqldb.Field {
+	return slices.DeleteFunc(slices.Clone(fields), func(f sqldb.Field) bool {
+		return f.To.Name == tables.ValidFrom || f.To.Name == tables.ValidTo
 	})
 }
 
 // firstVersions reports whether each change is the first version of its key, so that a plain insert is enough.
-func (s *streamWriter) firstVersions(ctx context.Context, tgt *target, list []change) (bool, error) {
-	keys, seen := sourceFields(list[0].shape.keys), map[string]bool{}
+func (s *streamWriter) firstVersions(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) (bool, error) {
+	keys, seen := sourceFields(list[0].Shape.Keys), map[string]bool{}
 	var tuples [][]string
 	for _, c := range list {
-		if !c.fresh || c.shape != list[0].shape || seen[keyOf(keys, c.row)] {
+		if !c.Fresh || c.Shape != list[0].Shape || seen[keyOf(keys, c.Row)] {
 			return false, nil
 		}
-		seen[keyOf(keys, c.row)] = true
-		tuple, err := s.sql.valuesOrColumns(keys, c.row)
+		seen[keyOf(keys, c.Row)] = true
+		tuple, err := s.sql.valuesOrColumns(keys, c.Row)
 		if err != nil {
 			return false, nil //nolint:nilerr // writeEachVersion blames the record
 		}
 		tuples = append(tuples, tuple)
 	}
-	rows, err := s.txn.query(ctx, tgt.name, "SELECT '' FROM "+s.dialect.quote(tgt.name)+" WHERE "+
-		s.sql.among(columnsOf(keys), tuples)+" LIMIT 1")
+	rows, err := s.txn.query(ctx, tgt.Name, "SELECT '' FROM "+s.dialect.Quote(tgt.Name)+" WHERE "+
+		s.sql.among(sqldb.ColumnsOf(keys), tuples)+" LIMIT 1")
 	return len(rows) == 0, err
 }
 
 // writeEachVersion stops at the first record that the server refuses.
-func (s *streamWriter) writeEachVersion(ctx context.Context, tgt *target, list []change) ([]error, error) {
+func (s *streamWriter) writeEachVersion(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) ([]error, error) {
 	var statements []string
 	for _, c := range list {
 		more, err := s.versionSQL(tgt, c)
 		if err != nil {
-			return []error{&connectors.RecordError{Index: c.index, Err: fmt.Errorf("write to %s: %w", tgt.name, err)}}, nil
+			return []error{&connectors.RecordError{Index: c.Index, Err: fmt.Errorf("write to %s: %w", tgt.Name, err)}}, nil
 		}
 		statements = append(statements, more...)
 	}
 	var cause error
 	undone, err := s.txn.attempt(ctx, func() (bool, error) {
-		if cause = s.txn.execAll(ctx, tgt.name, statements); s.db.judge(cause) == refused {
+		if cause = s.txn.execAll(ctx, tgt.Name, statements); s.db.Judge(cause) == sqldb.Refused {
 			return false, nil
 		}
 		return true, cause
@@ -112,7 +113,7 @@ func (s *streamWriter) writeEachVersion(ctx context.Context, tgt *target, list [
 	case err != nil || !undone:
 		return nil, err
 	case len(list) == 1:
-		return []error{&connectors.RecordError{Index: list[0].index, Err: cause}}, nil
+		return []error{&connectors.RecordError{Index: list[0].Index, Err: cause}}, nil
 	}
 	if guilty, err := s.writeEachVersion(ctx, tgt, list[:len(list)/2]); err != nil || len(guilty) > 0 {
 		return guilty, err
@@ -121,28 +122,28 @@ func (s *streamWriter) writeEachVersion(ctx context.Context, tgt *target, list [
 }
 
 // versionSQL returns the statements for one change.
-func (s *streamWriter) versionSQL(tgt *target, c change) ([]string, error) {
-	keys, fields, at := sourceFields(c.shape.keys), sourceFields(c.shape.fields), c.key[len(c.key)-2].Int()
-	before, err := s.sql.hasKey(keys, c.key)
-	if err != nil || c.row == nil {
-		return []string{s.sql.closeVersions(tgt.name, before, at)}, err
+func (s *streamWriter) versionSQL(tgt *sqldb.Table, c sqldb.Change) ([]string, error) {
+	keys, fields, at := sourceFields(c.Shape.Keys), sourceFields(c.Shape.Fields), c.Key[len(c.Key)-2].Int()
+	before, err := s.sql.hasKey(keys, c.Key)
+	if err != nil || c.Row == nil {
+		return []string{s.sql.closeVersions(tgt.Name, before, at)}, err
 	}
-	present := slices.DeleteFunc(slices.Clone(fields), func(f field) bool { return isAbsent(c.row[f.at]) })
-	key, errKey := s.sql.hasKey(keys, c.row)
-	equal, errEqual := s.sql.hasValues(present, c.row)
-	values, err := s.sql.valuesOrColumns(fields, c.row)
+	present := slices.DeleteFunc(slices.Clone(fields), func(f sqldb.Field) bool { return isAbsent(c.Row[f.At]) })
+	key, errKey := s.sql.hasKey(keys, c.Row)
+	equal, errEqual := s.sql.hasValues(present, c.Row)
+	values, err := s.sql.valuesOrColumns(fields, c.Row)
 	if err := errors.Join(errKey, errEqual, err); err != nil {
 		return nil, err
 	}
-	table, now, end := s.dialect.quote(tgt.name), s.sql.timeLiteral(at), s.sql.timeLiteral(tables.EndOfTime)
+	table, now, end := s.dialect.Quote(tgt.Name), s.sql.timeLiteral(at), s.sql.timeLiteral(tables.EndOfTime)
 	from := fmt.Sprintf("(SELECT GREATEST(%[1]s, COALESCE(MAX(%[2]s), %[1]s)) millrace_since "+
 		"FROM %[3]s WHERE %[4]s) latest", now, tables.ValidTo, table, key)
 	if len(present) < len(fields) {
 		from += fmt.Sprintf(", (SELECT * FROM %s WHERE %s ORDER BY %s DESC LIMIT 1) former", table, before, tables.ValidTo)
 	}
 	return []string{
-		s.sql.closeVersions(tgt.name, key+" AND ("+equal+") IS NOT TRUE", at),
-		s.sql.insertInto(tgt.name, append(columnsOf(fields), tables.ValidFrom, tables.ValidTo)) + " SELECT " +
+		s.sql.closeVersions(tgt.Name, key+" AND ("+equal+") IS NOT TRUE", at),
+		s.sql.insertInto(tgt.Name, append(sqldb.ColumnsOf(fields), tables.ValidFrom, tables.ValidTo)) + " SELECT " +
 			strings.Join(values, ",") + ", millrace_since, " + end + " FROM " + from + " WHERE millrace_since<" + end,
 	}, nil
 }

@@ -3,6 +3,8 @@ package sqlsink
 import (
 	"context"
 	"time"
+
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // Slices (parallel.go) don't see each other's rows. So they are only for tables in which a change affects only its own
@@ -15,18 +17,18 @@ func (t *topicSink) needsOrder(ctx context.Context) (string, error) {
 		if p.emptied {
 			return "table " + name + " was truncated", nil
 		}
-		if time.Since(p.t.tiesSeen) > lookAge {
-			ties, err := t.db.ties(ctx, name)
-			if err != nil && t.db.judge(err) == passing {
+		if time.Since(p.t.TiesSeen) > lookAge {
+			ties, err := t.db.Ties(ctx, name)
+			if err != nil && t.db.Judge(err) == sqldb.Passing {
 				return "", t.failure("read constraints of "+name, err)
 			}
 			if err != nil {
 				ties = "cannot read its constraints: " + err.Error()
 			}
-			p.t.ties, p.t.tiesSeen = ties, time.Now()
+			p.t.Ties, p.t.TiesSeen = ties, time.Now()
 		}
-		if p.t.ties != "" {
-			return "table " + name + ": " + p.t.ties, nil
+		if p.t.Ties != "" {
+			return "table " + name + ": " + p.t.Ties, nil
 		}
 	}
 	return "", t.writer.look(ctx) // LOAD DATA needs the foreign keys: read them once, not in each slice

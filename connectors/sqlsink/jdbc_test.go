@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/format/convert"
 )
 
@@ -279,9 +280,9 @@ func TestKeyOf(t *testing.T) {
 	t.Parallel()
 	enum, plain := col("e", "enum('2','1')"), col("p", "bigint")
 	key := func(c *record.Column, row ...record.Datum) string {
-		keys := make([]field, len(row))
+		keys := make([]sqldb.Field, len(row))
 		for i := range keys {
-			keys[i] = field{at: i, from: c}
+			keys[i] = sqldb.Field{At: i, From: c}
 		}
 		return keyOf(keys, row)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // keyer gives rows the key and the columns that pk.mode, pk.fields and fields.whitelist ask for, and those that only their records' keys have.
@@ -160,7 +161,7 @@ func (k *keyer) event(r *record.Record, c *record.ChangeEvent) (*record.ChangeEv
 }
 
 func (k *keyer) keep(of shapes, m *remade) {
-	if len(k.made) >= maxShapes {
+	if len(k.made) >= sqldb.MaxShapes {
 		clear(k.made)
 	}
 	k.made[of] = m

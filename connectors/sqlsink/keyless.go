@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // A table without a key is a multiset of rows. An update is a delete and an insert, and a delete removes one equal row.
@@ -22,7 +23,7 @@ const (
 func (s *streamReader) takeKeyless(ctx context.Context, p *pending, c *record.ChangeEvent, index int) error {
 	if !s.following.Keyless {
 		if err := s.changes.needsKey(c); err != nil {
-			return tables.OfTable(p.t.name, err)
+			return tables.OfTable(p.t.Name, err)
 		}
 	}
 	if c.Op == record.OpUpdate && c.Before == nil {
@@ -40,9 +41,9 @@ func (s *streamReader) takeKeyless(ctx context.Context, p *pending, c *record.Ch
 		if lacks := absent(fitted, row); lacks != "" {
 			return lacksColumn(lacks)
 		}
-		one := change{table: c.Table, shape: fitted, row: row, key: row, index: index, fresh: true}
+		one := sqldb.Change{Table: c.Table, Shape: fitted, Row: row, Key: row, Index: index, Fresh: true}
 		if i == 0 {
-			one.row, p.deletes = nil, true
+			one.Row, p.deletes = nil, true
 		}
 		p.changes = append(p.changes, one)
 	}
@@ -50,12 +51,12 @@ func (s *streamReader) takeKeyless(ctx context.Context, p *pending, c *record.Ch
 }
 
 // cancelOut returns the deletes and the inserts, without the rows that the list both inserts and deletes.
-func cancelOut(list []change) (deletes, inserts []change) {
+func cancelOut(list []sqldb.Change) (deletes, inserts []sqldb.Change) {
 	inserted, gone := map[string][]int{}, make([]bool, len(list))
 	for i, c := range list {
-		values := keyOf(c.shape.fields, c.key)
+		values := keyOf(c.Shape.Fields, c.Key)
 		switch equal := inserted[values]; {
-		case c.row != nil:
+		case c.Row != nil:
 			inserted[values] = append(equal, i)
 		case len(equal) > 0:
 			gone[equal[0]], inserted[values] = true, equal[1:]
@@ -64,7 +65,7 @@ func cancelOut(list []change) (deletes, inserts []change) {
 		}
 	}
 	for i, c := range list {
-		if c.row != nil && !gone[i] {
+		if c.Row != nil && !gone[i] {
 			inserts = append(inserts, c)
 		}
 	}
@@ -78,7 +79,7 @@ func (s *streamWriter) writeKeyless(ctx context.Context, p *pending) (guilty []e
 	deletes, inserts := cancelOut(p.changes)
 	for len(deletes) > 0 {
 		n := 1
-		for len(deletes) > scansMax && n < min(len(deletes), scanRows) && deletes[n].joins(deletes[0]) {
+		for len(deletes) > scansMax && n < min(len(deletes), scanRows) && deletes[n].Joins(deletes[0]) {
 			n++
 		}
 		remove := s.deleteMany
@@ -86,8 +87,8 @@ func (s *streamWriter) writeKeyless(ctx context.Context, p *pending) (guilty []e
 			remove = s.deleteOne
 		}
 		found, err := remove(ctx, p.t, deletes[:n])
-		if bad, ok := errors.AsType[*valueError](err); ok {
-			return []error{&connectors.RecordError{Index: deletes[bad.row].index, Err: bad}}, nil
+		if bad, ok := errors.AsType[*sqldb.ValueError](err); ok {
+			return []error{&connectors.RecordError{Index: deletes[bad.Row].Index, Err: bad}}, nil
 		}
 		if err != nil {
 			return nil, err
@@ -99,27 +100,27 @@ func (s *streamWriter) writeKeyless(ctx context.Context, p *pending) (guilty []e
 	return s.writer.write(ctx, s.txn.tx, &pending{t: p.t, changes: inserts})
 }
 
-func (s *streamWriter) deleteOne(ctx context.Context, tgt *target, list []change) (int64, error) {
-	equal, err := s.sql.hasValues(list[0].shape.fields, list[0].key)
+func (s *streamWriter) deleteOne(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) (int64, error) {
+	equal, err := s.sql.hasValues(list[0].Shape.Fields, list[0].Key)
 	if err != nil {
 		return 0, err
 	}
-	return s.txn.exec(ctx, tgt.name, s.dialect.deleteOne(tgt.name, equal))
+	return s.txn.exec(ctx, tgt.Name, s.dialect.DeleteOne(tgt.Name, equal))
 }
 
-func (s *streamWriter) deleteMany(ctx context.Context, tgt *target, list []change) (int64, error) {
-	n, err := s.txn.tx.deleteEqual(ctx, tgt, list, func(stage *target, rows []change) error {
+func (s *streamWriter) deleteMany(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) (int64, error) {
+	n, err := s.txn.tx.DeleteEqual(ctx, tgt, list, func(stage *sqldb.Table, rows []sqldb.Change) error {
 		for part := range slices.Chunk(rows, s.writer.size) {
 			// The target cannot have a refused row either, so its delete counts as missed.
-			if _, err := s.writer.apply(ctx, s.txn.tx, stage, doInsert, part); err != nil {
+			if _, err := s.writer.apply(ctx, s.txn.tx, stage, sqldb.DoInsert, part); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
-	if bad, ok := errors.AsType[valueErrors](err); ok {
+	if bad, ok := errors.AsType[sqldb.ValueErrors](err); ok {
 		return 0, bad[0]
 	}
 	s.moved()
-	return n, s.failed("delete from "+tgt.name, err)
+	return n, s.failed("delete from "+tgt.Name, err)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // A reload marks and sweeps. From its beginning on, a partition writes the key of each row to a table of marks, in the
@@ -68,10 +69,10 @@ func (t *marker) mark(ctx context.Context, r *record.Record, target string, c *r
 	}
 	if m.src != c.Table {
 		keys := keyColumns(c.Table)
-		other := func(c record.Column) bool { return !lists(p.t.names, c.Name) }
-		if len(keys.Columns) != len(p.t.names) || slices.ContainsFunc(keys.Columns, other) || t.mode != doUpsert {
+		other := func(c record.Column) bool { return !lists(p.t.Names, c.Name) }
+		if len(keys.Columns) != len(p.t.Names) || slices.ContainsFunc(keys.Columns, other) || t.mode != sqldb.DoUpsert {
 			// The row cannot be marked. The source begins a new reload after a change of the key.
-			err := t.db.define(ctx, "DROP TABLE IF EXISTS "+t.dialect.quote(m.table))
+			err := t.db.Define(ctx, "DROP TABLE IF EXISTS "+t.dialect.Quote(m.table))
 			if err == nil {
 				err = connectors.Restart(fmt.Errorf("the key of table %s has changed during a reload", target))
 			}
@@ -95,15 +96,15 @@ func keyColumns(src *record.Table) *record.Table {
 }
 
 // marksTarget returns the table of marks, or nil if it does not exist.
-func (t *marker) marksTarget(ctx context.Context, m *marking) (*target, error) {
+func (t *marker) marksTarget(ctx context.Context, m *marking) (*sqldb.Table, error) {
 	tgt := t.schema.tables[m.table]
 	if tgt != nil && !m.ended {
 		return tgt, nil
 	}
 	if tgt == nil {
-		tgt = &target{name: m.table}
+		tgt = &sqldb.Table{Name: m.table}
 	}
-	if err := t.schema.columns(ctx, tgt); err != nil || len(tgt.read) == 0 {
+	if err := t.schema.columns(ctx, tgt); err != nil || len(tgt.Columns) == 0 {
 		delete(t.schema.tables, m.table)
 		return nil, tables.OfTable(m.table, err)
 	}
@@ -119,7 +120,7 @@ func (t *marker) dropMarks(ctx context.Context, name string) {
 		}
 	}
 	delete(t.schema.tables, name)
-	if err := t.db.define(ctx, "DROP TABLE IF EXISTS "+t.dialect.quote(name)); err != nil {
+	if err := t.db.Define(ctx, "DROP TABLE IF EXISTS "+t.dialect.Quote(name)); err != nil {
 		t.tc.Logger.Warn("the sink cannot drop a table that it no longer needs; drop it yourself", "table", name, "err", err)
 	}
 }

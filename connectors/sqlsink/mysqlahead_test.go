@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/mysql"
 )
 
 // Rows that the sink writes ahead as text equal those that the driver writes, as the server compares them.
@@ -25,7 +26,7 @@ func TestValuesAhead(t *testing.T) {
 	}
 	add("")
 	add(`'); DROP TABLE hard; -- \0\Z\%`, 0, '0')
-	add(strings.Repeat("'", aheadBytes/2+1))
+	add(strings.Repeat("'", mysql.AheadBytes/2+1))
 	servers(t, func(t *testing.T, s server) {
 		if s.kind == "postgres" {
 			return // it gets its rows by COPY

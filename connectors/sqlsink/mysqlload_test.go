@@ -15,6 +15,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/mysql"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -27,7 +29,7 @@ func mysqlServers(t *testing.T, f func(t *testing.T, s server)) {
 // many returns enough changes for LOAD DATA, of the ids from first on.
 func many(op record.Op, first int, v string) (events []*record.ChangeEvent) {
 	table := simple()
-	for id := range loadLeast {
+	for id := range sqldb.LoadLeast {
 		events = append(events, ev(table, op, int64(first+id), fmt.Sprint(v, first+id)))
 	}
 	return events
@@ -37,14 +39,14 @@ func many(op record.Op, first int, v string) (events []*record.ChangeEvent) {
 func loads(t *testing.T, k *task, reason string, events []*record.ChangeEvent) {
 	t.Helper()
 	for _, tgt := range k.topics.schema.tables {
-		tgt.loading = loading{}
+		tgt.Loading = sqldb.Loading{}
 	}
 	if err := put(t, k, events...); err != nil {
 		t.Fatal(err)
 	}
 	for _, tgt := range k.topics.schema.tables {
-		l := tgt.loading
-		if !strings.Contains(l.reported, reason) || reason == "" && (l.reported != "" || l.rows == 0) {
+		l := tgt.Loading
+		if !strings.Contains(l.Reported, reason) || reason == "" && (l.Reported != "" || l.Rows == 0) {
 			t.Fatalf("%+v, want the reason %q", l, reason)
 		}
 	}
@@ -68,7 +70,7 @@ func TestLoadEqualsInsert(t *testing.T) {
 		add(s)
 	}
 	mysqlServers(t, func(t *testing.T, s server) {
-		g := connectortest.Generate(t, 2*loadLeast)
+		g := connectortest.Generate(t, 2*sqldb.LoadLeast)
 		tables := map[*record.Table][]record.Row{hard: rows}
 		for i := range g.Table.Columns[1:] { // one by one: a type that needs INSERT must not hide the others
 			one := &record.Table{Database: "d", Name: fmt.Sprint("t", i, "_"), Key: []int{0}}
@@ -151,7 +153,7 @@ func TestLoadIntoOtherTypes(t *testing.T) {
 				table := &record.Table{Database: "d", Name: "t", Key: []int{0}}
 				table.Columns = []record.Column{col("id", "int"), col("v", v.from)}
 				var events []*record.ChangeEvent
-				for id := range loadLeast {
+				for id := range sqldb.LoadLeast {
 					row := record.Row{record.Int(int64(id)), record.Null()}
 					events = append(events, &record.ChangeEvent{Table: table, Op: record.OpUpdate, After: row})
 				}
@@ -159,7 +161,7 @@ func TestLoadIntoOtherTypes(t *testing.T) {
 				results := map[string]bool{}
 				for name, k := range by {
 					if tgt := k.topics.schema.tables[name]; tgt != nil {
-						tgt.loading = loading{}
+						tgt.Loading = sqldb.Loading{}
 					}
 					failed := put(t, k, events...) != nil
 					const stored = "SELECT GROUP_CONCAT(id, '=', HEX(CAST(v AS BINARY))) FROM "
@@ -187,7 +189,7 @@ func TestLoadByTwoTasks(t *testing.T) {
 				for round := range 10 {
 					events := many(record.OpUpdate, 0, "")
 					for i, e := range events { // half of them are new, and between those of the other task
-						e.After = record.Row{record.Int(int64(2*(i+round*loadLeast/2) + n)), text(fmt.Sprint(round))}
+						e.After = record.Row{record.Int(int64(2*(i+round*sqldb.LoadLeast/2) + n)), text(fmt.Sprint(round))}
 						e.Before = nil
 					}
 					if err := put(t, k, events...); err != nil {
@@ -312,7 +314,7 @@ func TestLoadThenInsert(t *testing.T) {
 		loads(t, k, "", many(record.OpCreate, 0, "a"))
 		loads(t, k, "warns of a row", many(record.OpCreate, 250, "b"))
 		large := many(record.OpCreate, 750, "b")
-		large[300].After[1] = text("b" + strings.Repeat("x", aheadBytes))
+		large[300].After[1] = text("b" + strings.Repeat("x", mysql.AheadBytes))
 		loads(t, k, "too large", large)
 		loads(t, k, "too large", append(large[300:], many(record.OpUpdate, 250, "b")...)) // go-sql-driver/mysql 539
 		if got := s.value(t, "SELECT CONCAT(COUNT(*), ' ', SUM(v LIKE 'b%')) FROM orders"); got != "1250 1000" {
@@ -337,7 +339,7 @@ func TestLoadNeedsRights(t *testing.T) {
 		{"DO 0", "privilege TRIGGER"}, {"GRANT TRIGGER" + on, ""}, {"SET GLOBAL local_infile=0", "local_infile=OFF"},
 	} {
 		s.exec(t, c.statement)
-		loads(t, s.sink(t, 1), c.reason, many(record.OpCreate, i*loadLeast, "a"))
+		loads(t, s.sink(t, 1), c.reason, many(record.OpCreate, i*sqldb.LoadLeast, "a"))
 	}
 	// A server that refuses the statement, as ProxySQL does (sysown/proxysql 833): REPLACE needs DELETE.
 	s.exec(t, "SET GLOBAL local_infile=1", "REVOKE DELETE"+strings.Replace(on, " TO ", " FROM ", 1))
@@ -378,8 +380,8 @@ func TestLoadDeadlock(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := s.value(t, "SELECT CONCAT(SUM(v LIKE 'b%'), ' ', (SELECT next_offset FROM millrace_offsets)) FROM orders")
-		if got != "500 500" || k.topics.schema.tables["orders"].loading.replace.step == 0 {
-			t.Errorf("changed rows and offset: %s; %+v", got, k.topics.schema.tables["orders"].loading)
+		if got != "500 500" || k.topics.schema.tables["orders"].Loading.Replace.Step == 0 {
+			t.Errorf("changed rows and offset: %s; %+v", got, k.topics.schema.tables["orders"].Loading)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // nameFormat makes the names of targets. The points of a topic's name separate, as with the JDBC
@@ -17,9 +18,9 @@ type nameFormat struct {
 	underscores bool
 }
 
-func nameFormatOf(config map[string]string, v configdef.Values, d dialect) nameFormat {
+func nameFormatOf(config map[string]string, v configdef.Values, d sqldb.Dialect) nameFormat {
 	format, underscores := naming(config, v)
-	part := func(name string) string { return d.join("", name) }
+	part := func(name string) string { return d.Join("", name) }
 	return nameFormat{tables.Namer{Format: format, Routes: tables.RoutesOf(v), Part: part}, underscores}
 }
 
@@ -44,9 +45,9 @@ type tableNamer struct {
 }
 
 func newTableNamer(ctx context.Context, s *session) *tableNamer {
-	t := &tableNamer{session: s, nameFormat: nameFormatOf(s.tc.Config, s.v, s.dialect), foldsNames: s.db.foldsNames(ctx)}
+	t := &tableNamer{session: s, nameFormat: nameFormatOf(s.tc.Config, s.v, s.dialect), foldsNames: s.db.FoldsNames(ctx)}
 	t.owners = tables.NewOwners(s.tc, TableFormat, t.namer.Format)
-	t.unquoted = !s.traits.foldsCase && (strings.EqualFold(s.v.String("quote.sql.identifiers"), "never") ||
+	t.unquoted = !s.traits.FoldsCase && (strings.EqualFold(s.v.String("quote.sql.identifiers"), "never") ||
 		t.underscores && !strings.EqualFold(s.v.String("quote.identifiers"), "true"))
 	return t
 }
@@ -65,7 +66,7 @@ func (t *tableNamer) existing(ctx context.Context, name string) (string, error) 
 		return name, nil
 	}
 	for _, spelling := range []string{name, lower} {
-		list, err := t.db.columns(ctx, spelling)
+		list, err := t.db.Columns(ctx, spelling)
 		if err != nil {
 			return "", tables.OfTable(name, t.failure("read columns of "+spelling, err))
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // ErrFenced: a newer owner of the same partitions writes to this database.
@@ -37,19 +38,19 @@ func newOffsetTable(s *session) *offsetTable {
 
 // offsetsSQL makes the table of offsets.
 func (t *offsetTable) offsetsSQL() string {
-	q := t.dialect.quote
-	return t.dialect.createTable(t.v.String(OffsetsTable), []string{
+	q := t.dialect.Quote
+	return t.dialect.CreateTable(t.v.String(OffsetsTable), []string{
 		q("connector") + " varchar(191) NOT NULL", q("topic") + " varchar(249) NOT NULL", q("kpartition") + " int NOT NULL",
 		q("next_offset") + " bigint NOT NULL", q("epoch") + " bigint NOT NULL",
 	}, []string{q("connector"), q("topic"), q("kpartition")})
 }
 
-func (t *offsetTable) claim(tp connectors.TopicPartition, void uint64) claim {
-	return claim{table: t.v.String(OffsetsTable), connector: t.tc.Connector, tp: tp, epoch: t.tc.Epoch, void: void, next: t.confirmed(tp)}
+func (t *offsetTable) claim(tp connectors.TopicPartition, void uint64) sqldb.Claim {
+	return sqldb.Claim{Table: t.v.String(OffsetsTable), Connector: t.tc.Connector, Partition: tp, Epoch: t.tc.Epoch, Void: void, Next: t.confirmed(tp)}
 }
 
 func (t *offsetTable) takeOver(ctx context.Context, tp connectors.TopicPartition, void uint64) (int64, error) {
-	next, epoch, err := t.db.claim(ctx, t.claim(tp, void))
+	next, epoch, err := t.db.Claim(ctx, t.claim(tp, void))
 	if err != nil {
 		return 0, t.failure("cannot take over the offsets", err)
 	}
@@ -99,12 +100,12 @@ func (t *offsetTable) lost(tp connectors.TopicPartition, next int64) error {
 }
 
 // store writes the offsets, in an order that all tasks share.
-func (t *offsetTable) store(ctx context.Context, tx transaction) error {
+func (t *offsetTable) store(ctx context.Context, tx sqldb.Transaction) error {
 	tps := slices.SortedFunc(maps.Keys(t.next), func(a, b connectors.TopicPartition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	for _, tp := range tps {
-		mine, err := tx.store(ctx, t.claim(tp, 0), t.next[tp])
+		mine, err := tx.Store(ctx, t.claim(tp, 0), t.next[tp])
 		if err != nil {
 			return t.failure("store offsets", err)
 		}

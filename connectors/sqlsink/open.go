@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
@@ -22,15 +23,15 @@ type Database struct {
 
 // Open connects to a database as the sink does.
 func Open(ctx context.Context, at connectors.Database) (*Database, error) {
-	d, c, err := parseURL(at.URL, settings{
-		user: at.User, password: at.Password, access: at.Access,
-		sslMode: at.SSLMode, sslCA: at.SSLCA, sslCert: at.SSLCert, sslKey: at.SSLKey,
+	d, c, err := parseURL(at.URL, sqldb.Settings{
+		User: at.User, Password: at.Password, Access: at.Access,
+		SSLMode: at.SSLMode, SSLCA: at.SSLCA, SSLCert: at.SSLCert, SSLKey: at.SSLKey,
 	})
 	if err != nil {
 		return nil, err
 	}
-	out := &Database{Postgres: d.traits().name == "postgres"}
-	if out.DB, out.Server, out.Name, err = c.open(ctx); err != nil {
+	out := &Database{Postgres: d.Traits().Name == "postgres"}
+	if out.DB, out.Server, out.Name, err = c.Open(ctx); err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -59,11 +60,11 @@ func places(config map[string]string) (*connectors.Tables, error) {
 		Database: databaseOf(v),
 		Target: func(src *record.Table, topic string) (schema, table string) {
 			n := shared // a copy, because name writes to it
-			schema, table = d.split(n.name(src, topic))
-			return d.shorten(schema), d.shorten(table)
+			schema, table = d.Split(n.name(src, topic))
+			return d.Shorten(schema), d.Shorten(table)
 		},
 		ZeroNull: v.String(ZeroDates) == "null",
-		Repairs:  actions[v.String(InsertMode)] == doUpsert,
+		Repairs:  actions[v.String(InsertMode)] == sqldb.DoUpsert,
 		Deletes:  v.Bool(DeleteEnabled),
 	}, nil
 }

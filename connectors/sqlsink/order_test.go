@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -132,7 +133,7 @@ func TestUniqueBeside(t *testing.T) {
 		if err := put(t, k, ev(simple(), record.OpCreate, 1, "a")); err != nil {
 			t.Fatal(err)
 		}
-		if k.topics.schema.tables["orders"].read[0].astray {
+		if k.topics.schema.tables["orders"].Columns[0].Astray {
 			t.Errorf("%s: the sink guards its upserts against another index", s.kind)
 		}
 	}
@@ -197,12 +198,12 @@ func TestDeletesByKey(t *testing.T) {
 func TestSilentSession(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
 		k := s.sink(t, 1)
-		tx, err := k.db.begin(t.Context())
+		tx, err := k.db.Begin(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer tx.rollback()
-		if mine, err := tx.store(t.Context(), k.topics.offsets.claim(tp0, 0), 7); !mine || err != nil {
+		defer tx.Rollback()
+		if mine, err := tx.Store(t.Context(), k.topics.offsets.claim(tp0, 0), 7); !mine || err != nil {
 			t.Fatal(mine, err)
 		}
 		query, want, shorten := "SELECT @@wait_timeout", "60", "SET wait_timeout=1"
@@ -212,12 +213,12 @@ func TestSilentSession(t *testing.T) {
 				"current_setting('tcp_keepalives_count'))"
 			want, shorten = "1min 15 5 6", "SET idle_in_transaction_session_timeout='1s'"
 		}
-		limits, err := tx.query(t.Context(), query)
-		if err = errors.Join(err, tx.exec(t.Context(), shorten)); err != nil || limits[0][0] != want {
+		limits, err := tx.Query(t.Context(), query)
+		if err = errors.Join(err, tx.Exec(t.Context(), shorten)); err != nil || limits[0][0] != want {
 			t.Fatalf("the session's limits are %s, want %s: %v", limits, want, err)
 		}
 		s.sink(t, 2) // waits for the lock
-		if _, err := tx.store(t.Context(), k.topics.offsets.claim(tp0, 0), 8); err == nil || k.db.judge(err) != passing {
+		if _, err := tx.Store(t.Context(), k.topics.offsets.claim(tp0, 0), 8); err == nil || k.db.Judge(err) != sqldb.Passing {
 			t.Errorf("what the sink hears if it was only slow: %v, want an error that may pass", err)
 		}
 	})

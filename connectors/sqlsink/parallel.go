@@ -8,6 +8,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // One connection keeps the server on one core. So a large batch is cut into slices of records that follow each other.
@@ -37,15 +39,15 @@ var (
 
 // parallel is what a task keeps for writing slices.
 type parallel struct {
-	further []database // the connections beside the task's own
+	further []sqldb.Database // the connections beside the task's own
 	// connect and write say when to try again after a failure.
-	connect, write guess
+	connect, write sqldb.Guess
 	reported       string // the last reason for fewer connections in the log
 }
 
 func (p *parallel) close() (err error) {
 	for _, db := range p.further {
-		err = errors.Join(err, db.close())
+		err = errors.Join(err, db.Close())
 	}
 	p.further = nil
 	return err
@@ -55,7 +57,7 @@ func (p *parallel) close() (err error) {
 // pending.
 func (t *topicSink) writeSlices(ctx context.Context) (all bool, err error) {
 	n := min(int(t.v.Int(ConnectionsMax)), len(t.changes.batch)/sliceLeast)
-	if n < 2 || !t.parallel.write.due() {
+	if n < 2 || !t.parallel.write.Due() {
 		return false, nil
 	}
 	why, err := t.needsOrder(ctx)
@@ -82,28 +84,28 @@ func (t *topicSink) writeSlices(ctx context.Context) (all bool, err error) {
 			return false, t.resume(ctx, list[:i], s)
 		}
 	}
-	t.parallel.write = guess{}
+	t.parallel.write = sqldb.Guess{}
 	return true, nil
 }
 
 // connections returns at most n connections, with the task's own first.
-func (t *topicSink) connections(ctx context.Context, n int) []database {
+func (t *topicSink) connections(ctx context.Context, n int) []sqldb.Database {
 	p := &t.parallel
-	for len(p.further) < n-1 && p.connect.due() {
+	for len(p.further) < n-1 && p.connect.Due() {
 		short, cancel := context.WithTimeout(ctx, connectWithin)
-		db, err := t.connector.connect(short)
+		db, err := t.connector.Connect(short)
 		if err == nil && short.Err() != nil {
-			_, err = db.close(), short.Err()
+			_, err = db.Close(), short.Err()
 		}
 		cancel()
 		if err != nil {
-			p.connect.wrong()
+			p.connect.Wrong()
 			t.fewer("cannot connect: " + err.Error())
 			break
 		}
 		p.further = append(p.further, db)
 	}
-	return append([]database{t.db}, p.further[:min(n-1, len(p.further))]...)
+	return append([]sqldb.Database{t.db}, p.further[:min(n-1, len(p.further))]...)
 }
 
 // fewer logs a reason for not using all connections, unless it was the last one too.
@@ -116,7 +118,7 @@ func (t *topicSink) fewer(why string) {
 
 // resume leaves the records pending that no slice has committed. If the batch is put again, the others are passed over.
 func (t *topicSink) resume(ctx context.Context, committed []*slice, failed *slice) error {
-	t.parallel.write.wrong()
+	t.parallel.write.Wrong()
 	if !failed.begun {
 		_ = t.parallel.close() // the next batch takes as many as it can get
 	}
@@ -124,7 +126,7 @@ func (t *topicSink) resume(ctx context.Context, committed []*slice, failed *slic
 		maps.Copy(t.offsets.known, s.offsets.next)
 		maps.Copy(t.offsets.behind, s.offsets.next)
 	}
-	if failed.committing && t.db.judge(failed.err) != gaveWay {
+	if failed.committing && t.db.Judge(failed.err) != sqldb.GaveWay {
 		t.offsets.unsure = true
 		return t.failure("cannot commit", failed.err)
 	}
@@ -148,11 +150,11 @@ func (s *slice) run(ctx context.Context) {
 
 func (s *slice) transact(ctx context.Context) error {
 	began := time.Now()
-	tx, err := s.db.beginSlice(ctx)
+	tx, err := s.db.BeginSlice(ctx)
 	if err != nil {
 		return s.failure("begin", err)
 	}
-	defer tx.rollback()
+	defer tx.Rollback()
 	s.begun = true
 	if err := s.writeAll(ctx, tx, s.early); err != nil {
 		return err
@@ -167,10 +169,10 @@ func (s *slice) transact(ctx context.Context) error {
 		return err
 	}
 	s.committing = true
-	return tx.commit(ctx)
+	return tx.Commit(ctx)
 }
 
-func (s *slice) writeAll(ctx context.Context, tx transaction, tables []*pending) error {
+func (s *slice) writeAll(ctx context.Context, tx sqldb.Transaction, tables []*pending) error {
 	for _, p := range tables {
 		if guilty, err := s.writer.write(ctx, tx, p); err != nil || len(guilty) > 0 {
 			return cmp.Or(err, errRefusedRows)

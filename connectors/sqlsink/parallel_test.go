@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -188,7 +189,7 @@ func TestSliceWithRefusedRow(t *testing.T) {
 		s.exec(t, "UPDATE orders SET v='seen'")
 		mustPutAll(t, k, records[:10])
 		s.shows(t, storedOffset, sliceLeast)
-		k.topics.parallel.write = guess{}
+		k.topics.parallel.write = sqldb.Guess{}
 		mustPutAll(t, k, slices.Delete(records, bad, bad+1))
 		s.shows(t, storedOffset, 3*sliceLeast)
 		s.shows(t, "SELECT COUNT(*) FROM orders WHERE v='seen'", sliceLeast)
@@ -210,29 +211,29 @@ func TestSlicesAreFenced(t *testing.T) {
 
 // hooked runs functions before the transaction of a slice, and after its commit.
 type hooked struct {
-	database
+	sqldb.Database
 	begins    func()
 	committed func() error
 }
 
 type hookedTransaction struct {
-	transaction
+	sqldb.Transaction
 	committed func() error
 }
 
-func (h hooked) beginSlice(ctx context.Context) (transaction, error) {
+func (h hooked) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
 	if h.begins != nil {
 		h.begins()
 	}
-	tx, err := h.database.beginSlice(ctx)
+	tx, err := h.Database.BeginSlice(ctx)
 	if h.committed == nil {
 		return tx, err
 	}
 	return hookedTransaction{tx, h.committed}, err
 }
 
-func (h hookedTransaction) commit(ctx context.Context) error {
-	return errors.Join(h.transaction.commit(ctx), h.committed())
+func (h hookedTransaction) Commit(ctx context.Context) error {
+	return errors.Join(h.Transaction.Commit(ctx), h.committed())
 }
 
 func TestSliceCommitWithoutAnswer(t *testing.T) {
@@ -240,7 +241,7 @@ func TestSliceCommitWithoutAnswer(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
 		k := s.sink(t, 1, ConnectionsMax, "3")
 		second := k.topics.connections(t.Context(), 3)[1]
-		k.topics.parallel.further[0] = hooked{database: second, committed: func() error { return errors.New("connection reset") }}
+		k.topics.parallel.further[0] = hooked{Database: second, committed: func() error { return errors.New("connection reset") }}
 		records := backlog(simple(), 0, 3, "v")
 		if err := putAll(t, k, records); !connectors.IsRetriable(err) {
 			t.Fatalf("%v, want an error that may pass", err)
@@ -258,7 +259,7 @@ func TestSliceLostByTheServer(t *testing.T) {
 	patient(t)
 	servers(t, func(t *testing.T, s server) {
 		k := s.sink(t, 1, ConnectionsMax, "2")
-		k.db = hooked{database: k.db, committed: func() error {
+		k.db = hooked{Database: k.db, committed: func() error {
 			_, err := s.db.ExecContext(t.Context(), "UPDATE millrace_offsets SET next_offset=-1")
 			return err
 		}}
@@ -293,7 +294,7 @@ func TestSliceGivesWay(t *testing.T) {
 		second := k.topics.connections(t.Context(), 2)[1]
 		written := make(chan struct{})
 		k.topics.parallel.further[0] = telling{second, written}
-		k.db = hooked{database: k.db, begins: func() { <-written }}
+		k.db = hooked{Database: k.db, begins: func() { <-written }}
 		mustPutAll(t, k, records)
 		if k.topics.parallel.reported != errNoTurn.Error() {
 			t.Errorf("the reason is %q", k.topics.parallel.reported)
@@ -305,23 +306,23 @@ func TestSliceGivesWay(t *testing.T) {
 
 // telling closes a channel after the one statement of its slice.
 type telling struct {
-	database
+	sqldb.Database
 	written chan struct{}
 }
 
 type tellingTransaction struct {
-	transaction
+	sqldb.Transaction
 	written chan struct{}
 }
 
-func (d telling) beginSlice(ctx context.Context) (transaction, error) {
-	tx, err := d.database.beginSlice(ctx)
+func (d telling) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
+	tx, err := d.Database.BeginSlice(ctx)
 	return tellingTransaction{tx, d.written}, err
 }
 
-func (d tellingTransaction) apply(ctx context.Context, do action, to *target, s *shape, l []change) (int64, error) {
+func (d tellingTransaction) Apply(ctx context.Context, do sqldb.Action, to *sqldb.Table, s *sqldb.Shape, l []sqldb.Change) (int64, error) {
 	defer close(d.written)
-	return d.transaction.apply(ctx, do, to, s, l)
+	return d.Transaction.Apply(ctx, do, to, s, l)
 }
 
 // A key changes its spelling, like 'a' to 'A', right after its row was made.
@@ -336,8 +337,8 @@ func TestSlicesKeepDeleteBeforeInsert(t *testing.T) {
 		records[sliceLeast+1].Value = change(record.OpCreate, "0.50", "last")
 		second := k.topics.connections(t.Context(), 2)[1]
 		first := make(chan struct{})
-		k.db = hooked{database: k.db, committed: func() error { close(first); return nil }}
-		k.topics.parallel.further[0] = hooked{database: second, begins: func() { <-first }}
+		k.db = hooked{Database: k.db, committed: func() error { close(first); return nil }}
+		k.topics.parallel.further[0] = hooked{Database: second, begins: func() { <-first }}
 		mustPutAll(t, k, records)
 		s.shows(t, "SELECT MAX(v) FROM orders WHERE id=0.5", "last")
 	})
@@ -411,7 +412,7 @@ func TestSlicesWithoutTheirConnections(t *testing.T) {
 		mustPutAll(t, k, backlog(table, batch*3*sliceLeast, 3, "v"))
 	}
 	s.shows(t, "SELECT COUNT(*) FROM orders", 12*sliceLeast)
-	if k.topics.parallel.write != (guess{}) {
+	if k.topics.parallel.write != (sqldb.Guess{}) {
 		t.Errorf("the sink has not returned to slices: %s", k.topics.parallel.reported)
 	}
 }

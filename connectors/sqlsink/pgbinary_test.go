@@ -9,6 +9,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/postgres"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -41,12 +43,12 @@ func (b binaryAndText) equal(t *testing.T, table *record.Table, op record.Op, ro
 		if err != nil {
 			t.Fatal(err)
 		}
-		tgt.guesses = guesses{binary: guess{wait: i * math.MaxInt32, step: 1}}
+		tgt.Guesses = sqldb.Guesses{Binary: sqldb.Guess{Wait: i * math.MaxInt32, Step: 1}}
 		err = put(t, b.tasks[i], events...)
-		binary = binary || tgt.binary == guess{}
-		results[i] = b.value(t, "SELECT string_agg(x::text, ' ' ORDER BY id) FROM "+tgt.name+" x WHERE x.v IS NOT NULL")
+		binary = binary || tgt.Binary == sqldb.Guess{}
+		results[i] = b.value(t, "SELECT string_agg(x::text, ' ' ORDER BY id) FROM "+tgt.Name+" x WHERE x.v IS NOT NULL")
 		for _, guilty := range connectors.Blamed(err) {
-			results[i] += strings.ReplaceAll(guilty.Error(), tgt.name, "")
+			results[i] += strings.ReplaceAll(guilty.Error(), tgt.Name, "")
 			binary = false
 		}
 		if err != nil && len(connectors.Blamed(err)) == 0 {
@@ -62,7 +64,7 @@ func (b binaryAndText) equal(t *testing.T, table *record.Table, op record.Op, ro
 
 // The columns that the sink creates get their values in the binary form, and the server holds the same as from text.
 func TestBinaryEqualsText(t *testing.T) {
-	b, g := newBinaryAndText(t), connectortest.Generate(t, 2*binaryLeast)
+	b, g := newBinaryAndText(t), connectortest.Generate(t, 2*postgres.BinaryLeast)
 	for i, c := range g.Table.Columns[1:] {
 		c.Name = "v"
 		table := &record.Table{Database: "d", Name: fmt.Sprint("t", i), Key: []int{0}}
@@ -73,8 +75,8 @@ func TestBinaryEqualsText(t *testing.T) {
 				rows = append(rows, record.Row{record.Int(int64(id)), g.Rows[(id+shift)%len(g.Rows)][i+1]})
 			}
 			binary := b.equal(t, table, op, rows)
-			typ := b.tasks[0].topics.schema.tables[table.Name+"_binary"].read[1].typ.Base
-			if binary != (binaryTypes[typ] != 0) {
+			typ := b.tasks[0].topics.schema.tables[table.Name+"_binary"].Columns[1].Type.Base
+			if binary != (postgres.BinaryTypes[typ] != 0) {
 				t.Errorf("%s into %s: binary is %t", c.Type, typ, binary)
 			}
 		}
@@ -149,7 +151,7 @@ func TestBinaryAtTheEdges(t *testing.T) {
 			table := &record.Table{Database: "d", Name: name, Key: []int{0}}
 			table.Columns = []record.Column{col("id", "int"), col("v", v.from)}
 			rows := []record.Row{{record.Int(0), v.is}}
-			for id := 1; id < binaryLeast; id++ {
+			for id := 1; id < postgres.BinaryLeast; id++ {
 				rows = append(rows, record.Row{record.Int(int64(id)), record.Null()})
 			}
 			if binary := b.equal(t, table, record.OpUpdate, rows); binary != v.binary {
@@ -167,18 +169,18 @@ func TestBinaryAfterChangedType(t *testing.T) {
 	table.Columns = []record.Column{col("id", "int"), col("v", "bigint")}
 	write := func(op record.Op, first int) {
 		var events []*record.ChangeEvent
-		for id := range binaryLeast {
+		for id := range postgres.BinaryLeast {
 			row := record.Row{record.Int(int64(first + id)), record.Int(7)}
 			events = append(events, &record.ChangeEvent{Table: table, Op: op, After: row})
 		}
 		if err := put(t, k, events...); err != nil {
 			t.Fatal(err)
 		}
-		k.topics.schema.tables["t"].guesses = guesses{}
+		k.topics.schema.tables["t"].Guesses = sqldb.Guesses{}
 	}
 	write(record.OpCreate, 0)
 	s.exec(t, "ALTER TABLE t ALTER v TYPE double precision")
-	write(record.OpCreate, binaryLeast)
+	write(record.OpCreate, postgres.BinaryLeast)
 	write(record.OpUpdate, 0)
-	s.shows(t, "SELECT COUNT(*) FROM t WHERE v = 7", 2*binaryLeast)
+	s.shows(t, "SELECT COUNT(*) FROM t WHERE v = 7", 2*postgres.BinaryLeast)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 var _ connectors.TargetPlanner = (*task)(nil)
@@ -26,7 +27,7 @@ type planner struct {
 	// checked are the schemas whose privileges for new tables the plan has.
 	checked map[string]bool
 	// missing are the missing privileges that concern all tables.
-	missing []privilege
+	missing []sqldb.Privilege
 }
 
 // PlanTargets implements connectors.TargetPlanner, for the tables of a stream topic.
@@ -37,7 +38,7 @@ func (*task) PlanTargets(
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = s.db.close() }()
+	defer func() { _ = s.db.Close() }()
 	t, err := newPlanner(ctx, s)
 	if err != nil {
 		return nil, err
@@ -60,7 +61,7 @@ func (*task) PlanTargets(
 }
 
 func newPlanner(ctx context.Context, s *session) (*planner, error) {
-	db, err := s.db.forStream(ctx)
+	db, err := s.db.ForStream(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -69,20 +70,20 @@ func newPlanner(ctx context.Context, s *session) (*planner, error) {
 		session: s, schema: newSchema(s), names: newTableNamer(ctx, s),
 		existing: map[string]bool{}, checked: map[string]bool{},
 	}
-	if t.missing, err = db.privileges(ctx, s.besideOffsets("millrace_reload"), true); err != nil {
+	if t.missing, err = db.Privileges(ctx, s.besideOffsets("millrace_reload"), true); err != nil {
 		return nil, s.failure("read privileges", err)
 	}
-	rows, err := db.tableNames(ctx)
+	rows, err := db.TableNames(ctx)
 	for _, row := range rows {
 		t.existing[strings.ToLower(row[0])] = true
 	}
 	return t, s.failed("list tables", err)
 }
 
-func findingsOf(missing []privilege, table string) (found []connectors.Finding) {
+func findingsOf(missing []sqldb.Privilege, table string) (found []connectors.Finding) {
 	for _, p := range missing {
 		found = append(found, connectors.Finding{
-			Code: connectors.CodeMissingPrivilege, Table: table, Message: p.message, Fix: p.fix,
+			Code: connectors.CodeMissingPrivilege, Table: table, Message: p.Message, Fix: p.Fix,
 		})
 	}
 	return found
@@ -91,37 +92,37 @@ func findingsOf(missing []privilege, table string) (found []connectors.Finding) 
 // checkCreation returns the missing privileges as an error if the target has no copy, and the sink cannot create one.
 func (t *planner) checkCreation(plans []connectors.TargetPlan) error {
 	exists := func(p connectors.TargetPlan) bool { return p.Exists }
-	if slices.ContainsFunc(plans, exists) || !slices.ContainsFunc(t.missing, func(p privilege) bool { return p.creates }) {
+	if slices.ContainsFunc(plans, exists) || !slices.ContainsFunc(t.missing, func(p sqldb.Privilege) bool { return p.Creates }) {
 		return nil
 	}
 	var messages, fixes []string
 	for _, p := range t.missing {
-		messages, fixes = append(messages, p.message), append(fixes, p.fix)
+		messages, fixes = append(messages, p.Message), append(fixes, p.Fix)
 	}
 	err := fmt.Errorf("%s. Fix: %s", strings.Join(messages, ". "), strings.Join(fixes, " "))
 	return connectors.WithCode(err, connectors.CodeMissingPrivilege, "")
 }
 
 // inspectTarget returns a table, or nil if it does not exist, and the privileges that the user lacks for only that table.
-func (t *planner) inspectTarget(ctx context.Context, name string) (tgt *target, own []privilege, err error) {
-	if schema, table := t.dialect.split(name); !t.existing[strings.ToLower(table)] {
+func (t *planner) inspectTarget(ctx context.Context, name string) (tgt *sqldb.Table, own []sqldb.Privilege, err error) {
+	if schema, table := t.dialect.Split(name); !t.existing[strings.ToLower(table)] {
 		if t.checked[schema] {
 			return nil, nil, nil
 		}
 		t.checked[schema] = true
 	}
-	missing, err := t.db.privileges(ctx, name, false)
+	missing, err := t.db.Privileges(ctx, name, false)
 	if err != nil {
 		return nil, nil, t.failure("read privileges", err)
 	}
 	for _, p := range missing {
-		if p.ofTable {
+		if p.OfTable {
 			own = append(own, p)
 		} else if !slices.Contains(t.missing, p) {
 			t.missing = append(t.missing, p)
 		}
 	}
-	if tgt, err = t.schema.readTarget(ctx, name); t.db.causeOf(err) == denied { // a finding names the privilege
+	if tgt, err = t.schema.readTarget(ctx, name); t.db.CauseOf(err) == sqldb.Denied { // a finding names the privilege
 		err = nil
 	}
 	return tgt, own, err
@@ -142,7 +143,7 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 	}
 	plan.Name = t.names.streamName(table.Table, table.Topic)
 	src, err := t.names.adaptTable(plan.Name, asDecoded(table.Table, dialect), dialect)
-	if refuse(cmp.Or(err, t.dialect.checkTable(plan.Name))); len(plan.Findings) > 0 {
+	if refuse(cmp.Or(err, t.dialect.CheckTable(plan.Name))); len(plan.Findings) > 0 {
 		return nil
 	}
 	tgt, missing, err := t.inspectTarget(ctx, plan.Name)
@@ -159,7 +160,7 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 		}
 		plan.Findings = append(plan.Findings, found...)
 		refuse(t.checkExisting(ctx, tgt, src))
-	} else if tgt = (&target{}); t.policy.Create {
+	} else if tgt = (&sqldb.Table{}); t.policy.Create {
 		_, err := t.schema.createSQL(plan.Name, src, false)
 		refuse(err)
 	} else {
@@ -172,7 +173,7 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 }
 
 // checkExisting returns why an existing table cannot take the source's rows.
-func (t *planner) checkExisting(ctx context.Context, tgt *target, src *record.Table) error {
+func (t *planner) checkExisting(ctx context.Context, tgt *sqldb.Table, src *record.Table) error {
 	planned := *src
 	if designed, _ := t.schema.isDesigned(ctx, tgt); designed { // a finding names a missing privilege
 		if err := t.schema.checkKeyOf(ctx, tgt, src); err != nil {
@@ -201,14 +202,14 @@ func asDecoded(src *record.Table, dialect string) *record.Table {
 
 // planColumn describes the target of a source's column, which is src.Columns[at] after adaptTable.
 func (t *planner) planColumn(
-	tgt *target, c *record.Column, src *record.Table, at int, dialect string,
+	tgt *sqldb.Table, c *record.Column, src *record.Table, at int, dialect string,
 ) connectors.ColumnPlan {
 	inKey := slices.Contains(src.Key, at)
-	typ, _ := t.dialect.typeOf(&src.Columns[at], inKey) // the table's finding has the error
+	typ, _ := t.dialect.TypeOf(&src.Columns[at], inKey) // the table's finding has the error
 	required := inKey
-	if to := tgt.column(src.Columns[at].Name); to != nil {
-		wide, grows := wider(t.traits, to.text, typ)
-		if typ, required = to.text, notNull(to); grows && t.policy.Evolve {
+	if to := tgt.Column(src.Columns[at].Name); to != nil {
+		wide, grows := sqldb.Wider(t.traits, to.Text, typ)
+		if typ, required = to.Text, sqldb.NotNull(to); grows && t.policy.Evolve {
 			typ = wide
 		}
 	}
@@ -216,12 +217,12 @@ func (t *planner) planColumn(
 	from, to := tables.ParseType(c.Type), tables.ParseType(typ)
 	switch nested := strings.HasSuffix(from.Base, "[]") || strings.HasSuffix(from.Base, "hstore"); {
 	case c.Name == t.following.Shard: // no loss: the source fills it with table names
-	case nested && t.traits.ladder[to.Base].kind == "text":
+	case nested && t.traits.Ladder[to.Base].Kind == "text":
 		plan.Loss = "the values become JSON text"
 	default:
-		plan.Loss = t.dialect.loss(mapping{
-			source: dialect, from: from, to: to, inKey: inKey, required: required,
-			zeroDates: t.v.String(ZeroDates) == "null", nulBytes: t.v.String(tables.NULBytes) == "replace",
+		plan.Loss = t.dialect.Loss(sqldb.Mapping{
+			Source: dialect, From: from, To: to, InKey: inKey, Required: required,
+			ZeroDates: t.v.String(ZeroDates) == "null", NulBytes: t.v.String(tables.NULBytes) == "replace",
 		})
 	}
 	return plan

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // phase is how far a partition is in a reload or a drop. Its values are stored.
@@ -116,7 +117,7 @@ func parsePosition(table, partition, state string) (*follow.State, error) {
 // event's table in all partitions, and writes them in the event's transaction.
 type positionStore struct {
 	*session
-	tx transaction
+	tx sqldb.Transaction
 	// source identifies the table. A router can send several tables to one topic.
 	topic, source, origin string
 	// stored has the JSON of each state by its key, and states the result.
@@ -133,7 +134,7 @@ func (p *positionStore) Identify(_ *connectors.TableEvent, tp connectors.TopicPa
 
 // Load implements follow.Store.
 func (p *positionStore) Load(ctx context.Context) (states []*follow.State, err error) {
-	rows, err := p.tx.query(ctx, "SELECT concat(kpartition), state FROM "+p.dialect.quote(p.statesTable())+
+	rows, err := p.tx.Query(ctx, "SELECT concat(kpartition), state FROM "+p.dialect.Quote(p.statesTable())+
 		ofTablePositions, p.tc.Connector, p.topic, p.source)
 	for _, row := range rows {
 		if err := p.remember(row[0], row[1]); err != nil {
@@ -154,18 +155,18 @@ func (p *positionStore) remember(key, state string) (err error) {
 
 // Save implements follow.Store.
 func (p *positionStore) Save(ctx context.Context, states ...*follow.State) error {
-	table, where := p.dialect.quote(p.statesTable()), ofTablePositions+" AND kpartition=?"
+	table, where := p.dialect.Quote(p.statesTable()), ofTablePositions+" AND kpartition=?"
 	for _, s := range states {
 		state, err := json.Marshal(positionOf(s))
 		values := []any{s.Target, string(state), p.tc.Connector, p.topic, p.source, s.Partition}
 		switch old, had := p.stored[s.Key]; {
 		case err != nil || old == string(state):
 		case s.Target == "":
-			err = p.tx.exec(ctx, "DELETE FROM "+table+where, values[2:]...)
+			err = p.tx.Exec(ctx, "DELETE FROM "+table+where, values[2:]...)
 		case had:
-			err = p.tx.exec(ctx, "UPDATE "+table+" SET target=?, state=?"+where, values...)
+			err = p.tx.Exec(ctx, "UPDATE "+table+" SET target=?, state=?"+where, values...)
 		default:
-			err = p.tx.exec(ctx, "INSERT INTO "+table+" (target, state, connector, topic, source, kpartition) "+
+			err = p.tx.Exec(ctx, "INSERT INTO "+table+" (target, state, connector, topic, source, kpartition) "+
 				"VALUES (?,?,?,?,?,?)", values...)
 		}
 		if err != nil { // the transaction is lost

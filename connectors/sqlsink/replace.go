@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // replacer replaces and counts the values that the target cannot store, and reports text that a column rewrites.
@@ -32,52 +33,52 @@ func newReplacer(s *schema) *replacer {
 }
 
 // watches returns the fields of a shape whose values replaceValues must look at.
-func (t *replacer) watches(s *shape) []field {
-	if s.watched != nil {
-		return s.watched
+func (t *replacer) watches(s *sqldb.Shape) []sqldb.Field {
+	if s.Watched != nil {
+		return s.Watched
 	}
-	s.watched = []field{}
-	for _, f := range s.fields {
-		zero := t.zeroDates && f.to.times == moments
-		nul := t.nulBytes && (textual(f.to) || f.to.typ.Base == "jsonb")
-		if t.traits.strictValues && (zero || nul || t.widensClock(f)) || rewritesText(f) {
-			s.watched = append(s.watched, f)
+	s.Watched = []sqldb.Field{}
+	for _, f := range s.Fields {
+		zero := t.zeroDates && f.To.Times == sqldb.Moments
+		nul := t.nulBytes && (sqldb.Textual(f.To) || f.To.Type.Base == "jsonb")
+		if t.traits.StrictValues && (zero || nul || t.widensClock(f)) || rewritesText(f) {
+			s.Watched = append(s.Watched, f)
 		}
 	}
-	return s.watched
+	return s.Watched
 }
 
 // widensClock reports whether a column becomes an interval for a TIME of MySQL that is no time of day.
-func (t *replacer) widensClock(f field) bool {
-	return t.onStream && t.policy.Evolve && f.from.Family == record.FamilyTime &&
-		f.to.typ.Base == "time without time zone"
+func (t *replacer) widensClock(f sqldb.Field) bool {
+	return t.onStream && t.policy.Evolve && f.From.Family == record.FamilyTime &&
+		f.To.Type.Base == "time without time zone"
 }
 
 // rewritesText reports whether a column parses the source's text, and prints it in a form of its own.
-func rewritesText(f field) bool {
-	base := f.to.typ.Base
-	parses := base == "uuid" || base == "jsonb" || base == "json" && f.to.cast == "" // PostgreSQL's json keeps the text
-	return parses && (tables.DeclaredText(f.from) || f.from.Type == verbatimJSON)
+func rewritesText(f sqldb.Field) bool {
+	base := f.To.Type.Base
+	parses := base == "uuid" || base == "jsonb" || base == "json" && f.To.Cast == "" // PostgreSQL's json keeps the text
+	return parses && (tables.DeclaredText(f.From) || f.From.Type == verbatimJSON)
 }
 
 // replaceValues gives c rows that the target can store. The record's own rows stay as they are.
-func (t *replacer) replaceValues(ctx context.Context, tgt *target, s *shape, c *record.ChangeEvent) error {
+func (t *replacer) replaceValues(ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape, c *record.ChangeEvent) error {
 	var uncounted replaced
 	for _, f := range t.watches(s) {
-		if t.traits.strictValues {
+		if t.traits.StrictValues {
 			c.Before, c.After = t.replaceValue(f, c.Before, &uncounted), t.replaceValue(f, c.After, &t.counts.uncommitted)
 		}
-		if f.at >= len(c.After) || c.After[f.at].Kind != record.KindText {
+		if f.At >= len(c.After) || c.After[f.At].Kind != record.KindText {
 			continue
 		}
-		switch text := c.After[f.at].B; {
-		case f.to.times == clocks && !timeOfDay(text):
-			if err := t.schema.widenColumn(ctx, tgt, f.to, "interval"); err != nil {
-				return tables.OfTable(tgt.name, err)
+		switch text := c.After[f.At].B; {
+		case f.To.Times == sqldb.Clocks && !sqldb.TimeOfDay(text):
+			if err := t.schema.widenColumn(ctx, tgt, f.To, "interval"); err != nil {
+				return tables.OfTable(tgt.Name, err)
 			}
-		case !f.to.rounds && rewritesText(f) && !unchangedText.Match(text):
-			f.to.rounds = true
-			t.reportRewritten(tgt, f.to)
+		case !f.To.Rounds && rewritesText(f) && !unchangedText.Match(text):
+			f.To.Rounds = true
+			t.reportRewritten(tgt, f.To)
 		}
 	}
 	return nil
@@ -89,11 +90,11 @@ var unchangedText = regexp.MustCompile(`^([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{
 // rewrittenMax bounds the reported columns (I8).
 const rewrittenMax = 1000
 
-func (t *replacer) reportRewritten(tgt *target, c *column) {
+func (t *replacer) reportRewritten(tgt *sqldb.Table, c *sqldb.Column) {
 	f := connectors.Finding{
-		Code: connectors.CodeValuesChanged, Table: tgt.name,
+		Code: connectors.CodeValuesChanged, Table: tgt.Name,
 		Message: fmt.Sprintf("Column %s of table %s is %s, which does not keep the spelling of the source's text.",
-			c.name, tgt.name, c.text),
+			c.Name, tgt.Name, c.Text),
 		Fix: "Make the column text, or set " + tables.Rounding + "=true to accept this.",
 	}
 	accepted := t.v.IsSet(tables.Rounding) && t.v.Bool(tables.Rounding)
@@ -104,13 +105,13 @@ func (t *replacer) reportRewritten(tgt *target, c *column) {
 }
 
 // replaceValue returns the row, or a copy with a replacement for the field's value.
-func (t *replacer) replaceValue(f field, row record.Row, count *replaced) record.Row {
-	if f.at >= len(row) {
+func (t *replacer) replaceValue(f sqldb.Field, row record.Row, count *replaced) record.Row {
+	if f.At >= len(row) {
 		return row
 	}
-	d := row[f.at]
+	d := row[f.At]
 	switch {
-	case f.to.times == moments:
+	case f.To.Times == sqldb.Moments:
 		var ok bool
 		if d, ok = t.zeroDateFor(f, d); !ok {
 			return row
@@ -118,8 +119,8 @@ func (t *replacer) replaceValue(f field, row record.Row, count *replaced) record
 		count.zeroDates++
 	case !t.nulBytes || d.Kind != record.KindText:
 		return row
-	case f.to.typ.Base == "jsonb" && bytes.Contains(d.B, []byte(`\u0000`)):
-		if d.B = []byte(jsonNULs.Replace(string(d.B))); d.Equal(row[f.at]) {
+	case f.To.Type.Base == "jsonb" && bytes.Contains(d.B, []byte(`\u0000`)):
+		if d.B = []byte(jsonNULs.Replace(string(d.B))); d.Equal(row[f.At]) {
 			return row
 		}
 		count.nulBytes++
@@ -130,7 +131,7 @@ func (t *replacer) replaceValue(f field, row record.Row, count *replaced) record
 		return row
 	}
 	row = slices.Clone(row)
-	row[f.at] = d
+	row[f.At] = d
 	return row
 }
 
@@ -139,14 +140,14 @@ var jsonNULs = strings.NewReplacer(`\\`, `\\`, `\u0000`, `\ufffd`)
 
 // zeroDateFor returns the replacement of a zero date. On a stream topic, a column that needs a value gets -infinity. In
 // a key that stands only for 0000-00-00, so that keys stay distinct.
-func (t *replacer) zeroDateFor(f field, d record.Datum) (record.Datum, bool) {
-	zero := d.Kind == record.KindText && zeroDated(d.B) && plainMoment(d.B) ||
-		d.Kind == record.KindInt && d.Int() == 0 && f.from.Family == record.FamilyTimestamp && !tables.Zoned(f.from)
+func (t *replacer) zeroDateFor(f sqldb.Field, d record.Datum) (record.Datum, bool) {
+	zero := d.Kind == record.KindText && sqldb.ZeroDated(d.B) && sqldb.PlainMoment(d.B) ||
+		d.Kind == record.KindInt && d.Int() == 0 && f.From.Family == record.FamilyTimestamp && !tables.Zoned(f.From)
 	switch {
 	case !zero:
 		return d, false
-	case !notNull(f.to):
+	case !sqldb.NotNull(f.To):
 		return record.Null(), true
 	}
-	return record.Text([]byte("-infinity")), t.onStream && (!f.to.key || len(bytes.Trim(d.B, "0-:. ")) == 0)
+	return record.Text([]byte("-infinity")), t.onStream && (!f.To.Key || len(bytes.Trim(d.B, "0-:. ")) == 0)
 }

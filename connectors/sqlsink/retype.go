@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // retyper changes the types and the key of a table in place.
@@ -29,8 +30,8 @@ func (t *tableEditor) Convert(ctx context.Context, table string, c follow.Conver
 	}
 	r := retyper{t, table, c}
 	leavesKey := func(at int) bool {
-		to := tgt.column(c.Table.Columns[at].Name)
-		return to != nil && to.key && !slices.Contains(c.Table.Key, at)
+		to := tgt.Column(c.Table.Columns[at].Name)
+		return to != nil && to.Key && !slices.Contains(c.Table.Key, at)
 	}
 	// A former key column may get a type that no key can have.
 	if c.Rekey && (!c.Table.HasKey() || slices.ContainsFunc(c.Columns, leavesKey)) {
@@ -52,7 +53,7 @@ func (t *tableEditor) Convert(ctx context.Context, table string, c follow.Conver
 
 // isInconvertible reports whether the server cannot convert a column's values.
 func (r retyper) isInconvertible(err error) bool {
-	return err != nil && (r.db.judge(err) == refused || r.db.causeOf(err) == noConversion)
+	return err != nil && (r.db.Judge(err) == sqldb.Refused || r.db.CauseOf(err) == sqldb.NoConversion)
 }
 
 func (r retyper) keepsPast() bool { return r.Lossless && r.following.Shape != tables.Mirror }
@@ -63,25 +64,25 @@ func (r retyper) retype(ctx context.Context, name string, at int) error {
 	if err != nil {
 		return err
 	}
-	to, from, keyOf := tgt.column(name), &r.Table.Columns[at], keyed(r.Table, at)
-	typ, err := r.dialect.typeOf(from, keyOf != nil)
-	if err != nil || to == nil || to.generated || to.text == typ {
+	to, from, keyOf := tgt.Column(name), &r.Table.Columns[at], keyed(r.Table, at)
+	typ, err := r.dialect.TypeOf(from, keyOf != nil)
+	if err != nil || to == nil || to.Generated || to.Text == typ {
 		return err
 	}
-	if _, narrower := wider(r.traits, typ, to.text); narrower && r.keepsPast() { // it would round or cut past values
+	if _, narrower := sqldb.Wider(r.traits, typ, to.Text); narrower && r.keepsPast() { // it would round or cut past values
 		return nil
 	}
-	if to.text == "interval" && tables.ParseType(from.Type).Base == "time" {
+	if to.Text == "interval" && tables.ParseType(from.Type).Base == "time" {
 		return nil // the column has a TIME of MySQL that is no time of day
 	}
 	convert := func(typ string) error {
-		return r.alter(ctx, r.table, func() error { return r.db.convertColumn(ctx, r.table, to, typ) })
+		return r.alter(ctx, r.table, func() error { return r.db.ConvertColumn(ctx, r.table, to, typ) })
 	}
 	err = convert(typ)
-	if tight := r.dialect.tight(typ, keyOf); r.db.unfit(err) != "" && tight != typ {
+	if tight := r.dialect.Tight(typ, keyOf); r.db.Unfit(err) != "" && tight != typ {
 		return convert(tight)
 	}
-	if long := r.dialect.outOfRow(typ); r.db.causeOf(err) == rowTooLarge && long != typ && keyOf == nil {
+	if long := r.dialect.OutOfRow(typ); r.db.CauseOf(err) == sqldb.RowTooLarge && long != typ && keyOf == nil {
 		return convert(long)
 	}
 	return err
@@ -93,39 +94,39 @@ func (r retyper) replaceColumn(ctx context.Context, name string, at int) error {
 	if err != nil {
 		return err
 	}
-	old := *tgt.column(name)
+	old := *tgt.Column(name)
 	if hasRows, err := r.HasRows(ctx, r.table, follow.Shard{}); err != nil {
 		return err
 	} else if hasRows {
 		r.differ(r.table, "the target cannot convert the values of column "+name)
 	}
-	if old.key {
+	if old.Key {
 		err = r.dropKey(ctx)
 	}
-	if err = cmp.Or(err, r.relax(ctx, r.table, old.name)); err != nil {
+	if err = cmp.Or(err, r.relax(ctx, r.table, old.Name)); err != nil {
 		return err
 	}
 	if r.keepsPast() {
-		return r.RenameColumn(ctx, r.table, old.name, tables.FreeAsideName(name, tgt.names))
+		return r.RenameColumn(ctx, r.table, old.Name, tables.FreeAsideName(name, tgt.Names))
 	}
 	// The column keeps its indexes and views, unless the server refuses the type for them too.
-	if err := r.Fill(ctx, r.table, &record.Column{Name: old.name}, follow.Shard{}); err != nil {
+	if err := r.Fill(ctx, r.table, &record.Column{Name: old.Name}, follow.Shard{}); err != nil {
 		return err
 	}
 	if err := r.retype(ctx, name, at); !r.isInconvertible(err) {
 		return err
 	}
-	typ, _ := r.dialect.typeOf(&r.Table.Columns[at], false)
-	quoted := r.dialect.column(old.name)
+	typ, _ := r.dialect.TypeOf(&r.Table.Columns[at], false)
+	quoted := r.dialect.Column(old.Name)
 	return r.alterTable(ctx, r.table, "DROP COLUMN "+quoted+", ADD COLUMN "+quoted+" "+typ)
 }
 
 func (r retyper) dropKey(ctx context.Context) error {
 	tgt, err := r.schema.presentTarget(ctx, r.table)
-	if err != nil || len(tgt.key) == 0 {
+	if err != nil || len(tgt.Key) == 0 {
 		return err
 	}
-	clauses, err := r.db.dropKeyClauses(ctx, tgt)
+	clauses, err := r.db.DropKeyClauses(ctx, tgt)
 	if err != nil {
 		return r.failure("read the key of "+r.table, err)
 	}
@@ -137,10 +138,10 @@ func (r retyper) dropKey(ctx context.Context) error {
 func (r retyper) changeKey(ctx context.Context) (misfit bool, err error) {
 	src := r.Table
 	tgt, err := r.schema.presentTarget(ctx, r.table)
-	if err != nil || !src.HasKey() || tgt.hasKeyOf(src) && !tgt.read[0].loose {
+	if err != nil || !src.HasKey() || tgt.HasKeyOf(src) && !tgt.Columns[0].Loose {
 		return false, err
 	}
-	if !r.Rekey || len(tgt.key) == 0 {
+	if !r.Rekey || len(tgt.Key) == 0 {
 		if err := r.schema.checkKeyOf(ctx, tgt, src); err == nil || !isMisfit(err) {
 			return false, err
 		}
@@ -150,15 +151,15 @@ func (r retyper) changeKey(ctx context.Context) (misfit bool, err error) {
 	if _, err := r.schema.fit(ctx, tgt, columns); err != nil {
 		return false, err
 	}
-	clauses := r.dialect.addKeyClauses(tgt, src, tgt.keySpelling(src))
-	if len(tgt.key) > 0 {
-		drop, err := r.db.dropKeyClauses(ctx, tgt)
+	clauses := r.dialect.AddKeyClauses(tgt, src, tgt.KeySpelling(src))
+	if len(tgt.Key) > 0 {
+		drop, err := r.db.DropKeyClauses(ctx, tgt)
 		if err != nil {
 			return false, r.failure("read the key of "+r.table, err)
 		}
 		clauses = drop + ", " + clauses
 	}
-	if err := r.alterTable(ctx, r.table, clauses); err == nil || r.db.judge(err) != refused {
+	if err := r.alterTable(ctx, r.table, clauses); err == nil || r.db.Judge(err) != sqldb.Refused {
 		return false, err
 	}
 	if r.Lossless {

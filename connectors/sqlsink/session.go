@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // session is a task's config and its connection.
@@ -17,12 +18,12 @@ type session struct {
 	v         configdef.Values
 	policy    tables.Policy
 	following tables.Following
-	mode      action
-	dialect   dialect
-	traits    *traits
+	mode      sqldb.Action
+	dialect   sqldb.Dialect
+	traits    *sqldb.Traits
 	sql       sqlText
-	connector connector
-	db        database
+	connector sqldb.Connector
+	db        sqldb.Database
 }
 
 // newSession reads the config and logs in.
@@ -37,9 +38,9 @@ func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error
 	}
 	t := &session{
 		tc: tc, v: v, policy: policyOf(v), following: tables.FollowingOf(tc.Config), mode: actions[v.String(InsertMode)],
-		dialect: d, traits: d.traits(), sql: sqlText{d, v.String(ZeroDates) == "null"}, connector: c,
+		dialect: d, traits: d.Traits(), sql: sqlText{d, v.String(ZeroDates) == "null"}, connector: c,
 	}
-	t.db, err = c.connect(ctx)
+	t.db, err = c.Connect(ctx)
 	return t, err
 }
 
@@ -51,8 +52,8 @@ func inspect(ctx context.Context, config map[string]string) (*session, error) {
 
 // besideOffsets returns the name of a table of the sink's own, in the schema of the offsets.
 func (t *session) besideOffsets(name string) string {
-	schema, _ := t.dialect.split(t.v.String(OffsetsTable))
-	return t.dialect.join(schema, name)
+	schema, _ := t.dialect.Split(t.v.String(OffsetsTable))
+	return t.dialect.Join(schema, name)
 }
 
 // statesTable returns the name of the table with the states of copies.
@@ -60,7 +61,7 @@ func (t *session) statesTable() string { return t.besideOffsets("millrace_tables
 
 // serverError is an error of the server's, with what it means.
 type serverError struct {
-	verdict verdict
+	verdict sqldb.Verdict
 	err     error
 }
 
@@ -70,12 +71,12 @@ func (e *serverError) Unwrap() error { return e.err }
 
 // failure says what went wrong with a statement, and whether it may pass.
 func (t *session) failure(what string, err error) error {
-	v := t.db.judge(err)
-	err = &serverError{v, fmt.Errorf("%s: %w", what, t.db.explain(err))}
-	if v == passing {
-		t.db.renew()
+	v := t.db.Judge(err)
+	err = &serverError{v, fmt.Errorf("%s: %w", what, t.db.Explain(err))}
+	if v == sqldb.Passing {
+		t.db.Renew()
 	}
-	if v == passing || v == gaveWay || v == outdated {
+	if v == sqldb.Passing || v == sqldb.GaveWay || v == sqldb.Outdated {
 		return connectors.Retriable(err)
 	}
 	return err
@@ -99,7 +100,7 @@ func (t *session) moved() {
 // lasts reports whether a retry cannot help against err.
 func lasts(err error) bool {
 	se, ok := errors.AsType[*serverError](err)
-	return !ok || se.verdict != passing && se.verdict != gaveWay
+	return !ok || se.verdict != sqldb.Passing && se.verdict != sqldb.GaveWay
 }
 
 // isLasting reports whether a retry cannot help against an error.
@@ -109,7 +110,7 @@ func isLasting(ctx context.Context, err error) bool {
 
 // lockDDL waits for a statement of a killed task, which the server may still run.
 func (t *session) lockDDL(ctx context.Context) error {
-	locked, err := t.db.lock(ctx, t.tc.Connector)
+	locked, err := t.db.Lock(ctx, t.tc.Connector)
 	if err == nil && !locked {
 		return connectors.Retriable(errors.New("the database still runs a schema change of an earlier task"))
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // sideTable is the table millrace_reload_… of a running reload. It has the keys of the reloaded rows,
@@ -52,8 +53,8 @@ func (s sideTable) create(ctx context.Context, src *record.Table, content follow
 	side, from := sideShape(s.copy, src, content)
 	var selected, key []string
 	for i, at := range from {
-		if to := tgt.column(src.Columns[at].Name); to != nil {
-			selected = append(selected, "t."+s.dialect.column(to.name)+" AS "+s.dialect.column(side.Columns[i].Name))
+		if to := tgt.Column(src.Columns[at].Name); to != nil {
+			selected = append(selected, "t."+s.dialect.Column(to.Name)+" AS "+s.dialect.Column(side.Columns[i].Name))
 		}
 	}
 	for _, at := range side.Key {
@@ -61,9 +62,9 @@ func (s sideTable) create(ctx context.Context, src *record.Table, content follow
 	}
 	// The outer join keeps MySQL from copying NOT NULL.
 	err = s.createAs(ctx, s.name, "SELECT "+strings.Join(selected, ",")+" FROM (SELECT 1) one LEFT JOIN "+
-		s.dialect.quote(tgt.name)+" t ON false LIMIT 0")
+		s.dialect.Quote(tgt.Name)+" t ON false LIMIT 0")
 	if err == nil && len(key) > 0 {
-		err = s.alterTable(ctx, s.name, s.dialect.addKeyClauses(tgt, src, key))
+		err = s.alterTable(ctx, s.name, s.dialect.AddKeyClauses(tgt, src, key))
 	}
 	return err
 }
@@ -86,7 +87,7 @@ func (s sideTable) convert(ctx context.Context, c follow.Conversion) (fits bool,
 
 // apply sweeps or replaces the target's rows, and reports whether the table exists. It can be repeated.
 func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Stale) (found bool, err error) {
-	c, q := s.copy, s.dialect.quote
+	c, q := s.copy, s.dialect.Quote
 	tgt, err := s.schema.presentTarget(ctx, c.Target)
 	if err != nil {
 		return false, err
@@ -100,17 +101,17 @@ func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Sta
 		return true, err
 	}
 	var columns, values, equal []string
-	for _, from := range side.names {
+	for _, from := range side.Names {
 		name := from
 		for _, known := range c.Layout.Columns {
 			if sideColumn(c, known.Name) == from {
 				name = known.Name
 			}
 		}
-		to, own := tgt.column(name), q(c.Target)+"."+s.dialect.column(tgt.spelling(name))
-		equal = append(equal, "millrace_mark."+s.dialect.column(from)+"="+own)
-		if to != nil && !to.generated {
-			columns, values = append(columns, to.name), append(values, from)
+		to, own := tgt.Column(name), q(c.Target)+"."+s.dialect.Column(tgt.Spelling(name))
+		equal = append(equal, "millrace_mark."+s.dialect.Column(from)+"="+own)
+		if to != nil && !to.Generated {
+			columns, values = append(columns, to.Name), append(values, from)
 		}
 	}
 	stale := s.sql.inShard(rows.Shard)
@@ -118,7 +119,7 @@ func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Sta
 		stale += " AND NOT EXISTS (SELECT 1 FROM " + q(s.name) + " millrace_mark WHERE " + strings.Join(equal, " AND ") + ")"
 	}
 	if err = s.retire(ctx, c.Target, stale, rows.TimeUS); err == nil && c.Side() == follow.SideRows {
-		_, err = s.run.exec(ctx, c.Target, s.sql.insertInto(c.Target, columns)+" SELECT "+columnList(s.dialect, values)+
+		_, err = s.run.exec(ctx, c.Target, s.sql.insertInto(c.Target, columns)+" SELECT "+sqldb.ColumnList(s.dialect, values)+
 			" FROM "+q(s.name))
 	}
 	return true, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // slice is a part of a batch with a transaction of its own (parallel.go). It shares nothing that it changes.
@@ -26,7 +27,7 @@ type slice struct {
 }
 
 // slices cuts the batch into a slice for each connection, or fewer. The rows of one message stay together.
-func (t *topicSink) slices(connections []database) (list []*slice) {
+func (t *topicSink) slices(connections []sqldb.Database) (list []*slice) {
 	if len(connections) < 2 {
 		return nil
 	}
@@ -75,7 +76,7 @@ func (t *topicSink) offsetsAfter(records []record.Record) map[connectors.TopicPa
 // add takes over a table's last change of each key among its records, which end before to.
 func (s *slice) add(p *pending, to int) {
 	at := func(index int) int {
-		i, _ := slices.BinarySearchFunc(p.changes, index, func(c change, index int) int { return c.index - index })
+		i, _ := slices.BinarySearchFunc(p.changes, index, func(c sqldb.Change, index int) int { return c.Index - index })
 		return i
 	}
 	changes := p.changes[at(s.from):at(to)]
@@ -89,37 +90,37 @@ func (s *slice) add(p *pending, to int) {
 		early.changes = changes
 		return
 	}
-	early.changes = make([]change, 0, len(changes))
+	early.changes = make([]sqldb.Change, 0, len(changes))
 	inOrder := false
 	for _, c := range changes {
-		if c.until > 0 && c.until < to {
+		if c.Until > 0 && c.Until < to {
 			continue // replaced within the slice
 		}
-		if c.until = 0; c.since >= s.from {
+		if c.Until = 0; c.Since >= s.from {
 			early.changes = append(early.changes, c)
 			continue
 		}
-		c.fresh = false
+		c.Fresh = false
 		late.changes = append(late.changes, c)
 		// To the server, 'a' and 'A' may be one key. Then the delete of one must not follow the insert of the other.
-		inOrder = inOrder || c.row == nil && !integers(c.shape.keys)
+		inOrder = inOrder || c.Row == nil && !integers(c.Shape.Keys)
 	}
 	if inOrder {
 		early.changes, late.changes = nil, append(early.changes, late.changes...)
 	}
 }
 
-func integers(keys []field) bool {
-	return !slices.ContainsFunc(keys, func(f field) bool { return f.to.kind != "whole" || isDecimal(f.to.typ) })
+func integers(keys []sqldb.Field) bool {
+	return !slices.ContainsFunc(keys, func(f sqldb.Field) bool { return f.To.Kind != "whole" || sqldb.IsDecimal(f.To.Type) })
 }
 
 // teach hands the slice's guesses on to the tables. Those of a table's first slice count, unless a later one has learnt
 // to wait longer.
 func (s *slice) teach(tables map[string]*pending) {
 	for _, p := range s.early {
-		table := tables[p.t.name]
-		if table.changes[0].index >= s.from || p.t.waits() > table.t.waits() {
-			table.t.guesses = p.t.guesses
+		table := tables[p.t.Name]
+		if table.changes[0].Index >= s.from || p.t.Waits() > table.t.Waits() {
+			table.t.Guesses = p.t.Guesses
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
@@ -188,7 +189,7 @@ func policyOf(v configdef.Values) tables.Policy {
 	return tables.Policy{Create: v.Bool(AutoCreate), Evolve: v.Bool(AutoEvolve)}
 }
 
-var actions = map[string]action{"upsert": doUpsert, "insert": doInsert, "update": doUpdate}
+var actions = map[string]sqldb.Action{"upsert": sqldb.DoUpsert, "insert": sqldb.DoInsert, "update": sqldb.DoUpdate}
 
 func init() {
 	for class, doc := range map[string]string{
@@ -213,15 +214,15 @@ func checkURL(text string) error {
 	if strings.Contains(text, "${") {
 		return nil // a reference; looked at once it is resolved
 	}
-	_, _, err := parseURL(text, settings{})
+	_, _, err := parseURL(text, sqldb.Settings{})
 	return err
 }
 
-func address(v configdef.Values) (dialect, connector, error) {
-	d, c, err := parseURL(v.String(URL), settings{
-		user: v.String(User), password: v.String(Password), access: dbaccess.From(v),
-		sslMode: v.String(SSLMode), sslCA: v.String(SSLCA), sslCert: v.String(SSLCert), sslKey: v.String(SSLKey),
-		zeroNull: v.String(ZeroDates) == "null",
+func address(v configdef.Values) (sqldb.Dialect, sqldb.Connector, error) {
+	d, c, err := parseURL(v.String(URL), sqldb.Settings{
+		User: v.String(User), Password: v.String(Password), Access: dbaccess.From(v),
+		SSLMode: v.String(SSLMode), SSLCA: v.String(SSLCA), SSLCert: v.String(SSLCert), SSLKey: v.String(SSLKey),
+		ZeroNull: v.String(ZeroDates) == "null",
 	})
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", URL, err)
@@ -238,10 +239,10 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	shown := "[hidden]"
 	_, c, err := address(v)
 	if err == nil {
-		shown = c.shown()
-		var db database
-		if db, err = c.connect(ctx); err == nil {
-			_ = db.close()
+		shown = c.Shown()
+		var db sqldb.Database
+		if db, err = c.Connect(ctx); err == nil {
+			_ = db.Close()
 			return nil
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // copyDetails are the follow.State.Details of a stream's table.
@@ -29,7 +30,7 @@ func detailsOf(s *follow.State) *copyDetails { return s.Details.(*copyDetails) }
 
 // newCopy returns the empty state of a source's table.
 func newCopy(d copyDetails) *follow.State {
-	return &follow.State{Key: shortHash(d.Connector, d.ID), ID: d.Connector + "/" + d.ID, Details: &d}
+	return &follow.State{Key: sqldb.ShortHash(d.Connector, d.ID), ID: d.Connector + "/" + d.ID, Details: &d}
 }
 
 // storedCopy is the stored form of a stream's table. Fields are only added, so that a task can move
@@ -125,7 +126,7 @@ func (c *storedCopy) state() *follow.State {
 
 // sideTableOf returns the name of the side table of a stream's table.
 func (t *session) sideTableOf(d *copyDetails) string {
-	return t.besideOffsets("millrace_reload_" + shortHash(t.tc.Connector, d.Connector, d.ID))
+	return t.besideOffsets("millrace_reload_" + sqldb.ShortHash(t.tc.Connector, d.Connector, d.ID))
 }
 
 // shardOf selects the rows of a stream's table.

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // stream writes stream topics. Their records come in commit order, and the source has checked them.
@@ -30,7 +31,7 @@ type stream struct {
 
 // newStream continues with the parts of a task that has read no record yet.
 func newStream(ctx context.Context, t *topicSink) (*stream, error) {
-	db, err := t.db.forStream(ctx)
+	db, err := t.db.ForStream(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 			return nil
 		}
 		se, server := errors.AsType[*serverError](err)
-		brief := errors.Is(err, errWriteAgain) || server && (se.verdict == gaveWay || se.verdict == outdated)
+		brief := errors.Is(err, errWriteAgain) || server && (se.verdict == sqldb.GaveWay || se.verdict == sqldb.Outdated)
 		again := brief && connectors.IsRetriable(err) && !s.txn.staged && attempt < flushes
 		if err = s.abort(ctx, err); !again {
 			return err
@@ -91,10 +92,10 @@ func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 func (s *stream) follow(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (found *connectors.Finding, err error) {
-	defer s.db.unlock()
+	defer s.db.Unlock()
 	defer s.keepMoving()()
 	tp := partitionOf(sample)
-	if s.offsets.next[tp], s.txn.inEvent = sample.Offset, true; !s.traits.commitsAtDDL {
+	if s.offsets.next[tp], s.txn.inEvent = sample.Offset, true; !s.traits.CommitsAtDDL {
 		s.offsets.next[tp]++
 		err = s.txn.begin(ctx)
 	}
@@ -105,7 +106,7 @@ func (s *stream) follow(
 	s.forgetRoutes()
 	if te, ok := errors.AsType[*tables.TableError](err); ok && !connectors.IsRetriable(err) {
 		err = s.txn.tableError(te.Table, err)
-	} else if se, ok := errors.AsType[*serverError](err); ok && se.verdict == outdated {
+	} else if se, ok := errors.AsType[*serverError](err); ok && se.verdict == sqldb.Outdated {
 		err = s.txn.tableError(e.Name, err)
 	}
 	if s.txn.staged = true; err == nil && !e.Within {

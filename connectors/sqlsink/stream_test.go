@@ -234,7 +234,7 @@ func streamLimits(t *testing.T, s server) {
 		f.load(a, rows...)
 		f.load(b, b.insert("k", record.Bytes([]byte{255})))
 	}
-	f.want("SELECT COUNT(*) FROM "+f.task.dialect.quote(f.task.topics.names.streamName(a.Table, "")), "5")
+	f.want("SELECT COUNT(*) FROM "+f.task.dialect.Quote(f.task.topics.names.streamName(a.Table, "")), "5")
 }
 
 func streamAdoption(t *testing.T, s server) {
@@ -253,7 +253,7 @@ func streamAdoption(t *testing.T, s server) {
 	first.wantTables("millrace_reload%", "0")
 	first.want("SELECT connector FROM millrace_tables WHERE target='adopted'", "second")
 
-	first.must(second.task.db.define(t.Context(), "CREATE TABLE precious (id int)"))
+	first.must(second.task.db.Define(t.Context(), "CREATE TABLE precious (id int)"))
 	s.exec(t, "INSERT INTO precious VALUES (1)")
 	own := declare("b", "precious", "1 *id int")
 	if !ofTable(second.tryEvent(connectors.TableReloadBegun, own, "r")) {

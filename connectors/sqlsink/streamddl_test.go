@@ -108,7 +108,7 @@ func streamTables(t *testing.T, s server) {
 	}
 	b.Database = "far"
 	f.describe(b, twin)
-	f.want("SELECT * FROM "+f.task.dialect.quote("far.kept"), "x")
+	f.want("SELECT * FROM "+f.task.dialect.Quote("far.kept"), "x")
 }
 
 func streamShards(t *testing.T, s server) {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -37,7 +38,7 @@ type feed struct {
 // limited returns the server with a new user, who has only the privileges in the guide.
 func (s server) limited(t *testing.T) (_ server, user string) {
 	u, _ := url.Parse(s.url)
-	user = "u" + shortHash(testkit.UniqueName("user"))
+	user = "u" + sqldb.ShortHash(testkit.UniqueName("user"))
 	undo := "DROP USER " + user
 	if s.kind == "postgres" {
 		undo = "DROP OWNED BY " + user + " CASCADE; " + undo

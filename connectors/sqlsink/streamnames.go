@@ -7,28 +7,29 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // ColumnName returns the name that a column of a stream topic has in PostgreSQL or MySQL. It differs from the source's
 // if the target does not allow that name.
 func ColumnName(postgres bool, name string) string {
 	if postgres {
-		return dialects["postgres"].columnName(name)
+		return dialects["postgres"].ColumnName(name)
 	}
-	return dialects["mysql"].columnName(name)
+	return dialects["mysql"].ColumnName(name)
 }
 
 func (t *tableNamer) columnNames(names []string) (out []string) {
 	for _, name := range names {
-		out = append(out, t.dialect.columnName(name))
+		out = append(out, t.dialect.ColumnName(name))
 	}
 	return out
 }
 
 // streamName returns the target of a table of a stream topic.
 func (t *tableNamer) streamName(src *record.Table, topic string) string {
-	schema, table := t.dialect.split(t.name(src, topic))
-	name := t.dialect.join(t.dialect.shorten(schema), t.dialect.shorten(table))
+	schema, table := t.dialect.Split(t.name(src, topic))
+	name := t.dialect.Join(t.dialect.Shorten(schema), t.dialect.Shorten(table))
 	if t.foldsNames {
 		return strings.ToLower(name)
 	}
@@ -52,19 +53,19 @@ func (t *tableNamer) adaptTable(name string, src *record.Table, dialect string) 
 			out.Key = nil
 		}
 	}
-	if !out.HasKey() && (f.Shape != tables.Mirror || !f.Keyless && t.mode != doInsert) {
+	if !out.HasKey() && (f.Shape != tables.Mirror || !f.Keyless && t.mode != sqldb.DoInsert) {
 		return nil, tables.Errorf(name, "table %s.%s has no key: set keyless.mode=reload in the source, or %s=true in "+
 			"a sink with %s=mirror", src.Database, src.Name, tables.KeylessEnabled, tables.TableShape)
 	}
 	for i := range out.Columns {
 		c := &out.Columns[i]
 		c.Guessed = c.Guessed && c.Type != tables.UnboundedText
-		if c.Name = t.dialect.columnName(c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
+		if c.Name = t.dialect.ColumnName(c.Name); dialect == "postgres" && strings.TrimRight(c.Type, "[]") == "json" {
 			c.Type = verbatimJSON + strings.TrimPrefix(c.Type, "json")
 		}
 	}
 	shaped := f.Shape.Table(&out)
-	t.dialect.adapt(shaped, dialect, f.Retype)
+	t.dialect.Adapt(shaped, dialect, f.Retype)
 	return shaped, nil
 }
 

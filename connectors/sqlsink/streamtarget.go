@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // streamTarget is the follow.Target of stream topics.
@@ -95,7 +96,7 @@ func (t *streamTarget) Adapt(
 // digest identifies a description. Its form is stored.
 func (t *streamTarget) digest(table string, e *connectors.TableEvent, layout tables.Layout) string {
 	text, _ := json.Marshal([]any{table, e.Name, e.Origin, layout, definitionOf(e), t.following}) // it has only plain values
-	return shortHash(string(text))
+	return sqldb.ShortHash(string(text))
 }
 
 // Inspect implements follow.Target.
@@ -107,7 +108,7 @@ func (t *streamTarget) Inspect(ctx context.Context, table string) (found follow.
 	if tgt == nil {
 		return found, err
 	}
-	found = follow.Copy{Exists: true, Columns: tgt.names, Keyless: len(tgt.key) == 0}
+	found = follow.Copy{Exists: true, Columns: tgt.Names, Keyless: len(tgt.Key) == 0}
 	found.HasRows, err = t.HasRows(ctx, table, follow.Shard{})
 	defined := func(s *follow.State) bool { return len(s.Layout.Columns) > 0 }
 	if err == nil && !slices.ContainsFunc(t.follower.StatesOf(table), defined) {
@@ -132,7 +133,7 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	}
 	nullable := slices.Concat(s.Layout.Kept, own.relax)
 	for _, c := range def.Columns {
-		if name := t.dialect.columnName(c.Name); !c.NotNull && t.policy.Evolve {
+		if name := t.dialect.ColumnName(c.Name); !c.NotNull && t.policy.Evolve {
 			nullable = append(nullable, cmp.Or(s.Aliases[name], name))
 		}
 	}
@@ -185,11 +186,11 @@ func (t *streamTarget) defineCascades(ctx context.Context, s *follow.State, d fo
 
 // indexColumns creates an index, unless one begins with the first column. Cascades work without it, slowly.
 func (t *streamTarget) indexColumns(ctx context.Context, table string, columns []string) error {
-	if indexed, err := t.db.indexed(ctx, table, columns[0]); err != nil || indexed {
+	if indexed, err := t.db.Indexed(ctx, table, columns[0]); err != nil || indexed {
 		return t.failed("read indexes of "+table, err)
 	}
-	err := t.schema.define(ctx, "CREATE INDEX millrace_fk_"+shortHash(rand.Text())+" ON "+t.dialect.quote(table)+
-		" ("+columnList(t.dialect, columns)+")")
+	err := t.schema.define(ctx, "CREATE INDEX millrace_fk_"+sqldb.ShortHash(rand.Text())+" ON "+t.dialect.Quote(table)+
+		" ("+sqldb.ColumnList(t.dialect, columns)+")")
 	if err = t.failed("index "+table, err); err != nil && lasts(err) {
 		t.tc.Logger.Warn("cascades will read the whole table", "table", table, "err", err)
 		return nil
@@ -199,7 +200,7 @@ func (t *streamTarget) indexColumns(ctx context.Context, table string, columns [
 
 // HasDependents implements follow.Mover.
 func (t *streamTarget) HasDependents(ctx context.Context, table string) (bool, error) {
-	has, err := t.db.hasDependents(ctx, table)
+	has, err := t.db.HasDependents(ctx, table)
 	return has, t.failed("read the objects that depend on "+table, err)
 }
 
@@ -211,18 +212,18 @@ func (t *streamTarget) MoveRows(ctx context.Context, from, to string) error {
 		return err
 	}
 	var columns, values []string
-	for _, name := range old.names {
-		if c := tgt.column(name); c != nil && !c.generated {
-			value := t.dialect.column(name)
-			if c.text != old.column(name).text {
-				value = t.dialect.cast(value, c)
+	for _, name := range old.Names {
+		if c := tgt.Column(name); c != nil && !c.Generated {
+			value := t.dialect.Column(name)
+			if c.Text != old.Column(name).Text {
+				value = t.dialect.Cast(value, c)
 			}
-			columns, values = append(columns, c.name), append(values, value)
+			columns, values = append(columns, c.Name), append(values, value)
 		}
 	}
 	if err = t.Clear(ctx, to); err == nil {
 		_, err = t.tx.exec(ctx, to, t.sql.insertInto(to, columns)+" SELECT "+strings.Join(values, ",")+" FROM "+
-			t.dialect.quote(from))
+			t.dialect.Quote(from))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // PostgreSQL applies an event in one transaction. MySQL commits each DDL statement, so there the sink commits its
@@ -22,7 +23,7 @@ type streamTx struct {
 	offsets *offsetTable
 	copies  *copyStore
 	// tx is the open transaction, or nil. fenced are the offsets that it has stored.
-	tx     transaction
+	tx     sqldb.Transaction
 	fenced map[connectors.TopicPartition]int64
 	// staged means that tx has records or events that the task no longer holds.
 	staged bool
@@ -39,7 +40,7 @@ var errWriteAgain = connectors.Retriable(errors.New("a table had to change first
 // begin opens the transaction unless it is open, and stores the offsets in it. That fences an old task.
 func (s *streamTx) begin(ctx context.Context) error {
 	if s.tx == nil {
-		tx, err := s.db.begin(ctx)
+		tx, err := s.db.Begin(ctx)
 		if err != nil {
 			return connectors.Retriable(s.failure("begin", err))
 		}
@@ -63,9 +64,9 @@ func (s *streamTx) checkpoint(ctx context.Context) error {
 	if err := s.copies.write(ctx, s.tx); err != nil {
 		return err
 	}
-	if err := s.tx.commit(ctx); err != nil {
-		if s.db.foreignKey(err) { // a deferred one
-			err = fmt.Errorf("%w: %s", err, s.db.foreignKeyFix())
+	if err := s.tx.Commit(ctx); err != nil {
+		if s.db.ForeignKey(err) { // a deferred one
+			err = fmt.Errorf("%w: %s", err, s.db.ForeignKeyFix())
 		}
 		// The outcome may be unknown, and a new task reads it from the database.
 		return connectors.Restart(s.failure("cannot commit", err))
@@ -92,7 +93,7 @@ func (s *streamTx) commit(ctx context.Context) error {
 
 func (s *streamTx) rollback() {
 	if s.tx != nil {
-		s.tx.rollback()
+		s.tx.Rollback()
 		s.tx = nil
 	}
 }
@@ -104,7 +105,7 @@ func (s *streamTx) tableError(name string, err error) error {
 		return err
 	}
 	delete(s.schema.tables, name)
-	if se, ok := errors.AsType[*serverError](err); ok && se.verdict == outdated {
+	if se, ok := errors.AsType[*serverError](err); ok && se.verdict == sqldb.Outdated {
 		if s.outdated[name] || s.staged {
 			err = se
 		}
@@ -124,7 +125,7 @@ func (s *streamTx) exec(ctx context.Context, table, statement string) (int64, er
 	if err := s.begin(ctx); err != nil {
 		return 0, err
 	}
-	n, err := s.tx.count(ctx, statement)
+	n, err := s.tx.Count(ctx, statement)
 	s.moved()
 	return n, s.failed("write to "+table, err)
 }
@@ -134,7 +135,7 @@ func (s *streamTx) query(ctx context.Context, table, statement string, args ...a
 	if err := s.begin(ctx); err != nil {
 		return nil, err
 	}
-	rows, err := s.tx.query(ctx, statement, args...)
+	rows, err := s.tx.Query(ctx, statement, args...)
 	return rows, s.failed("read "+table, err)
 }
 
@@ -144,12 +145,12 @@ func (s *streamTx) execAll(ctx context.Context, table string, statements []strin
 		return err
 	}
 	defer s.moved()
-	return s.failed("write to "+table, s.tx.execAll(ctx, statements))
+	return s.failed("write to "+table, s.tx.ExecAll(ctx, statements))
 }
 
 // attempt runs write in a savepoint, and undoes it unless it returns true.
 func (s *streamTx) attempt(ctx context.Context, write func() (keep bool, err error)) (undone bool, err error) {
-	end, err := s.tx.savepoint(ctx)
+	end, err := s.tx.Savepoint(ctx)
 	if err != nil {
 		return false, s.failure("set a savepoint", err)
 	}
@@ -164,7 +165,7 @@ func (s *streamTx) attempt(ctx context.Context, write func() (keep bool, err err
 // beforeDefine ends the transaction if DDL would commit it, or wait for its locks.
 func (s *streamTx) beforeDefine(ctx context.Context) error {
 	switch {
-	case !s.traits.commitsAtDDL:
+	case !s.traits.CommitsAtDDL:
 	case s.inEvent:
 		return s.checkpoint(ctx)
 	case s.tx != nil:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // streamWriter writes the pending changes of stream topics.
@@ -35,9 +36,9 @@ func (s *streamWriter) drain(ctx context.Context) error {
 			err = s.writer.checkDeletes(ctx, name)
 		}
 		if err != nil {
-			return s.txn.blocked(name, &s.changes.batch[p.changes[0].index], err)
+			return s.txn.blocked(name, &s.changes.batch[p.changes[0].Index], err)
 		}
-		p.t.rows, all = min(len(p.changes), len(s.changes.batch)/len(s.changes.order)), append(all, p)
+		p.t.Rows, all = min(len(p.changes), len(s.changes.batch)/len(s.changes.order)), append(all, p)
 	}
 	if s.txn.interrupted {
 		s.txn.interrupted = false
@@ -69,8 +70,8 @@ func (s *streamWriter) drain(ctx context.Context) error {
 
 // pipelines reports whether a table's changes suit writePipelined.
 func (s *streamWriter) pipelines(p *pending) bool {
-	tx, ok := s.txn.tx.(pipeliner)
-	return ok && s.mode == doUpsert && !p.versions && !(p.keyless && p.deletes) && tx.pipelines(p.t, p.changes)
+	tx, ok := s.txn.tx.(sqldb.Pipeliner)
+	return ok && s.mode == sqldb.DoUpsert && !p.versions && !(p.keyless && p.deletes) && tx.Pipelines(p.t, p.changes)
 }
 
 // writePipelined writes tables in one round trip. After an error it halves the list, and writeTable finds the cause.
@@ -78,14 +79,14 @@ func (s *streamWriter) writePipelined(ctx context.Context, list []*pending) erro
 	if len(list) == 0 {
 		return nil
 	}
-	changes := make([]tableChanges, len(list))
+	changes := make([]sqldb.TableChanges, len(list))
 	for i, p := range list {
-		changes[i].table = p.t
-		changes[i].deletes, changes[i].rows = p.split(doUpsert)
+		changes[i].Table = p.t
+		changes[i].Deletes, changes[i].Rows = p.split(sqldb.DoUpsert)
 	}
 	undone, err := s.txn.attempt(ctx, func() (bool, error) {
-		complete, err := s.txn.tx.(pipeliner).sendPipeline(ctx, changes)
-		if v := s.db.judge(err); err != nil && (v == passing || v == gaveWay) {
+		complete, err := s.txn.tx.(sqldb.Pipeliner).SendPipeline(ctx, changes)
+		if v := s.db.Judge(err); err != nil && (v == sqldb.Passing || v == sqldb.GaveWay) {
 			return false, s.failure("write rows", err)
 		}
 		return complete, nil
@@ -106,10 +107,10 @@ func (s *streamWriter) writePipelined(ctx context.Context, list []*pending) erro
 func (s *streamWriter) refit(ctx context.Context, p *pending) (err error) {
 	for i := 0; s.changes.stale && i < len(p.changes) && err == nil; i++ {
 		c := &p.changes[i]
-		if c.row == nil && c.table.HasKey() {
-			c.shape, err = p.t.deletes(c.table)
-		} else if c.shape, err = s.schema.fit(ctx, p.t, c.table); err == nil && c.partial {
-			c.shape = p.t.piece(c.shape, c.row)
+		if c.Row == nil && c.Table.HasKey() {
+			c.Shape, err = p.t.Deletes(c.Table)
+		} else if c.Shape, err = s.schema.fit(ctx, p.t, c.Table); err == nil && c.Partial {
+			c.Shape = p.t.Piece(c.Shape, c.Row)
 		}
 	}
 	return err
@@ -124,7 +125,7 @@ func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 		guilty, err = s.writeKeyless(ctx, p)
 	case p.versions:
 		guilty, err = s.writeVersions(ctx, p)
-	case p.t.read[0].astray && s.mode != doInsert:
+	case p.t.Columns[0].Astray && s.mode != sqldb.DoInsert:
 		guilty, err = s.writeInOrder(ctx, p, p.changes)
 	default:
 		guilty, err = s.writer.write(ctx, s.txn.tx, p)
@@ -132,16 +133,16 @@ func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 	s.moved()
 	if clash := s.firstClash(guilty); err == nil && clash != nil {
 		fix := "drop the constraint or index that the source does not have, or reload the table"
-		if s.db.foreignKey(clash) {
-			fix = s.db.foreignKeyFix()
+		if s.db.ForeignKey(clash) {
+			fix = s.db.ForeignKeyFix()
 		}
 		err = fmt.Errorf("%s: %s", clash.Err.Error(), fix) // in commit order, waiting cannot help
 	}
 	if err == nil && len(guilty) > 0 {
-		err = s.schema.unchanged(ctx, []*target{p.t})
+		err = s.schema.unchanged(ctx, []*sqldb.Table{p.t})
 	}
 	if err != nil {
-		return s.txn.blocked(p.t.name, &s.changes.batch[p.changes[0].index], err)
+		return s.txn.blocked(p.t.Name, &s.changes.batch[p.changes[0].Index], err)
 	}
 	return errors.Join(guilty...)
 }
@@ -149,7 +150,7 @@ func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 // firstClash returns the first record that the server has refused because of another row, or nil.
 func (s *streamWriter) firstClash(guilty []error) *connectors.RecordError {
 	for _, b := range connectors.Blamed(errors.Join(guilty...)) {
-		if s.db.clash(b.Err) {
+		if s.db.Clash(b.Err) {
 			return b
 		}
 	}
@@ -158,18 +159,18 @@ func (s *streamWriter) firstClash(guilty []error) *connectors.RecordError {
 
 // writeInOrder writes consecutive changes of a table with a second unique index. If rows exchange values, the last
 // change of each key is not enough. It then writes each half by itself, down to the source's own order.
-func (s *streamWriter) writeInOrder(ctx context.Context, p *pending, list []change) (guilty []error, err error) {
-	first, last := list[0].index, list[len(list)-1].index
+func (s *streamWriter) writeInOrder(ctx context.Context, p *pending, list []sqldb.Change) (guilty []error, err error) {
+	first, last := list[0].Index, list[len(list)-1].Index
 	part := &pending{t: p.t, deletes: p.deletes, replaced: p.replaced, changes: slices.Clone(list)}
 	for i := range part.changes {
-		if part.changes[i].until > last {
-			part.changes[i].until = 0
+		if part.changes[i].Until > last {
+			part.changes[i].Until = 0
 		}
 	}
 	undone, err := s.txn.attempt(ctx, func() (bool, error) {
 		guilty, err = s.writer.write(ctx, s.txn.tx, part)
 		clash := s.firstClash(guilty)
-		return clash == nil || s.db.foreignKey(clash), err
+		return clash == nil || s.db.ForeignKey(clash), err
 	})
 	if err != nil || !undone {
 		return guilty, err
@@ -180,7 +181,7 @@ func (s *streamWriter) writeInOrder(ctx context.Context, p *pending, list []chan
 		}
 		return s.writer.write(ctx, s.txn.tx, part)
 	}
-	half := slices.IndexFunc(list, func(c change) bool { return c.index > (first+last)/2 })
+	half := slices.IndexFunc(list, func(c sqldb.Change) bool { return c.Index > (first+last)/2 })
 	if guilty, err = s.writeInOrder(ctx, p, list[:half]); err != nil || len(guilty) > 0 {
 		return guilty, err
 	}
@@ -189,20 +190,20 @@ func (s *streamWriter) writeInOrder(ctx context.Context, p *pending, list []chan
 
 // evict deletes the rows that have one of a row's unique values during a reload. The source has the same index, so
 // these rows are from another time, and the reload or a later change brings their present values.
-func (s *streamWriter) evict(ctx context.Context, p *pending, c change) error {
-	if len(p.copies) != 1 || !p.copies[0].Loading() || c.row == nil || s.following.Shape != tables.Mirror {
+func (s *streamWriter) evict(ctx context.Context, p *pending, c sqldb.Change) error {
+	if len(p.copies) != 1 || !p.copies[0].Loading() || c.Row == nil || s.following.Shape != tables.Mirror {
 		return nil
 	}
 	for _, index := range detailsOf(p.copies[0]).Unique {
-		fields := slices.DeleteFunc(slices.Clone(c.shape.fields), func(f field) bool { return !lists(index, f.to.name) })
+		fields := slices.DeleteFunc(slices.Clone(c.Shape.Fields), func(f sqldb.Field) bool { return !lists(index, f.To.Name) })
 		if len(fields) != len(index) || len(index) == 0 {
 			continue
 		}
-		own, errOwn := s.sql.hasKey(c.shape.keys, c.row)
-		indexed, errIndexed := s.sql.hasKey(fields, c.row)
-		exact, err := s.sql.hasValues(fields, c.row)
-		if err = errors.Join(errOwn, errIndexed, err, s.writer.checkDeletes(ctx, p.t.name)); err == nil {
-			_, err = s.txn.exec(ctx, p.t.name, "DELETE FROM "+s.dialect.quote(p.t.name)+" WHERE "+
+		own, errOwn := s.sql.hasKey(c.Shape.Keys, c.Row)
+		indexed, errIndexed := s.sql.hasKey(fields, c.Row)
+		exact, err := s.sql.hasValues(fields, c.Row)
+		if err = errors.Join(errOwn, errIndexed, err, s.writer.checkDeletes(ctx, p.t.Name)); err == nil {
+			_, err = s.txn.exec(ctx, p.t.Name, "DELETE FROM "+s.dialect.Quote(p.t.Name)+" WHERE "+
 				strings.Join([]string{indexed, exact, s.sql.inShard(shardOf(s.session, p.copies[0])), "NOT (" + own + ")"}, " AND "))
 		}
 		if err != nil {

@@ -145,11 +145,11 @@ func (t *task) createStates(ctx context.Context) error {
 		return nil
 	}
 	// A sink whose user may not create tables can use one that exists.
-	columns, err := t.db.columns(ctx, t.statesTable())
+	columns, err := t.db.Columns(ctx, t.statesTable())
 	if len(columns) == 0 && err == nil {
-		err = t.db.define(ctx, t.dialect.createTable(t.statesTable(), []string{
+		err = t.db.Define(ctx, t.dialect.CreateTable(t.statesTable(), []string{
 			"connector varchar(191) NOT NULL", "topic varchar(249) NOT NULL", "source varchar(16) NOT NULL",
-			"kpartition int NOT NULL", "target text NOT NULL", "state " + t.traits.document + " NOT NULL",
+			"kpartition int NOT NULL", "target text NOT NULL", "state " + t.traits.Document + " NOT NULL",
 		}, []string{"connector", "topic", "source", "kpartition"}))
 	}
 	t.hasStates = err == nil
@@ -164,5 +164,5 @@ func (t *task) Close() error {
 	if t.stream != nil {
 		t.stream.txn.rollback()
 	}
-	return errors.Join(t.db.close(), t.topics.parallel.close())
+	return errors.Join(t.db.Close(), t.topics.parallel.close())
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // Each partition of an ordinary topic has its own copy of a table event, and no partition waits for
@@ -51,7 +52,7 @@ func (t *topicEvents) follow(
 		if tp, ok := errors.AsType[notMine](err); ok {
 			return nil, t.offsets.whose(ctx, tp.TopicPartition)
 		}
-		if se, server := errors.AsType[*serverError](err); !server || se.verdict != gaveWay || attempt == flushes {
+		if se, server := errors.AsType[*serverError](err); !server || se.verdict != sqldb.GaveWay || attempt == flushes {
 			return nil, err
 		}
 	}
@@ -70,7 +71,7 @@ func (t *topicEvents) apply(
 		return nil, err
 	}
 	store := &positionStore{
-		session: t.session, tx: tx, topic: tp.Topic, source: shortHash(e.Origin, e.Name), origin: e.Origin,
+		session: t.session, tx: tx, topic: tp.Topic, source: sqldb.ShortHash(e.Origin, e.Name), origin: e.Origin,
 		stored: map[string]string{}, states: map[string]*follow.State{},
 	}
 	target.store = store
@@ -86,7 +87,7 @@ func (t *topicEvents) apply(
 	if err != nil {
 		return nil, err
 	}
-	if err := tx.commit(ctx); err != nil {
+	if err := tx.Commit(ctx); err != nil {
 		// The sink's marks depend on the outcome, and a new task reads them from the database.
 		return nil, connectors.Restart(t.failure("cannot commit", err))
 	}
@@ -103,20 +104,20 @@ func (t *topicEvents) apply(
 
 // begin begins a transaction that sees what others commit meanwhile. end rolls it back unless it is
 // committed. slow allows a statement that reads a whole table.
-func (t *topicEvents) begin(ctx context.Context, slow bool) (tx transaction, end func(), err error) {
+func (t *topicEvents) begin(ctx context.Context, slow bool) (tx sqldb.Transaction, end func(), err error) {
 	db := t.db
-	if c := t.connector.forSweep(); slow && c != nil {
-		if db, err = c.connect(ctx); err != nil {
+	if c := t.connector.ForSweep(); slow && c != nil {
+		if db, err = c.Connect(ctx); err != nil {
 			return nil, nil, err
 		}
 	}
-	tx, err = db.beginSlice(ctx)
+	tx, err = db.BeginSlice(ctx)
 	end = func() {
 		if tx != nil {
-			tx.rollback()
+			tx.Rollback()
 		}
 		if db != t.db {
-			_ = db.close()
+			_ = db.Close()
 		}
 	}
 	if err != nil {
@@ -128,14 +129,14 @@ func (t *topicEvents) begin(ctx context.Context, slow bool) (tx transaction, end
 // lockOffsets stores a partition's next offset, and returns the number of the topic's partitions that
 // the connector reads.
 func (t *topicEvents) lockOffsets(
-	ctx context.Context, tx transaction, tp connectors.TopicPartition, next int64,
+	ctx context.Context, tx sqldb.Transaction, tp connectors.TopicPartition, next int64,
 ) (int, error) {
-	claimed, err := tx.query(ctx, "SELECT topic FROM "+t.dialect.quote(t.v.String(OffsetsTable))+
+	claimed, err := tx.Query(ctx, "SELECT topic FROM "+t.dialect.Quote(t.v.String(OffsetsTable))+
 		" WHERE connector=? AND topic=? ORDER BY kpartition FOR UPDATE", t.tc.Connector, tp.Topic)
 	if err != nil {
 		return 0, t.failure("lock offsets", err)
 	}
-	if mine, err := tx.store(ctx, t.offsets.claim(tp, 0), next); err != nil {
+	if mine, err := tx.Store(ctx, t.offsets.claim(tp, 0), next); err != nil {
 		return 0, t.failure("store offsets", err)
 	} else if !mine {
 		return 0, notMine{tp}
@@ -147,12 +148,12 @@ func (t *topicEvents) lockOffsets(
 // reports whether the connector has read a stream topic instead.
 func (t *topicEvents) restore(ctx context.Context) (isStream bool, err error) {
 	table := t.statesTable()
-	if columns, err := t.db.columns(ctx, table); len(columns) == 0 {
+	if columns, err := t.db.Columns(ctx, table); len(columns) == 0 {
 		return false, t.failed("read columns of "+table, err)
 	}
-	rows, err := t.db.texts(ctx, "SELECT topic, concat(kpartition), state FROM "+t.dialect.quote(table)+
+	rows, err := t.db.Texts(ctx, "SELECT topic, concat(kpartition), state FROM "+t.dialect.Quote(table)+
 		" WHERE connector=?", t.tc.Connector)
-	if err != nil && t.db.judge(err) == lasting { // the table is another user's, so this sink has written nothing to it
+	if err != nil && t.db.Judge(err) == sqldb.Lasting { // the table is another user's, so this sink has written nothing to it
 		t.tc.Logger.Debug("cannot read the positions of table events", "err", err)
 		return false, nil
 	}
@@ -197,8 +198,8 @@ func (t *topicTarget) Inspect(ctx context.Context, table string) (follow.Copy, e
 	if tgt == nil {
 		return follow.Copy{}, err
 	}
-	found := follow.Copy{Exists: true, HasRows: true, Columns: tgt.names}
-	rows, err := t.store.tx.query(ctx, "SELECT connector, topic FROM "+t.dialect.quote(t.statesTable())+
+	found := follow.Copy{Exists: true, HasRows: true, Columns: tgt.Names}
+	rows, err := t.store.tx.Query(ctx, "SELECT connector, topic FROM "+t.dialect.Quote(t.statesTable())+
 		" WHERE target=? AND NOT (connector=? AND topic=? AND source=?) LIMIT 1",
 		table, t.tc.Connector, t.tp.Topic, t.store.source)
 	if len(rows) > 0 {
@@ -212,7 +213,7 @@ func (t *topicTarget) Inspect(ctx context.Context, table string) (follow.Copy, e
 
 // CreateSide implements follow.SideTables. All partitions share one table of marks.
 func (t *topicTarget) CreateSide(ctx context.Context, s *follow.State, src *record.Table, r follow.Reload) error {
-	name := t.besideOffsets("millrace_reload_" + shortHash(t.tc.Connector, t.tp.Topic, s.Target, r.ID))
+	name := t.besideOffsets("millrace_reload_" + sqldb.ShortHash(t.tc.Connector, t.tp.Topic, s.Target, r.ID))
 	if s.Details = name; slices.Contains(t.store.marks(), name) {
 		return nil
 	}
@@ -236,9 +237,9 @@ func (*topicTarget) DropSide(context.Context, *follow.State) error { return nil 
 
 // exec lets the transaction continue after the server's error, so that the event's offset commits.
 func (t *topicTarget) exec(ctx context.Context, table, statement string) (n int64, err error) {
-	end, err := t.store.tx.savepoint(ctx)
+	end, err := t.store.tx.Savepoint(ctx)
 	if err == nil {
-		n, err = t.store.tx.count(ctx, statement)
+		n, err = t.store.tx.Count(ctx, statement)
 		if undo := end(err == nil); undo != nil && (err == nil || lasts(t.failure("", err))) {
 			return 0, connectors.Retriable(t.failure("end a savepoint", undo))
 		}
@@ -247,7 +248,7 @@ func (t *topicTarget) exec(ctx context.Context, table, statement string) (n int6
 }
 
 func (t *topicTarget) query(ctx context.Context, table, statement string, args ...any) ([][]string, error) {
-	rows, err := t.db.texts(ctx, statement, args...)
+	rows, err := t.db.Texts(ctx, statement, args...)
 	return rows, t.failed("read "+table, err)
 }
 

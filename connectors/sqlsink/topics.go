@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // topicSink writes the records of ordinary topics, whose partitions have no common order.
@@ -94,9 +95,9 @@ func (t *topicSink) take(ctx context.Context, r *record.Record, index int) error
 		return err
 	}
 	t.changes.did.changes = true
-	var fitted *shape
+	var fitted *sqldb.Shape
 	if c.Op == record.OpDelete {
-		fitted, err = p.t.deletes(c.Table)
+		fitted, err = p.t.Deletes(c.Table)
 	} else {
 		fitted, err = t.schema.fit(ctx, p.t, c.Table)
 	}
@@ -126,11 +127,11 @@ func (t *topicSink) truncated(ctx context.Context, c *record.ChangeEvent, name s
 	if p == nil {
 		tgt := t.schema.tables[name]
 		if tgt == nil {
-			tgt = &target{name: name}
+			tgt = &sqldb.Table{Name: name}
 			if err := t.schema.columns(ctx, tgt); err != nil {
 				return tables.OfTable(name, err)
 			}
-			if len(tgt.read) == 0 {
+			if len(tgt.Columns) == 0 {
 				return nil // nothing was ever written
 			}
 			t.schema.tables[name] = tgt

@@ -138,7 +138,7 @@ func TestVectorAsSyntaxError(t *testing.T) {
 	k := s.sink(t, 1)
 	for word, lacking := range map[string]bool{"vector(2)": true, "victor(2)": false} {
 		_, err := s.db.ExecContext(t.Context(), "CREATE TABLE v (e int "+word+")")
-		if way := k.db.unfit(err); strings.Contains(way, "lacks the type") != lacking {
+		if way := k.db.Unfit(err); strings.Contains(way, "lacks the type") != lacking {
 			t.Errorf("the sink explains %v with %q", err, way)
 		}
 	}

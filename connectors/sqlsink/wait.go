@@ -24,7 +24,7 @@ func (e taken) Unwrap() error { return e.error }
 // orphans reports whether a foreign key has rejected one of the records that err blames.
 func (t *topicSink) orphans(err error) bool {
 	return slices.ContainsFunc(connectors.Blamed(err), func(b *connectors.RecordError) bool {
-		return t.db.foreignKey(b.Err)
+		return t.db.ForeignKey(b.Err)
 	})
 }
 
@@ -32,7 +32,7 @@ func (t *topicSink) orphans(err error) bool {
 func (t *topicSink) waiting(err error) []*connectors.RecordError {
 	return slices.DeleteFunc(connectors.Blamed(err), func(b *connectors.RecordError) bool {
 		_, unique := errors.AsType[taken](b.Err)
-		return !unique && !t.db.foreignKey(b.Err)
+		return !unique && !t.db.ForeignKey(b.Err)
 	})
 }
 

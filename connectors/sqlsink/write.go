@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // writer writes pending changes in a transaction, and finds the records that the server refuses.
@@ -27,24 +28,24 @@ type writer struct {
 }
 
 func newWriter(s *schema) *writer {
-	return &writer{session: s.session, counts: s.counts, size: s.dialect.atOnce(int(s.v.Int(BatchSize)))}
+	return &writer{session: s.session, counts: s.counts, size: s.dialect.AtOnce(int(s.v.Int(BatchSize)))}
 }
 
 // write brings a table's pending changes into it: deletes first, then rows; each key has one change, so their order is
 // free, but for what constraints make of it (cuts, mixes). It returns blame for those that the server refuses.
-func (t *writer) write(ctx context.Context, tx transaction, p *pending) (guilty []error, err error) {
+func (t *writer) write(ctx context.Context, tx sqldb.Transaction, p *pending) (guilty []error, err error) {
 	if p.emptied {
-		if err := tx.truncate(ctx, p.t, t.moved); err != nil {
-			what := "truncate " + p.t.name
-			if t.db.judge(err) == refused { // for the sake of rows that refer to its own
-				return []error{&connectors.RecordError{Index: p.index, Err: fmt.Errorf("%s: %w", what, t.db.explain(err))}}, nil
+		if err := tx.Truncate(ctx, p.t, t.moved); err != nil {
+			what := "truncate " + p.t.Name
+			if t.db.Judge(err) == sqldb.Refused { // for the sake of rows that refer to its own
+				return []error{&connectors.RecordError{Index: p.index, Err: fmt.Errorf("%s: %w", what, t.db.Explain(err))}}, nil
 			}
 			return nil, t.failure(what, err)
 		}
 	}
-	p.t.rows = len(p.changes)
+	p.t.Rows = len(p.changes)
 	deletes, rows := p.split(t.mode)
-	for _, list := range [][]change{deletes, rows} {
+	for _, list := range [][]sqldb.Change{deletes, rows} {
 		loaded, err := t.load(ctx, tx, p.t, list)
 		if err != nil {
 			return nil, err
@@ -53,8 +54,8 @@ func (t *writer) write(ctx context.Context, tx transaction, p *pending) (guilty 
 		for part := t.statement(list); len(part) > 0; {
 			list = list[len(part):]
 			next := t.statement(list)
-			if e, ok := tx.(expecter); ok && len(next) > 0 {
-				e.expect(t.actionFor(next[0]), next)
+			if e, ok := tx.(sqldb.Expecter); ok && len(next) > 0 {
+				e.Expect(t.actionFor(next[0]), next)
 			}
 			found, err := t.apply(ctx, tx, p.t, t.actionFor(part[0]), part)
 			if err != nil {
@@ -69,20 +70,20 @@ func (t *writer) write(ctx context.Context, tx transaction, p *pending) (guilty 
 }
 
 // split returns the deletes and the rows to write.
-func (p *pending) split(mode action) (deletes, rows []change) {
+func (p *pending) split(mode sqldb.Action) (deletes, rows []sqldb.Change) {
 	if !p.replaced && !p.deletes {
 		return nil, p.changes
 	}
-	rows = make([]change, 0, len(p.last))
+	rows = make([]sqldb.Change, 0, len(p.last))
 	for _, c := range p.changes {
 		switch {
-		case c.until > 0: // replaced
-		case c.row == nil:
+		case c.Until > 0: // replaced
+		case c.Row == nil:
 			deletes = append(deletes, c)
 		default:
 			rows = append(rows, c)
-			if mode == doInsert && c.gone != nil {
-				deletes = append(deletes, *c.gone)
+			if mode == sqldb.DoInsert && c.Gone != nil {
+				deletes = append(deletes, *c.Gone)
 			}
 		}
 	}
@@ -90,22 +91,22 @@ func (p *pending) split(mode action) (deletes, rows []change) {
 }
 
 // statement returns the first changes of a list that go into one statement.
-func (t *writer) statement(list []change) []change {
+func (t *writer) statement(list []sqldb.Change) []sqldb.Change {
 	n := min(1, len(list))
-	for n < len(list) && n < t.size && list[n].joins(list[0]) {
+	for n < len(list) && n < t.size && list[n].Joins(list[0]) {
 		n++
 	}
 	return list[:n]
 }
 
-func (t *writer) actionFor(c change) action {
+func (t *writer) actionFor(c sqldb.Change) sqldb.Action {
 	switch {
-	case c.row == nil:
-		return doDelete
-	case c.partial:
-		return doUpdate
-	case len(c.shape.keys) == 0:
-		return doInsert
+	case c.Row == nil:
+		return sqldb.DoDelete
+	case c.Partial:
+		return sqldb.DoUpdate
+	case len(c.Shape.Keys) == 0:
+		return sqldb.DoInsert
 	}
 	return t.mode
 }
@@ -113,15 +114,15 @@ func (t *writer) actionFor(c change) action {
 // apply does one thing to the rows of all changes of the list. When the server refuses it, which undoes that and
 // nothing else, the list is halved until the guilty are found.
 func (t *writer) apply(
-	ctx context.Context, tx transaction, tgt *target, do action, list []change,
+	ctx context.Context, tx sqldb.Transaction, tgt *sqldb.Table, do sqldb.Action, list []sqldb.Change,
 ) (guilty []error, err error) {
-	what := do.String() + " " + tgt.name
-	n, err := tx.apply(ctx, do, tgt, list[0].shape, list)
-	if bad, ok := errors.AsType[valueErrors](err); ok {
-		var rest []change
+	what := do.String() + " " + tgt.Name
+	n, err := tx.Apply(ctx, do, tgt, list[0].Shape, list)
+	if bad, ok := errors.AsType[sqldb.ValueErrors](err); ok {
+		var rest []sqldb.Change
 		for i, c := range list {
-			if len(bad) > 0 && bad[0].row == i {
-				guilty = append(guilty, &connectors.RecordError{Index: c.index, Err: fmt.Errorf("%s: %w", what, bad[0])})
+			if len(bad) > 0 && bad[0].Row == i {
+				guilty = append(guilty, &connectors.RecordError{Index: c.Index, Err: fmt.Errorf("%s: %w", what, bad[0])})
 				bad = bad[1:]
 				continue
 			}
@@ -134,32 +135,32 @@ func (t *writer) apply(
 		return guilty, nil
 	}
 	switch {
-	case err == nil && (do != doUpdate || n < 0 || n >= int64(len(list))):
+	case err == nil && (do != sqldb.DoUpdate || n < 0 || n >= int64(len(list))):
 		return nil, nil
-	case err == nil && t.mode == doUpdate:
+	case err == nil && t.mode == sqldb.DoUpdate:
 		t.counts.rowsGone += int64(len(list)) - n
 		return nil, nil
-	case err == nil && t.missed != nil && t.missed(tgt.name):
+	case err == nil && t.missed != nil && t.missed(tgt.Name):
 		return nil, nil
 	case err == nil && len(list) == 1:
 		err = fmt.Errorf("%s: the target lacks the row, and the change does not contain all columns to insert it: "+
 			"load the table again", what)
-		return []error{&connectors.RecordError{Index: list[0].index, Err: err}}, nil
-	case err != nil && t.db.judge(err) != refused:
+		return []error{&connectors.RecordError{Index: list[0].Index, Err: err}}, nil
+	case err != nil && t.db.Judge(err) != sqldb.Refused:
 		return nil, t.failure(what, err)
-	case err != nil && t.db.unfilled(err, list[0].shape):
-		return nil, tables.Errorf(tgt.name, "%s: the table requires a column that the source lacks: give it a default, "+
+	case err != nil && t.db.Unfilled(err, list[0].Shape):
+		return nil, tables.Errorf(tgt.Name, "%s: the table requires a column that the source lacks: give it a default, "+
 			"or allow NULL: %w", what, err)
 	case len(list) == 1:
-		clash := t.db.clash(err)
-		err = fmt.Errorf("%s: %w", what, t.db.explain(err))
+		clash := t.db.Clash(err)
+		err = fmt.Errorf("%s: %w", what, t.db.Explain(err))
 		if clash { // it may pass: what makes way, or comes first, can be in another partition
 			err = connectors.Retriable(err)
 		}
-		if clash && do != doInsert && list[0].shape.declared() {
+		if clash && do != sqldb.DoInsert && list[0].Shape.Declared() {
 			err = taken{err}
 		}
-		return []error{&connectors.RecordError{Index: list[0].index, Err: err}}, nil
+		return []error{&connectors.RecordError{Index: list[0].Index, Err: err}}, nil
 	}
 	for part := range slices.Chunk(list, (len(list)+1)/2) {
 		found, err := t.apply(ctx, tx, tgt, do, part)
@@ -179,27 +180,27 @@ func (t *writer) endsWaiting(guilty []error) bool {
 		return false
 	}
 	last := guilty[len(guilty)-1]
-	return t.db.foreignKey(last) || t.missed != nil && t.db.clash(last)
+	return t.db.ForeignKey(last) || t.missed != nil && t.db.Clash(last)
 }
 
 // load writes the first changes of a list with LOAD DATA where that gives the same result as INSERT, and returns their
 // number.
-func (t *writer) load(ctx context.Context, tx transaction, tgt *target, list []change) (int, error) {
-	m, ok := tx.(loader)
-	if !ok || len(list) < loadLeast || !t.v.Bool(LoadData) {
+func (t *writer) load(ctx context.Context, tx sqldb.Transaction, tgt *sqldb.Table, list []sqldb.Change) (int, error) {
+	m, ok := tx.(sqldb.Loader)
+	if !ok || len(list) < sqldb.LoadLeast || !t.v.Bool(LoadData) {
 		return 0, nil
 	}
-	if end := slices.IndexFunc(list, func(c change) bool { return !c.joins(list[0]) }); end >= 0 {
+	if end := slices.IndexFunc(list, func(c sqldb.Change) bool { return !c.Joins(list[0]) }); end >= 0 {
 		list = list[:end]
 	}
 	do := t.actionFor(list[0])
-	if len(list) < loadLeast || do != doInsert && do != doUpsert {
+	if len(list) < sqldb.LoadLeast || do != sqldb.DoInsert && do != sqldb.DoUpsert {
 		return 0, nil
 	}
-	again := &tgt.loading.insert
-	replace := do == doUpsert && !allFresh(list) || !again.due()
+	again := &tgt.Loading.Insert
+	replace := do == sqldb.DoUpsert && !sqldb.AllFresh(list) || !again.Due()
 	if replace {
-		if again = &tgt.loading.replace; do == doInsert || !again.due() {
+		if again = &tgt.Loading.Replace; do == sqldb.DoInsert || !again.Due() {
 			return 0, nil
 		}
 		if err := t.look(ctx); err != nil {
@@ -207,22 +208,22 @@ func (t *writer) load(ctx context.Context, tx transaction, tgt *target, list []c
 		}
 	}
 	// REPLACE would delete the rows that refer to a parent's, if only until the sink undoes it.
-	n, err := 0, error(unloaded("a foreign key refers to the table"))
-	if !replace || !t.parents[strings.ToLower(tgt.name)] {
-		n, err = m.load(ctx, tgt, list, replace)
+	n, err := 0, error(sqldb.Unloaded("a foreign key refers to the table"))
+	if !replace || !t.parents[strings.ToLower(tgt.Name)] {
+		n, err = m.Load(ctx, tgt, list, replace)
 	}
 	if err == nil {
-		*again = guess{}
+		*again = sqldb.Guess{}
 		return n, nil
 	}
-	again.wrong() // also if the transaction is lost: a proxy may hang up on each LOAD DATA
-	why, ok := errors.AsType[unloaded](err)
+	again.Wrong() // also if the transaction is lost: a proxy may hang up on each LOAD DATA
+	why, ok := errors.AsType[sqldb.Unloaded](err)
 	if !ok {
-		return 0, t.failure(do.String()+" "+tgt.name, err)
+		return 0, t.failure(do.String()+" "+tgt.Name, err)
 	}
-	if tgt.loading.reported != string(why) {
-		tgt.loading.reported = string(why)
-		t.tc.Logger.Info("writing with INSERT, which is slower than LOAD DATA", "table", tgt.name, "reason", string(why))
+	if tgt.Loading.Reported != string(why) {
+		tgt.Loading.Reported = string(why)
+		t.tc.Logger.Info("writing with INSERT, which is slower than LOAD DATA", "table", tgt.Name, "reason", string(why))
 	}
 	return n, nil
 }
@@ -234,8 +235,8 @@ func (t *writer) look(ctx context.Context) error {
 	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	names, err := t.db.parents(short)
-	if err != nil && (ctx.Err() != nil || short.Err() == nil && t.db.judge(err) == passing) {
+	names, err := t.db.Parents(short)
+	if err != nil && (ctx.Err() != nil || short.Err() == nil && t.db.Judge(err) == sqldb.Passing) {
 		return t.failure("cannot read foreign keys", err)
 	}
 	t.looked = time.Now()
@@ -253,13 +254,13 @@ func (t *writer) look(ctx context.Context) error {
 // checkDeletes refuses a stream's deletes that the target would pass on to other tables. A changed
 // key and a reload also delete rows, whose children must stay.
 func (t *writer) checkDeletes(ctx context.Context, table string) error {
-	if !t.db.checksForeignKeys() {
+	if !t.db.ChecksForeignKeys() {
 		return nil
 	}
-	if err := t.look(ctx); err != nil || !t.parents[strings.ToLower(table)] || !t.db.checksForeignKeys() {
+	if err := t.look(ctx); err != nil || !t.parents[strings.ToLower(table)] || !t.db.ChecksForeignKeys() {
 		return err
 	}
 	err := fmt.Errorf("a delete from table %s would cascade in the target, and the sink may not switch that off: %s",
-		table, t.db.foreignKeyFix())
+		table, t.db.ForeignKeyFix())
 	return connectors.WithCode(err, connectors.CodeMissingPrivilege, "")
 }

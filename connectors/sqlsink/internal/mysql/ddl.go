@@ -1,0 +1,152 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+)
+
+// Define implements database. In tables that it makes text compares by its bytes, as keys do in Kafka. To utf8mb4_bin "a" and "a " are one, so it is for servers that have nothing better.
+func (m *mysqlDatabase) Define(ctx context.Context, statement string) error {
+	if strings.HasPrefix(statement, "CREATE TABLE") {
+		collation, err := m.binaryCollation(ctx)
+		if err != nil {
+			return err
+		}
+		statement += " COLLATE=" + collation
+	}
+	for attempt := 1; ; attempt++ {
+		_, err := m.db.ExecContext(ctx, statement)
+		me, ok := errors.AsType[*mysql.MySQLError](err)
+		switch {
+		case ok && me.Number == 1060: // the column is there
+			return nil
+		case ok && me.Number == 1213 && attempt < 5: // a deadlock with a task that creates the same table
+		default:
+			return err
+		}
+	}
+}
+
+func (m *mysqlDatabase) binaryCollation(ctx context.Context) (_ string, err error) {
+	if m.collation == "" {
+		err = m.db.QueryRowContext(ctx, "SELECT COALESCE(MAX(collation_name),'utf8mb4_bin') FROM "+
+			"information_schema.collations WHERE collation_name IN ('utf8mb4_0900_bin','utf8mb4_nopad_bin')").Scan(&m.collation)
+	}
+	return m.collation, err
+}
+
+// hasNumber reports whether MySQL has answered with one of these numbers.
+func hasNumber(err error, numbers ...uint16) bool {
+	me, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && slices.Contains(numbers, me.Number)
+}
+
+func (m *mysqlDatabase) Widen(ctx context.Context, _, _, statement string) error {
+	return m.Define(ctx, statement)
+}
+
+// Lock opens the session for DDL, which holds a named lock until it ends.
+func (m *mysqlDatabase) Lock(ctx context.Context, name string) (_ bool, err error) {
+	if m.ddl != nil {
+		return true, nil
+	}
+	if m.ddl, err = m.db.Conn(ctx); err != nil {
+		return false, err
+	}
+	var locked sql.NullBool
+	name = "millrace_" + sqldb.ShortHash(m.conf.DBName, name)
+	if err = m.ddl.QueryRowContext(ctx, "SELECT GET_LOCK(?,"+sqldb.LockWaitSeconds+")", name).Scan(&locked); !locked.Bool {
+		m.Unlock()
+	}
+	return locked.Bool, err
+}
+
+func (m *mysqlDatabase) Unlock() {
+	if m.ddl != nil {
+		_ = m.ddl.Raw(func(any) error { return driver.ErrBadConn })
+		m.ddl = nil
+	}
+}
+
+// Alter never uses the session of an open transaction, which the statement would commit.
+func (m *mysqlDatabase) Alter(ctx context.Context, statement string) (err error) {
+	if m.ddl != nil {
+		_, err = m.ddl.ExecContext(ctx, statement)
+	} else {
+		_, err = m.db.ExecContext(ctx, statement)
+	}
+	return err
+}
+
+func (*mysqlDatabase) AfterFailure() bool { return false }
+
+func (m *mysqlDatabase) CreateAs(ctx context.Context, table, query string) error {
+	collation, err := m.binaryCollation(ctx)
+	if err != nil {
+		return err
+	}
+	return m.Alter(ctx, "CREATE TABLE "+Dialect{}.Quote(table)+" ENGINE=InnoDB COLLATE="+collation+" AS "+query)
+}
+
+func (m *mysqlDatabase) RenameTable(ctx context.Context, from, to string) error {
+	q := Dialect{}.Quote
+	return m.Alter(ctx, "ALTER TABLE "+q(from)+" RENAME TO "+q(to))
+}
+
+func (m *mysqlDatabase) ConvertColumn(ctx context.Context, table string, c *sqldb.Column, typ string) error {
+	q, attributes, want := Dialect{}.Quote, " NULL", tables.ParseType(typ)
+	if want.Base == "enum" && slices.Contains(c.Type.Members, "") && !slices.Contains(want.Members, "") {
+		typ = sqldb.WithEmptyMember(typ) // rows may have the source's error value
+	}
+	switch {
+	case !c.Special && want.Base == c.Type.Base && want.N > c.Type.N:
+		attributes = c.Attributes
+	case c.Key:
+		attributes = " NOT NULL"
+	}
+	alter, clauses := "ALTER TABLE "+q(table)+" ", "MODIFY "+q(c.Name)+" "+typ+attributes
+	err := m.Alter(ctx, alter+clauses)
+	if !hasNumber(err, 1170, 1071, 1283, 3152) { // an index cannot have the new type
+		return err
+	}
+	indexes, err := m.Texts(ctx, "SELECT DISTINCT CONCAT(index_name) "+ofIndexes+" AND index_name<>'PRIMARY' AND "+
+		"column_name=?", table, c.Name)
+	if err != nil {
+		return err
+	}
+	for _, index := range indexes {
+		clauses = "DROP INDEX " + q(index[0]) + ", " + clauses
+	}
+	return m.Alter(ctx, alter+clauses)
+}
+
+func (*mysqlDatabase) DropKeyClauses(_ context.Context, tgt *sqldb.Table) (string, error) {
+	clauses := []string{"DROP PRIMARY KEY"}
+	for _, c := range tgt.Columns {
+		if c.Key && c.Special && c.Kind == "whole" { // AUTO_INCREMENT needs a key
+			clauses = append(clauses, "MODIFY "+Dialect{}.Column(c.Name)+" "+c.Text+" NOT NULL")
+		}
+	}
+	return strings.Join(clauses, ", "), nil
+}
+
+func (*mysqlDatabase) CauseOf(err error) sqldb.Cause {
+	switch {
+	case hasNumber(err, 1118):
+		return sqldb.RowTooLarge
+	case hasNumber(err, 1067):
+		return sqldb.InvalidDefault
+	case hasNumber(err, 4078):
+		return sqldb.NoConversion
+	}
+	return sqldb.OtherCause
+}

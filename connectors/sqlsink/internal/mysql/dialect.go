@@ -1,0 +1,154 @@
+package mysql
+
+import (
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+)
+
+var mysqlTraits = &sqldb.Traits{
+	Name: "mysql", FoldsCase: true, CommitsAtDDL: true, Ladder: mysqlLadder, Document: "mediumtext",
+	BytesMax: map[string]int{
+		"tinytext": 1<<8 - 1, "text": 1<<16 - 1, "mediumtext": 1<<24 - 1,
+		"tinyblob": 1<<8 - 1, "blob": 1<<16 - 1, "mediumblob": 1<<24 - 1,
+	},
+	Double: "double", AnyNumber: "decimal(65,30)", DateTime: "datetime(6)", Instant: "datetime(6)", WideDate: "datetime",
+	Timestamp: "TIMESTAMP ", Tick: "INTERVAL 1 MICROSECOND",
+}
+
+var mysqlLadder = map[string]sqldb.Rung{
+	"tinyint":    {Kind: "whole", Height: 1},
+	"smallint":   {Kind: "whole", Height: 2},
+	"mediumint":  {Kind: "whole", Height: 3},
+	"int":        {Kind: "whole", Height: 4},
+	"bigint":     {Kind: "whole", Height: 5},
+	"decimal":    {Kind: "whole", Height: 6},
+	"float":      {Kind: "float", Height: 1},
+	"double":     {Kind: "float", Height: 2},
+	"char":       {Kind: "text", Height: 1, Sized: true},
+	"varchar":    {Kind: "text", Height: 2, Sized: true},
+	"tinytext":   {Kind: "text", Height: 3},
+	"text":       {Kind: "text", Height: 4},
+	"mediumtext": {Kind: "text", Height: 5},
+	"longtext":   {Kind: "text", Height: 6},
+	"binary":     {Kind: "bytes", Height: 1, Sized: true},
+	"varbinary":  {Kind: "bytes", Height: 2, Sized: true},
+	"tinyblob":   {Kind: "bytes", Height: 3},
+	"blob":       {Kind: "bytes", Height: 4},
+	"mediumblob": {Kind: "bytes", Height: 5},
+	"longblob":   {Kind: "bytes", Height: 6},
+	"datetime":   {Kind: "datetime", Height: 1, Sized: true},
+	"timestamp":  {Kind: "timestamp", Height: 1, Sized: true},
+	"time":       {Kind: "time", Height: 1, Sized: true},
+	"bit":        {Kind: "bit", Height: 1, Sized: true},
+}
+
+func (Dialect) Traits() *sqldb.Traits { return mysqlTraits }
+
+// Split keeps a dot in the name, because the sink writes to one database.
+func (Dialect) Split(name string) (schema, table string) { return "", name }
+
+func (Dialect) Join(_, table string) string { return table }
+
+func (Dialect) Shorten(name string) string {
+	if utf8.RuneCountInString(name) <= 64 {
+		return name
+	}
+	return tables.Shorten(name, 63)
+}
+
+func (d Dialect) ColumnName(name string) string { return d.Shorten(name) }
+
+func (Dialect) DefaultText(c *record.Column, _ string) (string, error) { return c.Default, nil }
+
+func (Dialect) Loss(m sqldb.Mapping) string {
+	switch from, to := m.From, m.To; {
+	case m.InKey && strings.HasPrefix(to.Base, "var") && (from.N == 0 || from.N > to.N):
+		return fmt.Sprintf("keys longer than %d are errors", to.N)
+	case m.Source != "postgres":
+	case to.Base == "json" && strings.HasPrefix(from.Base, "jsonb"):
+		return "MySQL may round numbers of more than 15 digits; MariaDB keeps them"
+	case from.Base == "numeric" && from.N != to.N:
+		return "NaN and numbers with more digits are errors"
+	case sqldb.TimesOf(to.Base) == sqldb.Moments:
+		return "infinity and years outside 1 to 9999 are errors"
+	case mysqlLadder[to.Base].Kind == "float":
+		return "NaN and infinity are errors"
+	}
+	return ""
+}
+
+func (d Dialect) RelaxClause(c *sqldb.Column) string {
+	collation, _, _ := strings.Cut(c.Attributes, " NOT NULL")
+	return "MODIFY " + d.Column(c.Name) + " " + c.Text + collation + " NULL"
+}
+
+// AddKeyClauses first gives long columns types that fit an index.
+func (d Dialect) AddKeyClauses(tgt *sqldb.Table, src *record.Table, columns []string) string {
+	var clauses []string
+	for i, at := range src.Key {
+		from := &src.Columns[at]
+		typ, err := d.TypeOf(from, true)
+		to := tgt.Column(from.Name)
+		if err != nil || to == nil || to.Kind != "text" && to.Kind != "bytes" {
+			continue
+		}
+		if to.Type.N == 0 || to.Type.N > tables.ParseType(typ).N && !to.Key {
+			clauses = append(clauses, "MODIFY "+d.Column(columns[i])+" "+typ)
+		}
+	}
+	return strings.Join(append(clauses, "ADD PRIMARY KEY ("+sqldb.ColumnList(d, columns)+")"), ", ")
+}
+
+func (d Dialect) DeleteOne(table, condition string) string {
+	return "DELETE FROM " + d.Quote(table) + " WHERE " + condition + " LIMIT 1"
+}
+
+func (Dialect) Literal(f sqldb.Field, d record.Datum, _ bool) (string, error) {
+	value, err := mysqlArgument(f, d)
+	if err != nil {
+		return "", err
+	}
+	return string(appendLiteral(nil, value)), nil
+}
+
+func (Dialect) TextLiteral(text string) string { return string(appendQuoted(nil, text)) }
+
+func (Dialect) Comparable(f sqldb.Field, literal string) string {
+	return strings.Replace(mark(f), "?", literal, 1)
+}
+
+func (d Dialect) Equals(f sqldb.Field, value record.Datum, literal string) string {
+	form := "%s=%s"
+	switch {
+	case f.To.Type.Base == "json":
+		form = "CAST(%s AS BINARY)=CAST(CAST(%s AS JSON) AS BINARY)"
+	case f.To.Type.Base == "char":
+		form = "CAST(CONVERT(%s USING utf8mb4) AS BINARY)=RTRIM(%s)"
+	case f.To.Kind == "text":
+		form = "CAST(CONVERT(%s USING utf8mb4) AS BINARY)=%s"
+	case f.To.Kind == "float":
+		form = "%s+0e0=%s"
+	case value.Kind == record.KindBytes:
+		form = "CAST(%s AS BINARY)=%s"
+	}
+	return fmt.Sprintf(form, d.Column(f.To.Name), literal)
+}
+
+func (d Dialect) AsLiteral(name string, c *sqldb.Column) string {
+	form := "QUOTE(CONVERT(%s USING utf8mb4))"
+	switch {
+	case c == nil: // the server names the missing column
+	case c.Kind == "whole" || c.Kind == "bit" || c.Kind == "float":
+		form = "COALESCE(CONCAT(%s+0),'NULL')"
+	case c.Kind == "bytes":
+		form = "COALESCE(CONCAT('X''',HEX(%s),''''),'NULL')"
+	}
+	return fmt.Sprintf(form, d.Column(name))
+}
+
+func (Dialect) Cast(value string, _ *sqldb.Column) string { return value }

@@ -1,0 +1,196 @@
+package postgres
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+)
+
+// A batch of small transactions has few rows for each of many tables. A COPY into a temporary table would cost several
+// round trips for each. So all these tables get prepared statements, which go to the server together.
+
+const (
+	// pipelineRows is the number of a table's changes from which on the sink uses COPY.
+	pipelineRows = 2000
+	// pipelineBytes bounds the values of a table in a pipeline, which the driver copies.
+	pipelineBytes = 1 << 20
+	// preparedMax bounds the prepared statements of a connection, which take memory in the server.
+	preparedMax = 4000
+	// StagesCheap is the number of temporary tables from which on upsertFew avoids them. A commit empties them all.
+	StagesCheap = 8
+)
+
+func (*pgTransaction) Pipelines(tgt *sqldb.Table, list []sqldb.Change) bool {
+	return (len(list) < BinaryLeast || !sqldb.AllFresh(list)) && fitsPipeline(tgt, list)
+}
+
+// fitsPipeline reports whether the changes are few and small, and pipelineSQL can write all columns.
+func fitsPipeline(tgt *sqldb.Table, list []sqldb.Change) bool {
+	if len(list) >= pipelineRows {
+		return false
+	}
+	size := 0
+	for i := range list {
+		for _, d := range list[i].Key {
+			size += len(d.B)
+		}
+	}
+	special := func(c sqldb.Column) bool { return c.Always && !c.Key || c.Cast == "" }
+	return size < pipelineBytes && !slices.ContainsFunc(tgt.Columns, special)
+}
+
+// upsertFew writes whole rows with a prepared statement if the connection serves many tables. It reports whether it
+// has written them. Otherwise the transaction is as before, and the general way finds the cause.
+func (t *pgTransaction) upsertFew(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) (bool, error) {
+	stages := StagesCheap
+	if len(list) >= BinaryLeast { // so many rows repay a temporary table, unless it replaces another one
+		stages = stagesMax
+	}
+	if len(t.p.stages) < stages || !fitsPipeline(tgt, list) {
+		return false, nil
+	}
+	list = slices.Clone(list)
+	list[0].Shape = new(*list[0].Shape) // it gets the statement, and parallel connections share shapes
+	if err := t.Exec(ctx, "SAVEPOINT few"); err != nil {
+		return false, err
+	}
+	complete, err := t.SendPipeline(ctx, []sqldb.TableChanges{{Table: tgt, Rows: list}})
+	if complete {
+		return true, t.Exec(ctx, "RELEASE SAVEPOINT few")
+	}
+	if v := t.p.Judge(err); err != nil && (v == sqldb.Passing || v == sqldb.GaveWay) {
+		return false, err
+	}
+	return false, t.Exec(ctx, "ROLLBACK TO SAVEPOINT few; RELEASE SAVEPOINT few")
+}
+
+// pipeline collects statements.
+type pipeline struct {
+	db    *pgDatabase
+	batch pgconn.Batch
+	// arguments and text are buffers.
+	arguments [][]byte
+	text      []byte
+	// invalid is set if a value has no form in its column.
+	invalid bool
+}
+
+func (t *pgTransaction) SendPipeline(ctx context.Context, list []sqldb.TableChanges) (complete bool, err error) {
+	b := &pipeline{db: t.p}
+	for _, one := range list {
+		for _, changes := range [][]sqldb.Change{one.Deletes, one.Rows} {
+			for len(changes) > 0 {
+				n := 1
+				for n < len(changes) && changes[0].Row != nil && !changes[0].Partial && changes[n].Joins(changes[0]) {
+					n++
+				}
+				if err := b.add(ctx, one.Table, changes[:n]); err != nil || b.invalid {
+					return false, err
+				}
+				changes = changes[n:]
+			}
+		}
+	}
+	results, err := t.p.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
+	missed := func(r *pgconn.Result) bool { return r.CommandTag.Update() && r.CommandTag.RowsAffected() == 0 }
+	return err == nil && !slices.ContainsFunc(results, missed), err
+}
+
+var binaryFormat = []int16{pgtype.BinaryFormatCode}
+
+// add adds the statement for whole rows, or for one delete or partial row. Each argument is an array of texts.
+func (b *pipeline) add(ctx context.Context, tgt *sqldb.Table, list []sqldb.Change) error {
+	s := list[0].Shape
+	if s.Statement == "" {
+		s.Statement = pipelineSQL(tgt, list[0])
+	}
+	for len(b.arguments) < len(s.Fields) {
+		b.arguments = append(b.arguments, nil)
+	}
+	arguments := b.arguments[:len(s.Fields)]
+	for i := range arguments {
+		arguments[i] = b.appendArray(arguments[i][:0], list, i)
+	}
+	name, known := b.db.prepared[s.Statement]
+	if !known && len(b.db.prepared) >= preparedMax {
+		b.batch.ExecParams(s.Statement, arguments, nil, binaryFormat, nil)
+		return nil
+	}
+	if !known {
+		name = "millrace_" + strconv.Itoa(len(b.db.prepared))
+		if _, err := b.db.conn.PgConn().Prepare(ctx, name, s.Statement, nil); err != nil {
+			return err
+		}
+		b.db.prepared[s.Statement] = name
+	}
+	b.batch.ExecPrepared(name, arguments, binaryFormat, nil)
+	return nil
+}
+
+var copyUnescaper = strings.NewReplacer(`\\`, `\`, `\t`, "\t", `\n`, "\n", `\r`, "\r")
+
+// appendArray writes one field of all changes in the binary form of text[].
+func (b *pipeline) appendArray(dst []byte, list []sqldb.Change, at int) []byte {
+	// The header has the dimensions, a flag for nulls, the items' type, the length and the lower bound.
+	for _, n := range [...]uint32{1, 1, pgtype.TextOID, uint32(len(list)), 1} {
+		dst = binary.BigEndian.AppendUint32(dst, n)
+	}
+	for i := range list {
+		f, row := &list[i].Shape.Fields[at], list[i].Row
+		if row == nil {
+			row = list[i].Key
+		}
+		text, err := appendField(b.text[:0], f, &row[f.At], b.db.keys.ZeroNull)
+		b.text, b.invalid = text, b.invalid || err != nil
+		if bytes.Equal(text, pgNull) {
+			dst = binary.BigEndian.AppendUint32(dst, 1<<32-1)
+			continue
+		}
+		if bytes.IndexByte(text, '\\') >= 0 {
+			text = []byte(copyUnescaper.Replace(string(text)))
+		}
+		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(text))), text...)
+	}
+	return dst
+}
+
+// pipelineSQL returns the statement for changes like c. It casts to types without a length: a cast would cut a long
+// value, but the assignment rejects it.
+func pipelineSQL(tgt *sqldb.Table, c sqldb.Change) string {
+	d, s := Dialect{}, c.Shape
+	var columns, sets, same []string
+	for i, f := range s.Fields {
+		columns = append(columns, fmt.Sprintf("unnest($%d::text[])::%s", i+1, f.To.Cast))
+		if equal := fmt.Sprintf("%s=($%d::text[])[1]::%s", d.Column(f.To.Name), i+1, f.To.Cast); f.InKey(s) {
+			same = append(same, equal)
+		} else {
+			sets = append(sets, equal)
+		}
+	}
+	table, where := d.Quote(tgt.Name), " WHERE "+strings.Join(same, " AND ")
+	insert := "INSERT INTO " + table + " (" + sqldb.Names(d.Column, s.Fields, ",", "%s") + ") OVERRIDING SYSTEM VALUE SELECT " +
+		strings.Join(columns, ",")
+	conflict := " ON CONFLICT (" + sqldb.Names(d.Column, s.Keys, ",", "%s") + ") DO "
+	switch {
+	case c.Row == nil:
+		return "DELETE FROM " + table + where
+	case c.Partial && len(sets) == 0:
+		return "UPDATE " + table + " SET " + strings.Join(same, ",") + where
+	case c.Partial:
+		return "UPDATE " + table + " SET " + strings.Join(sets, ",") + where
+	case len(s.Keys) == 0:
+		return insert
+	case len(sets) == 0:
+		return insert + conflict + "NOTHING"
+	}
+	return insert + conflict + "UPDATE SET " + sqldb.Names(d.Column, s.Rest(), ",", "%[1]s=excluded.%[1]s")
+}

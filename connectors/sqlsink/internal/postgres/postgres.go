@@ -1,0 +1,442 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/millrace/millrace/connectors/internal/postgres"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+	"github.com/millrace/millrace/internal/network/dbaccess"
+)
+
+// Dialect is PostgreSQL's.
+type Dialect struct{}
+
+// Quote quotes a table's name, which may have its schema before it.
+func (Dialect) Quote(name string) string {
+	schema, table := splitName(name)
+	if schema == "" {
+		return pgx.Identifier{table}.Sanitize()
+	}
+	return pgx.Identifier{schema, table}.Sanitize()
+}
+
+// Column quotes a column's name, in which a point is nothing but a point.
+func (Dialect) Column(name string) string { return pgx.Identifier{name}.Sanitize() }
+
+// nameMax is how many bytes of a name PostgreSQL keeps. It cuts off the rest without an error, so that two tables would become one.
+const nameMax = 63
+
+func checkName(name string) error {
+	if len(name) > nameMax {
+		return fmt.Errorf("the name %q has %d bytes, but PostgreSQL allows only %d", name, len(name), nameMax)
+	}
+	return nil
+}
+
+func (Dialect) CheckTable(name string) error {
+	schema, table := splitName(name)
+	if table == "" {
+		return fmt.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name", name, sqldb.KeyTableFormat)
+	}
+	if err := cmp.Or(checkName(schema), checkName(table)); err != nil {
+		return fmt.Errorf("%w: set %s so that names are shorter", err, sqldb.KeyTableFormat)
+	}
+	return nil
+}
+
+// CheckColumns: the case of letters counts.
+func (Dialect) CheckColumns(*record.Table) error { return nil }
+
+// AtOnce: a COPY has no limit.
+func (Dialect) AtOnce(int) int { return math.MaxInt }
+
+func (Dialect) TypeOf(c *record.Column, _ bool) (string, error) {
+	m, typ, err := tables.TypeOf(c)
+	if err = cmp.Or(err, checkName(c.Name)); err != nil {
+		return "", err
+	}
+	if keptTypes.MatchString(c.Type) {
+		return strings.TrimPrefix(c.Type, "pg_catalog."), nil
+	}
+	if m == &tables.Other && strings.HasSuffix(typ.Base, "[]") && tables.Known(strings.TrimRight(typ.Base, "[]")) {
+		element := *c
+		element.Type = strings.TrimRight(c.Type, "[]")
+		t, err := Dialect{}.TypeOf(&element, false)
+		if t == "bytea" && element.Type != t || tables.PGVector(tables.ParseType(t).Base) != "" {
+			t = "text" // MySQL has no arrays: a point or vector in one is PostgreSQL's, whose values are text
+		}
+		return t + "[]", err
+	}
+	if strings.HasPrefix(m.Postgres, "bit{") && typ.N == 0 {
+		typ.N = 1
+	}
+	return tables.Fill(m.Postgres, typ, c), nil
+}
+
+func (d Dialect) CreateTable(name string, columns, key []string) string {
+	if len(key) > 0 {
+		columns = append(slices.Clone(columns), "PRIMARY KEY ("+strings.Join(key, ",")+")")
+	}
+	return "CREATE TABLE IF NOT EXISTS " + d.Quote(name) + " (\n  " + strings.Join(columns, ",\n  ") + "\n)"
+}
+
+func (d Dialect) AddColumn(table, column, typ string, filled *string) string {
+	q := "ALTER TABLE " + d.Quote(table) + " ADD COLUMN IF NOT EXISTS " + d.Column(column) + " " + typ
+	if filled != nil {
+		if t := tables.ParseType(typ); strings.HasPrefix(t.Base, "bit") {
+			if n, err := strconv.ParseUint(*filled, 10, 64); err == nil { // MySQL's number
+				return q + fmt.Sprintf(" DEFAULT B'%0*b'", max(t.N, 1), n)
+			}
+		}
+		if typ == "bytea" {
+			return q + fmt.Sprintf(` DEFAULT '\x%x'`, *filled)
+		}
+		q += " DEFAULT '" + strings.ReplaceAll(*filled, "'", "''") + "'"
+	}
+	return q
+}
+
+func (d Dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
+	q := "ALTER TABLE " + d.Quote(table) + " ALTER COLUMN " + d.Column(c.Name) + " TYPE " + typ
+	if c.Kind == "float" && strings.HasPrefix(typ, "numeric") { // the server's own way would keep 15 digits
+		q += " USING " + d.Column(c.Name) + "::text::" + typ
+	}
+	return q
+}
+
+// pgSSL are libpq's words for connection.ssl.mode.
+var pgSSL = map[string]string{"disabled": "disable", "preferred": "prefer", "required": "require", "verify_ca": "verify-ca", "verify_identity": "verify-full"}
+
+// Parse turns a URL into the driver's config. What the URL says itself on TLS counts.
+func (Dialect) Parse(u *url.URL, k sqldb.Settings) (sqldb.Connector, error) {
+	q := u.Query()
+	q.Del("user")
+	q.Del("password")
+	if schema := q.Get("currentSchema"); schema != "" { // JDBC's name
+		q.Del("currentSchema")
+		q.Set("search_path", schema)
+	}
+	if !q.Has("sslmode") && k.SSLMode != "" {
+		q.Set("sslmode", pgSSL[k.SSLMode])
+	}
+	for name, file := range map[string]string{"sslrootcert": k.SSLCA, "sslcert": k.SSLCert, "sslkey": k.SSLKey} {
+		if file != "" && !q.Has(name) {
+			q.Set(name, file)
+		}
+	}
+	for name, value := range map[string]string{"connect_timeout": "5", "application_name": "millrace"} {
+		if !q.Has(name) {
+			q.Set(name, value)
+		}
+	}
+	query := strings.ReplaceAll(q.Encode(), "+", "%20") // as in libpq, a plus sign is no blank
+	full := url.URL{Scheme: "postgres", Host: u.Host, Path: "/" + strings.Trim(u.Path, "/"), RawQuery: query}
+	return pgConnector{url: full.String(), at: u.Host + full.Path, keys: k, database: strings.Trim(u.Path, "/")}, nil
+}
+
+type pgConnector struct {
+	url, at, database string
+	keys              sqldb.Settings
+}
+
+func (p pgConnector) Shown() string { return p.at }
+
+// config is the driver's.
+func (p pgConnector) config() (*pgx.ConnConfig, error) {
+	conf, err := pgx.ParseConfig(p.url) // reads the files of certificates, which may have changed
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", sqldb.KeyURL, err)
+	}
+	conf.User, conf.Password = p.keys.User, p.keys.Password
+	// Text goes in and comes out in one form whatever the server's settings are.
+	maps.Copy(conf.RuntimeParams, map[string]string{"TimeZone": "UTC", "DateStyle": "ISO, YMD", "client_encoding": "UTF8", "standard_conforming_strings": "on"})
+	return conf, nil
+}
+
+func (p pgConnector) Connect(ctx context.Context) (sqldb.Database, error) {
+	conf, err := p.config()
+	if err != nil {
+		return nil, err
+	}
+	db := &pgDatabase{pgConnector: p, conf: conf}
+	if err := db.ensure(ctx); err != nil {
+		return nil, sqldb.RetriableIf(db.Judge(err) == sqldb.Passing, db.Explain(err))
+	}
+	return db, nil
+}
+
+func (pgConnector) ForSweep() sqldb.Connector { return nil }
+
+func (p pgConnector) Open(ctx context.Context) (pool *sql.DB, server, database string, err error) {
+	conf, err := p.config()
+	if err != nil {
+		return nil, "", "", err
+	}
+	maps.Copy(conf.RuntimeParams, map[string]string{
+		"extra_float_digits": "3", "IntervalStyle": "iso_8601", "bytea_output": "hex",
+	})
+	conf.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
+	pool = stdlib.OpenDB(*conf, stdlib.OptionBeforeConnect(func(ctx context.Context, conf *pgx.ConnConfig) error {
+		return dbaccess.Postgres(ctx, p.keys.Access, &conf.Config)
+	}))
+	if err := pool.PingContext(ctx); err != nil {
+		_ = pool.Close()
+		return nil, "", "", (&pgDatabase{pgConnector: p}).Explain(err)
+	}
+	return pool, p.at, p.database, nil
+}
+
+// SessionAge is when a session is replaced by the next transaction, and how long it may idle. No vacuum can freeze another session's temporary tables: if they stayed for
+// weeks, the server would run out of transaction ids and refuse all writes. Tests shorten it.
+var SessionAge = time.Hour
+
+// pgDatabase is one connection, made anew when it is lost or old.
+type pgDatabase struct {
+	pgConnector
+	conf *pgx.ConnConfig
+	conn *pgx.Conn
+	born time.Time
+	// idle closes the connection when nobody uses it. Until it is stopped, the connection is the timer's.
+	idle *time.Timer
+	// stages are the connection's temporary tables, by what they are for; the oldest first in order.
+	stages map[string]string
+	order  []string
+	made   int
+	// prepared has the names of the session's prepared statements, by their SQL.
+	prepared map[string]string
+	role     replicaRole
+	// open is set while a transaction is open, and altered if define has run in it.
+	open, altered bool
+}
+
+// ensure connects where there is no connection, or an old one that is in no transaction. Who is done with the connection calls rest.
+func (p *pgDatabase) ensure(ctx context.Context) error {
+	p.wake()
+	if p.open {
+		return nil // a new connection would commit the rest of the transaction by itself
+	}
+	if p.conn != nil && !p.conn.IsClosed() {
+		if time.Since(p.born) < SessionAge {
+			return p.askForRole(ctx)
+		}
+		hangUp(p.conn)
+	}
+	conf := p.conf.Copy()
+	if err := dbaccess.Postgres(ctx, p.keys.Access, &conf.Config); err != nil {
+		return err
+	}
+	conn, err := pgx.ConnectConfig(ctx, conf)
+	if err != nil {
+		return err
+	}
+	// When the sink's machine vanishes, its locks must not outlive it by hours. As SET, since PgBouncer refuses what it does not know at the start; a server that lacks one does without.
+	_, _ = conn.Exec(ctx, `SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES ('idle_in_transaction_session_timeout', '60s'),
+		('tcp_keepalives_idle', '15'), ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '6')) v (name, value) USING (name)`)
+	p.conn, p.born, p.stages, p.order = conn, time.Now(), map[string]string{}, nil
+	p.prepared, p.role = map[string]string{}, min(p.role, roleWanted)
+	return p.askForRole(ctx)
+}
+
+func (p *pgDatabase) Renew() { p.born = time.Time{} }
+
+// rest leaves the connection to the timer, unless it is in a transaction.
+func (p *pgDatabase) rest() {
+	if conn := p.conn; conn != nil && p.idle == nil && !conn.IsClosed() && conn.PgConn().TxStatus() == 'I' {
+		p.idle = time.AfterFunc(SessionAge, func() { hangUp(conn) })
+	}
+}
+
+// wake takes the connection back. If the timer was faster there is none.
+func (p *pgDatabase) wake() {
+	if p.idle != nil && !p.idle.Stop() {
+		p.conn = nil
+	}
+	p.idle = nil
+}
+
+// hangUp ends a session and waits until the server has: where logins are limited, the next one needs its place.
+func hangUp(conn *pgx.Conn) {
+	c, err := conn.PgConn().Hijack()
+	if err != nil {
+		return // it is closed
+	}
+	defer c.Conn.Close()
+	_ = c.Conn.SetDeadline(time.Now().Add(5 * time.Second))
+	c.Frontend.Send(&pgproto3.Terminate{})
+	if c.Frontend.Flush() == nil {
+		_, _ = io.Copy(io.Discard, c.Conn)
+	}
+}
+
+func (p *pgDatabase) Close() error {
+	if p.wake(); p.conn == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	return p.conn.Close(ctx)
+}
+
+func (p *pgDatabase) Claim(ctx context.Context, o sqldb.Claim) (next int64, epoch uint64, err error) {
+	if err := p.ensure(ctx); err != nil {
+		return 0, 0, err
+	}
+	defer p.rest()
+	table := Dialect{}.Quote(o.Table)
+	err = p.conn.QueryRow(ctx, "INSERT INTO "+table+" AS o VALUES ($1,$2,$3,-1,$4) ON CONFLICT (connector, topic, kpartition) DO UPDATE SET "+
+		"next_offset = CASE WHEN o.epoch < $5 THEN -1 ELSE o.next_offset END, epoch = greatest(o.epoch, excluded.epoch) RETURNING next_offset, epoch",
+		o.Connector, o.Partition.Topic, o.Partition.Partition, int64(o.Epoch), int64(o.Void)).Scan(&next, &epoch)
+	return next, epoch, err
+}
+
+func (p *pgDatabase) Begin(ctx context.Context) (sqldb.Transaction, error) {
+	if err := p.ensure(ctx); err != nil {
+		return nil, err
+	}
+	tx, err := p.conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
+	if err != nil {
+		return nil, err
+	}
+	p.open = true
+	return &pgTransaction{p: p, tx: tx, full: map[string]bool{}}, nil
+}
+
+// Judge implements database.
+func (p *pgDatabase) Judge(err error) sqldb.Verdict {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		if _, bad := errors.AsType[*pgconn.ParseConfigError](err); bad {
+			return sqldb.Lasting
+		}
+		return sqldb.Passing
+	}
+	switch pe.Code {
+	case "40001", "40P01": // serialization, deadlock
+		return sqldb.GaveWay
+	case "0A000": // what the server can't do, and a plan that is no more
+		if pe.Routine != "RevalidateCachedQuery" {
+			return sqldb.Lasting
+		}
+		return sqldb.Outdated
+	case "42703", "42P01", "42804": // no such column, no such table, another type
+		return sqldb.Outdated
+	case "55P03", "57014", "25006", "25P03", "55006": // a lock, timeouts, read only: a standby
+		return sqldb.Passing
+	case "21000", "P0001", "44000", "42846", "54000": // two rows of one key, RAISE of a trigger, a view's CHECK, a row too large for its index
+		return sqldb.Refused
+	}
+	switch pe.Code[:2] {
+	case "22", "23": // data, integrity
+		return sqldb.Refused
+	case "08", "53", "57", "58": // connection, disk and memory, shutdown, I/O
+		return sqldb.Passing
+	}
+	return sqldb.Lasting
+}
+
+// Tight implements dialect: no type takes less room than another one for the same text. But a database without pgvector
+// has other types for vectors.
+func (Dialect) Tight(typ string, _ *record.Table) string {
+	switch tables.PGVector(tables.ParseType(typ).Base) {
+	case "vector", "halfvec":
+		return "real[]"
+	case "sparsevec":
+		return "text"
+	}
+	return typ
+}
+
+// Unfit implements database.
+func (p *pgDatabase) Unfit(err error) string {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	switch {
+	case !ok:
+	case pe.Code == "42704", pe.Code == "22023": // no such type, more dimensions than it has
+		return "for columns of vectors the database needs pgvector: run CREATE EXTENSION vector"
+	case pe.Code == "54011":
+		return "the table or its key has more columns than the server allows: leave some out with " + sqldb.KeyExclude +
+			", or choose another key with " + sqldb.KeyPKMode + "=record_value and " + sqldb.KeyPKFields
+	}
+	return ""
+}
+
+// Clash implements database.
+func (p *pgDatabase) Clash(err error) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.Contains([]string{"23001", "23503", "23505", "23P01"}, pe.Code) // foreign keys, a unique index, EXCLUDE
+}
+
+// ForeignKey implements database.
+func (p *pgDatabase) ForeignKey(err error) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && (pe.Code == "23001" || pe.Code == "23503")
+}
+
+// Unfilled implements database.
+func (p *pgDatabase) Unfilled(err error, s *sqldb.Shape) bool {
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && pe.Code == "23502" && s.Declared() && pe.ColumnName != "" &&
+		!slices.ContainsFunc(s.Fields, func(f sqldb.Field) bool { return f.To.Name == pe.ColumnName })
+}
+
+// where the server was at work when a row was refused: "COPY stage_1, line 3, column price: ..."
+var copyColumn = regexp.MustCompile(`(?m)^COPY \S+, line \d+, column (\S+?)(:|$)`)
+
+// Explain implements database.
+func (p *pgDatabase) Explain(err error) error {
+	err = postgres.Cause(err)
+	pe, ok := errors.AsType[*pgconn.PgError](err)
+	if !ok {
+		if p.Judge(err) == sqldb.Lasting {
+			return fmt.Errorf("%s: %w", sqldb.KeyURL, err)
+		}
+		return fmt.Errorf("the database at %s does not answer: %w", p.at, err)
+	}
+	switch pe.Code {
+	case "28P01", "28000":
+		return fmt.Errorf("the database at %s refuses the login of user %q: %w", p.at, p.keys.User, err)
+	case "3D000":
+		return fmt.Errorf("database %q does not exist at %s: create it: %w", p.database, p.at, err)
+	case "3F000":
+		return fmt.Errorf("the schema of the table does not exist at %s: create it: %w", p.at, err)
+	case "42501":
+		return fmt.Errorf("user %q lacks privileges at %s: grant CREATE on the schema, TEMPORARY on the database, and ALL on the tables: %w", p.keys.User, p.at, err)
+	case "42P10":
+		return fmt.Errorf("the table at %s has no primary key or unique index on the source's key, which upserts need: create one, or use insert.mode=insert: %w", p.at, err)
+	case "23505":
+		return fmt.Errorf("another row already has this value (%s); insert.mode=upsert only replaces rows with the same primary key: %w", pe.ConstraintName, err)
+	}
+	if p.Judge(err) != sqldb.Refused {
+		return fmt.Errorf("the database at %s: %w", p.at, err)
+	}
+	if m := copyColumn.FindStringSubmatch(pe.Where); m != nil {
+		return fmt.Errorf("column %s: %w", m[1], err)
+	}
+	if pe.ColumnName != "" {
+		return fmt.Errorf("column %s: %w", pe.ColumnName, err)
+	}
+	return err
+}
+
+// BeginSlice implements database.
+func (p *pgDatabase) BeginSlice(ctx context.Context) (sqldb.Transaction, error) { return p.Begin(ctx) }
