@@ -26,7 +26,7 @@ func TestSurface(t *testing.T) {
 		return
 	}
 	lists, _ := filepath.Glob("testdata/*/surface.txt")
-	if len(lists) < 2 {
+	if len(lists) < 3 {
 		t.Fatalf("found the lists %v, want one for each release", lists)
 	}
 	for _, list := range lists {
