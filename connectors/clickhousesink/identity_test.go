@@ -36,7 +36,8 @@ func newBench(t *testing.T, old bool) *bench {
 		user = db.Loader()
 	}
 	b := &bench{t: t, findings: map[string][]connectors.Finding{}}
-	b.admin = kitchen{config: configOf(user, db.Addr), rows: func(t testing.TB, q string) []string { return db.Query(t, q) }}
+	b.admin = kitchen{config: configOf(user, db.Addr)}
+	b.admin.rows = func(t testing.TB, q string) []string { return db.Query(t, q) }
 	tc := connectors.TaskContext{Findings: func(check string, f []connectors.Finding) { b.findings[check] = f }}
 	b.task = b.admin.sink(t, tc, tables.RenameEnabled, "true", tables.RetypeEnabled, "true")
 	return b
@@ -133,7 +134,8 @@ func TestRebuildKeepsIdentity(t *testing.T) {
 			"millrace_versions")
 		b.expectFindings()
 		for _, part := range []string{"INDEX `a, b` no + val", "TTL (x", "merge_with_ttl_timeout = 7"} {
-			if got := strings.ReplaceAll(b.sql("SHOW CREATE t"), "(no + val)", "no + val"); current && !strings.Contains(got, part) {
+			got := strings.ReplaceAll(b.sql("SHOW CREATE t"), "(no + val)", "no + val")
+			if current && !strings.Contains(got, part) {
 				t.Errorf("%s lacks %s", got, part)
 			}
 		}
@@ -184,7 +186,8 @@ func TestMoveRows(t *testing.T) {
 		b.expect("SELECT count() FROM t WHERE isNotNull(val)", "0")
 
 		b.add(src, 1<<40, 1)
-		if code, _ := connectors.CodeOf(b.MoveRows(ctx, "t", "next")); code != connectors.CodeTableUnsuitable && b.serverVersion >= tokens {
+		code, _ := connectors.CodeOf(b.MoveRows(ctx, "t", "next"))
+		if code != connectors.CodeTableUnsuitable && b.serverVersion >= tokens {
 			t.Errorf("a key that does not fit gives the code %q", code)
 		}
 	})
@@ -321,7 +324,8 @@ func TestPlanOfExistingTable(t *testing.T) {
 		})
 		must(t, err)
 		p := plans[0]
-		if got := fmt.Sprint(p.Columns[0].TargetType, " ", p.Columns[1].TargetType, " ", p.Findings); !strings.Contains(got, c.want) {
+		got := fmt.Sprint(p.Columns[0].TargetType, " ", p.Columns[1].TargetType, " ", p.Findings)
+		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

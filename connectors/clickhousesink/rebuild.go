@@ -67,7 +67,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	return lost && hasRows, t.rebuild(ctx, b)
 }
 
-// isChosen reports whether a user may have given a column its type, for dates that are out of range.
+// isChosen reports whether a user may have given a column its type, for dates out of range.
 func isChosen(typ string) bool { return parseType(typ).kind == kindString }
 
 // keepDesign is Convert for a user's table. Its types stay, and the sink checks each value.

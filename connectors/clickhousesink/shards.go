@@ -14,7 +14,8 @@ import (
 // syncMutations is a version that has the setting mutations_sync.
 const syncMutations = 2003
 
-// Fill implements follow.Target. An added column needs it only in merged shards; other tables get a DEFAULT.
+// Fill implements follow.Target. An added column needs it only in merged shards; other tables
+// get a DEFAULT.
 func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
 	return t.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
 		value, err := t.defaultOf(c, typ)

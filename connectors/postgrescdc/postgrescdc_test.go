@@ -329,7 +329,7 @@ func TestNamesOfMySQL(t *testing.T) {
 	}
 }
 
-// No sink takes an enum, a composite type or an array of them for the built-in type of the same name.
+// No sink takes an enum, a composite type or an array of them for a built-in type of its name.
 func TestUserTypesNamedLikeBuiltins(t *testing.T) {
 	t.Parallel()
 	srv := testkit.PostgreSQL(t)

@@ -186,7 +186,8 @@ base AS (SELECT DISTINCT ON (ord) ord, typ, mod FROM chain ORDER BY ord, depth D
 SELECT g.ord, format_type(g.typ, g.mod), format_type(b.typ, b.mod), t.typname, t.typtype,
 	CASE WHEN t.typoutput='pg_catalog.array_out'::regproc AND t.typdelim=',' THEN t.typelem ELSE 0 END,
 	(SELECT string_agg(quote_ident(e.enumlabel), ',' ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid=t.oid), b.mod,
-	(SELECT format('%%I.%%I', n.nspname, y.typname) FROM pg_type y JOIN pg_namespace n ON n.oid=y.typnamespace WHERE y.oid=g.typ),
+	(SELECT format('%%I.%%I', n.nspname, y.typname) FROM pg_type y
+		JOIN pg_namespace n ON n.oid=y.typnamespace WHERE y.oid=g.typ),
 	gn.schema, gn.base, bn.schema, bn.base, g.typ<>b.typ
 FROM given g JOIN base b USING (ord) JOIN pg_type t ON t.oid=b.typ,
 	LATERAL (` + typeOrigin + `g.typ) gn, LATERAL (` + typeOrigin + `b.typ) bn ORDER BY g.ord`
@@ -220,8 +221,8 @@ func (c *conn) describe(ctx context.Context, wire []wireColumn) ([]record.Column
 		at := int(atoi(r[0])) - 1
 		declared := record.PostgresType{Name: r[1], Schema: r[9], Base: r[10] == "t"}.Declaration()
 		base := record.PostgresType{Name: r[2], Schema: r[11], Base: r[12] == "t"}
-		// Targets lack the source's domains, but have their base types. Other topics keep a domain's name, unless
-		// readers would know it: a domain year over integer stays a number.
+		// Targets lack the source's domains, but have their base types. Other topics keep a domain's name,
+		// unless readers would know it: a domain year over integer stays a number.
 		if c.set.Shape.Stream || r[13] == "t" && declared != r[1] &&
 			record.ParseCanalType(r[1]).Family != record.FamilyGeometry {
 			declared = base.Declaration()

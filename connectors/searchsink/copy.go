@@ -76,7 +76,7 @@ func (t *task) createLike(
 	return t.refresh(ctx, name)
 }
 
-// removeAliases removes the aliases that a template has given a copy. They would show each row twice.
+// removeAliases removes the aliases that a template has given a copy. They would show rows twice.
 func (t *task) removeAliases(ctx context.Context, name string) error {
 	d, err := t.designOf(ctx, name)
 	var actions []object
@@ -89,8 +89,8 @@ func (t *task) removeAliases(ctx context.Context, name string) error {
 	return t.request(ctx, http.MethodPost, "/_aliases", object{"actions": actions}, nil)
 }
 
-// rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or change its type.
-// One request then makes name an alias of the new index, and deletes the old one.
+// rebuild copies an own index into a new one with x.fields, because no mapping can lose a field or
+// change its type. One request then makes name an alias of the new index, and deletes the old one.
 func (t *task) rebuild(ctx context.Context, x *index, name string, change func(source)) error {
 	next := name + "__millrace1"
 	if next == x.concrete[0] {
@@ -152,7 +152,8 @@ func (t *task) eventVersion(ctx context.Context) (int64, error) {
 	if t.event == nil {
 		return 0, nil
 	}
-	base, err := t.baseOf(ctx, connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
+	tp := connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}
+	base, err := t.baseOf(ctx, tp, t.event.Offset)
 	return base + t.event.Offset, err
 }
 

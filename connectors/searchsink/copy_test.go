@@ -12,7 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// A user's alias, settings and mappings survive a rebuild and Clear. A copy stays out of the aliases.
+// A user's alias, settings and mappings survive a rebuild and Clear. A copy gets no alias.
 func TestIndexKeepsIdentity(t *testing.T) {
 	s := testkit.Search(t, "opensearch")
 	prefix, ctx := s.Prefix(t), t.Context()
@@ -27,7 +27,8 @@ func TestIndexKeepsIdentity(t *testing.T) {
 	mustCall(t, s, http.MethodPut, "/_template/"+prefix, `{"index_patterns":["`+name+`*"],"aliases":{"`+prefix+`all":{}}}`)
 	defer mustCall(t, s, http.MethodDelete, "/_template/"+prefix, "")
 	must(k.Ensure(ctx, name, &record.ChangeEvent{Table: tab}))
-	mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1), text("a")), at(1, record.OpCreate, tab, record.Int(2), text("b")))
+	mustPut(t, k, at(0, record.OpCreate, tab, record.Int(1), text("a")),
+		at(1, record.OpCreate, tab, record.Int(2), text("b")))
 	mustCall(t, s, http.MethodPost, "/"+name+"/_close", "")
 	mustCall(t, s, http.MethodPut, "/"+name+"/_settings",
 		`{"max_result_window":12345,"analysis":{"analyzer":{"mine":{"type":"standard"}}}}`)
