@@ -39,7 +39,7 @@ func TestSourceNamesNoClass(t *testing.T) {
 		}
 		return nil
 	}
-	for _, folder := range []string{"."} {
+	for _, folder := range []string{".", "../verify"} {
 		if err := filepath.WalkDir(folder, check); err != nil {
 			t.Error(err)
 		}

@@ -74,7 +74,10 @@ FROM information_schema.columns c LEFT JOIN (SELECT column_name, seq_in_index FR
   ON s.column_name=c.column_name
 WHERE c.table_schema=COALESCE(NULLIF(?,''),DATABASE()) AND c.table_name=? ORDER BY c.ordinal_position`
 
-const pgColumns = `SELECT a.attname, CASE WHEN t.typtype='d' THEN format_type(t.typbasetype, t.typtypmod) ELSE format_type(a.atttypid, a.atttypmod) END,
+// An enum or a composite type gets its schema, so that it is not taken for an extension's type.
+const pgColumns = `SELECT a.attname,
+  CASE WHEN t.typtype IN ('e','c') THEN t.typnamespace::regnamespace||'.'||quote_ident(t.typname)
+    WHEN t.typtype='d' THEN format_type(t.typbasetype, t.typtypmod) ELSE format_type(a.atttypid, a.atttypmod) END,
   coalesce(c.collname::text,''), coalesce(array_position(i.indkey::int2[], a.attnum)+1, 0)
 FROM pg_attribute a JOIN pg_type t ON t.oid=a.atttypid LEFT JOIN pg_collation c ON c.oid=a.attcollation
   LEFT JOIN pg_index i ON i.indrelid=a.attrelid AND i.indisprimary

@@ -334,3 +334,11 @@ func TestVerdictNeedsAllColumns(t *testing.T) {
 		}
 	}
 }
+
+func TestEnumWithTheNameOfAnExtension(t *testing.T) {
+	t.Parallel()
+	db := empty(t, "postgres")
+	db.exec("CREATE TYPE hstore AS ENUM ('x')", "CREATE TABLE a (id int PRIMARY KEY, v hstore)",
+		"INSERT INTO a VALUES (1, 'x')", "CREATE TABLE b (id int PRIMARY KEY, v text)", "INSERT INTO b VALUES (1, 'x')")
+	expect(t, run(t, Options{Source: db.place("a"), Copy: db.place("b")}), 1)
+}

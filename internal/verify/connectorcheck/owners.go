@@ -134,15 +134,21 @@ func (e *end) sharedWith(ctx context.Context, other Connector) (tables *connecto
 	if database := strings.Trim(there.Path, "/"); database != "" && !strings.EqualFold(database, name) {
 		return tables, false
 	}
-	if familyOf(here) != familyOf(there) {
+	if systemOf(here) != systemOf(there) {
 		return tables, false
 	}
 	// Two addresses can lead to one server. A login with an unresolved password could lock the account.
 	return tables, here.Host == there.Host || e.DB.SQL == nil || len(problems) > 0 || e.mayBe(ctx, tables.Database)
 }
 
-func familyOf(u *url.URL) string {
-	return strings.NewReplacer("postgresql", "postgres", "mariadb", "mysql").Replace(u.Scheme)
+// systemOf returns the same text for all schemes of one kind of server.
+func systemOf(u *url.URL) string {
+	for _, e := range connectors.Endpoints() {
+		if _, ok := e.Scheme(u.Scheme); ok {
+			return cmp.Or(e.System, e.Class)
+		}
+	}
+	return u.Scheme
 }
 
 // mayBe returns false only if both servers identify themselves, and differ.

@@ -11,7 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
@@ -162,8 +164,10 @@ func (s *Service) Findings(sink string) (list []health.Problem) {
 	for id, e := range s.entries[sink] {
 		if e.Proof.Result == api.ProofDifferent {
 			found[id.key()] = health.Problem{
-				Table: id.table, Message: fmt.Sprintf("Table %s differs from its copy: %s.", id.table, e.Proof.Reason),
-				Fix: "Run millrace pipeline verify " + e.Pipeline + " to see the rows; --repair reloads the table.",
+				Code: connectors.CodeComparisonDiffers, Table: id.table,
+				Message: fmt.Sprintf("Table %s differs from its copy: %s.", id.table, e.Proof.Reason),
+				Fix: "Run " + shell.Command("millrace pipeline verify", e.Pipeline) +
+					" to see the rows; --repair reloads the table.",
 			}
 		}
 	}
