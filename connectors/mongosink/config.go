@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/endpoint"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
+	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
 // The keys. Where MongoDB's own sink for Kafka Connect has a key for it, it is that one.
@@ -43,7 +44,7 @@ const (
 
 var rowEffects = configdef.RowEffects{
 	Change: []string{keyDatabase, keyCollection, keyStrategy, keyID, keyTypes},
-	Stay:   []string{keyUser, keyPassword, keyBatch},
+	Stay:   []string{keyUser, keyPassword, keyBatch, keyJSONMode},
 	Unless: map[string]configdef.Harmless{
 		keyURI:     endpoint.SameMongoDB,
 		keyDeletes: configdef.From("true"),
@@ -87,13 +88,13 @@ var spec = configdef.New(
 	configdef.Key{Name: keyDeletes, Type: configdef.Boolean, Default: "true", Group: "Documents", Doc: "Whether a delete, or a tombstone of a plain row, deletes the document. Otherwise the document stays."},
 	configdef.Key{Name: keyTypes, Type: configdef.String, Default: "bson", OneOf: []string{"bson", "plain"}, Group: "Documents", Doc: "bson: converts values to MongoDB's types by column type: DECIMAL to Decimal128, DATE and DATETIME to Date, JSON to documents, and a char(24) column _id with hexadecimal digits to ObjectId. plain: decimals, times and JSON stay text."},
 	configdef.Key{Name: keyBatch, Type: configdef.Int, Default: "1000", HasMin: true, Min: 1, HasMax: true, Max: 100000, Importance: configdef.Low, Group: "Documents", Doc: "Largest number of documents in one bulk write."},
-).Declare(rowEffects)
+).With(mirrorSpec).Cross(checkMirror).Declare(tables.RowEffects, rowEffects)
 
 func init() {
 	connectors.Register(connectors.Plugin{
 		Class: "mongodb-sink", Aliases: []string{"com.mongodb.kafka.connect.MongoSinkConnector"}, Kind: connectors.KindSink, Version: "0.1.0", Rows: true,
 		Doc: "Loads change events and rows into MongoDB by key, so that repeated records change nothing.", Spec: spec,
-		Validate: validate, NewSink: func() connectors.SinkTask { return &task{} },
+		Adapt: adapt, Validate: validate, NewSink: func() connectors.SinkTask { return &task{} },
 	})
 }
 

@@ -7,5 +7,9 @@
 // needs no transactions, so that it works on a single server too. After a crash the documents may go back in time for a moment, until the
 // repeated records have been written. A write that arrives late is rejected (see fence).
 //
+// With schema.evolution=evolve, as in a pipeline, the task is a mirror (mirror.go). Package follow
+// decides what happens to its collections. A catalog holds their columns (catalog.go), from which
+// plans and comparisons read them as tables (mirror_read.go).
+//
 // A task belongs to one goroutine; the driver's end with Close.
 package mongosink

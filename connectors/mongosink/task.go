@@ -29,6 +29,7 @@ type task struct {
 	order    []target
 	events   tables.Reader
 	whole    tables.Whole
+	names    tables.Namer
 	// own says of a collection whether its documents have an _id apart from the rows' key.
 	own map[target]bool
 }
@@ -61,6 +62,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.v, t.strategy = v, strategies[v.String(keyStrategy)]
 	t.values = converter{plain: v.String(keyTypes) == "plain", idDocument: v.String(keyID) == "document"}
 	t.pending, t.own, t.events = map[target]*pending{}, map[target]bool{}, tables.Reader{Sink: "mongodb-sink"}
+	t.names = tables.Namer{Format: v.String(keyCollection), Routes: tables.RoutesOf(v)}
 	var err error
 	if t.client, err = connect(ctx, v); err != nil {
 		return err
@@ -111,13 +113,8 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 		return fmt.Errorf("table %s.%s has no primary key, which the mongodb-sink needs for _id", c.Table.Database, c.Table.Name)
 	}
 	name := strings.NewReplacer("${table}", c.Table.Name, "${database}", c.Table.Database, "${topic}", r.Topic)
-	tgt := target{name.Replace(t.v.String(keyDatabase)), name.Replace(t.v.String(keyCollection))}
-	p := t.pending[tgt]
-	if p == nil {
-		p = &pending{of: map[string][]int{}}
-		t.pending[tgt] = p
-		t.order = append(t.order, tgt)
-	}
+	tgt := target{name.Replace(t.v.String(keyDatabase)), t.names.Name(c.Table, r.Topic)}
+	p := t.pendingOf(tgt)
 	own := t.ownID(c.Table, key)
 	if c.Op == record.OpDelete {
 		if c.Before == nil {
@@ -152,6 +149,16 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 		return err
 	}
 	return t.put(p, r, c, id, doc, index)
+}
+
+func (t *task) pendingOf(tgt target) *pending {
+	p := t.pending[tgt]
+	if p == nil {
+		p = &pending{of: map[string][]int{}}
+		t.pending[tgt] = p
+		t.order = append(t.order, tgt)
+	}
+	return p
 }
 
 // remove adds the delete of a document.

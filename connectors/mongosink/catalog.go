@@ -1,0 +1,169 @@
+package mongosink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// catalogName is the collection with the layouts of a database's mirrors.
+const catalogName = "millrace_tables"
+
+// layout is the schema of a mirror, which MongoDB does not keep. Other versions read it, so only
+// add fields.
+type layout struct {
+	Name string `bson:"_id"`
+	// UUID tells the collection from a later one with the same name.
+	UUID    []byte         `bson:"uuid"`
+	Columns []storedColumn `bson:"columns"`
+	Key     []keyPart      `bson:"key"`
+	// Documents means that each row has the _id of a MongoDB source as text, and its document as
+	// JSON.
+	Documents bool `bson:"documents,omitempty"`
+	// Designed means that the sink has not created the collection.
+	Designed bool `bson:"designed,omitempty"`
+	// Converting is set while documents may have other types than Columns says.
+	Converting bool `bson:"converting,omitempty"`
+
+	// fitted is the last table whose columns and key the layout is known to have.
+	fitted *record.Table
+}
+
+type storedColumn struct {
+	Name string `bson:"name"`
+	Kind kind   `bson:"kind"`
+}
+
+// keyPart is a column of the key. Label is its name within an _id of several parts. A renamed
+// column keeps its label, because an _id cannot change.
+type keyPart struct {
+	Column string `bson:"column"`
+	Label  string `bson:"label"`
+}
+
+func (l *layout) find(name string) int {
+	return slices.IndexFunc(l.Columns, func(c storedColumn) bool { return c.Name == name })
+}
+
+func (l *layout) inKey(name string) bool {
+	return slices.ContainsFunc(l.Key, func(p keyPart) bool { return p.Column == name })
+}
+
+// hasKeyOf reports whether a table has the layout's key, in any order.
+func (l *layout) hasKeyOf(t *record.Table) bool {
+	other := func(at int) bool { return !l.inKey(t.Columns[at].Name) }
+	return len(t.Key) == len(l.Key) && !slices.ContainsFunc(t.Key, other)
+}
+
+func (l *layout) setKey(t *record.Table) {
+	l.Key = nil
+	for _, at := range t.Key {
+		l.Key = append(l.Key, keyPart{t.Columns[at].Name, labelOf(t.Columns[at].Name)})
+	}
+}
+
+// fullWidth replaces the characters that MongoDB's queries take for a path or an operator.
+var fullWidth = strings.NewReplacer(".", "．", "$", "＄")
+
+func labelOf(column string) string {
+	if strings.HasPrefix(column, "$") || strings.Contains(column, ".") {
+		return fullWidth.Replace(column)
+	}
+	return column
+}
+
+// fieldOf returns the name of a column's field.
+func fieldOf(column string) string {
+	if column == "_id" { // that field has the key
+		return "_id_"
+	}
+	return labelOf(column)
+}
+
+// collectionInfo is the server's description of a collection.
+type collectionInfo struct {
+	exists bool
+	uuid   []byte
+}
+
+// describe returns a lasting error for a name that cannot hold a mirror.
+func (m *mirror) describe(ctx context.Context, name string) (collectionInfo, error) {
+	unsuitable := func(why string) error {
+		err := tables.Errorf(name, "cannot use collection %q: %s; add a route that gives the table another name", name, why)
+		return connectors.WithCode(err, connectors.CodeTableUnsuitable, "")
+	}
+	const namespaceMax = 255
+	switch {
+	case name == "" || len(m.db.Name())+1+len(name) > namespaceMax:
+		return collectionInfo{}, unsuitable(fmt.Sprintf("its full name must have at most %d bytes", namespaceMax))
+	case strings.ContainsAny(name, "$\x00") || strings.HasPrefix(name, "system.") || name == catalogName:
+		return collectionInfo{}, unsuitable("its name is reserved, or contains $")
+	}
+	list, err := m.db.ListCollectionSpecifications(ctx, bson.D{{Key: "name", Value: name}})
+	switch {
+	case err != nil || len(list) == 0:
+		return collectionInfo{}, explain(err)
+	case list[0].Type != "collection":
+		return collectionInfo{}, unsuitable("its type is " + list[0].Type)
+	case list[0].UUID == nil:
+		return collectionInfo{exists: true}, nil
+	}
+	return collectionInfo{true, list[0].UUID.Data}, nil
+}
+
+// readLayout returns the layout of a collection, or nil if it has none or does not exist.
+func (m *mirror) readLayout(ctx context.Context, name string) (*layout, collectionInfo, error) {
+	delete(m.layouts, name) // the caller may change the collection
+	info, err := m.describe(ctx, name)
+	if err != nil || !info.exists {
+		return nil, info, err
+	}
+	l := &layout{}
+	err = m.db.Collection(catalogName).FindOne(ctx, bson.D{{Key: "_id", Value: name}}).Decode(l)
+	if errors.Is(err, mongo.ErrNoDocuments) {
+		return nil, info, nil
+	}
+	return l, info, explain(err)
+}
+
+func (m *mirror) saveLayout(ctx context.Context, l *layout) error {
+	filter, upsert := bson.D{{Key: "_id", Value: l.Name}}, options.Replace().SetUpsert(true)
+	_, err := m.db.Collection(catalogName).ReplaceOne(ctx, filter, l, upsert)
+	return explain(err)
+}
+
+// claim stores a layout with the present UUID of its collection.
+func (m *mirror) claim(ctx context.Context, l *layout) error {
+	info, err := m.describe(ctx, l.Name)
+	if err != nil {
+		return err
+	}
+	l.UUID = info.uuid
+	return m.saveLayout(ctx, l)
+}
+
+// editLayout changes a collection's layout, if it has one.
+func (m *mirror) editLayout(ctx context.Context, name string, edit func(*layout)) error {
+	l, _, err := m.readLayout(ctx, name)
+	if l == nil || err != nil {
+		return err
+	}
+	edit(l)
+	return m.saveLayout(ctx, l)
+}
+
+func (m *mirror) forgetLayout(ctx context.Context, name string) error {
+	delete(m.layouts, name)
+	_, err := m.db.Collection(catalogName).DeleteOne(ctx, bson.D{{Key: "_id", Value: name}})
+	return explain(err)
+}

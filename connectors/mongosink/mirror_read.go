@@ -1,0 +1,128 @@
+package mongosink
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+var _ interface {
+	connectors.TargetPlanner
+	connectors.TableScanner
+} = (*task)(nil)
+
+// withMirror calls read with an open mirror.
+func withMirror(ctx context.Context, config map[string]string, read func(*mirror) error) error {
+	if !mirrors(config) {
+		return fmt.Errorf("only a mongodb-sink with %s=evolve knows the columns of its collections", tables.Evolution)
+	}
+	m := &mirror{}
+	defer m.Close()
+	if err := m.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return err
+	}
+	return read(m)
+}
+
+// PlanTargets implements connectors.TargetPlanner.
+func (*task) PlanTargets(
+	ctx context.Context, config map[string]string, surveyed []connectors.SurveyedTable,
+) (plans []connectors.TargetPlan, err error) {
+	documents := map[string]bool{}
+	for _, s := range surveyed {
+		documents[s.Topic] = hasDocuments(s.Table, s.Definition)
+	}
+	err = withMirror(ctx, config, func(m *mirror) (err error) {
+		plans, err = follow.PlanTargets(ctx, config, surveyed,
+			func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+				p.Name, p.Columns = m.names.Name(src, topic), planColumns(src, documents[topic], m.extended())
+				return m.planCollection(ctx, p, src)
+			})
+		return err
+	})
+	return plans, err
+}
+
+func (m *mirror) extended() bool { return m.v.String(keyJSONMode) == "extended" }
+
+func (m *mirror) planCollection(ctx context.Context, p *connectors.TargetPlan, src *record.Table) error {
+	info, err := m.describe(ctx, p.Name)
+	if p.Exists = info.exists; p.Exists {
+		p.Foreign, err = m.IsForeign(ctx, p.Name)
+	}
+	if err == nil && !src.HasKey() {
+		return follow.ErrNoKey
+	}
+	return err
+}
+
+func planColumns(src *record.Table, documents, extended bool) (list []connectors.ColumnPlan) {
+	for i := range src.Columns {
+		from := &src.Columns[i]
+		c := connectors.ColumnPlan{Name: from.Name, SourceType: from.Type, TargetType: string(kindOf(from))}
+		switch {
+		case documents && from.Name == idColumn:
+			c.TargetType = "as at the source"
+		case documents && from.Name == docColumn:
+			if c.TargetType = "the document"; !extended {
+				c.Loss = "small 64-bit integers get 32 bits, unless source and target have " + keyJSONMode + "=extended"
+			}
+		}
+		list = append(list, c)
+	}
+	return list
+}
+
+// ScanTable implements connectors.TableScanner. Each column has the source's text, because a field
+// can hold values of several types, such as a zero date among dates.
+func (*task) ScanTable(ctx context.Context, config map[string]string, name string,
+	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
+) error {
+	return withMirror(ctx, config, func(m *mirror) error {
+		l, _, err := m.readLayout(ctx, name)
+		if err != nil {
+			return err
+		}
+		if l == nil {
+			return columns(nil)
+		}
+		list := make([]connectors.ScannedColumn, len(l.Columns))
+		for i, c := range l.Columns {
+			list[i] = connectors.ScannedColumn{Name: c.Name, Type: "string"}
+		}
+		if err := columns(list); err != nil {
+			return err
+		}
+		return m.scanRows(ctx, l, row)
+	})
+}
+
+func (m *mirror) scanRows(ctx context.Context, l *layout, row func(values [][]byte) error) error {
+	cursor, err := m.db.Collection(l.Name).Find(ctx, bson.D{})
+	if err != nil {
+		return explain(err)
+	}
+	defer cursor.Close(ctx)
+	values, id, doc := make([][]byte, len(l.Columns)), l.find(idColumn), l.find(docColumn)
+	for cursor.Next(ctx) {
+		for i, c := range l.Columns {
+			values[i] = printValue(c.Kind, cursor.Current.Lookup(fieldOf(c.Name)))
+		}
+		if l.Documents && id >= 0 && doc >= 0 {
+			if values[id], values[doc], err = l.printDocument(cursor.Current, m.extended()); err != nil {
+				return err
+			}
+		}
+		if err := row(values); err != nil {
+			return err
+		}
+	}
+	return explain(cursor.Err())
+}
