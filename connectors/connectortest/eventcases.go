@@ -141,6 +141,11 @@ var eventCases = []struct {
 		r.create("t", "2 id* int; 1 val text", cells(1, "a"))
 		r.expect("t", "val", "a")
 	}},
+	{"restored", restoredCase},
+	{"swapped_tables", swappedTablesCase},
+	{"changed_shape", changedShapeCase},
+	{"removed_column", removedColumnCase},
+	{"removed_column_of_history", removedColumnOfHistoryCase},
 	{"soft_delete", softDeleteCase},
 	{"history", historyCase},
 	{"shards", shardsCase},

@@ -21,6 +21,7 @@ func TestStream(t *testing.T) {
 			"cascades": streamCascades, "history": streamHistory, "soft delete": streamSoftDelete, "shards": streamShards,
 			"columns": streamColumns, "crashes": streamCrashes, "keys": streamKeys, "tables": streamTables,
 			"limits": streamLimits, "adoption": streamAdoption, "lost column": streamLostColumn,
+			"swap": streamSwap, "designed": streamDesigned, "earlier journal": streamEarlierJournal,
 		} {
 			t.Run(name, func(t *testing.T) { run(t, s) })
 		}
