@@ -132,6 +132,9 @@ linters:
         text: error string # the texts are Kafka Connect's, which people search for
       - path: _test\.go$|^internal/dev/(testkit|soak)/|^deploy/|connectortest/
         linters: [noctx, errcheck, forbidigo, contextcheck, perfsprint]
+      # Files from before the first release, whose move git no longer recognises.
+      - path: ^connectors/sqlsink/internal/(mysql/mysql|postgres/(postgres|text))\.go$
+        text: .
       - linters: [lll]
         source: '`[^`]{60,}|"([^"\\]|\\.){60,}"' # a text stays in one piece, so that it can be searched for
       - path: ^main\.go$|/main\.go$|^internal/cli/|^sdk/go/ # the SDK's Main is a function's main

@@ -237,7 +237,9 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 }
 
 // readLiterals lets the server write columns of some rows as SQL.
-func (s *cascader) readLiterals(ctx context.Context, tgt *sqldb.Table, columns []string, where string) ([]literals, error) {
+func (s *cascader) readLiterals(
+	ctx context.Context, tgt *sqldb.Table, columns []string, where string,
+) ([]literals, error) {
 	var selected []string
 	for _, name := range columns {
 		selected = append(selected, s.dialect.AsLiteral(tgt.Spelling(name), tgt.Column(name)))

@@ -77,7 +77,8 @@ func (c *copyStore) finishRenaming(ctx context.Context, stored *storedCopy) erro
 		return err
 	}
 	columns, err := c.db.Columns(ctx, stored.Target)
-	if !slices.EqualFunc(columns, stored.Renaming.Before, func(c sqldb.Column, name string) bool { return c.Name == name }) {
+	named := func(c sqldb.Column, name string) bool { return c.Name == name }
+	if !slices.EqualFunc(columns, stored.Renaming.Before, named) {
 		stored.Layout, stored.Todo = stored.Renaming.Layout, stored.Renaming.Todo
 	}
 	return c.failed("read columns of "+stored.Target, err)
@@ -164,7 +165,9 @@ func (c *copyStore) report() {
 
 // adopt takes a table or shard over from the connector that has written it before, and returns that
 // connector's layout of a whole table.
-func (c *copyStore) adopt(ctx context.Context, tx sqldb.Transaction, target, shard string) (layout tables.Layout, err error) {
+func (c *copyStore) adopt(
+	ctx context.Context, tx sqldb.Transaction, target, shard string,
+) (layout tables.Layout, err error) {
 	table, where := c.dialect.Quote(c.statesTable()), " WHERE kpartition="+copyOwned
 	rows, err := tx.Query(ctx, "SELECT connector, source, state FROM "+table+where+" AND target=? AND connector<>?",
 		target, c.tc.Connector)

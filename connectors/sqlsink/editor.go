@@ -83,7 +83,8 @@ func (t *tableEditor) IsForeign(ctx context.Context, table string) (bool, error)
 
 // HasRows implements follow.SideTables.
 func (t *tableEditor) HasRows(ctx context.Context, table string, shard follow.Shard) (bool, error) {
-	rows, err := t.run.query(ctx, table, "SELECT '' FROM "+t.dialect.Quote(table)+" WHERE "+t.sql.inShard(shard)+" LIMIT 1")
+	rows, err := t.run.query(ctx, table, "SELECT '' FROM "+t.dialect.Quote(table)+" WHERE "+t.sql.inShard(shard)+
+		" LIMIT 1")
 	return len(rows) > 0, err
 }
 
@@ -202,7 +203,8 @@ func (t *tableEditor) CopyRows(ctx context.Context, from, to string, shard follo
 	if err := t.createAs(ctx, to, rows+" LIMIT 0"); err != nil {
 		return err
 	}
-	if key := slices.DeleteFunc(slices.Clone(tgt.Names), func(name string) bool { return !tgt.Column(name).Key }); len(key) > 0 {
+	key := slices.DeleteFunc(slices.Clone(tgt.Names), func(name string) bool { return !tgt.Column(name).Key })
+	if len(key) > 0 {
 		// The rows are safe without a key that the server refuses, such as a user's on a part of a long text.
 		if err := t.alterTable(ctx, to, "ADD PRIMARY KEY ("+sqldb.ColumnList(t.dialect, key)+")"); err != nil && !lasts(err) {
 			return err

@@ -126,7 +126,8 @@ func (t *schema) addColumn(ctx context.Context, tgt *sqldb.Table, c *record.Colu
 	var filled *string // the value of the source's rows from before the column; nil: null or unknown
 	if t.traits.StrictValues && tables.FilledWithZeroDate(c) {
 		if t.v.String(ZeroDates) != "null" {
-			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.Name, c.Default, sqldb.ErrZeroDate)
+			return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.Name, c.Default,
+				sqldb.ErrZeroDate)
 		}
 	} else if c.Added && c.HasDefault {
 		value, err := t.storableDefault(c, typ)
@@ -197,7 +198,9 @@ func (t *schema) altered(ctx context.Context, tgt *sqldb.Table, verb, column, ty
 
 // fitRow is fit for one row. It also widens a column that would change the row's value: a guessed type, or one of
 // another kind, does not tell in advance whether the values fit.
-func (t *schema) fitRow(ctx context.Context, tgt *sqldb.Table, src *record.Table, row record.Row) (*sqldb.Shape, error) {
+func (t *schema) fitRow(
+	ctx context.Context, tgt *sqldb.Table, src *record.Table, row record.Row,
+) (*sqldb.Shape, error) {
 	for fresh := false; ; fresh = true {
 		s, err := t.fit(ctx, tgt, src)
 		if err != nil {

@@ -189,7 +189,7 @@ func TestTruncate(t *testing.T) {
 
 // Types are widened, and only that; those of another kind are somebody's choice.
 func TestWider(t *testing.T) {
-	pg, my := postgres.Dialect{}.Traits(), mysql.Dialect{}.Traits()
+	pg, my := postgres.Dialect.Traits(), mysql.Dialect.Traits()
 	t.Parallel()
 	for _, c := range []struct {
 		ladder     *sqldb.Traits

@@ -76,7 +76,9 @@ func find(ctx context.Context, config map[string]string, r *record.Record) (*con
 }
 
 // readRow reads all columns of the row with a key as text.
-func readRow(ctx context.Context, t *session, tgt *sqldb.Table, key []sqldb.Field, row record.Row, out *connectors.Found) error {
+func readRow(
+	ctx context.Context, t *session, tgt *sqldb.Table, key []sqldb.Field, row record.Row, out *connectors.Found,
+) error {
 	condition, err := t.sql.hasKey(key, row)
 	if err != nil {
 		return err

@@ -21,7 +21,9 @@ import (
 const versionsAtOnce = 500
 
 // takeVersion adds a change. Its key is the row whose version has the values that a partial row lacks.
-func (s *streamReader) takeVersion(ctx context.Context, p *pending, c *record.ChangeEvent, index int, moved bool) error {
+func (s *streamReader) takeVersion(
+	ctx context.Context, p *pending, c *record.ChangeEvent, index int, moved bool,
+) error {
 	p.versions = true
 	before := c.After
 	if moved || c.Op == record.OpDelete {

@@ -39,13 +39,13 @@ func TestNamesOfTables(t *testing.T) {
 func TestNamesThatMySQLChanges(t *testing.T) {
 	t.Parallel()
 	c := col("😀1", "int")
-	if typ, err := (mysql.Dialect{}).TypeOf(&c, false); err == nil || !strings.Contains(err.Error(), "rename it") {
+	if typ, err := mysql.Dialect.TypeOf(&c, false); err == nil || !strings.Contains(err.Error(), "rename it") {
 		t.Errorf("a column: %q, %v", typ, err)
 	}
-	if err := (mysql.Dialect{}).CheckTable("a😀"); err == nil {
+	if err := mysql.Dialect.CheckTable("a😀"); err == nil {
 		t.Error("a table's name is taken")
 	}
-	if err := (mysql.Dialect{}).CheckTable("größe 中文"); err != nil {
+	if err := mysql.Dialect.CheckTable("größe 中文"); err != nil {
 		t.Error(err)
 	}
 }
@@ -96,7 +96,7 @@ func TestScalesBeyondPrecision(t *testing.T) {
 		"numeric(3,-2)[]": {"numeric(5)[]", "longtext"}, "numeric(8,2)": {"numeric(8,2)", "decimal(8,2)"},
 	} {
 		c := record.ParseCanalType(decl)
-		for i, d := range []sqldb.Dialect{postgres.Dialect{}, mysql.Dialect{}} {
+		for i, d := range []sqldb.Dialect{postgres.Dialect, mysql.Dialect} {
 			if got, err := d.TypeOf(&c, false); got != want[i] || err != nil {
 				t.Errorf("%s: %s, %v, want %s", decl, got, err, want[i])
 			}
@@ -111,7 +111,7 @@ func TestMembersWithBackslashes(t *testing.T) {
 		`enum('C:\\tmp','b''c')`: true, `set('a\\')`: true, `enum('a\\') /* ','b')`: false, `enum('a'),x int`: false,
 	} {
 		c := record.ParseMySQLType(decl)
-		if typ, err := (mysql.Dialect{}).TypeOf(&c, false); (err == nil) != ok || ok && typ != decl {
+		if typ, err := mysql.Dialect.TypeOf(&c, false); (err == nil) != ok || ok && typ != decl {
 			t.Errorf("%s: %q, %v", decl, typ, err)
 		}
 	}

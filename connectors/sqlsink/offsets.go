@@ -46,7 +46,10 @@ func (t *offsetTable) offsetsSQL() string {
 }
 
 func (t *offsetTable) claim(tp connectors.TopicPartition, void uint64) sqldb.Claim {
-	return sqldb.Claim{Table: t.v.String(OffsetsTable), Connector: t.tc.Connector, Partition: tp, Epoch: t.tc.Epoch, Void: void, Next: t.confirmed(tp)}
+	return sqldb.Claim{
+		Table: t.v.String(OffsetsTable), Connector: t.tc.Connector, Partition: tp, Epoch: t.tc.Epoch, Void: void,
+		Next: t.confirmed(tp),
+	}
 }
 
 func (t *offsetTable) takeOver(ctx context.Context, tp connectors.TopicPartition, void uint64) (int64, error) {

@@ -40,7 +40,8 @@ const lookAge = time.Minute
 // cuts are the positions in the batch where the source's order counts: where deletes that the server carries on to other rows follow other changes, or the other way round. Otherwise a row
 // that had left its parent would go with it, and come back without its own children. What is only inserted was not there to go.
 func (t *topicSink) cuts(ctx context.Context) (cuts []int, err error) {
-	if t.mode == sqldb.DoInsert || len(t.runs) < 2 || !slices.ContainsFunc(t.runs, func(r run) bool { return r.from != nil }) {
+	if t.mode == sqldb.DoInsert || len(t.runs) < 2 ||
+		!slices.ContainsFunc(t.runs, func(r run) bool { return r.from != nil }) {
 		return nil, nil
 	}
 	if err := t.writer.look(ctx); err != nil {

@@ -218,7 +218,8 @@ func TestSilentSession(t *testing.T) {
 			t.Fatalf("the session's limits are %s, want %s: %v", limits, want, err)
 		}
 		s.sink(t, 2) // waits for the lock
-		if _, err := tx.Store(t.Context(), k.topics.offsets.claim(tp0, 0), 8); err == nil || k.db.Judge(err) != sqldb.Passing {
+		_, err = tx.Store(t.Context(), k.topics.offsets.claim(tp0, 0), 8)
+		if err == nil || k.db.Judge(err) != sqldb.Passing {
 			t.Errorf("what the sink hears if it was only slow: %v, want an error that may pass", err)
 		}
 	})

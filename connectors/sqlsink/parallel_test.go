@@ -241,7 +241,8 @@ func TestSliceCommitWithoutAnswer(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
 		k := s.sink(t, 1, ConnectionsMax, "3")
 		second := k.topics.connections(t.Context(), 3)[1]
-		k.topics.parallel.further[0] = hooked{Database: second, committed: func() error { return errors.New("connection reset") }}
+		reset := func() error { return errors.New("connection reset") }
+		k.topics.parallel.further[0] = hooked{Database: second, committed: reset}
 		records := backlog(simple(), 0, 3, "v")
 		if err := putAll(t, k, records); !connectors.IsRetriable(err) {
 			t.Fatalf("%v, want an error that may pass", err)
@@ -320,7 +321,9 @@ func (d telling) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
 	return tellingTransaction{tx, d.written}, err
 }
 
-func (d tellingTransaction) Apply(ctx context.Context, do sqldb.Action, to *sqldb.Table, s *sqldb.Shape, l []sqldb.Change) (int64, error) {
+func (d tellingTransaction) Apply(
+	ctx context.Context, do sqldb.Action, to *sqldb.Table, s *sqldb.Shape, l []sqldb.Change,
+) (int64, error) {
 	defer close(d.written)
 	return d.Transaction.Apply(ctx, do, to, s, l)
 }

@@ -92,7 +92,8 @@ func findingsOf(missing []sqldb.Privilege, table string) (found []connectors.Fin
 // checkCreation returns the missing privileges as an error if the target has no copy, and the sink cannot create one.
 func (t *planner) checkCreation(plans []connectors.TargetPlan) error {
 	exists := func(p connectors.TargetPlan) bool { return p.Exists }
-	if slices.ContainsFunc(plans, exists) || !slices.ContainsFunc(t.missing, func(p sqldb.Privilege) bool { return p.Creates }) {
+	prevents := func(p sqldb.Privilege) bool { return p.Creates }
+	if slices.ContainsFunc(plans, exists) || !slices.ContainsFunc(t.missing, prevents) {
 		return nil
 	}
 	var messages, fixes []string
@@ -103,7 +104,8 @@ func (t *planner) checkCreation(plans []connectors.TargetPlan) error {
 	return connectors.WithCode(err, connectors.CodeMissingPrivilege, "")
 }
 
-// inspectTarget returns a table, or nil if it does not exist, and the privileges that the user lacks for only that table.
+// inspectTarget returns a table, or nil if it does not exist, and the privileges that the user
+// lacks for only that table.
 func (t *planner) inspectTarget(ctx context.Context, name string) (tgt *sqldb.Table, own []sqldb.Privilege, err error) {
 	if schema, table := t.dialect.Split(name); !t.existing[strings.ToLower(table)] {
 		if t.checked[schema] {

@@ -122,7 +122,8 @@ func (t *schema) createSQL(name string, src *record.Table, tight bool) (string, 
 	return t.dialect.CreateTable(name, columns, key), nil
 }
 
-// owns returns the shape of a tombstone's key as that of a table's key, nil where they differ or there is no such table.
+// owns returns the shape of a tombstone's key as that of a table's key, nil where they differ or
+// there is no such table.
 func (t *schema) owns(ctx context.Context, name string, src *record.Table) (*record.Table, error) {
 	tgt := t.tables[name]
 	if tgt == nil {
@@ -205,7 +206,8 @@ func (t *schema) checkKey(ctx context.Context, tgt *sqldb.Table, keys []sqldb.Fi
 	return nil
 }
 
-// unchanged fails when somebody has changed one of the tables since its columns were read: then it may be for that that its rows were refused.
+// unchanged fails when somebody has changed one of the tables since its columns were read: then it
+// may be for that that its rows were refused.
 func (t *schema) unchanged(ctx context.Context, refusing []*sqldb.Table) error {
 	for _, tgt := range refusing {
 		had := tgt.Columns

@@ -111,7 +111,9 @@ func (s *slice) add(p *pending, to int) {
 }
 
 func integers(keys []sqldb.Field) bool {
-	return !slices.ContainsFunc(keys, func(f sqldb.Field) bool { return f.To.Kind != "whole" || sqldb.IsDecimal(f.To.Type) })
+	return !slices.ContainsFunc(keys, func(f sqldb.Field) bool {
+		return f.To.Kind != "whole" || sqldb.IsDecimal(f.To.Type)
+	})
 }
 
 // teach hands the slice's guesses on to the tables. Those of a table's first slice count, unless a later one has learnt

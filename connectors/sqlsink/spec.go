@@ -1,13 +1,3 @@
-// Package sqlsink loads change events into MySQL, MariaDB and PostgreSQL: by primary key, with tables that are created and follow the source's
-// columns, and the consumer offsets in the same transaction as the rows, so that each change counts exactly once.
-//
-//	Put ──► pending, the last change of each key ──► Flush ──► one transaction: offsets, then rows table by table
-//
-// What differs between databases is behind dialect, database and transaction (dialect.go): MySQL's and MariaDB's is mysql.go, with statements of many
-// rows; PostgreSQL's is postgres.go, which copies rows into a temporary table and merges that. connectors/internal/tables has the one table of which
-// type becomes which, and ladder.go which types widen. parallel.go writes a large batch with several connections.
-// stream.go handles stream topics, which hold all tables of a source in commit order.
-// A task belongs to one goroutine; its connections are closed with it.
 package sqlsink
 
 import (

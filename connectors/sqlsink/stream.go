@@ -57,7 +57,8 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 		offsets: t.offsets, txn: tx, copies: store, cascades: cascades, output: w,
 		editor: target.tableEditor, follower: follower, routes: map[routeID]*route{},
 	}
-	t.schema.follower, t.schema.beforeDDL, t.replacer.onStream, t.writer.missed = follower, tx.beforeDefine, true, w.missTable
+	t.schema.follower, t.schema.beforeDDL = follower, tx.beforeDefine
+	t.replacer.onStream, t.writer.missed = true, w.missTable
 	return &stream{
 		session: t.session, schema: t.schema, changes: t.changes, offsets: t.offsets, copies: store,
 		txn: tx, reader: reader, cascades: cascades, follower: follower,

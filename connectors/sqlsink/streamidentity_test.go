@@ -22,7 +22,8 @@ func (f *feed) own(statements ...string) {
 // A view and an index stay with a table's name when the source builds a new table, and swaps it in.
 func streamSwap(t *testing.T, s server) {
 	f := newFeed(t, s)
-	live, next := declare("a", "live", "1 *id int", "2 v int"), declare("b", "live_next", "1 *id int", "2 v int", "3 w int")
+	live := declare("a", "live", "1 *id int", "2 v int")
+	next := declare("b", "live_next", "1 *id int", "2 v int", "3 w int")
 	f.load(live, live.insert(1, 1), live.insert(2, 2))
 	f.load(next, next.insert(1, 10, 0))
 	f.own("CREATE VIEW live_report AS SELECT v FROM live", "CREATE INDEX live_by_v ON live (v)")

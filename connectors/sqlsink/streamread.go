@@ -191,7 +191,9 @@ func (s *streamReader) routeOf(r *record.Record, c *record.ChangeEvent) (*route,
 
 // pendingFor returns the pending changes of a target or side table. Only an event creates the tables of a copy: a
 // table that somebody has dropped needs a reload.
-func (s *streamReader) pendingFor(ctx context.Context, name string, src *record.Table, c *follow.State) (*pending, error) {
+func (s *streamReader) pendingFor(
+	ctx context.Context, name string, src *record.Table, c *follow.State,
+) (*pending, error) {
 	p := s.changes.pending[name]
 	if p == nil {
 		err := s.copies.checkOwner(ctx, name)
@@ -258,7 +260,9 @@ func completed(after, before record.Row) record.Row {
 }
 
 // takeSoftDelete sets the time of the delete, and keeps the row's other values.
-func (s *streamReader) takeSoftDelete(ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64) error {
+func (s *streamReader) takeSoftDelete(
+	ctx context.Context, p *pending, c *record.ChangeEvent, index int, at int64,
+) error {
 	row := make(record.Row, len(c.Before))
 	for _, i := range c.Table.Key {
 		row[i] = c.Before[i]

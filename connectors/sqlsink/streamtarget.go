@@ -86,7 +86,8 @@ func (t *streamTarget) Adapt(
 		layout.Key = nil
 	}
 	// Before a reload, a user may have dropped the table to get a new one.
-	if d := detailsOf(s); e.Kind == connectors.TableReloadBegun || len(d.Hazards) > 0 || d.Digest != t.digest(table, e, layout) {
+	d := detailsOf(s)
+	if e.Kind == connectors.TableReloadBegun || len(d.Hazards) > 0 || d.Digest != t.digest(table, e, layout) {
 		delete(t.schema.tables, table)
 		delete(t.schema.tables, s.Target)
 	}
@@ -95,7 +96,7 @@ func (t *streamTarget) Adapt(
 
 // digest identifies a description. Its form is stored.
 func (t *streamTarget) digest(table string, e *connectors.TableEvent, layout tables.Layout) string {
-	text, _ := json.Marshal([]any{table, e.Name, e.Origin, layout, definitionOf(e), t.following}) // it has only plain values
+	text, _ := json.Marshal([]any{table, e.Name, e.Origin, layout, definitionOf(e), t.following})
 	return sqldb.ShortHash(string(text))
 }
 

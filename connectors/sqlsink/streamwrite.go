@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -195,7 +194,9 @@ func (s *streamWriter) evict(ctx context.Context, p *pending, c sqldb.Change) er
 		return nil
 	}
 	for _, index := range detailsOf(p.copies[0]).Unique {
-		fields := slices.DeleteFunc(slices.Clone(c.Shape.Fields), func(f sqldb.Field) bool { return !lists(index, f.To.Name) })
+		fields := slices.DeleteFunc(slices.Clone(c.Shape.Fields), func(f sqldb.Field) bool {
+			return !lists(index, f.To.Name)
+		})
 		if len(fields) != len(index) || len(index) == 0 {
 			continue
 		}
@@ -204,7 +205,7 @@ func (s *streamWriter) evict(ctx context.Context, p *pending, c sqldb.Change) er
 		exact, err := s.sql.hasValues(fields, c.Row)
 		if err = errors.Join(errOwn, errIndexed, err, s.writer.checkDeletes(ctx, p.t.Name)); err == nil {
 			_, err = s.txn.exec(ctx, p.t.Name, "DELETE FROM "+s.dialect.Quote(p.t.Name)+" WHERE "+
-				strings.Join([]string{indexed, exact, s.sql.inShard(shardOf(s.session, p.copies[0])), "NOT (" + own + ")"}, " AND "))
+				indexed+" AND "+exact+" AND "+s.sql.inShard(shardOf(s.session, p.copies[0]))+" AND NOT ("+own+")")
 		}
 		if err != nil {
 			return err

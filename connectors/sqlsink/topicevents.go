@@ -153,7 +153,7 @@ func (t *topicEvents) restore(ctx context.Context) (isStream bool, err error) {
 	}
 	rows, err := t.db.Texts(ctx, "SELECT topic, concat(kpartition), state FROM "+t.dialect.Quote(table)+
 		" WHERE connector=?", t.tc.Connector)
-	if err != nil && t.db.Judge(err) == sqldb.Lasting { // the table is another user's, so this sink has written nothing to it
+	if err != nil && t.db.Judge(err) == sqldb.Lasting { // it is another user's, so this sink has not written to it
 		t.tc.Logger.Debug("cannot read the positions of table events", "err", err)
 		return false, nil
 	}

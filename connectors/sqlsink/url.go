@@ -13,7 +13,7 @@ import (
 
 // dialects by the scheme of connection.url.
 var dialects = map[string]sqldb.Dialect{
-	"mysql": mysql.Dialect{}, "mariadb": mysql.Dialect{}, "postgres": postgres.Dialect{}, "postgresql": postgres.Dialect{},
+	"mysql": mysql.Dialect, "mariadb": mysql.Dialect, "postgres": postgres.Dialect, "postgresql": postgres.Dialect,
 }
 
 const urlForms = "mysql://user:password@host:port/database or postgres://user:password@host:port/database"

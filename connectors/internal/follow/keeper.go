@@ -16,7 +16,8 @@ type keeper struct{ *event }
 
 // sampleHas reports whether rows have a column. Some targets ignore the case of names.
 func (e *event) sampleHas(column string) bool {
-	return slices.ContainsFunc(e.row.Table.Columns, func(c record.Column) bool { return strings.EqualFold(c.Name, column) })
+	named := func(c record.Column) bool { return strings.EqualFold(c.Name, column) }
+	return slices.ContainsFunc(e.row.Table.Columns, named)
 }
 
 func (e *event) copyRows(ctx context.Context, from, to string, shard Shard) error {

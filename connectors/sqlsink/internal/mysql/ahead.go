@@ -25,7 +25,7 @@ type values struct {
 	text []byte // set before done is closed; nil: the rows are too large, or a value is invalid
 }
 
-// Expect implements expecter.
+// Expect implements sqldb.Expecter.
 func (a *valuesAhead) Expect(do sqldb.Action, list []sqldb.Change) {
 	if do != sqldb.DoInsert && do != sqldb.DoUpsert {
 		return

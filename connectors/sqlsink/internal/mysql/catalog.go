@@ -13,7 +13,8 @@ import (
 )
 
 func (m *mysqlDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column, error) {
-	// Columns that the server fills are VIRTUAL GENERATED or STORED GENERATED. DEFAULT_GENERATED ones have an expression as their default, such as CURRENT_TIMESTAMP.
+	// Columns that the server fills are VIRTUAL GENERATED or STORED GENERATED. DEFAULT_GENERATED ones
+	// have an expression as their default, such as CURRENT_TIMESTAMP.
 	rows, err := m.db.QueryContext(
 		ctx,
 		"SELECT column_name, column_type, column_key='PRI', column_comment<>'' OR extra<>'', extra LIKE '% GENERATED%', "+
@@ -49,7 +50,8 @@ func (m *mysqlDatabase) Columns(ctx context.Context, table string) ([]sqldb.Colu
 	return out, nil
 }
 
-// Unique implements database: ON DUPLICATE KEY takes whatever index there is. Without one each update would add a row, and by another one rows would replace each other.
+// Unique implements sqldb.Database: ON DUPLICATE KEY takes whatever index there is. Without one
+// each update would add a row, and by another one rows would replace each other.
 func (m *mysqlDatabase) Unique(ctx context.Context, table string, columns []string) (bool, error) {
 	args := []any{table}
 	for _, c := range columns {
@@ -57,11 +59,13 @@ func (m *mysqlDatabase) Unique(ctx context.Context, table string, columns []stri
 	}
 	var n int
 	err := m.db.QueryRowContext(ctx, "SELECT COUNT(*) FROM (SELECT index_name FROM information_schema.statistics WHERE table_schema=DATABASE() AND table_name=? AND non_unique=0 GROUP BY index_name "+
-		"HAVING SUM(sub_part IS NULL AND LOWER(column_name) IN (?"+strings.Repeat(",?", len(columns)-1)+"))=COUNT(*) AND COUNT(*)="+strconv.Itoa(len(columns))+") i", args...).Scan(&n)
+		"HAVING SUM(sub_part IS NULL AND LOWER(column_name) IN (?"+strings.Repeat(",?", len(columns)-1)+
+		"))=COUNT(*) AND COUNT(*)="+strconv.Itoa(len(columns))+") i", args...).Scan(&n)
 	return n > 0, err
 }
 
-// Parents implements database. It looks at this database only, for MariaDB opens each table that it looks at: 2,000 take 0.1 s.
+// Parents implements sqldb.Database. It looks at this database only, for MariaDB opens each table
+// that it looks at: 2,000 take 0.1 s.
 func (m *mysqlDatabase) Parents(ctx context.Context) ([]string, error) {
 	rows, err := m.db.QueryContext(ctx, "SELECT DISTINCT referenced_table_name FROM information_schema.referential_constraints "+
 		"WHERE constraint_schema=DATABASE() AND unique_constraint_schema=DATABASE() AND delete_rule IN ('CASCADE','SET NULL','SET DEFAULT')")
@@ -80,7 +84,7 @@ func (m *mysqlDatabase) Parents(ctx context.Context) ([]string, error) {
 	return out, rows.Err()
 }
 
-// Ties implements database.
+// Ties implements sqldb.Database.
 func (m *mysqlDatabase) Ties(ctx context.Context, table string) (string, error) {
 	tx, err := m.db.BeginTx(ctx, nil)
 	if err != nil {
@@ -119,7 +123,7 @@ func (m *mysqlDatabase) Triggers(ctx context.Context, table string) ([][]string,
 	rows, err := m.Texts(ctx, "SELECT trigger_name, '' FROM information_schema.triggers WHERE "+
 		"event_object_schema=DATABASE() AND event_object_table=? ORDER BY 1", table)
 	for _, row := range rows {
-		row[1] = "DROP TRIGGER " + Dialect{}.Quote(row[0]) + ";"
+		row[1] = "DROP TRIGGER " + dialect{}.Quote(row[0]) + ";"
 	}
 	return rows, err
 }
@@ -168,7 +172,7 @@ func (m *mysqlDatabase) Privileges(ctx context.Context, _ string, own bool) ([]s
 	if err := m.db.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
 		return nil, err
 	}
-	q, at, list := Dialect{}.Quote, max(strings.LastIndexByte(user, '@'), 0), strings.Join(missing, ", ")
+	q, at, list := dialect{}.Quote, max(strings.LastIndexByte(user, '@'), 0), strings.Join(missing, ", ")
 	p := sqldb.Privilege{
 		Message: fmt.Sprintf("User %s lacks privileges on the target database %s: %s", user, m.conf.DBName, list),
 		Fix:     fmt.Sprintf("GRANT %s ON %s.* TO %s@%s;", list, q(m.conf.DBName), q(user[:at]), q(user[at+1:])),

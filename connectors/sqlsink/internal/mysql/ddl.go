@@ -14,7 +14,8 @@ import (
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
-// Define implements database. In tables that it makes text compares by its bytes, as keys do in Kafka. To utf8mb4_bin "a" and "a " are one, so it is for servers that have nothing better.
+// Define implements sqldb.Database. In tables that it makes text compares by its bytes, as keys do
+// in Kafka. To utf8mb4_bin "a" and "a " are one, so it is for servers that have nothing better.
 func (m *mysqlDatabase) Define(ctx context.Context, statement string) error {
 	if strings.HasPrefix(statement, "CREATE TABLE") {
 		collation, err := m.binaryCollation(ctx)
@@ -94,16 +95,16 @@ func (m *mysqlDatabase) CreateAs(ctx context.Context, table, query string) error
 	if err != nil {
 		return err
 	}
-	return m.Alter(ctx, "CREATE TABLE "+Dialect{}.Quote(table)+" ENGINE=InnoDB COLLATE="+collation+" AS "+query)
+	return m.Alter(ctx, "CREATE TABLE "+dialect{}.Quote(table)+" ENGINE=InnoDB COLLATE="+collation+" AS "+query)
 }
 
 func (m *mysqlDatabase) RenameTable(ctx context.Context, from, to string) error {
-	q := Dialect{}.Quote
+	q := dialect{}.Quote
 	return m.Alter(ctx, "ALTER TABLE "+q(from)+" RENAME TO "+q(to))
 }
 
 func (m *mysqlDatabase) ConvertColumn(ctx context.Context, table string, c *sqldb.Column, typ string) error {
-	q, attributes, want := Dialect{}.Quote, " NULL", tables.ParseType(typ)
+	q, attributes, want := dialect{}.Quote, " NULL", tables.ParseType(typ)
 	if want.Base == "enum" && slices.Contains(c.Type.Members, "") && !slices.Contains(want.Members, "") {
 		typ = sqldb.WithEmptyMember(typ) // rows may have the source's error value
 	}
@@ -133,7 +134,7 @@ func (*mysqlDatabase) DropKeyClauses(_ context.Context, tgt *sqldb.Table) (strin
 	clauses := []string{"DROP PRIMARY KEY"}
 	for _, c := range tgt.Columns {
 		if c.Key && c.Special && c.Kind == "whole" { // AUTO_INCREMENT needs a key
-			clauses = append(clauses, "MODIFY "+Dialect{}.Column(c.Name)+" "+c.Text+" NOT NULL")
+			clauses = append(clauses, "MODIFY "+dialect{}.Column(c.Name)+" "+c.Text+" NOT NULL")
 		}
 	}
 	return strings.Join(clauses, ", "), nil

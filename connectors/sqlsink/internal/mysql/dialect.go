@@ -47,25 +47,25 @@ var mysqlLadder = map[string]sqldb.Rung{
 	"bit":        {Kind: "bit", Height: 1, Sized: true},
 }
 
-func (Dialect) Traits() *sqldb.Traits { return mysqlTraits }
+func (dialect) Traits() *sqldb.Traits { return mysqlTraits }
 
 // Split keeps a dot in the name, because the sink writes to one database.
-func (Dialect) Split(name string) (schema, table string) { return "", name }
+func (dialect) Split(name string) (schema, table string) { return "", name }
 
-func (Dialect) Join(_, table string) string { return table }
+func (dialect) Join(_, table string) string { return table }
 
-func (Dialect) Shorten(name string) string {
+func (dialect) Shorten(name string) string {
 	if utf8.RuneCountInString(name) <= 64 {
 		return name
 	}
 	return tables.Shorten(name, 63)
 }
 
-func (d Dialect) ColumnName(name string) string { return d.Shorten(name) }
+func (d dialect) ColumnName(name string) string { return d.Shorten(name) }
 
-func (Dialect) DefaultText(c *record.Column, _ string) (string, error) { return c.Default, nil }
+func (dialect) DefaultText(c *record.Column, _ string) (string, error) { return c.Default, nil }
 
-func (Dialect) Loss(m sqldb.Mapping) string {
+func (dialect) Loss(m sqldb.Mapping) string {
 	switch from, to := m.From, m.To; {
 	case m.InKey && strings.HasPrefix(to.Base, "var") && (from.N == 0 || from.N > to.N):
 		return fmt.Sprintf("keys longer than %d are errors", to.N)
@@ -82,13 +82,13 @@ func (Dialect) Loss(m sqldb.Mapping) string {
 	return ""
 }
 
-func (d Dialect) RelaxClause(c *sqldb.Column) string {
+func (d dialect) RelaxClause(c *sqldb.Column) string {
 	collation, _, _ := strings.Cut(c.Attributes, " NOT NULL")
 	return "MODIFY " + d.Column(c.Name) + " " + c.Text + collation + " NULL"
 }
 
 // AddKeyClauses first gives long columns types that fit an index.
-func (d Dialect) AddKeyClauses(tgt *sqldb.Table, src *record.Table, columns []string) string {
+func (d dialect) AddKeyClauses(tgt *sqldb.Table, src *record.Table, columns []string) string {
 	var clauses []string
 	for i, at := range src.Key {
 		from := &src.Columns[at]
@@ -104,11 +104,11 @@ func (d Dialect) AddKeyClauses(tgt *sqldb.Table, src *record.Table, columns []st
 	return strings.Join(append(clauses, "ADD PRIMARY KEY ("+sqldb.ColumnList(d, columns)+")"), ", ")
 }
 
-func (d Dialect) DeleteOne(table, condition string) string {
+func (d dialect) DeleteOne(table, condition string) string {
 	return "DELETE FROM " + d.Quote(table) + " WHERE " + condition + " LIMIT 1"
 }
 
-func (Dialect) Literal(f sqldb.Field, d record.Datum, _ bool) (string, error) {
+func (dialect) Literal(f sqldb.Field, d record.Datum, _ bool) (string, error) {
 	value, err := mysqlArgument(f, d)
 	if err != nil {
 		return "", err
@@ -116,13 +116,13 @@ func (Dialect) Literal(f sqldb.Field, d record.Datum, _ bool) (string, error) {
 	return string(appendLiteral(nil, value)), nil
 }
 
-func (Dialect) TextLiteral(text string) string { return string(appendQuoted(nil, text)) }
+func (dialect) TextLiteral(text string) string { return string(appendQuoted(nil, text)) }
 
-func (Dialect) Comparable(f sqldb.Field, literal string) string {
+func (dialect) Comparable(f sqldb.Field, literal string) string {
 	return strings.Replace(mark(f), "?", literal, 1)
 }
 
-func (d Dialect) Equals(f sqldb.Field, value record.Datum, literal string) string {
+func (d dialect) Equals(f sqldb.Field, value record.Datum, literal string) string {
 	form := "%s=%s"
 	switch {
 	case f.To.Type.Base == "json":
@@ -139,7 +139,7 @@ func (d Dialect) Equals(f sqldb.Field, value record.Datum, literal string) strin
 	return fmt.Sprintf(form, d.Column(f.To.Name), literal)
 }
 
-func (d Dialect) AsLiteral(name string, c *sqldb.Column) string {
+func (d dialect) AsLiteral(name string, c *sqldb.Column) string {
 	form := "QUOTE(CONVERT(%s USING utf8mb4))"
 	switch {
 	case c == nil: // the server names the missing column
@@ -151,4 +151,4 @@ func (d Dialect) AsLiteral(name string, c *sqldb.Column) string {
 	return fmt.Sprintf(form, d.Column(name))
 }
 
-func (Dialect) Cast(value string, _ *sqldb.Column) string { return value }
+func (dialect) Cast(value string, _ *sqldb.Column) string { return value }

@@ -90,7 +90,7 @@ func (l *loadStatement) run(ctx context.Context, rows *loadRows) error {
 		how = " REPLACE"
 	}
 	res, err := l.m.tx.ExecContext(ctx, "LOAD DATA LOCAL INFILE 'Reader::"+name+"'"+how+" INTO TABLE "+
-		Dialect{}.Quote(l.table)+" CHARACTER SET utf8mb4 "+l.columns)
+		dialect{}.Quote(l.table)+" CHARACTER SET utf8mb4 "+l.columns)
 	if err != nil {
 		return err
 	}

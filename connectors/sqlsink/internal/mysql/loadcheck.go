@@ -24,7 +24,7 @@ func (m *mysqlTransaction) suits(ctx context.Context, tgt *sqldb.Table, replace 
 	if !local {
 		return sqldb.Unloaded("the server has local_infile=OFF")
 	}
-	lock := "SELECT 1 FROM " + Dialect{}.Quote(tgt.Name) + " LIMIT 0 FOR UPDATE"
+	lock := "SELECT 1 FROM " + dialect{}.Quote(tgt.Name) + " LIMIT 0 FOR UPDATE"
 	if _, err := m.tx.ExecContext(ctx, lock); err != nil {
 		return m.refusal(err)
 	}
@@ -72,7 +72,7 @@ func (m *mysqlTransaction) seesTriggers(ctx context.Context, database, table str
 	if err != nil {
 		return err
 	}
-	q := Dialect{}.Quote
+	q := dialect{}.Quote
 	objects := []string{"*.*", q(database) + ".*", strings.ReplaceAll(q(database), "_", `\_`) + ".*"}
 	objects = append(objects, q(database)+"."+q(table))
 	granted := slices.ContainsFunc(lines, func(line string) bool {

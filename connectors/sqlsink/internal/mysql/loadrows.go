@@ -59,7 +59,7 @@ func loadColumns(tgt *sqldb.Table, s *sqldb.Shape) (string, error) {
 	}
 	var into, set []string
 	for i, f := range s.Fields {
-		name, variable := Dialect{}.Quote(f.To.Name), "@millrace"+strconv.Itoa(i)
+		name, variable := dialect{}.Quote(f.To.Name), "@millrace"+strconv.Itoa(i)
 		switch formOf(f.To) {
 		case notLoaded:
 			return "", sqldb.Unloaded(fmt.Sprintf("column %q has the type %s", f.To.Name, f.To.Type.Base))
@@ -140,7 +140,8 @@ func appendCommon(dst []byte, f *sqldb.Field, d *record.Datum) []byte {
 		return strconv.AppendInt(dst, d.Int(), 10)
 	case d.Kind == record.KindUint && f.To.Kind == "whole":
 		return strconv.AppendUint(dst, d.Uint(), 10)
-	case d.Kind == record.KindInt && instant && f.To.Times == sqldb.Moments && d.Int() > 0 && d.Int() != record.InfinityMax:
+	case d.Kind == record.KindInt && instant && f.To.Times == sqldb.Moments &&
+		d.Int() > 0 && d.Int() != record.InfinityMax:
 		return bytes.TrimSuffix(sqldb.AppendInstant(dst, d.Int()), []byte("+00"))
 	case d.Kind != record.KindText:
 	case f.To.Times == sqldb.Moments && sqldb.PlainMoment(d.B), f.To.Kind == "text", f.To.Type.Base == "json":

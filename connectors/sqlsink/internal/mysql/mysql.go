@@ -26,18 +26,20 @@ import (
 )
 
 // Dialect is MySQL's and MariaDB's.
-type Dialect struct{}
+var Dialect sqldb.Dialect = dialect{}
 
-func (Dialect) Quote(name string) string {
+type dialect struct{}
+
+func (dialect) Quote(name string) string {
 	return "`" + strings.ReplaceAll(name, "`", "``") + "`"
 }
 
-func (d Dialect) Column(name string) string { return d.Quote(name) }
+func (d dialect) Column(name string) string { return d.Quote(name) }
 
 // CheckTable: the server refuses what is too long.
-func (Dialect) CheckTable(name string) error { return checkMySQLName(name) }
+func (dialect) CheckTable(name string) error { return checkMySQLName(name) }
 
-func (Dialect) CheckColumns(src *record.Table) error {
+func (dialect) CheckColumns(src *record.Table) error {
 	seen := make(map[string]string, len(src.Columns))
 	for i := range src.Columns {
 		name := src.Columns[i].Name
@@ -58,13 +60,13 @@ func checkMySQLName(name string) error {
 	return nil
 }
 
-func (Dialect) AtOnce(batch int) int { return batch }
+func (dialect) AtOnce(batch int) int { return batch }
 
 // declaration is the only form in which a type's text from a message goes into a statement: a word, sizes or quoted members, and the known
 // attributes. No member has \', which ends the text on servers that take a backslash for itself.
 var declaration = regexp.MustCompile(`(?i)^[a-z][a-z0-9]*( precision)?(\s*\(\s*(\d+(\s*,\s*\d+)?|'([^'\\]|''|\\[^'])*'(\s*,\s*'([^'\\]|''|\\[^'])*')*)\s*\))?(\s+(unsigned|zerofill))*$`)
 
-func (Dialect) TypeOf(c *record.Column, inKey bool) (string, error) {
+func (dialect) TypeOf(c *record.Column, inKey bool) (string, error) {
 	m, typ, err := tables.TypeOf(c)
 	if err = cmp.Or(err, checkMySQLName(c.Name)); err != nil {
 		return "", err
@@ -111,14 +113,14 @@ func longVarchar(inKey bool) string {
 }
 
 // CreateTable leaves the collation to define, which knows the server.
-func (d Dialect) CreateTable(name string, columns, key []string) string {
+func (d dialect) CreateTable(name string, columns, key []string) string {
 	if len(key) > 0 {
 		columns = append(slices.Clone(columns), "PRIMARY KEY ("+strings.Join(key, ",")+")")
 	}
 	return "CREATE TABLE IF NOT EXISTS " + d.Quote(name) + " (\n  " + strings.Join(columns, ",\n  ") + "\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4"
 }
 
-func (d Dialect) AddColumn(table, column, typ string, filled *string) string {
+func (d dialect) AddColumn(table, column, typ string, filled *string) string {
 	def := "NULL"
 	if filled != nil {
 		def = "'" + strings.NewReplacer(`\`, `\\`, "'", "''").Replace(*filled) + "'"
@@ -139,7 +141,7 @@ func (d Dialect) AddColumn(table, column, typ string, filled *string) string {
 	return "ALTER TABLE " + d.Quote(table) + " ADD COLUMN " + d.Quote(column) + " " + typ + " NULL DEFAULT " + def
 }
 
-func (d Dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
+func (d dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
 	if c.Special {
 		return "" // MODIFY would take it away
 	}
@@ -149,9 +151,9 @@ func (d Dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
 // indexBytes is how much InnoDB takes into an index, less what other columns of a key may need.
 const indexBytes = innoDBKeyBytes - 128
 
-// Tight implements dialect: of a long text only a pointer is in the row. A vector becomes bytes, for older servers lack
+// Tight implements sqldb.Dialect: of a long text only a pointer is in the row. A vector becomes bytes, for older servers lack
 // its type.
-func (Dialect) Tight(typ string, keyOf *record.Table) string {
+func (dialect) Tight(typ string, keyOf *record.Table) string {
 	t, inKey := tables.ParseType(typ), keyOf != nil
 	if t.Base == "vector" && !inKey {
 		return "blob"
@@ -178,7 +180,7 @@ func (Dialect) Tight(typ string, keyOf *record.Table) string {
 }
 
 // Parse turns a URL into the driver's config.
-func (Dialect) Parse(u *url.URL, k sqldb.Settings) (sqldb.Connector, error) {
+func (dialect) Parse(u *url.URL, k sqldb.Settings) (sqldb.Connector, error) {
 	c := mysql.NewConfig()
 	c.User, c.Passwd = k.User, k.Password
 	port := u.Port()
@@ -317,7 +319,7 @@ func (*mysqlDatabase) ChecksForeignKeys() bool { return false }
 func (*mysqlDatabase) ForeignKeyFix() string { return "drop the foreign key" }
 
 func (m *mysqlDatabase) Claim(ctx context.Context, o sqldb.Claim) (next int64, epoch uint64, err error) {
-	table := Dialect{}.Quote(o.Table)
+	table := dialect{}.Quote(o.Table)
 	// Assignments are made from left to right: the offset is judged by the epoch that stored it.
 	_, err = m.db.ExecContext(ctx, "INSERT INTO "+table+" VALUES (?,?,?,-1,?) ON DUPLICATE KEY UPDATE next_offset=IF(epoch<?,-1,next_offset), epoch=GREATEST(epoch, VALUES(epoch))",
 		o.Connector, o.Partition.Topic, o.Partition.Partition, o.Epoch, o.Void)
@@ -343,7 +345,7 @@ func (m *mysqlDatabase) Begin(ctx context.Context) (sqldb.Transaction, error) {
 	return &mysqlTransaction{db: m, tx: tx}, nil
 }
 
-// Judge implements database.
+// Judge implements sqldb.Database.
 func (m *mysqlDatabase) Judge(err error) sqldb.Verdict {
 	me, ok := errors.AsType[*mysql.MySQLError](err)
 	if !ok {
@@ -374,7 +376,7 @@ func (m *mysqlDatabase) Judge(err error) sqldb.Verdict {
 	return sqldb.Lasting
 }
 
-// Unfit implements database.
+// Unfit implements sqldb.Database.
 func (m *mysqlDatabase) Unfit(err error) string {
 	me, ok := errors.AsType[*mysql.MySQLError](err)
 	if !ok {
@@ -399,19 +401,19 @@ func (m *mysqlDatabase) Unfit(err error) string {
 	return ""
 }
 
-// Clash implements database.
+// Clash implements sqldb.Database.
 func (m *mysqlDatabase) Clash(err error) bool {
 	me, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && (slices.Contains([]uint16{1062, 1451, 1452}, me.Number) || wentAstray(me)) // a unique index; a foreign key, from both sides
 }
 
-// ForeignKey implements database.
+// ForeignKey implements sqldb.Database.
 func (m *mysqlDatabase) ForeignKey(err error) bool {
 	me, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && slices.Contains([]uint16{1216, 1217, 1451, 1452}, me.Number)
 }
 
-// Unfilled implements database.
+// Unfilled implements sqldb.Database.
 func (m *mysqlDatabase) Unfilled(err error, s *sqldb.Shape) bool {
 	me, ok := errors.AsType[*mysql.MySQLError](err)
 	return ok && me.Number == 1364 && s.Declared()
@@ -422,7 +424,7 @@ const beyond = "18446744073709551615"
 
 // updates are the assignments for a row that is there. ON DUPLICATE KEY takes the first that it finds by any unique index: where there are several, it must have the key.
 func updates(s *sqldb.Shape) string {
-	q := Dialect{}.Quote
+	q := dialect{}.Quote
 	keys := slices.DeleteFunc(slices.Clone(s.Keys), func(f sqldb.Field) bool { return f.To.Generated })
 	if len(keys) == 0 || !keys[0].To.Astray {
 		return sqldb.Names(q, s.Fields, ",", "%[1]s=VALUES(%[1]s)")
@@ -455,7 +457,7 @@ func tooLarge(me *mysql.MySQLError) bool {
 	return me.Number == 1105 && strings.Contains(me.Message, "max_allowed_packet")
 }
 
-// Explain implements database.
+// Explain implements sqldb.Database.
 func (m *mysqlDatabase) Explain(err error) error {
 	c := m.conf
 	me, ok := errors.AsType[*mysql.MySQLError](err)
@@ -501,7 +503,7 @@ func (m *mysqlTransaction) Rollback() {
 }
 
 func (m *mysqlTransaction) Store(ctx context.Context, o sqldb.Claim, next int64) (bool, error) {
-	res, err := m.tx.ExecContext(ctx, "UPDATE "+Dialect{}.Quote(o.Table)+" SET next_offset=?, epoch=? WHERE connector=? AND topic=? AND kpartition=? AND epoch<=? AND next_offset>=?",
+	res, err := m.tx.ExecContext(ctx, "UPDATE "+dialect{}.Quote(o.Table)+" SET next_offset=?, epoch=? WHERE connector=? AND topic=? AND kpartition=? AND epoch<=? AND next_offset>=?",
 		next, o.Epoch, o.Connector, o.Partition.Topic, o.Partition.Partition, o.Epoch, o.Next)
 	if err != nil {
 		return false, err
@@ -515,7 +517,7 @@ func (m *mysqlTransaction) Store(ctx context.Context, o sqldb.Claim, next int64)
 func (m *mysqlTransaction) Truncate(ctx context.Context, tgt *sqldb.Table, moved func()) error {
 	for rows := int64(10_000); ; {
 		begun := time.Now()
-		res, err := m.tx.ExecContext(ctx, "DELETE FROM "+Dialect{}.Quote(tgt.Name)+" LIMIT "+strconv.FormatInt(rows, 10))
+		res, err := m.tx.ExecContext(ctx, "DELETE FROM "+dialect{}.Quote(tgt.Name)+" LIMIT "+strconv.FormatInt(rows, 10))
 		if err != nil {
 			return err
 		}
@@ -559,7 +561,7 @@ func (m *mysqlTransaction) run(ctx context.Context, do sqldb.Action, tgt *sqldb.
 
 // update changes row after row, for there is no statement for many. What a failed one leaves behind is the same when it is done again.
 func (m *mysqlTransaction) update(ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change) (found int64, err error) {
-	q := Dialect{}.Quote
+	q := dialect{}.Quote
 	var b strings.Builder
 	fields := s.Rest()
 	if len(fields) == 0 {
@@ -594,7 +596,7 @@ func (m *mysqlTransaction) update(ctx context.Context, tgt *sqldb.Table, s *sqld
 }
 
 func mysqlStatement(do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change) (string, []any, error) {
-	q := Dialect{}.Quote
+	q := dialect{}.Quote
 	var b strings.Builder
 	fields, tail := s.Fields, ")"
 	marks := "(" + strings.TrimSuffix(strings.Repeat("?,", len(fields)), ",") + ")"
@@ -642,7 +644,7 @@ func mysqlStatement(do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, list []sq
 
 // insertAround returns what an INSERT has before and behind its rows.
 func insertAround(do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape) (head, tail string) {
-	q := Dialect{}.Quote
+	q := dialect{}.Quote
 	if do == sqldb.DoUpsert {
 		tail = " ON DUPLICATE KEY UPDATE " + updates(s)
 	}
@@ -661,12 +663,12 @@ func mark(f sqldb.Field) string {
 func matches(keys []sqldb.Field) string {
 	parts := make([]string, len(keys))
 	for i, f := range keys {
-		parts[i] = Dialect{}.Quote(f.To.Name) + "=" + mark(f)
+		parts[i] = dialect{}.Quote(f.To.Name) + "=" + mark(f)
 	}
 	return strings.Join(parts, " AND ")
 }
 
-// BeginSlice implements database. With REPEATABLE READ, slices would lock the gaps that the others insert into.
+// BeginSlice implements sqldb.Database. With REPEATABLE READ, slices would lock the gaps that the others insert into.
 func (m *mysqlDatabase) BeginSlice(ctx context.Context) (sqldb.Transaction, error) {
 	tx, err := m.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
 	if err != nil {

@@ -12,12 +12,12 @@ import (
 const innoDBKeyBytes = 3072
 
 // Adapt shares the room in MySQL's index among the key's long columns.
-func (Dialect) Adapt(src *record.Table, _ string, _ bool) {
+func (dialect) Adapt(src *record.Table, _ string, _ bool) {
 	var unbounded []*record.Column
 	for _, at := range src.Key {
 		c := &src.Columns[at]
-		inKey, _ := Dialect{}.TypeOf(c, true) // creating the table reports an unknown type
-		if plain, _ := (Dialect{}).TypeOf(c, false); inKey != plain {
+		inKey, _ := dialect{}.TypeOf(c, true) // creating the table reports an unknown type
+		if plain, _ := (dialect{}).TypeOf(c, false); inKey != plain {
 			c.Type, unbounded = tables.ParseType(inKey).Base+"(1)", append(unbounded, c)
 		}
 	}
@@ -30,8 +30,8 @@ func (Dialect) Adapt(src *record.Table, _ string, _ bool) {
 		return
 	}
 	for _, at := range src.Key {
-		typ, _ := Dialect{}.TypeOf(&src.Columns[at], true)
-		if tight := (Dialect{}).Tight(typ, src); tight != typ {
+		typ, _ := dialect{}.TypeOf(&src.Columns[at], true)
+		if tight := (dialect{}).Tight(typ, src); tight != typ {
 			src.Columns[at].Type = tight
 		}
 	}
@@ -43,7 +43,7 @@ var characterBytes = map[string]int{"char": 4, "varchar": 4, "binary": 1, "varbi
 // keyBytes returns the room that the texts of a key need in MySQL's index.
 func keyBytes(src *record.Table) (n int) {
 	for _, at := range src.Key {
-		text, _ := Dialect{}.TypeOf(&src.Columns[at], true)
+		text, _ := dialect{}.TypeOf(&src.Columns[at], true)
 		typ := tables.ParseType(text)
 		n += typ.N * characterBytes[typ.Base]
 	}
@@ -53,7 +53,7 @@ func keyBytes(src *record.Table) (n int) {
 // keyTexts counts the texts in a key.
 func keyTexts(src *record.Table) (texts int) {
 	for _, at := range src.Key {
-		typ, _ := Dialect{}.TypeOf(&src.Columns[at], true)
+		typ, _ := dialect{}.TypeOf(&src.Columns[at], true)
 		if characterBytes[tables.ParseType(typ).Base] > 0 {
 			texts++
 		}
@@ -61,7 +61,7 @@ func keyTexts(src *record.Table) (texts int) {
 	return texts
 }
 
-func (Dialect) OutOfRow(text string) string {
+func (dialect) OutOfRow(text string) string {
 	if typ := tables.ParseType(text); characterBytes[typ.Base] == 4 && typ.N > 10 {
 		return "text"
 	}

@@ -74,7 +74,7 @@ func (m *mysqlTransaction) Savepoint(ctx context.Context) (end func(keep bool) e
 func (m *mysqlTransaction) DeleteEqual(
 	ctx context.Context, tgt *sqldb.Table, list []sqldb.Change, insert func(*sqldb.Table, []sqldb.Change) error,
 ) (found int64, err error) {
-	d := Dialect{}
+	d := dialect{}
 	var values []string
 	for _, f := range list[0].Shape.Fields {
 		value := d.Column(f.To.Name)
@@ -109,10 +109,11 @@ func (m *mysqlTransaction) DeleteEqual(
 
 // countHashes lets the server hash the deleted rows in a temporary table, where they have the target's types.
 func (m *mysqlTransaction) countHashes(
-	ctx context.Context, tgt *sqldb.Table, list []sqldb.Change, hash string, insert func(*sqldb.Table, []sqldb.Change) error,
+	ctx context.Context, tgt *sqldb.Table, list []sqldb.Change, hash string,
+	insert func(*sqldb.Table, []sqldb.Change) error,
 ) (map[string]int, error) {
 	const stage = "millrace_stage"
-	d, rows := Dialect{}, slices.Clone(list)
+	d, rows := dialect{}, slices.Clone(list)
 	for i := range rows {
 		rows[i].Row = rows[i].Key
 	}

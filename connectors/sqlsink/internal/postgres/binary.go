@@ -15,7 +15,7 @@ import (
 )
 
 // COPY's binary form saves the server the parsing. A value has one here only where it plainly means the same as its
-// text (pgtext.go), which stays the rule. Rows with any other value go as text.
+// text (text.go), which stays the rule. Rows with any other value go as text.
 
 const (
 	binaryHeader  = "PGCOPY\n\xff\r\n\x00" + "\x00\x00\x00\x00" + "\x00\x00\x00\x00" // no flags, no extension

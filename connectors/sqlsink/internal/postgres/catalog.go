@@ -25,7 +25,7 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion))
 		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
 		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
-		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, Dialect{}.Quote(table))
+		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, dialect{}.Quote(table))
 	if err != nil {
 		return nil, err
 	}
@@ -36,17 +36,20 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 	})
 }
 
-// Unique implements database. ON CONFLICT would miss the index, but rows that are copied straight into the table never get there. It takes none of several indexes when one
-// is deferrable. A view has those of the table behind it.
+// Unique implements sqldb.Database. ON CONFLICT would miss the index, but rows that are copied
+// straight into the table never get there. It takes none of several indexes when one is deferrable.
+// A view has those of the table behind it.
 func (p *pgDatabase) Unique(ctx context.Context, table string, columns []string) (there bool, err error) {
 	if err := p.ensure(ctx); err != nil {
 		return false, err
 	}
 	defer p.rest()
 	err = p.conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_class WHERE oid = to_regclass($1) AND relkind = 'v') OR coalesce((SELECT bool_and(i.indimmediate) FROM pg_index i
-		WHERE i.indrelid = to_regclass($1) AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indnkeyatts = cardinality($2::text[]) AND i.indnkeyatts =
-		(SELECT count(*) FROM pg_attribute a WHERE a.attrelid = i.indrelid AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts-1]) AND a.attname = ANY ($2::text[]))), false)`,
-		Dialect{}.Quote(table), columns).Scan(&there)
+		WHERE i.indrelid = to_regclass($1) AND i.indisunique AND i.indisvalid AND i.indpred IS NULL
+		AND i.indnkeyatts = cardinality($2::text[]) AND i.indnkeyatts =
+		(SELECT count(*) FROM pg_attribute a WHERE a.attrelid = i.indrelid
+		AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts-1]) AND a.attname = ANY ($2::text[]))), false)`,
+		dialect{}.Quote(table), columns).Scan(&there)
 	return there, err
 }
 
@@ -71,7 +74,7 @@ func (p *pgDatabase) Parents(ctx context.Context) ([]string, error) {
 	})
 }
 
-// Ties implements database. A partitioned table has those of its partitions too.
+// Ties implements sqldb.Database. A partitioned table has those of its partitions too.
 func (p *pgDatabase) Ties(ctx context.Context, table string) (why string, err error) {
 	if err := p.ensure(ctx); err != nil {
 		return "", err
@@ -86,13 +89,13 @@ func (p *pgDatabase) Ties(ctx context.Context, table string) (why string, err er
 			THEN 'the table has a second unique index'
 		END), '') FROM pg_class c
 		WHERE c.oid = ANY (ARRAY(SELECT relid::oid FROM pg_partition_tree(to_regclass($1))) || to_regclass($1)::oid)`,
-		Dialect{}.Quote(table)).Scan(&why)
+		dialect{}.Quote(table)).Scan(&why)
 	return why, err
 }
 
 func (p *pgDatabase) Indexed(ctx context.Context, table, column string) (bool, error) {
 	rows, err := p.Texts(ctx, "SELECT '' FROM pg_index JOIN pg_attribute ON attrelid=indrelid AND attnum=indkey[0] "+
-		"WHERE indrelid=to_regclass(?) AND attname=?", Dialect{}.Quote(table), column)
+		"WHERE indrelid=to_regclass(?) AND attname=?", dialect{}.Quote(table), column)
 	return len(rows) > 0, err
 }
 
@@ -101,7 +104,7 @@ func (p *pgDatabase) Triggers(ctx context.Context, table string) ([][]string, er
 		return nil, nil
 	}
 	return p.Texts(ctx, "SELECT tgname::text, ?::text FROM pg_trigger WHERE NOT tgisinternal AND tgenabled='O' AND "+
-		"tgrelid=to_regclass(?) ORDER BY 1", p.ForeignKeyFix(), Dialect{}.Quote(table))
+		"tgrelid=to_regclass(?) ORDER BY 1", p.ForeignKeyFix(), dialect{}.Quote(table))
 }
 
 // dependentsQuery finds grants, and all objects that depend on a table, except its primary key, its
@@ -115,7 +118,7 @@ const dependentsQuery = `SELECT '' FROM pg_class c WHERE oid = to_regclass(?) AN
 			AND (i.relname LIKE 'millrace\_%' OR obj_description(i.oid, 'pg_class') LIKE 'millrace %'))))`
 
 func (p *pgDatabase) HasDependents(ctx context.Context, table string) (bool, error) {
-	rows, err := p.Texts(ctx, dependentsQuery, Dialect{}.Quote(table))
+	rows, err := p.Texts(ctx, dependentsQuery, dialect{}.Quote(table))
 	return len(rows) > 0, err
 }
 

@@ -95,7 +95,7 @@ func (t *pgTransaction) sameTypes(ctx context.Context, table, columns string, ty
 // list.
 func (t *pgTransaction) send(ctx context.Context, into string, w work) (pgconn.CommandTag, error) {
 	r := &copyRows{list: w.list, deletes: w.deletes, zeroNull: t.p.keys.ZeroNull, buf: t.buf[:0]}
-	columns := sqldb.Names(Dialect{}.Column, w.shape.Fields, ",", "%s")
+	columns := sqldb.Names(dialect{}.Column, w.shape.Fields, ",", "%s")
 	sql := "COPY " + into + " (" + columns + ") FROM STDIN"
 	if w.types != nil {
 		if err := t.sameTypes(ctx, into, columns, w.types); err != nil {

@@ -27,10 +27,12 @@ func (p *pgDatabase) Define(ctx context.Context, statement string) error {
 	return err
 }
 
-// madeMeanwhile reports whether somebody made the same table or column at the same moment. IF NOT EXISTS fails on that; once more, it sees what is there.
+// madeMeanwhile reports whether somebody made the same table or column at the same moment. IF NOT
+// EXISTS fails on that; once more, it sees what is there.
 func madeMeanwhile(err error) bool {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pe.Code == "23505" && pe.SchemaName == "pg_catalog" || slices.Contains([]string{"42P07", "42701", "42710"}, pe.Code)) // table, column, the table's type
+	return ok && (pe.Code == "23505" && pe.SchemaName == "pg_catalog" ||
+		hasCode(err, "42P07", "42701", "42710")) // table, column, the table's type
 }
 
 // defineWithin runs DDL in the open transaction, which can continue if the server refuses the statement.
@@ -73,11 +75,11 @@ func (p *pgDatabase) AfterFailure() bool {
 }
 
 func (p *pgDatabase) CreateAs(ctx context.Context, table, query string) error {
-	return p.Define(ctx, "CREATE TABLE "+Dialect{}.Quote(table)+" AS "+query)
+	return p.Define(ctx, "CREATE TABLE "+dialect{}.Quote(table)+" AS "+query)
 }
 
 func (p *pgDatabase) RenameTable(ctx context.Context, from, to string) error {
-	d := Dialect{}
+	d := dialect{}
 	oldSchema, _ := splitName(from)
 	schema, table := splitName(to)
 	if schema == oldSchema {
@@ -101,7 +103,7 @@ func (p *pgDatabase) RenameTable(ctx context.Context, from, to string) error {
 }
 
 func (p *pgDatabase) ConvertColumn(ctx context.Context, table string, c *sqldb.Column, typ string) error {
-	d := Dialect{}
+	d := dialect{}
 	name, alter := d.Column(c.Name), "ALTER TABLE "+d.Quote(table)+" "
 	change, value := "ALTER "+name+" TYPE "+typ, name+"::text"
 	switch {
@@ -121,7 +123,7 @@ func (p *pgDatabase) ConvertColumn(ctx context.Context, table string, c *sqldb.C
 
 func (p *pgDatabase) DropKeyClauses(ctx context.Context, tgt *sqldb.Table) (string, error) {
 	rows, err := p.Texts(ctx, "SELECT concat(max(quote_ident(conname))) FROM pg_constraint "+
-		"WHERE contype='p' AND conrelid=to_regclass(?)", Dialect{}.Quote(tgt.Name))
+		"WHERE contype='p' AND conrelid=to_regclass(?)", dialect{}.Quote(tgt.Name))
 	if err != nil {
 		return "", err
 	}

@@ -36,20 +36,20 @@ var pgLadder = map[string]sqldb.Rung{
 	"bit":                         {Kind: "bit", Height: 1, Sized: true},
 }
 
-func (Dialect) Traits() *sqldb.Traits { return pgTraits }
+func (dialect) Traits() *sqldb.Traits { return pgTraits }
 
-func (Dialect) Split(name string) (schema, table string) { return splitName(name) }
+func (dialect) Split(name string) (schema, table string) { return splitName(name) }
 
-func (Dialect) Join(schema, table string) string {
+func (dialect) Join(schema, table string) string {
 	if schema == "" {
 		return namePart(table)
 	}
 	return namePart(schema) + "." + namePart(table)
 }
 
-func (Dialect) Shorten(name string) string { return tables.Shorten(name, nameMax) }
+func (dialect) Shorten(name string) string { return tables.Shorten(name, nameMax) }
 
-func (d Dialect) ColumnName(name string) string {
+func (d dialect) ColumnName(name string) string {
 	if slices.Contains([]string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}, name) {
 		return name + "_"
 	}
@@ -63,7 +63,7 @@ var (
 	keptTypes = regexp.MustCompile(`^pg_catalog\.(json(\[\])*|bpchar(\(\d+\))?)$`)
 )
 
-func (Dialect) Adapt(src *record.Table, source string, retypes bool) {
+func (dialect) Adapt(src *record.Table, source string, retypes bool) {
 	for i := range src.Columns {
 		if c := &src.Columns[i]; retypes && source == pgTraits.Name && paddedText.MatchString(c.Type) {
 			c.Type = paddedText.ReplaceAllString(c.Type, "pg_catalog.bpchar$1")
@@ -71,9 +71,9 @@ func (Dialect) Adapt(src *record.Table, source string, retypes bool) {
 	}
 }
 
-func (Dialect) OutOfRow(typ string) string { return typ }
+func (dialect) OutOfRow(typ string) string { return typ }
 
-func (Dialect) DefaultText(c *record.Column, typ string) (string, error) {
+func (dialect) DefaultText(c *record.Column, typ string) (string, error) {
 	if strings.HasSuffix(typ, "[]") && strings.HasPrefix(c.Default, "[") && !hasBounds([]byte(c.Default)) {
 		array, err := arrayOf([]byte(c.Default), typ == "bytea[]" && tables.Base64Items(c))
 		return string(array), err
@@ -81,7 +81,7 @@ func (Dialect) DefaultText(c *record.Column, typ string) (string, error) {
 	return c.Default, nil
 }
 
-func (Dialect) Loss(m sqldb.Mapping) string {
+func (dialect) Loss(m sqldb.Mapping) string {
 	dates := m.Source == "mysql" && sqldb.TimesOf(m.To.Base) == sqldb.Moments
 	text := pgLadder[m.To.Base].Kind == "text" && len(m.From.Members) == 0 || m.To.Base == "jsonb"
 	switch {
@@ -100,21 +100,21 @@ func (Dialect) Loss(m sqldb.Mapping) string {
 	return ""
 }
 
-func (d Dialect) RelaxClause(c *sqldb.Column) string {
+func (d dialect) RelaxClause(c *sqldb.Column) string {
 	name := d.Column(c.Name)
 	return "ALTER " + name + " DROP IDENTITY IF EXISTS, ALTER " + name + " DROP NOT NULL"
 }
 
-func (d Dialect) AddKeyClauses(_ *sqldb.Table, _ *record.Table, columns []string) string {
+func (d dialect) AddKeyClauses(_ *sqldb.Table, _ *record.Table, columns []string) string {
 	return "ADD PRIMARY KEY (" + sqldb.ColumnList(d, columns) + ")"
 }
 
-func (d Dialect) DeleteOne(table, condition string) string {
+func (d dialect) DeleteOne(table, condition string) string {
 	from := " FROM " + d.Quote(table) + " WHERE "
 	return "DELETE" + from + "(tableoid, ctid) IN (SELECT tableoid, ctid" + from + condition + " LIMIT 1)"
 }
 
-func (Dialect) Literal(f sqldb.Field, d record.Datum, zeroNull bool) (string, error) {
+func (dialect) Literal(f sqldb.Field, d record.Datum, zeroNull bool) (string, error) {
 	text, err := appendField(nil, &f, &d, zeroNull)
 	return pgLiteral(text), err
 }
@@ -127,17 +127,17 @@ func pgLiteral(text []byte) string {
 	return "E'" + strings.ReplaceAll(string(text), "'", "''") + "'"
 }
 
-func (Dialect) TextLiteral(text string) string { return pgLiteral(appendEscaped(nil, []byte(text))) }
+func (dialect) TextLiteral(text string) string { return pgLiteral(appendEscaped(nil, []byte(text))) }
 
-func (Dialect) Comparable(_ sqldb.Field, literal string) string { return literal }
+func (dialect) Comparable(_ sqldb.Field, literal string) string { return literal }
 
 // Equals compares texts, because some types have no equality, and 1.0 is not 1.00.
-func (d Dialect) Equals(f sqldb.Field, _ record.Datum, literal string) string {
+func (d dialect) Equals(f sqldb.Field, _ record.Datum, literal string) string {
 	return d.Column(f.To.Name) + `::text COLLATE "C"=` + literal + "::" + f.To.Text + "::text"
 }
 
-func (d Dialect) AsLiteral(name string, _ *sqldb.Column) string {
+func (d dialect) AsLiteral(name string, _ *sqldb.Column) string {
 	return "quote_nullable(" + d.Column(name) + ")"
 }
 
-func (Dialect) Cast(value string, to *sqldb.Column) string { return value + "::text::" + to.Text }
+func (dialect) Cast(value string, to *sqldb.Column) string { return value + "::text::" + to.Text }

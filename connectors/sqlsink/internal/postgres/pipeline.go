@@ -166,7 +166,7 @@ func (b *pipeline) appendArray(dst []byte, list []sqldb.Change, at int) []byte {
 // pipelineSQL returns the statement for changes like c. It casts to types without a length: a cast would cut a long
 // value, but the assignment rejects it.
 func pipelineSQL(tgt *sqldb.Table, c sqldb.Change) string {
-	d, s := Dialect{}, c.Shape
+	d, s := dialect{}, c.Shape
 	var columns, sets, same []string
 	for i, f := range s.Fields {
 		columns = append(columns, fmt.Sprintf("unnest($%d::text[])::%s", i+1, f.To.Cast))
@@ -177,8 +177,8 @@ func pipelineSQL(tgt *sqldb.Table, c sqldb.Change) string {
 		}
 	}
 	table, where := d.Quote(tgt.Name), " WHERE "+strings.Join(same, " AND ")
-	insert := "INSERT INTO " + table + " (" + sqldb.Names(d.Column, s.Fields, ",", "%s") + ") OVERRIDING SYSTEM VALUE SELECT " +
-		strings.Join(columns, ",")
+	insert := "INSERT INTO " + table + " (" + sqldb.Names(d.Column, s.Fields, ",", "%s") +
+		") OVERRIDING SYSTEM VALUE SELECT " + strings.Join(columns, ",")
 	conflict := " ON CONFLICT (" + sqldb.Names(d.Column, s.Keys, ",", "%s") + ") DO "
 	switch {
 	case c.Row == nil:

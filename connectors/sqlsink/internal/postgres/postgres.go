@@ -29,10 +29,12 @@ import (
 )
 
 // Dialect is PostgreSQL's.
-type Dialect struct{}
+var Dialect sqldb.Dialect = dialect{}
+
+type dialect struct{}
 
 // Quote quotes a table's name, which may have its schema before it.
-func (Dialect) Quote(name string) string {
+func (dialect) Quote(name string) string {
 	schema, table := splitName(name)
 	if schema == "" {
 		return pgx.Identifier{table}.Sanitize()
@@ -41,7 +43,7 @@ func (Dialect) Quote(name string) string {
 }
 
 // Column quotes a column's name, in which a point is nothing but a point.
-func (Dialect) Column(name string) string { return pgx.Identifier{name}.Sanitize() }
+func (dialect) Column(name string) string { return pgx.Identifier{name}.Sanitize() }
 
 // nameMax is how many bytes of a name PostgreSQL keeps. It cuts off the rest without an error, so that two tables would become one.
 const nameMax = 63
@@ -53,7 +55,7 @@ func checkName(name string) error {
 	return nil
 }
 
-func (Dialect) CheckTable(name string) error {
+func (dialect) CheckTable(name string) error {
 	schema, table := splitName(name)
 	if table == "" {
 		return fmt.Errorf("the table name for %q is empty: the record has no table, or %s removes the whole name", name, sqldb.KeyTableFormat)
@@ -65,12 +67,12 @@ func (Dialect) CheckTable(name string) error {
 }
 
 // CheckColumns: the case of letters counts.
-func (Dialect) CheckColumns(*record.Table) error { return nil }
+func (dialect) CheckColumns(*record.Table) error { return nil }
 
 // AtOnce: a COPY has no limit.
-func (Dialect) AtOnce(int) int { return math.MaxInt }
+func (dialect) AtOnce(int) int { return math.MaxInt }
 
-func (Dialect) TypeOf(c *record.Column, _ bool) (string, error) {
+func (dialect) TypeOf(c *record.Column, _ bool) (string, error) {
 	m, typ, err := tables.TypeOf(c)
 	if err = cmp.Or(err, checkName(c.Name)); err != nil {
 		return "", err
@@ -81,7 +83,7 @@ func (Dialect) TypeOf(c *record.Column, _ bool) (string, error) {
 	if m == &tables.Other && strings.HasSuffix(typ.Base, "[]") && tables.Known(strings.TrimRight(typ.Base, "[]")) {
 		element := *c
 		element.Type = strings.TrimRight(c.Type, "[]")
-		t, err := Dialect{}.TypeOf(&element, false)
+		t, err := dialect{}.TypeOf(&element, false)
 		if t == "bytea" && element.Type != t || tables.PGVector(tables.ParseType(t).Base) != "" {
 			t = "text" // MySQL has no arrays: a point or vector in one is PostgreSQL's, whose values are text
 		}
@@ -93,14 +95,14 @@ func (Dialect) TypeOf(c *record.Column, _ bool) (string, error) {
 	return tables.Fill(m.Postgres, typ, c), nil
 }
 
-func (d Dialect) CreateTable(name string, columns, key []string) string {
+func (d dialect) CreateTable(name string, columns, key []string) string {
 	if len(key) > 0 {
 		columns = append(slices.Clone(columns), "PRIMARY KEY ("+strings.Join(key, ",")+")")
 	}
 	return "CREATE TABLE IF NOT EXISTS " + d.Quote(name) + " (\n  " + strings.Join(columns, ",\n  ") + "\n)"
 }
 
-func (d Dialect) AddColumn(table, column, typ string, filled *string) string {
+func (d dialect) AddColumn(table, column, typ string, filled *string) string {
 	q := "ALTER TABLE " + d.Quote(table) + " ADD COLUMN IF NOT EXISTS " + d.Column(column) + " " + typ
 	if filled != nil {
 		if t := tables.ParseType(typ); strings.HasPrefix(t.Base, "bit") {
@@ -116,7 +118,7 @@ func (d Dialect) AddColumn(table, column, typ string, filled *string) string {
 	return q
 }
 
-func (d Dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
+func (d dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
 	q := "ALTER TABLE " + d.Quote(table) + " ALTER COLUMN " + d.Column(c.Name) + " TYPE " + typ
 	if c.Kind == "float" && strings.HasPrefix(typ, "numeric") { // the server's own way would keep 15 digits
 		q += " USING " + d.Column(c.Name) + "::text::" + typ
@@ -128,7 +130,7 @@ func (d Dialect) WidenColumn(table string, c *sqldb.Column, typ string) string {
 var pgSSL = map[string]string{"disabled": "disable", "preferred": "prefer", "required": "require", "verify_ca": "verify-ca", "verify_identity": "verify-full"}
 
 // Parse turns a URL into the driver's config. What the URL says itself on TLS counts.
-func (Dialect) Parse(u *url.URL, k sqldb.Settings) (sqldb.Connector, error) {
+func (dialect) Parse(u *url.URL, k sqldb.Settings) (sqldb.Connector, error) {
 	q := u.Query()
 	q.Del("user")
 	q.Del("password")
@@ -302,7 +304,7 @@ func (p *pgDatabase) Claim(ctx context.Context, o sqldb.Claim) (next int64, epoc
 		return 0, 0, err
 	}
 	defer p.rest()
-	table := Dialect{}.Quote(o.Table)
+	table := dialect{}.Quote(o.Table)
 	err = p.conn.QueryRow(ctx, "INSERT INTO "+table+" AS o VALUES ($1,$2,$3,-1,$4) ON CONFLICT (connector, topic, kpartition) DO UPDATE SET "+
 		"next_offset = CASE WHEN o.epoch < $5 THEN -1 ELSE o.next_offset END, epoch = greatest(o.epoch, excluded.epoch) RETURNING next_offset, epoch",
 		o.Connector, o.Partition.Topic, o.Partition.Partition, int64(o.Epoch), int64(o.Void)).Scan(&next, &epoch)
@@ -321,7 +323,7 @@ func (p *pgDatabase) Begin(ctx context.Context) (sqldb.Transaction, error) {
 	return &pgTransaction{p: p, tx: tx, full: map[string]bool{}}, nil
 }
 
-// Judge implements database.
+// Judge implements sqldb.Database.
 func (p *pgDatabase) Judge(err error) sqldb.Verdict {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	if !ok {
@@ -354,9 +356,9 @@ func (p *pgDatabase) Judge(err error) sqldb.Verdict {
 	return sqldb.Lasting
 }
 
-// Tight implements dialect: no type takes less room than another one for the same text. But a database without pgvector
+// Tight implements sqldb.Dialect: no type takes less room than another one for the same text. But a database without pgvector
 // has other types for vectors.
-func (Dialect) Tight(typ string, _ *record.Table) string {
+func (dialect) Tight(typ string, _ *record.Table) string {
 	switch tables.PGVector(tables.ParseType(typ).Base) {
 	case "vector", "halfvec":
 		return "real[]"
@@ -366,7 +368,7 @@ func (Dialect) Tight(typ string, _ *record.Table) string {
 	return typ
 }
 
-// Unfit implements database.
+// Unfit implements sqldb.Database.
 func (p *pgDatabase) Unfit(err error) string {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
@@ -380,19 +382,19 @@ func (p *pgDatabase) Unfit(err error) string {
 	return ""
 }
 
-// Clash implements database.
+// Clash implements sqldb.Database.
 func (p *pgDatabase) Clash(err error) bool {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && slices.Contains([]string{"23001", "23503", "23505", "23P01"}, pe.Code) // foreign keys, a unique index, EXCLUDE
 }
 
-// ForeignKey implements database.
+// ForeignKey implements sqldb.Database.
 func (p *pgDatabase) ForeignKey(err error) bool {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (pe.Code == "23001" || pe.Code == "23503")
 }
 
-// Unfilled implements database.
+// Unfilled implements sqldb.Database.
 func (p *pgDatabase) Unfilled(err error, s *sqldb.Shape) bool {
 	pe, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && pe.Code == "23502" && s.Declared() && pe.ColumnName != "" &&
@@ -402,7 +404,7 @@ func (p *pgDatabase) Unfilled(err error, s *sqldb.Shape) bool {
 // where the server was at work when a row was refused: "COPY stage_1, line 3, column price: ..."
 var copyColumn = regexp.MustCompile(`(?m)^COPY \S+, line \d+, column (\S+?)(:|$)`)
 
-// Explain implements database.
+// Explain implements sqldb.Database.
 func (p *pgDatabase) Explain(err error) error {
 	err = postgres.Cause(err)
 	pe, ok := errors.AsType[*pgconn.PgError](err)
@@ -438,5 +440,5 @@ func (p *pgDatabase) Explain(err error) error {
 	return err
 }
 
-// BeginSlice implements database.
+// BeginSlice implements sqldb.Database.
 func (p *pgDatabase) BeginSlice(ctx context.Context) (sqldb.Transaction, error) { return p.Begin(ctx) }

@@ -37,7 +37,7 @@ func (p *pgDatabase) askForRole(ctx context.Context) error {
 func (p *pgDatabase) ChecksForeignKeys() bool { return p.role != roleGranted }
 
 func (p *pgDatabase) ForeignKeyFix() string {
-	return "GRANT SET ON PARAMETER session_replication_role TO " + Dialect{}.Column(p.keys.User) +
+	return "GRANT SET ON PARAMETER session_replication_role TO " + dialect{}.Column(p.keys.User) +
 		"; -- before PostgreSQL 15, the user must be a superuser"
 }
 

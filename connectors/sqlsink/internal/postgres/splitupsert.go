@@ -68,7 +68,7 @@ func (t *pgTransaction) writeApart(ctx context.Context, tgt *sqldb.Table, stage 
 		return errNotApart
 	}
 	if err == nil && len(fresh.list) > 0 {
-		_, err = t.write(ctx, tgt, Dialect{}.Quote(tgt.Name), "", fresh)
+		_, err = t.write(ctx, tgt, dialect{}.Quote(tgt.Name), "", fresh)
 	}
 	if err == nil {
 		_, err = t.tx.Exec(ctx, byDefault+"; RELEASE SAVEPOINT apart")
@@ -85,7 +85,7 @@ func (t *pgTransaction) suitsApart(ctx context.Context, tgt *sqldb.Table) error 
 	}
 	var planned bool
 	err = t.tx.QueryRow(ctx, "SELECT relkind = 'r' AND (relpages = 0 OR reltuples >= 1000) FROM pg_class "+
-		"WHERE oid = to_regclass($1)", Dialect{}.Quote(tgt.Name)).Scan(&planned)
+		"WHERE oid = to_regclass($1)", dialect{}.Quote(tgt.Name)).Scan(&planned)
 	if err == nil && (ties != "" || !planned) {
 		return errNotApart
 	}

@@ -73,7 +73,7 @@ func (t *pgTransaction) Savepoint(ctx context.Context) (end func(keep bool) erro
 func (t *pgTransaction) DeleteEqual(
 	ctx context.Context, tgt *sqldb.Table, list []sqldb.Change, _ func(*sqldb.Table, []sqldb.Change) error,
 ) (int64, error) {
-	d, fitted := Dialect{}, list[0].Shape
+	d, fitted := dialect{}, list[0].Shape
 	stage, err := t.stage(ctx, tgt, fitted)
 	if err != nil {
 		return 0, err

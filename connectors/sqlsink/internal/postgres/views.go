@@ -21,7 +21,8 @@ BEGIN
 		JOIN pg_attribute ON attrelid = refobjid AND attnum = refobjsubid
 		WHERE refobjid = tbl AND attname = col AND ev_type = '1'
 		UNION SELECT ev_class, depth + 1 FROM reader JOIN pg_depend ON refobjid = reader.oid
-		JOIN pg_rewrite w ON w.oid = objid AND classid = w.tableoid WHERE ev_class <> reader.oid AND ev_type = '1' AND depth < 99)
+		JOIN pg_rewrite w ON w.oid = objid AND classid = w.tableoid
+		WHERE ev_class <> reader.oid AND ev_type = '1' AND depth < 99)
 		SELECT c.*, c.oid::regclass::text AS name, relowner::regrole::text AS owner,
 			CASE relkind WHEN 'm' THEN 'MATERIALIZED VIEW' ELSE 'VIEW' END AS kind
 		FROM pg_class c JOIN (SELECT oid, max(depth) AS depth FROM reader GROUP BY 1) d USING (oid) ORDER BY depth, c.oid
@@ -84,7 +85,7 @@ func (p *pgDatabase) Widen(ctx context.Context, table, column, statement string)
 	if !hasCode(err, "0A000") { // the server's answer to a view on the column
 		return err
 	}
-	d := Dialect{}
+	d := dialect{}
 	body := fmt.Sprintf(aroundViews, d.TextLiteral(d.Quote(table)), d.TextLiteral(column), d.TextLiteral(statement))
 	return p.Define(ctx, "DO "+d.TextLiteral(body))
 }

@@ -55,7 +55,7 @@ func (t *pgTransaction) Rollback() {
 }
 
 func (t *pgTransaction) Store(ctx context.Context, o sqldb.Claim, next int64) (bool, error) {
-	tag, err := t.tx.Exec(ctx, "UPDATE "+Dialect{}.Quote(o.Table)+" SET next_offset=$1, epoch=$2 WHERE connector=$3 AND topic=$4 AND kpartition=$5 AND epoch<=$2 AND next_offset>=$6",
+	tag, err := t.tx.Exec(ctx, "UPDATE "+dialect{}.Quote(o.Table)+" SET next_offset=$1, epoch=$2 WHERE connector=$3 AND topic=$4 AND kpartition=$5 AND epoch<=$2 AND next_offset>=$6",
 		next, int64(o.Epoch), o.Connector, o.Partition.Topic, o.Partition.Partition, o.Next)
 	return tag.RowsAffected() == 1, err
 }
@@ -63,7 +63,7 @@ func (t *pgTransaction) Store(ctx context.Context, o sqldb.Claim, next int64) (b
 // Truncate deletes where the server refuses to TRUNCATE: a foreign key refers to the table, whether there are rows that
 // do or not.
 func (t *pgTransaction) Truncate(ctx context.Context, tgt *sqldb.Table, _ func()) error {
-	table := Dialect{}.Quote(tgt.Name)
+	table := dialect{}.Quote(tgt.Name)
 	err := t.kept(ctx, "TRUNCATE "+table)
 	if pe, ok := errors.AsType[*pgconn.PgError](err); ok && pe.Code == "0A000" {
 		err = t.kept(ctx, "DELETE FROM "+table)
@@ -79,9 +79,11 @@ func (t *pgTransaction) kept(ctx context.Context, statement string) error {
 	})
 }
 
-// Apply implements transaction.
-func (t *pgTransaction) Apply(ctx context.Context, do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change) (int64, error) {
-	table, w := Dialect{}.Quote(tgt.Name), work{shape: s, list: list, deletes: do == sqldb.DoDelete}
+// Apply implements sqldb.Transaction.
+func (t *pgTransaction) Apply(
+	ctx context.Context, do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, list []sqldb.Change,
+) (int64, error) {
+	table, w := dialect{}.Quote(tgt.Name), work{shape: s, list: list, deletes: do == sqldb.DoDelete}
 	direct := !slices.ContainsFunc(s.Fields, func(f sqldb.Field) bool { return f.To.Staged })
 	if do == sqldb.DoInsert && direct {
 		return t.write(ctx, tgt, table, "", w)
@@ -182,7 +184,7 @@ const stagesMax = 64
 
 // stage returns the temporary table for a shape. It is empty at the begin of each transaction.
 func (t *pgTransaction) stage(ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape) (string, error) {
-	columns := sqldb.Names(Dialect{}.Column, s.Fields, ",", "%s")
+	columns := sqldb.Names(dialect{}.Column, s.Fields, ",", "%s")
 	id := tgt.Name + "\x00" + columns
 	for _, f := range s.Fields {
 		id = strings.Join([]string{id, f.To.Text}, "\x00")
@@ -199,7 +201,7 @@ func (t *pgTransaction) stage(ctx context.Context, tgt *sqldb.Table, s *sqldb.Sh
 	}
 	t.p.made++
 	name := "pg_temp.millrace_stage_" + strconv.Itoa(t.p.made)
-	like := "SELECT " + columns + " FROM " + Dialect{}.Quote(tgt.Name) + " WITH NO DATA"
+	like := "SELECT " + columns + " FROM " + dialect{}.Quote(tgt.Name) + " WITH NO DATA"
 	create := "CREATE TEMPORARY TABLE " + strings.TrimPrefix(name, "pg_temp.") + " ON COMMIT DELETE ROWS AS " + like
 	if _, err := t.tx.Exec(ctx, create); err != nil {
 		return "", err
@@ -219,7 +221,7 @@ func (p *pgDatabase) forget(id string) {
 
 // mergeSQL brings the rows of a stage into their table.
 func mergeSQL(do sqldb.Action, tgt *sqldb.Table, s *sqldb.Shape, stage string) string {
-	d := Dialect{}
+	d := dialect{}
 	table, all := d.Quote(tgt.Name), sqldb.Names(d.Column, s.Fields, ",", "%s")
 	same := sqldb.Names(d.Column, s.Keys, " AND ", "t.%[1]s = s.%[1]s")
 	var rest, fixed []sqldb.Field

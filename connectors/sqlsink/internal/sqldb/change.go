@@ -7,6 +7,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// Change is a pending write or delete of one row.
 type Change struct {
 	Table *record.Table
 	Shape *Shape     // of a delete: its keys alone count
@@ -39,7 +40,7 @@ type ValueErrors []*ValueError
 
 func (e ValueErrors) Error() string { return e[0].Error() }
 
-// Add adds what appendRow has returned for a row.
+// Add adds the error of one row.
 func (e ValueErrors) Add(row int, err error) ValueErrors {
 	one, ok := errors.AsType[*ValueError](err)
 	if !ok {
@@ -55,6 +56,7 @@ func (c Change) Joins(o Change) bool {
 	return c.Shape == o.Shape || c.Shape.places == o.Shape.places && c.Partial == o.Partial
 }
 
+// Pointers returns the destinations that scan a query's row into texts.
 func Pointers(row []string) []any {
 	out := make([]any, len(row))
 	for i := range row {

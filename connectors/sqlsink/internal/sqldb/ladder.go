@@ -7,7 +7,8 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
-// Rung is a type's place on the ladder of those that hold the same kind of values: a higher one holds all values of the lower.
+// Rung is a type's place on the ladder of those that hold the same kind of values: a higher one
+// holds all values of the lower.
 type Rung struct {
 	Kind   string
 	Height int
@@ -15,8 +16,8 @@ type Rung struct {
 	Sized bool
 }
 
-// Wider returns the type that a column must get to hold what another type holds as well; false: it does already, or is of another kind, so that whoever
-// made it had a reason.
+// Wider returns the type that a column must get to hold what another type holds as well; false: it
+// does already, or is of another kind, so that whoever made it had a reason.
 func Wider(d *Traits, have, want string) (string, bool) {
 	h, w := tables.ParseType(have), tables.ParseType(want)
 	if h.Base == w.Base && (h.Base == "enum" || h.Base == "set") {
@@ -27,7 +28,8 @@ func Wider(d *Traits, have, want string) (string, bool) {
 				all = append(all, m)
 			}
 		}
-		grown := len(all) > len(h.Members) && !strings.Contains(strings.Join(all, ""), `\`) // whose meaning depends on the mode
+		// The meaning of a backslash depends on the server's mode.
+		grown := len(all) > len(h.Members) && !strings.Contains(strings.Join(all, ""), `\`)
 		for i, m := range all {
 			all[i] = "'" + strings.ReplaceAll(m, "'", "''") + "'"
 		}
@@ -128,6 +130,7 @@ func PrecisionOf(d *Traits, c *Column) tables.Precision {
 // roomier is what takes the place of types of 255 bytes.
 var roomier = map[string]string{"tinytext": "text", "tinyblob": "blob"}
 
+// IsDecimal reports whether a type is numeric or decimal.
 func IsDecimal(t tables.Type) bool { return t.Base == "numeric" || t.Base == "decimal" }
 
 // fraction is how many digits of a second a type has.

@@ -126,7 +126,7 @@ func GuessedDecimal(f *Field, v float64) ([]byte, error) {
 	return fits.Append(nil), nil
 }
 
-// IsGuessedDecimal reports whether guessedDecimal is for a field.
+// IsGuessedDecimal reports whether GuessedDecimal is for a field.
 func (f *Field) IsGuessedDecimal() bool {
 	return f.From.Guessed && f.From.Family == record.FamilyDouble && IsDecimal(f.To.Type) && f.To.Type.N > 0
 }

@@ -22,27 +22,26 @@ type Column struct {
 	Kind string // of the ladder
 	// Times is the kind of times that it holds.
 	Times uint8
-	// Precision says which values the server would round. bytesMax is the size of MySQL's text and blob types.
+	// Precision says which values the server would round. BytesMax is the size of a text or blob type.
 	Precision tables.Precision
 	BytesMax  int
 	Key       bool
-	// Loose: the table's primary key is deferrable or not valid yet, as PostgreSQL's may be. Upserts can't rely on it.
+	// Loose is true if the primary key is deferrable or not valid yet, so that upserts cannot use it.
 	Loose bool
-	// Special: it has more than a type, such as a comment, which a statement that changes its type would have to repeat.
+	// Special is true if the column has an attribute, such as a comment, that a change of its type loses.
 	Special bool
-	// Attributes are what such a statement does repeat, as MySQL has them: the collation, whether it may be NULL, and the
-	// default.
+	// Attributes are the collation, NOT NULL and the default, which such a change repeats in MySQL.
 	Attributes string
-	// Generated: the server makes its values. Always: it makes them for new rows, and refuses to change them: GENERATED
-	// ALWAYS AS IDENTITY.
+	// Generated is true if the server computes the values. Always is GENERATED ALWAYS AS IDENTITY.
 	Generated, Always bool
-	// Astray: the table has a further unique index, or one on the beginnings of values, by which MySQL may take another row for the one that is written.
+	// Astray is true if the table has a second unique index, or one on a prefix. An upsert of MySQL
+	// may then find a row with another key.
 	Astray bool
-	// Staged: PostgreSQL refuses to COPY into the table, which is a view or has row-level security.
+	// Staged is true if PostgreSQL refuses to COPY into the table: a view, or one with row-level security.
 	Staged bool
-	// Stays: it could not be widened, and need not be.
+	// Stays is true if the sink could not widen the column, and checks each value instead.
 	Stays bool
-	// Rounds: it could not be widened, and the status says that it rounds values.
+	// Rounds is true if the status says that the column rounds values.
 	Rounds bool
 }
 
@@ -60,14 +59,14 @@ func (c Column) Same(o Column) bool {
 type Table struct {
 	Name    string
 	Columns []Column                 // as the server told them
-	Names   []string                 // of read
+	Names   []string                 // of Columns
 	Key     []string                 // lower-case names of the primary key's columns, sorted
 	Shapes  map[*record.Table]*Shape // of the source, that were found to fit
 	Parts   map[Part]*Shape          // for rows that lack columns
 	Guesses
 	Rows int       // changes in the last batch: room for the next
 	Seen time.Time // when the columns were read
-	// Ties is why its changes must be written in order; empty: they need not. tiesSeen is when that was read.
+	// Ties is why its changes must be written in order; empty: they need not. TiesSeen is when that was read.
 	Ties     string
 	TiesSeen time.Time
 	// Tombstone is the last shape of a tombstone's key that was found to be the table's key.
@@ -89,8 +88,10 @@ func (g *Guesses) Waits() int {
 // twice as long: a try in vain costs time, and leaves dead rows behind.
 type Guess struct{ Wait, Step int }
 
+// Likely reports whether to try a plain insert for a list of changes.
 func (g *Guess) Likely(list []Change) bool { return AllFresh(list) && g.Due() }
 
+// AllFresh reports whether the source has just inserted all rows of a list.
 func AllFresh(list []Change) bool {
 	return !slices.ContainsFunc(list, func(c Change) bool { return !c.Fresh })
 }
@@ -104,6 +105,7 @@ func (g *Guess) Due() bool {
 	return true
 }
 
+// Wrong notes a failed try.
 func (g *Guess) Wrong() {
 	g.Step = min(max(1, 2*g.Step), 256)
 	g.Wait = g.Step
@@ -129,7 +131,7 @@ type Shape struct {
 	Checked []Field
 	// places names the columns of both: shapes that have the same can be written together.
 	places string
-	// Watched and statement cache the results of watches and pipelineSQL.
+	// Watched caches the fields whose values may need a replacement, and Statement a prepared statement.
 	Watched   []Field
 	Statement string
 }
@@ -176,7 +178,8 @@ func (tgt *Table) KeysOf(src *record.Table) ([]Field, error) {
 		}
 		keys = append(keys, Field{At: at, From: c, To: &tgt.Columns[places[at]]})
 	}
-	slices.SortFunc(keys, func(a, b Field) int { return strings.Compare(a.To.Name, b.To.Name) }) // a tombstone may have them in another order than its row
+	// A tombstone may have the columns in another order than its row.
+	slices.SortFunc(keys, func(a, b Field) int { return strings.Compare(a.To.Name, b.To.Name) })
 	return keys, nil
 }
 
@@ -250,6 +253,7 @@ func (s *Shape) Leaves(row record.Row) (n int64) {
 	return n
 }
 
+// InKey reports whether the field belongs to a shape's key.
 func (f *Field) InKey(s *Shape) bool {
 	return slices.ContainsFunc(s.Keys, func(k Field) bool { return k.At == f.At })
 }
@@ -290,8 +294,10 @@ func (tgt *Table) HasKeyOf(src *record.Table) bool {
 	})
 }
 
+// NotNull reports whether a column refuses NULL.
 func NotNull(c *Column) bool { return strings.Contains(c.Attributes, " NOT NULL") }
 
+// Textual reports whether a column has one of PostgreSQL's text types.
 func Textual(c *Column) bool {
 	switch c.Type.Base {
 	case "text", "character varying", "character", "citext":
@@ -312,6 +318,7 @@ func Names(quote func(string) string, fields []Field, between, form string) stri
 	return strings.Join(parts, between)
 }
 
+// ColumnsOf returns the names of the fields' columns.
 func ColumnsOf(fields []Field) (names []string) {
 	for _, f := range fields {
 		names = append(names, f.To.Name)

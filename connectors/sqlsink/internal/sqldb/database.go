@@ -1,0 +1,112 @@
+package sqldb
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// Connector makes connections; it holds the password.
+type Connector interface {
+	Connect(ctx context.Context) (Database, error)
+	// ForSweep returns a connector for one slow statement, or nil if the usual sessions wait for it.
+	ForSweep() Connector
+	// Open returns a pool for readers, whose values have one form whatever the server's settings are.
+	Open(ctx context.Context) (pool *sql.DB, server, database string, err error)
+	// Shown says where to, without secrets.
+	Shown() string
+}
+
+// Settings are what the keys say beside connection.url.
+type Settings struct {
+	User, Password                  string
+	SSLMode, SSLCA, SSLCert, SSLKey string
+	Access                          connectors.DatabaseAccess
+	// ZeroNull: dates that the target can't have become NULL.
+	ZeroNull bool
+}
+
+// Database is a target that is connected to. It connects anew by itself when a connection broke between transactions.
+type Database interface {
+	// Texts is Statements.Query outside a transaction. With one connection, it joins an open one.
+	Texts(ctx context.Context, statement string, args ...any) ([][]string, error)
+	// Claim takes a partition's offset over for an epoch, unless a later one has it, and returns both
+	// as they are then. An offset that was stored under an epoch below void counts no more: -1.
+	Claim(ctx context.Context, o Claim) (next int64, epoch uint64, err error)
+	Begin(ctx context.Context) (Transaction, error)
+	// BeginSlice begins a transaction that runs beside others of the task, and sees what they commit meanwhile.
+	BeginSlice(ctx context.Context) (Transaction, error)
+	// ForStream returns the database that replaces this one for a stream. Its sessions skip foreign
+	// keys if they may, and wait for slow statements.
+	ForStream(ctx context.Context) (Database, error)
+	// Renew gives the next transaction a new session. After a failover, the present one may be on a
+	// server that has become read-only.
+	Renew()
+	// ChecksForeignKeys reports whether foreign keys and triggers apply to a stream's rows.
+	// ForeignKeyFix says how to switch them off.
+	ChecksForeignKeys() bool
+	ForeignKeyFix() string
+	Close() error
+	Catalog
+	Definer
+	ErrorRules
+}
+
+// Catalog reads the definitions of tables.
+type Catalog interface {
+	// Columns returns a table's columns; none: there is no such table.
+	Columns(ctx context.Context, table string) ([]Column, error)
+	// Unique reports whether a table has a unique index on just these columns that upserts can use.
+	Unique(ctx context.Context, table string, columns []string) (bool, error)
+	// Indexed reports whether an index begins with a column.
+	Indexed(ctx context.Context, table, column string) (bool, error)
+	// Parents returns the tables whose deletes the server carries on to other rows, as by ON DELETE CASCADE.
+	Parents(ctx context.Context) ([]string, error)
+	// Ties returns what makes the changes of one row matter to other rows, such as a trigger; empty: nothing.
+	Ties(ctx context.Context, table string) (string, error)
+	// Triggers returns the name of each trigger that runs for a stream's rows, and its fix.
+	Triggers(ctx context.Context, table string) ([][]string, error)
+	// HasDependents reports whether users have put objects on a table that would follow its rename.
+	HasDependents(ctx context.Context, table string) (bool, error)
+	// TableNames returns the tables of all schemas, without the schema.
+	TableNames(ctx context.Context) ([][]string, error)
+	// FoldsNames reports whether the server ignores the case of tables' names.
+	FoldsNames(ctx context.Context) bool
+	// Privileges returns what the user lacks for a table. With own, it is one of the sink's own tables.
+	Privileges(ctx context.Context, table string, own bool) ([]Privilege, error)
+}
+
+// Privilege is a privilege that the sink's user lacks.
+type Privilege struct {
+	Message, Fix string
+	// OfTable is true if it concerns only one table, and Creates if new tables need it.
+	OfTable, Creates bool
+}
+
+// Definer runs DDL. An open transaction can continue after the server's error, and includes the
+// change unless the dialect commits at DDL.
+type Definer interface {
+	// Define runs a statement that only adds. That somebody else was faster is no error.
+	Define(ctx context.Context, statement string) error
+	// Widen is Define for a statement that changes a column's type. It keeps the column's views.
+	Widen(ctx context.Context, table, column, statement string) error
+	// Lock makes later changes wait for a statement of a killed task, which the server still runs.
+	// It reports whether it has got the lock in time. Unlock does nothing without it.
+	Lock(ctx context.Context, name string) (bool, error)
+	Unlock()
+	// Alter runs a statement that an old task must not run.
+	Alter(ctx context.Context, statement string) error
+	// CreateAs creates a table with the columns of a query.
+	CreateAs(ctx context.Context, table, query string) error
+	RenameTable(ctx context.Context, from, to string) error
+	// ConvertColumn gives a column another type, and converts its values.
+	ConvertColumn(ctx context.Context, table string, c *Column, typ string) error
+	// DropKeyClauses completes an ALTER TABLE that drops the primary key.
+	DropKeyClauses(ctx context.Context, tgt *Table) (string, error)
+	// AfterFailure is called after a rollback. It reports whether that has undone DDL.
+	AfterFailure() (undidDDL bool)
+}
+
+// LockWaitSeconds bounds the wait of DDL for other sessions, whose later statements queue up behind it.
+const LockWaitSeconds = "20"
