@@ -155,7 +155,7 @@ func (r *eventRun) deliver(m message) error {
 	found, err := r.task.(connectors.TableFollower).FollowTable(ctx, *m.event, &m.Record)
 	slot := fmt.Sprint(m.event.Name, m.Partition, m.event.Kind == connectors.TableReloadEnded)
 	if delete(r.findings, slot); found != nil {
-		r.findings[slot] = found.Message + ": " + found.Fix
+		r.findings[slot] = fmt.Sprintf("%s: %s %s", found.Message, found.Fix, found.Action)
 	}
 	return err
 }
