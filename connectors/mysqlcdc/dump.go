@@ -51,18 +51,21 @@ var errLogEnd = errors.New("cannot read the binlog: the server closed the connec
 
 // startDump opens a connection and asks for the log: from a GTID set where there is one, else from a place. The
 // connection ends with ctx.
-func (s *stream) startDump(ctx context.Context, at logPos, gtids *gtidSet, o dumpOptions) (*dump, error) {
-	c, err := s.set.dial(ctx)
+func (s *settings) startDump(
+	ctx context.Context, server *serverInfo, at logPos, gtids *gtidSet, o dumpOptions,
+) (*dump, error) {
+	c, err := s.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d := &dump{set: s.set, c: c, parser: newParser(s.server.flavor), counts: s.server.flavor == mysql.MariaDBFlavor && s.server.zeroPositions}
+	mariadb := server.flavor == mysql.MariaDBFlavor
+	d := &dump{set: s, c: c, parser: newParser(server.flavor), counts: mariadb && server.zeroPositions}
 	if err := d.register(ctx, o.id); err != nil {
 		c.close()
 		return nil, err
 	}
 	var flags uint16
-	if s.server.flavor == mysql.MariaDBFlavor && (s.set.query || s.set.statements || d.counts) { // what is left out could not be counted
+	if mariadb && (s.query || s.statements || d.counts) { // what is left out could not be counted
 		flags = replication.BINLOG_SEND_ANNOTATE_ROWS_EVENT
 	}
 	if o.untilEnd {
@@ -77,7 +80,7 @@ func (s *stream) startDump(ctx context.Context, at logPos, gtids *gtidSet, o dum
 				"replication protocol cannot start beyond 4 GiB; turn on GTIDs", at))
 		}
 		command = dumpAt(at.file, uint32(max(at.pos, 4)), flags, o.id)
-	case s.server.flavor == mysql.MariaDBFlavor:
+	case mariadb:
 		if err := c.exec(ctx, "SET @slave_connect_state="+quoteText(gtids.String())+", @slave_gtid_strict_mode=1"); err != nil {
 			c.close()
 			return nil, err
@@ -93,7 +96,7 @@ func (s *stream) startDump(ctx context.Context, at logPos, gtids *gtidSet, o dum
 	d.unguard = c.guard(ctx)
 	if err := d.command(command); err != nil {
 		d.close()
-		return nil, s.set.explain("cannot read the binlog", err)
+		return nil, s.explain("cannot read the binlog", err)
 	}
 	return d, nil
 }

@@ -177,6 +177,7 @@ func (s *stream) event1(ctx context.Context, e *replication.BinlogEvent, inner b
 		if err := s.format(e); err != nil {
 			return err
 		}
+		s.noteFile(h)
 		if ev.CreateTimestamp != 0 && s.inTxn {
 			if s.delivered {
 				return fmt.Errorf(

@@ -92,7 +92,7 @@ func (s *stream) extend(ctx context.Context, at logPos, gtids *gtidSet, moved fu
 	if gtids == nil && at.pos > 1<<32-1 { // where the protocol can't start
 		at.pos = 4
 	}
-	d, err := s.startDump(ctx, at, gtids, dumpOptions{id: s.set.serverID ^ 1<<31, untilEnd: true})
+	d, err := s.set.startDump(ctx, s.server, at, gtids, dumpOptions{id: s.set.serverID ^ 1<<31, untilEnd: true})
 	if err != nil {
 		return err
 	}

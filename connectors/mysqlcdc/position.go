@@ -53,6 +53,8 @@ type position struct {
 	txn        string
 	rowEvent   uint64
 	serverUUID string
+	// file is the newest binlog file of that server whose start was read.
+	file logFile
 	// shapes are the versions of the parts that hold the tables' columns at this place. anew: they are not known, and a
 	// new snapshot is to be made.
 	shapes []int64
@@ -71,6 +73,9 @@ func (p *position) encode() map[string]any {
 	}
 	if p.gtids != "" {
 		out["gtids"] = p.gtids
+	}
+	if p.file.name != "" {
+		out["newest_file"], out["newest_file_created"] = p.file.name, float64(p.file.created)
 	}
 	switch {
 	case p.foreign: // it stays what it was until the transaction has come
@@ -142,6 +147,7 @@ func decodePosition(m map[string]any) (*position, error) {
 	p.at = logPos{str("file"), num("pos")}
 	p.gtids = strings.Join(strings.Fields(str("gtids")), "")
 	p.serverUUID, p.txn = str("server_uuid"), str("millrace_txn")
+	p.file = logFile{str("newest_file"), uint32(num("newest_file_created"))}
 	p.rowEvent = num("row_event_size")
 	p.seen, p.event, p.row, p.sec, p.serverID = int64(num("event")), int64(num("row_event")), int64(num("row")), int64(num("ts_sec")), uint32(num("server_id"))
 	_, ours := m["server_uuid"]

@@ -191,6 +191,9 @@ func (s *settings) start(ctx context.Context, c *conn, info *serverInfo) (*posit
 
 // available checks that the log still reaches back to p, and that p is a place of this server's.
 func (s *settings) available(ctx context.Context, c *conn, info *serverInfo, p *position) error {
+	if err := s.checkNotRestored(ctx, c, info, p); err != nil {
+		return err
+	}
 	if info.gtid && p.gtids != "" {
 		// How much of a transaction was delivered is counted in row events, which another server must cut alike.
 		if p.serverUUID != "" && p.serverUUID != info.uuid && p.event+p.row > 0 && p.rowEvent != info.rowEvent {

@@ -47,6 +47,7 @@ type stream struct {
 
 	// Where we are. read is the end of the last event, reached the furthest place of this server's log seen.
 	read, reached logPos
+	file          logFile // the newest of this server
 	gtids         *gtidSet
 	sec           int64
 	inTxn         bool
@@ -99,10 +100,10 @@ func (s *stream) place(ctx context.Context) (p logPos, err error) {
 // restore sets the place to go on from.
 func (s *stream) restore(p *position) error {
 	s.read, s.sec = p.at, p.sec
-	s.xas, s.reached = map[string]logPos{}, logPos{}
+	s.xas, s.reached, s.file = map[string]logPos{}, logPos{}, logFile{}
 	if p.serverUUID == s.server.uuid { // places mean nothing on another one
 		maps.Copy(s.xas, p.xa)
-		s.reached = p.at
+		s.reached, s.file = p.at, p.file
 	}
 	s.inTxn, s.explicit, s.xa, s.delivered = false, false, false, false
 	s.event, s.row, s.seen = 0, 0, 0
@@ -132,7 +133,7 @@ func (s *stream) position() position {
 		p.event, p.row, p.txn, p.seen, p.foreign = s.skipEvent, s.skipRow, s.skipTxn, s.skipSeen, s.foreign
 	}
 	p.Stored, p.workingCopies, p.dropped = s.snap.Describe(), s.schema.workingCopies, s.dropped
-	p.Captured, p.xa, p.rowEvent = s.set.filter.Text, s.xas, s.server.rowEvent
+	p.Captured, p.xa, p.rowEvent, p.file = s.set.filter.Text, s.xas, s.server.rowEvent, s.file
 	return p
 }
 
@@ -148,10 +149,14 @@ func (s *stream) sameServer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(problems) == 0 && info.uuid != s.server.uuid {
+	if len(problems) > 0 {
+		return problems.Err()
+	}
+	if info.uuid != s.server.uuid {
 		return errOtherServer
 	}
-	return problems.Err()
+	p := s.position()
+	return s.set.checkNotRestored(ctx, c, info, &p)
 }
 
 // purged looks whether the next task finds the log gone, too: the server refuses to send it for other reasons as well, and those would not pass.
@@ -227,7 +232,7 @@ func (s *stream) follow(ctx context.Context) error {
 	} else if certain {
 		gtids = nil
 	}
-	d, err := s.startDump(ctx, s.read, gtids, dumpOptions{id: s.set.serverID})
+	d, err := s.set.startDump(ctx, s.server, s.read, gtids, dumpOptions{id: s.set.serverID})
 	if err != nil {
 		return err
 	}
@@ -327,7 +332,7 @@ func (s *stream) send(ctx context.Context, b *cdc.Batch, p *position, own bool) 
 	if err != nil {
 		return err
 	}
-	key := fmt.Sprint(p.at, p.gtids, p.event, p.row, p.Active, p.Completed, len(p.Requests))
+	key := fmt.Sprint(p.at, p.file, p.gtids, p.event, p.row, p.Active, p.Completed, len(p.Requests))
 	if len(b.Records) == 0 && key == s.sent && own && len(described) == 0 {
 		return s.out.Send(ctx)
 	}

@@ -60,7 +60,7 @@ func (s *stream) replay(ctx context.Context, from logPos) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// another replica than the stream beside it
-	d, err := s.startDump(ctx, from, nil, dumpOptions{id: s.set.serverID ^ 1<<31})
+	d, err := s.set.startDump(ctx, s.server, from, nil, dumpOptions{id: s.set.serverID ^ 1<<31})
 	if err != nil {
 		return err
 	}

@@ -26,6 +26,9 @@ type position struct {
 	timeUS  int64
 	// last is the end of the last transaction that anything was delivered of, also by a snapshot: at may be behind it.
 	last lsn
+	// commit and serverStart tell whether the server was restored.
+	commit      commitMark
+	serverStart string
 	// revision is that of knownTables.
 	revision uint64
 	// gap means that the position replaces one whose log is lost. It is not stored.
@@ -39,6 +42,10 @@ func (p *position) encode() map[string]any {
 	out := map[string]any{"lsn_commit": num(p.at), "lsn": num(p.at), "lsn_proc": num(p.at), "ts_usec": num(lsn(p.timeUS)), "system_id": p.system}
 	if p.timeline != 0 {
 		out["timeline"], out["millrace_last"] = float64(p.timeline), num(p.last)
+	}
+	if p.serverStart != "" {
+		out["server_start"], out["last_commit"] = p.serverStart, num(p.commit.at)
+		out["last_commit_usec"] = json.Number(strconv.FormatInt(p.commit.timeUS, 10))
 	}
 	if p.revision != 0 {
 		out["tables_revision"] = num(lsn(p.revision))
@@ -105,6 +112,10 @@ func decodePosition(m map[string]any) (*position, error) {
 	us, _ := num("ts_usec")
 	timeline, _ := num("timeline")
 	p.revision, _ = num("tables_revision")
+	commitAt, _ := num("last_commit")
+	commitUS, _ := num("last_commit_usec")
+	p.commit = commitMark{lsn(commitAt), int64(commitUS)}
+	p.serverStart = str("server_start")
 	last, ok := num("millrace_last")
 	if !ok { // of Debezium's, and before it was noted
 		last = max(commit, change)

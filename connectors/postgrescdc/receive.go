@@ -49,6 +49,12 @@ func (s *stream) receive(ctx context.Context, from lsn) (r *receiver, wait func(
 		c.close()
 		return nil, nil, cmp.Or(err, errPromoted)
 	}
+	start, err := c.startTime(ctx)
+	if err != nil {
+		c.close()
+		return nil, nil, err
+	}
+	s.serverStart = start
 	altered, err := s.set.makeFailover(ctx, c)
 	if err != nil {
 		c.close()

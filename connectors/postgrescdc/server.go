@@ -741,7 +741,7 @@ func (s *settings) checkSlot(ctx context.Context, p *position) error {
 	if end, err := parseLSN(row[0]); err != nil || end < p.at {
 		return errors.Join(err, &slotLostError{fmt.Errorf("the server's log ends at %s, but the connector has read up to %s: after a failover the server lacks changes that the connector has delivered; %s", row[0], p.at, s.lostWay(p))})
 	}
-	return nil
+	return s.checkNotRestored(ctx, c, slot, p)
 }
 
 // identity tells whose log a place belongs to: standbys have their primary's, and begin a timeline of their own when they are promoted.

@@ -37,6 +37,10 @@ type stream struct {
 	out    cdc.Outbox
 	schema *schema
 	server identity
+	// serverStart is when the server of the current connection was started.
+	serverStart string
+	// lastCommit is the last transaction that was read whole, or delivered in part before a restart.
+	lastCommit commitMark
 	// lastRelation is the OID of the last relation since the previous change, or 0.
 	lastRelation uint32
 	// published are the captured tables of the publication.
@@ -124,6 +128,7 @@ func (s *stream) place(ctx context.Context) (p lsn, err error) {
 func (s *stream) restore(p *position) {
 	s.at, s.last, s.timeUS, s.xid = p.at, p.last, p.timeUS, p.xid
 	s.begun = cmp.Or(s.begun, p.at)
+	s.lastCommit = cmp.Or(p.commit, commitMark{at: max(p.at, 1) - 1})
 	s.inTxn, s.delivered, s.change, s.count = false, false, 0, 0
 	s.skip, s.skipping = *p, p.foreign || p.txn != 0
 }
@@ -131,12 +136,14 @@ func (s *stream) restore(p *position) {
 // position is the place after what was put into the batch so far (I2): within a transaction, its start and how much of it.
 func (s *stream) position() position {
 	p := position{at: s.at, xid: s.xid, timeUS: s.timeUS, last: s.last, identity: s.server, revision: s.known.revision}
+	p.commit, p.serverStart = s.lastCommit, s.serverStart
 	switch {
 	case s.skipping:
 		p.txn, p.change, p.count, p.foreign, p.xid = s.skip.txn, s.skip.change, s.skip.count, s.skip.foreign, s.skip.xid
 		p.message = s.skip.message
 	case s.inTxn && s.delivered:
 		p.txn, p.change, p.count, p.xid = s.txn.final, s.change, s.count, s.txn.xid
+		p.commit = commitMark{s.txn.final, s.txn.timeUS}
 	}
 	p.Stored = s.snap.Describe()
 	p.Captured = s.set.filter.Text
@@ -453,6 +460,7 @@ func (s *stream) commit(ctx context.Context, m commitMsg) error {
 	s.counts.End(s.batch, s.txn.timeUS/1000)
 	s.inTxn, s.delivered = false, false
 	s.at, s.last, s.timeUS, s.xid = m.end, m.end, s.txn.timeUS, s.txn.xid
+	s.lastCommit = commitMark{s.txn.final, s.txn.timeUS}
 	storeMax(&s.recv.received, uint64(m.end))
 	if s.ends.Full(s.batch, s.set.BatchRows, batchBytes) {
 		if err := s.Flush(ctx, true); err != nil {

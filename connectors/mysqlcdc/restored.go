@@ -1,0 +1,80 @@
+package mysqlcdc
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+)
+
+// A server that is restored from a snapshot of its disk keeps its UUID, and uses the lost GTIDs and binlog positions
+// again. But no server appends to a binlog file of an earlier run. So the file that the connector has read last is
+// then missing, is shorter, or was created at another time.
+
+// logFile identifies a binlog file of one server.
+type logFile struct {
+	name    string
+	created uint32 // Unix time of its format description
+}
+
+// noteFile remembers the newest binlog file, from the format description at its start.
+func (s *stream) noteFile(format *replication.EventHeader) {
+	if fileNumber(s.read.file) >= fileNumber(s.file.name) {
+		s.file = logFile{s.read.file, format.Timestamp}
+	}
+}
+
+// checkNotRestored checks that the server still has the history that the connector has read up to p. It cannot tell
+// for another server, or if the file is purged.
+func (s *settings) checkNotRestored(ctx context.Context, c *conn, info *serverInfo, p *position) error {
+	if p.file.name == "" || p.serverUUID != info.uuid {
+		return nil
+	}
+	logs, err := c.query(ctx, "SHOW BINARY LOGS")
+	if err != nil || len(logs) == 0 {
+		return err
+	}
+	restored := func(format string, args ...any) error {
+		return &purgedError{fmt.Errorf("the server's history has changed, as after a restore from a snapshot: %s. It may "+
+			"lack changes that the connector has delivered; with %s=when_needed, the connector makes a new snapshot by itself",
+			fmt.Sprintf(format, args...), keySnapshotMode)}
+	}
+	if newest := logs[len(logs)-1][0]; fileNumber(newest) < fileNumber(p.at.file) {
+		return restored("its newest binlog is %s, but the connector has read up to %s", newest, p.at)
+	}
+	for _, log := range logs {
+		name, size := log[0], atoi(log[1])
+		if name == p.at.file && size < p.at.pos {
+			return restored("its binlog %s ends at %d, but the connector has read up to %d", name, size, p.at.pos)
+		}
+		if name != p.file.name {
+			continue
+		}
+		created, err := s.creationTime(ctx, info, name)
+		if err != nil {
+			return err
+		}
+		if created != p.file.created {
+			return restored("its binlog %s is not the file that the connector has read", name)
+		}
+	}
+	return nil
+}
+
+// creationTime reads the time of the format description of a binlog file.
+func (s *settings) creationTime(ctx context.Context, info *serverInfo, file string) (uint32, error) {
+	d, err := s.startDump(ctx, info, logPos{file: file}, nil, dumpOptions{id: s.serverID ^ 1<<31, untilEnd: true})
+	if err != nil {
+		return 0, err
+	}
+	defer d.close()
+	for {
+		e, err := d.next()
+		if err != nil {
+			return 0, err
+		}
+		if e.Header.EventType == replication.FORMAT_DESCRIPTION_EVENT {
+			return e.Header.Timestamp, nil
+		}
+	}
+}
