@@ -82,6 +82,7 @@ func (w *Worker) task(
 		}
 		p, v, resolved := c.plugin, c.values, c.resolved
 		live.RestartWhen(config.WatchSecrets(raw, resolved, d.Logger))
+		live.RetryIf(config.WatchSecretFiles(raw, resolved))
 		start, stop := smt.Plugins(ctx, d.Connector, d.Logger, func() func() { return live.Call(runner.WaitPlugin) })
 		defer stop()
 		d.Live, d.Throttle = live, runner.NewThrottle(int(v.Int(config.MaxRecordsPerSecond)))

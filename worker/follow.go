@@ -43,6 +43,7 @@ func (p *planner) accompany(ctx context.Context, live *runner.Live, a *clusterv1
 		return err
 	}
 	live.RestartWhen(config.WatchSecrets(a.Config, c.resolved, p.log))
+	live.RetryIf(config.WatchSecretFiles(a.Config, c.resolved))
 	half := c.plugin.NewPlanner()
 	defer live.Close(half)
 	limit := int(c.values.Int(config.TasksMax))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +41,26 @@ func WatchSecrets(given, resolved map[string]string, log *slog.Logger) func(cont
 			}
 		}
 		return false
+	}
+}
+
+// WatchSecretFiles returns a function that reports whether a reference of given to a file now has another value than in
+// resolved. It returns nil if there is no such reference, or the config has config.action.reload=none.
+func WatchSecretFiles(given, resolved map[string]string) (changed func() bool) {
+	fromFiles, used := map[string]string{}, map[string]string{}
+	for key, value := range given {
+		references := reference.FindAllStringSubmatch(value, -1)
+		fromProvider := func(parts []string) bool { return providerNamed(parts[1]) != nil }
+		if len(references) > 0 && !slices.ContainsFunc(references, fromProvider) {
+			fromFiles[key], used[key] = value, resolved[key]
+		}
+	}
+	if len(fromFiles) == 0 || strings.EqualFold(resolved[ActionReload], "none") {
+		return nil
+	}
+	return func() bool {
+		now, problems := Resolve(fromFiles)
+		return len(problems) == 0 && !maps.Equal(now, used)
 	}
 }
 

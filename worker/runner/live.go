@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -75,6 +76,8 @@ type Live struct {
 	startOnce sync.Once
 	// restartWhen is RestartWhen; nil: nobody restarts the attempt.
 	restartWhen func(outdated func(context.Context) bool)
+	// retryIf has the argument of RetryIf.
+	retryIf atomic.Pointer[func() bool]
 
 	gone sync.Mutex // guards: left; taken before all other locks
 	// left: cut off, and without effect from now on.
@@ -124,6 +127,13 @@ func (l *Live) HasStarted() <-chan struct{} { return l.started }
 func (l *Live) RestartWhen(outdated func(context.Context) bool) {
 	if l != nil && l.restartWhen != nil {
 		l.restartWhen(outdated)
+	}
+}
+
+// RetryIf starts the unit again if this attempt fails, and changed then reports true. changed may be nil.
+func (l *Live) RetryIf(changed func() bool) {
+	if l != nil && changed != nil {
+		l.retryIf.Store(&changed)
 	}
 }
 

@@ -128,12 +128,28 @@ func (u *Unit) round(ctx context.Context, attempt Attempt) (again bool) {
 		if err == nil {
 			err = errors.New("the task ended unexpectedly")
 		}
+		if changed := live.retryIf.Load(); changed != nil {
+			go awaitChange(round, *changed, end)
+		}
 		u.fail(round, err)
 	}
 	if round.Err() != nil {
 		u.anew()
 	}
 	return false
+}
+
+// changeInterval is how often a failed unit looks for the change that Live.RetryIf has named.
+const changeInterval = 3 * time.Second
+
+// awaitChange calls then when changed reports true, unless ctx ends first.
+func awaitChange(ctx context.Context, changed func() bool, then func()) {
+	for backoff.Sleep(ctx, changeInterval) == nil {
+		if changed() {
+			then()
+			return
+		}
+	}
 }
 
 // hold returns when the task is to run, or ctx ends. One that is paused before it has begun takes nothing until then: no connection, no memory. Planning
