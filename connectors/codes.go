@@ -44,6 +44,9 @@ const (
 	// CodeTableSuspended means that the sink holds back the changes of a table after an error. It
 	// retries them by itself.
 	CodeTableSuspended Code = "table-suspended"
+	// CodeTableLocked means that another session of the target, such as a long report, holds a lock
+	// on a table. The other tables continue, and this one follows when the lock is released.
+	CodeTableLocked Code = "table-locked"
 	// CodeTableUnsuitable means that a table that a user has designed cannot hold the copy, for
 	// example because of its key or engine.
 	CodeTableUnsuitable Code = "table-unsuitable"

@@ -107,7 +107,8 @@ func (s *stream) follow(
 	s.forgetRoutes()
 	if te, ok := errors.AsType[*tables.TableError](err); ok && !connectors.IsRetriable(err) {
 		err = s.txn.tableError(te.Table, err)
-	} else if se, ok := errors.AsType[*serverError](err); ok && se.verdict == sqldb.Outdated {
+	} else if se, ok := errors.AsType[*serverError](err); ok &&
+		(se.verdict == sqldb.Outdated || s.db.CauseOf(se) == sqldb.LockTimeout) {
 		err = s.txn.tableError(e.Name, err)
 	}
 	if s.txn.staged = true; err == nil && !e.Within {

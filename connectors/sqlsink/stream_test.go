@@ -22,6 +22,7 @@ func TestStream(t *testing.T) {
 			"columns": streamColumns, "crashes": streamCrashes, "keys": streamKeys, "tables": streamTables,
 			"limits": streamLimits, "adoption": streamAdoption, "lost column": streamLostColumn,
 			"swap": streamSwap, "designed": streamDesigned, "earlier journal": streamEarlierJournal,
+			"locked": streamLocked,
 		} {
 			t.Run(name, func(t *testing.T) { run(t, s) })
 		}
@@ -185,9 +186,12 @@ func streamSoftDelete(t *testing.T, s server) {
 	f.load(a, a.insert(1, "a"), a.insert(2, "b"), a.insert(3, "c"))
 	f.write(a.delete(1, nil), a.insert(4, "d"), a.delete(4, nil), a.update(2, "b", 5, "b"), a.update(3, nil, 6, unchanged))
 	f.want("SELECT id, v FROM soft WHERE _millrace_deleted_at IS NULL", "5:b 6:c")
+	f.write(a.delete(7, nil)) // a filter has left the row out
 	f.wantFindings(0)
 	f.load(a, a.insert(1, "A"), a.insert(5, "b"))
 	f.want("SELECT id, v FROM soft WHERE _millrace_deleted_at IS NOT NULL", "2:b 3:c 4:d 6:c")
+	f.write(a.update(8, unchanged, 8, unchanged))
+	f.wantFindings(1)
 }
 
 func streamCascades(t *testing.T, s server) {
@@ -335,4 +339,24 @@ func TestRewrittenTextIsReported(t *testing.T) {
 			t.Errorf("after %v: %v", row, f.findings)
 		}
 	}
+}
+
+// A long report suspends only the table that has to change.
+func streamLocked(t *testing.T, s server) {
+	f, a := newFeed(t, s), declare("a", "reported", "1 *id int")
+	f.load(a, a.insert(1))
+	report, err := s.db.BeginTx(t.Context(), nil)
+	f.must(err)
+	var rows int
+	f.must(report.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM reported").Scan(&rows))
+	a = declare("a", "reported", "1 *id int", "2 v int")
+	err = f.tryEvent(connectors.TableDescribed, a, "")
+	if code, _ := connectors.CodeOf(err); code != connectors.CodeTableLocked || !ofTable(err) {
+		t.Errorf("got %v, want an error of the table that names the lock", err)
+	}
+	f.must(report.Rollback())
+	f.describe(a)
+	f.write(a.insert(2, 2))
+	f.want("SELECT id FROM reported WHERE v=2", "2")
+	f.wantFindings(0)
 }

@@ -111,6 +111,9 @@ func (s *streamTx) tableError(name string, err error) error {
 		}
 		s.outdated[name] = true
 		clear(s.schema.tables)
+	} else if ok && s.db.CauseOf(se) == sqldb.LockTimeout {
+		locked := fmt.Errorf("another session of the target holds a lock on table %s: %w", name, se)
+		err = connectors.WithCode(locked, connectors.CodeTableLocked, "")
 	}
 	return tables.OfTable(name, err)
 }

@@ -223,11 +223,16 @@ func (s *streamWriter) missRows(p *pending) {
 	}
 }
 
-// missTable is missRows for a table's pending changes. It reports whether they belong to a copy.
-func (s *streamWriter) missTable(table string) bool {
+// missTable is missRows for some of a table's pending updates. It reports whether they belong to a copy. A soft delete
+// may find no row, as a delete may: a filter sends one for each change of a row that it leaves out.
+func (s *streamWriter) missTable(table string, updates []sqldb.Change) bool {
 	p := s.changes.pending[table]
-	if p != nil {
+	if p == nil {
+		return false
+	}
+	isLive := func(c sqldb.Change) bool { return c.Row[len(c.Row)-1].IsNull() } // its time of the delete
+	if s.following.Shape != tables.SoftDelete || slices.ContainsFunc(updates, isLive) {
 		s.missRows(p)
 	}
-	return p != nil && len(p.copies) > 0
+	return len(p.copies) > 0
 }

@@ -24,7 +24,7 @@ type writer struct {
 	looked  time.Time
 	// missed is nil unless the task reads stream topics. It is told of a table whose updates have not
 	// found their rows, and reports whether the status shows that.
-	missed func(table string) bool
+	missed func(table string, updates []sqldb.Change) bool
 }
 
 func newWriter(s *schema) *writer {
@@ -140,7 +140,7 @@ func (t *writer) apply(
 	case err == nil && t.mode == sqldb.DoUpdate:
 		t.counts.rowsGone += int64(len(list)) - n
 		return nil, nil
-	case err == nil && t.missed != nil && t.missed(tgt.Name):
+	case err == nil && t.missed != nil && t.missed(tgt.Name, list):
 		return nil, nil
 	case err == nil && len(list) == 1:
 		err = fmt.Errorf("%s: the target lacks the row, and the change does not contain all columns to insert it: "+

@@ -148,6 +148,8 @@ func (*mysqlDatabase) CauseOf(err error) sqldb.Cause {
 		return sqldb.InvalidDefault
 	case hasNumber(err, 4078):
 		return sqldb.NoConversion
+	case hasNumber(err, 1205):
+		return sqldb.LockTimeout
 	}
 	return sqldb.OtherCause
 }

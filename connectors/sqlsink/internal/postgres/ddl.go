@@ -138,6 +138,8 @@ func (*pgDatabase) CauseOf(err error) sqldb.Cause {
 		return sqldb.Denied
 	case hasCode(err, "42804", "42704"):
 		return sqldb.NoConversion
+	case hasCode(err, "55P03"):
+		return sqldb.LockTimeout
 	}
 	return sqldb.OtherCause
 }

@@ -31,6 +31,8 @@ const (
 	Denied
 	// NoConversion means that the server cannot convert between two types, whatever the values are.
 	NoConversion
+	// LockTimeout means that the statement has waited too long for another session.
+	LockTimeout
 )
 
 // Verdict is what an error of the server's means for the sink.
