@@ -94,9 +94,9 @@ func TestEvolution(t *testing.T) {
 		if got := s.value(t, "SELECT v FROM orders"); got != "a longer text" || said["values.left.out"] != "2" {
 			t.Errorf("ignore: the row holds %q; status says %v, want two values left out", got, said)
 		}
-		// What can't be done: the view needs the column as it is, the table is no table.
+		// The column cannot be widened: a policy depends on it, or it has a comment that would be lost.
 		if s.kind == "postgres" {
-			s.exec(t, "CREATE VIEW seen AS SELECT v FROM orders")
+			s.exec(t, "CREATE POLICY seen ON orders USING (v IS NOT NULL)")
 		} else {
 			s.exec(t, "ALTER TABLE orders MODIFY v varchar(20) COMMENT 'x'")
 		}
@@ -258,7 +258,7 @@ func TestColumnThatStays(t *testing.T) {
 		}
 		s.exec(t, "CREATE TABLE orders (id int PRIMARY KEY, at "+map[bool]string{true: "timestamp(0)", false: "datetime"}[s.kind == "postgres"]+more+")")
 		if s.kind == "postgres" {
-			s.exec(t, "CREATE VIEW seen AS SELECT at FROM orders")
+			s.exec(t, "CREATE POLICY seen ON orders USING (at IS NOT NULL)")
 		}
 		tab := &record.Table{Database: "d", Name: "orders", Key: []int{0}, Columns: []record.Column{col("id", "int"), col("at", "datetime(3)")}}
 		strict := s.sink(t, 1, Evolution, "evolve", "rounding.enabled", "false")
