@@ -88,10 +88,12 @@ type lifePipeline struct {
 	scenarios     []lifeScenario
 }
 
+// everyTarget leaves out MySQL, which shares its dialect with MariaDB, and MongoDB, which has only
+// mirrors.
 const everyTarget = "postgres mariadb clickhouse iceberg opensearch"
 
 var lifePipelines = []lifePipeline{
-	{name: "mirror", usual: everyTarget, scenarios: []lifeScenario{
+	{name: "mirror", usual: everyTarget + " mongodb", scenarios: []lifeScenario{
 		{name: "add-column", change: addColumn},
 		{name: "rename-column", change: statements{"ALTER TABLE {t} RENAME COLUMN extra TO renamed"}},
 		{name: "drop-column", change: statements{"ALTER TABLE {t} DROP COLUMN extra"}},

@@ -27,7 +27,7 @@ var (
 	logFolder  = flag.String("pipelinetest.logs", "", "keep the node's log of each life-cycle run in this folder")
 )
 
-var lifeTargets = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch"}
+var lifeTargets = []string{"postgres", "mysql", "mariadb", "clickhouse", "iceberg", "opensearch", "mongodb"}
 
 // usualKills is the number of kills without -pipelinetest.all. With it, a kill follows each event.
 const usualKills = 2
@@ -76,6 +76,30 @@ type lifeRun struct {
 	lastWait error
 }
 
+func (p *lifePipeline) runsOn(kind string) bool {
+	if !*fullMatrix {
+		return slices.Contains(strings.Fields(p.usual), kind)
+	}
+	if kind == "mongodb" && p.beyondMirror() {
+		return false
+	}
+	return cmp.Or(p.only, kind) == kind
+}
+
+// beyondMirror reports whether the pipeline has another shape or shards, at any time.
+func (p *lifePipeline) beyondMirror() bool {
+	spec := api.PipelineSpec{Sources: make([]api.PipelineSource, 1), Targets: make([]api.PipelineTarget, 1)}
+	for _, edit := range []func(*api.PipelineSpec, string){p.before, p.after} {
+		if edit != nil {
+			edit(&spec, "")
+		}
+		if spec.ShardColumn != "" || cmp.Or(spec.Targets[0].Shape, "mirror") != "mirror" {
+			return true
+		}
+	}
+	return false
+}
+
 // selectCases starts a subtest for each case. Those that -run selects wait for the parent, and
 // report their verdicts.
 func selectCases(t *testing.T, p *lifePipeline) *lifeRun {
@@ -83,7 +107,7 @@ func selectCases(t *testing.T, p *lifePipeline) *lifeRun {
 	for i := range p.scenarios {
 		s := &p.scenarios[i]
 		for _, kind := range lifeTargets {
-			if cmp.Or(p.only, kind) != kind || !*fullMatrix && !slices.Contains(strings.Fields(p.usual), kind) {
+			if !p.runsOn(kind) {
 				continue
 			}
 			t.Run(s.name+"/"+kind, func(t *testing.T) {
@@ -154,6 +178,8 @@ func newLifeTarget(t *testing.T, kind string) target {
 		return newSQLTarget(t, kind)
 	case "clickhouse":
 		return newTarget(t, "chdb", nil)
+	case "mongodb":
+		return newMongoTarget(t)
 	case "iceberg":
 		tg := newTarget(t, kind, &database{name: "copies"})
 		tg.url += "?namespace=copies"
@@ -302,9 +328,11 @@ func causeEvents(runs []*lifeRun, crash bool) {
 		if !crash || (i+1)*kills/len(events) == i*kills/len(events) {
 			continue
 		}
-		delay := time.Duration(random.IntN(1500)) * time.Millisecond
-		e.t.Logf("seed %d: kill %v after %s", seed, delay, e.s.name)
-		time.Sleep(delay)
+		// Events take from milliseconds to a second. A wait makes a PostgreSQL source look for DDL at
+		// once.
+		delay := time.Duration(10*math.Pow(2, 7*random.Float64())) * time.Millisecond
+		ended := e.wait(delay) == nil
+		e.t.Logf("seed %d: kill within %v after %s; the event has ended: %t", seed, delay, e.s.name, ended)
 		e.Kill()
 		e.start()
 		if i+1 < len(events) {

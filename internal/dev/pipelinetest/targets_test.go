@@ -20,7 +20,7 @@ type target struct {
 	read func(names []string) map[string]content
 	// sql is nil unless the target is an SQL database.
 	sql *database
-	// analyst is set for chdb, iceberg and opensearch. SQL databases get one from newSQLAnalyst.
+	// analyst is nil for files and the old ClickHouse. SQL databases get one from newSQLTarget.
 	analyst analyst
 }
 
