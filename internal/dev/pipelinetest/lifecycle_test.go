@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 )
 
 var (
@@ -136,7 +137,9 @@ func runLifecycle(t *testing.T, sourceKind string, crash bool) {
 		r.source, r.targets = newSource(t), targets
 		r.prepare(t)
 	}
-	n := startNode(t)
+	// With so many tasks, a busy machine would lose the default lease. A restart waits for the lease.
+	lease := map[bool]string{true: "4000", false: "20000"}[crash]
+	n := startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--lease-ms", lease}})
 	t.Cleanup(func() {
 		if *logFolder != "" {
 			file := filepath.Join(*logFolder, strings.ReplaceAll(t.Name(), "/", "-")+".log")
