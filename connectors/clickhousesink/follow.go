@@ -18,6 +18,7 @@ import (
 var (
 	_ connectors.TableFollower = (*task)(nil)
 	_ follow.Target            = (*task)(nil)
+	_ follow.Mover             = (*task)(nil)
 )
 
 func (t *task) newFollower() *follow.Follower {

@@ -47,7 +47,7 @@ func (t *task) Clear(ctx context.Context, table string) error {
 	return t.mutate(ctx, table, "DELETE WHERE 1")
 }
 
-// HasDependents reports whether a user has designed a table, or has put something on it.
+// HasDependents implements follow.Mover. A design of the user counts too.
 func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
 	tgt, err := t.reread(ctx, table)
 	if err != nil || len(tgt.names) == 0 {

@@ -22,6 +22,7 @@ var (
 	_ connectors.TableFollower = (*task)(nil)
 	_ connectors.TargetPlanner = (*task)(nil)
 	_ follow.Target            = (*task)(nil)
+	_ follow.Mover             = (*task)(nil)
 )
 
 func (t *task) newFollower() *follow.Follower {
