@@ -2,11 +2,13 @@ package sqlsink
 
 import (
 	"cmp"
+	"context"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/endpoint"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/internal/network/dbaccess"
@@ -69,10 +71,40 @@ func locateInPostgres(a *connectors.Address, _ map[string]string, name string) s
 var (
 	// placeParam matches the parameters that choose the server, the database or the schema.
 	placeParam = regexp.MustCompile(`^(host|port|dbname|database|service.*|search_path|currentschema|role)$`)
-	// placeOption matches such settings in the parameter options. Connection poolers read the last ones.
+	// placeOption matches such settings in the parameter options. Connection poolers read the last
+	// ones.
 	placeOption = regexp.MustCompile(`(?i)search.path|role|endpoint|project|reference|cluster|\$\{`)
 
 	samePlace = endpoint.SameExceptParams(func(name, value string) bool {
 		return placeParam.MatchString(name) || name == "options" && placeOption.MatchString(value)
 	})
 )
+
+var namesSearchPath = regexp.MustCompile(`[?&].*(currentSchema|search_path)`)
+
+// validateWithSchema also refuses a URL whose search path has no schema. PostgreSQL accepts the
+// login then, but the task could not create its table of offsets.
+func validateWithSchema(ctx context.Context, config map[string]string) []configdef.Problem {
+	if problems := validate(ctx, config); len(problems) > 0 {
+		return problems
+	}
+	v, _ := parseConfig(config)
+	if !namesSearchPath.MatchString(v.String(URL)) || strings.Contains(v.String(OffsetsTable), ".") {
+		return nil
+	}
+	db, err := Open(ctx, databaseOf(v))
+	if err != nil {
+		return nil // the login has just worked, so the task's retry is the better judge
+	}
+	defer db.Close()
+	var path string
+	const query = "SELECT current_setting('search_path') WHERE current_schema() IS NULL"
+	if !db.Postgres || db.QueryRowContext(ctx, query).Scan(&path) != nil {
+		return nil
+	}
+	return []configdef.Problem{{
+		Key: URL, Value: db.Server,
+		Message: "The URL chooses the schema " + path + ", which does not exist, or which the user may not use. Create " +
+			"it and grant USAGE and CREATE on it. In a pipeline, you can write ?schema=NAME instead, which creates it.",
+	}}
+}

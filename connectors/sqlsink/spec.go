@@ -189,7 +189,8 @@ func init() {
 	} {
 		connectors.Register(connectors.Plugin{
 			Class: class, Kind: connectors.KindSink, Version: "1.2.0", Rows: true, Doc: doc, Spec: newSpec(jdbcDefaults[class]),
-			Adapt: adapt, Validate: validate, Tables: places, Find: find, NewSink: func() connectors.SinkTask { return &task{} },
+			Adapt: adapt, Validate: validateWithSchema, Tables: places, Find: find,
+			NewSink: func() connectors.SinkTask { return &task{} },
 		})
 	}
 }
