@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/pipeline"
 )
 
 func pipelineRoutes() []route {
@@ -26,6 +27,10 @@ func pipelineRoutes() []route {
 		{
 			method: http.MethodPost, path: api.Prefix + "/pipeline-surveys", handle: surveySource, in: api.SurveyRequest{},
 			out: ok(api.PipelinePlan{}), about: "The plan of a new pipeline that has no target yet. Nothing changes.",
+		},
+		{
+			method: http.MethodGet, path: api.Prefix + "/pipeline-systems", handle: listSystems,
+			out: ok(api.PipelineSystems{}), about: "The systems that pipelines can read and write, with their URLs.",
 		},
 		{
 			method: http.MethodGet, path: one, handle: getPipeline, out: ok(api.Pipeline{}),
@@ -94,6 +99,10 @@ func surveySource(s *Server, r *http.Request) (int, any, error) {
 	}
 	out, err := s.opts.Herder.Pipelines().Survey(r.Context(), in)
 	return http.StatusOK, out, err
+}
+
+func listSystems(*Server, *http.Request) (int, any, error) {
+	return http.StatusOK, pipeline.Systems(), nil
 }
 
 func getPipeline(s *Server, r *http.Request) (int, any, error) {

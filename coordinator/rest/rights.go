@@ -29,7 +29,7 @@ var rules = func() map[string]rule {
 		}
 	}
 	add(rule{login.SeeStatus, true}, http.MethodGet, `/ /health /openapi.json /docs /ui /ui/{file} ~/me
-		/connector-plugins /connector-plugins/{plugin}/config ~/classes ~/classes/{plugin}
+		/connector-plugins /connector-plugins/{plugin}/config ~/classes ~/classes/{plugin} ~/pipeline-systems
 		/connectors ~/overview ~/overview/stream ~/problems ~/cluster ~/topics ~/dead-letters ~/pipelines`)
 	add(rule{login.SeeStatus, false}, http.MethodGet, `/metrics ~/condition ~/node/logs/{connector}
 		/connectors/{connector}/status /connectors/{connector}/tasks/{task}/status

@@ -30,8 +30,10 @@ type specFlags struct {
 func (f *specFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVarP(&f.file, "file", "f", "", "Pipeline file in YAML or JSON, instead of the other flags; - reads standard input.")
-	flags.StringArrayVar(&f.from, "from", nil, "URL of the source: mysql://, mariadb://, postgres:// or mongodb://, then user:password@host:port/database. Can be repeated.")
-	flags.StringArrayVar(&f.to, "to", nil, "URL of the target: postgres://, mysql://, clickhouse://, iceberg+https://, elasticsearch://, s3:// or file://. Can be repeated.")
+	systems := pipeline.Systems()
+	flags.StringArrayVar(&f.from, "from", nil, "URL of the source: "+schemesOf(systems.Sources)+". Can be repeated.")
+	flags.StringArrayVar(&f.to, "to", nil, "URL of the target: "+schemesOf(systems.Targets)+". Can be repeated.")
+	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + describeSystems(systems)
 	flags.StringSliceVar(&f.tables, "tables", nil, "Tables to copy, as table or schema.table; * matches any text. Default: all.")
 	flags.StringSliceVar(&f.exclude, "exclude", nil, "Tables to leave out.")
 	flags.StringVar(&f.shape, "shape", "", "Shape of the copies: mirror (the default), soft-delete or history.")
@@ -39,6 +41,26 @@ func (f *specFlags) add(cmd *cobra.Command) {
 	for _, name := range []string{"from", "to", "tables", "exclude", "shape", "replace"} {
 		cmd.MarkFlagsMutuallyExclusive("file", name)
 	}
+}
+
+func schemesOf(systems []api.PipelineSystem) string {
+	var schemes []string
+	for _, s := range systems {
+		schemes = append(schemes, s.Scheme+"://")
+	}
+	return strings.Join(schemes, ", ")
+}
+
+// describeSystems returns the help on the URLs of all sources and targets.
+func describeSystems(systems *api.PipelineSystems) string {
+	var b strings.Builder
+	for i, list := range [][]api.PipelineSystem{systems.Sources, systems.Targets} {
+		say(&b, "\n%s\n\n", []string{"Sources:", "Targets:"}[i])
+		for _, s := range list {
+			say(&b, "    %s: %s\n        %s\n", s.Label, s.Example, s.Help)
+		}
+	}
+	return strings.TrimSpace(b.String())
 }
 
 func (f *specFlags) spec(stdin io.Reader, args []string) (spec api.PipelineSpec, err error) {

@@ -2,27 +2,23 @@
 
 import type { PipelineSpec, PlannedTable, StepSpec } from './api-pipelines.ts'
 
-/** System is a kind of source or target. One with an example takes a whole URL instead of host and login. */
+/** System is a kind of source or target, as the node lists it. */
 export interface System {
   scheme: string
   label: string
   port?: string
-  example?: string
+  example: string
+  help: string
+  /** whole_url means that the form asks for a URL instead of host and login. */
+  whole_url: boolean
+  /** shapes is missing for a source, and for a log of changes. */
+  shapes?: string[]
 }
 
-const mysql = { scheme: 'mysql', label: 'MySQL, MariaDB', port: '3306' }
-const postgres = { scheme: 'postgres', label: 'PostgreSQL', port: '5432' }
-
-export const sourceSystems: System[] = [mysql, postgres, { scheme: 'mongodb', label: 'MongoDB', port: '27017' }]
-export const targetSystems: System[] = [
-  postgres,
-  mysql,
-  { scheme: 'clickhouse', label: 'ClickHouse', port: '8123' },
-  { scheme: 'clickhouse+https', label: 'ClickHouse (HTTPS)', port: '8443' },
-  { scheme: 'iceberg', label: 'Apache Iceberg', example: 'iceberg+https://client:secret@catalog/api?warehouse=lake' },
-  { scheme: 'search', label: 'Elasticsearch, OpenSearch', example: 'elasticsearch+https://user:secret@search:9200' },
-  { scheme: 'file', label: 'Parquet, CSV, S3', example: 's3://bucket/shop?format=parquet, file:///data/shop' },
-]
+export interface Systems {
+  sources: [System, ...System[]]
+  targets: [System, ...System[]]
+}
 
 export interface Server {
   system: System
@@ -57,22 +53,22 @@ export interface Draft {
 
 const blank = { host: '', port: '', database: '', user: '', password: '', options: '', url: '' }
 
-export const emptyDraft: Draft = {
+export const emptyDraft = ({ sources, targets }: Systems): Draft => ({
   name: '',
-  source: { ...blank, system: mysql },
+  source: { ...blank, system: sources[0] },
   skipped: new Set(),
   newTables: true,
   steps: [],
-  target: { ...blank, system: postgres },
+  target: { ...blank, system: targets[0] },
   shape: 'mirror',
   onDrop: 'keep',
   onExisting: 'refuse',
-}
+})
 
 const escape = (text: string): string => (/^\$\{\w+:[^}]*\}$/.test(text) ? text : encodeURIComponent(text))
 
 function urlOf(s: Server): string {
-  if (s.system.example) return s.url.trim()
+  if (s.system.whole_url) return s.url.trim()
   const login = s.user && `${escape(s.user.trim())}${s.password && `:${escape(s.password)}`}@`
   const host = s.host.trim().replace(/^[\da-f]*(:[\da-f.]*){2,}$/i, '[$&]')
   const options = s.options.trim().replace(/^\??(?=.)/, '?')
@@ -93,10 +89,13 @@ function stepOf({ kind, table, value }: Step): StepSpec {
   return { ...action, tables: table ? [literal(table)] : undefined }
 }
 
+/** shapeOf is the chosen shape, unless it was chosen for another target and this one lacks it. */
+export const shapeOf = ({ target, shape }: Draft): string => (target.system.shapes?.includes(shape) ? shape : 'mirror')
+
 export function specOf(draft: Draft, tables: PlannedTable[]): PipelineSpec {
   const names = (skipped: boolean): string[] =>
     tables.filter((t) => draft.skipped.has(t.table) === skipped).map((t) => literal(t.table))
-  const policy = draft.target.system.scheme === 'file' ? {} : { shape: draft.shape, on_drop: draft.onDrop }
+  const policy = draft.target.system.shapes ? { shape: shapeOf(draft), on_drop: draft.onDrop } : {}
   return {
     pipeline: draft.name,
     sources: [{ url: urlOf(draft.source) }],

@@ -57,13 +57,12 @@ export function Picker(p: Field & { options: [string, string][]; required?: bool
 export function ServerFields(p: { systems: System[]; server: Server; set: (server: Server) => void }): JSX.Element {
   const t = texts.value.pipeline
   const { server, systems } = p
-  const { scheme, example, port } = server.system
+  const { scheme, example, help, port, whole_url } = server.system
   const field = (key: Exclude<keyof Server, 'system'>): Field => ({
     label: t.server[key],
     value: server[key],
     set: (value) => p.set({ ...server, [key]: value }),
   })
-  const options = { mysql: 'ssl-mode=required', postgres: 'sslmode=require', mongodb: 'authSource=admin' }[scheme]
   return (
     <>
       <Picker
@@ -72,8 +71,8 @@ export function ServerFields(p: { systems: System[]; server: Server; set: (serve
         options={systems.map((s) => [s.scheme, s.label])}
         set={(chosen) => p.set({ ...server, system: systems.find((s) => s.scheme === chosen) ?? server.system })}
       />
-      {example ? (
-        <Input {...field('url')} hint={t.example(example)} attributes={{ required: true }} />
+      {whole_url ? (
+        <Input {...field('url')} hint={`${t.example(example)} ${help}`} attributes={{ required: true }} />
       ) : (
         <div class="pairs">
           <Input {...field('host')} attributes={{ required: true, placeholder: 'db.example.com' }} />
@@ -85,7 +84,7 @@ export function ServerFields(p: { systems: System[]; server: Server; set: (serve
             attributes={{ type: 'password', autocomplete: 'new-password' }}
           />
           <Input {...field('database')} attributes={{ required: true }} />
-          <Input {...field('options')} hint={options && t.example(options)} />
+          <Input {...field('options')} hint={help} />
         </div>
       )}
     </>

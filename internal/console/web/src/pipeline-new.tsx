@@ -3,10 +3,10 @@
 import type { JSX } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import type { PipelineProblem, Plan, PlannedTable } from './api-pipelines.ts'
-import { ask, own } from './api.ts'
+import { ask, get, own } from './api.ts'
 import { me } from './live.ts'
-import { attempt, number, Table, trouble, useChange } from './parts.tsx'
-import { emptyDraft, sourceSystems, specOf, targetSystems, type Draft } from './pipeline-draft.ts'
+import { Answered, attempt, number, Table, trouble, useAnswer, useChange } from './parts.tsx'
+import { emptyDraft, shapeOf, specOf, type Draft, type Systems } from './pipeline-draft.ts'
 import { Input, Picker, ServerFields, StepFields, TableFields, type Stage } from './pipeline-fields.tsx'
 import { Problems } from './pipeline-page.tsx'
 import { go } from './route.ts'
@@ -15,8 +15,13 @@ import { texts } from './texts.ts'
 const stages = ['source', 'tables', 'steps', 'target', 'plan'] as const
 
 export function NewPipeline(): JSX.Element {
+  const systems = useAnswer((signal) => get<Systems>(`${own}/pipeline-systems`, signal), 'systems')
+  return <Answered of={systems}>{(answer) => <Form systems={answer} />}</Answered>
+}
+
+function Form({ systems }: { systems: Systems }): JSX.Element {
   const t = texts.value.pipeline
-  const [draft, setDraft] = useState(emptyDraft)
+  const [draft, setDraft] = useState(() => emptyDraft(systems))
   const [position, setPosition] = useState(0)
   const [tables, setTables] = useState<PlannedTable[]>([])
   const [planned, setPlanned] = useState<PlannedTable[]>([])
@@ -70,10 +75,10 @@ export function NewPipeline(): JSX.Element {
       </h2>
       <Problems list={problems} />
       <fieldset disabled={busy}>
-        {stage === 'source' && <SourceFields {...props} />}
+        {stage === 'source' && <SourceFields {...props} systems={systems} />}
         {stage === 'tables' && <TableFields {...props} />}
         {stage === 'steps' && <StepFields {...props} />}
-        {stage === 'target' && <TargetFields {...props} />}
+        {stage === 'target' && <TargetFields {...props} systems={systems} />}
         {stage === 'plan' && <PlannedTables tables={planned} />}
       </fieldset>
       <div class="bar actions">
@@ -90,7 +95,7 @@ export function NewPipeline(): JSX.Element {
   )
 }
 
-function SourceFields({ draft, change }: Stage): JSX.Element {
+function SourceFields({ draft, change, systems }: Stage & { systems: Systems }): JSX.Element {
   const t = texts.value.pipeline
   return (
     <>
@@ -101,22 +106,22 @@ function SourceFields({ draft, change }: Stage): JSX.Element {
         set={(name) => change({ name })}
         attributes={{ required: true }}
       />
-      <ServerFields systems={sourceSystems} server={draft.source} set={(source) => change({ source })} />
+      <ServerFields systems={systems.sources} server={draft.source} set={(source) => change({ source })} />
     </>
   )
 }
 
-function TargetFields({ draft, change }: Stage): JSX.Element {
+function TargetFields({ draft, change, systems }: Stage & { systems: Systems }): JSX.Element {
   const t = texts.value.pipeline
   return (
     <>
-      <ServerFields systems={targetSystems} server={draft.target} set={(target) => change({ target })} />
-      {draft.target.system.scheme !== 'file' && (
+      <ServerFields systems={systems.targets} server={draft.target} set={(target) => change({ target })} />
+      {draft.target.system.shapes && (
         <div class="pairs">
           <Picker
             label={t.shape}
-            value={draft.shape}
-            options={Object.entries(t.shapes)}
+            value={shapeOf(draft)}
+            options={Object.entries(t.shapes).filter(([shape]) => draft.target.system.shapes?.includes(shape))}
             set={(shape) => change({ shape })}
           />
           <Picker
