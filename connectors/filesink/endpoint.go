@@ -18,7 +18,9 @@ func init() {
 		Example: "s3://key:secret@bucket/prefix?format=parquet",
 		Help:    "file:///directory works too. The formats are parquet, csv, jsonl and avro.",
 		Params: []connectors.Param{
-			{Names: "format", Key: Format}, {Names: "region", Key: "s3.region"}, {Names: "endpoint endpoint_url", Key: bucket.URL},
+			{Names: "format", Key: Format},
+			{Names: "region", Key: bucket.Region},
+			{Names: "endpoint endpoint_url", Key: bucket.URL},
 		},
 		Target: &connectors.TargetEndpoint{
 			Config: pipelineConfig, Log: true, Qualified: "${database}/${table}", AlwaysQualified: true,

@@ -354,7 +354,7 @@ func declared(kind connectors.Kind) *configdef.Spec {
 		keys = append(slices.Concat(keys, input()), configdef.Key{
 			Name: connectors.PausedTablesKey, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Common",
 			Doc: "Tables of a stream topic that the sink does not write, as schema.table or source:schema.table. " +
-				"A table catches up from Kafka when you remove it from this list.",
+				`Write a comma in a name as \x2c. A table catches up from Kafka when you remove it from this list.`,
 		})
 		for i := range keys {
 			if keys[i].Name == Linger {

@@ -63,7 +63,8 @@ func unescape(text string) string {
 	return text
 }
 
-// parseAddress parses the URL of a source or target. Its errors quote only the scheme and names of parameters.
+// parseAddress parses the URL of a source or target. Its errors quote only the scheme and names of
+// parameters.
 func parseAddress(text string, kind connectors.Kind) (*address, error) {
 	if !utf8.ValidString(text) || strings.ContainsFunc(strings.TrimSpace(text), unicode.IsControl) {
 		return nil, errors.New("the URL contains a control character or invalid UTF-8")

@@ -1,7 +1,7 @@
 // Package pipeline turns the definition of a database copy into ordinary connectors, and manages them as a group.
 //
-// Parsing (file.go, address.go, params.go, spec.go), expansion (expand.go, names.go) and the status (status.go) do no
-// I/O. They know a source or target only by its connectors.Endpoint.
+// Parsing (file.go, address.go, params.go, spec.go), expansion (expand.go, names.go) and the status
+// (status.go) do no I/O. They know a source or target only by its connectors.Endpoint.
 //
 // Service runs on the leader, and has no background work: each request ends with one Raft command.
 //

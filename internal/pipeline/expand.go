@@ -58,7 +58,8 @@ func merge(defaults, overrides settings) settings {
 	return defaults
 }
 
-// mirrorsExactly reports whether all targets hold the source's rows unchanged, and can follow every kind of change.
+// mirrorsExactly reports whether all targets hold the source's rows unchanged, and can follow every
+// kind of change.
 func (d *definition) mirrorsExactly() bool {
 	return len(d.spec.Steps) == 0 && d.spec.ShardColumn == "" &&
 		!slices.ContainsFunc(d.targets, func(t target) bool { return !t.endpoint.Target.Exact || t.Shape != shapeMirror })
@@ -69,7 +70,8 @@ func (d *definition) sourceConfig(s source, topicPrefix string) settings {
 	c := s.endpoint.Source.Config(connectors.SourceRequest{
 		Address: &s.Address, Name: s.Name, ShardColumn: d.spec.ShardColumn, ObjectName: d.objectName(s, topicPrefix),
 		Database: quote(s.Path), Tables: anyOf(d.spec.Tables...), Exclude: anyOf(d.excluded(s)...), Exact: exact,
-		// Without a reload, old rows would get the default of a new column without passing the steps.
+		// Without a reload, old rows would get the default of a new column without passing the
+		// steps.
 		ReloadAltered: len(d.spec.Steps) > 0 ||
 			slices.ContainsFunc(d.targets, func(t target) bool { return t.endpoint.Target.Log }),
 	})
@@ -82,7 +84,8 @@ func (d *definition) sourceConfig(s source, topicPrefix string) settings {
 	return merge(c, s.Config)
 }
 
-// recordKeys are the prefixes of the framework's keys that may need a message with a key for each row.
+// recordKeys are the prefixes of the framework's keys that may need a message with a key for each
+// row.
 var recordKeys = []string{config.KeyConverter, config.ValueConverter, config.HeaderConverter, "transforms", "errors."}
 
 // readsRecords reports whether the user has set such a key, or one of the connector's.
@@ -125,7 +128,14 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 		ShardColumn: d.spec.ShardColumn, Drop: t.OnDrop == "drop", Replace: t.OnExisting == "replace",
 	})
 	c[config.ConnectorClass], c[config.Topics] = t.endpoint.Class, strings.Join(streams, ",")
-	c[connectors.PausedTablesKey] = strings.Join(d.spec.Paused, ",")
+	var paused []string
+	for _, table := range d.spec.Paused {
+		if name, spaced := strings.CutSuffix(table, " "); spaced { // a list's items are trimmed
+			table = name + `\x20`
+		}
+		paused = append(paused, strings.ReplaceAll(table, ",", `\x2c`))
+	}
+	c[connectors.PausedTablesKey] = strings.Join(paused, ",")
 	return merge(c, t.Config)
 }
 
@@ -146,7 +156,8 @@ func (m Member) keys() *configdef.Spec {
 	if e := connectors.EndpointOf(class); e != nil {
 		spec = spec.Declare(e.RowEffects...)
 	}
-	// The other settings of transforms and converters fall to their prefixes, because their defaults vary.
+	// The other settings of transforms and converters fall to their prefixes, because their
+	// defaults vary.
 	staying := slices.DeleteFunc(smt.SpecOf(m.Config).With(convert.AllSettings()).Keys(),
 		func(k configdef.Key) bool { return k.Rows != configdef.RowsStay })
 	return configdef.New(staying...).With(spec)

@@ -88,7 +88,8 @@ func TestChangesThatReload(t *testing.T) {
 		}
 	}
 	check(false, edited("s3cret", "new", "loader", "other"), minimal+"tables: [a]", minimal+"paused: [shop.a]",
-		minimal+"exclude: [a]", minimal+"verify: {every: 1h}", minimal+"    on_drop: drop", minimal+"    on_existing: replace")
+		minimal+"exclude: [a]", minimal+"verify: {every: 1h}", minimal+"    on_drop: drop",
+		minimal+"    on_existing: replace")
 	check(true, edited("@db", "@db2"), edited("warehouse", "other"), minimal+"    shape: history",
 		minimal+"  - {name: b, url: 'mysql://b/b'}", minimal+"steps: [{mapping: keep}]", minimal+"routes: [{from: a, to: b}]")
 }
@@ -177,5 +178,13 @@ func TestClustersHaveTheirOwnSlots(t *testing.T) {
 	plain, named := d.expand("id", "millrace.")[0].Config, d.expand("id", "prod.millrace.")[0].Config
 	if plain["slot.name"] == named["slot.name"] || named["tasks.max"] != "3" {
 		t.Errorf("without a cluster name: %v\nwith one: %v", plain, named)
+	}
+}
+
+func TestPausedNamesStayOneItem(t *testing.T) {
+	t.Parallel()
+	p := expanded(t, mustParse(t, minimal+`paused: ["shop.a,b", "shop.* "]`))
+	if got := p.Members[1].Config["paused.tables"]; got != `shop.a\x2cb,shop.*\x20` {
+		t.Errorf("paused.tables=%s", got)
 	}
 }

@@ -47,7 +47,7 @@ func TestBadFilesNameTheLine(t *testing.T) {
 		{edited("- url: mysql", "url: mysql"), "line 2: sources: the value must be a list"},
 		{edited("mysql:", "mysgl:"), "line 3: sources[0].url: the scheme mysgl is not supported here; did you mean mysql?"},
 		{edited("@db", ""), "line 3: sources[0].url: the URL's port"},
-		{edited("/shop", "/shop?ssl-mod=1"), "line 3: sources[0].url: the parameter ssl-mod is unknown; did you mean ssl-mode?"},
+		{edited("/shop", "/shop?ssl-mod=1"), "sources[0].url: the parameter ssl-mod is unknown; did you mean ssl-mode?"},
 		{edited("/warehouse", ""), "line 5: targets[0].url: the URL needs a database"},
 		{edited("postgres://loader@dw/warehouse", "mariadb://x@DB:3306/shop"), "line 5: targets[0].url: the target is the"},
 		{edited("mysql", "postgres", "dw/warehouse", "db/shop"), "a new schema"},

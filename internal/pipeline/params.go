@@ -16,14 +16,15 @@ import (
 // remark is a finding about a URL.
 type remark struct {
 	connectors.Finding
-	// insecure makes it an error for a new pipeline. Earlier releases accepted the URL, so it cannot always be one.
+	// insecure makes it an error for a new pipeline. Earlier releases accepted the URL, so it
+	// cannot always be one.
 	insecure bool
 	// guess shows it only if the connector's check fails.
 	guess bool
 }
 
 // securityParam matches the names of parameters that may ask for more security.
-var securityParam = regexp.MustCompile(`(?i)ssl|tls|crypt|cert|trust|verif|secur|auth|gss|krb|kerberos|bind|peer|cipher`)
+var securityParam = regexp.MustCompile(`(?i)ssl|tls|crypt|cert|trust|verif|secur|auth|gss|krb|kerb|bind|peer|cipher`)
 
 // param finds the description of a parameter.
 func (a *address) param(name string) (connectors.Param, bool) {
@@ -132,7 +133,8 @@ func (a *address) checkParts() error {
 	return nil
 }
 
-// addRemarks adds the remarks on the URL of a source or target. failed is true if its check has failed.
+// addRemarks adds the remarks on the URL of a source or target. failed is true if its check has
+// failed.
 func (p *planner) addRemarks(m Member, failed bool) {
 	var remarks []remark
 	switch m.Role {

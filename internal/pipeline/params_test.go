@@ -57,7 +57,8 @@ var pastedURLs = strings.Fields(`
 	s3://bucket:9000/raw
 `)
 
-// The golden file has the keys that each URL sets as a source and as a target, and what the plan says.
+// The golden file has the keys that each URL sets as a source and as a target, and what the plan
+// says.
 func TestPastedURLs(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -118,8 +119,8 @@ func TestTargetAmongTheHostsOfItsSource(t *testing.T) {
 }
 
 func FuzzParseAddress(f *testing.F) {
-	for _, url := range append(pastedURLs, "postgres://u:${env:P}@[::1]:5432/d%20b?sslmode=require", "postgres://${A:%} @0",
-		"iceberg+file:///data/a@b?namespace=x", "mongodb://${a:b,c}:1,[::1]/x") {
+	for _, url := range append(pastedURLs, "postgres://u:${env:P}@[::1]:5432/d%20b?sslmode=require",
+		"postgres://${A:%} @0", "iceberg+file:///data/a@b?namespace=x", "mongodb://${a:b,c}:1,[::1]/x") {
 		f.Add(url)
 	}
 	f.Fuzz(func(t *testing.T, text string) {

@@ -73,7 +73,8 @@ func (m Member) AsTarget() connectors.TargetEndpoint {
 	return *cmp.Or(m.endpoint().Target, &connectors.TargetEndpoint{})
 }
 
-// readsLaterVersions reports whether a source reads a row after its update, and so can get a later version.
+// readsLaterVersions reports whether a source reads a row after its update, and so can get a later
+// version.
 func (m Member) readsLaterVersions() bool {
 	later := m.AsSource().ReadsLater
 	return later != nil && later(m.Config)

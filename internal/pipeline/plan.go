@@ -294,7 +294,14 @@ func (p *planner) checkPatterns() {
 		}
 	}
 	check(api.SeverityWarning, "tables", p.spec.Tables...)
-	check(api.SeverityWarning, "paused", p.spec.Paused...)
+	for _, table := range p.spec.Paused {
+		if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return t.Table == table }) {
+			p.add(api.SeverityWarning, "paused", connectors.Finding{
+				Code: connectors.CodeNoMatch, Message: fmt.Sprintf("No copied table has the name %q.", table),
+				Fix: "Check its spelling and case. Write each table as schema.table, without wildcards.",
+			})
+		}
+	}
 	for _, r := range p.spec.Routes {
 		check(api.SeverityWarning, "routes", r.From)
 	}
@@ -344,8 +351,8 @@ func (p *planner) checkHostAliases(ctx context.Context) {
 	}
 }
 
-// lookUp returns the servers' IP addresses with their ports. It returns none for a name that only a tunnel can resolve.
-// A socket counts as this machine.
+// lookUp returns the servers' IP addresses with their ports. It returns none for a name that only a
+// tunnel can resolve. A socket counts as this machine.
 func (a *address) lookUp(ctx context.Context) (sockets []string) {
 	for _, one := range a.Hosts() {
 		resolved, _ := config.Resolve(settings{"host": one.Host, "port": one.PortOrDefault()}) // Check reports errors

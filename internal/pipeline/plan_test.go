@@ -77,3 +77,14 @@ func TestPlanNamesTargetsThatKeepMaskedValues(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanFindsTheSourceBehindASocket(t *testing.T) {
+	t.Parallel()
+	for socket, same := range map[string]bool{"/run/postgresql": true, "/cloudsql/project:region:server": false} {
+		file := edited("mysql", "postgres", "@db", "@127.0.0.1", "dw/warehouse", "/shop?host="+socket)
+		p := planner{out: &api.PipelinePlan{}, change: &change{definition: defined(t, mustParse(t, file))}}
+		if p.checkHostAliases(t.Context()); (Refusal(p.out) != nil) != same {
+			t.Errorf("%s: %v", socket, p.out.Problems)
+		}
+	}
+}

@@ -93,3 +93,17 @@ func TestEndpointsSetOnlyDeclaredKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestListedExamplesAreValid(t *testing.T) {
+	t.Parallel()
+	systems := Systems()
+	for _, s := range systems.Sources {
+		mustParse(t, edited("mysql://cdc:s3cret@db/shop", s.Example))
+	}
+	for _, s := range systems.Targets {
+		mustParse(t, edited("postgres://loader@dw/warehouse", s.Example))
+	}
+	if source, target := systems.Sources[0].Scheme, systems.Targets[0].Scheme; source != "mysql" || target != "postgres" {
+		t.Errorf("the console preselects %s and %s", source, target)
+	}
+}

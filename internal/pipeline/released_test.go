@@ -48,7 +48,8 @@ func releasedFiles() (files []string) {
 		"postgres://l@dw/copy?connect_timeout=9&application_name=a&statement_timeout=0&TimeZone=UTC&search_path=a,b",
 		"postgres://l@dw/copy?target_session_attrs=read-write&default_query_exec_mode=exec&sslnegotiation=direct",
 		"postgres://l@dw/copy schema: s, shape: history, on_drop: drop, on_existing: replace",
-		"clickhouse://dw", "clickhouse+http://dw:9000/copy shape: soft-delete", "clickhouse+https://l:pw@dw/c?https.ssl.ca=/c",
+		"clickhouse://dw", "clickhouse+http://dw:9000/copy shape: soft-delete",
+		"clickhouse+https://l:pw@dw/c?https.ssl.ca=/c",
 		"elasticsearch://dw", "elasticsearch+http://dw:1", "elasticsearch+https://l:pw@[::1]/p", "opensearch+http://dw",
 		"opensearch+https://dw shape: history, on_drop: drop", "iceberg+file:///lake shape: history",
 		"iceberg+https://dw:8181/a/b?warehouse=w&token=t&s3.endpoint=http://s3&client.region=r&format.version=3",
@@ -62,7 +63,8 @@ func releasedFiles() (files []string) {
 	}
 	add([]string{"mysql://u@127.0.0.1", "mysql://u@localhost?ssh.host=b"}, []string{"mysql://l@localhost/co*py"}, "")
 	add(sources, all, `tables: [a, "s*.b c"], exclude: ["x,*"], paused: [s.a, s.b], shard_column: _shard,
-		routes: [{from: "a_*", to: a}, {from: "s.*", to: "old.${source}_$1", source: s1}, {from: b, to: "${schema}", target: t4}]`)
+		routes: [{from: "a_*", to: a}, {from: "s.*", to: "old.${source}_$1", source: s1},
+		{from: b, to: "${schema}", target: t4}]`)
 	add(sources, sql[:1], `steps: [{mapping: keep, tables: [a], config: {transform.mapping.cost.max: "9"}},
 		{function: f, config: {function.instances.max: "2"}}, {config: {aggregate.table: a}}]`)
 	add(sources[:1], sql[:1], `steps: [{function: f, config: {errors.retry.timeout: "5", function.env.A: b}}]`)
@@ -70,7 +72,8 @@ func releasedFiles() (files []string) {
 	return files
 }
 
-// The release wrote the expected configs, so never rewrite them. A difference changes or reloads users' pipelines.
+// The release wrote the expected configs, so never rewrite them. A difference changes or reloads
+// users' pipelines.
 func TestExpansionOfRelease(t *testing.T) {
 	t.Parallel()
 	var got []string

@@ -185,7 +185,8 @@ func (s *Service) replace(ctx context.Context, c *change) (left []api.Leftover, 
 	return append(left, s.releaseTopics(ctx, c.old, true)...), nil
 }
 
-// sharesObjects reports whether another connector takes over a source's objects, such as its replication slot.
+// sharesObjects reports whether another connector takes over a source's objects, such as its
+// replication slot.
 func (m Member) sharesObjects(other Member) bool {
 	return !slices.ContainsFunc(append([]string{config.ConnectorClass}, m.AsSource().ObjectKeys...),
 		func(key string) bool { return m.Config[key] != other.Config[key] })

@@ -155,8 +155,8 @@ func checkSelection(path string, patterns []string) error {
 }
 
 func checkPaused(path, table string) error {
-	if !strings.Contains(table, ".") || strings.ContainsAny(table, ",*") {
-		return invalid(path, "write one table as schema.table, without wildcards and commas")
+	if !strings.Contains(table, ".") {
+		return invalid(path, "write the full name of one table, as schema.table")
 	}
 	return checkText(path, table)
 }
@@ -287,14 +287,16 @@ func (d *definition) checkNoLoop(path string, t target) error {
 	return nil
 }
 
-// managedKeys are the framework's keys that cannot be overridden, each with the field to use instead, if there is one.
+// managedKeys are the framework's keys that cannot be overridden, each with the field to use
+// instead, if there is one.
 var managedKeys = settings{
 	config.Name: "", config.ConnectorClass: "", config.TasksMax: "", config.Topics: "", config.TopicsRegex: "",
 	config.GroupOverride: "", connectors.StreamTopicKey: "", connectors.TableEventsKey: "",
 	connectors.PausedTablesKey: "paused",
 }
 
-// checkManaged refuses the keys that the pipeline sets. own has those of the connector, like managedKeys.
+// checkManaged refuses the keys that the pipeline sets. own has those of the connector, like
+// managedKeys.
 func checkManaged(path string, given, own settings) error {
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		for _, keys := range []settings{managedKeys, own} {

@@ -38,8 +38,8 @@ func stepConfig(s source, step api.PipelineStep) settings {
 	return merge(c, step.Config)
 }
 
-// embedStep moves a step into its source, unless it needs a connector of its own. That saves a topic, and keeps masked
-// values out of Kafka.
+// embedStep moves a step into its source, unless it needs a connector of its own. That saves a
+// topic, and keeps masked values out of Kafka.
 func embedStep(source, step settings) bool {
 	const prefix = "transforms.step1."
 	keys := settings{prefix + "type": "function"}

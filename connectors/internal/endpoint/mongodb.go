@@ -2,8 +2,8 @@ package endpoint
 
 import "github.com/millrace/millrace/connectors"
 
-// MongoDB returns the common part of the endpoints for MongoDB. The driver reads all parameters of the
-// URL. ignored are those that the connector overrides.
+// MongoDB returns the common part of the endpoints for MongoDB. The driver reads all parameters of
+// the URL. ignored are those that the connector overrides.
 func MongoDB(class string, ignored ...connectors.Param) connectors.Endpoint {
 	return connectors.Endpoint{
 		Class: class, System: "mongodb", ManyHosts: true, Sockets: true, OtherParams: connectors.ParamsIgnored,
@@ -40,5 +40,6 @@ func MongoURI(a *connectors.Address) string {
 	return server.URL()
 }
 
-// SameMongoDB is the Key.Harmless of a connection string. No option changes which documents it reaches.
+// SameMongoDB is the Key.Harmless of a connection string. No option changes which documents it
+// reaches.
 var SameMongoDB = SameExceptParams(func(name, _ string) bool { return name == "srvservicename" })

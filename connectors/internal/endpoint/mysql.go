@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 )
 
-// MySQL returns the common part of the endpoints for MySQL and MariaDB. tls begins the keys for TLS.
+// MySQL returns the common part of the endpoints for MySQL and MariaDB. tls begins the keys for
+// TLS.
 func MySQL(class, tls string) connectors.Endpoint {
 	aliases := map[string]string{"mysql2": "mysql", "trilogy": "mysql"}
 	for driver := range strings.FieldsSeq("pymysql mysqldb mysqlconnector mariadbconnector aiomysql asyncmy cymysql " +
@@ -58,10 +59,12 @@ func MySQL(class, tls string) connectors.Endpoint {
 
 // rank returns the strength of an ssl-mode, or -1 for any other text.
 func rank(mode string) int {
-	return slices.Index([]string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}, strings.ToLower(mode))
+	modes := []string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}
+	return slices.Index(modes, strings.ToLower(mode))
 }
 
-// mysqlSwitches gives the ssl-mode for each value of the other clients' parameters. "" leaves the mode open.
+// mysqlSwitches gives the ssl-mode for each value of the other clients' parameters. "" leaves the
+// mode open.
 var mysqlSwitches = []struct {
 	names string
 	modes map[string]string
@@ -109,7 +112,8 @@ func unverified(param, mode string) connectors.Finding {
 		"Set "+mode+" in the URL.")
 }
 
-// mysqlMode removes the parameters that choose a TLS mode, and returns the strongest mode among them.
+// mysqlMode removes the parameters that choose a TLS mode, and returns the strongest mode among
+// them.
 func mysqlMode(a *connectors.Address) (strongest string, err error) {
 	if strings.EqualFold(a.Params["useSSL"], "false") {
 		Take(a, "verifyServerCertificate") // Connector/J ignores it then

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 )
 
-// Take removes the parameters with the names, which are separated by spaces. It ignores their case, and
-// returns the value of the first that the URL has.
+// Take removes the parameters with the names, which are separated by spaces. It ignores their case,
+// and returns the value of the first that the URL has.
 func Take(a *connectors.Address, names string) (value string, found bool) {
 	for name := range strings.FieldsSeq(names) {
 		for _, given := range slices.Sorted(maps.Keys(a.Params)) {

@@ -9,7 +9,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 )
 
-// Postgres returns the common part of the endpoints for PostgreSQL. own precede the common parameters.
+// Postgres returns the common part of the endpoints for PostgreSQL. own precede the common
+// parameters.
 func Postgres(class string, own ...connectors.Param) connectors.Endpoint {
 	aliases := map[string]string{"postgis": "postgres", "pgsql": "postgres"}
 	for driver := range strings.FieldsSeq("psycopg psycopg2 psycopg2cffi psycopg_async asyncpg pg8000") {
@@ -122,8 +123,8 @@ func PostgresUnverified(a *connectors.Address, mode string, modes ...string) []c
 	return []connectors.Finding{unverified("sslrootcert", "sslmode=verify-full")}
 }
 
-// SQLURL returns the URL of a SQL database. A socket becomes libpq's parameter host, because Go's URLs
-// cannot have it as their host.
+// SQLURL returns the URL of a SQL database. A socket becomes libpq's parameter host, because Go's
+// URLs cannot have it as their host.
 func SQLURL(a connectors.Address) string {
 	if strings.HasPrefix(a.Host, "/") {
 		a.Host, a.Params = "localhost", With(map[string]string{"host": a.Host}, a.Params)

@@ -1,5 +1,5 @@
-// Package icebergendpoint registers Iceberg as a target of pipelines. The connector itself is in the
-// program millrace-iceberg, whose module and libraries the millrace binary does not link.
+// Package icebergendpoint registers Iceberg as a target of pipelines. The connector itself is in
+// the program millrace-iceberg, whose module and libraries the millrace binary does not link.
 package icebergendpoint
 
 import (
