@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/dev/testkit"
@@ -248,6 +249,29 @@ func TestDDLBehindSnapshot(t *testing.T) {
 	})
 }
 
+// perconaTrigger returns a trigger like that of pt-online-schema-change for table o.
+func perconaTrigger(db string) string {
+	return "CREATE TRIGGER pt_osc_o_ins AFTER INSERT ON o FOR EACH ROW REPLACE INTO `" + db +
+		"`.`_o_new` (`id`) VALUES (NEW.`id`)"
+}
+
+func FuzzTriggerCopy(f *testing.F) {
+	f.Add("shop", "_o_new")
+	f.Add("a`.`b", "_(`_new")
+	f.Fuzz(func(t *testing.T, db, name string) {
+		triggerCopy(db)
+		want := tableID{db, name}
+		if db == "" || name == "" || !utf8.ValidString(db+"."+name) || strings.Contains(db+name, " REPLACE INTO `") {
+			t.Skip()
+		}
+		sql := "CREATE DEFINER=`u`@`%` TRIGGER `pt_osc_x_ins` AFTER INSERT ON `d`.`o` FOR EACH ROW BEGIN REPLACE INTO " +
+			want.quoted() + " (`id`) VALUES (NEW.`id`); END"
+		if got, _ := triggerCopy(sql); got != want {
+			t.Errorf("%q fills %v", sql, got)
+		}
+	})
+}
+
 func TestWorkingCopies(t *testing.T) {
 	each(t, func(t *testing.T, srv testkit.Server) {
 		db, name := testkit.Database(t, srv)
@@ -255,11 +279,12 @@ func TestWorkingCopies(t *testing.T) {
 		run("CREATE TABLE o (id INT PRIMARY KEY, v DECIMAL(5,2))", "INSERT INTO o VALUES (1,1.25)")
 		task := open(t, config(srv, name), nil)
 		until(t, task, snapshotDone)
-		run("CREATE TABLE _o_new LIKE o", "ALTER TABLE _o_new MODIFY v DECIMAL(5,1)", "INSERT INTO o VALUES (2,2)")
+		run("CREATE TABLE _o_new LIKE o", "ALTER TABLE _o_new MODIFY v DECIMAL(5,1)", perconaTrigger(name),
+			"INSERT INTO o VALUES (2,2)")
 		steps := until(t, task, sees("o"))
 		_ = task.Close()
 		task = open(t, config(srv, name), steps[len(steps)-1].offset)
-		run("INSERT INTO _o_new SELECT * FROM o", "RENAME TABLE o TO _o_old, _o_new TO o", "DROP TABLE _o_old")
+		run("REPLACE INTO _o_new SELECT * FROM o", "RENAME TABLE o TO _o_old, _o_new TO o", "DROP TABLE _o_old")
 		for _, e := range append(flat(steps), drain(t, task, reads("o", `id=i1 v="1.3"`))...) {
 			if e.Table != "o" {
 				t.Errorf("unexpected event: %v", e)

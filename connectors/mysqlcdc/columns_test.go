@@ -102,7 +102,7 @@ func TestAddedColumns(t *testing.T) {
 		run("ALTER TABLE o ADD a INT NOT NULL DEFAULT 5, ADD b INT NOT NULL, ADD c VARCHAR(9) DEFAULT 'x', ADD d INT",
 			"ALTER TABLE o ALTER a DROP DEFAULT, ALTER b SET DEFAULT 6, ALTER d SET DEFAULT 7",
 			"ALTER TABLE o MODIFY c VARCHAR(20) DEFAULT 'y'",
-			"CREATE TABLE _o_new LIKE o", "ALTER TABLE _o_new ADD e INT NOT NULL DEFAULT 8",
+			"CREATE TABLE _o_new LIKE o", "ALTER TABLE _o_new ADD e INT NOT NULL DEFAULT 8", perconaTrigger(name),
 			"INSERT INTO _o_new (id,a,b,c,d) SELECT * FROM o", "RENAME TABLE o TO _o_old, _o_new TO o",
 			"INSERT INTO o (id,a) VALUES (2,2)")
 		var was string

@@ -34,6 +34,8 @@ type tableChange struct {
 	names map[string]string
 	// swap means that the rename is part of an online schema change. noteStatement sets it.
 	swap bool
+	// rebuilt means that the table had the name of a working copy, but no tool has filled it.
+	rebuilt bool
 }
 
 // uniqueKey is a unique index, by the names of its columns.

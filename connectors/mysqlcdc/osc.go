@@ -2,6 +2,7 @@ package mysqlcdc
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,10 +44,49 @@ func (s *stream) isSentry(id tableID) bool {
 	})
 }
 
+// toolTrigger matches the trigger with which pt-online-schema-change repeats inserts in its working copy.
+var toolTrigger = regexp.MustCompile(
+	"(?s)\\bTRIGGER [^(]*?pt_osc_.* REPLACE INTO `((?:[^`]|``)+)`\\.`((?:[^`]|``)+)` \\(")
+
+// triggerCopy returns the working copy that a statement's trigger fills.
+func triggerCopy(sql string) (tableID, bool) {
+	m := toolTrigger.FindStringSubmatch(sql)
+	if m == nil {
+		return tableID{}, false
+	}
+	return tableID{strings.ReplaceAll(m[1], "``", "`"), strings.ReplaceAll(m[2], "``", "`")}, true
+}
+
+// noteTrigger remembers the working copies of pt-online-schema-change. Users also call a table
+// _t_new when they rebuild t, but only the tool's copy is known to repeat the values of t.
+func (s *stream) noteTrigger(q *statement) {
+	if q.verb != "CREATE" {
+		return
+	}
+	if id, ok := triggerCopy(q.sql); ok && s.set.filter.Space(id.db) {
+		s.toolCopies = append(slices.Clip(s.toolCopies), id.stored(s.server.lowerNames))
+	}
+}
+
+// takeToolCopy reports whether pt-online-schema-change has filled a table, and forgets that.
+func (s *stream) takeToolCopy(id tableID) bool {
+	if !slices.Contains(s.toolCopies, id) {
+		return false
+	}
+	s.toolCopies = slices.DeleteFunc(slices.Clone(s.toolCopies), func(other tableID) bool { return other == id })
+	return true
+}
+
 // noteSwaps marks the renames with which an online schema change ends.
 func (s *stream) noteSwaps(changes []tableChange) {
 	for i := range changes {
 		c := &changes[i]
+		switch {
+		case c.old != tableID{} && c.old != c.id:
+			c.rebuilt = !s.takeToolCopy(c.old) && strings.HasSuffix(c.old.name, "_new")
+		case c.kind != "ALTER" && c.kind != "TRUNCATE":
+			s.takeToolCopy(c.id)
+		}
 		if !setAside(c.old.name, c.id.name) {
 			c.swap = c.swap || copied(c.old.name, c.id.name) && s.isToolTable(c.old)
 			continue

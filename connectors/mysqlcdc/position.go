@@ -63,7 +63,9 @@ type position struct {
 	xa map[string]logPos
 	// workingCopies are the tables of online schema changes, whose rows are left out.
 	workingCopies []tableID
-	dropped       droppedTables
+	// toolCopies are the tables that the triggers of pt-online-schema-change fill.
+	toolCopies []tableID
+	dropped    droppedTables
 	snapshot.Stored
 }
 
@@ -102,13 +104,8 @@ func (p *position) encode() map[string]any {
 		}
 		out["xa_prepared"] = xas
 	}
-	if len(p.workingCopies) > 0 {
-		var names []any
-		for _, id := range p.workingCopies {
-			names = append(names, id.db, id.name)
-		}
-		out["working_copies"] = names
-	}
+	encodeTables(out, "working_copies", p.workingCopies)
+	encodeTables(out, "tool_copies", p.toolCopies)
 	if p.dropped != "" {
 		out["dropped_tables"] = string(p.dropped)
 	}
@@ -167,9 +164,7 @@ func decodePosition(m map[string]any) (*position, error) {
 			p.shapes = append(p.shapes, number(v))
 		}
 	}
-	for names, _ := m["working_copies"].([]any); len(names) >= 2; names = names[2:] {
-		p.workingCopies = append(p.workingCopies, tableID{fmt.Sprint(names[0]), fmt.Sprint(names[1])})
-	}
+	p.workingCopies, p.toolCopies = decodeTables(m["working_copies"]), decodeTables(m["tool_copies"])
 	dropped, _ := m["dropped_tables"].(string)
 	p.dropped = droppedTables(dropped)
 	p.anew, _ = m["snapshot_needed"].(bool)
@@ -239,4 +234,22 @@ func (g *gtidSet) continues(event string) bool {
 	}
 	read := (*set)[id][mysql.Tag{}]
 	return len(read) > 0 && uint64(read[len(read)-1].Stop) == atoi(m[2])
+}
+
+// encodeTables stores tables in an offset as pairs of database and name, unless there are none.
+func encodeTables(offset map[string]any, key string, tables []tableID) {
+	var names []any
+	for _, id := range tables {
+		names = append(names, id.db, id.name)
+	}
+	if len(names) > 0 {
+		offset[key] = names
+	}
+}
+
+func decodeTables(value any) (tables []tableID) {
+	for names, _ := value.([]any); len(names) >= 2; names = names[2:] {
+		tables = append(tables, tableID{fmt.Sprint(names[0]), fmt.Sprint(names[1])})
+	}
+	return tables
 }

@@ -12,6 +12,7 @@ func (s *stream) noteStatement(q *statement, changes []tableChange, parsed bool)
 		s.watch.touch(tableID{}, true)
 	}
 	s.emptied = nil
+	s.noteTrigger(q)
 	if !parsed {
 		s.noteUnparsed(q)
 		return
@@ -103,8 +104,10 @@ func (s *stream) noteRenamed(c *tableChange) {
 		s.reread(c.id, "was renamed from "+c.old.String())
 	case s.set.TableEvents && setAside(c.old.name, c.id.name):
 		s.setWorkingCopy(c.id, true)
-	case replaces && copied(c.old.name, c.id.name):
+	case replaces && copied(c.old.name, c.id.name) && !c.rebuilt:
 		s.noteCopy(c)
+	case s.set.TableEvents && c.rebuilt:
+		s.reread(c.id, "was replaced by table "+c.old.String())
 	case s.set.filter.table(c.old) && setAside(c.old.name, c.id.name):
 	case replaces:
 		cause := "was replaced by table " + c.old.String()

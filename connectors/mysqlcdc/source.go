@@ -202,7 +202,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := st.joined(ctx, c, p); err != nil {
 		return err
 	}
-	st.schema.workingCopies, st.dropped = p.workingCopies, p.dropped
+	st.schema.workingCopies, st.toolCopies, st.dropped = p.workingCopies, p.toolCopies, p.dropped
 	st.reportWorkingCopies()
 	for id, listed := range st.listed {
 		if listed && s.filter.table(id) { // the user may have lost a privilege since the offset was stored

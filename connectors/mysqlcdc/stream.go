@@ -35,6 +35,8 @@ type stream struct {
 	shapes  *shapes
 	// outlook is what was read of the log ahead, where shapes did not know enough.
 	outlook outlook
+	// toolCopies are those of the position. Positions share the slice, so it is never modified.
+	toolCopies []tableID
 	// setFindings is TaskContext.SetFindings. Any goroutine may call it.
 	setFindings func(check string, findings ...connectors.Finding)
 	watch       *watcher
@@ -133,6 +135,7 @@ func (s *stream) position() position {
 		p.event, p.row, p.txn, p.seen, p.foreign = s.skipEvent, s.skipRow, s.skipTxn, s.skipSeen, s.foreign
 	}
 	p.Stored, p.workingCopies, p.dropped = s.snap.Describe(), s.schema.workingCopies, s.dropped
+	p.toolCopies = s.toolCopies
 	p.Captured, p.xa, p.rowEvent, p.file = s.set.filter.Text, s.xas, s.server.rowEvent, s.file
 	return p
 }

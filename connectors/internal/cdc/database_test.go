@@ -183,10 +183,24 @@ func TestCascades(t *testing.T) {
 	})
 }
 
+// A user's table with the name of a working copy can have any rows.
+func TestRebuiltTable(t *testing.T) {
+	on(t, allServers[1:], func(c *capture) {
+		c.change("CREATE TABLE t(id int PRIMARY KEY, v int)", "INSERT INTO t VALUES (1,1),(2,2)")
+		c.change("CREATE TABLE _t_new(id int PRIMARY KEY, v int, twice int)",
+			"INSERT INTO _t_new SELECT id, v+10, 2*v FROM t WHERE id=2", "RENAME TABLE t TO _t_old, _t_new TO t",
+			"DROP TABLE _t_old")
+	})
+}
+
 func TestOnlineSchemaChange(t *testing.T) {
 	on(t, allServers[1:], func(c *capture) {
 		c.change("CREATE TABLE t(id int PRIMARY KEY)", "INSERT INTO t VALUES (1)",
 			"CREATE TABLE _t_new(id int PRIMARY KEY, a int DEFAULT 3)")
+		c.change("CREATE TRIGGER pt_osc_t_ins AFTER INSERT ON t " +
+			"FOR EACH ROW REPLACE INTO `" + c.schema + "`.`_t_new` (`id`) VALUES (NEW.`id`)")
+		c.stop()
+		c.start()
 		id := c.tables["t"].definition.ID
 		c.streams("t", "INSERT INTO _t_new(id) SELECT id FROM t", "RENAME TABLE t TO _t_old, _t_new TO t",
 			"DROP TABLE _t_old")
