@@ -40,7 +40,7 @@ func TestPipelineLosesRecords(t *testing.T) {
 		var id string
 		noError(t, src.db.QueryRowContext(ctx, "SELECT id FROM t").Scan(&id))
 		testkit.Eventually(t, time.Minute, "the change is in "+topic, func() error {
-			if !strings.Contains(u.runs("topic tail "+topic+" --from-beginning --follow=false"), `"`+id+`"`) {
+			if !strings.Contains(u.runs("topic tail "+topic+" --from-beginning --follow=false"), " id="+id) {
 				return fmt.Errorf("no row %s", id)
 			}
 			return nil
@@ -80,7 +80,7 @@ func TestPipelineLosesRecords(t *testing.T) {
 	u.runs("connector stop " + sink)
 	u.runs("connector offsets reset " + sink)
 	command := reports(api.PipelineDegraded)
-	p.shows("public.t", api.ProofDifferent)
+	p.shows("t", api.ProofDifferent)
 	follow(command)
 
 	name, topic, end := miss(1)
