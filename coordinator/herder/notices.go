@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 )
 
 const (
@@ -51,7 +52,9 @@ func (h *Herder) earlier(ctx context.Context, name string, given map[string]stri
 			n = len(list)
 		}
 		if n > 0 {
-			found <- fmt.Sprintf("The connector continues from the offsets of an earlier connector with the same name (%d partitions). To start from the beginning: millrace connector stop %s, millrace connector offsets reset %s, millrace connector resume %s", n, name, name, name)
+			found <- fmt.Sprintf("The connector continues from the offsets of an earlier connector with the same name (%d "+
+				"partitions). To start from the beginning: millrace connector stop %s, millrace connector offsets reset %[2]s, "+
+				"millrace connector resume %[2]s", n, shell.Word(name))
 		}
 	}()
 	return found

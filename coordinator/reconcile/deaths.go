@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/format/shell"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -83,6 +84,6 @@ func quarantine(d *commandv1.Deaths) string {
 		"quarantined: %d workers in a row died while they ran this task; the last one: %s. Give the nodes more memory, or lower the task's batches (max.bytes.in.flight, batch.max.records), then run millrace connector restart %s --only-failed",
 		d.Count,
 		d.Reason,
-		d.Unit.Connector,
+		shell.Word(d.Unit.Connector),
 	)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/format/shell"
 )
 
 func newConnectorCommand(c *client) *cobra.Command {
@@ -182,7 +183,8 @@ func (c *client) awaitRunning(cmd *cobra.Command, name string, old uint64, limit
 	if err := c.showStatus(cmd, s); err != nil || limit == 0 {
 		return err
 	}
-	return fault.New(fault.Unavailable, "connector %s is stored, but does not run after %v: see millrace connector status %s", name, limit, name)
+	return fault.New(fault.Unavailable, "connector %s is stored, but does not run after %v: see millrace connector "+
+		"status %s", name, limit, shell.Word(name))
 }
 
 func firstLine(s string) string {
@@ -270,9 +272,9 @@ func statusCommand(c *client) *cobra.Command {
 							max(0, time.Until(time.UnixMilli(t.RetryAtUnixMS))).Round(100*time.Millisecond),
 							times(t.Attempts, t.MaxAttempts))
 					default:
-						say(w, "  no automatic restart: fix the cause, then run millrace connector restart %s\n", p.Name)
+						say(w, "  no automatic restart: fix the cause, then run millrace connector restart %s\n", shell.Word(p.Name))
 						if _, ok := t.FailedRecord(); ok {
-							say(w, "  or skip this record: millrace connector skip %s\n", p.Name)
+							say(w, "  or skip this record: millrace connector skip %s\n", shell.Word(p.Name))
 						}
 					}
 				}

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 )
 
 func validateCommand(c *client) *cobra.Command {
@@ -194,14 +195,15 @@ func offsetsCommand(c *client) *cobra.Command {
 				return fault.New(fault.Invalid, "cannot read offsets: %v", err)
 			}
 			if !json.Valid(b) {
-				return fault.New(fault.Invalid, "%s is not JSON; `millrace connector offsets get %s` shows the format", file, args[0])
+				return fault.New(fault.Invalid, "%s is not JSON; `millrace connector offsets get %s` shows the format",
+					file, shell.Word(args[0]))
 			}
 			if dry {
 				return c.wouldMove(cmd, args[0], b)
 			}
 			m, err := c.api().AlterOffsetsJSON(cmd.Context(), args[0], b)
 			if err != nil {
-				return stopFirst(args[0], err)
+				return c.stopFirst(cmd.Context(), args[0], err)
 			}
 			return c.show(cmd, m, func(w io.Writer) { say(w, "%s\n", m.Message) })
 		},
@@ -214,7 +216,7 @@ func offsetsCommand(c *client) *cobra.Command {
 		}
 		m, err := c.api().ResetOffsets(cmd.Context(), args[0])
 		if err != nil {
-			return stopFirst(args[0], err)
+			return c.stopFirst(cmd.Context(), args[0], err)
 		}
 		return c.show(cmd, m, func(w io.Writer) { say(w, "%s\n", m.Message) })
 	}}
@@ -248,7 +250,8 @@ func (c *client) wouldMove(cmd *cobra.Command, name string, given []byte) error 
 			then.Offsets = append(then.Offsets, api.Offset{Partition: o.Partition})
 		}
 	} else if err := exactly(given, &then); err != nil {
-		return fault.New(fault.Invalid, "the file does not have the format of `millrace connector offsets get %s`: %v", name, err)
+		return fault.New(fault.Invalid, "the file does not have the format of `millrace connector offsets get %s`: %v",
+			shell.Word(name), err)
 	}
 	list := []movedOffset{}
 	for _, o := range then.Offsets {
@@ -275,7 +278,8 @@ func (c *client) wouldMove(cmd *cobra.Command, name string, given []byte) error 
 		}
 	})
 	if err == nil && s.Connector.State != "STOPPED" {
-		return fault.New(fault.Invalid, "connector %s is %s: stop it first (millrace connector stop %s)", name, s.Connector.State, name)
+		return fault.New(fault.Invalid, "connector %s is %s: stop it first (millrace connector stop %s)", name,
+			s.Connector.State, shell.Word(name))
 	}
 	return err
 }
@@ -322,9 +326,13 @@ func completeNames(c *client, cmd *cobra.Command) {
 }
 
 // stopFirst gives the way out by a command where Kafka Connect's message gives one by REST.
-func stopFirst(name string, err error) error {
-	if strings.Contains(err.Error(), "must be in the STOPPED state") {
-		return fault.New(fault.Invalid, "the offsets of %s can only change while it is STOPPED: first run millrace connector stop %s", name, name)
+func (c *client) stopFirst(ctx context.Context, name string, err error) error {
+	if fault.KindOf(err) != fault.Invalid {
+		return err
 	}
-	return err
+	if s, unknown := c.api().Status(ctx, name); unknown != nil || s.Connector.State == "STOPPED" {
+		return err
+	}
+	return fault.New(fault.Invalid, "the offsets of %s can only change while it is STOPPED: first run %s",
+		name, shell.Command("millrace connector stop", name))
 }

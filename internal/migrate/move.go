@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
@@ -142,7 +143,8 @@ func (m *Migration) leave(ctx context.Context, name, state string) error {
 func (m *Migration) drop(ctx context.Context, name string) error {
 	err := m.patiently(ctx, func() error { return m.Here.Delete(ctx, name) })
 	if err != nil && fault.KindOf(err) != fault.NotFound { // an answer may have been lost
-		return fmt.Errorf("%s runs at Kafka Connect again and is stopped here; only its deletion here is missing (millrace connector delete %s): %w", name, name, err)
+		return fmt.Errorf("%s runs at Kafka Connect again and is stopped here; only its deletion here is missing "+
+			"(millrace connector delete %s): %w", name, shell.Word(name), err)
 	}
 	return nil
 }

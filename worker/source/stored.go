@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
 	"github.com/millrace/millrace/worker/runner"
@@ -89,7 +90,7 @@ func (o *offsets) tellAnew(ctx context.Context) {
 	}
 	text := fmt.Sprintf(
 		"the connector starts from the beginning, because topic %s has no offset of this connector. But the ledger has records of an earlier connector %s. To continue at its position, stop the connector and run millrace connector offsets set %s -f FILE, with %s in the file",
-		o.OffsetsTopic, o.Connector, o.Connector, file,
+		o.OffsetsTopic, o.Connector, shell.Word(o.Connector), file,
 	)
 	o.Logger.Warn("the connector starts from the beginning, although an earlier connector with its name has written records", "reason", text)
 	o.Progress.Notice(text)
