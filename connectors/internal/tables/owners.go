@@ -134,6 +134,7 @@ func (o *Owners) reportMixed(me owner, r *record.Record) {
 		return
 	}
 	o.mixed = append(o.mixed, connectors.Finding{
+		Code:  connectors.CodeNameConflict,
 		Table: me.Target,
 		Message: fmt.Sprintf("%s and %s (topic %s) are both written to %s, where rows with the same key replace each other.",
 			first, me.Source, me.Topic, me.Target),
@@ -202,6 +203,7 @@ func (o *Owners) degrade(ctx context.Context, err error) error {
 	}
 	o.tc.Notes = nil
 	o.tc.SetFindings("table owners", connectors.Finding{
+		Code:    connectors.CodeCheckFailed,
 		Message: "The sink may not notice that two topics write to the same table: " + err.Error(),
 		Fix:     "Let the connector read and write that topic and restart it, or set " + Merge + "=true.",
 	})

@@ -46,6 +46,7 @@ func (r *Rounder) Allows(lost error) bool {
 // Report shows in the status that a column has changed a value, unless the user has accepted that.
 func (r *Rounder) Report(table, column, typ string) {
 	f := connectors.Finding{
+		Code:    connectors.CodeValuesChanged,
 		Table:   table,
 		Message: fmt.Sprintf("Column %s (%s) of table %s rounds or shortens some values.", column, typ, table),
 		Fix:     "Widen the column, or set " + Rounding + " to true to accept this, or to false to reject such records.",
