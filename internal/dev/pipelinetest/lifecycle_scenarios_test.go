@@ -34,8 +34,8 @@ type lifeScenario struct {
 	intervene func(r *lifeRun, c *lifeCase) error
 	// retyped is a column that changes its type. The view reads it.
 	retyped string
-	// renamed is the suffix of the table's name after the event. The analyst's objects are then not
-	// checked.
+	// renamed is the suffix of the table's name after the event. The analyst attaches nothing then,
+	// because most views name their table.
 	renamed string
 	// designed lets the analyst create the table. Its definition must stay.
 	designed bool
@@ -146,7 +146,7 @@ var lifePipelines = []lifePipeline{
 	}},
 	{name: "add-shard-column", after: mergeShards, scenarios: []lifeScenario{{name: "add-shard-column"}}},
 	{name: "restored", usual: "postgres clickhouse", scenarios: []lifeScenario{
-		{name: "restored", act: (*lifeRun).restoreSource, past: []int{20}},
+		{name: "restored", act: (*lifeRun).restoreSource, intervene: (*lifeRun).resumeIfFailed, past: []int{20}},
 	}},
 	{name: "remove-column", usual: "postgres opensearch", after: removeExtra, scenarios: []lifeScenario{
 		{name: "remove-column", removed: "extra"},

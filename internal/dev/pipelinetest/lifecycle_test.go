@@ -291,6 +291,9 @@ func waitForAll(runs []*lifeRun) {
 
 func (r *lifeRun) attachAndWrite() {
 	for _, c := range r.cases {
+		if c.renamed != "" {
+			continue
+		}
 		if err := r.targets[c.kind].analyst.attach(c.table(), c.retyped); err != nil && c.setback == nil {
 			c.setback = fmt.Errorf("cannot use the first copy: %w", errors.Join(err, r.lastWait))
 		}
@@ -371,6 +374,14 @@ func (r *lifeRun) restoreSource(table string) error {
 		execute(r.t, r.source.db, expand(script))
 	}
 	r.execute(statements{createTable + "; INSERT INTO {t}" + otherRows}, table)
+	return run(r.pipeline("resume", r.name))
+}
+
+// resumeIfFailed restarts a source that has tried to connect while its database did not exist.
+func (r *lifeRun) resumeIfFailed(*lifeCase) error {
+	if r.wait(*waitLimit) == nil {
+		return nil
+	}
 	return run(r.pipeline("resume", r.name))
 }
 

@@ -83,11 +83,7 @@ func (u *upgrade) startServers() {
 	u.postgres, u.clickhouse = testkit.PostgresInstance(t), testkit.ClickHouseInstance(t)
 	u.clickhouse.Query(t, "CREATE DATABASE t_copies")
 	u.clickhouse.Name = "t_copies"
-	// A private search server would cost more than the rest of the test.
-	u.search = testkit.Search(t, "opensearch")
-	removeIndexes := func() { u.search.Call(t, http.MethodDelete, "/"+indexPrefix+"*", "", nil) }
-	removeIndexes()
-	t.Cleanup(removeIndexes)
+	u.search = testkit.SearchInstance(t, "opensearch")
 }
 
 // createDatabase creates a database with a user that has only the guides' privileges. The binlog

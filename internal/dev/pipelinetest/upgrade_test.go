@@ -56,7 +56,7 @@ func TestUpgrade(t *testing.T) {
 
 const (
 	// reloadedRows and the rate of loads make a reload last long enough for a kill.
-	reloadedRows, rowsPerSecond = 120, "20"
+	reloadedRows, rowsPerSecond = 400, "20"
 	// witnessID is the row that the test changes in copies. Only another load would undo that.
 	witnessID = "1"
 	// staleID is a row that only the end of a reload removes from copies.
