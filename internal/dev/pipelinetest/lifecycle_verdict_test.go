@@ -112,7 +112,8 @@ func judgeOldValues(c *lifeCase, copies map[string]content) error {
 	var failures []error
 	var labels []string
 	for name, copied := range copies {
-		if name != c.table() && !strings.HasPrefix(name, c.table()+"__old_") {
+		stem, _, aside := strings.Cut(name, "__old_") // A long stem is shortened.
+		if name != c.table() && (!aside || !strings.HasPrefix(c.table(), stem)) {
 			continue
 		}
 		labels = append(labels, valuesOf(copied.rows, "label")...)
