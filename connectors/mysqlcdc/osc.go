@@ -44,7 +44,7 @@ func (s *stream) isSentry(id tableID) bool {
 	})
 }
 
-// toolTrigger matches the trigger with which pt-online-schema-change repeats inserts in its working copy.
+// toolTrigger matches the trigger with which pt-online-schema-change repeats inserts in its copy.
 var toolTrigger = regexp.MustCompile(
 	"(?s)\\bTRIGGER [^(]*?pt_osc_.* REPLACE INTO `((?:[^`]|``)+)`\\.`((?:[^`]|``)+)` \\(")
 

@@ -17,8 +17,8 @@ func (h *Herder) pipelineOf(connector string) (name string) {
 	return name
 }
 
-// noteSkip marks a pipeline if a change of offsets makes its sink or step skip records. A nil change
-// deletes all offsets. It runs before the change, so that a crash cannot leave a gap without a mark.
+// noteSkip marks a pipeline if a change of offsets makes its sink or step skip records. A nil
+// change deletes all offsets. It runs first, so that a crash cannot leave a gap without a mark.
 func (h *Herder) noteSkip(ctx context.Context, name string, change *api.Offsets) error {
 	pipeline := h.pipelineOf(name)
 	if pipeline == "" {

@@ -374,7 +374,7 @@ type TaskProgress struct {
 	TransactionProtocol string            `json:"transaction_protocol"`
 	Detail              map[string]string `json:"detail,omitempty"`
 	Function            *FunctionUsage    `json:"function,omitempty"`
-	// MarkedTables lists the tables that a source treats in a special way, by a mark such as polled_tables.
+	// MarkedTables lists the tables that a source treats specially, by a mark such as polled_tables.
 	MarkedTables map[string][]string `json:"marked_tables,omitempty"`
 	// Tables lists the tables of a sink that reads stream topics.
 	Tables []TableProgress `json:"tables,omitempty"`

@@ -65,7 +65,7 @@ func (c *Client) ResumePipeline(ctx context.Context, name string) error {
 	return c.Do(ctx, http.MethodPut, pipelinePath(name)+"/resume", nil, nil)
 }
 
-// ReloadPipeline replaces the connectors and topics of a pipeline, which then loads all tables again.
+// ReloadPipeline replaces a pipeline's connectors and topics, and loads all tables again.
 func (c *Client) ReloadPipeline(ctx context.Context, name string) (out *Pipeline, err error) {
 	err = c.Do(ctx, http.MethodPost, pipelinePath(name)+"/reload", nil, &out)
 	return out, err

@@ -26,7 +26,7 @@ type finding struct {
 	Fix      string `json:"fix"`
 }
 
-// codedFinding is a finding with the code of a connector's problem. Those of nodes and brokers have none.
+// codedFinding is a finding with the code of a connector's problem. Nodes and brokers have none.
 type codedFinding struct {
 	finding
 	Code connectors.Code `json:"code,omitempty"`

@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// checkGap fails if a pipeline's step has missed records. Its output shows that it has read its input.
+// checkGap fails if a pipeline's step has missed records. Output proves an earlier read.
 func checkGap(ctx context.Context, d runner.Deps, admin *kafka.Admin, output string, in runner.Input) (err error) {
 	if d.Pipeline == "" {
 		return nil

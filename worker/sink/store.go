@@ -73,7 +73,7 @@ func newStore(
 
 func noteOf(t *table) string { return tableNote + t.tp.Topic + "/" + t.Name }
 
-// checkGap fails if a pipeline's sink has missed records. Its tables' notes show that it has read a topic.
+// checkGap fails if a pipeline's sink has missed records. Notes of tables prove an earlier read.
 func checkGap(ctx context.Context, f *tableFindings) (err error) {
 	if f.Pipeline == "" {
 		return nil
@@ -145,7 +145,7 @@ func (c *catalog) restore(ctx context.Context) error {
 		case !c.fresh[t.tp]:
 			c.adopt(t)
 		case !damaged && t.Gone == 0 && t.Loaded > 0 && t.Epoch < c.VoidBelow(connectors.TopicPartition(t.tp)):
-			// After a reset, the table's events may have expired. Status and comparisons still need its source.
+			// After a reset, the table's events may have expired. Comparisons still need its source.
 			kept := c.named(t.tp, t.Name)
 			kept.Source = t.Source
 			c.touch(kept)

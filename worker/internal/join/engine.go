@@ -55,7 +55,7 @@ func (g *engine) open() (err error) {
 	return err
 }
 
-// prepareReload returns what a user must do before a reload. A pipeline's sources always send events.
+// prepareReload returns what a user must do before a reload. Pipelines always have table events.
 func (g *engine) prepareReload() string {
 	if g.deps.Pipeline != "" {
 		return ""
