@@ -309,7 +309,7 @@ func (a lakeAnalyst) checkAttached(table string, _ []row) error {
 	if err != nil {
 		return err
 	}
-	if metadata["table-uuid"] != a.uuids[table] {
+	if id, known := a.uuids[table]; known && metadata["table-uuid"] != id {
 		err = errors.New("the table has another UUID")
 	}
 	if metadata["properties"].(map[string]any)["comment"] != table {

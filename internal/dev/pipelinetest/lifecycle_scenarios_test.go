@@ -37,6 +37,9 @@ type lifeScenario struct {
 	// renamed is the suffix of the table's name after the event. The analyst attaches nothing then,
 	// because most views name their table.
 	renamed string
+	// vacated is true if the copy has another name for a moment. Iceberg's hadoop catalog cannot
+	// rename, so there the table gets a new UUID.
+	vacated bool
 	// designed lets the analyst create the table. Its definition must stay.
 	designed bool
 	// past are the rows whose first label must survive, in the copy or in a table NAME__old_HASH.
@@ -108,7 +111,7 @@ var lifePipelines = []lifePipeline{
 			"ALTER TABLE {t} RENAME TO {t}_x; ALTER TABLE {t}_b RENAME TO {t}; ALTER TABLE {t}_x RENAME TO {t}_b",
 			"RENAME TABLE {t} TO {t}_x, {t}_b TO {t}, {t}_x TO {t}_b",
 		}},
-		{name: "replace-table", sources: []string{"", "_next"}, change: statements{
+		{name: "replace-table", sources: []string{"", "_next"}, vacated: true, change: statements{
 			"ALTER TABLE {t} RENAME TO {t}_former; ALTER TABLE {t}_next RENAME TO {t}",
 			"RENAME TABLE {t} TO {t}_former, {t}_next TO {t}",
 		}},

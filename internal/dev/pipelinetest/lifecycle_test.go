@@ -297,6 +297,9 @@ func (r *lifeRun) attachAndWrite() {
 		if err := r.targets[c.kind].analyst.attach(c.table(), c.retyped); err != nil && c.setback == nil {
 			c.setback = fmt.Errorf("cannot use the first copy: %w", errors.Join(err, r.lastWait))
 		}
+		if lake, ok := r.targets[c.kind].analyst.(lakeAnalyst); ok && c.vacated {
+			delete(lake.uuids, c.table())
+		}
 	}
 	for _, s := range r.selected {
 		for _, tbl := range r.sourceTables(s) {
