@@ -164,7 +164,9 @@ func (s *settings) explain(doing string, err error) error {
 	case pg.Code == stateInternal && (strings.HasPrefix(pg.Message, "cache lookup failed") ||
 		strings.HasPrefix(pg.Message, "could not open relation")): // a catalog function has met a concurrent DROP
 		return connectors.Retriable(fmt.Errorf("%s: %w", doing, err))
-	case pg.Code == statePrivilege, pg.Code == statePassword, pg.Code == stateAuthorization, pg.Code == stateNoDatabase:
+	case pg.Code == stateNoDatabase: // a restore from a dump drops the database, and creates it again
+		return connectors.Retriable(fmt.Errorf("%s: %w", doing, err))
+	case pg.Code == statePrivilege, pg.Code == statePassword, pg.Code == stateAuthorization:
 		return fmt.Errorf("%s: %w", doing, err)
 	}
 	switch pg.Code[:2] {
