@@ -28,7 +28,7 @@ const (
 	// rows replace each other.
 	CodeKeysCollide Code = "keys-collide"
 	// CodeRecordsLost means that a sink or step has missed records of its topic. Kafka has deleted
-	// them, or its offsets were moved.
+	// them, its offsets were moved, or its target was emptied.
 	CodeRecordsLost Code = "records-lost"
 	// CodeComparisonDiffers means that the latest comparison has found differences between a table
 	// and its copy.

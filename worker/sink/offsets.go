@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -103,6 +104,10 @@ func storedOffsets(
 	case len(forgotten) == 0:
 	case len(own) > 0:
 		return nil, nil, d.Forgotten(forgotten)
+	case d.Pipeline != "":
+		emptied := errors.New("the target no longer has the sink's offsets, so it lacks the earlier rows: most likely it " +
+			"was emptied or created again")
+		return nil, nil, d.Stranded(emptied, connectors.CodeRecordsLost, "")
 	default: // it is another one now, or was made anew
 		d.Logger.Warn("the target has no offsets of this task; the task continues from the consumer group's offsets. To start again, reset the connector's offsets", "partitions", len(forgotten))
 	}

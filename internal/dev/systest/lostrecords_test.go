@@ -92,4 +92,8 @@ func TestPipelineLosesRecords(t *testing.T) {
 	name, topic, _ = miss(1)
 	noError(t, admin.DeleteGroupOffset(ctx, "connect-"+name, kafka.TopicPartition{Topic: topic}))
 	follow(reports(api.PipelineFailed))
+
+	miss(2)
+	dst.exec(ctx, t, "DROP SCHEMA public CASCADE", "CREATE SCHEMA public")
+	follow(reports(api.PipelineFailed))
 }

@@ -332,6 +332,9 @@ func (p *pgDatabase) Judge(err error) sqldb.Verdict {
 		}
 		return sqldb.Passing
 	}
+	if _, atLogin := errors.AsType[*pgconn.ConnectError](err); atLogin && hasCode(err, "3D000", "55000") {
+		return sqldb.Passing // a database that is being restored is missing, or accepts no connections
+	}
 	switch pe.Code {
 	case "40001", "40P01": // serialization, deadlock
 		return sqldb.GaveWay
