@@ -103,6 +103,9 @@ func (p *pgDatabase) RenameTable(ctx context.Context, from, to string) error {
 }
 
 func (p *pgDatabase) ConvertColumn(ctx context.Context, table string, c *sqldb.Column, typ string) error {
+	if same, err := p.hasType(ctx, table, c.Name, typ); same || err != nil {
+		return err
+	}
 	d := dialect{}
 	name, alter := d.Column(c.Name), "ALTER TABLE "+d.Quote(table)+" "
 	change, value := "ALTER "+name+" TYPE "+typ, name+"::text"
@@ -119,6 +122,21 @@ func (p *pgDatabase) ConvertColumn(ctx context.Context, table string, c *sqldb.C
 		}
 	}
 	return p.Widen(ctx, table, c.Name, alter+"ALTER "+name+" DROP DEFAULT, "+change+" USING "+value+"::"+typ)
+}
+
+// hasType reports whether a column has a type, which may be spelled otherwise than in the catalog.
+func (p *pgDatabase) hasType(ctx context.Context, table, column, typ string) (bool, error) {
+	known, err := p.Texts(ctx, "SELECT '' WHERE to_regtype(?) IS NOT NULL", typ)
+	if err != nil || len(known) == 0 { // the cast would abort the transaction
+		return false, err
+	}
+	d := dialect{}
+	both, err := p.conn.PgConn().Prepare(ctx, "", "SELECT "+d.Column(column)+", NULL::"+typ+" FROM "+d.Quote(table), nil)
+	if err != nil {
+		return false, err
+	}
+	have, want := both.Fields[0], both.Fields[1]
+	return have.DataTypeOID == want.DataTypeOID && have.TypeModifier == want.TypeModifier, nil
 }
 
 func (p *pgDatabase) DropKeyClauses(ctx context.Context, tgt *sqldb.Table) (string, error) {
