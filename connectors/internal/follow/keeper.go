@@ -41,7 +41,8 @@ func (e keeper) changeShape(ctx context.Context) error {
 	extra := slices.DeleteFunc([]string{tables.DeletedAt, tables.ValidFrom, tables.ValidTo}, func(name string) bool {
 		return !has(name) || e.sampleHas(name) || slices.Contains(s.Todo.Drop, name)
 	})
-	lacks := func(name string) bool { return e.sampleHas(name) && !has(name) && e.copy.HasRows && !e.f.Schemaless }
+	listsColumns := !e.f.Schemaless || e.copy.Own // a user's index need not map the fields of its documents
+	lacks := func(name string) bool { return e.sampleHas(name) && !has(name) && e.copy.HasRows && listsColumns }
 	if len(extra) == 0 && !(e.f.Shape == tables.History && lacks(tables.ValidTo)) && !(e.Stream && lacks(e.f.Shard)) {
 		return nil
 	}
