@@ -343,7 +343,8 @@ $(TOOLS)/protoc-gen-go: go.mod
 # Linters take minutes to build, so they are kept beside the servers' downloads, for all clones of this machine.
 KEPT = $(or $(MILLRACE_SERVERS),$(HOME)/.cache/millrace/servers)/download/tools-$(shell (go env GOVERSION; cat internal/dev/tools/go.sum) | cksum | cut -d ' ' -f 1)
 $(TOOLS)/%: internal/dev/tools/go.mod
-	[ -x $(KEPT)/$* ] || (cd internal/dev/tools && go build -o $(KEPT)/$* "$$(go list -f '{{.ImportPath}}' tool | grep '/$*$$')")
+	[ -x $(KEPT)/$* ] || (cd internal/dev/tools && tool=$$(go list -f '{{.ImportPath}}' tool | grep '/$*$$') && \
+	  go build -o $(KEPT)/$* "$$tool")
 	mkdir -p $(TOOLS) && cp $(KEPT)/$* $@
 
 .PHONY: generate
