@@ -9,13 +9,13 @@ import (
 	"strings"
 )
 
-// Address is the URL of a pipeline's source or target. Its parts are decoded, and may contain references
-// to secrets, such as ${env:NAME}.
+// Address is the URL of a pipeline's source or target. Its parts are decoded, and may contain
+// references to secrets, such as ${env:NAME}.
 type Address struct {
 	Scheme         Scheme
 	User, Password string
-	// Host has no brackets, and Port is empty if the URL has none. For several hosts, Host is their list
-	// as it was written, with ports. A Host that begins with a slash is a socket.
+	// Host has no brackets, and Port is empty if the URL has none. For several hosts, Host is their
+	// list as it was written, with ports. A Host that begins with a slash is a socket.
 	Host, Port string
 	// Path has no leading slash.
 	Path   string

@@ -12,19 +12,20 @@ import (
 // Endpoint makes a connector a source or target of pipelines. It turns a URL into the connector's
 // config, and says what the connector can do. Its functions do no I/O.
 //
-// It is not a part of Plugin, because commands need it without the program that may have the connector.
-// A class can have several endpoints, which must agree in all capabilities.
+// It is not a part of Plugin, because commands need it without the program that may have the
+// connector. A class can have several endpoints, which must agree in all capabilities.
 type Endpoint struct {
 	// Class is the connector's class.
 	Class string
-	// System names the kind of server if it can be both source and target, so that a pipeline notices
-	// a target that is its own source.
+	// System names the kind of server if it can be both source and target, so that a pipeline
+	// notices a target that is its own source.
 	System string
 	// Schemes are the URL schemes. One source and one target can have the same.
 	Schemes []Scheme
 	// Aliases gives the scheme for other clients' spellings, such as postgresql+psycopg2.
 	Aliases map[string]string
-	// Example is a URL, and Help a sentence about its special parts. Both are for help texts and forms.
+	// Example is a URL, and Help a sentence about its special parts. Both are for help texts and
+	// forms.
 	Example, Help string
 	// WholeURL makes forms ask for a URL instead of host, login and database.
 	WholeURL bool
@@ -40,18 +41,23 @@ type Endpoint struct {
 	// Normalize rewrites what other clients write differently, before Params apply. config has the
 	// user's keys, and is read only. The findings become warnings of the plan. Optional.
 	Normalize func(a *Address, config map[string]string) ([]Finding, error)
-	// Params are the known parameters. Any other name with a dot sets the config key with that name.
+	// Params are the known parameters. Any other name with a dot sets the config key with that
+	// name.
 	Params []Param
 	// OtherParams, if set, keeps the unknown parameters in the URL for the driver.
 	OtherParams OtherParams
 
-	// Managed are the keys that users cannot set, each with the pipeline's field to use instead, or "".
+	// Managed are the keys that users cannot set, each with the pipeline's field to use instead, or
+	// "".
 	Managed map[string]string
-	// URLKeys are the keys that users know only as parts of the URL. The plan leaves out their names.
+	// URLKeys are the keys that users know only as parts of the URL. The plan leaves out their
+	// names.
 	URLKeys []string
-	// RecordKeys are the prefixes of the connector's keys that need one message with a key for each row.
+	// RecordKeys are the prefixes of the connector's keys that need one message with a key for each
+	// row.
 	RecordKeys []string
-	// RowEffects completes the spec of a connector in another program, whose keys arrive without effects.
+	// RowEffects completes the spec of a connector in another program, whose keys arrive without
+	// effects.
 	RowEffects []configdef.RowEffects
 
 	// Exactly one of Source and Target is set.
@@ -71,9 +77,11 @@ type Scheme struct {
 
 // Param describes URL parameters. It has either Key, or Keep and Ignored, of which one is enough.
 type Param struct {
-	// Names are separated by spaces, and their case does not matter. A name that ends in a dot is a prefix.
+	// Names are separated by spaces, and their case does not matter. A name that ends in a dot is a
+	// prefix.
 	Names string
-	// Key is the config key that the parameter sets. For a prefix, the parameter's name is appended to it.
+	// Key is the config key that the parameter sets. For a prefix, the parameter's name is appended
+	// to it.
 	Key string
 	// Keep leaves the parameter in Address.Params.
 	Keep bool
@@ -94,8 +102,9 @@ const (
 
 // SourceEndpoint is the part of an Endpoint that only sources have.
 type SourceEndpoint struct {
-	// Config returns the connector's keys. Empty values are left out, and the user's keys override them.
-	// For the same request it must always return the same, or an upgrade reloads users' pipelines.
+	// Config returns the connector's keys. Empty values are left out, and the user's keys override
+	// them. For the same request it must always return the same, or an upgrade reloads users'
+	// pipelines.
 	Config func(r SourceRequest) map[string]string
 	// HomeSchema is the schema whose tables keep their plain names. Empty means the URL's database.
 	HomeSchema string
@@ -105,8 +114,8 @@ type SourceEndpoint struct {
 	ZeroDates bool
 	// ReadsLater reports whether a change can carry a later version of its row. Optional.
 	ReadsLater func(config map[string]string) bool
-	// ObjectKeys identify the objects that the source keeps on its server, such as a replication slot.
-	// A new connector with the same values takes them over.
+	// ObjectKeys identify the objects that the source keeps on its server, such as a replication
+	// slot. A new connector with the same values takes them over.
 	ObjectKeys []string
 }
 
@@ -115,11 +124,13 @@ type SourceRequest struct {
 	*Address
 	// Name begins the topics of the source's tables, which are name.schema.table.
 	Name string
-	// Database is a regular expression for the URL's path. Tables and Exclude are regular expressions
-	// on schema.table. All can be items of a list, and Database and Tables are empty for all.
+	// Database is a regular expression for the URL's path. Tables and Exclude are regular
+	// expressions on schema.table. All can be items of a list, and Database and Tables are empty
+	// for all.
 	Database, Tables, Exclude string
 	ShardColumn               string
-	// ObjectName is for objects on the server. It stays the same when the pipeline is created again.
+	// ObjectName is for objects on the server. It stays the same when the pipeline is created
+	// again.
 	ObjectName string
 	// Exact means that all targets have TargetEndpoint.Exact, and get the rows unchanged.
 	Exact bool
@@ -137,22 +148,23 @@ type TargetEndpoint struct {
 	Log bool
 	// Transactions means that readers see only whole transactions of a source.
 	Transactions bool
-	// Exact means that a mirror can run a cascade, delete one of several equal rows, and keep a value
-	// that an update omits.
+	// Exact means that a mirror can run a cascade, delete one of several equal rows, and keep a
+	// value that an update omits.
 	Exact bool
 
-	// Qualified is the format of names for tables outside the source's home schema, with ${database} and
-	// ${table}. With AlwaysQualified it applies to all tables.
+	// Qualified is the format of names for tables outside the source's home schema, with
+	// ${database} and ${table}. With AlwaysQualified it applies to all tables.
 	Qualified       string
 	AlwaysQualified bool
-	// Schemas means that a dot in a name separates a schema. With NestedSchemas, that can contain dots.
+	// Schemas means that a dot in a name separates a schema. With NestedSchemas, that can contain
+	// dots.
 	Schemas, NestedSchemas bool
 	// DefaultSchema is for routes that name no schema. Empty leaves the choice to the target.
 	DefaultSchema string
 	// PathPrefix means that the URL's path begins each name.
 	PathPrefix bool
-	// Locate returns a text that identifies a table among all with the URL's server and path. config has
-	// only the user's keys. Optional: the name does.
+	// Locate returns a text that identifies a table among all with the URL's server and path.
+	// config has only the user's keys. Optional: the name does.
 	Locate func(a *Address, config map[string]string, name string) string
 }
 
@@ -164,7 +176,8 @@ type TargetRequest struct {
 	// Schema is already a part of these names.
 	Schema             string
 	Shape, ShardColumn string
-	// Drop asks to drop what the source drops. Replace allows a load into a table with foreign rows.
+	// Drop asks to drop what the source drops. Replace allows a load into a table with foreign
+	// rows.
 	Drop, Replace bool
 }
 
@@ -173,8 +186,8 @@ var endpoints struct {
 	list []*Endpoint
 }
 
-// RegisterEndpoint adds an endpoint to the binary. It is called from init, and panics if the endpoint is
-// incomplete or one of its schemes is taken.
+// RegisterEndpoint adds an endpoint to the binary. It is called from init, and panics if the
+// endpoint is incomplete or one of its schemes is taken.
 func RegisterEndpoint(e Endpoint) {
 	if e.Class == "" || len(e.Schemes) == 0 || (e.Source == nil) == (e.Target == nil) {
 		panic(fmt.Sprintf("connectors: endpoint %q needs a class, a scheme, and either Source or Target", e.Class))

@@ -38,8 +38,8 @@ func From(values ...string) Harmless {
 	}
 }
 
-// Declare returns a copy of the spec in which the keys have the effects. It skips names that the spec
-// lacks, so that several specs can share one list. A later list overrides an earlier one.
+// Declare returns a copy of the spec in which the keys have the effects. It skips names that the
+// spec lacks, so that several specs can share one list. A later list overrides an earlier one.
 func (s *Spec) Declare(lists ...RowEffects) *Spec {
 	out := s.With()
 	for _, list := range lists {
@@ -55,7 +55,8 @@ func (s *Spec) Declare(lists ...RowEffects) *Spec {
 	return out
 }
 
-// ChangesRows reports whether rows that were copied with one config are incomplete or wrong for another.
+// ChangesRows reports whether rows that were copied with one config are incomplete or wrong for
+// another.
 func (s *Spec) ChangesRows(before, after map[string]string) bool {
 	before, _ = s.byTheirNames(before)
 	after, _ = s.byTheirNames(after)
@@ -75,8 +76,8 @@ func (s *Spec) ChangesRows(before, after map[string]string) bool {
 	return false
 }
 
-// Undeclared returns the names of the keys that do not say whether they change the rows. An alias has
-// the effect of its key.
+// Undeclared returns the names of the keys that do not say whether they change the rows. An alias
+// has the effect of its key.
 func (s *Spec) Undeclared() (names []string) {
 	for _, k := range s.keys {
 		if k.Rows == RowsUndeclared && k.AliasOf == "" {

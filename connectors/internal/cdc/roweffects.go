@@ -2,8 +2,8 @@ package cdc
 
 import "github.com/millrace/millrace/connectors/configdef"
 
-// RowEffects declares which of the keys that sources share invalidate copied rows. The lists of tables
-// do not, because a source loads a table that they add.
+// RowEffects declares which of the keys that sources share invalidate copied rows. The lists of
+// tables do not, because a source loads a table that they add.
 var RowEffects = configdef.RowEffects{
 	Change: []string{
 		KeyHost, "database.port", KeyPrefix, KeyColInclude, KeyColExclude, KeyOverrides,

@@ -6,7 +6,8 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
-// AllSettings declares the settings of all built-in converters under their full names, with their effects on rows.
+// AllSettings declares the settings of all built-in converters under their full names, with their
+// effects on rows.
 var AllSettings = sync.OnceValue(func() *configdef.Spec {
 	var keys []configdef.Key
 	all := options("", canalKeys(), plainKeys()).With(registrySpecOf(JSONSchema)).Declare(rowEffects)
