@@ -119,7 +119,7 @@ type SourceEndpoint struct {
 	ObjectKeys []string
 }
 
-// SourceRequest is what a pipeline asks of a source.
+// SourceRequest has a pipeline's settings for a source.
 type SourceRequest struct {
 	*Address
 	// Name begins the topics of the source's tables, which are name.schema.table.
@@ -168,7 +168,7 @@ type TargetEndpoint struct {
 	Locate func(a *Address, config map[string]string, name string) string
 }
 
-// TargetRequest is what a pipeline asks of a target.
+// TargetRequest has a pipeline's settings for a target.
 type TargetRequest struct {
 	*Address
 	// Routes has a line EXPRESSION => FORMAT for particular topics. Format names all other tables.

@@ -37,7 +37,7 @@ type Plugin struct {
 	// Spec declares the connector's own config keys.
 	Spec *configdef.Spec
 	// KeyConverter and ValueConverter are what key.converter and value.converter are when neither the config nor the
-	// worker says: names that internal/format/convert knows ("canal-json", "json", "string", "bytes"). Empty: the worker's.
+	// worker says: names in internal/format/convert ("canal-json", "json", "string", "bytes"). Empty: the worker's.
 	KeyConverter   string
 	ValueConverter string
 	// JSONConverter is the converter that Kafka Connect's class JsonConverter stands for; empty: json.

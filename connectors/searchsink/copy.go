@@ -13,7 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 )
 
-// design is what an index has besides documents. Numbers stay text, so that none is rounded.
+// design is an index's settings and mappings. Numbers stay text, so that none is rounded.
 type design struct {
 	Aliases  map[string]map[string]json.RawMessage
 	Mappings map[string]json.RawMessage

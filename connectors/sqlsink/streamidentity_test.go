@@ -101,7 +101,8 @@ func TestViewsSurviveNewType(t *testing.T) {
 	f.want(`SELECT * FROM "my $$ view"`, "1099511627776:6 1:5")
 	f.want("SELECT relowner::regrole::text, reloptions::text FROM pg_class WHERE relname IN ('my $$ view', 'total_by_id')",
 		analyst+": "+analyst+":{security_barrier=true}")
-	f.want(fmt.Sprintf(`SELECT id, col_description('"my $$ view"'::regclass, 2), has_table_privilege('%s', 'total', 'SELECT'),
+	f.want(fmt.Sprintf(`SELECT id, col_description('"my $$ view"'::regclass, 2),
+		has_table_privilege('%s', 'total', 'SELECT'),
 		has_column_privilege('%[1]s', '"my $$ view"', 'v', 'SELECT') FROM total`, reader), "1:100%:false:true")
 
 	// A column whose values do not convert keeps its views too.

@@ -23,7 +23,7 @@ type address struct {
 	endpoint *connectors.Endpoint
 	// tunnel is the SSH server that resolves the host, if there is one.
 	tunnel string
-	// remarks are what the plan says about the URL's parameters.
+	// remarks are the plan's findings about the URL's parameters.
 	remarks []remark
 }
 

@@ -36,7 +36,7 @@ func Systems() *api.PipelineSystems {
 	return out
 }
 
-// limits counts what an endpoint cannot do. Forms preselect the system with the fewest.
+// limits counts the features that an endpoint lacks. Forms preselect the system with the fewest.
 func limits(e *connectors.Endpoint) (n int) {
 	lacks := []bool{e.WholeURL, e.Source != nil && e.Source.Documents}
 	if t := e.Target; t != nil {

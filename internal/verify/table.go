@@ -127,7 +127,7 @@ func (p Place) missing() error {
 	}
 }
 
-// describeCopy reads what the copy is made of. Only a Reader also describes the table.
+// describeCopy reads the copy's columns. Only a Reader also describes the table.
 func (c *Comparison) describeCopy(ctx context.Context) ([]*column, *contract.Table, error) {
 	p := c.o.Copy
 	if p.Reader != nil {

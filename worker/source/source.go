@@ -27,7 +27,8 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// Encoder turns keys and values into the bytes of messages; internal/format/convert has them. They append to dst and report false for null.
+// Encoder turns keys and values into the bytes of messages.
+// internal/format/convert has them. They append to dst and report false for null.
 type Encoder interface {
 	Key(dst []byte, topic string, key any) ([]byte, bool, error)
 	Value(dst []byte, topic string, value any) ([]byte, bool, error)

@@ -122,7 +122,7 @@ func Ignored(reasons map[string]string) []configdef.Key {
 		out = append(out, configdef.Key{
 			Name: name, Type: configdef.String, Prefix: family, NoDefault: !family, Hidden: true, Importance: configdef.Low,
 			Group: GroupIgnored, Rows: configdef.RowsStay,
-			Doc:   "Accepted without effect: " + reasons[name] + ".",
+			Doc: "Accepted without effect: " + reasons[name] + ".",
 		})
 	}
 	return out

@@ -49,7 +49,7 @@ type Mover interface {
 	MoveRows(ctx context.Context, from, to string) error
 }
 
-// Side says what the side table of a reload holds. Its values are stored.
+// Side is the content of a reload's side table. Its values are stored.
 type Side string
 
 const (

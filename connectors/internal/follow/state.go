@@ -131,7 +131,7 @@ func (s *State) Differ(why string) {
 	s.setFlaw(s.Name, "", "may differ from its source, because "+why)
 }
 
-// setFlaw takes the end of the sentence "the copy of table t …", and what must precede the reload.
+// setFlaw takes the end of the sentence "the copy of table t …", and a fix that precedes the reload.
 func (s *State) setFlaw(table, fix, text string) {
 	s.Flaw, s.Heals = &connectors.Finding{
 		Code: connectors.CodeCopyDiffers, Table: table, Message: "The copy of table " + table + " " + text,

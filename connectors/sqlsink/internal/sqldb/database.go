@@ -18,7 +18,7 @@ type Connector interface {
 	Shown() string
 }
 
-// Settings are what the keys say beside connection.url.
+// Settings are the connection keys other than connection.url.
 type Settings struct {
 	User, Password                  string
 	SSLMode, SSLCA, SSLCert, SSLKey string
@@ -35,7 +35,7 @@ type Database interface {
 	// as they are then. An offset that was stored under an epoch below void counts no more: -1.
 	Claim(ctx context.Context, o Claim) (next int64, epoch uint64, err error)
 	Begin(ctx context.Context) (Transaction, error)
-	// BeginSlice begins a transaction that runs beside others of the task, and sees what they commit meanwhile.
+	// BeginSlice begins a transaction that runs beside others of the task, and sees their commits.
 	BeginSlice(ctx context.Context) (Transaction, error)
 	// ForStream returns the database that replaces this one for a stream. Its sessions skip foreign
 	// keys if they may, and wait for slow statements.
@@ -63,7 +63,7 @@ type Catalog interface {
 	Indexed(ctx context.Context, table, column string) (bool, error)
 	// Parents returns the tables whose deletes the server carries on to other rows, as by ON DELETE CASCADE.
 	Parents(ctx context.Context) ([]string, error)
-	// Ties returns what makes the changes of one row matter to other rows, such as a trigger; empty: nothing.
+	// Ties names an object through which one row's changes affect other rows, such as a trigger. It may be empty.
 	Ties(ctx context.Context, table string) (string, error)
 	// Triggers returns the name of each trigger that runs for a stream's rows, and its fix.
 	Triggers(ctx context.Context, table string) ([][]string, error)
@@ -73,7 +73,7 @@ type Catalog interface {
 	TableNames(ctx context.Context) ([][]string, error)
 	// FoldsNames reports whether the server ignores the case of tables' names.
 	FoldsNames(ctx context.Context) bool
-	// Privileges returns what the user lacks for a table. With own, it is one of the sink's own tables.
+	// Privileges returns the missing privileges on a table. With own, it is one of the sink's own tables.
 	Privileges(ctx context.Context, table string, own bool) ([]Privilege, error)
 }
 
@@ -87,7 +87,7 @@ type Privilege struct {
 // Definer runs DDL. An open transaction can continue after the server's error, and includes the
 // change unless the dialect commits at DDL.
 type Definer interface {
-	// Define runs a statement that only adds. That somebody else was faster is no error.
+	// Define runs a statement that only adds. It succeeds if another session has added the object.
 	Define(ctx context.Context, statement string) error
 	// Widen is Define for a statement that changes a column's type. It keeps the column's views.
 	Widen(ctx context.Context, table, column, statement string) error

@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// Dialect is what a kind of database says differently. It does no I/O and is shared.
+// Dialect writes the SQL of one kind of database. It does no I/O and is shared.
 type Dialect interface {
 	// Parse makes the settings of a connection from connection.url and the keys beside it.
 	Parse(u *url.URL, k Settings) (Connector, error)
@@ -93,10 +93,10 @@ type Mapping struct {
 
 // Syntax writes the statements and expressions that differ between dialects.
 type Syntax interface {
-	// AtOnce is the largest number of rows for one apply; batch is what batch.size says.
+	// AtOnce is the largest number of rows for one apply; batch is the value of batch.size.
 	AtOnce(batch int) int
 	CreateTable(name string, columns []string, key []string) string
-	// AddColumn adds a column. filled is what rows get that are there, or come without it; nil: null.
+	// AddColumn adds a column. filled is its default, also for existing rows; nil means null.
 	AddColumn(table, column, typ string, filled *string) string
 	// WidenColumn returns "" if the statement would lose an attribute of the column.
 	WidenColumn(table string, c *Column, typ string) string

@@ -35,12 +35,12 @@ const (
 	LockTimeout
 )
 
-// Verdict is what an error of the server's means for the sink.
+// Verdict classifies an error of the server.
 type Verdict uint8
 
 // The verdicts.
 const (
-	// Lasting: somebody has to act.
+	// Lasting: a person has to act.
 	Lasting Verdict = iota
 	// Passing: it may go away by itself; connections that are lost are of this kind.
 	Passing

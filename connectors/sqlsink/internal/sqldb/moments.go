@@ -159,7 +159,7 @@ func AppendInstant(dst []byte, us int64) []byte {
 	return append(t.AppendFormat(dst, "-01-02 15:04:05.999999+00"), " BC"...)
 }
 
-// ErrZeroDate is what becomes of MySQL's zero dates.
+// ErrZeroDate rejects MySQL's zero dates.
 var ErrZeroDate = errors.New("PostgreSQL does not support dates whose year, month or day is zero: set zero.dates=null, or make the column text")
 
 // AppendFloat writes a float in its shortest exact form.

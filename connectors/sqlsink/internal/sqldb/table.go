@@ -45,7 +45,7 @@ type Column struct {
 	Rounds bool
 }
 
-// Same compares what the server says.
+// Same compares the catalog's descriptions.
 func (c Column) Same(o Column) bool {
 	return c.Name == o.Name && c.Text == o.Text && c.Key == o.Key && c.Loose == o.Loose && c.Special == o.Special &&
 		c.Generated == o.Generated &&
@@ -73,7 +73,7 @@ type Table struct {
 	Tombstone *Owned
 }
 
-// Guesses are what the sink has learnt of the faster ways into a table.
+// Guesses record which of the faster write methods have worked for a table.
 type Guesses struct {
 	Fresh, Binary, Apart Guess
 	Loading              Loading
@@ -111,7 +111,7 @@ func (g *Guess) Wrong() {
 	g.Wait = g.Step
 }
 
-// Loading is what the sink remembers of LOAD DATA into a table.
+// Loading records how LOAD DATA has worked for a table.
 type Loading struct {
 	// Insert and Replace say when to try again after the table or its rows did not suit.
 	Insert, Replace Guess
@@ -125,7 +125,7 @@ type Owned struct{ Of, Table *record.Table }
 // Shape is a source's table as it fits a target: which values go where.
 type Shape struct {
 	src *record.Table
-	// Fields are what is written; Keys the fields of the primary key, which are among them.
+	// Fields are the written columns. Keys are those of the primary key among them.
 	Fields, Keys []Field
 	// Checked are the fields whose columns could change a value without an error.
 	Checked []Field

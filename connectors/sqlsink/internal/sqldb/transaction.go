@@ -80,7 +80,7 @@ type Claim struct {
 	Next int64
 }
 
-// Action is what is done to the rows of a table.
+// Action is the kind of statement that writes rows.
 type Action uint8
 
 // The actions.
