@@ -46,6 +46,8 @@ type lifeScenario struct {
 	past []int
 	// pastOf is the suffix of their source table, if that is a dropped shard.
 	pastOf string
+	// pastIn is the suffix of the copy that must have them, if their table has got that name.
+	pastIn string
 	// removed is a column whose values must leave the target.
 	removed string
 }
@@ -75,6 +77,10 @@ var (
 	otherKey    = statements{
 		"ALTER TABLE {t} DROP CONSTRAINT {t}_pkey, ADD PRIMARY KEY (n)",
 		"ALTER TABLE {t} DROP PRIMARY KEY, ADD PRIMARY KEY (n)",
+	}
+	swapNames = statements{
+		"ALTER TABLE {t} RENAME TO {t}_x; ALTER TABLE {t}_b RENAME TO {t}; ALTER TABLE {t}_x RENAME TO {t}_b",
+		"RENAME TABLE {t} TO {t}_x, {t}_b TO {t}, {t}_x TO {t}_b",
 	}
 	truncate = statements{"TRUNCATE TABLE {t}; INSERT INTO {t}" + otherRows}
 	recreate = statements{"DROP TABLE {t}; " + createTable + "; INSERT INTO {t}" + otherRows}
@@ -107,10 +113,7 @@ var lifePipelines = []lifePipeline{
 		{name: "rename-table", change: statements{"ALTER TABLE {t} RENAME TO {t}_now"}, renamed: "_now"},
 		{name: "truncate", change: truncate},
 		{name: "reload", act: (*lifeRun).reloadTable},
-		{name: "swap", sources: []string{"", "_b"}, change: statements{
-			"ALTER TABLE {t} RENAME TO {t}_x; ALTER TABLE {t}_b RENAME TO {t}; ALTER TABLE {t}_x RENAME TO {t}_b",
-			"RENAME TABLE {t} TO {t}_x, {t}_b TO {t}, {t}_x TO {t}_b",
-		}},
+		{name: "swap", sources: []string{"", "_b"}, change: swapNames},
 		{name: "replace-table", sources: []string{"", "_next"}, vacated: true, change: statements{
 			"ALTER TABLE {t} RENAME TO {t}_former; ALTER TABLE {t}_next RENAME TO {t}",
 			"RENAME TABLE {t} TO {t}_former, {t}_next TO {t}",
@@ -130,6 +133,9 @@ var lifePipelines = []lifePipeline{
 		{name: "history-other-key", change: otherKey, past: []int{1, 4}},
 		{name: "history-truncate", change: truncate, past: []int{1, 4, 20}},
 		{name: "history-recreate", change: recreate, past: []int{1, 4, 20}},
+	}},
+	{name: "dropping", usual: "mariadb clickhouse", before: droppingHistory, scenarios: []lifeScenario{
+		{name: "history-swap", sources: []string{"", "_b"}, change: swapNames, past: []int{1, 4}, pastIn: "_b"},
 	}},
 	{name: "soft-delete", before: shape("soft-delete"), scenarios: []lifeScenario{
 		{name: "soft-delete-other-key", change: otherKey, past: []int{4}},
@@ -165,6 +171,12 @@ func changeOfShape(from, to, usual string, past ...int) lifePipeline {
 	return lifePipeline{
 		name: name, usual: usual, before: shape(from), after: shape(to),
 		scenarios: []lifeScenario{{name: name, past: past}},
+	}
+}
+
+func droppingHistory(spec *api.PipelineSpec, _ string) {
+	for i := range spec.Targets {
+		spec.Targets[i].Shape, spec.Targets[i].OnDrop = "history", "drop"
 	}
 }
 

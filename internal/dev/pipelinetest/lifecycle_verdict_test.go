@@ -113,7 +113,7 @@ func judgeOldValues(c *lifeCase, copies map[string]content) error {
 	var labels []string
 	for name, copied := range copies {
 		stem, _, aside := strings.Cut(name, "__old_") // A long stem is shortened.
-		if name != c.table() && (!aside || !strings.HasPrefix(c.table(), stem)) {
+		if name != c.table()+c.pastIn && (!aside || c.pastIn != "" || !strings.HasPrefix(c.table(), stem)) {
 			continue
 		}
 		labels = append(labels, valuesOf(copied.rows, "label")...)

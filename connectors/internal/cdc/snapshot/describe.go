@@ -121,17 +121,21 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	}
 }
 
-// claimName returns the entry of a table, under the table's present name. Sinks first drop another table of that
-// name. cause is set if the table must be reloaded.
+// claimName returns the entry of a table, under the table's present name. Another table of that name loses it. cause
+// is set if the table must be reloaded.
 func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause string) {
 	a := n.announcer
 	e, holder := a.told.byHandle[d.Handle], a.told.byName[id.String()]
 	if e != nil && e == holder {
 		return e, ""
 	}
+	followsRenames := a.Options.Shape.Stream && a.Options.Extension.Shard == ""
 	if holder != nil {
-		n.dropEntry(holder, "")
-		cause = "was replaced by another table"
+		if cause = "was replaced by another table"; followsRenames {
+			n.displace(holder)
+		} else {
+			n.dropEntry(holder, "")
+		}
 	}
 	switch {
 	case e == nil:
@@ -143,7 +147,7 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 		}
 	case e.Name == "":
 		cause = "was renamed"
-	case a.Options.Shape.Stream && a.Options.Extension.Shard == "":
+	case followsRenames:
 		cause = "was renamed from " + e.table()
 		n.releaseName(e)
 	default: // two topics have no common order, and the rows of a shard contain its name
@@ -168,6 +172,15 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	if n.clearStale(name); n.Reading(id) { // another table may get the name
 		n.Anew(id)
 	}
+}
+
+// displace takes an entry's name without an event. The table may have a new name that is not known yet, as in a swap.
+// It keeps its ID, so sinks set its rows aside, and find them again under that name.
+func (n *Snapshot[K, P, T]) displace(e *entry) {
+	n.releaseName(e)
+	e.Former = new(*e)
+	e.Schema, e.Name, e.Layout, e.Cascades = "", "", "", nil
+	n.announcer.told.changed(e)
 }
 
 // dropEntry tells the sinks that a table is gone, and leaves an entry without a name. cause is set only if its rows

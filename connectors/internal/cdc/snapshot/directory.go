@@ -23,7 +23,7 @@ import (
 type entry struct {
 	// Handle is Description.Handle.
 	Handle string `json:"handle"`
-	// Schema and Name are empty if another table has taken the name, and the sinks have dropped this one.
+	// Schema and Name are empty if another table has taken the name.
 	Schema     string                     `json:"schema"`
 	Name       string                     `json:"name"`
 	Definition connectors.TableDefinition `json:"definition"`
