@@ -111,7 +111,7 @@ func parseSettings(text string) (url.Values, error) {
 func (c *client) close() { c.http.CloseIdleConnections() }
 
 func (c *client) query(ctx context.Context, q string) ([][]string, error) {
-	read := strings.HasPrefix(q, "SELECT")
+	read := strings.HasPrefix(q, "SELECT") || strings.HasPrefix(q, "DESCRIBE")
 	if read {
 		q += " FORMAT JSONCompact"
 	}

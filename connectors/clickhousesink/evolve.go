@@ -62,7 +62,7 @@ func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error
 		case tables.Add:
 			err = t.addColumn(ctx, tgt, s.Column, s.Type)
 		case tables.Widen:
-			err = t.alter(ctx, tgt, "MODIFY COLUMN", planned[s.At], s.Type)
+			err = t.widen(ctx, tgt, planned[s.At], s.Type)
 		default:
 		}
 		if err == nil {
@@ -129,6 +129,10 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 	return err
 }
 
+func (t *task) widen(ctx context.Context, tgt *target, column, typ string) error {
+	return t.watchTypes(ctx, tgt.name, func() error { return t.alter(ctx, tgt, "MODIFY COLUMN", column, typ) })
+}
+
 // alter changes a column, and reads the table again.
 func (t *task) alter(ctx context.Context, tgt *target, verb, column, typ string) error {
 	if _, err := t.server.query(ctx, "ALTER TABLE "+quote(tgt.name)+" "+verb+" "+quote(column)+" "+typ); err != nil {
@@ -159,7 +163,7 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 		case wide == "" || attempt > 3*len(row):
 			return nil, tables.Changed(tgt.name, to.name, to.text, lost)
 		default:
-			err = t.alter(ctx, tgt, "MODIFY COLUMN", to.name, wide)
+			err = t.widen(ctx, tgt, to.name, wide)
 		}
 		if err != nil {
 			return nil, tables.OfTable(tgt.name, err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
@@ -140,6 +141,24 @@ func TestRebuildKeepsIdentity(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The server casts values to the types that a view had at its creation.
+func TestViewWithOldTypes(t *testing.T) {
+	b := newBench(t, false)
+	b.add(shop("t", "id int", "val int", "x int"), 1, 10, 0)
+	b.sql("CREATE VIEW keys AS SELECT id AS number FROM t FINAL")
+	b.sql("CREATE VIEW top AS SELECT max(val) FROM t FINAL")
+	b.sql("CREATE VIEW others AS SELECT x FROM t FINAL")
+	b.convert(follow.Conversion{Table: shop("t", "id bigint", "val int", "x int"), Columns: []int{0}})
+	b.expectFindings(connectors.CodeViewDetached)
+	b.add(shop("t", "id bigint", "val bigint", "x int"), 1<<40, 1<<41, 0)
+	b.expectFindings(connectors.CodeViewDetached, connectors.CodeViewDetached)
+	b.sql("DROP VIEW top")
+	time.Sleep(time.Second) // the server notes the time of a definition in seconds
+	b.sql("CREATE OR REPLACE VIEW keys AS SELECT id AS number FROM t FINAL")
+	b.expectFindings()
+	b.expect("SELECT toString(max(number)) FROM keys", "1099511627776")
 }
 
 // A view gets the rows of the table that has the name in its query. A finding shows if none has.

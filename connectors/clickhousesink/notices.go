@@ -43,18 +43,18 @@ func (t *task) checkNotices(ctx context.Context) {
 			continue
 		}
 		t.tc.SetFindings(name)
-		stored := t.tc.Notes != nil && strings.HasPrefix(name, noteView)
+		stored := t.storesViews() && strings.HasPrefix(name, viewNotes)
 		if !stored || t.tc.Notes.Save(ctx, connectors.Note{Name: name}) == nil {
 			delete(t.notices.open, name)
 		}
 	}
 }
 
-// noteView begins the names of the notes that hold a view.
-const noteView = "view/"
+// viewNotes begins the names of the notes that hold a view.
+const viewNotes = "view/"
 
-// view is a materialized view that may have lost its table. The server does not show that
-// afterwards, so the sink stores it as a note.
+// view is a materialized view that may have lost its table, or any view with outdated types. The
+// server does not show that afterwards, so the sink stores it as a note.
 type view struct {
 	Database string `json:"database"`
 	Name     string `json:"name"`
@@ -64,6 +64,8 @@ type view struct {
 	// not empty, but gives it no rows.
 	Table string `json:"table"`
 	Stuck string `json:"stuck,omitempty"`
+	// OldTypes means that the view still reads the table, but with the types before a change.
+	OldTypes bool `json:"old_types,omitempty"`
 }
 
 const fromViews = " FROM system.tables ARRAY JOIN dependencies_database AS d, dependencies_table AS v " +
@@ -84,9 +86,23 @@ func (v view) changedSQL() string {
 		literal(v.Database) + " AND name=" + literal(v.Name)
 }
 
-func (v view) note() string { return noteView + v.Database + "." + v.Name }
+func (v view) note() string {
+	if v.OldTypes {
+		return viewNotes + "types/" + v.Database + "." + v.Name
+	}
+	return viewNotes + v.Database + "." + v.Name
+}
 
 func (t *task) watchView(v view) {
+	if v.OldTypes {
+		t.notices.add(v.note(), fmt.Sprintf("SELECT '' WHERE (%s)=%s", v.changedSQL(), literal(v.Changed)), connectors.Finding{
+			Code: connectors.CodeViewDetached, Table: v.Table,
+			Message: fmt.Sprintf("View %s.%s has the former column types of table %s, so it can return wrong values",
+				v.Database, v.Name, v.Table),
+			Fix: "drop the view, and create it again",
+		})
+		return
+	}
 	lasts := fmt.Sprintf("SELECT '' WHERE (%s)=%s AND (SELECT count()%s AND d=%s AND v=%s AND name!=%s)=0",
 		v.changedSQL(), literal(v.Changed), fromViews, literal(v.Database), literal(v.Name), literal(v.Stuck))
 	t.notices.add(v.note(), lasts, connectors.Finding{
@@ -97,6 +113,20 @@ func (t *task) watchView(v view) {
 	})
 }
 
+// noteView watches a view until a user has changed it, also after a restart.
+func (t *task) noteView(ctx context.Context, v view) error {
+	changed, err := t.server.query(ctx, v.changedSQL())
+	if err != nil || len(changed) == 0 {
+		return fmt.Errorf("cannot read the definition of view %s: %w", v.Name, err)
+	}
+	v.Changed = changed[0][0]
+	if t.watchView(v); !t.storesViews() {
+		return nil
+	}
+	value, _ := json.Marshal(v) // it has only text
+	return t.tc.Notes.Save(ctx, connectors.Note{Name: v.note(), Value: value})
+}
+
 // watchViews runs a rename of a table, and reports the views that it leaves without rows.
 func (t *task) watchViews(ctx context.Context, table, stuck string, rename func() error) error {
 	views, err := t.viewsOf(ctx, table)
@@ -104,32 +134,30 @@ func (t *task) watchViews(ctx context.Context, table, stuck string, rename func(
 		return err
 	}
 	for _, v := range views {
-		changed, err := t.server.query(ctx, v.changedSQL())
-		if err != nil || len(changed) == 0 {
-			return fmt.Errorf("cannot read the definition of view %s: %w", v.Name, err)
-		}
-		v.Changed, v.Stuck = changed[0][0], stuck
-		if t.watchView(v); t.tc.Notes != nil {
-			value, _ := json.Marshal(v) // it has only text
-			if err := t.tc.Notes.Save(ctx, connectors.Note{Name: v.note(), Value: value}); err != nil {
-				return err
-			}
+		v.Stuck = stuck
+		if err := t.noteView(ctx, v); err != nil {
+			return err
 		}
 	}
 	t.notices.checked = time.Time{} // the table may have the name for which a view waits
 	return rename()
 }
 
+// storesViews reports whether the config requires access to the notes.
+func (t *task) storesViews() bool {
+	return t.tc.Notes != nil && (t.follower.Rename || t.follower.Retype)
+}
+
 // loadViews continues to watch the views that earlier tasks have noted. Without access to the
 // notes, it only loses these findings.
 func (t *task) loadViews(ctx context.Context) {
-	if t.tc.Notes == nil || !t.follower.Rename && !t.follower.Retype {
+	if !t.storesViews() {
 		return
 	}
 	notes, _ := t.tc.Notes.Load(ctx) // the follower reports the error
 	for name, value := range notes {
 		var v view
-		if strings.HasPrefix(name, noteView) && json.Unmarshal(value, &v) == nil {
+		if strings.HasPrefix(name, viewNotes) && json.Unmarshal(value, &v) == nil {
 			t.watchView(v)
 		}
 	}

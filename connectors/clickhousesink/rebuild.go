@@ -64,7 +64,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	if change.Lossless && hasRows && (lost || !slices.Equal(oldKey, b.key)) {
 		return true, nil
 	}
-	return lost && hasRows, t.rebuild(ctx, b)
+	return lost && hasRows, t.watchTypes(ctx, table, func() error { return t.rebuild(ctx, b) })
 }
 
 // isChosen reports whether a user may have given a column its type, for dates out of range.
