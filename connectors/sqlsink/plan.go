@@ -181,6 +181,13 @@ func (t *planner) checkExisting(ctx context.Context, tgt *sqldb.Table, src *reco
 		if err := t.schema.checkKeyOf(ctx, tgt, src); err != nil {
 			return connectors.WithCode(err, connectors.CodeTableUnsuitable, "")
 		}
+		for _, to := range tgt.Columns {
+			fills := func(from record.Column) bool { return strings.EqualFold(from.Name, to.Name) }
+			if to.Required && !slices.ContainsFunc(src.Columns, fills) {
+				return connectors.WithCode(fmt.Errorf("table %s requires column %s, which the source lacks: give it a "+
+					"default, or allow NULL", tgt.Name, to.Name), connectors.CodeTableUnsuitable, "")
+			}
+		}
 	} else if t.following.Retype {
 		planned.Key = nil // the sink changes the key
 	}

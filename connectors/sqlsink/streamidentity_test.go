@@ -52,6 +52,12 @@ func streamDesigned(t *testing.T, s server) {
 		t.Fatalf("got %v, want the advice to add an index", err)
 	}
 	f.own("CREATE UNIQUE INDEX designed_by_id ON designed (id)")
+	f.own("ALTER TABLE designed ADD own int NOT NULL")
+	plans, err = (&task{}).PlanTargets(t.Context(), f.config, []connectors.SurveyedTable{{Table: a.Table}})
+	if err != nil || !strings.Contains(fmt.Sprint(plans[0].Findings), "requires column own") {
+		t.Errorf("with a required column, the plan is %+v: %v", plans, err)
+	}
+	f.own("ALTER TABLE designed DROP own")
 	f.load(a, a.insert(1, 1), a.update(1, 1, 1, 2))
 	f.want("SELECT * FROM designed", "1:2")
 	f.want("SELECT COUNT(*) FROM information_schema.key_column_usage WHERE table_name='designed' AND "+

@@ -252,7 +252,8 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{
 			Code:    connectors.CodeTargetHasRows,
 			Message: "These tables exist, and the load replaces their rows: " + enumerate(existing) + ".",
-			Fix:     "To keep them, choose another database or schema, or add routes.",
+			Fix: "To keep them as they are, choose another database or schema, or add routes. Rows of another shape " +
+				"move to a table NAME__old_HASH.",
 		})
 	}
 	return nil

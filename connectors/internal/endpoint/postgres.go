@@ -31,7 +31,8 @@ func Postgres(class string, own ...connectors.Param) connectors.Endpoint {
 		}, connectors.Param{
 			Names: "pgbouncer supa statement_cache_size prepared_statement_cache_size prepareThreshold " +
 				"reWriteBatchedInserts stringtype preferQueryMode defaultRowFetchSize assumeMinServerVersion serverVersion " +
-				"fallback_application_name sslcompression load_balance_hosts loadBalanceHosts uselibpqcompat",
+				"fallback_application_name sslcompression load_balance_hosts loadBalanceHosts uselibpqcompat " +
+				"loggerLevel loggerFile logUnclosedConnections logServerErrorDetail autosave binaryTransfer",
 			Ignored: OtherDriver,
 		}),
 	}

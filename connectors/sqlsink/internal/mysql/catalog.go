@@ -20,7 +20,8 @@ func (m *mysqlDatabase) Columns(ctx context.Context, table string) ([]sqldb.Colu
 		"SELECT column_name, column_type, column_key='PRI', column_comment<>'' OR extra<>'', extra LIKE '% GENERATED%', "+
 			"CONCAT(COALESCE(CONCAT(' COLLATE ',collation_name),''), IF(is_nullable='NO',' NOT NULL',' NULL'), "+
 			"CASE WHEN column_default IS NULL OR VERSION() LIKE '%MariaDB%' AND column_default='NULL' THEN '' WHEN VERSION() LIKE '%MariaDB%' OR data_type='bit' THEN CONCAT(' DEFAULT ',column_default) "+ // MariaDB has it as SQL
-			"ELSE CONCAT(' DEFAULT ',QUOTE(column_default)) END) "+
+			"ELSE CONCAT(' DEFAULT ',QUOTE(column_default)) END), "+
+			"is_nullable='NO' AND column_default IS NULL AND extra='' AND data_type<>'enum' "+
 			"FROM information_schema.columns WHERE table_schema=DATABASE() AND table_name=? ORDER BY ordinal_position",
 		table,
 	)
@@ -31,7 +32,7 @@ func (m *mysqlDatabase) Columns(ctx context.Context, table string) ([]sqldb.Colu
 	var out []sqldb.Column
 	for rows.Next() {
 		var c sqldb.Column
-		if err := rows.Scan(&c.Name, &c.Text, &c.Key, &c.Special, &c.Generated, &c.Attributes); err != nil {
+		if err := rows.Scan(&c.Name, &c.Text, &c.Key, &c.Special, &c.Generated, &c.Attributes, &c.Required); err != nil {
 			return nil, err
 		}
 		out = append(out, c)

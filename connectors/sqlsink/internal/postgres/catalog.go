@@ -22,7 +22,8 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 		CASE WHEN a.attnotnull THEN ' NOT NULL' ELSE '' END,
 		(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
 			ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
-		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion))
+		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion)),
+		a.attnotnull AND NOT a.atthasdef AND a.attidentity = ''
 		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
 		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
 		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, dialect{}.Quote(table))
@@ -31,7 +32,7 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 	}
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (c sqldb.Column, err error) {
 		err = row.Scan(&c.Name, &c.Text, &c.Key, &c.Loose, &c.Generated, &c.Always, &c.Staged,
-			&c.Attributes, &c.Cast, &c.Astray)
+			&c.Attributes, &c.Cast, &c.Astray, &c.Required)
 		return c, err
 	})
 }

@@ -26,6 +26,8 @@ type Column struct {
 	Precision tables.Precision
 	BytesMax  int
 	Key       bool
+	// Required is true if an insert must have a value for the column.
+	Required bool
 	// Loose is true if the primary key is deferrable or not valid yet, so that upserts cannot use it.
 	Loose bool
 	// Special is true if the column has an attribute, such as a comment, that a change of its type loses.
