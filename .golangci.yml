@@ -135,6 +135,8 @@ linters:
       # Files from before the first release, whose move git no longer recognises.
       - path: ^connectors/sqlsink/internal/(mysql/mysql|postgres/(postgres|text))\.go$
         text: .
+      - path: ^internal/format/convert/(canal_fast|fold|unfold)\.go$
+        text: .
       - linters: [lll]
         source: '`[^`]{60,}|"([^"\\]|\\.){60,}"' # a text stays in one piece, so that it can be searched for
       - path: ^main\.go$|/main\.go$|^internal/cli/|^sdk/go/ # the SDK's Main is a function's main

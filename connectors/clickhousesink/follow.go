@@ -139,11 +139,12 @@ func (t *task) DropColumn(ctx context.Context, table, column string) error {
 	if err != nil {
 		return err
 	}
-	statement := "ALTER TABLE " + quote(table)
+	var drops []string
 	for _, x := range b.indexesOn(column) {
-		statement += " DROP INDEX " + x.name + ","
+		drops = append(drops, "DROP INDEX "+x.name)
 	}
-	return t.run(ctx, statement+" DROP COLUMN "+quote(column))
+	drops = append(drops, "DROP COLUMN "+quote(column))
+	return t.run(ctx, "ALTER TABLE "+quote(table)+" "+strings.Join(drops, ", "))
 }
 
 // Sweep implements follow.Target. It inserts a delete for each stale row, one version after the row. Any later record

@@ -95,7 +95,8 @@ func (v view) note() string {
 
 func (t *task) watchView(v view) {
 	if v.OldTypes {
-		t.notices.add(v.note(), fmt.Sprintf("SELECT '' WHERE (%s)=%s", v.changedSQL(), literal(v.Changed)), connectors.Finding{
+		lasts := fmt.Sprintf("SELECT '' WHERE (%s)=%s", v.changedSQL(), literal(v.Changed))
+		t.notices.add(v.note(), lasts, connectors.Finding{
 			Code: connectors.CodeViewDetached, Table: v.Table,
 			Message: fmt.Sprintf("View %s.%s has the former column types of table %s, so it can return wrong values",
 				v.Database, v.Name, v.Table),

@@ -186,12 +186,12 @@ func (t *task) liveRows(tgt *target) string {
 
 // rebuild replaces one of the sink's own tables. It leaves out rows without a value for the key.
 func (t *task) rebuild(ctx context.Context, b *blueprint) error {
-	table, from := b.tgt.name, t.liveRows(b.tgt)
+	table, from := b.tgt.name, []string{t.liveRows(b.tgt)}
 	for _, c := range b.key {
 		if c.value == "" {
-			from += " AND 0"
+			from = append(from, "0")
 		} else if c.changed {
-			from += " AND isNotNull(" + c.value + ")"
+			from = append(from, "isNotNull("+c.value+")")
 		}
 	}
 	if err := t.dropScratch(ctx, table); err != nil {
@@ -206,7 +206,7 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 			return err
 		}
 	}
-	if err := t.copyInto(ctx, next, b, from); err != nil {
+	if err := t.copyInto(ctx, next, b, strings.Join(from, " AND ")); err != nil {
 		return err
 	}
 	return t.swap(ctx, table, next)

@@ -24,7 +24,7 @@ func withMirror(ctx context.Context, config map[string]string, read func(*mirror
 		return fmt.Errorf("only a mongodb-sink with %s=evolve knows the columns of its collections", tables.Evolution)
 	}
 	m := &mirror{}
-	defer m.Close()
+	defer m.Close() //nolint:contextcheck // it must also disconnect after ctx has ended
 	if err := m.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return err
 	}

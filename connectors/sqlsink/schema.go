@@ -147,7 +147,7 @@ func (t *schema) owns(ctx context.Context, name string, src *record.Table) (*rec
 	if tgt.Tombstone == nil || tgt.Tombstone.Of != src {
 		own := *src
 		own.Key, own.MessageKey = src.MessageKey, nil
-		tgt.Tombstone = &sqldb.Owned{src, &own}
+		tgt.Tombstone = &sqldb.Owned{Of: src, Table: &own}
 	}
 	return tgt.Tombstone.Table, nil
 }

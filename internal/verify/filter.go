@@ -17,7 +17,8 @@ func matches(f contract.Filter, value []byte) bool {
 }
 
 // filterSQL returns the place's filters as conditions, each after AND. A scan needs none.
-func (p Place) filterSQL(columns []*column) (conditions string, err error) {
+func (p Place) filterSQL(columns []*column) (string, error) {
+	var conditions strings.Builder
 	for _, f := range p.Filters {
 		c := find(columns, f.Column)
 		if c == nil {
@@ -33,9 +34,9 @@ func (p Place) filterSQL(columns []*column) (conditions string, err error) {
 		default:
 			test = "=" + c.literal(pair{}, *f.Value)
 		}
-		conditions += " AND " + c.quoted + test
+		conditions.WriteString(" AND " + c.quoted + test)
 	}
-	return conditions, nil
+	return conditions.String(), nil
 }
 
 // filtersBy reports whether one of the place's filters reads a column.
