@@ -30,7 +30,8 @@ type task struct {
 	bytes          int // of a text; 0: any
 	limits         []limit
 
-	memory memory
+	memory    memory
+	oldValues *oldValueCheck
 
 	counts map[string]int64 // for status
 	warned map[string]time.Time
@@ -56,6 +57,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if t.expressions, problems = compile(v); len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
+	t.oldValues = newOldValueCheck(tc, v.String(Condition))
 	if namesOne(t.body) {
 		t.digest = digestNever
 	}
@@ -154,6 +156,7 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 			t.counts["too.old"]++
 			continue
 		}
+		t.oldValues.observe(e)
 		seen := marshal(e)
 		wanted, err := t.wanted(ctx, e, seen)
 		it := item{index: i, event: e, stamp: r.TimestampMS, row: row}

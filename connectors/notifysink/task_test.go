@@ -338,3 +338,23 @@ func TestMailCopies(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 }
+
+// Updates without old values can never satisfy a condition on the change, so the status says so.
+func TestConditionWithoutOldValues(t *testing.T) {
+	t.Parallel()
+	url, _ := robot(t, "slack", nil)
+	for condition, want := range map[string]int{`"status" in changed`: 1, `row.status == "changed"`: 0} {
+		var found []connectors.Finding
+		config := configOf("slack", url, map[string]string{Condition: condition, RatePerMin: "0"})
+		k := opened(t, config, func(tc *connectors.TaskContext) {
+			tc.Findings = func(_ string, list []connectors.Finding) { found = list }
+		})
+		before, after := row(1, "5", "new"), row(1, "5", "paid")
+		if put(t, k, changeOf(1, after, after)); len(found) != want {
+			t.Errorf("%s: the findings are %v, want %d", condition, found, want)
+		}
+		if put(t, k, changeOf(2, before, after), changeOf(3, after, after)); len(found) > 0 {
+			t.Errorf("%s: after an update with old values, the findings are %v", condition, found)
+		}
+	}
+}
