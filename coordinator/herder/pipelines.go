@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -171,6 +172,19 @@ func (c pipelineCluster) TopicPrefix() string { return c.h.brokers().Names.Prefi
 
 func (c pipelineCluster) StateTopic(connector string) string {
 	return keyed.Changelog(c.h.brokers().Names.Group(connector, ""))
+}
+
+func (c pipelineCluster) Readers(topic string) (names []string) {
+	isTopic := func(name string) bool { return strings.TrimSpace(name) == topic }
+	c.h.c.View(func(s *state.State) {
+		for _, connector := range s.Connectors() {
+			topics := strings.Split(connector.Config[config.Topics], ",")
+			if slices.ContainsFunc(topics, isTopic) && s.PipelineOf(connector.Name) == "" {
+				names = append(names, connector.Name)
+			}
+		}
+	})
+	return names
 }
 
 func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {

@@ -136,5 +136,7 @@ type Cluster interface {
 
 	TopicPrefix() string
 	StateTopic(connector string) string
+	// Readers returns the connectors outside pipelines that name a topic as their input.
+	Readers(topic string) []string
 	DeleteTopic(ctx context.Context, topic string) error
 }

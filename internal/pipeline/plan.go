@@ -130,6 +130,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkExcludedCase()
 		p.checkHostAliases(ctx)
 		p.checkCollisions(s.foreignCopies(p))
+		s.checkReaders(p)
 	}
 	p.out.Problems = slices.Compact(p.out.Problems)
 	return p.out

@@ -290,6 +290,10 @@ func (s *Service) releaseTopics(ctx context.Context, p *Pipeline, remove bool) (
 	ctx, cancel := context.WithTimeout(ctx, cleanTime)
 	defer cancel()
 	for _, topic := range s.topicsOf(p) {
+		if readers := s.strandedReaders(topic); len(readers) > 0 {
+			left = append(left, readers...)
+			continue
+		}
 		message := fmt.Sprintf("Topic %s is no longer used.", topic)
 		if remove {
 			err := s.cluster.DeleteTopic(ctx, topic)

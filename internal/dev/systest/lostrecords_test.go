@@ -68,8 +68,8 @@ func TestPipelineLosesRecords(t *testing.T) {
 		})
 		return command
 	}
-	follow := func(command string) {
-		u.runs(command)
+	follow := func(command string, output ...string) {
+		u.runs(command, output...)
 		p.expect(0, "wait --timeout 3m")
 		p.expect(0, "verify", "1 of 1 tables")
 	}
@@ -93,7 +93,9 @@ func TestPipelineLosesRecords(t *testing.T) {
 	noError(t, admin.DeleteGroupOffset(ctx, "connect-"+name, kafka.TopicPartition{Topic: topic}))
 	follow(reports(api.PipelineFailed))
 
-	miss(2)
+	_, topic, _ = miss(2)
 	dst.exec(ctx, t, "DROP SCHEMA public CASCADE", "CREATE SCHEMA public")
-	follow(reports(api.PipelineFailed))
+	create(ctx, t, c, "trail", map[string]string{"connector.class": "audit", "topics": topic, "audit.path": t.TempDir()})
+	follow(reports(api.PipelineFailed), "because connector trail reads it")
+	u.runs("topic list", topic)
 }
