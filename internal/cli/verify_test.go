@@ -18,7 +18,7 @@ func TestVerifyTableRefusals(t *testing.T) {
 		{"--source " + nobody, "--source and --sink"},
 		{"--source " + nobody + " --sink " + nobody + " t", "does not answer"},
 		{"--source shop --sink " + nobody + " t", "127.0.0.1:1"},
-		{"--source oracle://h/d --sink " + nobody + " t", "mysql, mariadb or postgres"},
+		{"--source oracle://h/d --sink " + nobody + " t", "mariadb, mysql, postgres"},
 	} {
 		var out, errOut strings.Builder
 		code := Main(append(strings.Fields("--url http://127.0.0.1:1 verify table"), strings.Fields(c.args)...), strings.NewReader(""), &out, &errOut)

@@ -63,6 +63,7 @@ func SurveyedMessage(t connectors.SurveyedTable) *connectorv1.SurveyedTable {
 	definition, _ := json.Marshal(t.Definition) // it has only text, integers and booleans
 	return &connectorv1.SurveyedTable{
 		Table: tableMessage(0, t.Table), Definition: string(definition), Topic: valid(t.Topic), Rows: t.Rows, Bytes: t.Bytes,
+		PartialOldRows: t.PartialOldRows,
 	}
 }
 
@@ -71,7 +72,9 @@ func SurveyedOf(m *connectorv1.SurveyedTable) (connectors.SurveyedTable, error) 
 	if m.Table == nil {
 		return connectors.SurveyedTable{}, errors.New("the message has no table")
 	}
-	t := connectors.SurveyedTable{Table: tableOf(m.Table), Topic: m.Topic, Rows: m.Rows, Bytes: m.Bytes}
+	t := connectors.SurveyedTable{
+		Table: tableOf(m.Table), Topic: m.Topic, Rows: m.Rows, Bytes: m.Bytes, PartialOldRows: m.PartialOldRows,
+	}
 	err := json.Unmarshal([]byte(m.Definition), &t.Definition)
 	return t, err
 }

@@ -5398,10 +5398,12 @@ type SurveyedTable struct {
 	Definition string `protobuf:"bytes,2,opt,name=definition,proto3" json:"definition,omitempty"`
 	Topic      string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	// Estimates. Negative: unknown.
-	Rows          int64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
-	Bytes         int64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Rows  int64 `protobuf:"varint,4,opt,name=rows,proto3" json:"rows,omitempty"`
+	Bytes int64 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// Updates and deletes are known to have only the key of the old row.
+	PartialOldRows bool `protobuf:"varint,6,opt,name=partial_old_rows,json=partialOldRows,proto3" json:"partial_old_rows,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SurveyedTable) Reset() {
@@ -5467,6 +5469,13 @@ func (x *SurveyedTable) GetBytes() int64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *SurveyedTable) GetPartialOldRows() bool {
+	if x != nil {
+		return x.PartialOldRows
+	}
+	return false
 }
 
 type PlanTargetsResponse struct {
@@ -6980,7 +6989,7 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"\x06tables\x18\x02 \x03(\v2$.millrace.connector.v1.SurveyedTableR\x06tables\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x01\n" +
 	"\rSurveyedTable\x122\n" +
 	"\x05table\x18\x01 \x01(\v2\x1c.millrace.connector.v1.TableR\x05table\x12\x1e\n" +
 	"\n" +
@@ -6988,7 +6997,8 @@ const file_connector_v1_connector_proto_rawDesc = "" +
 	"definition\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12\x12\n" +
 	"\x04rows\x18\x04 \x01(\x03R\x04rows\x12\x14\n" +
-	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\"N\n" +
+	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12(\n" +
+	"\x10partial_old_rows\x18\x06 \x01(\bR\x0epartialOldRows\"N\n" +
 	"\x13PlanTargetsResponse\x127\n" +
 	"\x05plans\x18\x01 \x03(\v2!.millrace.connector.v1.TargetPlanR\x05plans\"\xcb\x01\n" +
 	"\n" +

@@ -958,18 +958,20 @@ class PlanTargetsRequest(_message.Message):
     def __init__(self, config: _Optional[_Mapping[str, str]] = ..., tables: _Optional[_Iterable[_Union[SurveyedTable, _Mapping]]] = ...) -> None: ...
 
 class SurveyedTable(_message.Message):
-    __slots__ = ("table", "definition", "topic", "rows", "bytes")
+    __slots__ = ("table", "definition", "topic", "rows", "bytes", "partial_old_rows")
     TABLE_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     TOPIC_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    PARTIAL_OLD_ROWS_FIELD_NUMBER: _ClassVar[int]
     table: Table
     definition: str
     topic: str
     rows: int
     bytes: int
-    def __init__(self, table: _Optional[_Union[Table, _Mapping]] = ..., definition: _Optional[str] = ..., topic: _Optional[str] = ..., rows: _Optional[int] = ..., bytes: _Optional[int] = ...) -> None: ...
+    partial_old_rows: bool
+    def __init__(self, table: _Optional[_Union[Table, _Mapping]] = ..., definition: _Optional[str] = ..., topic: _Optional[str] = ..., rows: _Optional[int] = ..., bytes: _Optional[int] = ..., partial_old_rows: bool = ...) -> None: ...
 
 class PlanTargetsResponse(_message.Message):
     __slots__ = ("plans",)
