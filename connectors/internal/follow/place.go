@@ -151,7 +151,7 @@ func (e placer) moveRows(ctx context.Context) error {
 			return err
 		case len(left.Layout.Kept) > 0: // only that table has the values of these columns
 			return nil
-		case stays && !left.Naming.Aside:
+		case stays && left.Naming.Reserved:
 			return e.change(ctx, "empty table "+from, func() error { return f.target.Clear(ctx, from) })
 		}
 		if err := e.change(ctx, "drop table "+from, func() error { return f.target.DropTable(ctx, from) }); err != nil {

@@ -74,6 +74,8 @@ type Naming struct {
 	YieldTo string `json:"yield_to,omitempty"`
 	// Aside is true while the target is a table NAME__old_HASH.
 	Aside bool `json:"aside,omitempty"`
+	// Reserved is true if the target stays for the next table of its name, after its rows have moved.
+	Reserved bool `json:"reserved,omitempty"`
 }
 
 // route identifies the records of a source table within a partition.

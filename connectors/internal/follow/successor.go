@@ -116,7 +116,7 @@ func (e successor) takeOver(ctx context.Context, old *State, table Copy, aside s
 	}
 	from := ""
 	if moves {
-		from, err = s.Target, e.leaveBehind(ctx)
+		from, err = s.Target, e.leaveBehind(ctx, old)
 	} else if s.Name != "" && s.Target != e.table && !s.Dropped {
 		e.noteUnfilled()
 		err = reloader(e).abandon(ctx)
@@ -133,12 +133,14 @@ func (e successor) defineInPlace(ctx context.Context) error {
 }
 
 // leaveBehind gives the table's present copy to the state of a dropped table.
-func (e successor) leaveBehind(ctx context.Context) error {
+func (e successor) leaveBehind(ctx context.Context, old *State) error {
 	s, dropped := e.s, e.TableEvent
 	dropped.Definition = &connectors.TableDefinition{ID: fmt.Sprint(tables.IDOf(&e.TableEvent), "@", e.sample.Offset)}
 	left := e.f.store.Identify(&dropped, partitionOf(e.sample))
 	left.Name, left.Origin, left.Target, left.Dropped = s.Name, s.Origin, s.Target, true
 	left.Layout, left.Naming.Aside = cloneLayout(s.Layout), s.Naming.Aside
+	// A dropped predecessor cannot take the name in a swap. But SQL databases refuse to drop a table with views.
+	left.Naming.Reserved = !s.Naming.Aside && (!old.Dropped || e.f.transactional())
 	e.f.put(left)
 	return e.f.save(ctx, left)
 }
