@@ -91,6 +91,7 @@ func TestTableCases(t *testing.T) {
 		Crashes: os.Getenv(testkit.Incumbents) != "",
 		Skip: map[string]string{
 			"soft_delete": noShape, "history": noShape, "zero_date": "zero dates stay text",
+			"changed_shape": noShape, "removed_column_of_history": noShape,
 			"missing_table": noSchema, "missing_column": noSchema, "lost_column": noSchema,
 		},
 	}.Run(t)

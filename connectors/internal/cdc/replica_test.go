@@ -16,6 +16,8 @@ import (
 type replica struct {
 	t      *testing.T
 	tables map[string]*copyOf // by name
+	// displaced are the copies whose name another table has taken.
+	displaced []*copyOf
 	// synced is the last token, and reloads counts the finished reloads by table name.
 	synced  int64
 	reloads map[string]int
@@ -73,9 +75,17 @@ func (r *replica) follow(e *connectors.TableEvent) {
 	r.t.Logf("%s %s %.4s %v key %v %.4s %s", e.Kind, name, e.Definition.ID, e.Definition.Columns, e.Table.RecordKey(),
 		e.Reload, e.Cause)
 	if c := r.tables[name]; c != nil && c.definition.ID != e.Definition.ID {
-		r.t.Fatalf("table %s has another ID, and was not dropped", name)
+		if e.Kind != connectors.TableReloadBegun {
+			r.t.Fatalf("table %s has another ID without a reload", name)
+		}
+		r.displaced = append(r.displaced, c)
+		delete(r.tables, name)
 	}
 	c := &copyOf{definition: e.Definition, table: e.Table}
+	if at := slices.IndexFunc(r.displaced, func(o *copyOf) bool { return o.definition.ID == e.Definition.ID }); at >= 0 {
+		c = r.displaced[at]
+		r.displaced = slices.Delete(r.displaced, at, at+1)
+	}
 	for old, other := range r.tables {
 		if other.definition.ID == e.Definition.ID {
 			c = other

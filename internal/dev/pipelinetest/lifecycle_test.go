@@ -138,7 +138,7 @@ func runLifecycle(t *testing.T, sourceKind string, crash bool) {
 		r.prepare(t)
 	}
 	// With so many tasks, a busy machine would lose the default lease. A restart waits for the lease.
-	lease := map[bool]string{true: "4000", false: "20000"}[crash]
+	lease := map[bool]string{true: "10000", false: "20000"}[crash]
 	n := startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--lease-ms", lease}})
 	t.Cleanup(func() {
 		if *logFolder != "" {

@@ -132,7 +132,7 @@ func (u *upgrade) launch(program string) {
 		return
 	}
 	u.fleet = &fleet.Fleet{Bin: alone, Dir: u.dir, WorkDir: u.dir, Args: []string{
-		"--plugin.path", filepath.Join(u.dir, "plugins"),
+		"--plugin.path", filepath.Join(u.dir, "plugins"), "--lease-ms", "10000", // for about 50 tasks on a busy machine
 		"--raft-snapshot-entries", "20", "--raft-snapshot-interval-ms", "500", "--raft-trailing-entries", "5",
 	}}
 	for name, address := range map[string]string{
