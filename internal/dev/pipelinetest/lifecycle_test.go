@@ -271,7 +271,21 @@ func (n node) applySpec(spec api.PipelineSpec) error {
 func (r *lifeRun) wait(limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(r.t.Context(), limit)
 	defer cancel()
-	return api.NewClient(r.REST).WaitForPipeline(ctx, r.name, nil)
+	return waitPatiently(ctx, api.NewClient(r.REST), r.name)
+}
+
+// waitPatiently repeats a wait that has given up while the connectors start. On a busy machine,
+// dozens of them take longer than the client's patience.
+func waitPatiently(ctx context.Context, c *api.Client, pipeline string) error {
+	for {
+		err := c.WaitForPipeline(ctx, pipeline, nil)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if status, _ := c.PipelineStatus(ctx, pipeline); status == nil || status.State != api.PipelineStarting {
+			return err
+		}
+	}
 }
 
 // waitForAll only notes failures, because the other tables and targets of a pipeline may be right.

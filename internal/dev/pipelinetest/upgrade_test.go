@@ -1,6 +1,7 @@
 package pipelinetest
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -91,8 +92,10 @@ func (u *upgrade) command(args ...string) string {
 
 func (u *upgrade) waitForPipelines() {
 	u.t.Helper()
+	ctx, cancel := context.WithTimeout(u.t.Context(), *waitLimit)
+	defer cancel()
 	for _, name := range upgradedPipelines {
-		u.command("pipeline", "wait", name, "--timeout", waitLimit.String())
+		check(u.t, waitPatiently(ctx, u.client(), name))
 	}
 }
 
