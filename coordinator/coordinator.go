@@ -531,7 +531,8 @@ func (c *Coordinator) WorkerAlive(id string) bool { return c.sessions.Alive(id) 
 
 // Running reports whether a worker may still run a task of a connector. On the leader.
 func (c *Coordinator) Running(connector string) bool {
-	return !c.sessions.Settled() || c.sessions.Runs(connector)
+	l := c.loop.Load()
+	return !c.leading.Load() || l == nil || !l.Settled() || c.sessions.Runs(connector)
 }
 
 // WorkerPlugins returns the names of the plugins of each live worker. Only the leader knows them.

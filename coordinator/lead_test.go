@@ -154,3 +154,26 @@ func TestHandOverPastTheDead(t *testing.T) {
 		t.Errorf("leadership went to %q: %v", to, err)
 	}
 }
+
+// A new leader waits for the lease only if a worker that may run tasks has not connected.
+func TestRunningAfterElection(t *testing.T) {
+	t.Parallel()
+	l := together(t, 1, func(o *Options) { o.Timing = session.NewTiming(time.Hour, time.Second) })[0]
+	leaderOf(t, l)
+	putConnector(t, l, "c")
+	testkit.Eventually(t, 10*time.Second, "the leader knows that no task runs", func() error {
+		if l.Running("c") {
+			return errors.New("it still waits for workers")
+		}
+		return nil
+	})
+	unit := &commandv1.Unit{Connector: "c", Task: state.PlanningHalf}
+	assign := &commandv1.Assign{Assignments: []*commandv1.Assignment{{Unit: unit, Worker: "unheard"}}}
+	r, err := l.Propose(t.Context(), &commandv1.Command{Kind: &commandv1.Command_Assign{Assign: assign}})
+	if err = errors.Join(err, r.Err); err != nil {
+		t.Fatal(err)
+	}
+	if !l.Running("c") {
+		t.Error("Running = false, although a worker with units has not connected")
+	}
+}

@@ -300,7 +300,7 @@ func unitOf(a *commandv1.Assignment) state.UnitID {
 }
 
 func (l *Loop) facts() facts {
-	now := facts{settled: l.settled()}
+	now := facts{settled: l.Settled()}
 	now.sessions, now.live = l.Sessions.Version()
 	l.View(func(s *state.State) { now.index = s.Index() })
 	return now
@@ -312,9 +312,9 @@ func (l *Loop) Placed() bool {
 	return p != nil && *p == l.facts()
 }
 
-// settled reports whether all is known that a new leader must learn: each worker that is listed or owns something has said hello, or has had the
-// time to.
-func (l *Loop) settled() bool {
+// Settled reports whether a new leader knows what the workers run: each worker that is listed or owns
+// a unit has connected, or its lease has expired. Safe for use beside Run.
+func (l *Loop) Settled() bool {
 	if l.Sessions.Settled() {
 		return true
 	}
