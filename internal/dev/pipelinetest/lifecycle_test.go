@@ -46,7 +46,10 @@ func TestLifecycle(t *testing.T) {
 	for _, source := range []string{"postgres", "mysql"} {
 		for _, mode := range []string{"calm", "crash"} {
 			if *fullMatrix || source == "postgres" && mode == "crash" {
-				t.Run(source+"/"+mode, func(t *testing.T) { runLifecycle(t, source, mode == "crash") })
+				t.Run(source+"/"+mode, func(t *testing.T) {
+					t.Parallel()
+					runLifecycle(t, source, mode == "crash")
+				})
 			}
 		}
 	}
@@ -64,7 +67,7 @@ type lifeCase struct {
 
 func (s *lifeScenario) table() string { return strings.ReplaceAll(s.name, "-", "_") }
 
-// lifeRun is a pipeline with its own source database. All pipelines share the node and the targets.
+// lifeRun is a pipeline with its own source database. All pipelines share the targets.
 type lifeRun struct {
 	*lifePipeline
 	node
@@ -132,20 +135,34 @@ func runLifecycle(t *testing.T, sourceKind string, crash bool) {
 	if len(runs) == 0 {
 		return
 	}
-	newSource, targets := sourceServer(t, sourceKind), map[string]target{}
-	for _, r := range runs {
-		r.source, r.targets = newSource(t), targets
-		r.prepare(t)
+	// A kill restarts all tasks of its node. With all cases, that would take minutes on a shared node.
+	perNode := len(runs)
+	if *fullMatrix {
+		perNode = 1
 	}
-	// With so many tasks, a busy machine would lose the default lease. A restart waits for the lease.
+	newSource, targets := sourceServer(t, sourceKind), map[string]target{}
+	random := rand.New(rand.NewPCG(cmp.Or(*onlySeed, 1), 0))
+	for group := range slices.Chunk(runs, perNode) {
+		for _, r := range group {
+			r.source, r.targets = newSource(t), targets
+			r.prepare(t)
+		}
+		runOnOneNode(t, group, crash, random)
+	}
+}
+
+// runOnOneNode takes pipelines from their first apply to their verdicts.
+func runOnOneNode(t *testing.T, runs []*lifeRun, crash bool, random *rand.Rand) {
+	// With many tasks, a busy machine would lose the default lease. A restart waits for the lease.
 	lease := map[bool]string{true: "10000", false: "20000"}[crash]
 	n := startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--lease-ms", lease}})
-	t.Cleanup(func() {
+	defer func() {
+		n.Kill()
 		if *logFolder != "" {
-			file := filepath.Join(*logFolder, strings.ReplaceAll(t.Name(), "/", "-")+".log")
+			file := filepath.Join(*logFolder, strings.ReplaceAll(t.Name(), "/", "-")+"-"+runs[0].name+".log")
 			check(t, os.WriteFile(file, []byte(n.Log(math.MaxInt64)), 0o600))
 		}
-	})
+	}()
 	for _, r := range runs {
 		r.node = n
 		r.fail(nil, r.apply(r.before))
@@ -155,7 +172,7 @@ func runLifecycle(t *testing.T, sourceKind string, crash bool) {
 		r.attachAndWrite()
 	}
 	waitForAll(runs)
-	causeEvents(runs, crash)
+	causeEvents(runs, crash, random)
 	for _, r := range runs {
 		for _, c := range r.cases {
 			if c.intervene != nil && c.setback == nil {
@@ -322,8 +339,8 @@ func (r *lifeRun) attachAndWrite() {
 	}
 }
 
-// causeEvents runs the events in a seeded order. With crash, kills are spread evenly among them.
-func causeEvents(runs []*lifeRun, crash bool) {
+// causeEvents runs the events in a random order. With crash, kills are spread evenly among them.
+func causeEvents(runs []*lifeRun, crash bool, random *rand.Rand) {
 	type event struct {
 		*lifeRun
 		s *lifeScenario
@@ -334,8 +351,7 @@ func causeEvents(runs []*lifeRun, crash bool) {
 			events = append(events, event{r, s})
 		}
 	}
-	seed := cmp.Or(*onlySeed, 1)
-	random, kills := rand.New(rand.NewPCG(seed, 0)), usualKills
+	kills := usualKills
 	random.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
 	if *fullMatrix {
 		kills = len(events)
@@ -355,7 +371,7 @@ func causeEvents(runs []*lifeRun, crash bool) {
 		// once.
 		delay := time.Duration(10*math.Pow(2, 7*random.Float64())) * time.Millisecond
 		ended := e.wait(delay) == nil
-		e.t.Logf("seed %d: kill within %v after %s; the event has ended: %t", seed, delay, e.s.name, ended)
+		e.t.Logf("kill within %v after %s; the event has ended: %t", delay, e.s.name, ended)
 		e.Kill()
 		e.start()
 		if i+1 < len(events) {
