@@ -114,7 +114,7 @@ func testAnalytics(t *testing.T, kind string, changes bool) {
 	if kind != "files" { // a log is not compared
 		n.requireAllCompared()
 	}
-	n.prints(cmp.Or(map[string]string{"opensearch": "conflicting JSON members"}[kind], "excess digits"), "status", "shop")
+	n.awaitStatus("shop", cmp.Or(map[string]string{"opensearch": "conflicting JSON members"}[kind], "excess digits"))
 }
 
 // analyticsFile writes the file of the pipeline shop. fields are further settings of its target.

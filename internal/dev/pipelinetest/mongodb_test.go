@@ -160,7 +160,7 @@ func TestMongoDB(t *testing.T) {
 	d.prints("changed _id=3 (doc)", "verify", "shop", "again")
 	d.prints("equal after a reload", "verify", "shop", "again", "--repair")
 	d.requireEqual()
-	d.prints("outside the promise of whole transactions", "status", "shop")
+	d.awaitStatus("shop", "outside the promise of whole transactions")
 	d.prints("needs SQL sources", "cutover", "shop")
 }
 

@@ -55,7 +55,7 @@ func TestPerconaSchemaChange(t *testing.T) {
 	}
 	execute(t, source.db, "CREATE TABLE _orders_new (id int PRIMARY KEY) SELECT 1 id")
 	output(t, n.pipeline("wait", "shop"))
-	n.prints("are not copied: "+source.name+"._orders_new", "status", "shop")
+	n.awaitStatus("shop", "are not copied: "+source.name+"._orders_new") // the source reports once a second
 	output(t, n.pipeline("table", "reload", "shop", "_orders_new"))
 	n.requireEqual("shop", source, tg)
 }
