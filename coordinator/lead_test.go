@@ -177,3 +177,16 @@ func TestRunningAfterElection(t *testing.T) {
 		t.Error("Running = false, although a worker with units has not connected")
 	}
 }
+
+func TestTransferOutlastsSlowWrite(t *testing.T) {
+	t.Parallel()
+	var network slowness
+	members := together(t, 3, func(o *Options) { o.Dial = network.dial })
+	leader := leaderOf(t, members...)
+	next := others(members, leader)[0]
+	network.slow(next.opts.ListenAddr, 500*time.Millisecond) // above the election timeout
+	time.AfterFunc(200*time.Millisecond, func() { network.slow(next.opts.ListenAddr, 0) })
+	if id, err := leader.Transfer(t.Context(), next.opts.NodeID); err != nil || id == leader.opts.NodeID {
+		t.Errorf("Transfer = %q, %v; want another leader", id, err)
+	}
+}

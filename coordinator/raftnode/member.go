@@ -101,6 +101,38 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 
 // Transfer hands leadership to a voter, empty: to the one whose log is furthest, and returns when this node knows the new leader.
 func (n *Node) Transfer(ctx context.Context, id string) error {
+	// Raft allows an attempt one election timeout, which a single slow write can exceed.
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		err := n.tryTransfer(ctx, id)
+		if err == nil {
+			break
+		}
+		if attempt == attempts || n.raft.State() != raft.Leader {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(n.opts.ElectionTimeout):
+		}
+		if n.raft.State() != raft.Leader { // the attempt has succeeded late
+			break
+		}
+	}
+	for {
+		if leader, _ := n.Leader(); leader != "" && leader != n.opts.ID {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("no new leader is known yet: %w", ctx.Err())
+		case <-time.After(time.Millisecond):
+		}
+	}
+}
+
+func (n *Node) tryTransfer(ctx context.Context, id string) error {
 	if id == "" {
 		// Raft looks at the logs only, and one that died a moment ago has all of it.
 		away, lives := false, ""
@@ -124,19 +156,7 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 		}
 		f = n.raft.LeadershipTransferToServer(raft.ServerID(m.ID), raft.ServerAddress(m.Addr))
 	}
-	if err := n.wait(ctx, f); err != nil {
-		return err
-	}
-	for {
-		if leader, _ := n.Leader(); leader != "" && leader != n.opts.ID {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("no new leader is known yet: %w", ctx.Err())
-		case <-time.After(time.Millisecond):
-		}
-	}
+	return n.wait(ctx, f)
 }
 
 // Restore puts an image in the place of the whole state, on all coordinators. The log goes on behind the image's index, so epochs given
