@@ -1,7 +1,9 @@
 package natsqueue
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -28,13 +30,18 @@ func (s *source) drained(ctx context.Context) (bool, error) {
 	if s.drainedAt == math.MaxUint64 || s.batch == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
 		defer cancel()
-		info, err := s.consumer.Info(ctx)
-		if err != nil {
+		// The consumer's count of pending messages can lack those that were just published.
+		last, err := s.stream.GetLastMsgForSubject(ctx, cmp.Or(s.v.String(Subject), ">"))
+		switch {
+		case errors.Is(err, jetstream.ErrMsgNotFound):
+			s.drainedAt = 0
+		case err != nil:
 			return false, explain(err)
+		default:
+			s.drainedAt = min(s.drainedAt, last.Sequence)
 		}
-		s.drainedAt = min(s.drainedAt, info.Delivered.Consumer+info.NumPending)
 	}
-	s.draining = s.delivered < s.drainedAt
+	s.draining = s.next <= s.drainedAt
 	return !s.draining, nil
 }
 

@@ -105,7 +105,7 @@ type source struct {
 	batch     jetstream.MessageBatch
 	next      uint64 // number of the message that comes next, or a later one
 	delivered uint64 // as the consumer counts
-	// draining is true until delivered has reached drainedAt.
+	// draining is true until the message with the sequence number drainedAt has been read.
 	draining  bool
 	drainedAt uint64
 
