@@ -312,8 +312,8 @@ func (l *Loop) Placed() bool {
 	return p != nil && *p == l.facts()
 }
 
-// Settled reports whether a new leader knows what the workers run: each worker that is listed or owns
-// a unit has connected, or its lease has expired. Safe for use beside Run.
+// Settled reports whether all known workers have connected to this leader, or their leases have
+// expired. It is safe to call during Run.
 func (l *Loop) Settled() bool {
 	if l.Sessions.Settled() {
 		return true
