@@ -23,14 +23,14 @@ import (
 )
 
 // start runs a server with JetStream, and returns its address and a connection.
-func start(t testing.TB) (string, *nats.Conn, jetstream.JetStream) {
+func start(t testing.TB, users ...*natsserver.User) (string, *nats.Conn, jetstream.JetStream) {
 	t.Helper()
 	s, err := natsserver.NewServer(&natsserver.Options{
 		Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true,
-		Users: []*natsserver.User{
+		Users: append([]*natsserver.User{
 			{Username: "cdc", Password: "cdc"},
 			{Username: "reader", Password: "reader", Permissions: &natsserver.Permissions{Publish: &natsserver.SubjectPermission{Deny: []string{"s"}}}},
-		}, NoAuthUser: "cdc",
+		}, users...), NoAuthUser: "cdc",
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -87,6 +87,15 @@ func validate(spec *configdef.Spec, look func(context.Context, *nats.Conn, confi
 	}
 }
 
+// denied returns the permission error that the server has reported on c, or else err. A forbidden
+// request or subscription has no error of its own: it only gets no answer.
+func denied(c *nats.Conn, err error) error {
+	if last := c.LastError(); errors.Is(last, nats.ErrPermissionViolation) {
+		return fmt.Errorf("the user lacks a permission; grant it on the NATS server: %w", last)
+	}
+	return err
+}
+
 // explain says what an error means, and whether it may pass.
 func explain(err error) error {
 	var api *jetstream.APIError

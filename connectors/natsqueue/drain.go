@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/millrace/millrace/connectors"
@@ -30,19 +31,31 @@ func (s *source) drained(ctx context.Context) (bool, error) {
 	if s.drainedAt == math.MaxUint64 || s.batch == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTime)
 		defer cancel()
-		// The consumer's count of pending messages can lack those that were just published.
-		last, err := s.stream.GetLastMsgForSubject(ctx, cmp.Or(s.v.String(Subject), ">"))
-		switch {
-		case errors.Is(err, jetstream.ErrMsgNotFound):
-			s.drainedAt = 0
-		case err != nil:
-			return false, explain(err)
-		default:
-			s.drainedAt = min(s.drainedAt, last.Sequence)
+		last, err := s.lastSequence(ctx)
+		if err != nil {
+			return false, denied(s.conn, explain(err))
 		}
+		s.drainedAt = min(s.drainedAt, last)
 	}
 	s.draining = s.next <= s.drainedAt
 	return !s.draining, nil
+}
+
+// lastSequence returns the sequence number of the last message that the source has to read, or 0.
+// It asks the stream's leader. A consumer's pending count can lack the newest messages, and so can
+// the direct get of package jetstream, which any replica may answer.
+func (s *source) lastSequence(ctx context.Context) (uint64, error) {
+	js, err := s.conn.JetStream()
+	if err != nil {
+		return 0, err
+	}
+	last, err := js.GetLastMsg(s.v.String(Stream), cmp.Or(s.v.String(Subject), ">"), nats.Context(ctx))
+	if errors.Is(err, nats.ErrMsgNotFound) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	return last.Sequence, nil
 }
 
 // checkRetention keeps a pipeline from reading a work queue twice, as its plan and its reloads

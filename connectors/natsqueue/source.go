@@ -82,7 +82,7 @@ func find(ctx context.Context, c *nats.Conn, name string) (jetstream.Stream, *je
 	}
 	s, err := js.Stream(ctx, name)
 	if err != nil {
-		return nil, nil, &queue.KeyError{Key: Stream, Err: fmt.Errorf("stream %s: %w", name, explain(err))}
+		return nil, nil, &queue.KeyError{Key: Stream, Err: fmt.Errorf("stream %s: %w", name, denied(c, explain(err)))}
 	}
 	info := s.CachedInfo()
 	if info.Config.Retention == jetstream.InterestPolicy {
@@ -158,7 +158,7 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		if s.plain, err = s.conn.ChanSubscribe(v.String(Subject), s.in); err == nil {
 			err = s.conn.FlushTimeout(5 * time.Second) // the server knows of it
 		}
-		return explain(err)
+		return denied(s.conn, explain(err))
 	}
 	stored, err := tc.Offset(ctx, partition(v.String(Stream)))
 	if err != nil {
@@ -188,7 +188,7 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 			return err
 		}
 	}
-	return s.consume(ctx, tc.Connector)
+	return denied(s.conn, s.consume(ctx, tc.Connector))
 }
 
 // complete looks whether what comes next is still there (I5). made is when the stream was that the offset is of; empty: it does not say.
@@ -246,6 +246,9 @@ func (s *source) Poll(ctx context.Context) (*connectors.Batch, error) {
 	for {
 		if s.conn.IsClosed() {
 			return nil, errGone
+		}
+		if err := denied(s.conn, nil); err != nil {
+			return nil, err
 		}
 		if s.draining {
 			if drained, err := s.drained(ctx); drained || err != nil {
