@@ -15,16 +15,26 @@ func drains(p *connectors.Plugin) bool {
 	return ok
 }
 
+// pollTime bounds a poll, as the worker's wrapper does.
+const pollTime = 200 * time.Millisecond
+
 // testDrain checks that a batch with Drained follows all items that were written before the Drain.
 func (s Source) testDrain(t *testing.T) {
-	w, f, _ := s.origin(t)
+	w, f, proxy := s.origin(t)
 	task, err := f.open(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer task.Close()
 	w.begun()
-	for _, items := range []int{0, 300, 1, 0} {
+	for _, round := range []struct {
+		items   int
+		latency time.Duration
+	}{{0, 0}, {300, 0}, {1, 0}, {0, 0}, {2, 3 * pollTime / 4}} { // the last round trip is longer than a poll
+		items := round.items
+		if proxy != nil {
+			proxy.latency.Store(int64(round.latency))
+		}
 		if items > 0 {
 			w.write(t, items, "")
 		}
@@ -42,7 +52,7 @@ func (s Source) testDrain(t *testing.T) {
 
 func (f *feed) pollUntilDrained(ctx context.Context, task connectors.SourceTask) error {
 	for deadline := testkit.Deadline(time.Minute); time.Now().Before(deadline); {
-		short, cancel := context.WithTimeout(ctx, 200*time.Millisecond) // as the worker's wrapper does
+		short, cancel := context.WithTimeout(ctx, pollTime)
 		b, err := task.Poll(short)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) {

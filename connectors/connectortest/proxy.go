@@ -3,13 +3,16 @@ package connectortest
 import (
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // Proxy stands in front of a real server, and can do what only a failing network or server does.
 type Proxy struct {
 	listener net.Listener
 	running  sync.WaitGroup
+	latency  atomic.Int64 // nanoseconds in each direction
 
 	mu      sync.Mutex // guards: all below
 	to      string
@@ -130,6 +133,7 @@ func (p *Proxy) pass(from, to net.Conn) {
 		open := p.open
 		p.mu.Unlock()
 		<-open
+		time.Sleep(time.Duration(p.latency.Load()))
 		if n > 0 {
 			if _, err := to.Write(b[:n]); err != nil {
 				return

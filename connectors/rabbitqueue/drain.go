@@ -7,11 +7,11 @@ import (
 
 // Drain implements connectors.Drainer. The server tells no client where a stream ends.
 func (s *source) Drain() bool {
-	s.draining, s.drainedAt = !s.stream, 0
+	s.draining, s.drainedAt, s.emptied = !s.stream, 0, false
 	return s.draining
 }
 
-// quietTime is how long a message that the server has sent may take to reach Poll.
+// quietTime is how long a message that the client has received may take to reach Poll.
 const quietTime = 100 * time.Millisecond
 
 // awaitDrain returns a channel that receives when the messages that the queue had at a Drain have
@@ -20,6 +20,9 @@ const quietTime = 100 * time.Millisecond
 func (s *source) awaitDrain(ctx context.Context) (<-chan time.Time, error) {
 	if !s.draining {
 		return nil, nil
+	}
+	if s.emptied {
+		return time.After(quietTime), nil
 	}
 	limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 	defer cancel()
@@ -34,5 +37,10 @@ func (s *source) awaitDrain(ctx context.Context) (<-chan time.Time, error) {
 	if q.Messages > 0 {
 		return nil, nil
 	}
+	// That reply can overtake the last deliveries. The reply to a second request follows them.
+	if _, err := s.link.ch.QueueDeclarePassive(s.name, true, false, false, false, nil); err != nil {
+		return nil, s.link.explain(err)
+	}
+	s.emptied = true
 	return time.After(quietTime), nil
 }

@@ -87,6 +87,8 @@ type source struct {
 	// polled is the last delivery tag. draining is true from a Drain until it has reached drainedAt.
 	polled, drainedAt uint64
 	draining          bool
+	// emptied is true when the client has received all messages that the queue had at the Drain.
+	emptied bool
 }
 
 var _ connectors.SourceTask = (*source)(nil)
