@@ -14,6 +14,8 @@ var (
 	ErrFenced = errors.New("fenced by a newer producer")
 	// ErrUnavailable: a broker is away, or not ready. Worth trying again with a new producer or consumer.
 	ErrUnavailable = errors.New("kafka is not available")
+	// ErrTrimmed is an ErrUnavailable: the first records of a topic were deleted during a read.
+	ErrTrimmed error = &Error{kind: ErrUnavailable, err: errors.New("the broker has cleaned it up while it was read")}
 	// ErrTooLarge: a message is larger than the topic or the broker takes. Somebody must act.
 	ErrTooLarge = errors.New("message too large")
 	// ErrUnknownTopic: the topic or partition does not exist.

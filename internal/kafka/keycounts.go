@@ -124,7 +124,7 @@ func (k *keyCounts) catchUp(ctx context.Context, p *Producer) error {
 		return nil
 	})
 	if errors.Is(err, ErrOutOfRange) { // the next read begins at the new start
-		return fmt.Errorf("the broker has cleaned up topic %s while it was read: %w", tp.Topic, ErrUnavailable)
+		return fmt.Errorf("cannot read topic %s: %w", tp.Topic, ErrTrimmed)
 	}
 	if err == nil {
 		k.next = end

@@ -285,7 +285,7 @@ func readToEnd(ctx context.Context, c Config, o ConsumerOptions, a *Admin, topic
 	}
 	err = ReadRange(ctx, c, o, from, end, each)
 	if errors.Is(err, ErrOutOfRange) { // the next read begins at the new start
-		return fmt.Errorf("the broker has cleaned up topic %s while it was read: %w", topic, ErrUnavailable)
+		return fmt.Errorf("cannot read topic %s: %w", topic, ErrTrimmed)
 	}
 	return err
 }

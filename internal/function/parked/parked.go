@@ -15,10 +15,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // RetrySignal is the signal that retries waiting changes. Its data is an api.ParkedAction.
@@ -26,6 +28,9 @@ const RetrySignal = "retry-parked"
 
 // entryHeader holds an entry, except the value of its message.
 const entryHeader = "millrace.parked"
+
+// maxRereads is how often Load starts again because the topic has changed.
+const maxRereads = 8
 
 // Topic returns the topic for the changes that wait before an output topic.
 func Topic(output string) string { return output + ".parked" }
@@ -80,6 +85,22 @@ func NewLog(output, secret string) *Log {
 
 // Load reads the committed entries. A missing topic has none.
 func (l *Log) Load(ctx context.Context, c kafka.Config, admin *kafka.Admin) error {
+	for attempt := 0; ; attempt++ {
+		// The task may be creating the topic, or deleting the entries that have passed.
+		err := l.read(ctx, c, admin)
+		changed := errors.Is(err, kafka.ErrTrimmed) || errors.Is(err, kafka.ErrUnknownTopic)
+		if !changed || attempt == maxRereads {
+			return err
+		}
+		if err := (backoff.Policy{Min: 10 * time.Millisecond, Max: time.Second}).Wait(ctx, attempt); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *Log) read(ctx context.Context, c kafka.Config, admin *kafka.Admin) error {
+	clear(l.Tables)
+	l.last = 0
 	topics, err := admin.Topics(ctx) // asking for the topic itself could create it, or be refused
 	if err != nil || !slices.Contains(topics, l.Topic) {
 		return err

@@ -33,7 +33,8 @@ async function open(login, locale) {
   page.on('console', (message) => {
     // The first request of a login is answered with 401, wrong configs with 400, and the restart of a task that fails
     // again with 500, as in Kafka Connect.
-    if (message.type() === 'error' && !/status of (4\d\d|500)/.test(message.text())) seen.errors.push(message.text())
+    if (message.type() !== 'error' || /status of (4\d\d|500)/.test(message.text())) return
+    seen.errors.push(`${message.text()} at ${message.location().url}`)
   })
   page.on('request', (request) => seen.requests.push(request.url()))
   page.on('framenavigated', (frame) => seen.addresses.push(unescape(frame.url())))
