@@ -41,6 +41,7 @@ func (e *BlockedError) Error() string { return e.Err.Error() }
 func (e *BlockedError) Unwrap() error { return e.Err }
 
 // SyncSignal is the kind of signal that asks a source for a StreamSynced event. Its data is {"token": NUMBER}.
+// It asks a pipeline's sink to check its target.
 const SyncSignal = "sync"
 
 // Stager is a sink task that can keep a transaction of its target open. On a stream topic, the worker calls its Flush

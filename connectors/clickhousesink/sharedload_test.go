@@ -31,7 +31,9 @@ func (b *bench) startStream() {
 func (b *bench) follow(kind connectors.TableEventKind, reload string, src *record.Table) *connectors.Finding {
 	b.t.Helper()
 	b.offset++
-	e := connectors.TableEvent{Kind: kind, Reload: reload, Name: "shop.t", Origin: "t", Stream: true, Partitions: 1}
+	e := connectors.TableEvent{
+		Kind: kind, Reload: reload, Name: "shop." + src.Name, Origin: src.Name, Stream: true, Partitions: 1,
+	}
 	sample := event(src, record.OpCreate, slices.Repeat(record.Row{record.Int(1)}, len(src.Columns))...)
 	found, err := b.FollowTable(b.t.Context(), e, &record.Record{Topic: "t", Offset: b.offset, Value: sample})
 	must(b.t, err)

@@ -421,3 +421,7 @@ type ParkedAction struct {
 // OvertakingSync returns the key in TaskProgress.Synced for the tokens of a source that have passed
 // changes which wait for a step.
 func OvertakingSync(source string) string { return source + " (changes wait)" }
+
+// CheckedSync returns the key in TaskProgress.Synced for the highest token of a source after which
+// the sink has checked its target. The key exists only while a higher token lacks that check.
+func CheckedSync(source string) string { return source + " (target checked)" }

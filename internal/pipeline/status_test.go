@@ -29,6 +29,8 @@ func TestStatusAndSync(t *testing.T) {
 	}{
 		{"streaming streaming true done", func(*scene) {}},
 		{"streaming streaming true waits", func(s *scene) { s.sink.Tasks[0].Synced[source] = 6 }},
+		{"streaming streaming true waits", func(s *scene) { s.sink.Tasks[0].Synced[api.CheckedSync(source)] = 0 }},
+		{"streaming streaming true done", func(s *scene) { s.sink.Tasks[0].Synced[api.CheckedSync(source)] = 7 }},
 		{"streaming streaming false done", mark("polled_tables", table)},
 		{"streaming streaming false done", mark("reloaded_tables", "shop.a", table)},
 		{"streaming streaming false done", mark("reloads_waiting", table, "shop.z")},

@@ -47,6 +47,9 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 		if !signalled && o.allRun() { // a task with an older config would not wait for an added table
 			signalled, signalErr = true, s.signalSync(ctx, p, token)
 		}
+		for _, target := range o.uncheckedTargets(token) {
+			_ = s.cluster.Signal(ctx, target, api.Signal{Type: connectors.SyncSignal}) // the next poll repeats it
+		}
 		if err := backoff.Sleep(ctx, syncPoll); err != nil {
 			return nil, err
 		}
@@ -110,6 +113,22 @@ func (o observation) overtook(token int64) bool {
 	return false
 }
 
+// uncheckedTargets returns the sinks that have passed a token, and have not checked their target since.
+func (o observation) uncheckedTargets(token int64) (sinks []string) {
+	isUnchecked := func(task api.TaskProgress) bool {
+		return slices.ContainsFunc(o.With(api.RoleSource), func(source Member) bool {
+			checked, isBehind := task.Synced[api.CheckedSync(source.Name)]
+			return isBehind && checked < token && token <= task.Synced[source.Name]
+		})
+	}
+	for _, target := range o.With(api.RoleTarget) {
+		if slices.ContainsFunc(o.reports[target.Name].Tasks, isUnchecked) {
+			sinks = append(sinks, target.Name)
+		}
+	}
+	return sinks
+}
+
 func (o observation) sync(token int64) *api.PipelineSync {
 	out, tables := &api.PipelineSync{Token: token}, o.tables()
 	arrived := o.allRun() && len(o.withSpareTasks()) == 0 // their removal restarts the tasks
@@ -136,6 +155,8 @@ func (o observation) sync(token int64) *api.PipelineSync {
 		out.Waiting = enumerate(behind)
 	case !arrived:
 		out.Waiting = "the latest changes"
+	case len(o.uncheckedTargets(token)) > 0:
+		out.Waiting = "the check of the targets"
 	default:
 		out.Done = out.Obstacle == ""
 	}

@@ -99,6 +99,8 @@ type catalog struct {
 
 	syncs  []pendingSync
 	synced map[string]int64
+	// checked has the entries of the report for api.CheckedSync.
+	checked map[string]int64
 	// stale and urgent say that the report is outdated; an urgent report does not wait.
 	stale, urgent bool
 	reported      time.Time
@@ -111,7 +113,7 @@ func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
 	c := &catalog{
 		Deps: d, store: s, paused: map[string]bool{}, byName: map[tableKey]*table{}, byID: map[tableKey]*table{},
 		holding: map[*table]bool{}, streams: map[string]bool{}, synced: map[string]int64{}, urgent: true,
-		loadedElsewhere: map[[2]string]bool{},
+		loadedElsewhere: map[[2]string]bool{}, checked: map[string]int64{},
 	}
 	c.canHold = canHold(task)
 	for name := range strings.SplitSeq(d.Config[connectors.PausedTablesKey], ",") {

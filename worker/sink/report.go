@@ -36,6 +36,31 @@ func (c *catalog) expectSync(m *kafka.Fetched, e *tableevent.Event) {
 	})
 }
 
+// sourcesOfNewSyncs returns the sources whose pending tokens are above those in the report.
+func (c *catalog) sourcesOfNewSyncs() (sources []string) {
+	for _, s := range c.syncs {
+		if s.token > c.synced[s.source] {
+			sources = append(sources, s.source)
+		}
+	}
+	return sources
+}
+
+// noteSkippedCheck notes that the pending tokens get their answer without a check of the target.
+func (c *catalog) noteSkippedCheck() {
+	for _, source := range c.sourcesOfNewSyncs() {
+		if _, noted := c.checked[api.CheckedSync(source)]; !noted {
+			c.checked[api.CheckedSync(source)] = c.synced[source]
+		}
+	}
+}
+
+// noteCheck notes that a check of the target has followed all tokens.
+func (c *catalog) noteCheck() {
+	c.urgent = c.urgent || len(c.checked) > 0
+	clear(c.checked)
+}
+
 // report publishes the states of the tables together with the sync tokens, and the findings and lag of holds.
 func (c *catalog) report(durable func(kafka.TopicPartition) int64) {
 	c.syncs = slices.DeleteFunc(c.syncs, func(s pendingSync) bool {
@@ -55,6 +80,7 @@ func (c *catalog) report(durable func(kafka.TopicPartition) int64) {
 	c.stale, c.urgent, c.reported = false, false, time.Now()
 	c.reportHolds(durable)
 	out := &clusterv1.StreamProgress{Synced: maps.Clone(c.synced)}
+	maps.Copy(out.Synced, c.checked)
 	for _, t := range c.byName {
 		at := durable(t.tp)
 		c.stale = c.stale || at < t.Seen

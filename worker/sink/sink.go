@@ -27,6 +27,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -144,8 +145,8 @@ func Run(
 	}
 	connected()
 	d.Live.Started()
-	if d.Settings.StepRetry > 0 {
-		d.Signals.Set(&l.toSkip)
+	if l.requests.canSkip = d.Settings.StepRetry > 0; l.requests.canSkip || d.Pipeline != "" {
+		d.Signals.Set(&l.requests)
 		defer d.Signals.Set(nil)
 	}
 	g, run := errgroup.WithContext(ctx)
@@ -202,7 +203,7 @@ type loop struct {
 	backlog  *runner.Backlog
 	findings *tableFindings
 	tables   *catalog
-	toSkip   skipRequests
+	requests requests
 	sharing  sharing
 	catcher
 
@@ -211,8 +212,9 @@ type loop struct {
 	open   uncommitted
 	// commitPoints are the offsets of the messages that the sink gets, after which it may commit.
 	commitPoints []int64
-	// confirmed is the time of the last confirmTarget.
-	confirmed time.Time
+	// confirmed is the time of the last check of the target.
+	confirmed  time.Time
+	checkPacer backoff.Pacer
 	// rejected are the tolerated records of an open transaction. They come again if the target discards it.
 	rejected map[recordPlace]bool
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
@@ -121,59 +120,6 @@ func (l *loop) targetOffsets(ctx context.Context, of []kafka.TopicPartition) (ma
 		}
 	}
 	return out, nil
-}
-
-// confirmEvery is how long a pipeline's sink trusts a target that it has not asked for its offsets.
-const confirmEvery = 30 * time.Second
-
-// confirmer is a sink that stores no offsets in its target, but can tell if it has lost writes.
-type confirmer interface {
-	// ConfirmTarget is called while all records are flushed. Without now, the sink decides whether it
-	// looks. An error with CodeRecordsLost says that the copies need a repair.
-	ConfirmTarget(ctx context.Context, now bool) error
-}
-
-// confirmTarget ends a pipeline's sink whose target has lost commits, for example by a restore.
-// Without new records, nothing else would show that. It runs before the first record, and before
-// each answer to a sync event.
-func (l *loop) confirmTarget(ctx context.Context) error {
-	if l.Pipeline == "" || l.Settings.Events || l.open.staged {
-		return nil
-	}
-	isNew := func(s pendingSync) bool { return s.token > l.tables.synced[s.source] }
-	isDue := slices.ContainsFunc(l.tables.syncs, isNew) || time.Since(l.confirmed) >= confirmEvery
-	if isDue {
-		defer func() { l.confirmed = time.Now() }()
-	}
-	if task, ok := l.task.(confirmer); ok {
-		if err := l.Lease.Check(); err != nil {
-			return connectors.Retriable(err)
-		}
-		defer l.Live.Call(runner.WaitFlush)()
-		return task.ConfirmTarget(ctx, isDue)
-	}
-	if !isDue || l.own == nil {
-		return nil
-	}
-	return l.confirmOffsets(ctx)
-}
-
-// confirmOffsets restarts a sink whose target has lower offsets than it has committed. A Gatherer's
-// offsets prove nothing, but the request lets it check its target.
-func (l *loop) confirmOffsets(ctx context.Context) error {
-	_, gathers := l.task.(connectors.Gatherer)
-	var kept map[kafka.TopicPartition]int64
-	err := l.Settings.Retry.Do(ctx, func() (err error) {
-		kept, err = l.targetOffsets(ctx, slices.Collect(maps.Keys(l.done)))
-		return err
-	})
-	for tp := range l.done {
-		if err == nil && !gathers && kept[tp] < l.own[tp] {
-			l.Logger.Warn("the target has lost commits; the task continues at the target's offset")
-			return runner.ErrAgain
-		}
-	}
-	return err
 }
 
 // durable returns the offset before which the target has committed all records that are not held back.

@@ -99,6 +99,9 @@ func (f *Follower) save(ctx context.Context, states ...*State) error {
 	for _, s := range states {
 		s.shapes = nil
 		f.noteOwn(s)
+		if f.inEvent { // an event stores the state of each table that it changes
+			delete(f.marks.untouched, s.Target)
+		}
 	}
 	f.routes = nil
 	return f.store.Save(ctx, states...)

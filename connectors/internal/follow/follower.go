@@ -99,6 +99,7 @@ func (f *Follower) FollowTable(
 		return e.finding(), nil
 	}
 	f.Forget() // only the stored steps count
+	clear(f.marks.untouched)
 	if !isLasting(ctx, err) {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // A target that does not commit the sink's offsets with its rows shows nothing of a restore. So a
@@ -35,8 +36,6 @@ const (
 	marksNote = "target-marks"
 	// markEvery is the shortest time between two marks of a busy sink.
 	markEvery = 2 * time.Second
-	// A check of the tables that takes longer than slowRead gets one part in slowShare of the time.
-	slowRead, slowShare = time.Second, 20
 	// markedTablesMax keeps the note below Kafka's limit for a record.
 	markedTablesMax = 10_000
 )
@@ -53,12 +52,17 @@ type marks struct {
 	// noted is nil until the first ConfirmTarget. saved is its stored form.
 	noted *notedMarks
 	saved []byte
+	// untouched has the earlier marks of the tables that no event has changed since the last check.
+	// They are only in memory, because an event removes all tables from the note.
+	untouched map[string]int64
 	// written means that the target may have got writes since its last mark, and forgotten that an
 	// event has voided the marks of the tables.
 	written, forgotten bool
 	// failed means that the last check has not ended. showsLosses means that a state has Lost.
-	failed, showsLosses   bool
-	checked, tablesRestTo time.Time
+	failed, showsLosses bool
+	checked             time.Time
+	// pacer spaces the checks of the tables that the worker has not asked for.
+	pacer backoff.Pacer
 }
 
 // ConfirmTarget checks that the target still has the sink's writes, and renews the marks. Without
@@ -76,7 +80,7 @@ func (f *Follower) ConfirmTarget(ctx context.Context, now bool) error {
 		return err
 	}
 	err := f.confirmMark(ctx)
-	if err == nil && (now || m.forgotten || m.failed) {
+	if err == nil && (now || (m.forgotten || m.failed) && !m.pacer.Paused()) {
 		err = f.confirmTables(ctx)
 	}
 	m.checked, m.failed = time.Now(), err != nil
@@ -163,7 +167,7 @@ func (f *Follower) confirmMark(ctx context.Context) error {
 func (f *Follower) confirmTables(ctx context.Context) error {
 	m, began := &f.marks, time.Now()
 	marker, ok := f.target.(TableMarker)
-	if !ok || len(f.byTarget) == 0 || began.Before(m.tablesRestTo) {
+	if !ok || len(f.byTarget) == 0 {
 		return nil
 	}
 	names := slices.Sorted(maps.Keys(f.byTarget))
@@ -175,20 +179,18 @@ func (f *Follower) confirmTables(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if took := time.Since(began); took > slowRead {
-		m.tablesRestTo = began.Add(slowShare * took)
-	}
+	m.pacer.Record(began)
 	var lost []*State
 	next := map[string]int64{}
 	for _, table := range names {
 		live := slices.DeleteFunc(f.holders(table, nil), func(s *State) bool { return s.Dropped || s.Naming.Aside })
-		switch mark := present[table]; {
+		switch mark, expected := present[table], max(m.noted.Tables[table], m.untouched[table]); {
 		case len(live) == 0:
-		case mark > 0 && mark < m.noted.Tables[table]:
+		case mark > 0 && mark < expected:
 			return errRestored("table " + table)
 		case mark > 0:
 			next[table] = mark
-		case m.noted.Tables[table] > 0:
+		case expected > 0:
 			lost = append(lost, live...)
 		}
 	}
@@ -202,7 +204,7 @@ func (f *Follower) confirmTables(ctx context.Context) error {
 			return err
 		}
 	}
-	m.noted.Tables, m.forgotten = next, false
+	m.noted.Tables, m.untouched, m.forgotten = next, nil, false
 	return nil
 }
 
@@ -221,18 +223,22 @@ func (f *Follower) showLosses() {
 }
 
 // forgetTableMarks runs before an event, which may drop, empty or rename any table. It checks the
-// marks a last time.
+// marks, and moves them from the note to untouched.
 func (f *Follower) forgetTableMarks(ctx context.Context) error {
 	m := &f.marks
 	if m.written, m.forgotten = true, true; m.noted == nil {
 		return nil
 	}
-	if len(m.noted.Tables) > 0 {
+	if len(m.noted.Tables) > 0 && !m.pacer.Paused() {
 		if err := f.confirmTables(ctx); isRestore(err) || ctx.Err() != nil {
 			// The next task reports it. Here it would count as an error of the event's table.
 			return connectors.Restart(errors.New("the target may have lost writes"))
 		}
 	}
+	if m.untouched == nil {
+		m.untouched = map[string]int64{}
+	}
+	maps.Copy(m.untouched, m.noted.Tables)
 	clear(m.noted.Tables)
 	m.forgotten = true
 	return f.saveMarks(ctx)

@@ -1,12 +1,18 @@
 package pipelinetest
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -25,7 +31,8 @@ type operator struct {
 }
 
 var operators = map[string]func(*testing.T, *database) operator{
-	"chdb": clickHouseOperator, "iceberg": lakeOperator, "mongodb": mongoOperator, "opensearch": searchOperator,
+	"chdb": clickHouseOperator, "slow-chdb": slowClickHouseOperator,
+	"iceberg": lakeOperator, "mongodb": mongoOperator, "opensearch": searchOperator,
 }
 
 // TestRestoredTarget restores and empties the targets that store no offsets with their rows. The
@@ -35,7 +42,7 @@ func TestRestoredTarget(t *testing.T) {
 	t.Parallel()
 	for kind, newOperator := range operators {
 		t.Run(kind, func(t *testing.T) {
-			if kind != "chdb" {
+			if !strings.HasSuffix(kind, "chdb") {
 				testkit.Slow(t)
 			}
 			t.Parallel()
@@ -149,6 +156,28 @@ func clickHouseOperator(t *testing.T, source *database) operator {
 		target: tg, backUp: each("CREATE TABLE $backup AS $live", "INSERT INTO $backup SELECT * FROM $live"),
 		restore: each("EXCHANGE TABLES $live AND $backup"), empty: func() { server.Query(t, "TRUNCATE TABLE t") },
 	}
+}
+
+// slowClickHouseOperator delays the sink's check of its tables, so that the sink checks less often.
+func slowClickHouseOperator(t *testing.T, source *database) operator {
+	op := clickHouseOperator(t, source)
+	address := op.analyst.(clickHouseAnalyst).server.Addr
+	var delayed atomic.Bool
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		body, _ := io.ReadAll(r.In.Body) // the server rejects an incomplete request
+		if bytes.Contains(body, []byte("ifNull(total_rows, 1)>0")) {
+			delayed.Store(true)
+			time.Sleep(1100 * time.Millisecond)
+		}
+		r.Out.URL.Scheme, r.Out.URL.Host, r.Out.Body = "http", address, io.NopCloser(bytes.NewReader(body))
+	}})
+	t.Cleanup(func() {
+		if proxy.Close(); !delayed.Load() {
+			t.Error("the proxy has not recognized the sink's check")
+		}
+	})
+	op.url = strings.Replace(op.url, address, proxy.Listener.Addr().String(), 1)
+	return op
 }
 
 func lakeOperator(t *testing.T, source *database) operator {
