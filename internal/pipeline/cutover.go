@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/dbaccess"
@@ -248,4 +249,16 @@ func (p *Pipeline) otherEnd(part, url string, given settings) (string, settings,
 		url = strings.TrimSuffix(url[:at]+"?"+strings.Join(params, "&"), "?")
 	}
 	return url, kept, nil
+}
+
+// MarkCutover stores that an application may write to the copies of a pipeline that the caller has verified.
+func (s *Service) MarkCutover(ctx context.Context, verified *Pipeline) error {
+	return s.modify(ctx, verified.Spec.Name, func(p *Pipeline) error {
+		if p.Index != verified.Index {
+			return fault.New(fault.Conflict, "Pipeline %s has changed during the cut-over; run it again", p.Spec.Name)
+		}
+		marked := *p
+		marked.CutOver = true
+		return s.cluster.Store(ctx, &marked, "cut-over")
+	})
 }
