@@ -70,7 +70,27 @@ type ReloadRequest struct {
 	// then only describes all tables, and waits for that comparison. A first request with Repair and
 	// without For replaces the initial snapshot. Other sources ignore Repair.
 	Repair bool `json:"repair,omitempty"`
+	// Equal, in a first request with Repair, means that the copies are equal already. The source then
+	// starts at the end of its log, without a load and without a comparison.
+	Equal bool `json:"equal,omitempty"`
+	// Removal applies to the sinks of For. If the reload reaches other sinks too, they get RemoveFew.
+	Removal Removal `json:"removal,omitempty"`
+	// LostLog means that the reload replaces changes which the source has missed.
+	LostLog bool `json:"lost_log,omitempty"`
 }
+
+// Removal says what a sink does with the rows of a copy that a reload has not found.
+type Removal string
+
+const (
+	// RemoveAll is for a reload that a user or the source's log has asked for.
+	RemoveAll Removal = ""
+	// RemoveFew removes the rows if they are a small part of the copy. Otherwise the sink keeps them
+	// all, and reports CodeRepairUnconfirmed.
+	RemoveFew Removal = "few"
+	// RemoveNone is for a copy whose rows a user has chosen to keep.
+	RemoveNone Removal = "none"
+)
 
 // RepairSignal is the kind of signal that asks a source to read some rows again. Its data is a
 // RepairRequest. A later SyncSignal waits for the rows. The source does not store the request.

@@ -3,6 +3,8 @@ package connectors
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -44,6 +46,12 @@ type TableEvent struct {
 	// For lists, separated by commas, the only sinks that need the reload. Others skip its events and
 	// rows. It is empty if all need it. All events with a Reload have it.
 	For string `json:"for,omitempty"`
+	// Limited lists the sinks that end the reload with RemoveFew, and Keeping those with RemoveNone.
+	// Confirmed lists those for which a user has asked for RemoveAll. Each is a list as in For, or * for
+	// all sinks. RemovalFor reads them. All events with a Reload have them.
+	Limited   string `json:"limited,omitempty"`
+	Keeping   string `json:"keeping,omitempty"`
+	Confirmed string `json:"confirmed,omitempty"`
 	// New marks the first event of a table that has appeared after the source's start. With
 	// TableDescribed, the log has all its rows.
 	New bool `json:"new,omitempty"`
@@ -51,6 +59,8 @@ type TableEvent struct {
 	Definition *TableDefinition `json:"definition,omitempty"`
 	// Token, of a StreamSynced, is that of the signal.
 	Token int64 `json:"token,omitempty"`
+	// Order, of a StreamSynced, is the highest ID of the leader's orders whose reloads have ended.
+	Order uint64 `json:"order,omitempty"`
 	// Table is set by the source, and is nil for sinks. With TableDropped it needs no columns.
 	Table *record.Table `json:"-"`
 
@@ -72,6 +82,22 @@ type TableEvent struct {
 	// Within is set if a Stager has staged records. It applies the event in that transaction, which Flush commits.
 	// If the target cannot do that, it commits the staged records with the event.
 	Within bool `json:"-"`
+}
+
+// RemovalFor returns how a sink must end the event's reload, and whether a user has asked for that.
+func (e *TableEvent) RemovalFor(sink string) (removal Removal, byUser bool) {
+	names := func(list string) bool {
+		return list == "*" || list != "" && slices.Contains(strings.Split(list, ","), sink)
+	}
+	switch {
+	case names(e.Keeping):
+		return RemoveNone, true
+	case names(e.Confirmed):
+		return RemoveAll, true
+	case names(e.Limited):
+		return RemoveFew, false
+	}
+	return RemoveAll, false
 }
 
 // Unapplied returns the finding of a task that does not apply the event, or nil if nothing is known to be wrong. why

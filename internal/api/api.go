@@ -382,6 +382,12 @@ type TaskProgress struct {
 	Tables []TableProgress `json:"tables,omitempty"`
 	// Synced has the highest sync token that the sink has made durable, for each source connector.
 	Synced map[string]int64 `json:"synced,omitempty"`
+	// Markers has the details of Synced, by source connector.
+	Markers map[string]Marker `json:"markers,omitempty"`
+	// Gap is the open gap of a source, if it has one.
+	Gap *Gap `json:"gap,omitempty"`
+	// MissedDeletes has a number for each table of a sink that changes when a delete finds no row.
+	MissedDeletes map[string]int64 `json:"missed_deletes,omitempty"`
 }
 
 // FunctionUsage is what a transform task's function has used since the task started on its worker.

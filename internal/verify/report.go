@@ -28,6 +28,9 @@ type Report struct {
 	Missing int64 `json:"missing"`
 	Extra   int64 `json:"extra"`
 	Changed int64 `json:"changed"`
+	// KeptExtra and KeptChanged count the rows that the copy is meant to keep. They are no differences.
+	KeptExtra   int64 `json:"kept_extra,omitempty"`
+	KeptChanged int64 `json:"kept_changed,omitempty"`
 	// Moving rows changed at each look, on both sides: they follow, but were never seen equal.
 	Moving int64 `json:"moving"`
 	// Pending rows differ, and may still be under way: the copy is far behind, or the comparison was ended before they

@@ -56,6 +56,9 @@ type Options struct {
 	Reached func(upTo []string, rows int64)
 	// Most is how many differences are looked for. 0: 1000.
 	Most int
+	// KeepExtra means that rows which only the copy has are no difference, and KeepChanged that rows
+	// with other values are none. The report only counts them.
+	KeepExtra, KeepChanged bool
 	// Hidden leaves the values out of the report.
 	Hidden bool
 
