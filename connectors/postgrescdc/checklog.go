@@ -51,17 +51,25 @@ func (*source) CheckLog(ctx context.Context, config map[string]string, _ time.Du
 	return []connectors.Finding{f}, nil
 }
 
-// MeasureLog returns the details of the slot for a task that has failed.
-func (*source) MeasureLog(ctx context.Context, config map[string]string) (map[string]string, error) {
+// RetainedLog implements contract.LogMeter. Without a slot, the server retains nothing.
+func (*source) RetainedLog(ctx context.Context, config map[string]string) (int64, error) {
 	c, err := dialSlotServer(ctx, config)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	defer c.close()
 	slot, err := c.slot(ctx, c.set.slot)
-	var retained int64
-	if slot != nil {
-		retained = slot.retained
+	if err != nil || slot == nil {
+		return 0, err
 	}
-	return map[string]string{"slot_retained_bytes": strconv.FormatInt(retained, 10)}, err
+	return slot.retained, nil
+}
+
+// MeasureLog returns the details of the slot for a task that has failed.
+func (s *source) MeasureLog(ctx context.Context, config map[string]string) (map[string]string, error) {
+	retained, err := s.RetainedLog(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	return map[string]string{"slot_retained_bytes": strconv.FormatInt(retained, 10)}, nil
 }

@@ -14,3 +14,9 @@ type LogChecker interface {
 	// how long the source has not run.
 	CheckLog(ctx context.Context, config map[string]string, unreadFor time.Duration) ([]connectors.Finding, error)
 }
+
+// LogMeter is a source task whose server retains log for it, also while no task runs.
+type LogMeter interface {
+	// RetainedLog connects, and returns the size of that log.
+	RetainedLog(ctx context.Context, config map[string]string) (bytes int64, err error)
+}
