@@ -23,8 +23,11 @@ const (
 
 var bucketSeed = maphash.MakeSeed()
 
-// bucket has the number of rows and the total of their sums, for each side.
-type bucket [2]struct{ rows, total uint64 }
+type bucket struct {
+	// sides has the number of rows and the total of their sums, without the kept missing and extra rows.
+	sides [2]struct{ rows, total int64 }
+	kept  keptRows
+}
 
 func (r *row) bucket() uint32 { return uint32(maphash.String(bucketSeed, id(r.key)) % bucketsMax) }
 
@@ -38,33 +41,29 @@ func (c *Comparison) needsScans() bool { return c.sides[0].scanOnly() || c.sides
 
 // scans compares the tables through buckets.
 func (c *Comparison) scans(ctx context.Context) error {
-	buckets := map[uint32]bucket{}
-	for at, s := range c.sides {
-		err := c.scan(ctx, s, func(r *row, _ []sql.RawBytes) {
-			n := r.bucket()
-			b := buckets[n]
-			b[at].rows++
-			b[at].total += binary.BigEndian.Uint64(r.sum[:])
-			buckets[n] = b
-			if at == 0 {
-				c.rows.Add(1)
-			}
-		})
-		if err != nil {
-			return err
+	buckets, err := c.fillBuckets(ctx)
+	if err != nil {
+		return err
+	}
+	for n, b := range buckets {
+		if b.sides[0] == b.sides[1] {
+			c.kept.add(b.kept)
+			delete(buckets, n)
 		}
 	}
-	maps.DeleteFunc(buckets, func(_ uint32, b bucket) bool { return b[0] == b[1] })
 	for pass := 0; pass < detailPasses && len(buckets) > 0; pass++ {
-		chosen, rows := map[uint32]bool{}, uint64(0)
+		chosen, rows := map[uint32]bool{}, int64(0)
 		for n, b := range buckets { // the random order lets repeated comparisons cover all buckets
 			chosen[n] = true
 			delete(buckets, n)
-			if rows += b[0].rows + b[1].rows; rows >= detailRows {
+			if rows += b.sides[0].rows + b.sides[1].rows + b.kept.missing + b.kept.extra; rows >= detailRows {
 				break
 			}
 		}
 		if err := c.compareBuckets(ctx, chosen); err != nil {
+			for _, b := range buckets {
+				c.report.rowsOpen += b.sides[0].rows + b.kept.missing
+			}
 			return err
 		}
 	}
@@ -72,15 +71,76 @@ func (c *Comparison) scans(ctx context.Context) error {
 	return nil
 }
 
+// fillBuckets makes the first pass. It leaves kept rows out of the totals, or else all buckets of a
+// large archive would differ. A false yes of a filter only has the row's bucket compared in detail.
+func (c *Comparison) fillBuckets(ctx context.Context) (map[uint32]*bucket, error) {
+	buckets := map[uint32]*bucket{}
+	bucketOf := func(r *row) *bucket {
+		n := r.bucket()
+		if buckets[n] == nil {
+			buckets[n] = &bucket{}
+		}
+		return buckets[n]
+	}
+	count := func(at int, r *row) {
+		value := binary.BigEndian.Uint64(r.sum[:])
+		if c.o.KeepChanged {
+			value = maphash.String(bloomSeed, id(r.key))
+		}
+		side := &bucketOf(r).sides[at]
+		side.rows++
+		side.total += int64(value >> 1)
+	}
+	source, copied := c.sides[0], c.sides[1]
+	copyKeys := bloomFilterIf(c.o.KeepMissing || source.expiry != nil)
+	if copyKeys != nil {
+		if err := c.scan(ctx, copied, func(r *row, _ []sql.RawBytes) { copyKeys.add(id(r.key)) }); err != nil {
+			return nil, err
+		}
+	}
+	missing := expiryQueue{expiry: source.expiry, done: func(r *row) {
+		if c.o.KeepMissing || r.expired {
+			bucketOf(r).kept.missing++
+		} else {
+			count(0, r)
+		}
+	}}
+	sourceKeys, sourceSums := bloomFilterIf(c.o.KeepExtra), bloomFilterIf(c.o.KeepChanged)
+	err := c.scan(ctx, source, func(r *row, _ []sql.RawBytes) {
+		c.rows.Add(1)
+		sourceKeys.add(id(r.key))
+		sourceSums.add(string(r.sum[:]))
+		if copyKeys.mayHave(id(r.key)) {
+			count(0, r)
+		} else {
+			missing.add(ctx, r)
+		}
+	})
+	if err = cmp.Or(err, missing.flush(ctx)); err != nil {
+		return nil, err
+	}
+	return buckets, c.scan(ctx, copied, func(r *row, _ []sql.RawBytes) {
+		if !sourceKeys.mayHave(id(r.key)) {
+			bucketOf(r).kept.extra++
+			return
+		}
+		count(1, r)
+		if !sourceSums.mayHave(string(r.sum[:])) {
+			bucketOf(r).kept.changed++
+		}
+	})
+}
+
 func (c *Comparison) compareBuckets(ctx context.Context, chosen map[uint32]bool) error {
 	rows := [2]map[string]*row{{}, {}}
 	for at, s := range c.sides {
+		queue := expiryQueue{expiry: s.expiry, done: func(r *row) { s.collect(rows[at], r) }}
 		err := c.scan(ctx, s, func(r *row, _ []sql.RawBytes) {
 			if chosen[r.bucket()] {
-				s.collect(rows[at], r)
+				queue.add(ctx, r)
 			}
 		})
-		if err != nil {
+		if err = cmp.Or(err, queue.flush(ctx)); err != nil {
 			return err
 		}
 	}

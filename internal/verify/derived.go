@@ -22,6 +22,8 @@ type Derived struct {
 	Key     []string
 	// ByKey means that each row has the key of its row in the Place's table, which has a DB.
 	ByKey bool
+	// DropsDeletes means that a step keeps rows which the source has deleted.
+	DropsDeletes bool
 	// Read passes the results of the source's rows that meet a condition, and returns the number of
 	// rows that it has read. where is empty unless ByKey is set. Read limits its own speed.
 	Read func(ctx context.Context, where string, each func(DerivedRow)) (read int, err error)

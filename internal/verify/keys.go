@@ -17,6 +17,9 @@ func (c *Comparison) compareKeys(ctx context.Context, keys [][]string) (int, err
 		})
 	})
 	if err == nil {
+		err = c.markExpired(ctx, rows[0], rows[1])
+	}
+	if err == nil {
 		c.compare(rows[0], rows[1])
 	}
 	return len(rows[0]), err
@@ -37,7 +40,7 @@ func (c *Comparison) compareOnly(ctx context.Context) (done bool, err error) {
 			return err
 		}
 		c.rows.Add(int64(found))
-		return c.between(ctx, nil, found)
+		return c.between(ctx, nil, c.kept, found)
 	}
 	c.report.Limited = true
 	for fields := range c.o.Only {

@@ -27,6 +27,9 @@ type row struct {
 	// basis and failed are as in DerivedRow.
 	basis  uint64
 	failed bool
+	// expired means that the copy may have removed the row. expiryValues are set until that is known.
+	expired      bool
+	expiryValues [][]byte
 }
 
 // position returns the key after which a walk through the row's table continues.
@@ -212,6 +215,9 @@ func (s *side) first(ctx context.Context, where string, n int, keysOnly bool) (o
 // row takes what a query has selected.
 func (s *side) row(v []sql.RawBytes, keep bool) *row {
 	r := &row{key: make([]string, s.keys)}
+	if s.expiry != nil && len(v) >= len(s.columns) {
+		r.expiryValues = s.expiry.valuesOf(v)
+	}
 	h := sha256.New()
 	var head [9]byte
 	for i, text := range v[:min(len(v), len(s.columns))] {

@@ -157,9 +157,11 @@ func (c *Comparison) recheck(ctx context.Context) (done bool, err error) {
 	}
 	if c.report.Moving += r.Moving; r.Complete {
 		c.rows.Store(r.Rows)
+		c.kept.add(keptRows{r.KeptMissing, r.KeptExtra, r.KeptChanged})
 		return true, nil
 	}
-	c.start.after, c.start.rows = r.UpTo, r.rowsUpTo
+	c.kept.add(r.keptUpTo)
+	c.start.after, c.start.rows, c.start.kept = r.UpTo, r.rowsUpTo, c.kept
 	c.rows.Store(r.rowsUpTo)
 	return false, nil
 }

@@ -31,6 +31,8 @@ type Report struct {
 	// KeptExtra and KeptChanged count the rows that the copy is meant to keep. They are no differences.
 	KeptExtra   int64 `json:"kept_extra,omitempty"`
 	KeptChanged int64 `json:"kept_changed,omitempty"`
+	// KeptMissing counts the rows that the copy is meant to lack, such as expired ones.
+	KeptMissing int64 `json:"kept_missing,omitempty"`
 	// Moving rows changed at each look, on both sides: they follow, but were never seen equal.
 	Moving int64 `json:"moving"`
 	// Pending rows differ, and may still be under way: the copy is far behind, or the comparison was ended before they
@@ -51,8 +53,12 @@ type Report struct {
 	// Limited means that the report covers only the keys of Options.Only.
 	Limited bool `json:"-"`
 
-	// rowsUpTo counts the source's rows up to UpTo, and rowsBefore those before the first difference.
-	rowsUpTo, rowsBefore int64
+	// rowsUpTo counts the source's rows up to UpTo, and keptUpTo the kept ones.
+	rowsUpTo int64
+	keptUpTo keptRows
+	// If the comparison has ended early, rowsBefore counts the copy's rows before the first difference,
+	// and rowsOpen those among Rows that have no result.
+	rowsBefore, rowsOpen int64
 }
 
 // Difference is a row that is not the same on both sides.
@@ -182,6 +188,10 @@ func (r *Report) finish(rows int64, took time.Duration) {
 		r.Summary += fmt.Sprintf("%d differ but may still be in transit; apart from these ", r.Pending)
 	}
 	r.Summary += fmt.Sprintf("%d missing, %d extra, %d changed", r.Missing, r.Extra, r.Changed)
+	if r.KeptMissing+r.KeptExtra+r.KeptChanged > 0 {
+		r.Summary += fmt.Sprintf("; on purpose, the copy keeps %d rows and lacks %d",
+			r.KeptExtra+r.KeptChanged, r.KeptMissing)
+	}
 	if r.Moving > 0 {
 		r.Summary += fmt.Sprintf("; %d rows changed too often to be compared", r.Moving)
 	}

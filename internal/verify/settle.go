@@ -54,12 +54,12 @@ const (
 	patience = 10
 )
 
-// compare finds the rows that differ, and returns how many there are.
+// compare finds the rows that differ, and returns how many there are, with the kept ones.
 func (c *Comparison) compare(source, copied map[string]*row) (found int) {
 	now := time.Now()
 	add := func(k string, key []string, a, b sum) {
 		found++
-		if c.suspects[k] == nil {
+		if c.suspects[k] == nil && !c.keep(source[k], copied[k]) {
 			c.suspects[k] = &suspect{
 				key: key, source: []sum{a}, copy: b, since: now, stuck: now, due: now.Add(lookFirst), start: c.start,
 			}
@@ -176,6 +176,9 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 	if err := c.sample(ctx, list, rows); err != nil {
 		return err
 	}
+	if err := c.markExpired(ctx, rows[0], rows[1]); err != nil {
+		return err
+	}
 	var next *mark
 	now := time.Now()
 	for _, s := range list {
@@ -186,6 +189,10 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 		} else if a != nil && a.basis != s.basis { // the sum may mix several moments, so the count starts again
 			s.basis, s.still = a.basis, -1
 		}
+		if c.keep(a, b) {
+			delete(c.suspects, k)
+			continue
+		}
 		switch s.judge(a.state(), b.state(), now, &c.o) {
 		case fine:
 			delete(c.suspects, k)
@@ -194,8 +201,9 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 			c.report.Moving++
 		case proven:
 			delete(c.suspects, k)
-			if len(c.report.Differences) == 0 || s.start.rows < c.report.rowsBefore {
-				c.report.rowsBefore = s.start.rows
+			before := s.start.rows + s.start.kept.extra - s.start.kept.missing
+			if len(c.report.Differences) == 0 || before < c.report.rowsBefore {
+				c.report.rowsBefore = before
 			}
 			c.report.add(c.difference(s.key, a, b))
 			if len(c.report.Differences) >= c.o.Most {

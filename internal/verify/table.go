@@ -29,6 +29,8 @@ type Place struct {
 	Schemaless bool
 	// Filters select the rows of a copy that belong to the source table's present state.
 	Filters []contract.Filter
+	// Expiry reads the rules by which a copy removes rows, as contract.ExpiryReader does. Optional.
+	Expiry func(ctx context.Context, known []string) (*contract.Expiry, error)
 	// Schema is the table's schema, on MySQL its database; empty: the connection's own.
 	Schema, Table string
 	// Server says where that is, for people.
@@ -222,6 +224,8 @@ type side struct {
 	only bool
 	// lastRead is the number of the source's rows that the last read of Derived has needed.
 	lastRead int
+	// expiry is set for the source if rows of the copy expire.
+	expiry *expiry
 }
 
 // excludeHeirs sets only, except for a partitioned table, which has no rows of its own.
@@ -312,7 +316,7 @@ func (c *Comparison) match(ctx context.Context) error {
 			c.report.NotCompared = append(c.report.NotCompared, b.Name)
 		}
 	}
-	return nil
+	return c.readExpiry(ctx)
 }
 
 // chooseKey returns the columns that tell rows apart. Without any, whole rows are compared.

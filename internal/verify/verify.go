@@ -59,6 +59,10 @@ type Options struct {
 	// KeepExtra means that rows which only the copy has are no difference, and KeepChanged that rows
 	// with other values are none. The report only counts them.
 	KeepExtra, KeepChanged bool
+	// KeepMissing is the same for rows that only the source has.
+	KeepMissing bool
+	// Strict reports kept and expired rows as differences, for a copy that must replace its source.
+	Strict bool
 	// Hidden leaves the values out of the report.
 	Hidden bool
 
@@ -88,6 +92,7 @@ type Comparison struct {
 	// differing counts the consecutive chunks with differences.
 	differing int
 	suspects  map[string]*suspect
+	kept      keptRows
 	// start is that of the present chunk.
 	start chunkStart
 	// settled is the end of the last look at the suspects.
@@ -103,6 +108,7 @@ type chunkStart struct {
 	// after is the last key before the chunk, and rows the number of the source's rows up to it.
 	after []string
 	rows  int64
+	kept  keptRows
 }
 
 // New prepares a comparison.
@@ -118,6 +124,9 @@ func New(o Options) *Comparison {
 	}
 	if o.Settle == 0 {
 		o.Settle = 30 * time.Second
+	}
+	if o.Strict {
+		o.KeepMissing, o.KeepExtra, o.KeepChanged = false, false, false
 	}
 	return &Comparison{o: o, sums: !o.Exact, suspects: map[string]*suspect{}}
 }
@@ -150,9 +159,17 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 	}
 	end := c.firstOpen()
 	c.report.Complete, c.report.UpTo, c.report.rowsUpTo = err == nil, end.after, end.rows
-	if errors.Is(err, errEnough) {
+	c.report.keptUpTo = end.kept
+	c.report.KeptMissing, c.report.KeptExtra, c.report.KeptChanged = c.kept.missing, c.kept.extra, c.kept.changed
+	switch {
+	case err == nil:
+		c.report.rowsBefore = 0
+	case errors.Is(err, errEnough):
 		err = nil
-	} else {
+		for _, s := range c.suspects {
+			c.report.rowsOpen += int64(b2i(s.source[0] != sum{}))
+		}
+	default:
 		c.report.Pending += int64(len(c.suspects))
 	}
 	c.report.finish(c.rows.Load(), time.Since(c.begun))
@@ -161,6 +178,9 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 
 // walk finds the suspects.
 func (c *Comparison) walk(ctx context.Context) error {
+	if c.o.KeepChanged && c.sides[0].keys == 0 { // a changed row looks like a missing and an extra one
+		c.o.KeepMissing, c.o.KeepExtra = true, true
+	}
 	if done, err := c.compareOnly(ctx); done || err != nil {
 		return err
 	}
@@ -210,7 +230,7 @@ func (c *Comparison) spans(ctx context.Context) error {
 		if hi == nil {
 			return c.pace(ctx, read)
 		}
-		if err := c.between(ctx, hi, read); err != nil {
+		if err := c.between(ctx, hi, c.kept, read); err != nil {
 			return err
 		}
 	}
@@ -248,6 +268,9 @@ func (c *Comparison) span(ctx context.Context, lo []string) ([]string, error) {
 		rows[s.at], err = s.rows(ctx, s.span(lo, hi), false)
 		return err
 	}); err != nil {
+		return nil, err
+	}
+	if err := c.markExpired(ctx, rows[0], rows[1]); err != nil {
 		return nil, err
 	}
 	if c.differing++; c.compare(rows[0], rows[1]) == 0 {
@@ -308,11 +331,11 @@ func (c *Comparison) lookups(ctx context.Context) error {
 				break
 			}
 			lo = list[len(list)-1].position()
-			upTo := lo
-			if at == 1 {
-				upTo = c.start.after
+			upTo, kept := lo, c.kept
+			if at == 1 { // a later comparison repeats the whole walk through the copy
+				upTo, kept = c.start.after, c.start.kept
 			}
-			if err := c.between(ctx, upTo, len(list)); err != nil {
+			if err := c.between(ctx, upTo, kept, len(list)); err != nil {
 				return err
 			}
 		}
@@ -345,6 +368,9 @@ func (c *Comparison) lookup(ctx context.Context, s *side, lo []string) ([]*row, 
 		if err != nil {
 			return nil, err
 		}
+		if err := c.markExpired(ctx, here, there); err != nil {
+			return nil, err
+		}
 		c.compare(here, there)
 		c.rows.Add(int64(len(list)))
 		return list, nil
@@ -362,8 +388,8 @@ func (c *Comparison) lookup(ctx context.Context, s *side, lo []string) ([]*row, 
 
 // between ends a chunk: it looks at the suspects, and rests. A look waits for the copy, so it serves
 // the suspects of many chunks.
-func (c *Comparison) between(ctx context.Context, upTo []string, read int) error {
-	c.start = chunkStart{c.start.number + 1, upTo, c.rows.Load()}
+func (c *Comparison) between(ctx context.Context, upTo []string, kept keptRows, read int) error {
+	c.start = chunkStart{c.start.number + 1, upTo, c.rows.Load(), kept}
 	if len(c.suspects) > suspectsMax || time.Since(c.settled) >= lookLast {
 		if err := c.settle(ctx, suspectsMax/2); err != nil {
 			return err

@@ -14,7 +14,15 @@ func DescribeSource(config map[string]string) contract.SourceLayout {
 		layout.Added = append(layout.Added, shard)
 	}
 	for op := range strings.SplitSeq(config[KeySkipped], ",") {
-		layout.SkipsDeletes = layout.SkipsDeletes || strings.EqualFold(strings.TrimSpace(op), "d")
+		// A skipped truncation is the default, and reaches the copies as a reload.
+		switch strings.ToLower(strings.TrimSpace(op)) {
+		case "c":
+			layout.SkipsInserts = true
+		case "u":
+			layout.SkipsUpdates = true
+		case "d":
+			layout.SkipsDeletes = true
+		}
 	}
 	return layout
 }

@@ -59,6 +59,9 @@ type CopyLayout struct {
 	NULReplaced bool
 	// Schemaless means that a column which a scan does not list is NULL in all rows.
 	Schemaless bool
+	// KeepsDeleted means that the sink ignores deletes, and KeepsTruncated that it was told to ignore
+	// truncations. SkipsInserts means that it only changes the rows that the copy has.
+	KeepsDeleted, KeepsTruncated, SkipsInserts bool
 	// ColumnName returns the copy's name for a column. db is nil for a scanned copy. Optional.
 	ColumnName func(db *Database, name string) string
 	// Stores reports whether the sink writes a column that is not part of the key. Optional.
@@ -81,8 +84,9 @@ type SourceDescriber interface {
 // SourceLayout says how a source's records differ from its tables.
 type SourceLayout struct {
 	// Added are the columns that the connector may add to a table's own.
-	Added        []string
-	SkipsDeletes bool
+	Added []string
+	// These are set if the source leaves the log's changes of that kind out.
+	SkipsInserts, SkipsUpdates, SkipsDeletes bool
 }
 
 // WriterLister is a sink task whose database records the sinks that have written to it.

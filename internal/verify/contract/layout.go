@@ -17,6 +17,8 @@ func SharedLayout(config map[string]string) CopyLayout {
 	layout := CopyLayout{
 		Shard:    strings.TrimSpace(config["shard.column"]),
 		ZeroNull: word("zero.dates") == "null", NULReplaced: word("nul.bytes") == "replace",
+		KeepsDeleted: word("delete.enabled") == "false", KeepsTruncated: word("truncate.enabled") == "false",
+		SkipsInserts: word("insert.mode") == "update",
 	}
 	switch word("table.shape") {
 	case "soft-delete":

@@ -35,6 +35,8 @@ type result struct {
 	key     []string
 	// rekeyed means that a row has another key than its row at the source.
 	rekeyed bool
+	// dropsDeletes is as in verify.Derived.
+	dropsDeletes bool
 	// version grows with each change that affects a comparison.
 	version int
 	// last is the shape of the last row.
@@ -191,6 +193,14 @@ func (c *comparison) explain(ctx context.Context, d *verify.Derived, err error) 
 			}
 		}
 	}
+	switch drops, err := r.dropsDeletes(ctx, c.from); {
+	case err != nil:
+		c.Report = &verify.Report{}
+		return err
+	case drops && !c.result.dropsDeletes:
+		c.result.dropsDeletes = true
+		c.result.version++
+	}
 	return nil
 }
 
@@ -217,7 +227,7 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 		}
 	}
 	own := r.keyOf(c.from.Table)
-	d := &verify.Derived{Columns: slices.Clone(x.columns), Key: x.key}
+	d := &verify.Derived{Columns: slices.Clone(x.columns), Key: x.key, DropsDeletes: x.dropsDeletes}
 	if x.columns == nil {
 		for _, name := range own {
 			d.Columns, d.Key = append(d.Columns, record.Column{Name: name, Untyped: true}), own

@@ -28,6 +28,8 @@ type item struct {
 	// origin is the message of the source's row, and number counts these from 1. A sum has neither.
 	origin *api.NodeMessage
 	number int
+	// isDelete means that the origin is a delete of that row.
+	isDelete bool
 	// basis is as in verify.DerivedRow.
 	basis uint64
 	// failed is the step that has failed on the row. Later steps leave the item alone.
@@ -52,6 +54,8 @@ type pass struct {
 	// partial means that a join takes only the first rows of a large part. cut says that it has.
 	partial, cut bool
 	stores       map[*part]*keyed.Store
+	// withDeletes has each batch of the source's rows followed by their deletes.
+	withDeletes bool
 	// read counts the rows from the source.
 	read int
 	// doubt says why the results may lack rows, or have wrong values.
@@ -123,6 +127,12 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 		}
 		p.read += len(batch)
 		p.engine.charge(len(batch))
+		if p.withDeletes {
+			var err error
+			if batch, err = p.appendDeletes(batch, records); err != nil {
+				return err
+			}
+		}
 		switch err := out(batch); {
 		case err != nil:
 			return err

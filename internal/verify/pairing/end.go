@@ -75,6 +75,7 @@ func OfConnector(p *connectors.Plugin, resolved map[string]string, label string)
 		return nil, err
 	}
 	e.Copies.ZeroNull = e.Copies.ZeroNull || e.Tables.ZeroNull
+	e.Copies.KeepsDeleted = p.Kind == connectors.KindSink && !e.Tables.Deletes // its default may be false
 	return e, nil
 }
 

@@ -53,6 +53,12 @@ func (p *Pair) setCopy(schema, table string) {
 		p.Copy.Filters = []contract.Filter{{Column: shard, Value: new(p.Table.Topic)}}
 	}
 	p.Copy.Filters = append(p.Copy.Filters, p.To.Copies.Current...)
+	if reader, ok := p.To.Task.(contract.ExpiryReader); ok {
+		p.Copy.Expiry = func(ctx context.Context, known []string) (*contract.Expiry, error) {
+			of := contract.ExpiringCopy{DB: p.To.DB, Schema: p.Copy.Schema, Table: table, Known: known}
+			return reader.ReadExpiry(ctx, p.To.resolved, of)
+		}
+	}
 }
 
 // UseCopy replaces the copy by the one that a user has named, as table or schema.table.
@@ -94,12 +100,25 @@ func (p *Pair) Copied(column string) bool {
 	return stores == nil || stores(p.Table.Topic, column) || slices.Contains(p.Key(), column)
 }
 
+// keepsExtra reports whether the copy is meant to keep rows that the source no longer has.
+func (p *Pair) keepsExtra() bool {
+	if d := p.Source.Derived; d != nil && d.DropsDeletes {
+		return true
+	}
+	// Without a stream topic, a truncation that the sink does not apply is an error.
+	ignoresTruncation := p.To.Copies.KeepsTruncated && p.From.Stream() != ""
+	return p.To.Copies.KeepsDeleted || p.From.Source.SkipsDeletes || ignoresTruncation
+}
+
 // Options completes a caller's options with all that the connectors know of the pair. The caller's
 // Key replaces the source's, and its Skip names further columns.
 func (p *Pair) Options(o verify.Options) verify.Options {
 	layout, skip := p.To.Copies, o.Skip
 	o.Source, o.Copy, o.ZeroNull, o.NULReplaced = p.Source, p.Copy, layout.ZeroNull, layout.NULReplaced
 	o.OwnRows = p.From.Plugin != nil // a connector captures each heir as a table of its own
+	o.KeepExtra = o.KeepExtra || p.keepsExtra()
+	o.KeepChanged = o.KeepChanged || p.From.Source.SkipsUpdates
+	o.KeepMissing = o.KeepMissing || p.From.Source.SkipsInserts || layout.SkipsInserts
 	o.Skip = func(column string) bool { return skip != nil && skip(column) || !p.Copied(column) }
 	if layout.ColumnName != nil {
 		o.CopyColumn = func(name string) string { return layout.ColumnName(p.To.DB, name) }
