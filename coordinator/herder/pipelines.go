@@ -24,6 +24,9 @@ import (
 // memberCheckTime limits the check of a pipeline's connector. It can be longer than Kafka Connect's clients wait.
 const memberCheckTime = 15 * time.Second
 
+// ordersProtocol is the first protocol whose nodes know orders and stored intents.
+const ordersProtocol = 7
+
 // Pipelines returns the service that manages pipelines.
 func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
 
@@ -55,6 +58,8 @@ type storedSpec struct {
 	Skipped []string `json:"skipped,omitempty"`
 	Heals   bool     `json:"heals,omitempty"`
 	Returns bool     `json:"returns,omitempty"`
+
+	CutoverRequest *api.StartCheck `json:"cutover_request,omitempty"`
 }
 
 // pipelineCluster implements pipeline.Cluster.
@@ -70,7 +75,7 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 			var spec storedSpec
 			_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
 			p.Spec, p.CutOver, p.Skipped, p.Heals = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Heals
-			p.Spec.Name, p.Returns = stored.Name, spec.Returns
+			p.Spec.Name, p.Returns, p.CutoverRequest = stored.Name, spec.Returns, spec.CutoverRequest
 			for _, m := range stored.Members {
 				if connector, ok := s.Connector(m.Connector); ok {
 					p.Members = append(p.Members, pipeline.Member{
@@ -85,7 +90,7 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 }
 
 func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
-	spec, err := json.Marshal(storedSpec{p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns})
+	spec, err := json.Marshal(storedSpec{p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest})
 	if err != nil {
 		return err
 	}
@@ -115,6 +120,29 @@ func (c pipelineCluster) Workers() (n int) {
 		}
 	}
 	return n
+}
+
+func (c pipelineCluster) KnowsOrders() bool {
+	return !slices.ContainsFunc(c.h.c.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
+		return n.Alive && n.Protocol < ordersProtocol
+	})
+}
+
+func (c pipelineCluster) FunctionVersion(name string) (version string) {
+	c.h.c.View(func(s *state.State) {
+		f, _ := s.Function(name)
+		version = runningVersion(f)
+	})
+	return version
+}
+
+// runningVersion returns the digests of the versions of a function that write records.
+func runningVersion(f *commandv1.Function) string {
+	version := state.FunctionVersion(f, f.GetCurrent()).GetDigest()
+	if canary := f.GetCanary(); canary.GetShare() > 0 {
+		version += "+" + state.FunctionVersion(f, canary.Version).GetDigest()
+	}
+	return version
 }
 
 func (c pipelineCluster) Stop(ctx context.Context, connector string) error {

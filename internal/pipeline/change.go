@@ -67,7 +67,7 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 	c.stored, c.heals = old, old.Heals || old.Index == 0
 	c.next = &Pipeline{
 		Spec: spec, ID: old.ID, Index: old.Index, CutOver: old.CutOver, Skipped: old.Skipped,
-		Heals: c.heals, Returns: old.Returns,
+		Heals: c.heals, Returns: old.Returns, CutoverRequest: old.CutoverRequest,
 	}
 	if old.Index == 0 {
 		c.action = api.PlanCreate
@@ -230,6 +230,9 @@ func (c *change) requestLoads(l *layout) {
 
 // request adds a request to each source.
 func (c *change) request(l *layout, r connectors.ReloadRequest) {
+	if c.stranded != "" { // no user has asked for this change
+		r.Removal = connectors.RemoveFew
+	}
 	for _, name := range c.sourceNames() {
 		l.request(name, r)
 	}

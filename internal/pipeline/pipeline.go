@@ -28,6 +28,8 @@ type Pipeline struct {
 	Members []Member
 	// CutOver means that a cut-over has begun, so an application may write to the copies.
 	CutOver bool
+	// CutoverRequest is the request of a cut-over that has begun, and has not ended. A new leader repeats it.
+	CutoverRequest *api.StartCheck
 	// Skipped names the sinks and steps that a user has made skip records. A reload replaces them.
 	Skipped []string
 	// Heals makes repairs the default. Pipelines of earlier releases lack it, because their users may
@@ -35,7 +37,12 @@ type Pipeline struct {
 	Heals bool
 	// Returns means that a cut-over has started the pipeline, back to the former database.
 	Returns bool
+	// Intent is the change that has begun, and has not ended.
+	Intent *Intent
 }
+
+// Changing reports whether a change of the pipeline has begun, and has not ended.
+func (p *Pipeline) Changing() bool { return p.Intent != nil }
 
 // Repairs reports whether Millrace may correct the copies without being asked.
 func (p *Pipeline) Repairs() bool {
@@ -53,7 +60,8 @@ func (p *Pipeline) RefuseAfterCutover() error {
 		return nil
 	}
 	return fault.New(fault.Conflict, "Pipeline %s had a cut-over, so this could remove the application's new rows. "+
-		"To overwrite the copies all the same, delete the pipeline and create it again", p.Spec.Name)
+		"To overwrite the copies all the same, delete the pipeline, and create it again with the take_over that its "+
+		"plan names", p.Spec.Name)
 }
 
 // Member is a connector of a pipeline.
@@ -148,6 +156,11 @@ type Cluster interface {
 	// Workers returns the number of live workers. During an upgrade it returns 1, because an earlier
 	// release does not know helpers.
 	Workers() int
+	// KnowsOrders is false while a live node runs a release without orders and stored intents.
+	KnowsOrders() bool
+	// FunctionVersion identifies the code and settings that a function runs now, with those of its
+	// canary. It is empty for an unknown function.
+	FunctionVersion(name string) string
 	TopicPrefix() string
 	StateTopic(connector string) string
 	// Readers returns the connectors outside pipelines that name a topic as their input.
