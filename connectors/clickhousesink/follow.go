@@ -171,18 +171,11 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 			names = append(names, quote(c.name))
 		}
 	}
-	from := t.liveRows(tgt)
-	if rows.Stamp > 0 {
-		from += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
-	}
-	if rows.Column != "" {
-		from += " AND " + quote(rows.Column) + " = " + literal(rows.Value)
-	}
+	from := t.staleRows(tgt, rows)
 	switch t.follower.Shape {
 	case tables.SoftDelete:
-		return t.retire(ctx, tgt, from+" AND isNull("+tables.DeletedAt+")", tables.DeletedAt, rows.TimeUS)
+		return t.retire(ctx, tgt, from, tables.DeletedAt, rows.TimeUS)
 	case tables.History:
-		from += " AND " + tables.ValidTo + " = " + literal(timeText(endOfTime))
 		if err := t.closeVersions(ctx, tgt, from, rows.TimeUS); err != nil {
 			return err
 		}

@@ -266,6 +266,8 @@ type sourceTable struct {
 	definition *connectors.TableDefinition
 	reloads    int
 	reload     string
+	// mark changes each event, unless it is nil.
+	mark func(*connectors.TableEvent)
 }
 
 // create describes and loads a new table. The name may begin with a database. See define for the columns.
@@ -327,6 +329,9 @@ func (s *sourceTable) event(kind connectors.TableEventKind) {
 	}
 	if kind == connectors.TableReloadEnded && s.reloads > 1 {
 		m.event.Cause = "was read again"
+	}
+	if s.mark != nil {
+		s.mark(m.event)
 	}
 	s.r.send(m)
 }

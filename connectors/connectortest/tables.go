@@ -35,6 +35,8 @@ type Tables struct {
 	Skip map[string]string
 	// RekeysHistory is set if a history table keeps its past versions when the key changes. Other sinks set it aside.
 	RekeysHistory bool
+	// Keyless is set if the sink mirrors tables without a key.
+	Keyless bool
 }
 
 // Run runs the cases one after the other.

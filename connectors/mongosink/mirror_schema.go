@@ -230,11 +230,7 @@ func (m *mirror) CopyColumn(ctx context.Context, name, from, to string, shard fo
 
 // Sweep implements follow.Target.
 func (m *mirror) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	filter := inShard(rows.Shard)
-	if rows.Stamp > 0 { // $not also selects the documents without a stamp
-		filter = append(filter, bson.E{Key: follow.StampColumn, Value: operation("$not", "$gte", rows.Stamp)})
-	}
-	_, err := m.db.Collection(name).DeleteMany(ctx, filter)
+	_, err := m.db.Collection(name).DeleteMany(ctx, staleFilter(rows))
 	return explain(err)
 }
 

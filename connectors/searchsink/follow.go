@@ -335,21 +335,10 @@ func (t *task) setField(ctx context.Context, name, field string, shard follow.Sh
 
 // Sweep implements follow.Target. Each delete has the version after its document's, so it loses against a later record.
 func (t *task) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	query := everything
-	if rows.Stamp > 0 {
-		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
-	}
 	shape := t.follower.Shape
 	replace := func(by func(w *write, old *document) *write) error {
-		return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
-			old, err := h.document()
-			if err == nil && h.Source == nil && (shape != tables.Mirror || rows.Column != "") {
-				err = fmt.Errorf("index %s has no _source, which shapes and shards need", h.Index)
-			}
-			if err != nil || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
-				return nil, err
-			}
-			return []*write{by(&write{place: place{h.Index, h.ID}, version: h.Version + 1}, old)}, nil
+		return t.rewriteStale(ctx, name, rows, func(h *hit, old *document) []*write {
+			return []*write{by(&write{place: place{h.Index, h.ID}, version: h.Version + 1}, old)}
 		})
 	}
 	if shape == tables.History { // all past versions must be stored before the first delete

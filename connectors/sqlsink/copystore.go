@@ -111,7 +111,7 @@ func (c *copyStore) findings(s *follow.State) []connectors.Finding {
 	if s.Dropped || s.Naming.Aside {
 		return nil
 	}
-	found := slices.Concat(detailsOf(s).Hazards, c.findingsOf(s))
+	found := slices.Concat(detailsOf(s).Hazards, c.findingsOf(s), s.Question())
 	for i := range detailsOf(s).Hazards { // a reload corrects the rows, and looks for the hazards again
 		found[i].Action = connectors.ActionReload
 	}

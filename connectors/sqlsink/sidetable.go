@@ -85,20 +85,28 @@ func (s sideTable) convert(ctx context.Context, c follow.Conversion) (fits bool,
 	return true, nil
 }
 
-// apply sweeps or replaces the target's rows, and reports whether the table exists. It can be repeated.
-func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Stale) (found bool, err error) {
+// sideMatch relates the rows of a side table to those of its target.
+type sideMatch struct {
+	// columns are the target's names for the side table's columns in values.
+	columns, values []string
+	// unseen is the condition that the side table lacks the key of a target's row.
+	unseen string
+}
+
+// match returns nil if the table does not exist.
+func (s sideTable) match(ctx context.Context, src *record.Table) (*sideMatch, error) {
 	c, q := s.copy, s.dialect.Quote
 	tgt, err := s.schema.presentTarget(ctx, c.Target)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	side, err := s.schema.readTarget(ctx, s.name)
 	if side == nil {
-		return false, err
+		return nil, err
 	}
 	shape, _ := sideShape(c, src, c.Side())
 	if _, err := s.schema.fit(ctx, side, shape); err != nil { // a column may have been added after the last row
-		return true, err
+		return nil, err
 	}
 	var columns, values, equal []string
 	for _, from := range side.Names {
@@ -114,13 +122,29 @@ func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Sta
 			columns, values = append(columns, to.Name), append(values, from)
 		}
 	}
-	stale := s.sql.inShard(rows.Shard)
+	unseen := "NOT EXISTS (SELECT 1 FROM " + q(s.name) + " millrace_mark WHERE " + strings.Join(equal, " AND ") + ")"
+	return &sideMatch{columns, values, unseen}, nil
+}
+
+// apply sweeps or replaces the target's rows, and reports whether the table exists. It can be repeated.
+func (s sideTable) apply(ctx context.Context, src *record.Table, rows follow.Stale) (found bool, err error) {
+	m, err := s.match(ctx, src)
+	if m == nil {
+		return false, err
+	}
+	c, stale := s.copy, s.sql.inShard(rows.Shard)
 	if c.Side() == follow.SideKeys {
-		stale += " AND NOT EXISTS (SELECT 1 FROM " + q(s.name) + " millrace_mark WHERE " + strings.Join(equal, " AND ") + ")"
+		stale += " AND " + m.unseen
 	}
 	if err = s.retire(ctx, c.Target, stale, rows.TimeUS); err == nil && c.Side() == follow.SideRows {
-		_, err = s.run.exec(ctx, c.Target, s.sql.insertInto(c.Target, columns)+" SELECT "+sqldb.ColumnList(s.dialect, values)+
-			" FROM "+q(s.name))
+		err = s.insertRows(ctx, m, "true")
 	}
 	return true, err
+}
+
+// insertRows copies the rows that meet a condition to the target.
+func (s sideTable) insertRows(ctx context.Context, m *sideMatch, condition string) error {
+	_, err := s.run.exec(ctx, s.copy.Target, s.sql.insertInto(s.copy.Target, m.columns)+" SELECT "+
+		sqldb.ColumnList(s.dialect, m.values)+" FROM "+s.dialect.Quote(s.name)+" WHERE "+condition)
+	return err
 }

@@ -55,6 +55,7 @@ type storedCopy struct {
 	// Differs says why the copy is wrong until its next reload. Earlier releases store no Flaw.
 	Differs string              `json:"differs,omitempty"`
 	Flaw    *connectors.Finding `json:"flaw,omitempty"`
+	Guard   follow.Guard        `json:"guard,omitzero"`
 }
 
 type storedTodo struct {
@@ -86,6 +87,7 @@ func storedCopyOf(s *follow.State, shardColumn string) storedCopy {
 	c := storedCopy{
 		copyDetails: *detailsOf(s), Source: s.Name, Origin: s.Origin, Target: s.Target, Dropped: s.Dropped, Naming: s.Naming,
 		Layout: s.Layout, Aliases: s.Aliases, Todo: storedTodo{s.Todo, detailsOf(s).relax, s.Todo.Rekey}, Flaw: s.Flaw,
+		Guard: s.Guard,
 	}
 	if s.Layout.Has(shardColumn) {
 		c.Shard = s.Origin
@@ -113,6 +115,7 @@ func (c *storedCopy) state() *follow.State {
 	s.Name, s.Origin, s.Target, s.Dropped, s.Naming = c.Source, cmp.Or(c.Origin, c.Shard), c.Target, c.Dropped, c.Naming
 	s.Layout, s.Aliases, s.Todo, s.Complete = c.Layout, c.Aliases, c.Todo.Todo, c.Digest != ""
 	s.Todo.Rekey, s.Ended.ID = s.Todo.Rekey || c.Todo.DropKey, c.Reloaded
+	s.Guard = c.Guard
 	if s.Flaw = c.Flaw; c.Flaw == nil && c.Differs != "" {
 		s.Differ(c.Differs)
 	}

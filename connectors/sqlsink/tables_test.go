@@ -20,6 +20,7 @@ func TestTableCases(t *testing.T) {
 			skip["zero_date"] = "MySQL stores zero dates"
 		}
 		connectortest.Tables{
+			Keyless: true,
 			Open: func(t testing.TB, tc connectors.TaskContext) connectors.SinkTask {
 				tc.Config[URL], tc.Config[Evolution] = s.url, cmp.Or(tc.Config[Evolution], "evolve")
 				k := &task{}

@@ -165,6 +165,9 @@ func (l *loop) heal(t *table, earliest int64) {
 		l.Logger.Warn("the sink skips the held records of a table that was reloaded or dropped",
 			"table", t.Name, "cause", cmp.Or(h.Cause, causeLost))
 		h.Next, h.obsolete = max(healed, earliest), false
+		if h.Limited {
+			h.LimitsAt = healed + 1
+		}
 	}
 	if lost := h.Next < earliest; lost != h.lost {
 		h.lost, l.tables.urgent = lost, true

@@ -31,6 +31,10 @@ type hold struct {
 	Code connectors.Code `json:"code,omitempty"`
 	// SinceMS is the time of the message at Next, in Unix ms.
 	SinceMS int64 `json:"since_ms"`
+	// Limited is true if a held event restricts the removal of rows. If the catch-up then skips
+	// records, LimitsAt follows the event that replaces them, and that inherits the restriction (I10).
+	Limited  bool  `json:"limited,omitempty"`
+	LimitsAt int64 `json:"limits_at,omitempty"`
 
 	// target is the table's name in the target, if the sink has reported it.
 	target string
@@ -74,6 +78,19 @@ func (c *catalog) hold(t *table, m *kafka.Fetched) *hold {
 	c.touch(t)
 	c.urgent = true
 	return h
+}
+
+// noteHeldLimit stores that a table's hold has an event which restricts the removal of rows.
+func (c *catalog) noteHeldLimit(ctx context.Context, t *table, e *connectors.TableEvent) error {
+	h := t.openHold()
+	removal, _ := e.RemovalFor(c.Connector)
+	restricts := removal != connectors.RemoveAll && !c.isForOthers(e.For)
+	if h == nil || h.Limited || !restricts {
+		return nil
+	}
+	h.Limited = true
+	c.touch(t)
+	return c.save(ctx)
 }
 
 // freePartition returns an unused virtual partition. The target may have an offset there, which is before any new hold.

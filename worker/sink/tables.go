@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -133,6 +134,14 @@ func (l *loop) passEvent(ctx context.Context, m *kafka.Fetched, e *tableEvent) e
 	if t == nil {
 		return nil
 	}
+	err := l.applyOrHold(ctx, t, m, e)
+	if l.catching {
+		return err
+	}
+	return cmp.Or(l.tables.noteHeldLimit(ctx, t, &e.event.TableEvent), err)
+}
+
+func (l *loop) applyOrHold(ctx context.Context, t *table, m *kafka.Fetched, e *tableEvent) error {
 	if err := l.holdRename(ctx, t, m); err != nil || l.skips(t, m.Offset) {
 		return err
 	}
@@ -158,6 +167,9 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 		return connectors.Retriable(err)
 	}
 	tp, event := t.tp, new(l.tables.ownEvent(*e.event).TableEvent)
+	if h := t.openHold(); h != nil && h.LimitsAt == m.Offset+1 && !e.event.Empties() {
+		event.Limited = l.Connector
+	}
 	task, follows := l.task.(connectors.TableFollower)
 	switch {
 	case l.Settings.Events:

@@ -116,21 +116,19 @@ func (tgt *target) sweep(ctx context.Context, rows follow.Stale) error {
 	if err := tgt.checkShape(); err != nil {
 		return err
 	}
-	stale, names := tgt.selector(rows), tgt.columnNames()
-	begin, end, open := -1, slices.Index(names, tables.DeletedAt), record.Null()
+	stale, names := tgt.currentSelector(rows), tgt.columnNames()
+	begin, end := -1, slices.Index(names, tables.DeletedAt)
 	switch tgt.queue.shape {
 	case tables.Mirror:
 		return tgt.update(ctx, stale, func([]record.Datum, lake.RowFunc) error { return nil })
 	case tables.History:
 		begin, end = slices.Index(names, tables.ValidFrom), slices.Index(names, tables.ValidTo)
-		open = record.Int(tables.EndOfTime)
 	case tables.SoftDelete:
 	}
-	return tgt.update(ctx, func(row []record.Datum) bool { return row[end].Equal(open) && stale(row) },
-		func(row []record.Datum, write lake.RowFunc) error {
-			if row[end] = record.Int(rows.TimeUS); begin >= 0 {
-				row[end] = record.Int(max(rows.TimeUS, row[begin].Int()+1))
-			}
-			return write(row)
-		})
+	return tgt.update(ctx, stale, func(row []record.Datum, write lake.RowFunc) error {
+		if row[end] = record.Int(rows.TimeUS); begin >= 0 {
+			row[end] = record.Int(max(rows.TimeUS, row[begin].Int()+1))
+		}
+		return write(row)
+	})
 }

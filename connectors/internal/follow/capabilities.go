@@ -73,3 +73,13 @@ type SideTables interface {
 	ApplySide(ctx context.Context, s *State, src *record.Table, rows Stale) (found bool, err error)
 	DropSide(ctx context.Context, s *State) error
 }
+
+// SideComparer lets a Guard protect a target with SideTables. Only stream topics need it.
+type SideComparer interface {
+	// CountUnseen is Target.Count for the rows of a shard that the side table lacks. It reports whether
+	// the side table exists.
+	CountUnseen(ctx context.Context, s *State, src *record.Table, shard Shard, key []string) (Tally, bool, error)
+	// MergeSide adds the rows of SideRows that the table lacks. Each row is then there as often as
+	// in the table before or in the side table, whichever is more.
+	MergeSide(ctx context.Context, s *State, src *record.Table, shard Shard) error
+}

@@ -83,6 +83,7 @@ func (f *Follower) Load(ctx context.Context) error {
 			f.noteOwn(s)
 		}
 	}
+	f.showQuestions()
 	return nil
 }
 

@@ -24,6 +24,14 @@
 // instead. Readers never miss a row, an abandoned reload removes nothing, and no partition waits for
 // another. A load into an empty table needs neither, if the topic has one partition.
 //
+// # The guard
+//
+// A limited event comes from work that neither the source's log nor a user has asked for. Its reload
+// counts the rows at its beginning, and the stale ones at its end. If these are too many, they all
+// stay, and a finding asks the user. The state's Guard then protects them from later reloads and
+// drops, until a confirmation or a truncation. Protected rows that do not fit a new key or type go
+// to a table NAME__old_HASH.
+//
 // # Peers
 //
 // Shards, and the partitions of one topic, reach a schema change at different times. They are peers.

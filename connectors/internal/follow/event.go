@@ -70,12 +70,12 @@ func (e *event) skip(ctx context.Context) (*connectors.Finding, error) {
 }
 
 func (e *event) apply(ctx context.Context) error {
-	steps := []step{e.begin, placer{e}.dropTable}
+	steps := []step{e.begin, guardian{e}.dropTable}
 	if e.Kind != connectors.TableDropped {
 		reloads := reloader{e}
 		steps = []step{
 			e.locate, e.begin, placer{e}.place, e.define, placer{e}.moveRows, sharder{e}.retireDropped,
-			reloads.beginWithSide, reloads.end, e.findOwner, e.noteTypes,
+			guardian{e}.update, reloads.beginWithSide, reloads.end, e.findOwner, e.noteTypes,
 		}
 	}
 	if err := runSteps(ctx, steps...); err != nil {
@@ -84,6 +84,9 @@ func (e *event) apply(ctx context.Context) error {
 	// The end of a reload returns no flaw to the worker.
 	e.s.Lost = e.s.Lost && e.Kind == connectors.TableReloadEnded && e.s.Flaw != nil
 	e.s.Next, e.s.Complete = e.s.Next+1, e.completes()
+	if e.s.Guard.asks() || e.f.marks.showsQuestions {
+		e.f.showQuestions() // first: a program sends its findings while it waits for the notes
+	}
 	return e.f.save(ctx, e.s)
 }
 
@@ -255,6 +258,11 @@ func (e *event) concurrent() bool {
 func (e *event) sweep(ctx context.Context, of *State, stamp int64) error {
 	if !e.copy.Exists {
 		return nil
+	}
+	if of == e.s {
+		if err := (guardian{e}).setAside(ctx); err != nil {
+			return err
+		}
 	}
 	rows := e.stale(of, stamp)
 	return e.change(ctx, "remove stale rows of table "+of.Target, func() error {

@@ -82,9 +82,12 @@ func (e keeper) makeWay(ctx context.Context) error {
 			return err
 		}
 		todo.Reset = true
+		if todo.RowsFrom == "" {
+			e.s.Guard = Guard{}
+		}
 	}
 	if todo.Clear = false; todo.Retire && e.copy.HasRows {
-		if err := e.sweep(ctx, e.s, 0); err != nil {
+		if err := guardian(e).retire(ctx); err != nil {
 			return err
 		}
 	}

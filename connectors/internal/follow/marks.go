@@ -61,6 +61,8 @@ type marks struct {
 	// failed means that the last check has not ended. showsLosses means that a state has Lost.
 	failed, showsLosses bool
 	checked             time.Time
+	// showsQuestions means that the task has findings of State.Question.
+	showsQuestions bool
 	// pacer spaces the checks of the tables that the worker has not asked for.
 	pacer backoff.Pacer
 }

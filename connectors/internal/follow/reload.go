@@ -75,7 +75,8 @@ func (e reloader) startLoad(ctx context.Context) (err error) {
 			s.Differ("a reload has repeated its rows, and " + keeps)
 		}
 		return nil
-	case e.Cause != "" && e.Stream: // a truncation needs no side table, whose DDL may commit the transaction
+	case e.Cause != "" && e.Stream && !e.isLimited():
+		// A truncation needs no side table, whose DDL may commit the transaction.
 		r, err = Reload{ID: e.Reload}, e.sweep(ctx, s, 0)
 	case keyless:
 		r.Side = SideRows
@@ -217,7 +218,11 @@ func (e reloader) removeStale(ctx context.Context, all []*State) error {
 		return nil
 	case s.Ended.Keeps != "":
 		return nil
-	case e.f.sides == nil:
+	}
+	if spared, err := guardian(e).spareReloaded(ctx, stamp); spared || err != nil {
+		return err
+	}
+	if e.f.sides == nil {
 		return e.sweep(ctx, s, stamp)
 	}
 	return e.applySide(ctx)

@@ -108,7 +108,7 @@ func (e sharder) retireDropped(ctx context.Context) error {
 		return nil
 	}
 	for _, o := range shards {
-		if !o.Dropped || e.shardOf(o) == (Shard{}) {
+		if !o.Dropped || e.shardOf(o) == (Shard{}) || o.Guard != (Guard{}) {
 			continue
 		}
 		if err := e.copyAside(ctx, o, e.copy); err != nil {

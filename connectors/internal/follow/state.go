@@ -60,6 +60,8 @@ type State struct {
 	Stamping bool  `json:"stamping,omitempty"`
 	// SweptUS is the time of the last sweep.
 	SweptUS int64 `json:"swept_us,omitempty"`
+	// Guard protects rows that the source may have lost.
+	Guard Guard `json:"guard,omitzero"`
 	// Flaw says why the copy is wrong until its next reload. Heals is true if the running reload began after the cause.
 	Flaw  *connectors.Finding `json:"flaw,omitempty"`
 	Heals bool                `json:"heals,omitempty"`

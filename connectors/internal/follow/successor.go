@@ -91,6 +91,9 @@ func (e successor) vacate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if aside == "" && s.Guard == (Guard{}) { // the rows stay in the table
+		s.Guard = old.Guard
+	}
 	old.Naming = Naming{Aside: old.Naming.YieldTo == ""}
 	f.setTarget(old, aside)
 	return f.save(ctx, s, old) // after a crash between the two, the old state still holds the table
@@ -151,14 +154,16 @@ func (e successor) leaveBehind(ctx context.Context, old *State) error {
 }
 
 // inherit makes the predecessor's table the state's target. If the columns are the same, readers
-// see the old rows until the reload has replaced them.
+// see the old rows until the reload has replaced them. Protected rows need only the same key.
 func (e successor) inherit(old *State, used bool, rowsFrom string) {
 	f, s, was := e.f, e.s, withoutIDs(old.Layout)
 	now := withoutIDs(e.layout)
-	same := slices.Equal(was.Columns, now.Columns) && slices.Equal(was.Key, now.Key) && !old.Todo.AddKey
+	fits := slices.Equal(was.Columns, now.Columns) || e.protects(old)
+	same := fits && slices.Equal(was.Key, now.Key) && !old.Todo.AddKey
 	s.Layout, s.Aliases, s.Todo = was, nil, Todo{RowsFrom: rowsFrom, Purge: old.Todo.Purge}
 	f.setTarget(s, e.table)
 	if same && rowsFrom == "" && f.Truncate && f.Keeps == "" {
+		s.Guard = old.Guard
 		s.Todo.Retire = e.Kind != connectors.TableReloadBegun // no reload may follow
 		return
 	}

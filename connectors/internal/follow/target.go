@@ -41,6 +41,18 @@ type Target interface {
 	Clear(ctx context.Context, table string) error
 	// Sweep removes stale rows, or retires them as the sink's shape says. Other tasks may write newer rows meanwhile.
 	Sweep(ctx context.Context, table string, rows Stale) error
+	// Count counts the rows that Sweep would remove or retire. key names the columns of the examples,
+	// and is empty if none are needed.
+	Count(ctx context.Context, table string, rows Stale, key []string) (Tally, error)
+}
+
+// ExampleKeys is the largest number of keys in a Tally.
+const ExampleKeys = 3
+
+// Tally is a number of rows, with the keys of some as text.
+type Tally struct {
+	Rows int64
+	Keys [][]string
 }
 
 // ErrNoRow is the error of a sample that the sink cannot read as a row.

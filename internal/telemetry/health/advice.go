@@ -18,6 +18,11 @@ type Advisor struct {
 
 // Fix returns the whole fix of a finding: its text and the command of its action.
 func (a Advisor) Fix(f connectors.Finding) string {
+	if f.Code == connectors.CodeRepairUnconfirmed && f.Fix == "" && f.Action == "" {
+		return "if the source is right, make the copy equal with " +
+			shell.Command("millrace pipeline confirm", a.Pipeline, f.Table) + "; otherwise keep the rows with " +
+			shell.Command("millrace pipeline keep", a.Pipeline, f.Table)
+	}
 	command, joint := "", "; then "
 	switch f.Action {
 	case connectors.ActionReload:

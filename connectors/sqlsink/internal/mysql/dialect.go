@@ -161,3 +161,11 @@ func (d dialect) AsLiteral(name string, c *sqldb.Column) string {
 }
 
 func (dialect) Cast(value string, _ *sqldb.Column) string { return value }
+
+func (d dialect) Digest(columns []string) string {
+	var hashes []string
+	for _, name := range columns {
+		hashes = append(hashes, "IFNULL(SHA2("+d.Column(name)+",224),'-')")
+	}
+	return "SHA2(CONCAT(" + strings.Join(hashes, ",") + "),224)"
+}

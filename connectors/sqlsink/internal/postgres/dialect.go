@@ -141,3 +141,7 @@ func (d dialect) AsLiteral(name string, _ *sqldb.Column) string {
 }
 
 func (dialect) Cast(value string, to *sqldb.Column) string { return value + "::text::" + to.Text }
+
+func (d dialect) Digest(columns []string) string {
+	return "md5(ROW(" + sqldb.ColumnList(d, columns) + ")::text)"
+}

@@ -118,6 +118,8 @@ type Syntax interface {
 	AsLiteral(name string, c *Column) string
 	// Cast converts an expression to a column's type, if an assignment does not.
 	Cast(value string, to *Column) string
+	// Digest returns an expression that hashes the values of columns, whatever their collations.
+	Digest(columns []string) string
 }
 
 // The keys that the dialects' messages name.

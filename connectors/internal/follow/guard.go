@@ -1,0 +1,244 @@
+package follow
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+)
+
+// Guard protects the rows of a copy from reloads that no user has confirmed (I10). The zero value
+// protects nothing. A guard outlasts an abandoned reload, and so limits the next one.
+type Guard struct {
+	// Had is the number of rows that the copy had when the protection began.
+	Had int64 `json:"had,omitempty"`
+	// Spared is the number of rows that the last reload has not found, and has not removed.
+	Spared int64 `json:"spared,omitempty"`
+	// Examples lists some of their keys.
+	Examples string `json:"examples,omitempty"`
+	// Kept means that a user has chosen to keep these rows.
+	Kept bool `json:"kept,omitempty"`
+	// Backup is the table with the rows that a numbered table had when the protection began.
+	Backup string `json:"backup,omitempty"`
+}
+
+// asks reports whether the copy waits for a user's decision.
+func (g Guard) asks() bool { return g.Spared > 0 && !g.Kept }
+
+// spares reports whether the stale rows of a reload must stay. Once rows are spared, only a limited
+// reload that finds most of them again may remove the rest.
+func (g Guard) spares(stale int64, removal connectors.Removal) bool {
+	unrelated := g.Spared > 0 && removal != connectors.RemoveFew
+	return stale > 0 && (g.Kept || unrelated || guard.DeletesMuch(stale, g.Had))
+}
+
+// guardian applies a copy's Guard to an event.
+type guardian struct{ *event }
+
+// removal is TableEvent.RemovalFor. Only the stream of a pipeline has limits.
+func (e *event) removal() (removal connectors.Removal, byUser bool) {
+	if !e.Stream {
+		return connectors.RemoveAll, false
+	}
+	return e.RemovalFor(e.f.tc.Connector)
+}
+
+// isLimited reports whether the event itself restricts the removal of rows.
+func (e *event) isLimited() bool {
+	removal, _ := e.removal()
+	return removal != connectors.RemoveAll
+}
+
+// protects reports whether the event must assume that the source has lost the rows of a state.
+func (e *event) protects(s *State) bool {
+	_, byUser := e.removal()
+	truncates := e.Kind == connectors.TableReloadBegun && e.Cause != ""
+	return e.isLimited() || s.Guard != Guard{} && !byUser && !truncates
+}
+
+// update begins or ends the protection of the state's rows.
+func (e guardian) update(ctx context.Context) error {
+	s := e.s
+	if !e.protects(s) || !e.copy.HasRows {
+		s.Guard = Guard{}
+		return nil
+	}
+	if !e.needsCount() {
+		return nil
+	}
+	rows, err := e.countRows(ctx)
+	switch {
+	case err != nil:
+		return err
+	case rows == 0:
+		s.Guard = Guard{}
+		return nil
+	case s.Guard.Backup == "":
+		s.Guard.Had = min(cmp.Or(s.Guard.Had, rows), rows)
+	}
+	return e.backUpNumbered(ctx)
+}
+
+// needsCount reports whether the event, or the reload that it begins, can remove uncounted rows.
+func (e guardian) needsCount() bool {
+	s := e.s
+	if e.Kind == connectors.TableReloadEnded {
+		return s.Guard.Had == 0 && s.Begun.ID == e.Reload && s.Begun.Stamp > 0
+	}
+	return e.Kind != connectors.TableDescribed || s.Todo.Retire
+}
+
+func (e guardian) countRows(ctx context.Context) (int64, error) {
+	all, err := e.f.target.Count(ctx, e.s.Target, Stale{Shard: e.shard()}, nil)
+	if err != nil {
+		return 0, fmt.Errorf("cannot count the rows of table %s: %w", e.s.Target, err)
+	}
+	return all.Rows, nil
+}
+
+// spareStale counts the rows that a sweep with a stamp or the side table would remove. It reports
+// whether they must stay. Otherwise the protection ends.
+func (e guardian) spareStale(ctx context.Context, stamp int64) (spared bool, err error) {
+	s := e.s
+	if s.Guard == (Guard{}) {
+		return false, nil
+	}
+	stale, counted := Tally{}, true
+	if sides, ok := e.f.target.(SideComparer); ok && s.Ended.Side != "" {
+		stale, counted, err = sides.CountUnseen(ctx, s, s.Aliased(e.row.Table), e.shard(), e.keyColumns())
+	} else {
+		stale, err = e.f.target.Count(ctx, s.Target, Stale{Shard: e.shard(), Stamp: stamp}, e.keyColumns())
+	}
+	if err != nil {
+		return false, fmt.Errorf("cannot count the stale rows of table %s: %w", s.Target, err)
+	}
+	if !counted { // ApplySide removes nothing either, and the protection continues
+		return false, nil
+	}
+	removal, _ := e.removal()
+	s.Guard.Kept = s.Guard.Kept || removal == connectors.RemoveNone
+	if s.Guard.Backup != "" {
+		return e.spareNumbered(ctx, stale.Rows)
+	}
+	if !s.Guard.spares(stale.Rows, removal) {
+		s.Guard = Guard{}
+		return false, nil
+	}
+	s.Guard.Spared, s.Guard.Examples = stale.Rows, printKeys(stale.Keys)
+	e.f.tc.Logger.Warn("the copy keeps rows that its source lacks", "table", e.Name, "rows", stale.Rows)
+	return true, nil
+}
+
+// spareReloaded ends a reload whose stale rows must stay, and reports whether it has done so.
+func (e guardian) spareReloaded(ctx context.Context, stamp int64) (spared bool, err error) {
+	s := e.s
+	spared, err = e.spareStale(ctx, stamp)
+	sides, compares := e.f.target.(SideComparer)
+	switch {
+	case !spared || !compares || s.Ended.Side != SideRows:
+		return spared, err
+	case s.Todo.AddKey: // the old rows do not fit the key
+		return false, e.setAside(ctx)
+	}
+	return true, e.change(ctx, "add the reloaded rows to table "+s.Target, func() error {
+		return sides.MergeSide(ctx, s, s.Aliased(e.row.Table), e.shard())
+	})
+}
+
+// keyColumns returns the source's key, with the target's names.
+func (e guardian) keyColumns() []string {
+	return slices.DeleteFunc(slices.Clone(e.s.Layout.Key), func(name string) bool {
+		return IsOwn(name) || name == e.f.Shard || !e.has(name) && !e.f.Schemaless
+	})
+}
+
+func printKeys(keys [][]string) string {
+	var texts []string
+	for _, key := range keys {
+		texts = append(texts, fmt.Sprintf("%.60q", strings.Join(key, ", ")))
+	}
+	slices.Sort(texts)
+	return strings.Join(texts, ", ")
+}
+
+// retire removes the rows of the table's predecessor, if they are not protected. A comparison or a
+// reload follows a limited event, so that only other events ask at once.
+func (e guardian) retire(ctx context.Context) error {
+	if err := e.update(ctx); err != nil || e.isLimited() {
+		return err
+	}
+	if spared, err := e.spareStale(ctx, 0); spared || err != nil {
+		return err
+	}
+	return e.sweep(ctx, e.s, 0)
+}
+
+// setAside copies spared rows to another table, before a step that cannot leave them in place. The
+// step stores the state first, so that a repetition does not replace that table.
+func (e guardian) setAside(ctx context.Context) error {
+	s := e.s
+	if s.Guard.Spared == 0 || s.Guard.Backup != "" {
+		return nil
+	}
+	if err := e.copyRows(ctx, s.Target, e.asideName(s.Target, s), e.shard()); err != nil {
+		return err
+	}
+	s.Guard = Guard{}
+	return nil
+}
+
+// dropTable keeps a protected copy whose table has vanished from the source.
+func (e guardian) dropTable(ctx context.Context) error {
+	s := e.s
+	if err := e.update(ctx); err != nil {
+		return err
+	}
+	// A renamed shard is loaded again, so its rows must go. The sweep sets spared rows aside.
+	renamedShard := e.Cause != "" && e.shard() != Shard{} && len(e.peers()) > 0
+	if s.Guard == (Guard{}) || renamedShard {
+		return placer(e).dropTable(ctx)
+	}
+	e.f.tc.Logger.Warn("the sink keeps the copy of a table that its source lacks", "table", e.Name, "copy", s.Target)
+	s.Dropped, s.Flaw = true, nil
+	return reloader(e).abandon(ctx)
+}
+
+// Question returns the finding of a copy that waits for a user's decision, or nothing. The worker
+// adds the commands, because only it knows the pipeline's name.
+func (s *State) Question() []connectors.Finding {
+	g := s.Guard
+	gone := s.Dropped || s.Naming.Aside || s.Target == ""
+	if !g.asks() || gone {
+		return nil
+	}
+	message := fmt.Sprintf("A reload of table %s lacks %d of the %d rows of its copy %s",
+		s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
+	if g.Examples != "" {
+		message += " (example keys: " + g.Examples + ")"
+	}
+	if g.Backup != "" {
+		message += ". The table has no key, so any reloaded rows replace its content; " + g.Backup + " has the former rows"
+	}
+	source, _, _ := strings.Cut(s.ID, "/")
+	return []connectors.Finding{{Code: connectors.CodeRepairUnconfirmed, Table: s.Name, Source: source, Message: message}}
+}
+
+// showQuestions reports the questions of all states. A transactional target does so at its commits.
+func (f *Follower) showQuestions() {
+	if f.transactional() {
+		return
+	}
+	var found []connectors.Finding
+	for _, s := range f.states {
+		found = append(found, s.Question()...)
+	}
+	slices.SortFunc(found, func(a, b connectors.Finding) int { return cmp.Compare(a.Message, b.Message) })
+	if len(found) > 0 || f.marks.showsQuestions {
+		f.tc.SetFindings("unconfirmed deletions", found...)
+	}
+	f.marks.showsQuestions = len(found) > 0
+}

@@ -1,0 +1,42 @@
+package mongosink
+
+import (
+	"context"
+	"strings"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+)
+
+func staleFilter(rows follow.Stale) bson.D {
+	filter := inShard(rows.Shard)
+	if rows.Stamp > 0 { // $not also selects the documents without a stamp
+		filter = append(filter, bson.E{Key: follow.StampColumn, Value: operation("$not", "$gte", rows.Stamp)})
+	}
+	return filter
+}
+
+// Count implements follow.Target. The keys are the documents' _id.
+func (m *mirror) Count(
+	ctx context.Context, name string, rows follow.Stale, key []string,
+) (found follow.Tally, err error) {
+	collection := m.db.Collection(name)
+	found.Rows, err = collection.CountDocuments(ctx, staleFilter(rows))
+	if err != nil || found.Rows == 0 || len(key) == 0 {
+		return found, explain(err)
+	}
+	var documents []bson.Raw
+	some := options.Find().SetLimit(follow.ExampleKeys).SetProjection(bson.D{{Key: "_id", Value: 1}})
+	cursor, err := collection.Find(ctx, staleFilter(rows), some)
+	if err == nil {
+		err = cursor.All(ctx, &documents)
+	}
+	for _, d := range documents {
+		text, _ := bson.MarshalExtJSON(d, false, false) // the server has sent valid BSON
+		id := strings.TrimSuffix(strings.TrimPrefix(string(text), `{"_id":`), "}")
+		found.Keys = append(found.Keys, []string{strings.ReplaceAll(id, `"`, "")})
+	}
+	return found, explain(err)
+}

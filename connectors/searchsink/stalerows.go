@@ -1,0 +1,52 @@
+package searchsink
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+)
+
+// rewriteStale is rewrite for the stale documents that the shape has not retired yet.
+func (t *task) rewriteStale(
+	ctx context.Context, name string, rows follow.Stale, change func(h *hit, old *document) []*write,
+) error {
+	query, shape := everything, t.follower.Shape
+	if rows.Stamp > 0 {
+		query = object{"bool": object{"must_not": object{"range": object{follow.StampColumn: object{"gte": rows.Stamp}}}}}
+	}
+	needsSource := shape != tables.Mirror || rows.Column != ""
+	return t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
+		old, err := h.document()
+		if err == nil && h.Source == nil && needsSource {
+			err = fmt.Errorf("index %s has no _source, which shapes and shards need", h.Index)
+		}
+		if err != nil || !inShard(h.Source, rows.Shard) || isPast(shape, old) {
+			return nil, err
+		}
+		return change(h, old), nil
+	})
+}
+
+// Count implements follow.Target. The keys are the documents' IDs. It reads the documents of shapes
+// and shards, because a user's mapping need not index their fields.
+func (t *task) Count(
+	ctx context.Context, name string, rows follow.Stale, key []string,
+) (found follow.Tally, err error) {
+	if rows == (follow.Stale{}) && t.follower.Shape == tables.Mirror && len(key) == 0 {
+		all, err := t.count(ctx, name)
+		if err == nil && all.Shards.Failed > 0 {
+			err = errIncomplete
+		}
+		return follow.Tally{Rows: all.Count}, err
+	}
+	err = t.rewriteStale(ctx, name, rows, func(h *hit, _ *document) []*write {
+		found.Rows++
+		if len(found.Keys) < follow.ExampleKeys {
+			found.Keys = append(found.Keys, []string{h.ID})
+		}
+		return nil
+	})
+	return found, err
+}
