@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// runEvents runs each case of table events in one task, and again with a crash at each step.
-func (s Tables) runEvents(t *testing.T) {
+// RunEvents runs each case of table events in one task, and again with a crash at each step.
+func (s Tables) RunEvents(t *testing.T) {
 	for _, c := range eventCases {
 		for _, crashes := range []bool{false, true} {
 			if crashes && !s.Crashes {

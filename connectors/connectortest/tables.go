@@ -42,7 +42,7 @@ type Tables struct {
 // Run runs the cases one after the other.
 func (s Tables) Run(t *testing.T) {
 	if s.Columns != nil {
-		t.Run("events", s.runEvents)
+		t.Run("events", s.RunEvents)
 	}
 	for _, c := range tableCases {
 		t.Run(c.name, func(t *testing.T) {

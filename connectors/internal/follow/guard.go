@@ -80,6 +80,9 @@ func (e guardian) update(ctx context.Context) error {
 	case s.Guard.Backup == "":
 		s.Guard.Had = min(cmp.Or(s.Guard.Had, rows), rows)
 	}
+	if e.Kind != connectors.TableReloadBegun {
+		return nil
+	}
 	return e.backUpNumbered(ctx)
 }
 
@@ -121,7 +124,7 @@ func (e guardian) spareStale(ctx context.Context, stamp int64) (spared bool, err
 	}
 	removal, _ := e.removal()
 	s.Guard.Kept = s.Guard.Kept || removal == connectors.RemoveNone
-	if s.Guard.Backup != "" {
+	if e.isNumbered() && e.Kind == connectors.TableReloadEnded {
 		return e.spareNumbered(ctx, stale.Rows)
 	}
 	if !s.Guard.spares(stale.Rows, removal) {

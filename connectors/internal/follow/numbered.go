@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -12,13 +11,14 @@ import (
 // the reload overwrites unrelated rows, and stale rows may repeat reloaded ones. The guard therefore
 // copies such a table first, and judges the reload by its number of rows.
 
-func (e guardian) isNumbered() bool { return slices.Contains(e.s.Layout.Key, contract.RowColumn) }
+func (e guardian) isNumbered() bool {
+	return slices.Contains(e.s.Layout.Key, contract.RowColumn) && !e.isIrreplaceable()
+}
 
 // backUpNumbered copies the protected rows of a numbered table before its reload.
 func (e guardian) backUpNumbered(ctx context.Context) error {
 	s := e.s
-	needed := e.Kind == connectors.TableReloadBegun && e.isNumbered() && !e.isIrreplaceable()
-	if !needed || s.Guard.Backup != "" {
+	if !e.isNumbered() || s.Guard.Backup != "" {
 		return nil
 	}
 	backup := e.asideName(s.Target, s)
@@ -29,12 +29,18 @@ func (e guardian) backUpNumbered(ctx context.Context) error {
 	return nil
 }
 
-// spareNumbered is spareStale for a table with a backup. The rows stay in place only if the reload
+// spareNumbered is spareStale for a numbered table. The rows stay in place only if the reload
 // has found none. Otherwise the backup keeps them.
 func (e guardian) spareNumbered(ctx context.Context, stale int64) (spared bool, err error) {
 	all, err := e.countRows(ctx)
 	if err != nil {
 		return false, err
+	}
+	if e.s.Guard.Backup == "" { // the limit has come during the reload, so Had includes reloaded rows
+		e.s.Guard.Had = max(stale, all-stale)
+		if err := e.backUpNumbered(ctx); err != nil {
+			return false, err
+		}
 	}
 	g, found := &e.s.Guard, all-stale
 	removal, _ := e.removal()

@@ -200,7 +200,10 @@ func (e reloader) end(ctx context.Context) error {
 	for _, o := range all {
 		o.Ended.Stamp, o.Ended.Side = 0, ""
 	}
-	return cmp.Or(e.f.save(ctx, all...), e.f.sides.DropSide(ctx, s), err)
+	if err := e.f.save(ctx, all...); err != nil {
+		return err
+	}
+	return cmp.Or(e.f.sides.DropSide(ctx, s), err)
 }
 
 func (e reloader) removeStale(ctx context.Context, all []*State) error {
