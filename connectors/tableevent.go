@@ -52,6 +52,8 @@ type TableEvent struct {
 	Limited   string `json:"limited,omitempty"`
 	Keeping   string `json:"keeping,omitempty"`
 	Confirmed string `json:"confirmed,omitempty"`
+	// Exempt lists the sinks to which Limited does not apply.
+	Exempt string `json:"exempt,omitempty"`
 	// New marks the first event of a table that has appeared after the source's start. With
 	// TableDescribed, the log has all its rows.
 	New bool `json:"new,omitempty"`
@@ -61,6 +63,8 @@ type TableEvent struct {
 	Token int64 `json:"token,omitempty"`
 	// Order, of a StreamSynced, is the highest ID of the leader's orders whose reloads have ended.
 	Order uint64 `json:"order,omitempty"`
+	// Gap, of a StreamSynced, is the ID of the source's open gap.
+	Gap string `json:"gap,omitempty"`
 	// Table is set by the source, and is nil for sinks. With TableDropped it needs no columns.
 	Table *record.Table `json:"-"`
 
@@ -94,7 +98,7 @@ func (e *TableEvent) RemovalFor(sink string) (removal Removal, byUser bool) {
 		return RemoveNone, true
 	case names(e.Confirmed):
 		return RemoveAll, true
-	case names(e.Limited):
+	case names(e.Limited) && !names(e.Exempt):
 		return RemoveFew, false
 	}
 	return RemoveAll, false

@@ -37,6 +37,12 @@ type TaskContext struct {
 	Findings func(check string, findings []Finding)
 	// Marks receives the arguments of MarkTables, which tasks call instead. It may be nil.
 	Marks func(mark TableMark, tables []string)
+	// Gaps receives the argument of ReportGap, which tasks call instead. It is nil outside a pipeline,
+	// where nothing would close a gap.
+	Gaps func(Gap)
+	// MissedDeletes replaces a sink's numbers, by schema.table, that change when a delete finds no row.
+	// The comparison looks at these tables first. It copies the map, and may be nil.
+	MissedDeletes func(map[string]int64)
 	// Notes is what a sink may keep of its own over restarts, for a target that can't be asked what it has had. nil: nothing.
 	Notes Notes
 }

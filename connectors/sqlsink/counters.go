@@ -7,7 +7,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
-	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // counters count the values and rows that the sink has not written as they were.
@@ -65,8 +64,8 @@ func (c *counters) report(tc connectors.TaskContext) {
 	if n := c.committed.outOfRange; n > 0 {
 		detail[replacedOutOfRange] = strconv.FormatInt(n, 10)
 	}
-	for table, at := range c.lastMissed {
-		detail[contract.MissedDeletesDetail+table] = strconv.FormatInt(at, 10)
+	if tc.MissedDeletes != nil {
+		tc.MissedDeletes(c.lastMissed)
 	}
 	tc.Report(detail)
 }

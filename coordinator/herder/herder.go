@@ -561,6 +561,7 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 			t.LagRecords, t.LagMS = p.LagRecords, p.LagMs
 			t.Tables, t.Synced = tableProgress(p)
 			t.MarkedTables = markedTables(p)
+			t.Markers, t.Gap, t.MissedDeletes = markersOf(p), gapOf(p), p.ReadMissedDeletes()
 		}
 		out.Tasks = append(out.Tasks, t)
 	}

@@ -36,3 +36,22 @@ func markedTables(p *clusterv1.Progress) map[string][]string {
 	}
 	return marked
 }
+
+func markersOf(p *clusterv1.Progress) map[string]api.Marker {
+	markers := map[string]api.Marker{}
+	for source, m := range p.GetStreams().ReadMarkers() {
+		markers[source] = api.Marker{
+			Passed: m.GetPassed(), Overtaking: m.GetOvertaking(), Checked: m.GetChecked(), Order: m.GetOrder(),
+			Gap: m.GetGap(),
+		}
+	}
+	return markers
+}
+
+func gapOf(p *clusterv1.Progress) *api.Gap {
+	g := p.ReadGap()
+	if g == nil {
+		return nil
+	}
+	return &api.Gap{ID: g.Id, LostLog: g.LostLog, Sinks: g.Sinks}
+}

@@ -10,6 +10,9 @@ type Marker struct {
 	Checked int64 `json:"checked"`
 	// Order is the highest ID of the leader's orders whose reloads precede a passed token.
 	Order uint64 `json:"order,omitempty"`
+	// Gap is the ID of the gap that was open at the source's latest answer to Passed. The source's own
+	// report may show that gap later.
+	Gap string `json:"gap,omitempty"`
 }
 
 // Gap stands for the changes of a source that its copies may lack, until they are repaired.

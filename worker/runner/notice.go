@@ -69,6 +69,9 @@ func (p *Progress) forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.notices, p.findings, p.marked = nil, nil, nil
+	if p.streams != nil { // a token must not outlast the findings that precede it
+		p.streams = &clusterv1.StreamProgress{Tables: p.streams.Tables}
+	}
 }
 
 // Notice adds a sentence to what status shows beside the task's own details.

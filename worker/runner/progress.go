@@ -25,8 +25,7 @@ type Progress struct {
 	quiet                   atomic.Bool  // the source has nothing to give
 	commit                  atomic.Int64
 	protocol                atomic.Int32
-	offsets                 atomic.Bool // the source has stored some
-	streams                 atomic.Pointer[clusterv1.StreamProgress]
+	offsets                 atomic.Bool  // the source has stored some
 	held, heldSince         atomic.Int64 // records of suspended partitions, and the time of the oldest in Unix ms
 	Counters
 	// Usage meters the function of a transform.
@@ -40,6 +39,10 @@ type Progress struct {
 	gate   *Gate
 	hide   func(string) string // takes secrets out of text
 	detail map[string]string
+	// Messages share streams, gap and missedDeletes, so they are replaced and never modified.
+	streams       *clusterv1.StreamProgress
+	gap           *clusterv1.Gap
+	missedDeletes map[string]int64
 	// measure measures the lag or a source's details without an attempt. An attempt sets it.
 	measure func(context.Context) error
 	// notices are what the connector warned of when it opened.
@@ -192,9 +195,6 @@ func (p *Progress) Suspended(records, sinceMS int64) {
 	p.held.Store(records)
 }
 
-// Streams replaces the states of a sink's tables. The caller must not change s afterwards.
-func (p *Progress) Streams(s *clusterv1.StreamProgress) { p.streams.Store(s) }
-
 // LastCommit is when the task last committed, and before its first commit here since when it has had input: one whose target is down from the start is behind, too.
 // In ms since the Unix epoch; 0: neither.
 func (p *Progress) LastCommit() int64 { return cmp.Or(p.commit.Load(), p.waits.Load()) }
@@ -283,7 +283,8 @@ func (p *Progress) Message() *clusterv1.Progress {
 	if held := p.held.Load(); held > 0 { // after the stall: the task does not wait for these records
 		m.LagRecords, m.LagMs = max(0, m.LagRecords)+held, max(m.LagMs, time.Now().UnixMilli()-p.heldSince.Load())
 	}
-	m.Streams = p.streams.Load()
+	m.Streams, m.Gap, m.MissedDeletes = p.streams, p.gap, p.missedDeletes
+	m.AddLegacyDetail()
 	m.Topics, m.TopicsSince = slices.Sorted(maps.Keys(p.topics)), p.since
 	return m
 }

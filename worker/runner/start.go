@@ -46,10 +46,15 @@ func (d Deps) Open(open func(connectors.TaskContext) error) error {
 	defer d.Live.Call(WaitOpen)()
 	log, opened := d.Opening()
 	defer opened()
+	var gaps func(connectors.Gap)
+	if d.Pipeline != "" {
+		gaps = d.Progress.setGap
+	}
 	return open(connectors.TaskContext{
 		Connector: d.Connector, Task: d.Task, Tasks: d.Tasks, Epoch: d.Epoch, Config: d.Config, ClusterID: d.ClusterID,
 		Logger: log, Report: d.Progress.Report, Moved: d.Live.Moved,
 		SchemaChanged: d.Progress.SchemaChanged, Marks: d.Progress.markTables,
+		Gaps: gaps, MissedDeletes: d.Progress.setMissedDeletes,
 		Findings: func(check string, findings []connectors.Finding) {
 			d.Progress.setFindings(d.Logger, check, findings)
 		},

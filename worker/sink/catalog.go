@@ -97,9 +97,9 @@ type catalog struct {
 	// streams are the input topics that have passed the check for stream topics.
 	streams map[string]bool
 
-	syncs  []pendingSync
-	synced map[string]int64
-	// checked has the entries of the report for api.CheckedSync.
+	syncs   []pendingSync
+	markers map[string]marker
+	// checked has the last checked token of each source whose later tokens lack a check of the target.
 	checked map[string]int64
 	// stale and urgent say that the report is outdated; an urgent report does not wait.
 	stale, urgent bool
@@ -112,7 +112,7 @@ var unescapePaused = strings.NewReplacer(`\x2c`, ",", `\x20`, " ")
 func newCatalog(d runner.Deps, task connectors.SinkTask, s store) *catalog {
 	c := &catalog{
 		Deps: d, store: s, paused: map[string]bool{}, byName: map[tableKey]*table{}, byID: map[tableKey]*table{},
-		holding: map[*table]bool{}, streams: map[string]bool{}, synced: map[string]int64{}, urgent: true,
+		holding: map[*table]bool{}, streams: map[string]bool{}, markers: map[string]marker{}, urgent: true,
 		loadedElsewhere: map[[2]string]bool{}, checked: map[string]int64{},
 	}
 	c.canHold = canHold(task)

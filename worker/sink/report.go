@@ -3,14 +3,12 @@ package sink
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
@@ -21,66 +19,16 @@ const reportPerTable = 200 * time.Microsecond
 
 const causeLost = "Kafka has deleted records that the sink had not written yet"
 
-// pendingSync is a sync event whose earlier records are not durable yet.
-type pendingSync struct {
-	tp            kafka.TopicPartition
-	offset, token int64
-	source        string
-	// overtook is true if the event has passed changes that wait for a step.
-	overtook bool
-}
-
-func (c *catalog) expectSync(m *kafka.Fetched, e *tableevent.Event) {
-	c.syncs = append(c.syncs, pendingSync{
-		tp: partitionOf(m), offset: m.Offset, token: e.Token, source: e.Connector, overtook: e.Cause != "",
-	})
-}
-
-// sourcesOfNewSyncs returns the sources whose pending tokens are above those in the report.
-func (c *catalog) sourcesOfNewSyncs() (sources []string) {
-	for _, s := range c.syncs {
-		if s.token > c.synced[s.source] {
-			sources = append(sources, s.source)
-		}
-	}
-	return sources
-}
-
-// noteSkippedCheck notes that the pending tokens get their answer without a check of the target.
-func (c *catalog) noteSkippedCheck() {
-	for _, source := range c.sourcesOfNewSyncs() {
-		if _, noted := c.checked[api.CheckedSync(source)]; !noted {
-			c.checked[api.CheckedSync(source)] = c.synced[source]
-		}
-	}
-}
-
-// noteCheck notes that a check of the target has followed all tokens.
-func (c *catalog) noteCheck() {
-	c.urgent = c.urgent || len(c.checked) > 0
-	clear(c.checked)
-}
-
 // report publishes the states of the tables together with the sync tokens, and the findings and lag of holds.
 func (c *catalog) report(durable func(kafka.TopicPartition) int64) {
-	c.syncs = slices.DeleteFunc(c.syncs, func(s pendingSync) bool {
-		passed := durable(s.tp) > s.offset
-		if passed {
-			c.synced[s.source], c.urgent = max(c.synced[s.source], s.token), true
-		}
-		if key := api.OvertakingSync(s.source); passed && s.overtook {
-			c.synced[key] = max(c.synced[key], s.token)
-		}
-		return passed
-	})
+	c.passSyncs(durable)
 	due := time.Since(c.reported) >= max(commitEvery, time.Duration(len(c.byName))*reportPerTable)
 	if !c.urgent && (!c.stale || !due) {
 		return
 	}
 	c.stale, c.urgent, c.reported = false, false, time.Now()
 	c.reportHolds(durable)
-	out := &clusterv1.StreamProgress{Synced: maps.Clone(c.synced)}
-	maps.Copy(out.Synced, c.checked)
+	out := &clusterv1.StreamProgress{Markers: c.shownMarkers()}
 	for _, t := range c.byName {
 		at := durable(t.tp)
 		c.stale = c.stale || at < t.Seen

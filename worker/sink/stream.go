@@ -60,6 +60,7 @@ func (l *loop) passStream(ctx context.Context, msgs []kafka.Fetched, seams []sea
 			continue
 		}
 		if e.event.Kind == connectors.StreamSynced {
+			l.findings.restore(ctx) // the findings of earlier tasks precede the token too
 			l.tables.expectSync(&msgs[i], e.event)
 			continue
 		}

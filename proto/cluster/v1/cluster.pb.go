@@ -3474,7 +3474,11 @@ type Progress struct {
 	// Of a sink that reads stream topics.
 	Streams *StreamProgress `protobuf:"bytes,70,opt,name=streams,proto3" json:"streams,omitempty"`
 	// The tables that a source treats in a special way, by their mark, such as polled_tables.
-	MarkedTables  map[string]*TableNames `protobuf:"bytes,71,rep,name=marked_tables,json=markedTables,proto3" json:"marked_tables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	MarkedTables map[string]*TableNames `protobuf:"bytes,71,rep,name=marked_tables,json=markedTables,proto3" json:"marked_tables,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The open gap of a source.
+	Gap *Gap `protobuf:"bytes,72,opt,name=gap,proto3" json:"gap,omitempty"`
+	// A number for each table of a sink that changes when a delete finds no row; bounded.
+	MissedDeletes map[string]int64 `protobuf:"bytes,73,rep,name=missed_deletes,json=missedDeletes,proto3" json:"missed_deletes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3670,6 +3674,165 @@ func (x *Progress) GetMarkedTables() map[string]*TableNames {
 	return nil
 }
 
+func (x *Progress) GetGap() *Gap {
+	if x != nil {
+		return x.Gap
+	}
+	return nil
+}
+
+func (x *Progress) GetMissedDeletes() map[string]int64 {
+	if x != nil {
+		return x.MissedDeletes
+	}
+	return nil
+}
+
+// Gap stands for the changes of a source that its copies may lack, until they are repaired.
+type Gap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// True if the source itself has missed changes, and false for a requested repair.
+	LostLog bool `protobuf:"varint,2,opt,name=lost_log,json=lostLog,proto3" json:"lost_log,omitempty"`
+	// The connectors that need the repair; empty: all.
+	Sinks         []string `protobuf:"bytes,3,rep,name=sinks,proto3" json:"sinks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Gap) Reset() {
+	*x = Gap{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Gap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Gap) ProtoMessage() {}
+
+func (x *Gap) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Gap.ProtoReflect.Descriptor instead.
+func (*Gap) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *Gap) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Gap) GetLostLog() bool {
+	if x != nil {
+		return x.LostLog
+	}
+	return false
+}
+
+func (x *Gap) GetSinks() []string {
+	if x != nil {
+		return x.Sinks
+	}
+	return nil
+}
+
+// Marker is a sink's progress with the sync tokens of one source. It does not cover tables that are held back.
+type Marker struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The highest durable token.
+	Passed int64 `protobuf:"varint,1,opt,name=passed,proto3" json:"passed,omitempty"`
+	// The highest token that has passed changes which wait for a step.
+	Overtaking int64 `protobuf:"varint,2,opt,name=overtaking,proto3" json:"overtaking,omitempty"`
+	// The highest token that needs no further check of the target.
+	Checked int64 `protobuf:"varint,3,opt,name=checked,proto3" json:"checked,omitempty"`
+	// The highest ID of the leader's orders whose reloads precede a passed token.
+	Order uint64 `protobuf:"varint,4,opt,name=order,proto3" json:"order,omitempty"`
+	// The gap that was open at the source's latest answer to the token in passed.
+	Gap           string `protobuf:"bytes,5,opt,name=gap,proto3" json:"gap,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Marker) Reset() {
+	*x = Marker{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Marker) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Marker) ProtoMessage() {}
+
+func (x *Marker) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Marker.ProtoReflect.Descriptor instead.
+func (*Marker) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Marker) GetPassed() int64 {
+	if x != nil {
+		return x.Passed
+	}
+	return 0
+}
+
+func (x *Marker) GetOvertaking() int64 {
+	if x != nil {
+		return x.Overtaking
+	}
+	return 0
+}
+
+func (x *Marker) GetChecked() int64 {
+	if x != nil {
+		return x.Checked
+	}
+	return 0
+}
+
+func (x *Marker) GetOrder() uint64 {
+	if x != nil {
+		return x.Order
+	}
+	return 0
+}
+
+func (x *Marker) GetGap() string {
+	if x != nil {
+		return x.Gap
+	}
+	return ""
+}
+
 // TableNames lists tables as schema.name.
 type TableNames struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3680,7 +3843,7 @@ type TableNames struct {
 
 func (x *TableNames) Reset() {
 	*x = TableNames{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3692,7 +3855,7 @@ func (x *TableNames) String() string {
 func (*TableNames) ProtoMessage() {}
 
 func (x *TableNames) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3705,7 +3868,7 @@ func (x *TableNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableNames.ProtoReflect.Descriptor instead.
 func (*TableNames) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *TableNames) GetNames() []string {
@@ -3719,15 +3882,17 @@ func (x *TableNames) GetNames() []string {
 type StreamProgress struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Tables []*TableProgress       `protobuf:"bytes,1,rep,name=tables,proto3" json:"tables,omitempty"`
-	// The highest durable sync token of each source connector. It does not cover tables that are held back.
-	Synced        map[string]int64 `protobuf:"bytes,2,rep,name=synced,proto3" json:"synced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The markers in the form of earlier releases; see legacy.go.
+	Synced map[string]int64 `protobuf:"bytes,2,rep,name=synced,proto3" json:"synced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// By source connector.
+	Markers       map[string]*Marker `protobuf:"bytes,3,rep,name=markers,proto3" json:"markers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StreamProgress) Reset() {
 	*x = StreamProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3739,7 +3904,7 @@ func (x *StreamProgress) String() string {
 func (*StreamProgress) ProtoMessage() {}
 
 func (x *StreamProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3752,7 +3917,7 @@ func (x *StreamProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
 func (*StreamProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *StreamProgress) GetTables() []*TableProgress {
@@ -3765,6 +3930,13 @@ func (x *StreamProgress) GetTables() []*TableProgress {
 func (x *StreamProgress) GetSynced() map[string]int64 {
 	if x != nil {
 		return x.Synced
+	}
+	return nil
+}
+
+func (x *StreamProgress) GetMarkers() map[string]*Marker {
+	if x != nil {
+		return x.Markers
 	}
 	return nil
 }
@@ -3792,7 +3964,7 @@ type TableProgress struct {
 
 func (x *TableProgress) Reset() {
 	*x = TableProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +3976,7 @@ func (x *TableProgress) String() string {
 func (*TableProgress) ProtoMessage() {}
 
 func (x *TableProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +3989,7 @@ func (x *TableProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
 func (*TableProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TableProgress) GetSource() string {
@@ -3888,7 +4060,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4072,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4085,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -3951,7 +4123,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4135,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4148,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -4016,7 +4188,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4028,7 +4200,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4041,7 +4213,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Finding) GetTable() string {
@@ -4372,7 +4544,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x18\n" +
 	"\acurrent\x18\x05 \x01(\tR\acurrent\x12\x16\n" +
-	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xce\t\n" +
+	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\x95\v\n" +
 	"\bProgress\x12\x1d\n" +
 	"\n" +
 	"records_in\x18\x01 \x01(\x04R\trecordsIn\x12\x1f\n" +
@@ -4401,22 +4573,43 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rrecord_errors\x18= \x01(\x04R\frecordErrors\x12!\n" +
 	"\fdead_letters\x18> \x01(\x04R\vdeadLetters\x12=\n" +
 	"\astreams\x18F \x01(\v2#.millrace.cluster.v1.StreamProgressR\astreams\x12T\n" +
-	"\rmarked_tables\x18G \x03(\v2/.millrace.cluster.v1.Progress.MarkedTablesEntryR\fmarkedTables\x1a9\n" +
+	"\rmarked_tables\x18G \x03(\v2/.millrace.cluster.v1.Progress.MarkedTablesEntryR\fmarkedTables\x12*\n" +
+	"\x03gap\x18H \x01(\v2\x18.millrace.cluster.v1.GapR\x03gap\x12W\n" +
+	"\x0emissed_deletes\x18I \x03(\v20.millrace.cluster.v1.Progress.MissedDeletesEntryR\rmissedDeletes\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a`\n" +
 	"\x11MarkedTablesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x125\n" +
-	"\x05value\x18\x02 \x01(\v2\x1f.millrace.cluster.v1.TableNamesR\x05value:\x028\x01\"\"\n" +
+	"\x05value\x18\x02 \x01(\v2\x1f.millrace.cluster.v1.TableNamesR\x05value:\x028\x01\x1a@\n" +
+	"\x12MissedDeletesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"F\n" +
+	"\x03Gap\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
+	"\blost_log\x18\x02 \x01(\bR\alostLog\x12\x14\n" +
+	"\x05sinks\x18\x03 \x03(\tR\x05sinks\"\x82\x01\n" +
+	"\x06Marker\x12\x16\n" +
+	"\x06passed\x18\x01 \x01(\x03R\x06passed\x12\x1e\n" +
+	"\n" +
+	"overtaking\x18\x02 \x01(\x03R\n" +
+	"overtaking\x12\x18\n" +
+	"\achecked\x18\x03 \x01(\x03R\achecked\x12\x14\n" +
+	"\x05order\x18\x04 \x01(\x04R\x05order\x12\x10\n" +
+	"\x03gap\x18\x05 \x01(\tR\x03gap\"\"\n" +
 	"\n" +
 	"TableNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xd0\x01\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xf5\x02\n" +
 	"\x0eStreamProgress\x12:\n" +
 	"\x06tables\x18\x01 \x03(\v2\".millrace.cluster.v1.TableProgressR\x06tables\x12G\n" +
-	"\x06synced\x18\x02 \x03(\v2/.millrace.cluster.v1.StreamProgress.SyncedEntryR\x06synced\x1a9\n" +
+	"\x06synced\x18\x02 \x03(\v2/.millrace.cluster.v1.StreamProgress.SyncedEntryR\x06synced\x12J\n" +
+	"\amarkers\x18\x03 \x03(\v20.millrace.cluster.v1.StreamProgress.MarkersEntryR\amarkers\x1a9\n" +
 	"\vSyncedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xfb\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1aW\n" +
+	"\fMarkersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
+	"\x05value\x18\x02 \x01(\v2\x1b.millrace.cluster.v1.MarkerR\x05value:\x028\x01\"\xfb\x01\n" +
 	"\rTableProgress\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x14\n" +
@@ -4475,7 +4668,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -4521,26 +4714,30 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*FieldDifference)(nil),  // 41: millrace.cluster.v1.FieldDifference
 	(*ShadowSample)(nil),     // 42: millrace.cluster.v1.ShadowSample
 	(*Progress)(nil),         // 43: millrace.cluster.v1.Progress
-	(*TableNames)(nil),       // 44: millrace.cluster.v1.TableNames
-	(*StreamProgress)(nil),   // 45: millrace.cluster.v1.StreamProgress
-	(*TableProgress)(nil),    // 46: millrace.cluster.v1.TableProgress
-	(*SchemaChange)(nil),     // 47: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 48: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 49: millrace.cluster.v1.Finding
-	nil,                      // 50: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 51: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 52: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 53: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 54: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 55: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 56: millrace.cluster.v1.Progress.DetailEntry
-	nil,                      // 57: millrace.cluster.v1.Progress.MarkedTablesEntry
-	nil,                      // 58: millrace.cluster.v1.StreamProgress.SyncedEntry
+	(*Gap)(nil),              // 44: millrace.cluster.v1.Gap
+	(*Marker)(nil),           // 45: millrace.cluster.v1.Marker
+	(*TableNames)(nil),       // 46: millrace.cluster.v1.TableNames
+	(*StreamProgress)(nil),   // 47: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 48: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 49: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 50: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 51: millrace.cluster.v1.Finding
+	nil,                      // 52: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 53: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 54: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 55: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 56: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 57: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 58: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 59: millrace.cluster.v1.Progress.MarkedTablesEntry
+	nil,                      // 60: millrace.cluster.v1.Progress.MissedDeletesEntry
+	nil,                      // 61: millrace.cluster.v1.StreamProgress.SyncedEntry
+	nil,                      // 62: millrace.cluster.v1.StreamProgress.MarkersEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	10, // 0: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
 	9,  // 1: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	50, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	52, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
 	10, // 3: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
 	8,  // 4: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
 	19, // 5: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
@@ -4566,57 +4763,61 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	18, // 25: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
 	18, // 26: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
 	0,  // 27: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	51, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	53, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
 	30, // 29: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
 	27, // 30: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
 	28, // 31: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	52, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	54, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
 	28, // 33: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 34: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 35: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
-	53, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	55, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
 	29, // 37: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
 	32, // 38: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	54, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	56, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
 	18, // 40: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
 	1,  // 41: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
 	43, // 42: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
 	34, // 43: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
 	35, // 44: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
 	36, // 45: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	55, // 46: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	57, // 46: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
 	40, // 47: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
 	39, // 48: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
 	37, // 49: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
 	37, // 50: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
 	41, // 51: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
 	42, // 52: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	56, // 53: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	48, // 54: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	58, // 53: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	50, // 54: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
 	37, // 55: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
 	38, // 56: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	47, // 57: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	49, // 58: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	45, // 59: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
-	57, // 60: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
-	46, // 61: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	58, // 62: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	44, // 63: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
-	7,  // 64: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	11, // 65: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	13, // 66: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	2,  // 67: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	4,  // 68: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	8,  // 69: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	12, // 70: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	14, // 71: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	3,  // 72: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	5,  // 73: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	69, // [69:74] is the sub-list for method output_type
-	64, // [64:69] is the sub-list for method input_type
-	64, // [64:64] is the sub-list for extension type_name
-	64, // [64:64] is the sub-list for extension extendee
-	0,  // [0:64] is the sub-list for field type_name
+	49, // 57: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	51, // 58: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	47, // 59: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	59, // 60: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
+	44, // 61: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
+	60, // 62: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
+	48, // 63: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	61, // 64: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	62, // 65: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
+	46, // 66: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	45, // 67: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
+	7,  // 68: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	11, // 69: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	13, // 70: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	2,  // 71: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	4,  // 72: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	8,  // 73: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	12, // 74: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	14, // 75: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	3,  // 76: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	5,  // 77: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	73, // [73:78] is the sub-list for method output_type
+	68, // [68:73] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4641,7 +4842,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   57,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
