@@ -34,6 +34,8 @@ type announced struct {
 	// the collection's first load has ended. unsaved means that its note is outdated.
 	known   map[string]bool
 	unsaved bool
+	// identities is nil outside a pipeline. Its note is stored with that of known.
+	identities map[string]identity
 }
 
 // knownNote is the partition of the note with announced.known. Unlike the offset, it outlasts a lost oplog.
@@ -43,6 +45,10 @@ func loadAnnounced(ctx context.Context, tc connectors.SourceContext, s *settings
 	a = announced{reloads: map[collection]string{}, sinks: map[collection]string{}, known: map[string]bool{}}
 	if s.events {
 		_, err = cdc.ReadNote(ctx, tc, knownNote, &a.known)
+	}
+	if err == nil && s.events && cdc.InPipeline(tc) {
+		_, err = cdc.ReadNote(ctx, tc, identitiesNote, &a.identities)
+		a.identities = orEmpty(a.identities)
 	}
 	return a, err
 }
@@ -54,7 +60,12 @@ func (a *announced) notes() ([]connectors.Offset, error) {
 	}
 	a.unsaved = false
 	note, err := cdc.EncodeNote(a.known)
-	return []connectors.Offset{{Partition: knownNote, Position: note}}, err
+	notes := []connectors.Offset{{Partition: knownNote, Position: note}}
+	if err != nil || a.identities == nil {
+		return notes, err
+	}
+	note, err = cdc.EncodeNote(a.identities)
+	return append(notes, connectors.Offset{Partition: identitiesNote, Position: note}), err
 }
 
 // idAsText returns the text of an _id. A table needs one type for it, also while the collection is empty.
@@ -89,6 +100,7 @@ func (s *stream) event(c collection, kind connectors.TableEventKind) record.Reco
 	if kind == connectors.TableReloadEnded && e.For == "" {
 		e.Cause = s.copies.Stale[c.String()]
 	}
+	s.termsOf(c.String()).Apply(&e)
 	return cdc.EventRecord(s.set.topic(c), e)
 }
 
@@ -198,26 +210,38 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 	s := n.s
 	for current := false; !current; {
 		var commands int
-		if err := s.do(ctx, func() { commands = s.told.commands }); err != nil {
+		var known map[string]bool
+		if err := s.do(ctx, func() { commands, known = s.told.commands, maps.Clone(s.told.known) }); err != nil {
 			return err
 		}
 		list, _, err := n.set.collections(ctx, n.client)
+		var present map[string]identity
+		if err == nil && s.inPipeline {
+			present, err = identify(ctx, n.client, list)
+		}
 		if err != nil {
 			return err
 		}
 		if err := n.catchUp(ctx); err != nil {
 			return err
 		}
-		if err := s.emit(ctx, func() (records []record.Record) {
-			current = commands == s.told.commands
-			for i := 0; current && i < len(list); i++ {
-				records = s.describe(records, list[i])
+		derr := s.do(ctx, func() {
+			if current = commands == s.told.commands; !current {
+				return
 			}
-			if current && s.snap.active {
+			changed := s.inPipeline && s.compareIdentities(known, present)
+			var records []record.Record
+			for _, c := range list {
+				records = s.describe(records, c)
+			}
+			if s.snap.active && !s.inPipeline {
 				records = s.dropVanished(records)
 			}
-			return records
-		}); err != nil {
+			if changed || len(records) > 0 {
+				err = s.send(ctx, records)
+			}
+		})
+		if err := cmp.Or(derr, err); err != nil {
 			return err
 		}
 	}
@@ -235,6 +259,9 @@ func (n *snapshot) announce(ctx context.Context) error {
 		for ; token != 0; pause(ctx, 20*time.Millisecond) {
 			if err := s.do(ctx, func() {
 				if !s.snap.active && len(s.copies.Requested) == 0 {
+					if token != s.answered {
+						s.answered, s.endedOrder = token, s.copies.Ordered
+					}
 					s.synced, token = max(s.synced, token), 0
 				}
 			}); err != nil {
@@ -255,7 +282,7 @@ func (s *stream) emitSynced(ctx context.Context) error {
 	if s.synced == 0 || s.within {
 		return nil
 	}
-	e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: s.synced}
+	e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: s.synced, Order: s.endedOrder, Gap: s.copies.Gap}
 	s.synced = 0
 	return s.send(ctx, []record.Record{cdc.EventRecord(s.set.prefix, e)})
 }

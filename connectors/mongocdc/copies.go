@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // copies has the collections whose copies can differ from them, by name. Every offset contains it. The stream's
@@ -26,6 +27,13 @@ type copies struct {
 	For map[string]string `json:"for,omitempty"`
 	// Served is the highest ID of a connectors.ReloadRequest that has become reloads.
 	Served uint64 `json:"served,omitempty"`
+	// Ordered is the same for contract.OrdersSignal.
+	Ordered uint64 `json:"ordered,omitempty"`
+	// Terms are those of the pending reloads.
+	Terms map[string]contract.Terms `json:"terms,omitempty"`
+	// Gap is the ID of the open gap. Doubted means that the initial snapshot follows a lost log instead.
+	Gap     string `json:"gap,omitempty"`
+	Doubted bool   `json:"doubted,omitempty"`
 }
 
 // droppedMax limits the size of an offset if an application keeps dropping collections with new names (I8).
@@ -38,6 +46,7 @@ func decodeCopies(text string) (*copies, error) {
 		err = json.Unmarshal([]byte(text), c)
 	}
 	c.Dropped, c.Stale, c.Requested, c.For = orEmpty(c.Dropped), orEmpty(c.Stale), orEmpty(c.Requested), orEmpty(c.For)
+	c.Terms = orEmpty(c.Terms)
 	return c, err
 }
 
@@ -54,7 +63,8 @@ func (s *stream) copiesChanged() {
 	if s.copiesText = string(text); s.copiesText == "{}" {
 		s.copiesText = ""
 	}
-	var found []connectors.Finding
+	s.reportGap()
+	found := s.missingFindings()
 	for _, name := range slices.Sorted(maps.Keys(s.copies.Stale)) {
 		reloads := s.set.events && s.copies.Requested[name] > 0 && s.copies.For[name] == ""
 		if s.set.filter.collection(split(name)) && !reloads {
@@ -90,6 +100,7 @@ func (s *stream) noteDDL(c *change) {
 			s.request(name)
 		}
 	}
+	s.told.forgetIdentities(c)
 	s.copiesChanged()
 }
 
@@ -106,10 +117,12 @@ func (s *stream) noteInsert(c collection) {
 }
 
 // request has a collection read for all sinks.
-func (s *stream) request(name string) { s.requestFor(name, "") }
+func (s *stream) request(name string) { s.requestFor(name, connectors.ReloadRequest{}) }
 
 // requestFor has a collection read for some sinks, and for those of an unfinished request.
-func (s *stream) requestFor(name, sinks string) {
+func (s *stream) requestFor(name string, r connectors.ReloadRequest) {
+	s.addTerms(name, r)
+	sinks := r.For
 	if s.copies.Requested[name] > 0 {
 		sinks = cdc.JoinSinks(sinks, s.copies.For[name])
 	}
@@ -132,10 +145,13 @@ func (s *stream) serveRequests(ctx context.Context) error {
 		planned[c] = !s.snap.progress[c.String()].Done
 	}
 	for _, c := range list {
-		if sinks, requested := open.For(c.String()); requested && planned[c] {
-			delete(s.snap.progress, c.String()) // its first load begins again
-		} else if requested {
-			s.requestFor(c.String(), sinks)
+		for _, r := range open.For(c.String()) {
+			if planned[c] {
+				delete(s.snap.progress, c.String()) // its first load begins again
+				s.addTerms(c.String(), r)
+			} else {
+				s.requestFor(c.String(), r)
+			}
 		}
 	}
 	return err
@@ -177,6 +193,7 @@ func (n *snapshot) requested(ctx context.Context) error {
 			if s.copies.Requested[name] == number {
 				delete(s.copies.Requested, name)
 				delete(s.copies.For, name)
+				delete(s.copies.Terms, name)
 			}
 		}); err != nil {
 			return err
@@ -197,12 +214,18 @@ func (s *stream) changeCopies(ctx context.Context, change func()) (err error) {
 	return err
 }
 
-// Signal implements connectors.Signaler. It takes sync, and execute-snapshot for whole collections.
+// Signal implements connectors.Signaler. It takes the signals of a pipeline but for repair, and
+// execute-snapshot for whole collections.
 func (t *source) Signal(ctx context.Context, kind, data string) error {
 	if t.Complete() || t.stream.set.snapshotMode == cdc.InitialOnly {
 		return cdc.ErrComplete
 	}
-	if kind == connectors.SyncSignal {
+	switch kind {
+	case contract.OrdersSignal:
+		return t.stream.takeOrders(ctx, data)
+	case contract.CloseGapSignal:
+		return t.stream.closeGap(ctx, data)
+	case connectors.SyncSignal:
 		if !t.stream.set.events || !t.stream.set.stream {
 			return cdc.ErrNoSync
 		}
@@ -229,10 +252,7 @@ func (t *source) Signal(ctx context.Context, kind, data string) error {
 	}
 	return s.changeCopies(ctx, func() {
 		for _, c := range list {
-			if sig.For == "" {
-				delete(s.copies.Stale, c.String())
-			}
-			s.requestFor(c.String(), sig.For)
+			s.serveOrder(c.String(), connectors.ReloadRequest{For: sig.For})
 		}
 	})
 }

@@ -150,7 +150,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		out: cdc.NewOutbox(), shapes: newShapes(s),
 		at: p.mark, within: p.done > 0, setFindings: tc.SetFindings,
 		recheck: make(chan struct{}, 1), requests: make(chan struct{}, 1),
-		told: told, syncs: cdc.NewSyncs(),
+		told: told, syncs: cdc.NewSyncs(), inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
 		snap: &snapshotState{active: p.snapshot, completed: p.completed, collections: list, progress: p.progress, windows: map[collection][]*chunk{}, next: map[collection]int{}},
 	}
 	if st.copies, err = decodeCopies(p.copies); err != nil {
@@ -181,6 +181,10 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	read := func(ctx context.Context) error {
 		if p.snapshot {
 			if err := n.initial(ctx, todo); err != nil {
+				return err
+			}
+		} else if st.inPipeline { // a stored request must not read a replaced server without a limit
+			if err := n.describeAll(ctx); err != nil {
 				return err
 			}
 		}
@@ -231,6 +235,7 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot read the stored offset: %w", err)
 	}
+	next := &position{progress: map[string]progress{}, snapshot: s.snapshotMode != "no_data"}
 	if stored != nil {
 		p, err := decodePosition(stored)
 		if err != nil {
@@ -254,6 +259,13 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 		if !ok || s.snapshotMode != "when_needed" {
 			return nil, nil, err
 		}
+		if cdc.InPipeline(tc) {
+			tc.Logger.Warn("the server no longer has the log at the stored offset; the connector continues at its end",
+				"new_snapshot", p.snapshot, "err", lost.err)
+			if next, err = p.afterLostLog(); err != nil {
+				return nil, nil, err
+			}
+		}
 		if !s.events { // otherwise the reloads remove the extra documents
 			tc.SetFindings("offset", connectors.Finding{
 				Code: connectors.CodeStaleRows, Action: connectors.ActionReload,
@@ -263,9 +275,8 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 			})
 		}
 	}
-	p := &position{progress: map[string]progress{}, snapshot: s.snapshotMode != "no_data"}
 	if s.oplog {
-		if p.mark, err = newestEntry(ctx, t.client); err != nil {
+		if next.mark, err = newestEntry(ctx, t.client); err != nil {
 			return nil, nil, err
 		}
 	} else {
@@ -273,10 +284,10 @@ func (t *source) begin(ctx context.Context, tc connectors.SourceContext, s *sett
 		if err != nil {
 			return nil, nil, err
 		}
-		p.ts = h.now()
+		next.ts = h.now()
 	}
-	f, err := t.feed(ctx, s, p.mark)
-	return f, p, err
+	f, err := t.feed(ctx, s, next.mark)
+	return f, next, err
 }
 
 func (t *source) feed(ctx context.Context, s *settings, m mark) (feed, error) {
@@ -313,6 +324,8 @@ func (n *snapshot) initial(ctx context.Context, todo []collection) error {
 	for told := false; !told; pause(ctx, time.Millisecond) {
 		if derr := st.do(ctx, func() {
 			st.snap.active, st.snap.completed = false, true
+			st.copies.endSnapshot()
+			st.copiesChanged()
 			if told = !only; !st.within { // else the next batch says so
 				told, err = true, st.send(ctx, nil)
 			}

@@ -103,6 +103,12 @@ type stream struct {
 	syncs  *cdc.Syncs
 	// synced is the token of a sync that waits only for the end of a transaction, or 0.
 	synced int64
+	// answered is the last token that has waited for the reloads, and endedOrder the last order among them.
+	answered   int64
+	endedOrder uint64
+	// inPipeline is cdc.InPipeline, and showGap is TaskContext.ReportGap.
+	inPipeline bool
+	showGap    func(connectors.Gap)
 	// copiesText is copies as JSON, or empty.
 	copiesText string
 	// setFindings is TaskContext.SetFindings. Any goroutine may call it.

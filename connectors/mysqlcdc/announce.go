@@ -21,16 +21,17 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 		return nil
 	}
 	if err := s.snap.Announce(ctx, tc, snapshot.Announcer[tableID]{
-		Options: &s.set.Options, Envelope: s.schema.envelope, Omits: s.isToolTable, LogsDDL: true,
-		ID:    func(db, name string) tableID { return tableID{db, name} },
-		Batch: func() *cdc.Batch { return s.batch },
+		Options: &s.set.Options, Envelope: s.schema.envelope, Omits: s.isToolTable, Selects: s.set.filter.table,
+		LogsDDL: true,
+		ID:      func(db, name string) tableID { return tableID{db, name} },
+		Batch:   func() *cdc.Batch { return s.batch },
 	}); err != nil || !first {
 		return err
 	}
 	p.workingCopies = workingCopiesAmong(s.listed)
 	for handle, id := range s.snap.Described(s.snap.Version()) {
 		if s.set.filter.table(id) && !s.listed[id] && s.isMissing(ctx, id) {
-			s.snap.Drop(handle)
+			s.snap.Vanished(handle)
 		}
 	}
 	return nil

@@ -256,10 +256,11 @@ func (t *source) place(
 			return nil, false, err
 		}
 		next = snapshot.Begin(s.SnapshotMode != "no_data")
-		next.Events = p.Events.Anew()
+		next.Events = p.Events.Doubted()
 		err = s.available(ctx, c, info, p)
 		switch {
 		case err == nil && s.SnapshotMode == "always" && !p.Active: // begins anew
+			next.Events = p.Events.Anew()
 		case err == nil && s.ReadsAnew() && p.anew:
 			tc.Logger.Warn("the connector does not know the earlier columns of the tables, and starts a new snapshot")
 		case err == nil:

@@ -22,8 +22,9 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 	}
 	return s.snap.Announce(ctx, tc, snapshot.Announcer[tableID]{
 		Options: &s.set.Options, Catalog: s.set.db, Envelope: s.schema.envelope, Refresh: s.refresh,
-		ID:    func(schema, name string) tableID { return tableID{schema, name} },
-		Batch: func() *cdc.Batch { return s.batch },
+		ID:      func(schema, name string) tableID { return tableID{schema, name} },
+		Batch:   func() *cdc.Batch { return s.batch },
+		Selects: s.set.filter.table,
 	})
 }
 
@@ -124,6 +125,20 @@ func (s *stream) unannounced(v *survey) (dropped []string, unknown []tableID) {
 		}
 	}
 	return dropped, unknown
+}
+
+// noteVanished finds the tables that are absent after a lost log. On another server, an OID with
+// another name is no rename.
+func (s *stream) noteVanished(v *survey, isOtherServer bool) {
+	dropped, _ := s.unannounced(v)
+	for _, handle := range dropped {
+		s.snap.Vanished(handle)
+	}
+	for handle, id := range s.snap.Described(v.described) {
+		if isOtherServer && v.info.names[oidOf(handle)] != id {
+			s.snap.Vanished(handle)
+		}
+	}
 }
 
 // announceSurvey drops and describes the tables of unannounced.

@@ -44,6 +44,8 @@ type polls struct {
 	latest atomic.Pointer[map[uint32]*surveyed]
 	// contents has the result of contentSQL at each table's last read, by OID, until a poll finds a difference.
 	contents sync.Map
+	// lives has the result of lifeSQL at each table's last read, by OID.
+	lives sync.Map
 }
 
 func (p *polls) tables() map[uint32]*surveyed {
@@ -73,6 +75,7 @@ func (p *polls) update(v *survey) {
 	for oid := range p.tables() {
 		if tables[oid] == nil {
 			p.contents.Delete(oid)
+			p.lives.Delete(oid)
 		}
 	}
 	p.latest.Store(&tables)
@@ -84,6 +87,32 @@ func contentSQL(from string) string {
 		from
 }
 
+// lifeSQL is a query whose result changes when the server may have emptied a table's unlogged rows.
+// The recovery after a crash resets the statistics, also if the postmaster keeps running. The result
+// is empty for a table whose rows are all logged.
+func lifeSQL(oid uint32) string {
+	return fmt.Sprintf(`WITH RECURSIVE tree(oid) AS (
+		SELECT %d::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent=tree.oid)
+		SELECT CASE WHEN bool_or(relpersistence='u')
+			THEN concat(pg_postmaster_start_time(), ' ', pg_stat_get_bgwriter_stat_reset_time()) ELSE '' END
+		FROM tree JOIN pg_class c ON c.oid=tree.oid`, oid)
+}
+
+// limitAfterCrash limits a table's reload, unless no crash can have emptied it since its last read.
+func (c *snapshotConn) limitAfterCrash(ctx context.Context, r *reader) error {
+	life, err := c.one(ctx, lifeSQL(r.oid))
+	if err != nil {
+		return err
+	}
+	if last, _ := c.s.polls.lives.Load(r.oid); life[0] != "" && life[0] != last {
+		if err := c.s.snap.Do(ctx, func() { c.s.snap.Limit(r.shape.id) }); err != nil {
+			return err
+		}
+	}
+	c.s.polls.lives.Store(r.oid, life[0])
+	return nil
+}
+
 // beginPolled begins the transaction that reads a polled table, and notes the content that it sees.
 func (c *snapshotConn) beginPolled(ctx context.Context, r *reader) error {
 	c.s.polls.contents.Delete(r.oid)
@@ -91,6 +120,9 @@ func (c *snapshotConn) beginPolled(ctx context.Context, r *reader) error {
 		return err
 	}
 	if err := c.checkFrozen(ctx, r); err != nil {
+		return err
+	}
+	if err := c.limitAfterCrash(ctx, r); err != nil {
 		return err
 	}
 	row, err := c.one(ctx, contentSQL(r.shape.from))

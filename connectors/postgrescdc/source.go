@@ -256,6 +256,9 @@ func (t *source) start(
 	if err := st.restoreTables(known, v, p); err != nil {
 		return err
 	}
+	if hasLostLog := before != nil && p != before; hasLostLog && s.TableEvents && cdc.InPipeline(tc) {
+		st.noteVanished(v, before.system != p.system)
+	}
 	if p.gap {
 		for id := range st.published {
 			st.snap.Leftovers(id, "is read again because the server lost a part of its log")
@@ -316,7 +319,9 @@ func (t *source) place(ctx context.Context, tc connectors.SourceContext, s *sett
 		default:
 			return nil, false, err
 		}
-		if p.Events == nil {
+		if p.gap {
+			p.Stale, p.Events = before.Stale, before.Events.Doubted()
+		} else if p.Events == nil {
 			p.Stale, p.Events = before.Stale, before.Events.Anew()
 		}
 		for name, r := range before.Requests {

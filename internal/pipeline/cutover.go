@@ -88,7 +88,7 @@ func (s *Service) PlanReverse(ctx context.Context, p *Pipeline, copies Copies) (
 		return nil, fmt.Errorf("the pipeline cannot be reversed: %w", err)
 	}
 	l := newLayout(s.cluster.TopicPrefix(), "")
-	c.request(l, connectors.ReloadRequest{Repair: true, Tables: contract.NoTables})
+	c.request(l, contract.EqualRequest())
 	c.next.ID, c.next.Members, c.next.Returns, r.change = l.id, c.expand(l), true, c
 	c.repaired = c.targetNames() // the plan then announces no load
 	plan := s.plan(ctx, c)

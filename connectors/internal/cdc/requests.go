@@ -32,7 +32,8 @@ type reloadRequest struct {
 	tables []*regexp.Regexp
 }
 
-// ParseReloadRequests reads the value of connectors.ReloadRequestsKey, which may be empty.
+// ParseReloadRequests reads the value of connectors.ReloadRequestsKey, which may be empty, or the
+// data of a contract.OrdersSignal.
 func ParseReloadRequests(text string) (ReloadRequests, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil
@@ -46,6 +47,7 @@ func ParseReloadRequests(text string) (ReloadRequests, error) {
 		if r.ID == 0 {
 			return nil, errors.New("each request needs an id above 0")
 		}
+		r.Equal = contract.SaysEqual(r.ReloadRequest)
 		var err error
 		if r.tables, err = CompileList([]string{r.Tables}); err != nil {
 			return nil, err
@@ -65,18 +67,14 @@ func (list ReloadRequests) After(served uint64) (open ReloadRequests, last uint6
 	return open, last
 }
 
-// For reports whether a request names a table, and returns the sinks of all such requests.
-func (list ReloadRequests) For(table string) (sinks string, requested bool) {
+// For returns the requests that name a table.
+func (list ReloadRequests) For(table string) (found []connectors.ReloadRequest) {
 	for _, r := range list {
-		if len(r.tables) > 0 && !Matches(r.tables, table) {
-			continue
+		if !r.Equal && (len(r.tables) == 0 || Matches(r.tables, table)) {
+			found = append(found, r.ReloadRequest)
 		}
-		if !requested {
-			sinks, requested = r.For, true
-		}
-		sinks = JoinSinks(sinks, r.For)
 	}
-	return sinks, requested
+	return found
 }
 
 // JoinSinks returns the union of two values of connectors.TableEvent.For. Empty means all sinks.
@@ -93,7 +91,7 @@ func JoinSinks(a, b string) string {
 func (list ReloadRequests) Split() (loads ReloadRequests, sinks string, repairs bool) {
 	for _, r := range list {
 		switch {
-		case r.Tables == contract.NoTables:
+		case r.Equal:
 		case !r.Repair:
 			loads = append(loads, r)
 		case repairs:

@@ -79,7 +79,7 @@ func (t *task) beginReload(ctx context.Context) (*connectors.Batch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", connectors.ReloadRequestsKey, err)
 	}
-	b, l := &connectors.Batch{}, load{id: rand.Text(), tables: tables, sinks: request.For}
+	b, l := &connectors.Batch{}, load{id: rand.Text(), tables: tables, sinks: request.For, terms: request.terms()}
 	for _, table := range t.all() {
 		if t.selects(table.id()) && l.covers(table) {
 			t.announce(b, table, &l, true)

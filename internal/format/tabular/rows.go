@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // load is the first read of the records that a system has kept, or a later one.
@@ -22,6 +23,7 @@ type load struct {
 	// tables and sinks limit a reload.
 	tables *regexp.Regexp
 	sinks  string
+	terms  contract.Terms
 }
 
 // covers reports whether the load writes the rows of a table. A reload would repeat numbered rows.
@@ -37,6 +39,7 @@ func (t *task) announce(b *connectors.Batch, table *table, l *load, begins bool)
 		if e.Reload, e.For = l.id, l.sinks; begins {
 			e.Kind = connectors.TableReloadBegun
 		}
+		l.terms.Apply(&e)
 	}
 	b.Records = append(b.Records, table.event(e))
 	t.saveTable(b, table)

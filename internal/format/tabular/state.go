@@ -32,8 +32,10 @@ type state struct {
 	Skipped []string `json:"skipped,omitempty"`
 	// Seen is the highest ID in reload.requests. Reloads wait in their order; the first may be
 	// running.
-	Seen    uint64                     `json:"seen,omitempty"`
-	Reloads []connectors.ReloadRequest `json:"reloads,omitempty"`
+	Seen    uint64          `json:"seen,omitempty"`
+	Reloads []waitingReload `json:"reloads,omitempty"`
+	// Ordered is the highest ID of the orders that have become Reloads.
+	Ordered uint64 `json:"ordered,omitempty"`
 }
 
 func note(name string, v any) connectors.Offset {
@@ -77,8 +79,8 @@ func (t *task) restore(ctx context.Context) error {
 		return err
 	}
 	for _, request := range t.requests {
-		if known && request.ID > t.state.Seen {
-			t.askReload(request)
+		if known && request.ID > t.state.Seen && !request.Equal {
+			t.askReload(waitingReload{ReloadRequest: request})
 		}
 	}
 	for _, request := range t.requests {
@@ -113,11 +115,11 @@ func (t *task) restoreTables(layouts []layout) error {
 }
 
 func (t *task) askReloadOf(table string) {
-	t.askReload(connectors.ReloadRequest{Tables: "(?-i:" + regexp.QuoteMeta(table) + ")"})
+	t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Tables: "(?-i:" + regexp.QuoteMeta(table) + ")"}})
 }
 
 // askReload lets a reload wait, if the source can serve it and no equal one waits already.
-func (t *task) askReload(request connectors.ReloadRequest) {
+func (t *task) askReload(request waitingReload) {
 	waiting := t.state.Reloads
 	if t.reload != nil {
 		waiting = waiting[1:]

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // HoldSignal makes a task take no further records for a while. It answers a sync signal at once, so
@@ -64,16 +65,19 @@ type task struct {
 	// answering is the token that the input's drain answers, and answered the last one that was
 	// written.
 	answering, answered int64
+	// endedOrder is the Order of the answered token.
+	endedOrder uint64
 	// within is true if the last batch has ended within a transaction.
 	within bool
 
-	signals sync.Mutex // guards: token, signalled, heldUntil, asked
+	signals sync.Mutex // guards: token, signalled, heldUntil, asked, orders
 	token   int64
 	// signalled is true if a sync signal has come since the last step.
 	signalled bool
 	// heldUntil is the end of a HoldSignal.
 	heldUntil time.Time
 	asked     []string
+	orders    []connectors.ReloadRequest
 }
 
 // prepare parses the config. The wrapped task gets no transforms, so it leaves its values as they
@@ -218,10 +222,12 @@ func (t *task) greet(b *connectors.Batch) error {
 }
 
 func (t *task) answer(b *connectors.Batch, token int64) {
+	if token > t.answered && (len(t.state.Reloads) == 0 || t.idle) {
+		t.endedOrder = t.state.Ordered
+	}
 	t.answered = max(t.answered, token)
-	b.Records = append(b.Records, record.Record{
-		Partition: record.AnyPartition, Value: &connectors.TableEvent{Kind: connectors.StreamSynced, Token: token},
-	})
+	e := &connectors.TableEvent{Kind: connectors.StreamSynced, Token: token, Order: t.endedOrder}
+	b.Records = append(b.Records, record.Record{Partition: record.AnyPartition, Value: e})
 }
 
 // firstLoad returns nil after the first load.
@@ -259,6 +265,9 @@ func (t *task) Close() (err error) {
 
 // Signal implements connectors.Signaler.
 func (t *task) Signal(_ context.Context, kind, data string) error {
+	if kind == contract.OrdersSignal {
+		return t.takeOrders(data)
+	}
 	var d struct {
 		Token  int64    `json:"token"`
 		Tables []string `json:"data-collections"`
@@ -291,8 +300,10 @@ func (t *task) takeSignals() (token int64, signalled, held bool) {
 	t.signals.Lock()
 	defer t.signals.Unlock()
 	for _, tables := range t.asked {
-		t.askReload(connectors.ReloadRequest{Tables: tables})
+		t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Tables: tables}, Confirmed: true})
 	}
+	t.serveOrders(t.orders)
+	t.orders = nil
 	t.asked, signalled, t.signalled = nil, t.signalled, false
 	return t.token, signalled, time.Now().Before(t.heldUntil)
 }

@@ -17,10 +17,6 @@ const (
 	CloseGapSignal = "close-gap"
 )
 
-// NoTables, as the Tables of a source's first request for a repair, says that the copies are equal
-// already. The source then starts at the end of its log, without a load and without a gap.
-const NoTables = "^$"
-
 // MissedDeletesDetail, followed by schema.table, is a key in a sink's detail. Its value changes
 // when a delete of that table finds no row. The comparison looks at these tables first.
 const MissedDeletesDetail = "deletes.missed."

@@ -35,6 +35,8 @@ type Announcer[K Name] struct {
 	// Omits reports whether the stream leaves out a table although it is captured. It is called on the stream's
 	// goroutine, and may be nil.
 	Omits func(K) bool
+	// Selects reports whether the config selects a table, which need not exist.
+	Selects func(K) bool
 	// LogsDDL means that the source calls RenameColumns for each change of a table's columns.
 	LogsDDL bool
 	// Refresh acts on all changes up to now that the log lacks. It is called on another goroutine, and may be nil.
@@ -44,6 +46,10 @@ type Announcer[K Name] struct {
 // announcer is the state of table events that is not part of the offset.
 type announcer[K Name, P any] struct {
 	Announcer[K]
+	// inPipeline is cdc.InPipeline, and showGap is TaskContext.ReportGap.
+	inPipeline bool
+	showGap    func(connectors.Gap)
+
 	wake  chan struct{} // has room for one
 	syncs *cdc.Syncs
 	// repairs wait for the goroutine that answers syncs.
@@ -92,8 +98,9 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 		Announcer: a, wake: make(chan struct{}, 1), syncs: cdc.NewSyncs(), told: told, epochs: map[K]uint64{},
 		begun: map[string]begun{}, took: map[string]time.Duration{}, extended: map[*record.Table]*record.Table{},
 		numbers: map[K]int64{}, unseen: map[K]bool{}, staleChanged: true,
-		repairs: make(chan *connectors.RepairRequest, repairsMax),
+		repairs: make(chan *connectors.RepairRequest, repairsMax), inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
 	}
+	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
 	return n.openState(ctx, tc)
 }
 

@@ -86,6 +86,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	known, last := e.Definition.Dialect != "", e.LastColumn
 	if !known && n.at.Events.gap.requested && len(d.Shape.RecordKey()) == 0 && !n.Reading(id) {
 		cause = cmp.Or(cause, causeUnequal) // see serveRepair
+		n.at.Events.terms.markGap(id.String(), true)
 	}
 	if !known {
 		e.Unloaded = cause == "" && n.awaitsFirstLoad(id)
@@ -139,7 +140,7 @@ func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
 	case n.awaitsLoad(id) && (reload == "" || anew):
 		n.announceReload(id, d)
 	case needed || n.announcer.unseen[id]:
-		n.addEvent(d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
+		n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
 	}
 	delete(n.announcer.unseen, id)
 }
@@ -154,13 +155,22 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 	}
 	followsRenames := a.Options.Shape.Stream && a.Options.Extension.Shard == ""
 	if holder != nil {
-		if cause = "was replaced by another table"; followsRenames {
+		cause = "was replaced by another table"
+		switch {
+		case holder.Missing:
+			n.replaceMissing(holder)
+		case followsRenames:
 			n.displace(holder)
-		} else {
+		default:
 			n.dropEntry(holder, "")
 		}
 	}
+	if e != nil {
+		n.at.Events.terms.rename(e.table(), id.String())
+	}
 	switch {
+	case e == nil && a.told.byHandle[missingPrefix+d.Handle] != nil:
+		e = a.told.add(d.Handle)
 	case e == nil:
 		// A new connector for the same source must find the existing copies, so the first ID of a table is not random.
 		if e = a.told.add(d.Handle); !a.LogsDDL {
@@ -230,9 +240,9 @@ func (n *Snapshot[K, P, T]) event(d *Description, e connectors.TableEvent) recor
 	return cdc.EventRecord(d.Topic, e)
 }
 
-func (n *Snapshot[K, P, T]) addEvent(d *Description, e connectors.TableEvent) {
+func (n *Snapshot[K, P, T]) addEvent(id K, d *Description, e connectors.TableEvent) {
 	b := n.announcer.Batch()
-	b.Records = append(b.Records, n.event(d, e))
+	b.Records = append(b.Records, n.event(d, n.at.Events.withTerms(id.String(), e)))
 }
 
 // Drop announces that the table with a handle no longer exists.
@@ -250,7 +260,7 @@ func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.told.version.L
 func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
 	out := make(map[string]K, len(n.announcer.told.byHandle))
 	for handle, e := range n.announcer.told.byHandle {
-		if e.version <= version {
+		if e.version <= version && !e.Missing {
 			out[handle] = n.announcer.ID(e.Schema, e.Name)
 		}
 	}

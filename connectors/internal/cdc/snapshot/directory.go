@@ -39,6 +39,8 @@ type entry struct {
 	Cascades   []Cascade `json:"cascades,omitempty"`
 	// Unread means that a reader has not found the table under its name. If the table returns, it needs a reload.
 	Unread bool `json:"unread,omitempty"`
+	// Missing means that the table has vanished without a drop in the log; see Vanished.
+	Missing bool `json:"missing,omitempty"`
 	// Unloaded means that the table's first load has not ended.
 	Unloaded bool `json:"unloaded,omitempty"`
 	// Former is the entry before it lost its name.

@@ -1,7 +1,9 @@
 package snapshot
 
 import (
+	"encoding/json"
 	"fmt"
+	"maps"
 	"strconv"
 )
 
@@ -19,6 +21,11 @@ type Events struct {
 	inserts int64
 	// served is the highest ID of a connectors.ReloadRequest that has become reloads.
 	served uint64
+	// ordered is the same for contract.OrdersSignal.
+	ordered uint64
+	terms   reloadTerms
+	// doubted means that the running initial snapshot follows a lost log, so its reloads are limited.
+	doubted bool
 	// gap is zero unless copies wait for a comparison.
 	gap gap
 	// state is the version of the connectors.State that is true at this offset, or empty.
@@ -34,7 +41,9 @@ type owed struct {
 const eventsField = "table_events"
 
 func newEvents() *Events {
-	return &Events{owed: map[string]*owed{}, reloads: map[string]reload{}, repeats: map[string]repeat{}}
+	return &Events{
+		owed: map[string]*owed{}, reloads: map[string]reload{}, repeats: map[string]repeat{}, terms: reloadTerms{},
+	}
 }
 
 // Anew returns the state for a new initial snapshot of the same copies. e may be nil.
@@ -44,7 +53,32 @@ func (e *Events) Anew() *Events {
 	}
 	out := newEvents()
 	out.pages, out.inserts = e.pages, e.inserts
+	out.served, out.ordered, out.terms = e.served, e.ordered, maps.Clone(e.terms)
 	return out
+}
+
+// Doubted is Anew for a snapshot that replaces a lost or unreadable part of the log.
+func (e *Events) Doubted() *Events {
+	out := e.Anew()
+	if out != nil {
+		out.doubted = true
+		for name, t := range out.terms {
+			out.terms[name] = t.AfterLostLog()
+		}
+	}
+	return out
+}
+
+// hasLostLog reports whether the source's data may be another than that of the copies.
+func (e *Events) hasLostLog() bool { return e.doubted || e.gap.isLostLog() }
+
+// addLegacyTerms reads a request of release bac1e0d2, where only the cause marks the reload of a gap.
+func (e *Events) addLegacyTerms(name, cause string) {
+	if e != nil && (cause == causeLostLog || cause == causeUnequal) {
+		if _, stored := e.terms[name]; !stored {
+			e.terms.markGap(name, cause == causeUnequal)
+		}
+	}
 }
 
 func (e *Events) encode(out map[string]any) {
@@ -77,6 +111,16 @@ func (e *Events) encode(out map[string]any) {
 	if e.served > 0 {
 		state["served"] = strconv.FormatUint(e.served, 10)
 	}
+	if e.ordered > 0 {
+		state["ordered"] = strconv.FormatUint(e.ordered, 10)
+	}
+	if len(e.terms) > 0 {
+		text, _ := json.Marshal(e.terms) // they have only plain values
+		state["terms"] = string(text)
+	}
+	if e.doubted {
+		state["doubted"] = true
+	}
 	if e.gap.id != "" {
 		state["gap"] = e.gap.id
 	}
@@ -98,6 +142,12 @@ func decodeEvents(offset map[string]any) *Events {
 	e.pages, _ = strconv.Atoi(fmt.Sprint(state["pages"]))
 	e.inserts, _ = strconv.ParseInt(fmt.Sprint(state["inserts"]), 10, 64)
 	e.served, _ = strconv.ParseUint(fmt.Sprint(state["served"]), 10, 64)
+	e.ordered, _ = strconv.ParseUint(fmt.Sprint(state["ordered"]), 10, 64)
+	e.doubted, _ = state["doubted"].(bool)
+	var terms reloadTerms
+	if text, ok := state["terms"].(string); ok && json.Unmarshal([]byte(text), &terms) == nil {
+		maps.Copy(e.terms, terms)
+	}
 	e.gap.id, _ = state["gap"].(string)
 	e.gap.sinks, e.gap.requested = state["gap_for"].(string)
 	e.state, _ = state["state"].(string)

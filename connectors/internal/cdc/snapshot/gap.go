@@ -1,10 +1,7 @@
 package snapshot
 
 import (
-	"cmp"
 	"crypto/rand"
-	"encoding/json"
-	"fmt"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -13,7 +10,7 @@ import (
 
 const (
 	checkGap     = "lost log"
-	causeLostLog = "may have changes in a lost part of the log"
+	causeLostLog = contract.CauseLostLog
 	causeUnequal = "is not known to equal its copy"
 )
 
@@ -26,14 +23,7 @@ type gap struct {
 	sinks     string
 }
 
-func (g gap) report(detail map[string]string) {
-	if g.id != "" {
-		detail[contract.GapDetail] = g.id
-	}
-	if g.requested {
-		detail[contract.GapSinksDetail] = cmp.Or(g.sinks, contract.AllSinks)
-	}
-}
+func (g gap) isLostLog() bool { return g.id != "" && !g.requested }
 
 // First returns the state of a source without an offset.
 func First(o *cdc.Options) Stored {
@@ -51,10 +41,11 @@ func (p *Stored) AfterLostLog(o *cdc.Options) (next Stored, ok bool) {
 		return next, false
 	}
 	next = Begin(false)
-	next.Completed, next.Stale, next.Events = true, p.Stale, p.Events.Anew()
-	next.Events.served, next.Events.gap = p.Events.served, gap{id: rand.Text()}
+	next.Completed, next.Stale, next.Events = true, p.Stale, p.Events.Doubted()
+	next.Events.doubted, next.Events.gap = false, gap{id: rand.Text()}
 	for name, r := range p.Requests { // their earlier chunks are outdated too
 		next.Requests[name] = &Request{Where: r.Where, Expected: r.Expected, Cause: r.Cause, For: r.For}
+		next.Events.terms.limit(name)
 	}
 	return next, true
 }
@@ -63,8 +54,9 @@ func (p *Stored) AfterLostLog(o *cdc.Options) (next Stored, ok bool) {
 func (n *Snapshot[K, P, T]) resumeGap() {
 	a, g := n.announcer, n.at.Events.gap
 	for _, id := range n.announced() {
-		if g.id != "" && !g.requested && a.told.byName[id.String()] == nil && !n.Reading(id) {
+		if g.isLostLog() && a.told.byName[id.String()] == nil && !n.Reading(id) {
 			n.Reload(id, causeLostLog)
+			n.at.Events.terms.markGap(id.String(), false)
 		}
 	}
 	a.showsGap = true
@@ -92,7 +84,7 @@ func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
 	for _, id := range n.announced() {
 		if e := a.told.byName[id.String()]; e != nil {
 			if e.Keyless {
-				n.askFor(id, sinks, causeUnequal)
+				n.reloadForGap(id, sinks, true)
 			}
 			a.unseen[id] = true
 			n.owe(id, true)
@@ -102,56 +94,53 @@ func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
 	n.reportGap()
 }
 
-// reportGap keeps a finding until the gap is closed, and the reloads for it have ended.
+// reloadForGap reads a table instead of comparing it. sinks applies only to a requested gap.
+func (n *Snapshot[K, P, T]) reloadForGap(id K, sinks string, requested bool) {
+	if requested {
+		n.askFor(id, connectors.ReloadRequest{For: sinks}, causeUnequal)
+	} else {
+		n.Replace(id, causeLostLog)
+	}
+	n.at.Events.terms.markGap(id.String(), requested)
+}
+
+// reportGap shows the gap. Its finding stays until the reloads for it have ended too.
 func (n *Snapshot[K, P, T]) reportGap() {
 	a, g := n.announcer, n.at.Events.gap
-	if !a.showsGap || n.Findings == nil {
+	if !a.showsGap {
 		return
 	}
-	lost, requested := g.id != "" && !g.requested, g.requested
-	for _, r := range n.at.Requests {
-		lost, requested = lost || r.Cause == causeLostLog, requested || r.Cause == causeUnequal
+	a.showGap(connectors.Gap{ID: g.id, LostLog: g.isLostLog(), For: g.sinks})
+	lost, requested := g.isLostLog(), g.requested
+	for _, t := range n.at.Events.terms {
+		lost, requested = lost || t.LostLog, requested || t.Repair
 	}
-	const fix = "wait until that has ended"
-	switch a.showsGap = lost || requested; {
-	case lost:
-		n.Findings(checkGap, connectors.Finding{
-			Code: connectors.CodePositionLost, Fix: fix,
-			Message: "The server has lost a part of its log, or its history has changed, so the copies may differ. " +
-				"The pipeline compares and repairs them",
-		})
-	case requested:
-		n.Findings(checkGap, connectors.Finding{
-			Code: connectors.CodeRepairPending, Fix: fix,
-			Message: "A target may differ from the source. The pipeline compares its tables, and repairs them",
-		})
-	default:
-		n.Findings(checkGap)
+	a.showsGap = lost || requested
+	if n.Findings != nil {
+		n.Findings(checkGap, cdc.GapFindings(lost, requested)...)
 	}
 }
 
 // closeGap takes a contract.CloseGapSignal. One offset has both its reloads and the end of the gap.
 func (n *Snapshot[K, P, T]) closeGap(data string) error {
-	var request contract.CloseGap
-	if err := json.Unmarshal([]byte(data), &request); err != nil {
-		return fmt.Errorf("the signal's data must be a JSON object with id: %w", err)
+	var openID string
+	if n.announcer != nil {
+		openID = n.at.Events.gap.id
 	}
-	if n.announcer == nil || request.ID == "" || request.ID != n.at.Events.gap.id {
-		return fmt.Errorf("the connector has no open gap %q", request.ID)
+	request, err := cdc.ParseCloseGap(data, openID)
+	if err != nil {
+		return err
 	}
 	g, listed := n.at.Events.gap, map[string]bool{}
 	for _, name := range request.Reload {
 		listed[name] = true
 	}
 	for _, id := range n.announced() {
-		switch {
-		case !request.All && !listed[id.String()]:
-		case g.requested:
-			n.askFor(id, g.sinks, causeUnequal)
-		default:
-			n.Replace(id, causeLostLog)
+		if request.All || listed[id.String()] {
+			n.reloadForGap(id, g.sinks, g.requested)
 		}
 	}
 	n.at.Events.gap = gap{}
+	n.reportGap()
 	return nil
 }

@@ -1,6 +1,11 @@
 package snapshot
 
-import "github.com/millrace/millrace/connectors/internal/cdc"
+import (
+	"cmp"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+)
 
 // A narrow reload is one that only some sinks need. The others skip its rows, and take its
 // events as descriptions. So it must never stand in for a read that they need: Ask always requests
@@ -29,21 +34,39 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 		n.serveRepair(sinks)
 	}
 	for _, id := range n.announced() {
-		sinks, requested := open.For(id.String())
-		if requested && a.Options.SnapshotMode != "no_data" {
-			n.askFor(id, sinks, causeRequested)
+		requests := open.For(id.String())
+		if a.Options.SnapshotMode != "no_data" {
+			for _, r := range requests {
+				n.askFor(id, r, causeRequested)
+			}
 		}
 		// An earlier task may have stored the reload, and crashed before its first event.
-		if a.told.byName[id.String()] != nil && (requested || n.awaitsLoad(id)) {
+		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.awaitsLoad(id)) {
 			a.unseen[id] = true
 			n.owe(id, true)
 		}
 	}
 }
 
-// askFor begins a new reload of a table for some sinks, and for those of a reload that it replaces.
-// cause is that of the Request, and may be empty.
-func (n *Snapshot[K, P, T]) askFor(id K, sinks, cause string) {
+// askFor begins a new reload of a table for the sinks of a request, and for those of a reload that it
+// replaces. cause is that of the Request, and may be empty.
+func (n *Snapshot[K, P, T]) askFor(id K, request connectors.ReloadRequest, cause string) {
+	name, e := id.String(), n.at.Events
+	terms := e.terms[name].With(request)
+	if r := n.at.Requests[name]; n.planned(id) || r != nil && r.Where == "" {
+		terms.Asked = cdc.JoinSinks(request.For, cmp.Or(terms.Asked, n.sinksOf(id)))
+	} else {
+		terms.Asked = request.For
+	}
+	if e.hasLostLog() {
+		terms = terms.Limit()
+	}
+	n.rereadFor(id, request.For, cause)
+	e.terms.set(name, terms)
+}
+
+// rereadFor is askFor without the terms.
+func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 	name, a := id.String(), n.announcer
 	if n.expected(id) { // it is read for all sinks as soon as it can be
 		return

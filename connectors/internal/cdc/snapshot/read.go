@@ -157,7 +157,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 		}
 	}
 	n.Logger.Info("initial snapshot is complete", "tables", len(n.tables), "rows", n.rows.Load())
-	if err := n.Do(ctx, func() { n.at.Active, n.at.Completed = false, true }); err != nil {
+	if err := n.Do(ctx, n.at.complete); err != nil {
 		return err
 	}
 	return n.save(ctx)

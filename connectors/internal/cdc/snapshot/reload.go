@@ -58,8 +58,10 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description) bool {
 	}
 	reload := rand.Text()
 	n.clearStale(id.String())
-	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: reload, Cause: "was truncated"})
-	n.addEvent(&d, connectors.TableEvent{Kind: connectors.TableReloadEnded, Reload: reload, Cause: "was truncated"})
+	b := a.Batch()
+	for _, kind := range []connectors.TableEventKind{connectors.TableReloadBegun, connectors.TableReloadEnded} {
+		b.Records = append(b.Records, n.event(&d, connectors.TableEvent{Kind: kind, Reload: reload, Cause: "was truncated"}))
+	}
 	return true
 }
 
@@ -95,7 +97,7 @@ func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
 	b := begun{id: rand.Text(), sinks: n.sinksOf(id)}
 	n.announcer.begun[id.String()] = b
 	delete(n.announcer.unseen, id)
-	n.addEvent(d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id, For: b.sinks})
+	n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id, For: b.sinks})
 }
 
 // voidReload keeps a reader from using the reload that was announced for a table.
@@ -125,6 +127,9 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 		next := reload{id: a.begun[name].id, sinks: a.begun[name].sinks}
 		if next.sinks == "" { // otherwise some copies stay as they are
 			next.cause = n.at.Stale[name].Cause
+			if _, waits := n.at.Events.repeats[name]; waits {
+				n.at.Events.terms.askForAll(name)
+			}
 			delete(n.at.Events.repeats, name)
 			n.clearStale(name)
 		}
@@ -167,9 +172,10 @@ func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
 	}
 	delete(n.at.Events.reloads, name)
 	n.announcer.took[name] = time.Since(p.began)
-	b.Records = append(b.Records, n.event(p.reloads, connectors.TableEvent{
+	b.Records = append(b.Records, n.event(p.reloads, n.at.Events.withTerms(name, connectors.TableEvent{
 		Kind: connectors.TableReloadEnded, Reload: r.id, Cause: r.cause, For: r.sinks,
-	}))
+	})))
+	delete(n.at.Events.terms, name)
 }
 
 // abandonReloads gives up the reloads of tables that are no longer read, as after a signal has stopped the snapshot.
@@ -188,6 +194,11 @@ func (n *Snapshot[K, P, T]) abandonReloads() {
 		delete(reloads, name)
 		delete(begun, name)
 		n.owe(id, true)
+	}
+	for name := range n.at.Events.terms {
+		if _, waits := n.at.Events.repeats[name]; !waits && !n.Reading(n.log.Named(name)) {
+			delete(n.at.Events.terms, name)
+		}
 	}
 }
 

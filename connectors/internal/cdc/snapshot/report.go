@@ -9,12 +9,10 @@ import (
 )
 
 // reportRepeats lists the tables that wait for a repeated reload, and those whose ordinary changes cause one.
-// It also names an open gap in the log.
 func (n *Snapshot[K, P, T]) reportRepeats(out map[string]string) {
 	if n.announcer == nil {
 		return
 	}
-	n.at.Events.gap.report(out)
 	n.Mark.Report(out, connectors.MarkReloadWaiting, slices.Sorted(maps.Keys(n.at.Events.repeats)))
 	a := n.announcer
 	n.Mark.Report(out, connectors.MarkReloaded, a.told.reloaded(a.Options, a.rows != nil))

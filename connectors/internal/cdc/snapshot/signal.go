@@ -19,6 +19,8 @@ func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error
 		return n.requestSync(data)
 	case connectors.RepairSignal:
 		return n.requestRepair(data)
+	case contract.OrdersSignal:
+		return n.takeOrders(ctx, data)
 	}
 	var err error
 	derr := n.Do(ctx, func() {
@@ -85,8 +87,11 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 		if a := n.announcer; a != nil && a.told.byName[id.String()] != nil && a.told.byName[id.String()].Keyless {
 			where = "" // without a key, only all rows can replace those of the copies
 		}
+		if sig.Where(id.String()) == "" && n.announcer != nil {
+			n.at.Events.terms.confirm(id.String(), sig.For)
+		}
 		if where == "" && sig.For != "" && n.announcer != nil {
-			n.askFor(id, sig.For, "")
+			n.askFor(id, connectors.ReloadRequest{For: sig.For}, "")
 			continue
 		}
 		if where == "" {
@@ -111,6 +116,12 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 	name := id.String()
 	n.voidReload(name)
+	if e := n.at.Events; n.announcer != nil && where == "" {
+		e.terms.askForAll(name)
+		if e.doubted || e.gap.id != "" {
+			e.terms.limit(name)
+		}
+	}
 	if n.planned(id) {
 		if n.expected(id) {
 			delete(n.at.Requests, name)
@@ -193,6 +204,9 @@ func (n *Snapshot[K, P, T]) put(name string, r *Request) {
 // Moved has what was not read of a table yet read by its new name. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Moved(from, to K) {
 	name := from.String()
+	if n.announcer != nil {
+		n.at.Events.terms.rename(name, to.String())
+	}
 	if r := n.at.Requests[name]; r != nil {
 		n.Ask(to, r.Where)
 	} else if n.at.Active && name > n.at.Through && !n.at.Tables[name].Done {

@@ -117,7 +117,7 @@ func (n *Snapshot[K, P, T]) publishStale() {
 	if n.Findings == nil {
 		return
 	}
-	var findings []connectors.Finding
+	findings := n.missingFindings()
 	for _, name := range slices.Sorted(maps.Keys(n.at.Stale)) {
 		if id := n.log.Named(name); n.announcer == nil || !n.awaitsLoad(id) || n.sinksOf(id) != "" {
 			findings = append(findings, n.finding(name, n.at.Stale[name]))

@@ -62,6 +62,14 @@ func Begin(initial bool) Stored {
 	return Stored{Active: initial, Tables: map[string]Progress{}, Requests: map[string]*Request{}}
 }
 
+// complete ends the initial snapshot.
+func (p *Stored) complete() {
+	p.Active, p.Completed = false, true
+	if p.Events != nil {
+		p.Events.doubted = false
+	}
+}
+
 // Encode adds it to an offset.
 func (p *Stored) Encode(out map[string]any) {
 	if p.Captured != "" {
@@ -219,6 +227,7 @@ func Decode(m map[string]any, literal *regexp.Regexp) (Stored, error) {
 			Cause:    cause,
 			For:      sinks,
 		}
+		p.Events.addLegacyTerms(name, cause)
 	}
 	return p, nil
 }

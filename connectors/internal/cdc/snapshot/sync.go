@@ -25,6 +25,7 @@ func (n *Snapshot[K, P, T]) requestSync(data string) error {
 // answerSyncs serves repairs, and emits StreamSynced events after them, until ctx ends.
 func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 	a := n.announcer
+	var order uint64 // of the answered token
 	for answered := int64(0); ; {
 		select {
 		case <-a.syncs.Ready:
@@ -41,16 +42,23 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 			n.repair(ctx, <-a.repairs)
 		}
 		if token != answered { // a repeated signal needs only another event
-			if err := n.awaitChanges(ctx); err != nil && ctx.Err() == nil {
+			ended, err := n.awaitChanges(ctx)
+			if err != nil && ctx.Err() == nil {
 				n.Logger.Warn("the connector cannot answer the signal sync yet, and tries again", "err", err)
 				a.syncs.Add(token)
 				_ = backoff.Sleep(ctx, retryPause) // the loop ends with ctx
 				continue
 			}
+			order = ended
 		}
 		answered = token
 		if err := n.between(ctx, func() {
-			b, e := a.Batch(), connectors.TableEvent{Kind: connectors.StreamSynced, Token: token}
+			n.reportGap()
+			if a.staleChanged {
+				n.publishStale()
+			}
+			e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: token, Order: order, Gap: n.at.Events.gap.id}
+			b := a.Batch()
 			b.Records = append(b.Records, cdc.EventRecord(a.Options.Prefix, e))
 		}); err != nil {
 			return err
@@ -58,22 +66,24 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 	}
 }
 
-// awaitChanges returns when the stream has emitted all changes up to now, and the reloads that they need.
-func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) error {
+// awaitChanges returns when the stream has emitted all changes up to now, and the reloads that they need. It
+// returns the ID of the last order among these.
+func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 	if refresh := n.announcer.Refresh; refresh != nil {
 		if err := refresh(ctx); err != nil {
-			return err
+			return 0, err
 		}
 	}
 	c, err := n.dial(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	end, err := c.End(ctx)
 	if c.Close(); err != nil {
-		return err
+		return 0, err
 	}
 	var reached time.Time
+	var order uint64
 	for settled := false; ; {
 		if err := n.after(ctx, end, func() {
 			if e := n.at.Events; !e.listed || len(e.owed) > 0 { // descriptions can request reloads
@@ -82,12 +92,15 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) error {
 			reached = cmp.Or(reached, time.Now())
 			n.startRepeats(reached)
 			n.requestKeys()
-			settled = !n.owesReload(reached)
-		}); err != nil || settled {
-			return err
+			settled, order = !n.owesReload(reached), n.at.Events.ordered
+		}); err != nil {
+			return 0, err
+		}
+		if settled {
+			return order, nil
 		}
 		if err := backoff.Sleep(ctx, syncEvery); err != nil {
-			return err
+			return 0, err
 		}
 	}
 }

@@ -1,0 +1,62 @@
+package snapshot
+
+import (
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+)
+
+// A table that is absent after a lost log may be lost, and then only its copies have the rows. So the
+// sinks of a pipeline get no drop. The entry keeps the name, but not the handle, which a replaced
+// server can give to any table. The next table of that name gets a new ID and a limited reload.
+
+// missingPrefix precedes the former handle of a missing table.
+const missingPrefix = "missing "
+
+// Vanished notes that a described table is absent when a task starts at the end of the log. It is
+// called before Run.
+func (n *Snapshot[K, P, T]) Vanished(handle string) {
+	a := n.announcer
+	e := a.told.byHandle[handle]
+	if !a.inPipeline || e == nil || e.Name == "" {
+		n.Drop(handle)
+		return
+	}
+	for a.told.byHandle[e.Handle] != nil {
+		e.Handle = missingPrefix + e.Handle
+	}
+	delete(a.told.byHandle, handle)
+	a.told.byHandle[e.Handle] = e
+	e.Missing, e.Unread, e.Keyless, e.Cascades = true, true, false, nil
+	a.told.changed(e)
+	n.clearStale(e.table())
+}
+
+// replaceMissing frees the name of a missing table. The entry stays, so that no table gets its ID.
+func (n *Snapshot[K, P, T]) replaceMissing(e *entry) {
+	n.at.Events.terms.limit(e.table())
+	n.releaseName(e)
+	*e = entry{Handle: e.Handle, Missing: true, page: e.page}
+	n.announcer.told.changed(e)
+	n.reportStale()
+}
+
+// missingFindings names the missing tables that the config still selects.
+func (n *Snapshot[K, P, T]) missingFindings() (found []connectors.Finding) {
+	a := n.announcer
+	if a == nil {
+		return nil
+	}
+	missing := map[K]Listed{}
+	for _, e := range a.told.byName {
+		if id := a.ID(e.Schema, e.Name); e.Missing && a.Selects(id) {
+			missing[id] = Listed{}
+		}
+	}
+	for id := range n.log.Captured() {
+		delete(missing, id) // its description follows
+	}
+	for _, id := range sortedNames(missing) {
+		found = append(found, cdc.MissingFinding(id.String()))
+	}
+	return found
+}

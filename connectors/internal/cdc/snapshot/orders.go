@@ -1,0 +1,107 @@
+package snapshot
+
+import (
+	"context"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+// takeOrders takes a contract.OrdersSignal. Any goroutine may call it.
+func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
+	if n.announcer == nil {
+		return cdc.ErrNoOrders
+	}
+	orders, err := cdc.ParseReloadRequests(data)
+	if err != nil {
+		return err
+	}
+	err = n.Do(ctx, func() {
+		orders, n.at.Events.ordered = orders.After(n.at.Events.ordered)
+		n.serveOrders(orders)
+	})
+	if err != nil || len(orders) == 0 {
+		return err
+	}
+	n.Logger.Info("the connector reloads tables for its pipeline", "orders", len(orders))
+	return n.save(ctx)
+}
+
+func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
+	for id := range n.log.Captured() {
+		name := id.String()
+		for _, order := range orders.For(name) {
+			byUser := order.Removal == connectors.RemoveAll
+			namedByUser := byUser && order.Tables != ""
+			if omits := n.announcer.Omits; omits != nil && omits(id) && !namedByUser {
+				continue
+			}
+			n.askFor(id, order, causeRequested)
+			if byUser {
+				n.at.Events.terms.confirm(name, order.For)
+			}
+			if byUser && order.For == "" {
+				n.clearStale(name)
+			}
+		}
+	}
+}
+
+// Limit keeps a table's running or next reload from removing many rows of a pipeline's copies.
+// Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Limit(id K) {
+	if n.announcer.inPipeline && n.loadedBefore(id) {
+		n.at.Events.terms.limit(id.String())
+	}
+}
+
+// reloadTerms has the terms of the pending reloads by table name, unless they are zero. They outlast
+// a Request, which each further cause replaces.
+type reloadTerms map[string]contract.Terms
+
+func (all reloadTerms) set(name string, t contract.Terms) {
+	if t == (contract.Terms{}) {
+		delete(all, name)
+	} else {
+		all[name] = t
+	}
+}
+
+func (all reloadTerms) limit(name string) { all[name] = all[name].Limit() }
+
+func (all reloadTerms) confirm(name, sinks string) { all[name] = all[name].Confirm(sinks) }
+
+// askForAll notes that all sinks need a table's reload.
+func (all reloadTerms) askForAll(name string) {
+	t := all[name]
+	t.Asked = ""
+	all.set(name, t)
+}
+
+// markGap notes that a table's reload replaces the comparison for a gap.
+func (all reloadTerms) markGap(name string, requested bool) {
+	t := all[name].Limit()
+	t.Repair, t.LostLog = t.Repair || requested, t.LostLog || !requested
+	all[name] = t
+}
+
+// rename lets the restrictions of a reload follow its table.
+func (all reloadTerms) rename(from, to string) {
+	if old := all[from]; old.Keeping != "" {
+		all[to] = all[to].With(connectors.ReloadRequest{For: old.Keeping, Removal: connectors.RemoveNone})
+	}
+	if all[from].Limited != "" {
+		all.limit(to)
+	}
+}
+
+// withTerms adds the terms of a table's reload to an event.
+func (e *Events) withTerms(name string, event connectors.TableEvent) connectors.TableEvent {
+	t := e.terms[name]
+	if e.hasLostLog() {
+		t = t.Limit()
+	}
+	t.Apply(&event)
+	return event
+}
