@@ -26,6 +26,9 @@ type Event struct {
 	Added []string `json:"added,omitempty"`
 	// Rename is set in the first event after a rename of the table or of columns.
 	Rename *Rename `json:"rename,omitempty"`
+	// Depleted, at the end of a reload, means that a join or sum has made the rows from a table that
+	// has lost many of its own. Later joins and sums then also wait for each sink's confirmation.
+	Depleted bool `json:"depleted,omitempty"`
 }
 
 // Sample is the message of a row.

@@ -1,10 +1,8 @@
 package join
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"math/big"
@@ -82,10 +80,12 @@ type aggregator struct {
 }
 
 // NewAggregate returns the operator that counts and sums by group.
-func NewAggregate(d runner.Deps, tx *pipe.Transaction, config Aggregate) (pipe.Operator, error) {
+func NewAggregate(d runner.Deps, tx Transaction, config Aggregate) (pipe.Operator, error) {
 	a := &aggregator{Aggregate: config, marked: map[string]*totals{}}
 	a.rows = &input{pattern: a.Table, needs: slices.Concat(a.By, a.Sum), check: a.checkRow, apply: a.editRow}
-	a.engine = engine{deps: d, tx: tx, inputs: []*input{a.rows}, write: a.writeMarked, described: a.describe}
+	a.engine = engine{
+		deps: d, tx: tx, inputs: []*input{a.rows}, write: a.writeMarked, writeAll: a.writeGroups, announce: a.describe,
+	}
 	return a, a.open()
 }
 
@@ -176,20 +176,20 @@ func (a *aggregator) writeMarked(ctx context.Context) error {
 
 // describe repeats an event of the input for the table of the results. A reload of the input also reloads the results,
 // so that a sink removes the groups of an earlier connector.
-func (a *aggregator) describe(ctx context.Context, e tableevent.Event) error {
-	err := errors.Join(a.shapeResults(), a.Flush(ctx))
-	if err == nil && e.Kind == connectors.TableReloadEnded {
-		if err = a.setOrigin(ctx, cmp.Or(a.readOrigin, tableevent.OriginLoad)); err == nil {
-			err = a.writeAll(ctx)
-		}
+func (a *aggregator) describe(ctx context.Context, _ *kafka.Fetched, e tableevent.Event) error {
+	if a.rows.shape.Table == nil || e.Kind == connectors.TableDropped {
+		return nil
 	}
-	if err != nil {
+	if err := a.shapeResults(); err != nil {
 		return err
 	}
 	invented := &totals{Sums: make([]sum, len(a.Sum)), By: a.rows.project(nil, a.By)}
 	sample, err := a.encode(change.Insert, a.resultOf("a", invented))
 	if err != nil {
 		return err
+	}
+	if a.isTruncation(&e) && !termsOf(&e).limitsAny() { // it also removes the groups that a sink has spared
+		e.Confirmed = "*"
 	}
 	if e.Kind != connectors.TableReloadEnded || a.isTruncation(&e) { // otherwise targets of events have missed changes
 		e.Cause = ""
@@ -203,8 +203,8 @@ func (a *aggregator) describe(ctx context.Context, e tableevent.Event) error {
 	return a.tx.Emit(ctx, kafka.Message{Headers: append(headers, a.label().Header())})
 }
 
-// writeAll writes the results of all groups again.
-func (a *aggregator) writeAll(ctx context.Context) (err error) {
+// writeGroups writes the results of all groups again.
+func (a *aggregator) writeGroups(ctx context.Context) (err error) {
 	prefix := stateKey("g", "")
 	for after := ""; err == nil; err = a.tx.Checkpoint(ctx) {
 		groups := a.tx.Scan(prefix, after, chunkRows)

@@ -10,4 +10,18 @@
 //	r, input, primary key         a row, with the place of its last record
 //	i, index, value, primary key  an entry of an index
 //	g, group                      the totals of a group
+//	l                             the ledger of reloads
+//
+// # Reloads
+//
+// The state always follows the source, but each sink of a stream has its own reloads and limits (I10).
+//
+//   - The results of a reload reach only its sinks.
+//   - A limited reload changes the state silently, and writes all results at its end. It writes no
+//     deletes, so the sink counts the missing rows.
+//   - A part's limited or narrow reload is silent too. If its sinks then lack a change, the join
+//     reloads its results for them.
+//   - A part, or the input of a sum, is depleted if such a reload has removed many of its rows. The
+//     results would overwrite the copies. So a sink gets empty reloads, which make it ask, until a
+//     user confirms one or the input has its rows again.
 package join

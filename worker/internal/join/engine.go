@@ -12,29 +12,39 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/deadletter"
-	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
 // chunkRows is the number of rows or results that the operator holds in memory at a time.
 const chunkRows = 1000
 
+// Transaction has the state and the output of an operator, as pipe.Transaction describes them.
+type Transaction interface {
+	Get(key string) []byte
+	Scan(prefix, after string, limit int) []keyed.Entry
+	Put(key string, value []byte)
+	StartedLate(topic string) bool
+	Emit(ctx context.Context, m kafka.Message) error
+	Checkpoint(ctx context.Context) error
+	Spill(ctx context.Context) error
+}
+
 // engine is the part that joins and sums share. It stores the rows of the inputs, and follows their table events.
 type engine struct {
 	deps           runner.Deps
-	tx             *pipe.Transaction
+	tx             Transaction
 	reader, writer *change.Codec
 	inputs         []*input
 	byTopic        map[string][]*input
-	// write writes the marked results.
-	write func(context.Context) error
-	// replaced is the input whose records the results replace in a stream, or nil. sample extends its sample row.
+	// write writes the marked results, and writeAll all results.
+	write, writeAll func(context.Context) error
+	// replaced is the input whose records the results replace in a stream, or nil.
 	replaced *input
-	sample   func(change.Row) (kafka.Message, error)
-	// described, if set, gets the events of a stream's inputs, so that it can describe a table of its own.
-	described func(context.Context, tableevent.Event) error
+	// announce writes an event of the first input as one of the results' table.
+	announce func(context.Context, *kafka.Fetched, tableevent.Event) error
 	// table is the shape of the results. It is nil after an input's shape has changed.
 	table  *record.Table
 	timeMS int64 // of the last change
@@ -44,6 +54,18 @@ type engine struct {
 	origin, readOrigin string
 	// truncation is the last reload that has only emptied its table.
 	truncation string
+	// audience is that of the marked results.
+	audience audience
+	ledger   ledger
+}
+
+// address writes the marked results if the next ones have another audience.
+func (g *engine) address(ctx context.Context, to audience) (err error) {
+	if to != g.audience {
+		err = g.write(ctx)
+		g.audience = to
+	}
+	return err
 }
 
 // setOrigin writes the marked results if the next ones have another origin.
@@ -65,6 +87,9 @@ func (g *engine) open() (err error) {
 			return err
 		}
 		g.report(in)
+	}
+	if err := g.ledger.load(g.tx); err != nil {
+		return err
 	}
 	if g.reader, err = change.NewCodec(g.deps.Converters); err == nil {
 		g.writer, err = change.NewCodec(convert.Config{})
@@ -138,7 +163,6 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 		label.Topic = m.Topic
 	}
 	inputs, err := g.inputsOf(m.Topic, label, stream)
-	pass := kafka.Message{Key: m.Key, Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS}
 	g.within = g.within || !tableevent.Is(m) && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) &&
 		!tableevent.Has(m.Headers, deadletter.ReplayedHeader)
 	switch {
@@ -147,7 +171,12 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 		err = g.write(ctx)
 		g.within, g.unmarked = false, false
 	case tableevent.Is(m):
-		pass.Headers, err = g.followEvent(ctx, m, inputs)
+		if g.ledger.Passed != m.Offset+1 {
+			if err := g.followEvent(ctx, m, inputs); err != nil {
+				return nil, err
+			}
+		}
+		return nil, reloader{g}.settle(ctx, m)
 	case len(inputs) > 0:
 		own := tableevent.Unwrap(*m)
 		if err = g.setOrigin(ctx, tableevent.OriginOf(m.Headers)); err == nil {
@@ -160,7 +189,11 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 	if !stream || rejected != nil || err != nil {
 		return rejected, err
 	}
-	return nil, g.tx.Emit(ctx, pass)
+	return nil, g.pass(ctx, m)
+}
+
+func (g *engine) pass(ctx context.Context, m *kafka.Fetched) error {
+	return g.tx.Emit(ctx, kafka.Message{Key: m.Key, Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS})
 }
 
 func (g *engine) applyMessage(ctx context.Context, m *kafka.Fetched, inputs []*input) (rejected, err error) {
@@ -169,6 +202,11 @@ func (g *engine) applyMessage(ctx context.Context, m *kafka.Fetched, inputs []*i
 		return nil, rejected
 	}
 	for _, in := range inputs {
+		var to audience
+		if g.origin != tableevent.OriginLog {
+			to = reloader{g}.audienceOf(in)
+		}
+		err = cmp.Or(err, g.address(ctx, to))
 		if decoded.Truncate && err == nil {
 			var others bool
 			if others, err = in.sweep(ctx, m.Partition, m.Offset); others {
@@ -208,11 +246,11 @@ func (g *engine) reshape(ctx context.Context, in *input, t *record.Table) error 
 	return in.reshape(t)
 }
 
-// followEvent applies a table event, and returns its headers for the output.
-func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*input) ([]kafka.Header, error) {
+// followEvent applies a table event, and passes it on if it belongs to a stream.
+func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*input) error {
 	e, err := tableevent.Decode(m)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, in := range g.inputs {
 		switch {
@@ -220,6 +258,7 @@ func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*in
 			err = g.followTable(ctx, m, in, e)
 		case e.Definition != nil && e.Definition.ID != "" && in.shape.ID == stateKey(e.Connector, e.Definition.ID):
 			g.setProblem(in, "was renamed to "+e.Name)
+			reloader{g}.noteEvent(in, &tableevent.Event{TableEvent: connectors.TableEvent{Kind: connectors.TableDropped}})
 		case e.Kind == connectors.StreamSynced && in.shape.Label.Topic == "":
 			g.deps.SetFindings("join "+in.name, connectors.Finding{
 				Code:    connectors.CodeNoMatch,
@@ -227,21 +266,31 @@ func (g *engine) followEvent(ctx context.Context, m *kafka.Fetched, inputs []*in
 			})
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	if err := g.Flush(ctx); err != nil || !slices.Contains(inputs, g.replaced) {
-		return m.Headers, err
+	if err := g.Flush(ctx); err != nil || !tableevent.Has(m.Headers, tableevent.StreamHeader) {
+		return err
 	}
-	if sample := g.sampleOf(m, e); sample != nil {
-		made, err := g.sample(sample.Row)
-		if err != nil {
-			return nil, err
+	return g.passEvent(ctx, m, e, inputs)
+}
+
+func (g *engine) passEvent(ctx context.Context, m *kafka.Fetched, e *tableevent.Event, inputs []*input) error {
+	reloads := reloader{g}
+	if slices.Contains(inputs, g.inputs[0]) {
+		if err := reloads.publish(ctx, m, *e); err != nil {
+			return err
 		}
-		e.Sample = &tableevent.Sample{Key: made.Key, Value: made.Value}
 	}
-	headers, err := e.Encode()
-	return append(headers, tableevent.Without(m.Headers, tableevent.Header)...), err
+	for _, in := range inputs {
+		if e.Kind == connectors.TableReloadEnded {
+			reloads.noteEnd(in, e)
+		}
+	}
+	if slices.Contains(inputs, g.replaced) {
+		return nil
+	}
+	return g.pass(ctx, m)
 }
 
 // sampleOf returns an event's sample row, or nil if it has none that shows the table's real columns.
@@ -270,7 +319,7 @@ func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e
 	} else if e.Cause != "" { // the results on the way to the reloaded rows have never existed in the source
 		origin = tableevent.OriginReload
 	}
-	if err := g.setOrigin(ctx, origin); err != nil {
+	if err := cmp.Or(g.setOrigin(ctx, origin), g.address(ctx, audience{})); err != nil {
 		return err
 	}
 	if sample := g.sampleOf(m, e); sample != nil {
@@ -287,11 +336,14 @@ func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e
 	if e.Definition != nil {
 		s.ID = stateKey(e.Connector, e.Definition.ID)
 	}
+	if s.Stream {
+		reloader{g}.noteEvent(in, e)
+	}
 	switch began, reloading := s.Reloads[m.Partition]; {
 	case e.Kind == connectors.TableReloadBegun:
 		s.Reloads[m.Partition] = m.Offset
 	case e.Kind == connectors.TableReloadEnded && reloading:
-		if _, err := in.sweep(ctx, m.Partition, began); err != nil {
+		if err := (reloader{g}).sweep(ctx, in, e, m.Partition, began); err != nil {
 			return err
 		}
 		delete(s.Reloads, m.Partition)
@@ -301,10 +353,7 @@ func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e
 	}
 	in.saveShape()
 	g.report(in)
-	if g.described == nil || !s.Stream || s.Table == nil || e.Kind == connectors.TableDropped {
-		return nil
-	}
-	return g.described(ctx, *e)
+	return nil
 }
 
 // encode returns the message of a result of g.table.
@@ -318,6 +367,9 @@ func (g *engine) encode(op string, row change.Row) (kafka.Message, error) {
 // emit writes a result. label is its table in a stream. changed has the columns that an update may
 // change, or is nil for all.
 func (g *engine) emit(ctx context.Context, op string, row change.Row, label tableevent.Label, changed []string) error {
+	if g.audience.silent || g.audience.noDeletes && op == change.Delete {
+		return nil
+	}
 	m, err := g.encode(op, row)
 	if err != nil {
 		return err
@@ -327,6 +379,11 @@ func (g *engine) emit(ctx context.Context, op string, row change.Row, label tabl
 	}
 	if g.origin != tableevent.OriginLog {
 		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.OriginHeader, Value: []byte(g.origin)})
+	}
+	// Without an empty list, sinks would take a part's result for a row of another sink's reload.
+	narrow := g.origin != tableevent.OriginLog && g.ledger.Running[g.inputs[0].name].For != ""
+	if narrow || g.audience.sinks != "" {
+		m.Headers = append(m.Headers, kafka.Header{Key: connectors.ForHeader, Value: []byte(g.audience.sinks)})
 	}
 	if changed != nil {
 		names, _ := json.Marshal(changed) // text always encodes

@@ -13,12 +13,11 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/worker/pipe"
 )
 
 // input is a table whose rows the operator stores.
 type input struct {
-	tx      *pipe.Transaction
+	tx      Transaction
 	name    string
 	pattern *regexp.Regexp
 	// needs are columns that the table must have. Other columns, except the key, are stored only if whole is set.
@@ -217,6 +216,20 @@ func (in *input) sweep(ctx context.Context, partition int32, before int64) (othe
 		return in.apply(ctx, e)
 	})
 	return others, err
+}
+
+func (in *input) isEmpty() bool { return len(in.tx.Scan(stateKey("r", in.name, ""), "", 1)) == 0 }
+
+// count returns the number of stored rows, and of those whose last record is before an offset.
+func (in *input) count(ctx context.Context, before int64) (all, older int64, err error) {
+	err = in.eachRow(ctx, func(_ *edit, place []byte) error {
+		all++
+		if _, offset := placeOf(place); offset < before {
+			older++
+		}
+		return nil
+	})
+	return all, older, err
 }
 
 // eachRow calls visit with an edit that deletes each stored row. It commits after each chunk, so visit must be safe to

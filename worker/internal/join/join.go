@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -61,11 +62,12 @@ type joiner struct {
 }
 
 // New returns the operator that extends the rows of a root table.
-func New(d runner.Deps, tx *pipe.Transaction, root *regexp.Regexp, parts []Part) (pipe.Operator, error) {
+func New(d runner.Deps, tx Transaction, root *regexp.Regexp, parts []Part) (pipe.Operator, error) {
 	j := &joiner{edits: map[string]*edit{}}
 	j.root = &input{pattern: root, whole: true, apply: j.editRoot}
 	j.engine = engine{
-		deps: d, tx: tx, inputs: []*input{j.root}, write: j.writeMarked, replaced: j.root, sample: j.extendSample,
+		deps: d, tx: tx, inputs: []*input{j.root}, replaced: j.root,
+		write: j.writeMarked, writeAll: j.writeRoots, announce: j.describe,
 	}
 	for _, config := range parts {
 		p := &part{Part: config, cache: map[string]match{}}
@@ -98,7 +100,9 @@ func (j *joiner) editRoot(_ context.Context, e *edit) error {
 	for _, p := range j.parts {
 		p.roots.update(e)
 	}
-	j.mark(e.key, &edit{old: e.old, row: e.row})
+	if !j.audience.silent {
+		j.mark(e.key, &edit{old: e.old, row: e.row})
+	}
 	return nil
 }
 
@@ -108,6 +112,11 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 		if value, ok := p.rows.valueOf(row); ok && !e.changesNothing() && !slices.Contains(values, value) {
 			values = append(values, value)
 		}
+	}
+	if j.audience.silent && len(values) > 0 {
+		reloader{&j.engine}.noteSilentChange()
+		p.clearCache()
+		values = nil
 	}
 	// The results of many roots take several transactions. The row itself commits with the last one, so that the work
 	// starts again after a crash.
@@ -154,6 +163,30 @@ func (j *joiner) writeMarked(ctx context.Context) error {
 	j.marked = j.marked[:0]
 	clear(j.edits)
 	return nil
+}
+
+func (j *joiner) writeRoots(ctx context.Context) error {
+	return j.root.eachRow(ctx, func(e *edit, _ []byte) error {
+		j.mark(e.key, &edit{old: e.old, row: e.old})
+		return nil
+	})
+}
+
+// describe writes an event of the root, whose sample gets the columns of the parts.
+func (j *joiner) describe(ctx context.Context, m *kafka.Fetched, e tableevent.Event) error {
+	if sample := j.sampleOf(m, &e); sample != nil {
+		made, err := j.extendSample(sample.Row)
+		if err != nil {
+			return err
+		}
+		e.Sample = &tableevent.Sample{Key: made.Key, Value: made.Value}
+	}
+	headers, err := e.Encode()
+	if err != nil {
+		return err
+	}
+	headers = append(headers, tableevent.Without(m.Headers, tableevent.Header)...)
+	return j.tx.Emit(ctx, kafka.Message{Key: m.Key, Headers: headers, TimestampMS: m.TimestampMS})
 }
 
 func (j *joiner) writeResult(ctx context.Context, key string, e *edit) (err error) {
