@@ -163,7 +163,7 @@ var eventCases = []struct {
 	{"guard_soft_delete", func(r *eventRun) { r.guardShape("soft-delete") }},
 	{"guard_history", func(r *eventRun) { r.guardShape("history") }},
 	{"guard_keyless", guardKeylessCase},
-	{"guard_numbered", guardNumberedCase},
+	{"guard_rownum", guardNumberedCase},
 	{"held_table", heldCase},
 	{"partitions", partitionsCase},
 }

@@ -3,14 +3,11 @@ package searchsink
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/connectortest"
@@ -107,17 +104,15 @@ func TestGuessedTypes(t *testing.T) {
 	mustPut(t, k, row(2, `{"a":{}}`, "no date"))
 }
 
-// The server creates a deleted index again for the next row, so only the sink's watch can notice the loss.
+// The server creates a deleted index again for the next row, so only the sink's check can notice the loss.
 func TestDeletedIndex(t *testing.T) {
-	defer func(was time.Duration) { watchPause = was }(watchPause)
-	watchPause = 20 * time.Millisecond
 	s := testkit.Search(t, "opensearch")
 	prefix, tab := s.Prefix(t), table("x", "id int")
-	var found atomic.Int64
+	var found []connectors.Finding
 	k := &task{}
 	if err := k.Open(t.Context(), connectors.TaskContext{
 		Connector: "c", Tasks: 1, Logger: slog.New(slog.DiscardHandler),
-		Findings: func(_ string, f []connectors.Finding) { found.Store(int64(len(f)) + 1) },
+		Findings: func(_ string, f []connectors.Finding) { found = f },
 		Config: map[string]string{
 			keyURL: s.URL, keyIndex: prefix + "${table}", keyVersions: prefix + "versions", "schema.evolution": "evolve",
 			"truncate.enabled": "true",
@@ -136,28 +131,17 @@ func TestDeletedIndex(t *testing.T) {
 		}
 		return finding
 	}
-	awaitFindings := func(want int64) {
-		found.Store(0)
-		testkit.Eventually(t, time.Minute, "the watch reports", func() error {
-			if got := found.Load() - 1; got != want {
-				return fmt.Errorf("%d findings, want %d", got, want)
-			}
-			return nil
-		})
-	}
 	event(connectors.TableDescribed, "")
-	mustPut(t, k, row())
-	awaitFindings(0)
 	mustCall(t, s, http.MethodDelete, "/"+prefix+"x", "")
-	awaitFindings(1)
-	mustPut(t, k, row())
+	if mustPut(t, k, row()); len(found) != 1 {
+		t.Errorf("after the loss, the findings are %+v", found)
+	}
 	if event(connectors.TableDescribed, "") == nil {
 		t.Error("an event after the loss has no finding")
 	}
 	event(connectors.TableReloadBegun, "r")
 	event(connectors.TableReloadEnded, "r")
-	if finding := event(connectors.TableDescribed, ""); finding != nil {
-		t.Errorf("after the reload: %+v", finding)
+	if finding := event(connectors.TableDescribed, ""); finding != nil || len(found) > 0 {
+		t.Errorf("after the reload: %+v, %+v", finding, found)
 	}
-	awaitFindings(0)
 }

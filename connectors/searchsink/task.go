@@ -39,12 +39,10 @@ type task struct {
 	keyNotes map[route]*keyNote
 	notes    map[string]json.RawMessage
 	// bases are the first version numbers of partitions.
-	bases   map[connectors.TopicPartition]int64
-	pending map[place]*write
-	order   []*write
-	batch   []record.Record // what was put since the last flush
-	// stopWatch ends the search for deleted indexes. It may be nil.
-	stopWatch func()
+	bases     map[connectors.TopicPartition]int64
+	pending   map[place]*write
+	order     []*write
+	batch     []record.Record // what was put since the last flush
 	analytics bool
 }
 
@@ -82,10 +80,8 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.ownKeys, t.keyNotes = map[string]bool{}, map[route]*keyNote{}
 	t.follower, t.analytics = t.newFollower(), tables.ForAnalytics(v)
 	var err error
-	if t.client, err = connect(ctx, v); err != nil {
-		return err
-	}
-	return t.watchIndexes(ctx)
+	t.client, err = connect(ctx, v)
+	return err
 }
 
 // Put implements connectors.SinkTask.
@@ -286,6 +282,7 @@ func (t *task) Flush(ctx context.Context) error {
 		}
 	}
 	t.counts.Report(t.tc)
+	t.follower.CheckOwnTables(ctx)
 	return nil
 }
 
@@ -428,9 +425,6 @@ func (t *task) bulk(ctx context.Context, writes []*write, body []byte) (guilty [
 
 // Close implements connectors.SinkTask.
 func (t *task) Close() error {
-	if t.stopWatch != nil {
-		t.stopWatch()
-	}
 	if t.client != nil {
 		t.client.close()
 	}

@@ -79,9 +79,7 @@ func (f *Follower) Load(ctx context.Context) error {
 	f.catalog = catalog{states: map[string]*State{}, byTarget: map[string][]*State{}, byFormer: map[string]*State{}}
 	f.routes = nil
 	for _, s := range states {
-		if f.put(s); f.tc.Tasks <= 1 { // another task could drop its table without this one's knowledge
-			f.noteOwn(s)
-		}
+		f.put(s)
 	}
 	f.showQuestions()
 	return nil
@@ -99,7 +97,6 @@ func (f *Follower) StatesOf(table string) []*State { return f.byTarget[table] }
 func (f *Follower) save(ctx context.Context, states ...*State) error {
 	for _, s := range states {
 		s.shapes = nil
-		f.noteOwn(s)
 		if f.inEvent { // an event stores the state of each table that it changes
 			delete(f.marks.untouched, s.Target)
 		}

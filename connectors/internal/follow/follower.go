@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -31,9 +30,7 @@ type Follower struct {
 	// nextKeys has the new key of each shard that waits for the others, by the state's key. A
 	// rollback does not undo it, and retries fill it again after a restart.
 	nextKeys map[string][]string
-	// own has the OwnTable of each state that has one, by the state's key.
-	own   sync.Map
-	marks marks
+	marks    marks
 }
 
 // New returns the follower of a task.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -92,25 +93,30 @@ func (e *event) findOwner(ctx context.Context) error {
 	return err
 }
 
-// OwnTable is a table that the sink has created for a source table.
-type OwnTable struct{ Target, Source string }
-
-func (f *Follower) noteOwn(s *State) {
-	if s.Own && s.Complete && !s.Dropped && s.Target != "" {
-		f.own.Store(s.Key, OwnTable{s.Target, s.Name})
-	} else {
-		f.own.Delete(s.Key)
-	}
+// mustBeOwn reports whether the state's table must exist with Copy.Own, and is not known to be lost.
+func (s *State) mustBeOwn() bool {
+	flawed := s.Flaw != nil && !s.Heals
+	return s.Own && s.Complete && !flawed
 }
 
-// OwnTables returns the loaded tables that must exist with Copy.Own. Any goroutine may call it.
-func (f *Follower) OwnTables() map[OwnTable]bool {
-	tables := map[OwnTable]bool{}
-	for _, value := range f.own.Range {
-		t, _ := value.(OwnTable)
-		tables[t] = true
+// ownEvery is the shortest time between two checks of CheckOwnTables.
+const ownEvery = 10 * time.Second
+
+// CheckOwnTables is the part of ConfirmTarget that finds replaced tables, for a sink outside a
+// pipeline. A sink whose server creates missing tables calls it after its writes, which never fail.
+func (f *Follower) CheckOwnTables(ctx context.Context) {
+	m := &f.marks
+	if m.noted != nil || f.tc.Tasks > 1 || time.Since(m.checked) < ownEvery {
+		return
 	}
-	return tables
+	m.checked = time.Now()
+	f.showLosses()
+	if m.pacer.Paused() || !slices.ContainsFunc(f.States(), (*State).mustBeOwn) {
+		return
+	}
+	if _, err := f.checkTables(ctx, nil); err != nil { // writes report a server that is away
+		f.tc.Logger.Debug("cannot check the sink's tables", "err", err)
+	}
 }
 
 // completes reports whether the target is known to have all typed columns of the layout after the event.

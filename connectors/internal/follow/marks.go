@@ -167,10 +167,20 @@ func (f *Follower) confirmMark(ctx context.Context) error {
 
 // confirmTables checks the marks of the tables, and replaces their notes in memory.
 func (f *Follower) confirmTables(ctx context.Context) error {
+	m := &f.marks
+	next, err := f.checkTables(ctx, m.noted.Tables)
+	if next != nil {
+		m.noted.Tables, m.untouched, m.forgotten = next, nil, false
+	}
+	return err
+}
+
+// checkTables gives a flaw to each lost table. It returns the present marks, or nil if it has none.
+func (f *Follower) checkTables(ctx context.Context, noted map[string]int64) (next map[string]int64, err error) {
 	m, began := &f.marks, time.Now()
 	marker, ok := f.target.(TableMarker)
 	if !ok || len(f.byTarget) == 0 {
-		return nil
+		return nil, nil
 	}
 	names := slices.Sorted(maps.Keys(f.byTarget))
 	names = names[:min(len(names), markedTablesMax)]
@@ -179,20 +189,20 @@ func (f *Follower) confirmTables(ctx context.Context) error {
 		err = f.CheckTypes(ctx, names...)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m.pacer.Record(began)
 	var lost []*State
-	next := map[string]int64{}
+	next = map[string]int64{}
 	for _, table := range names {
 		live := slices.DeleteFunc(f.holders(table, nil), func(s *State) bool { return s.Dropped || s.Naming.Aside })
-		switch mark, expected := present[table], max(m.noted.Tables[table], m.untouched[table]); {
+		switch mark, expected := present[table], max(noted[table], m.untouched[table]); {
 		case len(live) == 0:
 		case mark > 0 && mark < expected:
-			return errRestored("table " + table)
+			return nil, errRestored("table " + table)
 		case mark > 0:
 			next[table] = mark
-		case expected > 0:
+		case expected > 0 || slices.ContainsFunc(live, (*State).mustBeOwn):
 			lost = append(lost, live...)
 		}
 	}
@@ -203,11 +213,10 @@ func (f *Follower) confirmTables(ctx context.Context) error {
 	if len(lost) > 0 {
 		f.showLosses() // first: a program sends its findings while it waits for the notes
 		if err := f.save(ctx, lost...); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	m.noted.Tables, m.untouched, m.forgotten = next, nil, false
-	return nil
+	return next, nil
 }
 
 // showLosses reports the flaws that no event has passed to the worker yet.
