@@ -54,7 +54,7 @@ var spec = configdef.New(
 	}
 	db, err := openTable(url, "", "", "t")
 	if err != nil {
-		return []configdef.Problem{{Key: URL, Value: "[hidden]", Message: fmt.Sprintf("Invalid value for configuration %s: %v", URL, err)}}
+		return []configdef.Problem{configdef.Invalid(URL, "[hidden]", err.Error())}
 	}
 	db.close()
 	return nil
@@ -85,5 +85,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if err == nil {
 		return nil
 	}
-	return []configdef.Problem{{Key: URL, Value: "[hidden]", Message: fmt.Sprintf("Invalid value for configuration %s: %v", URL, err)}}
+	return []configdef.Problem{configdef.Invalid(URL, "[hidden]", err.Error())}
 }

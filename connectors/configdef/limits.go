@@ -40,15 +40,8 @@ func (s *Spec) TooLong(given map[string]string) []Problem {
 			limit = ListMax
 		}
 		if text := given[k.Name]; k.Type == List && strings.Count(text, ",") >= limit {
-			out = append(
-				out,
-				Problem{
-					k.Name,
-					Short(text),
-					fmt.Sprintf("Invalid value %s for configuration %s: the list has %d items; at most %d are allowed",
-						Short(text), k.Name, strings.Count(text, ",")+1, limit),
-				},
-			)
+			cause := fmt.Sprintf("the list has %d items; at most %d are allowed", strings.Count(text, ",")+1, limit)
+			out = append(out, Invalid(k.Name, Short(text), cause))
 		}
 	}
 	return out

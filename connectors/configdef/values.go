@@ -17,6 +17,14 @@ type Problem struct {
 	Value string
 	// Message is a full sentence for the user: what is wrong, and what to do.
 	Message string
+	// Cause is the end of Message, without the key and its value. It may be empty.
+	Cause string `json:"-"`
+}
+
+// Invalid returns the problem of a key's value. shown is the value without its secrets.
+func Invalid(key, shown, cause string) Problem {
+	message := fmt.Sprintf("Invalid value %s for configuration %s: %s", shown, key, cause)
+	return Problem{Key: key, Value: shown, Message: message, Cause: cause}
 }
 
 // Error is all that is wrong with a config.
@@ -103,10 +111,12 @@ func (s *Spec) parse(given map[string]string) (Values, []Problem) {
 			if k.Type == Password {
 				shown = "[hidden]"
 			}
-			problems = append(problems, Problem{k.Name, shown, fmt.Sprintf("Invalid value %s for configuration %s: %v", shown, k.Name, err)})
+			problems = append(problems, Invalid(k.Name, shown, err.Error()))
 		} else if k.Required {
 			v.bad[k.Name] = true
-			problems = append(problems, Problem{k.Name, "", fmt.Sprintf("Missing required configuration %q which has no default value.", k.Name)})
+			problems = append(problems, Problem{
+				Key: k.Name, Message: fmt.Sprintf("Missing required configuration %q which has no default value.", k.Name),
+			})
 		}
 	}
 	for _, k := range s.keys {
@@ -120,7 +130,7 @@ func (s *Spec) parse(given map[string]string) (Values, []Problem) {
 					shown := Short(given[name])
 					problems = append(
 						problems,
-						Problem{name, shown, fmt.Sprintf("Invalid value %s for configuration %s: %v", shown, name, err)},
+						Invalid(name, shown, err.Error()),
 					)
 				}
 			}

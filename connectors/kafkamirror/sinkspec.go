@@ -3,7 +3,6 @@ package kafkamirror
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -100,7 +99,5 @@ func validateSink(ctx context.Context, config map[string]string) []configdef.Pro
 			return nil
 		}
 	}
-	brokers := v.Given()[sinkBrokers]
-	message := fmt.Sprintf("Invalid value %s for configuration %s: %v", brokers, sinkBrokers, err)
-	return []configdef.Problem{{Key: sinkBrokers, Value: brokers, Message: message}}
+	return []configdef.Problem{configdef.Invalid(sinkBrokers, v.Given()[sinkBrokers], err.Error())}
 }

@@ -106,7 +106,7 @@ func (s *settings) tls() (*tls.Config, error) {
 }
 
 func sslProblem(key, value, problem string) error {
-	return configdef.AsError([]configdef.Problem{{Key: key, Value: value, Message: fmt.Sprintf("Invalid value %s for configuration %s: %s.", value, key, problem)}})
+	return configdef.AsError([]configdef.Problem{configdef.Invalid(key, value, problem+".")})
 }
 
 // sslRefusal names the key behind a connection that fails over TLS; nil: TLS is not why.

@@ -238,7 +238,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if v.Secret(key) {
 		shown = "[hidden]"
 	}
-	return []configdef.Problem{{Key: key, Value: shown, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", shown, key, err)}}
+	return []configdef.Problem{configdef.Invalid(key, shown, err.Error())}
 }
 
 func channels() []string {

@@ -37,7 +37,7 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 	if loginRefused(err) {
 		key, shown = keyUser, s.user
 	}
-	return []configdef.Problem{{Key: key, Value: shown, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", shown, key, err)}}
+	return []configdef.Problem{configdef.Invalid(key, shown, err.Error())}
 }
 
 func checkOffset(config map[string]string, o connectors.Offset) error {

@@ -105,7 +105,7 @@ func (s *settings) tls() (*tls.Config, error) {
 }
 
 func sslProblem(key, value, problem string) error {
-	return configdef.AsError([]configdef.Problem{{Key: key, Value: value, Message: fmt.Sprintf("Invalid value %s for configuration %s: %s.", value, key, problem)}})
+	return configdef.AsError([]configdef.Problem{configdef.Invalid(key, value, problem+".")})
 }
 
 // The SQLSTATEs that mean something here.

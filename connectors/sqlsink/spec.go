@@ -243,5 +243,5 @@ func validate(ctx context.Context, config map[string]string) []configdef.Problem
 			return nil
 		}
 	}
-	return []configdef.Problem{{Key: URL, Value: shown, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", shown, URL, err)}}
+	return []configdef.Problem{configdef.Invalid(URL, shown, err.Error())}
 }

@@ -236,6 +236,7 @@ func problemsWithin(
 				// Whoever reads the message must see which key it is about.
 				if !strings.Contains(x.Message, x.Key) {
 					r.problems[i].Message = fmt.Sprintf("Invalid value for configuration %s: %s", x.Key, x.Message)
+					r.problems[i].Cause = x.Message
 				}
 			}
 			return append(problems, r.problems...), r.keys

@@ -41,9 +41,7 @@ func resolveOnce(given map[string]string) (map[string]string, []configdef.Proble
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		out[key] = replace(given[key], func(ref string, value string, err error) {
 			if err != nil {
-				problems = append(problems, configdef.Problem{
-					Key: key, Value: ref, Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", ref, key, err),
-				})
+				problems = append(problems, configdef.Invalid(key, ref, err.Error()))
 			}
 		})
 	}
@@ -164,7 +162,8 @@ func (r Redactor) refers(key string) bool { return reference.MatchString(r.given
 func (r Redactor) static(problems []configdef.Problem) []configdef.Problem {
 	for i, p := range problems {
 		if r.refers(p.Key) && p.Value != "" {
-			problems[i].Message = fmt.Sprintf("Invalid value %s for configuration %s: the secret behind the reference is not a valid value of this key; it is not shown here", r.given[p.Key], p.Key)
+			problems[i] = configdef.Invalid(p.Key, r.given[p.Key],
+				"the secret behind the reference is not a valid value of this key; it is not shown here")
 		}
 	}
 	return r.dynamic(problems)
@@ -173,7 +172,7 @@ func (r Redactor) static(problems []configdef.Problem) []configdef.Problem {
 // dynamic redacts what a connector found.
 func (r Redactor) dynamic(problems []configdef.Problem) []configdef.Problem {
 	for i, p := range problems {
-		problems[i].Message = r.Text(p.Message)
+		problems[i].Message, problems[i].Cause = r.Text(p.Message), r.Text(p.Cause)
 		problems[i].Value = r.Text(p.Value)
 		if r.refers(p.Key) {
 			problems[i].Value = r.given[p.Key]

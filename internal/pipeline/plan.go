@@ -178,9 +178,8 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 
 // withoutURLKey returns a problem's message. It drops the name of a key that the user knows only as a part of a URL.
 func (m Member) withoutURLKey(problem configdef.Problem) string {
-	_, cause, named := strings.Cut(problem.Message, " for configuration "+problem.Key+": ")
-	if named && slices.Contains(m.endpoint().URLKeys, problem.Key) {
-		return cause
+	if problem.Cause != "" && slices.Contains(m.endpoint().URLKeys, problem.Key) {
+		return problem.Cause
 	}
 	return problem.Message
 }

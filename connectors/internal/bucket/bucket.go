@@ -171,7 +171,7 @@ func Problem(v configdef.Values, location string, err error) []configdef.Problem
 	if v.String(URL) != "" && minio.ToErrorResponse(err).StatusCode == 0 && connectors.IsRetriable(err) {
 		key = URL
 	}
-	return []configdef.Problem{{Key: key, Value: v.String(key), Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", v.String(key), key, err)}}
+	return []configdef.Problem{configdef.Invalid(key, v.String(key), err.Error())}
 }
 
 // Explain marks what may pass by itself, and says what to do where the server's words do not.

@@ -22,10 +22,7 @@ func Check(ctx context.Context, v configdef.Values) []configdef.Problem {
 	var out []configdef.Problem
 	if err := c.reach(ctx, v.String(URL)); err != nil {
 		shown := c.shown(v.String(URL))
-		out = append(out, configdef.Problem{
-			Key: URL, Value: shown,
-			Message: fmt.Sprintf("Invalid value %s for configuration %s: cannot connect: %v", shown, URL, err),
-		})
+		out = append(out, configdef.Invalid(URL, shown, "cannot connect: "+err.Error()))
 	}
 	if err := c.login.apply(ctx, http.Header{}); err != nil {
 		out = append(out, configdef.Problem{Key: TokenURL, Value: Endpoint(v.String(TokenURL)), Message: fmt.Sprintf("Invalid value %s for configuration %s: %v", Endpoint(v.String(TokenURL)), TokenURL, err)})
