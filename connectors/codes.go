@@ -80,6 +80,9 @@ const (
 	// CodeTargetHasRows means that the target already has tables or rows that a load would
 	// replace.
 	CodeTargetHasRows Code = "target-has-rows"
+	// CodeTableOwned means that the target records a table as another pipeline's, or as handed to an
+	// application by a cut-over.
+	CodeTableOwned Code = "table-owned"
 	// CodeTargetIsSource means that a target is the database of a source.
 	CodeTargetIsSource Code = "target-is-source"
 	// CodeTargetReadOnly means that the target accepts no writes, as a standby does.

@@ -184,7 +184,7 @@ func (t *task) forwardBlock(ctx context.Context, tp connectors.TopicPartition, b
 		return false, err
 	}
 	for _, in := range b.Inserts {
-		if !t.follower.AdmitLoaded(in.Table, in.Topic, b.From) {
+		if !t.follower.AdmitLoaded(in.Table, in.Topic, b.From) || !t.mayWrite(ctx, in.Table) {
 			return false, nil
 		}
 		tgt, err := t.target(ctx, in.Table, nil, false)

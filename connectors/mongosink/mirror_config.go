@@ -22,7 +22,7 @@ var mirrorSpec = configdef.New(
 			"collection in the collection " + catalogName + ". The other keys of this group have no effect without it.",
 	},
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
-	tables.MergeKey("Schema"), tables.ReplaceKey(), tables.ShapeKey(),
+	tables.MergeKey("Schema"), tables.ReplaceKey(), tables.TakeOverKey(), tables.ShapeKey(),
 	configdef.Key{
 		Name: keyJSONMode, Type: configdef.String, Default: "relaxed", OneOf: []string{"relaxed", "extended"},
 		Importance: configdef.Low, Group: "Schema",

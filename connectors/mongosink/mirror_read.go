@@ -45,6 +45,7 @@ func (*task) PlanTargets(
 				p.Name, p.Columns = m.names.Name(src, topic), planColumns(src, documents[topic], m.extended())
 				return m.planCollection(ctx, p, src)
 			})
+		follow.PlanOwners(ctx, m, config, plans)
 		return err
 	})
 	return plans, err

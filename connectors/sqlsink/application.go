@@ -168,10 +168,17 @@ func (*task) CheckSchema(ctx context.Context, c contract.Copies) ([]connectors.F
 
 // CreateSchema implements contract.ApplicationTarget.
 func (*task) CreateSchema(ctx context.Context, c contract.Copies) error {
+	if err := claimDropped(ctx, c); err != nil {
+		return err
+	}
 	return cutoverOf(c).CreateTables(ctx)
 }
 
 // FollowSchema implements contract.ApplicationTarget.
 func (*task) FollowSchema(ctx context.Context, c contract.Copies) ([]string, error) {
+	c, err := ownCopies(ctx, c, false)
+	if err != nil || len(c.Tables) == 0 {
+		return nil, err
+	}
 	return cutoverOf(c).Follow(ctx)
 }

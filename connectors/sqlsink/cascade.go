@@ -191,6 +191,9 @@ func (ref *reference) effect(parent literals) (set literals, applies bool) {
 
 // changeChildren deletes or updates the rows that refer to the parents, and then their own children.
 func (s *cascader) changeChildren(ctx context.Context, ref reference, parents [][]string, set literals) error {
+	if err := s.follower.CheckOwner(ctx, ref.child.Target); err != nil {
+		return err
+	}
 	tgt, err := s.schema.presentTarget(ctx, ref.child.Target)
 	if err != nil {
 		return err

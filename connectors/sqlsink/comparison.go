@@ -88,11 +88,19 @@ func (*task) ListWriters(ctx context.Context, v configdef.Values, db *contract.D
 
 // CreateIndexes implements contract.SchemaMover.
 func (*task) CreateIndexes(ctx context.Context, c contract.Copies) ([]contract.SchemaObject, error) {
+	c, err := ownCopies(ctx, c, false)
+	if err != nil || len(c.Tables) == 0 {
+		return nil, err
+	}
 	return cutoverOf(c).CreateIndexes(ctx)
 }
 
 // CompleteSchema implements contract.SchemaMover.
 func (*task) CompleteSchema(ctx context.Context, c contract.Copies) ([]contract.SchemaObject, error) {
+	c, err := ownCopies(ctx, c, !c.Live)
+	if err != nil || len(c.Tables) == 0 {
+		return nil, err
+	}
 	return cutoverOf(c).Run(ctx, c.Live, c.Original)
 }
 

@@ -194,8 +194,8 @@ func (c *copyStore) adopt(
 // lostAge is the time for which a task may continue to write to a target that another connector has adopted.
 const lostAge = 5 * time.Second
 
-// checkOwner returns an error if another connector has adopted a target.
-func (c *copyStore) checkOwner(ctx context.Context, target string) error {
+// readLost renews lostTargets if they are old.
+func (c *copyStore) readLost(ctx context.Context) error {
 	if time.Since(c.lostSeen) > lostAge {
 		rows, err := c.db.Texts(ctx, "SELECT target FROM "+c.dialect.Quote(c.statesTable())+
 			" WHERE kpartition="+copyLost+" AND connector=?", c.tc.Connector)
@@ -207,8 +207,13 @@ func (c *copyStore) checkOwner(ctx context.Context, target string) error {
 			c.lostTargets[row[0]] = true
 		}
 	}
-	if !c.lostTargets[target] {
-		return nil
+	return nil
+}
+
+// checkOwner returns an error if another connector has adopted a target.
+func (c *copyStore) checkOwner(ctx context.Context, target string) error {
+	if err := c.readLost(ctx); err != nil || !c.lostTargets[target] {
+		return err
 	}
 	err := tables.Errorf(target, "another connector has replaced the content of table %s: give each pipeline its "+
 		"own tables, or merge both sources in one pipeline with a shard column", target)

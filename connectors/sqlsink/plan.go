@@ -54,6 +54,7 @@ func (*task) PlanTargets(
 		}
 		sources[plan.Name] = source
 	}
+	follow.PlanOwners(ctx, newLedger(s), config, plans)
 	if len(plans) > 0 { // the first plan lists them once for all tables
 		plans[0].Findings = append(findingsOf(t.missing, ""), plans[0].Findings...)
 	}

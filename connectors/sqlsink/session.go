@@ -59,7 +59,9 @@ func (t *session) besideOffsets(name string) string {
 }
 
 // statesTable returns the name of the table with the states of copies.
-func (t *session) statesTable() string { return t.besideOffsets("millrace_tables") }
+func (t *session) statesTable() string { return t.besideOffsets(statesName) }
+
+const statesName = "millrace_tables"
 
 // serverError is an error of the server's, with what it means.
 type serverError struct {

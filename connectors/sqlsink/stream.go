@@ -56,6 +56,7 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	if err := follower.Load(ctx); err != nil {
 		return nil, err
 	}
+	follower.RecordOwners(ctx)
 	cascades := &cascader{session: t.session, schema: t.schema, txn: tx, copies: store, follower: follower}
 	w := &streamWriter{
 		session: t.session, schema: t.schema, changes: t.changes, writer: t.writer, txn: tx, copies: store,

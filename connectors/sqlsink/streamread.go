@@ -202,6 +202,13 @@ func (s *streamReader) pendingFor(
 ) (*pending, error) {
 	p := s.changes.pending[name]
 	if p == nil {
+		target := name
+		if c != nil { // name may be its side table
+			target = c.Target
+		}
+		if err := s.follower.CheckOwner(ctx, target); err != nil {
+			return nil, err
+		}
 		err := s.copies.checkOwner(ctx, name)
 		if err == nil && c != nil {
 			_, err = s.schema.presentTarget(ctx, name)
@@ -337,6 +344,9 @@ func (s *streamReader) truncateCopy(ctx context.Context, r *record.Record, c *re
 			"in the source", c.Table.Database, c.Table.Name, TruncateEnabled)
 	}
 	if err := s.output.drain(ctx); err != nil {
+		return err
+	}
+	if err := s.follower.CheckOwner(ctx, name); err != nil {
 		return err
 	}
 	err := s.editor.retire(ctx, name, s.sql.inShard(shardOf(s.session, copies[0])), tables.ChangeTime(r, c))

@@ -19,6 +19,7 @@ import (
 // streamTarget is the follow.Target of stream topics.
 type streamTarget struct {
 	*tableEditor
+	*ledger
 	tx       *streamTx
 	changes  *changeSet
 	names    *tableNamer
@@ -45,7 +46,7 @@ func (r streamRunner) checkDeletes(ctx context.Context, table string) error {
 }
 
 func newStreamTarget(tx *streamTx, changes *changeSet, names *tableNamer, w *writer) *streamTarget {
-	t := &streamTarget{tx: tx, changes: changes, names: names}
+	t := &streamTarget{ledger: newLedger(tx.session), tx: tx, changes: changes, names: names}
 	t.tableEditor = &tableEditor{session: tx.session, schema: tx.schema, run: streamRunner{tx, w}}
 	t.differ = func(table, why string) {
 		for _, s := range t.follower.StatesOf(table) {

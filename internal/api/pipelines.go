@@ -86,6 +86,10 @@ type PipelineTarget struct {
 	// OnExisting is the policy for tables with rows that Millrace has not written. The default is
 	// refuse.
 	OnExisting string `json:"on_existing,omitempty" yaml:"on_existing,omitempty" enum:"refuse,replace,adopt"`
+	// TakeOver lets the pipeline overwrite tables of another pipeline, or of an application after a
+	// cut-over. The plan and the status name the tokens. Each works once for a table, and a new one
+	// loads the target again.
+	TakeOver []string `json:"take_over,omitempty" yaml:"take_over,omitempty"`
 	// Config overrides keys of the connector.
 	Config map[string]string `json:"config,omitempty" yaml:"config,omitempty"`
 }

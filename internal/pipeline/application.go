@@ -106,7 +106,7 @@ func (c *change) withCopies(ctx context.Context, m Member, f func(contract.Appli
 
 func (c *change) unchangedCopies(ctx context.Context, source, sink Member, from, to *pairing.End,
 ) (contract.Copies, error) {
-	copies := contract.Copies{Source: from.DB, Target: to.DB, Config: sink.Config}
+	copies := contract.Copies{Source: from.DB, Target: to.DB, Config: sink.WithOwner(sink.Config)}
 	survey, err := from.Survey(ctx)
 	if err != nil {
 		return copies, err

@@ -83,7 +83,7 @@ func (s *Service) PlanReverse(ctx context.Context, p *Pipeline, copies Copies) (
 		return nil, fmt.Errorf("the pipeline back needs the name %s, which is taken. If that pipeline has had its "+
 			"cut-over, run %s --clean", spec.Name, shell.Command("millrace pipeline delete", spec.Name))
 	}
-	c, err := s.prepare(ctx, spec)
+	c, err := s.prepareReverse(ctx, spec, copies)
 	if err != nil {
 		return nil, fmt.Errorf("the pipeline cannot be reversed: %w", err)
 	}
@@ -109,6 +109,9 @@ func (p *planner) surveyRefused(ctx context.Context, m Member) {
 // checkReversePlan returns an error unless each copy can be written back to an existing table.
 func checkReversePlan(plan *api.PipelinePlan, copies Copies) error {
 	for i, p := range plan.Problems {
+		if connectors.Code(p.Code) == connectors.CodeTableOwned { // a pipeline back has no file for take_over
+			plan.Problems[i].Fix = "Delete that pipeline, or cut over without --reverse."
+		}
 		if p.Severity == api.SeverityWarning && slices.Contains(reverseObstacles, connectors.Code(p.Code)) {
 			plan.Problems[i].Severity = api.SeverityError
 		}
@@ -252,13 +255,14 @@ func (p *Pipeline) otherEnd(part, url string, given settings) (string, settings,
 }
 
 // MarkCutover stores that an application may write to the copies of a pipeline that the caller has verified.
+// It also stores the argument's CutoverRequest.
 func (s *Service) MarkCutover(ctx context.Context, verified *Pipeline) error {
 	return s.modify(ctx, verified.Spec.Name, func(p *Pipeline) error {
 		if p.Index != verified.Index {
 			return fault.New(fault.Conflict, "Pipeline %s has changed during the cut-over; run it again", p.Spec.Name)
 		}
 		marked := *p
-		marked.CutOver = true
+		marked.CutOver, marked.CutoverRequest = true, verified.CutoverRequest
 		return s.cluster.Store(ctx, &marked, "cut-over")
 	})
 }

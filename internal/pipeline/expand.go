@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // expansion collects the connectors of a pipeline.
@@ -162,6 +163,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 		paused = append(paused, strings.ReplaceAll(table, ",", `\x2c`))
 	}
 	d.addSourceSystem(t, c)
+	c[contract.TakeOverKey] = strings.Join(t.TakeOver, ",")
 	c[connectors.PausedTablesKey] = strings.Join(paused, ",")
 	return merge(c, t.Config)
 }

@@ -90,6 +90,8 @@ type planner struct {
 	surveyed []connectors.SurveyedTable
 	// owners has the target for each index of a table that only this target's steps create.
 	owners map[int]string
+	// owned has the copies that belong to other pipelines or to applications.
+	owned []ownedTables
 }
 
 // planContext returns the context for calls of connectors.
@@ -172,6 +174,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkCollisions(ctx, s.foreignCopies(ctx, p))
 		s.checkReaders(p)
 	}
+	p.addOwned()
 	p.out.Problems = slices.Compact(p.out.Problems)
 	return p.out
 }
@@ -265,7 +268,7 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 		return fmt.Errorf("the class %s is not a sink", plugin.Class)
 	}
 	if sink, ok := plugin.NewSink().(connectors.TargetPlanner); ok && !t.endpoint.Target.Events {
-		if plans, err = sink.PlanTargets(ctx, resolved, surveyed); err != nil {
+		if plans, err = sink.PlanTargets(ctx, m.WithOwner(resolved), surveyed); err != nil {
 			return fmt.Errorf("cannot plan the copies: %w", err)
 		}
 	}
@@ -289,7 +292,11 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 			planned.Columns = append(planned.Columns, api.PlannedColumn(column))
 		}
 		table.Copies = append(table.Copies, planned)
-		p.addFrom(m, severity, plan.Findings)
+		findings := p.noteOwned(m, planned, plan.Findings)
+		p.addFrom(m, severity, findings)
+		if len(findings) < len(plan.Findings) { // no load will replace its rows
+			continue
+		}
 		isLoaded := !slices.Contains(p.repaired, t.Name) && p.old.member(m.Name).Name == ""
 		if plan.Foreign && !t.overwrites() {
 			foreign = append(foreign, planned.Name)
@@ -470,7 +477,8 @@ func (p *planner) sharedWith(other *definition) (shared []api.PipelineTable) {
 }
 
 // checkCollisions refuses two writers of one target table, unless they are shards. Each would delete the other's rows.
-func (p *planner) checkCollisions(ctx context.Context, owners map[string]string) {
+func (p *planner) checkCollisions(ctx context.Context, foreign map[string]string) {
+	owners := map[string]string{}
 	for _, t := range p.targets {
 		if t.endpoint.Target.Events {
 			continue
@@ -480,7 +488,11 @@ func (p *planner) checkCollisions(ctx context.Context, owners map[string]string)
 			table := p.out.Tables[i]
 			name := names.name(table.Source, table.Table)
 			location, writer := t.locate(name), fmt.Sprintf("%s (%s to %s)", table.Table, table.Source, t.Name)
-			if owner, taken := owners[location]; taken && !shards[location] {
+			owner, taken := owners[location]
+			if !taken && !p.recordDecides(t, table) {
+				owner, taken = foreign[location]
+			}
+			if taken && !shards[location] {
 				p.add(api.SeverityError, t.Name, connectors.Finding{
 					Code:    connectors.CodeNameConflict,
 					Table:   table.Table,

@@ -270,7 +270,7 @@ func (d *definition) addTarget(path string, given api.PipelineTarget) (err error
 		checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"), t.checkEvents(path),
 		checkSelection(path+".tables", t.Tables), checkCount(path+".steps", len(t.Steps), 0, stepsMax),
 		each(path+".steps", t.Steps, checkStep), checkTypes(path+".types", t.Types),
-		checkLayouts(path+".layout", t.Layout),
+		checkLayouts(path+".layout", t.Layout), t.checkTakeOver(path),
 		checkChoice(path+".for", t.For, connectors.PurposeApplication, connectors.PurposeAnalytics),
 	); err != nil {
 		return err

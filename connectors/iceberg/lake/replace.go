@@ -95,6 +95,15 @@ func (c *schemaFirst) CommitTable(
 	return c.Catalog.CommitTable(ctx, ident, needs, slices.Concat(c.updates, updates))
 }
 
+// SetProperty sets a property of a table without pending changes.
+func (t *Table) SetProperty(ctx context.Context, name, value string) error {
+	txn := t.tbl.NewTransaction()
+	if err := txn.SetProperties(iceberg.Properties{name: value}); err != nil {
+		return err
+	}
+	return t.send(ctx, txn)
+}
+
 // RemoveProperties removes properties of a table without pending changes.
 func (t *Table) RemoveProperties(ctx context.Context, names ...string) error {
 	txn := t.tbl.NewTransaction()

@@ -43,7 +43,9 @@ func (*task) PlanTargets(
 		return nil, err
 	}
 	defer t.Close()
-	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+	plans, err := follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+	follow.PlanOwners(ctx, t, config, plans)
+	return plans, err
 }
 
 func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {

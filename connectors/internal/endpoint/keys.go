@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Formats for TargetEndpoint.Qualified.
@@ -112,5 +113,6 @@ func TargetManaged(formatKey string, urlKeys ...string) map[string]string {
 	return with(urlKeys, map[string]string{
 		formatKey: "routes", "table.routes": "routes", tables.ShardColumn: "shard_column", tables.TableShape: "shape",
 		tables.Purpose: "for", tables.ColumnTypes: "types", tables.OrderBy: "layout", tables.PartitionBy: "layout",
+		contract.TakeOverKey: "take_over",
 	})
 }

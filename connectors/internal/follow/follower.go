@@ -31,6 +31,7 @@ type Follower struct {
 	// rollback does not undo it, and retries fill it again after a restart.
 	nextKeys map[string][]string
 	marks    marks
+	owners   ownership
 }
 
 // New returns the follower of a task.
@@ -38,6 +39,7 @@ func New(tc connectors.TaskContext, target Target, o Options) *Follower {
 	f := &Follower{
 		Options: o, Following: tables.FollowingOf(tc.Config), tc: tc, target: target, store: o.Store,
 		nextKeys: map[string][]string{}, Choices: tables.ChoicesOf(tc.Config),
+		owners: newOwnership(target, tc),
 	}
 	if f.sides, _ = target.(SideTables); o.Store == nil {
 		f.store = &noteStore{notes: tc.Notes, logger: tc.Logger, required: f.Truncate || f.Drop || f.Rename || f.Retype}
@@ -85,7 +87,7 @@ func (f *Follower) FollowTable(
 		return e.finding(), nil
 	}
 	f.inEvent = true
-	err := e.apply(ctx)
+	err := e.applyOwned(ctx)
 	if f.inEvent = false; err == nil {
 		if f.marks.showsLosses {
 			f.showLosses()

@@ -18,7 +18,7 @@ func (e placer) place(ctx context.Context) error {
 	s := e.s
 	if s.Target != e.table || !e.isNamesake(s) {
 		heir := successor(e)
-		if err := runSteps(ctx, heir.recall, e.checkForeign, e.checkConflict, heir.vacate, e.move); err != nil {
+		if err := runSteps(ctx, heir.recall, e.claim, e.checkConflict, heir.vacate, e.move); err != nil {
 			return err
 		}
 		e.f.setTarget(s, e.table)
@@ -57,10 +57,37 @@ func (e placer) addRoute(ctx context.Context) error {
 	return e.f.save(ctx, append([]*State{s}, former...)...) // the route must never be without a state
 }
 
+// claim makes the pipeline the owner of the sample's table, unless that has another's rows.
+func (e placer) claim(ctx context.Context) error {
+	o := &e.f.owners
+	if o.ledger == nil {
+		return e.checkForeign(ctx)
+	}
+	planned := !e.New && e.s.Name == "" // the plan has warned that the load replaces the table
+	now, next, err := o.decide(ctx, e.table, planned || !e.protects())
+	if err == nil {
+		err = e.checkForeign(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if e.renames() && next != now {
+		if exists, err := o.ledger.HasTable(ctx, e.table); exists || err != nil {
+			return err // the rename will fail, so the table must keep its record
+		}
+	}
+	return o.record(ctx, e.table, now, next)
+}
+
+// protects reports whether the config forbids a load into a table with other rows.
+func (e placer) protects() bool {
+	return strings.EqualFold(strings.TrimSpace(e.f.tc.Config[tables.ReplaceEnabled]), "false")
+}
+
 // checkForeign keeps a new table away from a user's rows, which its load would remove.
 func (e placer) checkForeign(ctx context.Context) error {
-	protects := strings.EqualFold(strings.TrimSpace(e.f.tc.Config[tables.ReplaceEnabled]), "false")
-	if !protects || !e.Stream || len(e.f.StatesOf(e.table)) > 0 || e.renames() { // a rename refuses any existing table
+	isFirst := e.Stream && len(e.f.StatesOf(e.table)) == 0
+	if !e.protects() || !isFirst || e.renames() { // a rename refuses any existing table
 		return nil
 	}
 	if foreign, err := e.f.target.IsForeign(ctx, e.table); !foreign || err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // The keys that have the same meaning in all table sinks. A sink declares those that it implements.
@@ -66,6 +67,15 @@ func ReplaceKey() configdef.Key {
 		"The first load can delete these rows. Otherwise the table is suspended."+needsStream)
 	k.Default = "true"
 	return k
+}
+
+// TakeOverKey declares contract.TakeOverKey.
+func TakeOverKey() configdef.Key {
+	return configdef.Key{
+		Name: contract.TakeOverKey, Type: configdef.List, Default: "", Importance: configdef.Low, Group: "Schema",
+		Doc: "Tokens of the tables that the sink may take from another pipeline or from an application. A pipeline " +
+			"sets it from take_over.",
+	}
 }
 
 // ShapeKey declares TableShape with Mirror and the other shapes that a sink implements.

@@ -1,6 +1,11 @@
 package tables
 
-import "github.com/millrace/millrace/connectors/configdef"
+import (
+	"slices"
+
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
 
 // RowEffects declares which of the keys that sinks share invalidate copied rows.
 var RowEffects = configdef.RowEffects{
@@ -12,5 +17,12 @@ var RowEffects = configdef.RowEffects{
 		Rounding:  func(before, after string) bool { return before == "false" || after != "false" },
 		ZeroDates: configdef.From("fail"), NULBytes: configdef.From("fail"),
 		TruncateEnabled: configdef.From("true"), RenameEnabled: configdef.From("true"), RetypeEnabled: configdef.From("true"),
+		contract.TakeOverKey: addsNoToken,
 	},
+}
+
+// addsNoToken is false for a take-over, which needs a load to replace the former owner's rows.
+func addsNoToken(before, after string) bool {
+	isNew := func(token string) bool { return !slices.Contains(contract.Tokens(before), token) }
+	return !slices.ContainsFunc(contract.Tokens(after), isNew)
 }

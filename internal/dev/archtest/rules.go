@@ -98,7 +98,7 @@ var rules = []rule{
 	},
 	{
 		from:  []string{"internal/verify/contract"},
-		allow: []string{"std", "connectors", "connectors/record", "connectors/configdef"},
+		allow: []string{"std", "connectors", "connectors/record", "connectors/configdef", "internal/pipeline/guard"},
 		why:   "connectors import this contract, so it knows no implementation",
 	},
 	{

@@ -17,6 +17,7 @@ const (
 var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeRepairPending:     "it ends by itself, as in TestAdoptionAndChanges",
 	connectors.CodeRepairUnconfirmed: "TestLostLogIsRepaired follows its fix",
+	connectors.CodeTableOwned:        "TestTablesHaveOneOwner follows its fix",
 	connectors.CodeRowTooLarge:       "TestOversizedRowStopsNoOther follows its fix",
 	connectors.CodeStepFails:         "TestFailingSteps follows its fix",
 	connectors.CodeRowsParked:        "TestFailingSteps follows its fix",

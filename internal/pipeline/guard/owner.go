@@ -30,6 +30,8 @@ type Owner struct {
 	// Token must be named by a take-over. Each new owner and each cut-over changes it, so an old
 	// definition cannot repeat its take-over.
 	Token string `json:"token"`
+	// Shared admits other pipelines that merge shards. Earlier releases let them share a table.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // Claim describes a sink that wants to write to a table.
@@ -39,6 +41,15 @@ type Claim struct {
 	TakeOver []string
 	// Replaces means that a user has agreed to replace the copy of a deleted pipeline.
 	Replaces bool
+	// Merges means that the sink expects the rows of other shards in its tables.
+	Merges bool
+}
+
+// Inherit returns the first record of a table that a sink has written under an earlier release.
+func Inherit(c Claim) Owner {
+	o, _ := Decide(Owner{}, c, true)
+	o.Shared = c.Merges
+	return o
 }
 
 // Decide reports whether a sink may write to a table, and returns the record that the target must
@@ -48,7 +59,7 @@ func Decide(o Owner, c Claim, exists bool) (next Owner, allowed bool) {
 	switch {
 	case o == Owner{}, o.Token != "" && slices.Contains(c.TakeOver, o.Token):
 		return claimed, true
-	case o.State == Owned && o.Pipeline == c.Pipeline:
+	case o.State == Owned && o.Pipeline == c.Pipeline, o.Shared && c.Merges:
 		return o, true
 	case o.HadCutover() && o.Connector == c.Connector: // it must not create a table that the application has dropped
 		return o, o.State == CuttingOver
@@ -78,7 +89,7 @@ func (o Owner) CutOver(c Claim, step OwnerState) (next Owner, allowed bool) {
 
 // Release returns the record after the deletion of a pipeline. The record of a cut-over stays.
 func (o Owner) Release(pipeline string) Owner {
-	if o.State == Owned && o.Pipeline == pipeline {
+	if o.State == Owned && o.Pipeline == pipeline && !o.Shared {
 		o.State = Released
 	}
 	return o

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
@@ -50,7 +51,7 @@ func takesCutover(m pipeline.Member) bool {
 // copiesOf describes pairs that share their source and their target.
 func copiesOf(pairs []*pair) contract.Copies {
 	c := contract.Copies{Source: pairs[0].From.DB, Target: pairs[0].To.DB}
-	c.Config = pairs[0].sink.Config
+	c.Config = pairs[0].sink.WithOwner(pairs[0].sink.Config)
 	c.HasSteps = cmp.Or(pairs[0].source.Config["transforms"], c.Config["transforms"]) != ""
 	for _, p := range pairs {
 		t := contract.CopiedTable{SurveyedTable: p.Table, Schema: p.Copy.Schema, Name: p.Copy.Table}
@@ -80,8 +81,13 @@ func (r *checkRun) cutOver(ctx context.Context) error {
 		return err
 	}
 	defer release()
+	err := r.runCutover(ctx)
+	return cmp.Or(err, r.endSwitch(ctx, err))
+}
+
+func (r *checkRun) runCutover(ctx context.Context) error {
 	pairs := r.mirrors(ctx)
-	repeated := r.service.cutOver(name)
+	repeated := r.service.cutOver(r.pipeline.Spec.Name)
 	for _, p := range pairs {
 		if p.err != nil {
 			return p.err
@@ -134,7 +140,7 @@ func (r *checkRun) switchOver(ctx context.Context, pairs []*pair) error {
 	if err != nil {
 		return fmt.Errorf("the cut-over has changed nothing: %w", err)
 	}
-	if err := r.cluster.MarkCutover(ctx, r.pipeline); err != nil {
+	if err := r.beginSwitch(ctx); err != nil {
 		return err
 	}
 	err = r.completeSchemas(ctx, r.withoutHelpers(pairs))
@@ -148,6 +154,9 @@ func (r *checkRun) switchOver(ctx context.Context, pairs []*pair) error {
 		return err
 	}
 	r.watch.lap("still_quiet")
+	if err := r.recordCutover(ctx, guard.HandedOver); err != nil {
+		return err
+	}
 	open := r.checkDifferences("The rows are equal, and the pipeline is paused")
 	if back == nil || open != nil {
 		return cmp.Or(r.cluster.Pause(ctx, r.pipeline.Spec.Name), open)

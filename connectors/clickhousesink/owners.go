@@ -1,0 +1,97 @@
+package clickhousesink
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+var _ contract.TableReleaser = (*task)(nil)
+
+// The records of owners are rows of the table of versions, as the marks are. The column connector
+// has ownerPrefix and the table's name, and topic has the record. The highest base counts.
+const (
+	ownerPrefix = "/owner/"
+	isOwnerRow  = "kpartition=-2"
+)
+
+// ReadOwners implements follow.Ledger.
+func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+	q := "SELECT connector, argMax(topic, base) FROM " + quote(t.versions) + " WHERE " + isOwnerRow
+	if len(names) == 1 { // a long list would exceed the size of a query
+		q += " AND connector=" + literal(ownerPrefix+names[0])
+	}
+	rows, err := t.readAll(ctx, t.versions, q+" GROUP BY connector", 2)
+	const unknownTable = 60
+	if err != nil && !hasCode(err, unknownTable) {
+		return nil, err
+	}
+	owners := map[string]guard.Owner{}
+	for _, row := range rows {
+		var o guard.Owner
+		if err := json.Unmarshal([]byte(row[1]), &o); err != nil {
+			return nil, fmt.Errorf("the row %s of table %s is damaged; delete it: %w", row[0], t.versions, err)
+		}
+		owners[strings.TrimPrefix(row[0], ownerPrefix)] = o
+	}
+	return owners, nil
+}
+
+// ListOwners implements follow.ListingLedger.
+func (t *task) ListOwners(ctx context.Context, _ string) (map[string]guard.Owner, error) {
+	return t.ReadOwners(ctx, nil)
+}
+
+// WriteOwners implements follow.Ledger.
+func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+	if err := t.readBases(ctx, nil); err != nil { // it creates the table
+		return err
+	}
+	rows, err := t.readAll(ctx, t.versions, "SELECT toString(max(base)) FROM "+quote(t.versions)+" WHERE "+isOwnerRow, 1)
+	if err != nil {
+		return err
+	}
+	base := time.Now().UnixMicro() // isForeign takes the lowest base for a time
+	for _, row := range rows {
+		last, _ := strconv.ParseInt(row[0], 10, 64) // the column has only numbers
+		base = max(base, last+1)
+	}
+	var values []string
+	for table, o := range owners {
+		text, _ := json.Marshal(o) // it has only text and booleans
+		values = append(values, fmt.Sprintf("(%s,%s,-2,0,0,%d)", literal(ownerPrefix+table), literal(string(text)), base))
+	}
+	_, err = t.server.query(ctx, "INSERT INTO "+quote(t.versions)+" (connector,topic,kpartition,void,epoch,base) VALUES "+
+		strings.Join(values, ","))
+	return err
+}
+
+// HasTable implements follow.Ledger.
+func (t *task) HasTable(ctx context.Context, table string) (bool, error) {
+	rows, err := t.server.query(ctx, "SELECT engine"+fromTables(table))
+	return len(rows) > 0, err
+}
+
+// ReleaseTables implements contract.TableReleaser.
+func (*task) ReleaseTables(ctx context.Context, config map[string]string) error {
+	t := &task{}
+	defer t.Close()
+	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+		return err
+	}
+	return follow.ReleaseTables(ctx, t, config)
+}
+
+// mayWrite reports whether the pipeline owns a table. If not, the table's rows report the cause.
+func (t *task) mayWrite(ctx context.Context, table string) bool {
+	return t.follower.CheckOwner(ctx, table) == nil
+}

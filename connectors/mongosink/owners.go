@@ -1,0 +1,77 @@
+package mongosink
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+var _ contract.TableReleaser = (*task)(nil)
+
+// storedOwner is the record of a collection's owner. It lies among the layouts, whose _id is text.
+type storedOwner struct {
+	ID    ownerID     `bson:"_id"`
+	Owner guard.Owner `bson:"owner"`
+}
+
+type ownerID struct {
+	Collection string `bson:"owner_of"`
+}
+
+// ReadOwners implements follow.Ledger.
+func (m *mirror) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+	ids := make([]ownerID, len(names))
+	for i, name := range names {
+		ids[i].Collection = name
+	}
+	return m.findOwners(ctx, operation("_id", "$in", ids))
+}
+
+// ListOwners implements follow.ListingLedger.
+func (m *mirror) ListOwners(ctx context.Context, pipeline string) (map[string]guard.Owner, error) {
+	return m.findOwners(ctx, bson.D{{Key: "owner.pipeline", Value: pipeline}})
+}
+
+func (m *mirror) findOwners(ctx context.Context, filter bson.D) (map[string]guard.Owner, error) {
+	var found []storedOwner
+	cursor, err := m.db.Collection(catalogName).Find(ctx, filter)
+	if err == nil {
+		err = cursor.All(ctx, &found)
+	}
+	owners := map[string]guard.Owner{}
+	for _, one := range found {
+		owners[one.ID.Collection] = one.Owner
+	}
+	return owners, explain(err)
+}
+
+// WriteOwners implements follow.Ledger.
+func (m *mirror) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+	var writes []mongo.WriteModel
+	for name, o := range owners {
+		one := storedOwner{ownerID{name}, o}
+		filter := bson.D{{Key: "_id", Value: one.ID}}
+		writes = append(writes, mongo.NewReplaceOneModel().SetFilter(filter).SetReplacement(one).SetUpsert(true))
+	}
+	_, err := m.db.Collection(catalogName).BulkWrite(ctx, writes)
+	return explain(err)
+}
+
+// HasTable implements follow.Ledger.
+func (m *mirror) HasTable(ctx context.Context, name string) (bool, error) {
+	info, err := m.describe(ctx, name)
+	return info.exists, err
+}
+
+// ReleaseTables implements contract.TableReleaser.
+func (*task) ReleaseTables(ctx context.Context, config map[string]string) error {
+	if !mirrors(config) {
+		return nil
+	}
+	return withMirror(ctx, config, func(m *mirror) error { return follow.ReleaseTables(ctx, m, config) })
+}
