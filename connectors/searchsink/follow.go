@@ -373,7 +373,9 @@ func (*task) PlanTargets(
 	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return nil, err
 	}
-	return follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+	plans, err := follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+	follow.PlanOwners(ctx, t, config, plans)
+	return plans, err
 }
 
 // metadataFields are names that no document may contain.

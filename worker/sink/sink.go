@@ -28,6 +28,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -104,6 +105,7 @@ func Run(
 	defer d.Live.Close(task)
 	if err := d.Open(func(tc connectors.TaskContext) error {
 		tc.VoidBelow, tc.Notes = d.VoidBelow, notes
+		tc.Config = contract.WithPipeline(tc.Config, d.Pipeline)
 		return task.Open(ctx, tc)
 	}); err != nil {
 		return err

@@ -88,7 +88,7 @@ func (e converter) agreedColumns() (indexes []int) {
 // apply sets the rows aside first if the conversion would lose past rows, which no reload brings back.
 func (e converter) apply(ctx context.Context, change Conversion) error {
 	f, shared := e.f, len(e.peers()) > 0
-	irreplaceable := e.isIrreplaceable() || e.protects(e.s)
+	irreplaceable := e.isIrreplaceable() || e.isGuarded(e.s)
 	// A merged table cannot be without its key until one shard's reload has ended.
 	change.Lossless = e.copy.HasRows && !e.s.Todo.Reset &&
 		(f.Shape != tables.Mirror || irreplaceable || shared && change.Rekey && f.sides != nil)

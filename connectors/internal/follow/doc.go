@@ -32,6 +32,11 @@
 // drops, until a confirmation or a truncation. Protected rows that do not fit a new key or type go
 // to a table NAME__old_HASH.
 //
+// # Owners
+//
+// A pipeline's sink writes only to tables whose record in the target admits it; see Ledger and
+// guard.Decide.
+//
 // # Peers
 //
 // Shards, and the partitions of one topic, reach a schema change at different times. They are peers.

@@ -53,8 +53,8 @@ func (e *event) isLimited() bool {
 	return removal != connectors.RemoveAll
 }
 
-// protects reports whether the event must assume that the source has lost the rows of a state.
-func (e *event) protects(s *State) bool {
+// isGuarded reports whether the event must assume that the source has lost the rows of a state.
+func (e *event) isGuarded(s *State) bool {
 	_, byUser := e.removal()
 	truncates := e.Kind == connectors.TableReloadBegun && e.Cause != ""
 	return e.isLimited() || s.Guard != Guard{} && !byUser && !truncates
@@ -63,7 +63,7 @@ func (e *event) protects(s *State) bool {
 // update begins or ends the protection of the state's rows.
 func (e guardian) update(ctx context.Context) error {
 	s := e.s
-	if !e.protects(s) || !e.copy.HasRows {
+	if !e.isGuarded(s) || !e.copy.HasRows {
 		s.Guard = Guard{}
 		return nil
 	}

@@ -81,6 +81,7 @@ func (f *Follower) ConfirmTarget(ctx context.Context, now bool) error {
 	if err := f.loadMarks(ctx); err != nil {
 		return err
 	}
+	f.RecordOwners(ctx)
 	err := f.confirmMark(ctx)
 	if err == nil && (now || (m.forgotten || m.failed) && !m.pacer.Paused()) {
 		err = f.confirmTables(ctx)

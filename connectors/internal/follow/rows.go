@@ -30,6 +30,9 @@ func partitionOf(r *record.Record) connectors.TopicPartition {
 func (f *Follower) Row(
 	ctx context.Context, table string, r *record.Record, c *record.ChangeEvent,
 ) (*record.ChangeEvent, error) {
+	if err := f.CheckOwner(ctx, table); err != nil {
+		return nil, err
+	}
 	f.marks.written = true
 	if err := f.Load(ctx); err != nil || len(f.states) == 0 && f.Shape == tables.Mirror {
 		return c, err

@@ -158,7 +158,7 @@ func (e successor) leaveBehind(ctx context.Context, old *State) error {
 func (e successor) inherit(old *State, used bool, rowsFrom string) {
 	f, s, was := e.f, e.s, withoutIDs(old.Layout)
 	now := withoutIDs(e.layout)
-	fits := slices.Equal(was.Columns, now.Columns) || e.protects(old)
+	fits := slices.Equal(was.Columns, now.Columns) || e.isGuarded(old)
 	same := fits && slices.Equal(was.Key, now.Key) && !old.Todo.AddKey
 	s.Layout, s.Aliases, s.Todo = was, nil, Todo{RowsFrom: rowsFrom, Purge: old.Todo.Purge}
 	f.setTarget(s, e.table)
