@@ -22,9 +22,9 @@ type deployment struct {
 	version, command, dir, file string
 	handler, event              string
 	addresses, renames          []string
-	tls, reinstall              bool
+	tls, reinstall, reset       bool
 	ca, cert, key               string
-	config, env, set            []string
+	config, env, set, unset     []string
 	memory                      int
 	batchTimeout, startTimeout  time.Duration
 	scale                       scaleFlags
@@ -79,17 +79,22 @@ func functionDeployCommand(c *client) *cobra.Command {
 	var d deployment
 	cmd := &cobra.Command{
 		Use: "deploy NAME", Short: "Deploy a version of a function, and wait until all tasks use it", Args: cobra.ExactArgs(1),
-		Long: "Deploy a version of a function. Connectors use it with function.name=NAME. The new version\nstarts beside the old one and takes over between two batches. If it does not start or\nrejects its settings, the old one stays in use. A version never changes; without --version\nit gets the next number. The cluster stores the code (--dir, --file) and sends it to the\nworkers that need it.",
+		Long: "Deploy a version of a function. Connectors use it with function.name=NAME. The new version\nstarts beside the old one and takes over between two batches. If it does not start or\nrejects its settings, the old one stays in use. A version never changes; without --version\nit gets the next number. The cluster stores the code (--dir, --file) and sends it to the\nworkers that need it.\n\n" +
+			"The new version keeps the code and the settings that the flags do not mention.",
 		Example: "  millrace function deploy mask --dir .\n" +
 			"  millrace function deploy mask --file ./mask\n" +
 			"  millrace function deploy mask --dir ./mask --command 'python3 mask.py' --config field=email --min 0 --max 4\n" +
 			"  millrace function deploy mask --address mask-1:9000 --address mask-2:9000 --tls",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			in, code, err := d.request(cmd, c)
+			in, err := d.request(cmd)
 			if err != nil {
 				return err
 			}
-			if in.Code != nil {
+			code, err := d.complete(cmd, c, args[0], &in)
+			if err != nil {
+				return err
+			}
+			if d.dir != "" || d.file != "" {
 				has, err := c.api().HasCode(cmd.Context(), in.Code.Digest)
 				if err != nil {
 					return err
@@ -136,6 +141,8 @@ func functionDeployCommand(c *client) *cobra.Command {
 	f.DurationVar(&d.batchTimeout, "batch-timeout", 30*time.Second, "Time limit for a batch.")
 	f.DurationVar(&d.startTimeout, "start-timeout", 15*time.Second, "Time limit for the command's start.")
 	f.StringArrayVar(&d.set, "set", nil, "Any other function.* key of a transform's config, as KEY=VALUE.")
+	f.StringArrayVar(&d.unset, "unset", nil, "Setting to remove, such as config.NAME, env.NAME or memory.max.mb.")
+	f.BoolVar(&d.reset, "reset", false, "Keep nothing of the last version: the flags describe the whole new one.")
 	d.scale.add(cmd)
 	f.BoolVar(&d.shadow, "shadow", false, "Do not use the new version yet: run it as a shadow beside the current one, and compare.")
 	f.Uint64Var(&d.promoteAfter, "promote-after", 0, "With --shadow: make this version current after it has processed this many records and you have accepted all differences; 0: never automatically.")
@@ -145,20 +152,20 @@ func functionDeployCommand(c *client) *cobra.Command {
 	return cmd
 }
 
-// request makes the version that the flags describe, with the bytes of its code.
-func (d *deployment) request(cmd *cobra.Command, c *client) (in api.DeployFunction, code []byte, err error) {
+// request makes the version that the flags describe, without its code.
+func (d *deployment) request(cmd *cobra.Command) (in api.DeployFunction, err error) {
 	in = api.DeployFunction{Version: d.version, Settings: map[string]string{}, Scale: d.scale.given(cmd)}
 	if d.shadow {
 		in.Shadow = &api.FunctionShadow{PromoteAfter: d.promoteAfter}
 	} else if d.promoteAfter > 0 {
-		return in, nil, fault.New(fault.Invalid, "--promote-after needs --shadow")
+		return in, fault.New(fault.Invalid, "--promote-after needs --shadow")
 	}
 	if d.canary != "" {
 		if in.Canary, err = canaryOf(d.canary, ""); err != nil {
-			return in, nil, err
+			return in, err
 		}
 		if d.shadow {
-			return in, nil, fault.New(fault.Invalid, "--shadow and --canary cannot be combined: start with one of them")
+			return in, fault.New(fault.Invalid, "--shadow and --canary cannot be combined: start with one of them")
 		}
 	}
 	if d.gate != "" {
@@ -167,7 +174,7 @@ func (d *deployment) request(cmd *cobra.Command, c *client) (in api.DeployFuncti
 		case d.gate == "none":
 			n = 0
 		case err != nil || n == 0 || !strings.HasPrefix(d.gate, "shadow:"):
-			return in, nil, fault.New(fault.Invalid, "--gate is %q, but must be shadow:N with a number of records, or none", d.gate)
+			return in, fault.New(fault.Invalid, "--gate is %q, but must be shadow:N with a number of records, or none", d.gate)
 		}
 		in.Gate = &n
 	}
@@ -191,7 +198,7 @@ func (d *deployment) request(cmd *cobra.Command, c *client) (in api.DeployFuncti
 		for _, item := range list {
 			k, v, ok := strings.Cut(item, "=")
 			if !ok || k == "" {
-				return in, nil, fault.New(fault.Invalid, "--%s %q is not NAME=VALUE", flag, item)
+				return in, fault.New(fault.Invalid, "--%s %q is not NAME=VALUE", flag, item)
 			}
 			if flag != "set" {
 				k = "function." + flag + "." + k
@@ -201,31 +208,58 @@ func (d *deployment) request(cmd *cobra.Command, c *client) (in api.DeployFuncti
 	}
 	switch {
 	case d.dir != "" && d.file != "":
-		return in, nil, fault.New(fault.Invalid, "--dir and --file cannot be combined")
+		return in, fault.New(fault.Invalid, "--dir and --file cannot be combined")
 	case d.handler != "" && (d.dir == "" || d.event == "" || d.command != ""):
-		return in, nil, fault.New(fault.Invalid, "--handler needs --dir and --event, and cannot be combined with --command")
-	case d.dir != "":
-		if in.Code = new(api.FunctionCode); d.command == "" {
-			code, err = d.build(cmd, c, in.Settings)
-		} else {
-			code, err = d.pack(cmd)
-		}
-		if err != nil {
-			return in, nil, err
-		}
+		return in, fault.New(fault.Invalid, "--handler needs --dir and --event, and cannot be combined with --command")
+	}
+	return in, nil
+}
+
+// complete adds the kept settings and the code to a request, and returns the bytes of new code.
+func (d *deployment) complete(cmd *cobra.Command, c *client, name string, in *api.DeployFunction) ([]byte, error) {
+	var code []byte
+	var err error
+	switch {
 	case d.file != "":
 		if code, err = readCode(d.file); err != nil {
-			return in, nil, fault.New(fault.Invalid, "--file: %v", err)
+			return nil, fault.New(fault.Invalid, "--file: %v", err)
 		}
 		in.Code = &api.FunctionCode{File: filepath.Base(d.file)}
+	case d.dir != "":
+		in.Code = new(api.FunctionCode)
+		if d.command != "" {
+			if code, err = d.pack(cmd); err != nil {
+				return nil, err
+			}
+		}
+	}
+	given := in.Settings[commandSetting]
+	base, err := c.baseVersion(cmd.Context(), name, in)
+	if err == nil {
+		err = d.inherit(in, base)
+	}
+	switch command := in.Settings[commandSetting]; {
+	case err != nil:
+	case d.file != "" && command == "":
+		in.Settings[commandSetting] = "./" + in.Code.File
+	case d.dir != "" && command != given: // the kept command runs in the folder as it is
+		code, err = d.pack(cmd)
+	case d.dir != "" && d.command == "":
+		code, err = d.build(cmd, c, in.Settings)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if err := codestore.CheckSize(int64(len(code))); err != nil {
-		return in, nil, fault.New(fault.Invalid, "%v", err)
+		return nil, fault.New(fault.Invalid, "%v", err)
 	}
-	if in.Code != nil {
+	if d.dir != "" || d.file != "" {
 		in.Code.Digest = codestore.Digest(code)
 	}
-	return in, code, nil
+	if base != nil {
+		showSettingChanges(cmd.ErrOrStderr(), base, in.Settings)
+	}
+	return code, nil
 }
 
 // awaitVersion waits until the current version works in all tasks that run, and says why it does not.

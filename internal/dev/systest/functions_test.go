@@ -540,7 +540,7 @@ func TestFunctionReplay(t *testing.T) {
 	produce(ctx, t, broker, "numbers", msgs...)
 	via(ctx, t, node, "function", "deploy", "stamp", "--file", function)
 	via(ctx, t, node, "function", "deploy", "stamp", "--file", function, "--config", "wrong.every=1000")
-	via(ctx, t, node, "function", "deploy", "stamp", "--file", function, "--env", "OTHER=1")
+	via(ctx, t, node, "function", "deploy", "stamp", "--file", function, "--env", "OTHER=1", "--reset")
 	args := []string{"function", "replay", "stamp", "--topic", "numbers", "--version"}
 	said := refusal(ctx, t, node, append(args, "2")...) // against 3, the current one
 	for _, want := range []string{"2500 records, 0 dropped, 1 failed", "numbers-0@7: ", "3 records differ", "numbers-0@1000", "order.total", "3000 → 3001"} {

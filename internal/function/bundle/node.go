@@ -129,7 +129,7 @@ func (b *builder) nodeRuntime(native bool) (string, error) {
 
 func (b *builder) nodeCommand() (string, error) {
 	if b.Handler != "" {
-		return "node " + sdkDir + "/dist/src/handler.js " + quote(b.Handler), nil
+		return nodeHandlerCommand + quote(b.Handler), nil
 	}
 	var manifest struct{ Main string }
 	text, err := os.ReadFile(filepath.Join(b.out, "package.json"))

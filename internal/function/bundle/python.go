@@ -30,7 +30,7 @@ func PythonFunctions(dir string) []string {
 }
 
 func (b *builder) buildPython(ctx context.Context) (map[string]string, error) {
-	command := "python3 -m millrace.handler " + quote(b.Handler)
+	command := pythonHandlerCommand + quote(b.Handler)
 	if b.Handler == "" {
 		files := PythonFunctions(b.Dir)
 		if len(files) != 1 {
@@ -45,7 +45,7 @@ func (b *builder) buildPython(ctx context.Context) (map[string]string, error) {
 		return nil, err
 	}
 	return map[string]string{
-		commandKey: command, "function.env.PYTHONPATH": packagesDir,
+		commandKey: command, pythonPathKey: packagesDir,
 		runtimes.Key: "platform=" + platform + ",python=" + version,
 	}, b.installPackages(ctx)
 }
