@@ -22,6 +22,10 @@ type entryKey struct {
 type dumpEntry struct {
 	entryKey
 	create, drop string
+	// catalogID has the OIDs of the object's catalog and of the object.
+	catalogID string
+	// revoke follows create. It removes the new object's privileges that the source does not grant.
+	revoke string
 	// needs are the entries that must exist before this one, and users is the inverse.
 	needs, users []*dumpEntry
 	// parent is set for a partition.
@@ -118,7 +122,8 @@ func parseArchive(archive []byte) (*schemaDump, error) {
 
 func (a *archiveReader) entry(version int) (id int, e *dumpEntry) {
 	id, e = a.number(), &dumpEntry{}
-	a.skip(1, 2) // whether it has data, and its OIDs
+	a.number() // whether it has data
+	e.catalogID = a.text() + " " + a.text()
 	e.tag, e.kind = a.text(), a.text()
 	a.number() // the section
 	e.create, e.drop = withoutColumnVersions(a.text()), a.text()

@@ -135,6 +135,9 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	err := r.compareCatalogs(ctx)
 	r.listRejected()
 	r.recommendPurpose()
+	if err == nil {
+		err = r.listWiderAccess(ctx)
+	}
 	return r.objects, cmp.Or(err, ctx.Err())
 }
 

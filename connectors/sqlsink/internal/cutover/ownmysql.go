@@ -256,7 +256,7 @@ func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	for _, e := range todo {
 		r.reject(e.object(), causes[e].Error())
 	}
-	return ctx.Err()
+	return r.listChangedDefiners(ctx, schema)
 }
 
 // definerSQL matches the beginning of a statement up to its definer, which becomes the target's

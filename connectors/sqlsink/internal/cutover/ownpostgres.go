@@ -35,6 +35,9 @@ func (r *cutoverRun) newRestorer(ctx context.Context) (s *restorer, err error) {
 	if s.source, err = r.dump(ctx, r.Source); err != nil {
 		return nil, err
 	}
+	if err := r.addRevocations(ctx, s.source); err != nil {
+		return nil, err
+	}
 	// A function may come before the tables that it reads.
 	if err := r.exec(ctx, "SET check_function_bodies=off; SET xmloption=content"); err != nil {
 		return nil, err
@@ -140,7 +143,7 @@ func scriptOf(list []*dumpEntry) string {
 		if e.isTopKey() {
 			script.WriteString(strings.Replace(e.create, " ONLY ", " ", 1))
 		} else {
-			script.WriteString(e.create)
+			script.WriteString(e.create + e.revoke)
 		}
 	}
 	return script.String()
@@ -217,7 +220,7 @@ func (r *cutoverRun) restorePostgres(ctx context.Context) error {
 	}
 	for _, step := range []func(context.Context) error{
 		s.replaceOutdated, s.readTarget, s.createMissing, s.readTarget, s.listDifferences, s.copyPositions,
-		s.refreshViews, s.moveAllLargeObjects,
+		s.closeOlderObjects, s.refreshViews, s.moveAllLargeObjects,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -274,6 +277,7 @@ func (s *restorer) createMissing(ctx context.Context) error {
 		script, present := e.create, s.target.byKey[e.entryKey]
 		switch {
 		case present == nil:
+			script += e.revoke
 		case !e.isReplaceable() || present.create == e.create:
 			continue
 		case e.kind != "COMMENT":

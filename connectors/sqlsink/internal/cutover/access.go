@@ -1,0 +1,237 @@
+package cutover
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A cut-over moves no privileges. But a new object in PostgreSQL starts with some: PUBLIC may use
+// routines and types, and the target may have default privileges. The transaction that creates an
+// object revokes those that the source denies.
+
+// pgSecurables defines the objects that have privileges. A definer runs with its owner's privileges.
+const pgSecurables = `WITH securable AS (
+  SELECT o.*, nspname, i.identity, CASE i.type WHEN 'procedure' THEN 'PROCEDURE' ELSE word END AS kind FROM (
+    SELECT tableoid, oid, pronamespace, proowner, proacl, 'FUNCTION', 'f', prosecdef FROM pg_proc
+    UNION ALL SELECT tableoid, oid, typnamespace, typowner, typacl, 'TYPE', 'T', false FROM pg_type
+      WHERE typtype IN ('d','e','r') OR typtype='b' AND typelem=0
+        OR typrelid IN (SELECT oid FROM pg_class WHERE relkind='c')
+    UNION ALL SELECT tableoid, oid, relnamespace, relowner, relacl, 'TABLE', 'r',
+        relkind='m' OR relkind='v' AND concat(reloptions) !~ 'security_invoker=(t|on|y|1)'
+      FROM pg_class WHERE relkind IN ('r','p','v','m','f')
+    UNION ALL SELECT tableoid, oid, relnamespace, relowner, relacl, 'SEQUENCE', 's', false
+      FROM pg_class WHERE relkind='S'
+    UNION ALL SELECT tableoid, oid, oid, nspowner, nspacl, 'SCHEMA', 'n', false FROM pg_namespace
+  ) o(class, id, namespace, owner, acl, word, letter, definer)
+  JOIN pg_namespace n ON n.oid=namespace, pg_identify_object(class, id, 0) i
+  WHERE nspname !~ '^pg_' AND nspname NOT IN ('information_schema', 'millrace_guard'))
+`
+
+// pgDenials returns the privileges that the roles $1 lack at the source. A role also must not get a
+// definer that it cannot reach there, or whose owner is weaker than the target's user. That user
+// owns the tables $2, and $3 says whether it is a superuser.
+const pgDenials = pgSecurables + `, strong AS (
+  SELECT r.oid FROM pg_roles r WHERE rolsuper OR NOT $3::bool AND NOT EXISTS (
+    SELECT FROM pg_class c JOIN pg_namespace n ON n.oid=relnamespace
+    WHERE nspname||'.'||relname IN (SELECT json_array_elements_text($2::json))
+      AND NOT pg_has_role(r.oid, relowner, 'USAGE')))
+SELECT class||' '||id, kind, identity, who, string_agg(p, ',')
+FROM securable, aclexplode(acldefault(letter::"char", owner)) a(grantor, grantee, p, grantable),
+  (SELECT rolname FROM pg_roles WHERE rolname::text IN (SELECT json_array_elements_text($1::json))
+    UNION SELECT 'public') r(who)
+WHERE grantee=owner AND p<>'MAINTAIN' AND NOT (
+  CASE word WHEN 'FUNCTION' THEN has_function_privilege(who, id, p) WHEN 'TYPE' THEN has_type_privilege(who, id, p)
+    WHEN 'TABLE' THEN has_table_privilege(who, id, p) WHEN 'SEQUENCE' THEN has_sequence_privilege(who, id, p)
+    ELSE has_schema_privilege(who, id, p) END
+  AND (NOT definer OR owner IN (SELECT oid FROM strong) AND has_database_privilege(who, current_database(), 'CONNECT')
+    AND (nspname<>'public' OR has_schema_privilege(who, namespace, 'USAGE'))))
+GROUP BY 1, 2, 3, 4 ORDER BY 2, 3, 4`
+
+const pgGrantee = `CASE grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(grantee) END`
+
+// pgGrants returns the privileges of others than an object's owner and the user, and whether the
+// object still has the server's built-in ones.
+const pgGrants = pgSecurables + `SELECT kind, identity, ` + pgGrantee + `, privilege_type, (acl IS NULL)::int
+FROM securable, aclexplode(coalesce(acl, acldefault(letter::"char", owner)))
+WHERE grantee<>owner AND pg_get_userbyid(grantee)<>current_user`
+
+const pgDefaultGrantees = `SELECT DISTINCT ` + pgGrantee + ` FROM pg_default_acl, aclexplode(defaclacl)
+WHERE pg_get_userbyid(defaclrole)=current_user AND grantee<>defaclrole`
+
+// denial has the privileges on an object that the source does not give to a role.
+type denial struct {
+	// catalogID is as in dumpEntry. kind and name follow ON in a statement.
+	catalogID, kind, name, role string
+	privileges                  []string
+	// builtIn means that the target has the privileges although nobody has granted them.
+	builtIn bool
+}
+
+func (d denial) revocation(target *Pool) string {
+	return fmt.Sprintf("REVOKE %s ON %s %s FROM %s;",
+		strings.Join(d.privileges, ", "), d.kind, d.name, target.identifier(d.role))
+}
+
+// closesRoutine reports whether the denial keeps all roles from calling a routine.
+func (d denial) closesRoutine() bool { return d.role == "public" && d.privileges[0] == "EXECUTE" }
+
+// readDenials returns the denials for PUBLIC, and for those of some roles that the source knows.
+func (c Cutover) readDenials(ctx context.Context, roles []string) (list []denial, err error) {
+	var superuser string
+	if err := c.Target.QueryRowContext(ctx, "SHOW is_superuser").Scan(&superuser); err != nil {
+		return nil, err
+	}
+	asJSON := func(names []string) string {
+		text, _ := json.Marshal(append([]string{}, names...)) // text always encodes
+		return string(text)
+	}
+	tables := slices.Collect(maps.Keys(c.copiedNames()))
+	rows, err := c.Source.texts(ctx, pgDenials, asJSON(roles), asJSON(tables), superuser)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read the source's privileges: %w", err)
+	}
+	for _, v := range rows {
+		list = append(list, denial{catalogID: v[0], kind: v[1], name: v[2], role: v[3], privileges: strings.Split(v[4], ",")})
+	}
+	return list, nil
+}
+
+// addRevocations sets dumpEntry.revoke in the source's dump.
+func (c Cutover) addRevocations(ctx context.Context, dump *schemaDump) error {
+	rows, err := c.Target.texts(ctx, pgDefaultGrantees)
+	if err != nil {
+		return err
+	}
+	roles := slices.Concat(rows...)
+	denials, err := c.readDenials(ctx, roles)
+	statements := map[string]string{}
+	for _, d := range denials {
+		if d.closesRoutine() || d.kind == "TYPE" || slices.Contains(roles, d.role) {
+			statements[d.catalogID] += d.revocation(c.Target) + "\n"
+		}
+	}
+	for _, e := range dump.entries {
+		e.revoke = statements[e.catalogID]
+	}
+	return err
+}
+
+// compareGrants returns the denials that the target violates, and the routines that both keep closed.
+func (c Cutover) compareGrants(ctx context.Context) (wider []denial, closed []string, err error) {
+	rows, err := c.Target.texts(ctx, pgGrants)
+	if err != nil {
+		return nil, nil, err
+	}
+	granted, roles := map[[4]string]string{}, map[string]bool{}
+	for _, v := range rows {
+		granted[[4]string(v)], roles[v[2]] = v[4], true
+	}
+	denials, err := c.readDenials(ctx, slices.Collect(maps.Keys(roles)))
+	for _, d := range denials {
+		excess := d
+		excess.privileges = nil
+		for _, privilege := range d.privileges {
+			if builtIn, ok := granted[[4]string{d.kind, d.name, d.role, privilege}]; ok {
+				excess.privileges, excess.builtIn = append(excess.privileges, privilege), builtIn == "1"
+			}
+		}
+		if excess.privileges != nil {
+			wider = append(wider, excess)
+		} else if d.closesRoutine() {
+			closed = append(closed, d.name)
+		}
+	}
+	return wider, closed, err
+}
+
+// closeOlderObjects revokes the built-in privileges on the members of extensions, and on the objects
+// that the source has closed after their creation in the target. listWiderAccess reports failures.
+func (s *restorer) closeOlderObjects(ctx context.Context) error {
+	wider, closed, err := s.compareGrants(ctx)
+	for _, d := range wider {
+		if d.builtIn && s.runScript(ctx, d.revocation(s.Target)) == nil && d.closesRoutine() {
+			closed = append(closed, d.name)
+		}
+	}
+	if len(closed) > 0 {
+		s.remark(SchemaObject{Kind: "privileges", Name: "routines"}, "PUBLIC gets no more access than at the source, "+
+			"so grant EXECUTE to the roles that need "+firstOf(closed))
+	}
+	return err
+}
+
+// listWiderAccess lists the access that roles have only in the target. A grant that somebody has made
+// there is only a remark.
+func (r *cutoverRun) listWiderAccess(ctx context.Context) error {
+	if !r.Source.Postgres || !r.Target.Postgres {
+		return nil
+	}
+	wider, _, err := r.compareGrants(ctx)
+	byRole := map[string][]string{}
+	for _, d := range wider {
+		if d.builtIn && d.closesRoutine() {
+			name, _, _ := strings.Cut(d.name, "(")
+			r.leave(SchemaObject{Kind: "privileges", Name: name},
+				"it gives all roles more access than at the source; have its owner run "+d.revocation(r.Target))
+		} else {
+			byRole[d.role] = append(byRole[d.role], strings.ToLower(d.kind)+" "+d.name)
+		}
+	}
+	for _, role := range slices.Sorted(maps.Keys(byRole)) {
+		r.remark(SchemaObject{Kind: "role", Name: role},
+			"the target grants it more than the source does on "+firstOf(byRole[role]))
+	}
+	return err
+}
+
+// mysqlDefiners returns the routines and views of a schema that run with their definer's privileges.
+const mysqlDefiners = `SELECT routine_name, definer, routine_definition FROM information_schema.routines
+  WHERE routine_schema=? AND security_type='DEFINER'
+UNION ALL SELECT table_name, definer, '' FROM information_schema.views
+  WHERE table_schema=? AND security_type='DEFINER' ORDER BY 1`
+
+var dynamicSQL = regexp.MustCompile(`(?i)\bPREPARE\s+\S+\s+FROM\b|\bEXECUTE\s+IMMEDIATE\b`)
+
+// listChangedDefiners lists MySQL's programs that now run as the target's user. A new program has no
+// grants there. But if it builds statements, only its definer's privileges limit its later callers.
+func (r *cutoverRun) listChangedDefiners(ctx context.Context, schema string) error {
+	var user string
+	if err := r.conn.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
+		return err
+	}
+	present, err := r.Target.texts(ctx, mysqlDefiners, r.home, r.home)
+	if err != nil {
+		return err
+	}
+	wanted, err := r.Source.texts(ctx, mysqlDefiners, schema, schema)
+	var names []string
+	for _, v := range wanted {
+		runsAsUser := func(p []string) bool { return p[0] == v[0] && p[1] == user }
+		switch {
+		case v[1] == user || !slices.ContainsFunc(present, runsAsUser):
+		case dynamicSQL.MatchString(v[2]):
+			r.leave(SchemaObject{Kind: "definer", Name: schema + "." + v[0]}, fmt.Sprintf("it builds statements, and runs "+
+				"them as %s instead of %s; create it with another definer, or with SQL SECURITY INVOKER", user, v[1]))
+		default:
+			names = append(names, v[0])
+		}
+	}
+	if len(names) > 0 {
+		r.remark(SchemaObject{Kind: "definer", Name: user}, "its privileges now apply within "+firstOf(names))
+	}
+	return err
+}
+
+// firstOf lists as many names as fit into a message.
+func firstOf(names []string) string {
+	const shown = 10
+	if len(names) > shown {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
+	}
+	return strings.Join(names, ", ")
+}
