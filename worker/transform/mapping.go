@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -35,6 +36,8 @@ type expression struct {
 	columns columnNotes
 	// converters read the keys of records that fail.
 	converters convert.Config
+	// renames are the values of function.renames.accepted.
+	renames []string
 }
 
 // openExpression returns what starts instances of a config's mapping.
@@ -49,6 +52,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		}
 		usage.Is("mapping", "")
 		e := &expression{mapping: m, text: v.String(spec.Mapping), limit: limit, usage: usage, converters: d.Converters}
+		e.renames = v.List(spec.Renames)
 		if !m.OnRows() {
 			return e, nil
 		}
@@ -80,6 +84,11 @@ func (e *expression) TakesDrafts() bool { return e.changes != nil }
 // NamedColumns implements pipe.ColumnNamer.
 func (e *expression) NamedColumns(string) (columns []string, ok bool) {
 	return mapping.Mentions(e.text), true
+}
+
+// AcceptsRename implements pipe.RenameAcceptor. It counts only for a rename that a source has guessed.
+func (e *expression) AcceptsRename(name string) bool {
+	return slices.Contains(e.renames, name) || slices.Contains(e.renames, "*")
 }
 
 // errSlow: a record took too long.

@@ -17,6 +17,8 @@ type Former struct {
 	Topic  string `json:"topic"`
 	// Columns maps renamed columns to their former names. There are several if the source cannot tell which is right.
 	Columns map[string][]string `json:"columns,omitempty"`
+	// Guessed means that the table still has the former columns, and that the new ones may be unrelated.
+	Guessed bool `json:"guessed,omitempty"`
 }
 
 // Rename lets each step test whether a rename hides values from it. It travels with the event, so a step needs no
@@ -36,6 +38,9 @@ type Probe struct {
 
 // Table returns t under the former names.
 func (f *Former) Table(t *record.Table) *record.Table {
+	if f.Guessed {
+		return t
+	}
 	old := *t
 	old.Database, old.Name, old.Columns = f.Schema, f.Name, slices.Clone(t.Columns)
 	used := map[string]bool{}

@@ -22,6 +22,8 @@ const tablesMax = 2000
 type catalog struct {
 	*options
 	topics topics
+	// renames belongs to the goroutine that calls admit.
+	renames renameFinders
 
 	mu      sync.Mutex // guards: decoder, tables
 	decoder *decoder
@@ -30,7 +32,7 @@ type catalog struct {
 
 func newCatalog(o *options) (*catalog, error) {
 	d, err := newDecoder(o)
-	return &catalog{options: o, decoder: d, tables: map[string]*table{}}, err
+	return &catalog{options: o, decoder: d, tables: map[string]*table{}, renames: renameFinders{}}, err
 }
 
 // topics is the connectors.Cluster of a wrapped task. A mirror shapes its topics through it, and so
@@ -237,12 +239,15 @@ func (c *catalog) admit(records []record.Record, wanted func(string) bool) (list
 			if t != nil || err != nil {
 				list = append(list, admitted{ch, r, unfit(id, err)})
 			}
-			if t != nil && err == nil && t != c.tables[id] {
-				if _, noted := old[id]; !noted {
-					old[id] = c.tables[id]
-				}
-				c.tables[id] = t
+			if t == nil || err != nil {
+				continue
 			}
+			before := c.tables[id]
+			if _, noted := old[id]; !noted && t != before {
+				old[id] = before
+			}
+			c.tables[id] = t
+			c.renames.of(id).observe(&ch, old[id], before, t)
 		}
 	}
 	for id := range old {

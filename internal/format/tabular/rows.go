@@ -41,7 +41,9 @@ func (t *task) announce(b *connectors.Batch, table *table, l *load, begins bool)
 		}
 		l.terms.Apply(&e)
 	}
-	b.Records = append(b.Records, table.event(e))
+	description := table.event(e)
+	description.Headers = t.renames.of(table.id()).takeHeaders(table)
+	b.Records = append(b.Records, description)
 	t.saveTable(b, table)
 	var held []connectors.Finding
 	if len(table.held) > 0 {
