@@ -20,7 +20,8 @@ func dialSlotServer(ctx context.Context, config map[string]string) (*conn, error
 }
 
 // CheckLog implements contract.LogChecker.
-func (*source) CheckLog(ctx context.Context, config map[string]string, _ time.Duration) ([]connectors.Finding, error) {
+func (*source) CheckLog(ctx context.Context, config map[string]string, unreadFor time.Duration,
+) ([]connectors.Finding, error) {
 	c, err := dialSlotServer(ctx, config)
 	if err != nil {
 		return nil, err
@@ -34,10 +35,18 @@ func (*source) CheckLog(ctx context.Context, config map[string]string, _ time.Du
 	if err != nil {
 		return nil, err
 	}
+	idleTimeout, err := c.idleTimeout(ctx)
+	if err != nil {
+		return nil, err
+	}
 	f := connectors.Finding{Code: connectors.CodeLogRetention}
 	switch limit := atoi(row[0]) << 20; {
 	case slot == nil || slot.status == "lost":
 		f.Message = fmt.Sprintf("The server has no usable slot %s, so it keeps no log for the source.", c.set.slot)
+	case idleTimeout > 0 && unreadFor >= idleTimeout/2:
+		f.Message = fmt.Sprintf("The source has not run for %v, and the server invalidates slot %s after %v.",
+			unreadFor.Round(time.Second), c.set.slot, idleTimeout)
+		f.Fix = "Or raise idle_replication_slot_timeout."
 	case limit >= 0 && slot.retained > limit/2:
 		f.Message = fmt.Sprintf("Slot %s keeps %d MB of the server's log, and is lost at %d MB.",
 			c.set.slot, slot.retained>>20, limit>>20)

@@ -61,6 +61,7 @@ func (s *settings) serverProblems(v *survey) (out cdc.Refusals) {
 	if slot == nil {
 		return out
 	}
+	out = append(out, slot.standbyProblems()...)
 	if slot.status == "unreserved" {
 		out.Add(connectors.CodeLogRetention, "", "",
 			"At the next checkpoint, the server may invalidate slot %s, because the slot needs too much log", s.slot).

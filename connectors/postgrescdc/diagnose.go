@@ -84,6 +84,14 @@ func (s *settings) diagnoseLog(ctx context.Context, c *conn, info *serverInfo, o
 			"free space, and watch the slot.",
 			"max_slot_wal_keep_size is not set: while the connector is stopped, its slot can fill the server's disk.")
 	}
+	idleTimeout, err := c.idleTimeout(ctx)
+	if err != nil {
+		return err
+	}
+	if idleTimeout > 0 && idleTimeout < 72*time.Hour { // a weekend
+		out.Add(connectors.CodeLogRetention, "ALTER SYSTEM SET idle_replication_slot_timeout='72h', and reload the config.",
+			"idle_replication_slot_timeout is %v: after a longer stop, the connector loses its slot.", idleTimeout)
+	}
 	if timeout := time.Duration(atoi(row[5])) * time.Millisecond; timeout > 0 && timeout < 2*s.status {
 		out.Add(connectors.CodeServerSetting, fmt.Sprintf("Set %s below half of it.", keyStatus),
 			"wal_sender_timeout is %v: the server may consider the connector dead.", timeout)

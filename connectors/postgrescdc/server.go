@@ -675,6 +675,10 @@ type slotInfo struct {
 	status             string // wal_status: reserved, extended, unreserved, lost; empty before PostgreSQL 13
 	retained           int64  // bytes of log that it keeps
 	failover           bool
+	// timedOut means that idle_replication_slot_timeout has invalidated it.
+	timedOut bool
+	// absentStandbys lists the inactive slots for which a failover slot waits.
+	absentStandbys string
 }
 
 func (c *conn) slot(ctx context.Context, name string) (*slotInfo, error) {
@@ -682,9 +686,9 @@ func (c *conn) slot(ctx context.Context, name string) (*slotInfo, error) {
 	if c.major() >= 13 {
 		status = "coalesce(wal_status, '')"
 	}
-	failover := "false"
+	failover := "false, false"
 	if c.major() >= failoverSince/10000 {
-		failover = "failover"
+		failover = "failover, invalidation_reason='idle_timeout'"
 	}
 	row, err := c.one(ctx, fmt.Sprintf("SELECT coalesce(plugin, ''), coalesce(database, ''), active, active_pid, confirmed_flush_lsn, restart_lsn, %s, "+
 		"pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, "+
@@ -694,10 +698,13 @@ func (c *conn) slot(ctx context.Context, name string) (*slotInfo, error) {
 		return nil, err
 	}
 	s := &slotInfo{plugin: row[0], database: row[1], active: row[2] == "t", pid: row[3], status: row[6], retained: atoi(row[7])}
-	s.failover = row[8] == "t"
+	s.failover, s.timedOut = row[8] == "t", row[9] == "t"
 	s.confirmed, _ = parseLSN(row[4]) // null where the slot was invalidated
 	s.restart, _ = parseLSN(row[5])
-	return s, nil
+	if s.failover {
+		s.absentStandbys, err = c.absentStandbys(ctx)
+	}
+	return s, err
 }
 
 // lost says why a slot can't serve any more; nil: it can. p is how far the connector has read; nil: nothing yet.
@@ -705,6 +712,9 @@ func (s *settings) lost(slot *slotInfo, p *position) error {
 	switch {
 	case slot == nil:
 		return &slotLostError{fmt.Errorf("the server at %s no longer has slot %s. The slot was dropped, or a standby without the slot was promoted (from PostgreSQL 17 on, standbys keep the slot with %s=true); %s", s.addr(), s.slot, keySlotFailover, s.lostWay(p))}
+	case slot.timedOut:
+		return &slotLostError{fmt.Errorf("the server has invalidated slot %s, because nobody has read it within "+
+			"idle_replication_slot_timeout; %s", s.slot, s.lostWay(p))}
 	case slot.status == "lost" || slot.restart == 0:
 		return &slotLostError{fmt.Errorf("the server has invalidated slot %s, because the slot needed more log than max_slot_wal_keep_size allows, and has removed unread log; %s", s.slot, s.lostWay(p))}
 	}
