@@ -21,13 +21,12 @@ func (*source) CheckLog(ctx context.Context, config map[string]string, unreadFor
 		return nil, err
 	}
 	defer c.close()
-	kept, err := c.retention(ctx)
-	if err != nil || kept == 0 || unreadFor < kept/2 {
+	log, err := c.retention(ctx)
+	if err != nil || log.kept == 0 || unreadFor < log.kept/2 {
 		return nil, err
 	}
 	return []connectors.Finding{{
-		Code: connectors.CodeLogRetention, Fix: "Or raise binlog_expire_logs_seconds.",
-		Message: fmt.Sprintf("The source has not run for %v, and the server keeps its binlog for %v.",
-			unreadFor.Round(time.Second), kept),
+		Code: connectors.CodeLogRetention, Fix: "Or run " + log.fix(max(shortestRetention, 2*log.kept)) + ".",
+		Message: fmt.Sprintf("The source has not run for %v, and the server %v.", unreadFor.Round(time.Second), log),
 	}}, nil
 }

@@ -1,9 +1,7 @@
 package mysqlcdc
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -45,14 +43,13 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 		out.Add(connectors.CodeServerSetting, "SET GLOBAL binlog_row_metadata='FULL'", "binlog_row_metadata is not FULL, "+
 			"so events have no column names. After a table was altered, the connector may have to stop.")
 	}
-	kept, err := c.retention(ctx)
+	log, err := c.retention(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if kept > 0 && kept < shortestRetention {
-		fix := fmt.Sprintf("SET GLOBAL binlog_expire_logs_seconds=%d", int(shortestRetention.Seconds()))
-		out.Add(connectors.CodeLogRetention, fix, "The server keeps its binlog for %v: after a longer stop, the "+
-			"connector needs a new snapshot.", kept)
+	if log.kept > 0 && log.kept < shortestRetention {
+		out.Add(connectors.CodeLogRetention, log.fix(shortestRetention),
+			"The server %v: after a longer stop, the connector needs a new snapshot.", log)
 	}
 	tables, err := s.tables(ctx, c)
 	if err != nil {
@@ -69,17 +66,4 @@ func diagnose(ctx context.Context, config map[string]string) ([]connectors.Diagn
 			"Tables without primary key: %s. A sql sink rejects their rows.", strings.Join(without, ", "))
 	}
 	return out, nil
-}
-
-// retention is for how long the server keeps its binlog; 0: until it is told.
-func (c *conn) retention(ctx context.Context) (time.Duration, error) {
-	v, err := c.variables(ctx, "binlog_expire_logs_seconds", "expire_logs_days")
-	if err != nil {
-		return 0, err
-	}
-	if seconds := atoi(v["binlog_expire_logs_seconds"]); seconds > 0 {
-		return time.Duration(seconds) * time.Second, nil
-	}
-	days, err := time.ParseDuration(cmp.Or(v["expire_logs_days"], "0") + "h")
-	return days * 24, err
 }

@@ -32,6 +32,10 @@ func (s *settings) checkHasAll(ctx context.Context, c *conn, info *serverInfo, g
 		if err := backoff.Sleep(ctx, catchUpPause); err != nil {
 			return err
 		}
+		applying, err := c.isApplying(ctx, info, missing) // first, so that a commit meanwhile shows as progress
+		if err != nil {
+			return err
+		}
 		still, _, err := find(ctx, gtids)
 		if err != nil || still == "" {
 			return err
@@ -40,15 +44,32 @@ func (s *settings) checkHasAll(ctx context.Context, c *conn, info *serverInfo, g
 		if err != nil {
 			return err
 		}
-		lost = still == missing && v["read_only"] == "OFF"
+		lost = still == missing && !applying && v["read_only"] == "OFF"
 	}
 	if lost {
 		return &purgedError{fmt.Errorf("the server has lost transactions %s, which the connector has delivered, as in "+
 			"a failover; with %s=when_needed, the connector makes a new snapshot by itself", missing, keySnapshotMode)}
 	}
 	return connectors.Retriable(cdc.PositionLost(fmt.Errorf("the server lacks transactions %s, which the stored "+
-		"offset contains. If it is a replica that lags behind, wait. If it was reset or replaced, the connector needs a "+
-		"new snapshot", missing)))
+		"offset contains. If it is a replica that lags behind, wait. If it was promoted and has applied its relay log, "+
+		"run STOP REPLICA. If it was reset or replaced, the connector needs a new snapshot", missing)))
+}
+
+// isApplying reports whether the server may be applying a missing transaction. A large one shows no
+// progress until it commits. MariaDB tells the user only whether its applier runs.
+func (c *conn) isApplying(ctx context.Context, info *serverInfo, missing string) (bool, error) {
+	if info.flavor == mysql.MariaDBFlavor {
+		row, err := c.one(ctx, "SHOW GLOBAL STATUS WHERE Variable_name='Slaves_running' AND Value<>'0'")
+		return row != nil, err
+	}
+	row, err := c.one(ctx, "SELECT @@GLOBAL.gtid_owned")
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(strings.Split(missing, ","), func(gtids string) bool {
+		server, _, _ := strings.Cut(strings.TrimSpace(gtids), ":")
+		return strings.Contains(row[0], server)
+	}), nil
 }
 
 // missingOnMySQL returns the GTIDs of a set that the server has not executed. They may still come.
@@ -87,10 +108,15 @@ func (c *conn) missingOnMariaDB(ctx context.Context, gtids string) (missing stri
 		ofDomain[g.DomainID] = max(ofDomain[g.DomainID], g.SequenceNumber)
 		ofServer[server] = max(ofServer[server], g.SequenceNumber)
 	}
+	// One unknown domain belongs to another server. A server that knows none was reset or replaced.
+	knowsAny := false
+	for domain := range set.(*mysql.MariadbGTIDSet).Sets {
+		knowsAny = knowsAny || ofDomain[domain] > 0
+	}
 	var ranges []string
 	for domain, read := range set.(*mysql.MariadbGTIDSet).Sets {
 		has := ofServer[[2]uint32{domain, read.ServerID}]
-		if ofDomain[domain] > 0 && has < read.SequenceNumber { // 0: another server's domain
+		if (ofDomain[domain] > 0 || !knowsAny) && has < read.SequenceNumber {
 			ranges = append(ranges, fmt.Sprintf("%d-%d-%d to %s", domain, read.ServerID, has+1, read))
 			lost = lost || ofDomain[domain] >= read.SequenceNumber
 		}
