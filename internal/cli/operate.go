@@ -53,8 +53,10 @@ func (c *client) remove() *cobra.Command {
 				if _, err := c.api().TransferLeadership(cmd.Context(), ""); err != nil {
 					return err
 				}
+				k.Leader = "" // some nodes may still name it
 			}
-			if err := c.onceLed(cmd.Context(), func() error { return c.api().RemoveNode(cmd.Context(), id) }); err != nil {
+			remove := func() error { return c.api().RemoveNode(cmd.Context(), id) }
+			if err := c.onceLed(cmd.Context(), k.Leader, remove); err != nil {
 				return err
 			}
 			say(cmd.OutOrStdout(), "%s is removed\n", id)
@@ -63,12 +65,15 @@ func (c *client) remove() *cobra.Command {
 	}
 }
 
-// onceLed calls f again while leadership is on its way from one node to another.
-func (c *client) onceLed(ctx context.Context, f func() error) error {
+// onceLed calls f again while leadership is on its way from the node former to another one.
+func (c *client) onceLed(ctx context.Context, former string, f func() error) error {
 	for until := time.Now().Add(5 * time.Second); ; {
 		err := f()
-		if err == nil || fault.KindOf(err) != fault.Conflict || !strings.Contains(err.Error(), "no known leader") || time.Now().After(until) {
+		if err == nil || fault.KindOf(err) != fault.Conflict || time.Now().After(until) {
 			return err
+		}
+		if k, unknown := c.api().Cluster(ctx); unknown == nil && k.Leader != "" && k.Leader == former {
+			return err // the leader itself has refused
 		}
 		select {
 		case <-ctx.Done():
