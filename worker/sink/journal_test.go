@@ -92,6 +92,9 @@ func (j *journal) FollowTable(
 ) (*connectors.Finding, error) {
 	r := *sample
 	r.Value = string(e.Kind)
+	if e.Limited != "" {
+		r.Value = string(e.Kind) + ":limited"
+	}
 	if err := j.Put(ctx, []record.Record{r}); err != nil || e.Within {
 		return nil, err
 	}
@@ -176,6 +179,9 @@ func (r *rig) send(stream, entries string) {
 			}}
 			if part[2] == "truncated" {
 				e.Cause = "was truncated"
+			}
+			if part[2] == "limited" {
+				e.Limited = "*"
 			}
 			headers, err := e.Encode()
 			r.must(err)

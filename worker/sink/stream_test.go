@@ -179,6 +179,16 @@ func TestReloadReplacesUnfitTable(t *testing.T) {
 	r.has("b", "b:dropped")
 }
 
+func TestSkippedReloadPassesItsLimitOn(t *testing.T) {
+	r := newRig(t)
+	r.start()
+	r.send("s1", "a:unfit . a:reload-begun:limited :synced")
+	r.reports("synced:")
+	r.start()
+	r.send("s1", "a:reload-begun a:reload-ended")
+	r.has("a", "a:reload-begun:limited a:reload-ended")
+}
+
 func TestTargetLosesCatchUp(t *testing.T) {
 	r := newRig(t)
 	r.setBroken("a", true)

@@ -168,7 +168,7 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	}
 	tp, event := t.tp, new(l.tables.ownEvent(*e.event).TableEvent)
 	if h := t.openHold(); h != nil && h.LimitsAt == m.Offset+1 && !e.event.Empties() {
-		event.Limited = l.Connector
+		event.Limited, event.Exempt = l.Connector, ""
 	}
 	task, follows := l.task.(connectors.TableFollower)
 	switch {

@@ -17,6 +17,7 @@ func TestCommandsOfActions(t *testing.T) {
 		{member.Fix(connectors.Finding{Action: connectors.ActionReload}), "millrace pipeline reload p"},
 		{member.Fix(connectors.Finding{Action: connectors.ActionExclude, Table: "a.b"}), "pipeline table remove p a.b"},
 		{member.Fix(connectors.Finding{Action: "of a later version", Fix: "Wait."}), "Wait."},
+		{member.Fix(connectors.Finding{Code: connectors.CodeRepairUnconfirmed, Table: "a.b"}), "pipeline keep p a.b"},
 		{member.Failure(connectors.ActionReset), "millrace pipeline reload p"},
 		{member.Failure(""), "millrace pipeline resume p. If it lies in the pipeline's file, run millrace apply instead."},
 		{plain.Failure(connectors.ActionReset), "offsets reset 'my sink' && millrace connector resume 'my sink'"},

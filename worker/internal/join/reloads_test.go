@@ -187,7 +187,8 @@ func (s *stream) read(table string, t terms, rows, value int) {
 	s.event(connectors.TableReloadBegun, table, t)
 	for id := range rows {
 		m := s.row(table, id, value)
-		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.SnapshotHeader}, kafka.Header{Key: tableevent.ReloadHeader})
+		m.Headers = append(m.Headers,
+			kafka.Header{Key: tableevent.SnapshotHeader}, kafka.Header{Key: tableevent.ReloadHeader})
 		s.send(m)
 	}
 }
