@@ -40,11 +40,16 @@ type capture struct {
 	dropCause string
 	// seen has the changes, without their rows.
 	seen []record.ChangeEvent
+	// gaps is TaskContext.Gaps. ended has the last end of each table's reload, and answer the last sync event.
+	gaps   func(connectors.Gap)
+	ended  map[string]*connectors.TableEvent
+	answer *connectors.TableEvent
 }
 
 func newCapture(t *testing.T) *capture {
 	return &capture{
 		replica: newReplica(t, "first"), stored: map[string][]byte{}, state: memoryState{},
+		ended: map[string]*connectors.TableEvent{},
 		config: map[string]string{
 			"topic.prefix": "s", "stream.topic": "stream", "table.events.enabled": "true", "snapshot.mode": "when_needed",
 		},
@@ -68,6 +73,8 @@ func on(t *testing.T, servers []string, test func(c *capture)) {
 				c.usePostgres(testkit.PostgreSQL(t), user)
 			case "mariadb":
 				c.useMySQL(testkit.MariaDB(t), user)
+			case "own":
+				c.useMySQL(testkit.Instance(t, "mariadb", "server_id=6301"), user)
 			case "minimal":
 				c.useMySQL(testkit.Instance(t, "mariadb", "binlog_row_metadata=NO_LOG"), user)
 			default:
@@ -149,7 +156,7 @@ func (c *capture) start() {
 	c.task = c.newTask()
 	c.check(c.task.Open(c.t.Context(), connectors.SourceContext{
 		TaskContext: connectors.TaskContext{
-			Connector: c.config["name"], Config: c.config, Logger: testkit.Logger(c.t),
+			Connector: c.config["name"], Config: c.config, Logger: testkit.Logger(c.t), Gaps: c.gaps,
 			Findings: func(check string, list []connectors.Finding) { c.reported.Store(check, fmt.Sprint(list)) },
 			Report: func(detail map[string]string) {
 				for key, value := range detail {
@@ -189,8 +196,8 @@ func (c *capture) poll(wait time.Duration) {
 	c.check(err)
 	defer b.Release()
 	for _, r := range b.Records {
-		if e, ok := r.Value.(*connectors.TableEvent); ok && e.Kind == connectors.TableDropped {
-			c.dropCause = e.Cause
+		if e, ok := r.Value.(*connectors.TableEvent); ok {
+			c.noteEvent(e)
 		}
 		if e, ok := r.Value.(*record.ChangeEvent); ok {
 			c.seen = append(c.seen, record.ChangeEvent{Table: e.Table, Op: e.Op, Source: e.Source})
@@ -211,6 +218,18 @@ func (c *capture) poll(wait time.Duration) {
 		c.state.Put(e)
 	}
 	c.check(c.task.Committed(c.t.Context(), b.Offset))
+}
+
+func (c *capture) noteEvent(e *connectors.TableEvent) {
+	switch e.Kind {
+	case connectors.TableDropped:
+		c.dropCause = e.Cause
+	case connectors.TableReloadEnded:
+		c.ended[e.Table.Name] = e
+	case connectors.StreamSynced:
+		c.answer = e
+	default:
+	}
 }
 
 func (c *capture) until(what string, done func() bool) {

@@ -22,6 +22,8 @@ type folder struct {
 	offsets sync.Map
 	task    *task
 	token   int64
+	// events has all table events so far.
+	events []*connectors.TableEvent
 }
 
 func (f *folder) write(name, text string) {
@@ -70,6 +72,11 @@ func (f *folder) sync() (lines []string) {
 		for _, o := range append(b.Notes, b.Offset) {
 			text, _ := json.Marshal(o.Position)
 			f.offsets.Store(fmt.Sprint(o.Partition), text)
+		}
+		for _, r := range b.Records {
+			if e, ok := r.Value.(*connectors.TableEvent); ok {
+				f.events = append(f.events, e)
+			}
 		}
 		for _, line := range show(b.Records) {
 			if line == fmt.Sprint("synced ", f.token) {
