@@ -73,8 +73,6 @@ func on(t *testing.T, servers []string, test func(c *capture)) {
 				c.usePostgres(testkit.PostgreSQL(t), user)
 			case "mariadb":
 				c.useMySQL(testkit.MariaDB(t), user)
-			case "own":
-				c.useMySQL(testkit.Instance(t, "mariadb", "server_id=6301"), user)
 			case "minimal":
 				c.useMySQL(testkit.Instance(t, "mariadb", "binlog_row_metadata=NO_LOG"), user)
 			default:

@@ -43,7 +43,7 @@ func (c *capture) loseLog(statements ...string) {
 }
 
 func TestLostLogLimitsReloads(t *testing.T) {
-	on(t, []string{"postgres", "own"}, func(c *capture) {
+	on(t, []string{"postgres", "minimal"}, func(c *capture) {
 		const createGone = "CREATE TABLE gone(id int PRIMARY KEY)"
 		c.joinPipeline()
 		c.set(contract.GapModeKey, contract.GapCompare)
@@ -91,7 +91,7 @@ func TestCrashLimitsReloadOfUnloggedTable(t *testing.T) {
 	t.Parallel()
 	c, user := newCapture(t), strings.ReplaceAll(testkit.UniqueName("u"), "-", "_")
 	c.set("name", user, "database.user", user, "database.password", "secret")
-	c.usePostgres(testkit.PostgresInstance(t, "cluster_name=unlogged"), user)
+	c.usePostgres(testkit.PostgresInstance(t), user)
 	defer c.stop()
 	c.joinPipeline()
 	c.exec("CREATE UNLOGGED TABLE u(id int PRIMARY KEY)", "INSERT INTO u VALUES (1), (2)")
@@ -110,7 +110,7 @@ func TestCrashLimitsReloadOfUnloggedTable(t *testing.T) {
 
 func TestReplacedMongoDBOpensGap(t *testing.T) {
 	t.Parallel()
-	server, other := testkit.MongoDB(t), testkit.MongoInstance(t, "--slowms=6301")
+	server, other := testkit.MongoDB(t), testkit.MongoInstance(t)
 	for _, sign := range []string{"history", "collections", "uuid", "first load"} {
 		t.Run(sign, func(t *testing.T) {
 			t.Parallel()
