@@ -117,6 +117,10 @@ func (h *Herder) Restore(ctx context.Context, b *api.Backup, force bool) (*api.R
 	if n := len(h.Names()); n > 0 && !force {
 		return nil, fault.New(fault.Conflict, "The restore would replace the %d connectors of this cluster: use a new cluster, or set force", n)
 	}
+	notes, err := h.reconcileBackup(ctx, img)
+	if err != nil {
+		return nil, err
+	}
 	if err := h.c.Restore(ctx, img); err != nil {
 		return nil, err
 	}
@@ -124,7 +128,7 @@ func (h *Herder) Restore(ctx context.Context, b *api.Backup, force bool) (*api.R
 		Kind: commandv1.ChangeKind_CHANGE_KIND_RESTORED, Name: img.GetCluster().GetClusterId(),
 		Detail: fmt.Sprintf("backup of %s, %d connectors", b.Created.Format(time.DateTime), len(img.Connectors)),
 	})
-	return &api.Restored{Connectors: names(img)}, nil
+	return &api.Restored{Connectors: names(img), Notes: notes}, nil
 }
 
 // open reads a backup, or says why it is none.

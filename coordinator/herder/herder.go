@@ -82,7 +82,8 @@ type Herder struct {
 	letters letters
 	known   knownPlugins
 
-	pipelines *pipeline.Service
+	pipelines    *pipeline.Service
+	fingerprints *fingerprints
 }
 
 // New makes a herder.
@@ -98,6 +99,7 @@ func New(c Cluster, k Kafka) *Herder {
 		previews: make(chan struct{}, previewsMost),
 	}
 	h.pipelines = pipeline.NewService(pipelineCluster{h})
+	h.fingerprints = &fingerprints{h: h}
 	return h
 }
 
@@ -628,6 +630,15 @@ func (h *Herder) SetTarget(ctx context.Context, name string, t commandv1.TargetS
 	if err := refuseAfterCutover(h.pipelines, name); err != nil && t == commandv1.TargetState_TARGET_STATE_RUNNING {
 		return err
 	}
+	if t != commandv1.TargetState_TARGET_STATE_STOPPED {
+		if err := pipelineOf(h.pipelines, name).RefuseWhileChanging(); err != nil {
+			return err
+		}
+	}
+	return h.storeTarget(ctx, name, t)
+}
+
+func (h *Herder) storeTarget(ctx context.Context, name string, t commandv1.TargetState) error {
 	if err := h.claims.free(ctx, name); err != nil {
 		return err
 	}

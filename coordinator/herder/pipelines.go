@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/coordinator/author"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
@@ -24,7 +25,7 @@ import (
 // memberCheckTime limits the check of a pipeline's connector. It can be longer than Kafka Connect's clients wait.
 const memberCheckTime = 15 * time.Second
 
-// ordersProtocol is the first protocol whose nodes know orders and stored intents.
+// ordersProtocol is the first protocol whose nodes know orders.
 const ordersProtocol = 7
 
 // Pipelines returns the service that manages pipelines.
@@ -43,12 +44,17 @@ func refuseMember(c Cluster, connector string) (err error) {
 
 // refuseAfterCutover returns a conflict if a connector belongs to a pipeline that had a cut-over.
 func refuseAfterCutover(pipelines *pipeline.Service, connector string) error {
+	return pipelineOf(pipelines, connector).RefuseAfterCutover()
+}
+
+// pipelineOf returns the pipeline of a connector, or an empty one.
+func pipelineOf(pipelines *pipeline.Service, connector string) *pipeline.Pipeline {
 	for _, p := range pipelines.All() {
 		if slices.ContainsFunc(p.Members, func(m pipeline.Member) bool { return m.Name == connector }) {
-			return p.RefuseAfterCutover()
+			return p
 		}
 	}
-	return nil
+	return &pipeline.Pipeline{}
 }
 
 // storedSpec is the JSON of a pipeline in the Raft state.
@@ -59,49 +65,74 @@ type storedSpec struct {
 	Heals   bool     `json:"heals,omitempty"`
 	Returns bool     `json:"returns,omitempty"`
 
-	CutoverRequest *api.StartCheck `json:"cutover_request,omitempty"`
+	CutoverRequest *api.StartCheck    `json:"cutover_request,omitempty"`
+	Intent         *pipeline.Intent   `json:"intent,omitempty"`
+	Outdated       *pipeline.Outdated `json:"outdated,omitempty"`
+}
+
+func encodeSpec(p *pipeline.Pipeline) (string, error) {
+	text, err := json.Marshal(storedSpec{
+		p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest, p.Intent, p.Outdated,
+	})
+	return string(text), err
 }
 
 // pipelineCluster implements pipeline.Cluster.
 type pipelineCluster struct{ h *Herder }
 
 func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
-	c.h.c.View(func(s *state.State) {
-		for _, stored := range s.Pipelines() {
-			if name != "" && stored.Name != name {
-				continue
-			}
-			p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
-			var spec storedSpec
-			_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
-			p.Spec, p.CutOver, p.Skipped, p.Heals = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Heals
-			p.Spec.Name, p.Returns, p.CutoverRequest = stored.Name, spec.Returns, spec.CutoverRequest
-			for _, m := range stored.Members {
-				if connector, ok := s.Connector(m.Connector); ok {
-					p.Members = append(p.Members, pipeline.Member{
-						Name: m.Connector, Role: m.Role, Part: m.Part, Config: connector.Config, State: connector.Target,
-					})
-				}
-			}
-			list = append(list, p)
+	c.h.c.View(func(s *state.State) { list = pipelinesOf(s, name) })
+	return list
+}
+
+// pipelinesOf returns the pipeline with a name, or all pipelines if the name is empty.
+func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
+	for _, stored := range s.Pipelines() {
+		if name != "" && stored.Name != name {
+			continue
 		}
-	})
+		p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
+		var spec storedSpec
+		_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
+		p.Spec, p.CutOver, p.Skipped, p.Heals = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Heals
+		p.Spec.Name, p.Returns, p.CutoverRequest = stored.Name, spec.Returns, spec.CutoverRequest
+		p.Intent, p.Outdated = spec.Intent, spec.Outdated
+		for _, m := range stored.Members {
+			if connector, ok := s.Connector(m.Connector); ok {
+				p.Members = append(p.Members, pipeline.Member{
+					Name: m.Connector, Role: m.Role, Part: m.Part, Config: connector.Config, State: connector.Target,
+				})
+			}
+		}
+		list = append(list, p)
+	}
 	return list
 }
 
 func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
-	spec, err := json.Marshal(storedSpec{p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest})
+	spec, err := encodeSpec(p)
 	if err != nil {
 		return err
 	}
-	stored := &commandv1.Pipeline{Name: p.Spec.Name, Spec: string(spec), Id: p.ID}
+	stored := &commandv1.Pipeline{Name: p.Spec.Name, Spec: spec, Id: p.ID}
 	put := &commandv1.PutPipeline{Pipeline: stored, ExpectedIndex: p.Index, Detail: detail}
 	for _, m := range p.Members {
 		stored.Members = append(stored.Members, &commandv1.PipelineMember{Connector: m.Name, Role: m.Role, Part: m.Part})
 		connector := &commandv1.PutConnector{Name: m.Name, Config: m.Config, InitialState: m.State}
 		put.Connectors = append(put.Connectors, connector)
 	}
-	return c.propose(ctx, p.Spec.Name, &commandv1.Command{Kind: &commandv1.Command_PutPipeline{PutPipeline: put}})
+	if detail == "" {
+		ctx = author.With(ctx, nil)
+	}
+	err = c.propose(ctx, p.Spec.Name, &commandv1.Command{Kind: &commandv1.Command_PutPipeline{PutPipeline: put}})
+	if err == nil && p.Index > 0 { // a backup may have the former definition
+		c.h.fingerprints.await(ctx, p.Spec.Name)
+	}
+	return err
+}
+
+func (c pipelineCluster) SetConnectorState(ctx context.Context, name string, target commandv1.TargetState) error {
+	return c.h.storeTarget(ctx, name, target)
 }
 
 func (c pipelineCluster) SetState(ctx context.Context, name string, target commandv1.TargetState) error {

@@ -38,6 +38,8 @@ const BackupFormat = 1
 // Restored is the answer of POST /millrace/v1/cluster/restore.
 type Restored struct {
 	Connectors []string `json:"connectors"`
+	// Notes name the pipelines that have changed after the backup, and say what to do.
+	Notes []string `json:"notes,omitempty"`
 }
 
 const clusterPath = Prefix + "/cluster"

@@ -32,6 +32,11 @@ func (r resource) needs(operation, name string, err error) error {
 		operation, r.kind, name, err)
 }
 
+// Denied reports whether an ACL or a policy of the brokers forbids a request on a topic.
+func Denied(err error) bool {
+	return errors.Is(err, onTopic.denial) || errors.Is(err, sarama.ErrPolicyViolation)
+}
+
 // deniedTopics lists the topics that a response denies.
 func deniedTopics(byTopic map[string][]*sarama.PartitionError) string {
 	var denied []string

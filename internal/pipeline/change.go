@@ -71,6 +71,8 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 	}
 	if old.Index == 0 {
 		c.action = api.PlanCreate
+	} else if old.Outdated != nil {
+		s.reconcile(ctx, c)
 	} else if c.changes = diff(old.Spec, spec); len(c.changes) == 0 {
 		c.action, c.next = api.PlanUnchanged, old
 	} else if !c.continueStreams(ctx, layoutOf(old, s.cluster.TopicPrefix())) {
@@ -145,7 +147,8 @@ func (c *change) continueStreams(ctx context.Context, l *layout) bool {
 	newSteps = newSteps || slices.Contains(c.sourceNames(), c.stranded)
 	c.addLoad("", slices.Concat(changedTables(before.spec.Steps, c.spec.Steps), newlyApproved(before.spec, c.spec)))
 	for _, t := range c.targets {
-		kept, keepsState := c.continues(alike, l, t.Name) && t.Name != c.stranded, len(stateInputs(t.Steps...)) > 0
+		kept := c.continues(alike, l, t.Name) && t.Name != c.stranded && !c.old.hasLost(t.Name)
+		keepsState := len(stateInputs(t.Steps...)) > 0
 		switch {
 		case kept && !newSteps:
 			c.continueTarget(before.target(t.Name), t, l)
@@ -211,7 +214,7 @@ func (c *change) repairMoved(unmoved *definition, l *layout) {
 func (c *change) replaceTarget(t target, l *layout, hasRows bool) {
 	l.ids[t.Name], l.late[t.Name] = newID(l.idOf(t.Name)), t.loads()
 	switch {
-	case hasRows && c.canRepair(t):
+	case hasRows && c.canRepair(t) && c.old.Outdated == nil:
 		c.repaired = append(c.repaired, t.Name)
 		c.addLoad(t.Name, c.sumInputs(t)) // only their load describes the tables of sums
 	case t.loads():

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 // requestsMax bounds the reload requests in a source's config. It has served the oldest long ago.
@@ -31,6 +33,8 @@ type layout struct {
 	// requests are by source, and late has the targets that have joined a running stream.
 	requests map[string][]connectors.ReloadRequest
 	late     map[string]bool
+	// continued is true if the sources exist already.
+	continued bool
 }
 
 // newLayout returns the layout of a pipeline's first connectors. Its ID differs from the given one.
@@ -52,7 +56,7 @@ func newID(former string) string {
 // layoutOf reads the layout from the connectors of a stored pipeline.
 func layoutOf(p *Pipeline, topicPrefix string) *layout {
 	l := newLayout(topicPrefix, "")
-	l.id = p.ID
+	l.id, l.continued = p.ID, true
 	for _, m := range p.Members {
 		l.secret = cmp.Or(m.Config[config.ParkSecret], l.secret)
 		id := m.Name[strings.LastIndexByte(m.Name, '.')+1:]
@@ -77,11 +81,17 @@ func (l *layout) idOf(part string) string { return cmp.Or(l.ids[part], l.id) }
 
 func (l *layout) idOfSteps() string { return cmp.Or(l.stepsID, l.id) }
 
-// request adds a request for a source, and gives it its ID.
+// request adds a request for a source, and gives it its ID. A source that exists may have served
+// requests that a restored backup lacks. Only a new one gets the ID 1, which can replace its load.
 func (l *layout) request(source string, r connectors.ReloadRequest) {
 	list := l.requests[source]
-	if r.ID = 1; len(list) > 0 {
-		r.ID = list[len(list)-1].ID + 1
+	switch {
+	case len(list) > 0:
+		r.ID = control.NextID(list[len(list)-1].ID, time.Now())
+	case l.continued:
+		r.ID = control.NextID(0, time.Now())
+	default:
+		r.ID = 1
 	}
 	list = append(list, r)
 	l.requests[source] = list[max(0, len(list)-requestsMax):]

@@ -39,10 +39,12 @@ type Pipeline struct {
 	Returns bool
 	// Intent is the change that has begun, and has not ended.
 	Intent *Intent
+	// Outdated is set while a restored pipeline waits for its latest definition.
+	Outdated *Outdated
 }
 
-// Changing reports whether a change of the pipeline has begun, and has not ended.
-func (p *Pipeline) Changing() bool { return p.Intent != nil }
+// Changing reports whether a change or restore of the pipeline has begun, and has not ended.
+func (p *Pipeline) Changing() bool { return p.Intent != nil || p.Outdated != nil }
 
 // Repairs reports whether Millrace may correct the copies without being asked.
 func (p *Pipeline) Repairs() bool {
@@ -67,9 +69,11 @@ func (p *Pipeline) RefuseAfterCutover() error {
 // Member is a connector of a pipeline.
 type Member struct {
 	// Role is api.RoleSource, api.RoleStep or api.RoleTarget. Part is the name of the source or target in the spec.
-	Name, Role, Part string
-	Config           map[string]string
-	State            commandv1.TargetState
+	Name   string                `json:"name"`
+	Role   string                `json:"role"`
+	Part   string                `json:"part"`
+	Config map[string]string     `json:"config"`
+	State  commandv1.TargetState `json:"-"`
 }
 
 const (
@@ -140,8 +144,10 @@ type Cluster interface {
 	// Load returns the stored pipeline with a name, or all pipelines if the name is empty.
 	Load(name string) []*Pipeline
 	// Store stores a pipeline with its members, unless the stored one has another Index. Only new members get their State.
+	// Without a detail, the cluster's history gets no entry.
 	Store(ctx context.Context, p *Pipeline, detail string) error
 	SetState(ctx context.Context, pipeline string, state commandv1.TargetState) error
+	SetConnectorState(ctx context.Context, connector string, state commandv1.TargetState) error
 	Delete(ctx context.Context, pipeline string) error
 
 	// Check returns the problems of a connector's config, without secrets.
@@ -156,7 +162,7 @@ type Cluster interface {
 	// Workers returns the number of live workers. During an upgrade it returns 1, because an earlier
 	// release does not know helpers.
 	Workers() int
-	// KnowsOrders is false while a live node runs a release without orders and stored intents.
+	// KnowsOrders is false while a live node runs a release without orders.
 	KnowsOrders() bool
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.

@@ -14,26 +14,32 @@ import (
 // Reload replaces the connectors and topics of a pipeline, so that it loads all tables again. It
 // needs nothing of their state, so it also works after lost records or a lost position. Only
 // healthy targets of events keep their connectors.
-func (s *Service) Reload(ctx context.Context, name string) (out *api.Pipeline, err error) {
-	err = s.modify(ctx, name, func(p *Pipeline) error {
-		if err := p.RefuseAfterCutover(); err != nil {
-			return err
-		}
-		c, err := s.prepare(ctx, p.Spec)
-		if err != nil {
-			return err
-		}
-		c.action, c.changes = api.PlanReload, []api.KeyChange{{Key: "connectors"}}
-		c.next = &Pipeline{Spec: p.Spec, ID: p.ID, Index: p.Index, Heals: p.Heals, Returns: p.Returns}
-		c.switched = s.observe(p).intactEventTargets()
-		s.renew(c)
-		if err := Refusal(s.plan(ctx, c)); err != nil {
-			return err
-		}
-		out = c.next.Describe()
-		out.Leftovers, err = s.replace(context.WithoutCancel(ctx), c)
-		return err
-	})
+func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error) {
+	unlock, err := s.lockSettled(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	p, err := s.Get(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := p.RefuseAfterCutover(); err != nil {
+		return nil, err
+	}
+	c, err := s.prepare(ctx, p.Spec)
+	if err != nil {
+		return nil, err
+	}
+	next := *p
+	c.action, c.changes, c.next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
+	c.switched, c.repaired = s.observe(p).intactEventTargets(), nil
+	s.renew(c)
+	if err := Refusal(s.plan(ctx, c)); err != nil {
+		return nil, err
+	}
+	out := c.next.Describe()
+	out.Leftovers, err = s.replace(context.WithoutCancel(ctx), c)
 	return out, err
 }
 

@@ -6,14 +6,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/format/shell"
 )
 
 // carryOut stores a change, and returns the objects that it has left behind.
 func (s *Service) carryOut(ctx context.Context, c *change) ([]api.Leftover, error) {
+	if err := s.refuseOlderFunctions(c); err != nil {
+		return nil, err
+	}
 	if !c.needsStop() {
 		return nil, s.store(ctx, c)
 	}
@@ -25,54 +28,149 @@ func (s *Service) store(ctx context.Context, c *change) error {
 	if c.action == api.PlanCreate {
 		return s.cluster.Store(ctx, c.next, "created")
 	}
+	return s.cluster.Store(ctx, c.next, "changed: "+c.fields())
+}
+
+// fields lists the changed fields of the spec.
+func (c *change) fields() string {
 	fields := map[string]bool{}
 	for _, x := range c.changes {
 		fields[x.Key[:strings.IndexAny(x.Key+".", ".[")]] = true
 	}
-	return s.cluster.Store(ctx, c.next, "changed: "+strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
+	return strings.Join(slices.Sorted(maps.Keys(fields)), ", ")
 }
 
 // replace stops all connectors, stores a change, and starts them again. A connector with another name
 // could not fence an old one.
 func (s *Service) replace(ctx context.Context, c *change) (left []api.Leftover, err error) {
-	if err := s.handOver(ctx, c); err != nil {
-		return nil, err
+	if c.old.Outdated == nil { // outdated connectors must not run
+		if err := s.handOver(ctx, c); err != nil {
+			return nil, err
+		}
 	}
-	state := running
-	if !slices.ContainsFunc(c.old.Members, func(m Member) bool { return m.State != paused }) {
-		state = paused
-	}
-	for i := range c.next.Members {
-		c.next.Members[i].State = state
-	}
-	if err = s.drain(ctx, c); err == nil {
-		err = s.stop(ctx, c.old)
-	}
-	if err == nil {
-		err = s.placeNewReaders(ctx, c)
-	}
+	p, err := s.storeIntent(ctx, c.old, c.intent(), "began a change: "+c.fields())
 	if err != nil {
-		_ = s.cluster.SetState(ctx, c.spec.Name, state) // if this fails too, the status shows a paused pipeline
 		return nil, err
 	}
-	gone := c.replaced()
-	for _, m := range gone.With(api.RoleSource) {
-		if !slices.ContainsFunc(c.next.Members, m.sharesObjects) && m.clean(ctx) != nil {
+	if p, err = s.storeSuccessor(ctx, p, c); err == nil {
+		left, err = s.startSuccessor(ctx, p)
+	}
+	if err != nil && !s.abandon(ctx, c.spec.Name) {
+		return nil, fault.New(fault.Unavailable, "The change of pipeline %s was interrupted, and the leader will "+
+			"finish it: %v", c.spec.Name, err)
+	}
+	return left, err
+}
+
+// intent returns the first intent of a change. Paused connectors stay paused, and new ones are
+// paused if the whole pipeline is.
+func (c *change) intent() *Intent {
+	wanted, after := c.old.wantedStates(), states{}
+	allPaused := !slices.ContainsFunc(c.old.Members, func(m Member) bool { return wanted[m.Name] != paused })
+	for _, m := range c.next.Members {
+		switch {
+		case allPaused || wanted[m.Name] == paused:
+			after[m.Name] = paused
+		case c.old.CutOver && wanted[m.Name] != running:
+			after[m.Name] = stopped
+		default:
+			after[m.Name] = running
+		}
+	}
+	return &Intent{Stage: stageStop, Before: c.old.states(), After: after, Next: &successor{
+		Spec: c.next.Spec, ID: c.next.ID, Members: c.next.Members, Skipped: c.next.Skipped, Switched: c.switched,
+		Detail: "changed: " + c.fields(),
+	}}
+}
+
+// successor returns the pipeline that follows the stage stop.
+func (p *Pipeline) successor() *Pipeline {
+	next, from := *p, p.Intent.Next
+	next.Spec, next.ID, next.Members, next.Skipped = from.Spec, from.ID, allStopped(from.Members), from.Skipped
+	next.Outdated = nil
+	return &next
+}
+
+func allStopped(members []Member) []Member {
+	members = slices.Clone(members)
+	for i := range members {
+		members[i].State = stopped
+	}
+	return members
+}
+
+// storeSuccessor runs the stage stop, and returns the pipeline in the stage start.
+func (s *Service) storeSuccessor(ctx context.Context, p *Pipeline, c *change) (*Pipeline, error) {
+	if err := s.drain(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := s.stop(ctx, p); err != nil {
+		return nil, err
+	}
+	if err := s.placeNewReaders(ctx, c); err != nil {
+		return nil, err
+	}
+	intent := &Intent{Stage: stageStart, After: p.Intent.After, Replaced: c.replaced().Members}
+	return s.storeIntent(ctx, p.successor(), intent, p.Intent.Next.Detail)
+}
+
+// repeatStop is storeSuccessor after an interruption. Sources may have taken records since the
+// hand-over, and only running tasks tell whether changes wait. So a change that could lose such
+// records first lets the old connectors run again.
+func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error) {
+	d, err := define(p.Intent.Next.Spec)
+	if err != nil {
+		return nil, fault.New(fault.Conflict, "This version of Millrace refuses the definition: %v", err)
+	}
+	c := &change{definition: d, old: p, next: p.successor(), switched: p.Intent.Next.Switched}
+	readsOnce := func(m Member) bool { return m.reloads() == connectors.ReloadsNever }
+	mayLoseRecords := len(c.switched) > 0 || slices.ContainsFunc(p.With(api.RoleSource), readsOnce)
+	if mayLoseRecords && p.Outdated == nil {
+		if err := s.restart(ctx, p, p.Intent.Before); err != nil {
+			return nil, err
+		}
+		if c.old, err = s.Get(p.Spec.Name); err != nil {
+			return nil, err
+		}
+		o := s.awaitTables(ctx, c.old)
+		isStarting := func(m Member) bool { return m.State == running && !o.runs(m) && !o.hasFailed(m) }
+		if slices.ContainsFunc(o.Members, isStarting) {
+			return nil, fault.New(fault.Unavailable, "The old connectors must deliver their changes, but have not "+
+				"started; see millrace cluster status")
+		}
+		if err := s.handOver(ctx, c); err != nil {
+			return nil, err
+		}
+	}
+	return s.storeSuccessor(ctx, p, c)
+}
+
+// startSuccessor runs the stage start, and returns the objects that it could not remove.
+func (s *Service) startSuccessor(ctx context.Context, p *Pipeline) ([]api.Leftover, error) {
+	left := cleanReplaced(ctx, p)
+	if err := s.restart(ctx, p, p.Intent.After); err != nil {
+		return nil, err
+	}
+	left = append(left, s.releaseTopics(ctx, p.replaced(), true)...)
+	_, err := s.storeIntent(ctx, p, nil, "")
+	return left, err
+}
+
+// replaced returns the former connectors of a pipeline in the stage start.
+func (p *Pipeline) replaced() *Pipeline { return &Pipeline{Spec: p.Spec, Members: p.Intent.Replaced} }
+
+// cleanReplaced removes the objects of the former connectors from their databases. If a successor
+// has started, that is done already, and objects with these names may be the successor's.
+func cleanReplaced(ctx context.Context, p *Pipeline) (left []api.Leftover) {
+	if !p.isStopped() {
+		return nil
+	}
+	for _, m := range p.replaced().With(api.RoleSource) {
+		if !slices.ContainsFunc(p.Members, m.sharesObjects) && m.clean(ctx) != nil {
 			left = append(left, sourceLeftovers(m)...)
 		}
 	}
-	left = append(left, cleanTargets(ctx, gone)...)
-	if err := s.store(ctx, c); err != nil {
-		return nil, fault.New(fault.Unavailable, "Pipeline %s has stopped for the change, but: %v. Repeat the request",
-			c.spec.Name, err)
-	}
-	if c.action == api.PlanChange || len(c.switched) > 0 {
-		if err := s.cluster.SetState(ctx, c.spec.Name, state); err != nil {
-			return nil, fault.New(fault.Unavailable, "Pipeline %s is changed, but still stopped: %v. Run %s", c.spec.Name,
-				err, shell.Command("millrace pipeline resume", c.spec.Name))
-		}
-	}
-	return append(left, s.releaseTopics(ctx, gone, true)...), nil
+	return append(left, cleanTargets(ctx, p.replaced())...)
 }
 
 // placeNewReaders makes connectors start at the end of the existing topics that they have not read.

@@ -24,6 +24,8 @@ type Service struct {
 
 	cluster Cluster
 	surveys surveys
+	// failedFinishes has a failedFinish for each pipeline whose interrupted change waits.
+	failedFinishes sync.Map
 	// watched has a value of that type for each pipeline with a watcher. deleted has the pipelines whose
 	// watchers must forget them, even if the name is in use again.
 	watched, deleted sync.Map
@@ -77,7 +79,7 @@ func (s *Service) lock(ctx context.Context, name string) (unlock func(), err err
 
 // modify calls f with an existing pipeline, under its lock.
 func (s *Service) modify(ctx context.Context, name string, f func(p *Pipeline) error) error {
-	unlock, err := s.lock(ctx, name)
+	unlock, err := s.lockSettled(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -86,12 +88,15 @@ func (s *Service) modify(ctx context.Context, name string, f func(p *Pipeline) e
 	if err != nil {
 		return err
 	}
+	if err := p.refuseOutdated(); err != nil {
+		return err
+	}
 	return f(p)
 }
 
 // Put creates or changes a pipeline, unless its plan has errors. With createOnly it refuses an existing name.
 func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly bool) (*api.Pipeline, error) {
-	unlock, err := s.lock(ctx, spec.Name)
+	unlock, err := s.lockSettled(ctx, spec.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -122,34 +127,11 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	return out, err
 }
 
-// Delete deletes a pipeline, but never its copies. With clean it also removes its slots, publications and topics.
-func (s *Service) Delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
-	out := &api.DeletedPipeline{Name: name, Leftovers: []api.Leftover{}}
-	ctx = context.WithoutCancel(ctx)
-	return out, s.modify(ctx, name, func(p *Pipeline) error {
-		if err := s.stop(ctx, p); err != nil {
-			return err
-		}
-		for _, m := range p.With(api.RoleSource) {
-			if !clean {
-				out.Leftovers = append(out.Leftovers, sourceLeftovers(m)...)
-			} else if err := m.clean(ctx); err != nil {
-				return fault.New(fault.Unavailable, "Pipeline %s is stopped but not deleted: cannot clean the source "+
-					"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
-			}
-		}
-		if err := s.cluster.Delete(ctx, name); err != nil {
-			return err
-		}
-		if _, known := s.watched.Load(name); known {
-			s.deleted.Store(name, true)
-		}
-		if clean {
-			out.Leftovers = append(out.Leftovers, cleanTargets(ctx, p)...)
-		}
-		out.Leftovers = append(out.Leftovers, s.releaseTopics(ctx, p, clean)...)
-		return nil
-	})
+// forget tells a deleted pipeline's watcher to end.
+func (s *Service) forget(name string) {
+	if _, known := s.watched.Load(name); known {
+		s.deleted.Store(name, true)
+	}
 }
 
 // cleanTargets removes the offsets and side tables of stopped sinks. These are harmless, so a failure is only reported.
@@ -234,6 +216,9 @@ func (s *Service) releaseTopics(ctx context.Context, p *Pipeline, remove bool) (
 
 // Pause pauses all connectors of a pipeline.
 func (s *Service) Pause(ctx context.Context, name string) error {
+	if err := s.pauseIntent(ctx, name); err != nil {
+		return err
+	}
 	return s.modify(ctx, name, func(*Pipeline) error { return s.cluster.SetState(ctx, name, paused) })
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
@@ -42,6 +43,21 @@ func (p *Pipeline) retention() time.Duration {
 type trimmer struct {
 	marks []mark // oldest first
 	next  time.Time
+	// refusal is Kafka's denial of a deletion, until one succeeds.
+	refusal error
+}
+
+// problems returns a warning while Kafka does not delete the records.
+func (t *trimmer) problems() []api.PipelineProblem {
+	if t.refusal == nil {
+		return nil
+	}
+	return []api.PipelineProblem{{
+		Severity: api.SeverityWarning, Code: string(connectors.CodeLeftover), Part: "retention",
+		Message: "Kafka keeps records beyond the pipeline's retention: " + t.refusal.Error(),
+		Fix: "Allow Millrace to delete records of the topic, and wait for a tenth of the retention. " +
+			"Or apply the pipeline with retention: off.",
+	}}
 }
 
 // mark has, for each topic, an offset that all its readers had committed at a time.
@@ -52,6 +68,9 @@ type mark struct {
 
 func (t *trimmer) trim(ctx context.Context, c Cluster, o observation, now time.Time) error {
 	retention := o.retention()
+	if retention == 0 {
+		t.refusal = nil
+	}
 	if retention == 0 || now.Before(t.next) || !o.needsNoEarlierRecords() {
 		return nil
 	}
@@ -68,8 +87,12 @@ func (t *trimmer) trim(ctx context.Context, c Cluster, o observation, now time.T
 		return err
 	}
 	maps.DeleteFunc(passed, func(topic string, _ int64) bool { return len(c.Readers(topic)) > 0 })
-	for topic, before := range t.due(mark{now, passed}, retention) {
-		err = cmp.Or(err, admin.DeleteRecords(ctx, topic, map[int32]int64{0: before}))
+	due := t.due(mark{now, passed}, retention)
+	for _, topic := range slices.Sorted(maps.Keys(due)) {
+		err = cmp.Or(err, admin.DeleteRecords(ctx, topic, map[int32]int64{0: due[topic]}))
+	}
+	if len(due) > 0 && (err == nil || kafka.Denied(err)) {
+		t.refusal = err
 	}
 	return err
 }

@@ -1,0 +1,118 @@
+package herder
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
+)
+
+const (
+	// fingerprintKey begins the keys of the pipelines' fingerprints among the Results.
+	fingerprintKey = "fingerprint/"
+	// fingerprintWait limits a change's wait for Kafka, without which users can still change pipelines.
+	fingerprintWait, fingerprintPoll = 2 * time.Second, 20 * time.Millisecond
+)
+
+// fingerprints keeps the latest pipeline.Fingerprint of each pipeline in Kafka. That of a deleted
+// pipeline stays there.
+type fingerprints struct {
+	h  *Herder
+	mu sync.Mutex // guards: the fields below
+	// term and index are those of the last update, and sent has the values of that term by key.
+	term  time.Time
+	index uint64
+	sent  map[string]string
+}
+
+// run follows changes of the leader and of functions until ctx ends.
+func (f *fingerprints) run(ctx context.Context) {
+	for backoff.Sleep(ctx, storeEvery) == nil {
+		f.update()
+	}
+}
+
+// update hands the changed fingerprints to the Results.
+func (f *fingerprints) update() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	term := f.h.Results().Term().Since
+	if term.IsZero() {
+		return
+	}
+	if !term.Equal(f.term) {
+		f.term, f.index, f.sent = term, 0, map[string]string{}
+	}
+	latest := map[string]pipeline.Fingerprint{}
+	f.h.c.View(func(s *state.State) {
+		if s.Index() == f.index {
+			return
+		}
+		f.index = s.Index()
+		for _, p := range pipelinesOf(s, "") {
+			// An outdated definition has not run.
+			if fingerprint := fingerprintOf(s, p); p.Outdated == nil || fingerprint.Deleted {
+				latest[fingerprintKey+p.Spec.Name] = fingerprint
+			}
+		}
+	})
+	for key, fingerprint := range latest {
+		if value, _ := json.Marshal(fingerprint); string(value) != f.sent[key] { // it has only text
+			f.sent[key] = string(value)
+			f.h.Results().Put(key, value)
+		}
+	}
+}
+
+// await waits a moment until Kafka has a pipeline's fingerprint.
+func (f *fingerprints) await(ctx context.Context, name string) {
+	f.update()
+	ctx, cancel := context.WithTimeout(ctx, fingerprintWait)
+	defer cancel()
+	for results, waits := f.h.Results(), true; ; {
+		results.locked(func() { _, waits = results.unstored[fingerprintKey+name] })
+		if !waits || backoff.Sleep(ctx, fingerprintPoll) != nil {
+			return
+		}
+	}
+}
+
+// read returns the fingerprints that a cluster has left in Kafka, by pipeline.
+func (f *fingerprints) read(ctx context.Context, clusterID string) (map[string]pipeline.Fingerprint, error) {
+	all := map[string]pipeline.Fingerprint{}
+	add := func(m kafka.Fetched) error {
+		if name, ok := strings.CutPrefix(string(m.Key), clusterID+"/"+fingerprintKey); ok {
+			var fingerprint pipeline.Fingerprint
+			_ = json.Unmarshal(m.Value, &fingerprint) // a damaged one matches no pipeline, which is safe
+			all[name] = fingerprint
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	err := pipelineCluster{f.h}.withAdmin(ctx, func(admin *kafka.Admin) error {
+		return kafka.ReadToEnd(ctx, f.h.brokers(), admin, f.h.ownTopic("comparisons"), nil, add)
+	})
+	if errors.Is(err, kafka.ErrUnknownTopic) {
+		return all, nil
+	}
+	return all, err
+}
+
+func fingerprintOf(s *state.State, p *pipeline.Pipeline) pipeline.Fingerprint {
+	versions := map[string]string{}
+	for _, m := range p.Members {
+		if name, _ := state.FunctionOf(m.Config); name != "" {
+			f, _ := s.Function(name)
+			versions[name] = runningVersion(f)
+		}
+	}
+	return p.Fingerprint(versions)
+}

@@ -1,0 +1,64 @@
+package pipeline
+
+import (
+	"context"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
+)
+
+// Delete deletes a pipeline, but never its copies. With clean it also removes its slots,
+// publications and topics. It takes the place of an interrupted change.
+func (s *Service) Delete(ctx context.Context, name string, clean bool) (*api.DeletedPipeline, error) {
+	ctx = context.WithoutCancel(ctx)
+	unlock, err := s.lock(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	p, err := s.Get(name)
+	if err != nil {
+		return nil, err
+	}
+	out := &api.DeletedPipeline{Name: name, Leftovers: []api.Leftover{}}
+	if p.Intent != nil && p.Intent.Stage == stageStart {
+		out.Leftovers = append(out.Leftovers, cleanReplaced(ctx, p)...)
+		out.Leftovers = append(out.Leftovers, s.releaseTopics(ctx, p.replaced(), true)...)
+	}
+	if p, err = s.storeIntent(ctx, p, &Intent{Stage: stageDelete, Clean: clean}, "began the deletion"); err != nil {
+		return nil, err
+	}
+	left, err := s.finishDelete(ctx, p)
+	if err != nil {
+		s.abandon(ctx, name) // if this fails too, the leader finishes the deletion
+		return nil, err
+	}
+	out.Leftovers = append(out.Leftovers, left...)
+	return out, nil
+}
+
+// finishDelete runs the stage delete. The pipeline goes last, because it names all other objects.
+func (s *Service) finishDelete(ctx context.Context, p *Pipeline) (left []api.Leftover, err error) {
+	name, clean := p.Spec.Name, p.Intent.Clean
+	if err := s.stop(ctx, p); err != nil {
+		return nil, err
+	}
+	for _, m := range p.With(api.RoleSource) {
+		if !clean {
+			left = append(left, sourceLeftovers(m)...)
+		} else if err := m.clean(ctx); err != nil {
+			return nil, fault.New(fault.Unavailable, "Pipeline %s is stopped but not deleted: cannot clean the source "+
+				"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
+		}
+	}
+	if clean {
+		left = append(left, cleanTargets(ctx, p)...)
+	}
+	left = append(left, s.releaseTopics(ctx, p, clean)...)
+	if err := s.cluster.Delete(ctx, name); err != nil {
+		return nil, err
+	}
+	s.failedFinishes.Delete(name)
+	s.forget(name)
+	return left, nil
+}

@@ -1,0 +1,291 @@
+package pipeline
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	commandv1 "github.com/millrace/millrace/proto/command/v1"
+)
+
+var errLeaderLost = errors.New("this node is no longer the leader")
+
+// memoryCluster stores one pipeline as JSON, and can lose its leader at any write.
+type memoryCluster struct {
+	Cluster
+	t      *testing.T
+	stored []byte
+	states states
+	// writesLeft is negative for no limit. With losesAnswer, the last write succeeds unnoticed.
+	writesLeft  int
+	losesAnswer bool
+	stopErr     error
+	version     string
+
+	deletedTopics, placed, history []string
+}
+
+// maskedFile has passwords that do not resolve, so no call reaches a server.
+func maskedFile(mask, target string) string {
+	return fmt.Sprintf(`{pipeline: p, sources: [{name: db, url: 'postgres://u:${env:UNSET_IN_TESTS}@db/shop'}],
+		steps: [{mapping: 'row.change("email", "%s")', tables: [t]}, {function: f}],
+		targets: [{name: %s, url: 'postgres://${env:UNSET_IN_TESTS}:hunter2@dw/copy'}]}`, mask, target)
+}
+
+func newMemoryCluster(t *testing.T, state commandv1.TargetState) *memoryCluster {
+	c, p := &memoryCluster{t: t, writesLeft: -1, states: states{}}, healing(t, maskedFile("old", "dw"))
+	for i := range p.Members {
+		p.Members[i].State = state
+	}
+	c.put(p)
+	return c
+}
+
+func (c *memoryCluster) put(p *Pipeline) {
+	c.stored, _ = json.Marshal(p)
+	c.states = p.states()
+}
+
+func (c *memoryCluster) pipeline() *Pipeline { return c.Load("p")[0] }
+
+func (c *memoryCluster) write(effect func()) error {
+	if c.writesLeft == 0 {
+		return errLeaderLost
+	}
+	effect()
+	c.writesLeft--
+	if c.writesLeft == 0 && c.losesAnswer {
+		return errLeaderLost
+	}
+	return nil
+}
+
+func (c *memoryCluster) Load(string) []*Pipeline {
+	p := &Pipeline{}
+	if json.Unmarshal(c.stored, p) != nil {
+		return nil
+	}
+	for i, m := range p.Members {
+		p.Members[i].State = c.states[m.Name]
+	}
+	return []*Pipeline{p}
+}
+
+func (c *memoryCluster) Store(_ context.Context, p *Pipeline, detail string) error {
+	return c.write(func() {
+		old, next := c.pipeline(), *p
+		if old.Index != p.Index || !old.isStopped() && old.Fingerprint(nil).Digest != p.Fingerprint(nil).Digest {
+			c.t.Errorf("%q replaces a later or running pipeline", detail)
+		}
+		next.Index++
+		c.put(&next)
+		for _, m := range old.Members {
+			c.states[m.Name] = m.State
+		}
+		c.history = append(c.history, detail)
+	})
+}
+
+func (c *memoryCluster) SetState(_ context.Context, _ string, state commandv1.TargetState) error {
+	return c.write(func() {
+		for name := range c.states {
+			c.states[name] = state
+		}
+		c.history = append(c.history, state.String())
+	})
+}
+
+func (c *memoryCluster) SetConnectorState(_ context.Context, name string, state commandv1.TargetState) error {
+	return c.write(func() { c.states[name] = state })
+}
+
+func (c *memoryCluster) Delete(context.Context, string) error {
+	return c.write(func() { c.stored = nil })
+}
+
+func (c *memoryCluster) DeleteTopic(_ context.Context, topic string) error {
+	return c.write(func() { c.deletedTopics = append(c.deletedTopics, topic) })
+}
+
+func (c *memoryCluster) StartAtEnd(_ context.Context, connector, _ string) error {
+	return c.write(func() { c.placed = append(c.placed, connector) })
+}
+
+func (c *memoryCluster) AwaitStop(context.Context, string) error { return c.stopErr }
+func (c *memoryCluster) FunctionVersion(string) string           { return c.version }
+func (*memoryCluster) Report(string) Report                      { return Report{} }
+func (*memoryCluster) Readers(string) []string                   { return nil }
+func (*memoryCluster) TopicPrefix() string                       { return "millrace." }
+func (*memoryCluster) StateTopic(connector string) string        { return connector + ".state" }
+
+// apply is Put without the plan, which needs servers.
+func (c *memoryCluster) apply(file string) error {
+	s := NewService(c)
+	change, err := s.prepare(c.t.Context(), mustParse(c.t, file))
+	if err == nil {
+		_, err = s.carryOut(c.t.Context(), change)
+	}
+	return err
+}
+
+// interrupt leaves a change of the mask in the stage stop, with stopped connectors.
+func (c *memoryCluster) interrupt() {
+	c.writesLeft = 2
+	if err := c.apply(maskedFile("new", "dw")); err == nil || !c.pipeline().isStopped() {
+		c.t.Fatalf("the change has ended with %v", err)
+	}
+	c.writesLeft = -1
+}
+
+// outcome describes the cluster without random IDs.
+func (c *memoryCluster) outcome() string {
+	text := fmt.Sprintln("deleted:", slices.Compact(slices.Sorted(slices.Values(c.deletedTopics))))
+	for _, p := range c.Load("p") {
+		text += fmt.Sprintln(p.Spec.Steps[0].Mapping, "changing:", p.Changing())
+		for _, m := range p.Members {
+			text += fmt.Sprintln(m.Part, m.State, "kept:", strings.HasSuffix(m.Name, ".id"),
+				"placed:", slices.Contains(c.placed, m.Name), "requests:", len(layoutOf(p, "").requests[m.Part]))
+		}
+	}
+	return text
+}
+
+func (c *memoryCluster) require(parts ...string) {
+	c.t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(c.outcome(), part) {
+			c.t.Fatalf("%q is missing in:\n%s", part, c.outcome())
+		}
+	}
+}
+
+func TestNewLeaderFinishesChanges(t *testing.T) {
+	t.Parallel()
+	changes := map[string]func(c *memoryCluster) error{
+		"mask":   func(c *memoryCluster) error { return c.apply(maskedFile("new", "dw")) },
+		"target": func(c *memoryCluster) error { return c.apply(maskedFile("old", "other")) },
+		"all connectors": func(c *memoryCluster) error {
+			return c.apply(strings.Replace(maskedFile("old", "dw"), "name: db", "name: other", 1))
+		},
+		"stranded": func(c *memoryCluster) error { return NewService(c).replacePart(t.Context(), c.pipeline(), "dw") },
+		"delete": func(c *memoryCluster) error {
+			_, err := NewService(c).Delete(t.Context(), "p", false)
+			return err
+		},
+	}
+	for name, change := range changes {
+		for _, was := range [][2]commandv1.TargetState{{running, running}, {paused, paused}, {running, paused}} {
+			t.Run(fmt.Sprint(name, was), func(t *testing.T) {
+				checkCrashes(t, change, func() *memoryCluster {
+					c := newMemoryCluster(t, was[0])
+					c.states["p.dw.id"] = was[1]
+					return c
+				})
+			})
+		}
+	}
+}
+
+// checkCrashes loses the leader at each write of a change, and then also the next leaders.
+func checkCrashes(t *testing.T, change func(*memoryCluster) error, start func() *memoryCluster) {
+	calm := start()
+	if err := change(calm); err != nil {
+		t.Fatal(err)
+	}
+	for name, state := range start().states {
+		if now, kept := calm.states[name]; kept && calm.stored != nil && now != state {
+			t.Errorf("%s was %v, and is %v", name, state, now)
+		}
+	}
+	writes := -1 - calm.writesLeft
+	for crash := range 2 * writes {
+		c := start()
+		c.writesLeft, c.losesAnswer = 1+crash/2, crash%2 == 1
+		_ = change(c)
+		for limit := range writes + 1 {
+			c.writesLeft = limit
+			_ = NewService(c).FinishChange(t.Context(), "p")
+		}
+		if got, want := c.outcome(), calm.outcome(); got != want {
+			t.Errorf("after a crash at write %d:\n%swithout:\n%s", 1+crash/2, got, want)
+		}
+	}
+}
+
+func TestFailedChangeIsUndone(t *testing.T) {
+	t.Parallel()
+	c := newMemoryCluster(t, running)
+	c.states["p.dw.id"], c.stopErr = paused, errors.New("a task hangs")
+	before := c.outcome()
+	if err := c.apply(maskedFile("new", "dw")); !errors.Is(err, c.stopErr) {
+		t.Errorf("got %v", err)
+	}
+	c.require(before)
+}
+
+func TestPauseDuringInterruptedChange(t *testing.T) {
+	t.Parallel()
+	c := newMemoryCluster(t, running)
+	c.interrupt()
+	if err := NewService(c).Pause(t.Context(), "p"); err != nil || slices.Contains(c.history, running.String()) {
+		t.Errorf("%v, after %q", err, c.history)
+	}
+	c.require(`"new") changing: false`, "db TARGET_STATE_PAUSED")
+}
+
+func TestFinishChangeWaits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c, hangs := newMemoryCluster(t, running), errors.New("a task hangs")
+		c.interrupt()
+		s := NewService(c)
+		finish := func(want error, outcome string) {
+			t.Helper()
+			if err := s.FinishChange(t.Context(), "p"); !errors.Is(err, want) {
+				t.Fatalf("got %v, want %v", err, want)
+			}
+			c.require(outcome)
+		}
+		unlock, _ := s.lock(t.Context(), "p")
+		finish(nil, "changing: true")
+		unlock()
+		c.stopErr = hangs
+		finish(hangs, "changing: true")
+		c.stopErr = nil
+		finish(hangs, "changing: true")
+		time.Sleep(finishRetry.Max)
+		finish(nil, `"new") changing: false`)
+	})
+}
+
+func TestIntentShowsNoSecrets(t *testing.T) {
+	t.Parallel()
+	c := newMemoryCluster(t, running)
+	c.interrupt()
+	shown, _ := json.Marshal([]any{NewService(c).List(), c.history, c.pipeline().Fingerprint(nil)})
+	if !strings.Contains(string(c.stored), "hunter2") || strings.Contains(string(shown), "hunter2") {
+		t.Errorf("stored: %s\nshown: %s", c.stored, shown)
+	}
+}
+
+func TestOnlyUsersRemoveManyRows(t *testing.T) {
+	t.Parallel()
+	c := newMemoryCluster(t, running)
+	err := errors.Join(NewService(c).replacePart(t.Context(), c.pipeline(), "dw"), c.apply(maskedFile("new", "dw")))
+	list := c.requests()
+	if err != nil || len(list) != 2 || list[0].Removal != connectors.RemoveFew || list[1].Removal != connectors.RemoveAll {
+		t.Errorf("%+v, %v", list, err)
+	}
+}
+
+func (c *memoryCluster) requests() []connectors.ReloadRequest {
+	return layoutOf(c.pipeline(), "").requests[c.pipeline().With(api.RoleSource)[0].Part]
+}

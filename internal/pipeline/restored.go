@@ -1,0 +1,190 @@
+package pipeline
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
+)
+
+// Fingerprint identifies the definition of a pipeline, and has no secrets. The leader keeps the
+// latest one in Kafka, where it outlives the cluster. So a restore knows whether the offsets and
+// copies belong to the definition in its backup. Later releases read it: only add fields.
+type Fingerprint struct {
+	Digest string `json:"digest"`
+	// Connectors has the input topics of each connector.
+	Connectors map[string]string `json:"connectors"`
+	// Functions has the Cluster.FunctionVersion of each function that the pipeline calls.
+	Functions map[string]string `json:"functions,omitempty"`
+	CutOver   bool              `json:"cut_over,omitempty"`
+	Deleted   bool              `json:"deleted,omitempty"`
+}
+
+// Fingerprint returns the pipeline's fingerprint, given the versions of its functions.
+func (p *Pipeline) Fingerprint(functions map[string]string) Fingerprint {
+	f := Fingerprint{
+		Connectors: map[string]string{}, Functions: functions, CutOver: p.CutOver,
+		Deleted: p.Intent != nil && p.Intent.Stage == stageDelete,
+	}
+	spec, _ := json.Marshal(hideSecrets(p.Spec)) // it has only text and numbers
+	text := fmt.Appendln(spec, p.Skipped)
+	for _, m := range p.Members {
+		f.Connectors[m.Name] = m.Config[config.Topics]
+		// The requests also reveal a change of a hidden value that affects rows.
+		text = fmt.Appendln(text, m.Name, m.Config[connectors.ReloadRequestsKey])
+	}
+	f.Digest = fmt.Sprintf("%x", sha256.Sum256(text))
+	return f
+}
+
+// Equal reports whether two fingerprints are of the same definition and functions.
+func (f Fingerprint) Equal(other Fingerprint) bool {
+	return f.sameDefinition(other) && maps.Equal(f.Functions, other.Functions)
+}
+
+func (f Fingerprint) sameDefinition(other Fingerprint) bool {
+	return f.Digest == other.Digest && f.CutOver == other.CutOver && f.Deleted == other.Deleted
+}
+
+// Outdated marks a restored pipeline that has changed after its backup. It stays stopped, because
+// the backup's definition could unmask values or miss tables.
+type Outdated struct {
+	Backup Fingerprint `json:"backup"`
+	Latest Fingerprint `json:"latest"`
+	// States are those of the connectors in the backup.
+	States states `json:"states"`
+}
+
+// AsOutdated returns a pipeline of a backup as it must be restored if its fingerprint is not the latest.
+func (p *Pipeline) AsOutdated(backup, latest Fingerprint) *Pipeline {
+	held := *p
+	held.Outdated = &Outdated{Backup: backup, Latest: latest, States: p.wantedStates()}
+	held.Intent, held.CutoverRequest, held.CutOver = nil, nil, p.CutOver || latest.CutOver
+	held.Members = allStopped(p.Members)
+	return &held
+}
+
+// wantedStates returns the states of the connectors, apart from a stop for a change or a restore.
+func (p *Pipeline) wantedStates() states {
+	switch {
+	case p.Outdated != nil:
+		return p.Outdated.States
+	case p.Intent != nil && p.Intent.Stage == stageStop:
+		return p.Intent.Before
+	case p.Intent != nil && p.Intent.Stage == stageStart:
+		return p.Intent.After
+	}
+	return p.states()
+}
+
+// olderFunctions returns the functions of the backup that have had another version since.
+func (o *Outdated) olderFunctions() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(o.Latest.Functions)), func(name string) bool {
+		return o.Backup.Functions[name] == o.Latest.Functions[name]
+	})
+}
+
+// hasLost reports whether a connector of a source or target was replaced after the backup. Its
+// offsets and topics are gone then, or far behind.
+func (p *Pipeline) hasLost(part string) bool {
+	return p.Outdated != nil && slices.ContainsFunc(membersOf(p.Members, part), func(m Member) bool {
+		topics, exists := p.Outdated.Latest.Connectors[m.Name]
+		return p.Outdated.Latest.Deleted || !exists || topics != m.Config[config.Topics]
+	})
+}
+
+// refuseOutdated returns a conflict with advice if the pipeline is outdated.
+func (p *Pipeline) refuseOutdated() error {
+	o, name := p.Outdated, p.Spec.Name
+	if o == nil {
+		return nil
+	}
+	cause, fix := "has changed", "Run millrace apply with its latest file, which loads the tables again"
+	remove := "Run " + shell.Command("millrace pipeline delete", name)
+	deploy := "Deploy the latest code and settings of function " + enumerate(o.olderFunctions())
+	switch {
+	case p.CutOver:
+		return fault.New(fault.Conflict, "Pipeline %s has had a cut-over, and stays stopped after the restore. %s",
+			name, remove)
+	case o.Latest.Deleted:
+		cause, fix = "was deleted", remove
+	case o.Backup.sameDefinition(o.Latest):
+		cause = "got another version of a function"
+		fix = deploy + ". The pipeline then continues; if the code is not exactly the same, also apply its file"
+	case len(o.olderFunctions()) > 0:
+		fix = deploy + " first. " + fix
+	}
+	fix += ". To overwrite the copies by the backup's definition instead, run " +
+		shell.Command("millrace pipeline reload", name)
+	if !p.canReload() {
+		fix += ". New connectors miss the undelivered records of a source that cannot be read again"
+	}
+	return fault.New(fault.Conflict, "Pipeline %s %s after the restored backup was made, so it stays stopped. %s",
+		name, cause, fix)
+}
+
+// refuseOlderFunctions keeps the latest file of an outdated pipeline from loading the tables
+// through a function as the backup has it.
+func (s *Service) refuseOlderFunctions(c *change) error {
+	o := c.old.Outdated
+	if o == nil {
+		return nil
+	}
+	for _, name := range o.olderFunctions() {
+		isCalled := slices.ContainsFunc(c.next.Members, func(m Member) bool { return m.calls(name) })
+		if isCalled && s.cluster.FunctionVersion(name) == o.Backup.Functions[name] {
+			return c.old.refuseOutdated()
+		}
+	}
+	return nil
+}
+
+// calls reports whether a connector calls a function, itself or in one of its transforms.
+func (m Member) calls(function string) bool {
+	for key, value := range m.Config {
+		if value == function && strings.HasSuffix(key, keyFunction) {
+			return true
+		}
+	}
+	return false
+}
+
+// continueRestored starts an outdated pipeline if it has lacked only functions that are back.
+func (s *Service) continueRestored(ctx context.Context, p *Pipeline) error {
+	now := p.Outdated.Backup
+	now.Functions = map[string]string{}
+	for name := range p.Outdated.Latest.Functions {
+		now.Functions[name] = s.cluster.FunctionVersion(name)
+	}
+	if !now.Equal(p.Outdated.Latest) {
+		return p.refuseOutdated()
+	}
+	next := *p
+	next.Outdated = nil
+	stored, err := s.storeIntent(ctx, &next, &Intent{Stage: stageStart, After: p.Outdated.States}, "")
+	if err == nil {
+		_, err = s.startSuccessor(ctx, stored)
+	}
+	return err
+}
+
+// reconcile plans the change from an outdated pipeline. Nobody knows which steps have made the
+// copies' rows, so all tables are loaded. Connectors that have lasted keep their offsets.
+func (s *Service) reconcile(ctx context.Context, c *change) {
+	c.changes = append(diff(c.old.Spec, c.spec), api.KeyChange{Key: "connectors"})
+	c.addLoad("", allTables)
+	continues := !slices.ContainsFunc(c.sourceNames(), c.old.hasLost) &&
+		c.continueStreams(ctx, layoutOf(c.old, s.cluster.TopicPrefix()))
+	if !continues || len(c.switched) > 0 { // a switch would have to run the outdated connectors
+		c.action, c.repaired, c.switched = api.PlanReload, nil, nil
+	}
+}
