@@ -72,10 +72,10 @@ test-chart: bin/release-tools/helm
 	cd $(RELEASE_TOOLS) && PATH="$(CURDIR)/bin/release-tools:$(CACHE)/chart-venv/bin:$$PATH" go test -vet=off -count 1 .
 
 # The last release. Its running pipelines must continue.
-RELEASED := $(CACHE)/release-bbe71f0f
+RELEASED := $(CACHE)/release-bac1e0d2
 $(RELEASED)/bin/millrace-iceberg:
-	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive bbe71f0f | tar -xC $(RELEASED)
-	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=bbe71f0f COMMIT=bbe71f0f
+	rm -rf $(RELEASED) && mkdir -p $(RELEASED) && git archive bac1e0d2 | tar -xC $(RELEASED)
+	$(MAKE) --no-print-directory -C $(RELEASED) build VERSION=bac1e0d2 COMMIT=bac1e0d2
 
 test-upgrade: venv $(RELEASED)/bin/millrace-iceberg
 	MILLRACE_UPGRADE=1 MILLRACE_REQUIRE_SERVERS=1 $(SERVERS) run go test -vet=off -count 1 ./internal/dev/systest -run TestRollingUpgrade -v

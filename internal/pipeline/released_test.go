@@ -77,11 +77,29 @@ func releasedFiles() (files []string) {
 	return files
 }
 
+// filesOfRelease4 adds the sources, steps and targets that came with the release bac1e0d2.
+func filesOfRelease4() []string {
+	const source, target = "{name: s0, url: 'mysql://u@db/shop'}", "{name: t0, url: 'postgres://l@dw/copy'}"
+	file := func(sources, steps, targets string) string {
+		return fmt.Sprintf("{pipeline: p, sources: [%s], steps: [%s], targets: [%s]}", sources, steps, targets)
+	}
+	return append(releasedFiles(),
+		file(`{name: s0, url: 'file:///in/a*.csv', key: [id], columns: {n: int}}, {name: s1, url: 'kafka://k/b'},
+			{name: s2, url: 'webhook://u:p@localhost:8090/c'}, {name: s3, url: 'https://api/d', key: [id]}`, "", target),
+		file(source, `{mapping: keep, on_error: park}, {join: {table: a, with: {b: {table: b, on: b_id=id, as: object}}}},
+			{sum: {table: a, by: [b_id], columns: [n], into: totals}}`, target),
+		file(source, "", `{name: t0, url: 'kafka:///${table}', origins: [log]}, {name: t1, function: f},
+			{name: t2, url: 'https://hook/a'}, {name: t3, url: 'mongodb://dw/copy', tables: [a], steps: [{mapping: keep}]},
+			{name: t4, url: 'clickhouse://dw/copy', for: analytics, layout: {a: {order_by: [n]}}}`),
+		file(source, "", `{name: t0, url: 'postgres://l@dw/copy', for: application, types: {a.n: smallint}}`),
+	)
+}
+
 var storedKey = regexp.MustCompile(`(\S+)=("(?:[^"\\]|\\.)*")`)
 
-// releasedPipelines returns the pipelines that the release has stored for releasedFiles.
-func releasedPipelines(t *testing.T) (stored []*Pipeline) {
-	text, err := os.ReadFile("testdata/connectors-bbe71f0f.txt")
+// releasedPipelines returns the pipelines that a release has stored for some files.
+func releasedPipelines(t *testing.T, release string, files []string) (stored []*Pipeline) {
+	text, err := os.ReadFile("testdata/connectors-" + release + ".txt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,26 +110,28 @@ func releasedPipelines(t *testing.T) (stored []*Pipeline) {
 		}
 		m.Name = m.Config["name"]
 		switch m.Part = strings.Split(m.Name, ".")[1]; {
-		case strings.Contains(m.Name, ".step"):
+		case strings.Count(m.Name, ".") > 2:
 			m.Role = api.RoleStep
 		case m.Part[0] == 't':
 			m.Role = api.RoleTarget
 		case m.Part == "s0":
-			stored = append(stored, &Pipeline{Spec: mustParse(t, releasedFiles()[len(stored)]), ID: "id", Index: 1})
+			spec := mustParse(t, files[len(stored)])
+			stored = append(stored, &Pipeline{Spec: spec, ID: "id", Index: 1, Heals: release != "bbe71f0f"})
 		}
 		stored[len(stored)-1].Members = append(stored[len(stored)-1].Members, m)
+	}
+	if len(stored) != len(files) {
+		t.Fatalf("%d pipelines for %d files", len(stored), len(files))
 	}
 	return stored
 }
 
-// The release wrote the stored configs, so never rewrite them. A change of the pipeline must keep their
+// The releases wrote the stored configs, so never rewrite them. A change of the pipeline must keep their
 // connectors and keys, and load nothing.
 func TestChangeOfReleasedPipelines(t *testing.T) {
 	t.Parallel()
-	stored := releasedPipelines(t)
-	if len(stored) != len(releasedFiles()) {
-		t.Fatalf("%d pipelines for %d files", len(stored), len(releasedFiles()))
-	}
+	stored := slices.Concat(releasedPipelines(t, "bbe71f0f", releasedFiles()),
+		releasedPipelines(t, "bac1e0d2", filesOfRelease4()))
 	for _, old := range stored {
 		spec := old.Spec
 		spec.Verify = &api.VerifySettings{Every: "1h"}
@@ -120,7 +140,10 @@ func TestChangeOfReleasedPipelines(t *testing.T) {
 			t.Fatalf("%s: %v, %s", old.Members[0].Config, err, workFor(t, old, spec))
 		}
 		for _, m := range c.next.Members {
-			if delete(m.Config, config.ParkSecret); !maps.Equal(m.Config, old.member(m.Name).Config) {
+			if !old.Heals {
+				delete(m.Config, config.ParkSecret)
+			}
+			if !maps.Equal(m.Config, old.member(m.Name).Config) {
 				t.Errorf("got  %q\nwant %q", m.Config, old.member(m.Name).Config)
 			}
 		}

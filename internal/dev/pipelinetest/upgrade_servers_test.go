@@ -71,7 +71,7 @@ func newUpgrade(t *testing.T, dir, sourceKind string) *upgrade {
 	return u
 }
 
-func (u *upgrade) startServers() {
+func (u *upgrade) startMariaDB() {
 	t, binlog := u.t, filepath.Join(u.dir, "binlog")
 	check(t, os.MkdirAll(binlog, 0o700))
 	files, err := filepath.Glob(filepath.Join(binlog, "binlog.0*"))
@@ -80,6 +80,11 @@ func (u *upgrade) startServers() {
 	}
 	u.mariadb = testkit.Instance(t, "mariadb", "binlog_row_metadata=NO_LOG", "binlog_do_db=shop",
 		"log-bin="+binlog+"/binlog")
+}
+
+func (u *upgrade) startServers() {
+	t := u.t
+	u.startMariaDB()
 	u.postgres, u.clickhouse = testkit.PostgresInstance(t), testkit.ClickHouseInstance(t)
 	u.clickhouse.Query(t, "CREATE DATABASE t_copies")
 	u.clickhouse.Name = "t_copies"
@@ -159,13 +164,19 @@ type storedDocument struct {
 // store dumps the servers, and writes the archive. It needs pg_dump and mariadb-dump on the path.
 func (u *upgrade) store(archive string) {
 	t := u.t
-	if _, err := os.Stat(archive); err == nil {
-		t.Fatalf("%s exists; it stands for the data of users", archive)
-	}
 	postgres := output(t, exec.Command("pg_dump", "--inserts", "--no-owner", u.postgres.WithDatabase("copies")))
 	dumps := map[string][]byte{
 		"postgres.sql":    regexp.MustCompile(`(?m)^\\(un)?restrict .*$`).ReplaceAll(postgres, nil), // commands of psql
 		"clickhouse.json": u.dumpClickHouse(), "opensearch.json": u.dumpIndexes(),
+	}
+	u.pack(archive, dumps, lakeHome+"/lake")
+}
+
+// pack writes an archive of the node and MariaDB, with further dumps and a folder.
+func (u *upgrade) pack(archive string, dumps map[string][]byte, folder string) {
+	t := u.t
+	if _, err := os.Stat(archive); err == nil {
+		t.Fatalf("%s exists; it stands for the data of users", archive)
 	}
 	for _, name := range []string{"shop", "copies"} {
 		dumps["mariadb-"+name+".sql"] = output(t, exec.Command("mariadb-dump", "--compact", "--hex-blob", "-h127.0.0.1",
@@ -177,7 +188,7 @@ func (u *upgrade) store(archive string) {
 	}
 	execute(t, u.source.db, "FLUSH BINARY LOGS") // closes the first file
 	output(t, exec.Command("tar", "-czf", archive, "-C", u.dir, "--owner=0", "--group=0", "--exclude=*.classes",
-		"node", "report.json", "dumps", "binlog/binlog.000001", lakeHome+"/lake"))
+		"node", "report.json", "dumps", "binlog/binlog.000001", folder))
 }
 
 // dumpClickHouse returns a list of statements.
@@ -210,24 +221,29 @@ func (u *upgrade) dumpIndexes() []byte {
 	return text
 }
 
+func (u *upgrade) dump(name string) []byte {
+	text, err := os.ReadFile(filepath.Join(u.dir, "dumps", name))
+	check(u.t, err)
+	return text
+}
+
+func (u *upgrade) restoreMariaDB() {
+	for _, name := range []string{"shop", "copies"} {
+		execute(u.t, u.unlogged(name), string(u.dump("mariadb-"+name+".sql")))
+	}
+}
+
 // restoreServers loads the dumps of store.
 func (u *upgrade) restoreServers() {
 	t := u.t
-	dump := func(name string) []byte {
-		text, err := os.ReadFile(filepath.Join(u.dir, "dumps", name))
-		check(t, err)
-		return text
-	}
-	execute(t, u.targets["postgres"].sql.db, string(dump("postgres.sql"))+"; RESET ALL")
-	for _, name := range []string{"shop", "copies"} {
-		execute(t, u.unlogged(name), string(dump("mariadb-"+name+".sql")))
-	}
-	script, err := parseJSON[[]string](dump("clickhouse.json"))
+	execute(t, u.targets["postgres"].sql.db, string(u.dump("postgres.sql"))+"; RESET ALL")
+	u.restoreMariaDB()
+	script, err := parseJSON[[]string](u.dump("clickhouse.json"))
 	check(t, err)
 	for _, statement := range script {
 		u.clickhouse.Query(t, statement)
 	}
-	indexes, err := parseJSON[map[string]storedIndex](dump("opensearch.json"))
+	indexes, err := parseJSON[map[string]storedIndex](u.dump("opensearch.json"))
 	check(t, err)
 	put := func(path, body string) {
 		var response any

@@ -27,12 +27,19 @@ var (
 
 // TestStoredByVersion3 continues the pipelines of the third release from their stored data, which
 // the README beside the archive describes.
-func TestStoredByVersion3(t *testing.T) {
+func TestStoredByVersion3(t *testing.T) { continueStored(t, "version-3") }
+
+func TestStoredByVersion4(t *testing.T) {
+	if os.Getenv(testkit.Incumbents) == "" {
+		t.Skip("SKIP: starts four servers; make test-all runs it")
+	}
+	continueStored(t, "version-4")
+}
+
+func continueStored(t *testing.T, version string) {
 	testkit.Integration(t, "database servers")
 	t.Parallel()
-	dir := t.TempDir()
-	output(t, exec.Command("tar", "-xzf", "../systest/testdata/version-3/data.tar.gz", "-C", dir))
-	u := newUpgrade(t, dir, "mariadb")
+	u := newUpgrade(t, unpackRelease(t, version+"/data.tar.gz"), "mariadb")
 	u.restoreServers()
 	u.continueWith(bin)
 }
@@ -128,9 +135,14 @@ func (u *upgrade) beginWith(program string) {
 }
 
 func (u *upgrade) sourceSettings() map[string]string {
+	keys := lastingTopics()
+	keys["snapshot.max.rows.per.second"], keys["incremental.snapshot.chunk.size"] = rowsPerSecond, "10"
+	return keys
+}
+
+// lastingTopics returns the keys of a source whose stored topics must outlast any retention.
+func lastingTopics() map[string]string {
 	return map[string]string{
-		"snapshot.max.rows.per.second": rowsPerSecond, "incremental.snapshot.chunk.size": "10",
-		// The stored topics must outlast any retention.
 		"topic.creation.default.retention.ms": "-1",
 		"topic.creation.default.partitions":   "1", "topic.creation.default.replication.factor": "1",
 	}

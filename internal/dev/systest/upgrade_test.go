@@ -18,7 +18,7 @@ import (
 )
 
 // releases are the commits that upgrades begin at.
-var releases = []string{"304200e", "1ca0c546", "bbe71f0f"}
+var releases = []string{"304200e", "1ca0c546", "bbe71f0f", "bac1e0d2"}
 
 // TestRollingUpgrade fills a cluster of each release and upgrades it in the order of the Helm chart: the last
 // coordinator and the last worker at the same time, then those before them. Meanwhile a source, a function and a sink
