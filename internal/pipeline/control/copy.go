@@ -1,0 +1,210 @@
+package control
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// ID names the copy of a table. Source and Target are names in the pipeline's definition. An ID with
+// only a Target stands for the connectors of that target, or for the steps behind that source.
+type ID struct {
+	Source string `json:"source"`
+	Target string `json:"target"`
+	Table  string `json:"table"`
+}
+
+// Compare orders IDs by target, source and table.
+func (id ID) Compare(other ID) int {
+	return cmp.Or(
+		cmp.Compare(id.Target, other.Target), cmp.Compare(id.Source, other.Source), cmp.Compare(id.Table, other.Table))
+}
+
+// Phase is the position of a copy in its state machine.
+type Phase string
+
+// The phases of a copy without a Cause.
+const (
+	Loading   Phase = "loading"
+	Streaming Phase = "streaming"
+	// Held means that the table is paused or suspended.
+	Held Phase = "held"
+	// CutOver means that an application may write to the copy. It gets no further orders.
+	CutOver Phase = "cut-over"
+	// Gone means that neither the source nor the sink has the table. The state is then deleted.
+	Gone Phase = "gone"
+)
+
+// The phases of a copy with a Cause.
+const (
+	// Suspect means that the copy waits until it can be compared.
+	Suspect   Phase = "suspect"
+	Comparing Phase = "comparing"
+	Repairing Phase = "repairing"
+	// Reloading without an order means that the reload waits for the other tables of a join or sum.
+	Reloading         Phase = "reloading"
+	NeedsConfirmation Phase = "needs-confirmation"
+	// Differing means that repairs are off, or have not made the copy equal.
+	Differing Phase = "differing"
+)
+
+// Cause says why a copy may be wrong.
+type Cause string
+
+const (
+	// LostLog means that the source has missed changes. Its server may be empty or restored.
+	LostLog Cause = "lost-log"
+	// LostRecords means that the target lacks changes which the source has read, as after a restore of
+	// the target, its adoption, or a loss in Kafka.
+	LostRecords Cause = "lost-records"
+	// TargetDamaged means that the sink has reported a flaw that a reload removes.
+	TargetDamaged Cause = "target-damaged"
+	// Differs means that a comparison or a reload has found a difference.
+	Differs Cause = "differs"
+	// UserReload means that a user has asked for a reload.
+	UserReload Cause = "user-reload"
+)
+
+// Question says why a copy needs a confirmation.
+type Question string
+
+const (
+	// DeletesMuch and OverwritesMuch mean that the work exceeds the limits of package guard.
+	DeletesMuch    Question = "deletes-much"
+	OverwritesMuch Question = "overwrites-much"
+	// NewFunction means that another version of a function would write the old rows.
+	NewFunction Question = "new-function"
+	// Uncounted means that a reload would overwrite an unknown number of rows.
+	Uncounted Question = "uncounted"
+)
+
+// Copy is the state of one table in one target. Later releases read its JSON: only add fields.
+type Copy struct {
+	Phase Phase `json:"phase"`
+	// Recovery is zero while nothing is known to be wrong.
+	Recovery `json:"recovery,omitzero"`
+	// Order is the open order, if its ID is not 0.
+	Order Order `json:"order,omitzero"`
+	Kept  Kept  `json:"kept,omitzero"`
+	// Retains means that the latest comparison has seen extra rows which the copy is meant to have, as
+	// behind a step that drops deletes.
+	Retains bool `json:"retains,omitempty"`
+	// Compared is the end of the latest comparison, or zero if the next one is due at once.
+	Compared time.Time `json:"compared,omitzero"`
+	// Skipped means that this comparison could not read the table, so the next one comes sooner.
+	Skipped bool    `json:"skipped,omitempty"`
+	Backoff Backoff `json:"backoff,omitzero"`
+	// Version identifies the functions that are known to give the copy's rows. LoadVersion is the one
+	// with which a running load has begun.
+	Version     string `json:"version,omitempty"`
+	LoadVersion string `json:"load_version,omitempty"`
+	// Excused means that missed deletes have caused the latest comparison, and no repair has followed.
+	// A filter can cause that, so they do not cause the next one.
+	Excused bool `json:"excused,omitempty"`
+
+	// The remaining fields have the last values of the Facts with these names.
+
+	Connectors    Connectors `json:"connectors"`
+	Gap           string     `json:"gap,omitempty"`
+	Loads         Loads      `json:"loads,omitzero"`
+	Damage        Damage     `json:"damage,omitempty"`
+	MissedDeletes int64      `json:"missed_deletes,omitempty"`
+}
+
+// Recovery is the progress of the work on a copy that may be wrong.
+type Recovery struct {
+	Cause Cause `json:"cause"`
+	// Found is the latest difference, or zero.
+	Found Difference `json:"found,omitzero"`
+	// Question is the latest question to the user, and Answer the reply.
+	Question Question `json:"question,omitempty"`
+	Answer   Request  `json:"answer,omitempty"`
+	// NeedsReload means that equal rows are not enough. Reloaded means that a reload has ended.
+	NeedsReload bool `json:"needs_reload,omitempty"`
+	Reloaded    bool `json:"reloaded,omitempty"`
+	// Repaired sums up the rows of all repairs. LastRepair counts those of the latest one, or those
+	// that have remained if Unrepaired is set.
+	Repaired   Counts `json:"repaired,omitzero"`
+	LastRepair int64  `json:"last_repair,omitempty"`
+	Unrepaired bool   `json:"unrepaired,omitempty"`
+	// Attempts counts the consecutive jobs without a result, and Failures those of them with an error.
+	Attempts int `json:"attempts,omitempty"`
+	Failures int `json:"failures,omitempty"`
+}
+
+// IsWrong reports whether the copy is known or suspected to differ from its source.
+func (c Copy) IsWrong() bool { return c.Cause != "" || c.Damage != Intact }
+
+// InGap reports whether the copy may still lack the changes of its source's gap.
+func (c Copy) InGap() bool { return c.Cause == LostLog || c.Cause == LostRecords }
+
+// AwaitsUser reports whether Millrace has stopped its work on a wrong copy. It still compares it.
+func (c Copy) AwaitsUser() bool { return c.Phase == NeedsConfirmation || c.Phase == Differing }
+
+// Kept has the kinds of rows that a user has chosen to keep. They are no difference.
+type Kept struct {
+	Extra   bool `json:"extra,omitempty"`
+	Changed bool `json:"changed,omitempty"`
+}
+
+func (k Kept) union(other Kept) Kept {
+	return Kept{Extra: k.Extra || other.Extra, Changed: k.Changed || other.Changed}
+}
+
+// Action is the kind of an order.
+type Action string
+
+const (
+	// Compare creates the copy's indexes, and compares its rows. Survey leaves out the comparison.
+	Compare Action = "compare"
+	Survey  Action = "survey"
+	// Repair has the source read the rows again that the last comparison has found, and compares again.
+	Repair Action = "repair"
+	// Reload is the only order that goes to the source. The others are jobs of the leader.
+	Reload Action = "reload"
+	// Replace gives a target, or the shared steps, new connectors.
+	Replace Action = "replace"
+)
+
+// Order is a piece of work for a copy. It stays open, and is repeated, until a fact shows its end.
+type Order struct {
+	ID     uint64    `json:"id"`
+	Action Action    `json:"action"`
+	Issued time.Time `json:"issued"`
+	// Version is that of the functions when the order was issued.
+	Version string `json:"version,omitempty"`
+	// Removal, LostLog and AllTargets belong to a Reload. Only a user reloads a table for all targets.
+	Removal    connectors.Removal `json:"removal,omitempty"`
+	LostLog    bool               `json:"lost_log,omitempty"`
+	AllTargets bool               `json:"all_targets,omitempty"`
+}
+
+// IsOpen reports whether there is an order.
+func (o Order) IsOpen() bool { return o.ID != 0 }
+
+// IsJob reports whether there is an order that the leader carries out itself.
+func (o Order) IsJob() bool { return o.IsOpen() && o.Action != Reload }
+
+// Writes reports whether the order changes the copy. Such an order is stored before it is sent.
+func (o Order) Writes() bool { return o.Action == Repair || o.Action == Reload || o.Action == Replace }
+
+const (
+	backoffMin, backoffMax = 5 * time.Second, time.Hour
+	// backoffReset is the time without a repeat, beyond the pause, after which the pause starts again.
+	backoffReset = 10 * time.Minute
+)
+
+// Backoff spaces the automatic attempts, so that a lasting cause does not keep the source busy.
+type Backoff struct {
+	Until time.Time     `json:"until"`
+	Pause time.Duration `json:"pause"`
+}
+
+func (b Backoff) next(now time.Time) Backoff {
+	pause := min(max(2*b.Pause, backoffMin), backoffMax)
+	if now.Sub(b.Until) > b.Pause+backoffReset {
+		pause = backoffMin
+	}
+	return Backoff{Until: now.Add(pause), Pause: pause}
+}

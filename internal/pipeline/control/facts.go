@@ -1,0 +1,229 @@
+package control
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/millrace/millrace/internal/pipeline/guard"
+)
+
+// Kind says what a state stands for.
+type Kind int
+
+const (
+	// TableCopy has rows that can be compared, overwritten and deleted.
+	TableCopy Kind = iota
+	// FileLog only gets further rows.
+	FileLog
+	// EventFeed keeps no rows.
+	EventFeed
+	// Part stands for the connectors of a target, or for the shared steps.
+	Part
+)
+
+// Policy has the settings of one copy. None of them depends on another target.
+type Policy struct {
+	Kind Kind
+	// Every is the pause between two comparisons. Without Compares, only the indexes follow that often.
+	Every    time.Duration
+	Compares bool
+	// Repairs allows Millrace to correct a difference or damage by itself. It always closes gaps.
+	Repairs bool
+	// Stateful means that a step keeps state of the table, which only a reload renews.
+	Stateful bool
+	// Group is the same for the tables of a stream that joins or sums connect, and otherwise empty. The
+	// reload of one of them can rewrite the others.
+	Group   string
+	CutOver bool
+}
+
+// TableState is the state that a sink reports for a table.
+type TableState int
+
+// The states of a table. Unlisted means that the sink does not report it.
+const (
+	Unlisted TableState = iota
+	TableLoading
+	TableReloading
+	TableStreaming
+	TableCatchingUp
+	TablePaused
+	TableSuspended
+)
+
+func (t TableState) isLoading() bool { return t == TableLoading || t == TableReloading }
+func (t TableState) isHeld() bool    { return t == TablePaused || t == TableSuspended }
+
+// Damage is a sink's own report of a wrong copy.
+type Damage string
+
+const (
+	// Intact means that there is no such report.
+	Intact Damage = ""
+	// Flawed means that rows or values are lost. For a Part, it means that records are lost.
+	Flawed Damage = "flawed"
+	// Exposed means that the copy still has the values of a column that a step removes.
+	Exposed Damage = "exposed"
+	// Withheld means that the sink has refused to delete many rows at the end of a reload.
+	Withheld Damage = "withheld"
+)
+
+// Connectors has the names of the connectors at both ends of a copy.
+type Connectors struct {
+	Source string `json:"source"`
+	Sink   string `json:"sink"`
+}
+
+// Gap stands for changes that the copies of a source may lack. Without an ID there is none.
+type Gap struct {
+	ID      string
+	LostLog bool
+}
+
+// Loads changes whenever the sink has ended a load of the table.
+type Loads struct {
+	First          bool  `json:"first,omitempty"`
+	ReloadedUnixMS int64 `json:"reloaded,omitempty"`
+}
+
+// TableFacts has the present facts of one table in a sink.
+type TableFacts struct {
+	State  TableState
+	Damage Damage
+	Loads  Loads
+	// Rows estimates the table's size. RowsLoaded grows during a load.
+	Rows, RowsLoaded int64
+	// MissedDeletes changes when a delete finds no row.
+	MissedDeletes int64
+	// Version identifies the functions on the table's way, or is empty if there are none.
+	Version string
+}
+
+// Facts has all that Step knows of the world.
+type Facts struct {
+	TableFacts
+	Input
+	Connectors Connectors
+	// Running means that all connectors between the source and the target run.
+	Running bool
+	Gap     Gap
+	// Served is the highest ID of the reloads that have reached the sink.
+	Served uint64
+	// NextID is the ID for a new order.
+	NextID uint64
+	// LoadStalled means that the sink's loads have stood still for long, so they may never end.
+	LoadStalled bool
+	// LoadAdvances means that a first load is under way, which a routine comparison would slow down.
+	LoadAdvances bool
+	// RoundBegins means that other routine comparisons start now. They share one read of the catalog.
+	RoundBegins bool
+	// GroupUndecided means that a copy of the Group may need a confirmation. GroupKept joins their Kept.
+	GroupUndecided bool
+	GroupKept      Kept
+}
+
+// Input has the facts that occur once.
+type Input struct {
+	Outcome *Outcome
+	Request Request
+	// Doubted brings the next comparison forward, unless one has ended since this time.
+	Doubted time.Time
+}
+
+// Request is a user's command for a copy.
+type Request string
+
+const (
+	// Confirm allows all the work that makes a wrong copy equal.
+	Confirm Request = "confirm"
+	// Keep answers a question with no: the rows concerned stay as they are.
+	Keep Request = "keep"
+	// ReloadTable loads the table again, for all targets.
+	ReloadTable Request = "reload"
+)
+
+// Verdict is the result of a job.
+type Verdict int
+
+const (
+	// Busy means that changes are still on their way to the copy.
+	Busy Verdict = iota
+	// Failed means that an error has ended the job.
+	Failed
+	// Equal means that no difference was found.
+	Equal
+	// Different comes with a Difference.
+	Different
+	// Empty means that a copy with LostRecords has no rows, so it was not compared.
+	Empty
+	// Unknown means that the table cannot be compared, as behind a function that is not deterministic.
+	Unknown
+	// Omitted means that the user has excluded the table, or that the job compares nothing.
+	Omitted
+	// Dropped means that the source no longer has the table.
+	Dropped
+)
+
+// Outcome is the report of a job.
+type Outcome struct {
+	// Order is the ID of the job's order, or 0 for a comparison that a user has run from Began on.
+	Order   uint64
+	Began   time.Time
+	Verdict Verdict
+	Found   Difference
+	// Complete means that the comparison has covered all rows, columns and steps. Narrowed means that a
+	// user has excluded further columns from this run.
+	Complete, Narrowed bool
+	// Kept has the kinds of kept rows that the comparison has seen.
+	Kept Kept
+	// Repaired counts the rows that the job has repaired before it compared.
+	Repaired Counts
+	// NeedsReload means that the job has deleted rows which the source may have got again meanwhile.
+	NeedsReload bool
+}
+
+// Counts has the numbers of differing rows.
+type Counts struct {
+	Missing int64 `json:"missing,omitempty"`
+	Extra   int64 `json:"extra,omitempty"`
+	Changed int64 `json:"changed,omitempty"`
+}
+
+// Total returns the sum of the counts.
+func (c Counts) Total() int64 { return c.Missing + c.Extra + c.Changed }
+
+func (c Counts) plus(other Counts) Counts {
+	return Counts{Missing: c.Missing + other.Missing, Extra: c.Extra + other.Extra, Changed: c.Changed + other.Changed}
+}
+
+// Difference describes how a copy differs from its source.
+type Difference struct {
+	Counts
+	// CopyRows and SourceRows are the sizes of the compared parts.
+	CopyRows   int64 `json:"copy_rows"`
+	SourceRows int64 `json:"source_rows"`
+	// Truncated means that the comparison has stopped at its limit of differences.
+	Truncated bool `json:"truncated,omitempty"`
+	// ByKeys means that a Repair can move these rows.
+	ByKeys bool `json:"by_keys,omitempty"`
+	// Summary is a text for users. It is never empty, and has no keys.
+	Summary string `json:"summary"`
+}
+
+// Exists reports whether there is a difference. It can lack counts, as for a missing column.
+func (d Difference) Exists() bool { return d != Difference{} }
+
+// IsWorseThan reports whether a repair is more likely to need a confirmation for d than for another
+// table. One copy can consist of several tables, and the worst of them counts.
+func (d Difference) IsWorseThan(other Difference) bool {
+	rank := func(d Difference) int {
+		switch {
+		case guard.DeletesMuch(d.Extra, d.CopyRows):
+			return 2
+		case guard.Exceeds(d.Extra+d.Changed, d.CopyRows):
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(cmp.Compare(rank(d), rank(other)), cmp.Compare(d.Changed, other.Changed)) > 0
+}

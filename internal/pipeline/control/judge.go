@@ -1,0 +1,217 @@
+package control
+
+import (
+	"cmp"
+
+	"github.com/millrace/millrace/internal/pipeline/guard"
+)
+
+const (
+	// failuresMax is the number of failed comparisons after which a table counts as not comparable.
+	failuresMax = 3
+	// busyRows is the number of rows that may always be overwritten after a lost log. All rows of a
+	// small table, such as one of counters, can change during any outage.
+	busyRows = 100
+	// A reload is cheaper than a long repair of more than one row in reloadShare.
+	reloadShare = 4
+)
+
+// judge is the part of a step that chooses the remedy after a comparison.
+type judge struct {
+	*step
+	outcome Outcome
+}
+
+// takeUsersComparison notes a result that no order has asked for. It starts no repair, so that the
+// user can look at the rows first.
+func (j judge) takeUsersComparison() {
+	c, o := &j.c, j.outcome
+	isOutdated := o.Began.Before(c.Compared)
+	switch {
+	case c.Cause != "" && !c.AwaitsUser(): // a recovery has its own comparisons
+	case o.Verdict == Different && c.Phase == NeedsConfirmation:
+	case o.Verdict == Different:
+		c.Phase, c.Cause, c.Found = Differing, Differs, o.Found
+		c.Order, c.Compared = Order{}, j.now
+	case o.Narrowed || isOutdated:
+	case o.Verdict == Equal || o.Verdict == Omitted || o.Verdict == Dropped:
+		j.outcome.Complete = o.Complete && !j.hasNewFunction() // it may have begun with the former version
+		c.Order = Order{}
+		j.takeJob()
+	}
+}
+
+// takeJob ends the order of a comparison, survey or repair.
+func (j judge) takeJob() {
+	c, o := &j.c, j.outcome
+	wasSurvey := c.Order.Action == Survey
+	c.Order, c.Compared, c.Skipped = Order{}, j.now, o.Verdict == Busy
+	if rows := o.Repaired.Total(); rows > 0 {
+		c.Repaired, c.LastRepair = c.Repaired.plus(o.Repaired), rows
+	}
+	c.NeedsReload = c.NeedsReload || o.NeedsReload
+	if o.Verdict != Busy && o.Verdict != Failed {
+		c.Attempts, c.Failures = 0, 0
+	}
+	if o.Verdict == Equal || o.Verdict == Different {
+		c.Retains = o.Kept.Extra
+	}
+	switch {
+	case o.Verdict == Dropped:
+		j.settle()
+		if j.facts.State == Unlisted {
+			c.Phase = Gone
+		}
+	case wasSurvey:
+	case o.Verdict == Different:
+		j.treatDifference()
+	case o.Verdict == Equal:
+		j.treatEqual()
+	case o.Verdict == Omitted && c.Phase == Differing:
+		j.settle()
+	case c.Cause == "" || c.AwaitsUser(): // the lack of a result changes nothing
+	case o.Verdict == Busy || o.Verdict == Failed:
+		j.retry()
+	default:
+		j.treatUncompared()
+	}
+}
+
+func (j judge) treatEqual() {
+	c, o := &j.c, j.outcome
+	if o.Complete && !o.Narrowed {
+		c.Version = j.facts.Version
+		c.Kept = Kept{Extra: c.Kept.Extra && o.Kept.Extra, Changed: c.Kept.Changed && o.Kept.Changed}
+	}
+	c.Found = Difference{}
+	isUnproven := c.InGap() && !o.Complete
+	switch {
+	case c.Damage == Withheld && c.Reloaded: // the sink counts rows that the comparison does not
+		j.ask(DeletesMuch)
+	case c.NeedsReload || isUnproven && !c.Reloaded:
+		j.reload()
+	case o.Narrowed && c.Cause != "":
+		c.Phase, c.Recovery = Suspect, Recovery{Cause: Differs}
+	default:
+		j.settle()
+	}
+}
+
+// retry repeats a comparison that has given no result, unless waiting cannot help.
+func (j judge) retry() {
+	c := &j.c
+	c.Attempts++
+	if j.outcome.Verdict == Failed {
+		c.Failures++
+	}
+	isSuspended := j.facts.State == TableSuspended && !c.Reloaded
+	isSourceDoubtful := c.Cause == LostLog && c.Answer == "" && c.Damage != Flawed
+	switch {
+	case isSuspended && isSourceDoubtful:
+		j.ask(cmp.Or(c.Question, Uncounted))
+	case isSuspended || c.Failures >= failuresMax:
+		j.treatUncompared()
+	default:
+		c.Phase = Suspect
+	}
+}
+
+// treatUncompared continues a recovery without counts. Only the sink's limit guards such a reload.
+func (j judge) treatUncompared() {
+	c := &j.c
+	hasNothingToLose := j.outcome.Verdict == Empty
+	isWanted := c.NeedsReload || c.InGap() || c.Answer == Confirm
+	switch {
+	case c.Reloaded:
+		j.settle()
+	case c.Question != "" && c.Answer == "" && !hasNothingToLose:
+		j.ask(c.Question)
+	case isWanted:
+		j.reload()
+	case c.Found.Exists() && c.Answer == "":
+		c.Phase = Differing
+	default:
+		j.settle()
+	}
+}
+
+func (j judge) treatDifference() {
+	c, found := &j.c, j.outcome.Found
+	if c.Unrepaired && found.Total() > c.LastRepair && !j.now.Before(c.Backoff.Until) {
+		c.Recovery = Recovery{} // further rows differ, and a repair may help these
+	}
+	if c.Phase == NeedsConfirmation && found.Truncated && found.Total() < c.Found.Total() {
+		return // the earlier comparison has counted more
+	}
+	c.Cause, c.Found = cmp.Or(c.Cause, Differs), found
+	hadNoEffect := !found.Truncated && c.LastRepair > 0 && found.Total() >= c.LastRepair
+	// Rows that survive their deletes may be meant to: a step can drop deletes.
+	isWorthReload := c.Answer == Confirm || c.InGap() || found.Extra == 0 && j.facts.Rows <= reloadRowsMax
+	isLong := found.Truncated && found.SourceRows < reloadShare*(c.Repaired.Total()+found.Total())
+	prefersReload := (isLong || c.NeedsReload) && !c.Kept.union(j.facts.GroupKept).Changed
+	switch question := j.question(hadNoEffect); {
+	case c.Damage != Withheld && (!j.mayWrite() || c.Unrepaired):
+		c.Phase = Differing
+	case question != "":
+		j.ask(question)
+	case c.Reloaded || hadNoEffect && !isWorthReload:
+		j.giveUp()
+	case hadNoEffect || !found.ByKeys || prefersReload:
+		j.reload()
+	default:
+		c.Phase, c.Excused = Repairing, false
+		j.order(Repair)
+	}
+}
+
+// question returns why the removal of the found difference needs a confirmation, or "". This is the
+// leader's part of I10. The earlier repairs of the recovery count too, unless they have had no effect.
+func (j judge) question(hadNoEffect bool) Question {
+	c := j.c
+	rows, copyRows := c.Found.Counts, c.Found.CopyRows
+	if !hadNoEffect && !c.Found.Truncated {
+		rows, copyRows = rows.plus(c.Repaired), copyRows+c.Repaired.Extra
+	}
+	// The log has asked for the values that a target has missed or lost.
+	isLogged := (c.Cause == LostRecords || c.Cause == TargetDamaged) && c.Question == ""
+	isOrdinary := isLogged || c.Cause == LostLog && c.Question == "" && rows.Changed < busyRows
+	switch {
+	case c.Answer == Confirm:
+		return ""
+	case c.Found.Extra > 0 && guard.DeletesMuch(rows.Extra, copyRows), c.Damage == Withheld && c.Answer == "":
+		return DeletesMuch
+	case j.hasNewFunction():
+		return NewFunction
+	case c.Found.Changed > 0 && !isOrdinary && guard.Exceeds(rows.Changed+rows.Extra, copyRows):
+		return OverwritesMuch
+	}
+	return ""
+}
+
+// reload chooses a reload, unless it would write rows that must stay as they are.
+func (j judge) reload() {
+	c := &j.c
+	keepsChanged := c.Kept.union(j.facts.GroupKept).Changed
+	switch {
+	case keepsChanged && j.outcome.Verdict == Different:
+		j.giveUp()
+	case keepsChanged:
+		j.settle()
+	case !j.mayWrite() && c.Damage == Withheld:
+		j.ask(DeletesMuch)
+	case !j.mayWrite():
+		j.settle()
+	case j.hasNewFunction() && c.Answer != Confirm:
+		c.NeedsReload = true
+		j.ask(NewFunction)
+	default:
+		c.Phase, c.NeedsReload = Reloading, true
+	}
+}
+
+// giveUp ends the work on a difference, so that a lasting cause does not load the table again and again.
+func (j judge) giveUp() {
+	c := &j.c
+	c.Recovery = Recovery{Cause: Differs, Found: c.Found, LastRepair: c.Found.Total(), Unrepaired: true}
+	c.Phase, c.Backoff = Differing, c.Backoff.next(j.now)
+}

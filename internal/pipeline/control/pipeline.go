@@ -1,0 +1,243 @@
+package control
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// View has the definition and the reports of a pipeline at one moment.
+type View struct {
+	Streams []Stream
+	// Parts has an entry for each target, and for each source with steps of its own.
+	Parts []PartFacts
+	// Describe returns a copy's policy and TableFacts.Version, also if the sink does not list it. ok is
+	// false if the pipeline no longer has the copy.
+	Describe func(ID) (policy Policy, version string, ok bool)
+	// RowsPerSecond is the rate of all routine comparisons together, and Every their pause.
+	RowsPerSecond int
+	Every         time.Duration
+}
+
+// PartFacts has the facts of the connectors of a target, or of the shared steps.
+type PartFacts struct {
+	Name       string
+	Connectors Connectors
+	// Stranded means that a connector has lost records, and cannot continue at its offsets.
+	Stranded bool
+	// Replaceable means that new connectors may take over now.
+	Replaceable bool
+}
+
+// Transition is a change of a copy's state. After.Phase is Gone if the state was deleted.
+type Transition struct {
+	ID            ID
+	Before, After Copy
+	// Repaired counts the rows that a job has repaired in this transition.
+	Repaired Counts
+	// Reloaded means that an ordered reload has ended.
+	Reloaded bool
+}
+
+// Pipeline has the states of all copies of a pipeline. It is not safe for concurrent use.
+type Pipeline struct {
+	copies map[ID]Copy
+	nextID func(last uint64, now time.Time) uint64
+	lastID uint64
+
+	// The remaining fields come from the last View.
+	view    View
+	streams map[ID]*Stream // by IDs without a table
+	groups  map[groupID]group
+	loads   loadWatch
+}
+
+type groupID struct{ source, target, name string }
+
+// group sums up the copies with one Policy.Group.
+type group struct {
+	undecided, asks bool
+	kept            Kept
+}
+
+// NewPipeline continues from stored states, which may be nil. The first call must be Advance.
+func NewPipeline(stored map[ID]Copy) *Pipeline {
+	p := &Pipeline{copies: map[ID]Copy{}, nextID: NextID}
+	for id, c := range stored {
+		p.copies[id], p.lastID = c, max(p.lastID, c.Order.ID)
+	}
+	return p
+}
+
+// Copy returns the state of a copy, or the zero Copy.
+func (p *Pipeline) Copy(id ID) Copy { return p.copies[id] }
+
+// Select returns the sorted IDs of the copies that meet a condition.
+func (p *Pipeline) Select(condition func(ID, Copy) bool) (ids []ID) {
+	for id, c := range p.copies {
+		if condition(id, c) {
+			ids = append(ids, id)
+		}
+	}
+	slices.SortFunc(ids, ID.Compare)
+	return ids
+}
+
+// Check evaluates a barrier for all streams of the last View.
+func (p *Pipeline) Check(b Barrier) Arrival { return b.Check(p.view.Streams, p.copies) }
+
+// IsStalled reports whether the loads of a target have stood still for long.
+func (p *Pipeline) IsStalled(target string) bool { return p.loads.stalled[target] }
+
+// Advance steps all copies with new facts.
+func (p *Pipeline) Advance(v View, now time.Time) (changes []Transition) {
+	p.view, p.streams = v, map[ID]*Stream{}
+	ids := slices.Collect(maps.Keys(p.copies))
+	add := func(id ID) {
+		if _, known := p.copies[id]; !known {
+			ids = append(ids, id)
+		}
+	}
+	for i, s := range v.Streams {
+		p.streams[ID{Source: s.Source, Target: s.Target}] = &v.Streams[i]
+		p.lastID = max(p.lastID, s.Marker.Order)
+		for table := range s.Tables {
+			add(ID{Source: s.Source, Target: s.Target, Table: table})
+		}
+	}
+	for _, part := range v.Parts {
+		if part.Stranded {
+			add(ID{Target: part.Name})
+		}
+	}
+	slices.SortFunc(ids, ID.Compare)
+	p.loads.update(v, now)
+	p.sumUpGroups()
+	for _, id := range ids {
+		changes = p.step(changes, id, Facts{NextID: p.nextID(p.lastID, now)}, now)
+	}
+	beginsRound := func(t Transition) bool { return t.After.Cause == "" && t.After.Order.ID > t.Before.Order.ID }
+	if slices.ContainsFunc(changes, beginsRound) {
+		for _, id := range p.Select(func(_ ID, c Copy) bool { return c.Cause == "" }) {
+			changes = p.step(changes, id, Facts{NextID: p.nextID(p.lastID, now), RoundBegins: true}, now)
+		}
+	}
+	return changes
+}
+
+// Apply steps some copies with an input, and with the facts of the last View. Their new orders
+// share one ID, so that a user's reload reads the table once for all targets.
+func (p *Pipeline) Apply(in Input, now time.Time, ids ...ID) (changes []Transition) {
+	facts := Facts{Input: in, NextID: p.nextID(p.lastID, now)}
+	for _, id := range ids {
+		if in.Request != ReloadTable {
+			facts.NextID = p.nextID(p.lastID, now)
+		}
+		changes = p.step(changes, id, facts, now)
+	}
+	return changes
+}
+
+// step completes the facts of a copy, steps it, and appends its transition, if there is one.
+func (p *Pipeline) step(changes []Transition, id ID, facts Facts, now time.Time) []Transition {
+	before, known := p.copies[id]
+	after := Copy{Phase: Gone}
+	policy, exists := p.complete(id, &facts)
+	if exists {
+		var issued Order
+		after, issued = Step(before, policy, facts, now)
+		p.lastID = max(p.lastID, issued.ID)
+		p.addToGroup(id, policy, after)
+	}
+	if after == before || after.Phase == Gone && !known {
+		return changes
+	}
+	p.copies[id] = after
+	if after.Phase == Gone {
+		delete(p.copies, id)
+	}
+	t := Transition{ID: id, Before: before, After: after}
+	if o := facts.Outcome; o != nil && o.Order == before.Order.ID {
+		t.Repaired = o.Repaired
+	}
+	t.Reloaded = before.Order.Action == Reload && facts.Served >= before.Order.ID && after.Order.ID != before.Order.ID
+	return append(changes, t)
+}
+
+// complete adds the facts of the last View. exists is false if the pipeline no longer has the copy.
+func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
+	if id.Table == "" {
+		return p.completePart(id.Target, f)
+	}
+	s := p.streamOf(id)
+	if s == nil {
+		return policy, false
+	}
+	f.TableFacts = s.Tables[id.Table]
+	policy, f.Version, exists = p.view.Describe(id)
+	f.Connectors, f.Running, f.Gap, f.Served = s.Connectors, s.Running, s.Gap, s.Marker.Order
+	// A sink that has just started has not reported its tables and their damage yet.
+	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)
+	f.LoadStalled, f.LoadAdvances = p.loads.stalled[id.Target], p.loads.advances[id.Target]
+	g := p.groups[groupID{id.Source, id.Target, policy.Group}]
+	f.GroupUndecided, f.GroupKept = g.undecided, g.kept
+	return policy, exists
+}
+
+func (p *Pipeline) completePart(name string, f *Facts) (policy Policy, exists bool) {
+	at := slices.IndexFunc(p.view.Parts, func(part PartFacts) bool { return part.Name == name })
+	if at < 0 {
+		return policy, false
+	}
+	part := p.view.Parts[at]
+	f.Connectors, f.Running = part.Connectors, true
+	if part.Stranded {
+		f.Damage = Flawed
+	}
+	return Policy{Kind: Part, Repairs: part.Replaceable}, true
+}
+
+func (p *Pipeline) streamOf(id ID) *Stream {
+	return p.streams[ID{Source: id.Source, Target: id.Target}]
+}
+
+func (p *Pipeline) sumUpGroups() {
+	p.groups = map[groupID]group{}
+	for id, c := range p.copies {
+		if id.Table != "" && (c.Cause != "" || c.Kept != Kept{}) {
+			policy, _, _ := p.view.Describe(id)
+			p.addToGroup(id, policy, c)
+		}
+	}
+}
+
+func (p *Pipeline) addToGroup(id ID, policy Policy, c Copy) {
+	if policy.Group == "" {
+		return
+	}
+	key := groupID{id.Source, id.Target, policy.Group}
+	g := p.groups[key]
+	g.asks = g.asks || c.Phase == NeedsConfirmation
+	g.undecided = g.undecided || g.asks || c.Phase == Suspect || c.Phase == Comparing
+	g.kept = g.kept.union(c.Kept)
+	p.groups[key] = g
+}
+
+// AwaitsGroup reports whether a copy's reload waits until a user has answered for another table.
+func (p *Pipeline) AwaitsGroup(id ID) bool {
+	c := p.copies[id]
+	if c.Phase != Reloading || c.Order.IsOpen() {
+		return false
+	}
+	policy, _, _ := p.view.Describe(id)
+	return p.groups[groupID{id.Source, id.Target, policy.Group}].asks
+}
+
+// IsHalted reports whether a copy gets no changes, because of a connector or a pause of its table.
+func (p *Pipeline) IsHalted(id ID) bool {
+	s := p.streamOf(id)
+	return s == nil || !s.Running || s.Tables[id.Table].State == TablePaused
+}
+
+// Len returns the number of copies.
+func (p *Pipeline) Len() int { return len(p.copies) }

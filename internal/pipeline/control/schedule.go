@@ -1,0 +1,132 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	// largeSeconds is the time that the comparison of a large table takes at least, at the full rate.
+	largeSeconds = 30
+	// A comparison may wait for delayMax, and for the time that delayPasses comparisons of all tables take.
+	delayMax    = 10 * time.Minute
+	delayPasses = 4
+)
+
+// Task is a copy with an open order.
+type Task struct {
+	ID ID
+	Copy
+}
+
+// Lane is a queue of jobs. Lanes run beside each other, and each runs one batch at a time.
+type Lane struct {
+	Class Class
+	// Target is set for Urgent, so that a target which hangs does not delay the recovery of another.
+	Target string
+}
+
+// Class is the kind of a lane.
+type Class int
+
+const (
+	// SmallTables and LargeTables share the rate. So a comparison of hours holds up no small table.
+	SmallTables Class = iota
+	LargeTables
+	// Urgent has the work for gaps, damage and users. The default rate does not apply to it.
+	Urgent
+	// Replacements has the orders for new connectors.
+	Replacements
+)
+
+// Batch has the waiting jobs of a lane, in their order.
+type Batch struct {
+	Lane          Lane
+	Tasks         []Task
+	RowsPerSecond int
+}
+
+// IsRoutine reports whether the batch has only periodic comparisons, which can wait.
+func (b Batch) IsRoutine() bool {
+	return !slices.ContainsFunc(b.Tasks, func(t Task) bool { return t.Cause != "" })
+}
+
+func (p *Pipeline) tasks(condition func(ID, Copy) bool) (tasks []Task) {
+	for _, id := range p.Select(condition) {
+		tasks = append(tasks, Task{ID: id, Copy: p.copies[id]})
+	}
+	return tasks
+}
+
+func (p *Pipeline) rows(id ID) int64 {
+	if s := p.streamOf(id); s != nil {
+		return s.Tables[id.Table].Rows
+	}
+	return 0
+}
+
+func (p *Pipeline) isLarge(id ID, _ Copy) bool {
+	return p.rows(id) > int64(p.view.RowsPerSecond)*largeSeconds
+}
+
+func (p *Pipeline) laneOf(t Task) Lane {
+	isUrgent := t.Cause != "" && t.Cause != Differs || t.Answer != ""
+	switch {
+	case t.Order.Action == Replace:
+		return Lane{Class: Replacements}
+	case isUrgent && !t.AwaitsUser():
+		return Lane{Class: Urgent, Target: t.ID.Target}
+	case p.isLarge(t.ID, t.Copy):
+		return Lane{Class: LargeTables}
+	}
+	return Lane{Class: SmallTables}
+}
+
+// Schedule sorts the open jobs into batches. Work on wrong copies comes first, and then the tables
+// that have waited longest. It leaves out the orders that isTaken selects.
+func (p *Pipeline) Schedule(isTaken func(ID, Order) bool) (batches []Batch) {
+	tasks := p.tasks(func(id ID, c Copy) bool { return c.Order.IsJob() && !isTaken(id, c.Order) })
+	rank := func(t Task) int {
+		if t.Cause != "" && !t.AwaitsUser() || t.Excused {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(tasks, func(a, b Task) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), a.Compared.Compare(b.Compared), cmp.Compare(p.rows(a.ID), p.rows(b.ID)))
+	})
+	for _, t := range tasks {
+		lane := p.laneOf(t)
+		at := slices.IndexFunc(batches, func(b Batch) bool { return b.Lane == lane })
+		if at < 0 {
+			at, batches = len(batches), append(batches, Batch{Lane: lane, RowsPerSecond: p.rateOf(lane)})
+		}
+		batches[at].Tasks = append(batches[at].Tasks, t)
+	}
+	return batches
+}
+
+func (p *Pipeline) rateOf(lane Lane) int {
+	quarter := max(1, p.view.RowsPerSecond/4)
+	switch {
+	case lane.Class == LargeTables:
+		return max(1, p.view.RowsPerSecond-quarter)
+	case lane.Class != SmallTables:
+		return 0
+	case len(p.Select(p.isLarge)) > 0:
+		return quarter
+	}
+	return p.view.RowsPerSecond
+}
+
+// Overdue returns the copies whose comparison was ordered too long ago.
+func (p *Pipeline) Overdue(now time.Time) []Task {
+	limit := delayMax.Seconds()
+	for id := range p.copies {
+		limit += delayPasses * (1 + float64(p.rows(id))/float64(max(1, p.view.RowsPerSecond)))
+	}
+	return p.tasks(func(_ ID, c Copy) bool {
+		return c.Order.Action == Compare && now.Sub(c.Order.Issued).Seconds() > limit
+	})
+}

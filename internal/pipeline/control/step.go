@@ -1,0 +1,347 @@
+package control
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+const (
+	// recheckEvery is the longest pause for a wrong copy, so that its alert ends soon after a fix.
+	recheckEvery = time.Minute
+	// retryPause, times the number of attempts, follows a job without a result.
+	retryPause = 2 * time.Second
+	// reloadRowsMax is the largest table that is reloaded without the certainty that this helps.
+	reloadRowsMax = 1_000_000
+)
+
+// Step returns the next state of a copy, and the order that it has newly issued, if any. The zero
+// Copy is the state of a table that is seen for the first time.
+func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
+	s := step{c: c, policy: policy, facts: facts, now: now}
+	if policy.CutOver {
+		return Copy{Phase: CutOver, Connectors: facts.Connectors, Kept: c.Kept, Version: c.Version, Loads: c.Loads}, Order{}
+	}
+	s.followConnectors()
+	s.followSink()
+	s.followGap()
+	s.withdrawOrder()
+	s.finishOrder()
+	s.followRequest()
+	if s.c.Phase != Gone {
+		s.followDamage()
+		s.issueOrder()
+		s.showTableState()
+	}
+	if s.c.Order.ID == c.Order.ID {
+		return s.c, Order{}
+	}
+	return s.c, s.c.Order
+}
+
+// step has the arguments of one call of Step. Its methods change c.
+type step struct {
+	c      Copy
+	policy Policy
+	facts  Facts
+	now    time.Time
+}
+
+// followConnectors starts the work again if the copy has new connectors. They know no earlier order.
+func (s *step) followConnectors() {
+	c := &s.c
+	switch {
+	case c.Connectors == s.facts.Connectors:
+		return
+	case c.Connectors == Connectors{}:
+		c.Version, c.Loads = s.facts.Version, s.facts.Loads
+	case s.policy.Kind != TableCopy:
+		s.settle()
+		c.Loads, c.Damage = Loads{}, Intact
+	default:
+		s.restart()
+		c.Loads, c.Damage, c.Compared = Loads{}, Intact, time.Time{}
+	}
+	if c.Connectors.Source != s.facts.Connectors.Source { // a user has reloaded the whole pipeline
+		c.Kept = Kept{}
+	}
+	c.Connectors = s.facts.Connectors
+}
+
+// followSink notes the sink's report of the table.
+func (s *step) followSink() {
+	c, f := &s.c, s.facts
+	if f.Running {
+		c.Damage = f.Damage
+	}
+	if c.Damage == Withheld && c.Kept.Extra && c.Kept.union(f.GroupKept).Changed {
+		c.Damage = Intact // the user has answered, and only a reload could tell the sink
+	}
+	switch {
+	case f.State.isLoading():
+		c.LoadVersion = cmp.Or(c.LoadVersion, f.Version)
+	case f.State != TableStreaming:
+	case f.Loads.ReloadedUnixMS > c.Loads.ReloadedUnixMS || f.Loads.First && !c.Loads.First:
+		c.Version, c.LoadVersion = cmp.Or(c.LoadVersion, f.Version), ""
+		c.Loads = Loads{First: true, ReloadedUnixMS: f.Loads.ReloadedUnixMS}
+		if c.AwaitsUser() || c.Kept != (Kept{}) {
+			c.Compared = time.Time{}
+		}
+	default:
+		c.LoadVersion = ""
+	}
+	if s.facts.Doubted.After(c.Compared) {
+		c.Compared = time.Time{}
+	}
+}
+
+// followGap starts a recovery for each new gap. An earlier confirmation does not cover it.
+func (s *step) followGap() {
+	c, gap := &s.c, s.facts.Gap
+	if gap.ID == "" || gap.ID == c.Gap {
+		return
+	}
+	c.Gap = gap.ID
+	if s.policy.Kind == EventFeed && !gap.LostLog {
+		return
+	}
+	s.restart()
+	next := Recovery{Cause: LostRecords, Found: c.Found, Question: c.Question, NeedsReload: c.NeedsReload}
+	if gap.LostLog || c.Cause == LostLog {
+		next.Cause, next.NeedsReload = LostLog, next.NeedsReload || s.policy.Stateful
+	}
+	c.Phase, c.Recovery = Suspect, next
+}
+
+// withdrawOrder takes back an order whose conditions no longer hold.
+func (s *step) withdrawOrder() {
+	c, f := &s.c, s.facts
+	cannotRun := !f.Running || f.State == TablePaused || f.State == TableSuspended && c.Cause == ""
+	isAutomatic := c.Answer != Confirm && s.policy.Kind == TableCopy
+	isOutdated := isAutomatic && c.Order.Version != f.Version
+	switch {
+	case !c.Order.IsOpen():
+	case c.Order.Action == Reload && f.Served >= c.Order.ID:
+	case c.Order.IsJob() && cannotRun, isOutdated, c.Order.Writes() && !s.mayWrite():
+		if c.AwaitsUser() {
+			c.Order = Order{}
+		} else {
+			s.restart()
+		}
+	}
+}
+
+// finishOrder ends the open order if a fact shows its end, and takes a user's comparison.
+func (s *step) finishOrder() {
+	c, f := &s.c, s.facts
+	switch {
+	case c.Order.Action == Reload:
+		if f.Running && f.Served >= c.Order.ID && f.State != TableCatchingUp {
+			s.finishReload()
+		}
+	case f.Outcome == nil:
+	case f.Outcome.Order == 0:
+		judge{s, *f.Outcome}.takeUsersComparison()
+	case f.Outcome.Order != c.Order.ID:
+	case c.Order.Action == Replace:
+		s.settle()
+	default:
+		judge{s, *f.Outcome}.takeJob()
+	}
+}
+
+func (s *step) finishReload() {
+	c := &s.c
+	c.Version, c.Order = c.Order.Version, Order{}
+	c.NeedsReload, c.Reloaded = false, true
+	if c.Cause == TargetDamaged {
+		c.Backoff = c.Backoff.next(s.now)
+	}
+	switch {
+	case c.Damage == Withheld:
+		s.askForWithheld()
+	case c.Found.Exists(): // only a comparison withdraws the result of an earlier one
+		s.restart()
+	default:
+		s.settle()
+	}
+}
+
+func (s *step) followRequest() {
+	c := &s.c
+	switch request := s.facts.Request; {
+	case request == ReloadTable:
+		c.Recovery = Recovery{Cause: cmp.Or(c.Cause, UserReload), Found: c.Found, Answer: Confirm, NeedsReload: true}
+		c.Phase, c.Kept = Reloading, Kept{}
+		s.order(Reload)
+		c.Order.AllTargets, c.Order.LostLog = true, c.Cause == LostLog
+	case request == Confirm && c.Cause != "" && !c.AwaitsUser():
+		c.Answer = Confirm
+		if c.Order.IsJob() { // the new order does not wait for the background's rate
+			s.restart()
+		}
+	case request == Confirm && c.AwaitsUser():
+		s.answer(Confirm)
+	case request == Keep && c.Phase == NeedsConfirmation:
+		all := c.Question == NewFunction || c.Question == Uncounted
+		c.Kept = c.Kept.union(Kept{
+			Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
+		})
+		c.Version = s.facts.Version
+		s.answer(Keep)
+	}
+}
+
+func (s *step) answer(answer Request) {
+	c := &s.c
+	c.Recovery = Recovery{Cause: c.Cause, Found: c.Found, Question: c.Question, Answer: answer, NeedsReload: c.NeedsReload}
+	s.restart()
+}
+
+// followDamage starts a recovery for a sink's own report, unless one is under way.
+func (s *step) followDamage() {
+	c, f := &s.c, s.facts
+	if c.Damage == Intact || c.Cause != "" && c.Phase != Differing {
+		return
+	}
+	if c.Damage == Withheld {
+		s.askForWithheld()
+		return
+	}
+	isWorthReload := c.Damage == Exposed || f.State == TableSuspended || f.Rows <= reloadRowsMax
+	isAllowed := s.policy.Repairs && !c.Kept.union(f.GroupKept).Changed
+	isDue := s.isReady() && !s.now.Before(c.Backoff.Until)
+	if !isWorthReload || !isAllowed || !isDue {
+		return
+	}
+	c.Recovery = Recovery{Cause: TargetDamaged, Found: c.Found, NeedsReload: true}
+	c.Phase, c.Order = Reloading, Order{}
+}
+
+func (s *step) askForWithheld() {
+	c := &s.c
+	c.Cause, c.NeedsReload, c.Order, c.Compared = cmp.Or(c.Cause, Differs), true, Order{}, time.Time{}
+	s.ask(DeletesMuch)
+}
+
+// issueOrder issues the order that the phase calls for, when its time has come.
+func (s *step) issueOrder() {
+	c := &s.c
+	switch {
+	case c.Order.IsOpen() || !s.isReady():
+	case c.Cause == "" || c.AwaitsUser():
+		s.issueRoutine()
+	case s.policy.Kind == Part:
+		c.Backoff = c.Backoff.next(s.now)
+		s.order(Replace)
+	case s.policy.Kind != TableCopy:
+		s.issueReload()
+	case c.Phase == Reloading && (c.Answer == Confirm || !s.hasNewFunction()):
+		if !s.facts.GroupUndecided {
+			s.issueReload()
+		}
+	case c.Attempts == 0 || s.now.Sub(c.Compared) >= min(time.Duration(c.Attempts)*retryPause, recheckEvery):
+		c.Phase = Comparing
+		s.order(Compare)
+	}
+}
+
+func (s *step) issueReload() {
+	c := &s.c
+	kept := c.Kept.union(s.facts.GroupKept)
+	if kept.Changed { // a user has kept rows of the group while this reload was waiting
+		s.restart()
+		return
+	}
+	c.Phase = Reloading
+	s.order(Reload)
+	c.Order.LostLog = c.Cause == LostLog
+	switch {
+	case kept.Extra || c.Retains:
+		c.Order.Removal = connectors.RemoveNone
+	case c.Answer != Confirm && s.policy.Kind == TableCopy:
+		c.Order.Removal = connectors.RemoveFew
+	}
+}
+
+// issueRoutine orders the periodic comparison.
+func (s *step) issueRoutine() {
+	c, f := &s.c, s.facts
+	if s.policy.Kind == Part || s.policy.Kind == EventFeed {
+		return
+	}
+	pause := s.policy.Every
+	if c.Cause != "" || c.Skipped {
+		pause = min(pause, recheckEvery)
+	}
+	if f.RoundBegins {
+		pause -= pause / 4
+	}
+	hasMissed := f.MissedDeletes != 0 && f.MissedDeletes != c.MissedDeletes && !c.Excused
+	isDue := s.now.Sub(c.Compared) >= pause || hasMissed && s.policy.Compares
+	if !isDue || f.LoadAdvances || f.State == TableSuspended {
+		return
+	}
+	c.MissedDeletes, c.Excused = f.MissedDeletes, hasMissed
+	if s.policy.Compares || c.Cause != "" && c.Compared.IsZero() {
+		s.order(Compare)
+	} else {
+		s.order(Survey)
+	}
+}
+
+// showTableState derives the phase of a copy without a cause from the sink's report.
+func (s *step) showTableState() {
+	switch f := s.facts; {
+	case s.c.Cause != "":
+	case s.policy.Kind == EventFeed && f.State == Unlisted && f.Gap.ID == "":
+		s.c.Phase = Gone
+	case f.State.isLoading():
+		s.c.Phase = Loading
+	case f.State.isHeld():
+		s.c.Phase = Held
+	default:
+		s.c.Phase = Streaming
+	}
+}
+
+// isReady reports whether work on the table can begin.
+func (s *step) isReady() bool {
+	f := s.facts
+	isBehind := f.State == TablePaused || f.State == TableCatchingUp || f.State.isLoading() && !f.LoadStalled
+	return f.Running && !isBehind
+}
+
+// mayWrite reports whether the policy or a user allows changes of the copy.
+func (s *step) mayWrite() bool {
+	c := s.c
+	return s.policy.Repairs || c.InGap() || c.Answer != "" || c.Cause == UserReload
+}
+
+func (s *step) hasNewFunction() bool { return s.c.Version != s.facts.Version }
+
+func (s *step) order(action Action) {
+	s.c.Order = Order{ID: s.facts.NextID, Action: action, Issued: s.now, Version: s.facts.Version}
+}
+
+// restart withdraws the open order. A recovery then continues with a comparison.
+func (s *step) restart() {
+	c := &s.c
+	if s.policy.Kind == Part {
+		s.settle()
+	}
+	if c.Cause != "" {
+		c.Phase = Suspect
+	}
+	c.Order = Order{}
+}
+
+func (s *step) ask(question Question) {
+	s.c.Phase, s.c.Question, s.c.Answer = NeedsConfirmation, question, ""
+}
+
+// settle ends the recovery.
+func (s *step) settle() {
+	s.c.Phase, s.c.Recovery, s.c.Order = Streaming, Recovery{}, Order{}
+}
