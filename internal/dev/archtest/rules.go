@@ -97,6 +97,19 @@ var rules = []rule{
 		why: "pipelines and comparisons know connectors only by contract, and also need the language of expressions",
 	},
 	{
+		from: []string{"internal/pipeline/control", "internal/pipeline/guard"},
+		allow: []string{
+			"std:cmp", "std:crypto/sha256", "std:fmt", "std:maps", "std:slices", "std:strings", "std:time", "connectors",
+			"internal/pipeline/guard",
+		},
+		why: "I10: the decisions about copies are pure functions, which the simulation runs without servers",
+	},
+	{
+		from:  []string{"internal/pipeline/supervisor"},
+		allow: []string{"std", "internal/pipeline/control", "internal/network/backoff"},
+		why:   "the supervisor reaches the cluster only through its interfaces, so that its tests need no server",
+	},
+	{
 		from:  []string{"internal/verify/contract"},
 		allow: []string{"std", "connectors", "connectors/record", "connectors/configdef", "internal/pipeline/guard"},
 		why:   "connectors import this contract, so it knows no implementation",
