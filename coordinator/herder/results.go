@@ -39,7 +39,7 @@ func (h *Herder) Results() *Results { return &h.comparisons.results }
 type Results struct {
 	mu   sync.Mutex // guards: all fields
 	term ResultsTerm
-	// restored has the values of earlier leaders, and unstored those that Kafka lacks. nil deletes a key.
+	// restored has all known values, and unstored those that Kafka lacks. nil deletes a key.
 	restored, unstored map[string][]byte
 }
 
@@ -66,9 +66,22 @@ func (r *Results) Put(key string, value []byte) {
 		r.unstored = map[string][]byte{}
 	}
 	r.unstored[key] = value
+	if value == nil {
+		delete(r.restored, key)
+	} else if r.restored != nil {
+		r.restored[key] = value
+	}
 }
 
-// Restored returns the values that earlier leaders have stored under a prefix.
+// IsStored reports whether Kafka has the last value of a key.
+func (r *Results) IsStored(key string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, waits := r.unstored[key]
+	return !waits
+}
+
+// Restored returns the values under a prefix, once those of earlier leaders are read.
 func (r *Results) Restored(prefix string) map[string][]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()

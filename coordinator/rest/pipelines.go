@@ -71,6 +71,10 @@ func pipelineRoutes() []route {
 			out: ok(api.ParkedAction{}), about: "Retry parked rows, or skip those that fail again.",
 		},
 		{
+			method: http.MethodPost, path: one + "/confirmations", handle: confirmCopies, in: api.Confirmation{},
+			out: ok(api.ConfirmedCopies{}), about: "Confirm the repairs that wait for a user, or keep the copies' rows.",
+		},
+		{
 			method: http.MethodPost, path: one + "/sync", handle: syncPipeline, in: api.SyncRequest{},
 			out:   ok(api.PipelineSync{}),
 			about: "Whether the targets have all changes committed before the first request. Repeat it with the token.",
@@ -147,6 +151,9 @@ func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
 				t.Proof.Keys = nil
 			}
 		}
+		for i := range out.Problems {
+			out.Problems[i].Keys = ""
+		}
 	}
 	return http.StatusOK, out, err
 }
@@ -193,5 +200,14 @@ func retryParkedRows(s *Server, r *http.Request) (int, any, error) {
 		return 0, nil, err
 	}
 	out, err := s.opts.Herder.Pipelines().RetryParked(r.Context(), seg(r, 3), in)
+	return http.StatusOK, out, err
+}
+
+func confirmCopies(s *Server, r *http.Request) (int, any, error) {
+	var in api.Confirmation
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Confirm(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }

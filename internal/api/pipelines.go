@@ -296,6 +296,8 @@ type PipelineProblem struct {
 	Table   string `json:"table,omitempty"`
 	Message string `json:"message"`
 	Fix     string `json:"fix,omitempty"`
+	// Keys describes the first rows that differ. Only users who may see records get it.
+	Keys string `json:"keys,omitempty"`
 }
 
 // The actions of a plan. PlanReload replaces all connectors, which then load all tables again.
@@ -421,11 +423,3 @@ type ParkedAction struct {
 	Table string `json:"table,omitempty"`
 	Key   string `json:"key,omitempty"`
 }
-
-// OvertakingSync returns the key in TaskProgress.Synced for the tokens of a source that have passed
-// changes which wait for a step.
-func OvertakingSync(source string) string { return source + " (changes wait)" }
-
-// CheckedSync returns the key in TaskProgress.Synced for the highest token of a source after which
-// the sink has checked its target. The key exists only while a higher token lacks that check.
-func CheckedSync(source string) string { return source + " (target checked)" }

@@ -156,6 +156,9 @@ func withoutErrors(problems []api.PipelineProblem) []api.PipelineProblem {
 func showPipelineProblems(w io.Writer, problems []api.PipelineProblem) {
 	for _, p := range problems {
 		say(w, "%s: %s: %s%s\n", p.Severity, p.Part, lines(p.Message, "  "), codeTag(p.Code))
+		if p.Keys != "" {
+			say(w, "  rows: %s\n", p.Keys)
+		}
 		if p.Fix != "" {
 			say(w, "  fix: %s\n", lines(p.Fix, "       "))
 		}

@@ -25,14 +25,16 @@ func (n *node) setUpComparisons() func(context.Context) {
 		WithHome: pipelines.WithHome, Status: pipelines.Status,
 		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Draft,
 		Kafka: pipelines.Kafka, StopConnector: pipelines.StopConnector, SetState: h.SetTarget,
-		PlanReverse: pipelines.PlanReverse,
-		Steps:       derive.Engine{Runtime: &stepRuntime{node: n}, Dir: dir},
+		PlanReverse: pipelines.PlanReverse, Pipeline: pipelines.Get, Supervisor: pipelines.Supervisor,
+		NewToken: pipelines.NewToken, Findings: pipelines.Findings,
+		Steps: derive.Engine{Runtime: &stepRuntime{node: n}, Dir: dir},
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {
 			s.Collect(emit)
+			pipelines.Collect(emit)
 		}
 	})
 	return func(ctx context.Context) {
@@ -62,11 +64,22 @@ func (n *node) proveDuringTerm(ctx context.Context, s *pipelinecheck.Service) {
 	if !leading {
 		s.StopChecks()
 	} else if term.Settled {
-		running.Go(func() { s.Lead(ctx, results.Restored(pipelinecheck.KeyPrefix)) })
-		memory := pipeline.Memory{Restored: results.Restored(pipeline.HistoryPrefix), Store: results.Put}
-		running.Go(func() { n.herder.Pipelines().Lead(ctx, memory, n.log.With("component", "coordinator")) })
+		defer s.BeginTerm(results.Restored(pipelinecheck.KeyPrefix))()
+		s.FinishCutovers(ctx)
+		var memory pipeline.Memory = results
+		if !term.Restored {
+			memory = noMemory{}
+		}
+		running.Go(func() { n.herder.Pipelines().Lead(ctx, memory, s, n.log.With("component", "coordinator")) })
 	}
 	for ctx.Err() == nil && results.Term() == term && n.leads() == leading {
 		_ = backoff.Sleep(ctx, 250*time.Millisecond) // the loop checks ctx
 	}
 }
+
+// noMemory serves a leader that cannot read the states of earlier ones. It must not overwrite them.
+type noMemory struct{}
+
+func (noMemory) Restored(string) map[string][]byte { return nil }
+func (noMemory) Put(string, []byte)                {}
+func (noMemory) IsStored(string) bool              { return true }

@@ -51,6 +51,7 @@ func (s *Service) finishDelete(ctx context.Context, p *Pipeline) (left []api.Lef
 				"%q: %v. Try again, or delete it without --clean", name, m.Part, err)
 		}
 	}
+	left = append(left, releaseTables(ctx, p)...)
 	if clean {
 		left = append(left, cleanTargets(ctx, p)...)
 	}
@@ -59,6 +60,6 @@ func (s *Service) finishDelete(ctx context.Context, p *Pipeline) (left []api.Lef
 		return nil, err
 	}
 	s.failedFinishes.Delete(name)
-	s.forget(name)
+	s.fleet.Remove(name)
 	return left, nil
 }

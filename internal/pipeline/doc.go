@@ -4,7 +4,10 @@
 // names.go) and the status (status.go) do no I/O. They know a source or target only by its
 // connectors.Endpoint.
 //
-// Service runs on the leader. Each change of a pipeline is one Raft command.
+// Service runs on the leader, and stores each change of a pipeline with Raft. It has no loop of its
+// own: package control decides what happens to the copies, and package supervisor runs that. This
+// package supplies their policies (policy.go) and facts (facts.go), carries out their orders
+// (watch.go), and shows their states (copystatus.go, incidents.go, metrics.go).
 //
 // A change loads as little as it can (change.go). The source's config asks for these loads, because a
 // crash could lose a signal, and an old task could consume it. The names of connectors and topics

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 // drain stops the sources, and waits until the targets of events that switch to new topics have
@@ -57,13 +57,19 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 	return nil
 }
 
-// holdsChanges reports whether changes for some targets wait behind their readers' offsets.
+// holdsChanges is withholds for all sources, and for the targets with some names.
 func (o observation) holdsChanges(targets []string) bool {
-	return slices.ContainsFunc(o.tables(), func(t api.PipelineTable) bool {
-		return slices.Contains(targets, t.Target) && t.State != api.TableStreaming
-	}) || slices.ContainsFunc(o.problems(), func(p api.PipelineProblem) bool {
-		return p.Code == string(connectors.CodeRowsParked) || p.Code == string(connectors.CodeStepFails)
+	return slices.ContainsFunc(o.With(api.RoleSource), func(source Member) bool {
+		return slices.ContainsFunc(targets, func(target string) bool { return o.withholds(source, o.End(target)) })
 	})
+}
+
+// withholds reports whether a target would lack changes of a source even after it has read its topics
+// to their ends. These changes wait for a table or a step.
+func (o observation) withholds(source, target Member) bool {
+	stream := o.stream(source, target)
+	stream.Drained = true
+	return !control.Barrier{Level: control.ChangesArrived}.Check([]control.Stream{stream}, nil).Passed()
 }
 
 // hasReadAll reports whether a step or sink has committed the ends of its topics.

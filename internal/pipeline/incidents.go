@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 const (
@@ -22,16 +23,32 @@ const (
 // history is the leader's stored record of a pipeline. Later versions read its JSON: only add fields.
 type history struct {
 	Incidents []api.Incident `json:"incidents"`
-	// CoveredMS is the time of the latest reload or repair that Incidents has.
+	// CoveredMS is the time of the latest reload that Incidents has.
 	CoveredMS int64 `json:"covered"`
 	// DownMS has, for each source connector that does not run, the time at which it was first seen so.
 	DownMS map[string]int64 `json:"down,omitempty"`
 	// Sinks has the connector of each target of events, and ID is the pipeline's.
 	Sinks map[string]string `json:"sinks,omitempty"`
 	ID    string            `json:"id,omitempty"`
+	// Totals has the counters of each target.
+	Totals map[string]totals `json:"totals,omitempty"`
+	// Gaps has the latest gap of each source and target that Incidents has.
+	Gaps map[string]string `json:"gaps,omitempty"`
+}
 
-	// seen has the time of each table's latest reload and repair. Without it, CoveredMS decides.
-	seen map[[3]string]int64
+// totals has the rows that repairs have written and deleted, and how often changes were missed.
+type totals struct {
+	Written int64 `json:"written,omitempty"`
+	Deleted int64 `json:"deleted,omitempty"`
+	Missed  int64 `json:"missed,omitempty"`
+}
+
+func (h *history) addTotals(target string, more totals) {
+	if h.Totals == nil {
+		h.Totals = map[string]totals{}
+	}
+	sum := h.Totals[target]
+	h.Totals[target] = totals{sum.Written + more.Written, sum.Deleted + more.Deleted, sum.Missed + more.Missed}
 }
 
 // update derives incidents from a status. A problem lasts while the status has its code and part.
@@ -50,9 +67,6 @@ func (h *history) update(spec api.PipelineSpec, status *api.PipelineStatus, now 
 			status.State != api.PipelineStarting {
 			x.EndedUnixMS = now.UnixMilli()
 		}
-	}
-	if len(status.Tables) > 0 {
-		h.addActions(status.Tables, now)
 	}
 }
 
@@ -78,7 +92,8 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 		if !m.AsTarget().Events {
 			continue
 		}
-		if sinks[m.Part] = m.Name; cmp.Or(h.Sinks[m.Part], m.Name) != m.Name {
+		sinks[m.Part] = m.Name
+		if cmp.Or(h.Sinks[m.Part], m.Name) != m.Name {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
 				"The target has got a new connector, and lacks the changes that the old one had not delivered.", now)
 		} else if h.Sinks[m.Part] != "" && cmp.Or(h.ID, p.ID) != p.ID {
@@ -89,31 +104,65 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 	h.Sinks, h.ID = sinks, p.ID
 }
 
-// addActions records the reloads and repairs that are new.
-func (h *history) addActions(tables []api.PipelineTable, now time.Time) {
-	seen, covered := map[[3]string]int64{}, h.CoveredMS
-	record := func(t *api.PipelineTable, code string, atMS int64, message string) {
-		key := [3]string{code, t.Source + "/" + t.Target, t.Table}
-		if seen[key] = atMS; atMS > cmp.Or(h.seen[key], covered) {
-			h.note(code, t.Target, t.Table, message, now)
-			h.CoveredMS = max(h.CoveredMS, atMS)
+// addTransition records the incidents of a copy's new state. It misses none, however short they are.
+func (h *history) addTransition(p *Pipeline, t control.Transition, now time.Time) {
+	id, before, after := t.ID, t.Before, t.After
+	if before.Phase != after.Phase && after.AwaitsUser() {
+		if problem, exists := problemOfCopy(p.Spec.Name, id, after); exists {
+			h.add(api.Incident{Code: string(problem.Code), Part: id.Target, Message: problem.Message}, id.Table, now)
 		}
 	}
-	for i := range tables {
-		t := &tables[i]
-		if t.ReloadedUnixMS > 0 {
-			record(t, api.IncidentReload, t.ReloadedUnixMS, fmt.Sprintf("Table %s was loaded again.", t.Table))
-		}
-		if t.Proof != nil && t.Proof.LastRepair != nil {
-			record(t, api.IncidentRepair, t.Proof.LastRepair.AsOfUnixMS,
-				fmt.Sprintf("Millrace has repaired table %s (rows: %d).", t.Table, t.Proof.LastRepair.Rows))
-		}
+	if after.Cause == control.LostLog && after.Gap != before.Gap {
+		h.addLostLog(p, id, after.Gap, now)
 	}
-	h.seen = seen
+	rows := t.Repaired
+	if rows.Total() > 0 {
+		h.note(api.IncidentRepair, id.Target, id.Table,
+			fmt.Sprintf("Millrace has repaired table %s (rows: %d).", id.Table, rows.Total()), now)
+	}
+	if t.Reloaded && after.Damage != control.Withheld {
+		rows = before.Found.Counts
+	}
+	if rows.Total() > 0 {
+		h.addTotals(id.Target, totals{Written: rows.Missing + rows.Changed, Deleted: rows.Extra})
+	}
+	// Without an earlier state, as after an upgrade, CoveredMS tells whether the reload is known.
+	reloadedMS := after.Loads.ReloadedUnixMS
+	isNew := reloadedMS > before.Loads.ReloadedUnixMS && (before.Loads.First || reloadedMS > h.CoveredMS)
+	if isNew && p.getsReloadedRows(id.Target) {
+		h.note(api.IncidentReload, id.Target, id.Table, fmt.Sprintf("Table %s was loaded again.", id.Table), now)
+		h.CoveredMS = max(h.CoveredMS, reloadedMS)
+	}
+}
+
+// addLostLog records once for each gap that a target of events or files has missed changes.
+func (h *history) addLostLog(p *Pipeline, id control.ID, gap string, now time.Time) {
+	stream := id.Source + "/" + id.Target
+	if can := p.End(id.Target).AsTarget(); !can.Events && !can.Log || h.Gaps[stream] == gap {
+		return
+	}
+	if h.Gaps == nil {
+		h.Gaps = map[string]string{}
+	}
+	h.Gaps[stream] = gap
+	h.note(string(connectors.CodeChangesMissed), id.Target, "",
+		"The target lacks the changes in the lost part of the source's log.", now)
+}
+
+// getsReloadedRows reports whether a target takes the rows of a reload. Most targets of events do not.
+func (p *Pipeline) getsReloadedRows(target string) bool {
+	if !p.End(target).AsTarget().Events {
+		return true
+	}
+	d, err := define(p.Spec)
+	return err == nil && d.target(target).reloads()
 }
 
 // note adds an incident without a duration.
 func (h *history) note(code, part, table, message string, now time.Time) {
+	if code == string(connectors.CodeChangesMissed) {
+		h.addTotals(part, totals{Missed: 1})
+	}
 	h.add(api.Incident{Code: code, Part: part, Message: message, EndedUnixMS: now.UnixMilli()}, table, now)
 }
 
@@ -134,7 +183,8 @@ func (h *history) add(x api.Incident, table string, now time.Time) (begins bool)
 		at, h.Incidents = len(h.Incidents), append(h.Incidents, x)
 	}
 	stored := &h.Incidents[at]
-	if stored.EndedUnixMS = x.EndedUnixMS; begins {
+	stored.EndedUnixMS = x.EndedUnixMS
+	if begins {
 		stored.Count++
 	}
 	if table != "" && len(stored.Tables) < incidentTablesMax && !slices.Contains(stored.Tables, table) {

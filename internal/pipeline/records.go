@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
-	"github.com/millrace/millrace/internal/telemetry/health"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 // This file has the special cases of sources with connectors.SourceEndpoint.Records.
@@ -224,7 +224,7 @@ func (s *Service) handOver(ctx context.Context, c *change) error {
 	for deadline := time.Now().Add(handOverTime); ; time.Sleep(syncPoll) {
 		o := s.observe(c.old)
 		if token == 0 {
-			token = s.newToken(o)
+			token = s.tokenAbove(o)
 		}
 		source, target := s.findUnfinished(ctx, c, o, token)
 		if target == "" {
@@ -243,7 +243,7 @@ func (s *Service) findUnfinished(ctx context.Context, c *change, o observation, 
 	targets := slices.DeleteFunc(c.replaced().With(api.RoleTarget), func(m Member) bool {
 		return !slices.Contains(c.targetNames(), m.Part)
 	})
-	sync := api.Signal{Type: connectors.SyncSignal, Data: fmt.Appendf(nil, `{"token":%d}`, token)}
+	barrier := control.Barrier{Token: token, Level: control.ChangesArrived}
 	for _, source := range o.With(api.RoleSource) {
 		if source.reloads() != connectors.ReloadsNever || len(targets) == 0 {
 			continue
@@ -252,11 +252,11 @@ func (s *Service) findUnfinished(ctx context.Context, c *change, o observation, 
 			return source.Part, targets[i].Part // a hold would only turn senders away
 		}
 		holds := o.runs(source) && s.cluster.Signal(ctx, source.Name, api.Signal{Type: tabular.HoldSignal}) == nil &&
-			s.cluster.Signal(ctx, source.Name, sync) == nil
+			s.cluster.Signal(ctx, source.Name, TokenSignal(token)) == nil
 		for _, target := range targets {
-			arrived := holds && o.synced(source, target) >= token && !o.overtook(token) ||
-				o.hasFailed(source) && o.isIdle(source.Part) && o.isIdle(target.Part) // no token can pass
-			if !arrived {
+			stream := o.stream(source, target)
+			stream.Drained = o.hasFailed(source) && o.isIdle(source.Part) && o.isIdle(target.Part)
+			if !holds && !stream.Drained || !barrier.Check([]control.Stream{stream}, nil).Passed() {
 				from, to = source.Part, target.Part
 			}
 		}
@@ -274,15 +274,5 @@ func (o observation) isIdle(part string) bool {
 	lags := func(t api.TaskProgress) bool { return t.LagRecords != 0 }
 	return !slices.ContainsFunc(membersOf(o.Members, part), func(m Member) bool {
 		return m.Role != api.RoleSource && (!o.runs(m) || slices.ContainsFunc(o.reports[m.Name].Tasks, lags))
-	})
-}
-
-// withholds reports whether changes of a source wait in Kafka, for a table of a target or for a
-// step.
-func (o observation) withholds(source, target Member) bool {
-	return slices.ContainsFunc(o.tables(), func(t api.PipelineTable) bool {
-		return t.Source == source.Part && t.Target == target.Part && t.State != api.TableStreaming
-	}) || slices.ContainsFunc(o.concerns(source), func(p health.Problem) bool {
-		return p.Kind == health.Finding && (p.Code == connectors.CodeRowsParked || p.Code == connectors.CodeStepFails)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
 // cleanTime limits the removal of one slot or topic.
@@ -26,11 +27,9 @@ type Service struct {
 	surveys surveys
 	// failedFinishes has a failedFinish for each pipeline whose interrupted change waits.
 	failedFinishes sync.Map
-	// watched has a value of that type for each pipeline with a watcher. deleted has the pipelines whose
-	// watchers must forget them, even if the name is in use again.
-	watched, deleted sync.Map
-	// voided has each pipeline's highest sync token that may precede a reload by its watcher.
-	voided sync.Map
+	fleet          supervisor.Fleet
+	// watchers has the *watcher of each pipeline with a supervisor.
+	watchers sync.Map
 
 	mu        sync.Mutex               // guards: changing, lastToken
 	changing  map[string]chan struct{} // by pipeline; closed at the end of the change
@@ -125,13 +124,6 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	out := c.next.Describe()
 	out.Leftovers, err = s.carryOut(ctx, c)
 	return out, err
-}
-
-// forget tells a deleted pipeline's watcher to end.
-func (s *Service) forget(name string) {
-	if _, known := s.watched.Load(name); known {
-		s.deleted.Store(name, true)
-	}
 }
 
 // cleanTargets removes the offsets and side tables of stopped sinks. These are harmless, so a failure is only reported.

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -18,13 +19,15 @@ type observation struct {
 	*Pipeline
 	reports map[string]Report
 	proofs  map[copyID]*api.TableProof
+	// copies has the states of the copies that are wrong, or that keep rows.
+	copies map[control.ID]control.Copy
 }
 
 // copyID identifies the copy of a table by its two connectors.
 type copyID struct{ source, sink, table string }
 
 func (s *Service) observe(p *Pipeline) observation {
-	o := observation{p, map[string]Report{}, map[copyID]*api.TableProof{}}
+	o := observation{p, map[string]Report{}, map[copyID]*api.TableProof{}, s.boardOf(p.Spec.Name).states()}
 	if s.Proofs != nil {
 		for _, proof := range s.Proofs(p.Spec.Name) {
 			o.proofs[copyID{proof.Source, proof.Sink, proof.Table}] = &proof
@@ -42,11 +45,11 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	if err != nil {
 		return nil, err
 	}
-	status := s.observe(p).status()
-	if value, known := s.watched.Load(name); known {
-		w, _ := value.(watched)
-		status.Problems, status.Incidents = append(status.Problems, w.warnings...), w.incidents
+	if sup := s.fleet.Get(name); sup != nil {
+		sup.Refresh()
 	}
+	status, b := s.observe(p).status(), s.boardOf(name)
+	status.Problems, status.Incidents = append(status.Problems, b.allWarnings()...), b.incidents()
 	for _, f := range s.heldBack(p) {
 		status.Notes = append(status.Notes, f.Message+" "+f.Fix)
 	}
@@ -72,7 +75,7 @@ func (s *Service) List() *api.Pipelines {
 func (o observation) status() *api.PipelineStatus {
 	status := &api.PipelineStatus{Name: o.Spec.Name, Tables: o.tables(), Problems: o.problems()}
 	status.Problems = append(status.Problems, o.idleSteps(status.Tables)...)
-	o.markFindings(status)
+	o.deriveTableStates(status)
 	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
 	return status
 }
@@ -190,15 +193,19 @@ func (o observation) resumeCommand() string {
 // concerns returns the problems of a member, except the normal wait for a worker, those of removed
 // tables, and missed changes, which nothing can fix.
 func (o observation) concerns(m Member) []health.Problem {
+	problems := slices.Concat(o.reports[m.Name].Problems, o.skipped(m))
+	if len(problems) == 0 {
+		return nil
+	}
 	removed, selected := map[string]bool{}, selection(o.Spec)
 	for _, task := range o.reports[m.Name].Tasks {
 		for _, t := range task.Tables {
 			removed[t.Table] = !selected(t.Table)
 		}
 	}
-	return slices.DeleteFunc(slices.Concat(o.reports[m.Name].Problems, o.skipped(m)), func(p health.Problem) bool {
+	return slices.DeleteFunc(problems, func(p health.Problem) bool {
 		return p.Kind == health.Unassigned && p.Severity == health.Warning || removed[p.Table] ||
-			p.Code == connectors.CodeChangesMissed || o.matchesElsewhere(m, p)
+			p.Code == connectors.CodeChangesMissed || o.matchesElsewhere(m, p) || o.isAnswered(m, p)
 	})
 }
 
@@ -222,7 +229,7 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 			p.Fix += " If it does not end, " + fix
 		}
 	}
-	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && len(o.remedies(m)) > 0 {
+	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && o.getsReplaced(m) {
 		p.Severity, p.Action, p.Fix = health.Warning, "", "Wait: Millrace replaces the connector, and repairs the copies."
 	}
 	if p.Kind == health.Stalled { // the task continues when the other system answers
@@ -237,7 +244,7 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	}
 	return api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
-		Message: p.Message, Fix: p.Fix,
+		Message: p.Message, Fix: p.Fix, Keys: strings.Join(o.exampleKeys(m, p), "; "),
 	}
 }
 
@@ -292,14 +299,16 @@ func (o observation) idleSteps(tables []api.PipelineTable) (problems []api.Pipel
 	return slices.Compact(problems)
 }
 
-// markFindings gives each streaming table with a problem the state degraded, and shows a pause of the whole pipeline.
-func (o observation) markFindings(status *api.PipelineStatus) {
+// deriveTableStates gives the state degraded to each streaming table whose copy is wrong, or whose
+// connectors have a problem with it. It also shows a pause of the whole pipeline.
+func (o observation) deriveTableStates(status *api.PipelineStatus) {
 	causes, waiting := map[[2]string]string{}, map[[2]string]bool{}
 	for _, p := range status.Problems {
 		if p.Code == string(connectors.CodeStepFails) && p.Table != "" {
 			waiting[[2]string{p.Part, p.Table}] = true
 		}
-		ofAllTables := losesChanges(p) || p.Code == string(connectors.CodeRepairPending)
+		isGap := p.Code == string(connectors.CodePositionLost) && p.Action == "" // each copy has its own state for it
+		ofAllTables := losesChanges(p) && !isGap
 		if p.Table != "" || p.Severity == api.SeverityError || ofAllTables {
 			causes[[2]string{p.Part, p.Table}] = p.Message
 		}
@@ -309,6 +318,7 @@ func (o observation) markFindings(status *api.PipelineStatus) {
 		own := cmp.Or(causes[[2]string{t.Source, t.Table}], causes[[2]string{t.Target, t.Table}])
 		t.Cause = cmp.Or(t.Cause, own, causes[[2]string{t.Source}], causes[[2]string{t.Target}])
 		t.WholeTransactions = t.WholeTransactions && own == ""
+		o.showCopy(t)
 		switch {
 		case t.State != api.TablePaused && (waiting[[2]string{t.Source, t.Table}] || waiting[[2]string{t.Target, t.Table}]):
 			t.State = api.TableSuspended
@@ -330,7 +340,7 @@ func (o observation) judge(status *api.PipelineStatus) api.PipelineState {
 		return api.PipelinePaused
 	case slices.ContainsFunc(status.Problems, func(p api.PipelineProblem) bool { return p.Severity == api.SeverityError }):
 		return api.PipelineFailed
-	case len(status.Problems) > 0 || hasTable(api.TableSuspended, api.TablePaused):
+	case len(status.Problems) > 0 || hasTable(api.TableSuspended, api.TablePaused, api.TableDegraded):
 		return api.PipelineDegraded
 	case !o.allRun() || !o.allConnected(status.Tables):
 		return api.PipelineStarting
@@ -345,7 +355,7 @@ func (o observation) allConnected(tables []api.PipelineTable) bool {
 	for _, target := range o.With(api.RoleTarget) {
 		for _, source := range o.With(api.RoleSource) {
 			between := func(t api.PipelineTable) bool { return t.Source == source.Part && t.Target == target.Part }
-			if o.synced(source, target) == 0 && !slices.ContainsFunc(tables, between) {
+			if MarkerOf(o.reports[target.Name].Tasks, source.Name).Passed == 0 && !slices.ContainsFunc(tables, between) {
 				return false
 			}
 		}
@@ -354,8 +364,11 @@ func (o observation) allConnected(tables []api.PipelineTable) bool {
 }
 
 func (o observation) notes(tables []api.PipelineTable) []string {
-	notes := []string{}
-	if o.CutOver {
+	notes := append([]string{}, o.keptNotes()...)
+	if o.CutoverRequest != nil {
+		notes = append(notes, "A cut-over is under way. Do not start the application before millrace pipeline cutover "+
+			"has succeeded.")
+	} else if o.CutOver {
 		notes = append(notes, "The pipeline had a cut-over. Delete it when the application runs on the copy.")
 	}
 	for _, m := range o.With(api.RoleSource) {

@@ -2,9 +2,12 @@ package pipeline
 
 import (
 	"fmt"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -13,7 +16,8 @@ type scene struct {
 	*Pipeline
 	source, sink Report
 	table        *api.TableProgress
-	proof        api.TableProof
+	marker       api.Marker
+	copy         control.Copy
 }
 
 func TestStatusAndSync(t *testing.T) {
@@ -23,14 +27,24 @@ func TestStatusAndSync(t *testing.T) {
 	mark := func(mark string, tables ...string) func(*scene) {
 		return func(s *scene) { s.source.Tasks[0].MarkedTables = map[string][]string{mark: tables} }
 	}
+	id := control.ID{Source: api.RoleSource, Target: api.RoleTarget, Table: table}
+	wrong := func(phase control.Phase, cause control.Cause) func(*scene) {
+		return func(s *scene) {
+			s.copy.Phase, s.copy.Cause, s.copy.Found.Summary, s.copy.Compared = phase, cause, "1 missing", time.Now()
+			s.Spec.Verify = &api.VerifySettings{Repair: new(false)}
+			if p, exists := problemOfCopy("shop", id, s.copy); exists {
+				s.sink.Problems = []health.Problem{p}
+			}
+		}
+	}
 	for i, c := range []struct {
 		want  string // states of pipeline and table, whole transactions, outcome of a wait
 		spoil func(s *scene)
 	}{
 		{"streaming streaming true done", func(*scene) {}},
-		{"streaming streaming true waits", func(s *scene) { s.sink.Tasks[0].Synced[source] = 6 }},
-		{"streaming streaming true waits", func(s *scene) { s.sink.Tasks[0].Synced[api.CheckedSync(source)] = 0 }},
-		{"streaming streaming true done", func(s *scene) { s.sink.Tasks[0].Synced[api.CheckedSync(source)] = 7 }},
+		{"streaming streaming true waits", func(s *scene) { s.marker.Passed = 6 }},
+		{"streaming streaming true waits", func(s *scene) { s.marker.Checked = 0 }},
+		{"streaming streaming true waits", func(s *scene) { s.marker.Gap = "g" }},
 		{"streaming streaming false done", mark("polled_tables", table)},
 		{"streaming streaming false done", mark("reloaded_tables", "shop.a", table)},
 		{"streaming streaming false done", mark("reloads_waiting", table, "shop.z")},
@@ -40,7 +54,11 @@ func TestStatusAndSync(t *testing.T) {
 		{"loading catching-up false waits", func(s *scene) { s.table.State = api.TableCatchingUp }},
 		{"degraded suspended false obstacle", func(s *scene) { s.table.State = api.TableSuspended }},
 		{"degraded paused false final", func(s *scene) { s.table.State, s.Spec.Paused = api.TablePaused, []string{table} }},
-		{"degraded degraded false done", func(s *scene) { s.proof.Result, s.sink.Problems = api.ProofDifferent, finding }},
+		{"degraded degraded false final", wrong(control.Differing, control.Differs)},
+		{"degraded degraded false final", wrong(control.NeedsConfirmation, control.LostLog)},
+		{"degraded degraded false waits", wrong(control.Repairing, control.Differs)},
+		{"degraded degraded false waits", wrong(control.Suspect, control.LostLog)},
+		{"loading reloading false waits", func(s *scene) { s.copy.Cause = control.UserReload }},
 		{"degraded streaming true final", func(s *scene) { s.Members[0].State = paused }},
 		{"paused paused true final", func(s *scene) { s.Members[0].State, s.Members[1].State = paused, paused }},
 		{"degraded degraded false obstacle", func(s *scene) { s.source.Problems = finding }},
@@ -55,19 +73,20 @@ func TestStatusAndSync(t *testing.T) {
 		}},
 	} {
 		tables := []api.TableProgress{{Source: source, Table: table, State: api.TableStreaming}}
-		writer := api.TaskProgress{State: "RUNNING", Tables: tables, Synced: map[string]int64{source: 7}}
+		writer := api.TaskProgress{State: "RUNNING", Tables: tables}
 		s := scene{
 			Pipeline: expanded(t, mustParse(t, minimal)), table: &tables[0],
 			source: Report{Current: true, Tasks: []api.TaskProgress{{State: "RUNNING"}}},
 			sink:   Report{Current: true, Tasks: []api.TaskProgress{writer}},
-			proof:  api.TableProof{Source: source, Sink: sink, Table: table, Result: api.ProofEqual},
+			marker: api.Marker{Passed: 7, Checked: 7},
 		}
 		s.Members[0].State, s.Members[1].State = running, running
 		c.spoil(&s)
-		proofs := map[copyID]*api.TableProof{{source, sink, table}: &s.proof}
-		o := observation{s.Pipeline, map[string]Report{source: s.source, sink: s.sink}, proofs}
+		s.sink.Tasks[0].Markers = map[string]api.Marker{source: s.marker}
+		copies := map[control.ID]control.Copy{id: s.copy}
+		o := observation{s.Pipeline, map[string]Report{source: s.source, sink: s.sink}, nil, copies}
 		status, outcome := o.status(), "waits"
-		switch sync := o.sync(7); {
+		switch sync := o.sync(7, control.Barrier{Token: 7, Level: control.CopiesRight}.Check(o.streams(), copies)); {
 		case sync.Done:
 			outcome = "done"
 		case sync.Final:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -29,15 +29,20 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 	}
 	var signalErr error
 	for deadline, signalled := time.Now().Add(syncRound), false; ; {
+		arrival := s.checkCopies(name, token)
 		p, err := s.Get(name)
 		if err != nil {
 			return nil, err
 		}
 		o := s.observe(p)
-		if token == 0 || o.overtook(token) || o.awaitsRepair() || s.isVoid(name, token) { // it must follow the repairs
-			token = s.newToken(o)
+		if token == 0 || arrival.Overtaken {
+			token = s.tokenAbove(o)
+			arrival = s.checkCopies(name, token)
 		}
-		out := o.sync(token)
+		out := o.sync(token, arrival)
+		if unfinished := s.boardOf(name).warningsOf(changeChore); len(unfinished) > 0 && p.Changing() {
+			out.Obstacle = unfinished[0].Message
+		}
 		if out.Done || out.Final || time.Now().After(deadline) {
 			if signalErr != nil && !out.Done {
 				out.Obstacle = cmp.Or(out.Obstacle, signalErr.Error())
@@ -47,8 +52,8 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 		if !signalled && o.allRun() { // a task with an older config would not wait for an added table
 			signalled, signalErr = true, s.signalSync(ctx, p, token)
 		}
-		for _, target := range o.uncheckedTargets(token) {
-			_ = s.cluster.Signal(ctx, target, api.Signal{Type: connectors.SyncSignal}) // the next poll repeats it
+		for _, sink := range arrival.Unchecked {
+			_ = s.cluster.Signal(ctx, sink, api.Signal{Type: connectors.SyncSignal}) // the next poll repeats it
 		}
 		if err := backoff.Sleep(ctx, syncPoll); err != nil {
 			return nil, err
@@ -56,122 +61,102 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 	}
 }
 
+// checkCopies evaluates the barrier of a wait.
+func (s *Service) checkCopies(name string, token int64) control.Arrival {
+	sup := s.fleet.Get(name)
+	if sup == nil || token == 0 {
+		return control.Arrival{Pending: control.Start}
+	}
+	return sup.Check(control.Barrier{Token: token, Level: control.CopiesRight}, time.UnixMilli(token))
+}
+
 // signalSync returns only refusals. A source that is too busy to answer gets the signal again in the next round.
 func (s *Service) signalSync(ctx context.Context, p *Pipeline, token int64) error {
-	signal := api.Signal{Type: connectors.SyncSignal, Data: fmt.Appendf(nil, `{"token":%d}`, token)}
 	for _, m := range p.With(api.RoleSource) {
-		if err := s.cluster.Signal(ctx, m.Name, signal); err != nil && fault.KindOf(err) != fault.Unavailable {
+		if err := s.cluster.Signal(ctx, m.Name, TokenSignal(token)); err != nil && fault.KindOf(err) != fault.Unavailable {
 			return err
 		}
 	}
 	return nil
 }
 
-// newToken returns a token above all earlier ones, even if the previous leader's clock was ahead.
-func (s *Service) newToken(o observation) int64 {
+// TokenSignal returns the signal that makes a source write a barrier's token.
+func TokenSignal(token int64) api.Signal {
+	return signalOf(connectors.SyncSignal, map[string]int64{"token": token})
+}
+
+// NewToken returns a token above all earlier ones of this leader, and above one that has passed. The
+// clock of the previous leader may have been ahead.
+func (s *Service) NewToken(passed int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastToken = max(s.lastToken+1, time.Now().UnixMilli())
-	for _, target := range o.With(api.RoleTarget) {
-		for _, source := range o.With(api.RoleSource) {
-			s.lastToken = max(s.lastToken, o.synced(source, target)+1)
-		}
-	}
+	s.lastToken = control.NextToken(max(s.lastToken, passed), time.Now())
 	return s.lastToken
 }
 
-// voidTokens makes running waits take a new token after resume. A sink withdraws the problem of a
-// copy when its reload begins, so an earlier token would end a wait before the rows are back.
-func (s *Service) voidTokens(o observation) (resume func()) {
-	s.voided.Store(o.Spec.Name, int64(math.MaxInt64))
-	return func() { s.voided.Store(o.Spec.Name, s.newToken(o)) }
-}
-
-func (s *Service) isVoid(pipeline string, token int64) bool {
-	value, _ := s.voided.Load(pipeline)
-	highest, _ := value.(int64)
-	return token <= highest
-}
-
-// synced returns the highest token of a source that has reached a target.
-func (o observation) synced(source, target Member) (token int64) {
-	for _, task := range o.reports[target.Name].Tasks {
-		token = max(token, task.Synced[source.Name])
+// tokenAbove returns a new token for all streams of a pipeline.
+func (s *Service) tokenAbove(o observation) int64 {
+	var passed int64
+	for _, stream := range o.streams() {
+		passed = max(passed, stream.Marker.Passed)
 	}
-	return token
+	return s.NewToken(passed)
 }
 
-// overtook reports whether a token has passed changes that wait for a step, and so proves nothing.
-func (o observation) overtook(token int64) bool {
-	for _, target := range o.With(api.RoleTarget) {
-		for _, source := range o.With(api.RoleSource) {
-			if o.synced(Member{Name: api.OvertakingSync(source.Name)}, target) >= token {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// uncheckedTargets returns the sinks that have passed a token, and have not checked their target since.
-func (o observation) uncheckedTargets(token int64) (sinks []string) {
-	isUnchecked := func(task api.TaskProgress) bool {
-		return slices.ContainsFunc(o.With(api.RoleSource), func(source Member) bool {
-			checked, isBehind := task.Synced[api.CheckedSync(source.Name)]
-			return isBehind && checked < token && token <= task.Synced[source.Name]
-		})
-	}
-	for _, target := range o.With(api.RoleTarget) {
-		if slices.ContainsFunc(o.reports[target.Name].Tasks, isUnchecked) {
-			sinks = append(sinks, target.Name)
-		}
-	}
-	return sinks
-}
-
-func (o observation) sync(token int64) *api.PipelineSync {
+// sync describes the answer of a wait's barrier.
+func (o observation) sync(token int64, arrival control.Arrival) *api.PipelineSync {
 	out, tables := &api.PipelineSync{Token: token}, o.tables()
-	arrived := o.allRun() && len(o.withSpareTasks()) == 0 // their removal restarts the tasks
-	for _, target := range o.With(api.RoleTarget) {
-		for _, source := range o.With(api.RoleSource) {
-			arrived = arrived && o.synced(source, target) >= token
-		}
-	}
-	var behind []string
 	for _, t := range tables {
 		out.RowsLoaded += t.RowsLoaded
-		// The token follows the reloads that earlier changes need, so a reload after it belongs to later changes.
-		if t.State != api.TableStreaming && (t.State != api.TableReloading || !arrived) {
-			behind = append(behind, t.Table)
-		}
 	}
 	out.Obstacle, out.Final = o.obstacle(tables)
-	switch {
-	case !o.allRun():
+	if cause, final := o.wrongCopy(time.UnixMilli(token)); cause != "" && !out.Final {
+		out.Obstacle, out.Final = cause, final
+	}
+	showsGap := func(m Member) bool { return slices.ContainsFunc(o.reports[m.Name].Problems, isPendingRepair) }
+	switch pending := arrival.Pending; {
+	case pending == control.Start:
 		out.Waiting = "the connectors to start"
-	case o.awaitsRepair():
+	case pending == control.WrongCopies || slices.ContainsFunc(o.With(api.RoleSource), showsGap):
 		out.Waiting = "the repair of the copies"
-	case len(behind) > 0:
-		out.Waiting = enumerate(behind)
-	case !arrived:
-		out.Waiting = "the latest changes"
-	case len(o.uncheckedTargets(token)) > 0:
+	case pending == control.Tables:
+		out.Waiting = enumerate(arrival.Tables)
+	case pending == control.TargetCheck:
 		out.Waiting = "the check of the targets"
+	case !arrival.Passed() || len(o.withSpareTasks()) > 0: // their removal restarts the tasks
+		out.Waiting = "the latest changes"
 	default:
 		out.Done = out.Obstacle == ""
 	}
 	return out
 }
 
-// obstacle returns a reason why the targets cannot become complete. final is true if no retry can remove it.
-func (o observation) obstacle(tables []api.PipelineTable) (cause string, final bool) {
-	// A comparison's finding stays until the next comparison, so it would also fail the wait for a repair.
-	differs := map[[2]string]bool{}
-	for id, proof := range o.proofs {
-		if proof.Result == api.ProofDifferent {
-			differs[[2]string{o.member(id.sink).Part, id.table}] = true
+// wrongCopy describes a copy on which Millrace does not work, and which a comparison has found to be
+// wrong since some time. final is true if only a user can change that.
+func (o observation) wrongCopy(since time.Time) (cause string, final bool) {
+	for _, m := range o.With(api.RoleTarget) {
+		for _, p := range o.concerns(m) {
+			if !isOfController(p) {
+				continue
+			}
+			for _, c := range o.copiesOf(m.Part, p.Table) {
+				if c.AwaitsUser() && !c.Compared.Before(since) {
+					needsUser := c.Phase == control.NeedsConfirmation || c.Unrepaired || !o.Repairs()
+					return describeProblem(o.problemOf(m, p)), needsUser && !c.Skipped
+				}
+			}
 		}
 	}
+	return "", false
+}
+
+// isOfController reports whether the state of a copy decides if a problem ends a wait.
+func isOfController(p health.Problem) bool {
+	return p.Code == connectors.CodeComparisonDiffers || p.Code == connectors.CodeRepairUnconfirmed
+}
+
+// obstacle returns a reason why the targets cannot become complete. final is true if no retry can remove it.
+func (o observation) obstacle(tables []api.PipelineTable) (cause string, final bool) {
 	for _, t := range tables {
 		if slices.Contains(o.Spec.Paused, t.Table) {
 			return fmt.Sprintf("table %s is paused; use %s", t.Table,
@@ -191,12 +176,11 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 		for _, p := range o.concerns(m) {
 			final := p.Kind == health.Failed && report.Current && slices.ContainsFunc(report.Tasks, gaveUp)
 			if final || p.Kind == health.Finding && p.Action == connectors.ActionReset {
-				return describeProblem(o.problemOf(m, p)), len(o.remedies(m)) == 0
+				return describeProblem(o.problemOf(m, p)), !o.getsReplaced(m)
 			}
 			// Large transactions stall tasks.
 			passes := p.Kind == health.Stalled || isPendingRepair(p) || p.Code == connectors.CodeOldValuesMissing
-			blocksRepair := p.Code == connectors.CodeRepairUnconfirmed && o.awaitsRepair()
-			if blocksRepair || !passes && !differs[[2]string{m.Part, p.Table}] {
+			if !passes && !isOfController(p) {
 				cause = cmp.Or(cause, describeProblem(o.problemOf(m, p)))
 			}
 		}

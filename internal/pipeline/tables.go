@@ -3,7 +3,6 @@ package pipeline
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 // restartTime limits the wait for tasks that restart with a new config.
@@ -176,23 +176,32 @@ func (s *Service) addTable(ctx context.Context, spec api.PipelineSpec, name stri
 	return table, s.changeInPlace(ctx, spec, true)
 }
 
+// reloadTable orders the reload of a source's table for all targets.
 func (s *Service) reloadTable(ctx context.Context, o observation, table string) error {
-	data, err := json.Marshal(map[string][]string{"data-collections": {anyOf(literal(table))}})
-	if err != nil {
-		return err
-	}
+	var ids []control.ID
 	sources, tables := o.With(api.RoleSource), o.tables()
 	for _, m := range sources {
-		ofSource := func(t api.PipelineTable) bool { return t.Table == table && t.Source == m.Part }
-		if len(sources) > 1 && !slices.ContainsFunc(tables, ofSource) {
+		var copies []control.ID
+		for _, t := range tables {
+			if t.Source == m.Part && o.inputOf(t.Table) == table {
+				copies = append(copies, control.ID{Source: t.Source, Target: t.Target, Table: t.Table})
+			}
+		}
+		if len(sources) > 1 && len(copies) == 0 {
 			continue
 		}
 		if !o.runs(m) {
 			return fault.New(fault.Conflict, "The source %q is not running; try again when it runs", m.Part)
 		}
-		if err := s.cluster.Signal(ctx, m.Name, api.Signal{Type: "execute-snapshot", Data: data}); err != nil {
+		if len(copies) > 0 && s.cluster.KnowsOrders() && !m.AsSource().Records {
+			ids = append(ids, copies...)
+			continue
+		}
+		// No sink knows the table yet, a node is of an earlier release, or the source may refuse.
+		request := map[string][]string{"data-collections": {anyOf(literal(table))}}
+		if err := s.cluster.Signal(ctx, m.Name, signalOf("execute-snapshot", request)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return s.request(ctx, o.Spec.Name, control.ReloadTable, func(*control.Pipeline) ([]control.ID, error) { return ids, nil })
 }

@@ -1,179 +1,142 @@
 package pipeline
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// HistoryPrefix begins the keys of the values that Lead stores.
-const HistoryPrefix = "incidents/"
-
-const (
-	watchEvery = time.Second
-	// The log of a source that does not run is checked every logCheckEvery. After an error the pause is
-	// longer, because failed logins can lock an account.
-	logCheckEvery, logCheckAfterError = 10 * time.Second, 2 * time.Minute
-)
-
-// Memory passes values from one leader to the next.
-type Memory struct {
-	Restored map[string][]byte
-	// Store deletes the key if the value is nil.
-	Store func(key string, value []byte)
-}
-
-// watched has a watcher's additions to its pipeline's status.
-type watched struct {
-	incidents []api.Incident
-	warnings  []api.PipelineProblem
-}
-
-// Lead looks after all pipelines until ctx ends. It is level-triggered: each round starts from the
-// status, so a new leader needs nothing but the histories.
-func (s *Service) Lead(ctx context.Context, memory Memory, log *slog.Logger) {
-	var running sync.WaitGroup
-	defer s.watched.Clear()
-	defer running.Wait()
-	for key := range memory.Restored {
-		if _, err := s.Get(strings.TrimPrefix(key, HistoryPrefix)); err != nil {
-			memory.Store(key, nil)
-		}
-	}
-	for ; ctx.Err() == nil; _ = backoff.Sleep(ctx, watchEvery) {
-		for _, p := range s.All() {
-			name := p.Spec.Name
-			if _, known := s.watched.LoadOrStore(name, watched{}); known {
-				continue
-			}
-			w := &watcher{Service: s, name: name, log: log.With("pipeline", name), store: memory.Store, remedies: remedies{}}
-			w.stored = memory.Restored[HistoryPrefix+name]
-			delete(memory.Restored, HistoryPrefix+name)
-			running.Go(func() { w.run(ctx) })
-		}
-	}
-}
-
-// watcher looks after one pipeline. It belongs to one goroutine.
+// watcher implements supervisor.Pipeline: it supplies the facts of one pipeline, and carries out
+// the controller's orders.
 type watcher struct {
-	*Service
-	name  string
-	log   *slog.Logger
-	store func(key string, value []byte)
-
-	history  history
-	stored   []byte
-	trimmer  trimmer
-	remedies remedies
-
-	warnings   []api.PipelineProblem
-	checkLogAt time.Time
+	service *Service
+	name    string
+	checks  Checks
+	log     *slog.Logger
+	board   *board
+	// rules belongs to the supervisor's lock.
+	rules *rulebook
 }
 
-func (w *watcher) run(ctx context.Context) {
-	if json.Unmarshal(w.stored, &w.history) != nil {
-		w.history = history{}
+func (w *watcher) Observe() (view control.View, revision string, exists bool) {
+	p, err := w.service.Get(w.name)
+	if err != nil {
+		return view, "", false
 	}
-	for ; ctx.Err() == nil; _ = backoff.Sleep(ctx, watchEvery) {
-		p, err := w.Get(w.name)
-		if _, deleted := w.deleted.LoadAndDelete(w.name); deleted || err != nil {
-			w.store(HistoryPrefix+w.name, nil)
-			w.watched.Delete(w.name)
-			w.voided.Delete(w.name)
-			return
-		}
-		o, now := w.observe(p), time.Now()
-		w.checkLogs(ctx, o, now)
-		status := o.status()
-		status.Problems = p.withoutSecrets(append(status.Problems, w.warnings...))
-		w.history.update(p.Spec, status, now)
-		w.history.addReplacedSinks(p, now)
-		w.publish()
-		w.heal(ctx, o, now)
-		if err := w.removeSpareTasks(ctx, o); err != nil {
-			w.log.Info("cannot remove the further tasks of the first load yet", "err", err)
-		}
-		if err := w.trimmer.trim(ctx, w.cluster, o, now); err != nil && ctx.Err() == nil {
-			w.log.Warn("cannot delete the records that all readers have passed", "err", err)
+	if w.rules == nil || w.rules.Index != p.Index {
+		w.rules = newRulebook(p)
+	}
+	rules, versions, o := w.rules, map[string]string{}, w.service.observe(p)
+	for _, step := range everyStep(p.Spec) {
+		if function := step.Keys[keyFunction]; function != "" {
+			versions[function] = w.service.cluster.FunctionVersion(function)
 		}
 	}
-}
-
-func (w *watcher) publish() {
-	w.watched.Store(w.name, watched{slices.Clone(w.history.Incidents), w.warnings})
-	if value, _ := json.Marshal(w.history); !bytes.Equal(value, w.stored) { // it has only text and numbers
-		w.stored = value
-		w.store(HistoryPrefix+w.name, value)
-	}
-}
-
-// withoutSecrets removes the secrets of the members' configs from problems that will be stored.
-func (p *Pipeline) withoutSecrets(problems []api.PipelineProblem) []api.PipelineProblem {
-	for i := 0; i < len(p.Members) && len(problems) > 0; i++ {
-		redactor := config.NewRedactor(p.Members[i].Config)
-		for j := range problems {
-			problems[j].Message = redactor.Error(errors.New(problems[j].Message)).Error()
-		}
-	}
-	return problems
-}
-
-// checkLogs asks the servers of the sources that do not run whether they still keep the unread log.
-func (w *watcher) checkLogs(ctx context.Context, o observation, now time.Time) {
-	down := map[string]int64{}
-	for _, m := range o.With(api.RoleSource) {
-		if since, known := w.history.DownMS[m.Name]; !o.runs(m) && !o.CutOver {
-			if down[m.Name] = since; !known {
-				down[m.Name] = now.UnixMilli()
+	view = control.View{
+		Streams: o.streams(), Parts: o.parts(), Every: p.CompareEvery(),
+		RowsPerSecond: cmp.Or(p.Verify().RowsPerSecond, DefaultRowsPerSecond),
+		Describe: func(id control.ID) (control.Policy, string, bool) {
+			r := rules.rulesOf(id)
+			var used []string
+			for _, function := range r.functions {
+				used = append(used, versions[function])
 			}
-		}
+			return r.policy, strings.Join(used, " "), r.exists
+		},
 	}
-	if w.history.DownMS = down; len(down) == 0 {
-		w.warnings, w.checkLogAt = nil, now.Add(logCheckEvery)
+	states := []any{p.Index}
+	for _, m := range p.Members {
+		states = append(states, m.State)
 	}
-	if now.Before(w.checkLogAt) {
-		return
-	}
-	w.warnings, w.checkLogAt = nil, now.Add(logCheckEvery)
-	for name, since := range down {
-		m, downFor := o.member(name), now.Sub(time.UnixMilli(since))
-		if m.State == running && (len(o.reports[name].Problems) == 0 || downFor < logCheckEvery/2) {
-			continue // it is starting, and may have no slot yet
-		}
-		findings, err := m.checkLog(ctx, downFor)
-		if err != nil {
-			w.log.Debug("cannot check the log of a source", "connector", name, "err", err)
-			w.checkLogAt = now.Add(logCheckAfterError)
-		}
-		for _, f := range findings {
-			w.warnings = append(w.warnings, api.PipelineProblem{
-				Severity: api.SeverityWarning, Code: string(f.Code), Part: m.Part, Message: f.Message,
-				Fix: strings.TrimSpace("Let the source run again: " + o.resumeCommand() + "\n" + f.Fix),
-			})
-		}
-	}
+	return view, fmt.Sprint(states...), true
 }
 
-func (m Member) checkLog(ctx context.Context, unreadFor time.Duration) (findings []connectors.Finding, err error) {
-	ctx, cancel := context.WithTimeout(ctx, cleanTime)
-	defer cancel()
-	err = m.call(func(p *connectors.Plugin, resolved settings) (err error) {
-		if checker, ok := p.NewSource().(contract.LogChecker); ok {
-			findings, err = checker.CheckLog(ctx, resolved, unreadFor)
+func (w *watcher) Record(changes []control.Transition) {
+	for _, t := range changes {
+		if t.After.Phase == control.Gone {
+			delete(w.rules.known, t.ID)
 		}
+		if t.Before.Phase == t.After.Phase || t.Before.Cause == "" && t.After.Cause == "" {
+			continue
+		}
+		log := w.log.With("target", t.ID.Target, "table", t.ID.Table, "phase", t.After.Phase,
+			"cause", cmp.Or(t.After.Cause, t.Before.Cause), "difference", t.After.Found.Summary)
+		if t.After.AwaitsUser() {
+			log.Warn("a table differs from its copy")
+		} else {
+			log.Info("a copy has a new phase")
+		}
+	}
+	w.board.record(w.rules.Pipeline, changes, time.Now())
+}
+
+func (w *watcher) Send(ctx context.Context, m control.Message) error {
+	cluster := w.service.cluster
+	p, err := w.service.Get(w.name)
+	if err != nil {
 		return err
-	})
-	return findings, err
+	}
+	if len(m.Reloads) > 0 {
+		if !cluster.KnowsOrders() { // a sink of an earlier release would not limit its deletions
+			return errors.New("reloads wait until all nodes are upgraded")
+		}
+		if err := cluster.Signal(ctx, m.Connector, signalOf(contract.OrdersSignal, p.requestsOf(m.Reloads))); err != nil {
+			return err
+		}
+	}
+	if m.CloseGap != "" {
+		err = cluster.Signal(ctx, m.Connector, signalOf(contract.CloseGapSignal, contract.CloseGap{ID: m.CloseGap}))
+	}
+	if m.Token != 0 {
+		err = errors.Join(err, cluster.Signal(ctx, m.Connector, TokenSignal(m.Token)))
+	}
+	return err
+}
+
+func signalOf(kind string, value any) api.Signal {
+	data, _ := json.Marshal(value) // signals have only text and numbers
+	return api.Signal{Type: kind, Data: data}
+}
+
+// requestsOf translates orders for a source. The orders of a user's reload share one request.
+func (p *Pipeline) requestsOf(reloads []control.Task) (requests []connectors.ReloadRequest) {
+	for _, t := range reloads {
+		r := connectors.ReloadRequest{ID: t.Order.ID, Removal: t.Order.Removal, LostLog: t.Order.LostLog}
+		if t.Order.AllTargets {
+			r.Tables = anyOf(literal(p.inputOf(t.ID.Table)))
+		} else {
+			r.Tables, r.For = anyOf(p.reloadedFor(t.ID)...), t.Connectors.Sink
+		}
+		requests = append(requests, r)
+	}
+	return slices.CompactFunc(requests, func(a, b connectors.ReloadRequest) bool { return a.ID == b.ID })
+}
+
+func (w *watcher) Work(ctx context.Context, job *supervisor.Job, batch control.Batch) {
+	p, err := w.service.Get(w.name)
+	switch task := batch.Tasks[0]; {
+	case err != nil:
+	case task.Order.Action != control.Replace:
+		w.checks.Work(ctx, p, job, batch)
+	case w.service.cluster.KnowsOrders() && job.Clear(ctx, task):
+		message, verdict := "Millrace replaces the connectors that have lost records, and repairs the copies.", control.Omitted
+		if err := w.service.replacePart(ctx, p, task.ID.Target); err != nil {
+			message, verdict = "Millrace cannot replace the connectors that have lost records: "+err.Error(), control.Failed
+		}
+		w.log.Warn("a connector has lost records", "part", task.ID.Target, "action", message)
+		w.board.changeHistory(func(h *history) { h.note(api.IncidentTargetReload, task.ID.Target, "", message, time.Now()) })
+		job.Report(task, control.Outcome{Verdict: verdict})
+	}
 }

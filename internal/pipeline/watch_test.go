@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 func TestIncidents(t *testing.T) {
 	t.Parallel()
 	spec := api.PipelineSpec{Targets: []api.PipelineTarget{{Name: "past", Shape: "history"}, {Name: "now"}}}
 	lost := []api.PipelineProblem{{Code: "position-lost", Part: "source", Message: "no slot"}}
-	reloaded := []api.PipelineTable{{Target: "now", Table: "s.t", ReloadedUnixMS: 5}}
+	reloaded := control.Transition{ID: control.ID{Target: "now", Table: "s.t"}}
+	reloaded.After.Loads.ReloadedUnixMS = 5
 	var h history
 	for _, step := range []struct {
 		second int64
@@ -24,9 +26,9 @@ func TestIncidents(t *testing.T) {
 		{1, api.PipelineStatus{Problems: lost}},
 		{2, api.PipelineStatus{State: api.PipelineStarting}},
 		{3, api.PipelineStatus{Problems: lost}},
-		{4, api.PipelineStatus{Tables: reloaded}},
-		{5, api.PipelineStatus{Tables: reloaded, Problems: lost}},
-		{6, api.PipelineStatus{Tables: reloaded}},
+		{4, api.PipelineStatus{}},
+		{5, api.PipelineStatus{Problems: lost}},
+		{6, api.PipelineStatus{}},
 		{1000, api.PipelineStatus{Problems: []api.PipelineProblem{{Code: "position-lost", Part: "now"}}}},
 	} {
 		stored, _ := json.Marshal(h) // each step has a new leader
@@ -34,6 +36,9 @@ func TestIncidents(t *testing.T) {
 			t.Fatalf("cannot read %s", stored)
 		}
 		h.update(spec, &step.status, time.Unix(step.second, 0))
+		if step.second >= 4 { // none of these leaders has the copy's state
+			h.addTransition(&Pipeline{Spec: spec}, reloaded, time.Unix(step.second, 0))
+		}
 	}
 	var got []string
 	for _, x := range h.Incidents {

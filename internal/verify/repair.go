@@ -185,14 +185,3 @@ func (c *Comparison) DeleteExtra(ctx context.Context) error {
 	}
 	return nil
 }
-
-// DeletesMuch reports whether a repair would delete more than a fifth of the copy, so that the source
-// may be an empty or a wrong server. deleted counts the rows that the repair has deleted before. An
-// incomplete report is judged by the part that has its differences.
-func (r *Report) DeletesMuch(deleted int64) bool {
-	const few, share = 10, 5
-	exceeds := func(extra, rows int64) bool {
-		return extra*share > rows-r.Missing+extra && (extra > few || r.Rows == 0)
-	}
-	return r.Extra > 0 && (exceeds(r.Extra+deleted, r.Rows) || !r.Complete && exceeds(r.Extra, r.Rows-r.rowsBefore))
-}

@@ -90,7 +90,7 @@ func TestLostLogIsRepaired(t *testing.T) {
 
 			r.loseLog("DELETE FROM t WHERE id>=500")
 			problem := r.awaitProblem(connectors.CodeRepairUnconfirmed)
-			if len(r.rowsOf("t")) != 1999 || !strings.Contains(problem.Fix, "millrace pipeline verify copy --repair") {
+			if len(r.rowsOf("t")) != 1999 || !strings.Contains(problem.Fix, "millrace pipeline confirm copy") {
 				t.Fatalf("the copy has %d rows, and the problem is %+v", len(r.rowsOf("t")), problem)
 			}
 			if out := output(t, r.pipeline("verify", "copy", "--repair")); !strings.Contains(string(out), "1499 rows") {

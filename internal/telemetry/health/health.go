@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
-
 	"github.com/millrace/millrace/connectors"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
 // Path is the REST endpoint that answers with a Report.
@@ -40,6 +39,9 @@ const (
 
 // Problem is a reason why a connector is not healthy.
 type Problem struct {
+	// ByLeader is true for a finding of the leader, such as a comparison's, and false for a task's own.
+	ByLeader bool `json:"-"`
+
 	Connector string `json:"connector"`
 	// Task is -1 for a problem of the connector itself.
 	Task     int32  `json:"task"`

@@ -7,19 +7,9 @@ const (
 	// GapModeKey is the config key of such a source, and GapCompare the value that asks for this.
 	GapModeKey = "snapshot.gap.mode"
 	GapCompare = "compare"
-	// GapDetail is the key of the open gap's ID in the task's detail.
-	GapDetail = "log_gap"
-	// GapSinksDetail is the key of the sinks that a requested repair is for, as a list or as AllSinks.
-	// The detail lacks it after a lost log.
-	GapSinksDetail = "log_gap_sinks"
-	AllSinks       = "*"
 	// CloseGapSignal is the kind of signal whose data is a CloseGap.
 	CloseGapSignal = "close-gap"
 )
-
-// MissedDeletesDetail, followed by schema.table, is a key in a sink's detail. Its value changes
-// when a delete of that table finds no row. The comparison looks at these tables first.
-const MissedDeletesDetail = "deletes.missed."
 
 // CloseGap tells a source that the copies of all its other tables have been equal since a gap.
 type CloseGap struct {

@@ -111,10 +111,10 @@ func (r *checkRun) findChanges(ctx context.Context, pairs []*pair) error {
 	}
 	r.changes = map[tableID]*changes{}
 	for _, source := range r.pipeline.With(api.RoleSource) {
-		gap, byTable := pipeline.GapOf(r.cluster.tasks(source.Name)), map[string][]*changes{}
+		tasks, byTable := r.cluster.tasks(source.Name), map[string][]*changes{}
 		for _, p := range where(pairs, func(p *pair) bool { return p.id.source == source.Name }) {
 			c := r.newChanges(ctx, p)
-			if gap.Concerns(p.id.sink) {
+			if state, _ := r.control(p.id); state.IsWrong() || pipeline.GapOf(tasks, p.id.sink).ID != "" {
 				c.needWhole("it waits for a repair")
 			}
 			r.changes[p.id], byTable[p.id.table] = c, append(byTable[p.id.table], c)

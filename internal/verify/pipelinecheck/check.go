@@ -13,6 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
 const (
@@ -53,26 +55,34 @@ func (s *Service) StartCheck(ctx context.Context, name string, in api.StartCheck
 	}
 	c := &check{pipeline: name, in: in, out: api.Check{ID: rand.Text(), Tables: []api.TableProof{}}}
 	ctx, c.stop = context.WithTimeout(context.WithoutCancel(ctx), checkTime)
-	if err := s.addCheck(c); err != nil {
+	id, err := s.addCheck(c)
+	if id == c.out.ID {
+		go s.runCheck(ctx, all[at], c) // StopChecks ends it
+	} else {
 		c.stop()
+	}
+	if err != nil {
 		return nil, err
 	}
-	go s.runCheck(ctx, all[at], c) // StopChecks ends it
-	return s.Check(name, c.out.ID)
+	return s.Check(name, id)
 }
 
-func (s *Service) addCheck(c *check) error {
+// addCheck returns the check's ID, or that of a cut-over which already serves the same request.
+func (s *Service) addCheck(c *check) (id string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if running := s.runningCutover(c); running != nil {
+		return running.out.ID, nil
+	}
 	if len(s.checks) == checksKept {
 		at := slices.IndexFunc(s.checks, func(o *check) bool { return o.out.Done })
 		if at < 0 {
-			return fault.New(fault.Conflict, "%d checks are already running; wait until one has ended", checksKept)
+			return "", fault.New(fault.Conflict, "%d checks are already running; wait until one has ended", checksKept)
 		}
 		s.checks = slices.Delete(s.checks, at, at+1)
 	}
 	s.checks = append(s.checks, c)
-	return nil
+	return c.out.ID, nil
 }
 
 // withCheck calls f under the lock.
@@ -130,6 +140,7 @@ func (s *Service) runCheck(ctx context.Context, p *pipeline.Pipeline, c *check) 
 	r := &checkRun{session: s.cluster.open(ctx, p), service: s, in: c.in, out: c.out}
 	defer r.close()
 	r.except, r.rowsPerSecond = slices.Concat(r.except, c.in.Except), c.in.RowsPerSecond
+	r.strict = c.in.Cutover
 	r.step = func(step func() string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -175,17 +186,23 @@ func (r *checkRun) verify(ctx context.Context) error {
 func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 	results := map[tableID]result{}
 	r.results = results
-	report := func(p result) {
+	keep := func(p result) {
 		results[p.id()] = p
-		// Neither further exceptions nor a few equal rows may end an alert.
-		if len(r.in.Except) == 0 && p.Table != "*" && (!p.OnlyChanges || p.Result == api.ProofDifferent) {
+		if r.isFull(p) {
 			p.OnlyChanges, p.WholeBecause = false, ""
 			r.service.record(r.pipeline.Spec.Name, p)
 		}
 	}
-	r.prove(ctx, pairs, time.Time{}, report)
+	r.prove(ctx, pairs, time.Time{}, func(p result) {
+		keep(p)
+		if r.supervisor != nil && (r.isFull(p) || r.in.Repair && p.Result == api.ProofDifferent) {
+			var outcome control.Outcome
+			r.describe(ctx, p, &outcome)
+			r.supervisor.Tell(copyOf(r.pipeline, p.id()), control.Input{Outcome: &outcome})
+		}
+	})
 	if r.in.Repair {
-		err = r.repair(ctx, pairs, results, report)
+		err = r.repairAll(ctx, pairs, keep)
 	}
 	pairs = r.withoutHelpers(pairs)
 	counts := map[string]int{}
@@ -214,4 +231,28 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 		err = errors.Join(err, fmt.Errorf("%d of %d tables were not compared completely", n, len(pairs)))
 	}
 	return err
+}
+
+// isFull reports whether a result counts for the status. Neither further exceptions nor a few equal rows
+// may end an alert.
+func (r *checkRun) isFull(p result) bool {
+	return len(r.in.Except) == 0 && p.Table != "*" && (!p.OnlyChanges || p.Result == api.ProofDifferent)
+}
+
+// repairAll confirms the repair of the pairs that are wrong, and runs its jobs with the user's settings.
+func (r *checkRun) repairAll(ctx context.Context, pairs []*pair, keep func(result)) error {
+	if r.supervisor == nil || ctx.Err() != nil {
+		return cmp.Or(ctx.Err(), supervisor.ErrStopped)
+	}
+	var ids []control.ID
+	for _, p := range pairs {
+		ids = append(ids, copyOf(r.pipeline, p.id))
+	}
+	known := r.results
+	return r.supervisor.Repair(ctx, ids, func(job *supervisor.Job, tasks []control.Task) {
+		run := &jobRun{session: r.session, service: r.service, job: job, keep: keep, narrowed: len(r.in.Except) > 0}
+		run.recoverCopies(ctx, tasks, known)
+		known = nil
+		r.announce("reloading the tables that differ")
+	})
 }

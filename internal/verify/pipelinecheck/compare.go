@@ -12,6 +12,8 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/pairing"
@@ -34,26 +36,33 @@ var (
 	errNoTables = errors.New("the source keeps no tables to compare with")
 )
 
-// cause says why a result is unknown, where that matters for later comparisons. Entries store it.
+// cause says why a result is unknown, unless the table can never be compared.
 type cause string
 
 const (
 	// causeOmitted means that the user has excluded the table, or that its source keeps none.
 	causeOmitted cause = "omitted"
-	// causeBusy means that the table was paused, suspended or loading.
+	// causeBusy means that the table was paused, suspended or loading, or that changes were on their way.
 	causeBusy cause = "busy"
+	// causeError means that the comparison has failed, and may succeed the next time.
+	causeError cause = "error"
 )
 
 // result is a table's result with its cause.
 type result struct {
 	api.TableProof
+	pair  *pair
 	cause cause
 	// report has the rows that differ, for a repair. It may be nil.
 	report *verify.Report
 	// created has the comparisons of the differing tables that a function makes of the table's rows.
 	created []*verify.Comparison
-	// deletesMuch means that a repair needs a confirmation.
-	deletesMuch bool
+	// found has the counts of the table, or of that created table which a repair would change most.
+	found control.Difference
+	// kept has the kinds of rows that differ on purpose.
+	kept control.Kept
+	// afterReload means that earlier results no longer say anything about the copy.
+	afterReload bool
 	// moving means that the result is partial only because rows have changed during the comparison.
 	moving bool
 }
@@ -63,7 +72,6 @@ func (r result) id() tableID { return tableID{r.Source, r.Sink, r.Table} }
 // attempt is the result of one comparison.
 type attempt struct {
 	result
-	pair *pair
 	// doubtful is set if DDL during the comparison could explain the result. With structural, so could earlier DDL
 	// that had not reached the copy.
 	doubtful, structural bool
@@ -117,6 +125,7 @@ func (s *session) confirm(ctx context.Context, open []*pair, doubts, earlier map
 		switch {
 		case sameDefinition(a.pair, p) && (!a.structural || repeated):
 		case last || behind != nil:
+			a.cause = causeBusy
 			a.unknown(s.explain(cmp.Or(behind, errors.New("the table's definition changed during each attempt"))))
 		default:
 			again = append(again, p)
@@ -145,7 +154,7 @@ func (s *session) obstacle(p *pair) (cause, error) {
 	case errors.Is(p.err, errNoTables):
 		return causeOmitted, p.err
 	case p.err != nil:
-		return "", p.err
+		return causeError, p.err
 	default:
 		return causeBusy, held(progress)
 	}
@@ -153,7 +162,7 @@ func (s *session) obstacle(p *pair) (cause, error) {
 
 // compare compares a pair once.
 func (s *session) compare(ctx context.Context, p *pair) attempt {
-	a := attempt{pair: p}
+	a := attempt{result: result{pair: p}}
 	a.Source, a.Sink, a.Table, a.AsOfUnixMS = p.id.source, p.id.sink, p.id.table, time.Now().UnixMilli()
 	if why, err := s.obstacle(p); err != nil {
 		a.cause = why
@@ -193,17 +202,22 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 		return s.run(ctx, a, copied.Through(d), plan, halted != nil)
 	})
 	r := c.Report
-	a.deletesMuch, a.OnlyChanges = r.DeletesMuch(0), r.Limited
+	a.OnlyChanges, a.kept = r.Limited, control.Kept{Extra: r.KeptExtra > 0, Changed: r.KeptChanged > 0}
+	a.found = control.Difference{
+		Counts:   control.Counts{Missing: r.Missing, Extra: r.Extra, Changed: r.Changed},
+		CopyRows: r.CopyRows(), SourceRows: r.Rows, Truncated: len(r.Differences) >= cmp.Or(s.differencesMax, firstDifferences),
+	}
 	if a.Rows, a.Excluded = r.Rows, p.unchecked(r); c.SourceKeys {
 		a.report = r
 	}
 	if a.from != nil {
 		a.Rows, a.AsOfUnixMS = a.Rows+a.from.Rows, a.from.AsOfUnixMS
+		a.found.CopyRows += a.from.Rows
 	}
 	if a.judge(r, err); err != nil {
 		a.Reason = s.explain(errors.New(a.Reason))
 	}
-	if a.Result == api.ProofUnknown && errors.As(err, new(heldError)) {
+	if a.Result == api.ProofUnknown && errors.As(err, new(haltedError)) {
 		a.cause = causeBusy
 	}
 	if a.Result == api.ProofEqual && c.Failing != "" {
@@ -220,10 +234,13 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 // qualify makes a difference unknown if a held change or a step may explain it. skipped names a step
 // that the comparison has not run.
 func (s *session) qualify(a *attempt, halted error, c derive.Comparison, skipped, table string) {
-	switch _, progress := s.cluster.synced(a.pair.id); {
+	_, progress := s.cluster.synced(a.pair.id)
+	isBehind := progress.State != "" && progress.State != api.TableStreaming && !s.isStalled(a.pair.id)
+	switch {
 	case cmp.Or(halted, held(progress)) != nil:
 		a.unknown(a.Reason + ", but " + cmp.Or(halted, held(progress)).Error())
-	case a.structural && progress.State != "" && progress.State != api.TableStreaming:
+		a.cause = causeBusy
+	case a.structural && isBehind:
 		a.Result, a.Reason, a.cause = api.ProofUnknown, "the table is "+string(progress.State), causeBusy
 	case a.waits:
 		a.unknown(a.Reason + ", but changes of the table wait for a step")
@@ -246,9 +263,11 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 ) (*verify.Report, error) {
 	ctx, abort := context.WithCancelCause(ctx)
 	defer abort(nil)
+	state, _ := s.control(a.pair.id)
 	o := p.Options(verify.Options{
 		Skip: plan.skip, Hidden: true, RowsPerSecond: s.rowsPerSecond, Looks: looksMax,
-		Marks: cmp.Or(s.marks, marksNeeded), Most: s.differencesMax,
+		Marks: cmp.Or(s.marks, marksNeeded), Most: s.differencesMax, Strict: s.strict,
+		KeepExtra: state.Kept.Extra && !s.strict, KeepChanged: state.Kept.Changed && !s.strict,
 	})
 	if nameOf(p.Table) == a.pair.id.table {
 		o.Repaired, o.Only = s.repaired, s.changes[a.pair.id].only()
@@ -256,7 +275,7 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 		s.keepCheckpoints(a, &o)
 	}
 	if s.rowsPerSecond > 0 {
-		o.ChunkRows = min(s.rowsPerSecond, defaultRowsPerSecond)
+		o.ChunkRows = min(s.rowsPerSecond, pipeline.DefaultRowsPerSecond)
 	}
 	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {
 		reached := s.mark(a.pair.id)
@@ -288,10 +307,12 @@ func (a *attempt) judge(r *verify.Report, err error) {
 		a.Reason = unfit.Cause
 	case err != nil:
 		a.Result, a.Reason, a.doubtful, a.structural = api.ProofUnknown, err.Error(), true, true
+		a.cause = causeError
 	case len(r.Lacking) > 0:
 		a.Result, a.Reason, a.doubtful, a.structural = api.ProofDifferent, strings.Join(r.Gaps, "; "), true, true
 	case r.Pending > 0:
 		a.unknown(fmt.Sprintf("the changes of at least %d rows were still in transit", r.Pending))
+		a.cause = causeError
 	case len(r.Gaps) > 0:
 		a.Result, a.Reason = api.ProofPartial, strings.Join(r.Gaps, "; ")
 	case r.Moving > 0:

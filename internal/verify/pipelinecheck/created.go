@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
@@ -23,7 +24,7 @@ func (s *session) compareCreated(ctx context.Context, a *attempt) {
 		if s.omits(name) {
 			continue
 		}
-		b := attempt{pair: p}
+		b := attempt{result: result{pair: p}}
 		if found, err := pairing.Pairs(ctx, p.From, p.To, []connectors.SurveyedTable{t}); err != nil {
 			b.unknown(s.explain(err))
 		} else {
@@ -36,6 +37,7 @@ func (s *session) compareCreated(ctx context.Context, a *attempt) {
 // include adds the result of a created table.
 func (a *attempt) include(name string, b *attempt) {
 	a.Created, a.Rows = append(a.Created, name), a.Rows+b.Rows
+	a.kept = control.Kept{Extra: a.kept.Extra || b.kept.Extra, Changed: a.kept.Changed || b.kept.Changed}
 	for _, column := range b.Excluded {
 		a.Excluded = append(a.Excluded, name+"."+column)
 	}
@@ -51,7 +53,10 @@ func (a *attempt) include(name string, b *attempt) {
 	}
 	if b.Result == api.ProofDifferent {
 		a.report = nil // its keys would repair only the pair's own table
-		if a.deletesMuch = a.deletesMuch || b.deletesMuch; b.work != nil && len(a.pair.To.Copies.Current) == 0 {
+		if a.Result != api.ProofDifferent || b.found.IsWorseThan(a.found) {
+			a.found = b.found
+		}
+		if b.found.Extra > 0 && b.work != nil && len(a.pair.To.Copies.Current) == 0 {
 			a.created = append(a.created, b.work)
 		}
 	}

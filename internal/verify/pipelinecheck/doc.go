@@ -3,10 +3,10 @@
 //
 // A session connects to all ends of a pipeline, and has package pairing find the copies
 // (session.go). Package derive runs the source's rows through the steps, also for a preview
-// (preview.go). Package verify compares a pair, and a sync signal tells it when a change must have
-// arrived (sync.go). A difference counts only if the table's definition stayed the same meanwhile
-// (compare.go). One goroutine for each pipeline repeats this in the background (background.go), and
-// users start further runs (check.go, cutover.go).
+// (preview.go). Package verify compares a pair, and a barrier tells it when a change must have
+// arrived (progress.go). A difference counts only if the table's definition stayed the same meanwhile
+// (compare.go). The pipeline's controller orders comparisons and repairs (job.go), and users start
+// further runs (check.go, cutover.go). The package never chooses a repair or a reload itself.
 //
 // A prepared cut-over (prepare.go) compares only the keys that the stream topic has got since
 // (changes.go), unless the target shows other writes (writes.go). reverse.go has the way back.

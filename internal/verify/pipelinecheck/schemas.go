@@ -14,35 +14,28 @@ import (
 
 const (
 	// schemaPause is the least time between two looks at the catalogs. It grows to schemaShare times
-	// their duration, up to roundPause.
-	schemaPause = 2 * time.Second
-	schemaShare = 20
+	// their duration, up to schemaPauseMax.
+	schemaPause    = 2 * time.Second
+	schemaPauseMax = 10 * time.Second
+	schemaShare    = 20
 	// schemaSurveyAge is how long one list of tables, and its connections, are used.
 	schemaSurveyAge = 5 * time.Minute
 )
 
 // followSchemas applies the schema changes that the sources' logs lack to the targets for
-// applications. It does not claim the targets, because a cut-over may be waiting for a table that
-// needs such a change.
-func (w *watcher) followSchemas(ctx context.Context) {
+// applications, until its list of tables is old. It does not claim the targets, because a cut-over may
+// be waiting for a table that needs such a change.
+func (w upkeep) followSchemas(ctx context.Context) {
 	forApplication := func(t api.PipelineTarget) bool { return t.For == connectors.PurposeApplication }
 	if w.pipeline.CutOver || !slices.ContainsFunc(w.pipeline.Spec.Targets, forApplication) {
 		return
 	}
-	for ctx.Err() == nil {
-		_ = w.guard(func() error { w.followSurveyed(ctx); return nil }) // guard logs a panic
-		_ = backoff.Sleep(ctx, schemaPause)                             // the loop checks ctx
-	}
-}
-
-// followSurveyed follows the present tables until their list is old.
-func (w *watcher) followSurveyed(ctx context.Context) {
 	s := w.cluster.open(ctx, w.pipeline)
 	defer s.close()
 	groups, age := map[[2]*end][]*pair{}, schemaSurveyAge
 	for _, p := range s.survey(ctx) {
 		if p.err != nil { // the status has the cause
-			age = roundPause
+			age = schemaPauseMax
 		} else if p.From.DB != nil && p.Table.Definition != nil && takesCutover(p.sink.Member) {
 			groups[[2]*end{p.source, p.sink}] = append(groups[[2]*end{p.source, p.sink}], p)
 		}
@@ -55,13 +48,13 @@ func (w *watcher) followSurveyed(ctx context.Context) {
 			w.cluster.Log.Warn("cannot apply a schema change to a target; trying again",
 				"pipeline", w.pipeline.Spec.Name, "err", s.explain(err))
 		}
-		if backoff.Sleep(ctx, min(roundPause, max(schemaPause, schemaShare*time.Since(began)))) != nil {
+		if backoff.Sleep(ctx, min(schemaPauseMax, max(schemaPause, schemaShare*time.Since(began)))) != nil {
 			return
 		}
 	}
 }
 
-func (w *watcher) followGroups(ctx context.Context, groups map[[2]*end][]*pair) (failures error) {
+func (w upkeep) followGroups(ctx context.Context, groups map[[2]*end][]*pair) (failures error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	for ends, pairs := range groups {

@@ -5,18 +5,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"maps"
 	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/internal/verify/derive"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
@@ -46,14 +44,16 @@ type Cluster struct {
 	StopConnector func(ctx context.Context, connector string) error
 	SetState      func(ctx context.Context, connector string, state commandv1.TargetState) error
 	PlanReverse   func(ctx context.Context, p *pipeline.Pipeline, copies pipeline.Copies) (*pipeline.Reversal, error)
-
-	stalls *stalls
+	Pipeline      func(name string) (*pipeline.Pipeline, error)
+	Supervisor    func(ctx context.Context, pipeline string) (*supervisor.Supervisor, error)
+	NewToken      func(passed int64) int64
+	Findings      func(sink string) []health.Problem
 }
 
 // Service holds the latest result of each table, and the checks that users have started.
 type Service struct {
 	cluster Cluster
-	// leads is set while Lead runs, and so has the entries of earlier leaders.
+	// leads is set during a term, in which the service has the entries of earlier leaders.
 	leads atomic.Bool
 
 	mu sync.Mutex // guards: all below
@@ -62,17 +62,38 @@ type Service struct {
 	checks  []*check
 	// altering has the pipelines whose targets get indexes or a cut-over right now.
 	altering map[string]bool
-	// overdue has the problem of each sink whose tables were not compared in time.
-	overdue map[string]health.Problem
 }
 
-// New returns a service that compares in the background while Lead runs.
+// New returns a service without results.
 func New(c Cluster) *Service {
-	c.stalls = &stalls{sinks: map[string]stall{}}
-	return &Service{
-		cluster: c, entries: map[string]map[tableID]entry{}, altering: map[string]bool{},
-		overdue: map[string]health.Problem{},
+	return &Service{cluster: c, entries: map[string]map[tableID]entry{}, altering: map[string]bool{}}
+}
+
+// BeginTerm takes the results of earlier leaders. The node calls end when it no longer leads.
+func (s *Service) BeginTerm(stored map[string][]byte) (end func()) {
+	s.restore(stored)
+	s.forgetReplaced()
+	s.leads.Store(true)
+	return func() { s.leads.Store(false) }
+}
+
+// Findings returns the problems of a sink's copies.
+func (s *Service) Findings(sink string) []health.Problem { return s.cluster.Findings(sink) }
+
+// Forget deletes the results of a pipeline.
+func (s *Service) Forget(pipeline string) {
+	s.forget(func(e entry) bool { return e.Pipeline == pipeline })
+}
+
+// forgetReplaced deletes the results of the connectors that no longer exist.
+func (s *Service) forgetReplaced() {
+	members := map[string]bool{}
+	for _, p := range s.cluster.Pipelines() {
+		for _, m := range p.Members {
+			members[m.Name] = true
+		}
 	}
+	s.forget(func(e entry) bool { return !members[e.Proof.Sink] || !members[e.Proof.Source] })
 }
 
 // tableID names a table's copy by its connectors, and the table's schema.name.
@@ -80,30 +101,21 @@ type tableID struct{ source, sink, table string }
 
 func (id tableID) key() string { return KeyPrefix + id.sink + "/" + id.source + "/" + id.table }
 
-// entry is the stored state of a copy. Other versions read it, so only add fields.
+// entry has the stored results of the jobs for a copy. Other versions read it. Earlier releases have
+// also used the names cause, gap, missed, excused and emptied.
 type entry struct {
 	Pipeline string `json:"pipeline"`
 	// Proof has no Result before the first comparison.
 	Proof api.TableProof `json:"proof"`
-	// Cause belongs to Proof.
-	Cause cause `json:"cause,omitempty"`
 	// Visited is the end of the latest work on the table.
 	Visited time.Time `json:"visited"`
 	// Indexed is set if the copy may have got indexes. Indexes is the checksum of the source's when it got them all.
 	Indexed bool   `json:"indexed,omitempty"`
 	Indexes uint32 `json:"indexes,omitempty"`
-	// Gap is the last gap in the source's log after which the copy has been equal.
-	Gap string `json:"gap,omitempty"`
 	// Checkpoint is nil unless a comparison has been interrupted.
 	Checkpoint *checkpoint `json:"checkpoint,omitempty"`
-	// Missed is the sink's count of deletes without a row at the start of the last comparison.
-	// Excused means that it had grown, and yet the copy was equal: a filter can cause that.
-	Missed  string `json:"missed,omitempty"`
-	Excused bool   `json:"excused,omitempty"`
-	// Probe is nil unless the copy is a SQL table that has been compared. EmptiedUnixMS is the time
-	// of a probe that has shown a loss of rows, or 0 if a comparison has started since.
-	Probe         *probe `json:"probe,omitempty"`
-	EmptiedUnixMS int64  `json:"emptied,omitempty"`
+	// Probe is nil unless the copy is a SQL table that has been compared.
+	Probe *probe `json:"probe,omitempty"`
 	// Prepared is nil unless a cut-over has been prepared.
 	Prepared *preparation `json:"prepared,omitempty"`
 }
@@ -140,22 +152,16 @@ func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
 func (s *Service) record(pipeline string, p result) {
 	s.update(pipeline, p.id(), func(e *entry) {
 		e.Visited, e.Checkpoint = time.Now(), nil
-		if p.AsOfUnixMS >= e.EmptiedUnixMS {
-			e.EmptiedUnixMS = 0
-		}
 		if p.Repaired && p.RepairedRows > 0 {
 			e.Proof.LastRepair = &api.TableRepair{AsOfUnixMS: p.AsOfUnixMS, Rows: p.RepairedRows}
 		}
 		p.LastRepair = e.Proof.LastRepair
-		failed := p.Result == api.ProofUnknown && p.cause != causeOmitted
+		failed := p.Result == api.ProofUnknown && p.cause != causeOmitted && !p.afterReload
 		if p.AsOfUnixMS < e.Proof.AsOfUnixMS || failed && e.Proof.Result == api.ProofDifferent {
 			return
 		}
 		p.EqualUnixMS = max(p.EqualUnixMS, e.Proof.EqualUnixMS)
-		if p.cause == "" && p.Result == api.ProofDifferent && e.Proof.Result == p.Result {
-			p.cause = e.Cause // the outcome of the last repair holds until the table is equal
-		}
-		e.Proof, e.Cause = p.TableProof, p.cause
+		e.Proof = p.TableProof
 	})
 }
 
@@ -202,46 +208,6 @@ func (s *Service) Proofs(pipeline string) (list []api.TableProof) {
 	return list
 }
 
-// Findings returns a problem for each table of a sink that differs from its source, and one if
-// comparisons are overdue.
-func (s *Service) Findings(sink string) (list []health.Problem) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	found := map[string]health.Problem{}
-	for id, e := range s.entries[sink] {
-		if e.Proof.Result == api.ProofDifferent {
-			found[id.key()] = e.difference()
-		}
-	}
-	for _, key := range slices.Sorted(maps.Keys(found)) {
-		list = append(list, found[key])
-	}
-	if p, late := s.overdue[sink]; late {
-		list = append(list, p)
-	}
-	return list
-}
-
-// difference returns the problem of a table that differs.
-func (e entry) difference() health.Problem {
-	command := shell.Command("millrace pipeline verify", e.Pipeline)
-	p := health.Problem{
-		Code: connectors.CodeComparisonDiffers, Table: e.Proof.Table,
-		Message: fmt.Sprintf("Table %s differs from its copy: %s.", e.Proof.Table, e.Proof.Reason),
-		Fix:     "Run " + command + " to see the rows; --repair repairs them.",
-	}
-	switch e.Cause {
-	case causeUnconfirmed:
-		p.Code, p.Message = connectors.CodeRepairUnconfirmed, p.Message+" A repair would delete much of the copy."
-		p.Fix = "Check that the source is the right server and has its data. Then confirm with " + command + " --repair."
-	case causeUnrepaired:
-		p.Message += " A repair has not made it equal."
-		p.Fix = "Run " + command + " to see the rows. Stop whatever else changes them in the copy, and add --repair."
-	case causeOmitted, causeBusy:
-	}
-	return p
-}
-
 // guard logs a panic and returns it as an error, so that it does not end the node (I9).
 func (s *Service) guard(run func() error) (err error) {
 	defer func() {
@@ -266,4 +232,22 @@ func (s *Service) claimTargets(pipeline string) (release func()) {
 		defer s.mu.Unlock()
 		delete(s.altering, pipeline)
 	}
+}
+
+// cutOver reports whether a pipeline has begun a cut-over. A reload would then destroy the application's new rows.
+func (s *Service) cutOver(name string) bool {
+	return slices.ContainsFunc(s.cluster.Pipelines(), func(p *pipeline.Pipeline) bool {
+		return p.Spec.Name == name && p.CutOver
+	})
+}
+
+// forgetDropped removes the results of tables that a pipeline's survey no longer has.
+func (s *Service) forgetDropped(pipeline string, pairs []*pair) {
+	present := map[tableID]bool{}
+	for _, p := range pairs {
+		present[p.id] = true
+	}
+	s.forget(func(e entry) bool {
+		return e.Pipeline == pipeline && !present[e.id()] && !present[tableID{e.Proof.Source, e.Proof.Sink, "*"}]
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/pairing"
@@ -26,11 +27,15 @@ type session struct {
 	// recent is the cluster as of the last second.
 	recent   *Cluster
 	pipeline *pipeline.Pipeline
-	ends     map[string]*end
+	// supervisor may be nil.
+	supervisor *supervisor.Supervisor
+	ends       map[string]*end
 	// except and rowsPerSecond are as in api.VerifySettings.
 	except        []string
 	rowsPerSecond int
 	background    bool
+	// strict means that the rows which a copy is meant to keep or expire are differences too.
+	strict bool
 	// differencesMax, marks and repaired are Most, Marks and Repaired of verify.Options. marks may be 0.
 	differencesMax, marks int
 	repaired              *verify.Report
@@ -69,7 +74,8 @@ type pair struct {
 func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
-	s := &session{cluster: c, recent: c.cached(), pipeline: p, ends: map[string]*end{}, except: settingsOf(p).Except}
+	s := &session{cluster: c, recent: c.cached(), pipeline: p, ends: map[string]*end{}, except: p.Verify().Except}
+	s.supervisor, _ = c.Supervisor(ctx, p.Spec.Name) // a draft has none
 	s.step, s.engine = func(func() string) {}, c.Steps
 	for _, m := range slices.Concat(p.With(api.RoleSource), p.With(api.RoleTarget)) {
 		e := &end{Member: m}

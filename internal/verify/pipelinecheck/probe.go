@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -75,27 +76,25 @@ func (p *probe) replaces(before *probe) bool {
 }
 
 // probeCompared stores the probe of a copy that has just been compared.
-func (w *watcher) probeCompared(ctx context.Context, p *pair) {
+func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair) {
 	if p == nil || p.err != nil || p.Copy.DB == nil {
 		return
 	}
-	if now := probeCopy(ctx, p.To.DB, p.Copy.Schema, p.Copy.Table); now.replaces(w.entry(p.id).Probe) {
-		w.update(w.pipeline.Spec.Name, p.id, func(e *entry) { e.Probe = now })
+	if now := probeCopy(ctx, p.To.DB, p.Copy.Schema, p.Copy.Table); now.replaces(s.entry(p.id).Probe) {
+		s.update(pipeline, p.id, func(e *entry) { e.Probe = now })
 	}
 }
 
-// watchCopies probes the streaming copies until ctx ends.
-func (w *watcher) watchCopies(ctx context.Context) {
-	for w.settings.Every != "off" && backoff.Sleep(ctx, probesEvery) == nil {
-		for _, target := range w.pipeline.With(api.RoleTarget) {
-			if wanted(target) {
-				_ = w.guard(func() error { w.probeTarget(ctx, target); return nil }) // guard logs a panic
-			}
+// probeCopies probes the streaming copies once.
+func (w upkeep) probeCopies(ctx context.Context) {
+	for _, target := range w.pipeline.With(api.RoleTarget) {
+		if wanted(target) && w.pipeline.Verify().Every != "off" {
+			w.probeTarget(ctx, target)
 		}
 	}
 }
 
-func (w *watcher) probeTarget(ctx context.Context, target pipeline.Member) {
+func (w upkeep) probeTarget(ctx context.Context, target pipeline.Member) {
 	known := map[tableID]*probe{}
 	for id, t := range w.cluster.tables(w.pipeline) {
 		if p := w.entry(id).Probe; p != nil && id.sink == target.Name && t.State == api.TableStreaming {
@@ -121,10 +120,9 @@ func (w *watcher) probeTarget(ctx context.Context, target pipeline.Member) {
 		if !now.replaces(before) || w.entry(id).Probe != before {
 			continue
 		}
-		w.update(w.pipeline.Spec.Name, id, func(e *entry) {
-			if e.Probe = now; now.showsLoss(before) {
-				e.EmptiedUnixMS = time.Now().UnixMilli()
-			}
-		})
+		w.update(w.pipeline.Spec.Name, id, func(e *entry) { e.Probe = now })
+		if now.showsLoss(before) {
+			w.supervisor.Tell(copyOf(w.pipeline, id), control.Input{Doubted: time.Now()})
+		}
 	}
 }

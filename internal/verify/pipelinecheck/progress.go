@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/control"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -30,8 +31,10 @@ const (
 func (c *Cluster) tables(p *pipeline.Pipeline) map[tableID]api.TableProgress {
 	all := map[tableID]api.TableProgress{}
 	for _, sink := range p.With(api.RoleTarget) {
-		for _, t := range c.stalls.tables(sink.Name, c.tasks(sink.Name), time.Now()) {
-			all[tableID{t.Source, sink.Name, t.Table}] = t
+		for _, task := range c.tasks(sink.Name) {
+			for _, t := range task.Tables {
+				all[tableID{t.Source, sink.Name, t.Table}] = t
+			}
 		}
 	}
 	return all
@@ -62,25 +65,46 @@ func (c *Cluster) cached() *Cluster {
 	return &view
 }
 
-// synced returns the highest token of a source that a sink has made durable, and the table's state at that moment.
-func (c *Cluster) synced(id tableID) (token int64, table api.TableProgress) {
+// synced returns a sink's progress with the tokens of a source, and the table's state at that moment.
+func (c *Cluster) synced(id tableID) (marker control.Marker, table api.TableProgress) {
 	tasks := c.tasks(id.sink)
 	for _, task := range tasks {
-		token = max(token, task.Synced[id.source])
 		for _, t := range task.Tables {
 			if t.Source == id.source && t.Table == id.table {
 				table = t
 			}
 		}
 	}
-	if loading(table) {
-		for _, t := range c.stalls.tables(id.sink, tasks, time.Now()) {
-			if t.Source == id.source && t.Table == id.table {
-				table = t
-			}
+	return pipeline.MarkerOf(tasks, id.source), table
+}
+
+// copyOf returns the controller's name of a copy.
+func copyOf(p *pipeline.Pipeline, id tableID) control.ID {
+	name := control.ID{Table: id.table}
+	for _, m := range p.Members {
+		switch m.Name {
+		case id.source:
+			name.Source = m.Part
+		case id.sink:
+			name.Target = m.Part
 		}
 	}
-	return token, table
+	return name
+}
+
+// control returns the controller's state of a copy, and whether the loads of its target have stalled.
+// A stalled load may never end, so comparisons do not wait for it.
+func (s *session) control(id tableID) (state control.Copy, isStalled bool) {
+	if s.supervisor != nil {
+		name := copyOf(s.pipeline, id)
+		s.supervisor.Read(func(p *control.Pipeline) { state, isStalled = p.Copy(name), p.IsStalled(name.Target) })
+	}
+	return state, isStalled
+}
+
+func (s *session) isStalled(id tableID) bool {
+	_, isStalled := s.control(id)
+	return isStalled
 }
 
 // trouble says why a connector moves no records, or returns nil. With final, only a user can change that.
@@ -103,13 +127,7 @@ func (c *Cluster) trouble(connector string) (final bool, err error) {
 
 // path returns the connectors that a source's records pass on their way to a sink.
 func (s *session) path(id tableID) []pipeline.Member {
-	members := []pipeline.Member{s.ends[id.source].Member, s.ends[id.sink].Member}
-	for _, step := range s.pipeline.With(api.RoleStep) {
-		if step.Part == s.ends[id.source].Part || step.Part == s.ends[id.sink].Part {
-			members = append(members, step)
-		}
-	}
-	return members
+	return s.pipeline.Path(s.ends[id.source].Part, s.ends[id.sink].Part)
 }
 
 // wanted reports whether a connector should run. Its status follows a pause or a resume only after a moment.
@@ -143,26 +161,33 @@ func held(t api.TableProgress) error {
 	return nil
 }
 
-// mark returns a test of whether a copy has all changes that its source has committed by now. Without a table in id,
-// it tests the stream. The test fails if these changes will not arrive.
+// haltedError says why changes do not reach a target.
+type haltedError struct{ error }
+
+func (e haltedError) Unwrap() error { return e.error }
+
+// mark returns a test of a new barrier for a copy, or for the stream if id has no table. The test
+// sends the token, and fails with a haltedError if the changes will not arrive.
 func (s *session) mark(id tableID) func(context.Context) (bool, error) {
-	// The token must be above that of each earlier signal, also if an earlier leader's clock was ahead.
-	token, _ := s.cluster.synced(id)
-	token = max(token, time.Now().UnixMilli()) + 1
-	signal := api.Signal{Type: connectors.SyncSignal, Data: fmt.Appendf(nil, `{"token":%d}`, token)}
+	marker, _ := s.cluster.synced(id)
+	barrier := control.Barrier{Token: s.cluster.NewToken(marker.Passed), Level: control.TablesWritten}
 	var sent time.Time
 	healthy := time.Now()
 	return func(ctx context.Context) (bool, error) {
-		reached, table := s.cluster.synced(id)
+		marker, table := s.cluster.synced(id)
 		trouble := cmp.Or(held(table), s.halted(s.cluster, id))
 		if trouble != nil {
-			return false, trouble
+			return false, haltedError{trouble}
 		}
-		if reached >= token {
-			return table.State == "" || table.State == api.TableStreaming, nil
+		stream := control.Stream{Marker: marker, Tables: map[string]control.TableFacts{}}
+		if table.State == api.TableCatchingUp || !s.isStalled(id) {
+			stream.Tables[id.table] = control.TableFacts{State: pipeline.StateOf(table)}
+		}
+		if barrier.Check([]control.Stream{stream}, nil).Passed() {
+			return true, nil
 		}
 		if time.Since(sent) > signalEvery {
-			if trouble = s.cluster.Signal(ctx, id.source, signal); trouble == nil {
+			if trouble = s.cluster.Signal(ctx, id.source, pipeline.TokenSignal(barrier.Token)); trouble == nil {
 				sent = time.Now()
 			}
 		}
@@ -173,7 +198,7 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 		if trouble == nil {
 			healthy = time.Now()
 		} else if time.Since(healthy) > troubleMax {
-			return false, trouble
+			return false, haltedError{trouble}
 		}
 		return false, nil
 	}
@@ -181,10 +206,9 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 
 // waitsForStep reports whether the latest marker may have overtaken changes of a pair's tables.
 func (s *session) waitsForStep(p *pair) bool {
-	overtook := func(t api.TaskProgress) bool {
-		return t.Synced[api.OvertakingSync(p.id.source)] >= max(1, t.Synced[p.id.source])
-	}
-	if !slices.ContainsFunc(s.cluster.tasks(p.id.sink), overtook) {
+	marker, _ := s.cluster.synced(p.id)
+	latest := control.Barrier{Token: marker.Passed}
+	if !latest.Check([]control.Stream{{Marker: marker}}, nil).Overtaken {
 		return false
 	}
 	status, err := s.cluster.Status(s.pipeline.Spec.Name)

@@ -1,0 +1,36 @@
+package api
+
+import (
+	"context"
+	"net/http"
+)
+
+// Confirmation is the body of POST /millrace/v1/pipelines/{name}/confirmations.
+type Confirmation struct {
+	// Action is confirm to make the copies equal, or keep to leave their rows as they are.
+	Action string `json:"action" enum:"confirm,keep"`
+	// Tables and Target limit the answer. Without them, it is for all copies that wait.
+	Tables []string `json:"tables,omitempty"`
+	Target string   `json:"target,omitempty"`
+}
+
+// ConfirmedCopies lists the copies that a Confirmation has answered.
+type ConfirmedCopies struct {
+	Action string          `json:"action"`
+	Copies []ConfirmedCopy `json:"copies"`
+}
+
+// ConfirmedCopy is a table in a target.
+type ConfirmedCopy struct {
+	Source string `json:"source"`
+	Target string `json:"target"`
+	Table  string `json:"table"`
+	// Difference has the counts of the last comparison, if there was one.
+	Difference string `json:"difference,omitempty"`
+}
+
+// ConfirmCopies answers the copies of a pipeline that wait for a confirmation.
+func (c *Client) ConfirmCopies(ctx context.Context, name string, in Confirmation) (out *ConfirmedCopies, err error) {
+	err = c.Do(ctx, http.MethodPost, pipelinePath(name)+"/confirmations", in, &out)
+	return out, err
+}

@@ -1,0 +1,45 @@
+package cli
+
+import (
+	"cmp"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
+)
+
+func pipelineConfirmCommand(c *client) *cobra.Command {
+	return confirmationCommand(c, "confirm", "Allow a waiting repair to delete or overwrite rows of a copy",
+		"Millrace now makes these copies equal")
+}
+
+func pipelineKeepCommand(c *client) *cobra.Command {
+	return confirmationCommand(c, "keep", "Keep the rows that a waiting repair would delete or overwrite",
+		"these copies keep their rows, and get only missing ones")
+}
+
+func confirmationCommand(c *client, action, short, effect string) *cobra.Command {
+	in := api.Confirmation{Action: action}
+	cmd := &cobra.Command{
+		Use: action + " PIPELINE [TABLE...]", Short: short, Args: cobra.MinimumNArgs(1),
+		Long: short + ". Without tables, the answer is for all copies that millrace pipeline status shows as waiting.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			in.Tables = args[1:]
+			done, err := c.api().ConfirmCopies(cmd.Context(), args[0], in)
+			if err != nil {
+				return err
+			}
+			return c.show(cmd, done, func(w io.Writer) {
+				say(w, "TABLE\tTARGET\tDIFFERENCE\n")
+				for _, copied := range done.Copies {
+					say(w, "%s\t%s\t%s\n", copied.Table, copied.Target, cmp.Or(copied.Difference, "not compared"))
+				}
+				say(w, "%s; %s waits for that\n", effect, shell.Command("millrace pipeline wait", args[0]))
+			})
+		},
+	}
+	cmd.Flags().StringVar(&in.Target, "target", "", "Only the copies in the target with this name.")
+	return cmd
+}

@@ -1,0 +1,91 @@
+package pipeline
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
+)
+
+const choreEvery = time.Second
+
+// chore identifies the origin of some warnings in a pipeline's status.
+type chore int
+
+const (
+	changeChore chore = iota
+	logChore
+	trimChore
+	choreCount
+)
+
+// chores returns the pipeline's periodic work. Each can block without delaying the others.
+func (w *watcher) chores() []supervisor.Chore {
+	var logs logWatch
+	var topics trimmer
+	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
+		return supervisor.Chore{Pause: choreEvery, Run: func(ctx context.Context, sup *supervisor.Supervisor) {
+			if p, err := w.service.Get(w.name); err == nil {
+				run(ctx, sup, w.service.observe(p))
+			}
+		}}
+	}
+	return []supervisor.Chore{
+		{Pause: choreEvery, Run: w.finishChange},
+		observed(w.noteProblems),
+		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
+			if err := w.service.removeSpareTasks(ctx, o); err != nil {
+				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)
+			}
+			if err := topics.trim(ctx, w.service.cluster, o, time.Now()); err != nil && ctx.Err() == nil {
+				w.log.Warn("cannot delete the records that all readers have passed", "err", err)
+			}
+			w.board.setWarnings(trimChore, topics.problems())
+			if err := logs.check(ctx, o, w.board, time.Now()); err != nil {
+				w.log.Debug("cannot check the log of a source", "err", err)
+			}
+		}),
+	}
+}
+
+// finishChange finishes a change of the definition that an earlier leader has begun.
+func (w *watcher) finishChange(ctx context.Context, _ *supervisor.Supervisor) {
+	var problems []api.PipelineProblem
+	if err := w.service.FinishChange(ctx, w.name); err != nil && ctx.Err() == nil {
+		problems = append(problems, api.PipelineProblem{
+			Severity: api.SeverityWarning, Code: string(connectors.CodeConnectorPaused), Part: w.name, Message: err.Error(),
+		})
+		if !slices.Equal(problems, w.board.warningsOf(changeChore)) {
+			w.log.Warn("cannot finish a change of the pipeline", "err", err)
+		}
+	}
+	w.board.setWarnings(changeChore, problems)
+}
+
+// noteProblems records the problems of the connectors as incidents, and publishes overdue comparisons.
+func (w *watcher) noteProblems(_ context.Context, sup *supervisor.Supervisor, o observation) {
+	status, now := o.status(), time.Now()
+	status.Problems = o.withoutSecrets(append(status.Problems, w.board.allWarnings()...))
+	w.board.changeHistory(func(h *history) {
+		h.update(o.Spec, status, now)
+		h.addReplacedSinks(o.Pipeline, now)
+	})
+	sup.Read(func(copies *control.Pipeline) { w.board.setOverdue(copies.Overdue(now)) })
+}
+
+// withoutSecrets removes the secrets of the members' configs from problems that will be stored.
+func (p *Pipeline) withoutSecrets(problems []api.PipelineProblem) []api.PipelineProblem {
+	for i := 0; i < len(p.Members) && len(problems) > 0; i++ {
+		redactor := config.NewRedactor(p.Members[i].Config)
+		for j := range problems {
+			problems[j].Message = redactor.Error(errors.New(problems[j].Message)).Error()
+		}
+	}
+	return problems
+}

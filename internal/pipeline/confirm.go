@@ -1,0 +1,82 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
+)
+
+// Confirm answers the questions of the copies that wait for a confirmation.
+func (s *Service) Confirm(ctx context.Context, name string, in api.Confirmation) (*api.ConfirmedCopies, error) {
+	if err := checkChoice("action", cmp.Or(in.Action, "none"), string(control.Confirm), string(control.Keep)); err != nil {
+		return nil, fault.New(fault.Invalid, "%v", err)
+	}
+	p, err := s.Get(name)
+	if err != nil {
+		return nil, err
+	}
+	if in.Target != "" && p.End(in.Target).Role != api.RoleTarget {
+		return nil, fault.New(fault.NotFound, "Pipeline %s has no target %q", name, in.Target)
+	}
+	out := &api.ConfirmedCopies{Action: in.Action}
+	return out, s.request(ctx, name, control.Request(in.Action), func(copies *control.Pipeline) ([]control.ID, error) {
+		ids, err := chooseAsking(copies, name, in)
+		for _, id := range ids {
+			out.Copies = append(out.Copies, api.ConfirmedCopy{
+				Source: id.Source, Target: id.Target, Table: id.Table, Difference: copies.Copy(id).Found.Summary,
+			})
+		}
+		return ids, err
+	})
+}
+
+// chooseAsking returns the copies that a confirmation is for.
+func chooseAsking(copies *control.Pipeline, pipeline string, in api.Confirmation) ([]control.ID, error) {
+	ids := copies.Select(func(id control.ID, c control.Copy) bool {
+		return c.Phase == control.NeedsConfirmation && cmp.Or(in.Target, id.Target) == id.Target
+	})
+	if len(ids) == 0 {
+		return nil, fault.New(fault.Conflict, "No such copy waits for a confirmation; see %s",
+			shell.Command("millrace pipeline status", pipeline))
+	}
+	var asking, chosen []string
+	for _, id := range ids {
+		asking = append(asking, id.Table)
+	}
+	for _, name := range in.Tables {
+		if err := checkPattern("table", name); err != nil {
+			return nil, fault.New(fault.Invalid, "%v", err)
+		}
+		table, err := resolveTable(name, asking)
+		if fault.KindOf(err) == fault.NotFound {
+			err = fault.New(fault.Conflict, "Table %s waits for no confirmation. These tables do: %s", name, enumerate(asking))
+		}
+		if err != nil {
+			return nil, err
+		}
+		chosen = append(chosen, table)
+	}
+	isOther := func(id control.ID) bool { return len(chosen) > 0 && !slices.Contains(chosen, id.Table) }
+	return slices.DeleteFunc(ids, isOther), nil
+}
+
+// request passes a user's command to a pipeline's controller, and returns when it is stored.
+func (s *Service) request(
+	ctx context.Context, name string, request control.Request, choose func(*control.Pipeline) ([]control.ID, error),
+) error {
+	sup, err := s.Supervisor(ctx, name)
+	if err != nil {
+		return err
+	}
+	if err = sup.Request(ctx, request, choose); errors.Is(err, supervisor.ErrStopped) {
+		return fault.New(fault.Unavailable, "Pipeline %s: %v", name, err)
+	}
+	return err
+}

@@ -1,0 +1,195 @@
+package pipeline
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/telemetry/health"
+)
+
+// This file derives problems, table states and notes from the controller's states.
+
+// Findings returns the problems of the copies of a sink connector. It does not call the cluster.
+func (s *Service) Findings(sink string) (list []health.Problem) {
+	name, _, _ := strings.Cut(sink, ".")
+	b := s.boardOf(name)
+	copies := b.states()
+	for _, id := range slices.SortedFunc(maps.Keys(copies), control.ID.Compare) {
+		if p, exists := problemOfCopy(name, id, copies[id]); exists && copies[id].Connectors.Sink == sink {
+			list = append(list, p)
+		}
+	}
+	var late []string
+	b.locked(func() {
+		for _, task := range b.overdue {
+			if task.Connectors.Sink == sink {
+				late = append(late, task.ID.Table)
+			}
+		}
+	})
+	if len(late) > 0 {
+		list = append(list, health.Problem{
+			Code: connectors.CodeComparisonOverdue, ByLeader: true,
+			Message: fmt.Sprintf("The comparison of %d tables, such as %s, is overdue. Their copies may differ "+
+				"even if the last result is equal.", len(late), slices.Min(late)),
+			Fix: "End the locks or queries that hold up the comparison in the source or the target. " +
+				shell.Command("millrace pipeline verify", name) + " compares the tables now.",
+		})
+	}
+	return list
+}
+
+// questions has the sentence that explains each question, and the first step of its fix.
+var questions = map[control.Question]struct{ why, check string }{
+	control.DeletesMuch: {
+		"A repair would delete much of the copy.",
+		"Check that the source is the right server and has its data, and that no application writes to the copy.",
+	},
+	control.OverwritesMuch: {
+		"A repair would overwrite much of the copy.",
+		"Check that the source is not an older backup, and that no application writes to the copy.",
+	},
+	control.NewFunction: {
+		"A repair would write old rows through another version of a function.",
+		"Check that the function's present version and settings are right, or roll it back.",
+	},
+	control.Uncounted: {
+		"The source has lost a part of its log, and the suspended table cannot be compared before its reload.",
+		"Correct the cause of the suspension, or check that the source is the right server and has its data.",
+	},
+}
+
+// problemOfCopy returns the problem of a copy that differs or asks. The source reports a gap, and the
+// sink its own damage.
+func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Problem, exists bool) {
+	verify := shell.Command("millrace pipeline verify", pipeline)
+	p = health.Problem{Code: connectors.CodeComparisonDiffers, Table: id.Table, ByLeader: true}
+	p.Message = fmt.Sprintf("Table %s may differ from its copy.", id.Table)
+	if c.Found.Exists() {
+		p.Message = fmt.Sprintf("Table %s differs from its copy: %s.", id.Table, c.Found.Summary)
+	}
+	switch {
+	case c.Phase == control.NeedsConfirmation && c.Damage != control.Withheld:
+		if c.Found.CopyRows > 0 && !c.Found.Truncated {
+			p.Message += fmt.Sprintf(" Rows in the copy: %d.", c.Found.CopyRows)
+		}
+		question := questions[c.Question]
+		p.Code, p.Message = connectors.CodeRepairUnconfirmed, p.Message+" "+question.why
+		answer := func(verb string) string {
+			return shell.Command("millrace pipeline "+verb, pipeline, id.Table) + " --target " + id.Target
+		}
+		p.Fix = question.check + "\nTo make the copy equal: " + answer("confirm") +
+			"\nTo keep its rows, and add only missing ones: " + answer("keep")
+	case c.Phase == control.NeedsConfirmation || !c.Found.Exists() || c.InGap():
+		return p, false
+	case c.Phase != control.Differing:
+		p.Fix = "Wait: Millrace repairs the copy."
+	case c.Unrepaired && c.Kept.Changed:
+		p.Message += " Only a reload can repair that, and it would overwrite the rows that the copy keeps."
+		p.Fix = "To give up the kept rows, run " + shell.Command("millrace pipeline table reload", pipeline, id.Table)
+	case c.Unrepaired:
+		p.Message += " A repair has not made it equal."
+		p.Fix = "Run " + verify + " to see the rows. Stop whatever else changes them in the copy, and add --repair."
+	default:
+		p.Fix = "Run " + verify + " to see the rows; --repair repairs them."
+	}
+	return p, true
+}
+
+// causes has the PipelineTable.Cause of a wrong copy without a problem of its own.
+var causes = map[control.Cause]string{
+	control.LostLog:       "The source has lost a part of its log, so the copy may differ until its repair has ended.",
+	control.LostRecords:   "The copy may lack changes until its repair has ended.",
+	control.TargetDamaged: "The target has lost rows or values, and the table is loaded again.",
+	control.Differs:       "The copy has differed, and is compared again.",
+}
+
+// showCopy changes the state that a sink reports for a table, if the controller knows better.
+func (o observation) showCopy(t *api.PipelineTable) {
+	c := o.copies[control.ID{Source: t.Source, Target: t.Target, Table: t.Table}]
+	if c.Cause == "" || t.State != api.TableStreaming {
+		return
+	}
+	t.WholeTransactions, t.Cause = false, cmp.Or(t.Cause, causes[c.Cause])
+	if c.Cause == control.UserReload {
+		t.State = api.TableReloading
+	}
+}
+
+// copiesOf returns the states of a table in a target, if they are wrong or keep rows. Each source has one.
+func (o observation) copiesOf(target, table string) (copies []control.Copy) {
+	for _, source := range o.With(api.RoleSource) {
+		if c, known := o.copies[control.ID{Source: source.Part, Target: target, Table: table}]; known {
+			copies = append(copies, c)
+		}
+	}
+	return copies
+}
+
+// isAnswered reports whether a sink's problem asks a question that a user has answered.
+func (o observation) isAnswered(m Member, p health.Problem) bool {
+	if p.Code != connectors.CodeRepairUnconfirmed || p.ByLeader {
+		return false
+	}
+	copies := o.copiesOf(m.Part, p.Table)
+	asks := func(c control.Copy) bool { return c.Phase == control.NeedsConfirmation }
+	return len(copies) > 0 && !slices.ContainsFunc(copies, asks)
+}
+
+// exampleKeys returns the first rows of the difference that a problem describes.
+func (o observation) exampleKeys(m Member, p health.Problem) (keys []string) {
+	if !p.ByLeader {
+		return nil
+	}
+	for _, source := range o.With(api.RoleSource) {
+		if proof := o.proofs[copyID{source.Name, m.Name, p.Table}]; proof != nil {
+			keys = append(keys, proof.Keys...)
+		}
+	}
+	return keys
+}
+
+// keptNotes names the copies whose rows a user has chosen to keep.
+func (o observation) keptNotes() (notes []string) {
+	kinds := map[control.Kept]string{
+		{Extra: true}: "delete", {Changed: true}: "overwrite", {Extra: true, Changed: true}: "delete or overwrite",
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(o.copies), control.ID.Compare) {
+		if kind := kinds[o.copies[id].Kept]; kind != "" {
+			notes = append(notes, fmt.Sprintf("%s: A user has kept rows of %s that differ from the source, so repairs "+
+				"%s none of its rows. To end that, run %s", id.Target, id.Table, kind,
+				shell.Command("millrace pipeline table reload", o.Spec.Name, id.Table)))
+		}
+	}
+	return notes
+}
+
+// isPendingRepair reports whether a source's problem only says that a gap is open.
+func isPendingRepair(p health.Problem) bool {
+	isLostLog := p.Kind == health.Finding && p.Code == connectors.CodePositionLost && p.Action == ""
+	return isLostLog || p.Code == connectors.CodeRepairPending
+}
+
+// partsOf returns the parts that a member's problem belongs to. A source reports a pending repair for
+// some of its targets.
+func (o observation) partsOf(m Member, p health.Problem) (parts []string) {
+	if p.Code == connectors.CodeRepairPending {
+		for _, t := range o.With(api.RoleTarget) {
+			isConcerned := GapOf(o.reports[m.Name].Tasks, t.Name).ID != "" || len(o.Spec.Targets) == 1
+			if isConcerned && !t.AsTarget().Events {
+				parts = append(parts, t.Part)
+			}
+		}
+	}
+	if len(parts) == 0 {
+		return []string{m.Part}
+	}
+	return parts
+}

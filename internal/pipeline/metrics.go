@@ -1,0 +1,59 @@
+package pipeline
+
+import (
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/telemetry/obs"
+)
+
+var (
+	metricState = obs.Gauge("millrace_pipeline_state",
+		"1 for the present state of a pipeline, and 0 for the others: starting, loading, streaming, degraded, paused or failed.",
+		"pipeline", "state")
+	metricConfirmations = obs.Gauge("millrace_pipeline_waiting_confirmations",
+		"Copies in a target whose repair waits for a user's confirmation.", "pipeline", "target")
+	metricMissed = obs.Counter("millrace_pipeline_missed_events_total",
+		"Times that a target of events or a history has missed changes, which no repair brings back.", "pipeline", "target")
+	metricRepaired = obs.Counter("millrace_pipeline_repaired_rows_total",
+		"Differing rows that repairs and their reloads have written to a target, or deleted there.",
+		"pipeline", "target", "effect")
+	metricRetained = obs.Gauge("millrace_pipeline_retained_log_bytes",
+		"Size of the log that a PostgreSQL server keeps for a source that is paused, stopped or failed.",
+		"pipeline", "source")
+)
+
+var pipelineStates = []api.PipelineState{
+	api.PipelineStarting, api.PipelineLoading, api.PipelineStreaming, api.PipelineDegraded, api.PipelinePaused,
+	api.PipelineFailed,
+}
+
+// Collect gives the metrics of all pipelines. Only the leader has them.
+func (s *Service) Collect(emit obs.Emit) {
+	for _, p := range s.All() {
+		name, o := p.Spec.Name, s.observe(p)
+		if _, supervised := s.watchers.Load(name); !supervised { // its counters would seem to start again
+			continue
+		}
+		present := o.status().State
+		for _, state := range pipelineStates {
+			emit(metricState, float64(count(state == present)), name, string(state))
+		}
+		asking := map[string]int{}
+		for id, c := range o.copies {
+			asking[id.Target] += count(c.Phase == control.NeedsConfirmation)
+		}
+		b := s.boardOf(name)
+		b.locked(func() {
+			for _, target := range p.With(api.RoleTarget) {
+				totals := b.history.Totals[target.Part]
+				emit(metricConfirmations, float64(asking[target.Part]), name, target.Part)
+				emit(metricMissed, float64(totals.Missed), name, target.Part)
+				emit(metricRepaired, float64(totals.Written), name, target.Part, "written")
+				emit(metricRepaired, float64(totals.Deleted), name, target.Part, "deleted")
+			}
+			for source, bytes := range b.retained {
+				emit(metricRetained, float64(bytes), name, source)
+			}
+		})
+	}
+}

@@ -1,0 +1,227 @@
+package pipelinecheck
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
+)
+
+const (
+	// firstDifferences ends a routine comparison. If a repair may follow, a comparison finds up to
+	// roundDifferences, whose keys stay in memory.
+	firstDifferences = 1000
+	roundDifferences = 100_000
+	// marksForRepair replaces marksNeeded before a repair, to which a false alarm does no harm.
+	marksForRepair = 1
+	// batchTime bounds the age of the survey when a table's comparison starts.
+	batchTime = 2 * time.Minute
+	// tablePause spreads the catalog queries for many small tables.
+	tablePause = 20 * time.Millisecond
+)
+
+// jobRun carries out the controller's orders for comparisons and repairs. It decides nothing.
+type jobRun struct {
+	*session
+	service *Service
+	job     *supervisor.Job
+	// keep takes each result before the controller gets it.
+	keep func(result)
+	// narrowed is control.Outcome.Narrowed.
+	narrowed bool
+}
+
+// Work carries out a batch of comparisons, and the repairs that the controller orders after them.
+func (s *Service) Work(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, batch control.Batch) {
+	name, isUrgent := p.Spec.Name, batch.Lane.Class == control.Urgent
+	if isUrgent {
+		p = withTarget(p, batch.Lane.Target)
+	}
+	r := &jobRun{session: s.cluster.open(ctx, p), service: s, job: job, keep: func(x result) { s.record(name, x) }}
+	defer r.close()
+	r.background = true
+	if isUrgent { // the comparison replaces a reload, so only the user's own rate applies
+		r.rowsPerSecond = p.Verify().RowsPerSecond
+		r.recoverCopies(ctx, batch.Tasks, nil)
+		return
+	}
+	r.rowsPerSecond = batch.RowsPerSecond
+	r.compareRoutinely(ctx, batch.Tasks)
+}
+
+// withTarget returns a pipeline without its other targets.
+func withTarget(p *pipeline.Pipeline, target string) *pipeline.Pipeline {
+	narrow := *p
+	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m pipeline.Member) bool {
+		return m.Role == api.RoleTarget && m.Part != target
+	})
+	return &narrow
+}
+
+// findPairs returns the pairs of some tasks, in their order. It reports the tasks without one.
+func (r *jobRun) findPairs(ctx context.Context, list []control.Task) (pairs []*pair, tasks map[tableID]control.Task) {
+	surveyed, unreadable := map[tableID]*pair{}, map[string]bool{}
+	for _, p := range r.survey(ctx) {
+		surveyed[p.id] = p
+		unreadable[p.id.source] = unreadable[p.id.source] || p.err != nil && !errors.Is(p.err, errNoTables)
+	}
+	tasks = map[tableID]control.Task{}
+	for _, task := range list {
+		id := tableID{task.Connectors.Source, task.Connectors.Sink, task.ID.Table}
+		switch p := surveyed[id]; {
+		case ctx.Err() != nil:
+			return nil, nil
+		case p != nil:
+			pairs, tasks[id] = append(pairs, p), task
+		case unreadable[id.source] || r.ends[id.source] == nil || r.ends[id.sink] == nil:
+			r.job.Report(task, control.Outcome{Verdict: control.Failed})
+		default:
+			r.service.forget(func(e entry) bool { return e.id() == id })
+			r.job.Report(task, control.Outcome{Verdict: control.Dropped})
+		}
+	}
+	return pairs, tasks
+}
+
+// compareRoutinely compares many tables with few surveys, and then repairs them.
+func (r *jobRun) compareRoutinely(ctx context.Context, list []control.Task) {
+	pairs, tasks := r.findPairs(ctx, list)
+	r.service.createIndexes(ctx, r.session, pairs)
+	var compared []*pair
+	for _, p := range pairs {
+		if task := tasks[p.id]; task.Order.Action == control.Survey {
+			r.job.Report(task, control.Outcome{Verdict: control.Omitted})
+		} else {
+			compared = append(compared, p)
+		}
+	}
+	var followUps []func()
+	r.checkpoints = r.service
+	r.prove(ctx, compared, time.Now().Add(batchTime), func(found result) {
+		task := tasks[found.id()]
+		// A copy that waits is counted again only when few of its rows differ, which keeps its load low.
+		isKnown := task.Phase == control.NeedsConfirmation || task.Unrepaired || !r.pipeline.Repairs()
+		if found.found.Truncated && found.Result == api.ProofDifferent && !isKnown {
+			followUps = append(followUps, func() { r.complete(ctx, task, r.count(ctx, found.pair, marksForRepair)) })
+		} else if repair, follows := r.report(ctx, task, found, control.Outcome{}); follows {
+			followUps = append(followUps, func() { r.repairRounds(ctx, repair, found) })
+		}
+		_ = backoff.Sleep(ctx, tablePause) // prove checks ctx
+	})
+	r.checkpoints = nil
+	for _, run := range followUps {
+		run()
+	}
+}
+
+// recoverCopies compares and repairs one table after the other. known may have their recent results.
+func (r *jobRun) recoverCopies(ctx context.Context, list []control.Task, known map[tableID]result) {
+	pairs, tasks := r.findPairs(ctx, list)
+	behind := r.wait(ctx, pairs)
+	for _, p := range pairs {
+		task, recent := tasks[p.id], known[p.id]
+		isFirst := !task.Reloaded && task.Repaired == control.Counts{}
+		mayBeEmpty := isFirst && task.Cause == control.LostRecords && p.err == nil
+		isKnown := recent.Result == api.ProofDifferent && !recent.found.Truncated && !task.InGap()
+		switch {
+		case ctx.Err() != nil || !r.job.IsOpen(task):
+		case behind != nil:
+			r.job.Report(task, control.Outcome{Verdict: control.Busy})
+		case mayBeEmpty && p.Copy.IsEmpty(ctx):
+			r.job.Report(task, control.Outcome{Verdict: control.Empty})
+		case isFirst && isKnown:
+			r.complete(ctx, task, recent)
+		case isFirst:
+			r.complete(ctx, task, r.count(ctx, p, marksForRepair))
+		default:
+			r.complete(ctx, task, r.count(ctx, p, marksNeeded))
+		}
+	}
+}
+
+// count compares one pair up to roundDifferences. The result is empty if the table was dropped.
+func (r *jobRun) count(ctx context.Context, p *pair, marks int) (found result) {
+	r.differencesMax, r.marks = roundDifferences, marks
+	defer func() { r.differencesMax, r.marks = 0, 0 }()
+	r.prove(ctx, []*pair{p}, time.Time{}, func(x result) { found = x })
+	return found
+}
+
+// complete reports a result, and runs the repairs that follow.
+func (r *jobRun) complete(ctx context.Context, task control.Task, found result) {
+	if repair, follows := r.report(ctx, task, found, control.Outcome{}); follows {
+		r.repairRounds(ctx, repair, found)
+	}
+}
+
+// repairRounds runs repairs for as long as the controller orders them. Each round checks the repaired
+// rows, and continues the comparison where the last one has stopped.
+func (r *jobRun) repairRounds(ctx context.Context, task control.Task, found result) {
+	for follows := true; follows && r.job.Clear(ctx, task); {
+		done, err := r.repair(ctx, found.pair, found)
+		if err != nil {
+			r.cluster.Log.Warn("cannot repair a copy", "connector", found.Sink, "table", found.Table, "err", r.explain(err))
+			r.job.Report(task, control.Outcome{Verdict: control.Busy})
+			return
+		}
+		outcome, asOf := control.Outcome{Repaired: done, NeedsReload: found.report == nil}, found.AsOfUnixMS
+		r.repaired = found.report
+		found = r.count(ctx, found.pair, marksNeeded)
+		r.repaired = nil
+		found.EqualUnixMS = min(found.EqualUnixMS, asOf)
+		task, follows = r.report(ctx, task, found, outcome)
+	}
+}
+
+// report adds a result to an outcome, and passes that to the controller.
+func (r *jobRun) report(ctx context.Context, task control.Task, found result, o control.Outcome) (control.Task, bool) {
+	switch {
+	case ctx.Err() != nil || !r.job.IsOpen(task):
+		return task, false
+	case found.Result == "": // the next attempt finds out whether the table was dropped
+		o.Verdict = control.Busy
+		return r.job.Report(task, o)
+	}
+	rows := task.Repaired.Total() + o.Repaired.Total()
+	found.afterReload, found.Repaired = task.Reloaded, found.Result == api.ProofEqual && (rows > 0 || task.Reloaded)
+	if !task.Reloaded {
+		found.RepairedRows = rows
+	}
+	o.Narrowed = r.narrowed
+	r.describe(ctx, found, &o)
+	r.service.probeCompared(ctx, r.pipeline.Spec.Name, found.pair)
+	r.keep(found)
+	return r.job.Report(task, o)
+}
+
+var verdicts = map[cause]control.Verdict{
+	"": control.Unknown, causeOmitted: control.Omitted, causeBusy: control.Busy, causeError: control.Failed,
+}
+
+// describe translates a result for the controller.
+func (s *session) describe(ctx context.Context, r result, o *control.Outcome) {
+	o.Began, o.Kept = time.UnixMilli(r.AsOfUnixMS), r.kept
+	switch r.Result {
+	case api.ProofUnknown:
+		o.Verdict = verdicts[r.cause]
+	case api.ProofDifferent:
+		o.Verdict, o.Found = control.Different, r.found
+		o.Found.Summary, o.Found.ByKeys = r.Reason, canRepair(r.pair, r)
+	default:
+		o.Verdict, o.Complete = control.Equal, r.Result == api.ProofEqual && s.covers(ctx, r)
+	}
+}
+
+// covers reports whether a result has run all steps, and has checked all columns that the pipeline
+// writes. Columns that only the copy has do not count.
+func (s *session) covers(ctx context.Context, r result) bool {
+	plan := s.planColumns(ctx, r.pair, r.Table)
+	unchecked := func(column string) bool { return plan.skip(column) && r.pair.Copied(column) || len(r.Created) > 0 }
+	return plan.doubt == "" && !slices.ContainsFunc(r.Excluded, unchecked)
+}
