@@ -60,7 +60,7 @@ func (b *board) close() { b.locked(func() { b.memory = nil }) }
 
 func (b *board) setCopy(id control.ID, c control.Copy) {
 	delete(b.copies, id)
-	if id.Table != "" && (c.IsWrong() || c.Kept != control.Kept{}) {
+	if c.IsWrong() || c.Kept != (control.Kept{}) {
 		b.copies[id] = c
 	}
 }

@@ -22,7 +22,7 @@ func (s *Service) Confirm(ctx context.Context, name string, in api.Confirmation)
 	if err != nil {
 		return nil, err
 	}
-	if in.Target != "" && p.End(in.Target).Role != api.RoleTarget {
+	if in.Target != "" && p.End(in.Target).Name == "" {
 		return nil, fault.New(fault.NotFound, "Pipeline %s has no target %q", name, in.Target)
 	}
 	out := &api.ConfirmedCopies{Action: in.Action}
@@ -30,7 +30,7 @@ func (s *Service) Confirm(ctx context.Context, name string, in api.Confirmation)
 		ids, err := chooseAsking(copies, name, in)
 		for _, id := range ids {
 			out.Copies = append(out.Copies, api.ConfirmedCopy{
-				Source: id.Source, Target: id.Target, Table: id.Table, Difference: copies.Copy(id).Found.Summary,
+				Source: id.Source, Target: id.Target, Table: cmp.Or(id.Table, "*"), Difference: copies.Copy(id).Found.Summary,
 			})
 		}
 		return ids, err
@@ -40,7 +40,8 @@ func (s *Service) Confirm(ctx context.Context, name string, in api.Confirmation)
 // chooseAsking returns the copies that a confirmation is for.
 func chooseAsking(copies *control.Pipeline, pipeline string, in api.Confirmation) ([]control.ID, error) {
 	ids := copies.Select(func(id control.ID, c control.Copy) bool {
-		return c.Phase == control.NeedsConfirmation && cmp.Or(in.Target, id.Target) == id.Target
+		isAnswerable := id.Table != "" || in.Action == string(control.Confirm) // connectors have no rows to keep
+		return c.Phase == control.NeedsConfirmation && isAnswerable && cmp.Or(in.Target, id.Target) == id.Target
 	})
 	if len(ids) == 0 {
 		return nil, fault.New(fault.Conflict, "No such copy waits for a confirmation; see %s",

@@ -76,6 +76,8 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 		p.Message = fmt.Sprintf("Table %s differs from its copy: %s.", id.Table, c.Found.Summary)
 	}
 	switch {
+	case id.Table == "": // the connector that has lost records has the problem
+		return p, false
 	case c.Phase == control.NeedsConfirmation && c.Damage != control.Withheld:
 		if c.Found.CopyRows > 0 && !c.Found.Truncated {
 			p.Message += fmt.Sprintf(" Rows in the copy: %d.", c.Found.CopyRows)

@@ -152,5 +152,11 @@ func (p *Pipeline) isReplaceable(m Member) bool {
 		!slices.ContainsFunc(p.With(api.RoleTarget), getsEvents)
 }
 
-// getsReplaced reports whether the controller gives a member new connectors.
-func (o observation) getsReplaced(m Member) bool { return o.isStranded(m) && o.isReplaceable(m) }
+// getsReplaced reports whether the controller gives a member new connectors by itself.
+func (o observation) getsReplaced(m Member) bool {
+	return o.isStranded(m) && o.isReplaceable(m) && !o.asksToReplace(m)
+}
+
+func (o observation) asksToReplace(m Member) bool {
+	return o.copies[control.ID{Target: m.Part}].AwaitsUser()
+}

@@ -232,6 +232,11 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && o.getsReplaced(m) {
 		p.Severity, p.Action, p.Fix = health.Warning, "", "Wait: Millrace replaces the connector, and repairs the copies."
 	}
+	if p.Code == connectors.CodeRecordsLost && p.Action == connectors.ActionReset && o.asksToReplace(m) {
+		p.Action, p.Fix = "", "New connectors would repair the copies. But they may overwrite rows that a user has kept, "+
+			"or that a former version of a function has written. To allow that: "+
+			shell.Command("millrace pipeline confirm", o.Spec.Name)+" --target "+m.Part
+	}
 	if p.Kind == health.Stalled { // the task continues when the other system answers
 		p.Severity = health.Warning
 	}

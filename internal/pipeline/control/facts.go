@@ -120,6 +120,9 @@ type Facts struct {
 	// GroupUndecided means that a copy of the Group may need a confirmation. GroupKept joins their Kept.
 	GroupUndecided bool
 	GroupKept      Kept
+	// Protected means that a copy behind a Part keeps rows, or has rows of a former function. New
+	// connectors load some tables without a comparison.
+	Protected bool
 }
 
 // Input has the facts that occur once.

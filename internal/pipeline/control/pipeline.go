@@ -193,6 +193,13 @@ func (p *Pipeline) completePart(name string, f *Facts) (policy Policy, exists bo
 	f.Connectors, f.Running = part.Connectors, true
 	if part.Stranded {
 		f.Damage = Flawed
+		f.Protected = len(p.Select(func(id ID, c Copy) bool {
+			if id.Table == "" || id.Source != name && id.Target != name {
+				return false
+			}
+			policy, version, _ := p.view.Describe(id)
+			return policy.Kind == TableCopy && (c.Version != version || c.Kept != Kept{})
+		})) > 0
 	}
 	return Policy{Kind: Part, Repairs: part.Replaceable}, true
 }

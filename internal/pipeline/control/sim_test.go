@@ -278,7 +278,7 @@ func (s *sim) checkConvergence() {
 		}
 	}
 	s.checkCopies()
-	for range 2 { // the sink may ask for a table of a join only after the other has been confirmed
+	for range 3 { // a question can follow the answer for new connectors, or for another table of a join
 		if waiting := s.leader.Select(func(_ ID, c Copy) bool { return c.AwaitsUser() }); len(waiting) > 0 {
 			s.request(Confirm, waiting...)
 			calm()
@@ -293,7 +293,7 @@ func (s *sim) checkCopies() {
 		for _, table := range simTables {
 			id, c := ID{"db", t.name, table}, t.copies[table]
 			state := s.leader.Copy(id)
-			if state.AwaitsUser() || s.leader.AwaitsGroup(id) {
+			if state.AwaitsUser() || s.leader.AwaitsGroup(id) || s.leader.Copy(ID{Target: t.name}).AwaitsUser() {
 				continue
 			}
 			s.require(state.Cause == "", fmt.Sprint("a recovery does not end: ", id))

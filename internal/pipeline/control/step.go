@@ -183,7 +183,7 @@ func (s *step) followRequest() {
 		}
 	case request == Confirm && c.AwaitsUser():
 		s.answer(Confirm)
-	case request == Keep && c.Phase == NeedsConfirmation:
+	case request == Keep && c.Phase == NeedsConfirmation && s.policy.Kind == TableCopy:
 		all := c.Question == NewFunction || c.Question == Uncounted
 		c.Kept = c.Kept.union(Kept{
 			Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
@@ -230,11 +230,10 @@ func (s *step) issueOrder() {
 	c := &s.c
 	switch {
 	case c.Order.IsOpen() || !s.isReady():
+	case s.policy.Kind == Part:
+		s.issueReplacement()
 	case c.Cause == "" || c.AwaitsUser():
 		s.issueRoutine()
-	case s.policy.Kind == Part:
-		c.Backoff = c.Backoff.next(s.now)
-		s.order(Replace)
 	case s.policy.Kind != TableCopy:
 		s.issueReload()
 	case c.Phase == Reloading && (c.Answer == Confirm || !s.hasNewFunction()):
@@ -244,6 +243,18 @@ func (s *step) issueOrder() {
 	case c.Attempts == 0 || s.now.Sub(c.Compared) >= min(time.Duration(c.Attempts)*retryPause, recheckEvery):
 		c.Phase = Comparing
 		s.order(Compare)
+	}
+}
+
+func (s *step) issueReplacement() {
+	switch c := &s.c; {
+	case c.Cause == "" || c.Damage == Intact || !s.policy.Repairs:
+		s.settle()
+	case s.facts.Protected && c.Answer != Confirm:
+		s.ask(Uncounted)
+	default:
+		c.Phase, c.Backoff = Reloading, c.Backoff.next(s.now)
+		s.order(Replace)
 	}
 }
 
@@ -268,7 +279,7 @@ func (s *step) issueReload() {
 // issueRoutine orders the periodic comparison.
 func (s *step) issueRoutine() {
 	c, f := &s.c, s.facts
-	if s.policy.Kind == Part || s.policy.Kind == EventFeed {
+	if s.policy.Kind == EventFeed {
 		return
 	}
 	pause := s.policy.Every
@@ -328,9 +339,6 @@ func (s *step) order(action Action) {
 // restart withdraws the open order. A recovery then continues with a comparison.
 func (s *step) restart() {
 	c := &s.c
-	if s.policy.Kind == Part {
-		s.settle()
-	}
 	if c.Cause != "" {
 		c.Phase = Suspect
 	}

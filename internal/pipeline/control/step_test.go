@@ -88,6 +88,7 @@ func truncated(s *story)    { s.facts.Outcome.Found.Truncated = true }
 func small(s *story)        { s.facts.Outcome.Found.CopyRows = s.facts.Outcome.Found.Total() }
 func large(s *story)        { s.facts.Rows = 1e7 }
 func replaced(s *story)     { s.facts.Connectors.Sink += "2" }
+func protected(s *story)    { s.facts.Protected = true }
 func missesDelete(s *story) { s.facts.MissedDeletes++ }
 
 func TestStep(t *testing.T) {
@@ -164,16 +165,18 @@ func TestStep(t *testing.T) {
 		"kept, then reloaded":  {[]act{joined, lostLog, emptied, user(Keep), finds(1, 0, 0)}, "reloading reload none"},
 		"kept values stay":     {[]act{joined, lostLog, finds(0, 0, 500), user(Keep), keepsChanged}, "streaming"},
 
-		"flaw":              {[]act{damage(Flawed)}, limited},
-		"flaw, large":       {[]act{large, damage(Flawed)}, "streaming"},
-		"exposed, large":    {[]act{large, damage(Exposed)}, limited},
-		"flaw stays":        {[]act{damage(Flawed), served, after(time.Second)}, "streaming"},
-		"flaw, next try":    {[]act{damage(Flawed), served, after(backoffMin)}, limited},
-		"sink asks":         {[]act{damage(Flawed), both(served, damage(Withheld)), verdict(Unknown)}, deletes},
-		"sink is confirmed": {[]act{damage(Withheld), user(Confirm), verdict(Unknown)}, unlimited},
-		"sink keeps":        {[]act{damage(Withheld), user(Keep), verdict(Unknown)}, "reloading reload none"},
-		"stranded":          {[]act{kind(Part), damage(Flawed)}, "reloading replace"},
-		"replacement fails": {[]act{kind(Part), damage(Flawed), failed}, "streaming"},
+		"flaw":                {[]act{damage(Flawed)}, limited},
+		"flaw, large":         {[]act{large, damage(Flawed)}, "streaming"},
+		"exposed, large":      {[]act{large, damage(Exposed)}, limited},
+		"flaw stays":          {[]act{damage(Flawed), served, after(time.Second)}, "streaming"},
+		"flaw, next try":      {[]act{damage(Flawed), served, after(backoffMin)}, limited},
+		"sink asks":           {[]act{damage(Flawed), both(served, damage(Withheld)), verdict(Unknown)}, deletes},
+		"sink is confirmed":   {[]act{damage(Withheld), user(Confirm), verdict(Unknown)}, unlimited},
+		"sink keeps":          {[]act{damage(Withheld), user(Keep), verdict(Unknown)}, "reloading reload none"},
+		"stranded":            {[]act{kind(Part), damage(Flawed)}, "reloading replace"},
+		"stranded, protected": {[]act{kind(Part), protected, damage(Flawed)}, "needs-confirmation uncounted"},
+		"stranded, confirmed": {[]act{kind(Part), protected, damage(Flawed), user(Confirm)}, "reloading replace"},
+		"replacement fails":   {[]act{kind(Part), damage(Flawed), failed}, "streaming"},
 
 		"new function":        {[]act{deployed, due, finds(0, 0, 1)}, newFunction},
 		"new function, flaw":  {[]act{deployed, damage(Flawed), verdict(Unknown)}, newFunction},
