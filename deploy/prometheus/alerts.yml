@@ -88,6 +88,46 @@ groups:
         annotations:
           summary: "Copies of pipeline {{ $labels.pipeline }} differ from their source."
           description: millrace pipeline status {{ $labels.pipeline }} names the tables and rows.
+      - alert: MillracePipelineFailed
+        expr: max by (pipeline) (millrace_pipeline_state{state="failed"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Pipeline {{ $labels.pipeline }} has failed."
+          description: millrace pipeline status {{ $labels.pipeline }} names the cause and the fix.
+      - alert: MillracePipelineNotStreaming
+        expr: max by (pipeline) (millrace_pipeline_state{state=~"starting|degraded|paused"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Pipeline {{ $labels.pipeline }} has been starting, degraded or paused for 30 minutes."
+          description: millrace pipeline status {{ $labels.pipeline }} names the cause and the fix.
+      - alert: MillraceConfirmationWaits
+        expr: max by (pipeline, target) (millrace_pipeline_waiting_confirmations) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A repair of {{ $labels.target }} in pipeline {{ $labels.pipeline }} waits for a confirmation."
+          description: The copy may be the only place with these rows. millrace pipeline status {{ $labels.pipeline }} shows them, and both answers.
+      - alert: MillraceEventsMissed
+        expr: increase(max by (pipeline, target) (millrace_pipeline_missed_events_total)[1h:1m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Target {{ $labels.target }} of pipeline {{ $labels.pipeline }} has missed changes."
+          description: No repair brings them back. millrace pipeline status {{ $labels.pipeline }} lists the incident.
+      - alert: MillraceRowsRepaired
+        expr: increase(max by (pipeline, target, effect) (millrace_pipeline_repaired_rows_total)[1h:1m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Repairs of pipeline {{ $labels.pipeline }} have {{ $labels.effect }} rows in {{ $labels.target }}."
+          description: If no incident explains that, another program writes to the copy.
+      - alert: MillraceStoppedSourceRetains
+        expr: max by (pipeline, source) (millrace_pipeline_retained_log_bytes) > 10e9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "PostgreSQL keeps over 10 GB of its log for pipeline {{ $labels.pipeline }}, whose source does not run."
+          description: The server's disk may fill. Resume the pipeline, or delete it with --clean.
       - alert: MillraceConnectorFailed
         expr: sum(millrace_cluster_connectors_failed) > 0
         for: 1m

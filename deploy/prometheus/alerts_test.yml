@@ -111,3 +111,59 @@ tests:
             exp_annotations:
               summary: Copies of pipeline x differ from their source.
               description: millrace pipeline status x names the tables and rows.
+  - name: pipelines
+    interval: 1m
+    input_series:
+      - {series: 'millrace_pipeline_state{pipeline="x", state="failed"}', values: '0x50 1x10'}
+      - {series: 'millrace_pipeline_state{pipeline="x", state="degraded"}', values: '1x50 0x10'}
+      - {series: 'millrace_pipeline_state{pipeline="y", state="streaming"}', values: '1x60'}
+      - {series: 'millrace_pipeline_waiting_confirmations{pipeline="x", target="t"}', values: '1x60'}
+      - {series: 'millrace_pipeline_missed_events_total{pipeline="x", target="t", instance="a"}', values: '0x10 stale'}
+      - {series: 'millrace_pipeline_missed_events_total{pipeline="x", target="t", instance="b"}', values: '_x12 1x48'}
+      - {series: 'millrace_pipeline_missed_events_total{pipeline="y", target="t"}', values: '3x60'}
+      - {series: 'millrace_pipeline_repaired_rows_total{pipeline="x", target="t", effect="deleted"}', values: '0x10 7x50'}
+      - {series: 'millrace_pipeline_retained_log_bytes{pipeline="x", source="s"}', values: '2e10x60'}
+      - {series: 'millrace_pipeline_retained_log_bytes{pipeline="y", source="s"}', values: '1e6x60'}
+    alert_rule_test:
+      - eval_time: 55m
+        alertname: MillracePipelineFailed
+        exp_alerts:
+          - exp_labels: {severity: critical, pipeline: x}
+            exp_annotations:
+              summary: Pipeline x has failed.
+              description: millrace pipeline status x names the cause and the fix.
+      - eval_time: 40m
+        alertname: MillracePipelineNotStreaming
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: x}
+            exp_annotations:
+              summary: Pipeline x has been starting, degraded or paused for 30 minutes.
+              description: millrace pipeline status x names the cause and the fix.
+      - eval_time: 40m
+        alertname: MillraceConfirmationWaits
+        exp_alerts:
+          - exp_labels: {severity: critical, pipeline: x, target: t}
+            exp_annotations:
+              summary: A repair of t in pipeline x waits for a confirmation.
+              description: The copy may be the only place with these rows. millrace pipeline status x shows them, and both answers.
+      - eval_time: 40m
+        alertname: MillraceEventsMissed
+        exp_alerts:
+          - exp_labels: {severity: critical, pipeline: x, target: t}
+            exp_annotations:
+              summary: Target t of pipeline x has missed changes.
+              description: No repair brings them back. millrace pipeline status x lists the incident.
+      - eval_time: 40m
+        alertname: MillraceRowsRepaired
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: x, target: t, effect: deleted}
+            exp_annotations:
+              summary: Repairs of pipeline x have deleted rows in t.
+              description: If no incident explains that, another program writes to the copy.
+      - eval_time: 40m
+        alertname: MillraceStoppedSourceRetains
+        exp_alerts:
+          - exp_labels: {severity: warning, pipeline: x, source: s}
+            exp_annotations:
+              summary: PostgreSQL keeps over 10 GB of its log for pipeline x, whose source does not run.
+              description: The server's disk may fill. Resume the pipeline, or delete it with --clean.
