@@ -96,7 +96,7 @@ test-all: export MILLRACE_INCUMBENTS := 1
 test-all: export SYSTEST_ROWS := 200000
 test-all: export SCALE_CONNECTORS := 200
 test-all: export TIMEOUT := 5h
-test-all: export UNRACED := /internal/dev/(systest|sim)$$
+test-all: export UNRACED := /internal/(dev/(systest|sim)|pipeline/control)$$
 test-all: ## lint and all tests, plus the race detector, live Debezium, Canal and Kafka Connect, large data, demo, soak and Docker
 	$(MAKE) --no-print-directory -k -j 2 lint vet-macos prepare || failed=1; \
 	$(SERVERS) install canal || failed=1; \
@@ -129,6 +129,8 @@ TIMES := $(CACHE)/test-times.tsv
 # The tests of MongoDB's sink are the quickest that run the driver for copies through crashes.
 CONCURRENT := /millrace/(worker|coordinator|internal/(kafka|pipeline|verify)|connectors/mongosink)(/|$$)
 RACED = $(if $(RACE),.,$(if $(filter ./...,$(PKG)),$(CONCURRENT)))
+# The controller has no goroutines, and its simulation would take ten times as long.
+export UNRACED ?= /pipeline/control$$
 # Targets that run before the packages, beside the system tests.
 WITH ?=
 
@@ -264,6 +266,10 @@ SEED  ?= 1
 .PHONY: sim
 sim: ## simulates a whole cluster with SEEDS seeds, starting at SEED: make sim SEEDS=1000
 	go test ./internal/dev/sim -v -timeout 24h -sim.seeds $(SEEDS) -sim.seed $(SEED)
+
+.PHONY: sim-control
+sim-control: ## simulates the controller of copies with SEEDS seeds, starting at SEED
+	go test ./internal/pipeline/control -run Simulation -timeout 24h -control.seeds $(SEEDS) -control.seed $(SEED)
 
 FUZZSQL  ?=
 PIPELINETEST ?=
