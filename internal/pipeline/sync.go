@@ -35,8 +35,8 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 			return nil, err
 		}
 		o := s.observe(p)
-		if token == 0 || arrival.Overtaken {
-			token = s.tokenAbove(o)
+		if token == 0 || arrival.NeedsToken {
+			token, signalled = s.tokenAbove(o), signalled && arrival.Overtaken
 			arrival = s.checkCopies(name, token)
 		}
 		out := o.sync(token, arrival)

@@ -84,8 +84,9 @@ type Arrival struct {
 	Tables []string
 	// Unchecked has the sinks that must be asked to check their targets.
 	Unchecked []string
-	// Overtaken means that only a new token can pass.
-	Overtaken bool
+	// Overtaken means that the token has passed changes that wait for a step. NeedsToken means that only
+	// a new token can pass: for that reason, or because the source wrote it during a gap that is now closed.
+	Overtaken, NeedsToken bool
 }
 
 // Passed reports whether all that the barrier requires has arrived.
@@ -103,10 +104,13 @@ func (b Barrier) Check(streams []Stream, copies map[ID]Copy) Arrival {
 		}
 		return !fails
 	}
+	hasGap := slices.ContainsFunc(streams, func(s Stream) bool { return s.Gap.ID != "" })
 	for _, s := range streams {
 		passed := s.Drained || b.Token > 0 && s.Marker.Passed >= b.Token
 		overtaken := !s.Drained && s.Marker.Overtaking >= max(1, b.Token)
+		passedInGap := passed && s.Marker.Gap != ""
 		a.Overtaken = a.Overtaken || overtaken
+		a.NeedsToken = a.NeedsToken || overtaken || passedInGap && !hasGap
 		require(TokenPassed, passed, Token)
 		for name, t := range s.Tables {
 			// The token follows the reloads that earlier changes need, so a later reload is for later ones.
@@ -117,7 +121,7 @@ func (b Barrier) Check(streams []Stream, copies map[ID]Copy) Arrival {
 		}
 		require(ChangesArrived, !overtaken && !s.Parked, ParkedChanges)
 		require(CopiesRight, s.Running, Start)
-		require(CopiesRight, s.Gap.ID == "" && (!passed || s.Marker.Gap == ""), WrongCopies)
+		require(CopiesRight, !hasGap && !passedInGap, WrongCopies)
 		if !require(CopiesRight, !passed || s.Marker.Checked >= b.Token, TargetCheck) {
 			a.Unchecked = append(a.Unchecked, s.Connectors.Sink)
 		}

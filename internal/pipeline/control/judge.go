@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
@@ -120,6 +121,9 @@ func (j judge) retry() {
 func (j judge) treatUncompared() {
 	c := &j.c
 	hasNothingToLose := j.outcome.Verdict == Empty
+	if hasNothingToLose { // like a new copy, it gets its indexes and its comparison right after the load
+		c.Compared = time.Time{}
+	}
 	isWanted := c.NeedsReload || c.InGap() || c.Answer == Confirm
 	switch {
 	case c.Reloaded:

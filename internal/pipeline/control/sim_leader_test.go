@@ -249,7 +249,10 @@ func (s *sim) wait() (passed bool) {
 	if s.waiting.began.IsZero() {
 		s.waiting = simWait{Barrier{Token: s.newToken(0), Level: CopiesRight}, s.source.commits, s.now}
 	}
-	if s.cutOver || !l.Check(s.waiting.barrier).Passed() {
+	if arrival := l.Check(s.waiting.barrier); s.cutOver || !arrival.Passed() {
+		if arrival.NeedsToken {
+			s.waiting.barrier.Token = s.newToken(0)
+		}
 		s.network = append(s.network, Message{Token: s.waiting.barrier.Token})
 		return false
 	}

@@ -150,7 +150,7 @@ func (s *sim) consume(t *simTarget) {
 	c := t.copies[e.table]
 	switch {
 	case c == nil:
-		if e.marker.Passed >= t.marker.Passed {
+		if e.marker.Passed > t.marker.Passed {
 			t.marker = e.marker
 		}
 		return
