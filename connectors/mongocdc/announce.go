@@ -100,6 +100,9 @@ func (s *stream) event(c collection, kind connectors.TableEventKind) record.Reco
 	if kind == connectors.TableReloadEnded && e.For == "" {
 		e.Cause = s.copies.Stale[c.String()]
 	}
+	if kind == connectors.TableDropped && s.told.identities[c.String()].Missing { // only a user drops it
+		e.Confirmed = "*"
+	}
 	s.termsOf(c.String()).Apply(&e)
 	return cdc.EventRecord(s.set.topic(c), e)
 }

@@ -64,7 +64,10 @@ func (s *stream) copiesChanged() {
 		s.copiesText = ""
 	}
 	s.reportGap()
-	found := s.missingFindings()
+	var found []connectors.Finding
+	for _, name := range s.missing() {
+		found = append(found, cdc.MissingFinding(name))
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.copies.Stale)) {
 		reloads := s.set.events && s.copies.Requested[name] > 0 && s.copies.For[name] == ""
 		if s.set.filter.collection(split(name)) && !reloads {

@@ -12,8 +12,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // A new replica set accepts the resume token of another one. If the connector has never read a
@@ -95,16 +95,25 @@ func (a *announced) forgetIdentities(c *change) {
 	a.unsaved = a.unsaved || len(a.identities) < count
 }
 
-func (s *stream) missingFindings() (found []connectors.Finding) {
-	var names []string
+// missing returns the sorted names of the missing collections that the config still selects.
+func (s *stream) missing() (names []string) {
 	for name, id := range s.told.identities {
 		if id.Missing && s.set.filter.collection(split(name)) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
-	for _, name := range names {
-		found = append(found, cdc.MissingFinding(name))
+	return names
+}
+
+// dropMissing returns the drops that orders confirm.
+func (s *stream) dropMissing(orders cdc.ReloadRequests, existing []collection) (records []record.Record) {
+	for _, name := range s.missing() {
+		if c := split(name); orders.ConfirmsDrop(name) && !slices.Contains(existing, c) {
+			s.told.commands++
+			records = s.drop(records, c)
+			delete(s.told.identities, name)
+		}
 	}
-	return found
+	return records
 }

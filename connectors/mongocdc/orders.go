@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -24,6 +25,9 @@ func (s *stream) takeOrders(ctx context.Context, data string) error {
 	}
 	list, _, err := s.set.collections(ctx, s.client)
 	if err != nil {
+		return err
+	}
+	if err := s.emit(ctx, func() []record.Record { return s.dropMissing(orders, list) }); err != nil {
 		return err
 	}
 	return s.changeCopies(ctx, func() {

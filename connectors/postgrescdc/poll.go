@@ -104,12 +104,16 @@ func (c *snapshotConn) limitAfterCrash(ctx context.Context, r *reader) error {
 	if err != nil {
 		return err
 	}
+	var beginsAgain bool
 	if last, _ := c.s.polls.lives.Load(r.oid); life[0] != "" && life[0] != last {
-		if err := c.s.snap.Do(ctx, func() { c.s.snap.Limit(r.shape.id) }); err != nil {
+		if err := c.s.snap.Do(ctx, func() { beginsAgain = c.s.snap.Limit(r.shape.id) }); err != nil {
 			return err
 		}
 	}
 	c.s.polls.lives.Store(r.oid, life[0])
+	if beginsAgain {
+		return snapshot.ErrOutdated
+	}
 	return nil
 }
 

@@ -40,10 +40,11 @@ type capture struct {
 	dropCause string
 	// seen has the changes, without their rows.
 	seen []record.ChangeEvent
-	// gaps is TaskContext.Gaps. ended has the last end of each table's reload, and answer the last sync event.
-	gaps   func(connectors.Gap)
-	ended  map[string]*connectors.TableEvent
-	answer *connectors.TableEvent
+	// gaps is TaskContext.Gaps. ended has the last end of each table's reload.
+	gaps  func(connectors.Gap)
+	ended map[string]*connectors.TableEvent
+	// begun and answer are the last beginning of a reload, and the last sync event.
+	begun, answer *connectors.TableEvent
 }
 
 func newCapture(t *testing.T) *capture {
@@ -222,6 +223,8 @@ func (c *capture) noteEvent(e *connectors.TableEvent) {
 	switch e.Kind {
 	case connectors.TableDropped:
 		c.dropCause = e.Cause
+	case connectors.TableReloadBegun:
+		c.begun = e
 	case connectors.TableReloadEnded:
 		c.ended[e.Table.Name] = e
 	case connectors.StreamSynced:

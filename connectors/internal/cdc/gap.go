@@ -50,6 +50,7 @@ func MissingFinding(table string) connectors.Finding {
 	return connectors.Finding{
 		Code: connectors.CodeTableNotCaptured, Action: connectors.ActionExclude, Table: table,
 		Message: "The source no longer has table " + table + ", but its log shows no drop. The copies keep their rows",
-		Fix:     "restore the table at the source",
+		Fix: "restore the table at the source. If it was dropped on purpose, let the copies follow as on_drop says " +
+			"with millrace pipeline table reload",
 	}
 }

@@ -84,6 +84,15 @@ func TestLostLogLimitsReloads(t *testing.T) {
 		c.set("table.exclude.list", ".*[.]gone", connectors.ReloadRequestsKey, `[{"id":1}]`)
 		c.wantEnds("t:a=all t:b=all")
 		c.wantMissing(false)
+
+		// Only a user's order for all sinks stands for the drop.
+		c.stop()
+		delete(c.config, "table.exclude.list")
+		c.order(order(1, "gone", "", connectors.RemoveFew), order(2, "gone", "a", connectors.RemoveAll))
+		c.sync()
+		c.wantMissing(true)
+		c.order(order(3, "gone", "", connectors.RemoveAll))
+		c.equal()
 	})
 }
 
@@ -106,6 +115,9 @@ func TestCrashLimitsReloadOfUnloggedTable(t *testing.T) {
 		return c.db.QueryRow("SELECT 1 WHERE NOT EXISTS (SELECT FROM u)").Scan(new(int))
 	})
 	c.wantEnds("u:a=few u:b=few")
+	if c.begun.Limited == "" {
+		t.Error("the reload has begun without its limit")
+	}
 }
 
 func TestReplacedMongoDBOpensGap(t *testing.T) {

@@ -77,6 +77,14 @@ func (list ReloadRequests) For(table string) (found []connectors.ReloadRequest) 
 	return found
 }
 
+// ConfirmsDrop reports whether a user's order for all sinks names a table. If the table is missing,
+// that order stands for the drop which the log lacks.
+func (list ReloadRequests) ConfirmsDrop(table string) bool {
+	return slices.ContainsFunc(list.For(table), func(r connectors.ReloadRequest) bool {
+		return r.Removal == connectors.RemoveAll && r.For == "" && r.Tables != ""
+	})
+}
+
 // JoinSinks returns the union of two values of connectors.TableEvent.For. Empty means all sinks.
 func JoinSinks(a, b string) string {
 	if a == "" || b == "" {

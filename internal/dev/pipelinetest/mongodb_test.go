@@ -202,6 +202,14 @@ func TestMongoDBShardsAndLostOplog(t *testing.T) {
 		return errors.Join(err, errors.New("it still has them"))
 	})
 	d.start()
+	d.awaitStatus("shop", "its log shows no drop")
+	var kept int
+	check(t, tg.sql.db.QueryRow("SELECT count(*) FROM merged WHERE shard LIKE '%b'").Scan(&kept))
+	if kept != 2 {
+		t.Fatalf("the copy has kept %d of 2 rows of the missing collection", kept)
+	}
+	output(t, d.pipeline("table", "reload", "shop", "b"))
+	output(t, d.pipeline("wait", "shop"))
 	requireRows("a3")
 }
 

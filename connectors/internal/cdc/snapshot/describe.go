@@ -225,12 +225,14 @@ func (n *Snapshot[K, P, T]) dropEntry(e *entry, cause string) {
 	a := n.announcer
 	n.releaseName(e)
 	b, t := a.Batch(), &record.Table{Catalog: a.Catalog, Database: e.Schema, Name: e.Name, Envelope: a.Envelope}
-	b.Records = append(b.Records, cdc.EventRecord(a.Options.Shape.Topic(a.Options.Prefix, e.Schema, e.Name),
-		connectors.TableEvent{
-			Kind: connectors.TableDropped, Table: t, Definition: &connectors.TableDefinition{ID: e.Definition.ID},
-			Cause: cause,
-		}))
-	*e = entry{Handle: e.Handle, Former: new(*e), page: e.page}
+	drop := connectors.TableEvent{
+		Kind: connectors.TableDropped, Table: t, Definition: &connectors.TableDefinition{ID: e.Definition.ID}, Cause: cause,
+	}
+	if e.Missing { // only a user drops it
+		drop.Confirmed = "*"
+	}
+	b.Records = append(b.Records, cdc.EventRecord(a.Options.Shape.Topic(a.Options.Prefix, e.Schema, e.Name), drop))
+	*e = entry{Handle: e.Handle, Missing: e.Missing, Former: new(*e), page: e.page}
 	a.told.changed(e)
 }
 

@@ -1,9 +1,6 @@
 package snapshot
 
-import (
-	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/internal/cdc"
-)
+import "github.com/millrace/millrace/connectors/internal/cdc"
 
 // A table that is absent after a lost log may be lost, and then only its copies have the rows. So the
 // sinks of a pipeline get no drop. The entry keeps the name, but not the handle, which a replaced
@@ -40,8 +37,8 @@ func (n *Snapshot[K, P, T]) replaceMissing(e *entry) {
 	n.reportStale()
 }
 
-// missingFindings names the missing tables that the config still selects.
-func (n *Snapshot[K, P, T]) missingFindings() (found []connectors.Finding) {
+// missing returns the missing tables that the config still selects, in the order of their names.
+func (n *Snapshot[K, P, T]) missing() []K {
 	a := n.announcer
 	if a == nil {
 		return nil
@@ -55,8 +52,15 @@ func (n *Snapshot[K, P, T]) missingFindings() (found []connectors.Finding) {
 	for id := range n.log.Captured() {
 		delete(missing, id) // its description follows
 	}
-	for _, id := range sortedNames(missing) {
-		found = append(found, cdc.MissingFinding(id.String()))
+	return sortedNames(missing)
+}
+
+// dropMissing announces the drops that orders confirm.
+func (n *Snapshot[K, P, T]) dropMissing(orders cdc.ReloadRequests) {
+	for _, id := range n.missing() {
+		if orders.ConfirmsDrop(id.String()) {
+			n.dropEntry(n.announcer.told.byName[id.String()], "")
+			n.reportStale()
+		}
 	}
-	return found
 }

@@ -20,6 +20,7 @@ func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
 	err = n.Do(ctx, func() {
 		orders, n.at.Events.ordered = orders.After(n.at.Events.ordered)
 		n.serveOrders(orders)
+		n.dropMissing(orders)
 	})
 	if err != nil || len(orders) == 0 {
 		return err
@@ -48,12 +49,16 @@ func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 	}
 }
 
-// Limit keeps a table's running or next reload from removing many rows of a pipeline's copies.
-// Called on the stream's goroutine, and only with table events.
-func (n *Snapshot[K, P, T]) Limit(id K) {
-	if n.announcer.inPipeline && n.loadedBefore(id) {
-		n.at.Events.terms.limit(id.String())
+// Limit keeps a table's reload from removing many rows of a pipeline's copies. If the limit is new, a
+// running read must begin again, because sinks prepare for it at the first event. Called on the
+// stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Limit(id K) (isNew bool) {
+	terms, name := n.at.Events.terms, id.String()
+	if !n.announcer.inPipeline || !n.loadedBefore(id) || terms[name] == terms[name].Limit() {
+		return false
 	}
+	terms.limit(name)
+	return true
 }
 
 // reloadTerms has the terms of the pending reloads by table name, unless they are zero. They outlast

@@ -117,7 +117,10 @@ func (n *Snapshot[K, P, T]) publishStale() {
 	if n.Findings == nil {
 		return
 	}
-	findings := n.missingFindings()
+	var findings []connectors.Finding
+	for _, id := range n.missing() {
+		findings = append(findings, cdc.MissingFinding(id.String()))
+	}
 	for _, name := range slices.Sorted(maps.Keys(n.at.Stale)) {
 		if id := n.log.Named(name); n.announcer == nil || !n.awaitsLoad(id) || n.sinksOf(id) != "" {
 			findings = append(findings, n.finding(name, n.at.Stale[name]))
