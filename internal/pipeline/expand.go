@@ -163,7 +163,9 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 		paused = append(paused, strings.ReplaceAll(table, ",", `\x2c`))
 	}
 	d.addSourceSystem(t, c)
-	c[contract.TakeOverKey] = strings.Join(t.TakeOver, ",")
+	if !t.endpoint.Target.Log { // --take-over gives its tokens to all targets
+		c[contract.TakeOverKey] = strings.Join(t.TakeOver, ",")
+	}
 	c[connectors.PausedTablesKey] = strings.Join(paused, ",")
 	return merge(c, t.Config)
 }

@@ -22,9 +22,6 @@ var takeOverToken = regexp.MustCompile(`^t[0-9a-f]{10}(-[0-9a-f]{6})?$`)
 
 func (t target) checkTakeOver(path string) error {
 	for _, token := range t.TakeOver {
-		if t.endpoint.Target.Events || t.endpoint.Target.Log {
-			return invalid(path+".take_over", "the target keeps no tables that a pipeline could own")
-		}
 		if !takeOverToken.MatchString(token) {
 			return invalid(path+".take_over", "%q is no token; leave the setting out, and the plan names the tokens", token)
 		}
