@@ -103,7 +103,7 @@ type stream struct {
 	syncs  *cdc.Syncs
 	// synced is the token of a sync that waits only for the end of a transaction, or 0.
 	synced int64
-	// answered is the last token that has waited for the reloads, and endedOrder the last order among them.
+	// answered is the last token that has waited for the reloads, and endedOrder is its Order.
 	answered   int64
 	endedOrder uint64
 	// inPipeline is cdc.InPipeline, and showGap is TaskContext.ReportGap.

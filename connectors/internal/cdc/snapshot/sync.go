@@ -66,8 +66,8 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 	}
 }
 
-// awaitChanges returns when the stream has emitted all changes up to now, and the reloads that they need. It
-// returns the ID of the last order among these.
+// awaitChanges returns when the stream has emitted all changes up to now, and the reloads that
+// they need. It returns the ID of the last order among these.
 func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 	if refresh := n.announcer.Refresh; refresh != nil {
 		if err := refresh(ctx); err != nil {
