@@ -80,10 +80,12 @@ func (c *crew) checkRename(ctx context.Context, f Function, m kafka.Fetched, e *
 	if err != nil {
 		return err
 	}
-	if cause := leakOf(e, before, after); cause != "" {
+	if cause := leakOf(f, e, before, after); cause != "" {
 		fix := "change the step's mapping or tables, or the target's when, to cover the new name too"
 		if !before.hasText {
 			fix = "change the step's function or tables to cover the new name too, and deploy it with --accept-rename"
+		} else if r.Former.Guessed { // older records lack the field, and a mask needs its column
+			fix += ", and declare that field under the source's columns"
 		}
 		return fmt.Errorf("table %s %s: %s", e.Name, cause, fix)
 	}
@@ -198,7 +200,7 @@ func (r *probeResult) copies(column string) (n int) {
 }
 
 // leakOf describes what escapes the function after a rename, or returns "". It completes the sentence "table t …".
-func leakOf(e *tableevent.Event, before, after *probeResult) string {
+func leakOf(f Function, e *tableevent.Event, before, after *probeResult) string {
 	escapes := func(old, name string) bool {
 		return slices.Contains(before.named, old) && !slices.Contains(after.named, name) ||
 			before.given.Get(old) != nil && after.copies(name) > before.copies(old)
@@ -212,9 +214,20 @@ func leakOf(e *tableevent.Event, before, after *probeResult) string {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(former.Columns)) {
+		wayOut := ""
+		if user, ok := f.(RenameAcceptor); ok && former.Guessed {
+			column := former.Name + "." + name
+			if user.AcceptsRename(column) {
+				continue
+			}
+			wayOut = " (if the field is unrelated, add " + column + " to function.renames.accepted in the step's config)"
+			if !before.hasText {
+				wayOut = " (if the field is unrelated, deploy with --accept-rename " + column + ")"
+			}
+		}
 		if olds := former.Columns[name]; slices.ContainsFunc(olds, func(old string) bool { return escapes(old, name) }) {
 			return fmt.Sprintf("has column %s in place of %s, which a step uses, so values could "+
-				"pass unmasked or miss a condition", name, strings.Join(olds, " or "))
+				"pass unmasked or miss a condition%s", name, strings.Join(olds, " or "), wayOut)
 		}
 	}
 	return ""

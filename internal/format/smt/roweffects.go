@@ -15,5 +15,5 @@ var rowEffects = configdef.RowEffects{
 		"expression", "deletes", "schema.name", "schema.version", "name", "field.syntax.version", "header",
 		"value.literal", "exclude", "include", "blacklist", "whitelist", "renames",
 	},
-	Stay: []string{"plugin.version", "logical.table.cache.size", costMax, "origins", "when"},
+	Stay: []string{"plugin.version", "logical.table.cache.size", costMax, accepted, "origins", "when"},
 }

@@ -27,6 +27,7 @@ const (
 	selectPrefix = "transform.select."
 	expression   = "expression"
 	costMax      = "cost.max"
+	accepted     = "function.renames.accepted"
 )
 
 var (
@@ -55,6 +56,10 @@ var mappingStage = &class{
 		configdef.Key{Name: expression, Type: configdef.String, Required: true, Importance: configdef.High, Width: configdef.WidthLong, Example: `value.type == "DELETE" ? drop : keep`, Doc: "CEL expression that decides what happens to each message, as in transform.mapping of a transform connector."},
 		configdef.Key{Name: costMax, Type: configdef.Long, Default: "1000000", HasMin: true, Min: 1, Doc: "Largest number of steps for one message, as in transform.mapping.cost.max."},
 		tablesKey, deletesKey,
+		configdef.Key{
+			Name: accepted, Type: configdef.List, Default: "",
+			Doc: "New fields of a source of records, as TABLE.COLUMN or *, that replace no column of the mapping.",
+		},
 	),
 	build: func(b builder) (transform, []configdef.Problem) {
 		var out []configdef.Problem
@@ -123,6 +128,9 @@ func stageConfig(kind string, own map[string]string) map[string]string {
 	if kind == "mapping" {
 		if deletes := own[deletesKey.Name]; deletes != "" {
 			out["transform.mapping.deletes"] = deletes
+		}
+		if own[accepted] != "" {
+			out[accepted] = own[accepted]
 		}
 		out[mapping] = own[expression]
 		if own[costMax] != "" {
