@@ -30,12 +30,30 @@ func IsDeterministic(text string) bool {
 	root := parseText(text)
 	harmless, deterministic := harmlessValues(root), true
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
+		if op := comparedWithDelete(e); op != nil {
+			harmless[op.ID()] = true
+		}
 		if name := e.AsIdent(); name != "" && !harmless[e.ID()] && !slices.Contains(stableVariables, name) {
 			declared := func(v *decls.VariableDecl) bool { return v.Name() == name && v.Type().TypeName() != "type" }
 			deterministic = deterministic && !slices.ContainsFunc(env.Variables(), declared)
 		}
 	}))
 	return deterministic
+}
+
+// comparedWithDelete returns the variable in op == "delete" or op != "delete", or nil. Such a test
+// has the same result for all changes that leave a row.
+func comparedWithDelete(e ast.Expr) ast.Expr {
+	call := e.AsCall()
+	if name := call.FunctionName(); name != operators.Equals && name != operators.NotEquals {
+		return nil
+	}
+	for i, operand := range call.Args() {
+		if text, _ := constantText(call.Args()[1-i]); text == "delete" && operand.AsIdent() == "op" {
+			return operand
+		}
+	}
+	return nil
 }
 
 // harmlessValues returns the IDs of the uses of value that read only a message's rows and table.
