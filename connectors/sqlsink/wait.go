@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/api/recordfault"
 )
 
 // Kafka has no order between partitions. So a foreign key can reject a valid row whose parent comes later, or the
@@ -75,9 +76,9 @@ func (t *topicSink) flushWaiting(ctx context.Context, err error) error {
 		if !slices.ContainsFunc(batch, func(r record.Record) bool { return !t.skips(&r, partitionOf(&r)) }) {
 			if inOrder {
 				r := &batch[waiting[0].Index]
-				return connectors.Retriable(fmt.Errorf("record %s-%d@%d: a constraint of the target needs a change of "+
-					"another row first. If that change never comes, drop the constraint or skip the record: %w",
-					r.From(), r.Partition, r.Offset, waiting[0].Err))
+				cause := fmt.Errorf("a constraint of the target needs a change of another row first. If that change "+
+					"never comes, drop the constraint or skip the record: %w", waiting[0].Err)
+				return connectors.Retriable(recordfault.At(r.From(), r.Partition, r.Offset, cause))
 			}
 			t.limits, inOrder = nil, true
 		}

@@ -558,7 +558,10 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 			MaxAttempts: u.s.GetMaxAttempts(), RetryAtUnixMS: u.s.GetRetryAtUnixMs(), Stalled: stalled(p.GetStall()), Retrying: p.GetRetrying(), RecordsIn: p.GetRecordsIn(), RecordsOut: p.GetRecordsOut(), RecordsDropped: p.GetRecordsDropped(),
 			BytesOut: p.GetBytesOut(), RecordsPerSecond: p.GetRecordsPerSecond(), LagRecords: -1, LagMS: -1, LastCommitUnixMS: p.GetLastCommitUnixMs(),
 			TransactionProtocol: protocolOf(p.GetTransactionProtocol()), Detail: p.GetDetail(),
-			Function: usageOf(p.GetFunction()),
+			Function: usageOf(p.GetFunction()), Notices: p.GetNotices(),
+		}
+		if at := u.s.GetFailedRecord(); at != nil {
+			t.FailedAt = &api.RecordPosition{Topic: at.Topic, Partition: at.Partition, Offset: at.Offset}
 		}
 		if p != nil {
 			t.LagRecords, t.LagMS = p.LagRecords, p.LagMs

@@ -361,6 +361,10 @@ type TaskProgress struct {
 	Attempts      int32  `json:"attempts,omitempty"`
 	MaxAttempts   int32  `json:"max_attempts,omitempty"`
 	RetryAtUnixMS int64  `json:"retry_at_unix_ms,omitempty"`
+	// FailedAt is the record that has caused Error, if one has.
+	FailedAt *RecordPosition `json:"failed_at,omitempty"`
+	// Notices are the sentences of the detail notice that are no findings.
+	Notices []string `json:"notices,omitempty"`
 	// Retrying is why the task tries something again in place.
 	Retrying         string   `json:"retrying,omitempty"`
 	Stalled          *Stalled `json:"stalled,omitempty"`

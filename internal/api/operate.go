@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"regexp"
 	"strconv"
-	"strings"
 )
 
 // Restarted answers POST /millrace/v1/restart-failed.
@@ -33,19 +32,40 @@ type SkippedRecord struct {
 	Reason    string `json:"reason"`
 }
 
-// failedAt is how the error of a task begins that a record of a topic has ended.
-var failedAt = regexp.MustCompile(`^record ([a-zA-Z0-9._-]+)-(\d+)@(\d+): `)
+// RecordPosition is the place of a record in Kafka.
+type RecordPosition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
 
 // FailedRecord returns the record that the task has failed at; false: it is no record's fault.
 func (t *TaskProgress) FailedRecord() (SkippedRecord, bool) {
-	m := failedAt.FindStringSubmatch(t.Error)
-	if m == nil || t.State != "FAILED" {
+	at := t.FailedAt
+	if at == nil {
+		at = legacyPosition(t.Error)
+	}
+	if at == nil || t.State != "FAILED" {
 		return SkippedRecord{}, false
+	}
+	return SkippedRecord{t.ID, at.Topic, at.Partition, at.Offset, positionPrefix.ReplaceAllString(t.Error, "")}, true
+}
+
+var positionPrefix = regexp.MustCompile(`^record ([a-zA-Z0-9._-]+)-(\d+)@(\d+): `)
+
+// legacyPosition reads the error of an older node or of a connector's program, which report no
+// FailedAt. It returns nil if the error names no record.
+func legacyPosition(text string) *RecordPosition {
+	m := positionPrefix.FindStringSubmatch(text)
+	if m == nil {
+		return nil
 	}
 	partition, err := strconv.ParseInt(m[2], 10, 32)
 	offset, tooFar := strconv.ParseInt(m[3], 10, 64)
-	return SkippedRecord{t.ID, m[1], int32(partition), offset, strings.TrimPrefix(t.Error, m[0])}, err == nil &&
-		tooFar == nil
+	if err != nil || tooFar != nil {
+		return nil
+	}
+	return &RecordPosition{m[1], int32(partition), offset}
 }
 
 // OffsetsPreview answers POST /millrace/v1/connectors/x/offsets/preview: what other offsets would mean.

@@ -83,8 +83,8 @@ func showDataProblems(w io.Writer, problems []health.Problem, p *api.Progress) {
 		}
 		say(w, "%s: %s%s\n  fix: %s\n", x.Severity, lines(x.Message, "  "), codeTag(string(x.Code)), lines(x.Fix, "    "))
 		for _, t := range p.Tasks {
-			if before, _, found := strings.Cut(t.Detail[notice], x.Message); found {
-				t.Detail[notice] = strings.TrimSuffix(before, "; ")
+			if x.Kind == health.Finding && t.Detail[notice] != "" {
+				t.Detail[notice] = strings.Join(t.Notices, "; ")
 			}
 		}
 	}

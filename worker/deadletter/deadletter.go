@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace/millrace/internal/api/recordfault"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
@@ -78,7 +79,7 @@ func (p Policy) Handle(r kafka.Fetched, stage string, cause error) (*kafka.Messa
 		if r.Offset < 0 {
 			return nil, fmt.Errorf("record for topic %s: %w", r.Topic, cause)
 		}
-		return nil, fmt.Errorf("record %s-%d@%d: %w", r.Topic, r.Partition, r.Offset, cause)
+		return nil, recordfault.At(r.Topic, r.Partition, r.Offset, cause)
 	}
 	if p.Log {
 		args := []any{"stage", stage, "err", cause}

@@ -263,6 +263,7 @@ func (p *Progress) Message() *clusterv1.Progress {
 	}
 	m.RecordsPerSecond = p.rate
 	m.Findings, m.MarkedTables = p.shownFindings(), maps.Clone(p.marked)
+	m.Notices = slices.Clone(p.notices)
 	m.Detail, m.SchemaChanges = p.details(m.Findings), slices.Clone(p.schemas)
 	if f := m.FunctionState; f != nil {
 		f.Error = p.hide(f.Error)

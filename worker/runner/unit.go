@@ -201,6 +201,7 @@ func (u *Unit) fail(ctx context.Context, err error) {
 	text := trace(err) + u.Progress.wayOut(action)
 	st := func(s *clusterv1.UnitStatus) {
 		s.State, s.Trace, s.Code, s.Action = clusterv1.State_STATE_FAILED, text, string(code), string(action)
+		s.FailedRecord = failedRecordOf(err)
 		s.Failure, s.Attempts, s.MaxAttempts = kind, int32(n), int32(limit)
 	}
 	if !again || limit > 0 && n >= limit {
@@ -353,6 +354,7 @@ func (u *Unit) Up() {
 			s.State = clusterv1.State_STATE_PAUSED
 		}
 		s.Trace, s.Code, s.Action, s.Failure, s.RetryAtUnixMs, s.Move = "", "", "", "", 0, false
+		s.FailedRecord = nil
 		if u.failures == 0 {
 			s.Attempts, s.MaxAttempts = 0, 0
 		}

@@ -2,10 +2,10 @@ package tables
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/api/recordfault"
 )
 
 // Blocks notes in a *TableError which message cannot be written, so that the worker can hold it back. It returns
@@ -23,7 +23,7 @@ func BlameRecord(index int, r *record.Record, err error) error {
 	if _, ofTable := errors.AsType[*TableError](err); !ofTable || transient(err) {
 		return Blame(index, err)
 	}
-	return Blocks(partitionOf(r), r.Offset, fmt.Errorf("record %s-%d@%d: %w", r.From(), r.Partition, r.Offset, err))
+	return Blocks(partitionOf(r), r.Offset, recordfault.At(r.From(), r.Partition, r.Offset, err))
 }
 
 func partitionOf(r *record.Record) connectors.TopicPartition {
