@@ -144,10 +144,14 @@ func (c *client) restore() *cobra.Command {
 				return err
 			}
 			say(cmd.OutOrStdout(), "%d connectors are restored\n", len(out.Connectors))
+			for _, note := range out.Notes {
+				say(cmd.OutOrStdout(), "%s\n", note)
+			}
 			return nil
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "Replace the cluster's existing connectors.")
+	cmd.Flags().BoolVar(&force, "force", false,
+		"Replace the cluster's connectors. Pipelines that changed after the backup stay as they are.")
 	return cmd
 }
 

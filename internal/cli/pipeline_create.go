@@ -22,10 +22,10 @@ import (
 
 // specFlags define a pipeline on the command line.
 type specFlags struct {
-	file, shape, purpose      string
-	from, to, tables, exclude []string
-	functions, types          []string
-	replace, adopt            bool
+	file, shape, purpose       string
+	from, to, tables, exclude  []string
+	functions, types, takeOver []string
+	replace, adopt             bool
 }
 
 func (f *specFlags) add(cmd *cobra.Command) {
@@ -48,9 +48,11 @@ func (f *specFlags) add(cmd *cobra.Command) {
 	flags.BoolVar(&f.replace, "replace", false, "Replace the rows of target tables that Millrace has not written. Otherwise such tables are an error.")
 	flags.BoolVar(&f.adopt, "adopt", false,
 		"Keep the rows of target tables that were filled from a backup, and write only the differences.")
+	flags.StringSliceVar(&f.takeOver, "take-over", nil,
+		"Tokens that let the pipeline overwrite tables of another pipeline or of an application. The plan names them.")
 	cmd.MarkFlagsMutuallyExclusive("replace", "adopt")
 	for _, name := range []string{
-		"from", "to", "function", "tables", "exclude", "shape", "for", "type", "replace", "adopt",
+		"from", "to", "function", "tables", "exclude", "shape", "for", "type", "replace", "adopt", "take-over",
 	} {
 		cmd.MarkFlagsMutuallyExclusive("file", name)
 	}
@@ -109,7 +111,7 @@ func (f *specFlags) build(pipelineName string) api.PipelineSpec {
 	}
 	for i, url := range f.to {
 		spec.Targets = append(spec.Targets, api.PipelineTarget{
-			Name: name(api.RoleTarget, i), URL: url, Shape: f.shape, For: f.purpose,
+			Name: name(api.RoleTarget, i), URL: url, Shape: f.shape, For: f.purpose, TakeOver: f.takeOver,
 		})
 		if f.replace {
 			spec.Targets[i].OnExisting = "replace"

@@ -134,6 +134,9 @@ func runCheck(ctx context.Context, c *api.Client, name string, in api.StartCheck
 		switch {
 		case err == nil:
 			check, answered = next, time.Now()
+		case time.Since(answered) > outageMax && in.Cutover && !in.Prepare:
+			return fmt.Errorf("%w. The next leader finishes a cut-over that has begun to change the target. Keep the "+
+				"application stopped, and run the command again to get the result", err)
 		case fault.KindOf(err) == fault.NotFound || time.Since(answered) > outageMax:
 			return err
 		}
