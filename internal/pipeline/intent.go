@@ -2,7 +2,6 @@ package pipeline
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -98,9 +97,9 @@ func (s *Service) FinishChange(ctx context.Context, name string) error {
 	case err == nil:
 		return nil
 	case fault.KindOf(err) == fault.Conflict && p.Intent.Stage == stageStop && s.abandon(ctx, name):
-		return fmt.Errorf("an interrupted change was undone: %w", err)
+		return fault.New(fault.Conflict, "An interrupted change was undone. %v", err)
 	}
-	err = fmt.Errorf("an interrupted change is not finished yet, and the leader tries again: %w", err)
+	err = fault.New(fault.Unavailable, "An interrupted change is not finished yet, and the leader tries again: %v", err)
 	retryAt := time.Now().Add(finishRetry.Delay(last.attempts))
 	s.failedFinishes.Store(name, failedFinish{p.Index, err, last.attempts + 1, retryAt})
 	return err

@@ -129,9 +129,12 @@ func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error
 		if err := s.restart(ctx, p, p.Intent.Before); err != nil {
 			return nil, err
 		}
-		if c.old, err = s.Get(p.Spec.Name); err != nil {
+		restarted, err := s.Get(p.Spec.Name)
+		if err != nil {
 			return nil, err
 		}
+		c.old = new(*restarted)
+		c.old.Intent = nil // a changing pipeline passes no barrier
 		o := s.awaitTables(ctx, c.old)
 		isStarting := func(m Member) bool { return m.State == running && !o.runs(m) && !o.hasFailed(m) }
 		if slices.ContainsFunc(o.Members, isStarting) {
