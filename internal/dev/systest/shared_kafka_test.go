@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/kafka"
@@ -153,17 +154,40 @@ func checkPipelineACLs(t *testing.T, c fleet.Cluster, admin string) {
 		t.Fatal(err)
 	}
 	address := fmt.Sprintf("mysql://%s:%s@%s/", server.User, server.Password, server.Addr)
-	millrace(ctx, t, c, "pipeline", "create", "shop", "--from", address+from, "--to", address+to)
+	spec := api.PipelineSpec{
+		Name: "shop", Retention: "10s",
+		Sources: []api.PipelineSource{{URL: address + from}}, Targets: []api.PipelineTarget{{URL: address + to}},
+	}
+	if err := c.Do(ctx, http.MethodPut, "/millrace/v1/pipelines/shop", spec, nil); err != nil {
+		t.Fatal(err)
+	}
 	var needs kafkaconf.Needs
 	out := millrace(ctx, t, c, "cluster", "acls", "--pipeline", "shop", "--json")
 	if err := json.Unmarshal([]byte(out), &needs); err != nil || !strings.Contains(out, "prod.millrace.shop.") {
 		t.Fatalf("%v: %s", err, out)
 	}
-	grantNeeds(t, admin, needs)
+	limited := kafkaconf.Needs{Topics: needs.Topics}
+	for _, acl := range needs.ACLs {
+		acl.Operations = slices.DeleteFunc(slices.Clone(acl.Operations), func(name string) bool { return name == "Delete" })
+		limited.ACLs = append(limited.ACLs, acl)
+	}
+	grantNeeds(t, admin, limited)
 	testkit.Eventually(t, 30*time.Second, "the pipeline copies its table", func() error {
 		return errors.Join(c.Do(ctx, http.MethodPut, "/millrace/v1/pipelines/shop/resume", nil, nil),
 			copied.QueryRow("SELECT id FROM items").Scan(new(int)))
 	})
+	awaitDenial := func(want bool) {
+		testkit.Eventually(t, time.Minute, fmt.Sprint("the status names the missing ACL: ", want), func() error {
+			status, err := c.PipelineStatus(ctx, "shop")
+			if err == nil && strings.Contains(fmt.Sprint(status.Problems), "ACL Delete on topic") != want {
+				return fmt.Errorf("%+v", status)
+			}
+			return err
+		})
+	}
+	awaitDenial(true)
+	grantNeeds(t, admin, needs)
+	awaitDenial(false)
 }
 
 func checkDenials(t *testing.T, c fleet.Cluster, lines lineCopy) {
