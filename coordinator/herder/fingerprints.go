@@ -76,9 +76,8 @@ func (f *fingerprints) await(ctx context.Context, name string) {
 	f.update()
 	ctx, cancel := context.WithTimeout(ctx, fingerprintWait)
 	defer cancel()
-	for results, waits := f.h.Results(), true; ; {
-		results.locked(func() { _, waits = results.unstored[fingerprintKey+name] })
-		if !waits || backoff.Sleep(ctx, fingerprintPoll) != nil {
+	for !f.h.Results().IsStored(fingerprintKey + name) {
+		if backoff.Sleep(ctx, fingerprintPoll) != nil {
 			return
 		}
 	}

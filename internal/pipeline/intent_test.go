@@ -289,3 +289,43 @@ func TestOnlyUsersRemoveManyRows(t *testing.T) {
 func (c *memoryCluster) requests() []connectors.ReloadRequest {
 	return layoutOf(c.pipeline(), "").requests[c.pipeline().With(api.RoleSource)[0].Part]
 }
+
+// reportingCluster has running tasks. Its sink confirms every sync token.
+type reportingCluster struct {
+	*memoryCluster
+	signals []string
+	token   int64
+}
+
+func (c *reportingCluster) Signal(_ context.Context, _ string, signal api.Signal) error {
+	c.signals = append(c.signals, signal.Type)
+	_, _ = fmt.Sscanf(string(signal.Data), `{"token":%d}`, &c.token) // other signals have none
+	return nil
+}
+
+func (c *reportingCluster) Report(string) Report {
+	return Report{Current: true, Tasks: []api.TaskProgress{{
+		State: "RUNNING", Markers: map[string]api.Marker{"p.in.id": {Passed: c.token, Checked: c.token}},
+		Tables: []api.TableProgress{{Source: "p.in.id", Table: "public.t", State: api.TableStreaming}},
+	}}}
+}
+
+// A webhook may have accepted records since the first leader's hand-over.
+func TestResumedChangeRepeatsHandOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := healing(t, `{pipeline: p, sources: [{name: in, url: 'webhook://u:${env:UNSET_IN_TESTS}@localhost:1/t'}],
+			targets: [{name: dw, url: 'postgres://u:${env:UNSET_IN_TESTS}@dw/copy'}]}`)
+		p.Members[0].State, p.Members[1].State = running, running
+		c := &reportingCluster{memoryCluster: &memoryCluster{t: t, writesLeft: 2}}
+		c.put(p)
+		if err := NewService(c).replacePart(t.Context(), p, "dw"); err == nil || !c.pipeline().isStopped() {
+			t.Fatalf("the change has ended with %v", err)
+		}
+		c.writesLeft, c.signals = -1, nil
+		err := NewService(c).FinishChange(t.Context(), "p")
+		if err != nil || c.pipeline().member("p.dw.id").Name != "" || !slices.Contains(c.signals, connectors.SyncSignal) {
+			t.Errorf("%v, after the signals %q", err, c.signals)
+		}
+	})
+}

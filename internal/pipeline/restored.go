@@ -180,7 +180,8 @@ func (s *Service) continueRestored(ctx context.Context, p *Pipeline) error {
 // reconcile plans the change from an outdated pipeline. Nobody knows which steps have made the
 // copies' rows, so all tables are loaded. Connectors that have lasted keep their offsets.
 func (s *Service) reconcile(ctx context.Context, c *change) {
-	c.changes = append(diff(c.old.Spec, c.spec), api.KeyChange{Key: "connectors"})
+	restart := api.KeyChange{Key: "connectors", Old: new("stopped by a restore"), New: new("reconciled")}
+	c.changes = append(diff(c.old.Spec, c.spec), restart)
 	c.addLoad("", allTables)
 	continues := !slices.ContainsFunc(c.sourceNames(), c.old.hasLost) &&
 		c.continueStreams(ctx, layoutOf(c.old, s.cluster.TopicPrefix()))
