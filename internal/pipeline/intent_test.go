@@ -290,15 +290,19 @@ func (c *memoryCluster) requests() []connectors.ReloadRequest {
 	return layoutOf(c.pipeline(), "").requests[c.pipeline().With(api.RoleSource)[0].Part]
 }
 
-// reportingCluster has running tasks. Its sink confirms every sync token.
+// reportingCluster has running tasks. Its sink confirms every sync token, unless it lags.
 type reportingCluster struct {
 	*memoryCluster
 	signals []string
 	token   int64
+	lags    bool
 }
 
 func (c *reportingCluster) Signal(_ context.Context, _ string, signal api.Signal) error {
 	c.signals = append(c.signals, signal.Type)
+	if c.lags {
+		return nil
+	}
 	_, _ = fmt.Sscanf(string(signal.Data), `{"token":%d}`, &c.token) // other signals have none
 	return nil
 }
@@ -326,6 +330,26 @@ func TestResumedChangeRepeatsHandOver(t *testing.T) {
 		err := NewService(c).FinishChange(t.Context(), "p")
 		if err != nil || c.pipeline().member("p.dw.id").Name != "" || !slices.Contains(c.signals, connectors.SyncSignal) {
 			t.Errorf("%v, after the signals %q", err, c.signals)
+		}
+	})
+}
+
+// A new source would not deliver the changes that were committed while there was no leader.
+func TestResumedReloadWaitsForEvents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		p := healing(t, `{pipeline: p, sources: [{name: in, url: 'postgres://u:${env:UNSET_IN_TESTS}@db/shop'}],
+			targets: [{name: log, url: 'kafka:///events'}]}`)
+		p.Members = allStopped(p.Members)
+		p.Intent = &Intent{
+			Stage: stageStop, Before: states{"p.in.id": running, "p.log.id": running},
+			Next: &successor{Spec: p.Spec, Members: p.Members[1:], Switched: []string{"log"}},
+		}
+		c := &reportingCluster{memoryCluster: &memoryCluster{t: t, writesLeft: -1}, lags: true}
+		c.put(p)
+		err := NewService(c).FinishChange(t.Context(), "p")
+		if err == nil || c.pipeline().Changing() || c.states["p.in.id"] != running {
+			t.Errorf("the change is not undone: %v, %v", err, c.states)
 		}
 	})
 }

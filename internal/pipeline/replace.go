@@ -10,6 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 // carryOut stores a change, and returns the objects that it has left behind.
@@ -141,11 +143,37 @@ func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error
 			return nil, fault.New(fault.Unavailable, "The old connectors must deliver their changes, but have not "+
 				"started; see millrace cluster status")
 		}
+		if err := s.catchUp(ctx, c); err != nil {
+			return nil, err
+		}
 		if err := s.handOver(ctx, c); err != nil {
 			return nil, err
 		}
 	}
 	return s.storeSuccessor(ctx, p, c)
+}
+
+// catchUp waits until the switched targets have the changes that were committed during an
+// interruption. A new source begins at the end of its log, and would not deliver them.
+func (s *Service) catchUp(ctx context.Context, c *change) error {
+	isSettled := func(stream control.Stream) bool {
+		keepsSource := c.next.member(stream.Connectors.Source).Name != ""
+		return keepsSource || !stream.Running || !slices.Contains(c.switched, stream.Target)
+	}
+	barrier := control.Barrier{Token: s.tokenAbove(s.observe(c.old)), Level: control.ChangesArrived}
+	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	defer cancel()
+	for {
+		streams := slices.DeleteFunc(s.observe(c.old).streams(), isSettled)
+		if len(streams) == 0 || barrier.Check(streams, nil).Passed() {
+			return nil
+		}
+		_ = s.signalSync(ctx, c.old, barrier.Token) // the next round repeats it
+		if backoff.Sleep(ctx, syncPoll) != nil {
+			return fault.New(fault.Conflict, "The target %s has not caught up. Repeat the request when it has",
+				enumerate(c.switched))
+		}
+	}
 }
 
 // startSuccessor runs the stage start, and returns the objects that it could not remove.
