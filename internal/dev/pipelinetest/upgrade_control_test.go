@@ -21,7 +21,7 @@ func TestControlStoredByVersion4(t *testing.T) {
 	t.Parallel()
 	u := newControlUpgrade(t, unpackRelease(t, "version-4/control.tar.gz"))
 	u.restoreMariaDB()
-	u.continueWith(bin)
+	u.continueWith(bin, "confirm", "asks")
 }
 
 // TestUpgradeOfControl is TestUpgrade for these pipelines.
@@ -34,7 +34,7 @@ func TestUpgradeOfControl(t *testing.T) {
 	if *newArchive != "" {
 		u.pack(*newArchive, map[string][]byte{}, "incoming")
 	}
-	u.continueWith(bin)
+	u.continueWith(bin, "verify", "asks", "--repair") // the release's advice
 }
 
 // controlUpgrade needs only one MariaDB. Each pipeline has the name of its table.
@@ -118,7 +118,7 @@ func (u controlUpgrade) beginWith(program string) {
 }
 
 // continueWith starts a program on the release's data. Another load would overwrite a witness.
-func (u controlUpgrade) continueWith(program string) {
+func (u controlUpgrade) continueWith(program string, confirmation ...string) {
 	for _, name := range []string{"parks", "repaired", "moved", "inferred"} {
 		execute(u.t, u.copies.db, "UPDATE "+name+" SET v = 'witness' WHERE id = 1")
 	}
@@ -140,7 +140,7 @@ func (u controlUpgrade) continueWith(program string) {
 
 	u.awaitStatus("asks", "repair-unconfirmed")
 	u.requireRows("SELECT count(*) FROM asks", "500")
-	u.command("pipeline", "verify", "asks", "--repair") // the release's advice
+	output(u.t, u.pipeline(confirmation...))
 	u.wait("asks")
 	u.requireRows("SELECT id, v FROM asks", "1 a", "2 a", "3 later")
 

@@ -30,9 +30,7 @@ var (
 func TestStoredByVersion3(t *testing.T) { continueStored(t, "version-3") }
 
 func TestStoredByVersion4(t *testing.T) {
-	if os.Getenv(testkit.Incumbents) == "" {
-		t.Skip("SKIP: starts four servers; make test-all runs it")
-	}
+	testkit.Slow(t)
 	continueStored(t, "version-4")
 }
 
