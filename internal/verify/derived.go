@@ -26,7 +26,8 @@ type Derived struct {
 	DropsDeletes bool
 	// Read passes the results of the source's rows that meet a condition, and returns the number of
 	// rows that it has read. where is empty unless ByKey is set. Read limits its own speed.
-	Read func(ctx context.Context, where string, each func(DerivedRow)) (read int, err error)
+	// The steps get the rows as the format writes them.
+	Read func(ctx context.Context, where string, f Format, each func(DerivedRow)) (read int, err error)
 }
 
 // DerivedRow is a row that the copy must have. A column that it lacks is NULL.
@@ -65,7 +66,7 @@ func (p Place) describeDerived(ctx context.Context) (out []*column, err error) {
 // readDerived passes the results of the source's rows that meet a condition, with their values.
 func (s *side) readDerived(ctx context.Context, where string, keep bool, each func(*row, []sql.RawBytes)) error {
 	values := make([]sql.RawBytes, len(s.columns))
-	read, err := s.Derived.Read(ctx, where, func(d DerivedRow) {
+	read, err := s.Derived.Read(ctx, where, s.format, func(d DerivedRow) {
 		for i, c := range s.columns {
 			values[i] = c.render(s.pairs[i], d.Row.Get(c.Name))
 		}

@@ -8,6 +8,7 @@
 // (Comparison.lookups). forms.go has what makes values of different databases comparable: equal text means equal values, and where databases write the
 // same value differently it is brought into one form here. What the sql sink makes of a value is
 // the measure (internal/dev/systest TestVerifyTypes).
+// format.go adds the changes that the source's format makes.
 // neutral.go does the same for copies that a connector reads, by key (reader.go) or as a whole
 // (scanner.go). buckets.go compares the tables that cannot be read by key. In derived.go, the results
 // of a pipeline's steps stand for the source; package derive computes them.

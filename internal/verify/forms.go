@@ -48,6 +48,8 @@ type pair struct {
 	nullDates bool
 	// replacesNUL means that fold[0] replaces NUL bytes.
 	replacesNUL bool
+	// zeroKey is the value that fold[0] makes of a zero date in a key, or empty.
+	zeroKey string
 	// fold brings each side's text into one form; nil: it is.
 	fold [2]func([]byte) []byte
 }
@@ -392,7 +394,8 @@ func alike(a, b *column, p pair) bool {
 	if b.neutral {
 		return p.kind == asNumber && p.fold[0] == nil && b.is(record.FamilyBigInt, record.FamilyDecimal)
 	}
-	if p.trim && p.kind == asText || p.nullDates || p.scale >= 0 {
+	movesDates := p.nullDates || p.zeroKey != ""
+	if p.trim && p.kind == asText || movesDates || p.scale >= 0 {
 		return false
 	}
 	switch p.kind {

@@ -32,7 +32,8 @@ func (p *pair) replaceNUL() {
 // storedKey returns the key as the table stores it, or nil if that is the given key.
 func (s *side) storedKey(key []string, values []sql.RawBytes) (stored []string) {
 	for i := range key {
-		if s.mayHaveNUL(i, key[i]) {
+		folded := s.pairs[i].kind == asText && !s.columns[i].neutral && key[i] != string(values[i])
+		if folded || s.original(i, key[i]) != "" {
 			if stored == nil {
 				stored = slices.Clone(key)
 			}
@@ -42,15 +43,20 @@ func (s *side) storedKey(key []string, values []sql.RawBytes) (stored []string) 
 	return stored
 }
 
-// mayHaveNUL reports whether the table may store a value of key column i with NUL bytes.
-func (s *side) mayHaveNUL(i int, v string) bool {
-	return !s.Postgres && s.pairs[i].replacesNUL && strings.Contains(v, replacement)
+// original returns another value that the table may store for a value of key column i, or "".
+func (s *side) original(i int, v string) string {
+	switch p := &s.pairs[i]; {
+	case !s.Postgres && p.replacesNUL && strings.Contains(v, replacement):
+		return strings.ReplaceAll(v, replacement, "\x00")
+	case s.at == 0 && v != "" && v == p.zeroKey:
+		return "0000-00-00"
+	}
+	return ""
 }
 
 // equals returns the condition that key column i has a value.
 func (s *side) equals(i int, v string) string {
-	if s.mayHaveNUL(i, v) {
-		original := strings.ReplaceAll(v, replacement, "\x00")
+	if original := s.original(i, v); original != "" {
 		return s.columns[i].quoted + " IN (" + s.literal(i, v) + "," + s.literal(i, original) + ")"
 	}
 	return s.columns[i].quoted + "=" + s.literal(i, v)

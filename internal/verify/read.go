@@ -17,7 +17,7 @@ type sum [16]byte
 type row struct {
 	key []string // as text that literal takes
 	sum sum
-	// stored is the key before the replacement of NUL bytes. It is nil if the key has none.
+	// stored is the key as the table has it, if a fold may have changed it. Otherwise it is nil.
 	stored []string
 	// values and parts are there only if they were asked for: what people see of each column, and its sum.
 	values []*string
@@ -130,7 +130,7 @@ func (s *side) span(lo, hi []string) string {
 // among is the condition for rows by their keys.
 func (s *side) among(keys [][]string) string {
 	parts := make([]string, len(keys))
-	if s.keys == 1 && !slices.ContainsFunc(keys, func(k []string) bool { return s.mayHaveNUL(0, k[0]) }) {
+	if s.keys == 1 && !slices.ContainsFunc(keys, func(k []string) bool { return s.original(0, k[0]) != "" }) {
 		for i, k := range keys {
 			parts[i] = s.literal(0, k[0])
 		}

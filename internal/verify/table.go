@@ -215,6 +215,8 @@ type side struct {
 	described *contract.Table
 	// filtered has the conditions of Place.Filters.
 	filtered string
+	// format is set for the source.
+	format Format
 
 	columns []*column // those that are compared, the key's first
 	pairs   []pair
@@ -274,7 +276,7 @@ func (c *Comparison) match(ctx context.Context) error {
 		return err
 	}
 	c.sides = [2]*side{
-		{Place: c.o.Source, keys: len(key)},
+		{Place: c.o.Source, format: c.o.Format, keys: len(key)},
 		{Place: c.o.Copy, described: described, filtered: filtered, keys: len(key), at: 1},
 	}
 	for _, name := range key {
@@ -282,7 +284,7 @@ func (c *Comparison) match(ctx context.Context) error {
 		if a == nil || b == nil {
 			return &TableError{Cause: fmt.Sprintf("key column %s does not exist in both tables", name)}
 		}
-		p := c.pair(a, b)
+		p := c.o.Format.inKey(a, c.pair(a, b))
 		if !p.kind.keys() {
 			return &TableError{Cause: fmt.Sprintf("column %s cannot be used as the key: it is %s at the source and %s in "+
 				"the copy; name other columns with --key-columns", name, a.Type, b.Type)}
@@ -303,12 +305,17 @@ func (c *Comparison) match(ctx context.Context) error {
 			c.report.NotCompared = append(c.report.NotCompared, a.Name)
 		case b == nil && a.Untyped:
 		case b == nil:
-			c.report.Lacking = append(c.report.Lacking, a.Name)
+			if !c.o.Format.Untyped {
+				c.report.Lacking = append(c.report.Lacking, a.Name)
+			}
 			c.report.addGap(a.Name, "the copy lacks column "+a.Name)
+		case c.o.Format.changes(a):
+			c.report.addGap(a.Name, "the source's format changes column "+a.Name)
 		case !canCompare(a, b), a.derived && c.pair(a, new(*b)).scale >= 0: // databases round in different ways
 			c.report.addGap(a.Name, fmt.Sprintf("column %s cannot be compared as %s", a.Name, b.Type))
 		default:
-			c.add(a, b, c.withinMySQLRange(a, b, withValidText(a, b, c.pair(a, b).withRounding(a, b))))
+			p := c.withinMySQLRange(a, b, withValidText(a, b, c.pair(a, b).withRounding(a, b)))
+			c.add(a, b, c.o.Format.inValue(a, p))
 		}
 	}
 	for _, b := range all[1] {
@@ -342,6 +349,13 @@ func (c *Comparison) chooseKey(all [2][]*column) ([]string, error) {
 func (c *Comparison) selectsBy(all [2][]*column, name string) bool {
 	a, b := find(all[0], name), find(all[1], name)
 	if a == nil || b == nil || c.o.Skip != nil && c.o.Skip(name) {
+		return false
+	}
+	if c.o.Format.changes(a) && !a.is(record.FamilyBigInt) { // an integer changes only from 2^63 on
+		return false
+	}
+	hasFraction := a.is(record.FamilyNumeric) || a.Scale > 0 && (a.is(decimal...) || a.is(moments...))
+	if hasFraction && !b.neutral && b.is(texts...) { // the text may end in any number of zeros
 		return false
 	}
 	return c.pair(a, new(*b)).kind.keys() // pair may change the copy's column

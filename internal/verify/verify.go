@@ -37,6 +37,8 @@ type Options struct {
 	Skip func(column string) bool
 	// ZeroNull: dates of MySQL that PostgreSQL has not are NULL in the copy.
 	ZeroNull bool
+	// Format has the changes that the source's messages make. Strict ignores it.
+	Format Format
 	// ChunkRows is how many rows one statement reads. 0: 5000.
 	ChunkRows int
 	// RowsPerSecond bounds how many rows are compared in a second; 0: no bound.
@@ -127,6 +129,7 @@ func New(o Options) *Comparison {
 	}
 	if o.Strict {
 		o.KeepMissing, o.KeepExtra, o.KeepChanged = false, false, false
+		o.Format = Format{}
 	}
 	return &Comparison{o: o, sums: !o.Exact, suspects: map[string]*suspect{}}
 }

@@ -190,6 +190,7 @@ func runOnOneNode(t *testing.T, runs []*lifeRun, crash bool, random *rand.Rand) 
 	}
 	waitForAll(runs)
 	judgeAll(runs)
+	verifyAll(runs)
 }
 
 func newLifeTarget(t *testing.T, kind string) target {

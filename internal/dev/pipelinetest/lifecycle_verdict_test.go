@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -25,6 +26,19 @@ func judgeAll(runs []*lifeRun) {
 			r.t.Errorf("the copies of %s are right, but the wait has failed: %v", r.name, r.lastWait)
 		}
 	}
+}
+
+// verifyAll checks that the comparison raises no alarm for the pipelines whose copies are right.
+func verifyAll(runs []*lifeRun) {
+	began := time.Now()
+	var checks sync.WaitGroup
+	for _, r := range runs {
+		if !slices.ContainsFunc(r.cases, func(c *lifeCase) bool { return c.verdict != nil }) {
+			checks.Go(func() { r.checkNoAlarm(r.name) })
+		}
+	}
+	checks.Wait()
+	runs[0].t.Logf("compared the pipelines in %.0f s", time.Since(began).Seconds())
 }
 
 func judgeOnce(runs []*lifeRun) (failed int) {

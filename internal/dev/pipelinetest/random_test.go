@@ -135,6 +135,10 @@ func (s scenario) run(t *testing.T, source *database) {
 			n.requireEqual("copy", source, tg)
 		}
 	}
+	if len(w.tables) > 0 {
+		w.note("verify")
+		n.checkNoAlarm("copy")
+	}
 }
 
 func (s scenario) newTargets(t *testing.T, source *database) (targets []target) {

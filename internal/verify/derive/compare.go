@@ -237,12 +237,13 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 		d.Key = own // in the order of the index
 	}
 	version := x.version
-	d.Read = func(ctx context.Context, where string, each func(verify.DerivedRow)) (int, error) {
+	d.Read = func(ctx context.Context, where string, f verify.Format, each func(verify.DerivedRow)) (int, error) {
 		p, err := r.newPass(false)
 		if err != nil {
 			return 0, err
 		}
 		defer p.close()
+		p.replacesZeroDates = f.ReplacesZeroDates
 		for _, t := range x.feeders {
 			if err == nil && c.mayFeed(t) {
 				err = c.read(ctx, p, t, selection{where: where}, func(rows []verify.DerivedRow) error {

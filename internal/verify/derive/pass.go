@@ -56,6 +56,8 @@ type pass struct {
 	stores       map[*part]*keyed.Store
 	// withDeletes has each batch of the source's rows followed by their deletes.
 	withDeletes bool
+	// replacesZeroDates is as in verify.Format.
+	replacesZeroDates bool
 	// read counts the rows from the source.
 	read int
 	// doubt says why the results may lack rows, or have wrong values.
@@ -65,6 +67,7 @@ type pass struct {
 // newPass returns a pass, which the caller closes.
 func (r *Route) newPass(partial bool) (p *pass, err error) {
 	p = &pass{Route: r, partial: partial, stores: map[*part]*keyed.Store{}}
+	p.replacesZeroDates = r.source.ReplacesZeroDates()
 	if p.encoder, err = convert.NewEncoder(convert.Config{Key: convert.JSON, Value: convert.CanalJSON}); err != nil {
 		return nil, err
 	}
@@ -118,6 +121,9 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 	err = p.reader.ReadRows(ctx, from, func(records []record.Record) error {
 		batch := make([]item, len(records))
 		for i := range records {
+			if p.replacesZeroDates {
+				replaceZeroDates(&records[i])
+			}
 			m, err := p.encode(t.Topic, &records[i])
 			if err != nil {
 				return err
