@@ -23,7 +23,7 @@ func TestSumDiffersOnlyOnSteadyBasis(t *testing.T) {
 			basis := uint64(1)
 			d := &Derived{Key: []string{"k"}}
 			d.Columns = append(d.Columns, change.Column("k", "text"), change.Column("n", "numeric"))
-			d.Read = func(_ context.Context, _ string, each func(DerivedRow)) (int, error) {
+			d.Read = func(_ context.Context, _ string, _ Format, each func(DerivedRow)) (int, error) {
 				basis += step
 				each(DerivedRow{Basis: basis, Row: change.Row{
 					{Name: "k", Type: change.Text, Value: []byte("a")}, {Name: "n", Type: change.Decimal, Value: []byte("99.0")},

@@ -2,7 +2,6 @@ package verify
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -40,10 +39,10 @@ func Substitute(c *record.Column) string {
 	return epochDay + midnight
 }
 
-var leadingDay = regexp.MustCompile(`^\d{4}-\d\d-\d\d`)
-
 // IsZeroDate reports whether a text starts with a day that does not exist, such as 2024-05-00.
-func IsZeroDate(text []byte) bool { return isInvalidDay(string(leadingDay.Find(text))) }
+func IsZeroDate(text []byte) bool {
+	return len(text) >= len(epochDay) && text[len("1970")] == '-' && isInvalidDay(string(text[:len(epochDay)]))
+}
 
 // substitute returns Substitute in the form that a pair reads. ok is false if the format keeps the
 // column's values. A column that a step has made counts as NOT NULL without a default.

@@ -20,12 +20,12 @@ func (p *pair) replaceNUL() {
 		p.fold = [2]func([]byte) []byte{fold, fold}
 	}
 	if p.replacesNUL = p.kind == asText; p.replacesNUL {
-		p.fold[0] = func(text []byte) []byte {
+		p.fold[0] = chain(p.fold[0], func(text []byte) []byte {
 			if bytes.IndexByte(text, 0) < 0 {
 				return text
 			}
 			return bytes.ReplaceAll(text, []byte{0}, []byte(replacement))
-		}
+		})
 	}
 }
 
