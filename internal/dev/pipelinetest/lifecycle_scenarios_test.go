@@ -155,7 +155,7 @@ var lifePipelines = []lifePipeline{
 	}},
 	{name: "add-shard-column", after: mergeShards, scenarios: []lifeScenario{{name: "add-shard-column"}}},
 	{name: "restored", usual: "postgres clickhouse", scenarios: []lifeScenario{
-		{name: "restored", act: (*lifeRun).restoreSource, intervene: (*lifeRun).resumeIfFailed, past: []int{20}},
+		{name: "restored", act: (*lifeRun).restoreSource, intervene: (*lifeRun).acceptRestore, past: []int{20}},
 	}},
 	{name: "remove-column", usual: "postgres opensearch", after: removeExtra, scenarios: []lifeScenario{
 		{name: "remove-column", removed: "extra"},

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
@@ -411,12 +412,23 @@ func (r *lifeRun) restoreSource(table string) error {
 	return run(r.pipeline("resume", r.name))
 }
 
-// resumeIfFailed restarts a source that has tried to connect while its database did not exist.
-func (r *lifeRun) resumeIfFailed(*lifeCase) error {
-	if r.wait(*waitLimit) == nil {
-		return nil
+// acceptRestore confirms that the copies lose most of their rows. It also restarts a source that has
+// tried to connect while its database did not exist.
+func (r *lifeRun) acceptRestore(*lifeCase) error {
+	asks := func(p api.PipelineProblem) bool { return p.Code == string(connectors.CodeRepairUnconfirmed) }
+	for range len(r.cases) + 1 { // Each target may ask at another time.
+		if r.wait(*waitLimit) == nil {
+			break
+		}
+		command := "resume"
+		if slices.ContainsFunc(r.currentStatus().Problems, asks) {
+			command = "confirm"
+		}
+		if err := run(r.pipeline(command, r.name)); err != nil {
+			return err
+		}
 	}
-	return run(r.pipeline("resume", r.name))
+	return nil
 }
 
 // admitToView waits until the status names the view that blocks a new type. Then it lets the sink
