@@ -90,7 +90,7 @@ func (c *Comparison) pair(a, b *column) pair {
 	both := func(f ...record.Family) bool { return a.is(f...) && b.is(f...) }
 	numbers := slices.Concat(whole, decimal, float)
 	switch {
-	case either(record.FamilyJSON):
+	case either(record.FamilyJSON) && !a.is(record.FamilyArray):
 		p.kind, p.fold = asJSON, [2]func([]byte) []byte{foldJSON, foldJSON}
 	case either(record.FamilyGeometry):
 		p.kind = asGeometry

@@ -90,8 +90,15 @@ func testProofOfFormat(t *testing.T, source *database, format string) {
 		execute(t, source.db, zeroDateTables)
 		spec.Steps = []api.PipelineStep{{Mapping: `row.with({"unset": row.a == null})`, Tables: []string{"mapped"}}}
 	}
+	if typed {
+		spec.Steps = append(spec.Steps, api.PipelineStep{Mapping: `row.with({"extra": 1})`, Tables: []string{"numbered"}})
+	}
+	targets := "mariadb,postgres"
+	if source.isPostgres() {
+		targets += ",iceberg,opensearch"
+	}
 	var databases []*database
-	for kind := range strings.SplitSeq(cmp.Or(*proofTargets, "mariadb,postgres"), ",") {
+	for kind := range strings.SplitSeq(cmp.Or(*proofTargets, targets), ",") {
 		tg := newTarget(t, kind, source)
 		spec.Targets = append(spec.Targets, api.PipelineTarget{Name: kind, URL: tg.url, Config: keys})
 		if tg.sql != nil {

@@ -2,6 +2,7 @@ package pairing
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -43,6 +44,19 @@ func (e *End) messages() messages {
 
 // ReplacesZeroDates is as in verify.Format.
 func (e *End) ReplacesZeroDates() bool { return e.messages().zeroDates }
+
+// asNamedInMessages returns tables with the names that a sink sees. Plain rows have no database.
+func (e *End) asNamedInMessages(tables []connectors.SurveyedTable) []connectors.SurveyedTable {
+	if m := e.messages(); m.envelope || !m.untyped {
+		return tables
+	}
+	tables = slices.Clone(tables)
+	for i, t := range tables {
+		tables[i].Table = new(*t.Table)
+		tables[i].Table.Catalog, tables[i].Table.Database = "", ""
+	}
+	return tables
+}
 
 // format says how a source's messages change the values of a table.
 func (e *End) format(t *record.Table) verify.Format {

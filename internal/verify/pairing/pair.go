@@ -27,7 +27,8 @@ func Pairs(ctx context.Context, from, to *End, tables []connectors.SurveyedTable
 	}
 	var plans []connectors.TargetPlan
 	if to.Tables == nil && len(tables) > 0 {
-		if plans, err = TaskOf(to.Plugin).(connectors.TargetPlanner).PlanTargets(ctx, to.resolved, tables); err != nil {
+		planner := TaskOf(to.Plugin).(connectors.TargetPlanner)
+		if plans, err = planner.PlanTargets(ctx, to.resolved, from.asNamedInMessages(tables)); err != nil {
 			return nil, err
 		}
 	}
