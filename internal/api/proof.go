@@ -48,6 +48,8 @@ type TableProof struct {
 	Excluded []string `json:"excluded,omitempty"`
 	// Created are the further tables that a step makes of this table's rows. The result covers them.
 	Created []string `json:"created,omitempty"`
+	// KeptRows counts the rows that differ on purpose, because the copy keeps or expires them.
+	KeptRows int64 `json:"kept_rows,omitempty"`
 	// Repaired is set if the table differed, and is equal after a repair.
 	Repaired bool `json:"repaired,omitempty"`
 	// RepairedRows counts the rows that the repair has read again. It is 0 after a reload.

@@ -237,6 +237,9 @@ func lastVerified(proof *api.TableProof) string {
 	if len(proof.Excluded) > 0 && proof.Result != api.ProofDifferent {
 		asOf += ", without columns " + strings.Join(proof.Excluded, ", ")
 	}
+	if proof.KeptRows > 0 {
+		asOf += saying(", apart from %d kept or expired rows", proof.KeptRows)
+	}
 	switch proof.Result {
 	case api.ProofPartial:
 		return "equal" + asOf + ", except: " + proof.Reason

@@ -169,6 +169,9 @@ func printProofs(w io.Writer, tables []api.TableProof, all bool) {
 		} else if t.Repaired {
 			result += " after a reload"
 		}
+		if t.KeptRows > 0 {
+			result += fmt.Sprintf("; apart from %d kept or expired rows", t.KeptRows)
+		}
 		if len(t.Created) > 0 {
 			result += "; with tables " + strings.Join(t.Created, ", ")
 		}

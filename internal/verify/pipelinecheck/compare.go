@@ -203,6 +203,7 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	})
 	r := c.Report
 	a.OnlyChanges, a.kept = r.Limited, control.Kept{Extra: r.KeptExtra > 0, Changed: r.KeptChanged > 0}
+	a.KeptRows = r.KeptExtra + r.KeptChanged + r.KeptMissing
 	a.found = control.Difference{
 		Counts:   control.Counts{Missing: r.Missing, Extra: r.Extra, Changed: r.Changed},
 		CopyRows: r.CopyRows(), SourceRows: r.Rows, Truncated: len(r.Differences) >= cmp.Or(s.differencesMax, firstDifferences),

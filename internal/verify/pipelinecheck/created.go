@@ -37,6 +37,7 @@ func (s *session) compareCreated(ctx context.Context, a *attempt) {
 // include adds the result of a created table.
 func (a *attempt) include(name string, b *attempt) {
 	a.Created, a.Rows = append(a.Created, name), a.Rows+b.Rows
+	a.KeptRows += b.KeptRows
 	a.kept = control.Kept{Extra: a.kept.Extra || b.kept.Extra, Changed: a.kept.Changed || b.kept.Changed}
 	for _, column := range b.Excluded {
 		a.Excluded = append(a.Excluded, name+"."+column)
