@@ -93,8 +93,8 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 		return p, false
 	case c.Phase != control.Differing:
 		p.Fix = "Wait: Millrace repairs the copy."
-	case c.Unrepaired && c.Kept.Changed:
-		p.Message += " Only a reload can repair that, and it would overwrite the rows that the copy keeps."
+	case c.Hindered:
+		p.Message += " Only a reload can repair that, and it would change rows that a user has kept."
 		p.Fix = "To give up the kept rows, run " + shell.Command("millrace pipeline table reload", pipeline, id.Table)
 	case c.Unrepaired:
 		p.Message += " A repair has not made it equal."

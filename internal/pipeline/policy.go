@@ -65,7 +65,8 @@ func (b *rulebook) rulesOf(id control.ID) copyRules {
 	route := b.Route(id.Source, id.Target)
 	rules := copyRules{exists: b.selected(id.Table) && b.delivers(id.Target, id.Table), policy: control.Policy{
 		Every: b.CompareEvery(), Compares: b.Verify().Every != "off", CutOver: b.CutOver,
-		Repairs: b.Repairs() && !b.End(id.Source).AsSource().Records, Group: groupOf(route, id.Table),
+		Repairs: b.Repairs() && !b.End(id.Source).AsSource().Records,
+		Group:   groupOf(route, id.Table), Root: b.inputOf(id.Table),
 	}}
 	isGrouped := rules.policy.Group != ""
 	for _, step := range route {
@@ -130,8 +131,9 @@ func groupOf(route []Step, table string) (label string) {
 	return label
 }
 
-// reloadedFor returns the patterns of the source's tables whose reload writes all rows of a copy.
-func (p *Pipeline) reloadedFor(id control.ID) (patterns []string) {
+// partsJoinedTo returns the patterns of the tables that joins add to a copy's rows. A reload of the copy
+// renews them too, beside the table of inputOf.
+func (p *Pipeline) partsJoinedTo(id control.ID) (patterns []string) {
 	inputs := []string{id.Table}
 	for _, step := range slices.Backward(p.Route(id.Source, id.Target)) {
 		if tables := step.joinedTables(); len(tables) > 0 && includesTable(inputs, tables[0]) {
@@ -139,7 +141,9 @@ func (p *Pipeline) reloadedFor(id control.ID) (patterns []string) {
 		}
 	}
 	for _, table := range inputs {
-		patterns = append(patterns, literal(table))
+		if !includesTable([]string{id.Table, p.inputOf(id.Table)}, table) {
+			patterns = append(patterns, literal(table))
+		}
 	}
 	slices.Sort(patterns)
 	return slices.Compact(patterns)

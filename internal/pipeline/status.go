@@ -19,7 +19,8 @@ type observation struct {
 	*Pipeline
 	reports map[string]Report
 	proofs  map[copyID]*api.TableProof
-	// copies has the states of the copies that are wrong, or that keep rows.
+	// copies has the states of the copies that are wrong, or that keep rows. It is nil until a new
+	// leader has read them.
 	copies map[control.ID]control.Copy
 }
 
@@ -347,7 +348,7 @@ func (o observation) judge(status *api.PipelineStatus) api.PipelineState {
 		return api.PipelineFailed
 	case len(status.Problems) > 0 || hasTable(api.TableSuspended, api.TablePaused, api.TableDegraded):
 		return api.PipelineDegraded
-	case !o.allRun() || !o.allConnected(status.Tables):
+	case !o.allRun() || !o.allConnected(status.Tables) || o.copies == nil:
 		return api.PipelineStarting
 	case hasTable(api.TableLoading, api.TableReloading, api.TableCatchingUp):
 		return api.PipelineLoading

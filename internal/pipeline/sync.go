@@ -155,6 +155,12 @@ func isOfController(p health.Problem) bool {
 	return p.Code == connectors.CodeComparisonDiffers || p.Code == connectors.CodeRepairUnconfirmed
 }
 
+// isHealing reports whether the controller works on the copy whose reload a sink's problem asks for.
+func (o observation) isHealing(m Member, p health.Problem) bool {
+	isWorkedOn := func(c control.Copy) bool { return c.Cause != "" && !c.AwaitsUser() }
+	return p.Action == connectors.ActionReload && slices.ContainsFunc(o.copiesOf(m.Part, p.Table), isWorkedOn)
+}
+
 // obstacle returns a reason why the targets cannot become complete. final is true if no retry can remove it.
 func (o observation) obstacle(tables []api.PipelineTable) (cause string, final bool) {
 	for _, t := range tables {
@@ -180,7 +186,7 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 			}
 			// Large transactions stall tasks.
 			passes := p.Kind == health.Stalled || isPendingRepair(p) || p.Code == connectors.CodeOldValuesMissing
-			if !passes && !isOfController(p) {
+			if !passes && !isOfController(p) && !o.isHealing(m, p) {
 				cause = cmp.Or(cause, describeProblem(o.problemOf(m, p)))
 			}
 		}

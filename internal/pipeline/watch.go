@@ -112,16 +112,24 @@ func signalOf(kind string, value any) api.Signal {
 
 // requestsOf translates orders for a source. The orders of a user's reload share one request.
 func (p *Pipeline) requestsOf(reloads []control.Task) (requests []connectors.ReloadRequest) {
-	for _, t := range reloads {
+	for _, t := range slices.CompactFunc(reloads, func(a, b control.Task) bool { return a.Order.ID == b.Order.ID }) {
 		r := connectors.ReloadRequest{ID: t.Order.ID, Removal: t.Order.Removal, LostLog: t.Order.LostLog}
-		if t.Order.AllTargets {
-			r.Tables = anyOf(literal(p.inputOf(t.ID.Table)))
-		} else {
-			r.Tables, r.For = anyOf(p.reloadedFor(t.ID)...), t.Connectors.Sink
+		if !t.Order.AllTargets {
+			r.For = t.Connectors.Sink
+			// A user's answer is for this copy alone, so the copies of the joined tables keep their limit.
+			parts := r
+			parts.Tables = anyOf(p.partsJoinedTo(t.ID)...)
+			if can := p.End(t.ID.Target).AsTarget(); !can.Events && !can.Log {
+				parts.Removal = connectors.RemoveFew
+			}
+			if parts.Tables != "" {
+				requests = append(requests, parts)
+			}
 		}
+		r.Tables = anyOf(literal(p.inputOf(t.ID.Table)))
 		requests = append(requests, r)
 	}
-	return slices.CompactFunc(requests, func(a, b connectors.ReloadRequest) bool { return a.ID == b.ID })
+	return requests
 }
 
 func (w *watcher) Work(ctx context.Context, job *supervisor.Job, batch control.Batch) {

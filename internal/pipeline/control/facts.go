@@ -33,7 +33,9 @@ type Policy struct {
 	Stateful bool
 	// Group is the same for the tables of a stream that joins or sums connect, and otherwise empty. The
 	// reload of one of them can rewrite the others.
-	Group   string
+	Group string
+	// Root is the source's table whose reload deletes rows of the copy. Only a sum has another than its own.
+	Root    string
 	CutOver bool
 }
 
@@ -117,7 +119,8 @@ type Facts struct {
 	LoadAdvances bool
 	// RoundBegins means that other routine comparisons start now. They share one read of the catalog.
 	RoundBegins bool
-	// GroupUndecided means that a copy of the Group may need a confirmation. GroupKept joins their Kept.
+	// GroupUndecided means that a copy of the Group may need a confirmation. GroupKept joins their Kept,
+	// but Extra only of those with the same Root.
 	GroupUndecided bool
 	GroupKept      Kept
 	// Protected means that a copy behind a Part keeps rows, or has rows of a former function. New

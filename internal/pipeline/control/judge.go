@@ -217,5 +217,6 @@ func (j judge) reload() {
 func (j judge) giveUp() {
 	c := &j.c
 	c.Recovery = Recovery{Cause: Differs, Found: c.Found, LastRepair: c.Found.Total(), Unrepaired: true}
+	c.Hindered = c.Kept.Changed || j.facts.GroupKept != Kept{}
 	c.Phase, c.Backoff = Differing, c.Backoff.next(j.now)
 }

@@ -56,8 +56,9 @@ type groupID struct{ source, target, name string }
 
 // group sums up the copies with one Policy.Group.
 type group struct {
-	undecided, asks bool
-	kept            Kept
+	undecided, asks, keepsChanged bool
+	// keptRoots has the roots of the copies that keep extra rows.
+	keptRoots []string
 }
 
 // NewPipeline continues from stored states, which may be nil. The first call must be Advance.
@@ -180,7 +181,7 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)
 	f.LoadStalled, f.LoadAdvances = p.loads.stalled[id.Target], p.loads.advances[id.Target]
 	g := p.groups[groupID{id.Source, id.Target, policy.Group}]
-	f.GroupUndecided, f.GroupKept = g.undecided, g.kept
+	f.GroupUndecided, f.GroupKept = g.undecided, Kept{Extra: slices.Contains(g.keptRoots, policy.Root), Changed: g.keepsChanged}
 	return policy, exists
 }
 
@@ -226,7 +227,10 @@ func (p *Pipeline) addToGroup(id ID, policy Policy, c Copy) {
 	g := p.groups[key]
 	g.asks = g.asks || c.Phase == NeedsConfirmation
 	g.undecided = g.undecided || g.asks || c.Phase == Suspect || c.Phase == Comparing
-	g.kept = g.kept.union(c.Kept)
+	g.keepsChanged = g.keepsChanged || c.Kept.Changed
+	if c.Kept.Extra {
+		g.keptRoots = append(g.keptRoots, policy.Root)
+	}
 	p.groups[key] = g
 }
 

@@ -74,7 +74,7 @@ func (s *sim) describe(id ID) (policy Policy, version string, ok bool) {
 	t := s.target(id.Target)
 	policy = Policy{Kind: t.kind, Every: simEvery, Compares: true, Repairs: s.repairs, CutOver: s.cutOver}
 	if t.isJoined(id.Table) {
-		policy.Stateful, policy.Group = true, "join"
+		policy.Stateful, policy.Group, policy.Root = true, "join", id.Table
 	}
 	if t.hasFunction {
 		version = strconv.Itoa(s.version)

@@ -138,7 +138,11 @@ func (s *sim) reload(o *simOrder) {
 		s.require(t.name == o.ID.Target || o.consented, "an order loads another target")
 		s.emit(t, o.ID.Table, allKeys(o.ID.Table), o)
 		if t.joins && o.ID.Table == "orders" && !o.Order.AllTargets {
-			s.emit(t, "lines", allKeys("lines"), o)
+			part := &simOrder{Task: o.Task}
+			if t.kind == TableCopy {
+				part.Order.Removal = connectors.RemoveFew
+			}
+			s.emit(t, "lines", allKeys("lines"), part)
 		}
 	}
 }

@@ -189,6 +189,8 @@ func (s *step) followRequest() {
 			Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
 		})
 		c.Version = s.facts.Version
+		// The reload tells the sink, which then spares the rows in the source's own reloads too.
+		c.NeedsReload = c.NeedsReload || !c.Kept.Changed
 		s.answer(Keep)
 	}
 }

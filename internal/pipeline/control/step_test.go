@@ -100,6 +100,7 @@ func TestStep(t *testing.T) {
 		limited, unlimited  = "reloading reload few", "reloading reload"
 	)
 	emptied, failed := finds(0, 1000, 0), verdict(Failed)
+	keepsExtra := reports(Outcome{Verdict: Equal, Complete: true, Kept: Kept{Extra: true}})
 	keepsChanged := reports(Outcome{Verdict: Equal, Complete: true, Kept: Kept{Changed: true}})
 	for name, c := range map[string]struct {
 		acts []act
@@ -161,7 +162,7 @@ func TestStep(t *testing.T) {
 		"new sink, no answer":  {[]act{due, finds(0, 0, 500), replaced, gap(false), finds(0, 0, 500)}, overwrites},
 		"confirmed":            {[]act{joined, lostLog, emptied, user(Confirm), emptied}, unlimited},
 		"confirmed only once":  {[]act{lostLog, emptied, user(Confirm), lostLog, emptied}, deletes},
-		"kept, then damaged":   {[]act{lostLog, emptied, user(Keep), finds(1, 0, 1)}, repair},
+		"kept, then damaged":   {[]act{lostLog, emptied, user(Keep), keepsExtra, served, due, finds(1, 0, 1)}, repair},
 		"kept, then reloaded":  {[]act{joined, lostLog, emptied, user(Keep), finds(1, 0, 0)}, "reloading reload none"},
 		"kept values stay":     {[]act{joined, lostLog, finds(0, 0, 500), user(Keep), keepsChanged}, "streaming"},
 
