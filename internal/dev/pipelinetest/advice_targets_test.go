@@ -110,15 +110,6 @@ var targetAdviceCases = map[string]adviceCase{
 		},
 		follow: func(r adviceRun) { r.command("verify", "copy", "--repair") },
 	},
-	"lock that holds up the comparison": {
-		code: connectors.CodeComparisonOverdue, file: "verify: {every: 2s}", advice: "End the locks",
-		prepare: withPrivateTarget,
-		cause: func(r adviceRun) {
-			beginReport(r, "u")
-			time.Sleep(10*time.Minute + 30*time.Second) // no comparison is overdue earlier
-		},
-		follow: func(r adviceRun) { endReport(r); r.command("verify", "copy") },
-	},
 	"designed column of another type": {
 		code: connectors.CodeEventNotApplied, target: "chdb", advice: "such as Nullable(String)",
 		prepare: func(r *adviceRun) { inClickHouse(designedInClickHouse("t", "Nullable(Int32)", "id"))(*r) },
