@@ -61,8 +61,8 @@ var questions = map[control.Question]struct{ why, check string }{
 		"Check that the function's present version and settings are right, or roll it back.",
 	},
 	control.Uncounted: {
-		"The source has lost a part of its log, and the suspended table cannot be compared before its reload.",
-		"Correct the cause of the suspension, or check that the source is the right server and has its data.",
+		"The source has lost a part of its log, and the table cannot be compared now, so a reload would overwrite rows uncounted.",
+		"Remove the cause that the table's state or comparison names, or check that the source is the right server and has its data.",
 	},
 }
 
@@ -75,15 +75,19 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 	if c.Found.Exists() {
 		p.Message = fmt.Sprintf("Table %s differs from its copy: %s.", id.Table, c.Found.Summary)
 	}
+	hasNewFunction := c.AnswerVersion != c.Version
 	switch {
 	case id.Table == "": // the connector that has lost records has the problem
 		return p, false
-	case c.Phase == control.NeedsConfirmation && c.Damage != control.Withheld:
+	case c.Phase == control.NeedsConfirmation && (c.Damage != control.Withheld || hasNewFunction):
 		if c.Found.CopyRows > 0 && !c.Found.Truncated {
 			p.Message += fmt.Sprintf(" Rows in the copy: %d.", c.Found.CopyRows)
 		}
 		question := questions[c.Question]
 		p.Code, p.Message = connectors.CodeRepairUnconfirmed, p.Message+" "+question.why
+		if also := questions[control.NewFunction]; hasNewFunction && c.Question != control.NewFunction {
+			p.Message, question.check = p.Message+" "+also.why, question.check+" "+also.check
+		}
 		answer := func(verb string) string {
 			return shell.Command("millrace pipeline "+verb, pipeline, id.Table) + " --target " + id.Target
 		}

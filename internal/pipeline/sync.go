@@ -142,7 +142,7 @@ func (o observation) wrongCopy(since time.Time) (cause string, final bool) {
 			for _, c := range o.copiesOf(m.Part, p.Table) {
 				if c.AwaitsUser() && !c.Compared.Before(since) {
 					needsUser := c.Phase == control.NeedsConfirmation || c.Unrepaired || !o.Repairs()
-					return describeProblem(o.problemOf(m, p)), needsUser && !c.Skipped
+					return describeProblem(o.problemOf(m, p)), needsUser && !c.Skipped && c.Question != control.Uncounted
 				}
 			}
 		}

@@ -42,7 +42,7 @@ const (
 	Suspect   Phase = "suspect"
 	Comparing Phase = "comparing"
 	Repairing Phase = "repairing"
-	// Reloading without an order means that the reload waits for the other tables of a join or sum.
+	// Reloading without an order means that the reload waits for other copies that it would write too.
 	Reloading         Phase = "reloading"
 	NeedsConfirmation Phase = "needs-confirmation"
 	// Differing means that repairs are off, or have not made the copy equal.
@@ -90,6 +90,8 @@ type Copy struct {
 	// Retains means that the latest comparison has seen extra rows which the copy is meant to have, as
 	// behind a step that drops deletes.
 	Retains bool `json:"retains,omitempty"`
+	// Separate is that of the latest Outcome with a result.
+	Separate bool `json:"separate,omitempty"`
 	// Compared is the end of the latest comparison, or zero if the next one is due at once.
 	Compared time.Time `json:"compared,omitzero"`
 	// Skipped means that this comparison could not read the table, so the next one comes sooner.
@@ -120,6 +122,8 @@ type Recovery struct {
 	// Question is the latest question to the user, and Answer the reply.
 	Question Question `json:"question,omitempty"`
 	Answer   Request  `json:"answer,omitempty"`
+	// AnswerVersion identifies the functions that the question and its answer are about.
+	AnswerVersion string `json:"answer_version,omitempty"`
 	// NeedsReload means that equal rows are not enough. Reloaded means that a reload has ended.
 	NeedsReload bool `json:"needs_reload,omitempty"`
 	Reloaded    bool `json:"reloaded,omitempty"`
@@ -133,6 +137,8 @@ type Recovery struct {
 	// Attempts counts the consecutive jobs without a result, and Failures those of them with an error.
 	Attempts int `json:"attempts,omitempty"`
 	Failures int `json:"failures,omitempty"`
+	// FailedRepairs counts the repairs that an error has ended.
+	FailedRepairs int `json:"failed_repairs,omitempty"`
 }
 
 // IsWrong reports whether the copy is known or suspected to differ from its source.

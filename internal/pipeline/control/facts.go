@@ -119,7 +119,8 @@ type Facts struct {
 	LoadAdvances bool
 	// RoundBegins means that other routine comparisons start now. They share one read of the catalog.
 	RoundBegins bool
-	// GroupUndecided means that a copy of the Group may need a confirmation. GroupKept joins their Kept,
+	// GroupUndecided means that a reload would reach another copy that may need a confirmation: one of
+	// the Group, or one in another target that is not Separate. GroupKept joins the Group's Kept,
 	// but Extra only of those with the same Root.
 	GroupUndecided bool
 	GroupKept      Kept
@@ -156,6 +157,8 @@ const (
 	Busy Verdict = iota
 	// Failed means that an error has ended the job.
 	Failed
+	// RepairFailed means that an error has ended a repair.
+	RepairFailed
 	// Equal means that no difference was found.
 	Equal
 	// Different comes with a Difference.
@@ -180,6 +183,10 @@ type Outcome struct {
 	// Complete means that the comparison has covered all rows, columns and steps. Narrowed means that a
 	// user has excluded further columns from this run.
 	Complete, Narrowed bool
+	// Preliminary means that the comparison has stopped at its first differences, too early to judge them.
+	Preliminary bool
+	// Separate means that the source can reload the table for a single target. It cannot without a key.
+	Separate bool
 	// Kept has the kinds of kept rows that the comparison has seen.
 	Kept Kept
 	// Repaired counts the rows that the job has repaired before it compared.

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// failuresMax is the number of failed comparisons after which a table counts as not comparable.
+	// failuresMax is the number of failed comparisons or repairs after which another attempt is futile.
 	failuresMax = 3
 	// busyRows is the number of rows that may always be overwritten after a lost log. All rows of a
 	// small table, such as one of counters, can change during any outage.
@@ -52,18 +52,28 @@ func (j judge) takeJob() {
 	}
 	c.NeedsReload = c.NeedsReload || o.NeedsReload
 	if o.Verdict != Busy && o.Verdict != Failed {
-		c.Attempts, c.Failures = 0, 0
+		c.Attempts, c.Failures, c.Separate = 0, 0, o.Separate
 	}
 	if o.Verdict == Equal || o.Verdict == Different {
 		c.Retains = o.Kept.Extra
 	}
 	switch {
+	case o.Verdict == Dropped && c.Damage == Withheld: // the source's own problem has the ways out
+		j.ask(DeletesMuch)
 	case o.Verdict == Dropped:
 		j.settle()
 		if j.facts.State == Unlisted {
 			c.Phase = Gone
 		}
 	case wasSurvey:
+	case o.Verdict == RepairFailed:
+		c.Phase, c.Attempts, c.FailedRepairs = Suspect, 1, c.FailedRepairs+1
+		if c.FailedRepairs >= failuresMax {
+			j.giveUp()
+		}
+	case o.Verdict == Unknown && c.Question == Uncounted && c.Answer == "": // no comparison will ever count
+		c.Question = ""
+		j.treatUncompared()
 	case o.Verdict == Different:
 		j.treatDifference()
 	case o.Verdict == Equal:
@@ -83,6 +93,9 @@ func (j judge) treatEqual() {
 	if o.Complete && !o.Narrowed {
 		c.Version = j.facts.Version
 		c.Kept = Kept{Extra: c.Kept.Extra && o.Kept.Extra, Changed: c.Kept.Changed && o.Kept.Changed}
+	}
+	if c.Damage == Withheld && c.Found.Exists() { // the rows are back, so another reload can end the question
+		c.Reloaded = false
 	}
 	c.Found = Difference{}
 	isUnproven := c.InGap() && !o.Complete
@@ -107,10 +120,11 @@ func (j judge) retry() {
 	}
 	isSuspended := j.facts.State == TableSuspended && !c.Reloaded
 	isSourceDoubtful := c.Cause == LostLog && c.Answer == "" && c.Damage != Flawed
+	isStuck := isSuspended || c.Failures >= failuresMax
 	switch {
-	case isSuspended && isSourceDoubtful:
+	case isStuck && isSourceDoubtful && !c.Reloaded:
 		j.ask(cmp.Or(c.Question, Uncounted))
-	case isSuspended || c.Failures >= failuresMax:
+	case isStuck:
 		j.treatUncompared()
 	default:
 		c.Phase = Suspect
@@ -144,18 +158,24 @@ func (j judge) treatDifference() {
 	if c.Unrepaired && found.Total() > c.LastRepair && !j.now.Before(c.Backoff.Until) {
 		c.Recovery = Recovery{} // further rows differ, and a repair may help these
 	}
-	if c.Phase == NeedsConfirmation && found.Truncated && found.Total() < c.Found.Total() {
-		return // the earlier comparison has counted more
-	}
+	counted := c.Found
 	c.Cause, c.Found = cmp.Or(c.Cause, Differs), found
 	hadNoEffect := !found.Truncated && c.LastRepair > 0 && found.Total() >= c.LastRepair
 	// Rows that survive their deletes may be meant to: a step can drop deletes.
 	isWorthReload := c.Answer == Confirm || c.InGap() || found.Extra == 0 && j.facts.Rows <= reloadRowsMax
 	isLong := found.Truncated && found.SourceRows < reloadShare*(c.Repaired.Total()+found.Total())
 	prefersReload := (isLong || c.NeedsReload) && !c.Kept.union(j.facts.GroupKept).Changed
-	switch question := j.question(hadNoEffect); {
+	question := j.question(hadNoEffect)
+	asksAlready := c.Phase == NeedsConfirmation && question != ""
+	switch {
 	case c.Damage != Withheld && (!j.mayWrite() || c.Unrepaired):
 		c.Phase = Differing
+	case j.outcome.Preliminary && asksAlready:
+		if counted.Total() > found.Total() { // a full count each minute would load the servers
+			c.Found = counted
+		}
+	case j.outcome.Preliminary:
+		c.Phase = Suspect
 	case question != "":
 		j.ask(question)
 	case c.Reloaded || hadNoEffect && !isWorthReload:

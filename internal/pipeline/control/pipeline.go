@@ -48,17 +48,8 @@ type Pipeline struct {
 	// The remaining fields come from the last View.
 	view    View
 	streams map[ID]*Stream // by IDs without a table
-	groups  map[groupID]group
+	groups  groups
 	loads   loadWatch
-}
-
-type groupID struct{ source, target, name string }
-
-// group sums up the copies with one Policy.Group.
-type group struct {
-	undecided, asks, keepsChanged bool
-	// keptRoots has the roots of the copies that keep extra rows.
-	keptRoots []string
 }
 
 // NewPipeline continues from stored states, which may be nil. The first call must be Advance.
@@ -148,7 +139,7 @@ func (p *Pipeline) step(changes []Transition, id ID, facts Facts, now time.Time)
 		var issued Order
 		after, issued = Step(before, policy, facts, now)
 		p.lastID = max(p.lastID, issued.ID)
-		p.addToGroup(id, policy, after)
+		p.groups.add(id, policy, after)
 	}
 	if after == before || after.Phase == Gone && !known {
 		return changes
@@ -180,8 +171,9 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	// A sink that has just started has not reported its tables and their damage yet.
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)
 	f.LoadStalled, f.LoadAdvances = p.loads.stalled[id.Target], p.loads.advances[id.Target]
-	g := p.groups[groupID{id.Source, id.Target, policy.Group}]
-	f.GroupUndecided, f.GroupKept = g.undecided, Kept{Extra: slices.Contains(g.keptRoots, policy.Root), Changed: g.keepsChanged}
+	g := p.groups.of(id, policy)
+	f.GroupUndecided = g.undecided
+	f.GroupKept = Kept{Extra: slices.Contains(g.keptRoots, policy.Root), Changed: g.keepsChanged}
 	return policy, exists
 }
 
@@ -207,41 +199,6 @@ func (p *Pipeline) completePart(name string, f *Facts) (policy Policy, exists bo
 
 func (p *Pipeline) streamOf(id ID) *Stream {
 	return p.streams[ID{Source: id.Source, Target: id.Target}]
-}
-
-func (p *Pipeline) sumUpGroups() {
-	p.groups = map[groupID]group{}
-	for id, c := range p.copies {
-		if id.Table != "" && (c.Cause != "" || c.Kept != Kept{}) {
-			policy, _, _ := p.view.Describe(id)
-			p.addToGroup(id, policy, c)
-		}
-	}
-}
-
-func (p *Pipeline) addToGroup(id ID, policy Policy, c Copy) {
-	if policy.Group == "" {
-		return
-	}
-	key := groupID{id.Source, id.Target, policy.Group}
-	g := p.groups[key]
-	g.asks = g.asks || c.Phase == NeedsConfirmation
-	g.undecided = g.undecided || g.asks || c.Phase == Suspect || c.Phase == Comparing
-	g.keepsChanged = g.keepsChanged || c.Kept.Changed
-	if c.Kept.Extra {
-		g.keptRoots = append(g.keptRoots, policy.Root)
-	}
-	p.groups[key] = g
-}
-
-// AwaitsGroup reports whether a copy's reload waits until a user has answered for another table.
-func (p *Pipeline) AwaitsGroup(id ID) bool {
-	c := p.copies[id]
-	if c.Phase != Reloading || c.Order.IsOpen() {
-		return false
-	}
-	policy, _, _ := p.view.Describe(id)
-	return p.groups[groupID{id.Source, id.Target, policy.Group}].asks
 }
 
 // IsHalted reports whether a copy gets no changes, because of a connector or a pause of its table.

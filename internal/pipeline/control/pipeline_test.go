@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -88,6 +89,25 @@ func TestBarrierLevels(t *testing.T) {
 			if got := (Barrier{Token: 7, Level: Level(level)}).Check([]Stream{s}, nil); got.Pending != want {
 				t.Errorf("%s, level %d: %+v, want %d", name, level, got, want)
 			}
+		}
+	}
+}
+
+func TestReloadForEventsWaitsOnlyIfItReachesAMirror(t *testing.T) {
+	t.Parallel()
+	for _, separate := range []bool{true, false} {
+		p, now, v := NewPipeline(nil), time.Unix(1, 0), viewOf(map[string]TableFacts{"a": {State: TableStreaming}})
+		v.Streams = slices.Repeat(v.Streams, 2)
+		v.Streams[1].Target = "events"
+		v.Describe = func(id ID) (Policy, string, bool) {
+			return Policy{Kind: map[string]Kind{"events": EventFeed}[id.Target], Every: time.Hour, Root: id.Table}, "", true
+		}
+		p.Advance(v, now)
+		p.Apply(Input{Outcome: &Outcome{Verdict: Equal, Separate: separate}}, now, ID{"s", "t", "a"})
+		v.Streams[0].Gap, v.Streams[1].Gap = Gap{"g", true}, Gap{"g", true}
+		p.Advance(v, now)
+		if events := p.Copy(ID{"s", "events", "a"}); events.Order.IsOpen() != separate {
+			t.Errorf("separate %v: %+v", separate, events)
 		}
 	}
 }

@@ -72,9 +72,9 @@ func (s *sim) target(name string) *simTarget {
 
 func (s *sim) describe(id ID) (policy Policy, version string, ok bool) {
 	t := s.target(id.Target)
-	policy = Policy{Kind: t.kind, Every: simEvery, Compares: true, Repairs: s.repairs, CutOver: s.cutOver}
+	policy = Policy{Kind: t.kind, Every: simEvery, Compares: true, Repairs: s.repairs, CutOver: s.cutOver, Root: id.Table}
 	if t.isJoined(id.Table) {
-		policy.Stateful, policy.Group, policy.Root = true, "join", id.Table
+		policy.Stateful, policy.Group = true, "join"
 	}
 	if t.hasFunction {
 		version = strconv.Itoa(s.version)
@@ -205,7 +205,7 @@ func (s *sim) work(j *simJob) bool {
 	case outcome.Verdict == Equal:
 		c.lostAt = 0
 	}
-	outcome.Order, outcome.Repaired = j.Order.ID, j.counts
+	outcome.Order, outcome.Repaired, outcome.Separate = j.Order.ID, j.counts, j.ID.Table != "tiny"
 	l.results = append(l.results, simResult{j.ID, outcome, keys})
 	return true
 }

@@ -293,7 +293,10 @@ func (s *sim) checkCopies() {
 		for _, table := range simTables {
 			id, c := ID{"db", t.name, table}, t.copies[table]
 			state := s.leader.Copy(id)
-			if state.AwaitsUser() || s.leader.AwaitsGroup(id) || s.leader.Copy(ID{Target: t.name}).AwaitsUser() {
+			awaitsConnectors := slices.ContainsFunc(s.asking(), func(part ID) bool {
+				return part.Table == "" && (part.Target == t.name || state.Phase == Reloading)
+			})
+			if state.AwaitsUser() || s.leader.AwaitsGroup(id) || awaitsConnectors {
 				continue
 			}
 			s.require(state.Cause == "", fmt.Sprint("a recovery does not end: ", id))

@@ -29,6 +29,7 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 	s.withdrawOrder()
 	s.finishOrder()
 	s.followRequest()
+	s.withdrawConfirmation()
 	if s.c.Phase != Gone {
 		s.followDamage()
 		s.issueOrder()
@@ -170,10 +171,13 @@ func (s *step) finishReload() {
 
 func (s *step) followRequest() {
 	c := &s.c
+	if s.facts.Request == Confirm && c.Cause != "" && c.Phase != NeedsConfirmation {
+		c.AnswerVersion = s.facts.Version
+	}
 	switch request := s.facts.Request; {
 	case request == ReloadTable:
 		c.Recovery = Recovery{Cause: cmp.Or(c.Cause, UserReload), Found: c.Found, Answer: Confirm, NeedsReload: true}
-		c.Phase, c.Kept = Reloading, Kept{}
+		c.Phase, c.Kept, c.AnswerVersion = Reloading, Kept{}, s.facts.Version
 		s.order(Reload)
 		c.Order.AllTargets, c.Order.LostLog = true, c.Cause == LostLog
 	case request == Confirm && c.Cause != "" && !c.AwaitsUser():
@@ -184,7 +188,7 @@ func (s *step) followRequest() {
 	case request == Confirm && c.AwaitsUser():
 		s.answer(Confirm)
 	case request == Keep && c.Phase == NeedsConfirmation && s.policy.Kind == TableCopy:
-		all := c.Question == NewFunction || c.Question == Uncounted
+		all := s.hasNewFunction() || c.Question == Uncounted
 		c.Kept = c.Kept.union(Kept{
 			Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
 		})
@@ -197,8 +201,21 @@ func (s *step) followRequest() {
 
 func (s *step) answer(answer Request) {
 	c := &s.c
-	c.Recovery = Recovery{Cause: c.Cause, Found: c.Found, Question: c.Question, Answer: answer, NeedsReload: c.NeedsReload}
+	c.Recovery = Recovery{
+		Cause: c.Cause, Found: c.Found, NeedsReload: c.NeedsReload,
+		Question: c.Question, Answer: answer, AnswerVersion: c.AnswerVersion,
+	}
 	s.restart()
+}
+
+// withdrawConfirmation keeps an answer from covering a version of a function that came after its question.
+func (s *step) withdrawConfirmation() {
+	c := &s.c
+	isOutdated := c.Answer == Confirm && c.AnswerVersion != s.facts.Version && s.hasNewFunction()
+	if isOutdated && !c.Order.AllTargets {
+		c.Answer = ""
+		s.restart()
+	}
 }
 
 // followDamage starts a recovery for a sink's own report, unless one is under way.
@@ -239,9 +256,7 @@ func (s *step) issueOrder() {
 	case s.policy.Kind != TableCopy:
 		s.issueReload()
 	case c.Phase == Reloading && (c.Answer == Confirm || !s.hasNewFunction()):
-		if !s.facts.GroupUndecided {
-			s.issueReload()
-		}
+		s.issueReload()
 	case c.Attempts == 0 || s.now.Sub(c.Compared) >= min(time.Duration(c.Attempts)*retryPause, recheckEvery):
 		c.Phase = Comparing
 		s.order(Compare)
@@ -268,6 +283,9 @@ func (s *step) issueReload() {
 		return
 	}
 	c.Phase = Reloading
+	if s.facts.GroupUndecided {
+		return
+	}
 	s.order(Reload)
 	c.Order.LostLog = c.Cause == LostLog
 	switch {
@@ -349,6 +367,7 @@ func (s *step) restart() {
 
 func (s *step) ask(question Question) {
 	s.c.Phase, s.c.Question, s.c.Answer = NeedsConfirmation, question, ""
+	s.c.AnswerVersion = s.facts.Version
 }
 
 // settle ends the recovery.

@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -55,7 +56,7 @@ func reports(o Outcome) act {
 	return func(s *story) {
 		outcome := o
 		outcome.Order, outcome.Began = s.Order.ID, s.now
-		if s.Order.Action == Repair {
+		if s.Order.Action == Repair && o.Verdict != RepairFailed {
 			outcome.Repaired = s.Found.Counts
 		}
 		s.facts.Outcome = &outcome
@@ -89,6 +90,7 @@ func small(s *story)        { s.facts.Outcome.Found.CopyRows = s.facts.Outcome.F
 func large(s *story)        { s.facts.Rows = 1e7 }
 func replaced(s *story)     { s.facts.Connectors.Sink += "2" }
 func protected(s *story)    { s.facts.Protected = true }
+func preliminary(s *story)  { s.facts.Outcome.Preliminary = true }
 func missesDelete(s *story) { s.facts.MissedDeletes++ }
 
 func TestStep(t *testing.T) {
@@ -151,7 +153,7 @@ func TestStep(t *testing.T) {
 		"partly compared":      {[]act{lostLog, verdict(Equal)}, limited},
 		"not comparable":       {[]act{lostLog, verdict(Unknown)}, limited},
 		"one failure":          {[]act{lostLog, failed}, "suspect"},
-		"three failures":       {[]act{lostLog, failed, recheck, failed, recheck, failed}, limited},
+		"three failures":       {[]act{lostLog, failed, recheck, failed, recheck, failed}, "needs-confirmation uncounted"},
 		"suspended":            {[]act{table(TableSuspended), lostLog, verdict(Busy)}, "needs-confirmation uncounted"},
 		"events":               {[]act{kind(EventFeed), lostLog}, unlimited},
 		"events, no loss":      {[]act{kind(EventFeed), gap(false)}, "streaming"},
@@ -181,14 +183,23 @@ func TestStep(t *testing.T) {
 
 		"new function":        {[]act{deployed, due, finds(0, 0, 1)}, newFunction},
 		"new function, flaw":  {[]act{deployed, damage(Flawed), verdict(Unknown)}, newFunction},
-		"new function, empty": {[]act{deployed, gap(false), verdict(Empty)}, newFunction},
+		"new function, empty": {[]act{deployed, gap(false), verdict(Empty), finds(1000, 0, 0)}, newFunction},
 		"deployed in repair":  {[]act{due, finds(1, 0, 0), deployed}, compare},
 		"same results":        {[]act{deployed, due, equal, due, finds(0, 0, 1)}, repair},
 		"reloaded since":      {[]act{deployed, reloaded, due, finds(0, 0, 1)}, repair},
 		"deployed in load": {
 			[]act{table(TableReloading), deployed, both(reloaded, table(TableStreaming)), due, finds(0, 0, 1)}, newFunction,
 		},
-		"cut-over": {[]act{due, finds(1, 0, 0), func(s *story) { s.policy.CutOver = true }, lostLog, due}, "cut-over"},
+		"deployed after question": {[]act{lostLog, emptied, deployed, user(Confirm), emptied}, deletes},
+		"deployed after answer":   {[]act{lostLog, emptied, user(Confirm), deployed, emptied}, deletes},
+		"kept from new function":  {[]act{deployed, lostLog, emptied, user(Keep), verdict(Unknown)}, "streaming"},
+
+		"first differences":    {[]act{due, both(emptied, preliminary)}, compare},
+		"counted before":       {[]act{due, emptied, recheck, both(emptied, preliminary)}, deletes},
+		"repair fails":         {slices.Repeat([]act{due, finds(1, 0, 0), verdict(RepairFailed)}, failuresMax), "differing"},
+		"withheld and dropped": {[]act{damage(Withheld), verdict(Dropped)}, deletes},
+		"withheld rows return": {[]act{damage(Flawed), both(served, damage(Withheld)), emptied, recheck, equal}, limited},
+		"cut-over":             {[]act{due, finds(1, 0, 0), func(s *story) { s.policy.CutOver = true }, lostLog, due}, "cut-over"},
 	} {
 		s := newStory()
 		if s.play(c.acts...); s.String() != c.want {

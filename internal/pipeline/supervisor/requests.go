@@ -134,7 +134,7 @@ func (s *Supervisor) awaitTasks(ctx context.Context, job *Job, ids []control.ID)
 			case c.Attempts >= attemptsMax:
 				obstacle = fmt.Errorf("table %s cannot be compared now; its repair continues in the background", id.Table)
 			case s.copies.AwaitsGroup(id):
-				obstacle = fmt.Errorf("the reload of table %s waits for the confirmation of another table of its join or sum",
+				obstacle = fmt.Errorf("the reload of table %s waits for the confirmation of another copy that it writes",
 					id.Table)
 			case s.copies.IsHalted(id):
 				obstacle = fmt.Errorf("table %s gets no changes; its repair continues when it does", id.Table)

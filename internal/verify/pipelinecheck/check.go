@@ -249,10 +249,12 @@ func (r *checkRun) repairAll(ctx context.Context, pairs []*pair, keep func(resul
 		ids = append(ids, copyOf(r.pipeline, p.id))
 	}
 	known := r.results
-	return r.supervisor.Repair(ctx, ids, func(job *supervisor.Job, tasks []control.Task) {
+	var failure error
+	err := r.supervisor.Repair(ctx, ids, func(job *supervisor.Job, tasks []control.Task) {
 		run := &jobRun{session: r.session, service: r.service, job: job, keep: keep, narrowed: len(r.in.Except) > 0}
 		run.recoverCopies(ctx, tasks, known)
-		known = nil
+		known, failure = nil, run.failure
 		r.announce("reloading the tables that differ")
 	})
+	return cmp.Or(failure, err)
 }

@@ -3,6 +3,7 @@ package pipelinecheck
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -35,6 +36,8 @@ type jobRun struct {
 	keep func(result)
 	// narrowed is control.Outcome.Narrowed.
 	narrowed bool
+	// failure is the error of the latest repair that has failed.
+	failure error
 }
 
 // Work carries out a batch of comparisons, and the repairs that the controller orders after them.
@@ -66,10 +69,12 @@ func withTarget(p *pipeline.Pipeline, target string) *pipeline.Pipeline {
 
 // findPairs returns the pairs of some tasks, in their order. It reports the tasks without one.
 func (r *jobRun) findPairs(ctx context.Context, list []control.Task) (pairs []*pair, tasks map[tableID]control.Task) {
-	surveyed, unreadable := map[tableID]*pair{}, map[string]bool{}
+	surveyed, unreadable := map[tableID]*pair{}, map[tableID]bool{}
 	for _, p := range r.survey(ctx) {
 		surveyed[p.id] = p
-		unreadable[p.id.source] = unreadable[p.id.source] || p.err != nil && !errors.Is(p.err, errNoTables)
+		if p.err != nil && !errors.Is(p.err, errNoTables) {
+			unreadable[tableID{source: p.id.source, sink: p.id.sink}] = true
+		}
 	}
 	tasks = map[tableID]control.Task{}
 	for _, task := range list {
@@ -79,10 +84,10 @@ func (r *jobRun) findPairs(ctx context.Context, list []control.Task) (pairs []*p
 			return nil, nil
 		case p != nil:
 			pairs, tasks[id] = append(pairs, p), task
-		case unreadable[id.source] || r.ends[id.source] == nil || r.ends[id.sink] == nil:
+		case unreadable[tableID{source: id.source, sink: id.sink}] || r.ends[id.source] == nil || r.ends[id.sink] == nil:
 			r.job.Report(task, control.Outcome{Verdict: control.Failed})
 		default:
-			r.service.forget(func(e entry) bool { return e.id() == id })
+			r.service.remove(id)
 			r.job.Report(task, control.Outcome{Verdict: control.Dropped})
 		}
 	}
@@ -95,21 +100,20 @@ func (r *jobRun) compareRoutinely(ctx context.Context, list []control.Task) {
 	r.service.createIndexes(ctx, r.session, pairs)
 	var compared []*pair
 	for _, p := range pairs {
-		if task := tasks[p.id]; task.Order.Action == control.Survey {
-			r.job.Report(task, control.Outcome{Verdict: control.Omitted})
-		} else {
+		switch task := tasks[p.id]; {
+		case task.Order.Action == control.Survey:
+			r.job.Report(task, control.Outcome{Verdict: control.Omitted, Separate: p.reloadsSeparately()})
+		case task.Cause != "" && !task.AwaitsUser():
+			r.complete(ctx, task, r.count(ctx, p, marksNeeded))
+		default:
 			compared = append(compared, p)
 		}
 	}
 	var followUps []func()
 	r.checkpoints = r.service
 	r.prove(ctx, compared, time.Now().Add(batchTime), func(found result) {
-		task := tasks[found.id()]
-		// A copy that waits is counted again only when few of its rows differ, which keeps its load low.
-		isKnown := task.Phase == control.NeedsConfirmation || task.Unrepaired || !r.pipeline.Repairs()
-		if found.found.Truncated && found.Result == api.ProofDifferent && !isKnown {
-			followUps = append(followUps, func() { r.complete(ctx, task, r.count(ctx, found.pair, marksForRepair)) })
-		} else if repair, follows := r.report(ctx, task, found, control.Outcome{}); follows {
+		outcome := control.Outcome{Preliminary: found.found.Truncated}
+		if repair, follows := r.report(ctx, tasks[found.id()], found, outcome); follows {
 			followUps = append(followUps, func() { r.repairRounds(ctx, repair, found) })
 		}
 		_ = backoff.Sleep(ctx, tablePause) // prove checks ctx
@@ -134,7 +138,7 @@ func (r *jobRun) recoverCopies(ctx context.Context, list []control.Task, known m
 		case behind != nil:
 			r.job.Report(task, control.Outcome{Verdict: control.Busy})
 		case mayBeEmpty && p.Copy.IsEmpty(ctx):
-			r.job.Report(task, control.Outcome{Verdict: control.Empty})
+			r.job.Report(task, control.Outcome{Verdict: control.Empty, Separate: p.reloadsSeparately()})
 		case isFirst && isKnown:
 			r.complete(ctx, task, recent)
 		case isFirst:
@@ -167,7 +171,12 @@ func (r *jobRun) repairRounds(ctx context.Context, task control.Task, found resu
 		done, err := r.repair(ctx, found.pair, found)
 		if err != nil {
 			r.cluster.Log.Warn("cannot repair a copy", "connector", found.Sink, "table", found.Table, "err", r.explain(err))
-			r.job.Report(task, control.Outcome{Verdict: control.Busy})
+			r.failure = fmt.Errorf("cannot repair table %s: %w", found.Table, err)
+			verdict := control.RepairFailed
+			if ctx.Err() != nil || errors.As(err, new(haltedError)) {
+				verdict = control.Busy
+			}
+			r.job.Report(task, control.Outcome{Verdict: verdict})
 			return
 		}
 		outcome, asOf := control.Outcome{Repaired: done, NeedsReload: found.report == nil}, found.AsOfUnixMS
@@ -206,7 +215,7 @@ var verdicts = map[cause]control.Verdict{
 
 // describe translates a result for the controller.
 func (s *session) describe(ctx context.Context, r result, o *control.Outcome) {
-	o.Began, o.Kept = time.UnixMilli(r.AsOfUnixMS), r.kept
+	o.Began, o.Kept, o.Separate = time.UnixMilli(r.AsOfUnixMS), r.kept, r.pair.reloadsSeparately()
 	switch r.Result {
 	case api.ProofUnknown:
 		o.Verdict = verdicts[r.cause]
@@ -224,4 +233,14 @@ func (s *session) covers(ctx context.Context, r result) bool {
 	plan := s.planColumns(ctx, r.pair, r.Table)
 	unchecked := func(column string) bool { return plan.skip(column) && r.pair.Copied(column) || len(r.Created) > 0 }
 	return plan.doubt == "" && !slices.ContainsFunc(r.Excluded, unchecked)
+}
+
+// reloadsSeparately returns control.Outcome.Separate. Sources read a table for all sinks if it has no
+// key, or if they capture only a part of its rows or changes.
+func (p *pair) reloadsSeparately() bool {
+	if p.err != nil {
+		return false
+	}
+	skips := p.From.Source.SkipsInserts || p.From.Source.SkipsUpdates || p.From.Source.SkipsDeletes
+	return len(p.Key()) > 0 && !skips && p.source.Config["snapshot.select.statement.overrides"] == ""
 }

@@ -165,6 +165,14 @@ func (s *Service) record(pipeline string, p result) {
 	})
 }
 
+// remove removes one entry.
+func (s *Service) remove(id tableID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.entries[id.sink], id)
+	s.cluster.Store(id.key(), nil)
+}
+
 // forget removes the entries that meet a condition.
 func (s *Service) forget(gone func(entry) bool) {
 	s.mu.Lock()
