@@ -42,7 +42,8 @@ const (
 	// CodeRepairPending means that a target was adopted, moved or restored, or has missed records. The
 	// pipeline compares its tables, and writes the rows that differ.
 	CodeRepairPending Code = "repair-pending"
-	// CodeRepairUnconfirmed means that a repair would delete much of a copy, and waits for a user.
+	// CodeRepairUnconfirmed means that a repair waits for a user, because it would delete or overwrite
+	// much of a copy, or write old rows through a new version of a function.
 	CodeRepairUnconfirmed Code = "repair-unconfirmed"
 	// CodeRowTooLarge means that Kafka does not take a row, so the copies lack it. All other rows
 	// continue.
