@@ -109,7 +109,7 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		"  - {name: f, function: f, when: \"row.total == '10'\"}":       "total of table shop.orders for text",
 		"  - {name: f, function: f, when: row.name}":                    "for true or false, but it is text",
 		"  - {name: f, url: 'http://h', when: 'row.total > 1.5'}":       "[]",
-		"  - {name: f, function: f, tables: [orders]}":                  "count as changed. ALTER TABLE orders}]",
+		"  - {name: f, function: f, tables: [orders]}":                  "count as changed. ALTER TABLE orders }]",
 	} {
 		spec := mustParse(t, minimal+text)
 		p := planner{

@@ -10,7 +10,7 @@ import (
 )
 
 const joinedSpec = `{pipeline: shop, sources: [{url: "postgres://u@a/shop"}], steps: [
-  {join: {table: orders, with: {u: {table: users, on: user_id=id}}}}, {sum: {table: orders, by: [day]}},
+  {join: {table: orders, with: {u: {table: users, on: user_id=id, as: object}}}}, {sum: {table: orders, by: [day]}},
   {function: mask, tables: [notes]}], targets: [{name: copy, url: "postgres://u@b/copy"}, %s]}`
 
 func TestSecondTargetChangesNoPolicy(t *testing.T) {
