@@ -181,6 +181,9 @@ func (s *sim) work(j *simJob) bool {
 	case j.Order.Action == Replace:
 		t.generation++
 		t.stranded, t.queue, t.marker = false, nil, Marker{}
+		for _, c := range t.copies {
+			c.loads = Loads{}
+		}
 		s.openGap(false, t)
 		return true
 	case j.barrier.Token == 0:

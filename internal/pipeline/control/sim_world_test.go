@@ -246,7 +246,7 @@ func (s *sim) sinkReport(t *simTarget) Stream {
 	for name, c := range t.copies {
 		facts := TableFacts{State: TableStreaming, Damage: c.damage, Loads: c.loads, Rows: int64(len(c.rows))}
 		if !s.mayWrite(t, c) {
-			facts.State = TableSuspended
+			facts.State = TablePaused
 		}
 		report.Tables[name] = facts
 	}

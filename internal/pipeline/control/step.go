@@ -324,9 +324,11 @@ func (s *step) issueRoutine() {
 
 // showTableState derives the phase of a copy without a cause from the sink's report.
 func (s *step) showTableState() {
-	switch f := s.facts; {
+	f := s.facts
+	isDropped := f.Running && f.State == Unlisted && f.Gap.ID == ""
+	switch {
 	case s.c.Cause != "":
-	case s.policy.Kind == EventFeed && f.State == Unlisted && f.Gap.ID == "":
+	case s.policy.Kind == EventFeed && isDropped: // no comparison would tell
 		s.c.Phase = Gone
 	case f.State.isLoading():
 		s.c.Phase = Loading
