@@ -111,6 +111,9 @@ func (r *eventRun) start() {
 	r.epoch++
 	config := maps.Clone(r.config)
 	config["topics"] = r.connector
+	maps.DeleteFunc(r.findings, func(_, list string) bool { // a new task must report its questions again
+		return strings.Contains(list, string(connectors.CodeRepairUnconfirmed))
+	})
 	r.task = r.Open(r.t, connectors.TaskContext{
 		Connector: r.connector, Tasks: int(max(r.partitions, 1)), Epoch: r.epoch, Config: config, Notes: r.notes,
 		Logger: slog.New(slog.DiscardHandler), Report: func(map[string]string) {},

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -137,4 +138,17 @@ func guardNumberedCase(r *eventRun) {
 	t.loadAs(keeping, cells(1, 3))
 	r.expect("t", "val", "3")
 	r.expect("t"+backup, "val", "1", "2")
+
+	// The rows that have come after an answer are not in its backup.
+	t.loadAs(keeping)
+	values := []string{"3"}
+	for value := 40; value < 52; value++ {
+		t.put(200+value, value)
+		values = append(values, strconv.Itoa(value))
+	}
+	t.loadAs(limited, cells(1, 9))
+	r.expect("t", "val", "9")
+	r.expectQuestion("12 of the 13 rows")
+	r.expect("t"+regexp.MustCompile(`__old_\w+`).FindString(fmt.Sprint(r.findings)), "val", values...)
+	t.loadAs(keeping, cells(1, 9))
 }

@@ -22,8 +22,11 @@ type Guard struct {
 	Examples string `json:"examples,omitempty"`
 	// Kept means that a user has chosen to keep these rows.
 	Kept bool `json:"kept,omitempty"`
-	// Backup is the table with the rows that a numbered table had when the protection began.
+	// Backup is the table with the rows that a numbered table had before its latest loss.
 	Backup string `json:"backup,omitempty"`
+	// Pending is the backup for the running reload of such a table, and has PendingRows.
+	Pending     string `json:"pending,omitempty"`
+	PendingRows int64  `json:"pending_rows,omitempty"`
 }
 
 // asks reports whether the copy waits for a user's decision.
@@ -77,13 +80,13 @@ func (e guardian) update(ctx context.Context) error {
 	case rows == 0:
 		s.Guard = Guard{}
 		return nil
-	case s.Guard.Backup == "":
+	case s.Guard.Backup == "" && s.Guard.Pending == "":
 		s.Guard.Had = min(cmp.Or(s.Guard.Had, rows), rows)
 	}
 	if e.Kind != connectors.TableReloadBegun {
 		return nil
 	}
-	return e.backUpNumbered(ctx)
+	return e.backUpNumbered(ctx, rows)
 }
 
 // needsCount reports whether the event, or the reload that it begins, can remove uncounted rows.
