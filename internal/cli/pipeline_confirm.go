@@ -17,7 +17,7 @@ func pipelineConfirmCommand(c *client) *cobra.Command {
 
 func pipelineKeepCommand(c *client) *cobra.Command {
 	return confirmationCommand(c, "keep", "Keep the rows that a waiting repair would delete or overwrite",
-		"these copies keep their rows, and get only missing ones")
+		"these copies keep their rows, and are compared again")
 }
 
 func confirmationCommand(c *client, action, short, effect string) *cobra.Command {

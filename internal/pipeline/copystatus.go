@@ -60,6 +60,10 @@ var questions = map[control.Question]struct{ why, check string }{
 		"A repair would write old rows through another version of a function.",
 		"Check that the function's present version and settings are right, or roll it back.",
 	},
+	control.KeptBefore: {
+		"A user has kept rows of the copy, and it has missed changes since. A repair cannot tell the two apart.",
+		"Decide again: kept rows stay without the missed updates and deletes.",
+	},
 	control.Uncounted: {
 		"The source has lost a part of its log, and the table cannot be compared now, so a reload would overwrite rows uncounted.",
 		"Remove the cause that the table's state or comparison names, or check that the source is the right server and has its data.",
@@ -88,18 +92,15 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 		if also := questions[control.NewFunction]; hasNewFunction && c.Question != control.NewFunction {
 			p.Message, question.check = p.Message+" "+also.why, question.check+" "+also.check
 		}
-		answer := func(verb string) string {
-			return shell.Command("millrace pipeline "+verb, pipeline, id.Table) + " --target " + id.Target
-		}
-		p.Fix = question.check + "\nTo make the copy equal: " + answer("confirm") +
-			"\nTo keep its rows, and add only missing ones: " + answer("keep")
-	case c.Phase == control.NeedsConfirmation || !c.Found.Exists() || c.InGap():
+		p.Fix = question.check + answers(pipeline, id.Target, id.Table)
+	case c.Phase == control.NeedsConfirmation || !c.Found.Exists() && !c.Hindered || c.InGap():
 		return p, false
 	case c.Phase != control.Differing:
 		p.Fix = "Wait: Millrace repairs the copy."
 	case c.Hindered:
 		p.Message += " Only a reload can repair that, and it would change rows that a user has kept."
-		p.Fix = "To give up the kept rows, run " + shell.Command("millrace pipeline table reload", pipeline, id.Table)
+		p.Fix = "To give up the kept rows in all targets, also those of a table that it sums, run " +
+			shell.Command("millrace pipeline table reload", pipeline, id.Table)
 	case c.Unrepaired:
 		p.Message += " A repair has not made it equal."
 		p.Fix = "Run " + verify + " to see the rows. Stop whatever else changes them in the copy, and add --repair."
@@ -107,6 +108,24 @@ func problemOfCopy(pipeline string, id control.ID, c control.Copy) (p health.Pro
 		p.Fix = "Run " + verify + " to see the rows; --repair repairs them."
 	}
 	return p, true
+}
+
+// answers returns the lines with the two commands that answer a copy's question.
+func answers(pipeline, target, table string) string {
+	command := func(verb string) string {
+		return shell.Command("millrace pipeline "+verb, pipeline, table) + " --target " + target
+	}
+	return "\nTo make the copy equal: " + command("confirm") + "\nTo keep its rows: " + command("keep")
+}
+
+// asks reports whether any copy waits for a confirmation.
+func (o observation) asks() bool {
+	for _, c := range o.copies {
+		if c.Phase == control.NeedsConfirmation {
+			return true
+		}
+	}
+	return false
 }
 
 // causes has the PipelineTable.Cause of a wrong copy without a problem of its own.
@@ -172,6 +191,13 @@ func (o observation) keptNotes() (notes []string) {
 			notes = append(notes, fmt.Sprintf("%s: A user has kept rows of %s that differ from the source, so repairs "+
 				"%s none of its rows. To end that, run %s", id.Target, id.Table, kind,
 				shell.Command("millrace pipeline table reload", o.Spec.Name, id.Table)))
+		}
+	}
+	for _, m := range o.With(api.RoleTarget) {
+		for _, p := range o.reports[m.Name].Problems {
+			if o.isAnswered(m, p) { // it can name the table that has the kept rows
+				notes = append(notes, m.Part+": "+p.Message)
+			}
 		}
 	}
 	return notes

@@ -133,6 +133,13 @@ func (h *history) addTransition(p *Pipeline, t control.Transition, now time.Time
 		h.note(api.IncidentReload, id.Target, id.Table, fmt.Sprintf("Table %s was loaded again.", id.Table), now)
 		h.CoveredMS = max(h.CoveredMS, reloadedMS)
 	}
+	can := p.End(id.Target).AsTarget()
+	isUncompared := after.Cause == control.LostLog && before.Phase != control.Reloading && !before.Reloaded
+	if hasRows := !can.Events && !can.Log; isNew && isUncompared && hasRows {
+		h.note(string(connectors.CodePositionLost), id.Target, id.Table, fmt.Sprintf("The source has reloaded table %s "+
+			"before its comparison. If the table was created anew, as from a dump, the target has the copy's former "+
+			"rows in a table NAME__old_HASH.", id.Table), now)
+	}
 }
 
 // addLostLog records once for each gap that a target of events or files has missed changes.

@@ -66,7 +66,7 @@ func (b *rulebook) rulesOf(id control.ID) copyRules {
 	rules := copyRules{exists: b.selected(id.Table) && b.delivers(id.Target, id.Table), policy: control.Policy{
 		Every: b.CompareEvery(), Compares: b.Verify().Every != "off", CutOver: b.CutOver,
 		Repairs: b.Repairs() && !b.End(id.Source).AsSource().Records,
-		Group:   groupOf(route, id.Table), Root: b.inputOf(id.Table),
+		Group:   groupOf(route, id.Table), Root: b.inputOf(id.Table), IsSum: b.inputOf(id.Table) != id.Table,
 	}}
 	isGrouped := rules.policy.Group != ""
 	for _, step := range route {

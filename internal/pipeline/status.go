@@ -241,6 +241,12 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if p.Kind == health.Stalled { // the task continues when the other system answers
 		p.Severity = health.Warning
 	}
+	if p.Code == connectors.CodeRepairUnconfirmed && !p.ByLeader { // a sink does not know its target's name
+		p.Fix = questions[control.DeletesMuch].check + answers(o.Spec.Name, m.Part, p.Table)
+	}
+	if isPendingRepair(p) && o.asks() {
+		p.Fix = "Answer the copies that wait for a confirmation."
+	}
 	if isPendingRepair(p) && o.isPaused() {
 		p.Fix = o.resumeCommand()
 	}

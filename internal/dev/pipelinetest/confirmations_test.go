@@ -90,3 +90,29 @@ func TestRepairsAsk(t *testing.T) {
 		return n.checkMetrics(`retained_log_bytes{pipeline="p",source="source"}`)
 	})
 }
+
+// TestOlderDumpAsks restores a source, whose tables then have other identities and older rows.
+func TestOlderDumpAsks(t *testing.T) {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	const dump = `DROP TABLE IF EXISTS orders, notes;
+		CREATE TABLE orders (id int PRIMARY KEY, g int); INSERT INTO orders SELECT generate_series(1, %[1]d), 7;
+		CREATE TABLE notes (v int); INSERT INTO notes SELECT generate_series(1, %[1]d)`
+	source := sourceServer(t, "postgres")(t)
+	r := emptySourceRun{tableRun: tableRun{tg: newTarget(t, "postgres", source), source: source, node: startNode(t)}}
+	r.from.schema, r.targets = "public", []target{r.tg}
+	r.write(fmt.Sprintf(dump, 200))
+	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], steps: [{sum: {table: orders, by: [g]}}],
+		targets: [{url: %q}]}`, source.url(), r.tg.url))
+	r.wait("copy")
+	r.loseLog(fmt.Sprintf(dump, 50))
+	r.awaitQuestions("orders", "totals", "notes")
+	const content = "SELECT (SELECT count(*) FROM orders), row_count FROM totals"
+	requireTexts(t, "unanswered", r.tg.sql.texts(t, content), "200 200")
+	r.answer("keep")
+	r.wait("copy")
+	requireTexts(t, "answered", r.tg.sql.texts(t, content), "200 200")
+	r.awaitStatus("copy", "before its comparison")
+	backup := regexp.MustCompile(`notes__old_\w+`).FindString(string(r.status()))
+	requireTexts(t, "without a key", r.tg.sql.texts(t, "SELECT count(*) FROM "+backup), "200")
+}

@@ -77,6 +77,8 @@ const (
 	NewFunction Question = "new-function"
 	// Uncounted means that a reload would overwrite an unknown number of rows.
 	Uncounted Question = "uncounted"
+	// KeptBefore means that a user has kept changed rows, which would hide the changes of a new gap.
+	KeptBefore Question = "kept-before"
 )
 
 // Copy is the state of one table in one target. Later releases read its JSON: only add fields.
@@ -90,8 +92,9 @@ type Copy struct {
 	// Retains means that the latest comparison has seen extra rows which the copy is meant to have, as
 	// behind a step that drops deletes.
 	Retains bool `json:"retains,omitempty"`
-	// Separate is that of the latest Outcome with a result.
-	Separate bool `json:"separate,omitempty"`
+	// Separate and Renumbers are those of the latest Outcome with a result.
+	Renumbers bool `json:"renumbers,omitempty"`
+	Separate  bool `json:"separate,omitempty"`
 	// Compared is the end of the latest comparison, or zero if the next one is due at once.
 	Compared time.Time `json:"compared,omitzero"`
 	// Skipped means that this comparison could not read the table, so the next one comes sooner.

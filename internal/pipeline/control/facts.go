@@ -34,6 +34,7 @@ type Policy struct {
 	// Group is the same for the tables of a stream that joins or sums connect, and otherwise empty. The
 	// reload of one of them can rewrite the others.
 	Group string
+	IsSum bool
 	// Root is the source's table whose reload deletes rows of the copy. Only a sum has another than its own.
 	Root    string
 	CutOver bool
@@ -187,6 +188,8 @@ type Outcome struct {
 	Preliminary bool
 	// Separate means that the source can reload the table for a single target. It cannot without a key.
 	Separate bool
+	// Renumbers means that a reload gives the rows new keys, and so overwrites extra rows too.
+	Renumbers bool
 	// Kept has the kinds of kept rows that the comparison has seen.
 	Kept Kept
 	// Repaired counts the rows that the job has repaired before it compared.

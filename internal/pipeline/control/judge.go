@@ -52,7 +52,8 @@ func (j judge) takeJob() {
 	}
 	c.NeedsReload = c.NeedsReload || o.NeedsReload
 	if o.Verdict != Busy && o.Verdict != Failed {
-		c.Attempts, c.Failures, c.Separate = 0, 0, o.Separate
+		c.Attempts, c.Failures = 0, 0
+		c.Separate, c.Renumbers = o.Separate, o.Renumbers
 	}
 	if o.Verdict == Equal || o.Verdict == Different {
 		c.Retains = o.Kept.Extra
@@ -92,7 +93,10 @@ func (j judge) treatEqual() {
 	c, o := &j.c, j.outcome
 	if o.Complete && !o.Narrowed {
 		c.Version = j.facts.Version
-		c.Kept = Kept{Extra: c.Kept.Extra && o.Kept.Extra, Changed: c.Kept.Changed && o.Kept.Changed}
+		hasKeptValues := o.Kept.Changed || c.Renumbers && o.Kept.Extra
+		if j.facts.Damage != Withheld { // otherwise the sink's question would return
+			c.Kept = Kept{Extra: c.Kept.Extra && o.Kept.Extra, Changed: c.Kept.Changed && hasKeptValues}
+		}
 	}
 	if c.Damage == Withheld && c.Found.Exists() { // the rows are back, so another reload can end the question
 		c.Reloaded = false
@@ -167,7 +171,10 @@ func (j judge) treatDifference() {
 	prefersReload := (isLong || c.NeedsReload) && !c.Kept.union(j.facts.GroupKept).Changed
 	question := j.question(hadNoEffect)
 	asksAlready := c.Phase == NeedsConfirmation && question != ""
+	sumsKeptRows := j.policy.IsSum && j.facts.GroupKept.Extra && !c.Kept.Changed
 	switch {
+	case sumsKeptRows:
+		c.Phase, c.Kept = Suspect, Kept{Extra: true, Changed: true}
 	case c.Damage != Withheld && (!j.mayWrite() || c.Unrepaired):
 		c.Phase = Differing
 	case j.outcome.Preliminary && asksAlready:
@@ -202,6 +209,8 @@ func (j judge) question(hadNoEffect bool) Question {
 	switch {
 	case c.Answer == Confirm:
 		return ""
+	case c.Question == KeptBefore && c.Answer == "":
+		return KeptBefore
 	case c.Found.Extra > 0 && guard.DeletesMuch(rows.Extra, copyRows), c.Damage == Withheld && c.Answer == "":
 		return DeletesMuch
 	case j.hasNewFunction():
@@ -216,8 +225,9 @@ func (j judge) question(hadNoEffect bool) Question {
 func (j judge) reload() {
 	c := &j.c
 	keepsChanged := c.Kept.union(j.facts.GroupKept).Changed
+	mayLackRows := j.outcome.Verdict != Equal && j.facts.Damage != Withheld
 	switch {
-	case keepsChanged && j.outcome.Verdict == Different:
+	case keepsChanged && (j.outcome.Verdict == Different || mayLackRows):
 		j.giveUp()
 	case keepsChanged:
 		j.settle()

@@ -76,8 +76,8 @@ func (s *step) followSink() {
 	if f.Running {
 		c.Damage = f.Damage
 	}
-	if c.Damage == Withheld && c.Kept.Extra && c.Kept.union(f.GroupKept).Changed {
-		c.Damage = Intact // the user has answered, and only a reload could tell the sink
+	if c.Damage == Withheld && c.Kept.union(f.GroupKept).Changed {
+		c.Damage = Intact // only a reload could tell the sink the answer, and it would overwrite rows
 	}
 	switch {
 	case f.State.isLoading():
@@ -111,6 +111,9 @@ func (s *step) followGap() {
 	next := Recovery{Cause: LostRecords, Found: c.Found, Question: c.Question, NeedsReload: c.NeedsReload}
 	if gap.LostLog || c.Cause == LostLog {
 		next.Cause, next.NeedsReload = LostLog, next.NeedsReload || s.policy.Stateful
+	}
+	if c.Kept.Changed {
+		next.Question, c.Kept, c.Retains = KeptBefore, Kept{}, false
 	}
 	c.Phase, c.Recovery = Suspect, next
 }
@@ -176,6 +179,9 @@ func (s *step) followRequest() {
 	}
 	switch request := s.facts.Request; {
 	case request == ReloadTable:
+		if c.Kept != (Kept{}) { // the latest result counts rows as kept
+			c.Compared, c.Retains = time.Time{}, false
+		}
 		c.Recovery = Recovery{Cause: cmp.Or(c.Cause, UserReload), Found: c.Found, Answer: Confirm, NeedsReload: true}
 		c.Phase, c.Kept, c.AnswerVersion = Reloading, Kept{}, s.facts.Version
 		s.order(Reload)
@@ -188,7 +194,8 @@ func (s *step) followRequest() {
 	case request == Confirm && c.AwaitsUser():
 		s.answer(Confirm)
 	case request == Keep && c.Phase == NeedsConfirmation && s.policy.Kind == TableCopy:
-		all := s.hasNewFunction() || c.Question == Uncounted
+		isUncounted := c.Question == Uncounted || c.Question == KeptBefore
+		all := isUncounted || s.hasNewFunction() || c.Renumbers
 		c.Kept = c.Kept.union(Kept{
 			Extra: all || c.Found.Extra > 0 || c.Damage == Withheld, Changed: all || c.Found.Changed > 0,
 		})

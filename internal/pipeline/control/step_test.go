@@ -91,6 +91,8 @@ func large(s *story)        { s.facts.Rows = 1e7 }
 func replaced(s *story)     { s.facts.Connectors.Sink += "2" }
 func protected(s *story)    { s.facts.Protected = true }
 func preliminary(s *story)  { s.facts.Outcome.Preliminary = true }
+func numbered(s *story)     { s.facts.Outcome.Renumbers = true }
+func sumsKept(s *story)     { s.policy.IsSum, s.facts.GroupKept.Extra = true, true }
 func missesDelete(s *story) { s.facts.MissedDeletes++ }
 
 func TestStep(t *testing.T) {
@@ -192,8 +194,14 @@ func TestStep(t *testing.T) {
 		},
 		"deployed after question": {[]act{lostLog, emptied, deployed, user(Confirm), emptied}, deletes},
 		"deployed after answer":   {[]act{lostLog, emptied, user(Confirm), deployed, emptied}, deletes},
-		"kept from new function":  {[]act{deployed, lostLog, emptied, user(Keep), verdict(Unknown)}, "streaming"},
+		"kept from new function":  {[]act{deployed, lostLog, emptied, user(Keep), verdict(Unknown)}, "differing"},
 
+		"gap after kept values": {
+			[]act{due, finds(0, 0, 500), user(Keep), keepsChanged, lostLog, finds(0, 0, 1)}, "needs-confirmation kept-before",
+		},
+		"kept without a key":   {[]act{lostLog, both(emptied, numbered), user(Keep), both(keepsExtra, numbered)}, "streaming"},
+		"kept sums":            {[]act{damage(Withheld), finds(0, 0, 3), user(Keep), keepsChanged, recheck}, "streaming"},
+		"sums of kept rows":    {[]act{sumsKept, due, finds(0, 0, 3), keepsChanged}, "streaming"},
 		"first differences":    {[]act{due, both(emptied, preliminary)}, compare},
 		"counted before":       {[]act{due, emptied, recheck, both(emptied, preliminary)}, deletes},
 		"repair fails":         {slices.Repeat([]act{due, finds(1, 0, 0), verdict(RepairFailed)}, failuresMax), "differing"},
