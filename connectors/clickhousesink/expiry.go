@@ -98,19 +98,20 @@ type ttlTest struct {
 }
 
 func (t *ttlTest) addRule(rule ttlRule) {
-	condition := "1"
+	terms := []string{"1"}
 	for _, term := range []string{"(" + rule.due + ") <= now()", "(" + rule.where + ")"} {
 		if t.defineColumnsOf(term) {
-			condition += " AND " + term
+			terms = append(terms, term)
 		}
 	}
-	t.conditions = append(t.conditions, condition)
+	t.conditions = append(t.conditions, strings.Join(terms, " AND "))
 }
 
 // defineColumnsOf adds an alias for each column of an expression, and reports whether it could.
 func (t *ttlTest) defineColumnsOf(expression string) bool {
 	for _, name := range t.columnsIn(expression) {
-		c, value := t.columns[name], ""
+		c := t.columns[name]
+		var value string
 		switch {
 		case slices.Contains(t.inputs, name):
 			continue

@@ -17,7 +17,8 @@ func (s *mirrored) expectExpired(field string, columns []string, rows ...[]strin
 	s.t.Helper()
 	s.event(connectors.TableDescribed, "")
 	ttl := options.Index().SetExpireAfterSeconds(3600).SetPartialFilterExpression(bson.M{"n": bson.M{"$gt": 0}})
-	_, err := s.db.Collection("t").Indexes().CreateOne(s.t.Context(), mongo.IndexModel{Keys: bson.M{field: 1}, Options: ttl})
+	index := mongo.IndexModel{Keys: bson.M{field: 1}, Options: ttl}
+	_, err := s.db.Collection("t").Indexes().CreateOne(s.t.Context(), index)
 	noError(s.t, err)
 	expiry, err := new(task).ReadExpiry(s.t.Context(), s.config, contract.ExpiringCopy{Table: "t", Known: columns})
 	noError(s.t, err)

@@ -14,8 +14,10 @@ import (
 // pipelineImage has the pipeline p, whose only connector calls a function.
 func pipelineImage(spec, connector, digest string) *commandv1.Image {
 	return &commandv1.Image{
-		Cluster:   &commandv1.SetCluster{ClusterId: "c"},
-		Pipelines: []*commandv1.Pipeline{{Name: "p", Spec: spec, Members: []*commandv1.PipelineMember{{Connector: connector}}}},
+		Cluster: &commandv1.SetCluster{ClusterId: "c"},
+		Pipelines: []*commandv1.Pipeline{
+			{Name: "p", Spec: spec, Members: []*commandv1.PipelineMember{{Connector: connector}}},
+		},
 		Connectors: []*commandv1.ConnectorImage{{
 			Name: connector, Config: map[string]string{state.FunctionKey: "f"},
 			TargetState: commandv1.TargetState_TARGET_STATE_RUNNING,

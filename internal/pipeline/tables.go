@@ -203,5 +203,7 @@ func (s *Service) reloadTable(ctx context.Context, o observation, table string) 
 			return err
 		}
 	}
-	return s.request(ctx, o.Spec.Name, control.ReloadTable, func(*control.Pipeline) ([]control.ID, error) { return ids, nil })
+	return s.request(ctx, o.Spec.Name, control.ReloadTable, func(*control.Pipeline) ([]control.ID, error) {
+		return ids, nil
+	})
 }

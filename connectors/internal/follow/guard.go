@@ -113,7 +113,8 @@ func (e guardian) spareStale(ctx context.Context, stamp int64) (spared bool, err
 	if s.Guard == (Guard{}) {
 		return false, nil
 	}
-	stale, counted := Tally{}, true
+	var stale Tally
+	counted := true
 	if sides, ok := e.f.target.(SideComparer); ok && s.Ended.Side != "" {
 		stale, counted, err = sides.CountUnseen(ctx, s, s.Aliased(e.row.Table), e.shard(), e.keyColumns())
 	} else {

@@ -201,7 +201,7 @@ func (o Order) IsJob() bool { return o.IsOpen() && o.Action != Reload }
 func (o Order) Writes() bool { return o.Action == Repair || o.Action == Reload || o.Action == Replace }
 
 const (
-	backoffMin, backoffMax = 5 * time.Second, time.Hour
+	backoffFirst, backoffMax = 5 * time.Second, time.Hour
 	// backoffReset is the time without a repeat, beyond the pause, after which the pause starts again.
 	backoffReset = 10 * time.Minute
 )
@@ -213,9 +213,9 @@ type Backoff struct {
 }
 
 func (b Backoff) next(now time.Time) Backoff {
-	pause := min(max(2*b.Pause, backoffMin), backoffMax)
+	pause := min(max(2*b.Pause, backoffFirst), backoffMax)
 	if now.Sub(b.Until) > b.Pause+backoffReset {
-		pause = backoffMin
+		pause = backoffFirst
 	}
 	return Backoff{Until: now.Add(pause), Pause: pause}
 }

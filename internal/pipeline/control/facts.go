@@ -34,6 +34,7 @@ type Policy struct {
 	// Group is the same for the tables of a stream that joins or sums connect, and otherwise empty. The
 	// reload of one of them can rewrite the others.
 	Group string
+	// IsSum is true for the table that a sum makes.
 	IsSum bool
 	// Root is the source's table whose reload deletes rows of the copy. Only a sum has another than its own.
 	Root    string

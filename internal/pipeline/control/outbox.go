@@ -107,7 +107,9 @@ func (o *Outbox) reloads(p *Pipeline, source string) []Task {
 	})
 	slices.SortStableFunc(tasks, func(a, b Task) int { return cmp.Compare(a.Order.ID, b.Order.ID) })
 	// One order that the source has served is enough for a token. More could crowd out the new ones.
-	firstNew, _ := slices.BinarySearchFunc(tasks, served+1, func(t Task, id uint64) int { return cmp.Compare(t.Order.ID, id) })
+	firstNew, _ := slices.BinarySearchFunc(tasks, served+1, func(t Task, id uint64) int {
+		return cmp.Compare(t.Order.ID, id)
+	})
 	tasks = tasks[max(0, firstNew-1):]
 	tasks = tasks[:min(len(tasks), reloadsMax)]
 	if at := slices.IndexFunc(tasks, func(t Task) bool { return !o.IsStored(t.ID) }); at >= 0 {

@@ -102,7 +102,8 @@ func (s *sim) commit(changes []Transition) {
 	l := s.leader
 	for _, t := range changes {
 		after := t.After
-		fmt.Fprintln(s.trace, s.now.Unix(), t.ID, after.Phase, after.Cause, after.Order.Action, after.Order.ID, after.Found.Counts)
+		fmt.Fprintln(s.trace, s.now.Unix(), t.ID, after.Phase, after.Cause, after.Order.Action, after.Order.ID,
+			after.Found.Counts)
 		s.phases[after.Phase] = true
 		l.memory.copies[t.ID] = after
 		if after.Phase == Gone {

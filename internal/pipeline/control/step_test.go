@@ -174,7 +174,7 @@ func TestStep(t *testing.T) {
 		"flaw, large":         {[]act{large, damage(Flawed)}, "streaming"},
 		"exposed, large":      {[]act{large, damage(Exposed)}, limited},
 		"flaw stays":          {[]act{damage(Flawed), served, after(time.Second)}, "streaming"},
-		"flaw, next try":      {[]act{damage(Flawed), served, after(backoffMin)}, limited},
+		"flaw, next try":      {[]act{damage(Flawed), served, after(backoffFirst)}, limited},
 		"sink asks":           {[]act{damage(Flawed), both(served, damage(Withheld)), verdict(Unknown)}, deletes},
 		"sink is confirmed":   {[]act{damage(Withheld), user(Confirm), verdict(Unknown)}, unlimited},
 		"sink keeps":          {[]act{damage(Withheld), user(Keep), verdict(Unknown)}, "reloading reload none"},
@@ -219,7 +219,8 @@ func TestStep(t *testing.T) {
 func TestWorstTableOfACopyCounts(t *testing.T) {
 	t.Parallel()
 	harmless := Difference{Counts: Counts{Extra: 500, Changed: 500}, CopyRows: 1e6}
-	overwritten, emptied := Difference{Counts: Counts{Changed: 20}, CopyRows: 20}, Difference{Counts: Counts{Extra: 2}, CopyRows: 2}
+	overwritten := Difference{Counts: Counts{Changed: 20}, CopyRows: 20}
+	emptied := Difference{Counts: Counts{Extra: 2}, CopyRows: 2}
 	if !overwritten.IsWorseThan(harmless) || !emptied.IsWorseThan(overwritten) || harmless.IsWorseThan(emptied) {
 		t.Error("the shares of the tables do not decide")
 	}

@@ -124,7 +124,8 @@ func (w *world) expect(t *testing.T, after time.Duration, phase control.Phase, c
 	synctest.Wait()
 	w.Lock()
 	defer w.Unlock()
-	got, want := []any{w.stored[orders].Phase, w.comparisons, w.repairs, w.loads}, []any{phase, comparisons, repairs, loads}
+	got := []any{w.stored[orders].Phase, w.comparisons, w.repairs, w.loads}
+	want := []any{phase, comparisons, repairs, loads}
 	if !slices.Equal(got, want) {
 		t.Fatalf("phase, comparisons, repairs and loads are %v, want %v", got, want)
 	}

@@ -206,7 +206,8 @@ func (s *session) compareCopy(ctx context.Context, a *attempt, copied *pairing.P
 	a.KeptRows = r.KeptExtra + r.KeptChanged + r.KeptMissing
 	a.found = control.Difference{
 		Counts:   control.Counts{Missing: r.Missing, Extra: r.Extra, Changed: r.Changed},
-		CopyRows: r.CopyRows(), SourceRows: r.Rows, Truncated: len(r.Differences) >= cmp.Or(s.differencesMax, firstDifferences),
+		CopyRows: r.CopyRows(), SourceRows: r.Rows,
+		Truncated: len(r.Differences) >= cmp.Or(s.differencesMax, firstDifferences),
 	}
 	if a.Rows, a.Excluded = r.Rows, p.unchecked(r); c.SourceKeys {
 		a.report = r
