@@ -103,7 +103,7 @@ func TestOlderDumpAsks(t *testing.T) {
 	r.from.schema, r.targets = "public", []target{r.tg}
 	r.write(fmt.Sprintf(dump, 200))
 	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], steps: [{sum: {table: orders, by: [g]}}],
-		targets: [{url: %q}]}`, source.url(), r.tg.url))
+		targets: [{name: a, url: %q}, {name: events, url: "kafka:///"}]}`, source.url(), r.tg.url))
 	r.wait("copy")
 	r.loseLog(fmt.Sprintf(dump, 50))
 	r.awaitQuestions("orders", "totals", "notes")
@@ -111,6 +111,7 @@ func TestOlderDumpAsks(t *testing.T) {
 	requireTexts(t, "unanswered", r.tg.sql.texts(t, content), "200 200")
 	r.answer("keep")
 	r.wait("copy")
+	check(t, r.checkMetrics(`missed_events_total{pipeline="copy",target="events"} 1`))
 	requireTexts(t, "answered", r.tg.sql.texts(t, content), "200 200")
 	r.awaitStatus("copy", "before its comparison")
 	backup := regexp.MustCompile(`notes__old_\w+`).FindString(string(r.status()))

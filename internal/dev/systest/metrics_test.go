@@ -78,6 +78,9 @@ func TestMetrics(t *testing.T) {
 		"millrace_cluster_compared_tables": true, "millrace_cluster_comparison_age_seconds": true, // need a pipeline
 	}
 	for _, m := range obs.Declared() {
+		if strings.HasPrefix(m.Name, "millrace_pipeline_") { // TestRepairsAsk reads them from a pipeline
+			continue
+		}
 		if !strings.Contains(text, "# TYPE "+m.Name+" "+string(m.Kind)) && !late[m.Name] {
 			t.Errorf("the node does not show %s", m.Name)
 		}
