@@ -543,6 +543,11 @@ func (c *Coordinator) AskWorker(ctx context.Context, worker, kind, data string) 
 	return c.sessions.Ask(ctx, worker, kind, data)
 }
 
+// AskWorkerIdempotent is AskWorker for a request that is repeated if the worker reconnects.
+func (c *Coordinator) AskWorkerIdempotent(ctx context.Context, worker, kind, data string) (string, error) {
+	return c.sessions.AskIdempotent(ctx, worker, kind, data)
+}
+
 // Signal hands a signal to a task and waits for its answer.
 func (c *Coordinator) Signal(ctx context.Context, u state.UnitID, kind, data string) error {
 	return c.sessions.Signal(ctx, u, kind, data)

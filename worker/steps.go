@@ -119,12 +119,23 @@ func (s *Steps) run(ctx context.Context, in *StepRequest) (out StepResponse, err
 		_ = x.function.Close() // err says more
 		return out, err
 	}
+	if !s.putBack(ctx, in.Instance, x) {
+		_ = x.function.Close() // it has written nothing
+	}
+	return out, nil
+}
+
+// putBack makes an instance idle. It reports false if a repeated request has started another one.
+func (s *Steps) putBack(ctx context.Context, name string, x *stepInstance) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.idle[name] != nil {
+		return false
+	}
 	idle, cancel := context.WithTimeout(ctx, stepIdleTime)
-	stop := context.AfterFunc(idle, func() { s.end(in.Instance) })
-	x.keep, s.idle[in.Instance] = func() { stop(); cancel() }, x
-	return out, nil
+	stop := context.AfterFunc(idle, func() { s.end(name) })
+	x.keep, s.idle[name] = func() { stop(); cancel() }, x
+	return true
 }
 
 // take returns an idle instance, or nil.

@@ -68,6 +68,9 @@ type Registry struct {
 }
 
 type worker struct {
+	// replaced is closed when the worker begins another session.
+	replaced chan struct{}
+
 	node  *clusterv1.NodeInfo
 	boot  string
 	seen  time.Time
@@ -181,6 +184,10 @@ func (r *Registry) Hello(h *clusterv1.Hello) bool {
 		r.deaths = append(r.deaths, d)
 	}
 	w.plugins = slices.Sorted(slices.Values(h.Plugins))
+	w.replaced = make(chan struct{})
+	if old != nil {
+		close(old.replaced)
+	}
 	r.workers[id] = w
 	delete(r.left, id)
 	r.changed()
@@ -258,7 +265,7 @@ func (r *Registry) Signal(ctx context.Context, u state.UnitID, kind, data string
 	r.mu.Unlock()
 	_, err := r.send(ctx, to, &clusterv1.Signal{
 		Unit: &clusterv1.Unit{Connector: u.Connector, Task: u.Task}, Type: kind, Data: data,
-	})
+	}, nil)
 	return err
 }
 
@@ -267,10 +274,30 @@ func (r *Registry) Ask(ctx context.Context, id, kind, data string) (string, erro
 	r.mu.Lock()
 	to := r.workers[id]
 	r.mu.Unlock()
-	return r.send(ctx, to, &clusterv1.Signal{Type: kind, Data: data})
+	return r.send(ctx, to, &clusterv1.Signal{Type: kind, Data: data}, nil)
 }
 
-func (r *Registry) send(ctx context.Context, to *worker, sig *clusterv1.Signal) (string, error) {
+// AskIdempotent is Ask for a request that may be repeated. It does so in each new session of the
+// worker, because the end of a session can lose the request or its response.
+func (r *Registry) AskIdempotent(ctx context.Context, id, kind, data string) (string, error) {
+	for {
+		r.mu.Lock()
+		to := r.workers[id]
+		r.mu.Unlock()
+		if to == nil {
+			return "", ErrNotRunning
+		}
+		response, err := r.send(ctx, to, &clusterv1.Signal{Type: kind, Data: data}, to.replaced)
+		if !errors.Is(err, errAborted) {
+			return response, err
+		}
+	}
+}
+
+var errAborted = errors.New("the request was aborted")
+
+// send returns errAborted when abort is closed. abort may be nil.
+func (r *Registry) send(ctx context.Context, to *worker, sig *clusterv1.Signal, abort <-chan struct{}) (string, error) {
 	r.mu.Lock()
 	if to == nil || !r.leading {
 		r.mu.Unlock()
@@ -287,6 +314,8 @@ func (r *Registry) send(ctx context.Context, to *worker, sig *clusterv1.Signal) 
 	}()
 	select {
 	case to.out <- sig:
+	case <-abort:
+		return "", errAborted
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
@@ -296,6 +325,8 @@ func (r *Registry) send(ctx context.Context, to *worker, sig *clusterv1.Signal) 
 			return "", errors.New(result.Error)
 		}
 		return result.Data, nil
+	case <-abort:
+		return "", errAborted
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}

@@ -252,3 +252,21 @@ func TestSameIDElsewhere(t *testing.T) {
 		}
 	})
 }
+
+func TestIdempotentRequestIsRepeatedInANewSession(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := New(DefaultTiming(), func() {})
+		r.Lead()
+		r.Hello(hello("w1", "b1"))
+		go func() {
+			<-r.Signals("w1", "b1") // lost with its session
+			r.Hello(hello("w1", "b1"))
+			result := &clusterv1.SignalResult{Id: (<-r.Signals("w1", "b1")).Id, Data: "rows"}
+			r.Heartbeat("w1", "b1", &clusterv1.Heartbeat{Seq: 1, Signals: []*clusterv1.SignalResult{result}})
+		}()
+		if response, err := r.AskIdempotent(t.Context(), "w1", "step", ""); response != "rows" || err != nil {
+			t.Error(response, err)
+		}
+	})
+}

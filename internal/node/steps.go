@@ -98,7 +98,11 @@ func (f *remoteFunction) ask(ctx context.Context, in worker.StepRequest) (out wo
 	if err != nil {
 		return out, err
 	}
-	response, err := f.node.coord.AskWorker(ctx, f.worker, worker.StepSignal, request)
+	ask := f.node.coord.AskWorker
+	if in.OnlyDeterministic { // other functions can have side effects
+		ask = f.node.coord.AskWorkerIdempotent
+	}
+	response, err := ask(ctx, f.worker, worker.StepSignal, request)
 	if err != nil {
 		return out, fmt.Errorf("worker %s: %w", f.worker, err)
 	}
