@@ -190,10 +190,12 @@ func (s *Service) reloadTable(ctx context.Context, o observation, table string) 
 		if len(sources) > 1 && len(copies) == 0 {
 			continue
 		}
-		if !o.runs(m) {
+		isOrdered := len(copies) > 0 && s.cluster.KnowsOrders() && !m.AsSource().Records
+		isStarting := m.State == running && !o.hasFailed(m) // an order waits for it
+		if !o.runs(m) && !(isOrdered && isStarting) {
 			return fault.New(fault.Conflict, "The source %q is not running; try again when it runs", m.Part)
 		}
-		if len(copies) > 0 && s.cluster.KnowsOrders() && !m.AsSource().Records {
+		if isOrdered {
 			ids = append(ids, copies...)
 			continue
 		}

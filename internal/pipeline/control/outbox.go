@@ -97,10 +97,14 @@ func (o *Outbox) Due(p *Pipeline, source string, now time.Time) (m Message, isDu
 // out those that another sink shows as served, if their own sink does not run.
 func (o *Outbox) reloads(p *Pipeline, source string) []Task {
 	var served uint64
+	runs := false
 	for _, s := range p.view.Streams {
 		if s.Source == source {
-			served = max(served, s.Marker.Order)
+			served, runs = max(served, s.Marker.Order), runs || s.Running
 		}
+	}
+	if !runs { // a source that starts may have a gap, which withdraws the orders
+		return nil
 	}
 	tasks := p.tasks(func(id ID, c Copy) bool {
 		return id.Source == source && c.Order.Action == Reload && (c.Order.ID > served || p.streamOf(id).Running)

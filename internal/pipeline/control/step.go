@@ -209,7 +209,7 @@ func (s *step) followRequest() {
 func (s *step) answer(answer Request) {
 	c := &s.c
 	c.Recovery = Recovery{
-		Cause: c.Cause, Found: c.Found, NeedsReload: c.NeedsReload,
+		Cause: c.Cause, Found: c.Found, NeedsReload: c.NeedsReload || c.Damage == Withheld, // it answers the sink
 		Question: c.Question, Answer: answer, AnswerVersion: c.AnswerVersion,
 	}
 	s.restart()

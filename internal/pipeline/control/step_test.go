@@ -177,6 +177,7 @@ func TestStep(t *testing.T) {
 		"flaw, next try":      {[]act{damage(Flawed), served, after(backoffFirst)}, limited},
 		"sink asks":           {[]act{damage(Flawed), both(served, damage(Withheld)), verdict(Unknown)}, deletes},
 		"sink is confirmed":   {[]act{damage(Withheld), user(Confirm), verdict(Unknown)}, unlimited},
+		"both ask":            {[]act{lostLog, damage(Withheld), emptied, user(Confirm), emptied}, unlimited},
 		"sink keeps":          {[]act{damage(Withheld), user(Keep), verdict(Unknown)}, "reloading reload none"},
 		"stranded":            {[]act{kind(Part), damage(Flawed)}, "reloading replace"},
 		"stranded, protected": {[]act{kind(Part), protected, damage(Flawed)}, "needs-confirmation uncounted"},
