@@ -12,6 +12,7 @@ import (
 // Each setting keeps deleted rows. A repair leaves them, and corrects the damaged row beside them.
 func TestArchiveIsRepaired(t *testing.T) {
 	testkit.Integration(t, "database servers")
+	testkit.Slow(t)
 	t.Parallel()
 	for name, c := range map[string]struct{ source, steps, target, want string }{
 		"step":      {steps: `{mapping: 'op != "delete"'}`, want: "9 good"},
@@ -20,9 +21,6 @@ func TestArchiveIsRepaired(t *testing.T) {
 		"no filter": {steps: `{mapping: 'op == "delete" || row.id > 0'}`, want: "6 good"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "step" {
-				testkit.Slow(t)
-			}
 			t.Parallel()
 			source, target := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")
 			execute(t, source.db, "CREATE TABLE t (id int PRIMARY KEY, v text); ALTER TABLE t REPLICA IDENTITY FULL;"+

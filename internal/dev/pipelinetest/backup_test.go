@@ -17,6 +17,7 @@ import (
 // pipeline has the name of its table.
 func TestRestoredCluster(t *testing.T) {
 	testkit.Integration(t, "database servers")
+	testkit.Slow(t)
 	t.Parallel()
 	const mask, witness = `{mapping: 'row.change("email", "*")'}`, "1 witness"
 	source, dir := postgresDatabase(t, "REPLICATION"), t.TempDir()

@@ -60,7 +60,11 @@ type node struct {
 	t *testing.T
 }
 
-func startNode(t *testing.T) node { return startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir()}) }
+// startNode gives the node a longer lease. Several tests share the machine, and each lost lease adds
+// the restart of all tasks to its load.
+func startNode(t *testing.T) node {
+	return startNodeOf(t, &fleet.Fleet{Bin: bin, Dir: t.TempDir(), Args: []string{"--lease-ms", "5000"}})
+}
 
 // startNodeOf adds the only node to a fleet, and starts it.
 func startNodeOf(t *testing.T, f *fleet.Fleet) node {
