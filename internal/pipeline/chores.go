@@ -25,7 +25,7 @@ const (
 	choreCount
 )
 
-// chores returns the pipeline's periodic work. Each can block without delaying the others.
+// chores returns the pipeline's periodic work. The work that can block does not delay the incidents.
 func (w *watcher) chores() []supervisor.Chore {
 	var logs logWatch
 	var topics trimmer
@@ -38,7 +38,10 @@ func (w *watcher) chores() []supervisor.Chore {
 	}
 	return []supervisor.Chore{
 		{Pause: choreEvery, Run: w.finishChange},
-		observed(w.noteProblems),
+		observed(func(_ context.Context, sup *supervisor.Supervisor, o observation) {
+			w.noteProblems(o)
+			sup.Read(func(copies *control.Pipeline) { w.board.setOverdue(copies.Overdue(time.Now())) })
+		}),
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
 			if err := w.service.removeSpareTasks(ctx, o); err != nil {
 				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)
@@ -68,15 +71,14 @@ func (w *watcher) finishChange(ctx context.Context, _ *supervisor.Supervisor) {
 	w.board.setWarnings(changeChore, problems)
 }
 
-// noteProblems records the problems of the connectors as incidents, and publishes overdue comparisons.
-func (w *watcher) noteProblems(_ context.Context, sup *supervisor.Supervisor, o observation) {
+// noteProblems records the problems of the connectors as incidents.
+func (w *watcher) noteProblems(o observation) {
 	status, now := o.status(), time.Now()
 	status.Problems = o.withoutSecrets(append(status.Problems, w.board.allWarnings()...))
 	w.board.changeHistory(func(h *history) {
 		h.update(o.Spec, status, now)
 		h.addReplacedSinks(o.Pipeline, now)
 	})
-	sup.Read(func(copies *control.Pipeline) { w.board.setOverdue(copies.Overdue(now)) })
 }
 
 // withoutSecrets removes the secrets of the members' configs from problems that will be stored.

@@ -26,8 +26,9 @@ type watcher struct {
 	checks  Checks
 	log     *slog.Logger
 	board   *board
-	// rules belongs to the supervisor's lock.
-	rules *rulebook
+	// rules and the latest observation belong to the supervisor's lock.
+	rules  *rulebook
+	latest observation
 }
 
 func (w *watcher) Observe() (view control.View, revision string, exists bool) {
@@ -39,6 +40,7 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 		w.rules = newRulebook(p)
 	}
 	rules, versions, o := w.rules, map[string]string{}, w.service.observe(p)
+	w.latest = o
 	for _, step := range everyStep(p.Spec) {
 		if function := step.Keys[keyFunction]; function != "" {
 			versions[function] = w.service.cluster.FunctionVersion(function)
@@ -64,6 +66,12 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 }
 
 func (w *watcher) Record(changes []control.Transition) {
+	hasNewCause := func(t control.Transition) bool {
+		return t.After.IsWrong() && (t.After.Damage != t.Before.Damage || t.After.Gap != t.Before.Gap)
+	}
+	if slices.ContainsFunc(changes, hasNewCause) { // the remedy can end before the chore sees the problem
+		w.noteProblems(w.latest)
+	}
 	for _, t := range changes {
 		if t.After.Phase == control.Gone {
 			delete(w.rules.known, t.ID)
