@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -48,6 +49,8 @@ type Outcome struct {
 	// Reason of a Fail; Retriable when the same record may well pass later.
 	Reason    string
 	Retriable bool
+	// RetryAfter is the shortest wait before a retry, if the function has named one.
+	RetryAfter time.Duration
 	// Key names the row of a Fail as the function got it, as in "id=4711". It is empty without a key.
 	Key string
 	// Trace is the function's stack trace of a Fail, or empty.
@@ -100,6 +103,14 @@ type Options struct {
 	Usage *runner.Usage
 	// Destination is true if the function runs for its side effects.
 	Destination bool
+	// Program is true for a user's function, and false for a built-in step such as a mapping.
+	Program bool
+	// Tables matches the topics of the tables that the step gets. It is nil for all tables.
+	Tables *regexp.Regexp
+	// OrderBy names columns. The changes of a table that have equal values in them keep their order.
+	OrderBy []string
+	// OnSlow says where the changes of a slow step wait. If it is empty, Scale.Auto selects SlowQueue.
+	OnSlow SlowPolicy
 	// Name and Then are for steps inside a source or sink: the transform's alias, and the next step.
 	Name string
 	Then *Options
@@ -110,6 +121,8 @@ type Plan struct {
 	Scale Scale
 	// Open starts an instance.
 	Open func(context.Context) (Function, error)
+	// OpenExtra, if set, starts the instances beyond the first, on any worker. It may return ErrNoCapacity.
+	OpenExtra func(context.Context) (Function, error)
 	// Function, Version and Digest say which it is, if it is a deployed one. Two of one Digest are the same.
 	Function, Version, Digest string
 	// Prove has one instance started at the beginning, whatever Scale says, so that it shows whether it starts.

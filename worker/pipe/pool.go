@@ -23,6 +23,11 @@ type Scale struct {
 	Idle time.Duration
 	// Drain is how long the work at hand may take, as predicted, before one more instance works on it.
 	Drain time.Duration
+	// Auto lets the fleet's capacity limit the instances, through Plan.OpenExtra. Max still applies.
+	Auto bool
+	// CallsMax and CallsPerSecond are the task's share of the function's caps, in changes. Zero is no cap.
+	CallsMax       int
+	CallsPerSecond float64
 }
 
 // pool spreads batches over lanes by the hash of their keys, and lanes over instances of the function.

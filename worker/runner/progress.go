@@ -30,6 +30,8 @@ type Progress struct {
 	Counters
 	// Usage meters the function of a transform.
 	Usage Usage
+	// Load is the present work of the steps.
+	Load StepLoad
 	// Deployed is the function that the connector's config names.
 	Deployed Deployed
 
@@ -241,6 +243,7 @@ func (p *Progress) Message() *clusterv1.Progress {
 		Function: p.Usage.Message(), FunctionState: p.Deployed.Message(),
 		HasOffsets: p.offsets.Load(), RecordErrors: p.failed.Load(), DeadLetters: p.dead.Load(),
 	}
+	p.Load.addTo(m)
 	// After an idle time, the newest record done is much older than the input that waits.
 	n := max(p.newest.Load(), p.idleUntil.Load())
 	if n == 0 && m.LastCommitUnixMs == 0 {

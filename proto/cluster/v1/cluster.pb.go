@@ -3550,7 +3550,11 @@ type Progress struct {
 	// A number for each table of a sink that changes when a delete finds no row; bounded.
 	MissedDeletes map[string]int64 `protobuf:"bytes,73,rep,name=missed_deletes,json=missedDeletes,proto3" json:"missed_deletes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// The sentences of the detail "notice" that are no findings.
-	Notices       []string `protobuf:"bytes,74,rep,name=notices,proto3" json:"notices,omitempty"`
+	Notices []string `protobuf:"bytes,74,rep,name=notices,proto3" json:"notices,omitempty"`
+	// The present work of the task's function.
+	FunctionLoad *FunctionLoad `protobuf:"bytes,80,opt,name=function_load,json=functionLoad,proto3" json:"function_load,omitempty"`
+	// The tables whose changes wait for a step of this task, in memory or in the topic of parked changes.
+	WaitingTables []*WaitingTable `protobuf:"bytes,81,rep,name=waiting_tables,json=waitingTables,proto3" json:"waiting_tables,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3767,6 +3771,183 @@ func (x *Progress) GetNotices() []string {
 	return nil
 }
 
+func (x *Progress) GetFunctionLoad() *FunctionLoad {
+	if x != nil {
+		return x.FunctionLoad
+	}
+	return nil
+}
+
+func (x *Progress) GetWaitingTables() []*WaitingTable {
+	if x != nil {
+		return x.WaitingTables
+	}
+	return nil
+}
+
+// FunctionLoad describes the present work of a function in one task.
+type FunctionLoad struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The changes that are not finished, including those that are still in Kafka.
+	Backlog int64 `protobuf:"varint,1,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// The changes that the function is handling.
+	CallsInFlight int32 `protobuf:"varint,2,opt,name=calls_in_flight,json=callsInFlight,proto3" json:"calls_in_flight,omitempty"`
+	// The number of instances by the id of their worker. The empty id stands for the task's own worker.
+	Instances map[string]int32 `protobuf:"bytes,3,rep,name=instances,proto3" json:"instances,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The number of instances that the backlog could use, whatever the function's maximum and the size of the fleet.
+	InstancesWanted int32 `protobuf:"varint,4,opt,name=instances_wanted,json=instancesWanted,proto3" json:"instances_wanted,omitempty"`
+	// The limit that delays changes; see dispatch.Limit. Empty: there is none.
+	Limit string `protobuf:"bytes,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The number of changes that one instance handles at a time; 0: the function does not declare it.
+	Concurrency   int32 `protobuf:"varint,6,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FunctionLoad) Reset() {
+	*x = FunctionLoad{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FunctionLoad) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FunctionLoad) ProtoMessage() {}
+
+func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FunctionLoad.ProtoReflect.Descriptor instead.
+func (*FunctionLoad) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *FunctionLoad) GetBacklog() int64 {
+	if x != nil {
+		return x.Backlog
+	}
+	return 0
+}
+
+func (x *FunctionLoad) GetCallsInFlight() int32 {
+	if x != nil {
+		return x.CallsInFlight
+	}
+	return 0
+}
+
+func (x *FunctionLoad) GetInstances() map[string]int32 {
+	if x != nil {
+		return x.Instances
+	}
+	return nil
+}
+
+func (x *FunctionLoad) GetInstancesWanted() int32 {
+	if x != nil {
+		return x.InstancesWanted
+	}
+	return 0
+}
+
+func (x *FunctionLoad) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *FunctionLoad) GetConcurrency() int32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
+}
+
+// WaitingTable describes the changes of one table that have not passed a step yet.
+type WaitingTable struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name at the source, as schema.name. Empty: the task itself waits, and so do all its tables.
+	Table   string `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
+	Changes int64  `protobuf:"varint,2,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The time of the oldest of them.
+	OldestUnixMs int64 `protobuf:"varint,3,opt,name=oldest_unix_ms,json=oldestUnixMs,proto3" json:"oldest_unix_ms,omitempty"`
+	// True if they queue in Kafka because the step is slow, and none has failed.
+	Slow          bool `protobuf:"varint,4,opt,name=slow,proto3" json:"slow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingTable) Reset() {
+	*x = WaitingTable{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingTable) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingTable) ProtoMessage() {}
+
+func (x *WaitingTable) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingTable.ProtoReflect.Descriptor instead.
+func (*WaitingTable) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *WaitingTable) GetTable() string {
+	if x != nil {
+		return x.Table
+	}
+	return ""
+}
+
+func (x *WaitingTable) GetChanges() int64 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
+func (x *WaitingTable) GetOldestUnixMs() int64 {
+	if x != nil {
+		return x.OldestUnixMs
+	}
+	return 0
+}
+
+func (x *WaitingTable) GetSlow() bool {
+	if x != nil {
+		return x.Slow
+	}
+	return false
+}
+
 // Gap stands for the changes of a source that its copies may lack, until they are repaired.
 type Gap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3781,7 +3962,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3793,7 +3974,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3806,7 +3987,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Gap) GetId() string {
@@ -3849,7 +4030,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3861,7 +4042,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3874,7 +4055,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Marker) GetPassed() int64 {
@@ -3922,7 +4103,7 @@ type TableNames struct {
 
 func (x *TableNames) Reset() {
 	*x = TableNames{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3934,7 +4115,7 @@ func (x *TableNames) String() string {
 func (*TableNames) ProtoMessage() {}
 
 func (x *TableNames) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3947,7 +4128,7 @@ func (x *TableNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableNames.ProtoReflect.Descriptor instead.
 func (*TableNames) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TableNames) GetNames() []string {
@@ -3971,7 +4152,7 @@ type StreamProgress struct {
 
 func (x *StreamProgress) Reset() {
 	*x = StreamProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3983,7 +4164,7 @@ func (x *StreamProgress) String() string {
 func (*StreamProgress) ProtoMessage() {}
 
 func (x *StreamProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3996,7 +4177,7 @@ func (x *StreamProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
 func (*StreamProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StreamProgress) GetTables() []*TableProgress {
@@ -4043,7 +4224,7 @@ type TableProgress struct {
 
 func (x *TableProgress) Reset() {
 	*x = TableProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4055,7 +4236,7 @@ func (x *TableProgress) String() string {
 func (*TableProgress) ProtoMessage() {}
 
 func (x *TableProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4068,7 +4249,7 @@ func (x *TableProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
 func (*TableProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TableProgress) GetSource() string {
@@ -4139,7 +4320,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4151,7 +4332,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4345,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -4202,7 +4383,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4395,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4408,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -4267,7 +4448,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4279,7 +4460,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4292,7 +4473,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Finding) GetTable() string {
@@ -4628,7 +4809,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x18\n" +
 	"\acurrent\x18\x05 \x01(\tR\acurrent\x12\x16\n" +
-	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xaf\v\n" +
+	"\x06shadow\x18\x06 \x01(\tR\x06shadow\"\xc1\f\n" +
 	"\bProgress\x12\x1d\n" +
 	"\n" +
 	"records_in\x18\x01 \x01(\x04R\trecordsIn\x12\x1f\n" +
@@ -4660,7 +4841,9 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\rmarked_tables\x18G \x03(\v2/.millrace.cluster.v1.Progress.MarkedTablesEntryR\fmarkedTables\x12*\n" +
 	"\x03gap\x18H \x01(\v2\x18.millrace.cluster.v1.GapR\x03gap\x12W\n" +
 	"\x0emissed_deletes\x18I \x03(\v20.millrace.cluster.v1.Progress.MissedDeletesEntryR\rmissedDeletes\x12\x18\n" +
-	"\anotices\x18J \x03(\tR\anotices\x1a9\n" +
+	"\anotices\x18J \x03(\tR\anotices\x12F\n" +
+	"\rfunction_load\x18P \x01(\v2!.millrace.cluster.v1.FunctionLoadR\ffunctionLoad\x12H\n" +
+	"\x0ewaiting_tables\x18Q \x03(\v2!.millrace.cluster.v1.WaitingTableR\rwaitingTables\x1a9\n" +
 	"\vDetailEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a`\n" +
@@ -4669,7 +4852,22 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x1f.millrace.cluster.v1.TableNamesR\x05value:\x028\x01\x1a@\n" +
 	"\x12MissedDeletesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"F\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc1\x02\n" +
+	"\fFunctionLoad\x12\x18\n" +
+	"\abacklog\x18\x01 \x01(\x03R\abacklog\x12&\n" +
+	"\x0fcalls_in_flight\x18\x02 \x01(\x05R\rcallsInFlight\x12N\n" +
+	"\tinstances\x18\x03 \x03(\v20.millrace.cluster.v1.FunctionLoad.InstancesEntryR\tinstances\x12)\n" +
+	"\x10instances_wanted\x18\x04 \x01(\x05R\x0finstancesWanted\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\tR\x05limit\x12 \n" +
+	"\vconcurrency\x18\x06 \x01(\x05R\vconcurrency\x1a<\n" +
+	"\x0eInstancesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01\"x\n" +
+	"\fWaitingTable\x12\x14\n" +
+	"\x05table\x18\x01 \x01(\tR\x05table\x12\x18\n" +
+	"\achanges\x18\x02 \x01(\x03R\achanges\x12$\n" +
+	"\x0eoldest_unix_ms\x18\x03 \x01(\x03R\foldestUnixMs\x12\x12\n" +
+	"\x04slow\x18\x04 \x01(\bR\x04slow\"F\n" +
 	"\x03Gap\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
 	"\blost_log\x18\x02 \x01(\bR\alostLog\x12\x14\n" +
@@ -4753,7 +4951,7 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
@@ -4800,30 +4998,33 @@ var file_cluster_v1_cluster_proto_goTypes = []any{
 	(*FieldDifference)(nil),  // 42: millrace.cluster.v1.FieldDifference
 	(*ShadowSample)(nil),     // 43: millrace.cluster.v1.ShadowSample
 	(*Progress)(nil),         // 44: millrace.cluster.v1.Progress
-	(*Gap)(nil),              // 45: millrace.cluster.v1.Gap
-	(*Marker)(nil),           // 46: millrace.cluster.v1.Marker
-	(*TableNames)(nil),       // 47: millrace.cluster.v1.TableNames
-	(*StreamProgress)(nil),   // 48: millrace.cluster.v1.StreamProgress
-	(*TableProgress)(nil),    // 49: millrace.cluster.v1.TableProgress
-	(*SchemaChange)(nil),     // 50: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 51: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 52: millrace.cluster.v1.Finding
-	nil,                      // 53: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 54: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 55: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 56: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 57: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 58: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 59: millrace.cluster.v1.Progress.DetailEntry
-	nil,                      // 60: millrace.cluster.v1.Progress.MarkedTablesEntry
-	nil,                      // 61: millrace.cluster.v1.Progress.MissedDeletesEntry
-	nil,                      // 62: millrace.cluster.v1.StreamProgress.SyncedEntry
-	nil,                      // 63: millrace.cluster.v1.StreamProgress.MarkersEntry
+	(*FunctionLoad)(nil),     // 45: millrace.cluster.v1.FunctionLoad
+	(*WaitingTable)(nil),     // 46: millrace.cluster.v1.WaitingTable
+	(*Gap)(nil),              // 47: millrace.cluster.v1.Gap
+	(*Marker)(nil),           // 48: millrace.cluster.v1.Marker
+	(*TableNames)(nil),       // 49: millrace.cluster.v1.TableNames
+	(*StreamProgress)(nil),   // 50: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 51: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 52: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 53: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 54: millrace.cluster.v1.Finding
+	nil,                      // 55: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 56: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 57: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 58: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 59: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 60: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 61: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 62: millrace.cluster.v1.Progress.MarkedTablesEntry
+	nil,                      // 63: millrace.cluster.v1.Progress.MissedDeletesEntry
+	nil,                      // 64: millrace.cluster.v1.FunctionLoad.InstancesEntry
+	nil,                      // 65: millrace.cluster.v1.StreamProgress.SyncedEntry
+	nil,                      // 66: millrace.cluster.v1.StreamProgress.MarkersEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	10, // 0: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
 	9,  // 1: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	53, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	55, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
 	10, // 3: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
 	8,  // 4: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
 	19, // 5: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
@@ -4849,18 +5050,18 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	18, // 25: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
 	18, // 26: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
 	0,  // 27: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	54, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	56, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
 	30, // 29: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
 	27, // 30: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
 	28, // 31: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	55, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	57, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
 	28, // 33: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 34: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
 	28, // 35: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
-	56, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	58, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
 	29, // 37: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
 	32, // 38: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	57, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	59, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
 	18, // 40: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
 	1,  // 41: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
 	44, // 42: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
@@ -4868,43 +5069,46 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	34, // 44: millrace.cluster.v1.UnitStatus.failed_record:type_name -> millrace.cluster.v1.RecordPosition
 	36, // 45: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
 	37, // 46: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	58, // 47: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	60, // 47: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
 	41, // 48: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
 	40, // 49: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
 	38, // 50: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
 	38, // 51: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
 	42, // 52: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
 	43, // 53: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	59, // 54: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	51, // 55: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	61, // 54: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	53, // 55: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
 	38, // 56: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
 	39, // 57: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	50, // 58: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	52, // 59: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	48, // 60: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
-	60, // 61: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
-	45, // 62: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
-	61, // 63: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
-	49, // 64: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	62, // 65: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	63, // 66: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
-	47, // 67: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
-	46, // 68: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
-	7,  // 69: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	11, // 70: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	13, // 71: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	2,  // 72: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	4,  // 73: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	8,  // 74: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	12, // 75: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	14, // 76: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	3,  // 77: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	5,  // 78: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	74, // [74:79] is the sub-list for method output_type
-	69, // [69:74] is the sub-list for method input_type
-	69, // [69:69] is the sub-list for extension type_name
-	69, // [69:69] is the sub-list for extension extendee
-	0,  // [0:69] is the sub-list for field type_name
+	52, // 58: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	54, // 59: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	50, // 60: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	62, // 61: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
+	47, // 62: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
+	63, // 63: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
+	45, // 64: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
+	46, // 65: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
+	64, // 66: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
+	51, // 67: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	65, // 68: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	66, // 69: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
+	49, // 70: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	48, // 71: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
+	7,  // 72: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	11, // 73: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	13, // 74: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	2,  // 75: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	4,  // 76: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	8,  // 77: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	12, // 78: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	14, // 79: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	3,  // 80: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	5,  // 81: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	77, // [77:82] is the sub-list for method output_type
+	72, // [72:77] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -4929,7 +5133,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   62,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
