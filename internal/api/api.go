@@ -392,6 +392,12 @@ type TaskProgress struct {
 	Gap *Gap `json:"gap,omitempty"`
 	// MissedDeletes has a number for each table of a sink that changes when a delete finds no row.
 	MissedDeletes map[string]int64 `json:"missed_deletes,omitempty"`
+	// FunctionLoad is the present work of the task's function.
+	FunctionLoad *FunctionLoad `json:"function_load,omitempty"`
+	// WaitingTables lists the changes that wait for a step. They are a part of the lag.
+	WaitingTables []WaitingTable `json:"waiting_tables,omitempty"`
+	// OtherTablesLagMS, with WaitingTables, is the lag of the tables that it does not name.
+	OtherTablesLagMS int64 `json:"other_tables_lag_ms,omitempty"`
 }
 
 // FunctionUsage is what a transform task's function has used since the task started on its worker.

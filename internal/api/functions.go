@@ -148,6 +148,10 @@ type Function struct {
 	Tasks      []FunctionTask `json:"tasks"`
 	CreatedMS  int64          `json:"created_unix_ms"`
 	ChangedMS  int64          `json:"changed_unix_ms"`
+	// Load is the present work of all tasks.
+	Load *FunctionLoad `json:"load,omitempty"`
+	// UsageOutsideTasks counts the calls of comparisons, previews and trials since the leader started.
+	UsageOutsideTasks map[string]FunctionUsage `json:"usage_outside_tasks,omitempty"`
 }
 
 // DeployedVersion is one version, which never changes.

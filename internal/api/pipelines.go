@@ -68,6 +68,8 @@ type PipelineTarget struct {
 	Origins []string `json:"origins,omitempty" yaml:"origins,omitempty"`
 	// OnError is as in a step, for Function.
 	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
+	// OrderBy is as in a step, for Function and for an HTTP target.
+	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
 	// Schema is the PostgreSQL schema or Iceberg namespace of all tables.
 	Schema string `json:"schema,omitempty" yaml:"schema,omitempty"`
 	// Shape is mirror by default, which has the current rows. soft-delete also keeps deleted rows, and
@@ -128,6 +130,12 @@ type PipelineStep struct {
 	Tables []string `json:"tables,omitempty" yaml:"tables,omitempty"`
 	// OnError says what waits when a row fails: its table (wait, the default), or only its key (park).
 	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
+	// OrderBy lists columns. A function gets the changes of a table that have equal values in them one
+	// after another. The changes of one row always keep their order.
+	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
+	// OnSlow says what waits for a slow function: all tables (wait), or only the slow table, in Kafka
+	// (queue). The default is queue for a function with --max auto, and otherwise wait.
+	OnSlow string `json:"on_slow,omitempty" yaml:"on_slow,omitempty" enum:"wait,queue"`
 	// Config has further keys of a transform connector.
 	Config map[string]string `json:"config,omitempty" yaml:"config,omitempty"`
 }
@@ -182,6 +190,8 @@ type Pipeline struct {
 	Connectors []PipelineConnector `json:"connectors"`
 	// Leftovers are the objects of replaced connectors that a change could not remove.
 	Leftovers []Leftover `json:"leftovers,omitempty"`
+	// Calls, in the response to a reload, has the rows that go through functions again.
+	Calls []PlannedCalls `json:"calls,omitempty"`
 }
 
 // PipelineConnector is a connector of a pipeline.
@@ -230,6 +240,8 @@ type PipelineStatus struct {
 	Notes []string `json:"notes"`
 	// Incidents are the latest problems and automatic actions, oldest first.
 	Incidents []Incident `json:"incidents,omitempty"`
+	// Functions has the present work of the functions in steps and targets.
+	Functions []PipelineFunction `json:"functions,omitempty"`
 }
 
 // Incident is a problem of a pipeline, or an action of Millrace. Repeats within ten minutes are one incident.
@@ -270,6 +282,8 @@ type PipelineTable struct {
 	Changes    int64      `json:"changes"`
 	// LagMS is -1 if it is unknown.
 	LagMS int64 `json:"lag_ms"`
+	// Queued counts the changes that queue in Kafka for a slow step.
+	Queued int64 `json:"queued,omitempty"`
 	// ReloadedUnixMS is the end of the latest reload after the first load.
 	ReloadedUnixMS int64 `json:"reloaded_unix_ms,omitempty"`
 	// WholeTransactions is true while readers of the table see only whole transactions of the source.
@@ -316,6 +330,8 @@ type PipelinePlan struct {
 	Changes  []KeyChange       `json:"changes"`
 	Tables   []PlannedTable    `json:"tables"`
 	Problems []PipelineProblem `json:"problems"`
+	// Calls has the existing rows that the change sends through functions.
+	Calls []PlannedCalls `json:"calls,omitempty"`
 }
 
 // SurveyRequest asks for the tables of a new pipeline's source.
@@ -364,6 +380,8 @@ type TableAction struct {
 	Action string `json:"action" enum:"add,remove,pause,resume,reload,approve"`
 	// Table is schema.name, or a name that only one schema has.
 	Table string `json:"table"`
+	// Calls, in the response to add and reload, has the rows that go through functions.
+	Calls []PlannedCalls `json:"calls,omitempty"`
 }
 
 // SyncRequest is the body of POST /millrace/v1/pipelines/{name}/sync.
@@ -413,6 +431,8 @@ type ParkedRow struct {
 	// a sink it is 0, and Cause has the key.
 	Waiting     int64 `json:"waiting"`
 	SinceUnixMS int64 `json:"since_unix_ms"`
+	// Slow is true if nothing has failed, and the table's changes queue for a slow step.
+	Slow bool `json:"slow,omitempty"`
 }
 
 // ParkedAction is the body of POST /millrace/v1/pipelines/{name}/parked.

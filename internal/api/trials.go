@@ -180,6 +180,8 @@ type NodeTried struct {
 	Different int            `json:"different"`
 	Fields    map[string]int `json:"fields"`
 	Samples   []NodeSample   `json:"samples"`
+	// Usage has an entry for each run.
+	Usage []FunctionUsage `json:"usage,omitempty"`
 }
 
 // NodeSample is what became of the record with that index, in each run.
