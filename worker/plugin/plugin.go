@@ -206,18 +206,25 @@ func (p *Process) waitReady(ctx context.Context, o Options) error {
 // Addr is where the function listens, as unix://path.
 func (p *Process) Addr() string { return p.addr }
 
+// Worker returns "", which stands for the worker that has started the process.
+func (*Process) Worker() string { return "" }
+
 // PID is the process id.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
 // Done is closed when the process has ended and is cleaned up.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
+// ErrMemoryLimit is in the Failure of a process that has exceeded Limits.Memory.
+var ErrMemoryLimit = errors.New("out of memory")
+
 // Failure says how the process ended and what it printed last. Valid once Done.
 func (p *Process) Failure() error {
 	how := "it exited with status 0"
 	if limit := p.over.Load(); limit != nil {
-		how = *limit
-	} else if p.err != nil {
+		return fmt.Errorf("%w: %s%s", ErrMemoryLimit, *limit, p.tail.String())
+	}
+	if p.err != nil {
 		how = p.err.Error()
 	}
 	return fmt.Errorf("%s%s", how, p.tail.String())

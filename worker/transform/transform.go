@@ -51,12 +51,18 @@ type Options struct {
 	Env map[string]string
 	// Files, if set, brings the files of a version; Command runs in their directory, until release is called.
 	Files func(context.Context) (dir string, release func(), err error)
+	// Launch, if set, starts each process of Command in place of StartProcess. Files is then unused.
+	Launch func(context.Context) (Process, error)
 	// Named: Usage knows the function's name and version from whoever deployed it.
 	Named bool
 	// Config is the function's own.
 	Config                     map[string]string
 	StartTimeout, BatchTimeout time.Duration
 	MaxRecords, MaxCrashes     int
+	// ChangeTimeout limits the handler's time for one change. Zero means BatchTimeout.
+	ChangeTimeout time.Duration
+	// SetFindings, if set, replaces the task's findings about a subject.
+	SetFindings func(subject string, findings ...connectors.Finding)
 	// Once: a call that breaks is not tried again; Apply returns pipe.ErrBroken.
 	Once bool
 	// Limits are those of each instance.
@@ -96,7 +102,7 @@ const (
 type Function struct {
 	opts   Options
 	name   string
-	proc   *plugin.Process
+	proc   Process
 	conn   *grpc.ClientConn
 	stream transformv1.Transform_ApplyClient
 	cancel context.CancelFunc
@@ -127,7 +133,7 @@ func Open(ctx context.Context, o Options) (*Function, error) {
 		o.Usage = &runner.Usage{}
 	}
 	f := &Function{opts: o, max: o.MaxRecords, release: func() {}, columns: columnNotes{store: o.columns}}
-	if o.Files != nil {
+	if o.Files != nil && o.Launch == nil {
 		dir, release, err := o.Files(ctx)
 		if err != nil {
 			return nil, connectors.Retriable(err)
@@ -147,17 +153,7 @@ var errRefused = errors.New("the function rejects its config")
 
 func (f *Function) start(ctx context.Context) error {
 	if len(f.opts.Command) > 0 {
-		p, err := plugin.Start(ctx, plugin.Options{
-			Command:      f.opts.Command,
-			Dir:          f.opts.Dir,
-			Env:          f.opts.Env,
-			Ready:        describes,
-			StartTimeout: f.opts.StartTimeout,
-			Limits:       f.opts.Limits,
-			Private:      f.opts.Private,
-			Meter:        meter(f.opts.Usage),
-			Logger:       f.opts.Logger,
-		})
+		p, err := f.opts.launch(ctx)
 		if err != nil {
 			command := config.ShownCommand(f.opts.Command)
 			return connectors.Retriable(fmt.Errorf("cannot start function %q: %w", command, err))
@@ -262,6 +258,9 @@ func (f *Function) checkConfig(d *transformv1.DescribeResponse) error {
 }
 
 func (f *Function) dial(addr string) (*grpc.ClientConn, error) {
+	if tunnel, ok := f.proc.(Dialer); ok {
+		return dialThrough(tunnel)
+	}
 	if f.opts.TLS == nil || f.proc != nil {
 		return dial(addr)
 	}
@@ -272,10 +271,12 @@ func dial(addr string) (*grpc.ClientConn, error) {
 	return dialWith(addr, insecure.NewCredentials())
 }
 
-func dialWith(addr string, c credentials.TransportCredentials) (*grpc.ClientConn, error) {
-	return grpc.NewClient(addr, grpc.WithTransportCredentials(c), grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
+func dialWith(addr string, c credentials.TransportCredentials, more ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return grpc.NewClient(addr, append(more, grpc.WithTransportCredentials(c),
+		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
 		grpc.WithReadBufferSize(buffer), grpc.WithWriteBufferSize(buffer),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage), grpc.ForceCodecV2(codec.New())))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage),
+			grpc.ForceCodecV2(codec.New())))...)
 }
 
 // describes asks whether a function answers on addr.

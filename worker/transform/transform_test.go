@@ -313,7 +313,7 @@ func TestDeathBetweenBatches(t *testing.T) {
 		if err != nil || out[0].Action != pipe.Keep {
 			t.Fatalf("%+v, %v", out, err)
 		}
-		if err := syscall.Kill(f.proc.PID(), syscall.SIGKILL); err != nil {
+		if err := syscall.Kill(f.proc.(interface{ PID() int }).PID(), syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
 		<-f.proc.Done()
@@ -413,7 +413,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pid, dir := f.proc.PID(), filepath.Dir(strings.TrimPrefix(f.proc.Addr(), "unix://"))
+	pid, dir := f.proc.(interface{ PID() int }).PID(), filepath.Dir(strings.TrimPrefix(f.proc.Addr(), "unix://"))
 	_ = f.Close()
 	testkit.Eventually(t, 10*time.Second, "the process group ends", func() error {
 		if group(pid) {
@@ -467,7 +467,7 @@ func TestKilledFromOutside(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	_ = syscall.Kill(f.proc.PID(), syscall.SIGKILL)
+	_ = syscall.Kill(f.proc.(interface{ PID() int }).PID(), syscall.SIGKILL)
 	if out, err := f.Apply(t.Context(), records("a")); err != nil || out[0].Action != pipe.Keep {
 		t.Errorf("%+v, %v", out, err)
 	}

@@ -208,6 +208,10 @@ func readResult(b []byte, to *transformv1.BatchResult) error {
 			r := &block[len(to.Results)]
 			to.Results = append(to.Results, r)
 			return readOne(part, r)
+		case 3:
+			to.HandlerTimeNs = int64(v)
+		case 4:
+			to.Stuck = v != 0
 		}
 		return nil
 	})
@@ -228,6 +232,10 @@ func readOne(b []byte, r *transformv1.Result) error {
 			r.Retriable = v != 0
 		case 5:
 			r.Trace, err = text(part, "")
+		case 6:
+			r.RetryAfterMs = int64(v)
+		case 7:
+			r.Late = v != 0
 		}
 		return err
 	})

@@ -232,7 +232,11 @@ type DescribeResponse struct {
 	// Largest number of records it wants in one batch; 0: no wish.
 	MaxBatchRecords uint32 `protobuf:"varint,5,opt,name=max_batch_records,json=maxBatchRecords,proto3" json:"max_batch_records,omitempty"`
 	// If set, the function gets ChangeBatch instead of Batch.
-	Changes       *ChangeOptions `protobuf:"bytes,6,opt,name=changes,proto3" json:"changes,omitempty"`
+	Changes *ChangeOptions `protobuf:"bytes,6,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The most handlers that the function runs at a time for one stream, over all of its open batches. A function that
+	// sets it also reads bundles, keeps Configure.change_timeout_ms, and reports its handlers' time. With 0 or 1, or with
+	// state, it gets one batch at a time.
+	Concurrency   uint32 `protobuf:"varint,7,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +311,13 @@ func (x *DescribeResponse) GetChanges() *ChangeOptions {
 		return x.Changes
 	}
 	return nil
+}
+
+func (x *DescribeResponse) GetConcurrency() uint32 {
+	if x != nil {
+		return x.Concurrency
+	}
+	return 0
 }
 
 // ChangeOptions describes a function that handles changes of rows. The worker decodes and encodes the messages.
@@ -476,6 +487,7 @@ type ApplyRequest struct {
 	//	*ApplyRequest_Configure
 	//	*ApplyRequest_Batch
 	//	*ApplyRequest_Changes
+	//	*ApplyRequest_Bundle
 	Kind          isApplyRequest_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -545,6 +557,15 @@ func (x *ApplyRequest) GetChanges() *ChangeBatch {
 	return nil
 }
 
+func (x *ApplyRequest) GetBundle() *Bundle {
+	if x != nil {
+		if x, ok := x.Kind.(*ApplyRequest_Bundle); ok {
+			return x.Bundle
+		}
+	}
+	return nil
+}
+
 type isApplyRequest_Kind interface {
 	isApplyRequest_Kind()
 }
@@ -561,11 +582,64 @@ type ApplyRequest_Changes struct {
 	Changes *ChangeBatch `protobuf:"bytes,3,opt,name=changes,proto3,oneof"`
 }
 
+type ApplyRequest_Bundle struct {
+	Bundle *Bundle `protobuf:"bytes,4,opt,name=bundle,proto3,oneof"`
+}
+
 func (*ApplyRequest_Configure) isApplyRequest_Kind() {}
 
 func (*ApplyRequest_Batch) isApplyRequest_Kind() {}
 
 func (*ApplyRequest_Changes) isApplyRequest_Kind() {}
+
+func (*ApplyRequest_Bundle) isApplyRequest_Kind() {}
+
+// Bundle carries several batches, or several results, at the cost of one gRPC message. It means the same as its
+// messages in their order. The results of one bundle's batches need not share a bundle.
+type Bundle struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each is an encoded ApplyRequest or ApplyResponse, like the enclosing message. Bundles do not nest.
+	Messages      [][]byte `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bundle) Reset() {
+	*x = Bundle{}
+	mi := &file_transform_v1_transform_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bundle) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bundle) ProtoMessage() {}
+
+func (x *Bundle) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bundle.ProtoReflect.Descriptor instead.
+func (*Bundle) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Bundle) GetMessages() [][]byte {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
 
 type Configure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -577,14 +651,22 @@ type Configure struct {
 	// The worker knows ChangeOptions. A function that needs them refuses the config of an older worker.
 	Changes bool `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
 	// The worker discards the results, so the function should accept any value that its handler returns.
-	Destination   bool `protobuf:"varint,5,opt,name=destination,proto3" json:"destination,omitempty"`
+	Destination bool `protobuf:"varint,5,opt,name=destination,proto3" json:"destination,omitempty"`
+	// The worker reads bundles.
+	Bundles bool `protobuf:"varint,6,opt,name=bundles,proto3" json:"bundles,omitempty"`
+	// The time for one call of the handler, from its start. 0: no limit. After it, the function cancels the handler. If
+	// the handler then fails, its result is a retriable FAIL that is marked as late.
+	ChangeTimeoutMs int64 `protobuf:"varint,7,opt,name=change_timeout_ms,json=changeTimeoutMs,proto3" json:"change_timeout_ms,omitempty"`
+	// The worker can restart the process. If a handler still runs one second after its cancellation, the function then
+	// reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
+	Restarts      bool `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Configure) Reset() {
 	*x = Configure{}
-	mi := &file_transform_v1_transform_proto_msgTypes[5]
+	mi := &file_transform_v1_transform_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +678,7 @@ func (x *Configure) String() string {
 func (*Configure) ProtoMessage() {}
 
 func (x *Configure) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[5]
+	mi := &file_transform_v1_transform_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +691,7 @@ func (x *Configure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configure.ProtoReflect.Descriptor instead.
 func (*Configure) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{5}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Configure) GetConfig() map[string]string {
@@ -647,6 +729,27 @@ func (x *Configure) GetDestination() bool {
 	return false
 }
 
+func (x *Configure) GetBundles() bool {
+	if x != nil {
+		return x.Bundles
+	}
+	return false
+}
+
+func (x *Configure) GetChangeTimeoutMs() int64 {
+	if x != nil {
+		return x.ChangeTimeoutMs
+	}
+	return 0
+}
+
+func (x *Configure) GetRestarts() bool {
+	if x != nil {
+		return x.Restarts
+	}
+	return false
+}
+
 type ApplyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Kind:
@@ -654,6 +757,7 @@ type ApplyResponse struct {
 	//	*ApplyResponse_Configured
 	//	*ApplyResponse_Result
 	//	*ApplyResponse_Changes
+	//	*ApplyResponse_Bundle
 	Kind          isApplyResponse_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -661,7 +765,7 @@ type ApplyResponse struct {
 
 func (x *ApplyResponse) Reset() {
 	*x = ApplyResponse{}
-	mi := &file_transform_v1_transform_proto_msgTypes[6]
+	mi := &file_transform_v1_transform_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +777,7 @@ func (x *ApplyResponse) String() string {
 func (*ApplyResponse) ProtoMessage() {}
 
 func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[6]
+	mi := &file_transform_v1_transform_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +790,7 @@ func (x *ApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyResponse.ProtoReflect.Descriptor instead.
 func (*ApplyResponse) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{6}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ApplyResponse) GetKind() isApplyResponse_Kind {
@@ -723,6 +827,15 @@ func (x *ApplyResponse) GetChanges() *ChangeBatchResult {
 	return nil
 }
 
+func (x *ApplyResponse) GetBundle() *Bundle {
+	if x != nil {
+		if x, ok := x.Kind.(*ApplyResponse_Bundle); ok {
+			return x.Bundle
+		}
+	}
+	return nil
+}
+
 type isApplyResponse_Kind interface {
 	isApplyResponse_Kind()
 }
@@ -739,11 +852,17 @@ type ApplyResponse_Changes struct {
 	Changes *ChangeBatchResult `protobuf:"bytes,3,opt,name=changes,proto3,oneof"`
 }
 
+type ApplyResponse_Bundle struct {
+	Bundle *Bundle `protobuf:"bytes,4,opt,name=bundle,proto3,oneof"`
+}
+
 func (*ApplyResponse_Configured) isApplyResponse_Kind() {}
 
 func (*ApplyResponse_Result) isApplyResponse_Kind() {}
 
 func (*ApplyResponse_Changes) isApplyResponse_Kind() {}
+
+func (*ApplyResponse_Bundle) isApplyResponse_Kind() {}
 
 type Configured struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -755,7 +874,7 @@ type Configured struct {
 
 func (x *Configured) Reset() {
 	*x = Configured{}
-	mi := &file_transform_v1_transform_proto_msgTypes[7]
+	mi := &file_transform_v1_transform_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +886,7 @@ func (x *Configured) String() string {
 func (*Configured) ProtoMessage() {}
 
 func (x *Configured) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[7]
+	mi := &file_transform_v1_transform_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +899,7 @@ func (x *Configured) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Configured.ProtoReflect.Descriptor instead.
 func (*Configured) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{7}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Configured) GetError() string {
@@ -800,7 +919,7 @@ type Batch struct {
 
 func (x *Batch) Reset() {
 	*x = Batch{}
-	mi := &file_transform_v1_transform_proto_msgTypes[8]
+	mi := &file_transform_v1_transform_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -812,7 +931,7 @@ func (x *Batch) String() string {
 func (*Batch) ProtoMessage() {}
 
 func (x *Batch) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[8]
+	mi := &file_transform_v1_transform_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -825,7 +944,7 @@ func (x *Batch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Batch.ProtoReflect.Descriptor instead.
 func (*Batch) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{8}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Batch) GetId() uint64 {
@@ -862,7 +981,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_transform_v1_transform_proto_msgTypes[9]
+	mi := &file_transform_v1_transform_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -874,7 +993,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[9]
+	mi := &file_transform_v1_transform_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -887,7 +1006,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{9}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Record) GetKey() []byte {
@@ -956,7 +1075,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_transform_v1_transform_proto_msgTypes[10]
+	mi := &file_transform_v1_transform_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -968,7 +1087,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[10]
+	mi := &file_transform_v1_transform_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -981,7 +1100,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{10}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Header) GetKey() string {
@@ -1002,14 +1121,19 @@ type BatchResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// One result for each record of the batch, in the batch's order. Any other number fails the batch.
-	Results       []*Result `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
+	Results []*Result `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
+	// The sum of the handlers' times, without their waits for a turn. The worker ignores it for a batch with samples.
+	HandlerTimeNs int64 `protobuf:"varint,3,opt,name=handler_time_ns,json=handlerTimeNs,proto3" json:"handler_time_ns,omitempty"`
+	// A late handler of this stream still runs, so the function starts no more. The records that it has not started have
+	// the action UNSPECIFIED. The worker awaits the other open batches, restarts the process, and sends those again.
+	Stuck         bool `protobuf:"varint,4,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BatchResult) Reset() {
 	*x = BatchResult{}
-	mi := &file_transform_v1_transform_proto_msgTypes[11]
+	mi := &file_transform_v1_transform_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1145,7 @@ func (x *BatchResult) String() string {
 func (*BatchResult) ProtoMessage() {}
 
 func (x *BatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[11]
+	mi := &file_transform_v1_transform_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1158,7 @@ func (x *BatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchResult.ProtoReflect.Descriptor instead.
 func (*BatchResult) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{11}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BatchResult) GetId() uint64 {
@@ -1051,6 +1175,20 @@ func (x *BatchResult) GetResults() []*Result {
 	return nil
 }
 
+func (x *BatchResult) GetHandlerTimeNs() int64 {
+	if x != nil {
+		return x.HandlerTimeNs
+	}
+	return 0
+}
+
+func (x *BatchResult) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
 type Result struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Action Action                 `protobuf:"varint,1,opt,name=action,proto3,enum=millrace.transform.v1.Action" json:"action,omitempty"`
@@ -1061,14 +1199,18 @@ type Result struct {
 	// With FAIL: the same record may well pass when tried again (a service was away).
 	Retriable bool `protobuf:"varint,4,opt,name=retriable,proto3" json:"retriable,omitempty"`
 	// With FAIL: the stack trace, if there is one.
-	Trace         string `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
+	Trace string `protobuf:"bytes,5,opt,name=trace,proto3" json:"trace,omitempty"`
+	// With retriable: the shortest wait before the retry, such as a service's Retry-After.
+	RetryAfterMs int64 `protobuf:"varint,6,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	// With retriable: the handler has exceeded Configure.change_timeout_ms. The worker supplies the reason.
+	Late          bool `protobuf:"varint,7,opt,name=late,proto3" json:"late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_transform_v1_transform_proto_msgTypes[12]
+	mi := &file_transform_v1_transform_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1222,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[12]
+	mi := &file_transform_v1_transform_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1235,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{12}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Result) GetAction() Action {
@@ -1131,6 +1273,20 @@ func (x *Result) GetTrace() string {
 	return ""
 }
 
+func (x *Result) GetRetryAfterMs() int64 {
+	if x != nil {
+		return x.RetryAfterMs
+	}
+	return 0
+}
+
+func (x *Result) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
 type OutputRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Key     []byte                 `protobuf:"bytes,1,opt,name=key,proto3,oneof" json:"key,omitempty"`
@@ -1146,7 +1302,7 @@ type OutputRecord struct {
 
 func (x *OutputRecord) Reset() {
 	*x = OutputRecord{}
-	mi := &file_transform_v1_transform_proto_msgTypes[13]
+	mi := &file_transform_v1_transform_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1314,7 @@ func (x *OutputRecord) String() string {
 func (*OutputRecord) ProtoMessage() {}
 
 func (x *OutputRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[13]
+	mi := &file_transform_v1_transform_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1327,7 @@ func (x *OutputRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRecord.ProtoReflect.Descriptor instead.
 func (*OutputRecord) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{13}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OutputRecord) GetKey() []byte {
@@ -1224,7 +1380,7 @@ type ChangeBatch struct {
 
 func (x *ChangeBatch) Reset() {
 	*x = ChangeBatch{}
-	mi := &file_transform_v1_transform_proto_msgTypes[14]
+	mi := &file_transform_v1_transform_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1392,7 @@ func (x *ChangeBatch) String() string {
 func (*ChangeBatch) ProtoMessage() {}
 
 func (x *ChangeBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[14]
+	mi := &file_transform_v1_transform_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1405,7 @@ func (x *ChangeBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBatch.ProtoReflect.Descriptor instead.
 func (*ChangeBatch) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{14}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ChangeBatch) GetId() uint64 {
@@ -1303,7 +1459,7 @@ type PackedChanges struct {
 
 func (x *PackedChanges) Reset() {
 	*x = PackedChanges{}
-	mi := &file_transform_v1_transform_proto_msgTypes[15]
+	mi := &file_transform_v1_transform_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1471,7 @@ func (x *PackedChanges) String() string {
 func (*PackedChanges) ProtoMessage() {}
 
 func (x *PackedChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[15]
+	mi := &file_transform_v1_transform_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1484,7 @@ func (x *PackedChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackedChanges.ProtoReflect.Descriptor instead.
 func (*PackedChanges) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{15}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PackedChanges) GetShapesKept() uint32 {
@@ -1424,7 +1580,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	mi := &file_transform_v1_transform_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1436,7 +1592,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	mi := &file_transform_v1_transform_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1449,7 +1605,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{16}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Change) GetOp() string {
@@ -1563,7 +1719,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_transform_v1_transform_proto_msgTypes[17]
+	mi := &file_transform_v1_transform_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1575,7 +1731,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[17]
+	mi := &file_transform_v1_transform_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1588,7 +1744,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{17}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Field) GetName() string {
@@ -1616,15 +1772,18 @@ type ChangeBatchResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// One result for each change, in the batch's order. With packed, only those that it lists.
-	Results       []*ChangeResult `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
-	Packed        *PackedResults  `protobuf:"bytes,3,opt,name=packed,proto3" json:"packed,omitempty"`
+	Results []*ChangeResult `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
+	Packed  *PackedResults  `protobuf:"bytes,3,opt,name=packed,proto3" json:"packed,omitempty"`
+	// These two are as in BatchResult.
+	HandlerTimeNs int64 `protobuf:"varint,4,opt,name=handler_time_ns,json=handlerTimeNs,proto3" json:"handler_time_ns,omitempty"`
+	Stuck         bool  `protobuf:"varint,5,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeBatchResult) Reset() {
 	*x = ChangeBatchResult{}
-	mi := &file_transform_v1_transform_proto_msgTypes[18]
+	mi := &file_transform_v1_transform_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1795,7 @@ func (x *ChangeBatchResult) String() string {
 func (*ChangeBatchResult) ProtoMessage() {}
 
 func (x *ChangeBatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[18]
+	mi := &file_transform_v1_transform_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1808,7 @@ func (x *ChangeBatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBatchResult.ProtoReflect.Descriptor instead.
 func (*ChangeBatchResult) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{18}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ChangeBatchResult) GetId() uint64 {
@@ -1673,6 +1832,20 @@ func (x *ChangeBatchResult) GetPacked() *PackedResults {
 	return nil
 }
 
+func (x *ChangeBatchResult) GetHandlerTimeNs() int64 {
+	if x != nil {
+		return x.HandlerTimeNs
+	}
+	return 0
+}
+
+func (x *ChangeBatchResult) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
+	}
+	return false
+}
+
 // PackedResults answers PackedChanges. A change without an entry in results passes, with its edits.
 type PackedResults struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1691,7 +1864,7 @@ type PackedResults struct {
 
 func (x *PackedResults) Reset() {
 	*x = PackedResults{}
-	mi := &file_transform_v1_transform_proto_msgTypes[19]
+	mi := &file_transform_v1_transform_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1876,7 @@ func (x *PackedResults) String() string {
 func (*PackedResults) ProtoMessage() {}
 
 func (x *PackedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[19]
+	mi := &file_transform_v1_transform_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1889,7 @@ func (x *PackedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackedResults.ProtoReflect.Descriptor instead.
 func (*PackedResults) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{19}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PackedResults) GetAnswered() []uint32 {
@@ -1774,7 +1947,7 @@ type EditedColumn struct {
 
 func (x *EditedColumn) Reset() {
 	*x = EditedColumn{}
-	mi := &file_transform_v1_transform_proto_msgTypes[20]
+	mi := &file_transform_v1_transform_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1959,7 @@ func (x *EditedColumn) String() string {
 func (*EditedColumn) ProtoMessage() {}
 
 func (x *EditedColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[20]
+	mi := &file_transform_v1_transform_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1972,7 @@ func (x *EditedColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditedColumn.ProtoReflect.Descriptor instead.
 func (*EditedColumn) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{20}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EditedColumn) GetName() string {
@@ -1834,14 +2007,17 @@ type ChangeResult struct {
 	// Absent if the state has not changed. Ignored with FAIL.
 	State *StateUpdate `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
 	// With FAIL: the stack trace, if there is one.
-	Trace         string `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
+	Trace string `protobuf:"bytes,6,opt,name=trace,proto3" json:"trace,omitempty"`
+	// These two are as in Result.
+	RetryAfterMs  int64 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"`
+	Late          bool  `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeResult) Reset() {
 	*x = ChangeResult{}
-	mi := &file_transform_v1_transform_proto_msgTypes[21]
+	mi := &file_transform_v1_transform_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +2029,7 @@ func (x *ChangeResult) String() string {
 func (*ChangeResult) ProtoMessage() {}
 
 func (x *ChangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[21]
+	mi := &file_transform_v1_transform_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +2042,7 @@ func (x *ChangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeResult.ProtoReflect.Descriptor instead.
 func (*ChangeResult) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{21}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeResult) GetAction() Action {
@@ -1911,6 +2087,20 @@ func (x *ChangeResult) GetTrace() string {
 	return ""
 }
 
+func (x *ChangeResult) GetRetryAfterMs() int64 {
+	if x != nil {
+		return x.RetryAfterMs
+	}
+	return 0
+}
+
+func (x *ChangeResult) GetLate() bool {
+	if x != nil {
+		return x.Late
+	}
+	return false
+}
+
 type StateUpdate struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// JSON. Empty deletes the state.
@@ -1923,7 +2113,7 @@ type StateUpdate struct {
 
 func (x *StateUpdate) Reset() {
 	*x = StateUpdate{}
-	mi := &file_transform_v1_transform_proto_msgTypes[22]
+	mi := &file_transform_v1_transform_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1935,7 +2125,7 @@ func (x *StateUpdate) String() string {
 func (*StateUpdate) ProtoMessage() {}
 
 func (x *StateUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[22]
+	mi := &file_transform_v1_transform_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1948,7 +2138,7 @@ func (x *StateUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateUpdate.ProtoReflect.Descriptor instead.
 func (*StateUpdate) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{22}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StateUpdate) GetValue() []byte {
@@ -1970,14 +2160,15 @@ var File_transform_v1_transform_proto protoreflect.FileDescriptor
 const file_transform_v1_transform_proto_rawDesc = "" +
 	"\n" +
 	"\x1ctransform/v1/transform.proto\x12\x15millrace.transform.v1\"\x11\n" +
-	"\x0fDescribeRequest\"\x88\x02\n" +
+	"\x0fDescribeRequest\"\xaa\x02\n" +
 	"\x10DescribeResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12 \n" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x128\n" +
 	"\x06config\x18\x04 \x03(\v2 .millrace.transform.v1.ConfigKeyR\x06config\x12*\n" +
 	"\x11max_batch_records\x18\x05 \x01(\rR\x0fmaxBatchRecords\x12>\n" +
-	"\achanges\x18\x06 \x01(\v2$.millrace.transform.v1.ChangeOptionsR\achanges\"\x9a\x01\n" +
+	"\achanges\x18\x06 \x01(\v2$.millrace.transform.v1.ChangeOptionsR\achanges\x12 \n" +
+	"\vconcurrency\x18\a \x01(\rR\vconcurrency\"\x9a\x01\n" +
 	"\rChangeOptions\x12\x18\n" +
 	"\adeletes\x18\x01 \x01(\bR\adeletes\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\bR\x05state\x12\x1b\n" +
@@ -1989,27 +2180,34 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x03doc\x18\x02 \x01(\tR\x03doc\x12\x1a\n" +
 	"\brequired\x18\x03 \x01(\bR\brequired\x12#\n" +
 	"\rdefault_value\x18\x04 \x01(\tR\fdefaultValue\x12\x16\n" +
-	"\x06secret\x18\x05 \x01(\bR\x06secret\"\xce\x01\n" +
+	"\x06secret\x18\x05 \x01(\bR\x06secret\"\x87\x02\n" +
 	"\fApplyRequest\x12@\n" +
 	"\tconfigure\x18\x01 \x01(\v2 .millrace.transform.v1.ConfigureH\x00R\tconfigure\x124\n" +
 	"\x05batch\x18\x02 \x01(\v2\x1c.millrace.transform.v1.BatchH\x00R\x05batch\x12>\n" +
-	"\achanges\x18\x03 \x01(\v2\".millrace.transform.v1.ChangeBatchH\x00R\achangesB\x06\n" +
-	"\x04kind\"\xfa\x01\n" +
+	"\achanges\x18\x03 \x01(\v2\".millrace.transform.v1.ChangeBatchH\x00R\achanges\x127\n" +
+	"\x06bundle\x18\x04 \x01(\v2\x1d.millrace.transform.v1.BundleH\x00R\x06bundleB\x06\n" +
+	"\x04kind\"$\n" +
+	"\x06Bundle\x12\x1a\n" +
+	"\bmessages\x18\x01 \x03(\fR\bmessages\"\xdc\x02\n" +
 	"\tConfigure\x12D\n" +
 	"\x06config\x18\x01 \x03(\v2,.millrace.transform.v1.Configure.ConfigEntryR\x06config\x12\x1c\n" +
 	"\tconnector\x18\x02 \x01(\tR\tconnector\x12\x12\n" +
 	"\x04task\x18\x03 \x01(\x05R\x04task\x12\x18\n" +
 	"\achanges\x18\x04 \x01(\bR\achanges\x12 \n" +
-	"\vdestination\x18\x05 \x01(\bR\vdestination\x1a9\n" +
+	"\vdestination\x18\x05 \x01(\bR\vdestination\x12\x18\n" +
+	"\abundles\x18\x06 \x01(\bR\abundles\x12*\n" +
+	"\x11change_timeout_ms\x18\a \x01(\x03R\x0fchangeTimeoutMs\x12\x1a\n" +
+	"\brestarts\x18\b \x01(\bR\brestarts\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x02\n" +
 	"\rApplyResponse\x12C\n" +
 	"\n" +
 	"configured\x18\x01 \x01(\v2!.millrace.transform.v1.ConfiguredH\x00R\n" +
 	"configured\x12<\n" +
 	"\x06result\x18\x02 \x01(\v2\".millrace.transform.v1.BatchResultH\x00R\x06result\x12D\n" +
-	"\achanges\x18\x03 \x01(\v2(.millrace.transform.v1.ChangeBatchResultH\x00R\achangesB\x06\n" +
+	"\achanges\x18\x03 \x01(\v2(.millrace.transform.v1.ChangeBatchResultH\x00R\achanges\x127\n" +
+	"\x06bundle\x18\x04 \x01(\v2\x1d.millrace.transform.v1.BundleH\x00R\x06bundleB\x06\n" +
 	"\x04kind\"\"\n" +
 	"\n" +
 	"Configured\x12\x14\n" +
@@ -2031,16 +2229,20 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x06Header\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x00R\x05value\x88\x01\x01B\b\n" +
-	"\x06_value\"V\n" +
+	"\x06_value\"\x94\x01\n" +
 	"\vBatchResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
-	"\aresults\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ResultR\aresults\"\xca\x01\n" +
+	"\aresults\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ResultR\aresults\x12&\n" +
+	"\x0fhandler_time_ns\x18\x03 \x01(\x03R\rhandlerTimeNs\x12\x14\n" +
+	"\x05stuck\x18\x04 \x01(\bR\x05stuck\"\x84\x02\n" +
 	"\x06Result\x125\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1d.millrace.transform.v1.ActionR\x06action\x12=\n" +
 	"\arecords\x18\x02 \x03(\v2#.millrace.transform.v1.OutputRecordR\arecords\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
 	"\tretriable\x18\x04 \x01(\bR\tretriable\x12\x14\n" +
-	"\x05trace\x18\x05 \x01(\tR\x05trace\"\xc4\x01\n" +
+	"\x05trace\x18\x05 \x01(\tR\x05trace\x12$\n" +
+	"\x0eretry_after_ms\x18\x06 \x01(\x03R\fretryAfterMs\x12\x12\n" +
+	"\x04late\x18\a \x01(\bR\x04late\"\xc4\x01\n" +
 	"\fOutputRecord\x12\x15\n" +
 	"\x03key\x18\x01 \x01(\fH\x00R\x03key\x88\x01\x01\x12\x19\n" +
 	"\x05value\x18\x02 \x01(\fH\x01R\x05value\x88\x01\x01\x127\n" +
@@ -2084,11 +2286,13 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05value\"\xa0\x01\n" +
+	"\x05value\x18\x03 \x01(\fR\x05value\"\xde\x01\n" +
 	"\x11ChangeBatchResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\aresults\x18\x02 \x03(\v2#.millrace.transform.v1.ChangeResultR\aresults\x12<\n" +
-	"\x06packed\x18\x03 \x01(\v2$.millrace.transform.v1.PackedResultsR\x06packed\"\xdc\x01\n" +
+	"\x06packed\x18\x03 \x01(\v2$.millrace.transform.v1.PackedResultsR\x06packed\x12&\n" +
+	"\x0fhandler_time_ns\x18\x04 \x01(\x03R\rhandlerTimeNs\x12\x14\n" +
+	"\x05stuck\x18\x05 \x01(\bR\x05stuck\"\xdc\x01\n" +
 	"\rPackedResults\x12\x1a\n" +
 	"\banswered\x18\x01 \x03(\rR\banswered\x12=\n" +
 	"\acolumns\x18\x02 \x03(\v2#.millrace.transform.v1.EditedColumnR\acolumns\x12!\n" +
@@ -2099,14 +2303,16 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\fEditedColumn\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x16\n" +
-	"\x06remove\x18\x03 \x01(\bR\x06remove\"\x84\x02\n" +
+	"\x06remove\x18\x03 \x01(\bR\x06remove\"\xbe\x02\n" +
 	"\fChangeResult\x125\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1d.millrace.transform.v1.ActionR\x06action\x127\n" +
 	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x1c\n" +
 	"\tretriable\x18\x04 \x01(\bR\tretriable\x128\n" +
 	"\x05state\x18\x05 \x01(\v2\".millrace.transform.v1.StateUpdateR\x05state\x12\x14\n" +
-	"\x05trace\x18\x06 \x01(\tR\x05trace\":\n" +
+	"\x05trace\x18\x06 \x01(\tR\x05trace\x12$\n" +
+	"\x0eretry_after_ms\x18\a \x01(\x03R\fretryAfterMs\x12\x12\n" +
+	"\x04late\x18\b \x01(\bR\x04late\":\n" +
 	"\vStateUpdate\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\fR\x05value\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs*g\n" +
@@ -2149,7 +2355,7 @@ func file_transform_v1_transform_proto_rawDescGZIP() []byte {
 }
 
 var file_transform_v1_transform_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transform_v1_transform_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_transform_v1_transform_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_transform_v1_transform_proto_goTypes = []any{
 	(Action)(0),               // 0: millrace.transform.v1.Action
 	(Type)(0),                 // 1: millrace.transform.v1.Type
@@ -2158,64 +2364,67 @@ var file_transform_v1_transform_proto_goTypes = []any{
 	(*ChangeOptions)(nil),     // 4: millrace.transform.v1.ChangeOptions
 	(*ConfigKey)(nil),         // 5: millrace.transform.v1.ConfigKey
 	(*ApplyRequest)(nil),      // 6: millrace.transform.v1.ApplyRequest
-	(*Configure)(nil),         // 7: millrace.transform.v1.Configure
-	(*ApplyResponse)(nil),     // 8: millrace.transform.v1.ApplyResponse
-	(*Configured)(nil),        // 9: millrace.transform.v1.Configured
-	(*Batch)(nil),             // 10: millrace.transform.v1.Batch
-	(*Record)(nil),            // 11: millrace.transform.v1.Record
-	(*Header)(nil),            // 12: millrace.transform.v1.Header
-	(*BatchResult)(nil),       // 13: millrace.transform.v1.BatchResult
-	(*Result)(nil),            // 14: millrace.transform.v1.Result
-	(*OutputRecord)(nil),      // 15: millrace.transform.v1.OutputRecord
-	(*ChangeBatch)(nil),       // 16: millrace.transform.v1.ChangeBatch
-	(*PackedChanges)(nil),     // 17: millrace.transform.v1.PackedChanges
-	(*Change)(nil),            // 18: millrace.transform.v1.Change
-	(*Field)(nil),             // 19: millrace.transform.v1.Field
-	(*ChangeBatchResult)(nil), // 20: millrace.transform.v1.ChangeBatchResult
-	(*PackedResults)(nil),     // 21: millrace.transform.v1.PackedResults
-	(*EditedColumn)(nil),      // 22: millrace.transform.v1.EditedColumn
-	(*ChangeResult)(nil),      // 23: millrace.transform.v1.ChangeResult
-	(*StateUpdate)(nil),       // 24: millrace.transform.v1.StateUpdate
-	nil,                       // 25: millrace.transform.v1.Configure.ConfigEntry
+	(*Bundle)(nil),            // 7: millrace.transform.v1.Bundle
+	(*Configure)(nil),         // 8: millrace.transform.v1.Configure
+	(*ApplyResponse)(nil),     // 9: millrace.transform.v1.ApplyResponse
+	(*Configured)(nil),        // 10: millrace.transform.v1.Configured
+	(*Batch)(nil),             // 11: millrace.transform.v1.Batch
+	(*Record)(nil),            // 12: millrace.transform.v1.Record
+	(*Header)(nil),            // 13: millrace.transform.v1.Header
+	(*BatchResult)(nil),       // 14: millrace.transform.v1.BatchResult
+	(*Result)(nil),            // 15: millrace.transform.v1.Result
+	(*OutputRecord)(nil),      // 16: millrace.transform.v1.OutputRecord
+	(*ChangeBatch)(nil),       // 17: millrace.transform.v1.ChangeBatch
+	(*PackedChanges)(nil),     // 18: millrace.transform.v1.PackedChanges
+	(*Change)(nil),            // 19: millrace.transform.v1.Change
+	(*Field)(nil),             // 20: millrace.transform.v1.Field
+	(*ChangeBatchResult)(nil), // 21: millrace.transform.v1.ChangeBatchResult
+	(*PackedResults)(nil),     // 22: millrace.transform.v1.PackedResults
+	(*EditedColumn)(nil),      // 23: millrace.transform.v1.EditedColumn
+	(*ChangeResult)(nil),      // 24: millrace.transform.v1.ChangeResult
+	(*StateUpdate)(nil),       // 25: millrace.transform.v1.StateUpdate
+	nil,                       // 26: millrace.transform.v1.Configure.ConfigEntry
 }
 var file_transform_v1_transform_proto_depIdxs = []int32{
 	5,  // 0: millrace.transform.v1.DescribeResponse.config:type_name -> millrace.transform.v1.ConfigKey
 	4,  // 1: millrace.transform.v1.DescribeResponse.changes:type_name -> millrace.transform.v1.ChangeOptions
-	7,  // 2: millrace.transform.v1.ApplyRequest.configure:type_name -> millrace.transform.v1.Configure
-	10, // 3: millrace.transform.v1.ApplyRequest.batch:type_name -> millrace.transform.v1.Batch
-	16, // 4: millrace.transform.v1.ApplyRequest.changes:type_name -> millrace.transform.v1.ChangeBatch
-	25, // 5: millrace.transform.v1.Configure.config:type_name -> millrace.transform.v1.Configure.ConfigEntry
-	9,  // 6: millrace.transform.v1.ApplyResponse.configured:type_name -> millrace.transform.v1.Configured
-	13, // 7: millrace.transform.v1.ApplyResponse.result:type_name -> millrace.transform.v1.BatchResult
-	20, // 8: millrace.transform.v1.ApplyResponse.changes:type_name -> millrace.transform.v1.ChangeBatchResult
-	11, // 9: millrace.transform.v1.Batch.records:type_name -> millrace.transform.v1.Record
-	12, // 10: millrace.transform.v1.Record.headers:type_name -> millrace.transform.v1.Header
-	14, // 11: millrace.transform.v1.BatchResult.results:type_name -> millrace.transform.v1.Result
-	0,  // 12: millrace.transform.v1.Result.action:type_name -> millrace.transform.v1.Action
-	15, // 13: millrace.transform.v1.Result.records:type_name -> millrace.transform.v1.OutputRecord
-	12, // 14: millrace.transform.v1.OutputRecord.headers:type_name -> millrace.transform.v1.Header
-	18, // 15: millrace.transform.v1.ChangeBatch.changes:type_name -> millrace.transform.v1.Change
-	17, // 16: millrace.transform.v1.ChangeBatch.packed:type_name -> millrace.transform.v1.PackedChanges
-	18, // 17: millrace.transform.v1.PackedChanges.new_shapes:type_name -> millrace.transform.v1.Change
-	19, // 18: millrace.transform.v1.Change.row:type_name -> millrace.transform.v1.Field
-	19, // 19: millrace.transform.v1.Change.before:type_name -> millrace.transform.v1.Field
-	1,  // 20: millrace.transform.v1.Field.type:type_name -> millrace.transform.v1.Type
-	23, // 21: millrace.transform.v1.ChangeBatchResult.results:type_name -> millrace.transform.v1.ChangeResult
-	21, // 22: millrace.transform.v1.ChangeBatchResult.packed:type_name -> millrace.transform.v1.PackedResults
-	22, // 23: millrace.transform.v1.PackedResults.columns:type_name -> millrace.transform.v1.EditedColumn
-	1,  // 24: millrace.transform.v1.EditedColumn.type:type_name -> millrace.transform.v1.Type
-	0,  // 25: millrace.transform.v1.ChangeResult.action:type_name -> millrace.transform.v1.Action
-	18, // 26: millrace.transform.v1.ChangeResult.changes:type_name -> millrace.transform.v1.Change
-	24, // 27: millrace.transform.v1.ChangeResult.state:type_name -> millrace.transform.v1.StateUpdate
-	2,  // 28: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
-	6,  // 29: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
-	3,  // 30: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
-	8,  // 31: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
-	30, // [30:32] is the sub-list for method output_type
-	28, // [28:30] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	8,  // 2: millrace.transform.v1.ApplyRequest.configure:type_name -> millrace.transform.v1.Configure
+	11, // 3: millrace.transform.v1.ApplyRequest.batch:type_name -> millrace.transform.v1.Batch
+	17, // 4: millrace.transform.v1.ApplyRequest.changes:type_name -> millrace.transform.v1.ChangeBatch
+	7,  // 5: millrace.transform.v1.ApplyRequest.bundle:type_name -> millrace.transform.v1.Bundle
+	26, // 6: millrace.transform.v1.Configure.config:type_name -> millrace.transform.v1.Configure.ConfigEntry
+	10, // 7: millrace.transform.v1.ApplyResponse.configured:type_name -> millrace.transform.v1.Configured
+	14, // 8: millrace.transform.v1.ApplyResponse.result:type_name -> millrace.transform.v1.BatchResult
+	21, // 9: millrace.transform.v1.ApplyResponse.changes:type_name -> millrace.transform.v1.ChangeBatchResult
+	7,  // 10: millrace.transform.v1.ApplyResponse.bundle:type_name -> millrace.transform.v1.Bundle
+	12, // 11: millrace.transform.v1.Batch.records:type_name -> millrace.transform.v1.Record
+	13, // 12: millrace.transform.v1.Record.headers:type_name -> millrace.transform.v1.Header
+	15, // 13: millrace.transform.v1.BatchResult.results:type_name -> millrace.transform.v1.Result
+	0,  // 14: millrace.transform.v1.Result.action:type_name -> millrace.transform.v1.Action
+	16, // 15: millrace.transform.v1.Result.records:type_name -> millrace.transform.v1.OutputRecord
+	13, // 16: millrace.transform.v1.OutputRecord.headers:type_name -> millrace.transform.v1.Header
+	19, // 17: millrace.transform.v1.ChangeBatch.changes:type_name -> millrace.transform.v1.Change
+	18, // 18: millrace.transform.v1.ChangeBatch.packed:type_name -> millrace.transform.v1.PackedChanges
+	19, // 19: millrace.transform.v1.PackedChanges.new_shapes:type_name -> millrace.transform.v1.Change
+	20, // 20: millrace.transform.v1.Change.row:type_name -> millrace.transform.v1.Field
+	20, // 21: millrace.transform.v1.Change.before:type_name -> millrace.transform.v1.Field
+	1,  // 22: millrace.transform.v1.Field.type:type_name -> millrace.transform.v1.Type
+	24, // 23: millrace.transform.v1.ChangeBatchResult.results:type_name -> millrace.transform.v1.ChangeResult
+	22, // 24: millrace.transform.v1.ChangeBatchResult.packed:type_name -> millrace.transform.v1.PackedResults
+	23, // 25: millrace.transform.v1.PackedResults.columns:type_name -> millrace.transform.v1.EditedColumn
+	1,  // 26: millrace.transform.v1.EditedColumn.type:type_name -> millrace.transform.v1.Type
+	0,  // 27: millrace.transform.v1.ChangeResult.action:type_name -> millrace.transform.v1.Action
+	19, // 28: millrace.transform.v1.ChangeResult.changes:type_name -> millrace.transform.v1.Change
+	25, // 29: millrace.transform.v1.ChangeResult.state:type_name -> millrace.transform.v1.StateUpdate
+	2,  // 30: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
+	6,  // 31: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
+	3,  // 32: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
+	9,  // 33: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
+	32, // [32:34] is the sub-list for method output_type
+	30, // [30:32] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_transform_v1_transform_proto_init() }
@@ -2227,22 +2436,24 @@ func file_transform_v1_transform_proto_init() {
 		(*ApplyRequest_Configure)(nil),
 		(*ApplyRequest_Batch)(nil),
 		(*ApplyRequest_Changes)(nil),
+		(*ApplyRequest_Bundle)(nil),
 	}
-	file_transform_v1_transform_proto_msgTypes[6].OneofWrappers = []any{
+	file_transform_v1_transform_proto_msgTypes[7].OneofWrappers = []any{
 		(*ApplyResponse_Configured)(nil),
 		(*ApplyResponse_Result)(nil),
 		(*ApplyResponse_Changes)(nil),
+		(*ApplyResponse_Bundle)(nil),
 	}
-	file_transform_v1_transform_proto_msgTypes[9].OneofWrappers = []any{}
 	file_transform_v1_transform_proto_msgTypes[10].OneofWrappers = []any{}
-	file_transform_v1_transform_proto_msgTypes[13].OneofWrappers = []any{}
+	file_transform_v1_transform_proto_msgTypes[11].OneofWrappers = []any{}
+	file_transform_v1_transform_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transform_v1_transform_proto_rawDesc), len(file_transform_v1_transform_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
