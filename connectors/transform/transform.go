@@ -227,19 +227,18 @@ func Spec() *configdef.Spec {
 			Min:        0,
 			Importance: configdef.Medium,
 			Group:      "Scaling",
-			Doc:        "Smallest number of instances that each task keeps. 0: none while there is no input; a wrong command then only shows with the first batch.",
+			Doc:        "Smallest number of instances that each task keeps. 0: none while there is no input; a wrong command then only shows with the first batch. If function.instances.max is auto, the default is 0.",
 		},
 		configdef.Key{
 			Name:       InstancesMax,
-			Type:       configdef.Int,
+			Type:       configdef.String,
 			Default:    "1",
-			HasMin:     true,
-			Min:        1,
-			HasMax:     true,
-			Max:        64,
+			Check:      checkInstancesMax,
 			Importance: configdef.Medium,
 			Group:      "Scaling",
-			Doc:        "Largest number of instances in each task. The worker distributes records by the hash of their key, so each key keeps its order. There may be more instances than partitions.",
+			Example:    Auto,
+			Doc: "Largest number of instances in each task, from 1 to 64, or auto. With auto, instances follow the " +
+				"backlog, and those of a deployed function also run on other workers. Each key keeps its order.",
 		},
 		configdef.Key{
 			Name:       DrainTarget,
@@ -311,8 +310,8 @@ func Spec() *configdef.Spec {
 			Example:    "millrace-fn",
 			Doc:        "User that runs the command: a name, UID or UID:GID. Only a node that runs as root can use another user than its own. The user must be able to read and execute the command. Empty: the node's setting function-user.",
 		},
-	).With(configdef.New(stepKeys()...), configdef.New(joinKeys()...), selectionKeys()).Declare(rowEffects).
-		Cross(checkTables).Cross(checkJoin).
+	).With(configdef.New(stepKeys()...), configdef.New(joinKeys()...), selectionKeys(), callKeys()).
+		Declare(rowEffects).Cross(checkTables).Cross(checkJoin).
 		Cross(oneOf).Cross(tlsFiles).Cross(leastMost).Cross(ownUser).Cross(soundMapping)
 }
 
@@ -378,11 +377,11 @@ func tlsFiles(v configdef.Values) (out []configdef.Problem) {
 }
 
 func leastMost(v configdef.Values) []configdef.Problem {
-	least, most := v.Int(InstancesMin), v.Int(InstancesMax)
+	least, most := Instances(v)
 	if least <= most || v.String(Name) != "" {
 		return nil
 	}
-	return []configdef.Problem{{Key: InstancesMax, Value: strconv.FormatInt(most, 10), Message: fmt.Sprintf("Invalid value %d for configuration %s: it must not be less than %s, which is %d", most, InstancesMax, InstancesMin, least)}}
+	return []configdef.Problem{{Key: InstancesMax, Value: strconv.Itoa(most), Message: fmt.Sprintf("Invalid value %d for configuration %s: it must not be less than %s, which is %d", most, InstancesMax, InstancesMin, least)}}
 }
 
 // ownUser: a limit of a user's processes that is meant for a function would count the node's own.

@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
@@ -35,14 +36,6 @@ const (
 	maxVersions = 20
 	// maxBefore is how far rollback reaches.
 	maxBefore = 10
-)
-
-// The keys of the scale, which belong to the function and not to a version.
-const (
-	scaleMin   = "function.instances.min"
-	scaleMax   = "function.instances.max"
-	scaleIdle  = "function.idle.timeout.ms"
-	scaleDrain = "function.drain.target.ms"
 )
 
 var functionName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
@@ -254,6 +247,8 @@ func version(in api.DeployFunction) (*commandv1.FunctionVersion, error) {
 			msgs = append(msgs, fmt.Sprintf("%s is not a function setting.", k))
 		case known && declared.Group == "Scaling":
 			msgs = append(msgs, fmt.Sprintf("%s belongs to the function's scale, not to a version.", k))
+		case k == transform.OrderBy || k == transform.OnSlow:
+			msgs = append(msgs, fmt.Sprintf("%s belongs to the step or connector that uses the function.", k))
 		case k == "function.dir" && v.Code != nil:
 			msgs = append(msgs, "function.dir: a command with code always runs in the code's directory.")
 		}
@@ -325,53 +320,11 @@ func trim(f *commandv1.Function) {
 	}
 }
 
-// rescale changes what in names.
-func rescale(f *commandv1.Function, in *api.FunctionScale) error {
-	if in == nil {
-		return nil
-	}
-	scale := maps.Clone(f.Scale)
-	if scale == nil {
-		scale = map[string]string{}
-	}
-	set := func(key string, given bool, value int64) {
-		if given {
-			scale[key] = strconv.FormatInt(value, 10)
-		}
-	}
-	set(scaleMin, in.Min != nil, int64(deref(in.Min)))
-	set(scaleMax, in.Max != nil, int64(deref(in.Max)))
-	set(scaleIdle, in.IdleTimeoutMS != nil, deref(in.IdleTimeoutMS))
-	set(scaleDrain, in.DrainTargetMS != nil, deref(in.DrainTargetMS))
-	p, _ := connectors.Lookup(transformClass)
-	_, problems := p.Spec.Parse(scale)
-	var msgs []string
-	for _, x := range problems {
-		if _, ours := scale[x.Key]; ours {
-			msgs = append(msgs, x.Message)
-		} else if x.Key == scaleMax {
-			msgs = append(msgs, x.Message)
-		}
-	}
-	if len(msgs) > 0 {
-		return fault.New(fault.Invalid, "The function's scale is invalid:\n%s", strings.Join(msgs, "\n"))
-	}
-	if len(scale) > 0 {
-		f.Scale = scale
-	}
-	return nil
-}
-
 func deref[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
 	}
 	return v
-}
-
-// Scale changes how many instances a function has.
-func (h *Herder) Scale(ctx context.Context, name string, in api.FunctionScale) (*api.Function, error) {
-	return h.change(ctx, name, false, func(f *commandv1.Function) error { return rescale(f, &in) })
 }
 
 // Rollback makes a version the current one again; empty: the one before, or, while a canary is on, no more than that one's end.
@@ -493,18 +446,6 @@ func (h *Herder) Function(name string) (*api.Function, error) {
 	}))
 	out.Shadow, out.Canary = shadow.sum(), canary.sum()
 	return out, nil
-}
-
-// scaleOf is a function's scale, with the defaults of what is not set.
-func scaleOf(scale map[string]string) *api.FunctionScale {
-	p, ok := connectors.Lookup(transformClass)
-	if !ok {
-		return &api.FunctionScale{}
-	}
-	v, _ := p.Spec.Parse(scale)
-	least, most := int(v.Int(scaleMin)), int(v.Int(scaleMax))
-	idle, drain := v.Int(scaleIdle), v.Int(scaleDrain)
-	return &api.FunctionScale{Min: &least, Max: &most, IdleTimeoutMS: &idle, DrainTargetMS: &drain}
 }
 
 // UsersOf are the connectors that use a function.

@@ -123,6 +123,12 @@ type FunctionScale struct {
 	Max           *int   `json:"max,omitempty"`
 	IdleTimeoutMS *int64 `json:"idle_timeout_ms,omitempty"`
 	DrainTargetMS *int64 `json:"drain_target_ms,omitempty"`
+	// Auto lets the instances follow the backlog, on all workers. If it is true, a request's Max is
+	// ignored, and a response's Max is the hard bound. A request with only Max turns it off.
+	Auto *bool `json:"auto,omitempty"`
+	// MaxCalls caps the changes in flight, and MaxRate those per second, in the whole cluster. 0: no cap.
+	MaxCalls *int     `json:"max_calls,omitempty"`
+	MaxRate  *float64 `json:"max_rate,omitempty"`
 }
 
 // FunctionVersion names a version.

@@ -49,6 +49,7 @@ const (
 	NodeCodeMax       = "code-max-mb"
 	NodeCodeCache     = "function-cache-max-mb"
 	NodeFunctionUser  = "function-user"
+	NodeInstancesMax  = "function-instances-max"
 	PluginPath        = "plugin.path"
 	PluginDiscovery   = "plugin.discovery"
 	PluginHost        = "plugin.host"
@@ -68,7 +69,7 @@ func Node() *configdef.Spec {
 		{Name: NodeRoles, Type: configdef.List, Default: "coordinator,worker", OneOf: []string{"coordinator", "worker"}, Group: "Node", Doc: "Roles of the node: coordinator (stores the cluster's state; use 1, 3 or 5), worker (runs tasks), or both.", Example: "worker"},
 		s(NodeREST, "127.0.0.1:8083", "Addresses", "Listen address of the REST API. :8083 listens on all interfaces. Without logins (rest-logins) or client certificates (rest-tls-client-auth), everybody who can reach it can manage the cluster.", ":8083"),
 		s(NodeRESTAdvertise, "", "Addresses", "Address at which other nodes reach the REST API. Empty: the listen address.", "node1:8083"),
-		s(NodeCluster, "127.0.0.1:8084", "Addresses", "Listen address for other nodes (Raft and worker sessions).", ":8084"),
+		s(NodeCluster, "127.0.0.1:8084", "Addresses", "Listen address for other nodes (Raft, worker sessions and instances of functions). A node that is only a worker takes a free port if this one is not set or is busy.", ":8084"),
 		s(
 			NodeClusterAdvert, "", "Addresses",
 			"Address at which other nodes reach the cluster port. Empty: the listen address, with this machine's name if it has no host (:8084).", "node1:8084",
@@ -257,6 +258,11 @@ func Node() *configdef.Spec {
 			Min:     1,
 			Group:   "Functions",
 			Doc:     "Limit of unpacked code of functions in a worker's data directory, in MiB. The worker deletes unused code when it needs space.",
+		},
+		{
+			Name: NodeInstancesMax, Type: configdef.Int, Default: "0", HasMin: true, Group: "Functions", Example: "16",
+			Doc: "Largest number of instances of functions with --max auto on this worker. A task's first instance " +
+				"counts, but always starts. 0: one for each core, or up to eight if they mostly wait.",
 		},
 		s(
 			NodeFunctionUser, "", "Functions",

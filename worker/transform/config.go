@@ -25,10 +25,9 @@ type Files func(ctx context.Context, code *clusterv1.FunctionCode) (dir string, 
 // FromConfig reads a transform connector's config, v as it was parsed from raw: the pipe's options, with what starts its function. A function that
 // the config names is read from d.Progress.Deployed, and followed when it changes.
 func FromConfig(v configdef.Values, raw map[string]string, d runner.Deps, files Files) (pipe.Options, error) {
-	o := pipe.Options{Output: v.String(spec.Output), Routes: v.List(spec.Routes), State: stateOf(v, d)}
-	o.Destination = v.Bool(spec.Destination)
+	o := stepOptions(v, raw, d)
 	if o.State != nil && o.State.Operator != nil {
-		o.Plan = pipe.Plan{Scale: scaleOf(v), Open: openKeepAll}
+		o.Plan = pipe.Plan{Scale: scaleOf(v, d), Open: openKeepAll}
 		return o, nil
 	}
 	if strings.Contains(raw[spec.Command], "${") {
@@ -121,14 +120,14 @@ func planOf(v configdef.Values, d runner.Deps) (pipe.Plan, error) {
 		return pipe.Plan{}, errors.New("a join or sum needs whole tables, so it cannot be tried on some records")
 	}
 	if len(v.List(spec.SelectOrigins)) > 0 {
-		return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), openSelection(v, d))}, nil
+		return pipe.Plan{Scale: scaleOf(v, d), Open: forTables(v.String(spec.Tables), openSelection(v, d))}, nil
 	}
 	if v.String(spec.Mapping) != "" {
-		return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), openExpression(v, d))}, nil
+		return pipe.Plan{Scale: scaleOf(v, d), Open: forTables(v.String(spec.Tables), openExpression(v, d))}, nil
 	}
 	o, err := optionsOf(v, d)
 	o.columns = newColumnStore(d, o.Command, o.Addresses, o.Config)
-	return pipe.Plan{Scale: scaleOf(v), Open: forTables(v.String(spec.Tables), opener(o))}, err
+	return pipe.Plan{Scale: scaleOf(v, d), Open: forTables(v.String(spec.Tables), opener(o))}, err
 }
 
 func opener(o Options) func(context.Context) (pipe.Function, error) {
@@ -143,17 +142,6 @@ func opener(o Options) func(context.Context) (pipe.Function, error) {
 		}
 		return handler, err
 	}
-}
-
-func scaleOf(v configdef.Values) pipe.Scale {
-	s := pipe.Scale{
-		Min: int(v.Int(spec.InstancesMin)), Max: int(v.Int(spec.InstancesMax)), Idle: v.Duration(spec.IdleTimeout),
-		Drain: v.Duration(spec.DrainTarget),
-	}
-	if v.Bool(spec.State) { // a state's key may differ from the record's, so all records share one lane
-		s.Min, s.Max = min(s.Min, 1), 1
-	}
-	return s
 }
 
 // outputOf returns the output topic, or "" for the placeholder that a stage of a source or sink has.
@@ -220,6 +208,10 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 		given = map[string]string{}
 	}
 	maps.Copy(given, f.Scale)
+	if f.Share != nil { // the leader has divided the function's caps
+		delete(given, spec.CallsMax)
+		delete(given, spec.CallsPerSecond)
+	}
 	for k, val := range raw {
 		if strings.HasPrefix(k, "function.") || k == spec.Output || k == spec.Tables || k == spec.State {
 			given[k] = val
@@ -244,7 +236,7 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 	if code := version.Code; code != nil {
 		o.Files = func(ctx context.Context) (string, func(), error) { return files(ctx, code) }
 	}
-	plan.Scale = scaleOf(v)
+	plan.Scale = withinShare(scaleOf(v, d), f.Share)
 	open := forTables(v.String(spec.Tables), opener(o))
 	plan.Open = func(ctx context.Context) (pipe.Function, error) {
 		fn, err := open(ctx)

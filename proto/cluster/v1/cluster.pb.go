@@ -137,6 +137,130 @@ func (State) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
+type VouchRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Unit  *Unit                  `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
+	Epoch uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// The digest of the function's version.
+	Digest string `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	// The id of the worker that is to run the instance.
+	Host string `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	// An HMAC of the other fields with the nodes' key, made by the task's worker.
+	Proof         []byte `protobuf:"bytes,5,opt,name=proof,proto3" json:"proof,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VouchRequest) Reset() {
+	*x = VouchRequest{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VouchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VouchRequest) ProtoMessage() {}
+
+func (x *VouchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
+func (*VouchRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *VouchRequest) GetUnit() *Unit {
+	if x != nil {
+		return x.Unit
+	}
+	return nil
+}
+
+func (x *VouchRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *VouchRequest) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *VouchRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *VouchRequest) GetProof() []byte {
+	if x != nil {
+		return x.Proof
+	}
+	return nil
+}
+
+type VouchResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its settings include the connector's own function.* keys. Secrets are unresolved.
+	Version       *FunctionVersion `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VouchResponse) Reset() {
+	*x = VouchResponse{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VouchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VouchResponse) ProtoMessage() {}
+
+func (x *VouchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
+func (*VouchResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *VouchResponse) GetVersion() *FunctionVersion {
+	if x != nil {
+		return x.Version
+	}
+	return nil
+}
+
 type FetchCodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// SHA-256 of the bytes, in hex.
@@ -147,7 +271,7 @@ type FetchCodeRequest struct {
 
 func (x *FetchCodeRequest) Reset() {
 	*x = FetchCodeRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[0]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -159,7 +283,7 @@ func (x *FetchCodeRequest) String() string {
 func (*FetchCodeRequest) ProtoMessage() {}
 
 func (x *FetchCodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[0]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -172,7 +296,7 @@ func (x *FetchCodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchCodeRequest.ProtoReflect.Descriptor instead.
 func (*FetchCodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{0}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FetchCodeRequest) GetDigest() string {
@@ -191,7 +315,7 @@ type CodeChunk struct {
 
 func (x *CodeChunk) Reset() {
 	*x = CodeChunk{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +327,7 @@ func (x *CodeChunk) String() string {
 func (*CodeChunk) ProtoMessage() {}
 
 func (x *CodeChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[1]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +340,7 @@ func (x *CodeChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CodeChunk.ProtoReflect.Descriptor instead.
 func (*CodeChunk) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *CodeChunk) GetData() []byte {
@@ -235,7 +359,7 @@ type HoldCodeRequest struct {
 
 func (x *HoldCodeRequest) Reset() {
 	*x = HoldCodeRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -247,7 +371,7 @@ func (x *HoldCodeRequest) String() string {
 func (*HoldCodeRequest) ProtoMessage() {}
 
 func (x *HoldCodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[2]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -260,7 +384,7 @@ func (x *HoldCodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldCodeRequest.ProtoReflect.Descriptor instead.
 func (*HoldCodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HoldCodeRequest) GetDigest() string {
@@ -278,7 +402,7 @@ type HoldCodeResponse struct {
 
 func (x *HoldCodeResponse) Reset() {
 	*x = HoldCodeResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +414,7 @@ func (x *HoldCodeResponse) String() string {
 func (*HoldCodeResponse) ProtoMessage() {}
 
 func (x *HoldCodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[3]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +427,7 @@ func (x *HoldCodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldCodeResponse.ProtoReflect.Descriptor instead.
 func (*HoldCodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 type NotLeader struct {
@@ -316,7 +440,7 @@ type NotLeader struct {
 
 func (x *NotLeader) Reset() {
 	*x = NotLeader{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +452,7 @@ func (x *NotLeader) String() string {
 func (*NotLeader) ProtoMessage() {}
 
 func (x *NotLeader) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[4]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +465,7 @@ func (x *NotLeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NotLeader.ProtoReflect.Descriptor instead.
 func (*NotLeader) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NotLeader) GetLeaderAddr() string {
@@ -359,7 +483,7 @@ type InfoRequest struct {
 
 func (x *InfoRequest) Reset() {
 	*x = InfoRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +495,7 @@ func (x *InfoRequest) String() string {
 func (*InfoRequest) ProtoMessage() {}
 
 func (x *InfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[5]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +508,7 @@ func (x *InfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoRequest.ProtoReflect.Descriptor instead.
 func (*InfoRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 type InfoResponse struct {
@@ -405,7 +529,7 @@ type InfoResponse struct {
 
 func (x *InfoResponse) Reset() {
 	*x = InfoResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +541,7 @@ func (x *InfoResponse) String() string {
 func (*InfoResponse) ProtoMessage() {}
 
 func (x *InfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[6]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +554,7 @@ func (x *InfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InfoResponse.ProtoReflect.Descriptor instead.
 func (*InfoResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *InfoResponse) GetClusterId() string {
@@ -512,7 +636,7 @@ type Self struct {
 
 func (x *Self) Reset() {
 	*x = Self{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +648,7 @@ func (x *Self) String() string {
 func (*Self) ProtoMessage() {}
 
 func (x *Self) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[7]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +661,7 @@ func (x *Self) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Self.ProtoReflect.Descriptor instead.
 func (*Self) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Self) GetId() string {
@@ -595,7 +719,7 @@ type NodeInfo struct {
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +731,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[8]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +744,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NodeInfo) GetId() string {
@@ -708,7 +832,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -720,7 +844,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[9]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -733,7 +857,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JoinRequest) GetNode() *NodeInfo {
@@ -773,7 +897,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +909,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +922,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JoinResponse) GetInfo() *InfoResponse {
@@ -821,7 +945,7 @@ type WorkerMessage struct {
 
 func (x *WorkerMessage) Reset() {
 	*x = WorkerMessage{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -833,7 +957,7 @@ func (x *WorkerMessage) String() string {
 func (*WorkerMessage) ProtoMessage() {}
 
 func (x *WorkerMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -846,7 +970,7 @@ func (x *WorkerMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkerMessage.ProtoReflect.Descriptor instead.
 func (*WorkerMessage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WorkerMessage) GetKind() isWorkerMessage_Kind {
@@ -906,7 +1030,7 @@ type LeaderMessage struct {
 
 func (x *LeaderMessage) Reset() {
 	*x = LeaderMessage{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1042,7 @@ func (x *LeaderMessage) String() string {
 func (*LeaderMessage) ProtoMessage() {}
 
 func (x *LeaderMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1055,7 @@ func (x *LeaderMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderMessage.ProtoReflect.Descriptor instead.
 func (*LeaderMessage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LeaderMessage) GetKind() isLeaderMessage_Kind {
@@ -1031,7 +1155,7 @@ type Strays struct {
 
 func (x *Strays) Reset() {
 	*x = Strays{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1167,7 @@ func (x *Strays) String() string {
 func (*Strays) ProtoMessage() {}
 
 func (x *Strays) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1180,7 @@ func (x *Strays) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Strays.ProtoReflect.Descriptor instead.
 func (*Strays) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Strays) GetUnits() []*Running {
@@ -1081,7 +1205,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1217,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1230,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -1150,7 +1274,7 @@ type SignalResult struct {
 
 func (x *SignalResult) Reset() {
 	*x = SignalResult{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1162,7 +1286,7 @@ func (x *SignalResult) String() string {
 func (*SignalResult) ProtoMessage() {}
 
 func (x *SignalResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[15]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1175,7 +1299,7 @@ func (x *SignalResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResult.ProtoReflect.Descriptor instead.
 func (*SignalResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SignalResult) GetId() uint64 {
@@ -1210,7 +1334,7 @@ type Unit struct {
 
 func (x *Unit) Reset() {
 	*x = Unit{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1222,7 +1346,7 @@ func (x *Unit) String() string {
 func (*Unit) ProtoMessage() {}
 
 func (x *Unit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[16]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1235,7 +1359,7 @@ func (x *Unit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unit.ProtoReflect.Descriptor instead.
 func (*Unit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Unit) GetConnector() string {
@@ -1266,14 +1390,16 @@ type Hello struct {
 	Death *Death `protobuf:"bytes,6,opt,name=death,proto3" json:"death,omitempty"`
 	// The names by which configs select the worker's connectors, and the converters, transforms and predicates of its
 	// plugins. An older worker sends none.
-	Plugins       []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
+	Plugins []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
+	// The address at which the worker hosts instances of functions; empty: it hosts none. Protocol 8.
+	HostAddr      string `protobuf:"bytes,8,opt,name=host_addr,json=hostAddr,proto3" json:"host_addr,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1411,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[17]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1424,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Hello) GetNode() *NodeInfo {
@@ -1350,6 +1476,13 @@ func (x *Hello) GetPlugins() []string {
 	return nil
 }
 
+func (x *Hello) GetHostAddr() string {
+	if x != nil {
+		return x.HostAddr
+	}
+	return ""
+}
+
 // Death is the end of a worker's process for want of memory, or by a crash.
 type Death struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1365,7 +1498,7 @@ type Death struct {
 
 func (x *Death) Reset() {
 	*x = Death{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1510,7 @@ func (x *Death) String() string {
 func (*Death) ProtoMessage() {}
 
 func (x *Death) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[18]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1523,7 @@ func (x *Death) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Death.ProtoReflect.Descriptor instead.
 func (*Death) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Death) GetBootId() string {
@@ -1431,7 +1564,7 @@ type Running struct {
 
 func (x *Running) Reset() {
 	*x = Running{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1443,7 +1576,7 @@ func (x *Running) String() string {
 func (*Running) ProtoMessage() {}
 
 func (x *Running) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[19]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1456,7 +1589,7 @@ func (x *Running) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Running.ProtoReflect.Descriptor instead.
 func (*Running) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Running) GetUnit() *Unit {
@@ -1490,7 +1623,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1635,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1648,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Welcome) GetLeaseMs() int64 {
@@ -1572,7 +1705,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1717,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[21]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1730,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Heartbeat) GetSeq() uint64 {
@@ -1659,7 +1792,7 @@ type HeartbeatAck struct {
 
 func (x *HeartbeatAck) Reset() {
 	*x = HeartbeatAck{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1804,7 @@ func (x *HeartbeatAck) String() string {
 func (*HeartbeatAck) ProtoMessage() {}
 
 func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[22]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1817,7 @@ func (x *HeartbeatAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAck.ProtoReflect.Descriptor instead.
 func (*HeartbeatAck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *HeartbeatAck) GetSeq() uint64 {
@@ -1710,7 +1843,7 @@ type Assignments struct {
 
 func (x *Assignments) Reset() {
 	*x = Assignments{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1855,7 @@ func (x *Assignments) String() string {
 func (*Assignments) ProtoMessage() {}
 
 func (x *Assignments) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[23]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1868,7 @@ func (x *Assignments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignments.ProtoReflect.Descriptor instead.
 func (*Assignments) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Assignments) GetIndex() uint64 {
@@ -1800,7 +1933,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1945,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[24]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1958,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Assignment) GetUnit() *Unit {
@@ -1942,13 +2075,17 @@ type Function struct {
 	Canary            *FunctionVersion `protobuf:"bytes,7,opt,name=canary,proto3" json:"canary,omitempty"`
 	CanaryBeganUnixMs int64            `protobuf:"varint,8,opt,name=canary_began_unix_ms,json=canaryBeganUnixMs,proto3" json:"canary_began_unix_ms,omitempty"`
 	CanaryShare       uint32           `protobuf:"varint,9,opt,name=canary_share,json=canaryShare,proto3" json:"canary_share,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The other live workers that may host instances for this task, if its maximum is auto. Protocol 8.
+	Hosts []*FunctionHost `protobuf:"bytes,10,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// This task's part of the caps in scale; none: there are no caps. Protocol 8.
+	Share         *FunctionShare `protobuf:"bytes,11,opt,name=share,proto3" json:"share,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Function) Reset() {
 	*x = Function{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1960,7 +2097,7 @@ func (x *Function) String() string {
 func (*Function) ProtoMessage() {}
 
 func (x *Function) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[25]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1973,7 +2110,7 @@ func (x *Function) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Function.ProtoReflect.Descriptor instead.
 func (*Function) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Function) GetName() string {
@@ -2039,6 +2176,134 @@ func (x *Function) GetCanaryShare() uint32 {
 	return 0
 }
 
+func (x *Function) GetHosts() []*FunctionHost {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *Function) GetShare() *FunctionShare {
+	if x != nil {
+		return x.Share
+	}
+	return nil
+}
+
+type FunctionHost struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Worker string                 `protobuf:"bytes,1,opt,name=worker,proto3" json:"worker,omitempty"`
+	Addr   string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	// The worker gets no new instances, and its present ones end after their open calls.
+	Draining      bool `protobuf:"varint,3,opt,name=draining,proto3" json:"draining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FunctionHost) Reset() {
+	*x = FunctionHost{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FunctionHost) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FunctionHost) ProtoMessage() {}
+
+func (x *FunctionHost) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FunctionHost.ProtoReflect.Descriptor instead.
+func (*FunctionHost) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *FunctionHost) GetWorker() string {
+	if x != nil {
+		return x.Worker
+	}
+	return ""
+}
+
+func (x *FunctionHost) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *FunctionHost) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+// FunctionShare is one task's part of a function's caps. 0: no cap.
+type FunctionShare struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	CallsMax       int32                  `protobuf:"varint,1,opt,name=calls_max,json=callsMax,proto3" json:"calls_max,omitempty"`
+	CallsPerSecond float64                `protobuf:"fixed64,2,opt,name=calls_per_second,json=callsPerSecond,proto3" json:"calls_per_second,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *FunctionShare) Reset() {
+	*x = FunctionShare{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FunctionShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FunctionShare) ProtoMessage() {}
+
+func (x *FunctionShare) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FunctionShare.ProtoReflect.Descriptor instead.
+func (*FunctionShare) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *FunctionShare) GetCallsMax() int32 {
+	if x != nil {
+		return x.CallsMax
+	}
+	return 0
+}
+
+func (x *FunctionShare) GetCallsPerSecond() float64 {
+	if x != nil {
+		return x.CallsPerSecond
+	}
+	return 0
+}
+
 // FunctionVersion is immutable: its digest names what is in it.
 type FunctionVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2052,7 +2317,7 @@ type FunctionVersion struct {
 
 func (x *FunctionVersion) Reset() {
 	*x = FunctionVersion{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2329,7 @@ func (x *FunctionVersion) String() string {
 func (*FunctionVersion) ProtoMessage() {}
 
 func (x *FunctionVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[26]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2342,7 @@ func (x *FunctionVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionVersion.ProtoReflect.Descriptor instead.
 func (*FunctionVersion) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FunctionVersion) GetVersion() string {
@@ -2120,7 +2385,7 @@ type FunctionCode struct {
 
 func (x *FunctionCode) Reset() {
 	*x = FunctionCode{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2397,7 @@ func (x *FunctionCode) String() string {
 func (*FunctionCode) ProtoMessage() {}
 
 func (x *FunctionCode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[27]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2410,7 @@ func (x *FunctionCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionCode.ProtoReflect.Descriptor instead.
 func (*FunctionCode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *FunctionCode) GetDigest() string {
@@ -2182,7 +2447,7 @@ type VoidOffset struct {
 
 func (x *VoidOffset) Reset() {
 	*x = VoidOffset{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2459,7 @@ func (x *VoidOffset) String() string {
 func (*VoidOffset) ProtoMessage() {}
 
 func (x *VoidOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[28]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2472,7 @@ func (x *VoidOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOffset.ProtoReflect.Descriptor instead.
 func (*VoidOffset) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *VoidOffset) GetTopic() string {
@@ -2247,7 +2512,7 @@ type Planned struct {
 
 func (x *Planned) Reset() {
 	*x = Planned{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2524,7 @@ func (x *Planned) String() string {
 func (*Planned) ProtoMessage() {}
 
 func (x *Planned) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[29]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2537,7 @@ func (x *Planned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Planned.ProtoReflect.Descriptor instead.
 func (*Planned) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Planned) GetConnector() string {
@@ -2319,7 +2584,7 @@ type TaskConfig struct {
 
 func (x *TaskConfig) Reset() {
 	*x = TaskConfig{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2596,7 @@ func (x *TaskConfig) String() string {
 func (*TaskConfig) ProtoMessage() {}
 
 func (x *TaskConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[30]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2609,7 @@ func (x *TaskConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskConfig.ProtoReflect.Descriptor instead.
 func (*TaskConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TaskConfig) GetConfig() map[string]string {
@@ -2386,7 +2651,7 @@ type UnitStatus struct {
 
 func (x *UnitStatus) Reset() {
 	*x = UnitStatus{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2663,7 @@ func (x *UnitStatus) String() string {
 func (*UnitStatus) ProtoMessage() {}
 
 func (x *UnitStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[31]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2676,7 @@ func (x *UnitStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnitStatus.ProtoReflect.Descriptor instead.
 func (*UnitStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UnitStatus) GetUnit() *Unit {
@@ -2524,7 +2789,7 @@ type RecordPosition struct {
 
 func (x *RecordPosition) Reset() {
 	*x = RecordPosition{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2801,7 @@ func (x *RecordPosition) String() string {
 func (*RecordPosition) ProtoMessage() {}
 
 func (x *RecordPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[32]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2814,7 @@ func (x *RecordPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordPosition.ProtoReflect.Descriptor instead.
 func (*RecordPosition) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RecordPosition) GetTopic() string {
@@ -2603,7 +2868,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2880,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[33]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2893,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Audit) GetAtUnixMs() int64 {
@@ -2739,7 +3004,7 @@ type Difference struct {
 
 func (x *Difference) Reset() {
 	*x = Difference{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2751,7 +3016,7 @@ func (x *Difference) String() string {
 func (*Difference) ProtoMessage() {}
 
 func (x *Difference) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[34]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2764,7 +3029,7 @@ func (x *Difference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Difference.ProtoReflect.Descriptor instead.
 func (*Difference) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Difference) GetKind() string {
@@ -2829,7 +3094,7 @@ type Verified struct {
 
 func (x *Verified) Reset() {
 	*x = Verified{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +3106,7 @@ func (x *Verified) String() string {
 func (*Verified) ProtoMessage() {}
 
 func (x *Verified) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[35]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +3119,7 @@ func (x *Verified) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verified.ProtoReflect.Descriptor instead.
 func (*Verified) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Verified) GetTask() int32 {
@@ -2908,7 +3173,7 @@ type FunctionUsage struct {
 
 func (x *FunctionUsage) Reset() {
 	*x = FunctionUsage{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3185,7 @@ func (x *FunctionUsage) String() string {
 func (*FunctionUsage) ProtoMessage() {}
 
 func (x *FunctionUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[36]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3198,7 @@ func (x *FunctionUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionUsage.ProtoReflect.Descriptor instead.
 func (*FunctionUsage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FunctionUsage) GetName() string {
@@ -3070,7 +3335,7 @@ type FunctionState struct {
 
 func (x *FunctionState) Reset() {
 	*x = FunctionState{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3347,7 @@ func (x *FunctionState) String() string {
 func (*FunctionState) ProtoMessage() {}
 
 func (x *FunctionState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[37]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3360,7 @@ func (x *FunctionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionState.ProtoReflect.Descriptor instead.
 func (*FunctionState) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FunctionState) GetName() string {
@@ -3176,7 +3441,7 @@ type CanaryState struct {
 
 func (x *CanaryState) Reset() {
 	*x = CanaryState{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3453,7 @@ func (x *CanaryState) String() string {
 func (*CanaryState) ProtoMessage() {}
 
 func (x *CanaryState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[38]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3466,7 @@ func (x *CanaryState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanaryState.ProtoReflect.Descriptor instead.
 func (*CanaryState) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CanaryState) GetVersion() string {
@@ -3281,7 +3546,7 @@ type ShadowState struct {
 
 func (x *ShadowState) Reset() {
 	*x = ShadowState{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3293,7 +3558,7 @@ func (x *ShadowState) String() string {
 func (*ShadowState) ProtoMessage() {}
 
 func (x *ShadowState) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[39]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3306,7 +3571,7 @@ func (x *ShadowState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowState.ProtoReflect.Descriptor instead.
 func (*ShadowState) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ShadowState) GetVersion() string {
@@ -3376,7 +3641,7 @@ type FieldDifference struct {
 
 func (x *FieldDifference) Reset() {
 	*x = FieldDifference{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3653,7 @@ func (x *FieldDifference) String() string {
 func (*FieldDifference) ProtoMessage() {}
 
 func (x *FieldDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[40]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3666,7 @@ func (x *FieldDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldDifference.ProtoReflect.Descriptor instead.
 func (*FieldDifference) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FieldDifference) GetField() string {
@@ -3433,7 +3698,7 @@ type ShadowSample struct {
 
 func (x *ShadowSample) Reset() {
 	*x = ShadowSample{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3445,7 +3710,7 @@ func (x *ShadowSample) String() string {
 func (*ShadowSample) ProtoMessage() {}
 
 func (x *ShadowSample) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[41]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3458,7 +3723,7 @@ func (x *ShadowSample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowSample.ProtoReflect.Descriptor instead.
 func (*ShadowSample) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShadowSample) GetTopic() string {
@@ -3561,7 +3826,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3573,7 +3838,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[42]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3586,7 +3851,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Progress) GetRecordsIn() uint64 {
@@ -3806,7 +4071,7 @@ type FunctionLoad struct {
 
 func (x *FunctionLoad) Reset() {
 	*x = FunctionLoad{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3818,7 +4083,7 @@ func (x *FunctionLoad) String() string {
 func (*FunctionLoad) ProtoMessage() {}
 
 func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[43]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3831,7 +4096,7 @@ func (x *FunctionLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FunctionLoad.ProtoReflect.Descriptor instead.
 func (*FunctionLoad) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FunctionLoad) GetBacklog() int64 {
@@ -3892,7 +4157,7 @@ type WaitingTable struct {
 
 func (x *WaitingTable) Reset() {
 	*x = WaitingTable{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3904,7 +4169,7 @@ func (x *WaitingTable) String() string {
 func (*WaitingTable) ProtoMessage() {}
 
 func (x *WaitingTable) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[44]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3917,7 +4182,7 @@ func (x *WaitingTable) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingTable.ProtoReflect.Descriptor instead.
 func (*WaitingTable) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WaitingTable) GetTable() string {
@@ -3962,7 +4227,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3974,7 +4239,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[45]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3987,7 +4252,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Gap) GetId() string {
@@ -4030,7 +4295,7 @@ type Marker struct {
 
 func (x *Marker) Reset() {
 	*x = Marker{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4307,7 @@ func (x *Marker) String() string {
 func (*Marker) ProtoMessage() {}
 
 func (x *Marker) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[46]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4320,7 @@ func (x *Marker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Marker.ProtoReflect.Descriptor instead.
 func (*Marker) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Marker) GetPassed() int64 {
@@ -4103,7 +4368,7 @@ type TableNames struct {
 
 func (x *TableNames) Reset() {
 	*x = TableNames{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4380,7 @@ func (x *TableNames) String() string {
 func (*TableNames) ProtoMessage() {}
 
 func (x *TableNames) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[47]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4393,7 @@ func (x *TableNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableNames.ProtoReflect.Descriptor instead.
 func (*TableNames) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *TableNames) GetNames() []string {
@@ -4152,7 +4417,7 @@ type StreamProgress struct {
 
 func (x *StreamProgress) Reset() {
 	*x = StreamProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4164,7 +4429,7 @@ func (x *StreamProgress) String() string {
 func (*StreamProgress) ProtoMessage() {}
 
 func (x *StreamProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[48]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4177,7 +4442,7 @@ func (x *StreamProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamProgress.ProtoReflect.Descriptor instead.
 func (*StreamProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *StreamProgress) GetTables() []*TableProgress {
@@ -4224,7 +4489,7 @@ type TableProgress struct {
 
 func (x *TableProgress) Reset() {
 	*x = TableProgress{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +4501,7 @@ func (x *TableProgress) String() string {
 func (*TableProgress) ProtoMessage() {}
 
 func (x *TableProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[49]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4249,7 +4514,7 @@ func (x *TableProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableProgress.ProtoReflect.Descriptor instead.
 func (*TableProgress) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *TableProgress) GetSource() string {
@@ -4320,7 +4585,7 @@ type SchemaChange struct {
 
 func (x *SchemaChange) Reset() {
 	*x = SchemaChange{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4332,7 +4597,7 @@ func (x *SchemaChange) String() string {
 func (*SchemaChange) ProtoMessage() {}
 
 func (x *SchemaChange) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[50]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4345,7 +4610,7 @@ func (x *SchemaChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaChange.ProtoReflect.Descriptor instead.
 func (*SchemaChange) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SchemaChange) GetAtUnixMs() int64 {
@@ -4383,7 +4648,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4660,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[51]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4673,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Stall) GetWaitsFor() string {
@@ -4448,7 +4713,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4460,7 +4725,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[52]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4473,7 +4738,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Finding) GetTable() string {
@@ -4515,7 +4780,15 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x18cluster/v1/cluster.proto\x12\x13millrace.cluster.v1\"*\n" +
+	"\x18cluster/v1/cluster.proto\x12\x13millrace.cluster.v1\"\x95\x01\n" +
+	"\fVouchRequest\x12-\n" +
+	"\x04unit\x18\x01 \x01(\v2\x19.millrace.cluster.v1.UnitR\x04unit\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\x12\x12\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\x12\x14\n" +
+	"\x05proof\x18\x05 \x01(\fR\x05proof\"O\n" +
+	"\rVouchResponse\x12>\n" +
+	"\aversion\x18\x01 \x01(\v2$.millrace.cluster.v1.FunctionVersionR\aversion\"*\n" +
 	"\x10FetchCodeRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"\x1f\n" +
 	"\tCodeChunk\x12\x12\n" +
@@ -4592,7 +4865,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04data\x18\x03 \x01(\tR\x04data\"8\n" +
 	"\x04Unit\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x12\n" +
-	"\x04task\x18\x02 \x01(\x05R\x04task\"\x95\x02\n" +
+	"\x04task\x18\x02 \x01(\x05R\x04task\"\xb2\x02\n" +
 	"\x05Hello\x121\n" +
 	"\x04node\x18\x01 \x01(\v2\x1d.millrace.cluster.v1.NodeInfoR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x126\n" +
@@ -4600,7 +4873,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05up_ms\x18\x04 \x01(\x03R\x04upMs\x12'\n" +
 	"\x0foldest_protocol\x18\x05 \x01(\rR\x0eoldestProtocol\x120\n" +
 	"\x05death\x18\x06 \x01(\v2\x1a.millrace.cluster.v1.DeathR\x05death\x12\x18\n" +
-	"\aplugins\x18\a \x03(\tR\aplugins\"\x9a\x01\n" +
+	"\aplugins\x18\a \x03(\tR\aplugins\x12\x1b\n" +
+	"\thost_addr\x18\b \x01(\tR\bhostAddr\"\x9a\x01\n" +
 	"\x05Death\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12/\n" +
@@ -4653,7 +4927,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bpipeline\x182 \x01(\tR\bpipeline\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8e\x05\n" +
 	"\bFunction\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12>\n" +
 	"\acurrent\x18\x02 \x01(\v2$.millrace.cluster.v1.FunctionVersionR\acurrent\x12>\n" +
@@ -4663,11 +4937,21 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bfallback\x18\x06 \x01(\v2$.millrace.cluster.v1.FunctionVersionR\bfallback\x12<\n" +
 	"\x06canary\x18\a \x01(\v2$.millrace.cluster.v1.FunctionVersionR\x06canary\x12/\n" +
 	"\x14canary_began_unix_ms\x18\b \x01(\x03R\x11canaryBeganUnixMs\x12!\n" +
-	"\fcanary_share\x18\t \x01(\rR\vcanaryShare\x1a8\n" +
+	"\fcanary_share\x18\t \x01(\rR\vcanaryShare\x127\n" +
+	"\x05hosts\x18\n" +
+	" \x03(\v2!.millrace.cluster.v1.FunctionHostR\x05hosts\x128\n" +
+	"\x05share\x18\v \x01(\v2\".millrace.cluster.v1.FunctionShareR\x05share\x1a8\n" +
 	"\n" +
 	"ScaleEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
+	"\fFunctionHost\x12\x16\n" +
+	"\x06worker\x18\x01 \x01(\tR\x06worker\x12\x12\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x1a\n" +
+	"\bdraining\x18\x03 \x01(\bR\bdraining\"V\n" +
+	"\rFunctionShare\x12\x1b\n" +
+	"\tcalls_max\x18\x01 \x01(\x05R\bcallsMax\x12(\n" +
+	"\x10calls_per_second\x18\x02 \x01(\x01R\x0ecallsPerSecond\"\x87\x02\n" +
 	"\x0fFunctionVersion\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12N\n" +
@@ -4930,13 +5214,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fSTATE_PAUSED\x10\x03\x12\x11\n" +
 	"\rSTATE_STOPPED\x10\x04\x12\x10\n" +
 	"\fSTATE_FAILED\x10\x05\x12\x14\n" +
-	"\x10STATE_RESTARTING\x10\x062\xa9\x03\n" +
+	"\x10STATE_RESTARTING\x10\x062\xf9\x03\n" +
 	"\aCluster\x12K\n" +
 	"\x04Info\x12 .millrace.cluster.v1.InfoRequest\x1a!.millrace.cluster.v1.InfoResponse\x12K\n" +
 	"\x04Join\x12 .millrace.cluster.v1.JoinRequest\x1a!.millrace.cluster.v1.JoinResponse\x12U\n" +
 	"\aSession\x12\".millrace.cluster.v1.WorkerMessage\x1a\".millrace.cluster.v1.LeaderMessage(\x010\x01\x12T\n" +
 	"\tFetchCode\x12%.millrace.cluster.v1.FetchCodeRequest\x1a\x1e.millrace.cluster.v1.CodeChunk0\x01\x12W\n" +
-	"\bHoldCode\x12$.millrace.cluster.v1.HoldCodeRequest\x1a%.millrace.cluster.v1.HoldCodeResponseB9Z7github.com/millrace/millrace/proto/cluster/v1;clusterv1b\x06proto3"
+	"\bHoldCode\x12$.millrace.cluster.v1.HoldCodeRequest\x1a%.millrace.cluster.v1.HoldCodeResponse\x12N\n" +
+	"\x05Vouch\x12!.millrace.cluster.v1.VouchRequest\x1a\".millrace.cluster.v1.VouchResponseB9Z7github.com/millrace/millrace/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
 	file_cluster_v1_cluster_proto_rawDescOnce sync.Once
@@ -4951,164 +5236,174 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_cluster_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_cluster_v1_cluster_proto_goTypes = []any{
 	(TargetState)(0),         // 0: millrace.cluster.v1.TargetState
 	(State)(0),               // 1: millrace.cluster.v1.State
-	(*FetchCodeRequest)(nil), // 2: millrace.cluster.v1.FetchCodeRequest
-	(*CodeChunk)(nil),        // 3: millrace.cluster.v1.CodeChunk
-	(*HoldCodeRequest)(nil),  // 4: millrace.cluster.v1.HoldCodeRequest
-	(*HoldCodeResponse)(nil), // 5: millrace.cluster.v1.HoldCodeResponse
-	(*NotLeader)(nil),        // 6: millrace.cluster.v1.NotLeader
-	(*InfoRequest)(nil),      // 7: millrace.cluster.v1.InfoRequest
-	(*InfoResponse)(nil),     // 8: millrace.cluster.v1.InfoResponse
-	(*Self)(nil),             // 9: millrace.cluster.v1.Self
-	(*NodeInfo)(nil),         // 10: millrace.cluster.v1.NodeInfo
-	(*JoinRequest)(nil),      // 11: millrace.cluster.v1.JoinRequest
-	(*JoinResponse)(nil),     // 12: millrace.cluster.v1.JoinResponse
-	(*WorkerMessage)(nil),    // 13: millrace.cluster.v1.WorkerMessage
-	(*LeaderMessage)(nil),    // 14: millrace.cluster.v1.LeaderMessage
-	(*Strays)(nil),           // 15: millrace.cluster.v1.Strays
-	(*Signal)(nil),           // 16: millrace.cluster.v1.Signal
-	(*SignalResult)(nil),     // 17: millrace.cluster.v1.SignalResult
-	(*Unit)(nil),             // 18: millrace.cluster.v1.Unit
-	(*Hello)(nil),            // 19: millrace.cluster.v1.Hello
-	(*Death)(nil),            // 20: millrace.cluster.v1.Death
-	(*Running)(nil),          // 21: millrace.cluster.v1.Running
-	(*Welcome)(nil),          // 22: millrace.cluster.v1.Welcome
-	(*Heartbeat)(nil),        // 23: millrace.cluster.v1.Heartbeat
-	(*HeartbeatAck)(nil),     // 24: millrace.cluster.v1.HeartbeatAck
-	(*Assignments)(nil),      // 25: millrace.cluster.v1.Assignments
-	(*Assignment)(nil),       // 26: millrace.cluster.v1.Assignment
-	(*Function)(nil),         // 27: millrace.cluster.v1.Function
-	(*FunctionVersion)(nil),  // 28: millrace.cluster.v1.FunctionVersion
-	(*FunctionCode)(nil),     // 29: millrace.cluster.v1.FunctionCode
-	(*VoidOffset)(nil),       // 30: millrace.cluster.v1.VoidOffset
-	(*Planned)(nil),          // 31: millrace.cluster.v1.Planned
-	(*TaskConfig)(nil),       // 32: millrace.cluster.v1.TaskConfig
-	(*UnitStatus)(nil),       // 33: millrace.cluster.v1.UnitStatus
-	(*RecordPosition)(nil),   // 34: millrace.cluster.v1.RecordPosition
-	(*Audit)(nil),            // 35: millrace.cluster.v1.Audit
-	(*Difference)(nil),       // 36: millrace.cluster.v1.Difference
-	(*Verified)(nil),         // 37: millrace.cluster.v1.Verified
-	(*FunctionUsage)(nil),    // 38: millrace.cluster.v1.FunctionUsage
-	(*FunctionState)(nil),    // 39: millrace.cluster.v1.FunctionState
-	(*CanaryState)(nil),      // 40: millrace.cluster.v1.CanaryState
-	(*ShadowState)(nil),      // 41: millrace.cluster.v1.ShadowState
-	(*FieldDifference)(nil),  // 42: millrace.cluster.v1.FieldDifference
-	(*ShadowSample)(nil),     // 43: millrace.cluster.v1.ShadowSample
-	(*Progress)(nil),         // 44: millrace.cluster.v1.Progress
-	(*FunctionLoad)(nil),     // 45: millrace.cluster.v1.FunctionLoad
-	(*WaitingTable)(nil),     // 46: millrace.cluster.v1.WaitingTable
-	(*Gap)(nil),              // 47: millrace.cluster.v1.Gap
-	(*Marker)(nil),           // 48: millrace.cluster.v1.Marker
-	(*TableNames)(nil),       // 49: millrace.cluster.v1.TableNames
-	(*StreamProgress)(nil),   // 50: millrace.cluster.v1.StreamProgress
-	(*TableProgress)(nil),    // 51: millrace.cluster.v1.TableProgress
-	(*SchemaChange)(nil),     // 52: millrace.cluster.v1.SchemaChange
-	(*Stall)(nil),            // 53: millrace.cluster.v1.Stall
-	(*Finding)(nil),          // 54: millrace.cluster.v1.Finding
-	nil,                      // 55: millrace.cluster.v1.NodeInfo.LabelsEntry
-	nil,                      // 56: millrace.cluster.v1.Assignment.ConfigEntry
-	nil,                      // 57: millrace.cluster.v1.Function.ScaleEntry
-	nil,                      // 58: millrace.cluster.v1.FunctionVersion.SettingsEntry
-	nil,                      // 59: millrace.cluster.v1.TaskConfig.ConfigEntry
-	nil,                      // 60: millrace.cluster.v1.Audit.SkippedEntry
-	nil,                      // 61: millrace.cluster.v1.Progress.DetailEntry
-	nil,                      // 62: millrace.cluster.v1.Progress.MarkedTablesEntry
-	nil,                      // 63: millrace.cluster.v1.Progress.MissedDeletesEntry
-	nil,                      // 64: millrace.cluster.v1.FunctionLoad.InstancesEntry
-	nil,                      // 65: millrace.cluster.v1.StreamProgress.SyncedEntry
-	nil,                      // 66: millrace.cluster.v1.StreamProgress.MarkersEntry
+	(*VouchRequest)(nil),     // 2: millrace.cluster.v1.VouchRequest
+	(*VouchResponse)(nil),    // 3: millrace.cluster.v1.VouchResponse
+	(*FetchCodeRequest)(nil), // 4: millrace.cluster.v1.FetchCodeRequest
+	(*CodeChunk)(nil),        // 5: millrace.cluster.v1.CodeChunk
+	(*HoldCodeRequest)(nil),  // 6: millrace.cluster.v1.HoldCodeRequest
+	(*HoldCodeResponse)(nil), // 7: millrace.cluster.v1.HoldCodeResponse
+	(*NotLeader)(nil),        // 8: millrace.cluster.v1.NotLeader
+	(*InfoRequest)(nil),      // 9: millrace.cluster.v1.InfoRequest
+	(*InfoResponse)(nil),     // 10: millrace.cluster.v1.InfoResponse
+	(*Self)(nil),             // 11: millrace.cluster.v1.Self
+	(*NodeInfo)(nil),         // 12: millrace.cluster.v1.NodeInfo
+	(*JoinRequest)(nil),      // 13: millrace.cluster.v1.JoinRequest
+	(*JoinResponse)(nil),     // 14: millrace.cluster.v1.JoinResponse
+	(*WorkerMessage)(nil),    // 15: millrace.cluster.v1.WorkerMessage
+	(*LeaderMessage)(nil),    // 16: millrace.cluster.v1.LeaderMessage
+	(*Strays)(nil),           // 17: millrace.cluster.v1.Strays
+	(*Signal)(nil),           // 18: millrace.cluster.v1.Signal
+	(*SignalResult)(nil),     // 19: millrace.cluster.v1.SignalResult
+	(*Unit)(nil),             // 20: millrace.cluster.v1.Unit
+	(*Hello)(nil),            // 21: millrace.cluster.v1.Hello
+	(*Death)(nil),            // 22: millrace.cluster.v1.Death
+	(*Running)(nil),          // 23: millrace.cluster.v1.Running
+	(*Welcome)(nil),          // 24: millrace.cluster.v1.Welcome
+	(*Heartbeat)(nil),        // 25: millrace.cluster.v1.Heartbeat
+	(*HeartbeatAck)(nil),     // 26: millrace.cluster.v1.HeartbeatAck
+	(*Assignments)(nil),      // 27: millrace.cluster.v1.Assignments
+	(*Assignment)(nil),       // 28: millrace.cluster.v1.Assignment
+	(*Function)(nil),         // 29: millrace.cluster.v1.Function
+	(*FunctionHost)(nil),     // 30: millrace.cluster.v1.FunctionHost
+	(*FunctionShare)(nil),    // 31: millrace.cluster.v1.FunctionShare
+	(*FunctionVersion)(nil),  // 32: millrace.cluster.v1.FunctionVersion
+	(*FunctionCode)(nil),     // 33: millrace.cluster.v1.FunctionCode
+	(*VoidOffset)(nil),       // 34: millrace.cluster.v1.VoidOffset
+	(*Planned)(nil),          // 35: millrace.cluster.v1.Planned
+	(*TaskConfig)(nil),       // 36: millrace.cluster.v1.TaskConfig
+	(*UnitStatus)(nil),       // 37: millrace.cluster.v1.UnitStatus
+	(*RecordPosition)(nil),   // 38: millrace.cluster.v1.RecordPosition
+	(*Audit)(nil),            // 39: millrace.cluster.v1.Audit
+	(*Difference)(nil),       // 40: millrace.cluster.v1.Difference
+	(*Verified)(nil),         // 41: millrace.cluster.v1.Verified
+	(*FunctionUsage)(nil),    // 42: millrace.cluster.v1.FunctionUsage
+	(*FunctionState)(nil),    // 43: millrace.cluster.v1.FunctionState
+	(*CanaryState)(nil),      // 44: millrace.cluster.v1.CanaryState
+	(*ShadowState)(nil),      // 45: millrace.cluster.v1.ShadowState
+	(*FieldDifference)(nil),  // 46: millrace.cluster.v1.FieldDifference
+	(*ShadowSample)(nil),     // 47: millrace.cluster.v1.ShadowSample
+	(*Progress)(nil),         // 48: millrace.cluster.v1.Progress
+	(*FunctionLoad)(nil),     // 49: millrace.cluster.v1.FunctionLoad
+	(*WaitingTable)(nil),     // 50: millrace.cluster.v1.WaitingTable
+	(*Gap)(nil),              // 51: millrace.cluster.v1.Gap
+	(*Marker)(nil),           // 52: millrace.cluster.v1.Marker
+	(*TableNames)(nil),       // 53: millrace.cluster.v1.TableNames
+	(*StreamProgress)(nil),   // 54: millrace.cluster.v1.StreamProgress
+	(*TableProgress)(nil),    // 55: millrace.cluster.v1.TableProgress
+	(*SchemaChange)(nil),     // 56: millrace.cluster.v1.SchemaChange
+	(*Stall)(nil),            // 57: millrace.cluster.v1.Stall
+	(*Finding)(nil),          // 58: millrace.cluster.v1.Finding
+	nil,                      // 59: millrace.cluster.v1.NodeInfo.LabelsEntry
+	nil,                      // 60: millrace.cluster.v1.Assignment.ConfigEntry
+	nil,                      // 61: millrace.cluster.v1.Function.ScaleEntry
+	nil,                      // 62: millrace.cluster.v1.FunctionVersion.SettingsEntry
+	nil,                      // 63: millrace.cluster.v1.TaskConfig.ConfigEntry
+	nil,                      // 64: millrace.cluster.v1.Audit.SkippedEntry
+	nil,                      // 65: millrace.cluster.v1.Progress.DetailEntry
+	nil,                      // 66: millrace.cluster.v1.Progress.MarkedTablesEntry
+	nil,                      // 67: millrace.cluster.v1.Progress.MissedDeletesEntry
+	nil,                      // 68: millrace.cluster.v1.FunctionLoad.InstancesEntry
+	nil,                      // 69: millrace.cluster.v1.StreamProgress.SyncedEntry
+	nil,                      // 70: millrace.cluster.v1.StreamProgress.MarkersEntry
 }
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	10, // 0: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
-	9,  // 1: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
-	55, // 2: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
-	10, // 3: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
-	8,  // 4: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
-	19, // 5: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
-	23, // 6: millrace.cluster.v1.WorkerMessage.heartbeat:type_name -> millrace.cluster.v1.Heartbeat
-	22, // 7: millrace.cluster.v1.LeaderMessage.welcome:type_name -> millrace.cluster.v1.Welcome
-	24, // 8: millrace.cluster.v1.LeaderMessage.ack:type_name -> millrace.cluster.v1.HeartbeatAck
-	25, // 9: millrace.cluster.v1.LeaderMessage.assignments:type_name -> millrace.cluster.v1.Assignments
-	16, // 10: millrace.cluster.v1.LeaderMessage.signal:type_name -> millrace.cluster.v1.Signal
-	15, // 11: millrace.cluster.v1.LeaderMessage.strays:type_name -> millrace.cluster.v1.Strays
-	21, // 12: millrace.cluster.v1.Strays.units:type_name -> millrace.cluster.v1.Running
-	18, // 13: millrace.cluster.v1.Signal.unit:type_name -> millrace.cluster.v1.Unit
-	10, // 14: millrace.cluster.v1.Hello.node:type_name -> millrace.cluster.v1.NodeInfo
-	21, // 15: millrace.cluster.v1.Hello.running:type_name -> millrace.cluster.v1.Running
-	20, // 16: millrace.cluster.v1.Hello.death:type_name -> millrace.cluster.v1.Death
-	18, // 17: millrace.cluster.v1.Death.units:type_name -> millrace.cluster.v1.Unit
-	18, // 18: millrace.cluster.v1.Death.alone:type_name -> millrace.cluster.v1.Unit
-	18, // 19: millrace.cluster.v1.Running.unit:type_name -> millrace.cluster.v1.Unit
-	8,  // 20: millrace.cluster.v1.Welcome.info:type_name -> millrace.cluster.v1.InfoResponse
-	33, // 21: millrace.cluster.v1.Heartbeat.statuses:type_name -> millrace.cluster.v1.UnitStatus
-	31, // 22: millrace.cluster.v1.Heartbeat.planned:type_name -> millrace.cluster.v1.Planned
-	17, // 23: millrace.cluster.v1.Heartbeat.signals:type_name -> millrace.cluster.v1.SignalResult
-	26, // 24: millrace.cluster.v1.Assignments.assignments:type_name -> millrace.cluster.v1.Assignment
-	18, // 25: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
-	18, // 26: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
-	0,  // 27: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
-	56, // 28: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
-	30, // 29: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
-	27, // 30: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
-	28, // 31: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
-	57, // 32: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
-	28, // 33: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
-	28, // 34: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
-	28, // 35: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
-	58, // 36: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
-	29, // 37: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
-	32, // 38: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
-	59, // 39: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
-	18, // 40: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
-	1,  // 41: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
-	44, // 42: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
-	35, // 43: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
-	34, // 44: millrace.cluster.v1.UnitStatus.failed_record:type_name -> millrace.cluster.v1.RecordPosition
-	36, // 45: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
-	37, // 46: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
-	60, // 47: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
-	41, // 48: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
-	40, // 49: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
-	38, // 50: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
-	38, // 51: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
-	42, // 52: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
-	43, // 53: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
-	61, // 54: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
-	53, // 55: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
-	38, // 56: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
-	39, // 57: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
-	52, // 58: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
-	54, // 59: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
-	50, // 60: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
-	62, // 61: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
-	47, // 62: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
-	63, // 63: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
-	45, // 64: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
-	46, // 65: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
-	64, // 66: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
-	51, // 67: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
-	65, // 68: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
-	66, // 69: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
-	49, // 70: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
-	48, // 71: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
-	7,  // 72: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
-	11, // 73: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
-	13, // 74: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
-	2,  // 75: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
-	4,  // 76: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	8,  // 77: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
-	12, // 78: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
-	14, // 79: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
-	3,  // 80: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
-	5,  // 81: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	77, // [77:82] is the sub-list for method output_type
-	72, // [72:77] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	20, // 0: millrace.cluster.v1.VouchRequest.unit:type_name -> millrace.cluster.v1.Unit
+	32, // 1: millrace.cluster.v1.VouchResponse.version:type_name -> millrace.cluster.v1.FunctionVersion
+	12, // 2: millrace.cluster.v1.InfoResponse.nodes:type_name -> millrace.cluster.v1.NodeInfo
+	11, // 3: millrace.cluster.v1.InfoResponse.self:type_name -> millrace.cluster.v1.Self
+	59, // 4: millrace.cluster.v1.NodeInfo.labels:type_name -> millrace.cluster.v1.NodeInfo.LabelsEntry
+	12, // 5: millrace.cluster.v1.JoinRequest.node:type_name -> millrace.cluster.v1.NodeInfo
+	10, // 6: millrace.cluster.v1.JoinResponse.info:type_name -> millrace.cluster.v1.InfoResponse
+	21, // 7: millrace.cluster.v1.WorkerMessage.hello:type_name -> millrace.cluster.v1.Hello
+	25, // 8: millrace.cluster.v1.WorkerMessage.heartbeat:type_name -> millrace.cluster.v1.Heartbeat
+	24, // 9: millrace.cluster.v1.LeaderMessage.welcome:type_name -> millrace.cluster.v1.Welcome
+	26, // 10: millrace.cluster.v1.LeaderMessage.ack:type_name -> millrace.cluster.v1.HeartbeatAck
+	27, // 11: millrace.cluster.v1.LeaderMessage.assignments:type_name -> millrace.cluster.v1.Assignments
+	18, // 12: millrace.cluster.v1.LeaderMessage.signal:type_name -> millrace.cluster.v1.Signal
+	17, // 13: millrace.cluster.v1.LeaderMessage.strays:type_name -> millrace.cluster.v1.Strays
+	23, // 14: millrace.cluster.v1.Strays.units:type_name -> millrace.cluster.v1.Running
+	20, // 15: millrace.cluster.v1.Signal.unit:type_name -> millrace.cluster.v1.Unit
+	12, // 16: millrace.cluster.v1.Hello.node:type_name -> millrace.cluster.v1.NodeInfo
+	23, // 17: millrace.cluster.v1.Hello.running:type_name -> millrace.cluster.v1.Running
+	22, // 18: millrace.cluster.v1.Hello.death:type_name -> millrace.cluster.v1.Death
+	20, // 19: millrace.cluster.v1.Death.units:type_name -> millrace.cluster.v1.Unit
+	20, // 20: millrace.cluster.v1.Death.alone:type_name -> millrace.cluster.v1.Unit
+	20, // 21: millrace.cluster.v1.Running.unit:type_name -> millrace.cluster.v1.Unit
+	10, // 22: millrace.cluster.v1.Welcome.info:type_name -> millrace.cluster.v1.InfoResponse
+	37, // 23: millrace.cluster.v1.Heartbeat.statuses:type_name -> millrace.cluster.v1.UnitStatus
+	35, // 24: millrace.cluster.v1.Heartbeat.planned:type_name -> millrace.cluster.v1.Planned
+	19, // 25: millrace.cluster.v1.Heartbeat.signals:type_name -> millrace.cluster.v1.SignalResult
+	28, // 26: millrace.cluster.v1.Assignments.assignments:type_name -> millrace.cluster.v1.Assignment
+	20, // 27: millrace.cluster.v1.Assignments.removed:type_name -> millrace.cluster.v1.Unit
+	20, // 28: millrace.cluster.v1.Assignment.unit:type_name -> millrace.cluster.v1.Unit
+	0,  // 29: millrace.cluster.v1.Assignment.target_state:type_name -> millrace.cluster.v1.TargetState
+	60, // 30: millrace.cluster.v1.Assignment.config:type_name -> millrace.cluster.v1.Assignment.ConfigEntry
+	34, // 31: millrace.cluster.v1.Assignment.void_offsets:type_name -> millrace.cluster.v1.VoidOffset
+	29, // 32: millrace.cluster.v1.Assignment.function:type_name -> millrace.cluster.v1.Function
+	32, // 33: millrace.cluster.v1.Function.current:type_name -> millrace.cluster.v1.FunctionVersion
+	61, // 34: millrace.cluster.v1.Function.scale:type_name -> millrace.cluster.v1.Function.ScaleEntry
+	32, // 35: millrace.cluster.v1.Function.shadow:type_name -> millrace.cluster.v1.FunctionVersion
+	32, // 36: millrace.cluster.v1.Function.fallback:type_name -> millrace.cluster.v1.FunctionVersion
+	32, // 37: millrace.cluster.v1.Function.canary:type_name -> millrace.cluster.v1.FunctionVersion
+	30, // 38: millrace.cluster.v1.Function.hosts:type_name -> millrace.cluster.v1.FunctionHost
+	31, // 39: millrace.cluster.v1.Function.share:type_name -> millrace.cluster.v1.FunctionShare
+	62, // 40: millrace.cluster.v1.FunctionVersion.settings:type_name -> millrace.cluster.v1.FunctionVersion.SettingsEntry
+	33, // 41: millrace.cluster.v1.FunctionVersion.code:type_name -> millrace.cluster.v1.FunctionCode
+	36, // 42: millrace.cluster.v1.Planned.configs:type_name -> millrace.cluster.v1.TaskConfig
+	63, // 43: millrace.cluster.v1.TaskConfig.config:type_name -> millrace.cluster.v1.TaskConfig.ConfigEntry
+	20, // 44: millrace.cluster.v1.UnitStatus.unit:type_name -> millrace.cluster.v1.Unit
+	1,  // 45: millrace.cluster.v1.UnitStatus.state:type_name -> millrace.cluster.v1.State
+	48, // 46: millrace.cluster.v1.UnitStatus.progress:type_name -> millrace.cluster.v1.Progress
+	39, // 47: millrace.cluster.v1.UnitStatus.audit:type_name -> millrace.cluster.v1.Audit
+	38, // 48: millrace.cluster.v1.UnitStatus.failed_record:type_name -> millrace.cluster.v1.RecordPosition
+	40, // 49: millrace.cluster.v1.Audit.differences:type_name -> millrace.cluster.v1.Difference
+	41, // 50: millrace.cluster.v1.Audit.verified:type_name -> millrace.cluster.v1.Verified
+	64, // 51: millrace.cluster.v1.Audit.skipped:type_name -> millrace.cluster.v1.Audit.SkippedEntry
+	45, // 52: millrace.cluster.v1.FunctionState.shadow:type_name -> millrace.cluster.v1.ShadowState
+	44, // 53: millrace.cluster.v1.FunctionState.canary:type_name -> millrace.cluster.v1.CanaryState
+	42, // 54: millrace.cluster.v1.CanaryState.usage:type_name -> millrace.cluster.v1.FunctionUsage
+	42, // 55: millrace.cluster.v1.CanaryState.current:type_name -> millrace.cluster.v1.FunctionUsage
+	46, // 56: millrace.cluster.v1.ShadowState.fields:type_name -> millrace.cluster.v1.FieldDifference
+	47, // 57: millrace.cluster.v1.ShadowState.samples:type_name -> millrace.cluster.v1.ShadowSample
+	65, // 58: millrace.cluster.v1.Progress.detail:type_name -> millrace.cluster.v1.Progress.DetailEntry
+	57, // 59: millrace.cluster.v1.Progress.stall:type_name -> millrace.cluster.v1.Stall
+	42, // 60: millrace.cluster.v1.Progress.function:type_name -> millrace.cluster.v1.FunctionUsage
+	43, // 61: millrace.cluster.v1.Progress.function_state:type_name -> millrace.cluster.v1.FunctionState
+	56, // 62: millrace.cluster.v1.Progress.schema_changes:type_name -> millrace.cluster.v1.SchemaChange
+	58, // 63: millrace.cluster.v1.Progress.findings:type_name -> millrace.cluster.v1.Finding
+	54, // 64: millrace.cluster.v1.Progress.streams:type_name -> millrace.cluster.v1.StreamProgress
+	66, // 65: millrace.cluster.v1.Progress.marked_tables:type_name -> millrace.cluster.v1.Progress.MarkedTablesEntry
+	51, // 66: millrace.cluster.v1.Progress.gap:type_name -> millrace.cluster.v1.Gap
+	67, // 67: millrace.cluster.v1.Progress.missed_deletes:type_name -> millrace.cluster.v1.Progress.MissedDeletesEntry
+	49, // 68: millrace.cluster.v1.Progress.function_load:type_name -> millrace.cluster.v1.FunctionLoad
+	50, // 69: millrace.cluster.v1.Progress.waiting_tables:type_name -> millrace.cluster.v1.WaitingTable
+	68, // 70: millrace.cluster.v1.FunctionLoad.instances:type_name -> millrace.cluster.v1.FunctionLoad.InstancesEntry
+	55, // 71: millrace.cluster.v1.StreamProgress.tables:type_name -> millrace.cluster.v1.TableProgress
+	69, // 72: millrace.cluster.v1.StreamProgress.synced:type_name -> millrace.cluster.v1.StreamProgress.SyncedEntry
+	70, // 73: millrace.cluster.v1.StreamProgress.markers:type_name -> millrace.cluster.v1.StreamProgress.MarkersEntry
+	53, // 74: millrace.cluster.v1.Progress.MarkedTablesEntry.value:type_name -> millrace.cluster.v1.TableNames
+	52, // 75: millrace.cluster.v1.StreamProgress.MarkersEntry.value:type_name -> millrace.cluster.v1.Marker
+	9,  // 76: millrace.cluster.v1.Cluster.Info:input_type -> millrace.cluster.v1.InfoRequest
+	13, // 77: millrace.cluster.v1.Cluster.Join:input_type -> millrace.cluster.v1.JoinRequest
+	15, // 78: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
+	4,  // 79: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
+	6,  // 80: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
+	2,  // 81: millrace.cluster.v1.Cluster.Vouch:input_type -> millrace.cluster.v1.VouchRequest
+	10, // 82: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
+	14, // 83: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
+	16, // 84: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
+	5,  // 85: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
+	7,  // 86: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
+	3,  // 87: millrace.cluster.v1.Cluster.Vouch:output_type -> millrace.cluster.v1.VouchResponse
+	82, // [82:88] is the sub-list for method output_type
+	76, // [76:82] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -5116,11 +5411,11 @@ func file_cluster_v1_cluster_proto_init() {
 	if File_cluster_v1_cluster_proto != nil {
 		return
 	}
-	file_cluster_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{
+	file_cluster_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{
 		(*WorkerMessage_Hello)(nil),
 		(*WorkerMessage_Heartbeat)(nil),
 	}
-	file_cluster_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{
+	file_cluster_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{
 		(*LeaderMessage_Welcome)(nil),
 		(*LeaderMessage_Ack)(nil),
 		(*LeaderMessage_Assignments)(nil),
@@ -5133,7 +5428,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   65,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	Cluster_Session_FullMethodName   = "/millrace.cluster.v1.Cluster/Session"
 	Cluster_FetchCode_FullMethodName = "/millrace.cluster.v1.Cluster/FetchCode"
 	Cluster_HoldCode_FullMethodName  = "/millrace.cluster.v1.Cluster/HoldCode"
+	Cluster_Vouch_FullMethodName     = "/millrace.cluster.v1.Cluster/Vouch"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -45,6 +46,9 @@ type ClusterClient interface {
 	FetchCode(ctx context.Context, in *FetchCodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CodeChunk], error)
 	// HoldCode asks a coordinator to have such files on its disk, and answers when it has: it fetches them from the others. Protocol 3.
 	HoldCode(ctx context.Context, in *HoldCodeRequest, opts ...grpc.CallOption) (*HoldCodeResponse, error)
+	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
+	// has the epoch and uses the version, and the worker may host it. Protocol 8.
+	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
 }
 
 type clusterClient struct {
@@ -117,6 +121,16 @@ func (c *clusterClient) HoldCode(ctx context.Context, in *HoldCodeRequest, opts 
 	return out, nil
 }
 
+func (c *clusterClient) Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VouchResponse)
+	err := c.cc.Invoke(ctx, Cluster_Vouch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ClusterServer is the server API for Cluster service.
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
@@ -133,6 +147,9 @@ type ClusterServer interface {
 	FetchCode(*FetchCodeRequest, grpc.ServerStreamingServer[CodeChunk]) error
 	// HoldCode asks a coordinator to have such files on its disk, and answers when it has: it fetches them from the others. Protocol 3.
 	HoldCode(context.Context, *HoldCodeRequest) (*HoldCodeResponse, error)
+	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
+	// has the epoch and uses the version, and the worker may host it. Protocol 8.
+	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }
 
@@ -157,6 +174,9 @@ func (UnimplementedClusterServer) FetchCode(*FetchCodeRequest, grpc.ServerStream
 }
 func (UnimplementedClusterServer) HoldCode(context.Context, *HoldCodeRequest) (*HoldCodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method HoldCode not implemented")
+}
+func (UnimplementedClusterServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
 }
 func (UnimplementedClusterServer) mustEmbedUnimplementedClusterServer() {}
 func (UnimplementedClusterServer) testEmbeddedByValue()                 {}
@@ -251,6 +271,24 @@ func _Cluster_HoldCode_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_Vouch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VouchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).Vouch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_Vouch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).Vouch(ctx, req.(*VouchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Cluster_ServiceDesc is the grpc.ServiceDesc for Cluster service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -269,6 +307,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "HoldCode",
 			Handler:    _Cluster_HoldCode_Handler,
+		},
+		{
+			MethodName: "Vouch",
+			Handler:    _Cluster_Vouch_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
