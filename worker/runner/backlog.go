@@ -32,6 +32,10 @@ func (b *Backlog) Holds(positions map[kafka.TopicPartition]kafka.Position, held 
 	b.moveTo(positions)
 }
 
+// WaitsSince notes the time of the oldest record that the task holds, in Unix ms. With 0, the lag's
+// age is estimated from the newest record that is done.
+func (b *Backlog) WaitsSince(ms int64) { b.progress.oldest.Store(max(ms, 0)) }
+
 // Took reports the lag after the task has fetched n more records, up to the positions.
 func (b *Backlog) Took(positions map[kafka.TopicPartition]kafka.Position, n int) {
 	b.mu.Lock()

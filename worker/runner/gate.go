@@ -17,12 +17,35 @@ type Gate struct {
 	hand int           // batches that passed and are not written
 	// rested is called when a paused task has written the last of them.
 	rested func()
+	// The gate is shut while a user has paused the task, and during a planned stop.
+	byUser, byStop bool
 }
 
 // Set pauses or resumes.
 func (g *Gate) Set(paused bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.byUser = paused
+	g.update()
+}
+
+// setStopping shuts the gate for a planned stop, or undoes that.
+func (g *Gate) setStopping(stopping bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.byStop = stopping
+	g.update()
+}
+
+func (g *Gate) isPausedByUser() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.byUser
+}
+
+// update opens or shuts the gate. The caller holds mu.
+func (g *Gate) update() {
+	paused := g.byUser || g.byStop
 	if g.paused.Swap(paused) == paused {
 		return
 	}
@@ -114,7 +137,7 @@ func (g *Gate) Done(n int) {
 	had := g.hand
 	g.hand = max(0, had-n) // an attempt that was cut off may come back to what is no longer counted
 	rested := g.rested
-	rests := g.paused.Load() && had > 0 && g.hand == 0
+	rests := g.byUser && had > 0 && g.hand == 0
 	g.mu.Unlock()
 	if rests && rested != nil {
 		rested()

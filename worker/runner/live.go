@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -78,6 +79,8 @@ type Live struct {
 	restartWhen func(outdated func(context.Context) bool)
 	// retryIf has the argument of RetryIf.
 	retryIf atomic.Pointer[func() bool]
+	// finishUnder is the lease of an attempt that finishes its open calls at a stop, or nil.
+	finishUnder atomic.Pointer[Held]
 
 	gone sync.Mutex // guards: left; taken before all other locks
 	// left: cut off, and without effect from now on.
@@ -93,6 +96,8 @@ type Live struct {
 	backlog bool
 	// retrying is why something is tried again in place; empty: nothing is.
 	retrying string
+	// resending is the same for requests that a sink repeats beside the task's loop.
+	resending string
 }
 
 type op struct {
@@ -195,6 +200,16 @@ func (l *Live) Retrying(why string) bool {
 	news := (why == "") != (l.retrying == "")
 	l.retrying = why
 	return news
+}
+
+// Resending notes why a sink repeats requests beside the task's loop. Empty: it repeats none.
+func (l *Live) Resending(why string) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.resending = why
 }
 
 // Moved notes that a call of the connector's, to open, put or flush, has got a part of its work done or waits for others with reason: it counts as a new one from here on, and the task has not stalled.
@@ -330,7 +345,7 @@ func (l *Live) hung(limit time.Duration) *HangError {
 func (l *Live) retries() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.retrying
+	return cmp.Or(l.retrying, l.resending)
 }
 
 // stall is what status says when the attempt has not moved for longer than after.

@@ -22,6 +22,7 @@ type Progress struct {
 	waits                   atomic.Int64 // since when there is input, Unix ms; 0: there is none
 	idleUntil               atomic.Int64 // when input last arrived at a task without lag, Unix ms
 	newest                  atomic.Int64 // time of the newest record done, Unix ms
+	oldest                  atomic.Int64 // time of the oldest record in hand, Unix ms; 0: unknown
 	quiet                   atomic.Bool  // the source has nothing to give
 	commit                  atomic.Int64
 	protocol                atomic.Int32
@@ -249,7 +250,7 @@ func (p *Progress) Message() *clusterv1.Progress {
 	if n == 0 && m.LastCommitUnixMs == 0 {
 		n = p.waits.Load()
 	}
-	if n > 0 {
+	if n = cmp.Or(p.oldest.Load(), n); n > 0 {
 		m.LagMs = max(0, time.Now().UnixMilli()-n)
 		if m.LagRecords == 0 {
 			m.LagMs = 0

@@ -33,7 +33,8 @@ type Policy struct {
 	Move int
 	// Backoff grows from Min to Max, with jitter.
 	Min, Max time.Duration
-	// Grace is how long an attempt may take to end once it is told to.
+	// Grace is how long an attempt may take to end once it is told to. Before that, its open
+	// calls get the same time; see Deps.FinishCallsOnStop.
 	Grace time.Duration
 	// Stall is after how long without a move status says so; Hang after how long the connector is taken to hang; 0: never.
 	Stall, Hang time.Duration
@@ -274,8 +275,9 @@ func crash(err error) string {
 
 // once runs one attempt on its own goroutine, catches its panic, and leaves it behind when it hangs or does not end (I9).
 func (u *Unit) once(ctx context.Context, live *Live, attempt Attempt) error {
-	run, cancel := context.WithCancel(ctx)
+	run, cancel := context.WithCancel(context.WithoutCancel(ctx)) // open calls may outlast ctx
 	defer cancel()
+	defer u.Gate.setStopping(false)
 	u.Progress.follow(live, u.Policy.Stall, u.Gate)
 	u.Gate.begin(live.Started) // a paused task is up again when the last that it had begun is written, and says so
 	done := make(chan error, 1)
@@ -291,6 +293,9 @@ func (u *Unit) once(ctx context.Context, live *Live, attempt Attempt) error {
 			return err
 		case <-ctx.Done():
 			why = ctx.Err()
+			if ended := u.finishCalls(live, done); ended {
+				return why
+			}
 		case <-tick.C:
 			live.look(u.Gate.Paused(), u.Progress.lag.Load())
 			// One that does well for a while has a clean slate.
@@ -350,7 +355,8 @@ func trace(err error) string {
 func (u *Unit) Up() {
 	u.report(func(s *clusterv1.UnitStatus) {
 		s.State = clusterv1.State_STATE_RUNNING
-		if u.Gate.Resting() { // asked here, so that of two reports the later one has the newer word
+		// Asked here, so that the later of two reports has the newer state.
+		if u.Gate.isPausedByUser() && u.Gate.Resting() {
 			s.State = clusterv1.State_STATE_PAUSED
 		}
 		s.Trace, s.Code, s.Action, s.Failure, s.RetryAtUnixMs, s.Move = "", "", "", "", 0, false
@@ -363,7 +369,7 @@ func (u *Unit) Up() {
 
 // Pause shuts or opens the gate and reports it, unless the unit is not up.
 func (u *Unit) Pause(paused bool) {
-	if u.Gate.Paused() == paused {
+	if u.Gate.isPausedByUser() == paused {
 		return
 	}
 	u.Gate.Set(paused)
