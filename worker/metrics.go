@@ -1,12 +1,15 @@
 package worker
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
+	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/telemetry/obs"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
@@ -42,7 +45,7 @@ var (
 	metricCommitted = obs.Gauge("millrace_task_last_commit_timestamp_seconds", "Time of the task's last commit.",
 		"connector", "task")
 	metricLag     = obs.Gauge("millrace_task_lag_records", "Records of the input that remain to be processed. Missing if unknown.", "connector", "task")
-	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the newest processed record, if more records are waiting. Missing if unknown.", "connector", "task")
+	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step, or of the newest processed record if more records are waiting. Missing if unknown.", "connector", "task")
 
 	// Of transforms; they count since the task started on this worker, too.
 	metricInstances = obs.Gauge("millrace_function_instances", "Running instances of the function.", "connector", "task",
@@ -67,6 +70,19 @@ var (
 	metricFnCPU = obs.Counter("millrace_function_cpu_seconds_total",
 		"Processor time that the function's processes used.", "connector", "task", "function")
 	metricThrottled = obs.Counter("millrace_function_throttled_seconds_total", "Time for which the function's processes were paused to enforce function.cpu.max.", "connector", "task", "function")
+
+	// The present work of functions.
+	metricBacklog = obs.Gauge("millrace_function_backlog_changes",
+		"Changes that the function has not finished, including those in Kafka.", "connector", "task", "function")
+	metricQueued = obs.Gauge("millrace_function_queued_changes",
+		"Changes that queue in Kafka because the step is slow.", "connector", "task", "function")
+	metricInFlight = obs.Gauge("millrace_function_calls_in_flight", "Changes that the function is handling.",
+		"connector", "task", "function")
+	metricInstancesWanted = obs.Gauge("millrace_function_instances_wanted",
+		"Instances that the backlog could use.", "connector", "task", "function")
+	metricLimit = obs.Gauge("millrace_function_limit",
+		"1 for the limit that delays changes: order, service, calls, rate, instances, workers, state or none.",
+		"connector", "task", "function", "limit")
 
 	// Of transforms whose function is a deployed one.
 	metricTakeover = obs.Gauge("millrace_function_takeover_failed", "1 while a new version cannot take over and the previous one stays in use.", "connector", "task", "function")
@@ -178,15 +194,36 @@ func (t taskNow) collect(emit obs.Emit) {
 	if at := t.progress.LastCommit(); at > 0 {
 		put(metricCommitted, float64(at)/1000)
 	}
-	if p.LagRecords >= 0 {
-		put(metricLag, float64(p.LagRecords))
+	lag := workload.LagOf(p, time.Now())
+	if lag.Records >= 0 {
+		put(metricLag, float64(lag.Records))
 	}
-	if p.LagMs >= 0 {
-		put(metricLagTime, float64(p.LagMs)/1000)
+	if lag.MS >= 0 {
+		put(metricLagTime, float64(lag.MS)/1000)
 	}
+	functionLoad(p, put)
 	snapshot(p.Detail, put)
 	usage(p.Function, put)
 	deployed(p.FunctionState, put)
+}
+
+// functionLoad reads the present work of the task's function.
+func functionLoad(p *clusterv1.Progress, put func(m *obs.Metric, v float64, more ...string)) {
+	load, name := p.FunctionLoad, cmp.Or(p.Function.GetName(), p.FunctionState.GetName())
+	if load == nil {
+		return
+	}
+	var queued int64
+	for _, table := range p.WaitingTables {
+		if table.Slow {
+			queued += table.Changes
+		}
+	}
+	put(metricBacklog, float64(load.Backlog), name)
+	put(metricQueued, float64(queued), name)
+	put(metricInFlight, float64(load.CallsInFlight), name)
+	put(metricInstancesWanted, float64(load.InstancesWanted), name)
+	put(metricLimit, 1, name, cmp.Or(load.Limit, "none"))
 }
 
 // deployed reads how the task stands to its deployed function.

@@ -14,7 +14,9 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/kafka"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 	"github.com/millrace/millrace/worker/transform"
@@ -43,6 +45,8 @@ type StepRequest struct {
 type StepResponse struct {
 	Deterministic, Deletes bool
 	Outcomes               []api.NodeOutcome
+	// Usage is that of this request.
+	Usage api.FunctionUsage
 }
 
 // EncodeStep returns a request or response as the text of a signal. With JSON, the rows took almost
@@ -75,8 +79,25 @@ type Steps struct {
 type stepInstance struct {
 	function pipe.Function
 	traits   transform.Traits
+	meter    *runMeter
 	// keep stops the timer that ends an idle instance.
 	keep func()
+}
+
+// runMeter measures a function that runs outside of a task. The leader adds up the results.
+type runMeter struct {
+	progress *runner.Progress
+	taken    *clusterv1.FunctionUsage
+}
+
+func newRunMeter() *runMeter { return &runMeter{progress: runner.NewProgress()} }
+
+// take returns the usage since the previous call.
+func (m *runMeter) take() api.FunctionUsage {
+	m.progress.Usage.Is("run", "") // a usage without a name has no message
+	before := m.taken
+	m.taken = m.progress.Usage.Message()
+	return *workload.UsageOf(runner.Since(m.taken, before))
 }
 
 // NewSteps returns the Steps of a worker.
@@ -105,8 +126,8 @@ func (s *Steps) Answer(ctx context.Context, request string) (string, error) {
 func (s *Steps) run(ctx context.Context, in *StepRequest) (out StepResponse, err error) {
 	x := s.take(in.Instance)
 	if x == nil {
-		x = &stepInstance{traits: transform.Traits{OnlyDeterministic: in.OnlyDeterministic}}
-		x.function, err = s.worker.open(transform.WithTraits(ctx, &x.traits), &in.Run)
+		x = &stepInstance{traits: transform.Traits{OnlyDeterministic: in.OnlyDeterministic}, meter: newRunMeter()}
+		x.function, err = s.worker.open(transform.WithTraits(ctx, &x.traits), &in.Run, x.meter)
 		if t := x.traits; t.OnlyDeterministic && t.Described && !t.Deterministic {
 			return out, nil
 		} else if err != nil {
@@ -119,6 +140,7 @@ func (s *Steps) run(ctx context.Context, in *StepRequest) (out StepResponse, err
 		_ = x.function.Close() // err says more
 		return out, err
 	}
+	out.Usage = x.meter.take()
 	if !s.putBack(ctx, in.Instance, x) {
 		_ = x.function.Close() // it has written nothing
 	}

@@ -42,9 +42,11 @@ func (w *Worker) Try(ctx context.Context, in *api.NodeTrial) (*api.NodeTried, er
 		base: slices.Repeat([]pipe.Outcome{{Action: pipe.Keep}}, len(records)),
 	}
 	results := t.results
+	var used []api.FunctionUsage
 	for i := range in.Runs {
 		run := &in.Runs[i]
-		f, err := w.open(ctx, run)
+		meter := newRunMeter()
+		f, err := w.open(ctx, run, meter)
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "%s does not start: %v", run.Name, config.NewRedactor(run.Config).Error(err))
 		}
@@ -56,6 +58,7 @@ func (w *Worker) Try(ctx context.Context, in *api.NodeTrial) (*api.NodeTried, er
 		}
 		results[i], err = pipe.ApplyToRows(ctx, f, records)
 		_ = f.Close()
+		used = append(used, meter.take())
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "%s failed: %v", run.Name, config.NewRedactor(run.Config).Error(err))
 		}
@@ -64,7 +67,9 @@ func (w *Worker) Try(ctx context.Context, in *api.NodeTrial) (*api.NodeTried, er
 				len(records))
 		}
 	}
-	return t.sum(in.Samples), nil
+	out := t.sum(in.Samples)
+	out.Usage = used
+	return out, nil
 }
 
 // plainSink is what a sink would get of the records without its transforms.
@@ -83,9 +88,9 @@ func plainSink(ctx context.Context, raw map[string]string, records []kafka.Fetch
 }
 
 // open starts what a run stands for.
-func (w *Worker) open(ctx context.Context, run *api.NodeRun) (pipe.Function, error) {
+func (w *Worker) open(ctx context.Context, run *api.NodeRun, meter *runMeter) (pipe.Function, error) {
 	d := runner.Deps{
-		Connector: run.Name, Logger: w.opts.Logger.With("trial", run.Name), Progress: runner.NewProgress(),
+		Connector: run.Name, Logger: w.opts.Logger.With("trial", run.Name), Progress: meter.progress,
 		Secrets: &config.Secrets{}, Functions: w.opts.Functions,
 	}
 	d.Secrets.Learn(run.Config)

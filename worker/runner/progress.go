@@ -31,6 +31,8 @@ type Progress struct {
 	Counters
 	// Usage meters the function of a transform.
 	Usage Usage
+	// Side meters its shadows and canaries.
+	Side SideUsage
 	// Load is the present work of the steps.
 	Load StepLoad
 	// Deployed is the function that the connector's config names.
@@ -245,6 +247,7 @@ func (p *Progress) Message() *clusterv1.Progress {
 		HasOffsets: p.offsets.Load(), RecordErrors: p.failed.Load(), DeadLetters: p.dead.Load(),
 	}
 	p.Load.addTo(m)
+	p.Side.addTo(m.Function)
 	// After an idle time, the newest record done is much older than the input that waits.
 	n := max(p.newest.Load(), p.idleUntil.Load())
 	if n == 0 && m.LastCommitUnixMs == 0 {
