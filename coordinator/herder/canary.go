@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/workload"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
@@ -167,7 +168,7 @@ func (r *canaryReporter) sum() *api.CanaryReport {
 	if r.canary == nil {
 		return nil
 	}
-	r.out.Usage, r.out.CurrentUsage = usageOf(r.usage), usageOf(r.current)
+	r.out.Usage, r.out.CurrentUsage = workload.UsageOf(r.usage), workload.UsageOf(r.current)
 	return r.out
 }
 

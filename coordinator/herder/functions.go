@@ -386,6 +386,7 @@ func (h *Herder) DeleteFunction(ctx context.Context, name string) error {
 	case errors.Is(r.Err, state.ErrFunctionNotFound):
 		return fault.New(fault.NotFound, "Function %s is not deployed", name)
 	}
+	h.OutsideUsage.forget(name)
 	return r.Err
 }
 
@@ -445,6 +446,7 @@ func (h *Herder) Function(name string) (*api.Function, error) {
 		out.Tasks = append(out.Tasks, t)
 	}))
 	out.Shadow, out.Canary = shadow.sum(), canary.sum()
+	h.addWork(out)
 	return out, nil
 }
 

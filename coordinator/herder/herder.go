@@ -25,6 +25,7 @@ import (
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/smt"
+	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/pipeline"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -60,6 +61,8 @@ type Kafka struct {
 type Herder struct {
 	// Comparer compares tables for Compare; nil: this node cannot. Set it before the first request.
 	Comparer Comparer
+	// OutsideUsage counts the calls of comparisons, previews and trials.
+	OutsideUsage OutsideUsage
 
 	c     Cluster
 	kafka Kafka
@@ -558,13 +561,17 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 			MaxAttempts: u.s.GetMaxAttempts(), RetryAtUnixMS: u.s.GetRetryAtUnixMs(), Stalled: stalled(p.GetStall()), Retrying: p.GetRetrying(), RecordsIn: p.GetRecordsIn(), RecordsOut: p.GetRecordsOut(), RecordsDropped: p.GetRecordsDropped(),
 			BytesOut: p.GetBytesOut(), RecordsPerSecond: p.GetRecordsPerSecond(), LagRecords: -1, LagMS: -1, LastCommitUnixMS: p.GetLastCommitUnixMs(),
 			TransactionProtocol: protocolOf(p.GetTransactionProtocol()), Detail: p.GetDetail(),
-			Function: usageOf(p.GetFunction()), Notices: p.GetNotices(),
+			Function: workload.UsageOf(p.GetFunction()), Notices: p.GetNotices(),
 		}
 		if at := u.s.GetFailedRecord(); at != nil {
 			t.FailedAt = &api.RecordPosition{Topic: at.Topic, Partition: at.Partition, Offset: at.Offset}
 		}
 		if p != nil {
-			t.LagRecords, t.LagMS = p.LagRecords, p.LagMs
+			lag := workload.LagOf(p, time.Now())
+			t.LagRecords, t.LagMS, t.FunctionLoad = lag.Records, lag.MS, h.taskLoad(c, u)
+			if len(lag.Waiting) > 0 {
+				t.WaitingTables, t.OtherTablesLagMS = lag.Waiting, lag.OtherTablesMS
+			}
 			t.Tables, t.Synced = tableProgress(p)
 			t.MarkedTables = markedTables(p)
 			t.Markers, t.Gap, t.MissedDeletes = markersOf(p), gapOf(p), p.ReadMissedDeletes()
@@ -572,17 +579,6 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 		out.Tasks = append(out.Tasks, t)
 	}
 	return out, nil
-}
-
-func usageOf(u *clusterv1.FunctionUsage) *api.FunctionUsage {
-	if u == nil {
-		return nil
-	}
-	return &api.FunctionUsage{
-		Name: u.Name, Version: u.Version, Instances: u.Instances, Invocations: u.Invocations, RecordsIn: u.RecordsIn, RecordsOut: u.RecordsOut, BytesIn: u.BytesIn,
-		BytesOut: u.BytesOut, BusySeconds: u.BusySeconds, RecordErrors: u.RecordErrors, Crashes: u.Crashes, ColdStarts: u.ColdStarts, Restarts: u.Restarts,
-		GigabyteSeconds: u.GigabyteSeconds, CPUSeconds: u.CpuSeconds, ThrottledSeconds: u.ThrottledSeconds,
-	}
 }
 
 func stalled(s *clusterv1.Stall) *api.Stalled {

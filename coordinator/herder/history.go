@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/workload"
 )
 
 const (
@@ -54,7 +55,8 @@ func (h *Herder) sample(now time.Time) {
 		sum, reports := api.Moment{LagRecords: -1, LagMS: -1}, false
 		for _, s := range h.c.Statuses(c.Name) {
 			if p := s.GetProgress(); p != nil && s.Unit.Task != state.PlanningHalf {
-				add(&sum, p.RecordsPerSecond, p.LagRecords, p.LagMs)
+				lag := workload.LagOf(p, now)
+				add(&sum, p.RecordsPerSecond, lag.Records, lag.MS)
 				reports = true
 			}
 		}

@@ -66,6 +66,7 @@ func (h *Herder) Collect(emit obs.Emit) {
 	emit(metricHalves, float64(failed))
 	emit(metricWanted, float64(h.WorkersWanted()))
 	h.collectWorkers(emit, assigned)
+	h.OutsideUsage.collect(emit)
 }
 
 func (h *Herder) collectWorkers(emit obs.Emit, assigned map[string]int) {

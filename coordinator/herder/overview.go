@@ -10,11 +10,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/workload"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -113,7 +115,8 @@ func (h *Herder) brief(c *state.Connector, audited bool) api.Brief {
 			out.State, out.Problem = at, problem
 		}
 		if p != nil {
-			add(&sum, p.RecordsPerSecond, p.LagRecords, p.LagMs)
+			lag := workload.LagOf(p, time.Now())
+			add(&sum, p.RecordsPerSecond, lag.Records, lag.MS)
 		}
 	}
 	if c.Target == commandv1.TargetState_TARGET_STATE_STOPPED && out.State == "UNASSIGNED" {

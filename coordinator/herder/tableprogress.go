@@ -5,15 +5,17 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/workload"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
 // tableProgress returns the tables and sync tokens of a sink's task. A table that is not held has the task's lag.
 func tableProgress(p *clusterv1.Progress) (tables []api.TableProgress, synced map[string]int64) {
 	now := time.Now().UnixMilli()
+	taskLag := workload.LagOf(p, time.Now()).OtherTablesMS
 	tables = slices.Grow(tables, len(p.GetStreams().GetTables()))
 	for _, t := range p.GetStreams().GetTables() {
-		lag := p.GetLagMs()
+		lag := taskLag
 		if t.HeldSinceUnixMs > 0 {
 			lag = max(0, now-t.HeldSinceUnixMs)
 		}

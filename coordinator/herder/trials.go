@@ -82,6 +82,9 @@ func (h *Herder) Trial(ctx context.Context, in api.Trial, on TryOn) (*api.TrialR
 		return nil, fault.New(fault.Internal, "worker %s returned %d results for %d runs", out.Worker, len(tried.Counts),
 			len(request.Runs))
 	}
+	for i := range min(len(tried.Usage), len(request.Runs)) { // an older worker reports none
+		h.OutsideUsage.Add(&request.Runs[i], api.PurposeTrials, tried.Usage[i])
+	}
 	out.Run, out.Different = tried.Counts[0], tried.Different
 	if len(tried.Counts) > 1 {
 		out.Against = &tried.Counts[1]
@@ -207,6 +210,11 @@ func (h *Herder) run(in *api.TrialRun) (out *api.NodeRun, workers []string, err 
 		workers = append(workers, t.Worker)
 	}
 	return out, workers, nil
+}
+
+// functionOfRun returns the name of the deployed function in a result of run.
+func functionOfRun(run *api.NodeRun) string {
+	return strings.TrimSuffix(run.Name, " "+run.Function.Version)
 }
 
 // workersFor lists the workers that are there: first those that are asked for.

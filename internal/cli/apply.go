@@ -222,6 +222,7 @@ func showPlan(w io.Writer, steps []step) {
 		say(w, "%s %s\n", s.Action, s.subject())
 		if showChanges(w, s.Changes); s.plan != nil {
 			showLoads(w, s.plan)
+			showPlannedCalls(w, s.plan.Calls)
 		}
 		showPipelineProblems(w, s.Problems)
 	}

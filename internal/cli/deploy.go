@@ -382,6 +382,7 @@ func (c *client) showFunction(cmd *cobra.Command, f *api.Function) error {
 		}
 		showShadow(w, f)
 		showCanary(w, f)
+		showFunctionLoad(w, "load", f.Load)
 		if len(f.Tasks) == 0 {
 			return
 		}

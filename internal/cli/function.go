@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -26,13 +27,17 @@ func newFunctionCommand(c *client) *cobra.Command {
 // functionUsage is what the function of a connector has used, over its tasks.
 type functionUsage struct {
 	Connector string `json:"connector"`
+	// Purpose replaces Connector for the calls outside of tasks.
+	Purpose string `json:"purpose,omitempty"`
 	api.FunctionUsage
 }
 
 func functionUsageCommand(c *client) *cobra.Command {
 	return &cobra.Command{
 		Use: "usage [NAME...]", Short: "Show the resources that functions have used since their tasks started",
-		Long: "Show the resources that functions have used since their tasks started: calls, records,\nbytes, time in calls, memory multiplied by time, errors and starts. The counts of a task\nstart at zero when it moves or restarts; the metrics millrace_function_* keep the history.",
+		Long: "Show the resources that functions have used since their tasks started: calls, records,\nbytes, time in calls, memory multiplied by time, errors and starts. The counts of a task\nstart at zero when it moves or restarts; the metrics millrace_function_* keep the history.\n" +
+			"A task's counts include reloads, repairs, shadows and canaries. Without NAME, further lines count\n" +
+			"the calls of comparisons, previews and trials, since the leader started.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			named := len(args) > 0
 			if !named {
@@ -58,12 +63,20 @@ func functionUsageCommand(c *client) *cobra.Command {
 					return fault.New(fault.Invalid, "connector %s has not run a function since its tasks started", name)
 				}
 			}
+			if !named {
+				functions, err := c.api().Functions(cmd.Context())
+				if err != nil {
+					return err
+				}
+				list = append(list, usageOutsideTasks(functions)...)
+			}
 			return c.show(cmd, list, func(w io.Writer) {
 				fmt.Fprintln(w, "CONNECTOR\tFUNCTION\tVERSION\tINSTANCES\tCALLS\tRECORDS IN\tOUT\tMB IN\tOUT\tBUSY S\tCPU S\tGB S\tERRORS\tCRASHES\tCOLD STARTS\tRESTARTS")
 				for _, u := range list {
 					say(
 						w,
-						"%s\t%s\t%s\t%d\t%d\t%d\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t%.2f\t%d\t%d\t%d\t%d\n", u.Connector,
+						"%s\t%s\t%s\t%d\t%d\t%d\t%d\t%.1f\t%.1f\t%.1f\t%.1f\t%.2f\t%d\t%d\t%d\t%d\n",
+						cmp.Or(u.Connector, "("+u.Purpose+")"),
 						u.Name, orDash(u.Version), u.Instances, u.Invocations, u.RecordsIn, u.RecordsOut,
 						float64(u.BytesIn)/1e6, float64(u.BytesOut)/1e6, u.BusySeconds, u.CPUSeconds,
 						u.GigabyteSeconds, u.RecordErrors, u.Crashes, u.ColdStarts, u.Restarts,
@@ -72,6 +85,15 @@ func functionUsageCommand(c *client) *cobra.Command {
 			})
 		},
 	}
+}
+
+func usageOutsideTasks(functions []api.Function) (list []functionUsage) {
+	for _, f := range functions {
+		for _, purpose := range slices.Sorted(maps.Keys(f.UsageOutsideTasks)) {
+			list = append(list, functionUsage{Purpose: purpose, FunctionUsage: f.UsageOutsideTasks[purpose]})
+		}
+	}
+	return list
 }
 
 // runsFunction reports whether a connector is a transform, or has a function or mapping among its transforms.
@@ -97,21 +119,7 @@ func sumUsage(p *api.Progress) (functionUsage, bool) {
 			continue
 		}
 		used = true
-		sum.Name, sum.Version = u.Name, u.Version
-		sum.Instances += u.Instances
-		sum.Invocations += u.Invocations
-		sum.RecordsIn += u.RecordsIn
-		sum.RecordsOut += u.RecordsOut
-		sum.BytesIn += u.BytesIn
-		sum.BytesOut += u.BytesOut
-		sum.BusySeconds += u.BusySeconds
-		sum.RecordErrors += u.RecordErrors
-		sum.Crashes += u.Crashes
-		sum.ColdStarts += u.ColdStarts
-		sum.Restarts += u.Restarts
-		sum.GigabyteSeconds += u.GigabyteSeconds
-		sum.CPUSeconds += u.CPUSeconds
-		sum.ThrottledSeconds += u.ThrottledSeconds
+		sum.Add(*u)
 	}
 	return sum, used
 }

@@ -136,6 +136,7 @@ func pipelineReloadCommand(c *client) *cobra.Command {
 			}
 			return c.show(cmd, p, func(w io.Writer) {
 				say(w, "pipeline %s is reloading\n", args[0])
+				showPlannedCalls(w, p.Calls)
 				showLeftovers(w, p.Leftovers)
 			})
 		},
@@ -175,7 +176,10 @@ func pipelineTableCommand(c *client) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return c.show(cmd, done, func(w io.Writer) { say(w, "table %s %s\n", done.Table, action.result) })
+				return c.show(cmd, done, func(w io.Writer) {
+					say(w, "table %s %s\n", done.Table, action.result)
+					showPlannedCalls(w, done.Calls)
+				})
 			},
 		})
 	}

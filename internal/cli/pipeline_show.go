@@ -27,6 +27,7 @@ func qualifier[T any](rows []T, part func(T) string) func(row T, text string) st
 func showPipelinePlan(w io.Writer, plan *api.PipelinePlan, columns bool) {
 	showChanges(w, plan.Changes)
 	showLoads(w, plan)
+	showPlannedCalls(w, plan.Calls)
 	// An error says why no target has a plan.
 	if !slices.ContainsFunc(plan.Tables, func(t api.PlannedTable) bool { return len(t.Copies) > 0 }) {
 		showPipelineProblems(w, withoutErrors(plan.Problems))
@@ -186,6 +187,7 @@ func showPipelineStatus(w io.Writer, status *api.PipelineStatus) {
 		say(w, "%s\t%s\t%s\t%s\t%s\t%s\n", withSource(t, t.Table), withTarget(t, string(t.State)),
 			humanize.Comma(t.RowsLoaded), humanize.Comma(t.Changes), behind, lastVerified(t.Proof))
 	}
+	showPipelineFunctions(w, status.Functions)
 	showPipelineProblems(w, status.Problems)
 	for _, t := range status.Tables {
 		if t.Proof != nil && len(t.Proof.Keys) > 0 {

@@ -106,7 +106,13 @@ func (f *remoteFunction) ask(ctx context.Context, in worker.StepRequest) (out wo
 	if err != nil {
 		return out, fmt.Errorf("worker %s: %w", f.worker, err)
 	}
-	return worker.DecodeStep[worker.StepResponse](response)
+	purpose := api.PurposePreviews
+	if in.OnlyDeterministic {
+		purpose = api.PurposeComparisons
+	}
+	out, err = worker.DecodeStep[worker.StepResponse](response)
+	f.node.herder.OutsideUsage.Add(&in.Run, purpose, out.Usage)
+	return out, err
 }
 
 func (f *remoteFunction) Apply(ctx context.Context, in []api.NodeMessage) (out []api.NodeOutcome, err error) {

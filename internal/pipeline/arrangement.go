@@ -31,14 +31,15 @@ func encodeLayouts(all layouts, setting func(api.TableLayout) string) string {
 	return strings.Join(lines, "\n")
 }
 
+func checkColumn(path, name string) error {
+	if name == "" || name != strings.TrimSpace(name) || strings.Contains(name, ",") {
+		return invalid(path, "write one column in each entry, as in [country, created_at]")
+	}
+	return checkText(path, name)
+}
+
 // checkLayouts checks the form of a target's layout. The sink's config key checks the functions.
 func checkLayouts(path string, all layouts) error {
-	checkColumn := func(path, name string) error {
-		if name == "" || name != strings.TrimSpace(name) || strings.Contains(name, ",") {
-			return invalid(path, "write one column in each entry, as in [country, created_at]")
-		}
-		return checkText(path, name)
-	}
 	for _, pattern := range slices.Sorted(maps.Keys(all)) {
 		path, l := path+"."+pattern, all[pattern]
 		if len(l.OrderBy) == 0 && l.PartitionBy == "" {

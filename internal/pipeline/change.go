@@ -38,9 +38,14 @@ type load struct {
 
 var allTables = []string{"*"}
 
+// loadsAll reports whether new sources read all their tables.
+func (c *change) loadsAll() bool {
+	return (c.action == api.PlanCreate || c.action == api.PlanReload) && len(c.repaired) == 0
+}
+
 // loadsCopy reports whether the change loads a schema.table into a target.
 func (c *change) loadsCopy(t target, table string) bool {
-	if (c.action == api.PlanCreate || c.action == api.PlanReload) && len(c.repaired) == 0 {
+	if c.loadsAll() {
 		return t.loads()
 	}
 	return slices.ContainsFunc(c.loads, func(l load) bool {

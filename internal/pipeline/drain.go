@@ -22,8 +22,15 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 	refusal := fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and new topics "+
 		"would lose them. Repeat the request when the pipeline runs and has caught up. To give up these changes, give "+
 		"the target another name with millrace apply", enumerate(c.switched))
-	if s.observe(c.old).holdsChanges(c.switched) {
-		return refusal
+	refuseWaiting := func() error {
+		drops, err := s.dropsQueues(ctx, c, c.switched)
+		if drops || s.observe(c.old).holdsChanges(c.switched) {
+			return refusal
+		}
+		return err
+	}
+	if err := refuseWaiting(); err != nil {
+		return err
 	}
 	for _, m := range c.old.With(api.RoleSource) {
 		if err := s.cluster.Stop(ctx, m.Name); err != nil {
@@ -51,10 +58,7 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 			}
 		}
 	}
-	if s.observe(c.old).holdsChanges(c.switched) {
-		return refusal
-	}
-	return nil
+	return refuseWaiting()
 }
 
 // holdsChanges is withholds for all sources, and for the targets with some names.

@@ -133,7 +133,7 @@ func (t target) allSteps(source string) []Step {
 		keys := maps.Clone(t.Config)
 		maps.DeleteFunc(keys, func(key, _ string) bool { return !strings.HasPrefix(key, functionPrefix) })
 		keys[functionPrefix+"destination"] = "true"
-		add(aliasFunction, api.PipelineStep{Function: t.Function, OnError: t.OnError, Config: keys})
+		add(aliasFunction, api.PipelineStep{Function: t.Function, OnError: t.OnError, OrderBy: t.OrderBy, Config: keys})
 	}
 	return steps
 }
@@ -142,6 +142,9 @@ func (t target) allSteps(source string) []Step {
 func (t target) eventConfig(c settings) settings {
 	if c[config.StreamEvents] = "true"; !t.endpoint.Target.Effects {
 		c[config.StreamTruncations] = "true"
+	}
+	if t.Function == "" && t.OrderBy != nil {
+		c[keySinkOrder] = strings.Join(t.OrderBy, ",")
 	}
 	c = merge(c, t.Config)
 	maps.DeleteFunc(c, func(key, _ string) bool { return t.Function != "" && strings.HasPrefix(key, functionPrefix) })

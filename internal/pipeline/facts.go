@@ -72,6 +72,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 		s.Running = s.Running && o.runs(m)
 		s.Parked = s.Parked || slices.ContainsFunc(o.concerns(m), isParked)
 	}
+	waiting := o.queuesBetween(source.Part, sink.Part)
 	foreign := map[string]bool{}
 	for _, p := range o.reports[sink.Name].Problems {
 		foreign[p.Table] = foreign[p.Table] || p.Code == connectors.CodeTableOwned
@@ -84,10 +85,11 @@ func (o observation) stream(source, sink Member) control.Stream {
 			if !isOfSource || !selected(t.Table) {
 				continue
 			}
+			_, queued := waiting.before(t.Table)
 			facts := control.TableFacts{
 				State: StateOf(t), Damage: damage[t.Table], Rows: t.RowsLoaded, RowsLoaded: t.RowsLoaded,
 				Loads:         control.Loads{First: t.RowsLoaded > 0, ReloadedUnixMS: t.ReloadedUnixMS},
-				MissedDeletes: task.MissedDeletes[t.Table],
+				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0,
 			}
 			if proof := o.proofs[copyID{source.Name, sink.Name, t.Table}]; proof != nil {
 				facts.Rows = max(facts.Rows, proof.Rows)

@@ -121,6 +121,7 @@ func (c *memoryCluster) StartAtEnd(_ context.Context, connector, _ string) error
 
 func (c *memoryCluster) AwaitStop(context.Context, string) error { return c.stopErr }
 func (c *memoryCluster) FunctionVersion(string) string           { return c.version }
+func (*memoryCluster) FunctionScale(string) settings             { return nil }
 func (*memoryCluster) Report(string) Report                      { return Report{} }
 func (*memoryCluster) Readers(string) []string                   { return nil }
 func (*memoryCluster) TopicPrefix() string                       { return "millrace." }

@@ -49,18 +49,26 @@ func (s *Service) eachParked(ctx context.Context, p *Pipeline, visit func(Member
 	return nil
 }
 
-// Parked lists the rows on which the steps of a pipeline have failed.
+// Parked lists the rows on which the steps of a pipeline have failed, and the queues of slow steps.
 func (s *Service) Parked(ctx context.Context, name string) (*api.ParkedRows, error) {
 	p, err := s.Get(name)
 	if err != nil {
 		return nil, err
 	}
+	o := s.observe(p)
 	out := &api.ParkedRows{Rows: []api.ParkedRow{}}
 	return out, s.eachParked(ctx, p, func(m Member, q *parked.Queue) {
-		out.Rows = append(out.Rows, api.ParkedRow{
+		row := api.ParkedRow{
 			Step: p.stepLabel(m, q.Step), Table: q.Table, Key: q.Row, WholeTable: q.Key == "", Waiting: q.Waiting,
 			SinceUnixMS: q.SinceMS, Cause: cmp.Or(q.Cause, "the changes wait for their next attempt"),
-		})
+		}
+		isSlow := func(w api.WaitingTable) bool { return w.Slow && w.Table == q.Table }
+		if row.WholeTable && q.Cause == "" && slices.ContainsFunc(o.queuesIn(m), isSlow) {
+			f, _ := p.hostedBy(m)
+			row.Step, row.Key, row.Slow = f.label, "", true
+			row.Cause = "nothing has failed: the step is slow, and works through these changes"
+		}
+		out.Rows = append(out.Rows, row)
 	})
 }
 

@@ -167,6 +167,8 @@ type Cluster interface {
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.
 	FunctionVersion(name string) string
+	// FunctionScale returns the keys of a deployed function's scale, which must not be changed.
+	FunctionScale(name string) map[string]string
 	TopicPrefix() string
 	StateTopic(connector string) string
 	// Readers returns the connectors outside pipelines that name a topic as their input.

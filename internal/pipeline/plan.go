@@ -165,6 +165,11 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkSteps(ctx)
 		p.checkStepsBehindKafka()
 		s.noteCreatedTables(p)
+		for _, f := range s.functionsOf(p.next) {
+			p.checkQueueing(f)
+		}
+		p.out.Calls = forecast{p}.calls()
+		p.noteLaterCalls()
 		p.checkEventGaps()
 		s.checkHeldBack(ctx, p)
 		p.checkPastRows()

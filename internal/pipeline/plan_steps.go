@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -35,12 +34,16 @@ func (p *planner) checkSteps(ctx context.Context) {
 		p.trySteps(ctx, stepsOf(anySource, t.Name, t.Steps), own)
 		p.checkCondition(t, own)
 		p.checkFunctionInput(t)
+		p.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t), own)
 	}
 }
 
 // trySteps replaces the rows by the results of steps.
 func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.Column) {
 	for _, step := range steps {
+		if step.OrderBy != nil {
+			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step), rows)
+		}
 		var problems []string
 		m, err := mapping.Compile(step.Mapping, sampleCostMax)
 		switch {
@@ -71,9 +74,12 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 
 // changesSteps reports whether any table gets other steps.
 func (c *change) changesSteps() bool {
-	return !slices.EqualFunc(everyStep(c.old.Spec), everyStep(c.spec), func(a, b Step) bool {
-		return sameResults(a.PipelineStep, b.PipelineStep) && slices.Equal(a.Tables, b.Tables)
-	})
+	return !slices.EqualFunc(everyStep(c.old.Spec), everyStep(c.spec), sameEffect)
+}
+
+// sameEffect reports whether two steps make the same of all tables.
+func sameEffect(a, b Step) bool {
+	return sameResults(a.PipelineStep, b.PipelineStep) && slices.Equal(a.Tables, b.Tables)
 }
 
 // tryMapping replaces the rows by a step's results, and returns the step's problems.
@@ -179,9 +185,7 @@ func (s *Service) noteCreatedTables(p *planner) {
 	if len(made) > 0 {
 		message += " So far, functions have made " + enumerate(made) + "."
 	}
-	p.out.Problems = append(p.out.Problems, api.PipelineProblem{
-		Severity: api.SeverityNote, Part: steps[at].Label, Message: message,
-	})
+	p.note(steps[at].Label, message)
 }
 
 // checkPastRows warns of targets that keep the values which a new or changed step masks or removes.
@@ -192,7 +196,7 @@ func (p *planner) checkPastRows() {
 	}
 	for _, t := range p.targets {
 		isNew := func(step Step) bool {
-			same := func(old Step) bool { return reflect.DeepEqual(old.PipelineStep, step.PipelineStep) }
+			same := func(old Step) bool { return sameEffect(old, step) }
 			return !slices.ContainsFunc(p.old.Route("", t.Name), same)
 		}
 		if !slices.ContainsFunc(p.next.Route("", t.Name), isNew) || t.endpoint.Target.Events {

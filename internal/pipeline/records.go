@@ -248,7 +248,10 @@ func (s *Service) findUnfinished(ctx context.Context, c *change, o observation, 
 		if source.reloads() != connectors.ReloadsNever || len(targets) == 0 {
 			continue
 		}
-		if i := slices.IndexFunc(targets, func(t Member) bool { return o.withholds(source, t) }); i >= 0 {
+		waits := func(t Member) bool {
+			return o.withholds(source, t) || len(o.queuesBetween(source.Part, t.Part).tables) > 0
+		}
+		if i := slices.IndexFunc(targets, waits); i >= 0 {
 			return source.Part, targets[i].Part // a hold would only turn senders away
 		}
 		holds := o.runs(source) && s.cluster.Signal(ctx, source.Name, api.Signal{Type: tabular.HoldSignal}) == nil &&

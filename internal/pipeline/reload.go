@@ -35,10 +35,12 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	c.action, c.changes, c.next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
 	c.switched, c.repaired = s.observe(p).intactEventTargets(), nil
 	s.renew(c)
-	if err := Refusal(s.plan(ctx, c)); err != nil {
+	plan := s.plan(ctx, c)
+	if err := Refusal(plan); err != nil {
 		return nil, err
 	}
 	out := c.next.Describe()
+	out.Calls = plan.Calls
 	out.Leftovers, err = s.replace(context.WithoutCancel(ctx), c)
 	return out, err
 }

@@ -116,7 +116,7 @@ func (s *Service) Put(ctx context.Context, spec api.PipelineSpec, createOnly boo
 	if c, err = s.approveFirst(ctx, c); err != nil {
 		return nil, err
 	}
-	c.shareLoad(plan, s.cluster.Workers())
+	c.shareLoad(plan, s.cluster.Workers(), s.queueingMembers(c.next)...)
 	c.paceLoad(plan)
 	if err := c.createSchemas(ctx); err != nil {
 		return nil, err

@@ -23,8 +23,9 @@ const (
 	sharedTasksMax = 4
 )
 
-// shareLoad adds tasks to the connectors that load many rows in a change.
-func (c *change) shareLoad(plan *api.PipelinePlan, workers int) {
+// shareLoad adds tasks to the connectors that load many rows in a change. It leaves out those in
+// queueing, because only a single task can queue the changes of a slow table.
+func (c *change) shareLoad(plan *api.PipelinePlan, workers int, queueing ...string) {
 	rows := map[string]int64{} // by source and by target
 	for _, t := range plan.Tables {
 		loaded := false
@@ -39,7 +40,7 @@ func (c *change) shareLoad(plan *api.PipelinePlan, workers int) {
 	}
 	for i, m := range c.next.Members {
 		tasks := 1
-		if rows[m.Part] >= sharedRowsMin {
+		if rows[m.Part] >= sharedRowsMin && !slices.Contains(queueing, m.Name) {
 			tasks = min(workers, sharedTasksMax)
 		}
 		if own := c.sources[0].Config[config.TasksMax]; own != "" && m.Role == api.RoleTarget && rows[m.Part] > 0 {

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
@@ -270,7 +271,7 @@ func (d *definition) addTarget(path string, given api.PipelineTarget) (err error
 		checkChoice(path+".shape", t.Shape, shapeMirror, "soft-delete", "history"), t.checkEvents(path),
 		checkSelection(path+".tables", t.Tables), checkCount(path+".steps", len(t.Steps), 0, stepsMax),
 		each(path+".steps", t.Steps, checkStep), checkTypes(path+".types", t.Types),
-		checkLayouts(path+".layout", t.Layout), t.checkTakeOver(path),
+		checkLayouts(path+".layout", t.Layout), t.checkTakeOver(path), t.checkOrder(path),
 		checkChoice(path+".for", t.For, connectors.PurposeApplication, connectors.PurposeAnalytics),
 	); err != nil {
 		return err
@@ -328,6 +329,7 @@ var managedKeys = settings{
 	config.GroupOverride: "", connectors.StreamTopicKey: "", connectors.TableEventsKey: "",
 	connectors.PausedTablesKey: "paused", connectors.ReloadRequestsKey: "", config.StreamTables: "tables",
 	config.StreamLate: "", config.StreamEvents: "", config.ParkSecret: "", config.ParkSteps: "on_error",
+	transform.OrderBy: "order_by", transform.OnSlow: "on_slow",
 }
 
 // checkManaged refuses the keys that the pipeline sets. own has those of the connector, like
@@ -395,7 +397,7 @@ func checkStep(path string, s api.PipelineStep) error {
 	}
 	return cmp.Or(
 		checkSelection(path+".tables", s.Tables), checkOnError(path, s.OnError), checkJoin(path+".join", s.Join),
-		checkManaged(path, s.Config, settings{keyOutputTopic: ""}),
+		checkManaged(path, s.Config, settings{keyOutputTopic: ""}), checkCalls(path, s),
 	)
 }
 

@@ -49,7 +49,14 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	if sup := s.fleet.Get(name); sup != nil {
 		sup.Refresh()
 	}
-	status, b := s.observe(p).status(), s.boardOf(name)
+	o := s.observe(p)
+	status, b := o.status(), s.boardOf(name)
+	status.Functions = o.functionLoads()
+	for _, f := range s.functionsOf(p) {
+		if note := o.holdNote(f); note != "" {
+			status.Notes = append(status.Notes, note)
+		}
+	}
 	status.Problems, status.Incidents = append(status.Problems, b.allWarnings()...), b.incidents()
 	for _, f := range s.heldBack(p) {
 		status.Notes = append(status.Notes, f.Message+" "+f.Fix)
@@ -78,6 +85,7 @@ func (o observation) status() *api.PipelineStatus {
 	status.Problems = append(status.Problems, o.idleSteps(status.Tables)...)
 	o.deriveTableStates(status)
 	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
+	o.showQueues(status)
 	return status
 }
 
@@ -108,13 +116,18 @@ func (o observation) tables() []api.PipelineTable {
 				if t.LagMS < 0 && task.LagRecords == 0 { // the sink has been idle since it started
 					t.LagMS = 0
 				}
+				lag := o.lag(t, m)
+				queueLag, queued := o.queuesBetween(o.member(t.Source).Part, m.Part).before(t.Table)
+				if queueLag > 0 {
+					lag = max(lag, queueLag)
+				}
 				whole := t.State == api.TableStreaming && m.AsTarget().Transactions &&
 					!o.isReloaded(t) && !o.member(t.Source).readsLaterVersions() && !o.member(t.Source).AsSource().Records
 				tables = append(tables, api.PipelineTable{
 					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
-					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: o.lag(t, m),
+					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: lag, Queued: queued,
 					Proof:             o.proofOf(t, m),
-					WholeTransactions: whole, ReloadedUnixMS: t.ReloadedUnixMS,
+					WholeTransactions: whole && queued == 0, ReloadedUnixMS: t.ReloadedUnixMS,
 				})
 			}
 		}
@@ -155,7 +168,8 @@ func marked(tasks []api.TaskProgress, marks ...connectors.TableMark) (tables []s
 // HelperTables returns the tables of online schema changes, which the tasks of a source leave out.
 func HelperTables(tasks []api.TaskProgress) []string { return marked(tasks, connectors.MarkHelper) }
 
-// lag returns the largest lag on a table's way. A sink has no lag of its own while its source is behind or down.
+// lag returns the largest lag on a table's way, apart from its queues. A sink has no lag of its own
+// while its source is behind or down.
 func (o observation) lag(t api.TableProgress, sink Member) int64 {
 	lag, part := t.LagMS, o.member(t.Source).Part
 	for _, m := range o.Members {
@@ -166,6 +180,9 @@ func (o observation) lag(t api.TableProgress, sink Member) int64 {
 			return -1
 		}
 		for _, task := range o.reports[m.Name].Tasks {
+			if len(task.WaitingTables) > 0 {
+				task.LagMS = task.OtherTablesLagMS
+			}
 			lag = max(lag, task.LagMS)
 		}
 	}

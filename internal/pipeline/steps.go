@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
 )
@@ -45,7 +46,10 @@ func stepClass() string {
 
 // stepConfig returns the keys of a step as a transform connector has them.
 func stepConfig(source string, step api.PipelineStep) settings {
-	c := settings{keyMapping: step.Mapping, keyFunction: step.Function}
+	c := settings{
+		keyMapping: step.Mapping, keyFunction: step.Function,
+		transform.OrderBy: strings.Join(step.OrderBy, ","), transform.OnSlow: step.OnSlow,
+	}
 	if step.Function != "" {
 		c[retryPrefix+"timeout"] = "-1"
 	}

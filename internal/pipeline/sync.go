@@ -121,6 +121,8 @@ func (o observation) sync(token int64, arrival control.Arrival) *api.PipelineSyn
 		out.Waiting = "the repair of the copies"
 	case pending == control.Tables:
 		out.Waiting = enumerate(arrival.Tables)
+	case !arrival.Passed() && len(queuedTables(tables)) > 0:
+		out.Waiting = "the changes of " + enumerate(queuedTables(tables)) + ", which queue for a slow step"
 	case pending == control.TargetCheck:
 		out.Waiting = "the check of the targets"
 	case !arrival.Passed() || len(o.withSpareTasks()) > 0: // their removal restarts the tasks

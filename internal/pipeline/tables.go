@@ -25,6 +25,7 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 	); err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
+	in.Calls = nil
 	return &in, s.modify(ctx, name, func(p *Pipeline) (err error) {
 		if p.CutOver && (in.Action == "add" || in.Action == "reload" || in.Action == "approve") {
 			return p.RefuseAfterCutover()
@@ -32,6 +33,9 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 		switch in.Action {
 		case "add":
 			in.Table, err = s.addTable(ctx, p.Spec, in.Table)
+			if next, missing := s.Get(name); err == nil && missing == nil {
+				in.Calls = s.forecastCalls(ctx, p, next)
+			}
 			return err
 		case "approve":
 			in.Table, err = s.approveTable(ctx, p.Spec, in.Table)
@@ -50,6 +54,7 @@ func (s *Service) ChangeTable(ctx context.Context, name string, in api.TableActi
 			return err
 		}
 		if in.Action == "reload" {
+			in.Calls = s.forecastCalls(ctx, p, p, load{tables: []string{literal(p.inputOf(in.Table))}})
 			return s.reloadTable(ctx, o, p.inputOf(in.Table))
 		}
 		spec := p.Spec

@@ -99,9 +99,13 @@ type TableFacts struct {
 	Rows, RowsLoaded int64
 	// MissedDeletes changes when a delete finds no row.
 	MissedDeletes int64
+	// Queued means that changes of the table queue for a slow step. Tokens and orders overtake them.
+	Queued bool
 	// Version identifies the functions on the table's way, or is empty if there are none.
 	Version string
 }
+
+func (f TableFacts) isCatchingUp() bool { return f.State == TableCatchingUp || f.Queued }
 
 // Facts has all that Step knows of the world.
 type Facts struct {

@@ -32,6 +32,7 @@ func (w *loadWatch) update(v View, now time.Time) {
 		p.halted = p.halted || !s.Running
 		for _, t := range s.Tables {
 			if t.State.isLoading() {
+				p.halted = p.halted || t.Queued
 				p.tables, p.rows = p.tables+1, p.rows+t.RowsLoaded
 			}
 			if t.State == TableLoading {

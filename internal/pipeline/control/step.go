@@ -141,7 +141,7 @@ func (s *step) finishOrder() {
 	c, f := &s.c, s.facts
 	switch {
 	case c.Order.Action == Reload:
-		if f.Running && f.Served >= c.Order.ID && f.State != TableCatchingUp {
+		if f.Running && f.Served >= c.Order.ID && !f.isCatchingUp() {
 			s.finishReload()
 		}
 	case f.Outcome == nil:
@@ -349,7 +349,7 @@ func (s *step) showTableState() {
 // isReady reports whether work on the table can begin.
 func (s *step) isReady() bool {
 	f := s.facts
-	isBehind := f.State == TablePaused || f.State == TableCatchingUp || f.State.isLoading() && !f.LoadStalled
+	isBehind := f.State == TablePaused || f.isCatchingUp() || f.State.isLoading() && !f.LoadStalled
 	return f.Running && !isBehind
 }
 

@@ -155,6 +155,8 @@ func (s *session) obstacle(p *pair) (cause, error) {
 		return causeOmitted, p.err
 	case p.err != nil:
 		return causeError, p.err
+	case s.background && s.isQueued(p):
+		return causeBusy, errQueued
 	default:
 		return causeBusy, held(progress)
 	}

@@ -278,7 +278,8 @@ func (r *checkRun) checkQuiet(ctx context.Context, pairs []*pair, before map[tab
 		if p.err != nil {
 			return p.err
 		}
-		if !sameCounts(before[p.id], now[p.id]) || !sameDefinition(earlier[p.id], p) {
+		hasQueue := r.isQueued(p) && r.isOvertaking(p.id)
+		if hasQueue || !sameCounts(before[p.id], now[p.id]) || !sameDefinition(earlier[p.id], p) {
 			written = append(written, p.id.table)
 		}
 	}

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
@@ -204,28 +202,6 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 	}
 }
 
-// waitsForStep reports whether the latest marker may have overtaken changes of a pair's tables.
-func (s *session) waitsForStep(p *pair) bool {
-	marker, _ := s.cluster.synced(p.id)
-	latest := control.Barrier{Token: marker.Passed}
-	if !latest.Check([]control.Stream{{Marker: marker}}, nil).Overtaken {
-		return false
-	}
-	status, err := s.cluster.Status(s.pipeline.Spec.Name)
-	if err != nil {
-		return true
-	}
-	var waiting []string
-	for _, problem := range status.Problems {
-		if code := connectors.Code(problem.Code); code == connectors.CodeStepFails || code == connectors.CodeRowsParked {
-			waiting = append(waiting, problem.Table)
-		}
-	}
-	own := append(p.inputs(), p.id.table)
-	// The status can be behind the marker, and then names no table yet.
-	return len(waiting) == 0 || slices.ContainsFunc(own, func(name string) bool { return slices.Contains(waiting, name) })
-}
-
 // wait returns when the targets of some pairs have the changes that their sources have committed by now. It skips
 // halted connectors, and returns the first reason why another target stays behind.
 func (s *session) wait(ctx context.Context, pairs []*pair) (first error) {
@@ -236,7 +212,7 @@ func (s *session) wait(ctx context.Context, pairs []*pair) (first error) {
 			continue
 		}
 		if done[stream] = true; s.halted(s.cluster, stream) == nil {
-			first = cmp.Or(first, poll(ctx, s.mark(stream)))
+			first = cmp.Or(first, s.awaitStream(ctx, stream, pairs))
 		}
 	}
 	return first
