@@ -1,6 +1,6 @@
 // The bodies of the REST API for pipelines. A stored spec has more fields than these types, and an edit keeps them.
 
-import { own, type Config, type KeyChange } from './api.ts'
+import { own, type Config, type FunctionLoad, type KeyChange } from './api.ts'
 
 export interface StepSpec {
   mapping?: string
@@ -9,6 +9,7 @@ export interface StepSpec {
   sum?: { table: string }
   tables?: string[]
   on_error?: string
+  on_slow?: string
   config?: Config
 }
 
@@ -109,6 +110,7 @@ export interface Plan {
   action: 'create' | 'change' | 'reload' | 'unchanged'
   changes: KeyChange[]
   tables: PlannedTable[]
+  calls?: { step: string; message: string }[]
   problems: PipelineProblem[]
 }
 
@@ -166,6 +168,7 @@ export interface PipelineStatus {
   problems: PipelineProblem[]
   notes: string[]
   incidents?: Incident[]
+  functions?: { function: string; step: string; load: FunctionLoad }[]
 }
 
 export interface ParkedRow {
@@ -174,6 +177,7 @@ export interface ParkedRow {
   key: string
   cause: string
   whole_table: boolean
+  slow?: boolean
   waiting: number
   since_unix_ms: number
 }

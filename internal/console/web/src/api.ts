@@ -292,6 +292,21 @@ export interface ConfigInfos {
   configs: ConfigInfo[]
 }
 
+export interface FunctionLoad {
+  backlog: number
+  calls_in_flight: number
+  instances: Record<string, number>
+  cause?: string
+  fix?: string
+}
+
+export interface FunctionScale {
+  max?: number
+  auto?: boolean
+  max_calls?: number
+  max_rate?: number
+}
+
 export interface Fn {
   name: string
   current: string
@@ -314,6 +329,9 @@ export interface Fn {
     differences: { field: string; records: number; accepted: boolean }[]
   }
   canary?: { version: string; share_percent: number; records: number; worse: number; ended?: string }
+  scale: FunctionScale
+  load?: FunctionLoad
+  usage_outside_tasks?: Record<string, FunctionUsage>
 }
 
 export interface Node {

@@ -3,8 +3,23 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { ask, connectorPath, get, own, type Fn, type FunctionUsage, type LogLine, type Progress } from './api.ts'
+import { Loads, ScaleForm } from './function-load.tsx'
 import { me, useRevision, watchFunction } from './live.ts'
-import { Ago, Answered, attempt, Badge, duration, Log, number, Problem, question, Table, useAnswer } from './parts.tsx'
+import {
+  Ago,
+  Answered,
+  attempt,
+  Badge,
+  duration,
+  Log,
+  number,
+  Problem,
+  question,
+  Table,
+  useAnswer,
+  useEvery,
+} from './parts.tsx'
+import { refreshMS } from './pipeline-parts.tsx'
 import { Connectors } from './records.tsx'
 import { route, to } from './route.ts'
 import { texts } from './texts.ts'
@@ -13,6 +28,7 @@ export function Functions(): JSX.Element {
   const t = texts.value
   const [, name] = route.value.path
   const answer = useAnswer(() => get<Fn[]>(`${own}/functions`), '')
+  useEvery(refreshMS, answer.again)
   return (
     <Answered of={answer}>
       {(list) => {
@@ -48,6 +64,7 @@ export function Functions(): JSX.Element {
                     number: true,
                     show: (f) => number(f.tasks.reduce((sum, task) => sum + task.instances, 0)),
                   },
+                  { name: t.pipeline.load.backlog, number: true, show: (f) => number(f.load?.backlog ?? 0) },
                   {
                     name: t.trials,
                     show: (f) =>
@@ -146,6 +163,7 @@ function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
       {errors.map((error) => (
         <Problem key={error} text={error} />
       ))}
+      {f.load && <Loads title={t.pipeline.load.title} rows={[{ function: f.name, load: f.load }]} />}
       {f.shadow && <Shadow f={f} shadow={f.shadow} admin={admin} change={change} />}
       {canary && <Canary f={f} canary={canary} admin={admin} change={change} />}
       {f.canary?.ended && (
@@ -182,7 +200,21 @@ function FunctionPage({ f, again }: { f: Fn; again: () => void }): JSX.Element {
           ]}
         />
       </section>
+      {admin && (
+        <ScaleForm
+          key={JSON.stringify(f.scale)}
+          scale={f.scale}
+          save={(scale) => ask('PUT', `${pathOf(f)}/scale`, scale).then(again)}
+        />
+      )}
       {f.connectors.length > 0 && <Usage connectors={f.connectors} />}
+      {Object.entries(f.usage_outside_tasks ?? {}).map(([purpose, used]) => (
+        <p key={purpose} class="soft">
+          {t.pipeline.load.purposes[purpose] ?? purpose}
+          {t.colon}
+          {number(used.records_in)}
+        </p>
+      ))}
       <FunctionLogs f={f} />
     </>
   )

@@ -13,6 +13,7 @@ import {
   type Systems,
 } from './api-pipelines.ts'
 import { ask, get, own } from './api.ts'
+import { Loads } from './function-load.tsx'
 import { may, me, overview } from './live.ts'
 import { Ago, Answered, attempt, duration, number, question, Table, useAnswer, useEvery } from './parts.tsx'
 import { Checks, startCheck } from './pipeline-check.tsx'
@@ -86,6 +87,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
         {me.value.records && <Parked name={name} news={JSON.stringify(status.problems)} />}
         <Route name={name} spec={spec} connectors={connectors} />
         <Charts connectors={connectors} />
+        {status.functions && <Loads title={texts.value.functions} rows={status.functions} />}
         <Tables {...view} />
         {status.notes.map((note) => (
           <p key={note} class="soft" lang="en">

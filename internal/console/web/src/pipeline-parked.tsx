@@ -15,7 +15,7 @@ export function Parked({ name, news }: { name: string; news: string }): JSX.Elem
   const t = texts.value.pipeline.parked
   const parked = useAnswer((signal) => get<{ rows: ParkedRow[] }>(pipelinePath(name, '/parked'), signal), name)
   useChange(news, parked.again)
-  const rows = parked.answer?.rows ?? []
+  const rows = parked.answer?.rows.filter((row) => !row.slow) ?? []
   // The role records can be limited to other pipelines.
   if (parked.error instanceof Failure && parked.error.status === 403) return null
   if (parked.error) return <Problem text={parked.error.message} />

@@ -16,6 +16,11 @@ export function PlanView({ plan }: { plan: Plan }): JSX.Element {
       {plan.action !== 'create' && (
         <p class={plan.action === 'reload' ? 'notice' : ''}>{t.effects[plan.action](shown.length)}</p>
       )}
+      {plan.calls?.map(({ step, message }) => (
+        <p key={step} class="notice" lang="en">
+          {message}
+        </p>
+      ))}
       <Diff changes={plan.changes} />
       {shown.length > 0 && (
         <Table

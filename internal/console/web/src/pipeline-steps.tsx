@@ -130,6 +130,14 @@ function OneStep({ form, target, list, set, step, index }: ListProps & { step: S
             set={(on_error) => edit({ on_error })}
           />
         )}
+        {kind === 'function' && target === undefined && (
+          <Picker
+            label={t.onSlow}
+            value={spec.on_slow ?? ''}
+            options={Object.entries(t.slowPolicies)}
+            set={(policy) => edit({ on_slow: policy || undefined })}
+          />
+        )}
       </div>
       <ConfigFields stored={step.stored?.config} config={spec.config} set={(config) => edit({ config })} />
       {!action && !spec.join && !spec.sum && (

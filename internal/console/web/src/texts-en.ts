@@ -218,7 +218,7 @@ export const en = {
   noFunctions: 'No function is deployed',
   noFunctionsText:
     'Write a function in Go, Python, TypeScript or any language with gRPC, and ' +
-    'deploy it with millrace function deploy.',
+    'deploy it with millrace function deploy NAME --max auto.',
   version: 'Version',
   current: 'current',
   usedBy: 'Used by',

@@ -193,7 +193,8 @@ export const zh: typeof en = {
   records: '记录',
 
   noFunctions: '没有部署函数',
-  noFunctionsText: '用 Go、Python、TypeScript 或任何支持 gRPC 的语言编写函数，再用 millrace function deploy 部署。',
+  noFunctionsText:
+    '用 Go、Python、TypeScript 或任何支持 gRPC 的语言编写函数，再用 millrace function deploy NAME --max auto 部署。',
   version: '版本',
   current: '当前',
   usedBy: '使用者',
