@@ -366,7 +366,7 @@ func functionStatusCommand(c *client) *cobra.Command {
 func (c *client) showFunction(cmd *cobra.Command, f *api.Function) error {
 	return c.show(cmd, f, func(w io.Writer) {
 		say(w, "%s\tversion %s\t%s\n", f.Name, f.Current, functionState(f))
-		say(w, "%d to %d instances in each task\n", *f.Scale.Min, *f.Scale.Max)
+		say(w, "%s\n", describeScale(f.Scale))
 		fmt.Fprintln(w, "VERSION\tDEPLOYED\tRUNS\tDIGEST")
 		for i := range f.Versions {
 			v := &f.Versions[i]

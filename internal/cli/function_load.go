@@ -12,6 +12,20 @@ import (
 	"github.com/millrace/millrace/internal/api"
 )
 
+func describeScale(s *api.FunctionScale) string {
+	text := fmt.Sprintf("%d to %d instances in each task", *s.Min, *s.Max)
+	if s.Auto != nil && *s.Auto {
+		text = fmt.Sprintf("instances follow the backlog (auto), from %d in each task", *s.Min)
+	}
+	if s.MaxCalls != nil && *s.MaxCalls > 0 {
+		text += fmt.Sprintf("; at most %d calls in flight", *s.MaxCalls)
+	}
+	if s.MaxRate != nil && *s.MaxRate > 0 {
+		text += fmt.Sprintf("; at most %g calls a second", *s.MaxRate)
+	}
+	return text
+}
+
 // showFunctionLoad prints the work of a function after a title. load may be nil.
 func showFunctionLoad(w io.Writer, title string, load *api.FunctionLoad) {
 	if load == nil {

@@ -101,7 +101,8 @@ func Explain(load api.FunctionLoad, s Settings) (cause, fix string) {
 			concurrency + " To use other workers, deploy it with millrace function deploy."
 	case limit == dispatch.LimitWorkers:
 		return "No worker has room for another instance.",
-			concurrency + " For more instances, add a worker: millrace worker --join ADDRESS"
+			concurrency + " For more instances, raise the nodes' --function-instances-max, or add a worker: " +
+				"millrace node --roles worker --join ADDRESS"
 	case limit == dispatch.LimitState:
 		return "The function keeps state, so it has one instance.", "Move its slow work into a step without state."
 	}
