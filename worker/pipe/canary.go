@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
@@ -65,7 +66,7 @@ type tally struct {
 
 func (c *crew) newTally(of Canary) *tally {
 	base := c.Progress.Usage.Message()
-	return &tally{of: of, usage: &runner.Usage{}, current: func() *clusterv1.FunctionUsage { return runner.Since(c.Progress.Usage.Message(), base) }}
+	return &tally{of: of, usage: c.Progress.Side.NewCanary(), current: func() *clusterv1.FunctionUsage { return runner.Since(c.Progress.Usage.Message(), base) }}
 }
 
 // has notes which share goes through it by now.
@@ -120,8 +121,8 @@ func inShare(m *kafka.Fetched, share uint32) bool {
 }
 
 // split says which records of a batch are the canary's.
-func (k *canary) split(b *batch) (others, own []int) {
-	for i := range b.in {
+func (k *canary) split(b *batch, indexes []int) (others, own []int) {
+	for _, i := range indexes {
 		if inShare(&b.in[i], k.Share) {
 			own = append(own, i)
 		} else {
@@ -142,8 +143,7 @@ func (k *canary) fail(err error) {
 }
 
 // apply has an instance do records, and the current version what it can't.
-func (k *canary) apply(ctx context.Context, f Function, w work) ([]Outcome, error) {
-	in := w.records()
+func (k *canary) apply(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
 	var out []Outcome
 	err := k.tally.reason()
 	if err == nil {
@@ -154,6 +154,9 @@ func (k *canary) apply(ctx context.Context, f Function, w work) ([]Outcome, erro
 		if err == nil && len(out) != len(in) {
 			err = fmt.Errorf("%w: the function returned %d results for %d records", ErrBroken, len(out), len(in))
 		}
+	}
+	if errors.Is(err, ErrInstanceLost) {
+		return nil, err
 	}
 	blamed := k.calls.Err() == nil
 	if err != nil {
@@ -171,8 +174,7 @@ func (k *canary) apply(ctx context.Context, f Function, w work) ([]Outcome, erro
 	for n, i := range todo {
 		b.in[n] = in[i]
 	}
-	b.open()
-	k.crew.pool.add(b, nil)
+	k.crew.pool.submit(b, 0)
 	if err := k.crew.pool.wait(ctx, b); err != nil {
 		return nil, err
 	}
@@ -189,6 +191,22 @@ func (k *canary) apply(ctx context.Context, f Function, w work) ([]Outcome, erro
 	}
 	k.tally.add(max(countHandled(out), worse), worse)
 	return out, nil
+}
+
+// again reports whether a record failed and may pass.
+func again(o *Outcome) bool { return o.Action == Fail && o.Retriable }
+
+// redo returns the failed records, and all later ones of their keys. Otherwise a service would end
+// with an older record of the key (I4).
+func redo(in []kafka.Fetched, failed func(int) bool) (list []int) {
+	keys := map[dispatch.Key]bool{}
+	for i := range in {
+		if failed(i) || len(keys) > 0 && keys[messageKey(&in[i])] {
+			keys[messageKey(&in[i])] = true
+			list = append(list, i)
+		}
+	}
+	return list
 }
 
 // gone stands for an instance that did not start.
@@ -211,7 +229,20 @@ func (c *crew) between(ctx context.Context, change func()) error {
 		return err
 	}
 	change()
+	c.shareCaps()
 	return nil
+}
+
+// shareCaps divides the function's caps between the current version and the canary, by their keys.
+func (c *crew) shareCaps() {
+	if c.canary == nil {
+		c.pool.setCapShare(1)
+		return
+	}
+	const least = 0.01 // the current version still gets the changes on which the canary fails
+	share := float64(c.canary.Share) / Whole
+	c.canary.pool.setCapShare(share)
+	c.pool.setCapShare(max(1-share, least))
 }
 
 // engage starts a canary and gives it its share.
@@ -233,7 +264,10 @@ func (c *crew) engage(ctx context.Context, want Canary, t *tally) error {
 		}
 		return f, nil
 	}
-	if k.pool, err = newPool(ctx, plan, c.Logger, t.usage, k.apply); err != nil {
+	options := poolOptions{apply: k.apply, log: c.Logger, usage: t.usage, backlog: c.backlogRules()}
+	options.backlog.retry = dispatch.RetryPolicy{} // the current version retries
+	k.pool, err = newPool(ctx, plan, options)
+	if err != nil {
 		k.cut()
 		return err
 	}
@@ -291,11 +325,9 @@ func (c *crew) followCanary(ctx context.Context, wanted Plan, p *patience) (brok
 	why := c.tally.reason()
 	switch {
 	case has != nil && why == nil:
-		if scale := c.pool.bounds(); has.Share != want.Share || has.pool.bounds() != scale {
-			err = c.between(ctx, func() {
-				has.Share = want.Share
-				_ = has.pool.rescale(ctx, scale) // nothing is in it that it could wait for
-			})
+		has.pool.rescale(c.pool.state().scale)
+		if has.Share != want.Share {
+			err = c.between(ctx, func() { has.Share = want.Share })
 			c.tally.has(want.Share)
 		}
 		return has.broken, 0, err

@@ -142,7 +142,7 @@ func keepCanary(t *testing.T, seed uint64, ill string) {
 		},
 	}
 	var err error
-	if c.pool, err = newPool(ctx, g.plan(1, ""), c.Logger, &c.Progress.Usage, func(ctx context.Context, f Function, w work) ([]Outcome, error) { return f.Apply(ctx, w.records()) }); err != nil {
+	if c.pool, err = newPool(ctx, g.plan(1, ""), plainPool()); err != nil {
 		t.Fatal(err)
 	}
 	deployed.Works("f", "1")
@@ -272,7 +272,9 @@ func TestCanaryIsCutOnce(t *testing.T) {
 				return nil, ctx.Err()
 			}, func() {}}, nil
 		}
-		d := &deployment{plan: away("1"), canary: Canary{Version: "2", Digest: "2", Share: Whole, Began: 1, Plan: func(*runner.Usage) (Plan, error) { return hangs, nil }}}
+		canary := Canary{Version: "2", Digest: "2", Share: Whole, Began: 1}
+		canary.Plan = func(*runner.Usage) (Plan, error) { return hangs, nil }
+		d := &deployment{plan: always("1", Outcome{Action: Keep, Reason: "current"}), canary: canary}
 		f, err := NewInline(t.Context(), runner.Deps{Logger: slog.New(slog.DiscardHandler), Progress: runner.NewProgress()}, d.options())
 		if err != nil {
 			t.Fatal(err)
@@ -283,7 +285,7 @@ func TestCanaryIsCutOnce(t *testing.T) {
 		defer func() { cancel(); _ = g.Wait() }()
 		f.Run(run, g)
 		time.AfterFunc(time.Minute, func() { d.change(func() { d.canary = Canary{} }) })
-		if out, err := f.Apply(run, input(1000, someKey).in); err != nil || out[999].Reason != "away" {
+		if out, err := f.Apply(run, input(1000, someKey).in); err != nil || out[999].Reason != "current" {
 			t.Error(err)
 		}
 	})

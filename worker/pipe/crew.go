@@ -5,14 +5,16 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/keyed"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -24,15 +26,17 @@ type crew struct {
 	runner.Deps
 	opts   Options
 	routes map[string]bool // nil: a function may name any topic
-	voice  voice
-	state  *taskState // nil unless the function may keep state
+	state  *taskState      // nil unless the function may keep state
 	pool   *pool
 	shadow atomic.Pointer[shadow] // nil: there is none
+	// unread and queued count the changes that wait for the step in its input, and as parked changes.
+	unread, queued atomic.Int64
 
 	// door has room for who lets records in, or who changes shares: the latter waits inside until all that is in is done.
 	door   chan struct{}
-	canary *canary // nil: there is none; who is in the door may look, follow changes it there
-	tally  *tally  // of the canary that there is to be; follow's own
+	canary *canary     // nil: there is none; who is in the door may look, follow changes it there
+	filter tableFilter // belongs to the holder of the door
+	tally  *tally      // of the canary that there is to be; follow's own
 }
 
 // newCrew starts the function and returns when it is up. A version that has never worked and does not start leaves the work to the one that has.
@@ -41,7 +45,7 @@ func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState) (*
 		state = nil // it belongs to the operator, and does not expire
 	}
 	ctx = keyed.With(ctx, keyed.Access{Enabled: state != nil})
-	c := &crew{Deps: d, opts: o, state: state, door: make(chan struct{}, 1)}
+	c := &crew{Deps: d, opts: o, state: state, door: make(chan struct{}, 1), filter: tableFilter{tables: o.Tables}}
 	if o.Output != "" {
 		c.routes = map[string]bool{o.Output: true}
 		for _, t := range o.Routes {
@@ -58,6 +62,10 @@ func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState) (*
 			c.close()
 			return nil, err
 		}
+	}
+	if o.Program {
+		d.FinishCallsOnStop()
+		d.Progress.Load.WatchFunction(func() *clusterv1.FunctionLoad { return c.pool.load(c.backlog()) })
 	}
 	return c, nil
 }
@@ -79,14 +87,18 @@ func (c *crew) resumeCanary(ctx context.Context) error {
 // begin starts the current version, or the one that it falls back to.
 func (c *crew) begin(ctx context.Context) (err error) {
 	plan, back := c.opts.Plan, c.opts.Fallback
-	usage := cmp.Or(c.opts.Usage, &c.Progress.Usage)
-	c.pool, err = newPool(ctx, plan, c.Logger, usage, c.apply)
+	options := poolOptions{
+		apply: c.apply, log: c.Logger, usage: cmp.Or(c.opts.Usage, &c.Progress.Usage), backlog: c.backlogRules(),
+		noteRetry: c.Settings.Retry.Note, tablesCanWait: c.Settings.StepRetry > 0 && !c.Settings.Dead.TolerateAll,
+	}
+	options.backlog.accept = c.state.accept
+	c.pool, err = newPool(ctx, plan, options)
 	c.begun(plan, err)
 	if err == nil || back.Open == nil || ctx.Err() != nil {
 		return err
 	}
 	c.Logger.Warn("the function's new version does not start; the previous one stays in use", "function", plan.Function, "version", plan.Version, "works", back.Version, "err", err)
-	before, why := newPool(ctx, back, c.Logger, usage, c.apply)
+	before, why := newPool(ctx, back, options)
 	if why != nil {
 		return err // the version that is to work is what people look at
 	}
@@ -94,6 +106,38 @@ func (c *crew) begin(ctx context.Context) (err error) {
 	c.begun(back, nil)
 	return nil
 }
+
+const (
+	// firstRetryDelay is Kafka Connect's.
+	firstRetryDelay = 300 * time.Millisecond
+	// retriesWhileBusy keeps a table from waiting only because its service limits the rate.
+	retriesWhileBusy = 6
+)
+
+func (c *crew) backlogRules() backlogRules {
+	retry := dispatch.RetryPolicy{
+		For: c.Settings.Retry.For, Backoff: backoff.Policy{Min: firstRetryDelay, Max: c.Settings.Retry.MaxDelay},
+	}
+	if retry.For <= 0 && c.Settings.StepRetry > 0 {
+		retry.For, retry.WhileBusy = c.Settings.StepRetry, retriesWhileBusy
+	}
+	return backlogRules{
+		order: ordering{converters: c.Converters, columns: c.opts.OrderBy}, retry: retry, isSerial: c.opts.State != nil,
+		isDestination: c.opts.Destination, toleratesFailures: c.Settings.Dead.TolerateAll, locate: c.locateFailures,
+	}
+}
+
+// apply makes one call of the current version.
+func (c *crew) apply(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) {
+	out, err := c.applyChecked(c.state.offer(ctx), f, in)
+	if err == nil && slices.ContainsFunc(out, func(o Outcome) bool { return !again(&o) }) {
+		c.Live.Moved() // a function that works has not stalled, however long it takes for the whole batch
+	}
+	return out, err
+}
+
+// backlog returns the number of changes that wait for the step, and are not submitted yet.
+func (c *crew) backlog() int64 { return c.unread.Load() + c.queued.Load() }
 
 // begun notes how the first version did.
 func (c *crew) begun(plan Plan, err error) {
@@ -121,6 +165,9 @@ func (c *crew) run(ctx context.Context, g *errgroup.Group) {
 
 // close ends all instances.
 func (c *crew) close() {
+	if c.opts.Program {
+		c.Progress.Load.WatchFunction(nil)
+	}
 	if k := c.canary; k != nil {
 		k.cut()
 		k.pool.close()
@@ -132,18 +179,22 @@ func (c *crew) close() {
 func (c *crew) submit(b *batch, behind int64) {
 	c.door <- struct{}{}
 	defer func() { <-c.door }()
-	if c.canary == nil {
-		c.pool.submit(b, behind)
-		return
-	}
 	b.open()
-	c.pool.expect(behind)
-	mine, theirs := c.canary.split(b)
-	if len(theirs) > 0 {
-		c.canary.pool.add(b, theirs)
+	mine := make([]int, 0, len(b.in))
+	for i := range b.in {
+		if c.filter.needsCall(&b.in[i]) {
+			mine = append(mine, i)
+		} else {
+			b.finish(i, &Outcome{Action: Keep, Bypassed: true})
+		}
+	}
+	if c.canary != nil {
+		var theirs []int
+		mine, theirs = c.canary.split(b, mine)
+		c.canary.pool.add(b, theirs, behind*int64(c.canary.Share)/Whole)
 	}
 	if len(mine) > 0 {
-		c.pool.add(b, mine)
+		c.pool.add(b, mine, behind)
 	}
 }
 
@@ -165,6 +216,33 @@ func (c *crew) show(done []*batch) {
 	}
 }
 
+// showCopies gives the shadow, if there is one, messages whose memory the caller will use again.
+func (c *crew) showCopies(in []kafka.Fetched, out []Outcome) {
+	if c.shadow.Load() == nil || len(in) == 0 {
+		return
+	}
+	encodeResults(out)
+	b := &batch{}
+	for i := range in {
+		if !out[i].Skipped {
+			b.in, b.outcomes = append(b.in, detach(in[i])), append(b.outcomes, out[i])
+		}
+	}
+	b.size = kafka.Size(b.in)
+	c.show([]*batch{b})
+}
+
+// detach returns an encoded copy of a message that shares no memory with it.
+func detach(m kafka.Fetched) kafka.Fetched {
+	m.Key, m.Value, m.Headers = slices.Clone(m.Key), slices.Clone(m.Value), slices.Clone(m.Headers)
+	for i := range m.Headers {
+		m.Headers[i].Value = slices.Clone(m.Headers[i].Value)
+	}
+	m.Continued, m.Batch = false, nil
+	m.Encode()
+	return m
+}
+
 // fits reports whether an outcome can be written as it is.
 func (c *crew) fits(o *Outcome) bool {
 	switch o.Action {
@@ -175,35 +253,4 @@ func (c *crew) fits(o *Outcome) bool {
 	case Fail:
 	}
 	return false
-}
-
-// voice lets several instances share one note of why something is tried again: it is over when it is over for all.
-type voice struct {
-	mu     sync.Mutex // guards: trying, and the order of notes
-	trying int
-}
-
-// note returns what one Retry tells.
-func (v *voice) note(to func(error)) func(error) {
-	if to == nil {
-		return nil
-	}
-	trying := false
-	return func(why error) {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		switch {
-		case why != nil:
-			if !trying {
-				trying = true
-				v.trying++
-			}
-			to(why)
-		case trying:
-			trying = false
-			if v.trying--; v.trying == 0 {
-				to(nil)
-			}
-		}
-	}
 }

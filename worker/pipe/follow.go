@@ -3,6 +3,7 @@ package pipe
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -90,7 +91,7 @@ func (c *crew) followVersion(ctx context.Context, p *patience) (wanted Plan, aga
 	d := c.opts.Deployed
 	plan, err := c.opts.Now()
 	if err == nil {
-		err = c.pool.rescale(ctx, plan.Scale)
+		c.pool.rescale(plan.Scale)
 	}
 	switch old := c.pool.current(); {
 	case ctx.Err() != nil:
@@ -142,13 +143,6 @@ func (p *pool) rename(version string) {
 	p.named()
 }
 
-// bounds is the scale by now.
-func (p *pool) bounds() Scale {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.scale
-}
-
 // errOutdated: while a version was started, another was asked for.
 var errOutdated = errors.New("the function already has a newer version")
 
@@ -156,8 +150,11 @@ var errOutdated = errors.New("the function already has a newer version")
 // wanted. With an error all is as it was.
 func (p *pool) switchTo(ctx context.Context, plan Plan, still func() bool) error {
 	p.mu.Lock()
-	n := min(max(1, p.count, plan.Scale.Min), plan.Scale.Max)
+	n := min(max(1, p.instances.count(), plan.Scale.Min), plan.Scale.Max)
 	p.mu.Unlock()
+	if plan.Scale.Auto { // the old instances still hold the fleet's capacity
+		n = 1
+	}
 	began := time.Now()
 	up := make([]Function, n)
 	g, start := errgroup.WithContext(ctx)
@@ -187,88 +184,59 @@ func (p *pool) switchTo(ctx context.Context, plan Plan, still func() bool) error
 	defer p.mu.Unlock()
 	p.plan = &plan
 	p.named()
-	p.notBefore = time.Time{}
-	p.enough() // or the version that is to mend it would wait for what the old one tries again
-	p.patient()
+	p.instances.notBefore, p.speed = time.Time{}, speed{}
+	for _, old := range slices.Clone(p.instances.up) {
+		p.instances.retire(old)
+	}
 	for _, f := range up {
-		in := p.hire()
-		p.launch(func() error { return p.run(in, f, took, func() {}) })
+		p.adopt(f, p.plan, took)
 	}
-	for _, old := range p.idle {
-		p.count--
-		old.work <- work{}
-	}
-	p.idle = nil
+	p.work.RetryNow() // the new version may correct the failures
+	p.schedule()
 	return nil
 }
 
-// rescale takes other bounds. Another number of lanes has to wait until what is in the old ones is done, and what comes meanwhile with it: a key would be
-// in two lanes otherwise (I4).
-func (p *pool) rescale(ctx context.Context, s Scale) error {
+// rescale takes other bounds and caps.
+func (p *pool) rescale(s Scale) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if s == p.scale {
-		return nil
-	}
-	if lanes := lanesFor(s); len(lanes) != len(p.lanes) {
-		if err := p.drain(ctx); err != nil {
-			return err
-		}
-		p.lanes = lanes
+	if s.Min != p.scale.Min || s.Max != p.scale.Max {
+		p.instances.shrink(time.Now().Add(s.Idle), s)
+		p.log.Info("the function's scale has changed", "min", s.Min, "max", s.Max)
 	}
 	p.scale = s
-	for p.count < s.Min {
-		p.start()
-	}
-	for len(p.idle) > 0 && p.count > s.Min {
-		p.count--
-		p.idle[0].work <- work{}
-		p.idle = p.idle[1:]
-	}
-	p.log.Info("the function's scale has changed", "min", s.Min, "max", s.Max)
-	return nil
+	p.work.SetCaps(s.caps(p.capShare))
+	p.schedule()
 }
 
-// drain lets nothing in until all that is in is done. It is called with mu held, which it lets go of for that time.
-func (p *pool) drain(ctx context.Context) error {
-	hold := make(chan struct{})
-	p.hold = hold
-	defer func() {
-		p.hold = nil
-		close(hold)
-	}()
-	return p.emptied(ctx)
-}
-
-// settle returns when all that is in is done.
-func (p *pool) settle(ctx context.Context) error {
+func (p *pool) setCapShare(share float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.emptied(ctx)
+	p.capShare = share
+	p.work.SetCaps(p.scale.caps(share))
 }
 
-// patient lets what fails be tried again in place, from here on.
-func (p *pool) patient() { p.again, p.enough = context.WithCancel(p.ctx) }
-
-// hurry has what fails not be tried again in place until all that is in is done.
+// hurry makes a retry restart the task, from now until settle returns. Retries may go on for ever, and
+// the new task begins with the change that has waited for them.
 func (p *pool) hurry() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.enough()
+	p.isHurried = true
+	p.schedule()
 }
 
-// emptied is settle with mu held, which it lets go of while it waits. It does not wait for what is tried again in place, maybe for ever: the task begins anew
-// then, with the change that needs this.
-func (p *pool) emptied(ctx context.Context) error {
-	p.enough()
-	defer p.patient()
-	if p.undone == 0 {
-		return nil
-	}
+// settle returns when all submitted messages are finished.
+func (p *pool) settle(ctx context.Context) error {
 	done := make(chan struct{})
-	p.clear = done
+	p.mu.Lock()
+	p.emptied = done
 	p.mu.Unlock()
-	defer p.mu.Lock()
+	p.hurry()
+	defer func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.isHurried = false
+	}()
 	select {
 	case <-done:
 		return nil

@@ -138,7 +138,7 @@ func TestSameUnderAnotherName(t *testing.T) {
 			d.plan.Open = func(context.Context) (Function, error) { return nil, errors.New("it is started") }
 		})
 		synctest.Wait()
-		m, used := d.deployed.Message(), f.step.Progress.Usage.Message()
+		m, used := d.deployed.Message(), f.main.Progress.Usage.Message()
 		if m.Version != "again" || m.Error != "" || used.Version != "again" {
 			t.Errorf("it works as %v, and is metered as %v", m, used)
 		}
@@ -148,7 +148,7 @@ func TestSameUnderAnotherName(t *testing.T) {
 	})
 }
 
-// What is tried again in place, for ever even, holds up no change of the function, which may be what mends it: the task begins anew with the change.
+// What is tried again in place, for ever even, holds up no change of a canary, which may be what mends it: the task begins anew with the change.
 func TestChangesEndRetries(t *testing.T) {
 	t.Parallel()
 	canary := Canary{Version: "2", Digest: "2", Share: Whole / 2, Began: 1, Plan: func(*runner.Usage) (Plan, error) { return away("2"), nil }}
@@ -156,8 +156,6 @@ func TestChangesEndRetries(t *testing.T) {
 		before Canary
 		change func(*deployment)
 	}{
-		"version":        {Canary{}, func(d *deployment) { d.plan = away("2") }},
-		"scale":          {Canary{}, func(d *deployment) { d.plan.Scale.Max = 4 }},
 		"canary":         {Canary{}, func(d *deployment) { d.canary = canary }},
 		"canary's share": {canary, func(d *deployment) { d.canary.Share++ }},
 		"canary's end":   {canary, func(d *deployment) { d.canary = Canary{} }},
@@ -203,10 +201,8 @@ func TestSwitch(t *testing.T) {
 					s.Min = min(s.Min, s.Max)
 					return s
 				}
-				apply := func(ctx context.Context, f Function, w work) ([]Outcome, error) { return f.Apply(ctx, w.records()) }
 				start := func() error { time.Sleep(20 * time.Millisecond); return nil }
-				usage := &runner.Usage{}
-				p, err := newPool(t.Context(), v.plan(0, scale(), start), slog.New(slog.DiscardHandler), usage, apply)
+				p, err := newPool(t.Context(), v.plan(0, scale(), start), plainPool())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -220,9 +216,7 @@ func TestSwitch(t *testing.T) {
 						switch changes.IntN(4) {
 						case 0:
 							s := Scale{Min: changes.IntN(3), Max: 3 + changes.IntN(6), Idle: 20 * time.Millisecond, Drain: 10 * time.Millisecond}
-							if err := p.rescale(t.Context(), s); err != nil {
-								t.Error(err)
-							}
+							p.rescale(s)
 						case 1:
 							bad := v.plan(99, p.scale, func() error { time.Sleep(5 * time.Millisecond); return errors.New("no") })
 							if err := p.switchTo(t.Context(), bad, func() bool { return true }); err == nil {
@@ -270,7 +264,7 @@ func TestSwitch(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 				p.mu.Lock()
-				count, least := p.count, p.scale.Min
+				count, least := p.instances.count(), p.scale.Min
 				p.mu.Unlock()
 				if open := v.open.Load(); int(open) != count || count != least {
 					t.Errorf("%d instances are open and %d count, want %d", open, count, least)

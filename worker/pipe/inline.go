@@ -8,16 +8,20 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
 )
 
 // Inline runs the messages of a source or a sink through steps, without a topic between them.
-// Versions, canary, shadow, scale and retries work as in a transform connector.
+// Versions, canary, shadow, scale and retries work as in a transform connector. A nil Inline has no steps.
 type Inline struct {
-	step *crew
-	next *Inline
-	// streak counts the messages of the latest large batches that have followed each other without a
+	// main is the user's function, or the last step without one. Only it runs beside the task's loop,
+	// because the built-in steps before and after it are fast.
+	main          *crew
+	before, after []*crew
+	// streak counts the changes of the latest large batches that have followed each other without a
 	// pause. The next batch continues it if it comes before streakEnd.
 	streak    int64
 	streakEnd time.Time
@@ -28,67 +32,181 @@ const backlogBytes = 64 << 10
 
 // NewInline starts the step of o and the steps after it. It returns nil if o is nil.
 func NewInline(ctx context.Context, d runner.Deps, o *Options) (*Inline, error) {
-	if o == nil {
-		return nil, nil
+	var f *Inline
+	for ; o != nil; o = o.Then {
+		step, err := newCrew(ctx, d, *o, nil)
+		switch {
+		case err != nil:
+			f.Close()
+			return nil, err
+		case f != nil && f.main.opts.Program && !o.Program:
+			f.after = append(f.after, step)
+		default:
+			f = &Inline{before: f.all(), main: step}
+		}
 	}
-	step, err := newCrew(ctx, d, *o, nil)
-	if err != nil {
-		return nil, err
+	return f, nil
+}
+
+func (f *Inline) all() []*crew {
+	if f == nil {
+		return nil
 	}
-	next, err := NewInline(ctx, d, o.Then)
-	if err != nil {
-		step.close()
-		return nil, err
-	}
-	return &Inline{step: step, next: next}, nil
+	return slices.Concat(f.before, []*crew{f.main}, f.after)
 }
 
 // Run follows what is deployed until ctx ends.
 func (f *Inline) Run(ctx context.Context, g *errgroup.Group) {
-	for ; f != nil; f = f.next {
-		f.step.run(ctx, g)
+	for _, step := range f.all() {
+		step.run(ctx, g)
 	}
 }
 
 // Close ends the steps.
 func (f *Inline) Close() {
-	for ; f != nil; f = f.next {
-		f.step.close()
+	for _, step := range f.all() {
+		step.close()
 	}
+}
+
+// failure returns the error that has ended the main step, or nil.
+func (f *Inline) failure() error {
+	if f == nil {
+		return nil
+	}
+	return f.main.pool.failure()
 }
 
 // Cut returns how many of n messages should go through together, so that a sink writes what a slow function has done
 // after about a second.
 func (f *Inline) Cut(n int) int {
-	for ; f != nil; f = f.next {
-		n = min(n, f.step.pool.portion())
+	for _, step := range f.all() {
+		n = min(n, step.pool.state().portion())
 	}
 	return n
 }
 
+// IsSlow reports whether a user's function waits or computes for long, or has not shown its speed yet.
+func (f *Inline) IsSlow() bool {
+	if f == nil || !f.main.opts.Program {
+		return false
+	}
+	state := f.main.pool.state()
+	return state.isSlow() || state.speed.changes == 0
+}
+
+// Expect sets the number of changes in the task's input that have not reached the steps yet.
+func (f *Inline) Expect(backlog int64) {
+	if f != nil {
+		f.main.unread.Store(max(backlog, 0))
+	}
+}
+
 // NeedsKeys reports whether a step divides changes from the log, or loaded rows, by their keys. Such
-// rows must not share messages. f may be nil.
+// rows must not share messages.
 func (f *Inline) NeedsKeys() (changes, loads bool) {
-	for ; f != nil; f = f.next {
-		loads = loads || f.step.hasCanary()
-		changes = changes || loads || f.step.pool.canGrow()
+	for _, step := range f.all() {
+		state := step.pool.state()
+		loads = loads || step.hasCanary() || step.opts.Program && state.speed.waits()
+		changes = changes || loads || state.scale.Max > 1 && (!state.scale.Auto || state.isSlow())
 	}
 	return changes, loads
 }
 
-// Apply returns one outcome for each message, in order. A message fails if any step fails on a part
-// of it. One batch goes through at a time, which keeps the order of keys. The messages may have
-// drafts, which it may encode in place. The outcomes have none.
-func (f *Inline) Apply(ctx context.Context, in []kafka.Fetched) ([]Outcome, error) {
+// room returns how many more messages a window of a sequence should get.
+func (f *Inline) room(s *sequence, messages, bytes int) int {
 	if f == nil {
-		return slices.Repeat([]Outcome{{Action: Keep}}, len(in)), nil
+		return callRecords
 	}
-	out, err := f.call(ctx, in)
-	for f = f.next; f != nil && err == nil; f = f.next {
-		err = f.continueWith(ctx, in, out)
+	state, unfinished := f.main.pool.state(), int(s.unfinished.Load())
+	return dispatch.Fill{
+		Messages: messages, Bytes: bytes, BytesMax: f.main.Settings.MaxBytes, Unfinished: unfinished,
+		Active: min(unfinished, state.active), Slots: state.slots(), PerSecond: state.perSecond(),
+	}.Room()
+}
+
+// Apply returns one outcome for each message, in order. A message fails if any step fails on a part
+// of it, and may be skipped as in a Window. The messages may have drafts. The outcomes have none.
+func (f *Inline) Apply(ctx context.Context, in []kafka.Fetched) ([]Outcome, error) {
+	flight, err := f.start(ctx, in, nil, false)
+	if err == nil {
+		err = f.wait(ctx, flight)
 	}
-	encodeResults(out)
-	return out, err
+	if err != nil {
+		return nil, err
+	}
+	return flight.take(ctx, 0, len(in))
+}
+
+// start runs messages up to the main step, and submits them there. s may be nil.
+func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isBackground bool) (*flight, error) {
+	started := &flight{steps: f, in: in, batch: &batch{sequence: s, isBackground: isBackground}}
+	b := started.batch
+	if f == nil {
+		started.earlier, started.bounds = keepAll(len(in)), make([]int, len(in)+1)
+		b.open()
+		return started, nil
+	}
+	b.in = in
+	// Within a message, an SDK would run all rows at once, and order them only by their keys.
+	needsRows := len(f.main.opts.OrderBy) > 0 || f.main.pool.state().scale.hasCaps()
+	if len(f.before) > 0 || needsRows {
+		started.earlier = keepAll(len(in))
+		for _, step := range f.before {
+			if err := step.continueWith(ctx, in, started.earlier, true); err != nil {
+				return nil, err
+			}
+		}
+		if needsRows {
+			splitRows(in, started.earlier)
+		}
+		b.in, started.bounds = resultsOf(in, started.earlier)
+	}
+	for i := range b.in {
+		b.in[i].Continued = len(f.after) > 0
+	}
+	b.outcomes = make([]Outcome, len(b.in))
+	if time.Now().After(f.streakEnd) || kafka.Size(b.in) < backlogBytes {
+		f.streak = 0
+	}
+	f.main.submit(b, max(f.streak, f.main.backlog()))
+	return started, nil
+}
+
+// wait returns when a whole flight is finished. A source cannot count its backlog before the step, so
+// the step's pool expects a busy period to last as long again.
+func (f *Inline) wait(ctx context.Context, started *flight) error {
+	if f == nil {
+		return nil
+	}
+	defer f.main.Live.Enter(runner.WaitFunction)()
+	began, jobs := time.Now(), started.batch.jobs
+	if err := f.main.wait(ctx, started.batch); err != nil {
+		return err
+	}
+	for i := range jobs {
+		f.streak += int64(jobs[i].Changes)
+	}
+	f.streakEnd = time.Now().Add(time.Since(began))
+	return nil
+}
+
+func keepAll(n int) []Outcome { return slices.Repeat([]Outcome{{Action: Keep}}, n) }
+
+// splitRows replaces each result that has several rows by a message for each row.
+func splitRows(in []kafka.Fetched, out []Outcome) {
+	results, bounds := resultsOf(in, out)
+	split := keepAll(len(results))
+	for i := range results {
+		if countChanges(&results[i]) == 1 {
+			continue
+		}
+		split[i].Action = Replace
+		for _, row := range change.Split(results[i]) {
+			split[i].Records = append(split[i].Records, kafka.Message{Value: row.Value, Headers: row.Headers})
+		}
+	}
+	combineAll(out, split, bounds)
 }
 
 func encodeResults(out []Outcome) {
@@ -101,74 +219,48 @@ func encodeResults(out []Outcome) {
 	}
 }
 
-// call runs messages through one step. A task cannot count its backlog before the step, so the step's
-// pool expects a busy period to last as long again.
-func (f *Inline) call(ctx context.Context, in []kafka.Fetched) ([]Outcome, error) {
-	for i := range in {
-		in[i].Continued = f.next != nil
-	}
-	began := time.Now()
-	if began.After(f.streakEnd) || kafka.Size(in) < backlogBytes {
-		f.streak = 0
-	}
-	out, err := f.step.callBefore(ctx, in, f.streak)
-	f.streak, f.streakEnd = f.streak+int64(len(in)), time.Now().Add(time.Since(began))
-	return out, err
-}
-
-// call runs messages through the function, and waits for the outcomes.
-func (c *crew) call(ctx context.Context, in []kafka.Fetched) ([]Outcome, error) {
-	return c.callBefore(ctx, in, 0)
-}
-
-// callBefore is call for messages that a backlog follows.
-func (c *crew) callBefore(ctx context.Context, in []kafka.Fetched, backlog int64) ([]Outcome, error) {
-	if len(in) == 0 {
-		return nil, nil
-	}
+// continueWith runs the results of earlier steps through a step, and updates their outcomes.
+// isContinued says that another step follows.
+func (c *crew) continueWith(ctx context.Context, in []kafka.Fetched, out []Outcome, isContinued bool) error {
 	defer c.Live.Enter(runner.WaitFunction)()
-	b := &batch{in: in, outcomes: make([]Outcome, len(in)), size: kafka.Size(in)}
-	c.submit(b, backlog)
+	next, bounds := resultsOf(in, out)
+	for i := range next {
+		next[i].Continued = isContinued
+	}
+	b := &batch{in: next, outcomes: make([]Outcome, len(next))}
+	c.submit(b, 0)
 	if err := c.wait(ctx, b); err != nil {
-		return nil, err
-	}
-	if c.shadow.Load() == nil {
-		return b.outcomes, nil
-	}
-	encodeResults(b.outcomes)
-	b.in = slices.Clone(in) // the shadow looks later, when the caller has used the memory again
-	for i := range b.in {
-		m := &b.in[i]
-		m.Key, m.Value, m.Continued = slices.Clone(m.Key), slices.Clone(m.Value), false
-		m.Encode()
-	}
-	c.show([]*batch{b})
-	return slices.Clone(b.outcomes), nil
-}
-
-// continueWith runs the results of earlier steps through the function, and updates their outcomes.
-func (f *Inline) continueWith(ctx context.Context, in []kafka.Fetched, out []Outcome) error {
-	next, counts := make([]kafka.Fetched, 0, len(in)), make([]int, len(in))
-	for i := range in {
-		if out[i].Action == Keep {
-			next, counts[i] = append(next, in[i]), 1
-			continue
-		}
-		for n, x := range out[i].Records {
-			m := in[i]
-			m.Topic, m.Key, m.Value, m.Headers = cmp.Or(x.Topic, m.Topic), x.Key, x.Value, x.Headers
-			m.Draft, m.TimestampMS, m.Part = x.Draft, cmp.Or(x.TimestampMS, m.TimestampMS), m.Part+n
-			next, counts[i] = append(next, m), n+1
-		}
-	}
-	got, err := f.call(ctx, next)
-	if err != nil {
 		return err
 	}
-	for i, n := range counts {
-		out[i], got = Combine(out[i], got[:n]), got[n:]
-	}
+	c.showCopies(next, b.outcomes)
+	combineAll(out, b.outcomes, bounds)
 	return nil
+}
+
+// resultsOf returns the input of the next step. Its messages bounds[i] to bounds[i+1] come from in[i].
+func resultsOf(in []kafka.Fetched, out []Outcome) (next []kafka.Fetched, bounds []int) {
+	next, bounds = make([]kafka.Fetched, 0, len(in)), make([]int, len(in)+1)
+	for i := range in {
+		if out[i].Action == Keep {
+			next = append(next, in[i])
+		} else {
+			for n, x := range out[i].Records {
+				m := in[i]
+				m.Topic, m.Key, m.Value, m.Headers = cmp.Or(x.Topic, m.Topic), x.Key, x.Value, x.Headers
+				m.Draft, m.TimestampMS, m.Part = x.Draft, cmp.Or(x.TimestampMS, m.TimestampMS), m.Part+n
+				next = append(next, m)
+			}
+		}
+		bounds[i+1] = len(next)
+	}
+	return next, bounds
+}
+
+// combineAll adds the next step's outcomes to out. bounds is that of resultsOf.
+func combineAll(out, next []Outcome, bounds []int) {
+	for i := range out {
+		out[i] = Combine(out[i], next[bounds[i]:bounds[i+1]])
+	}
 }
 
 // Combine returns the outcome of two steps. parts has the second one's outcome for each result of the

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/function/dispatch"
 )
 
 // Calls shrink for a cost per record, but not for a cost per call.
@@ -21,15 +21,14 @@ func TestCallSizes(t *testing.T) {
 			return time.Second + time.Duration(min(call/5, 1)*n)*100*time.Millisecond
 		}, 1, 30},
 	} {
-		p := &pool{scale: Scale{Max: 1, Drain: 250 * time.Millisecond}, lanes: make([]lane, 1), count: 1}
-		b := &batch{in: make([]kafka.Fetched, 30_000), outcomes: make([]Outcome, 30_000)}
-		p.submit(b, 0)
-		w := p.take()
-		for call := range 20 {
-			w, _ = p.finish(&instance{}, w, make([]Outcome, w.count), x.took(call, w.count))
+		var s speed
+		size := firstRecords
+		for n := range 20 {
+			s.observe(&call{jobs: &dispatch.Call[slot]{Changes: size}}, make([]Outcome, size), x.took(n, size))
+			size = s.callSize(30_000, 1, Scale{Max: 1, Drain: 250 * time.Millisecond})
 		}
-		if w.count < x.least || w.count > x.most {
-			t.Errorf("%s: a call has %d records, want %d to %d", name, w.count, x.least, x.most)
+		if size < x.least || size > x.most {
+			t.Errorf("%s: a call has %d records, want %d to %d", name, size, x.least, x.most)
 		}
 	}
 }

@@ -100,6 +100,8 @@ func (p *Parking) Run(ctx context.Context, in []kafka.Fetched, out []Outcome) (_
 		switch {
 		case waits:
 			o.Records, err = p.divert(ctx, id, m, nil)
+		case o.Skipped && p.accepts && tableOf(m) != "":
+			o.Records, err = p.divert(ctx, parked.QueueID{Table: tableOf(m)}, m, nil)
 		case o.Action == Fail && p.accepts && tableOf(m) != "":
 			o.Records, err = p.park(ctx, m, o)
 		default:

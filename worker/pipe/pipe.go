@@ -1,7 +1,7 @@
 // Package pipe is the loop of transform tasks: read committed records, run them through a function, and commit output and input
 // offsets in one Kafka transaction (I3).
 //
-//	Consumer ──► pool: lanes by key ──► instances of the function ──► transaction: output + input offsets
+//	Consumer ──► dispatcher, by key ──► instances of the function ──► transaction: output + input offsets
 //	reader goroutine                    a goroutine each               writer goroutine
 //
 // Batches reach the writer in the order in which they were read, however their parts were done, so each key keeps its order (I4), and a
@@ -75,7 +75,8 @@ func (o *Outcome) Err() error {
 	return err
 }
 
-// Function is one instance of a user's function. worker/transform has it. It is used from one goroutine.
+// Function is one instance of a user's function. worker/transform has it. It gets one call at a
+// time, unless its Profile says otherwise.
 type Function interface {
 	// Apply returns one outcome for each record, in order. It retries crashes and hangs itself; an error is final for this
 	// attempt of the task.
@@ -129,8 +130,8 @@ type Plan struct {
 	Prove bool
 }
 
-// queued is how many batches may at least be between reader and writer; max.bytes.in.flight bounds what is in them.
-const queued = 1
+// batchesMax bounds the batches between reader and writer; max.bytes.in.flight bounds their size.
+const batchesMax = 4
 
 // fetchBytes is how much is read at a time when max.bytes.in.flight leaves room for it.
 const fetchBytes = 2 << 20
@@ -222,7 +223,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	}
 	defer hands.close()
 	if parking != nil {
-		parking.Apply, hands.routes[parking.log.Topic] = hands.call, true
+		parking.Apply, hands.routes[parking.log.Topic] = (&Inline{main: hands}).Apply, true
 		d.Signals.Set(parking.Signals(nil))
 		defer d.Signals.Set(nil)
 	}
@@ -254,7 +255,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		}
 	}
 	g, run := errgroup.WithContext(ctx)
-	batches := make(chan *batch, max(o.Plan.Scale.Max, queued))
+	batches := make(chan *batch, min(o.Plan.Scale.Max, batchesMax))
 	g.Go(runner.Guard(d.Logger, func() error { return d.WatchInput(run, admin, mine) }))
 	g.Go(runner.Guard(d.Logger, func() error {
 		return d.WatchOutside(run, outsideEvery, func(ctx context.Context) ([]string, error) {
@@ -298,39 +299,6 @@ type loop struct {
 	within   bool
 }
 
-// batch is a run of input records with what the function makes of them.
-type batch struct {
-	in       []kafka.Fetched
-	outcomes []Outcome // valid once done is closed
-	next     map[kafka.TopicPartition]int64
-	size     int
-
-	left atomic.Int64 // records that are not done
-	done chan struct{}
-}
-
-// open makes ready to wait for a batch.
-func (b *batch) open() {
-	b.done = make(chan struct{})
-	b.left.Store(int64(len(b.in)))
-}
-
-// did notes that the outcomes of n more records are there.
-func (b *batch) did(n int) {
-	if b.left.Add(-int64(n)) == 0 {
-		close(b.done)
-	}
-}
-
-// until is the batch up to its n-th record.
-func (b *batch) until(n int) *batch {
-	c := &batch{in: b.in[:n], outcomes: b.outcomes, next: map[kafka.TopicPartition]int64{}, size: kafka.Size(b.in[:n])}
-	for _, m := range c.in {
-		c.next[kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}] = m.Offset + 1
-	}
-	return c
-}
-
 func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 	for {
 		l.Gate.Wait(ctx.Done())
@@ -341,6 +309,7 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 		positions := l.consumer.Positions()
 		lag := runner.Lag(positions)
 		l.backlog.Took(positions, len(msgs))
+		l.crew.unread.Store(max(lag, 0) + int64(len(msgs)))
 		if late {
 			continue
 		}
@@ -350,14 +319,11 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			}
 			continue
 		}
-		if err := l.Gate.Pass(ctx); err != nil { // the task may have been paused while it waited for them
-			return err
-		}
 		if err := l.crew.hideReloads(msgs); err != nil {
 			return err
 		}
 		for len(msgs) > 0 {
-			n := l.Throttle.Cut(min(l.Settings.Cut(msgs), l.crew.pool.portion()))
+			n := l.Throttle.Cut(min(l.Settings.Cut(msgs), l.crew.pool.state().portion()))
 			if err := l.Throttle.Wait(ctx, l.Live, n); err != nil {
 				return err
 			}
@@ -375,7 +341,10 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			if err := l.room.Acquire(ctx, l.weight(b)); err != nil {
 				return err
 			}
-			l.Gate.Join()
+			if err := l.Gate.Pass(ctx); err != nil { // a pause does not wait for the rest of the fetch
+				return err
+			}
+			l.crew.unread.Add(-int64(n))
 			l.submit(b, lag+int64(len(msgs)))
 			select {
 			case out <- b:
@@ -383,7 +352,6 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 				return ctx.Err()
 			}
 		}
-		l.Gate.Done(1)
 	}
 }
 

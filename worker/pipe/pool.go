@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"log/slog"
-	"math"
-	"math/rand/v2"
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -30,108 +29,77 @@ type Scale struct {
 	CallsPerSecond float64
 }
 
-// pool spreads batches over lanes by the hash of their keys, and lanes over instances of the function.
-//
-//	submit ──► lanes (queues; a key is always in the same one) ──► ready ──► instances, each with some lanes at a time
-//
-// A lane is with one instance at a time, so records of one key reach the function one after the other, whatever the number of instances (I4).
-// A batch is done when all its records are; batches may end in any order.
-//
-// Nothing is polled: work that arrives, a call that ends and an instance that comes up each look whether more instances should work.
-//
-// Another version of the function takes over as new instances that are up before the old ones end: each of these finishes the call that it is in, and a
-// lane that was with one then goes to a new one. So the records of a key go through the old version up to some record, and through the new one from there.
-type pool struct {
-	apply func(context.Context, Function, work) ([]Outcome, error)
-	log   *slog.Logger
-	usage *runner.Usage
+func (s Scale) hasCaps() bool { return s.CallsMax > 0 || s.CallsPerSecond > 0 }
 
+// caps returns a share of the caps. It allows at least one call in flight.
+func (s Scale) caps(share float64) dispatch.Caps {
+	inFlight := max(int(float64(s.CallsMax)*share), min(s.CallsMax, 1))
+	return dispatch.Caps{InFlight: inFlight, PerSecond: s.CallsPerSecond * share}
+}
+
+// poolOptions are the fixed settings of a pool.
+type poolOptions struct {
+	// apply makes one call of an instance.
+	apply   func(context.Context, Function, []kafka.Fetched) ([]Outcome, error)
+	log     *slog.Logger
+	usage   *runner.Usage
+	backlog backlogRules
+	// noteRetry, if set, gets the cause of a retry, and nil when no change waits for one.
+	noteRetry func(error)
+	// tablesCanWait turns an unreachable function into a failure of its rows, and not of the task.
+	tablesCanWait bool
+}
+
+// pool runs the calls of one version of a function on its instances.
+//
+//	submit ──► backlog (the dispatcher) ──► schedule ──► instances ──► outcomes, in their batches
+//
+// An instance of a function that waits gets many concurrent calls of one message. Any other instance
+// gets one large call at a time. Batches may finish in any order.
+type pool struct {
+	poolOptions
 	ctx    context.Context // of the instances; ends with the first failure
 	cancel context.CancelCauseFunc
 	wg     sync.WaitGroup
 
-	mu     sync.Mutex // guards: the rest
-	scale  Scale
-	plan   *Plan // of new instances; one of another plan ends when it has no work
-	lanes  []lane
-	undone int           // records
-	clear  chan struct{} // if not nil, to be closed when undone is 0
-	hold   chan struct{} // if not nil, batches wait until it is closed
-	ready  []*lane       // with work, and with no instance; the one that waits longest first
-	queued int           // records in lanes
-	behind int64         // records that are still in the topics
-	idle   []*instance
-	count  int // instances, those that start included
-	coming int // those that start
-	// again is the context of what is tried again in place, and enough ends it: a change waits for that.
-	again  context.Context
-	enough context.CancelFunc
-	// records and busy are what the prediction rests on: calls of late.
-	records, busy float64
-	latency       latency
-	starting      time.Duration // how long the last start took
-	notBefore     time.Time     // after a start that failed while others work
+	mu        sync.Mutex // guards the rest
+	scale     Scale
+	plan      *Plan
+	work      *backlog
+	instances instanceSet
+	speed     speed
+	// capShare is the pool's part of the caps in scale.
+	capShare float64
+	// behind is the expected number of changes that are still to be submitted.
+	behind int64
+	// timer calls schedule at timerAt, which is zero if the timer does not run.
+	timer   *time.Timer
+	timerAt time.Time
+	// emptied, if set, is closed when all work is finished. While isHurried, a retry restarts the task.
+	emptied   chan struct{}
+	isHurried bool
+	// retryNotedAt is zero unless noteRetry has a cause.
+	retryNotedAt time.Time
 }
 
-// lane is a queue of work. It is either empty, or in pool.ready, or with an instance.
-type lane struct {
-	queue []piece
-	held  bool // in pool.ready or with an instance
+// call is the work of one Apply.
+type call struct {
+	jobs *dispatch.Call[slot]
+	in   []kafka.Fetched
+	// slots is the number of changes that the instance takes at a time in such calls, or 0 for a large call.
+	slots int
 }
-
-// piece is the part of a batch that is in one lane.
-type piece struct {
-	b  *batch
-	at []int // indices into the batch; nil: all of it
-}
-
-func (w piece) records() int {
-	if w.at == nil {
-		return len(w.b.in)
-	}
-	return len(w.at)
-}
-
-// instance is one running function. Its goroutine owns the function.
-type instance struct {
-	plan *Plan
-	work chan work // capacity 1: who is taken off idle gets work at once
-}
-
-// work is what an instance gets at a time; none: it is to end.
-type work struct {
-	lanes  []*lane
-	pieces []piece
-	count  int
-	again  context.Context // what fails may be tried again in place until it ends
-}
-
-const (
-	// lanesEach is how many lanes there are for each instance, so that keys that are not even still share out.
-	lanesEach = 4
-	// callRecords is how many records an instance takes at a time when there are more; firstRecords when nothing is known of their cost.
-	callRecords, firstRecords = 1000, 50
-	// callCost is what a call takes that does nothing; without it, the cost of a record would be too high after a quiet time.
-	callCost = time.Millisecond
-	// memory is how many records the prediction rests on.
-	memory = 20_000
-	// startAgain is how long after a failed start nothing more is started while other instances work.
-	startAgain = 5 * time.Second
-)
-
-var seed = maphash.MakeSeed()
 
 // newPool starts the least number of instances and returns when they are up.
-func newPool(ctx context.Context, plan Plan, log *slog.Logger, usage *runner.Usage, apply func(context.Context, Function, work) ([]Outcome, error)) (*pool, error) {
-	s := plan.Scale
-	least := s.Min
+func newPool(ctx context.Context, plan Plan, options poolOptions) (*pool, error) {
+	least := plan.Scale.Min
 	if plan.Prove {
 		least = max(1, least)
 	}
-	p := &pool{scale: s, plan: &plan, apply: apply, log: log, usage: usage, lanes: lanesFor(s)}
+	p := &pool{poolOptions: options, scale: plan.Scale, plan: &plan, work: newBacklog(options.backlog)}
+	p.setCapShare(1)
 	p.named()
 	p.ctx, p.cancel = context.WithCancelCause(ctx)
-	p.patient()
 	ups := make([]chan struct{}, least)
 	p.mu.Lock()
 	for i := range ups {
@@ -149,13 +117,6 @@ func newPool(ctx context.Context, plan Plan, log *slog.Logger, usage *runner.Usa
 	return p, nil
 }
 
-func lanesFor(s Scale) []lane {
-	if s.Max > 1 {
-		return make([]lane, lanesEach*s.Max)
-	}
-	return make([]lane, 1)
-}
-
 // named tells usage which function it is, if that is known before it runs.
 func (p *pool) named() {
 	if p.plan.Function != "" {
@@ -168,92 +129,29 @@ func (p *pool) failure() error { return context.Cause(p.ctx) }
 
 // close ends all instances.
 func (p *pool) close() {
+	p.mu.Lock()
 	p.cancel(context.Canceled)
+	if p.timer != nil {
+		p.timer.Stop()
+	}
+	p.showRetry(time.Time{}, nil)
+	p.mu.Unlock()
 	p.wg.Wait()
 }
 
-// submit queues a batch; behind is how many records there are after it.
+// submit queues a whole batch. behind is the number of changes after it.
 func (p *pool) submit(b *batch, behind int64) {
 	b.open()
-	p.expect(behind)
-	p.add(b, nil)
+	p.add(b, b.indexes(), behind)
 }
 
-// expect notes how many records there are after what is submitted next.
-func (p *pool) expect(behind int64) {
+// add queues some messages of an open batch.
+func (p *pool) add(b *batch, indexes []int, behind int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.behind = max(behind, 0)
-}
-
-// add queues the records of a batch that at names; nil: all of them.
-func (p *pool) add(b *batch, at []int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.hold != nil && !p.held() {
-		return
-	}
-	w := piece{b, at}
-	n := w.records()
-	p.undone += n
-	p.queued += n
-	if len(p.lanes) == 1 {
-		p.queue(&p.lanes[0], w)
-		p.dispatch()
-		return
-	}
-	lanes := make([][]int, len(p.lanes))
-	for k := range n {
-		i := k
-		if at != nil {
-			i = at[k]
-		}
-		l := laneOf(&b.in[i], len(p.lanes))
-		lanes[l] = append(lanes[l], i)
-	}
-	for l, list := range lanes {
-		if len(list) > 0 {
-			p.queue(&p.lanes[l], piece{b, list})
-		}
-	}
-	p.dispatch()
-}
-
-// held waits, without mu, until batches are let in again; false: the pool has ended.
-func (p *pool) held() bool {
-	for p.hold != nil {
-		hold := p.hold
-		p.mu.Unlock()
-		select {
-		case <-hold:
-		case <-p.ctx.Done():
-		}
-		p.mu.Lock()
-		if p.ctx.Err() != nil {
-			return false
-		}
-	}
-	return true
-}
-
-// laneOf is the same for all records of a key. Records without a key keep the order of their partition.
-// In a source, the rows of a snapshot need no order: a batch has no other change of their keys.
-func laneOf(m *kafka.Fetched, lanes int) int {
-	if m.Key == nil && m.Offset < 0 && tableevent.Has(m.Headers, tableevent.SnapshotHeader) {
-		return rand.IntN(lanes) //nolint:gosec // it only spreads work
-	}
-	if m.Key == nil {
-		return int((maphash.String(seed, m.Topic) + uint64(m.Partition)) % uint64(lanes))
-	}
-	return int(maphash.Bytes(seed, m.Key) % uint64(lanes))
-}
-
-func (p *pool) queue(l *lane, w piece) {
-	l.queue = append(l.queue, w)
-	if !l.held {
-		l.held = true
-		p.ready = append(p.ready, l)
-	}
+	p.work.add(b, indexes, p)
+	p.schedule()
 }
 
 // wait returns when all records of the batch are done, or none will be.
@@ -268,293 +166,148 @@ func (p *pool) wait(ctx context.Context, b *batch) error {
 	}
 }
 
-// cost is the predicted time of one record in one instance; 0: nothing is known yet.
-func (p *pool) cost() time.Duration {
-	if p.records == 0 {
-		return 0
-	}
-	return time.Duration(p.busy / p.records)
-}
-
-// portion is how many records the instances do in about a second: a transaction that waits for more would keep the
-// output of a slow function from its readers.
-func (p *pool) portion() int {
+// withdraw skips a job unless it is running or finished, and reports whether it has done so.
+func (p *pool) withdraw(j *job) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.records == 0 {
-		return firstRecords
+	p.wakeAt(time.Now())
+	return p.work.skip(j)
+}
+
+// schedule starts the calls and the instances that the work needs. It runs after each event, with mu held.
+func (p *pool) schedule() {
+	if p.ctx.Err() != nil {
+		return
 	}
-	second := int(min(max(1, float64(p.count)*float64(time.Second)*p.records/max(1, p.busy)), math.MaxInt32))
-	return max(second, p.count*p.latency.least())
-}
-
-// canGrow reports whether several instances may share the work.
-func (p *pool) canGrow() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.scale.Max > 1
-}
-
-// want is how many instances should work on what there is: so many that it is done within Drain.
-func (p *pool) want() int {
-	todo := float64(int64(p.queued)+p.behind) * float64(p.cost())
-	return int(min(max(1, math.Ceil(todo/float64(p.scale.Drain))), float64(p.scale.Max)))
-}
-
-// dispatch gives work to idle instances, the last one that worked first so that others can end, and starts more if they come in time to help.
-func (p *pool) dispatch() {
-	for len(p.ready) > 0 && len(p.idle) > 0 && p.count-len(p.idle)-p.coming < p.want() {
-		last := len(p.idle) - 1
-		in := p.idle[last]
-		p.idle = p.idle[:last]
-		in.work <- p.take()
+	now, want := time.Now(), min(p.demand(), p.scale.Max)
+	if want > 1 || p.speed.waits() {
+		p.work.orderByKeys()
 	}
-	for len(p.ready) > 0 && len(p.idle) == 0 && p.count < p.want() && (p.count == 0 || p.worthwhile()) {
-		if p.count == 0 {
-			p.usage.ColdStart()
+	for p.work.CanStart(now) {
+		in := p.instances.free(now, p.speed.waits(), want)
+		if in == nil {
+			break
 		}
-		p.start()
+		p.send(in, p.nextCall(now, in, want), now)
+	}
+	p.resize(now, want)
+	p.wakeAt(p.work.WakeAt(now))
+
+	counts := p.work.Counts()
+	switch {
+	case counts.Failing == 0:
+		p.showRetry(now, nil)
+	case p.isHurried:
+		p.cancel(runner.ErrAgain)
+	}
+	if counts.Total() > 0 {
+		p.wakeAt(now.Add(stuckTime))
+	} else if p.emptied != nil {
+		close(p.emptied)
+		p.emptied = nil
 	}
 }
 
-// worthwhile reports whether one more instance would come before the work is done without it.
-func (p *pool) worthwhile() bool {
-	alone := float64(int64(p.queued)+p.behind) * float64(p.cost()) / float64(p.count)
-	return alone > float64(p.starting) && time.Now().After(p.notBefore)
-}
-
-// take returns a fair share of what is ready, at least one record: no more than is done within Drain, so that a slow function does not sit on
-// what others could do, nor runs into its time limit. A pool that can't grow takes whole batches of a fast function.
-func (p *pool) take() work {
-	share := (p.queued + p.want() - 1) / p.want()
-	if cost := p.cost(); cost > 0 {
-		share = min(share, callRecords, max(int(p.scale.Drain/cost)+1, p.latency.least()))
-	} else {
-		share = min(share, firstRecords)
+// wakeAt makes schedule run at a time, or earlier. It ignores the zero time.
+func (p *pool) wakeAt(at time.Time) {
+	if at.IsZero() || !p.timerAt.IsZero() && !at.Before(p.timerAt) {
+		return
 	}
-	w := work{again: p.again}
-	for len(p.ready) > 0 && w.count < share {
-		l := p.ready[0]
-		p.ready = p.ready[1:]
-		for len(l.queue) > 0 && w.count < share {
-			part := l.queue[0]
-			if n := len(part.b.in); part.at == nil && n > share && (p.records == 0 || p.cost()*time.Duration(n) > p.scale.Drain) {
-				part.at = make([]int, n)
-				for i := range part.at {
-					part.at[i] = i
-				}
-			}
-			if n := share - w.count; n < len(part.at) {
-				part.at, l.queue[0].at = part.at[:n], part.at[n:]
-			} else {
-				l.queue = l.queue[1:]
-			}
-			w.count += part.records()
-			w.pieces = append(w.pieces, part)
-		}
-		w.lanes = append(w.lanes, l)
+	p.timerAt = at
+	if p.timer != nil {
+		p.timer.Reset(time.Until(at))
+		return
 	}
-	p.queued -= w.count
-	return w
-}
-
-// start launches an instance; what it returns is closed when it is up, or when the others do without it.
-func (p *pool) start() (up chan struct{}) {
-	up = make(chan struct{})
-	in := p.hire()
-	p.launch(func() error {
-		began := time.Now()
-		f, err := in.plan.Open(p.ctx)
-		if err == nil {
-			return p.run(in, f, time.Since(began), func() { close(up) })
-		}
-		if err = p.notStarted(err); err == nil {
-			close(up)
-		}
-		return err
-	})
-	return up
-}
-
-// hire counts one more instance, which is to run.
-func (p *pool) hire() *instance {
-	p.count++
-	p.coming++
-	p.usage.Up(1)
-	return &instance{plan: p.plan, work: make(chan work, 1)}
-}
-
-// launch runs an instance's life, whose error is the pool's end.
-func (p *pool) launch(life func() error) {
-	p.wg.Go(func() {
-		defer p.usage.Up(-1)
-		if err := runner.Guard(p.log, life)(); err != nil {
-			p.cancel(err)
-		}
+	p.timer = time.AfterFunc(time.Until(at), func() {
+		p.guard(func() error {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.timerAt = time.Time{}
+			p.schedule()
+			return nil
+		})
 	})
 }
 
-// run is an instance's life, once it is up after so long.
-func (p *pool) run(in *instance, f Function, took time.Duration, up func()) error {
-	defer f.Close()
-	p.mu.Lock()
-	p.starting = took
-	p.coming--
-	n := p.count
-	w, ok := p.next(in)
-	p.mu.Unlock()
-	p.log.Debug("function instance started", "instances", n, "elapsed", took)
-	up()
-	for {
-		if !ok {
-			if w, ok = p.rest(in); !ok {
-				return nil
-			}
-		}
-		began := time.Now()
-		out, err := p.apply(p.ctx, f, w)
-		if err == nil && len(out) != w.count {
-			err = fmt.Errorf("the function returned %d results for %d records", len(out), w.count)
-		}
-		if err != nil {
-			return err
-		}
-		w, ok = p.finish(in, w, out, time.Since(began))
+// guard runs a function whose error or panic ends the pool.
+func (p *pool) guard(run func() error) {
+	if err := runner.Guard(p.log, run)(); err != nil {
+		p.cancel(err)
 	}
 }
 
-// notStarted is the pool's end, unless other instances work.
-func (p *pool) notStarted(err error) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.coming--
-	if p.count--; p.count == 0 || errors.Is(err, context.Canceled) {
+func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
+	if p.speed.waits() && in.concurrency > 1 {
+		c := p.work.next(now, 1)
+		c.slots = in.concurrency
+		return c
+	}
+	counts := p.work.Counts()
+	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, want, p.scale))
+}
+
+// run makes a call, and records its results.
+func (p *pool) run(in *instance, c *call) error {
+	began := time.Now()
+	out, err := p.apply(p.ctx, in.function, c.in)
+	switch {
+	case p.ctx.Err() != nil:
+		return p.ctx.Err()
+	case err == nil && len(out) != len(c.in):
+		return fmt.Errorf("the function returned %d results for %d records", len(out), len(c.in))
+	case err != nil && !errors.Is(err, ErrInstanceLost) && !connectors.IsRetriable(err):
 		return err
 	}
-	p.notBefore = time.Now().Add(startAgain)
-	p.log.Warn("cannot start one more instance of the function; the others continue", "instances", p.count, "err", err)
-	if p.count < p.scale.Min {
-		p.wg.Go(p.refill)
+	now, profile := time.Now(), ProfileOf(in.function)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	in.endCall(c, now)
+	switch {
+	case errors.Is(err, ErrInstanceLost):
+		if p.instances.retire(in) {
+			p.log.Warn("an instance of the function is lost; others get its changes", "worker", profile.Worker, "err", err)
+		}
+		p.work.repeat(now, c)
+	case err != nil:
+		mayFail := p.tablesCanWait && hasOnlyRowsOfTables(c.in)
+		if !p.work.finishUnanswered(now, c, err, mayFail) {
+			p.cancel(err) // now, or the later changes of its keys could start
+		}
+		p.showRetry(now, err)
+	default:
+		if !in.isRetired {
+			p.speed.noteProfile(profile, p.backlog.isSerial)
+		}
+		p.speed.observe(c, out, now.Sub(began))
+		if cause := p.work.finish(now, c, out); cause != nil {
+			p.showRetry(now, fmt.Errorf("%w: %w", errNotYet, cause))
+		}
 	}
+	p.schedule()
 	return nil
 }
 
-// refill starts, after a while, what the least number of instances lacks.
-func (p *pool) refill() {
-	select {
-	case <-p.ctx.Done():
-		return
-	case <-time.After(startAgain):
+func hasOnlyRowsOfTables(in []kafka.Fetched) bool {
+	for i := range in {
+		if tableevent.Is(&in[i]) || tableOf(&in[i]) == "" {
+			return false
+		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for p.count < p.scale.Min {
-		p.start()
-	}
+	return true
 }
 
-// next returns work for an instance that has none, or makes it an idle one. One of an older plan is to end; those of the new one take what is ready.
-func (p *pool) next(in *instance) (work, bool) {
-	if in.plan != p.plan {
-		p.count--
-		in.work <- work{}
-		p.dispatch()
-		return work{}, false
-	}
-	if len(p.ready) > 0 {
-		w := p.take()
-		p.dispatch()
-		return w, true
-	}
-	p.idle = append(p.idle, in)
-	return work{}, false
-}
+// errNotYet begins the status of a task that retries changes.
+var errNotYet = connectors.Retriable(errors.New("records failed, but a retry may help"))
 
-// rest waits for work; false: the instance ends, for it has been idle long enough, or the pool ends.
-func (p *pool) rest(in *instance) (work, bool) {
-	p.mu.Lock()
-	idle := p.scale.Idle
-	p.mu.Unlock()
-	timer := time.NewTimer(idle)
-	defer timer.Stop()
-	for {
-		select {
-		case w := <-in.work:
-			return w, w.count > 0
-		case <-p.ctx.Done():
-			return work{}, false
-		case <-timer.C:
-			if p.retire(in) {
-				return work{}, false
-			}
-		}
+// showRetry reports the cause of retries at most once a second. A nil cause reports their end.
+func (p *pool) showRetry(now time.Time, cause error) {
+	switch {
+	case p.noteRetry == nil:
+	case cause == nil && !p.retryNotedAt.IsZero():
+		p.retryNotedAt = time.Time{}
+		p.noteRetry(nil)
+	case cause != nil && p.ctx.Err() == nil && now.Sub(p.retryNotedAt) >= time.Second:
+		p.retryNotedAt = now
+		p.noteRetry(cause)
 	}
-}
-
-// retire takes an instance off the idle ones for good, unless it got work at that moment or must stay.
-func (p *pool) retire(in *instance) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.count <= p.scale.Min {
-		return false
-	}
-	for i, other := range p.idle {
-		if other == in {
-			p.idle = append(p.idle[:i], p.idle[i+1:]...)
-			p.count--
-			p.log.Debug("stopped an idle function instance", "instances", p.count)
-			return true
-		}
-	}
-	return false
-}
-
-// finish notes what became of an instance's work and returns more.
-func (p *pool) finish(in *instance, w work, out []Outcome, took time.Duration) (work, bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	n := 0
-	for _, part := range w.pieces {
-		if part.at == nil {
-			n += copy(part.b.outcomes, out[n:n+len(part.b.in)])
-		}
-		for _, i := range part.at {
-			part.b.outcomes[i] = out[n]
-			n++
-		}
-		part.b.did(part.records())
-	}
-	if p.undone -= n; p.undone == 0 && p.clear != nil {
-		close(p.clear)
-		p.clear = nil
-	}
-	for _, l := range w.lanes {
-		if l.held = len(l.queue) > 0; l.held {
-			p.ready = append(p.ready, l)
-		}
-	}
-	p.latency.observe(n, took)
-	p.records += float64(n)
-	p.busy += float64(max(0, took-callCost))
-	if p.records > memory {
-		p.records, p.busy = p.records/2, p.busy/2
-	}
-	return p.next(in)
-}
-
-// records are the input of a call.
-func (w work) records() []kafka.Fetched {
-	if len(w.pieces) == 1 && w.pieces[0].at == nil {
-		return w.pieces[0].b.in
-	}
-	out := make([]kafka.Fetched, 0, w.count)
-	for _, part := range w.pieces {
-		if part.at == nil {
-			out = append(out, part.b.in...)
-		}
-		for _, i := range part.at {
-			out = append(out, part.b.in[i])
-		}
-	}
-	return out
 }

@@ -37,6 +37,11 @@ type stage struct {
 	now, most, starts atomic.Int64
 }
 
+func plainPool() poolOptions {
+	apply := func(ctx context.Context, f Function, in []kafka.Fetched) ([]Outcome, error) { return f.Apply(ctx, in) }
+	return poolOptions{apply: apply, log: slog.New(slog.DiscardHandler), usage: &runner.Usage{}}
+}
+
 func newStage(t *testing.T, s Scale, start func() error, do func(context.Context, []kafka.Fetched) ([]Outcome, error)) *stage {
 	t.Helper()
 	st := &stage{}
@@ -50,8 +55,7 @@ func newStage(t *testing.T, s Scale, start func() error, do func(context.Context
 		}
 		return inner{do, func() { st.now.Add(-1) }}, nil
 	}
-	apply := func(ctx context.Context, f Function, w work) ([]Outcome, error) { return f.Apply(ctx, w.records()) }
-	p, err := newPool(t.Context(), Plan{Scale: s, Open: open}, slog.New(slog.DiscardHandler), &runner.Usage{}, apply)
+	p, err := newPool(t.Context(), Plan{Scale: s, Open: open}, plainPool())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -340,9 +344,7 @@ func TestWorkDuringStart(t *testing.T) {
 		defer s.close()
 		synctest.Wait()
 		scale.Min = 2
-		if err := s.rescale(t.Context(), scale); err != nil {
-			t.Fatal(err)
-		}
+		s.rescale(scale)
 		began, b := time.Now(), input(1, someKey)
 		s.submit(b, 0)
 		limit, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -375,25 +377,6 @@ func TestInstanceFails(t *testing.T) {
 	}
 }
 
-// While one of several tries again, status says so.
-func TestVoice(t *testing.T) {
-	t.Parallel()
-	var v voice
-	var said []string
-	to := func(why error) { said = append(said, fmt.Sprint(why)) }
-	a, b := v.note(to), v.note(to)
-	away := errors.New("away")
-	a(away)
-	b(nil) // never tried again
-	b = v.note(to)
-	b(away)
-	a(nil)
-	b(nil)
-	if got, want := fmt.Sprint(said), "[away away <nil>]"; got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-}
-
 // A transaction holds what the instances do in about a second, however much waits: readers of a slow function's output
 // get it as it comes.
 func TestPortion(t *testing.T) {
@@ -402,7 +385,7 @@ func TestPortion(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newStage(t, Scale{Min: 1, Max: 1, Idle: time.Minute, Drain: 250 * time.Millisecond}, atOnce, slow(cost))
 			defer s.close()
-			if n := s.portion(); n != firstRecords {
+			if n := s.state().portion(); n != firstRecords {
 				t.Errorf("%d records before anything is known", n)
 			}
 			b := input(1000, someKey)
@@ -410,7 +393,7 @@ func TestPortion(t *testing.T) {
 			if err := s.wait(t.Context(), b); err != nil {
 				t.Fatal(err)
 			}
-			if n := s.portion(); n < want || n > want+want/5 { // what a call costs by itself does not count
+			if n := s.state().portion(); n < want || n > want+want/5 { // what a call costs by itself does not count
 				t.Errorf("%v a record: %d in a transaction, want %d", cost, n, want)
 			}
 		})

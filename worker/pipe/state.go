@@ -42,7 +42,7 @@ type taskState struct {
 	*keyed.Store
 	topic string
 	// expiring is set once a value has had an expiry, and swept is the last key that was checked for it. Both belong to
-	// the instance that has the task's only lane.
+	// accept, which runs between two calls.
 	expiring bool
 	swept    string
 }
@@ -193,16 +193,12 @@ func (s *taskState) log(ctx context.Context, producer *kafka.Producer, entries [
 	return producer.Send(ctx, msgs)
 }
 
-// offer returns the context of a call that sees the state after the given outcomes. The state may be nil.
-func (s *taskState) offer(ctx context.Context, earlier []Outcome) context.Context {
+// offer returns the context of a call that sees the state. The state may be nil.
+func (s *taskState) offer(ctx context.Context) context.Context {
 	if s == nil {
 		return ctx
 	}
-	view := s.View()
-	for i := range earlier {
-		view.Put(earlier[i].State...)
-	}
-	return keyed.With(ctx, keyed.Access{Enabled: true, View: view})
+	return keyed.With(ctx, keyed.Access{Enabled: true, View: s.View()})
 }
 
 // accept stores the state of final outcomes for later calls, and adds the deletes of some expired keys to the last one.
@@ -222,13 +218,15 @@ func (s *taskState) accept(outcomes []Outcome) {
 	}
 	last, now := &outcomes[len(outcomes)-1], time.Now()
 	entries := s.Scan("", s.swept, 2*len(outcomes))
-	s.swept = ""
 	for _, e := range entries {
 		if s.swept = e.Key; keyed.Unwrap(e.Value, now) == nil {
 			e.Value = nil
 			s.Put(e)
 			last.State = append(last.State, e)
 		}
+	}
+	if len(entries) < 2*len(outcomes) {
+		s.swept = ""
 	}
 }
 

@@ -12,6 +12,8 @@ type Shape[T any] struct {
 	Changes int
 	// Chain allows several jobs of one key. The receiver must handle them in order.
 	Chain bool
+	// Heads, if set, bounds the jobs that follow no other job of the call. That leaves keys for other calls.
+	Heads int
 	// Fits, if set, reports whether a job may join the earlier ones. The call ends at the first misfit.
 	Fits func(earlier []*Job[T], next *Job[T]) bool
 }
@@ -40,10 +42,12 @@ func (d *Dispatcher[T]) Next(now time.Time, shape Shape[T]) *Call[T] {
 	if room, _ := d.throttle.room(now); !d.options.CountCalls {
 		shape.Changes = min(shape.Changes, room)
 	}
-	call := &Call[T]{}
-	for j := d.candidate(); j != nil && shape.admits(call, j); j = d.candidate() {
+	call, heads := &Call[T]{}, 0
+	for j := d.candidate(true); j != nil && shape.admits(call, j); j = d.candidate(heads != shape.Heads) {
 		if j.state == Blocked {
 			d.chained.remove(j)
+		} else {
+			heads++
 		}
 		d.setState(j, Running)
 		call.Jobs, call.Changes = append(call.Jobs, j), call.Changes+j.size()
@@ -61,10 +65,10 @@ func (d *Dispatcher[T]) Next(now time.Time, shape Shape[T]) *Call[T] {
 }
 
 // candidate returns the best job for the call in the making, or nil.
-func (d *Dispatcher[T]) candidate() *Job[T] {
+func (d *Dispatcher[T]) candidate(mayBeHead bool) *Job[T] {
 	ready, chained := d.ready.first(), d.chained.first()
 	switch {
-	case ready == nil, d.waitsForRetries(ready):
+	case ready == nil, !mayBeHead, d.waitsForRetries(ready):
 		return chained
 	case chained != nil && runsBefore(chained, ready):
 		return chained

@@ -154,7 +154,7 @@ func simulate(t *testing.T, random *rand.Rand) {
 		case 0:
 			w.slots = 1 + random.IntN(slotsMax)
 		case 1:
-			w.shape = Shape[message]{Changes: random.IntN(20), Chain: random.IntN(2) == 0}
+			w.shape = Shape[message]{Changes: random.IntN(20), Chain: random.IntN(2) == 0, Heads: random.IntN(5)}
 		case 2:
 			w.SetCaps(Caps{InFlight: random.IntN(10), PerSecond: float64(random.IntN(3) * 100)})
 		case 3:

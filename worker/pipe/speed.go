@@ -1,0 +1,95 @@
+package pipe
+
+import "time"
+
+const (
+	// callRecords is the usual size of a large call. firstRecords is its size while the cost is unknown.
+	callRecords, firstRecords = 1000, 50
+	// firstRecordsAuto replaces firstRecords under Scale.Auto, so that a slow function scales early.
+	firstRecordsAuto = 4
+	// callCost is the time of an empty call. Without it, a change would seem costly after a quiet time.
+	callCost = time.Millisecond
+	// The estimate rests on about memoryChanges changes, or on memoryTime of work.
+	memoryChanges, memoryTime = 20_000, 20 * time.Second
+	// slowChange is the handler's time from which a change is worth a call of its own.
+	slowChange = 2 * time.Millisecond
+)
+
+// speed estimates the cost of a function's changes, and sizes its calls.
+type speed struct {
+	// changes and busy are sums over recent calls. busy is in nanoseconds of a whole instance.
+	changes, busy float64
+	latency       latency
+	// concurrency and changeTime come from the latest Profile.
+	concurrency int
+	changeTime  time.Duration
+}
+
+func (s *speed) noteProfile(p Profile, isSerial bool) {
+	s.concurrency = p.Concurrency
+	if isSerial {
+		s.concurrency = min(p.Concurrency, 1)
+	}
+	if p.ChangeTime > 0 {
+		s.changeTime = p.ChangeTime
+	}
+}
+
+// waits reports whether each message should get a call of its own, beside others.
+func (s *speed) waits() bool {
+	return s.concurrency > 1 && (s.changeTime == 0 || s.changeTime >= slowChange)
+}
+
+// slots returns the number of calls that an instance takes at a time.
+func (s *speed) slots() int {
+	if s.waits() {
+		return s.concurrency
+	}
+	return 1
+}
+
+// observe adds a call. Samples and deletes that bypass the handler say nothing about its speed.
+func (s *speed) observe(c *call, out []Outcome, took time.Duration) {
+	if countHandled(out) == 0 {
+		return
+	}
+	busy := float64(max(0, took-callCost))
+	if c.slots > 0 {
+		busy *= float64(min(c.jobs.Changes, c.slots)) / float64(c.slots)
+		s.latency = latency{}
+	} else {
+		s.latency.observe(c.jobs.Changes, took)
+	}
+	isMuchSlower := took >= stuckTime && c.slots == 0 && busy > 10*float64(s.cost())*float64(c.jobs.Changes)
+	if isMuchSlower {
+		s.changes, s.busy = 0, 0
+	}
+	s.changes += float64(c.jobs.Changes)
+	s.busy += busy
+	if s.changes > memoryChanges || s.busy > float64(memoryTime) {
+		s.changes, s.busy = s.changes/2, s.busy/2
+	}
+}
+
+// cost returns the time of an instance for one change, or 0 if it is unknown.
+func (s *speed) cost() time.Duration {
+	if s.changes == 0 {
+		return 0
+	}
+	return time.Duration(s.busy / s.changes)
+}
+
+// callSize returns the size of a large call: a fair share of the waiting changes that ends within
+// Scale.Drain. So a slow function neither holds work that others could do, nor reaches its time limit.
+func (s *speed) callSize(waiting, instances int, scale Scale) int {
+	share := (waiting + instances - 1) / instances
+	switch {
+	case s.changes == 0 && scale.Auto:
+		return firstRecordsAuto
+	case s.changes == 0:
+		return firstRecords
+	case instances > 1:
+		share = min(share, callRecords)
+	}
+	return min(share, max(int(scale.Drain/max(1, s.cost()))+1, s.latency.least()))
+}

@@ -1,0 +1,44 @@
+package pipe
+
+import (
+	"regexp"
+
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// cachedLabelsMax bounds the cache of a tableFilter (I8).
+const cachedLabelsMax = 20_000
+
+// tableFilter finds the messages of a stream that need no call. These neither wait behind a slow
+// function, nor start one that has scaled to zero.
+type tableFilter struct {
+	// tables is nil for all tables.
+	tables  *regexp.Regexp
+	matches map[string]bool
+}
+
+func (f *tableFilter) needsCall(m *kafka.Fetched) bool {
+	if tableevent.Is(m) {
+		e := eventOf(m)
+		if e != nil && e.Rename != nil { // the step may have got the table under its old name
+			return true
+		}
+		if e == nil || e.Sample == nil {
+			return false
+		}
+	}
+	label, isStream := tableevent.RawLabel(m.Headers)
+	if f.tables == nil || !isStream {
+		return true
+	}
+	matches, known := f.matches[string(label)]
+	if !known {
+		if f.matches == nil || len(f.matches) >= cachedLabelsMax {
+			f.matches = map[string]bool{}
+		}
+		matches = f.tables.MatchString(tableevent.Unwrap(*m).Topic)
+		f.matches[string(label)] = matches
+	}
+	return matches
+}
