@@ -102,6 +102,7 @@ type Coordinator struct {
 	opts     Options
 	fsm      *fsm.FSM
 	sessions *session.Registry
+	granter  reconcile.Granter
 	ready    chan struct{}
 	leading  atomic.Bool                    // leads, and has applied all that earlier leaders stored
 	loop     atomic.Pointer[reconcile.Loop] // of the newest leadership
@@ -425,7 +426,11 @@ func (c *Coordinator) Propose(ctx context.Context, cmd *commandv1.Command) (stat
 		return state.Result{}, ErrNotLeader
 	}
 	speak := uint32(0)
-	c.fsm.View(func(s *state.State) { speak = s.Protocol() })
+	var tooOld error
+	c.fsm.View(func(s *state.State) { speak, tooOld = s.Protocol(), checkFleetKeys(s, cmd, c.mayBeAlive) })
+	if tooOld != nil {
+		return state.Result{}, tooOld
+	}
 	if a := author.Of(ctx); a != nil && speak >= state.HistoryProtocol {
 		cmd.Author = a
 	} else if a != nil {

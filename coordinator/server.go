@@ -210,6 +210,7 @@ func (s server) send(ctx context.Context, stream clusterv1.Cluster_SessionServer
 				// I1: what is in a message may run from when it is sent, whatever the hello before it said. Under the state's lock, so that nobody can
 				// take a unit back between.
 				held := func(a state.Assignment) bool { return claimed(a) || s.c.sessions.Unjudged(a.Unit, st.Deaths(a.Unit)) }
+				feed.Grants = s.c.granter.Grants(st, s.c.sessions, time.Now())
 				if now = feed.Next(st, held); now != nil {
 					s.c.sessions.HoldAll(worker, boot, now)
 				}
@@ -255,6 +256,11 @@ func (s server) send(ctx context.Context, stream clusterv1.Cluster_SessionServer
 				continue
 			}
 			asked = time.Now()
+			if len(feed.Grants) > 0 { // they follow the sessions and the load, which are not in the state
+				if err := look(); err != nil {
+					return err
+				}
+			}
 			if err := strays(); err != nil {
 				return err
 			}

@@ -38,7 +38,7 @@ func callKeys() *configdef.Spec {
 		},
 		configdef.Key{
 			Name: CallsPerSecond, Type: configdef.Double, Default: "0", HasMin: true, Example: "500",
-			Importance: configdef.Medium, Group: "Scaling", Rows: configdef.RowsStay, Check: checkFinite,
+			Importance: configdef.Medium, Group: "Scaling", Rows: configdef.RowsStay, Check: checkRate,
 			Doc: "Largest number of changes that the function gets each second. All tasks share it. 0: no limit.",
 		},
 		configdef.Key{
@@ -96,9 +96,9 @@ func checkOnSlow(text string) error {
 	return errors.New("use wait or queue")
 }
 
-func checkFinite(text string) error {
-	if n, _ := strconv.ParseFloat(strings.TrimSpace(text), 64); math.IsNaN(n) || math.IsInf(n, 0) {
-		return errors.New("it must be a finite number")
+func checkRate(text string) error {
+	if n, _ := strconv.ParseFloat(strings.TrimSpace(text), 64); n < 0 || math.IsNaN(n) || math.IsInf(n, 0) {
+		return errors.New("it must be a finite number of at least 0")
 	}
 	return nil
 }

@@ -20,11 +20,11 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
-	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/fleet"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
@@ -247,7 +247,7 @@ func version(in api.DeployFunction) (*commandv1.FunctionVersion, error) {
 			msgs = append(msgs, fmt.Sprintf("%s is not a function setting.", k))
 		case known && declared.Group == "Scaling":
 			msgs = append(msgs, fmt.Sprintf("%s belongs to the function's scale, not to a version.", k))
-		case k == transform.OrderBy || k == transform.OnSlow:
+		case k == fleet.OrderBy || k == fleet.OnSlow:
 			msgs = append(msgs, fmt.Sprintf("%s belongs to the step or connector that uses the function.", k))
 		case k == "function.dir" && v.Code != nil:
 			msgs = append(msgs, "function.dir: a command with code always runs in the code's directory.")

@@ -14,7 +14,8 @@ var (
 	metricHalves     = obs.Gauge("millrace_cluster_connectors_failed", "Connectors that have no task configs for their current config, because planning the tasks failed.")
 	metricWorkers    = obs.Gauge("millrace_cluster_workers", "Workers as the leader sees them: live workers have a lease, away workers do not.", "state")
 	metricWanted     = obs.Gauge("millrace_cluster_workers_wanted",
-		"Number of workers that the tasks need, computed from their lag: larger than the current number while tasks fall behind, 1 if no task is behind.")
+		"Number of workers that the tasks need: larger than the current number while tasks fall behind or a "+
+			"function lacks room for instances, 1 if no task is behind and no worker hosts a busy instance.")
 	metricProblems = obs.Gauge("millrace_cluster_problems",
 		"Problems of a connector by kind: failed, stalled, unassigned, finding, rejected or retrying. Kinds other than finding are missing while they are 0.",
 		"connector", "kind")

@@ -6,10 +6,17 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/function/fleet"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
+)
+
+const (
+	scaleMin   = "function.instances.min"
+	scaleIdle  = "function.idle.timeout.ms"
+	scaleDrain = "function.drain.target.ms"
 )
 
 // Scale changes the number of a function's instances, and the caps of its calls.
@@ -24,29 +31,30 @@ func rescale(f *commandv1.Function, in *api.FunctionScale) error {
 	}
 	scale := map[string]string{}
 	maps.Copy(scale, f.Scale)
-	if in.Auto != nil && transform.IsAuto(scale[transform.InstancesMax]) {
-		delete(scale, transform.InstancesMax)
+	if in.Auto != nil && fleet.IsAuto(scale) {
+		delete(scale, fleet.InstancesMax)
 	}
-	setInteger(scale, transform.InstancesMin, in.Min)
-	setInteger(scale, transform.InstancesMax, in.Max)
-	setInteger(scale, transform.IdleTimeout, in.IdleTimeoutMS)
-	setInteger(scale, transform.DrainTarget, in.DrainTargetMS)
-	setInteger(scale, transform.CallsMax, in.MaxCalls)
+	setInteger(scale, scaleMin, in.Min)
+	setInteger(scale, fleet.InstancesMax, in.Max)
+	setInteger(scale, scaleIdle, in.IdleTimeoutMS)
+	setInteger(scale, scaleDrain, in.DrainTargetMS)
+	setInteger(scale, fleet.CallsMax, in.MaxCalls)
 	if in.MaxRate != nil {
-		scale[transform.CallsPerSecond] = strconv.FormatFloat(*in.MaxRate, 'f', -1, 64)
+		scale[fleet.CallsPerSecond] = strconv.FormatFloat(*in.MaxRate, 'f', -1, 64)
 	}
 	if deref(in.Auto) {
-		scale[transform.InstancesMax] = transform.Auto
+		scale[fleet.InstancesMax] = fleet.Auto
 	}
-	for _, key := range []string{transform.CallsMax, transform.CallsPerSecond} {
+	for _, key := range []string{fleet.CallsMax, fleet.CallsPerSecond} {
 		if scale[key] == "0" {
 			delete(scale, key)
 		}
 	}
-	_, problems := transform.Spec().Parse(scale)
+	p, _ := connectors.Lookup(transformClass)
+	_, problems := p.Spec.Parse(scale)
 	var msgs []string
 	for _, x := range problems {
-		if _, given := scale[x.Key]; given || x.Key == transform.InstancesMax {
+		if _, given := scale[x.Key]; given || x.Key == fleet.InstancesMax {
 			msgs = append(msgs, x.Message)
 		}
 	}
@@ -65,17 +73,25 @@ func setInteger[T int | int64](scale map[string]string, key string, value *T) {
 
 // scaleOf returns a function's scale, with the defaults of the keys that are not set.
 func scaleOf(scale map[string]string) *api.FunctionScale {
-	v, _ := transform.Spec().Parse(scale)
-	least, most := transform.Instances(v)
-	idle, drain := v.Int(transform.IdleTimeout), v.Int(transform.DrainTarget)
-	out := &api.FunctionScale{Min: &least, Max: &most, IdleTimeoutMS: &idle, DrainTargetMS: &drain}
-	if auto := transform.IsAuto(v.String(transform.InstancesMax)); auto {
-		out.Auto = &auto
+	p, ok := connectors.Lookup(transformClass)
+	if !ok {
+		return &api.FunctionScale{}
 	}
-	if calls := int(v.Int(transform.CallsMax)); calls > 0 {
+	v, _ := p.Spec.Parse(scale)
+	least := int(v.Int(scaleMin))
+	most, _ := strconv.Atoi(v.String(fleet.InstancesMax))
+	idle, drain := v.Int(scaleIdle), v.Int(scaleDrain)
+	out := &api.FunctionScale{Min: &least, Max: &most, IdleTimeoutMS: &idle, DrainTargetMS: &drain}
+	if fleet.IsAuto(scale) {
+		out.Auto, out.Max = new(true), new(fleet.AutoInstancesMax)
+		if !v.IsSet(scaleMin) {
+			out.Min = new(0)
+		}
+	}
+	if calls := int(v.Int(fleet.CallsMax)); calls > 0 {
 		out.MaxCalls = &calls
 	}
-	if rate := v.Float(transform.CallsPerSecond); rate > 0 {
+	if rate := v.Float(fleet.CallsPerSecond); rate > 0 {
 		out.MaxRate = &rate
 	}
 	return out

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/coordinator/state"
+	"github.com/millrace/millrace/internal/function/fleet"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
 const (
@@ -30,7 +32,7 @@ type placed struct {
 
 // WorkersWanted returns how many workers the lag of the tasks asks for. Tasks that fall further
 // behind each want a worker of their own. While they catch up, it is the number of live workers.
-// Without lag it is 1, and the processors' load should decide.
+// Without lag it is 1, and the processors' load should decide. Functions with auto can raise it.
 func (h *Herder) WorkersWanted() int {
 	live := 0
 	for _, n := range h.c.Info().Nodes {
@@ -41,15 +43,19 @@ func (h *Herder) WorkersWanted() int {
 	var all []*state.Connector
 	h.c.View(func(s *state.State) { all = s.Connectors() })
 	var tasks []placed
+	var loads []*clusterv1.FunctionLoad
 	for _, c := range all {
 		trend := h.history.trend(c.Name)
 		for task, u := range h.units(c) {
 			if task != state.PlanningHalf && u.state == "RUNNING" {
 				tasks = append(tasks, placed{u.worker, trend})
+				if p := u.s.GetProgress(); p.GetFunctionState() != nil { // only a deployed function spreads
+					loads = append(loads, p.FunctionLoad)
+				}
 			}
 		}
 	}
-	return wanted(live, tasks)
+	return max(wanted(live, tasks), fleet.WorkersWanted(live, loads))
 }
 
 // wanted is WorkersWanted without its sources.

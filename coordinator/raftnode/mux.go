@@ -16,18 +16,21 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/millrace/millrace/internal/auth/tlsfile"
+	hostingv1 "github.com/millrace/millrace/proto/hosting/v1"
 )
 
 // raftMagic is the first byte of a connection that carries Raft; gRPC's begin with "PRI".
 const raftMagic = 0x01
 
-// Mux shares one listener between Raft and gRPC, told apart by a connection's first byte.
+// Mux shares one listener between Raft, gRPC and hosted instances, told apart by a connection's first byte.
 type Mux struct {
 	port      Port
 	l         net.Listener
 	advertise net.Addr
 	raft      *half
 	grpc      *half
+	instances *half
+	hosts     atomic.Bool
 	closed    chan struct{}
 	once      sync.Once
 	open      atomic.Bool
@@ -37,6 +40,7 @@ type Mux struct {
 // Port says how the cluster's port is opened.
 type Port struct {
 	// Addr is listened on; Advertise is what others dial, empty: the listener's own address, with this machine's name where that is any.
+	// The port 0 in Advertise stands for that of the listener.
 	Addr, Advertise string
 	// TLS, if set, is for the connections that come in; both sides show certificates.
 	TLS *tlsfile.Source
@@ -58,8 +62,12 @@ func Listen(p Port) (*Mux, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen on %s (--cluster): %w", p.Addr, err)
 	}
+	if host, port, _ := net.SplitHostPort(p.Advertise); port == "0" {
+		_, port, _ = net.SplitHostPort(l.Addr().String())
+		p.Advertise = net.JoinHostPort(host, port)
+	}
 	m := &Mux{port: p, l: l, advertise: address(reachable(cmp.Or(p.Advertise, l.Addr().String()))), closed: make(chan struct{})}
-	m.raft, m.grpc = m.half(), m.half()
+	m.raft, m.grpc, m.instances = m.half(), m.half(), m.half()
 	return m, nil
 }
 
@@ -139,6 +147,10 @@ func (m *Mux) route(c net.Conn) {
 	}
 	_ = c.SetReadDeadline(time.Time{})
 	to := m.grpc
+	if first[0] == hostingv1.Magic && m.hosts.Load() {
+		_, _ = r.Discard(1)
+		to = m.instances
+	}
 	if first[0] == raftMagic {
 		_, _ = r.Discard(1)
 		to = m.raft
@@ -171,6 +183,12 @@ func (m *Mux) Close() error {
 
 // GRPC is the listener for a gRPC server. Closing it ends its part only: the Mux owns the port.
 func (m *Mux) GRPC() net.Listener { return m.grpc }
+
+// Instances returns the listener for hosted instances of functions. The caller must accept from it.
+func (m *Mux) Instances() net.Listener {
+	m.hosts.Store(true)
+	return m.instances
+}
 
 // Raft is the stream layer for Raft.
 func (m *Mux) Raft() raft.StreamLayer { return m.raft }

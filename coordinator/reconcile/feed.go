@@ -14,6 +14,8 @@ type Feed struct {
 	Worker string
 	// Whole: the worker knows nothing of changes, and gets the whole set whenever it differs.
 	Whole bool
+	// Grants are added to the functions of the tasks. The caller replaces them before Next.
+	Grants Grants
 
 	sent  map[state.UnitID]sight // nil: nothing yet
 	round uint64
@@ -27,6 +29,7 @@ type sight struct {
 	voids     []state.Void
 	deaths    *commandv1.Deaths
 	function  *commandv1.Function
+	grant     *clusterv1.Function
 	round     uint64
 	pipeline  string // it never changes, so Next looks it up only for a message
 }
@@ -46,11 +49,11 @@ func (f *Feed) Next(s *state.State, claimed func(state.Assignment) bool) *cluste
 			return
 		}
 		units++
-		now := sight{a.Epoch, c, s.Voids(c.Name), s.Deaths(a.Unit), functionOf(s, c), f.round, ""}
+		now := sight{a.Epoch, c, s.Voids(c.Name), s.Deaths(a.Unit), functionOf(s, c), f.Grants[a.Unit], f.round, ""}
 		was, known := f.sent[a.Unit]
 		f.sent[a.Unit] = now
 		if !known || was.epoch != now.epoch || was.connector != now.connector || was.deaths != now.deaths ||
-			was.function != now.function ||
+			was.function != now.function || was.grant != now.grant ||
 			!slices.Equal(was.voids, now.voids) {
 			now.pipeline = s.PipelineOf(c.Name)
 			out.Assignments = append(out.Assignments, message(c, a, now))
@@ -119,6 +122,9 @@ func message(c *state.Connector, a state.Assignment, of sight) *clusterv1.Assign
 	x.HasOffsets, x.Pipeline = state.HasOffsets(c, of.voids), of.pipeline
 	x.Suspected, x.Quarantine = suspected(of.deaths), quarantine(of.deaths)
 	x.Function = functionMessage(of.function)
+	if x.Function != nil && of.grant != nil {
+		x.Function.Hosts, x.Function.Share = of.grant.Hosts, of.grant.Share
+	}
 	for _, v := range of.voids {
 		x.VoidOffsets = append(x.VoidOffsets, &clusterv1.VoidOffset{Topic: v.Topic, Partition: v.Partition, Below: v.Below})
 	}

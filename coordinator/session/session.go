@@ -84,7 +84,8 @@ type worker struct {
 	// draining: it is about to end.
 	draining bool
 	// plugins are the sorted names that it has announced.
-	plugins []string
+	plugins  []string
+	hostAddr string
 }
 
 // Worker is a worker with a lease.
@@ -94,6 +95,8 @@ type Worker struct {
 	Joining bool
 	// Draining: it is about to end, and its units are to move.
 	Draining bool
+	// HostAddr is the address at which it hosts instances of functions, or empty.
+	HostAddr string
 }
 
 // joinTime is how long a new process counts as joining. It outlasts a change of the leader, who learns a worker's age from its hello.
@@ -184,6 +187,7 @@ func (r *Registry) Hello(h *clusterv1.Hello) bool {
 		r.deaths = append(r.deaths, d)
 	}
 	w.plugins = slices.Sorted(slices.Values(h.Plugins))
+	w.hostAddr = h.HostAddr
 	w.replaced = make(chan struct{})
 	if old != nil {
 		close(old.replaced)
@@ -568,7 +572,9 @@ func (r *Registry) Workers() []Worker {
 	var out []Worker
 	for id, w := range r.workers {
 		if r.alive(id) {
-			out = append(out, Worker{Node: w.node, Joining: time.Now().Before(w.young), Draining: w.draining})
+			out = append(out, Worker{
+				Node: w.node, Joining: time.Now().Before(w.young), Draining: w.draining, HostAddr: w.hostAddr,
+			})
 		}
 	}
 	slices.SortFunc(out, func(a, b Worker) int { return cmp.Compare(a.Node.Id, b.Node.Id) })
