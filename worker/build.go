@@ -64,6 +64,7 @@ func (w *Worker) task(
 		StateDir:     w.opts.CodeDir + "-state",
 		Faults:       w.opts.Faults,
 	}
+	d.Fleet = newOwner(w, a, d)
 	raw := taskConfig(a.Config)
 	if p, ok := connectors.Lookup(raw[config.ConnectorClass]); ok {
 		u.Eager = p.Watches

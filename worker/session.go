@@ -62,6 +62,9 @@ func (w *Worker) session(ctx context.Context, c clusterv1.ClusterClient) error {
 		Death:          w.death.Load(),
 		Plugins:        w.pluginNames(),
 	}
+	if l := w.opts.Instances; l != nil {
+		hello.HostAddr = l.Addr().String()
+	}
 	for k, epoch := range w.holding() {
 		hello.Running = append(hello.Running, &clusterv1.Running{Unit: k.unit(), Epoch: epoch})
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/clusterclient"
 	"github.com/millrace/millrace/internal/telemetry/health"
@@ -47,6 +49,10 @@ type Options struct {
 	CodeMax int64
 	// Functions is what functions may do on this node.
 	Functions runner.FunctionRights
+	// Instances, if set, accepts other workers' requests for instances of functions. Run closes it.
+	Instances net.Listener
+	// InstancesMax limits the instances of functions with auto. With 0, the cores decide.
+	InstancesMax int
 	// Journal is a file for what runs here, from which the next process learns what this one died with; empty: none.
 	// Crash is what the last one said when it crashed.
 	Journal, Crash string
@@ -71,6 +77,7 @@ type Worker struct {
 	status  *statuses
 	watched watched
 	journal *journal
+	host    *hosting.Host
 	// death is how the process before this one ended, until a leader knows.
 	death atomic.Pointer[clusterv1.Death]
 
@@ -121,7 +128,7 @@ func New(o Options) (*Worker, error) {
 		o.Dial = o.TLS.DialContext
 	}
 	client := clusterclient.New(o.Coordinators, o.Dial)
-	return &Worker{
+	w := &Worker{
 		opts:    o,
 		born:    time.Now(),
 		client:  client,
@@ -136,7 +143,9 @@ func New(o Options) (*Worker, error) {
 		signals: map[unitKey]*runner.Signals{},
 		offsets: &kafka.OffsetReader{},
 		turns:   runner.NewTurns(),
-	}, nil
+	}
+	w.host = newHost(w)
+	return w, nil
 }
 
 // Leader asks where the leader answers REST; empty when nobody knows.
@@ -174,7 +183,13 @@ func (w *Worker) Run(ctx context.Context) error {
 		w.drain(session)
 		return nil
 	})
+	if w.opts.Instances != nil {
+		g.Go(func() error { w.host.Serve(session, w.opts.Instances); return nil })
+	}
+	var hosted sync.WaitGroup
+	hosted.Go(func() { <-ctx.Done(); w.drainHost(session) })
 	w.manage(work)
+	hosted.Wait() // the instances need the lease
 	w.leave(session)
 	endSession()
 	return g.Wait()

@@ -357,6 +357,8 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 			}
 		}
 	}
+	instances, closePort := n.listenForInstances() //nolint:contextcheck // it looks a name up, with a time limit
+	defer closePort()
 	var steps *worker.Steps
 	w, err := worker.New(worker.Options{
 		Node:         me,
@@ -371,6 +373,8 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 		CodeDir:      filepath.Join(n.v.String(config.NodeData), "functions"),
 		CodeMax:      n.v.Int(config.NodeCodeCache) << 20,
 		Functions:    n.functions,
+		Instances:    instances,
+		InstancesMax: int(n.v.Int(config.NodeInstancesMax)),
 		Journal:      filepath.Join(n.v.String(config.NodeData), "running.json"),
 		Crash:        n.crash,
 		Answer: func(ctx context.Context, kind, data string) (string, error) {

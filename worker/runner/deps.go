@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -142,6 +143,8 @@ type Deps struct {
 
 	// Functions is what functions may do on this node.
 	Functions FunctionRights
+	// Fleet places the instances of a function with auto. It is nil outside a task.
+	Fleet *hosting.Owner
 	// Converters are those of the connector.
 	Converters convert.Config
 	// StateDir is the node's folder for the state of functions.

@@ -99,3 +99,11 @@ func (h *Held) Check() error {
 	}
 	return nil
 }
+
+// Left returns the time for which the lease still runs. It is not positive after its end.
+func (h *Held) Left() time.Duration {
+	if left := h.lease.Left(); h.lease.Term() == h.term {
+		return left
+	}
+	return 0
+}

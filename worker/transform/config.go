@@ -14,6 +14,7 @@ import (
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/auth/tlsfile"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/fleet"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -21,6 +22,14 @@ import (
 
 // Files returns the directory with a version's files; they stay until release is called.
 type Files func(ctx context.Context, code *clusterv1.FunctionCode) (dir string, release func(), err error)
+
+// of returns Options.Files for a version. It is nil for a version without code.
+func (f Files) of(version *clusterv1.FunctionVersion) func(context.Context) (string, func(), error) {
+	if version.Code == nil {
+		return nil
+	}
+	return func(ctx context.Context) (string, func(), error) { return f(ctx, version.Code) }
+}
 
 // FromConfig reads a transform connector's config, v as it was parsed from raw: the pipe's options, with what starts its function. A function that
 // the config names is read from d.Progress.Deployed, and followed when it changes.
@@ -51,7 +60,7 @@ func FromConfig(v configdef.Values, raw map[string]string, d runner.Deps, files 
 		if f.GetShadow() == nil {
 			return pipe.Plan{}, 0, nil
 		}
-		plan, err := edition(f, f.Shadow, raw, d, files, &runner.Usage{}) // what it uses is not the task's
+		plan, err := edition(f, f.Shadow, raw, d, files, d.Progress.Side.Shadow()) // what it uses is not the task's
 		return plan, f.ShadowBeganUnixMs, err
 	}
 	o.Canary = func() pipe.Canary {
@@ -127,7 +136,13 @@ func planOf(v configdef.Values, d runner.Deps) (pipe.Plan, error) {
 	}
 	o, err := optionsOf(v, d)
 	o.columns = newColumnStore(d, o.Command, o.Addresses, o.Config)
-	return pipe.Plan{Scale: scaleOf(v, d), Open: forTables(v.String(spec.Tables), opener(o))}, err
+	plan := pipe.Plan{Scale: scaleOf(v, d)}
+	instances := placer{
+		opts: o, deps: d, tables: v.String(spec.Tables), version: v.String(spec.Command),
+		isAuto: func() bool { return plan.Scale.Auto },
+	}
+	instances.complete(&plan)
+	return plan, err
 }
 
 func opener(o Options) func(context.Context) (pipe.Function, error) {
@@ -155,26 +170,28 @@ func outputOf(v configdef.Values) string {
 func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 	command, _ := spec.Split(v.String(spec.Command)) // checked by the spec
 	o := Options{
-		Command:      command,
-		Addresses:    v.List(spec.Address),
-		Dir:          v.String(spec.Dir),
-		Env:          v.Prefixed(spec.EnvPrefix),
-		Config:       v.Prefixed(spec.ConfigPrefix),
-		StartTimeout: v.Duration(spec.StartTimeout),
-		BatchTimeout: v.Duration(spec.BatchTimeout),
-		MaxRecords:   int(v.Int(spec.BatchMax)),
-		Limits:       limits(v, d.Functions),
-		Private:      d.Functions.Private,
-		MaxCrashes:   int(v.Int(spec.Crashes)),
-		Converters:   d.Converters,
-		Output:       outputOf(v),
-		Event:        v.String(spec.Event),
-		Destination:  v.Bool(spec.Destination),
-		Renames:      v.List(spec.Renames),
-		Connector:    d.Connector,
-		Task:         d.Task,
-		Logger:       d.Logger,
-		Usage:        &d.Progress.Usage,
+		Command:       command,
+		Addresses:     v.List(spec.Address),
+		Dir:           v.String(spec.Dir),
+		Env:           v.Prefixed(spec.EnvPrefix),
+		Config:        v.Prefixed(spec.ConfigPrefix),
+		StartTimeout:  v.Duration(spec.StartTimeout),
+		BatchTimeout:  v.Duration(spec.BatchTimeout),
+		ChangeTimeout: v.Duration(spec.ChangeTimeout),
+		SetFindings:   d.SetFindings,
+		MaxRecords:    int(v.Int(spec.BatchMax)),
+		Limits:        limits(v, d.Functions),
+		Private:       d.Functions.Private,
+		MaxCrashes:    int(v.Int(spec.Crashes)),
+		Converters:    d.Converters,
+		Output:        outputOf(v),
+		Event:         v.String(spec.Event),
+		Destination:   v.Bool(spec.Destination),
+		Renames:       v.List(spec.Renames),
+		Connector:     d.Connector,
+		Task:          d.Task,
+		Logger:        d.Logger,
+		Usage:         &d.Progress.Usage,
 	}
 	if !v.Bool(spec.TLS) {
 		return o, nil
@@ -233,18 +250,13 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 	for _, set := range more {
 		set(&o)
 	}
-	if code := version.Code; code != nil {
-		o.Files = func(ctx context.Context) (string, func(), error) { return files(ctx, code) }
-	}
+	o.Files = files.of(version)
 	plan.Scale = withinShare(scaleOf(v, d), f.Share)
-	open := forTables(v.String(spec.Tables), opener(o))
-	plan.Open = func(ctx context.Context) (pipe.Function, error) {
-		fn, err := open(ctx)
-		if err != nil {
-			return nil, redact.Error(err)
-		}
-		return fn, nil
+	instances := placer{
+		opts: o, deps: d, tables: v.String(spec.Tables), version: version.Digest,
+		isAuto: func() bool { return fleet.IsAuto(raw, d.Progress.Deployed.Now().GetScale()) },
 	}
+	instances.complete(&plan)
 	return plan, nil
 }
 
@@ -259,7 +271,7 @@ func OpenTrial(ctx context.Context, name string, version *clusterv1.FunctionVers
 	}
 	raw[spec.Output] = cmp.Or(raw[spec.Output], "trial")
 	if version != nil {
-		plan, err := edition(&clusterv1.Function{Name: name}, version, raw, d, files, &runner.Usage{}, once)
+		plan, err := edition(&clusterv1.Function{Name: name}, version, raw, d, files, &d.Progress.Usage, once)
 		if err != nil {
 			return nil, err
 		}

@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"runtime"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/configdef"
@@ -18,6 +19,9 @@ func scaleOf(v configdef.Values, d runner.Deps) pipe.Scale {
 		Auto: spec.IsAuto(v.String(spec.InstancesMax)), CallsPerSecond: v.Float(spec.CallsPerSecond) / float64(tasks),
 	}
 	s.Min, s.Max = spec.Instances(v)
+	if s.Auto && !RunsProgram(v.Given()) { // a built-in step only computes
+		s.Max = max(s.Min, runtime.GOMAXPROCS(0))
+	}
 	if calls := int(v.Int(spec.CallsMax)); calls > 0 {
 		s.CallsMax = max(calls/tasks, 1)
 	}
