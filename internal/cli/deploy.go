@@ -27,52 +27,12 @@ type deployment struct {
 	config, env, set, unset     []string
 	memory                      int
 	batchTimeout, startTimeout  time.Duration
+	changeTimeout               time.Duration
 	scale                       scaleFlags
 	shadow                      bool
 	promoteAfter                uint64
 	gate, canary                string
 	wait                        time.Duration
-}
-
-// scaleFlags say how many instances each task has.
-type scaleFlags struct {
-	least, most int
-	idle, drain time.Duration
-}
-
-func (s *scaleFlags) add(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.IntVar(&s.least, "min", 1, "Smallest number of instances in each task; 0: none while there is no input.")
-	f.IntVar(&s.most, "max", 1, "Largest number of instances in each task.")
-	f.DurationVar(&s.idle, "idle-timeout", time.Minute, "Idle time after which an instance beyond --min ends.")
-	f.DurationVar(&s.drain, "drain-target", 250*time.Millisecond, "Start one more instance if the remaining input would take longer than this.")
-}
-
-// given is what was said; nil: nothing.
-func (s *scaleFlags) given(cmd *cobra.Command) *api.FunctionScale {
-	out, any := &api.FunctionScale{}, false
-	changed := func(name string) bool {
-		is := cmd.Flags().Changed(name)
-		any = any || is
-		return is
-	}
-	ms := func(d time.Duration) *int64 { n := d.Milliseconds(); return &n }
-	if changed("min") {
-		out.Min = &s.least
-	}
-	if changed("max") {
-		out.Max = &s.most
-	}
-	if changed("idle-timeout") {
-		out.IdleTimeoutMS = ms(s.idle)
-	}
-	if changed("drain-target") {
-		out.DrainTargetMS = ms(s.drain)
-	}
-	if !any {
-		return nil
-	}
-	return out
 }
 
 func functionDeployCommand(c *client) *cobra.Command {
@@ -81,7 +41,7 @@ func functionDeployCommand(c *client) *cobra.Command {
 		Use: "deploy NAME", Short: "Deploy a version of a function, and wait until all tasks use it", Args: cobra.ExactArgs(1),
 		Long: "Deploy a version of a function. Connectors use it with function.name=NAME. The new version\nstarts beside the old one and takes over between two batches. If it does not start or\nrejects its settings, the old one stays in use. A version never changes; without --version\nit gets the next number. The cluster stores the code (--dir, --file) and sends it to the\nworkers that need it.\n\n" +
 			"The new version keeps the code and the settings that the flags do not mention.",
-		Example: "  millrace function deploy mask --dir .\n" +
+		Example: "  millrace function deploy mask --dir . --max auto\n" +
 			"  millrace function deploy mask --file ./mask\n" +
 			"  millrace function deploy mask --dir ./mask --command 'python3 mask.py' --config field=email --min 0 --max 4\n" +
 			"  millrace function deploy mask --address mask-1:9000 --address mask-2:9000 --tls",
@@ -139,6 +99,8 @@ func functionDeployCommand(c *client) *cobra.Command {
 	f.StringArrayVar(&d.env, "env", nil, "Environment variable of the command, as NAME=VALUE.")
 	f.IntVar(&d.memory, "memory-max-mb", 0, "Memory limit of an instance, in MiB; 0: none.")
 	f.DurationVar(&d.batchTimeout, "batch-timeout", 30*time.Second, "Time limit for a batch.")
+	f.DurationVar(&d.changeTimeout, "change-timeout", 0,
+		"Time limit for one change, which then fails alone; 0: that of --batch-timeout.")
 	f.DurationVar(&d.startTimeout, "start-timeout", 15*time.Second, "Time limit for the command's start.")
 	f.StringArrayVar(&d.set, "set", nil, "Any other function.* key of a transform's config, as KEY=VALUE.")
 	f.StringArrayVar(&d.unset, "unset", nil, "Setting to remove, such as config.NAME, env.NAME or memory.max.mb.")
@@ -193,6 +155,7 @@ func (d *deployment) request(cmd *cobra.Command) (in api.DeployFunction, err err
 	put("tls-key", "function.tls.key", d.key)
 	put("memory-max-mb", "function.memory.max.mb", strconv.Itoa(d.memory))
 	put("batch-timeout", "function.batch.timeout.ms", strconv.FormatInt(d.batchTimeout.Milliseconds(), 10))
+	put("change-timeout", "function.change.timeout.ms", strconv.FormatInt(d.changeTimeout.Milliseconds(), 10))
 	put("start-timeout", "function.start.timeout.ms", strconv.FormatInt(d.startTimeout.Milliseconds(), 10))
 	for flag, list := range map[string][]string{"config": d.config, "env": d.env, "set": d.set} {
 		for _, item := range list {
@@ -522,12 +485,15 @@ func functionLogsCommand(c *client) *cobra.Command {
 func functionScaleCommand(c *client) *cobra.Command {
 	var s scaleFlags
 	cmd := &cobra.Command{
-		Use: "scale NAME", Short: "Change the number of a function's instances in each task", Args: cobra.ExactArgs(1),
-		Example: "  millrace function scale mask --min 2 --max 8",
+		Use: "scale NAME", Short: "Change the number of a function's instances, or cap its calls",
+		Args: cobra.ExactArgs(1),
+		Example: "  millrace function scale mask --min 2 --max 8\n" +
+			"  millrace function scale enrich --max auto --max-calls 128 --max-rate 500",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := s.given(cmd)
 			if in == nil {
-				return fault.New(fault.Invalid, "set at least one of --min, --max, --idle-timeout and --drain-target")
+				return fault.New(fault.Invalid,
+					"set at least one of --min, --max, --max-calls, --max-rate, --idle-timeout and --drain-target")
 			}
 			f, err := c.api().ScaleFunction(cmd.Context(), args[0], *in)
 			if err != nil {

@@ -105,6 +105,7 @@ func deployment(f *v1alpha1.Function) (api.DeployFunction, error) {
 		}
 		in.Scale = &api.FunctionScale{
 			Min: small(s.Min), Max: small(s.Max), IdleTimeoutMS: s.IdleTimeoutMS, DrainTargetMS: s.DrainTargetMS,
+			Auto: s.Auto, MaxCalls: small(s.MaxCalls), MaxRate: s.MaxRate,
 		}
 	}
 	return in, err

@@ -62,6 +62,7 @@ func (f *Function) DeepCopy() *Function {
 	if s := f.Spec.Scale; s != nil {
 		out.Spec.Scale = &Scale{
 			Min: ref(s.Min), Max: ref(s.Max), IdleTimeoutMS: ref(s.IdleTimeoutMS), DrainTargetMS: ref(s.DrainTargetMS),
+			Auto: ref(s.Auto), MaxCalls: ref(s.MaxCalls), MaxRate: ref(s.MaxRate),
 		}
 	}
 	out.Status.Shared, out.Status.Connectors = f.Status.copied(), slices.Clone(f.Status.Connectors)

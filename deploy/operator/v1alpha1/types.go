@@ -160,6 +160,11 @@ type Scale struct {
 	Max           *int64 `json:"max,omitempty"`
 	IdleTimeoutMS *int64 `json:"idleTimeoutMs,omitempty"`
 	DrainTargetMS *int64 `json:"drainTargetMs,omitempty"`
+	// Auto, in the place of Max, lets the instances follow the backlog on all workers.
+	Auto *bool `json:"auto,omitempty"`
+	// MaxCalls caps the changes in flight, and MaxRate those per second, in the whole cluster.
+	MaxCalls *int64   `json:"maxCalls,omitempty"`
+	MaxRate  *float64 `json:"maxRate,omitempty"`
 }
 
 // FunctionStatus is what the cluster says.

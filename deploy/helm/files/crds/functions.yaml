@@ -72,6 +72,9 @@ spec:
                   properties:
                     min: {type: integer, format: int64, minimum: 0}
                     max: {type: integer, format: int64, minimum: 1}
+                    auto: {type: boolean, description: "Instances follow the backlog, on all workers. It overrides max."}
+                    maxCalls: {type: integer, format: int64, minimum: 0, description: "Changes in flight in the whole cluster; 0: no cap."}
+                    maxRate: {type: number, minimum: 0, description: "Changes per second in the whole cluster; 0: no cap."}
                     idleTimeoutMs: {type: integer, format: int64, minimum: 0}
                     drainTargetMs: {type: integer, format: int64, minimum: 0}
                 onDelete:
