@@ -73,6 +73,7 @@ services:
       - node
       - --roles=worker
       - --rest=0.0.0.0:8083
+      - --cluster=0.0.0.0:8084
       - --join=coordinator-1:8084,coordinator-2:8084,coordinator-3:8084
       - --brokers=kafka:9092
     depends_on: [kafka, coordinator-1]

@@ -24,7 +24,8 @@ cluster:
   # Certificates instead of a secret.
   tls:
     # Secret with tls.crt, tls.key and ca.crt. Empty with an issuer: cert-manager creates it.
-    # The certificate must name *.millrace-coordinator.NAMESPACE.svc, and be valid for server and client.
+    # The certificate must name *.millrace-coordinator.NAMESPACE.svc and *.millrace-worker.NAMESPACE.svc,
+    # and be valid for server and client.
     secretName: ""
     # cert-manager's issuer, such as {name: nodes-ca, kind: Issuer}. Use an authority of its own: its certificates admit nodes.
     issuerRef: {}
@@ -119,8 +120,12 @@ terminationGracePeriodSeconds: 40
 # Kubernetes may evict one coordinator and one worker at a time.
 podDisruptionBudget: true
 
-# Only nodes of this release reach the cluster port.
+# Only nodes of this release reach the coordinators' cluster port.
 networkPolicy: false
+# The same for the workers. It closes all their other ports but REST, so list those of webhook connectors.
+workerNetworkPolicy:
+  enabled: false
+  ports: []
 
 # The operator applies resources of the kinds Pipeline, Function and Connector through REST. It serves one cluster:
 # a second release needs crds: false and other namespaces. Without the chart, see millrace-operator --help.

@@ -138,10 +138,8 @@ spec:
         - name: KEDA_TOKEN
           valueFrom: {secretKeyRef: {name: {{ $v.workers.autoscaling.tokenSecretName }}, key: token}}
         {{- end }}
-        {{- if eq .role "coordinator" }}
         - {name: MILLRACE_CLUSTER, value: ":8084"}
         - {name: MILLRACE_CLUSTER_ADVERTISE, value: "$(MILLRACE_ID).{{ $domain }}:8084"}
-        {{- end }}
         {{- /* A single coordinator creates the cluster by itself, which it does only without MILLRACE_JOIN. */}}
         {{- if or (eq .role "worker") (gt (int $v.coordinators.replicas) 1) }}
         {{- $join := list }}
@@ -201,9 +199,7 @@ spec:
       {{- end }}
       ports:
         - {name: rest, containerPort: 8083}
-        {{- if eq .role "coordinator" }}
         - {name: cluster, containerPort: 8084}
-        {{- end }}
       {{- if eq $v.rest.tls.clientAuth "required" }}
       # The kubelet has no certificate, so the node asks itself.
       startupProbe:

@@ -19,8 +19,8 @@ spec:
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   dnsNames:
     - "*.{{ $name }}-coordinator.{{ $ns }}.svc"
-    {{- if eq $use "rest" }}
     - "*.{{ $name }}-worker.{{ $ns }}.svc"
+    {{- if eq $use "rest" }}
     - {{ $name }}
     - {{ $name }}.{{ $ns }}
     - {{ $name }}.{{ $ns }}.svc

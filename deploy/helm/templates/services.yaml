@@ -35,7 +35,5 @@ spec:
     app.kubernetes.io/component: {{ $role }}
   ports:
     - {name: rest, port: 8083, targetPort: rest}
-    {{- if eq $role "coordinator" }}
     - {name: cluster, port: 8084, targetPort: cluster}
-    {{- end }}
 {{- end }}
