@@ -2,63 +2,55 @@ package millrace
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 
-// eachByKey calls do for 0 to n-1. Up to limit keys run at the same time, and each key's items run in order.
-func eachByKey[K comparable](n, limit int, key func(int) K, do func(int)) {
-	if limit <= 1 {
-		for i := range n {
-			do(i)
-		}
-		return
-	}
-	groups := map[K][]int{}
-	for i := range n {
-		k := key(i)
-		groups[k] = append(groups[k], i)
-	}
-	var running sync.WaitGroup
-	slots := make(chan struct{}, limit)
-	for _, group := range groups {
-		slots <- struct{}{}
-		running.Go(func() {
-			defer func() { <-slots }()
-			for _, i := range group {
-				do(i)
-			}
-		})
-	}
-	running.Wait()
-}
+// The results of changes and records whose handlers are late, or have not started.
+var (
+	lateRecord      = &transformv1.Result{Action: transformv1.Action_ACTION_FAIL, Retriable: true, Late: true}
+	lateChange      = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Retriable: true, Late: true}
+	unstartedRecord = &transformv1.Result{}
+	unstartedChange = &transformv1.ChangeResult{}
+)
 
-// handleRecords runs a batch of records. was is memory for one record at a time.
-func (s *Server) handleRecords(ctx context.Context, b *transformv1.Batch, was *original) *transformv1.BatchResult {
-	out := &transformv1.BatchResult{Id: b.Id, Results: make([]*transformv1.Result, len(b.Records))}
+func (a *applyStream) startRecords(ctx context.Context, b *transformv1.Batch) {
 	key := func(i int) string {
 		if r := b.Records[i]; r.Key == nil {
 			return fmt.Sprint(r.Topic, "-", r.Partition)
 		}
 		return string(b.Records[i].Key)
 	}
-	eachByKey(len(b.Records), s.Function.Concurrency, key, func(i int) {
-		own := was
-		if s.Function.Concurrency > 1 {
-			own = &original{}
-		}
-		out.Results[i] = s.one(ctx, b.Records[i], own)
-	})
-	return out
+	out := &transformv1.BatchResult{Id: b.Id, Results: make([]*transformv1.Result, len(b.Records))}
+	j := job[transformv1.Result]{
+		lanes: a.lanes, groups: groupByKey(len(b.Records), a.server.Function.Concurrency, key),
+		results: out.Results, late: lateRecord, unstarted: unstartedRecord,
+	}
+	j.handle = func(l *lane, i int) (*transformv1.Result, bool) {
+		result := a.server.one(l.ctx, b.Records[i], &l.was)
+		return result, result.Action == transformv1.Action_ACTION_FAIL
+	}
+	j.done = func(handlerTime time.Duration) {
+		out.HandlerTimeNs, out.Stuck = int64(handlerTime), a.lanes.stuck.Load()
+		a.respond(ctx, &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Result{Result: out}}, nil)
+	}
+	j.start(ctx)
 }
 
-// changeMemory has the usual result of one change. The next batch of a stream reuses it, and a handler
+// batchMemory is the memory of one batch of changes.
+type batchMemory struct {
+	unpacker unpacker
+	changes  []changeMemory
+}
+
+// changeMemory has the usual result of one change. A later batch of a stream reuses it, and a handler
 // sees nothing of it.
 type changeMemory struct {
 	result  transformv1.ChangeResult
@@ -68,28 +60,53 @@ type changeMemory struct {
 	given   []any
 }
 
-// handleChanges runs a batch of changes. memory has an item for each.
-func (s *Server) handleChanges(ctx context.Context, b *transformv1.ChangeBatch, memory []changeMemory,
-) *transformv1.ChangeBatchResult {
+func (a *applyStream) startChanges(ctx context.Context, b *transformv1.ChangeBatch) {
+	memory, ok := a.spare.Get().(*batchMemory)
+	if !ok {
+		memory = &batchMemory{}
+	}
+	if p := b.Packed; p != nil {
+		a.shapes = append(a.shapes[:p.ShapesKept], p.NewShapes...)
+		b.Changes = memory.unpacker.unpack(p, a.shapes)
+	}
+	memory.changes = resized(memory.changes, len(b.Changes))
+	key := func(i int) uint32 { return b.Changes[i].Group }
 	out := &transformv1.ChangeBatchResult{Id: b.Id, Results: make([]*transformv1.ChangeResult, len(b.Changes))}
+	j := job[transformv1.ChangeResult]{
+		lanes: a.lanes, groups: groupByKey(len(b.Changes), a.server.Function.Concurrency, key),
+		results: out.Results, late: lateChange, unstarted: unstartedChange,
+	}
 	var blocked sync.Map // the groups that wait for a retry
-	eachByKey(len(b.Changes), s.Function.Concurrency, func(i int) uint32 { return b.Changes[i].Group }, func(i int) {
-		if _, waits := blocked.Load(b.Changes[i].Group); waits {
-			out.Results[i] = &transformv1.ChangeResult{}
-			return
-		}
-		result, err := s.handleChange(ctx, b.Changes[i], b.States, &memory[i])
-		if err != nil {
-			var again *retry
-			result = &transformv1.ChangeResult{
-				Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error()), Retriable: errors.As(err, &again),
+	var anyBlocked atomic.Bool
+	j.handle = func(l *lane, i int) (*transformv1.ChangeResult, bool) {
+		if anyBlocked.Load() {
+			if _, waits := blocked.Load(key(i)); waits {
+				return unstartedChange, false
 			}
 		}
-		if out.Results[i] = result; result.Retriable {
-			blocked.Store(b.Changes[i].Group, true)
+		result, err := a.server.handleChange(l.ctx, b.Changes[i], b.States, &memory.changes[i])
+		if err != nil {
+			result = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error())}
+			result.Retriable, result.RetryAfterMs = retryOf(err)
 		}
-	})
-	return out
+		if result.Retriable {
+			blocked.Store(key(i), true)
+			anyBlocked.Store(true)
+		}
+		return result, result.Action == transformv1.Action_ACTION_FAIL
+	}
+	j.done = func(handlerTime time.Duration) {
+		out.HandlerTimeNs, out.Stuck = int64(handlerTime), a.lanes.stuck.Load()
+		if b.Packed != nil {
+			packResults(out, b.Changes)
+		}
+		reusable := memory
+		if out.Stuck {
+			reusable = nil // the late handler may still use it
+		}
+		a.respond(ctx, &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Changes{Changes: out}}, reusable)
+	}
+	j.start(ctx)
 }
 
 // handleChange runs the handler. If it succeeds, states has the new state of the change's group.

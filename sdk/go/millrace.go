@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -89,6 +90,7 @@ type Function struct {
 	// Handle says what becomes of a record. Returning the record itself, unchanged, keeps it. ConfigOf(ctx) are the settings.
 	Handle func(ctx context.Context, r Record) ([]Record, error)
 	// OnChange, instead of Handle, gets the typed change of a row. It returns the change, several, or none to drop it.
+	// The context of both handlers is cancelled after function.change.timeout.ms, so pass it to requests.
 	OnChange func(ctx context.Context, c RowChange) ([]RowChange, error)
 	// Deletes gives OnChange the deletes too, and lets it change keys, tables and topics. Otherwise deletes pass
 	// without a call.
@@ -104,13 +106,27 @@ type Function struct {
 }
 
 // retry marks an error as worth trying again.
-type retry struct{ err error }
+type retry struct {
+	err  error
+	wait time.Duration
+}
 
 func (r *retry) Error() string { return r.err.Error() }
 func (r *retry) Unwrap() error { return r.err }
 
 // Retry marks a failure as one that may pass: a service that is away. The pipeline's errors.retry.timeout says how long it is tried again.
-func Retry(err error) error { return &retry{err} }
+func Retry(err error) error { return &retry{err: err} }
+
+// RetryAfter is like Retry, and names the shortest wait before the retry, such as a service's Retry-After.
+func RetryAfter(err error, wait time.Duration) error { return &retry{err, wait} }
+
+func retryOf(err error) (retriable bool, waitMS int64) {
+	var again *retry
+	if !errors.As(err, &again) {
+		return false, 0
+	}
+	return true, again.wait.Milliseconds()
+}
 
 // Serve runs the function until the worker closes standard input, or a signal ends it. As a service, with /dev/null or a terminal there, only a signal does.
 func Serve(f Function) {
@@ -178,6 +194,7 @@ type Server struct {
 // Describe implements the contract.
 func (s *Server) Describe(context.Context, *transformv1.DescribeRequest) (*transformv1.DescribeResponse, error) {
 	d := &transformv1.DescribeResponse{Name: s.Function.Name, Version: s.Function.Version, Description: s.Function.Description}
+	d.Concurrency = uint32(max(1, s.Function.Concurrency))
 	for _, k := range s.Function.Config {
 		d.Config = append(d.Config, &transformv1.ConfigKey{Name: k.Name, Doc: k.Doc, Required: k.Required, DefaultValue: k.Default, Secret: k.Secret})
 	}
@@ -187,51 +204,6 @@ func (s *Server) Describe(context.Context, *transformv1.DescribeRequest) (*trans
 		}
 	}
 	return d, nil
-}
-
-// Apply implements the contract.
-func (s *Server) Apply(stream transformv1.Transform_ApplyServer) error {
-	ctx := stream.Context()
-	var was original
-	var packed unpacker
-	var memory []changeMemory
-	for {
-		req, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		var resp *transformv1.ApplyResponse
-		switch k := req.Kind.(type) {
-		case *transformv1.ApplyRequest_Configure:
-			ctx = s.Function.WithConfig(stream.Context(), k.Configure.Config)
-			if k.Configure.Destination {
-				s = &Server{Function: s.Function.withoutResults()} // for this stream only
-			}
-			c := s.configure(ctx, k.Configure)
-			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Configured{Configured: c}}
-		case *transformv1.ApplyRequest_Changes:
-			if k.Changes.Packed != nil {
-				k.Changes.Changes = packed.unpack(k.Changes.Packed)
-			}
-			memory = resized(memory, len(k.Changes.Changes))
-			r := s.handleChanges(ctx, k.Changes, memory)
-			if k.Changes.Packed != nil {
-				packResults(r, k.Changes.Changes)
-			}
-			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Changes{Changes: r}}
-		case *transformv1.ApplyRequest_Batch:
-			r := s.handleRecords(ctx, k.Batch, &was)
-			resp = &transformv1.ApplyResponse{Kind: &transformv1.ApplyResponse_Result{Result: r}}
-		default:
-			continue // of a newer contract
-		}
-		if err := stream.Send(resp); err != nil {
-			return err
-		}
-	}
 }
 
 func (s *Server) configure(ctx context.Context, c *transformv1.Configure) *transformv1.Configured {
@@ -265,8 +237,9 @@ func (s *Server) one(ctx context.Context, in *transformv1.Record, was *original)
 	was.note(&r)
 	out, err := s.Function.Handle(ctx, r)
 	if err != nil {
-		var again *retry
-		return &transformv1.Result{Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error()), Retriable: errors.As(err, &again)}
+		res = &transformv1.Result{Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error())}
+		res.Retriable, res.RetryAfterMs = retryOf(err)
+		return res
 	}
 	if len(out) == 0 {
 		return dropped

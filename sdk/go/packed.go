@@ -6,17 +6,15 @@ import (
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 )
 
-// unpacker reads the packed batches of one stream.
+// unpacker reads one packed batch at a time.
 type unpacker struct {
-	shapes []*transformv1.Change
 	// The next batch reuses this memory, of which a handler sees nothing.
 	changes []transformv1.Change
 	fields  []transformv1.Field
 	rows    []*transformv1.Field
 }
 
-func (u *unpacker) unpack(p *transformv1.PackedChanges) []*transformv1.Change {
-	u.shapes = append(u.shapes[:p.ShapesKept], p.NewShapes...)
+func (u *unpacker) unpack(p *transformv1.PackedChanges, shapes []*transformv1.Change) []*transformv1.Change {
 	u.changes, u.fields = resized(u.changes, len(p.Shapes)), resized(u.fields, len(p.Ends))
 	u.rows = resized(u.rows, len(p.Ends))
 	at, start := 0, uint32(0)
@@ -38,7 +36,7 @@ func (u *unpacker) unpack(p *transformv1.PackedChanges) []*transformv1.Change {
 	}
 	out := make([]*transformv1.Change, len(p.Shapes))
 	for i := range out {
-		s, c := u.shapes[p.Shapes[i]], &u.changes[i]
+		s, c := shapes[p.Shapes[i]], &u.changes[i]
 		c.Op, c.Schema, c.Table, c.Key, c.Changed = s.Op, s.Schema, s.Table, s.Key, s.Changed
 		c.Origin, c.Sample, c.Group, c.CommitTimeMs = s.Origin, s.Sample, p.Groups[i], p.CommitTimesMs[i]
 		c.Id, c.Transaction = string(next()), string(next())

@@ -197,10 +197,23 @@ func (p *Process) waitReady(ctx context.Context, o Options) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-limit.C:
-			return fmt.Errorf("the function was not ready after %v (function.start.timeout.ms): %w%s", o.StartTimeout, last, p.tail.String())
+			return p.startTimeoutError(o.StartTimeout, last)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
+}
+
+// StartTimeoutAdvice tells the user how to give a function more time for its start.
+const StartTimeoutAdvice = "raise function.start.timeout.ms, which is --start-timeout of function deploy"
+
+// startTimeoutError mentions the last error of Options.Ready only if the process has begun to listen.
+func (p *Process) startTimeoutError(limit time.Duration, last error) error {
+	state := "it was still starting"
+	if _, err := os.Stat(filepath.Join(p.dir, socketName)); err == nil {
+		state = fmt.Sprintf("it listens, but does not answer (%v)", last)
+	}
+	return fmt.Errorf("the function was not ready after %v: %s; if it needs longer, %s%s", limit, state,
+		StartTimeoutAdvice, p.tail.String())
 }
 
 // Addr is where the function listens, as unix://path.

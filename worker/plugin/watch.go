@@ -77,7 +77,8 @@ func (p *Process) watch(o Options, exited <-chan struct{}) {
 		}
 		last, before = now, s
 		if o.Limits.Memory > 0 && s.bytes > o.Limits.Memory {
-			limit := fmt.Sprintf("the worker killed it because it used %d MB of memory (function.memory.max.mb is %d)", s.bytes>>20, o.Limits.Memory>>20)
+			limit := fmt.Sprintf("the worker killed it because it used %d MB of memory (function.memory.max.mb is %d); "+
+				"--memory-max-mb of function deploy raises the limit", s.bytes>>20, o.Limits.Memory>>20)
 			p.over.CompareAndSwap(nil, &limit)
 			killAll(p.cmd, s.procs)
 		}

@@ -58,6 +58,7 @@ type changeCall struct {
 	state   *keyed.View
 	now     time.Time
 	batch   transformv1.ChangeBatch
+	packed  transformv1.PackedChanges
 	pending []pending
 	grouper change.Grouper
 	// groups numbers the keys, and groupCount also counts the changes that need no key.
@@ -78,7 +79,6 @@ func (c *changeCall) end() {
 	c.sent.Reset()
 	c.results.Reset()
 	c.lists.Reset()
-	c.codec.Recycle()
 }
 
 // passAll returns results in which each change of the batch replaces itself.
@@ -94,17 +94,30 @@ func (c *changeCall) passAll() []*transformv1.ChangeResult {
 // apply returns the outcomes of messages. It only reads state, which is nil for a handler without state.
 func (r *changeRunner) apply(in []kafka.Fetched, state *keyed.View, handle handleChanges) ([]pipe.Outcome, error) {
 	c := &r.call
-	c.changeRunner, c.grouper.Codec, c.state, c.now = r, r.codec, state, time.Now()
+	defer r.codec.Recycle()
 	defer c.end()
 	out := make([]pipe.Outcome, len(in))
-	for i := range in {
-		c.addMessage(&out[i], &in[i], i)
-	}
+	c.begin(r, in, out, state)
 	results, err := handle(&c.batch)
 	if err != nil {
 		return nil, err
 	}
+	c.finish(in, out, results)
+	return out, nil
+}
+
+// begin decodes messages into the call's batch.
+func (c *changeCall) begin(r *changeRunner, in []kafka.Fetched, out []pipe.Outcome, state *keyed.View) {
+	c.changeRunner, c.grouper.Codec, c.state, c.now = r, r.codec, state, time.Now()
+	for i := range in {
+		c.addMessage(&out[i], &in[i], i)
+	}
+}
+
+// finish encodes the results of the call's batch into the messages' outcomes.
+func (c *changeCall) finish(in []kafka.Fetched, out []pipe.Outcome, results []*transformv1.ChangeResult) {
 	for i, p := range c.pending {
+		var err error
 		m, o := &in[p.message], &out[p.message]
 		if p.sent < 0 {
 			err = c.addOutput(o, m, p.Change, p.Unchanged(), "")
@@ -118,7 +131,6 @@ func (r *changeRunner) apply(in []kafka.Fetched, state *keyed.View, handle handl
 			fail(o, p.Change, err)
 		}
 	}
-	return out, nil
 }
 
 // fail notes a message's first failure. c is the failing change, or nil. The outcome keeps its
@@ -261,6 +273,10 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 		return connectors.Retriable(pipe.ErrSkipped)
 	}
 	if r.Action == transformv1.Action_ACTION_FAIL {
+		if r.Late && o.Skipped { // the message's earlier change may have been put off because of this one
+			o.Action = pipe.Drop
+		}
+		o.RetryAfter = max(o.RetryAfter, retryAfter(r.RetryAfterMs))
 		if o.Action != pipe.Fail {
 			o.Trace = shortTrace(r.Trace)
 		}

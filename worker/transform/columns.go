@@ -44,19 +44,19 @@ func shortHash(values ...any) string {
 	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", values)))
 }
 
+// share makes a codec use the store, which may be nil.
+func (s *columnStore) share(codec *change.Codec) {
+	if s != nil {
+		codec.Returned = s.returned
+	}
+}
+
 // columnNotes is one instance's connection to a columnStore. Its methods do nothing without a store.
 type columnNotes struct {
 	store *columnStore
 	notes *runner.Notes // nil until it is needed
 	// release returns the admin client of notes.
 	release func(error)
-}
-
-// share makes a codec use the store.
-func (n *columnNotes) share(codec *change.Codec) {
-	if n.store != nil {
-		codec.Returned = n.store.returned
-	}
 }
 
 // around runs a call of the function, and returns when the new columns of its results are durable.

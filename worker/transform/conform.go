@@ -248,11 +248,8 @@ func wellFormed(results []*transformv1.Result, records int) error {
 			return fmt.Errorf("record %d of the batch failed without a reason", i)
 		}
 	}
-	_, err := (&Function{name: "it"}).outcomes(results)
-	if err != nil {
-		return errors.New(strings.TrimPrefix(err.Error(), "function it "))
-	}
-	return nil
+	_, err := outcomesOf(results, false)
+	return err
 }
 
 // some makes n records that differ.

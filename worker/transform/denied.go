@@ -26,16 +26,21 @@ func hasDenial(out []pipe.Outcome) bool {
 }
 
 // deniedFile reports whether a record failed at a file that a new process may be able to read.
-func (f *Function) deniedFile(out []pipe.Outcome) bool {
-	return f.proc != nil && f.proc.Fenced() && hasDenial(out) && time.Since(f.deniedAt) > denialPause
+func (f *Function) deniedFile(s *session, out []pipe.Outcome) bool {
+	if s.proc == nil || !s.proc.Fenced() || !hasDenial(out) {
+		return false
+	}
+	last := f.deniedAt.Load()
+	return last == nil || time.Since(*last) > denialPause
 }
 
-// callAfterDenial repeats a call in the new process.
-func (f *Function) callAfterDenial(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
-	f.opts.Logger.Info("restarted a function that could not read a file", "function", f.name)
-	out, err := f.call(ctx, records)
-	if hasDenial(out) {
-		f.deniedAt = time.Now()
+// attemptAfterDenial repeats a call in a new process.
+func (f *Function) attemptAfterDenial(ctx context.Context, records []kafka.Fetched, width int) (reply, error) {
+	f.opts.Logger.Info("restarted a function that could not read a file", "function", f.sessions.latest().name)
+	got, err := f.attempt(ctx, records, width, true)
+	if hasDenial(got.outcomes) {
+		now := time.Now()
+		f.deniedAt.Store(&now)
 	}
-	return out, err
+	return got, err
 }

@@ -45,8 +45,8 @@ func TestLookupFileBesidePrivateFiles(t *testing.T) {
 	if out, err := f.Apply(t.Context(), records(secret)); err != nil || out[0].Action != pipe.Fail {
 		t.Fatalf("the function read a private file: %+v, %v", out, err)
 	}
-	process := f.proc
-	if out, err := f.Apply(t.Context(), records(secret)); err != nil || out[0].Action != pipe.Fail || f.proc != process {
-		t.Errorf("a repeated denial gave %+v, %v, restarted: %t", out, err, f.proc != process)
+	process := processOf(f)
+	if out, err := f.Apply(t.Context(), records(secret)); err != nil || out[0].Action != pipe.Fail || processOf(f) != process {
+		t.Errorf("a repeated denial gave %+v, %v, restarted: %t", out, err, processOf(f) != process)
 	}
 }

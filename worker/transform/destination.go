@@ -19,6 +19,9 @@ func (destination) TakesSamples() bool { return true }
 // NamedColumns implements pipe.ColumnNamer. A destination masks nothing, so it accepts all renames.
 func (destination) NamedColumns(string) (columns []string, ok bool) { return nil, true }
 
+// Profile returns that of the function.
+func (d destination) Profile() pipe.Profile { return pipe.ProfileOf(d.Function) }
+
 // Apply implements pipe.Function.
 func (d destination) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
 	rows := slices.DeleteFunc(slices.Clone(in), func(m kafka.Fetched) bool { return isSample(&m) })

@@ -24,9 +24,11 @@ type trigger struct {
 	codec    *change.Codec
 }
 
+func (o *Options) hasEvents() bool { return o.Event != "" && o.Event != spec.EventNone }
+
 // withEvents returns the function, behind the trigger that its options name.
 func withEvents(f *Function) (pipe.Function, error) {
-	if f.opts.Event == "" || f.opts.Event == spec.EventNone {
+	if !f.opts.hasEvents() {
 		return f, nil
 	}
 	codec, err := change.NewCodec(f.opts.Converters)
@@ -40,6 +42,9 @@ func withEvents(f *Function) (pipe.Function, error) {
 // AcceptsRename implements pipe.RenameAcceptor. The records pass unchanged, so the handler masks nothing.
 func (*trigger) AcceptsRename(string) bool { return true }
 
+// Profile names only the worker, because the handler's time is that of a whole event.
+func (t *trigger) Profile() pipe.Profile { return pipe.Profile{Worker: t.function.Profile().Worker} }
+
 // Close implements pipe.Function.
 func (t *trigger) Close() error { return t.function.Close() }
 
@@ -51,15 +56,16 @@ func (t *trigger) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome
 // applyEvents passes or fails the records of an event together.
 func (t *trigger) applyEvents(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
 	out := make([]pipe.Outcome, len(in))
+	recordsMax := min(eventRecordsMax, t.function.sessions.latest().recordsMax)
 	for from, to := 0, 0; from < len(in); from = to {
-		for size := 0; to < len(in) && to-from < min(eventRecordsMax, t.function.max) && size < eventBytesMax; to++ {
+		for size := 0; to < len(in) && to-from < recordsMax && size < eventBytesMax; to++ {
 			size += len(in[to].Key) + len(in[to].Value)
 		}
 		if err := t.invoke(ctx, in[from:to], out[from:to]); err != nil {
 			return nil, err
 		}
 	}
-	nameFailures(t.function.opts.Converters, in, out)
+	t.function.keys.nameFailures(in, out)
 	return out, nil
 }
 
@@ -87,7 +93,8 @@ func (t *trigger) invoke(ctx context.Context, in []kafka.Fetched, out []pipe.Out
 		}
 	}
 	if got[0].Action != pipe.Keep && got[0].Action != pipe.Fail && !o.Destination {
-		return fmt.Errorf("function %s is not a handler(event, context): remove %s", t.function.name, spec.Event)
+		return fmt.Errorf("function %s is not a handler(event, context): remove %s",
+			t.function.sessions.latest().name, spec.Event)
 	}
 	for i := range out {
 		if out[i].Action != pipe.Fail {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/pipe"
@@ -36,12 +38,23 @@ func countRows(in ...kafka.Fetched) (rows int) {
 // noteSpeed ignores small and quick calls, whose time is mostly that of the call itself.
 func (f *Function) noteSpeed(c runner.Call) {
 	if c.In >= probeRows || c.In > 0 && c.Busy > groupRowsMax*fastRow {
-		f.rowTime = max(1, c.Busy/time.Duration(c.In))
+		f.rowTime.Store(max(1, int64(c.Busy)/int64(c.In)))
 	}
 }
 
+// isFast reports whether the handler is known to need little time for a row. The time of a call
+// cannot tell that for concurrent handlers.
+func (f *Function) isFast() bool {
+	rowTime := time.Duration(f.rowTime.Load())
+	if f.sessions.latest().concurrency > 1 {
+		rowTime = f.changeTime.get()
+	}
+	return rowTime > 0 && rowTime <= fastRow
+}
+
 func (f *Function) takesGroups() bool {
-	return f.changes != nil && f.max >= groupRowsMax && f.rowTime > 0 && f.rowTime <= fastRow
+	s := f.sessions.latest()
+	return s.changes != nil && s.recordsMax >= groupRowsMax && f.isFast()
 }
 
 // applier returns an outcome for each record.
@@ -69,14 +82,9 @@ func (f *Function) applyGroups(ctx context.Context, records []kafka.Fetched, app
 	return out, nil
 }
 
-// applyRows runs the rows of one group through the function, in calls of about a second.
-func (f *Function) applyRows(ctx context.Context, group *kafka.Fetched, apply applier) (_ []pipe.Outcome, err error) {
-	if f.ungrouper == nil {
-		if f.ungrouper, err = change.NewCodec(f.opts.Converters); err != nil {
-			return nil, err
-		}
-	}
-	rows, err := f.ungrouper.Ungroup(group)
+// applyRows runs the rows of one group through the function.
+func (f *Function) applyRows(ctx context.Context, group *kafka.Fetched, apply applier) ([]pipe.Outcome, error) {
+	rows, err := f.keys.ungroup(group)
 	if err != nil {
 		return []pipe.Outcome{{Action: pipe.Fail, Reason: err.Error()}}, nil //nolint:nilerr // only the record fails
 	}
@@ -85,10 +93,41 @@ func (f *Function) applyRows(ctx context.Context, group *kafka.Fetched, apply ap
 		split.Records = append(split.Records, kafka.Message{Key: row.Key, Value: row.Value, Headers: row.Headers})
 	}
 	var parts []pipe.Outcome
+	hasKeys := len(rows) > 0 && rows[0].Key != nil // rows without a key keep their order
+	if limit := f.sessions.latest().concurrency; limit > 1 && hasKeys && !f.isFast() {
+		parts, err = applyEach(ctx, rows, limit, apply)
+	} else {
+		parts, err = f.applyInTurn(ctx, rows, apply)
+	}
+	if err != nil {
+		return nil, err
+	}
+	f.keys.nameFailures(rows, parts)
+	return []pipe.Outcome{pipe.Combine(split, parts)}, nil
+}
+
+// applyEach gives each row its own call, up to limit at a time.
+func applyEach(ctx context.Context, rows []kafka.Fetched, limit int, apply applier) ([]pipe.Outcome, error) {
+	parts := make([]pipe.Outcome, len(rows))
+	calls, ctx := errgroup.WithContext(ctx)
+	calls.SetLimit(limit)
+	for i := range rows {
+		calls.Go(func() error {
+			got, err := apply(ctx, rows[i:i+1])
+			copy(parts[i:], got)
+			return err
+		})
+	}
+	return parts, calls.Wait()
+}
+
+// applyInTurn makes calls of about a second, one after the other.
+func (f *Function) applyInTurn(ctx context.Context, rows []kafka.Fetched, apply applier) ([]pipe.Outcome, error) {
+	var parts []pipe.Outcome
 	for len(parts) < len(rows) {
 		size := probeRows
-		if f.rowTime > 0 {
-			size = max(1, int(time.Second/f.rowTime))
+		if rowTime := time.Duration(f.rowTime.Load()); rowTime > 0 {
+			size = max(1, int(time.Second/rowTime))
 		}
 		got, err := apply(ctx, rows[len(parts):min(len(parts)+size, len(rows))])
 		if err != nil {
@@ -96,6 +135,5 @@ func (f *Function) applyRows(ctx context.Context, group *kafka.Fetched, apply ap
 		}
 		parts = append(parts, got...)
 	}
-	nameFailures(f.opts.Converters, rows, parts)
-	return []pipe.Outcome{pipe.Combine(split, parts)}, nil
+	return parts, nil
 }

@@ -58,19 +58,20 @@ func TestGroupFailsWithItsRow(t *testing.T) {
 func TestOnlyFastHandlersGetGroups(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct {
-		changes *changeRunner
+		changes *changeCaller
 		rowTime time.Duration
 		calls   string
 	}{
 		"raw":        {nil, time.Microsecond, "[40]"},
-		"first call": {&changeRunner{}, 0, "[16 16 8]"},
-		"slow":       {&changeRunner{}, 40 * time.Millisecond, "[25 15]"},
-		"fast":       {&changeRunner{}, time.Microsecond, "[1]"},
+		"first call": {&changeCaller{}, 0, "[16 16 8]"},
+		"slow":       {&changeCaller{}, 40 * time.Millisecond, "[25 15]"},
+		"fast":       {&changeCaller{}, time.Microsecond, "[1]"},
 	} {
-		f := &Function{changes: x.changes, max: 500}
+		f := &Function{}
+		f.sessions.current.Store(&session{changes: x.changes, recordsMax: 500})
 		f.noteSpeed(runner.Call{In: probeRows, Busy: probeRows * x.rowTime})
 		if x.rowTime == 0 {
-			f.rowTime = 0
+			f.rowTime.Store(0)
 		}
 		var calls []int
 		keep := func(_ context.Context, in []kafka.Fetched) (out []pipe.Outcome, _ error) {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/zeebo/xxh3"
 
@@ -66,20 +67,47 @@ func changeID(m *kafka.Fetched, c *change.Change, nth int) string {
 	return string(hex.AppendEncode(append(append(text[:0], m.Topic...), '-'), sum[:]))
 }
 
+// keyReader finds the keys of rows. It is safe for concurrent use.
+type keyReader struct {
+	converters convert.Config
+
+	mu    sync.Mutex    // guards: codec
+	codec *change.Codec // nil until it is needed
+}
+
+func (k *keyReader) open() (err error) {
+	if k.codec != nil {
+		return nil
+	}
+	codec, err := change.NewCodec(k.converters)
+	if err == nil {
+		k.codec = codec
+	}
+	return err
+}
+
+// ungroup returns a message with a key for each row of a group.
+func (k *keyReader) ungroup(group *kafka.Fetched) ([]kafka.Fetched, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err := k.open(); err != nil {
+		return nil, err
+	}
+	return k.codec.Ungroup(group)
+}
+
 // nameFailures sets the key of each failure that has none yet.
-func nameFailures(converters convert.Config, in []kafka.Fetched, out []pipe.Outcome) {
-	var codec *change.Codec
+func (k *keyReader) nameFailures(in []kafka.Fetched, out []pipe.Outcome) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	for i := range out {
 		if out[i].Action != pipe.Fail || out[i].Key != "" {
 			continue
 		}
-		if codec == nil {
-			var err error
-			if codec, err = change.NewCodec(converters); err != nil {
-				return // raw records need no converters
-			}
+		if k.open() != nil {
+			return // raw records need no converters
 		}
-		out[i].Key = codec.KeyLabel(&in[i])
+		out[i].Key = k.codec.KeyLabel(&in[i])
 	}
 }
 

@@ -62,7 +62,7 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		}
 		e.used, e.readsAll = mapping.UsedColumns(e.text)
 		e.columns.store = columns
-		e.columns.share(codec)
+		e.columns.store.share(codec)
 		e.changes = &changeRunner{
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
@@ -108,7 +108,8 @@ func (e *expression) mapAll(ctx context.Context, records []kafka.Fetched) ([]pip
 			return nil, ctx.Err()
 		}
 	}
-	nameFailures(e.converters, records, out)
+	keys := keyReader{converters: e.converters}
+	keys.nameFailures(records, out)
 	e.usage.Called(called(records, out, time.Since(began)))
 	return out, nil
 }

@@ -15,7 +15,7 @@ const (
 	shapeFieldsMax = 50_000
 	// tableShapesMax bounds the shapes of one table with which a change is compared.
 	tableShapesMax = 32
-	// packedBytesMax bounds the buffer that a packer keeps.
+	// packedBytesMax bounds the buffer that a call keeps.
 	packedBytesMax = 1 << 20
 )
 
@@ -24,15 +24,14 @@ type packer struct {
 	shapes  []*transformv1.Change
 	fields  int // of all shapes
 	byTable map[*record.Table][]uint32
-	packed  transformv1.PackedChanges
 }
 
-// pack returns the changes of a call. The result lasts until the next one.
+// pack returns the changes of a call. The result lasts as long as the call.
 func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 	if k.fields > shapeFieldsMax || k.byTable == nil {
 		k.shapes, k.fields, k.byTable = nil, 0, map[*record.Table][]uint32{}
 	}
-	out := &k.packed
+	out := &c.packed
 	if cap(out.Values) > packedBytesMax {
 		out.Reset()
 	}

@@ -52,7 +52,7 @@ var encodingTime = regexp.MustCompile(`"(ts|id)":\d+,"(type|isDdl)"`)
 // checkPacking compares the results of packed batches with those of the older form.
 func checkPacking(t *testing.T, f *Function) {
 	t.Helper()
-	if f.packer == nil {
+	if f.sessions.latest().changes.packer == nil {
 		t.Fatal("the function does not ask for packed changes")
 	}
 	in := []kafka.Fetched{
@@ -61,15 +61,17 @@ func checkPacking(t *testing.T, f *Function) {
 	}
 	run := func() string { return encodingTime.ReplaceAllString(results(t, f, in...), "") }
 	run() // tells the function's speed, on which the grouping depends
-	f.rowTime = time.Microsecond
-	packed, k := run(), f.packer
-	f.rowTime, k.fields = time.Microsecond, shapeFieldsMax+1
+	seemFast(f)
+	packed, k := run(), f.sessions.latest().changes.packer
+	seemFast(f)
+	k.fields = shapeFieldsMax + 1
 	again := run()
-	f.rowTime, f.packer = time.Microsecond, nil
+	seemFast(f)
+	f.sessions.latest().changes.packer = nil
 	if plain := run(); packed != plain || again != plain || strings.Contains(plain, "failed") {
 		t.Errorf("packed:\n%s\nwith new shapes:\n%s\nnot packed:\n%s", packed, again, plain)
 	}
-	f.packer = &packer{} // the function has forgotten its shapes
+	f.sessions.latest().changes.packer = &packer{} // the function has forgotten its shapes
 }
 
 func TestArrowHandler(t *testing.T) {

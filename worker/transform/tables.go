@@ -3,7 +3,7 @@ package transform
 import (
 	"context"
 	"regexp"
-	"slices"
+	"sync"
 
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/kafka"
@@ -35,6 +35,7 @@ func forTables(pattern string, open openFunc) openFunc {
 type tableFilter struct {
 	pipe.Function
 	tables *regexp.Regexp
+	mu     sync.Mutex // guards: matches
 	// matches caches the results of tables by topic.
 	matches map[string]bool
 }
@@ -43,6 +44,8 @@ type tableFilter struct {
 const matchesMax = 20_000
 
 func (t *tableFilter) takes(topic string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	matches, known := t.matches[topic]
 	if !known {
 		if len(t.matches) >= matchesMax {
@@ -54,8 +57,22 @@ func (t *tableFilter) takes(topic string) bool {
 	return matches
 }
 
+// takesAll reports whether all messages are real rows of the function's tables.
+func (t *tableFilter) takesAll(in []kafka.Fetched) bool {
+	for i := range in {
+		isNewTopic := i == 0 || in[i].Topic != in[i-1].Topic
+		if isNewTopic && !t.takes(in[i].Topic) || isSample(&in[i]) {
+			return false
+		}
+	}
+	return true
+}
+
 // TakesSamples is always true, because the samples of other tables stay exact.
 func (*tableFilter) TakesSamples() bool { return true }
+
+// Profile returns that of the function.
+func (t *tableFilter) Profile() pipe.Profile { return pipe.ProfileOf(t.Function) }
 
 // TakesDrafts reports whether the function does.
 func (t *tableFilter) TakesDrafts() bool { return pipe.TakesDrafts(t.Function) }
@@ -81,7 +98,7 @@ func (t *tableFilter) AcceptsRename(name string) bool {
 func (t *tableFilter) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
 	inner, ok := t.Function.(interface{ TakesSamples() bool })
 	takesSamples := ok && inner.TakesSamples()
-	if !slices.ContainsFunc(in, func(m kafka.Fetched) bool { return !t.takes(m.Topic) || isSample(&m) }) {
+	if t.takesAll(in) {
 		return t.Function.Apply(ctx, in)
 	}
 	out := make([]pipe.Outcome, len(in))

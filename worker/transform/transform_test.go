@@ -25,6 +25,7 @@ import (
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
 	millrace "github.com/millrace/millrace/sdk/go"
 	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/plugin"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -50,6 +51,9 @@ func play(evil string) {
 			return []millrace.RowChange{c}, nil
 		}
 		millrace.Serve(millrace.Function{Name: "mask", OnChange: mask})
+		return
+	case "calls":
+		playCalls()
 		return
 	case "slow start":
 		time.Sleep(time.Second)
@@ -218,6 +222,17 @@ func records(values ...string) []kafka.Fetched {
 	return out
 }
 
+func processOf(f *Function) *plugin.Process {
+	p, _ := f.sessions.latest().proc.(*plugin.Process)
+	return p
+}
+
+// seemFast lets the next call have whole groups, however busy the machine is.
+func seemFast(f *Function) {
+	f.rowTime.Store(int64(time.Microsecond))
+	f.changeTime = recentMean{mean: time.Microsecond}
+}
+
 func actions(out []pipe.Outcome) (s []pipe.Action) {
 	for _, o := range out {
 		s = append(s, o.Action)
@@ -260,7 +275,9 @@ func TestPoison(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
-			out, err := f.Apply(t.Context(), records("a", "b", "c", evil, "d"))
+			in := records("a", "b", "c", evil, "d")
+			in[3].Key = []byte("poison")
+			out, err := f.Apply(t.Context(), in)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -313,12 +330,12 @@ func TestDeathBetweenBatches(t *testing.T) {
 		if err != nil || out[0].Action != pipe.Keep {
 			t.Fatalf("%+v, %v", out, err)
 		}
-		if err := syscall.Kill(f.proc.(interface{ PID() int }).PID(), syscall.SIGKILL); err != nil {
+		if err := syscall.Kill(processOf(f).PID(), syscall.SIGKILL); err != nil {
 			t.Fatal(err)
 		}
-		<-f.proc.Done()
+		<-processOf(f).Done()
 		testkit.Eventually(t, 5*time.Second, "the connection ends", func() error {
-			if s := f.conn.GetState(); s == connectivity.Ready {
+			if s := f.sessions.latest().conn.GetState(); s == connectivity.Ready {
 				return fmt.Errorf("it is %v", s)
 			}
 			return nil
@@ -376,7 +393,7 @@ func TestWillNotStart(t *testing.T) {
 	t.Parallel()
 	for evil, want := range map[string][]string{
 		"exits":     {"exit status 3", "no licence found"},
-		"silent":    {"function.start.timeout.ms"},
+		"silent":    {"still starting", "function.start.timeout.ms", "--start-timeout"},
 		"garbage":   {"function.start.timeout.ms"},
 		"slow init": {"function.start.timeout.ms"},
 	} {
@@ -413,7 +430,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pid, dir := f.proc.(interface{ PID() int }).PID(), filepath.Dir(strings.TrimPrefix(f.proc.Addr(), "unix://"))
+	pid, dir := processOf(f).PID(), filepath.Dir(strings.TrimPrefix(processOf(f).Addr(), "unix://"))
 	_ = f.Close()
 	testkit.Eventually(t, 10*time.Second, "the process group ends", func() error {
 		if group(pid) {
@@ -467,7 +484,7 @@ func TestKilledFromOutside(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	_ = syscall.Kill(f.proc.(interface{ PID() int }).PID(), syscall.SIGKILL)
+	_ = syscall.Kill(processOf(f).PID(), syscall.SIGKILL)
 	if out, err := f.Apply(t.Context(), records("a")); err != nil || out[0].Action != pipe.Keep {
 		t.Errorf("%+v, %v", out, err)
 	}

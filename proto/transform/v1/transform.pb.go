@@ -654,8 +654,8 @@ type Configure struct {
 	Destination bool `protobuf:"varint,5,opt,name=destination,proto3" json:"destination,omitempty"`
 	// The worker reads bundles.
 	Bundles bool `protobuf:"varint,6,opt,name=bundles,proto3" json:"bundles,omitempty"`
-	// The time for one call of the handler, from its start. 0: no limit. After it, the function cancels the handler. If
-	// the handler then fails, its result is a retriable FAIL that is marked as late.
+	// The time after which the function cancels a handler. 0: no limit. If the handler then fails, its result is a late,
+	// retriable FAIL. The batch's unstarted records then get the action UNSPECIFIED, and the worker sends them again.
 	ChangeTimeoutMs int64 `protobuf:"varint,7,opt,name=change_timeout_ms,json=changeTimeoutMs,proto3" json:"change_timeout_ms,omitempty"`
 	// The worker can restart the process. If a handler still runs one second after its cancellation, the function then
 	// reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
