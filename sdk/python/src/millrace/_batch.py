@@ -45,6 +45,7 @@ class Batch:
     """The changes of one request. It updates `shapes`, the list of its stream."""
 
     def __init__(self, request: pb.ChangeBatch, shapes: list[Shape]) -> None:
+        self.id = request.id
         self.is_packed = request.HasField("packed")
         packed = request.packed if self.is_packed else _pack(request.changes)
         shapes[packed.shapes_kept :] = map(Shape, packed.new_shapes)
@@ -55,6 +56,12 @@ class Batch:
         for index, at in enumerate(packed.shapes):
             self.inputs.append(Input(self, index, shapes[at], first))
             first += shapes[at].width + 2
+
+    def respond(self, results: list[pb.ChangeResult | list[Edit]]) -> pb.ApplyResponse:
+        response = pb.ApplyResponse()
+        response.changes.id = self.id
+        _write_results(self, results, response.changes)
+        return response
 
     def raw(self, at: int) -> bytes:
         return self.values[self.offsets[at] : self.offsets[at + 1]]
@@ -158,12 +165,10 @@ class Input:
         return pb.ChangeResult(action=pb.ACTION_REPLACE, changes=[change])
 
 
-def write_results(batch: Batch, results: list[pb.ChangeResult | list[Edit]]) -> pb.ChangeBatchResult:
-    """Returns the response, without its id."""
+def _write_results(batch: Batch, results: list[pb.ChangeResult | list[Edit]], out: pb.ChangeBatchResult) -> None:
     if not batch.is_packed:
-        return pb.ChangeBatchResult(
-            results=[batch.inputs[i].edited(r) if isinstance(r, list) else r for i, r in enumerate(results)]
-        )
+        out.results.extend(batch.inputs[i].edited(r) if isinstance(r, list) else r for i, r in enumerate(results))
+        return
     answered, whole, changes, numbers, values = [], [], [], [], []
     columns: dict[tuple[str, Any], int] = {}
     for i, result in enumerate(results):
@@ -175,12 +180,15 @@ def write_results(batch: Batch, results: list[pb.ChangeResult | list[Edit]]) -> 
             changes.append(i)
             numbers.append(columns.setdefault((name, kind), len(columns)))
             values.append(raw)
-    packed = pb.PackedResults(
-        answered=answered,
-        columns=[pb.EditedColumn(name=name, type=kind, remove=kind is None) for name, kind in columns],
-        edit_changes=changes,
-        edit_columns=numbers,
-        ends=accumulate(map(len, values)),
-        values=b"".join(values),
-    )
-    return pb.ChangeBatchResult(results=whole, packed=packed)
+    packed = out.packed
+    packed.SetInParent()
+    if whole:
+        packed.answered.extend(answered)
+        out.results.extend(whole)
+    if values:
+        for name, kind in columns:
+            packed.columns.add(name=name, type=kind, remove=kind is None)
+        packed.edit_changes.extend(changes)
+        packed.edit_columns.extend(numbers)
+        packed.ends.extend(accumulate(map(len, values)))
+        packed.values = b"".join(values)

@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from ._batch import Batch, Edit, Input, Shape, write_results
+from ._batch import Batch, Edit, Input, Shape
 from ._calls import settle
 from ._change import RowChange, State
+from ._lanes import Job
 from ._proto import transform_pb2 as pb
 from ._server import ConfigKey, Function, _failed, _serve_if_main
 
@@ -22,7 +23,7 @@ class ChangeFunction(Function):
 
     def _changes(
         self, request: pb.ChangeBatch, shapes: list[Shape], config: dict[str, Any], discard: bool
-    ) -> pb.ChangeBatchResult:
+    ) -> Job | pb.ApplyResponse:
         batch, states = Batch(request, shapes), list(request.states)
         blocked: set[int] = set()  # the groups that wait for a retry
 
@@ -48,13 +49,19 @@ class ChangeFunction(Function):
                 states[group] = update.value
             return result
 
-        return write_results(batch, self._calls.run(batch.inputs, lambda given: batch.groups[given.index], call))
+        return Job(batch.inputs, lambda given: batch.groups[given.index], call, batch.respond, pb.ChangeResult)
 
 
 def failure(e: Exception, given: Input) -> pb.ChangeResult:
     """Returns the result of a change on which the handler has failed."""
     failed = _failed(e, quiet=bool(given.shape.fields["sample"]))  # a handler may well reject invented values
-    return pb.ChangeResult(action=failed.action, reason=failed.reason, retriable=failed.retriable, trace=failed.trace)
+    return pb.ChangeResult(
+        action=failed.action,
+        reason=failed.reason,
+        retriable=failed.retriable,
+        retry_after_ms=failed.retry_after_ms,
+        trace=failed.trace,
+    )
 
 
 def _result(given: Input, out: Any, update: pb.StateUpdate | None) -> pb.ChangeResult | list[Edit]:

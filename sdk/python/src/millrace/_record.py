@@ -1,11 +1,20 @@
 """Records, and the change events in them."""
 
 import json
-from typing import Any, Dict, List, Optional, Tuple
+from typing import Any, Dict, List, Optional, Tuple, Union
 
 
 class RetryError(Exception):
-    """Raise it to fail a record that may well pass later (a service is away); errors.retry.timeout says how long it is tried again."""
+    """Raise it to fail a record that may well pass later (a service is away); errors.retry.timeout says how long it is tried again.
+
+    `retry_after` is the shortest wait before the retry, in seconds, such as a service's Retry-After."""
+
+    retry_after: Union[float, str, None] = None
+
+    def __init__(self, *args: object, retry_after: Union[float, str, None] = None, **more: Any) -> None:
+        super().__init__(*args, **more)
+        if retry_after is not None:
+            self.retry_after = retry_after
 
 
 class Record:

@@ -14,9 +14,11 @@ import grpc
 
 from ._calls import Calls, settle, wait
 from ._input import wait_for_end_of_input
+from ._lanes import Job
 from ._proto import transform_pb2 as pb
 from ._proto import transform_pb2_grpc as rpc
 from ._record import Record, RetryError
+from ._stream import Stream
 
 Handler = Callable[..., Any]
 
@@ -94,30 +96,19 @@ class Function(rpc.TransformServicer):
             config=keys,
             max_batch_records=self.batch,
             changes=self._options,
+            concurrency=self._concurrency(),
         )
 
     def Apply(self, requests: Iterable[Any], context: Any) -> Iterable[Any]:
-        config: Dict[str, Any] = {}  # of this stream
-        discard = False  # whether the worker ignores the handler's results
-        shapes: List[Any] = []  # of this stream's packed changes
-        for request in requests:
-            kind = request.WhichOneof("kind")
-            if kind == "configure":
-                config, error = self._configure(request.configure)
-                discard = request.configure.destination
-                yield pb.ApplyResponse(configured=pb.Configured(error=error))
-            elif kind == "batch":
-                records = request.batch.records
-                results = self._many(records, config, discard) if self.batch else self._each(records, config, discard)
-                yield pb.ApplyResponse(result=pb.BatchResult(id=request.batch.id, results=results))
-            elif kind == "changes":
-                answer = self._changes(request.changes, shapes, config, discard)
-                answer.id = request.changes.id
-                yield pb.ApplyResponse(changes=answer)
+        return Stream(self).serve(requests)
+
+    def _concurrency(self) -> int:
+        """A handler of lists declares none, so that it gets one large batch at a time."""
+        return 0 if self.batch else self._calls.limit
 
     def _changes(
         self, request: pb.ChangeBatch, shapes: List[Any], config: Dict[str, Any], discard: bool
-    ) -> pb.ChangeBatchResult:
+    ) -> Union[Job, pb.ApplyResponse]:
         raise NotImplementedError("only @on_change handles changes")
 
     def _configure(self, request: Any) -> Tuple[Dict[str, Any], str]:
@@ -129,11 +120,18 @@ class Function(rpc.TransformServicer):
             return {}, _valid(str(e)) or type(e).__name__
         return config, ""
 
-    def _each(self, records: Any, config: Dict[str, Any], discard: bool) -> List[Any]:
-        return self._calls.run(
-            records,
+    def _records(self, batch: pb.Batch, config: Dict[str, Any], discard: bool) -> Union[Job, pb.ApplyResponse]:
+        def respond(results: List[Any]) -> pb.ApplyResponse:
+            return pb.ApplyResponse(result=pb.BatchResult(id=batch.id, results=results))
+
+        if self.batch:
+            return respond(self._many(batch.records, config, discard))
+        return Job(
+            batch.records,
             lambda r: r.key if r.HasField("key") else (r.topic, r.partition),
             lambda r: self._one(r, config, discard),
+            respond,
+            pb.Result,
         )
 
     async def _one(self, r: Any, config: Dict[str, Any], discard: bool) -> Any:
@@ -183,7 +181,18 @@ def _failed(e: Exception, quiet: bool = False) -> Any:
     if not quiet:
         sys.stderr.write(trace)  # in one piece, so that the tracebacks of several threads do not mix
     reason = _valid(f"{type(e).__name__}: {e}")
-    return pb.Result(action=pb.ACTION_FAIL, reason=reason, retriable=isinstance(e, RetryError), trace=trace)
+    result = pb.Result(action=pb.ACTION_FAIL, reason=reason, trace=trace)
+    if isinstance(e, RetryError):
+        result.retriable, result.retry_after_ms = True, _milliseconds(e.retry_after)
+    return result
+
+
+def _milliseconds(seconds: Any) -> int:
+    """Returns 0 for anything but a number of seconds, because a service's header can have any content."""
+    try:
+        return min(max(int(float(seconds) * 1000), 0), 1 << 53)
+    except (TypeError, ValueError, OverflowError):
+        return 0
 
 
 def _result(given: Record, out: Union[Record, Iterable[Record], None]) -> Any:

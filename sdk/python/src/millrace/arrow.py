@@ -16,7 +16,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from ._batch import Batch, Edit, Input, Shape, write_results
+from ._batch import Batch, Edit, Input, Shape
 from ._calls import wait
 from ._change import write_value
 from ._change_server import ChangeFunction, failure
@@ -98,7 +98,7 @@ def _results(given: pa.Table, out: Any) -> list[pb.ChangeResult | list[Edit]]:
 class _RowsFunction(ChangeFunction):
     def _changes(
         self, request: pb.ChangeBatch, shapes: list[Shape], config: dict[str, Any], discard: bool
-    ) -> pb.ChangeBatchResult:
+    ) -> pb.ApplyResponse:
         batch = Batch(request, shapes)
         by_shape: dict[Shape, list[Input]] = {}
         for given in batch.inputs:
@@ -106,7 +106,10 @@ class _RowsFunction(ChangeFunction):
         results: dict[int, pb.ChangeResult | list[Edit]] = {}
         for inputs in by_shape.values():
             results.update(zip((given.index for given in inputs), self._rows(inputs, config)))
-        return write_results(batch, [results[i] for i in range(len(results))])
+        return batch.respond([results[i] for i in range(len(results))])
+
+    def _concurrency(self) -> int:
+        return 0
 
     def _configure(self, request: Any) -> tuple[dict[str, Any], str]:
         if request.destination:

@@ -51,20 +51,22 @@ class DescribeRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class DescribeResponse(_message.Message):
-    __slots__ = ("name", "version", "description", "config", "max_batch_records", "changes")
+    __slots__ = ("name", "version", "description", "config", "max_batch_records", "changes", "concurrency")
     NAME_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
     DESCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CONFIG_FIELD_NUMBER: _ClassVar[int]
     MAX_BATCH_RECORDS_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
+    CONCURRENCY_FIELD_NUMBER: _ClassVar[int]
     name: str
     version: str
     description: str
     config: _containers.RepeatedCompositeFieldContainer[ConfigKey]
     max_batch_records: int
     changes: ChangeOptions
-    def __init__(self, name: _Optional[str] = ..., version: _Optional[str] = ..., description: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., max_batch_records: _Optional[int] = ..., changes: _Optional[_Union[ChangeOptions, _Mapping]] = ...) -> None: ...
+    concurrency: int
+    def __init__(self, name: _Optional[str] = ..., version: _Optional[str] = ..., description: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., max_batch_records: _Optional[int] = ..., changes: _Optional[_Union[ChangeOptions, _Mapping]] = ..., concurrency: _Optional[int] = ...) -> None: ...
 
 class ChangeOptions(_message.Message):
     __slots__ = ("deletes", "state", "state_key", "deterministic", "packed")
@@ -95,17 +97,25 @@ class ConfigKey(_message.Message):
     def __init__(self, name: _Optional[str] = ..., doc: _Optional[str] = ..., required: bool = ..., default_value: _Optional[str] = ..., secret: bool = ...) -> None: ...
 
 class ApplyRequest(_message.Message):
-    __slots__ = ("configure", "batch", "changes")
+    __slots__ = ("configure", "batch", "changes", "bundle")
     CONFIGURE_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     configure: Configure
     batch: Batch
     changes: ChangeBatch
-    def __init__(self, configure: _Optional[_Union[Configure, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., changes: _Optional[_Union[ChangeBatch, _Mapping]] = ...) -> None: ...
+    bundle: Bundle
+    def __init__(self, configure: _Optional[_Union[Configure, _Mapping]] = ..., batch: _Optional[_Union[Batch, _Mapping]] = ..., changes: _Optional[_Union[ChangeBatch, _Mapping]] = ..., bundle: _Optional[_Union[Bundle, _Mapping]] = ...) -> None: ...
+
+class Bundle(_message.Message):
+    __slots__ = ("messages",)
+    MESSAGES_FIELD_NUMBER: _ClassVar[int]
+    messages: _containers.RepeatedScalarFieldContainer[bytes]
+    def __init__(self, messages: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class Configure(_message.Message):
-    __slots__ = ("config", "connector", "task", "changes", "destination")
+    __slots__ = ("config", "connector", "task", "changes", "destination", "bundles", "change_timeout_ms", "restarts")
     class ConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -118,22 +128,30 @@ class Configure(_message.Message):
     TASK_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     DESTINATION_FIELD_NUMBER: _ClassVar[int]
+    BUNDLES_FIELD_NUMBER: _ClassVar[int]
+    CHANGE_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
+    RESTARTS_FIELD_NUMBER: _ClassVar[int]
     config: _containers.ScalarMap[str, str]
     connector: str
     task: int
     changes: bool
     destination: bool
-    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: bool = ..., destination: bool = ...) -> None: ...
+    bundles: bool
+    change_timeout_ms: int
+    restarts: bool
+    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: bool = ..., destination: bool = ..., bundles: bool = ..., change_timeout_ms: _Optional[int] = ..., restarts: bool = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
-    __slots__ = ("configured", "result", "changes")
+    __slots__ = ("configured", "result", "changes", "bundle")
     CONFIGURED_FIELD_NUMBER: _ClassVar[int]
     RESULT_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     configured: Configured
     result: BatchResult
     changes: ChangeBatchResult
-    def __init__(self, configured: _Optional[_Union[Configured, _Mapping]] = ..., result: _Optional[_Union[BatchResult, _Mapping]] = ..., changes: _Optional[_Union[ChangeBatchResult, _Mapping]] = ...) -> None: ...
+    bundle: Bundle
+    def __init__(self, configured: _Optional[_Union[Configured, _Mapping]] = ..., result: _Optional[_Union[BatchResult, _Mapping]] = ..., changes: _Optional[_Union[ChangeBatchResult, _Mapping]] = ..., bundle: _Optional[_Union[Bundle, _Mapping]] = ...) -> None: ...
 
 class Configured(_message.Message):
     __slots__ = ("error",)
@@ -178,26 +196,34 @@ class Header(_message.Message):
     def __init__(self, key: _Optional[str] = ..., value: _Optional[bytes] = ...) -> None: ...
 
 class BatchResult(_message.Message):
-    __slots__ = ("id", "results")
+    __slots__ = ("id", "results", "handler_time_ns", "stuck")
     ID_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
+    HANDLER_TIME_NS_FIELD_NUMBER: _ClassVar[int]
+    STUCK_FIELD_NUMBER: _ClassVar[int]
     id: int
     results: _containers.RepeatedCompositeFieldContainer[Result]
-    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[Result, _Mapping]]] = ...) -> None: ...
+    handler_time_ns: int
+    stuck: bool
+    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[Result, _Mapping]]] = ..., handler_time_ns: _Optional[int] = ..., stuck: bool = ...) -> None: ...
 
 class Result(_message.Message):
-    __slots__ = ("action", "records", "reason", "retriable", "trace")
+    __slots__ = ("action", "records", "reason", "retriable", "trace", "retry_after_ms", "late")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]
     TRACE_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    LATE_FIELD_NUMBER: _ClassVar[int]
     action: Action
     records: _containers.RepeatedCompositeFieldContainer[OutputRecord]
     reason: str
     retriable: bool
     trace: str
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., records: _Optional[_Iterable[_Union[OutputRecord, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ...) -> None: ...
+    retry_after_ms: int
+    late: bool
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., records: _Optional[_Iterable[_Union[OutputRecord, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: bool = ...) -> None: ...
 
 class OutputRecord(_message.Message):
     __slots__ = ("key", "value", "headers", "topic", "timestamp_ms")
@@ -288,14 +314,18 @@ class Field(_message.Message):
     def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., value: _Optional[bytes] = ...) -> None: ...
 
 class ChangeBatchResult(_message.Message):
-    __slots__ = ("id", "results", "packed")
+    __slots__ = ("id", "results", "packed", "handler_time_ns", "stuck")
     ID_FIELD_NUMBER: _ClassVar[int]
     RESULTS_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    HANDLER_TIME_NS_FIELD_NUMBER: _ClassVar[int]
+    STUCK_FIELD_NUMBER: _ClassVar[int]
     id: int
     results: _containers.RepeatedCompositeFieldContainer[ChangeResult]
     packed: PackedResults
-    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ChangeResult, _Mapping]]] = ..., packed: _Optional[_Union[PackedResults, _Mapping]] = ...) -> None: ...
+    handler_time_ns: int
+    stuck: bool
+    def __init__(self, id: _Optional[int] = ..., results: _Optional[_Iterable[_Union[ChangeResult, _Mapping]]] = ..., packed: _Optional[_Union[PackedResults, _Mapping]] = ..., handler_time_ns: _Optional[int] = ..., stuck: bool = ...) -> None: ...
 
 class PackedResults(_message.Message):
     __slots__ = ("answered", "columns", "edit_changes", "edit_columns", "ends", "values")
@@ -324,20 +354,24 @@ class EditedColumn(_message.Message):
     def __init__(self, name: _Optional[str] = ..., type: _Optional[_Union[Type, str]] = ..., remove: bool = ...) -> None: ...
 
 class ChangeResult(_message.Message):
-    __slots__ = ("action", "changes", "reason", "retriable", "state", "trace")
+    __slots__ = ("action", "changes", "reason", "retriable", "state", "trace", "retry_after_ms", "late")
     ACTION_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     RETRIABLE_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     TRACE_FIELD_NUMBER: _ClassVar[int]
+    RETRY_AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    LATE_FIELD_NUMBER: _ClassVar[int]
     action: Action
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     reason: str
     retriable: bool
     state: StateUpdate
     trace: str
-    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ...) -> None: ...
+    retry_after_ms: int
+    late: bool
+    def __init__(self, action: _Optional[_Union[Action, str]] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., reason: _Optional[str] = ..., retriable: bool = ..., state: _Optional[_Union[StateUpdate, _Mapping]] = ..., trace: _Optional[str] = ..., retry_after_ms: _Optional[int] = ..., late: bool = ...) -> None: ...
 
 class StateUpdate(_message.Message):
     __slots__ = ("value", "ttl_ms")
