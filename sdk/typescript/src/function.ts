@@ -1,3 +1,4 @@
+import { type Call, WatchedCall } from "./lanes.js";
 import { Record, RetryError } from "./record.js";
 
 /** A setting of the function, given in the pipeline as function.config.<name>. */
@@ -33,46 +34,28 @@ export interface Definition<S extends Settings> {
   init?: (config: Config<S>) => void | Promise<void>;
   /** The number of keys that an async handler processes at the same time. The default is 1. */
   concurrency?: number;
-  handle: (record: Record, config: Config<S>) => Outcome | Promise<Outcome>;
+  handle: (record: Record, config: Config<S>, call: Call) => Outcome | Promise<Outcome>;
 }
 
 /** A function. Tests call `handle` as it is, with what `configure` makes of settings. */
 export interface Function<S extends Settings = Settings> extends Definition<S> {
+  handle: (record: Record, config: Config<S>, call?: Call) => Outcome | Promise<Outcome>;
   /** Reads settings as the pipeline gives them. It throws with all that is wrong with them. */
   configure(given?: { [name: string]: string }): Promise<Config<S>>;
 }
 
 /** Makes a function of a handler. */
 export function defineFunction<S extends Settings = {}>(definition: Definition<S>): Function<S> {
-  return { ...definition, ...configurable(definition) };
+  return { ...definition, ...configurable(definition), handle: withDefaultCall(definition.handle) };
 }
 
-/** Returns the result of `call` for each item. Up to `limit` keys run at the same time, each key in order. */
-export async function eachByKey<T, R>(
-  items: readonly T[],
-  limit: number | undefined,
-  key: (item: T) => unknown,
-  call: (item: T) => Promise<R>,
-): Promise<R[]> {
-  const parallel = limit !== undefined && limit > 1;
-  const groups = new Map<unknown, [number, T][]>();
-  for (const [i, item] of items.entries()) {
-    const k = parallel ? key(item) : null;
-    const group = groups.get(k) ?? [];
-    group.push([i, item]);
-    groups.set(k, group);
-  }
-  const results = new Array<R>(items.length);
-  const waiting = groups.values();
-  const runWaiting = async (): Promise<void> => {
-    for (const group of waiting) {
-      for (const [i, item] of group) {
-        results[i] = await call(item);
-      }
-    }
+/** Returns a handler that tests can call without its third argument. */
+export function withDefaultCall<I, C, R>(
+  handle: (input: I, config: C, call: Call) => R,
+): (input: I, config: C, call?: Call) => R {
+  return function (this: unknown, input, config, call = new WatchedCall()) {
+    return handle.call(this, input, config, call);
   };
-  await Promise.all(Array.from({ length: parallel ? Math.min(limit, groups.size) : 1 }, runWaiting));
-  return results;
 }
 
 /** Returns the method that reads a function's settings. */
@@ -117,12 +100,25 @@ function read(settings: Settings, given: { [name: string]: string }): { [name: s
 }
 
 /** What happened to one record. */
-export type Handled = { records: readonly Record[] } | { reason: string; retriable: boolean; trace?: string };
+export type Handled = { records: readonly Record[] } | Failure;
+
+/** Why a handler has failed. */
+export interface Failure {
+  reason: string;
+  retriable: boolean;
+  retryAfterMs?: bigint;
+  trace?: string;
+}
 
 /** Runs the handler on a record. What it throws is that record's failure only. */
-export async function one<S extends Settings>(f: Function<S>, config: Config<S>, record: Record): Promise<Handled> {
+export async function one<S extends Settings>(
+  f: Function<S>,
+  config: Config<S>,
+  record: Record,
+  call: Call,
+): Promise<Handled> {
   try {
-    const out: unknown = await f.handle(record, config);
+    const out: unknown = await f.handle(record, config, call);
     if (out === null) {
       return { records: [] };
     }
@@ -138,11 +134,14 @@ export async function one<S extends Settings>(f: Function<S>, config: Config<S>,
 }
 
 /** Describes what a handler has thrown, and prints it unless `quiet` is set. */
-export function failure(e: unknown, quiet = false): { reason: string; retriable: boolean; trace: string } {
+export function failure(e: unknown, quiet = false): Failure {
   if (!quiet) {
     console.error(e);
   }
-  return { reason: reason(e), retriable: e instanceof RetryError, trace: e instanceof Error ? (e.stack ?? "") : "" };
+  const retriable = e instanceof RetryError;
+  const wait = retriable ? Math.ceil(Number(e.retryAfterMs)) : 0;
+  const retryAfterMs = BigInt(Number.isSafeInteger(wait) ? wait : 0);
+  return { reason: reason(e), retriable, retryAfterMs, trace: e instanceof Error ? (e.stack ?? "") : "" };
 }
 
 /** An error in one line, never empty. */

@@ -16,6 +16,7 @@
  */
 export { Change, type Row } from "./change.js";
 export { type Config, type Definition, defineFunction, type Function, type Outcome, type Setting, type Settings } from "./function.js";
+export type { Call } from "./lanes.js";
 export { type ChangeDefinition, type ChangeFunction, type ChangeOutcome, onChange } from "./on-change.js";
 export { type Header, Record, type RecordFields, RetryError } from "./record.js";
 export { Exact, RowChange, State, type Values } from "./row-change.js";

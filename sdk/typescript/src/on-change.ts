@@ -1,4 +1,5 @@
-import { type Config, configurable, type Definition, eachByKey, failure, type Settings } from "./function.js";
+import { type Config, configurable, type Definition, failure, type Settings, withDefaultCall } from "./function.js";
+import type { Call, Job } from "./lanes.js";
 import { Action, type Change, type ChangeBatch, type ChangeResult } from "./proto/transform/v1/transform.js";
 import { readValues, RowChange, State, writeValues } from "./row-change.js";
 
@@ -16,18 +17,19 @@ export interface ChangeDefinition<S extends Settings> extends Omit<Definition<S>
    * pipeline's comparison may then call it with the source's rows.
    */
   deterministic?: boolean;
-  handle: (change: RowChange, config: Config<S>) => ChangeOutcome | Promise<ChangeOutcome>;
+  handle: (change: RowChange, config: Config<S>, call: Call) => ChangeOutcome | Promise<ChangeOutcome>;
 }
 
 /** A function that handles changes. Tests call `handle` with the result of `configure`. */
 export interface ChangeFunction<S extends Settings = Settings> extends ChangeDefinition<S> {
   readonly onChange: true;
+  handle: (change: RowChange, config: Config<S>, call?: Call) => ChangeOutcome | Promise<ChangeOutcome>;
   configure(given?: { [name: string]: string }): Promise<Config<S>>;
 }
 
 /** Makes a function of a handler that takes the typed change of a row. */
 export function onChange<S extends Settings = Settings>(definition: ChangeDefinition<S>): ChangeFunction<S> {
-  return { ...definition, ...configurable(definition), onChange: true };
+  return { ...definition, ...configurable(definition), handle: withDefaultCall(definition.handle), onChange: true };
 }
 
 const SKIPPED: ChangeResult = {
@@ -37,22 +39,24 @@ const SKIPPED: ChangeResult = {
   retriable: false,
   state: undefined,
   trace: "",
+  retryAfterMs: 0n,
+  late: false,
 };
 
-/** Runs the handler on a batch. An error fails only its change, and leaves the state as it was. */
-export function handleChanges<S extends Settings>(
+/** Returns the job of a batch. An error fails only its change, and leaves the state as it was. */
+export function changeJob<S extends Settings>(
   f: ChangeFunction<S>,
   config: Config<S>,
   { changes, states }: Pick<ChangeBatch, "changes" | "states">,
-): Promise<ChangeResult[]> {
+): Job<Change, ChangeResult> {
   const blocked = new Set<number>(); // the groups that wait for a retry
-  const handle = async (c: Change): Promise<ChangeResult> => {
+  const handle = async (c: Change, call: Call): Promise<ChangeResult> => {
     if (blocked.has(c.group)) {
       return SKIPPED;
     }
     try {
       const state = f.state ? new State(states[c.group]) : undefined;
-      const made = outputs(await f.handle(input(c, state), config), c);
+      const made = outputs(await f.handle(input(c, state), config, call), c);
       if (state?.update) {
         states[c.group] = state.update.value;
       }
@@ -66,7 +70,7 @@ export function handleChanges<S extends Settings>(
       return { ...SKIPPED, ...failed, action: Action.ACTION_FAIL };
     }
   };
-  return eachByKey(changes, f.concurrency, (c) => c.group, handle);
+  return { items: changes, key: (c) => c.group, handle, unstarted: SKIPPED };
 }
 
 function input(c: Change, state: State | undefined): RowChange {

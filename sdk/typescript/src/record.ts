@@ -4,6 +4,13 @@ import { parseJson, writeJson } from "./json.js";
 /** Thrown by a handler it fails the record as one that may well pass later (a service is away); errors.retry.timeout says how long it is tried again. */
 export class RetryError extends Error {
   override name = "RetryError";
+  /** The shortest wait before the retry, such as a service's Retry-After. */
+  retryAfterMs?: number;
+
+  constructor(message?: string, options?: { cause?: unknown; retryAfterMs?: number }) {
+    super(message, options);
+    this.retryAfterMs = options?.retryAfterMs;
+  }
 }
 
 /** One header; a null value is null, which is not empty. */

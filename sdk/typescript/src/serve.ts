@@ -1,13 +1,14 @@
-import { once } from "node:events";
 import { fstatSync } from "node:fs";
 
 import { Server, ServerCredentials, type ServerDuplexStream, status } from "@grpc/grpc-js";
 
-import { type Config, eachByKey, type Function, one, reason, type Settings } from "./function.js";
-import { type ChangeFunction, handleChanges } from "./on-change.js";
+import { type Config, type Failure, type Function, one, reason, type Settings } from "./function.js";
+import { type Call, Lanes } from "./lanes.js";
+import { type ChangeFunction, changeJob } from "./on-change.js";
+import { Outbox } from "./outbox.js";
 import { packResults, unpack } from "./packed.js";
-import type { Change } from "./proto/transform/v1/transform.js";
-import { Action, type ApplyRequest, type ApplyResponse, type OutputRecord, type Result, type Record as WireRecord, TransformService, type TransformServer } from "./proto/transform/v1/transform.js";
+import type { Batch, Change, ChangeBatch, Configure } from "./proto/transform/v1/transform.js";
+import { Action, ApplyRequest, type ApplyResponse, type OutputRecord, type Result, type Record as WireRecord, TransformService, type TransformServer } from "./proto/transform/v1/transform.js";
 import { Record } from "./record.js";
 
 const MAX_MESSAGE = 64 << 20;
@@ -69,86 +70,126 @@ export function service<S extends Settings>(f: Function<S> | ChangeFunction<S>):
               packed: true,
             }
           : undefined;
-      callback(null, { name, version, description, config, maxBatchRecords: 0, changes });
+      const concurrency = concurrencyOf(f);
+      callback(null, { name, version, description, config, maxBatchRecords: 0, changes, concurrency });
     },
     apply(call) {
-      talk(f, call).catch((e: unknown) => call.emit("error", { code: status.INTERNAL, details: reason(e) }));
+      const abort = (e: unknown): void => void call.emit("error", { code: status.INTERNAL, details: reason(e) });
+      new Stream(f, call, abort).serve().catch(abort);
     },
   };
 }
 
-/** Answers the messages of one stream, one after the other. */
-async function talk<S extends Settings>(
-  f: Function<S> | ChangeFunction<S>,
-  call: ServerDuplexStream<ApplyRequest, ApplyResponse>,
-): Promise<void> {
-  let config: Config<S> | undefined;
-  const shapes: Change[] = [];
-  // Not for await: what it throws would destroy the stream before its error is told.
-  const requests = call[Symbol.asyncIterator]() as AsyncIterator<ApplyRequest>;
-  for (;;) {
-    const next = await requests.next();
-    if (next.done) {
-      break;
-    }
-    const { kind } = next.value;
-    let answer: ApplyResponse;
-    switch (kind?.$case) {
-      case "configure": {
-        let error = "";
-        try {
-          if ("onChange" in f && !kind.value.changes) {
-            throw new Error("this worker is too old for onChange: upgrade it");
-          }
-          config = await f.configure(Object.fromEntries(Object.entries(kind.value.config)));
-          f = kind.value.destination ? withoutResults(f) : f;
-        } catch (e) {
-          error = e instanceof Error && e.message !== "" ? e.message : reason(e);
+function concurrencyOf(f: { concurrency?: number }): number {
+  return Math.min(Math.max(Math.floor(f.concurrency || 1), 1), 1 << 16);
+}
+
+/** Serves one Apply stream. It starts batches in their order, and answers each when it has finished. */
+class Stream<S extends Settings> {
+  readonly #lanes: Lanes;
+  readonly #outbox: Outbox;
+  readonly #shapes: Change[] = [];
+  readonly #open = new Set<Promise<void>>();
+  #config: Config<S> | undefined;
+
+  constructor(
+    private f: Function<S> | ChangeFunction<S>,
+    private readonly call: ServerDuplexStream<ApplyRequest, ApplyResponse>,
+    private readonly abort: (e: unknown) => void,
+  ) {
+    this.#lanes = new Lanes(concurrencyOf(f));
+    this.#outbox = new Outbox((response) => call.write(response)); // the worker's open batches bound the buffer
+    call.on("cancelled", () => this.#lanes.close());
+  }
+
+  async serve(): Promise<void> {
+    // The default iterator would destroy the stream before its last responses, or its error, are sent.
+    const requests = this.call.iterator({ destroyOnReturn: false }) as AsyncIterable<ApplyRequest>;
+    try {
+      for await (const request of requests) {
+        if (request.kind?.$case === "configure") {
+          await this.#configure(request.kind.value);
+        } else {
+          this.#start(request);
         }
-        answer = { kind: { $case: "configured", value: { error } } };
-        break;
       }
-      case "changes": {
-        if (config === undefined || !("onChange" in f)) {
-          throw new Error("a batch of changes came before Configure was accepted");
-        }
-        const { id, packed, states } = kind.value;
-        const changes = packed ? unpack(packed, shapes) : kind.value.changes;
-        const results = await handleChanges(f, config, { changes, states });
-        const value = { id, results, packed: undefined, ...(packed && packResults(results, changes)) };
-        answer = { kind: { $case: "changes", value } };
-        break;
-      }
-      case "batch": {
-        if (config === undefined || "onChange" in f) {
-          throw new Error("a batch came before Configure was accepted");
-        }
-        const [handler, accepted] = [f, config];
-        const key = (r: WireRecord): string => r.key?.toString("latin1") ?? `${r.topic}-${r.partition}`;
-        const results = await eachByKey(kind.value.records, f.concurrency, key, (r) => result(handler, accepted, r));
-        answer = { kind: { $case: "result", value: { id: kind.value.id, results } } };
-        break;
-      }
-      default:
-        continue; // of a newer contract
-    }
-    if (!call.write(answer)) {
-      await once(call, "drain");
+      await Promise.all(this.#open);
+      this.#outbox.flush();
+      this.call.end();
+    } finally {
+      this.#lanes.close();
     }
   }
-  call.end();
+
+  async #configure(request: Configure): Promise<void> {
+    let error = "";
+    try {
+      if ("onChange" in this.f && !request.changes) {
+        throw new Error("this worker is too old for onChange: upgrade it");
+      }
+      this.#config = await this.f.configure(Object.fromEntries(Object.entries(request.config)));
+      this.f = request.destination ? withoutResults(this.f) : this.f;
+    } catch (e) {
+      error = e instanceof Error && e.message !== "" ? e.message : reason(e);
+    }
+    this.call.write({ kind: { $case: "configured", value: { error } } });
+    this.#outbox.bundles = request.bundles;
+    if (request.changeTimeoutMs > 0n) {
+      this.#lanes.watch(Number(request.changeTimeoutMs), request.restarts);
+    }
+  }
+
+  /** Ignores the requests of a newer contract. */
+  #start({ kind }: ApplyRequest): void {
+    if (kind?.$case === "bundle") {
+      kind.value.messages.forEach((encoded) => this.#start(ApplyRequest.decode(encoded)));
+    } else if (kind?.$case === "changes" || kind?.$case === "batch") {
+      const answered = kind.$case === "changes" ? this.#answerChanges(kind.value) : this.#answerRecords(kind.value);
+      this.#open.add(answered);
+      answered.then(() => this.#open.delete(answered), this.abort);
+    }
+  }
+
+  async #answerChanges({ id, packed, states, changes: plain }: ChangeBatch): Promise<void> {
+    if (this.#config === undefined || !("onChange" in this.f)) {
+      throw new Error("a batch of changes came before Configure was accepted");
+    }
+    const changes = packed ? unpack(packed, this.#shapes) : plain;
+    const finished = await this.#lanes.run(changeJob(this.f, this.#config, { changes, states }));
+    const value = { id, packed: undefined, ...finished, ...(packed && packResults(finished.results, changes)) };
+    this.#outbox.send({ kind: { $case: "changes", value } });
+  }
+
+  async #answerRecords({ id, records }: Batch): Promise<void> {
+    const [f, config] = [this.f, this.#config];
+    if (config === undefined || "onChange" in f) {
+      throw new Error("a batch came before Configure was accepted");
+    }
+    const finished = await this.#lanes.run<WireRecord, Result>({
+      items: records,
+      key: (r) => r.key?.toString("latin1") ?? `${r.topic}-${r.partition}`,
+      handle: (r, call) => result(f, config, r, call),
+      unstarted: UNSTARTED,
+    });
+    this.#outbox.send({ kind: { $case: "result", value: { id, ...finished } } });
+  }
 }
 
 /** Returns the function with a handler that accepts and drops any result. */
-function withoutResults<F extends { handle: (input: never, config: never) => unknown }>(f: F): F {
-  const handle = async (input: never, config: never): Promise<null> => {
-    await f.handle(input, config);
+function withoutResults<F extends { handle: (input: never, config: never, call: Call) => unknown }>(f: F): F {
+  const handle = async (input: never, config: never, call: Call): Promise<null> => {
+    await f.handle(input, config, call);
     return null;
   };
   return { ...f, handle };
 }
 
-async function result<S extends Settings>(f: Function<S>, config: Config<S>, r: WireRecord): Promise<Result> {
+async function result<S extends Settings>(
+  f: Function<S>,
+  config: Config<S>,
+  r: WireRecord,
+  call: Call,
+): Promise<Result> {
   const record = new Record({
     key: r.key ?? null,
     value: r.value ?? null,
@@ -160,9 +201,9 @@ async function result<S extends Settings>(f: Function<S>, config: Config<S>, r: 
     id: r.id,
   });
   const was = copy(record);
-  const out = await one(f, config, record);
+  const out = await one(f, config, record, call);
   if ("reason" in out) {
-    return fail(out.reason, out.retriable, out.trace);
+    return fail(out);
   }
   if (out.records.length === 1 && same(out.records[0]!, was)) {
     return KEEP;
@@ -171,11 +212,20 @@ async function result<S extends Settings>(f: Function<S>, config: Config<S>, r: 
     const records = out.records.map((o) => output(o, r.topic));
     return { ...KEEP, action: records.length > 0 ? Action.ACTION_REPLACE : Action.ACTION_DROP, records };
   } catch (e) {
-    return fail(`the handler returned a record that can't be written: ${reason(e)}`, false);
+    return fail({ reason: `the handler returned a record that can't be written: ${reason(e)}`, retriable: false });
   }
 }
 
-const KEEP: Result = { action: Action.ACTION_KEEP, records: [], reason: "", retriable: false, trace: "" };
+const UNSTARTED: Result = {
+  action: Action.ACTION_UNSPECIFIED,
+  records: [],
+  reason: "",
+  retriable: false,
+  trace: "",
+  retryAfterMs: 0n,
+  late: false,
+};
+const KEEP: Result = { ...UNSTARTED, action: Action.ACTION_KEEP };
 
 /** The record as it came. A handler can change bytes in place; to compare with a copy costs far less than to send back what the worker has. */
 function copy(r: Record): Record {
@@ -196,8 +246,8 @@ function same(r: Record, was: Record): boolean {
   );
 }
 
-function fail(why: string, retriable: boolean, trace = ""): Result {
-  return { action: Action.ACTION_FAIL, records: [], reason: why, retriable, trace };
+function fail(why: Failure): Result {
+  return { ...UNSTARTED, ...why, action: Action.ACTION_FAIL };
 }
 
 function output(o: Record, cameFrom: string): OutputRecord {

@@ -73,7 +73,15 @@ export interface DescribeResponse {
   /** Largest number of records it wants in one batch; 0: no wish. */
   maxBatchRecords: number;
   /** If set, the function gets ChangeBatch instead of Batch. */
-  changes: ChangeOptions | undefined;
+  changes:
+    | ChangeOptions
+    | undefined;
+  /**
+   * The most handlers that the function runs at a time for one stream, over all of its open batches. A function that
+   * sets it also reads bundles, keeps Configure.change_timeout_ms, and reports its handlers' time. With 0 or 1, or with
+   * state, it gets one batch at a time.
+   */
+  concurrency: number;
 }
 
 /** ChangeOptions describes a function that handles changes of rows. The worker decodes and encodes the messages. */
@@ -103,10 +111,21 @@ export interface ConfigKey {
 }
 
 export interface ApplyRequest {
-  kind: { $case: "configure"; value: Configure } | { $case: "batch"; value: Batch } | {
-    $case: "changes";
-    value: ChangeBatch;
-  } | undefined;
+  kind:
+    | { $case: "configure"; value: Configure }
+    | { $case: "batch"; value: Batch }
+    | { $case: "changes"; value: ChangeBatch }
+    | { $case: "bundle"; value: Bundle }
+    | undefined;
+}
+
+/**
+ * Bundle carries several batches, or several results, at the cost of one gRPC message. It means the same as its
+ * messages in their order. The results of one bundle's batches need not share a bundle.
+ */
+export interface Bundle {
+  /** Each is an encoded ApplyRequest or ApplyResponse, like the enclosing message. Bundles do not nest. */
+  messages: Buffer[];
 }
 
 export interface Configure {
@@ -119,6 +138,18 @@ export interface Configure {
   changes: boolean;
   /** The worker discards the results, so the function should accept any value that its handler returns. */
   destination: boolean;
+  /** The worker reads bundles. */
+  bundles: boolean;
+  /**
+   * The time after which the function cancels a handler. 0: no limit. If the handler then fails, its result is a late,
+   * retriable FAIL. The batch's unstarted records then get the action UNSPECIFIED, and the worker sends them again.
+   */
+  changeTimeoutMs: bigint;
+  /**
+   * The worker can restart the process. If a handler still runs one second after its cancellation, the function then
+   * reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
+   */
+  restarts: boolean;
 }
 
 export interface Configure_ConfigEntry {
@@ -127,10 +158,12 @@ export interface Configure_ConfigEntry {
 }
 
 export interface ApplyResponse {
-  kind: { $case: "configured"; value: Configured } | { $case: "result"; value: BatchResult } | {
-    $case: "changes";
-    value: ChangeBatchResult;
-  } | undefined;
+  kind:
+    | { $case: "configured"; value: Configured }
+    | { $case: "result"; value: BatchResult }
+    | { $case: "changes"; value: ChangeBatchResult }
+    | { $case: "bundle"; value: Bundle }
+    | undefined;
 }
 
 export interface Configured {
@@ -169,6 +202,13 @@ export interface BatchResult {
   id: bigint;
   /** One result for each record of the batch, in the batch's order. Any other number fails the batch. */
   results: Result[];
+  /** The sum of the handlers' times, without their waits for a turn. The worker ignores it for a batch with samples. */
+  handlerTimeNs: bigint;
+  /**
+   * A late handler of this stream still runs, so the function starts no more. The records that it has not started have
+   * the action UNSPECIFIED. The worker awaits the other open batches, restarts the process, and sends those again.
+   */
+  stuck: boolean;
 }
 
 export interface Result {
@@ -181,6 +221,10 @@ export interface Result {
   retriable: boolean;
   /** With FAIL: the stack trace, if there is one. */
   trace: string;
+  /** With retriable: the shortest wait before the retry, such as a service's Retry-After. */
+  retryAfterMs: bigint;
+  /** With retriable: the handler has exceeded Configure.change_timeout_ms. The worker supplies the reason. */
+  late: boolean;
 }
 
 export interface OutputRecord {
@@ -267,7 +311,12 @@ export interface ChangeBatchResult {
   id: bigint;
   /** One result for each change, in the batch's order. With packed, only those that it lists. */
   results: ChangeResult[];
-  packed: PackedResults | undefined;
+  packed:
+    | PackedResults
+    | undefined;
+  /** These two are as in BatchResult. */
+  handlerTimeNs: bigint;
+  stuck: boolean;
 }
 
 /** PackedResults answers PackedChanges. A change without an entry in results passes, with its edits. */
@@ -308,6 +357,9 @@ export interface ChangeResult {
     | undefined;
   /** With FAIL: the stack trace, if there is one. */
   trace: string;
+  /** These two are as in Result. */
+  retryAfterMs: bigint;
+  late: boolean;
 }
 
 export interface StateUpdate {
@@ -353,7 +405,7 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeResponse(): DescribeResponse {
-  return { name: "", version: "", description: "", config: [], maxBatchRecords: 0, changes: undefined };
+  return { name: "", version: "", description: "", config: [], maxBatchRecords: 0, changes: undefined, concurrency: 0 };
 }
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
@@ -375,6 +427,9 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     }
     if (message.changes !== undefined) {
       ChangeOptions.encode(message.changes, writer.uint32(50).fork()).join();
+    }
+    if (message.concurrency !== 0) {
+      writer.uint32(56).uint32(message.concurrency);
     }
     return writer;
   },
@@ -438,6 +493,14 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
             }
 
             message.changes = ChangeOptions.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.concurrency = reader.uint32();
             continue;
           }
         }
@@ -649,6 +712,9 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
       case "changes":
         ChangeBatch.encode(message.kind.value, writer.uint32(26).fork()).join();
         break;
+      case "bundle":
+        Bundle.encode(message.kind.value, writer.uint32(34).fork()).join();
+        break;
     }
     return writer;
   },
@@ -690,6 +756,60 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
             message.kind = { $case: "changes", value: ChangeBatch.decode(reader, reader.uint32()) };
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = { $case: "bundle", value: Bundle.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseBundle(): Bundle {
+  return { messages: [] };
+}
+
+export const Bundle: MessageFns<Bundle> = {
+  encode(message: Bundle, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.messages) {
+      writer.uint32(10).bytes(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Bundle {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBundle();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.messages.push(Buffer.from(reader.bytes()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -704,7 +824,16 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
 };
 
 function createBaseConfigure(): Configure {
-  return { config: {}, connector: "", task: 0, changes: false, destination: false };
+  return {
+    config: {},
+    connector: "",
+    task: 0,
+    changes: false,
+    destination: false,
+    bundles: false,
+    changeTimeoutMs: 0n,
+    restarts: false,
+  };
 }
 
 export const Configure: MessageFns<Configure> = {
@@ -723,6 +852,18 @@ export const Configure: MessageFns<Configure> = {
     }
     if (message.destination !== false) {
       writer.uint32(40).bool(message.destination);
+    }
+    if (message.bundles !== false) {
+      writer.uint32(48).bool(message.bundles);
+    }
+    if (message.changeTimeoutMs !== 0n) {
+      if (BigInt.asIntN(64, message.changeTimeoutMs) !== message.changeTimeoutMs) {
+        throw new globalThis.Error("value provided for field message.changeTimeoutMs of type int64 too large");
+      }
+      writer.uint32(56).int64(message.changeTimeoutMs);
+    }
+    if (message.restarts !== false) {
+      writer.uint32(64).bool(message.restarts);
     }
     return writer;
   },
@@ -781,6 +922,30 @@ export const Configure: MessageFns<Configure> = {
             }
 
             message.destination = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.bundles = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.changeTimeoutMs = reader.int64() as bigint;
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.restarts = reader.bool();
             continue;
           }
         }
@@ -869,6 +1034,9 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
       case "changes":
         ChangeBatchResult.encode(message.kind.value, writer.uint32(26).fork()).join();
         break;
+      case "bundle":
+        Bundle.encode(message.kind.value, writer.uint32(34).fork()).join();
+        break;
     }
     return writer;
   },
@@ -908,6 +1076,14 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
             }
 
             message.kind = { $case: "changes", value: ChangeBatchResult.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.kind = { $case: "bundle", value: Bundle.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1225,7 +1401,7 @@ export const Header: MessageFns<Header> = {
 };
 
 function createBaseBatchResult(): BatchResult {
-  return { id: 0n, results: [] };
+  return { id: 0n, results: [], handlerTimeNs: 0n, stuck: false };
 }
 
 export const BatchResult: MessageFns<BatchResult> = {
@@ -1238,6 +1414,15 @@ export const BatchResult: MessageFns<BatchResult> = {
     }
     for (const v of message.results) {
       Result.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.handlerTimeNs !== 0n) {
+      if (BigInt.asIntN(64, message.handlerTimeNs) !== message.handlerTimeNs) {
+        throw new globalThis.Error("value provided for field message.handlerTimeNs of type int64 too large");
+      }
+      writer.uint32(24).int64(message.handlerTimeNs);
+    }
+    if (message.stuck !== false) {
+      writer.uint32(32).bool(message.stuck);
     }
     return writer;
   },
@@ -1271,6 +1456,22 @@ export const BatchResult: MessageFns<BatchResult> = {
             message.results.push(Result.decode(reader, reader.uint32()));
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.handlerTimeNs = reader.int64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.stuck = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1285,7 +1486,7 @@ export const BatchResult: MessageFns<BatchResult> = {
 };
 
 function createBaseResult(): Result {
-  return { action: 0, records: [], reason: "", retriable: false, trace: "" };
+  return { action: 0, records: [], reason: "", retriable: false, trace: "", retryAfterMs: 0n, late: false };
 }
 
 export const Result: MessageFns<Result> = {
@@ -1304,6 +1505,15 @@ export const Result: MessageFns<Result> = {
     }
     if (message.trace !== "") {
       writer.uint32(42).string(message.trace);
+    }
+    if (message.retryAfterMs !== 0n) {
+      if (BigInt.asIntN(64, message.retryAfterMs) !== message.retryAfterMs) {
+        throw new globalThis.Error("value provided for field message.retryAfterMs of type int64 too large");
+      }
+      writer.uint32(48).int64(message.retryAfterMs);
+    }
+    if (message.late !== false) {
+      writer.uint32(56).bool(message.late);
     }
     return writer;
   },
@@ -1359,6 +1569,22 @@ export const Result: MessageFns<Result> = {
             }
 
             message.trace = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.retryAfterMs = reader.int64() as bigint;
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.late = reader.bool();
             continue;
           }
         }
@@ -2016,7 +2242,7 @@ export const Field: MessageFns<Field> = {
 };
 
 function createBaseChangeBatchResult(): ChangeBatchResult {
-  return { id: 0n, results: [], packed: undefined };
+  return { id: 0n, results: [], packed: undefined, handlerTimeNs: 0n, stuck: false };
 }
 
 export const ChangeBatchResult: MessageFns<ChangeBatchResult> = {
@@ -2032,6 +2258,15 @@ export const ChangeBatchResult: MessageFns<ChangeBatchResult> = {
     }
     if (message.packed !== undefined) {
       PackedResults.encode(message.packed, writer.uint32(26).fork()).join();
+    }
+    if (message.handlerTimeNs !== 0n) {
+      if (BigInt.asIntN(64, message.handlerTimeNs) !== message.handlerTimeNs) {
+        throw new globalThis.Error("value provided for field message.handlerTimeNs of type int64 too large");
+      }
+      writer.uint32(32).int64(message.handlerTimeNs);
+    }
+    if (message.stuck !== false) {
+      writer.uint32(40).bool(message.stuck);
     }
     return writer;
   },
@@ -2071,6 +2306,22 @@ export const ChangeBatchResult: MessageFns<ChangeBatchResult> = {
             }
 
             message.packed = PackedResults.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.handlerTimeNs = reader.int64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.stuck = reader.bool();
             continue;
           }
         }
@@ -2312,7 +2563,16 @@ export const EditedColumn: MessageFns<EditedColumn> = {
 };
 
 function createBaseChangeResult(): ChangeResult {
-  return { action: 0, changes: [], reason: "", retriable: false, state: undefined, trace: "" };
+  return {
+    action: 0,
+    changes: [],
+    reason: "",
+    retriable: false,
+    state: undefined,
+    trace: "",
+    retryAfterMs: 0n,
+    late: false,
+  };
 }
 
 export const ChangeResult: MessageFns<ChangeResult> = {
@@ -2334,6 +2594,15 @@ export const ChangeResult: MessageFns<ChangeResult> = {
     }
     if (message.trace !== "") {
       writer.uint32(50).string(message.trace);
+    }
+    if (message.retryAfterMs !== 0n) {
+      if (BigInt.asIntN(64, message.retryAfterMs) !== message.retryAfterMs) {
+        throw new globalThis.Error("value provided for field message.retryAfterMs of type int64 too large");
+      }
+      writer.uint32(56).int64(message.retryAfterMs);
+    }
+    if (message.late !== false) {
+      writer.uint32(64).bool(message.late);
     }
     return writer;
   },
@@ -2397,6 +2666,22 @@ export const ChangeResult: MessageFns<ChangeResult> = {
             }
 
             message.trace = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.retryAfterMs = reader.int64() as bigint;
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.late = reader.bool();
             continue;
           }
         }
