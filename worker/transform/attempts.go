@@ -45,41 +45,68 @@ type brokenError struct {
 func (e *brokenError) Error() string { return e.cause.Error() }
 func (e *brokenError) Unwrap() error { return e.cause }
 
-// applyBatch repeats a broken call until each record has an outcome. A record is only blamed for a
-// failure that no other call has shared.
+// applyBatch returns an outcome for each record. The records that a late change has put off get one
+// more call. If that is cut short too, the rest stay skipped: the caller should learn of a service
+// that hangs before every record has waited for it.
 func (f *Function) applyBatch(ctx context.Context, records []kafka.Fetched, width int) ([]pipe.Outcome, error) {
+	got, err := f.getReply(ctx, records, width)
+	if err != nil || len(got.unstarted) == 0 {
+		return got.outcomes, err
+	}
+	rest := make([]kafka.Fetched, len(got.unstarted))
+	for n, i := range got.unstarted {
+		rest[n] = records[i]
+	}
+	again, err := f.getReply(ctx, rest, width)
+	if err == nil && len(again.unstarted) == len(rest) { // another call was stuck first
+		again, err = f.getReply(ctx, rest, 1)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for n, i := range got.unstarted {
+		got.outcomes[i] = again.outcomes[n]
+	}
+	return got.outcomes, nil
+}
+
+// getReply repeats a broken call until each record has an outcome. A record is only blamed for a
+// failure that no other call has shared.
+func (f *Function) getReply(ctx context.Context, records []kafka.Fetched, width int) (reply, error) {
 	for try, crashes := 1, 0; ; try++ {
 		got, err := f.attempt(ctx, records, width, false)
 		if err == nil && got.denied {
 			got, err = f.attemptAfterDenial(ctx, records, width)
 		}
 		if err == nil {
-			return f.applyUnstarted(ctx, records, got)
+			return got, nil
 		}
 		var broken *brokenError
 		if !errors.As(err, &broken) {
-			return nil, err
+			return reply{}, err
 		}
 		s, hung := broken.session, errors.Is(err, errHung)
 		suspects := int(s.brokenCalls.Load())
 		width = 1
 		switch {
 		case f.opts.Once:
-			return nil, fmt.Errorf("%w: %w", pipe.ErrBroken, err)
+			return reply{}, fmt.Errorf("%w: %w", pipe.ErrBroken, err)
 		case len(records) > 1 && f.searchesSingly(s, hung):
-			return f.applySingly(ctx, records)
+			out, err := f.applySingly(ctx, records)
+			return reply{outcomes: out}, err
 		case len(records) > 1 && try >= min(2, f.opts.MaxCrashes):
-			return f.applyHalves(ctx, records)
+			out, err := f.applyHalves(ctx, records)
+			return reply{outcomes: out}, err
 		case suspects > 1 && try == 1:
 			width += min(suspects/4, int(time.Duration(suspects)*f.changeTime.get()/searchTime))
-		case suspects > 1 || len(records) > 1:
+		case suspects > 1 || len(records) > 1: // the next try runs alone
 		case hung && s.changeTimeout > 0:
-			return []pipe.Outcome{{Action: pipe.Fail, Reason: s.lateReason(), Retriable: true}}, nil
+			return reply{outcomes: []pipe.Outcome{{Action: pipe.Fail, Reason: s.lateReason(), Retriable: true}}}, nil
 		default:
 			crashes++
 			if crashes >= f.opts.MaxCrashes {
 				reason := fmt.Sprintf("function %s failed %d times on this record: %v", s.name, crashes, err)
-				return []pipe.Outcome{{Action: pipe.Fail, Reason: reason}}, nil
+				return reply{outcomes: []pipe.Outcome{{Action: pipe.Fail, Reason: reason}}}, nil
 			}
 			select {
 			case <-ctx.Done():
@@ -124,25 +151,6 @@ func (f *Function) applyHalves(ctx context.Context, records []kafka.Fetched) ([]
 	}
 	right, err := f.applyBatch(ctx, records[half:], 1)
 	return append(left, right...), err
-}
-
-// applyUnstarted completes the outcomes of a reply.
-func (f *Function) applyUnstarted(ctx context.Context, records []kafka.Fetched, got reply) ([]pipe.Outcome, error) {
-	if len(got.unstarted) == 0 {
-		return got.outcomes, nil
-	}
-	rest := make([]kafka.Fetched, len(got.unstarted))
-	for n, i := range got.unstarted {
-		rest[n] = records[i]
-	}
-	out, err := f.applyBatch(ctx, rest, fullWidth)
-	if err != nil {
-		return nil, err
-	}
-	for n, i := range got.unstarted {
-		got.outcomes[i] = out[n]
-	}
-	return got.outcomes, nil
 }
 
 // attempt makes one call. Unless ctx has ended, no process runs a handler for the records afterwards.

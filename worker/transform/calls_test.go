@@ -35,7 +35,7 @@ func playCalls() {
 		}
 		switch c.Row["do"] {
 		case "sleep":
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 		case "later":
 			return nil, millrace.RetryAfter(errors.New("away"), 2*time.Minute)
 		case "open":
@@ -134,9 +134,8 @@ func TestConcurrentCalls(t *testing.T) {
 		if p := pipe.ProfileOf(f); p != (pipe.Profile{Concurrency: 16}) {
 			t.Errorf("after a sample, the profile is %+v", p)
 		}
-		group := canalMessage("orders", "INSERT", `"data":[{"id":"1","do":"wait"},{"id":"2","do":"wait"}]`,
-			tableevent.SnapshotHeader, "true")
-		group.Key, group.Unwrapped = nil, true
+		group := loadedRows(2)
+		group.Value = []byte(strings.NewReplacer("note", "do", `a},{\"b`, "wait").Replace(string(group.Value)))
 		waiting := startCall(t, f, group)
 		awaitCalls(t, o, "1 2")
 		var calls []func() pipe.Outcome

@@ -9,7 +9,7 @@ let opened = false;
 
 async function handle(change, _config, call) {
   const { row } = change;
-  if (row.do === "sleep") return sleep(10, change);
+  if (row.do === "sleep") return sleep(50, change);
   appendFileSync(env.MARK, `${row.id}\n`);
   if (row.do === "later") throw new RetryError("away", { retryAfterMs: 120_000 });
   if (row.do === "open") opened = true;

@@ -29,7 +29,7 @@ def plain(change):
 async def handle(change):
     do = change.row["do"]
     if do == "sleep":
-        return await asyncio.sleep(0.01, change)
+        return await asyncio.sleep(0.05, change)
     note(change)
     if do == "open":
         opened.set()
