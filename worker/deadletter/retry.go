@@ -26,8 +26,10 @@ const firstDelay = 300 * time.Millisecond
 // Do calls f until it succeeds, fails for good, the time is over or ctx ends.
 func (r Retry) Do(ctx context.Context, f func() error) error {
 	began := time.Now()
+	hasNoted := false // a success must not clear the note of a step that retries meanwhile
 	note := func(why error) {
-		if r.Note != nil {
+		hasNoted = hasNoted || why != nil
+		if r.Note != nil && hasNoted {
 			r.Note(why)
 		}
 	}

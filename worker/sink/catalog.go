@@ -92,6 +92,8 @@ type catalog struct {
 	last         *table // the last result of tableOf
 	// holding are the tables that have holds.
 	holding map[*table]bool
+	// holdChanges grows whenever a hold begins, stops its catch-up, or ends.
+	holdChanges int
 	// families caches the results of family; nil: outdated.
 	families map[*table][]*table
 	// streams are the input topics that have passed the check for stream topics.

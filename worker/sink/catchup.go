@@ -34,6 +34,8 @@ const (
 type catcher struct {
 	// behind is the reader of the current catch-up; nil: there is none.
 	behind *reader
+	// heldFlow is nil unless the sink runs a user's function.
+	heldFlow *heldFlow
 	// catching is true while the sink gets the records of a catch-up. caught is true if it has got some in this turn.
 	catching, caught bool
 	retries          int
@@ -57,11 +59,17 @@ func (l *loop) catchUp(ctx context.Context, busy bool) error {
 	}
 	l.catching, l.caught = true, false // catching stays set after an error: the holds may be ahead of the target then
 	more := true
-	for more && time.Since(began) < turn && !l.Gate.Paused() {
+	for yields := l.Gate.Paused() && !l.heldFlow.isBusy(); more && !yields; {
 		var err error
-		if more, err = l.readBehind(ctx); err != nil {
+		if l.heldFlow != nil {
+			more, yields, err = l.heldFlow.advance(ctx, turn)
+		} else {
+			more, err = l.readBehind(ctx)
+		}
+		if err != nil {
 			return err
 		}
+		yields = yields || time.Since(began) >= turn || l.Gate.Paused()
 	}
 	if l.caught {
 		if err := l.finishGathered(ctx); err != nil {
@@ -71,6 +79,7 @@ func (l *loop) catchUp(ctx context.Context, busy bool) error {
 	}
 	l.catching, l.turnAt = false, time.Now().Add(time.Since(began))
 	if !more {
+		l.heldFlow.reset(nil)
 		l.behind.close()
 		l.behind, l.retryAt = nil, time.Now().Add(retryDelay.Delay(l.retries))
 		l.retries++
@@ -113,6 +122,7 @@ func (l *loop) beginCatchUp(ctx context.Context) error {
 	if err := l.commit(ctx); err != nil {
 		return err
 	}
+	l.heldFlow.reset(from)
 	l.behind = &reader{deps: l.Deps}
 	return l.behind.seek(ctx, from)
 }
@@ -176,35 +186,45 @@ func (l *loop) heal(t *table, earliest int64) {
 
 // readBehind delivers one input of the catch-up. It reports whether a table needs more.
 func (l *loop) readBehind(ctx context.Context) (more bool, err error) {
-	in, err := l.behind.next(ctx, func() ([]kafka.Fetched, error) { return l.behind.poll(ctx, commitEvery) })
+	wanted, reached, err := l.readHeld(ctx)
 	if errors.Is(err, kafka.ErrOutOfRange) {
 		return false, nil // the next catch-up finds the tables that have lost records
 	} else if err != nil {
 		return false, err
 	}
-	reached := map[kafka.TopicPartition]int64{}
+	wanted.msgs = slices.DeleteFunc(wanted.msgs, func(m kafka.Fetched) bool { return m.Offset >= l.done[partitionOf(&m)] })
+	if err := l.putAll(ctx, wanted); err != nil {
+		return false, err
+	}
+	l.now.reset()
+	return l.advanceHolds(reached), nil
+}
+
+// readHeld returns the messages of held tables in the catch-up's next input, and the offsets after it.
+func (l *loop) readHeld(ctx context.Context) (wanted *input, reached map[kafka.TopicPartition]int64, err error) {
+	in, err := l.behind.next(ctx, func() ([]kafka.Fetched, error) { return l.behind.poll(ctx, commitEvery) })
+	if err != nil {
+		return nil, nil, err
+	}
+	wanted, reached = &input{}, map[kafka.TopicPartition]int64{}
 	advance(reached, in.msgs)
 	if in.more == 0 {
 		for tp, p := range in.passed {
 			reached[tp] = p.Next
 		}
 	}
-	wanted := &input{}
 	for i := range in.msgs {
 		m := &in.msgs[i]
 		t := l.tables.tableOf(m)
-		if t != nil && m.Offset < l.done[t.tp] && (!l.skips(t, m.Offset) || tableevent.Is(m) && t.Formers[m.Offset] != "") {
+		isRename := t != nil && tableevent.Is(m) && t.Formers[m.Offset] != ""
+		if isRename || !l.skips(t, m.Offset) {
 			wanted.msgs = append(wanted.msgs, *m)
 		}
 	}
 	if len(in.msgs) > 0 {
 		l.Live.Moved()
 	}
-	if err := l.putAll(ctx, wanted); err != nil {
-		return false, err
-	}
-	l.now.reset()
-	return l.advanceHolds(reached), nil
+	return wanted, reached, nil
 }
 
 // advanceHolds notes that the catch-up has passed offsets. It closes the holds that have reached the normal reading,
@@ -224,6 +244,7 @@ func (l *loop) advanceHolds(reached map[kafka.TopicPartition]int64) (more bool) 
 		}
 		if h.stop == endless && h.Next >= l.done[t.tp] {
 			h.Closed, l.tables.urgent = true, true
+			l.tables.holdChanges++
 			l.tables.touch(t)
 			l.Logger.Info("a held table has caught up", "topic", t.tp.Topic, "table", t.Name)
 		}

@@ -77,6 +77,7 @@ func (c *catalog) hold(t *table, m *kafka.Fetched) *hold {
 	h.From, h.Next, h.SinceMS, h.stop = m.Offset, m.Offset, m.TimestampMS, 0
 	c.touch(t)
 	c.urgent = true
+	c.holdChanges++
 	return h
 }
 
@@ -134,11 +135,17 @@ func (l *loop) skipsAny(msgs []kafka.Fetched) bool {
 // step fails there again, it does not get the table's later messages.
 func (l *loop) untilFailed(msgs []kafka.Fetched) int {
 	for i := 0; i < len(msgs) && l.catching && l.function != nil; i++ {
-		if h := l.tables.tableOf(&msgs[i]).openHold(); h != nil && h.Cause != "" && h.Failed == msgs[i].Offset {
+		if l.hasFailedAt(&msgs[i]) {
 			return i + 1
 		}
 	}
 	return len(msgs)
+}
+
+// hasFailedAt reports whether a message of a catch-up is the cause of its table's hold.
+func (l *loop) hasFailedAt(m *kafka.Fetched) bool {
+	h := l.tables.tableOf(m).openHold()
+	return h != nil && h.Cause != "" && h.Failed == m.Offset
 }
 
 // partitionFor returns the partition in which the sink gets a message that is not skipped.
@@ -183,6 +190,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 	h := t.openHold()
 	if l.catching {
 		h.stop, h.obsolete = m.Offset, l.superseded(m) && cmp.Or(l.Config["table.shape"], "mirror") == "mirror"
+		l.tables.holdChanges++
 	} else {
 		h = l.tables.hold(t, m)
 		l.retries, l.retryAt = 0, time.Now().Add(retryDelay.Min)

@@ -22,6 +22,9 @@ type input struct {
 	err  error
 }
 
+// hasBacklog reports whether more messages follow at once.
+func (in *input) hasBacklog() bool { return in.more > 0 || runner.Lag(in.passed) > 0 }
+
 // event returns the table event of a message.
 func (in *input) event(at int) (*tableevent.Event, error) {
 	if in.rows != nil && in.rows.events[at] != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -109,6 +110,8 @@ type rig struct {
 	admin    *kafka.Admin
 	producer *kafka.Producer
 	stop     func()
+	// step is nil for a sink without one.
+	step *pipe.Options
 }
 
 func newRig(t *testing.T) *rig {
@@ -152,7 +155,7 @@ func (r *rig) start(paused ...string) {
 	dec := decoder(r.t)
 	running.Go(func() {
 		for ctx.Err() == nil {
-			if err := Run(ctx, r.deps, r.journal, dec, nil); ctx.Err() == nil && !connectors.WantsRestart(err) {
+			if err := Run(ctx, r.deps, r.journal, dec, r.step); ctx.Err() == nil && !connectors.WantsRestart(err) {
 				r.t.Errorf("the task has ended: %v", err)
 				return
 			}
@@ -169,6 +172,9 @@ func (r *rig) send(stream, entries string) {
 	for entry := range strings.FieldsSeq(entries) {
 		part := strings.Split(entry+":::", ":")
 		m, kind := kafka.Message{Topic: stream, Value: []byte(part[1])}, connectors.TableEventKind(part[1])
+		if r.step != nil {
+			m.Value = []byte(rowStart + part[1] + rowEnd)
+		}
 		switch kind {
 		case connectors.TableDescribed, connectors.TableReloadBegun, connectors.TableReloadEnded,
 			connectors.TableDropped, connectors.StreamSynced:

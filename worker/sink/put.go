@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -21,6 +22,7 @@ func (l *loop) putAll(ctx context.Context, in *input) error {
 	for at := 0; at < len(in.msgs); {
 		rest := len(in.msgs) - at
 		if !l.catching {
+			l.backlog.WaitsSince(cmp.Or(l.open.oldest, oldestTime(in.msgs[at:])))
 			l.backlog.Holds(in.passed, in.more+rest+l.open.msgs)
 		}
 		n := l.Throttle.Cut(l.function.Cut(l.untilFailed(in.msgs[at:])))
@@ -31,32 +33,89 @@ func (l *loop) putAll(ctx context.Context, in *input) error {
 			return err
 		}
 		at += n
+		if at < len(in.msgs) && !l.catching && time.Since(l.last) >= time.Second {
+			if err := l.commit(ctx); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
 
 // put takes n messages of the input, from the first on, through to the target.
 func (l *loop) put(ctx context.Context, in *input, first, n int) error {
-	r, msgs, seams := in.rows, in.msgs[first:first+n], in.seams
-	if seams != nil {
-		seams = seams[first : first+n]
-	}
+	msgs := in.msgs[first : first+n]
 	helped, err := l.takeBlocks(ctx, msgs)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case in.rows != nil:
+		return l.passDecoded(ctx, msgs, seamsOf(in.seams, first, n), in.rows, first)
+	case l.function == nil:
+		l.decodeOutcomes(&l.now, msgs, nil, helped)
+		return l.passDecoded(ctx, msgs, seamsOf(in.seams, first, n), &l.now, 0)
 	}
-	if r == nil {
-		outcomes, err := l.applyFunction(ctx, msgs, helped)
-		if err != nil {
+	// A skipped message gets another call after the decision about the failure before it.
+	outcomes := slices.Repeat([]pipe.Outcome{{Skipped: true}}, n)
+	for len(msgs) > 0 {
+		if err := l.applyToSkipped(ctx, msgs, outcomes, helped); err != nil {
 			return err
 		}
-		leave := l.Live.Enter(runner.WaitPut)
-		r, first = &l.now, 0
-		l.decode(r, msgs, outcomes, helped)
-		leave()
+		n = 0
+		for n < len(msgs) && !outcomes[n].Skipped {
+			n++
+		}
+		if n == 0 {
+			continue
+		}
+		l.decodeOutcomes(&l.now, msgs[:n], outcomes, helped)
+		if err := l.passDecoded(ctx, msgs[:n], seamsOf(in.seams, first, n), &l.now, 0); err != nil {
+			return err
+		}
+		msgs, outcomes, first = msgs[n:], outcomes[n:], first+n
 	}
+	return nil
+}
+
+// applyToSkipped replaces the skipped outcomes before the first failure by those of the function.
+func (l *loop) applyToSkipped(
+	ctx context.Context, msgs []kafka.Fetched, outcomes []pipe.Outcome, helped *helpedBlocks,
+) error {
+	given := make([]kafka.Fetched, 0, len(msgs))
+	for i := 0; i < len(msgs) && (outcomes[i].Skipped || outcomes[i].Action != pipe.Fail); i++ {
+		switch {
+		case !outcomes[i].Skipped:
+		case l.leavesOut(&msgs[i]) || helped.has(&msgs[i]):
+			outcomes[i] = pipe.Outcome{Action: pipe.Replace}
+		default:
+			given = append(given, l.tables.asFirstLoad(msgs[i]))
+		}
+	}
+	got, err := l.function.Apply(ctx, given)
+	for i := 0; len(got) > 0 && err == nil; i++ {
+		if outcomes[i].Skipped {
+			outcomes[i], got = got[0], got[1:]
+		}
+	}
+	return err
+}
+
+// leavesOut reports whether the function must not get a message. It sees the rows of held tables only
+// in their catch-up.
+func (l *loop) leavesOut(m *kafka.Fetched) bool {
+	return !l.tables.selectsMessage(m) || !tableevent.Is(m) && l.skipsMessage(m)
+}
+
+// passOutcomes takes messages that have passed the steps to the target.
+func (l *loop) passOutcomes(ctx context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
+	l.decodeOutcomes(&l.now, msgs, outcomes, nil)
+	return l.passDecoded(ctx, msgs, seams, &l.now, 0)
+}
+
+// passDecoded takes messages to the target. Their rows are in r, from the message first on.
+func (l *loop) passDecoded(ctx context.Context, msgs []kafka.Fetched, seams []seam, r *rows, first int) error {
 	switch {
-	case len(r.ends) < first+n: // decode has ended at an error that is not the message's fault
+	case len(r.ends) < first+len(msgs): // decode has ended at an error that is not the message's fault
 		return r.unread[len(r.unread)-1].err
 	case seams != nil || l.catching && isStream(&msgs[0]):
 		return l.passStream(ctx, msgs, seams, r, first)
@@ -64,29 +123,14 @@ func (l *loop) put(ctx context.Context, in *input, first, n int) error {
 	return l.passAll(ctx, msgs, r, first)
 }
 
-// applyFunction returns nil if there is no function. The function sees the rows of held tables only in their catch-up.
-func (l *loop) applyFunction(ctx context.Context, msgs []kafka.Fetched, helped *helpedBlocks) ([]pipe.Outcome, error) {
-	if l.function == nil {
-		return nil, nil
-	}
-	held := func(m kafka.Fetched) bool {
-		return !l.tables.selectsMessage(&m) || !tableevent.Is(&m) && l.skipsMessage(&m) || helped.has(&m)
-	}
-	given := slices.DeleteFunc(slices.Clone(msgs), held)
-	for i := range given {
-		given[i] = l.tables.asFirstLoad(given[i])
-	}
-	got, err := l.function.Apply(ctx, given)
-	if err != nil {
-		return nil, err
-	}
-	outcomes := make([]pipe.Outcome, len(msgs))
+// oldestTime returns the time of the first change among messages in Unix ms, or 0.
+func oldestTime(msgs []kafka.Fetched) int64 {
 	for i := range msgs {
-		if outcomes[i].Action = pipe.Replace; !held(msgs[i]) {
-			outcomes[i], got = got[0], got[1:]
+		if !tableevent.IsCommit(&msgs[i]) {
+			return msgs[i].TimestampMS
 		}
 	}
-	return outcomes, nil
+	return 0
 }
 
 // passRows is pass, and also writes the records before one that ends the task.
@@ -223,6 +267,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 		}
 	}
 	if advance(l.open.done, msgs); l.open.staged {
+		l.open.oldest = cmp.Or(l.open.oldest, oldestTime(msgs))
 		l.Live.Moved()
 		return
 	}

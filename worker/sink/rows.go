@@ -2,6 +2,7 @@ package sink
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -9,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/runner"
 )
 
 // rows are the records of some messages, in their order.
@@ -69,6 +71,12 @@ func (l *loop) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outcome, he
 	}
 }
 
+// decodeOutcomes is decode on the loop's goroutine.
+func (l *loop) decodeOutcomes(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outcome, helped *helpedBlocks) {
+	defer l.Live.Enter(runner.WaitPut)()
+	l.decode(r, msgs, outcomes, helped)
+}
+
 // reset lets go of the messages, whose memory the records refer to.
 func (r *rows) reset() {
 	clear(r.records)
@@ -89,6 +97,15 @@ func (r *rows) of(first, n int) ([]record.Record, []kafka.Fetched) {
 		to = r.ends[first+n-1]
 	}
 	return r.records[from:to:to], r.from[from:to:to]
+}
+
+// countWhole returns how many of the messages from first to end have only the next n records.
+func (r *rows) countWhole(first, end, n int) int {
+	if first > 0 {
+		n += r.ends[first-1]
+	}
+	count, _ := slices.BinarySearch(r.ends[first:end], n+1)
+	return count
 }
 
 // read adds a message's records, or says what failed. It was read from the topic at.

@@ -133,6 +133,14 @@ func (s *sequencer) limit(positions map[kafka.TopicPartition]kafka.Position) {
 	}
 }
 
+// seamsOf returns the seams of n messages from the first on, or nil if there are none.
+func seamsOf(seams []seam, first, n int) []seam {
+	if seams == nil {
+		return nil
+	}
+	return seams[first : first+n]
+}
+
 // cutAtSeam moves a cut after n messages to the end of a transaction, unless that transaction is large.
 func cutAtSeam(seams []seam, n int) int {
 	for at := n; at > 0; at-- {

@@ -93,6 +93,21 @@ func (l *loop) beginSharing(ctx context.Context, mine []kafka.TopicPartition, ha
 	return sharer.WithdrawLoad(ctx, connectors.TopicPartition(mine[0]))
 }
 
+// sharesLoad reports whether helpers may write rows. Task 0 then reads nothing ahead, because it takes
+// each block just before it writes it.
+func (l *loop) sharesLoad() bool {
+	return l.sharing.sharer != nil && (l.sharing.offered > 0 || l.tables.isInFirstLoad())
+}
+
+func (c *catalog) isInFirstLoad() bool {
+	for _, t := range c.byName {
+		if t.Begun > t.Ended && t.Loaded == 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // offerLoad renews the offer while a table is in its first load. A held table may lack events, so the
 // offer then stays behind, and helpers stop at the next event.
 func (l *loop) offerLoad(ctx context.Context) error {
@@ -100,15 +115,16 @@ func (l *loop) offerLoad(ctx context.Context) error {
 	if s.sharer == nil || l.open.staged || l.done[s.tp] == s.offered || len(t.holding)+len(t.paused) > 0 {
 		return nil
 	}
+	if !l.flow.isEmpty() { // task 0 has not taken the blocks of these messages
+		return nil
+	}
 	if err := l.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
 	defer l.Live.Call(runner.WaitFlush)()
-	for _, table := range t.byName {
-		if table.Begun > table.Ended && table.Loaded == 0 {
-			s.offered = l.done[s.tp]
-			return s.sharer.OfferLoad(ctx, connectors.TopicPartition(s.tp), s.offered, s.size.blockOf(s.offered))
-		}
+	if t.isInFirstLoad() {
+		s.offered = l.done[s.tp]
+		return s.sharer.OfferLoad(ctx, connectors.TopicPartition(s.tp), s.offered, s.size.blockOf(s.offered))
 	}
 	if s.offered == 0 {
 		return nil

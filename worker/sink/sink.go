@@ -9,6 +9,8 @@
 // On a stream topic, the sink commits only between transactions of the source (sequence.go, stream.go). A table that
 // fails or is paused gets a hold (hold.go), and a catch-up later reads its records again (catchup.go). Further tasks
 // of a pipeline's sink help with the first load (share.go).
+//
+// A sink that calls a user's function or an HTTP endpoint keeps its calls open across inputs (flow.go).
 package sink
 
 import (
@@ -152,6 +154,7 @@ func Run(
 		defer d.Signals.Set(nil)
 	}
 	g, run := errgroup.WithContext(ctx)
+	l.useFlow(run, function)
 	g.Go(runner.Guard(d.Logger, func() error {
 		err := d.WatchInput(run, admin, mine)
 		if !errors.Is(err, runner.ErrAgain) {
@@ -207,6 +210,7 @@ type loop struct {
 	tables   *catalog
 	requests requests
 	sharing  sharing
+	flow     *flow // nil: the sink makes no calls
 	catcher
 
 	// within is true if the messages that the sink gets, or has got last, end inside a transaction of the source.
@@ -307,38 +311,62 @@ func (l *loop) run(ctx context.Context) error {
 		if err := l.confirmTarget(ctx); err != nil { // after a start or a pause, writes could hide a loss
 			return err
 		}
-		in, err := l.next(ctx)
-		if err != nil {
-			return err
-		}
-		if len(in.msgs) == 0 {
-			if err := l.idle(ctx); err != nil {
+		for busy := true; busy; {
+			in, err := l.turn(ctx, reading)
+			if err != nil {
 				return err
 			}
-		} else {
-			l.lookAhead(reading, in)
-		}
-		if err := l.process(ctx, in); err != nil {
-			return err
-		}
-		if time.Since(l.last) >= l.commitAfter(in) || l.Gate.Paused() {
-			if err := l.commit(ctx); err != nil {
-				return err
+			busy = l.hasOpenCalls()
+			if time.Since(l.last) >= l.commitAfter(in) || l.Gate.Paused() && !busy {
+				if err := l.commit(ctx); err != nil {
+					return err
+				}
 			}
 		}
 		l.Gate.Done(1)
 	}
 }
 
-// process takes an input of the normal reading to the target.
-func (l *loop) process(ctx context.Context, in *input) error {
+// turn takes the next messages of the normal reading to the target. reading ends lookAhead.
+func (l *loop) turn(ctx, reading context.Context) (*input, error) {
+	isShared := l.sharesLoad() && l.flow.isEmpty()
+	if l.flow != nil && !isShared {
+		return l.flow.turn(ctx)
+	}
+	if l.heldFlow.isBusy() && l.mayCatchUp() && l.windsDown() {
+		return &input{}, cmp.Or(l.catchUp(ctx, false), backoff.Sleep(ctx, flowTick))
+	}
+	in, err := l.next(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if l.flow != nil {
+		l.flow.read = input{}
+	}
+	if len(in.msgs) > 0 {
+		l.lookAhead(reading, in)
+	} else if err := l.idle(ctx); err != nil {
+		return nil, err
+	}
+	return in, l.process(ctx, in)
+}
+
+// observe shows an input of the normal reading to the catalog.
+func (l *loop) observe(ctx context.Context, in *input) error {
 	if in.seams != nil {
-		if err := l.tables.observe(ctx, in); err != nil {
-			return err
-		}
-	} else if len(in.msgs) > 0 && len(l.tables.paused) > 0 {
+		return l.tables.observe(ctx, in)
+	}
+	if len(in.msgs) > 0 && len(l.tables.paused) > 0 {
 		return fmt.Errorf("%s works only with a stream topic, which %s is not: remove the key",
 			connectors.PausedTablesKey, in.msgs[0].Topic)
+	}
+	return nil
+}
+
+// process takes a whole input to the target.
+func (l *loop) process(ctx context.Context, in *input) error {
+	if err := l.observe(ctx, in); err != nil {
+		return err
 	}
 	if err := l.putAll(ctx, in); errors.Is(err, errRewind) {
 		return l.rewind(ctx)
@@ -428,6 +456,7 @@ func (l *loop) settled(in *input) {
 			l.done[tp] = max(o, p.Next)
 		}
 	}
+	l.backlog.WaitsSince(l.open.oldest)
 	l.backlog.Holds(in.passed, in.more+l.open.msgs)
 }
 

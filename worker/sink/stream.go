@@ -21,7 +21,8 @@ type uncommitted struct {
 	staged      bool
 	done, own   map[kafka.TopicPartition]int64
 	msgs, bytes int
-	newest      int64
+	// oldest and newest are times of messages, in Unix ms.
+	oldest, newest int64
 }
 
 func (u *uncommitted) reset() {
@@ -131,20 +132,24 @@ func (l *loop) durable(tp kafka.TopicPartition) int64 {
 	return l.done[tp]
 }
 
+// mayCatchUp reports whether the normal reading can be interrupted here. A target of events has no
+// transactions, and may wait for a call in the middle of one of the source.
+func (l *loop) mayCatchUp() bool { return !l.within || l.Settings.Events && l.heldFlow != nil }
+
 // tendTables runs between two inputs. It answers sync events, retries held tables, and reports the states.
 func (l *loop) tendTables(ctx context.Context, in *input) error {
 	t := l.tables
 	if err := t.restoreIfLoaded(ctx); err != nil {
 		return err
 	}
-	if !l.within {
+	if l.mayCatchUp() {
 		if g, ok := l.task.(connectors.Gatherer); ok && len(t.syncs) > 0 && len(l.held) > 0 {
 			g.Finish()
 			if err := l.idle(ctx); err != nil {
 				return err
 			}
 		}
-		if err := l.catchUp(ctx, in.more > 0 || runner.Lag(in.passed) > 0); err != nil {
+		if err := l.catchUp(ctx, in.hasBacklog()); err != nil {
 			return err
 		}
 		if err := l.offerLoad(ctx); err != nil {

@@ -13,8 +13,9 @@ import (
 )
 
 // Transactions of two streams arrive in pieces. Some are larger than the sink's memory, and some contain events.
-func TestTransactionsStayWhole(t *testing.T) {
-	r := newRig(t)
+func TestTransactionsStayWhole(t *testing.T) { withAndWithoutStep(t, keepTransactionsWhole) }
+
+func keepTransactionsWhole(t *testing.T, r *rig) {
 	r.loseEvery = 7
 	r.start()
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -62,10 +63,12 @@ func TestTruncationCommitsWithItsRows(t *testing.T) {
 	}
 }
 
-func TestHeldTablesCatchUpExactlyOnce(t *testing.T) {
+func TestHeldTablesCatchUpExactlyOnce(t *testing.T) { withAndWithoutStep(t, catchUpExactlyOnce) }
+
+func catchUpExactlyOnce(t *testing.T, r *rig) {
 	seed := uint64(time.Now().UnixNano())
 	t.Log("seed", seed)
-	r, rnd := newRig(t), rand.New(rand.NewPCG(seed, 0))
+	rnd := rand.New(rand.NewPCG(seed, 0))
 	r.loseEvery = 5
 	r.start()
 	pick := func() string { return string("abc"[rnd.IntN(3)]) }

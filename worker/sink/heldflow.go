@@ -1,0 +1,124 @@
+package sink
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// heldFlow is the catch-up of a sink with a user's function. Its calls stay open between the turns,
+// so a slow retry does not stop the normal reading. A nil heldFlow is idle.
+type heldFlow struct {
+	l     *loop
+	queue *callQueue
+	// read has the offsets after the messages that the current catch-up has read.
+	read map[kafka.TopicPartition]int64
+}
+
+func (f *heldFlow) isBusy() bool { return f != nil && f.queue.isBusy() }
+
+// reset ends the current catch-up. from has the offsets at which the next one begins.
+func (f *heldFlow) reset(from map[kafka.TopicPartition]int64) {
+	if f != nil {
+		f.queue.reset()
+		f.read = maps.Clone(from)
+	}
+}
+
+// isEarly reports whether the normal reading has yet to pass a message.
+func (f *heldFlow) isEarly(m *kafka.Fetched) bool { return m.Offset >= f.l.done[partitionOf(m)] }
+
+// unread returns the number of offsets between the catch-up's reader and the normal reading.
+func (f *heldFlow) unread() (n int64) {
+	for tp, offset := range f.read {
+		n += max(0, f.l.done[tp]-offset)
+	}
+	return n
+}
+
+// isRetrying reports whether the catch-up waits for a message that has failed before.
+func (f *heldFlow) isRetrying() bool {
+	q := f.queue
+	return q.cursor < len(q.msgs) && f.l.hasFailedAt(&q.msgs[q.cursor])
+}
+
+// backlog estimates the messages that more instances of the function could work on.
+func (f *heldFlow) backlog() int64 {
+	if !f.isBusy() || f.isRetrying() {
+		return 0
+	}
+	return int64(len(f.queue.msgs)-f.queue.cursor) + f.unread()
+}
+
+// isHandingOver reports whether the catch-up has started its last calls. The normal reading must wait
+// for them, or a table that changes all the time would never reach it.
+func (f *heldFlow) isHandingOver() bool {
+	if !f.isBusy() {
+		return false
+	}
+	if q := f.queue; q.cursor < len(q.msgs) {
+		return f.isEarly(&q.msgs[q.cursor])
+	}
+	return f.unread() == 0
+}
+
+// advance is loop.readBehind without a wait for slow calls. yields says that the turn should end.
+func (f *heldFlow) advance(ctx context.Context, turn time.Duration) (more, yields bool, err error) {
+	l, q := f.l, f.queue
+	reads := !l.windsDown() && q.wantsInput(l.Settings.MaxBytes) && f.unread() > 0
+	if reads {
+		if err := f.readInput(ctx); errors.Is(err, kafka.ErrOutOfRange) {
+			return false, true, nil // the next catch-up finds the tables that have lost records
+		} else if err != nil {
+			return false, true, err
+		}
+	}
+	if _, err := l.feed(ctx, q, callLimits{isEarly: f.isEarly, isLast: l.hasFailedAt}); err != nil {
+		return false, true, err
+	}
+	var wait time.Duration
+	if isPrompt := !l.isSlow() && time.Since(q.movedAt) < fastPatience; isPrompt && len(q.calls) > 0 {
+		wait = flowTick
+	}
+	if err := q.collect(ctx, wait); err != nil {
+		return false, true, err
+	}
+	passed, err := l.passDue(ctx, q, turn/2, l.passOutcomes)
+	if err != nil {
+		return false, true, err
+	}
+	return l.advanceHolds(f.reached()), !reads && !passed && wait == 0, nil
+}
+
+func (f *heldFlow) readInput(ctx context.Context) error {
+	wanted, reached, err := f.l.readHeld(ctx)
+	if err != nil {
+		return err
+	}
+	maps.Copy(f.read, reached)
+	for i := range wanted.msgs { // a few messages must not keep a whole response of Kafka in memory (I8)
+		m := &wanted.msgs[i]
+		m.Key, m.Value, m.Headers = slices.Clone(m.Key), slices.Clone(m.Value), slices.Clone(m.Headers)
+		for n := range m.Headers {
+			m.Headers[n].Value = slices.Clone(m.Headers[n].Value)
+		}
+	}
+	f.queue.push(wanted)
+	return nil
+}
+
+// reached returns the offsets before which the target has got all messages of the catch-up.
+func (f *heldFlow) reached() map[kafka.TopicPartition]int64 {
+	reached, lowered := maps.Clone(f.read), 0
+	for i := 0; i < len(f.queue.msgs) && lowered < len(reached); i++ {
+		if m := &f.queue.msgs[i]; m.Offset < reached[partitionOf(m)] {
+			reached[partitionOf(m)] = m.Offset
+			lowered++
+		}
+	}
+	return reached
+}

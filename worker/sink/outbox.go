@@ -1,0 +1,165 @@
+package sink
+
+import (
+	"context"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/function/dispatch"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/pipe"
+)
+
+// sender is a sink that sends records before their Put, which then only returns the results. So
+// errors and offsets work as for any sink. A sender cannot hold tables. None of these methods blocks.
+type sender interface {
+	// BeginSending is called once. Requests end with ctx, and start only while mayAct returns nil.
+	BeginSending(ctx context.Context, mayAct func() error)
+	// SendAhead queues the first n records. Unless tolerant, it stops before one that it cannot send.
+	SendAhead(records []record.Record, tolerant bool) (n int)
+	// Answered returns the number of leading records that have a result. stuck says that the others
+	// get none before a Put has returned an error. Records that an earlier Put has blamed count as
+	// tolerated from now on.
+	Answered(records []record.Record) (n int, stuck bool)
+	// Rest keeps the sender from going beyond the newest record that it has sent, or ends that. It
+	// reports whether records up to that one still await their Put.
+	Rest(rests bool) (busy bool)
+	// Trouble returns why requests are being repeated, or "".
+	Trouble() string
+}
+
+// outbox has the messages whose records a sender works on. A nil outbox is empty, and has room.
+type outbox struct {
+	l               *loop
+	task            sender
+	batches         []*sentBatch
+	messages, bytes int
+	busy            bool
+}
+
+// sentBatch is a decoded batch. The sender has the messages before sent, and those before next are done.
+type sentBatch struct {
+	msgs       []kafka.Fetched
+	seams      []seam
+	rows       rows
+	next, sent int
+	// stopped is true if the message at sent has an error.
+	stopped bool
+}
+
+func newOutbox(ctx context.Context, l *loop, task sender) *outbox {
+	task.BeginSending(ctx, l.Lease.Check)
+	return &outbox{l: l, task: task}
+}
+
+func (o *outbox) len() int {
+	if o == nil {
+		return 0
+	}
+	return o.messages
+}
+
+func (o *outbox) isBusy() bool { return o.len() > 0 && o.busy }
+
+// hasRoom is false when the outbox is full (I8), or has a message that may end the task.
+func (o *outbox) hasRoom() bool {
+	if o.len() == 0 {
+		return true
+	}
+	last := o.batches[len(o.batches)-1]
+	return last.sent == len(last.msgs) && o.messages < dispatch.WindowMax && o.bytes < o.l.Settings.MaxBytes
+}
+
+func (o *outbox) oldestTime() int64 {
+	if o.len() == 0 {
+		return 0
+	}
+	return oldestTime(o.batches[0].msgs[o.batches[0].next:])
+}
+
+// add decodes messages that have passed the steps.
+func (o *outbox) add(_ context.Context, msgs []kafka.Fetched, seams []seam, outcomes []pipe.Outcome) error {
+	b := &sentBatch{msgs: slices.Clone(msgs), seams: seams}
+	o.l.decodeOutcomes(&b.rows, b.msgs, outcomes, nil)
+	if n := len(b.rows.unread); n > 0 && connectors.IsRetriable(b.rows.unread[n-1].err) {
+		return b.rows.unread[n-1].err // it is not the message's fault
+	}
+	o.batches = append(o.batches, b)
+	o.messages, o.bytes = o.messages+len(msgs), o.bytes+kafka.Size(msgs)
+	return nil
+}
+
+// advance sends new records, and passes those that have results. It reports whether it has passed any.
+func (o *outbox) advance(ctx context.Context, rests bool) (passed bool, err error) {
+	if o == nil {
+		return false, nil
+	}
+	o.task.Rest(rests)
+	o.send()
+	for len(o.batches) > 0 {
+		n := o.countAnswered(o.batches[0])
+		if n == 0 {
+			break
+		}
+		if err := o.pass(ctx, n); err != nil {
+			return passed, err
+		}
+		passed = true
+	}
+	o.busy = o.task.Rest(rests) || !rests
+	o.l.Live.Resending(o.task.Trouble())
+	return passed, nil
+}
+
+// send gives the sender all messages before the first one that may end the task.
+func (o *outbox) send() {
+	tolerant := o.l.Settings.Dead.TolerateAll
+	for _, b := range o.batches {
+		end := len(b.msgs)
+		for i := len(b.rows.unread) - 1; i >= 0 && !tolerant && b.rows.unread[i].at >= b.sent; i-- {
+			end = b.rows.unread[i].at
+		}
+		if end > b.sent {
+			records, _ := b.rows.of(b.sent, end-b.sent)
+			b.sent += b.rows.countWhole(b.sent, end, o.task.SendAhead(records, tolerant))
+		}
+		b.stopped = b.sent < len(b.msgs)
+		if b.stopped {
+			return
+		}
+	}
+}
+
+// countAnswered returns how many messages of the oldest batch can pass. One that needs a decision
+// about an error passes alone.
+func (o *outbox) countAnswered(b *sentBatch) int {
+	if b.next == b.sent {
+		if !b.stopped {
+			return 0
+		}
+		b.sent, b.stopped = b.sent+1, false
+		return 1
+	}
+	records, _ := b.rows.of(b.next, b.sent-b.next)
+	n, stuck := o.task.Answered(records)
+	if n = b.rows.countWhole(b.next, b.sent, n); n == 0 && stuck {
+		return 1
+	}
+	return n
+}
+
+// pass takes the next n messages through Put and Flush.
+func (o *outbox) pass(ctx context.Context, n int) error {
+	b := o.batches[0]
+	msgs := b.msgs[b.next : b.next+n]
+	if err := o.l.passDecoded(ctx, msgs, seamsOf(b.seams, b.next, n), &b.rows, b.next); err != nil {
+		return err
+	}
+	b.next, o.messages, o.bytes = b.next+n, o.messages-n, o.bytes-kafka.Size(msgs)
+	if b.next == len(b.msgs) {
+		o.batches[0] = nil
+		o.batches = o.batches[1:]
+	}
+	return nil
+}
