@@ -17,7 +17,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -677,14 +676,6 @@ func TestMovedWhileWaiting(t *testing.T) {
 	if moved < 2 {
 		t.Errorf("%d times for a wait and a request", moved)
 	}
-	synctest.Test(t, func(t *testing.T) {
-		last, longest := time.Now(), time.Duration(0)
-		k := &task{tc: connectors.TaskContext{Moved: func() { longest, last = max(longest, time.Since(last)), time.Now() }}}
-		began := time.Now()
-		if err := k.wait(t.Context(), time.Hour); err != nil || time.Since(began) != time.Hour || time.Since(last) > time.Second || longest > time.Second {
-			t.Errorf("%v after %v, %v without a word", err, time.Since(began), longest)
-		}
-	})
 }
 
 func TestConfigProblems(t *testing.T) {

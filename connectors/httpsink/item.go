@@ -5,25 +5,30 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/fnv"
 	"strconv"
 	"time"
 	"unicode/utf8"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/function/dispatch"
 )
 
 // item is a record on its way.
 type item struct {
-	index  int // in the records of Put
-	tp     connectors.TopicPartition
-	offset int64
-	nth    int32
-	topic  string // by which it goes to its URL; tp has the one that it was read from
-	key    string // its bytes; empty: none
-	body   []byte // as it stands in a request
+	place
+	topic string // by which it goes to its URL; tp has the one that it was read from
+	order dispatch.Order
+	body  []byte // as it stands in a request
+	// message numbers the task's messages. The records of one message share it.
+	message uint64
+
+	job dispatch.Job[*item]
+	// done is true if the item is accepted, ignored or tolerated. blame is the reason of its rejection.
+	done  bool
+	blame error
 }
+
+func (i *item) isAnswered() bool { return i.done || i.blame != nil }
 
 // id is the same whenever the record is sent.
 func (i *item) id() string {
@@ -34,46 +39,43 @@ func (i *item) id() string {
 	return id
 }
 
-// lane says which of n the item belongs to. Without a key, order is that of the partition.
-func (i *item) lane(n int) int {
-	if n == 1 {
-		return 0
-	}
-	h := fnv.New32a()
-	if i.key != "" {
-		_, _ = h.Write([]byte(i.key))
-	} else {
-		_, _ = h.Write(strconv.AppendInt([]byte(i.tp.Topic), int64(i.tp.Partition), 10))
-	}
-	return int(h.Sum32() % uint32(n))
-}
-
 // errRows is no record's fault.
 var errRows = errors.New("value.converter must not convert messages to rows: " + rowsText)
 
-// item makes a record's. Its errors blame the record, but for errRows.
-func (t *task) item(r *record.Record, index int) (item, error) {
-	it := item{index: index, tp: connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, offset: r.Offset, nth: r.Nth, topic: r.Topic}
+// newItem returns a record's item, which already has its result if it is not to be sent.
+func (t *task) newItem(r *record.Record) *item {
+	it := &item{place: placeOf(r), topic: r.Topic}
+	switch {
+	case r.Value == nil && t.nulls == "ignore":
+		it.done = true
+	case r.Value == nil && t.nulls == "fail":
+		it.blame = fmt.Errorf("the record has no value (%s=fail)", NullValues)
+	default:
+		it.blame = t.encode(r, it)
+	}
+	return it
+}
+
+// encode sets an item's body and order. All errors except errRows are the record's fault.
+func (t *task) encode(r *record.Record, it *item) error {
 	value, err := jsonOf(r.Value)
 	if err != nil {
-		return it, fmt.Errorf("value: %w", err)
+		return fmt.Errorf("value: %w", err)
 	}
 	key, err := keyOf(r.Key)
 	if err != nil {
-		return it, fmt.Errorf("key: %w", err)
+		return fmt.Errorf("key: %w", err)
 	}
-	if r.Key != nil {
-		it.key = string(key)
-	}
+	it.order = t.keys.read(r, key, value)
 	switch {
 	case t.format == formatCloud:
-		it.body = t.cloudEvent(r, &it, key, value)
+		it.body = t.cloudEvent(r, it, key, value)
 	case t.record == recordValue:
 		it.body = value
 	default:
-		it.body = envelope(r, &it, key, value)
+		it.body = envelope(r, it, key, value)
 	}
-	return it, nil
+	return nil
 }
 
 // jsonOf is a value as JSON. Bytes that are JSON are taken as they are.

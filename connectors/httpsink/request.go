@@ -26,7 +26,7 @@ const (
 )
 
 // send sends items as one request.
-func (t *task) send(ctx context.Context, items []item) (*webclient.Response, error) {
+func (t *task) send(ctx context.Context, items []*item) (*webclient.Response, error) {
 	t.mu.Lock()
 	t.requests++
 	t.mu.Unlock()
@@ -56,12 +56,17 @@ func (t *task) send(ctx context.Context, items []item) (*webclient.Response, err
 }
 
 // place is where items go.
-func (t *task) place(items []item) string {
+func (t *task) place(items []*item) string {
 	return strings.ReplaceAll(t.url, "${topic}", url.PathEscape(items[0].topic))
 }
 
+// canShare reports whether two items may be in one request.
+func (t *task) canShare(a, b *item) bool {
+	return a.tp == b.tp && (a.topic == b.topic || !strings.Contains(t.url, "${topic}"))
+}
+
 // body puts items together.
-func (t *task) body(items []item) (body []byte, contentType string) {
+func (t *task) body(items []*item) (body []byte, contentType string) {
 	size := 2
 	for i := range items {
 		size += len(items[i].body) + 1
@@ -99,7 +104,7 @@ func (t *task) body(items []item) (body []byte, contentType string) {
 }
 
 // idempotencyKey is the same if and only if the items are.
-func (t *task) idempotencyKey(items []item) string {
+func (t *task) idempotencyKey(items []*item) string {
 	h := sha256.New()
 	var b []byte
 	for i := range items {
@@ -119,9 +124,9 @@ type report struct {
 	} `json:"batchItemFailures"`
 }
 
-// failures reads which items the endpoint says it could not handle, by index; nothing: it took all. One that names an item that was not sent,
+// failures reads which items the endpoint says it could not handle; nothing: it took all. One that names an item that was not sent,
 // or none, has taken nothing for sure: all of it failed.
-func (t *task) failures(items []item, resp *webclient.Response) (map[int]error, error) {
+func (t *task) failures(items []*item, resp *webclient.Response) (map[*item]error, error) {
 	if !bytes.Contains(resp.Body, []byte("batchItemFailures")) {
 		return nil, nil
 	}
@@ -129,51 +134,26 @@ func (t *task) failures(items []item, resp *webclient.Response) (map[int]error, 
 	if err := json.Unmarshal(resp.Body, &r); err != nil {
 		return nil, fmt.Errorf("cannot read batchItemFailures in the response: %w", err)
 	}
-	out := map[int]error{}
-	known := map[string]int{}
+	out := map[*item]error{}
+	known := map[string]*item{}
 	for i := range items {
 		if t.format != formatCloud && t.record == recordValue {
-			known[strconv.Itoa(i)] = items[i].index
+			known[strconv.Itoa(i)] = items[i]
 		} else {
-			known[items[i].id()] = items[i].index
+			known[items[i].id()] = items[i]
 		}
 	}
 	for _, f := range r.Failures {
 		why := errors.New(cmp.Or(f.Error, "the endpoint reports the item as failed"))
 		if f.Item != nil {
-			if index, ok := known[*f.Item]; ok {
-				out[index] = why
+			if it, ok := known[*f.Item]; ok {
+				out[it] = why
 				continue
 			}
 		}
 		for i := range items {
-			out[items[i].index] = fmt.Errorf("the endpoint reports a failed item with an unknown id: %w", why)
+			out[items[i]] = fmt.Errorf("the endpoint reports a failed item with an unknown id: %w", why)
 		}
 	}
 	return out, nil
-}
-
-// split notes the items that were taken, and returns those to send again: the failed ones, and what came behind them with the same key, so that
-// the last one to arrive is the last of its key (I4). The error says what happened.
-func (t *task) split(items []item, failed map[int]error, o *outcome) ([]item, error) {
-	var again []item
-	var why error
-	behind := map[string]bool{}
-	for _, it := range items {
-		cause, bad := failed[it.index]
-		if bad {
-			behind[it.key] = true
-			why = cmp.Or(why, cause)
-		}
-		if bad || it.key != "" && behind[it.key] {
-			again = append(again, it)
-		} else {
-			o.accepted = append(o.accepted, it)
-		}
-	}
-	if n := len(items) - len(again); n > 0 {
-		t.done(n)
-	}
-	return again, fmt.Errorf("%s accepted %d of %d items: %w", webclient.Endpoint(t.place(items)), len(items)-len(failed),
-		len(items), why)
 }

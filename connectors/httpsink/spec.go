@@ -21,6 +21,7 @@ const (
 	BatchSize       = "batch.max.size"
 	BatchBytes      = "batch.max.bytes"
 	InFlight        = "max.in.flight.requests"
+	OrderBy         = "order.by"
 	AtLimit         = "max.retries.then"
 	IdempotencyName = "idempotency.header"
 	Secret          = "signature.secret"
@@ -46,7 +47,7 @@ const (
 
 var rowEffects = configdef.RowEffects{
 	Change: []string{Method, BatchFormat, RecordFormat, NullValues, AtLimit},
-	Stay:   []string{BatchSize, BatchBytes, InFlight, IdempotencyName, Secret, SignatureName, TimestampName},
+	Stay:   []string{BatchSize, BatchBytes, InFlight, OrderBy, IdempotencyName, Secret, SignatureName, TimestampName},
 }
 
 var spec = configdef.New(
@@ -69,8 +70,13 @@ var spec = configdef.New(
 	configdef.Key{Name: BatchSize, Type: configdef.Int, Default: "500", HasMin: true, Min: 1, Importance: configdef.High, Group: groupBatch, Doc: "Largest number of records in one request. All records of a request come from one topic partition. To fill requests, set linger.ms."},
 	configdef.Key{Name: BatchBytes, Type: configdef.Int, Default: "1048576", HasMin: true, Min: 1, Importance: configdef.Medium, Group: groupBatch, Doc: "Largest body of a request, in bytes. A single record may be larger."},
 	configdef.Key{
-		Name: InFlight, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true, Max: 256, Importance: configdef.Medium, Group: groupBatch,
+		Name: InFlight, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true, Max: webclient.InFlightMax, Importance: configdef.Medium, Group: groupBatch,
 		Doc: "Number of requests that one task may have in flight. Records of one key are never in two of them, so their order is kept. With more than 1, records of different keys can arrive in another order.",
+	},
+	configdef.Key{
+		Name: OrderBy, Type: configdef.List, Default: "", Importance: configdef.Low, Group: groupBatch,
+		Doc: "Columns that define the order, in addition to the key. Changes of one table with equal values in them " +
+			"are never in two requests at a time. A delete that lacks these values waits for all earlier records.",
 	},
 	configdef.Key{
 		Name: AtLimit, Type: configdef.String, Default: "restart", OneOf: []string{"restart", "blame"}, Importance: configdef.Medium, Group: webclient.GroupRetry, DependsOn: []string{webclient.MaxRetries},

@@ -25,6 +25,9 @@ import (
 	"github.com/millrace/millrace/internal/network/httpclient"
 )
 
+// InFlightMax is the number of concurrent requests for which a client keeps connections.
+const InFlightMax = 256
+
 // Client talks to one endpoint.
 type Client struct {
 	http    *http.Client
@@ -38,7 +41,8 @@ type Client struct {
 	// Retries is how often a request is tried again.
 	Retries int
 	retry   backoff.Policy
-	waitMax time.Duration
+	// WaitMax is the longest wait that a response may request.
+	WaitMax time.Duration
 	retryOn codes
 }
 
@@ -117,7 +121,10 @@ func New(v configdef.Values) (*Client, error) {
 		}),
 		headers: headers, timeout: v.Duration(RequestTimeout), max: v.Int(ResponseMax), Retries: int(v.Int(MaxRetries)),
 		retry:   backoff.Policy{Min: v.Duration(Backoff), Max: v.Duration(BackoffMax)},
-		waitMax: v.Duration(RetryAfterMax), retryOn: retryOn,
+		WaitMax: v.Duration(RetryAfterMax), retryOn: retryOn,
+	}
+	if transport, ok := c.http.Transport.(*http.Transport); ok {
+		transport.MaxIdleConnsPerHost = InFlightMax
 	}
 	c.shown = shownBy(v)
 	c.http.CheckRedirect = redirects(v.String(Redirects))

@@ -43,7 +43,7 @@ func (c *Client) Pause(n int, resp *Response) time.Duration {
 			time.Now(),
 		)
 	}
-	return max(d, min(asked, c.waitMax))
+	return max(d, min(asked, c.WaitMax))
 }
 
 // retryAfter reads seconds or a date; 0: neither.

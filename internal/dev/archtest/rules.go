@@ -62,10 +62,20 @@ var rules = []rule{
 		why: "the contract is public and knows no implementation",
 	},
 	{
-		from: []string{"connectors/*/..."}, except: []string{"connectors/all", "connectors/connectortest/...", "connectors/record/...", "connectors/configdef/...", "connectors/kafkamirror"},
+		from: []string{"connectors/*/..."}, except: []string{
+			"connectors/all", "connectors/connectortest/...", "connectors/record/...", "connectors/configdef/...",
+			"connectors/kafkamirror", "connectors/httpsink",
+		},
 		// connectors/transform/mapping is no connector but the language of expressions, which worker/transform runs, too.
 		allow: slices.Concat(forConnectors, []string{"connectors/transform/mapping"}),
 		why:   "a connector is the contract and a driver: it could live in another repository, and knows no other connector",
+	},
+	{
+		from: []string{"connectors/httpsink"},
+		allow: slices.Concat(forConnectors, []string{
+			"internal/function/dispatch", "internal/format/change", "internal/format/convert", "internal/kafka",
+		}),
+		why: "the HTTP sink orders and retries its calls as functions do, and reads order.by from the same messages",
 	},
 	{
 		from:  []string{"connectors/kafkamirror"},
