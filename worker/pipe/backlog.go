@@ -223,14 +223,13 @@ func (w *backlog) skipIfBlocked(j *job) {
 }
 
 // skip finishes a job without a call, unless it is running or finished.
-func (w *backlog) skip(j *job) bool {
+func (w *backlog) skip(j *job) {
 	if !w.Withdraw(j) {
-		return false
+		return
 	}
 	out := []Outcome{{Action: Fail, Reason: ErrSkipped.Error(), Skipped: true, Retriable: true}}
 	if w.locate != nil {
 		w.locate([]kafka.Fetched{*j.Item.message()}, out)
 	}
 	j.Item.batch.finish(j.Item.index, &out[0])
-	return true
 }

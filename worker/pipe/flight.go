@@ -91,28 +91,36 @@ func (t ticket) isFinished() bool {
 	return true
 }
 
-// withdraw skips a message's calls that have not started. It reports whether that was all of them.
+// withdraw skips a message unless the function has got a part of it, and reports whether it has done so.
 // Withdraw the later messages of a key first, or they would start.
 func (t ticket) withdraw() bool {
 	jobs := t.jobs()
-	for i := len(jobs) - 1; i >= 0; i-- {
-		if owner := jobs[i].Item.pool; owner != nil && !owner.withdraw(&jobs[i]) {
-			return false
+	for i := range jobs {
+		if owner := jobs[i].Item.pool; owner != nil {
+			return owner.withdraw(jobs)
 		}
 	}
 	return true
+}
+
+// withdrawParts skips those parts of a message that have not started.
+func (t ticket) withdrawParts() {
+	jobs := t.jobs()
+	for i := len(jobs) - 1; i >= 0; i-- {
+		if owner := jobs[i].Item.pool; owner != nil {
+			owner.withdraw(jobs[i : i+1])
+		}
+	}
 }
 
 // abandon tells the step that nobody will take the outcomes of tickets.
 func abandon(tickets []ticket) {
 	for _, t := range slices.Backward(tickets) {
 		jobs := t.jobs()
-		for i := len(jobs) - 1; i >= 0; i-- {
+		for i := range jobs {
 			jobs[i].Item.isTaken.Store(true)
-			if owner := jobs[i].Item.pool; owner != nil {
-				owner.withdraw(&jobs[i])
-			}
 		}
+		t.withdrawParts()
 	}
 }
 

@@ -95,8 +95,13 @@ func (s *instanceSet) free(now time.Time, isSmallCall bool, want int) *instance 
 	return idle
 }
 
-func (s *instanceSet) areAllBusy() bool {
-	return !slices.ContainsFunc(s.up, func(in *instance) bool { return in.openCalls == 0 })
+func (s *instanceSet) countWorking() (n int) {
+	for _, in := range s.up {
+		if in.openCalls > 0 {
+			n++
+		}
+	}
+	return n
 }
 
 func (s *instanceSet) countStuck() (n int) {

@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -25,27 +26,40 @@ const (
 	causeBytesMax = 1000
 )
 
-// ApplyFunc runs messages through a task's steps.
-type ApplyFunc func(context.Context, []kafka.Fetched) ([]Outcome, error)
-
 // Parking keeps a failed step from stopping a stream. The failed change goes to a queue in the topic
 // of package parked, and so do the later changes of its table, or with on_error: park, of its key.
-// A retry takes them out in order (unparking.go).
+// The changes of a slow table queue there too (diverting.go). A drain takes them out in order, beside
+// the task's loop (unparking.go).
 //
 // A nil Parking holds nothing back. Except for Busy and signals, it belongs to one goroutine.
 type Parking struct {
 	runner.Deps
-	admin  *kafka.Admin
 	topics *runner.Topics
 	output string
 	log    *parked.Log
 	codec  *change.Codec
-	// Apply must be set before the first message.
-	Apply ApplyFunc
+	// Steps must be set before the first message. It is nil if the task no longer has any.
+	Steps *Inline
 	// accepts is false if new failures are left to errors.tolerance, and only earlier ones wait.
 	accepts, created bool
 	busy             atomic.Bool
-	retrier
+
+	sequence *sequence
+	retries  *retrySchedule
+	drains   map[parked.QueueID]*drain
+	reader   parkedReader
+	// unwanted has the late tickets of the present Run that no drain has taken.
+	unwanted []ticket
+	// renamed has the queues with renames, the latest last.
+	renamed []*parked.Queue
+	// holdsGate is true while queued changes are in the steps. keepsInput is the result of KeepsInput.
+	holdsGate, keepsInput bool
+	// The times of the latest Advance, feed, await and divert.
+	advancedAt, fedAt, awaitedAt, queuedAt time.Time
+	budget                                 holdBudget
+	// returnAt and failedReturns space the attempts of awaitLastChanges.
+	returnAt      time.Time
+	failedReturns int
 }
 
 // OpenParking restores the changes that wait before an output topic. It returns nil if the task's
@@ -57,10 +71,13 @@ func OpenParking(ctx context.Context, d *runner.Deps, admin *kafka.Admin, topics
 		return nil, nil
 	}
 	p := &Parking{
-		Deps: *d, admin: admin, topics: topics, output: output, log: parked.NewLog(output, d.Settings.ParkSecret),
+		Deps: *d, topics: topics, output: output, log: parked.NewLog(output, d.Settings.ParkSecret),
 		// Other tasks would write rows of a waiting table, which then would not be in order.
-		accepts: d.Tasks == 1 && !d.Settings.Dead.TolerateAll && !d.Settings.AtLeastOnce,
+		accepts:  d.Tasks == 1 && !d.Settings.Dead.TolerateAll && !d.Settings.AtLeastOnce,
+		sequence: &sequence{changed: make(chan struct{}, 1)}, retries: newRetrySchedule(),
+		drains: map[parked.QueueID]*drain{},
 	}
+	p.reader = parkedReader{Deps: *d, admin: admin, log: p.log}
 	if p.codec, err = change.NewCodec(d.Converters); err != nil {
 		return nil, err
 	}
@@ -73,7 +90,9 @@ func OpenParking(ctx context.Context, d *runner.Deps, admin *kafka.Admin, topics
 	if p.accepts {
 		d.Settings.StepRetry = runner.StepPatience
 	}
-	p.requests = append(p.requests, request{}) // a new task may have a corrected step
+	p.renamed = slices.DeleteFunc(p.log.Queues(), func(q *parked.Queue) bool { return len(q.Renamed) == 0 })
+	slices.SortFunc(p.renamed, func(a, b *parked.Queue) int { return cmp.Compare(a.RenamedAt, b.RenamedAt) })
+	p.retries.applyRequests(p.log)
 	p.report()
 	return p, nil
 }
@@ -84,59 +103,68 @@ func (p *Parking) Busy() bool { return p != nil && p.busy.Load() }
 // Run returns the outcomes of a stream's messages. That of a message which has to wait has entries
 // for the topic of parked changes. out has the outcomes of an earlier call of the steps, or is nil.
 func (p *Parking) Run(ctx context.Context, in []kafka.Fetched, out []Outcome) (_ []Outcome, err error) {
+	var late []ticket
 	if out == nil {
-		if out, err = p.callExcept(ctx, in, p.mustWait); err != nil {
+		if out, late, err = p.call(ctx, in); err != nil {
 			return nil, err
 		}
 	}
-	if !p.Busy() && !slices.ContainsFunc(out, func(o Outcome) bool { return o.Action == Fail }) {
+	p.keepsInput = late != nil
+	if late == nil && !p.Busy() && !slices.ContainsFunc(out, func(o Outcome) bool { return o.Action == Fail }) {
 		return out, nil
 	}
 	defer p.report()
-	kafka.EncodeAll(in)
+	if p.created && time.Since(p.reader.indexedAt) > 2*indexEvery {
+		p.reader.index(ctx)
+	}
 	for i := range in {
-		m, o := &in[i], &out[i]
-		id, waits := p.queueFor(m)
-		switch {
-		case waits:
-			o.Records, err = p.divert(ctx, id, m, nil)
-		case o.Skipped && p.accepts && tableOf(m) != "":
-			o.Records, err = p.divert(ctx, parked.QueueID{Table: tableOf(m)}, m, nil)
-		case o.Action == Fail && p.accepts && tableOf(m) != "":
-			o.Records, err = p.park(ctx, m, o)
-		default:
-			p.markSync(m, o)
-			continue
+		var t ticket
+		if late != nil {
+			t = late[i]
 		}
-		if *o = (Outcome{Action: Replace, Records: o.Records}); err != nil {
+		if err := p.route(ctx, &in[i], &out[i], t); err != nil {
 			return nil, err
 		}
 	}
-	return out, nil
-}
-
-// callExcept calls the steps with the messages that need not wait. The others get no action.
-func (p *Parking) callExcept(ctx context.Context, in []kafka.Fetched, waits func(*kafka.Fetched) bool,
-) ([]Outcome, error) {
-	if !p.Busy() {
-		return p.Apply(ctx, in)
-	}
-	var free []kafka.Fetched
-	var places []int
-	for i := range in {
-		if !waits(&in[i]) {
-			free, places = append(free, in[i]), append(places, i)
+	if late != nil {
+		abandon(p.unwanted)
+		p.unwanted = nil
+		p.holdGate()
+		for _, d := range p.drains { // feed starts them again, behind the changes of other tables
+			d.withdrawTail()
 		}
 	}
-	got, err := p.Apply(ctx, free)
-	if err != nil {
-		return nil, err
+	if late != nil || time.Since(p.fedAt) >= ParkingPoll {
+		err = p.feed(ctx)
 	}
-	out := make([]Outcome, len(in))
-	for n, i := range places {
-		out[i] = got[n]
+	return out, err
+}
+
+// KeepsInput reports whether calls still read the messages of the latest Run. The caller must then
+// leave their memory to the garbage collector.
+func (p *Parking) KeepsInput() bool { return p != nil && p.keepsInput }
+
+// route queues a new message if it must wait, and then replaces its outcome by the entries. late has
+// a flight if the steps are still working on it.
+func (p *Parking) route(ctx context.Context, m *kafka.Fetched, o *Outcome, late ticket) error {
+	id, waits := p.queueFor(m)
+	how := arrival{late: late}
+	switch {
+	case waits:
+	case late.flight != nil:
+		id = parked.QueueID{Table: tableOf(m)}
+	case o.Action != Fail || !p.accepts || tableOf(m) == "":
+		p.markSync(m, o)
+		return nil
+	case o.Skipped || len(change.Split(*m)) > 1: // the retry finds the failing row, and lets the others pass
+		id = parked.QueueID{Table: tableOf(m)}
+	default:
+		id, _ = p.ownQueue(m, o)
+		how.failure = o
 	}
-	return out, nil
+	entries, err := p.divert(ctx, id, m, how)
+	*o = Outcome{Action: Replace, Records: entries}
+	return err
 }
 
 func tableOf(m *kafka.Fetched) string {
@@ -167,11 +195,6 @@ func replacesRows(e *tableevent.Event) bool {
 		formerName(e) != e.Name)
 }
 
-func (p *Parking) mustWait(m *kafka.Fetched) bool {
-	_, waits := p.queueFor(m)
-	return waits
-}
-
 // queueFor returns the queue in which a new message must wait for earlier ones.
 func (p *Parking) queueFor(m *kafka.Fetched) (id parked.QueueID, waits bool) {
 	names := []string{tableOf(m)}
@@ -182,13 +205,22 @@ func (p *Parking) queueFor(m *kafka.Fetched) (id parked.QueueID, waits bool) {
 		names = append(names, formerName(e))
 	}
 	for _, name := range names {
-		for table, queues := range p.log.Tables {
-			if whole := queues[""]; whole != nil && (table == name || slices.Contains(whole.Renamed, name)) {
-				return whole.QueueID, true
-			}
+		if q := p.tableQueue(name); q != nil {
+			return q.QueueID, true
 		}
 	}
 	return p.behindKeys(m)
+}
+
+// tableQueue returns the queue for all changes under a name, or nil. A queue that has got the name by
+// a rename has later changes than the name's own queue.
+func (p *Parking) tableQueue(name string) *parked.Queue {
+	for _, q := range slices.Backward(p.renamed) {
+		if q.Waiting > 0 && slices.Contains(q.Renamed, name) {
+			return q
+		}
+	}
+	return p.log.Get(parked.QueueID{Table: name})
 }
 
 // parkedKeys returns the number of a table's keys that have a queue.
@@ -243,17 +275,16 @@ func (p *Parking) ownQueue(m *kafka.Fetched, o *Outcome) (id parked.QueueID, ok 
 	return id, id.Key != ""
 }
 
-// park begins a queue with a failed message.
-func (p *Parking) park(ctx context.Context, m *kafka.Fetched, o *Outcome) ([]kafka.Message, error) {
-	id, _ := p.ownQueue(m, o)
-	if len(change.Split(*m)) > 1 { // the retry finds the row, and lets the others pass
-		return p.divert(ctx, parked.QueueID{Table: id.Table}, m, nil)
-	}
-	return p.divert(ctx, id, m, o)
+// arrival says why a message joins a queue. With the zero value, it only follows earlier ones.
+type arrival struct {
+	// failure is set if it has just failed.
+	failure *Outcome
+	// late has a flight if the steps are still working on it.
+	late ticket
 }
 
-// divert returns the entries that add a message to a queue. failure is nil unless it has just failed.
-func (p *Parking) divert(ctx context.Context, id parked.QueueID, m *kafka.Fetched, failure *Outcome,
+// divert returns the entries that add a message to a queue.
+func (p *Parking) divert(ctx context.Context, id parked.QueueID, m *kafka.Fetched, how arrival,
 ) (entries []kafka.Message, err error) {
 	if !p.created {
 		if err := p.topics.EnsureLog(ctx, p.log.Topic); err != nil {
@@ -261,27 +292,57 @@ func (p *Parking) divert(ctx context.Context, id parked.QueueID, m *kafka.Fetche
 		}
 		p.created = true
 	}
-	isNew := p.log.Get(id) == nil
-	for _, row := range change.Split(*m) {
-		entries = append(entries, p.log.Append(id, row))
+	p.queuedAt = time.Now()
+	isNew, timeMS, whole := p.log.Get(id) == nil, TimeOf(m), detach(*m)
+	rows := change.Split(whole)
+	for _, row := range rows {
+		entries = append(entries, p.log.Append(id, row, timeMS))
 	}
 	q, e := p.log.Get(id), eventOf(m)
-	switch {
-	case replacesRows(e):
-		if e.Name != q.Table && !slices.Contains(q.Renamed, e.Name) {
-			q.Renamed = append(q.Renamed, e.Name)
+	if isNew {
+		q.SinceMS, q.OldestMS, q.Slow = p.queuedAt.UnixMilli(), timeMS, how.late.flight != nil
+		if how.failure == nil {
+			p.beginDrain(q)
+		} else {
+			p.noteFailure(q, how.failure)
+			p.retries.afterFailure(id, how.failure.RetryAfter)
 		}
-	case !isNew:
+	}
+	entry := waitingEntry{message: whole, number: p.log.Last(), rows: int64(len(rows)), timeMS: timeMS, ticket: how.late}
+	if !p.drains[id].offer(entry, rows, p.drainBytes()) && how.late.flight != nil {
+		p.unwanted = append(p.unwanted, how.late)
+	}
+	if replacesRows(e) {
+		p.noteRename(q, e)
+		p.retries.atOnce(id, false)
+	} else if !isNew {
 		return entries, nil
 	}
-	if isNew {
-		q.SinceMS = time.Now().UnixMilli()
-	}
-	if failure != nil {
-		p.noteFailure(q, failure)
-	}
-	p.schedule(failure == nil)
 	return append(entries, p.log.Status(q)), nil
+}
+
+// TimeOf returns the time of a change in Unix milliseconds, for its lag.
+func TimeOf(m *kafka.Fetched) int64 {
+	now := time.Now().UnixMilli()
+	if m.TimestampMS > 0 {
+		return min(m.TimestampMS, now)
+	}
+	return now
+}
+
+// noteRename sends the later changes under both names of a renamed table to its queue.
+func (p *Parking) noteRename(q *parked.Queue, e *tableevent.Event) {
+	if formerName(e) == e.Name {
+		return
+	}
+	for _, name := range []string{e.Name, formerName(e)} {
+		if !slices.Contains(q.Renamed, name) {
+			q.Renamed = append(q.Renamed, name)
+		}
+	}
+	q.RenamedAt = p.log.Last()
+	p.renamed = slices.DeleteFunc(p.renamed, func(other *parked.Queue) bool { return other == q || other.Waiting == 0 })
+	p.renamed = append(p.renamed, q)
 }
 
 func (p *Parking) noteFailure(q *parked.Queue, o *Outcome) {
@@ -302,33 +363,4 @@ func (p *Parking) markSync(m *kafka.Fetched, o *Outcome) {
 	headers, _ := e.Encode() // it was decoded from JSON
 	headers = append(headers, tableevent.Without(m.Headers, tableevent.Header)...)
 	*o = Outcome{Action: Replace, Records: []kafka.Message{{Headers: headers}}}
-}
-
-// report shows one finding for each waiting table, and one for its parked keys.
-func (p *Parking) report() {
-	p.busy.Store(len(p.log.Tables) > 0)
-	var found []connectors.Finding
-	listed, catchingUp := map[string]bool{}, map[string]bool{}
-	for _, q := range p.log.Queues() {
-		f := connectors.Finding{
-			Code: connectors.CodeStepFails, Table: q.Table, Message: describeFailure(q.Step, q.Table, q.Row, q.Cause),
-		}
-		switch {
-		case q.Cause == "" && catchingUp[q.Table]:
-			continue
-		case q.Cause == "":
-			catchingUp[q.Table] = true
-			f.Message = fmt.Sprintf("Changes of table %s have waited for a step, and are catching up", q.Table)
-		case q.Key == "":
-			f.Fix = FixForWaitingTable(p.Pipeline, q.Table)
-		case listed[q.Table]:
-			continue
-		default:
-			listed[q.Table], f.Code = true, connectors.CodeRowsParked
-			f.Message = fmt.Sprintf("%s (parked rows of the table: %d)", f.Message, p.parkedKeys(q.Table))
-			f.Fix = fixForParkedRows(p.Pipeline, q.Table, q.Row)
-		}
-		found = append(found, f)
-	}
-	p.SetFindings("parked changes", found...)
 }

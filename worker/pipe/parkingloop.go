@@ -12,15 +12,24 @@ import (
 
 // submit starts the work on a batch. While changes wait, the writer calls the function instead,
 // because only it knows which messages must wait too. Such a batch has no outcomes. The writer also
-// calls a destination, whose effects must not overtake a failed change.
+// calls a destination, whose effects must not overtake a failed change, and a step whose tables may queue.
 func (l *loop) submit(b *batch, behind int64) {
-	if !l.parking.Busy() && (l.parking == nil || !l.opts.Destination) && l.uncalled.Load() == 0 {
+	writerCalls := l.parking != nil && (l.parking.Busy() || l.opts.Destination || l.parking.queuesSlowTables())
+	if !writerCalls && l.uncalled.Load() == 0 {
 		l.crew.submit(b, behind)
 		return
 	}
 	l.uncalled.Add(1)
 	b.outcomes, b.done = nil, make(chan struct{})
 	close(b.done)
+}
+
+// portion returns the largest size of the next batch.
+func (l *loop) portion() int {
+	if l.parking.queuesSlowTables() {
+		return l.Settings.MaxRecords
+	}
+	return l.crew.pool.state().portion()
 }
 
 // park replaces the outcomes of the messages that must wait.
@@ -30,7 +39,10 @@ func (l *loop) park(ctx context.Context, run []*batch) (err error) {
 			continue
 		}
 		uncalled := b.outcomes == nil
-		if b.outcomes, err = l.parking.Run(ctx, b.in, b.outcomes); err != nil {
+		released := ReportHeld(l.Progress, len(b.in), TimeOf(&b.in[0]))
+		b.outcomes, err = l.parking.Run(ctx, b.in, b.outcomes)
+		released()
+		if err != nil {
 			return err
 		}
 		if uncalled {
@@ -57,16 +69,23 @@ func OpensTransaction(m *kafka.Fetched) bool {
 
 // retryParked commits the waiting changes that pass now.
 func (l *loop) retryParked(ctx context.Context) error {
-	for !l.within && l.parking.Due() && l.Gate.Enter() {
-		msgs, committed, err := l.parking.Retry(ctx)
-		if r := newResult(msgs); err == nil && len(msgs) > 0 {
-			err = l.publish(ctx, &r)
+	if l.within {
+		if l.Gate.Paused() { // the transaction's end does not come, so results cannot be written
+			l.parking.rewind()
 		}
-		if err != nil {
-			return err
-		}
-		committed()
-		l.Gate.Done(1)
+		return nil
 	}
+	msgs, committed, err := l.parking.Advance(ctx)
+	if len(msgs) == 0 {
+		return err
+	}
+	r := newResult(msgs)
+	if err := l.publish(ctx, &r); err != nil {
+		return err
+	}
+	if committed != nil {
+		committed()
+	}
+	l.Gate.Done(1)
 	return nil
 }

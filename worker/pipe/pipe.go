@@ -223,7 +223,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	}
 	defer hands.close()
 	if parking != nil {
-		parking.Apply, hands.routes[parking.log.Topic] = (&Inline{main: hands}).Apply, true
+		parking.Steps, hands.routes[parking.log.Topic] = &Inline{main: hands}, true
 		d.Signals.Set(parking.Signals(nil))
 		defer d.Signals.Set(nil)
 	}
@@ -323,7 +323,7 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			return err
 		}
 		for len(msgs) > 0 {
-			n := l.Throttle.Cut(min(l.Settings.Cut(msgs), l.crew.pool.state().portion()))
+			n := l.Throttle.Cut(min(l.Settings.Cut(msgs), l.portion()))
 			if err := l.Throttle.Wait(ctx, l.Live, n); err != nil {
 				return err
 			}
@@ -419,6 +419,7 @@ func (l *loop) write(ctx context.Context, in <-chan *batch) error {
 		}
 		var run []*batch
 		run, next = l.finished(b, in)
+		submitted := slices.DeleteFunc(slices.Clone(run), func(b *batch) bool { return b.outcomes == nil })
 		if err := l.park(ctx, run); err != nil {
 			return err
 		}
@@ -433,13 +434,16 @@ func (l *loop) write(ctx context.Context, in <-chan *batch) error {
 			}
 		}
 		l.Gate.Done(written)
-		l.crew.show(run)
+		l.crew.show(submitted) // Inline has shown the others
 	}
 }
 
 // wait returns when a batch is done. That may take longer than Kafka keeps the group's offsets, where the function's failures are tried again in place.
 func (l *loop) wait(ctx context.Context, b *batch) error {
 	defer l.Live.Enter(runner.WaitFunction)()
+	if len(b.in) > 0 {
+		defer ReportHeld(l.Progress, len(b.in), TimeOf(&b.in[0]))()
+	}
 	for {
 		bounded, cancel := context.WithTimeout(ctx, renewEvery)
 		err := l.crew.wait(bounded, b)
@@ -463,6 +467,9 @@ func (l *loop) finished(first *batch, in <-chan *batch) (run []*batch, next *bat
 		case next = <-in:
 		default:
 			return run, nil
+		}
+		if next.outcomes == nil && len(next.in) > 0 { // its calls are still to come
+			return run, next
 		}
 		select {
 		case <-next.done:

@@ -166,12 +166,20 @@ func (p *pool) wait(ctx context.Context, b *batch) error {
 	}
 }
 
-// withdraw skips a job unless it is running or finished, and reports whether it has done so.
-func (p *pool) withdraw(j *job) bool {
+// withdraw skips jobs if all of them wait in this pool, and reports whether it has done so.
+func (p *pool) withdraw(jobs []job) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	for i := range jobs {
+		if j := &jobs[i]; j.Item.pool != p || j.State() == dispatch.Running || j.State().IsFinal() {
+			return false
+		}
+	}
+	for i := range jobs {
+		p.work.skip(&jobs[i])
+	}
 	p.wakeAt(time.Now())
-	return p.work.skip(j)
+	return true
 }
 
 // schedule starts the calls and the instances that the work needs. It runs after each event, with mu held.
@@ -243,7 +251,7 @@ func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
 		return c
 	}
 	counts := p.work.Counts()
-	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, want, p.scale))
+	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, max(want, p.instances.countWorking()+1), p.scale))
 }
 
 // run makes a call, and records its results.

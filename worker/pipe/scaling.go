@@ -49,7 +49,7 @@ func (p *pool) resize(now time.Time, want int) {
 func (p *pool) needsInstance(now time.Time) bool {
 	set := &p.instances
 	switch {
-	case !p.work.CanStart(now) || !set.areAllBusy():
+	case !p.work.CanStart(now) || set.countWorking() < len(set.up):
 		return false
 	case set.starting*p.speed.slots() >= p.work.Counts().Ready:
 		return false

@@ -2,320 +2,315 @@ package pipe
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/deadletter"
 )
 
-// parkedRetryDelay is the time between two retries of a waiting table.
-var parkedRetryDelay = backoff.Policy{Min: time.Second, Max: 15 * time.Second}
-
 const (
-	// retryTurn is how long a retry uses the task, before new changes get it for ParkingPoll.
-	retryTurn = time.Second
-	// ParkingPoll is how often a task must ask Parking.Due while changes wait.
-	ParkingPoll = 250 * time.Millisecond
+	// ParkingPoll is how often a task must call Parking.Advance while changes wait.
+	ParkingPoll = 100 * time.Millisecond
+	// drainBytesMin is the least memory of a drain, however many there are.
+	drainBytesMin = 4 << 10
 )
 
-// request asks for the retry of the queues that match.
-type request api.ParkedAction
+// IsCalling reports whether queued changes are in the steps. A paused task must call Advance until
+// none is, and only then rests.
+func (p *Parking) IsCalling() bool { return p != nil && p.holdsGate }
 
-// retrier is the part of a Parking that schedules retries. A table's queue is retried by itself. A
-// key's queue is retried on request, and at the task's start.
-type retrier struct {
-	mu       sync.Mutex // guards: requests
-	requests []request
-
-	scan            *scan // nil between two retries
-	from            int64 // no waiting change has a lower offset
-	failures        int
-	retryAt, turnAt time.Time
-}
-
-// scan is one retry. It reads the topic until each of its queues is empty, or has failed again.
-type scan struct {
-	consumer *kafka.Consumer
-	// active has the queues that are still on their way. It is true if a failed change may be skipped.
-	active map[parked.QueueID]bool
-	read   []kafka.Fetched
-	// next is the offset after the handled entries. kept is that of the first one that still waits.
-	next, kept int64
-	// size doubles with each call, so that a step which still fails gets few later changes.
-	size int
-}
-
-// Signals returns a receiver for parked.RetrySignal, which passes other signals on to task.
-func (p *Parking) Signals(task any) any {
-	if p == nil {
-		return task
+// Advance starts queued changes, and returns the results of the finished ones. It does not wait for
+// slow calls. The task must not call it inside a source's transaction.
+//
+// If there are messages, they have entered the gate as one batch. The caller must write them in one
+// transaction, and then call committed, which may be nil.
+func (p *Parking) Advance(ctx context.Context) (msgs []kafka.Message, committed func(), err error) {
+	if !p.Busy() || time.Since(p.advancedAt) < ParkingPoll/2 || !p.holdsGate && !p.Gate.Enter() {
+		return nil, nil, nil
 	}
-	next, _ := task.(connectors.Signaler)
-	return parkingSignals{p, next}
-}
-
-type parkingSignals struct {
-	parking *Parking
-	next    connectors.Signaler
-}
-
-// Signal implements connectors.Signaler.
-func (s parkingSignals) Signal(ctx context.Context, kind, data string) error {
-	if kind != parked.RetrySignal {
-		if s.next == nil {
-			return errors.New("the task does not support this signal")
-		}
-		return s.next.Signal(ctx, kind, data)
+	p.holdsGate = true
+	defer p.releaseGateIfIdle()
+	p.beginDrains()
+	if err := p.feed(ctx); err != nil {
+		return nil, nil, err
 	}
-	var r request
-	if err := json.Unmarshal([]byte(data), &r); err != nil {
-		return fmt.Errorf("the signal's data is invalid: %w", err)
-	}
-	s.parking.mu.Lock()
-	defer s.parking.mu.Unlock()
-	if s.parking.Busy() && !slices.Contains(s.parking.requests, r) {
-		s.parking.requests = append(s.parking.requests, r)
-	}
-	return nil
-}
-
-// schedule sets the next retry of the waiting tables.
-func (p *Parking) schedule(atOnce bool) {
-	if p.failures = 0; atOnce {
-		p.retryAt = time.Now()
-	} else if time.Now().After(p.retryAt) {
-		p.retryAt = time.Now().Add(parkedRetryDelay.Min)
-	}
-}
-
-// Due reports whether the task should call Retry. It must not do so inside a source's transaction.
-func (p *Parking) Due() bool {
-	if p == nil {
-		return false
-	}
-	if p.scan == nil {
-		p.begin()
-	}
-	switch since := time.Since(p.turnAt); {
-	case p.scan == nil:
-		return false
-	case since > retryTurn+ParkingPoll:
-		p.turnAt = time.Now()
-		return true
-	default:
-		return since < retryTurn
-	}
-}
-
-// begin starts a scan if any queue needs one.
-func (p *Parking) begin() {
-	p.mu.Lock()
-	requests := p.requests
-	p.requests = nil
-	p.mu.Unlock()
-	if !p.Busy() || len(requests) == 0 && time.Now().Before(p.retryAt) {
-		return
-	}
-	p.retryAt = time.Now().Add(parkedRetryDelay.Delay(p.failures))
-	active := map[parked.QueueID]bool{}
-	for _, q := range p.log.Queues() {
-		if q.Key == "" {
-			active[q.QueueID] = false
-		}
-		for _, r := range requests {
-			if q.Matches(r.Table, r.Key) {
-				active[q.QueueID] = active[q.QueueID] || r.Action == "skip"
-			}
+	p.awaitLastChanges(ctx)
+	for _, d := range p.drains {
+		if msgs, err = p.collect(ctx, d, msgs); err != nil {
+			return nil, nil, err
 		}
 	}
-	if len(active) > 0 {
-		p.scan, p.turnAt = &scan{active: active, next: p.from, kept: -1, size: 1}, time.Now()
+	p.advancedAt = time.Now()
+	if len(p.drains) == 0 {
+		p.reader.close()
 	}
-}
-
-// Retry runs some waiting changes through the steps. The caller must write the messages in one
-// transaction, and then call committed.
-func (p *Parking) Retry(ctx context.Context) (msgs []kafka.Message, committed func(), err error) {
-	defer p.report()
-	entries, err := p.nextEntries(ctx)
-	if err == nil && len(entries) > 0 {
-		msgs, err = p.retryEntries(ctx, entries)
-	}
-	s := p.scan
-	if err != nil || len(s.active) > 0 {
-		return msgs, func() {}, err
-	}
-	p.Close()
-	if p.from = s.next; s.kept >= 0 {
-		p.from = s.kept
-	}
-	p.failures++
-	before := map[int32]int64{0: p.from}
-	return msgs, func() {
-		bounded, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
-		if err := p.admin.DeleteRecords(bounded, p.log.Topic, before); err != nil {
-			p.Logger.Debug("cannot delete the changes that no longer wait", "topic", p.log.Topic, "err", err)
-		}
-	}, nil
-}
-
-// Close ends the present retry.
-func (p *Parking) Close() {
-	if p != nil && p.scan != nil {
-		if p.scan.consumer != nil {
-			_ = p.scan.consumer.Close()
-		}
-		p.scan = nil
-	}
-}
-
-func (p *Parking) fetch(ctx context.Context) (err error) {
-	s, tp := p.scan, kafka.TopicPartition{Topic: p.log.Topic}
-	if s.consumer == nil {
-		first, err := p.admin.ListOffsets(ctx, tp.Topic, kafka.Earliest)
-		if err != nil {
-			return err
-		}
-		options := kafka.ConsumerOptions{MaxBytes: p.Settings.FetchBytes(fetchBytes)}
-		if s.consumer, err = kafka.NewConsumer(ctx, p.Kafka, options); err != nil {
-			return err
-		}
-		s.consumer.Assign(map[kafka.TopicPartition]int64{tp: max(first[tp], p.from)})
-	}
-	wait, cancel := context.WithTimeout(ctx, retryTurn)
-	defer cancel()
-	if s.read, err = s.consumer.Poll(wait); errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		return nil // the latest entries are not committed yet
-	}
-	return err
-}
-
-// waitingEntry is a change with its place in the topic.
-type waitingEntry struct {
-	*parked.Entry
-	offset int64
-}
-
-func (s *scan) keep(offset int64) {
-	if s.kept < 0 || offset < s.kept {
-		s.kept = offset
-	}
-}
-
-// nextEntries returns changes for one call. They are either from tables' queues, or from different
-// keys' queues, so the result of one never frees another.
-func (p *Parking) nextEntries(ctx context.Context) (entries []waitingEntry, err error) {
-	s := p.scan
-	if len(s.read) == 0 {
-		if err := p.fetch(ctx); err != nil {
-			return nil, fmt.Errorf("cannot read the changes that wait for a step: %w", err)
-		}
-	}
-	taken := map[parked.QueueID]bool{}
-	for ; len(s.read) > 0 && len(entries) < s.size; s.next, s.read = s.read[0].Offset+1, s.read[1:] {
-		e, err := p.log.Decode(&s.read[0])
-		if err != nil {
-			return nil, err
-		}
-		q := p.log.Get(e.Queue)
-		if q == nil || e.Message == nil || e.Number <= q.Done {
-			continue
-		}
-		if _, active := s.active[e.Queue]; !active {
-			s.keep(s.read[0].Offset)
-			continue
-		}
-		if len(entries) > 0 && (q.Key != "" && taken[e.Queue] || (q.Key == "") != (entries[0].Queue.Key == "")) {
-			break
-		}
-		entries, taken[e.Queue] = append(entries, waitingEntry{e, s.read[0].Offset}), true
-	}
-	s.size = min(max(s.size, 2*len(entries)), max(1, p.Settings.MaxRecords))
-	return entries, nil
-}
-
-// retryEntries returns the results of the changes that pass, and the new status of their queues.
-func (p *Parking) retryEntries(ctx context.Context, entries []waitingEntry) (msgs []kafka.Message, err error) {
-	in, ofTables := make([]kafka.Fetched, len(entries)), entries[0].Queue.Key == ""
-	for i, e := range entries {
-		if in[i] = *e.Message; !ofTables { // it is late, so it belongs to no transaction or reload around it
-			in[i].Headers = append([]kafka.Header{{Key: deadletter.ReplayedHeader}}, in[i].Headers...)
-		}
-	}
-	out, err := p.callExcept(ctx, in, func(m *kafka.Fetched) bool {
-		_, waits := p.behindKeys(m)
-		return ofTables && waits
-	})
-	if err != nil {
-		return nil, err
-	}
-	touched := map[*parked.Queue]bool{}
-	for i, e := range entries {
-		q := p.log.Get(e.Queue)
-		if _, active := p.scan.active[e.Queue]; !active {
-			continue // an earlier change has failed
-		}
-		made, passed, err := p.settle(ctx, q, &in[i], &out[i])
-		if err != nil {
-			return nil, err
-		}
-		if msgs, touched[q] = append(msgs, made...), true; passed {
-			q.Done, q.Waiting, q.Cause, p.failures = e.Number, q.Waiting-1, "", 0
-		} else {
-			p.scan.keep(e.offset)
-		}
-		if !passed || q.Waiting == 0 {
-			delete(p.scan.active, e.Queue)
-		}
+	if len(msgs) == 0 {
+		return nil, nil, p.Steps.failure()
 	}
 	if slices.ContainsFunc(msgs, func(m kafka.Message) bool { return m.Topic == p.output }) {
 		msgs = append(msgs, tableevent.Commit(p.output))
 	}
-	for q := range touched {
-		msgs = append(msgs, p.log.Status(q))
+	p.report()
+	p.Gate.Join()
+	return msgs, p.reader.trimmer(ctx), nil
+}
+
+// releaseGateIfIdle lets a paused task rest once no call's result would be lost.
+func (p *Parking) releaseGateIfIdle() {
+	for _, d := range p.drains {
+		if d.started > 0 {
+			return
+		}
+	}
+	if p.holdsGate {
+		p.holdsGate = false
+		p.Gate.Done(1)
+	}
+}
+
+// rewind discards the work on all queued changes.
+func (p *Parking) rewind() {
+	for _, d := range p.drains {
+		d.rewind()
+	}
+	p.releaseGateIfIdle()
+}
+
+// holdGate must be called inside the gate, before queued changes start.
+func (p *Parking) holdGate() {
+	if !p.holdsGate {
+		p.holdsGate = true
+		p.Gate.Join()
+	}
+}
+
+// Close ends the reading of the topic.
+func (p *Parking) Close() {
+	if p != nil {
+		p.reader.close()
+	}
+}
+
+// beginDrains starts the retries that are due.
+func (p *Parking) beginDrains() {
+	p.retries.applyRequests(p.log)
+	for id, retry := range p.retries.due {
+		if p.drains[id] != nil || time.Now().Before(retry.at) {
+			continue
+		}
+		delete(p.retries.due, id)
+		if q := p.log.Get(id); q != nil {
+			p.beginDrain(q).maySkip = retry.maySkip
+		}
+	}
+}
+
+func (p *Parking) beginDrain(q *parked.Queue) *drain {
+	d := &drain{queue: q, sequence: p.sequence, limit: 1}
+	if q.Key != "" { // its failure must not stop the rest of its table
+		d.sequence = &sequence{}
+	} else if q.Slow && q.Cause == "" {
+		d.limit = dispatch.WindowMax
+	}
+	p.drains[q.QueueID] = d
+	return d
+}
+
+// drainBytes returns the memory that each drain may use (I8).
+func (p *Parking) drainBytes() int {
+	return max(2*p.Settings.MaxBytes/max(1, len(p.drains)), drainBytesMin)
+}
+
+// feed keeps the steps busy with queued changes, which the drains share evenly. While the task is
+// paused, it takes back those that have not started.
+func (p *Parking) feed(ctx context.Context) error {
+	if len(p.drains) == 0 {
+		return nil
+	}
+	defer func() { p.fedAt = time.Now() }()
+	if p.Gate.Paused() {
+		for _, d := range p.drains {
+			d.withdrawTail()
+		}
+		return nil
+	}
+	p.holdGate()
+	if err := p.reader.refill(ctx, p.drains, p.drainBytes()); err != nil {
+		return err
+	}
+	var waiting []*drain
+	for _, d := range p.drains {
+		if d.started < min(len(d.entries), d.limit) {
+			waiting = append(waiting, d)
+		}
+	}
+	slices.SortFunc(waiting, func(a, b *drain) int { return len(a.entries) - a.started - (len(b.entries) - b.started) })
+	room := p.Steps.room(p.sequence, 0, 0)
+	for i, d := range waiting {
+		n := min(room/(len(waiting)-i), min(len(d.entries), d.limit)-d.started)
+		if d.started == 0 {
+			n = max(n, 1)
+		}
+		room = max(0, room-n)
+		if err := p.startEntries(ctx, d, n); err != nil {
+			return err
+		}
+	}
+	p.reportBacklog()
+	return nil
+}
+
+// startEntries gives the steps up to n more entries of a drain.
+func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
+	var in []kafka.Fetched
+	var called []*waitingEntry
+	for end := d.started + n; d.started < end; d.started++ {
+		e := &d.entries[d.started]
+		if d.queue.Key != "" { // it is late, so it belongs to no transaction or reload around it
+			late := e.message
+			late.Headers = append([]kafka.Header{{Key: deadletter.ReplayedHeader}}, late.Headers...)
+			in, called = append(in, late), append(called, e)
+			continue
+		}
+		id, isBehindKey := p.behindKeys(&e.message)
+		stopsTable := isBehindKey && id.Key == ""
+		if stopsTable && d.started > 0 || p.followsOtherQueue(d, e) {
+			break
+		}
+		if stopsTable {
+			end, d.limit = 1, 1
+		} else if !isBehindKey {
+			in, called = append(in, e.message), append(called, e)
+		}
+	}
+	if len(in) == 0 {
+		return nil
+	}
+	started, err := p.Steps.start(ctx, in, d.sequence, true)
+	for i, e := range called {
+		e.ticket = ticket{started, i}
+	}
+	return err
+}
+
+// followsOtherQueue reports whether an entry is a rename, and another queue may have earlier changes
+// under one of its names.
+func (p *Parking) followsOtherQueue(d *drain, entry *waitingEntry) bool {
+	e := eventOf(&entry.message)
+	if e == nil || formerName(e) == e.Name {
+		return false
+	}
+	return slices.ContainsFunc(p.log.Queues(), func(q *parked.Queue) bool {
+		if q == d.queue || q.Key != "" || !hasName(q, e.Name) && !hasName(q, formerName(e)) {
+			return false
+		}
+		if other := p.drains[q.QueueID]; other != nil && len(other.entries) > 0 {
+			return other.entries[0].number < entry.number
+		}
+		return q.Done < entry.number
+	})
+}
+
+func hasName(q *parked.Queue, name string) bool {
+	return q.Table == name || slices.Contains(q.Renamed, name)
+}
+
+// collect appends the results of a drain's finished head to msgs, and then the queue's new status.
+func (p *Parking) collect(ctx context.Context, d *drain, msgs []kafka.Message) ([]kafka.Message, error) {
+	n := min(d.finished(), max(1, p.Settings.MaxRecords))
+	if n == 0 {
+		return msgs, nil
+	}
+	out, err := takeAll(ctx, d.tickets(n))
+	if err != nil {
+		return nil, err
+	}
+	for range n {
+		m, o := &d.entries[0].message, &Outcome{Action: Fail, Skipped: true}
+		if t := d.entries[0].ticket; t.flight != nil {
+			m, o, out = t.message(), &out[0], out[1:]
+		}
+		made, passed, err := p.settle(ctx, d, m, o)
+		if err != nil {
+			return nil, err
+		}
+		if !passed {
+			break
+		}
+		msgs = append(msgs, made...)
+		d.pass()
+		p.retries.afterSuccess(d.queue.QueueID)
+	}
+	if d.queue.Waiting == 0 {
+		delete(p.drains, d.queue.QueueID)
+	}
+	return append(msgs, p.log.Status(d.queue)), nil
+}
+
+// settle decides on the first change of a drain. passed is true if it leaves its queue. Otherwise the
+// drain has started again, or has ended.
+func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Outcome,
+) (msgs []kafka.Message, passed bool, err error) {
+	q := d.queue
+	keyQueue, isBehindKey := p.behindKeys(m)
+	isBehindKey = isBehindKey && q.Key == ""
+	if o.Action != Fail && !isBehindKey {
+		msgs, err = p.results(ctx, m, o)
+		if !errors.Is(err, kafka.ErrTooLarge) {
+			return msgs, true, err
+		}
+		*o = Outcome{Action: Fail, Reason: err.Error(), Key: p.codec.KeyLabel(m)}
+	}
+	ownQueue, canPark := p.ownQueue(m, o)
+	switch {
+	case d.entries[0].rows > 1: // the other rows must pass
+		d.reload()
+	case isBehindKey && keyQueue.Key == "":
+		p.stopDrain(d, &Outcome{Reason: "its next change must follow a parked row"})
+	case isBehindKey:
+		msgs, err = p.divert(ctx, keyQueue, m, arrival{})
+		return msgs, true, err
+	case o.Skipped:
+		d.rewind()
+	case d.maySkip && (q.Key != "" || q.Cause != ""), !o.Retriable && p.Settings.Dead.TolerateAll:
+		p.discard(q, o)
+		return nil, true, nil
+	case canPark && q.Key == "":
+		msgs, err = p.divert(ctx, ownQueue, m, arrival{failure: o})
+		return msgs, true, err
+	default:
+		p.stopDrain(d, o)
+	}
+	return nil, false, nil
+}
+
+// results returns the messages for the output topic.
+func (p *Parking) results(ctx context.Context, m *kafka.Fetched, o *Outcome) ([]kafka.Message, error) {
+	if o.Action == Drop {
+		p.Progress.Dropped(1)
+	}
+	msgs := Made(m, o)
+	for i := range msgs {
+		x := &msgs[i]
+		x.Topic, x.Partition = p.output, 0
+		x.Encode()
+		if err := p.topics.Fits(ctx, x, p.Settings.Compression); err != nil {
+			return nil, err
+		}
 	}
 	return msgs, nil
 }
 
-// settle decides on a retried change. passed is true if it has left its queue.
-func (p *Parking) settle(ctx context.Context, q *parked.Queue, m *kafka.Fetched, o *Outcome,
-) (msgs []kafka.Message, passed bool, err error) {
-	if id, waits := p.behindKeys(m); waits && q.Key == "" {
-		if id.Key == "" {
-			q.Step, q.Row, q.Cause = "", "", "its next change must follow a parked row"
-			return nil, false, nil
-		}
-		msgs, err = p.divert(ctx, id, m, nil)
-		return msgs, true, err
-	}
-	if o.Action != Fail {
-		for _, x := range Made(m, o) {
-			x.Topic, x.Partition = p.output, 0
-			msgs = append(msgs, x)
-		}
-		return msgs, true, nil
-	}
-	if p.scan.active[q.QueueID] && (q.Key != "" || q.Cause != "") || !o.Retriable && p.Settings.Dead.TolerateAll {
-		p.discard(q, o)
-		return nil, true, nil
-	}
-	if id, ok := p.ownQueue(m, o); ok && q.Key == "" {
-		msgs, err = p.divert(ctx, id, m, o)
-		return msgs, true, err
-	}
-	p.noteFailure(q, o)
-	return nil, false, nil
+func (p *Parking) stopDrain(d *drain, failure *Outcome) {
+	d.rewind()
+	delete(p.drains, d.queue.QueueID)
+	p.noteFailure(d.queue, failure)
+	p.retries.afterFailure(d.queue.QueueID, failure.RetryAfter)
 }
 
 // discard records that a failed change is skipped (I5). A later reload is no reason for that, because

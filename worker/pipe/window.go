@@ -92,7 +92,7 @@ func (w *Window) Take(ctx context.Context, limit int) ([]Outcome, error) {
 func (w *Window) Withdraw(matches func(*kafka.Fetched) bool) {
 	for _, t := range slices.Backward(w.tickets) {
 		if !t.isFinished() && !t.isEvent() && matches(t.message()) {
-			t.withdraw()
+			t.withdrawParts()
 		}
 	}
 }

@@ -94,7 +94,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	}
 	defer inline.Close()
 	if parking != nil {
-		parking.Apply = inline.Apply
+		parking.Steps = inline
 	}
 	kept := newState(d.Settings.ParkSecret)
 	defer kept.close()
@@ -232,12 +232,14 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 	within := false
 	for {
 		if !within {
-			l.Gate.Wait(ctx.Done())
+			if err := l.awaitResume(ctx, out); err != nil {
+				return err
+			}
 			if err := l.retryParked(ctx, out); err != nil {
 				return err
 			}
 		}
-		if slice.Err() != nil {
+		if deadline, _ := slice.Deadline(); slice.Err() != nil || time.Until(deadline) > l.pollSlice() {
 			end()
 			next, cancel := context.WithTimeout(ctx, l.pollSlice())
 			slice, end = next, cancel //nolint:fatcontext // a child of ctx, not of the one that it replaces
@@ -254,8 +256,11 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		// A task that is paused while it polls keeps what it gets until it is resumed.
 		if within {
 			l.Gate.Join()
-		} else if err := l.Gate.Pass(ctx); err != nil {
-			return err
+		}
+		for !within && !l.Gate.Enter() {
+			if err := l.awaitResume(ctx, out); err != nil {
+				return err
+			}
 		}
 		within = (l.Settings.Whole || l.stream != nil) && batch.Within
 		l.polls.Add(1)
@@ -276,7 +281,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		if err != nil {
 			return err
 		}
-		if batch.Release != nil {
+		if batch.Release != nil && !l.parking.KeepsInput() {
 			batch.Release()
 		}
 		l.stream.markCommit(b)

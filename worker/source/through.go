@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -42,15 +44,18 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 			})
 		}
 	}
-	l.calling.Store(true)
-	out, err := l.applySteps(ctx, in)
-	if l.calling.Store(false); err != nil {
+	out, err := l.applySteps(ctx, in, b.newest)
+	if err != nil {
 		return err
 	}
-	defer clear(in)
 	defer clear(msgs)
 	b.msgs, b.bytes, b.topics = l.spareMessages[:0], 0, b.topics[:0]
 	l.stepInput, l.spareMessages = in, msgs
+	if l.parking.KeepsInput() {
+		l.stepInput, b.blocks = nil, nil
+	} else {
+		defer clear(in)
+	}
 	n := 0
 	for _, m := range msgs {
 		if dead(&m) {
@@ -79,7 +84,14 @@ func (l *loop) through(ctx context.Context, b *bundle) error {
 	return nil
 }
 
-func (l *loop) applySteps(ctx context.Context, in []kafka.Fetched) ([]pipe.Outcome, error) {
+// applySteps returns the outcomes of messages. sourceMS is the source's time of the newest one, or 0.
+func (l *loop) applySteps(ctx context.Context, in []kafka.Fetched, sourceMS int64) ([]pipe.Outcome, error) {
+	l.calling.Store(true)
+	defer l.calling.Store(false)
+	if len(in) > 0 {
+		oldest := pipe.TimeOf(&in[0])
+		defer pipe.ReportHeld(l.Progress, len(in), min(oldest, cmp.Or(sourceMS, oldest)))()
+	}
 	if l.parking != nil {
 		return l.parking.Run(ctx, in, nil)
 	}
@@ -96,21 +108,28 @@ func (l *loop) pollSlice() time.Duration {
 
 // retryParked writes the waiting changes that pass the steps now. It leaves the source's offset as it is.
 func (l *loop) retryParked(ctx context.Context, out chan<- *bundle) error {
-	for l.parking.Due() && l.Gate.Enter() {
-		l.calling.Store(true)
-		msgs, committed, err := l.parking.Retry(ctx)
-		if l.calling.Store(false); err != nil {
-			return err
-		}
-		b := &bundle{done: committed}
-		for _, m := range msgs {
-			b.add(m)
-		}
-		if err := l.enqueue(ctx, b, out); err != nil {
+	msgs, committed, err := l.parking.Advance(ctx)
+	if len(msgs) == 0 {
+		return err
+	}
+	b := &bundle{done: committed}
+	for _, m := range msgs {
+		b.add(m)
+	}
+	return l.enqueue(ctx, b, out)
+}
+
+// awaitResume returns when the task is not paused. During a pause, it first writes the results of the
+// queued changes that are in the steps.
+func (l *loop) awaitResume(ctx context.Context, out chan<- *bundle) error {
+	for l.Gate.Paused() && ctx.Err() == nil {
+		if !l.parking.IsCalling() {
+			l.Gate.Wait(ctx.Done())
+		} else if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.ParkingPoll/2)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return ctx.Err()
 }
 
 // made adds what the function made of a message. errors.tolerance decides where that is larger than its topic takes.

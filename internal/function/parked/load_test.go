@@ -32,7 +32,7 @@ func TestLoadWhileEntriesAreDeleted(t *testing.T) {
 	defer producer.Close()
 	id := QueueID{Table: "s.t"}
 	for round := range int64(60) {
-		check(producer.Send(ctx, []kafka.Message{log.Append(id, kafka.Fetched{}), log.Status(log.Get(id))}))
+		check(producer.Send(ctx, []kafka.Message{log.Append(id, kafka.Fetched{}, 0), log.Status(log.Get(id))}))
 		check(producer.Commit(ctx))
 		deleted := make(chan error)
 		go func() {

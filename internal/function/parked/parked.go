@@ -1,4 +1,4 @@
-// Package parked stores the changes that wait for a failed step.
+// Package parked stores the changes that wait for a failed or slow step.
 //
 // They are in a topic beside the step's output, which its task writes in the same transactions. The
 // topic has two kinds of entries: a waiting change, and the new status of a queue. All entries are
@@ -32,6 +32,9 @@ const entryHeader = "millrace.parked"
 // maxRereads is how often Load starts again because the topic has changed.
 const maxRereads = 8
 
+// markEvery is the distance between the entries that Load adds to the index.
+const markEvery = 1000
+
 // Topic returns the topic for the changes that wait before an output topic.
 func Topic(output string) string { return output + ".parked" }
 
@@ -47,8 +50,14 @@ type Queue struct {
 	SinceMS, Waiting int64
 	// Done is the number of the last entry that has left the queue.
 	Done int64
-	// Renamed has the later names of the table, whose changes wait in this queue too.
+	// Renamed has the other names in the table's renames. Their changes wait in this queue too.
 	Renamed []string
+	// RenamedAt is the number of the latest rename.
+	RenamedAt int64 `json:",omitempty"`
+	// Slow is true if the queue has begun because the step was slow, and not with a failure.
+	Slow bool `json:",omitempty"`
+	// OldestMS is the time of the first change. Earlier releases have stored only SinceMS.
+	OldestMS int64 `json:",omitempty"`
 }
 
 // Matches reports whether a queue has a table and a row. Each may be empty for any.
@@ -60,7 +69,9 @@ func (q *Queue) Matches(table, row string) bool {
 type Entry struct {
 	Queue QueueID
 	// Number counts the waiting changes of all queues.
-	Number  int64
+	Number int64
+	// TimeMS is the time of the change, or 0 in an entry of an earlier release.
+	TimeMS  int64          `json:",omitempty"`
 	Message *kafka.Fetched `json:",omitempty"`
 	Status  *Queue         `json:",omitempty"`
 }
@@ -70,6 +81,7 @@ type Log struct {
 	Topic string
 	// Tables has the queues that are not empty, by table and key.
 	Tables map[string]map[string]*Queue
+	Index  Index
 
 	cipher cipher.AEAD
 	last   int64
@@ -100,7 +112,7 @@ func (l *Log) Load(ctx context.Context, c kafka.Config, admin *kafka.Admin) erro
 
 func (l *Log) read(ctx context.Context, c kafka.Config, admin *kafka.Admin) error {
 	clear(l.Tables)
-	l.last = 0
+	l.last, l.Index = 0, Index{}
 	topics, err := admin.Topics(ctx) // asking for the topic itself could create it, or be refused
 	if err != nil || !slices.Contains(topics, l.Topic) {
 		return err
@@ -108,10 +120,14 @@ func (l *Log) read(ctx context.Context, c kafka.Config, admin *kafka.Admin) erro
 	return kafka.ReadToEnd(ctx, c, admin, l.Topic, nil, func(m kafka.Fetched) error {
 		m.Value = nil // only a retry needs it
 		e, err := l.Decode(&m)
-		if err == nil {
-			l.restore(e)
+		if err != nil {
+			return err
 		}
-		return err
+		if e.Message != nil && e.Number%markEvery == 0 {
+			l.Index.Add(e.Number-1, m.Offset)
+		}
+		l.restore(e)
+		return nil
 	})
 }
 
@@ -123,6 +139,20 @@ func (l *Log) restore(e *Entry) {
 	q := l.open(e.Queue)
 	*q = *e.Status
 	l.closeIfEmpty(q)
+}
+
+// Last returns the number of the newest change.
+func (l *Log) Last() int64 { return l.last }
+
+// Passed returns a number up to which all changes have left their queues.
+func (l *Log) Passed() int64 {
+	passed := l.last
+	for _, queues := range l.Tables {
+		for _, q := range queues {
+			passed = min(passed, q.Done)
+		}
+	}
+	return passed
 }
 
 // Get returns a queue, or nil if it is empty.
@@ -162,12 +192,12 @@ func (l *Log) closeIfEmpty(q *Queue) {
 
 // Append adds a change to a queue, and returns its entry. After the first one, the caller must write
 // the queue's Status too.
-func (l *Log) Append(id QueueID, m kafka.Fetched) kafka.Message {
+func (l *Log) Append(id QueueID, m kafka.Fetched, timeMS int64) kafka.Message {
 	l.open(id).Waiting++
 	l.last++
 	value := m.Value
 	m.Value, m.Batch = nil, nil
-	entry := l.encode(&Entry{Queue: id, Number: l.last, Message: &m})
+	entry := l.encode(&Entry{Queue: id, Number: l.last, TimeMS: timeMS, Message: &m})
 	if value != nil {
 		entry.Value = l.cipher.Seal(nil, nil, value, nil)
 	}

@@ -19,7 +19,7 @@ func TestRestore(t *testing.T) {
 	row := kafka.Fetched{Key: []byte("4711"), Value: []byte("ann@example.com"), Offset: -1}
 	var entries []kafka.Message
 	add := func(id QueueID) int64 {
-		entry := log.Append(id, row)
+		entry := log.Append(id, row, 0)
 		number := log.last
 		entries = append(entries, entry, log.Status(log.Get(id)))
 		return number

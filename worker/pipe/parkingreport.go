@@ -1,0 +1,78 @@
+package pipe
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/function/parked"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// report shows one finding for each waiting table, and one for its parked keys. A slow table is no
+// problem, so it has only a lag.
+func (p *Parking) report() {
+	p.busy.Store(len(p.log.Tables) > 0)
+	var found []connectors.Finding
+	listed, catchingUp := map[string]bool{}, map[string]bool{}
+	queues := p.log.Queues()
+	for _, q := range queues {
+		f := connectors.Finding{
+			Code: connectors.CodeStepFails, Table: q.Table, Message: describeFailure(q.Step, q.Table, q.Row, q.Cause),
+		}
+		switch {
+		case q.Cause == "" && (q.Slow || catchingUp[q.Table]):
+			continue
+		case q.Cause == "":
+			catchingUp[q.Table] = true
+			f.Message = fmt.Sprintf("Changes of table %s have waited for a step, and are catching up", q.Table)
+		case q.Key == "":
+			f.Fix = FixForWaitingTable(p.Pipeline, q.Table)
+		case listed[q.Table]:
+			continue
+		default:
+			listed[q.Table], f.Code = true, connectors.CodeRowsParked
+			f.Message = fmt.Sprintf("%s (parked rows of the table: %d)", f.Message, p.parkedKeys(q.Table))
+			f.Fix = fixForParkedRows(p.Pipeline, q.Table, q.Row)
+		}
+		found = append(found, f)
+	}
+	p.SetFindings("parked changes", found...)
+	p.Progress.Load.SetQueued(waitingTables(queues))
+	p.reportBacklog()
+}
+
+// waitingTables sums up queues that are sorted by table.
+func waitingTables(queues []*parked.Queue) (tables []*clusterv1.WaitingTable) {
+	for _, q := range queues {
+		oldest := cmp.Or(q.OldestMS, q.SinceMS)
+		if len(tables) == 0 || tables[len(tables)-1].Table != q.Table {
+			tables = append(tables, &clusterv1.WaitingTable{Table: q.Table, OldestUnixMs: oldest})
+		}
+		t := tables[len(tables)-1]
+		t.Changes, t.OldestUnixMs = t.Changes+q.Waiting, min(t.OldestUnixMs, oldest)
+		t.Slow = t.Slow || q.Slow && q.Cause == ""
+	}
+	return tables
+}
+
+// reportBacklog tells the step how many queued changes it is yet to get. Failed queues need no instances.
+func (p *Parking) reportBacklog() {
+	var backlog int64
+	for _, d := range p.drains {
+		if d.queue.Cause == "" {
+			backlog += d.queue.Waiting - int64(d.started)
+		}
+	}
+	if p.Steps != nil {
+		p.Steps.main.queued.Store(backlog)
+	}
+}
+
+// ReportHeld tells the status that the task waits for its steps with some messages, until the result
+// is called.
+func ReportHeld(progress *runner.Progress, changes int, oldestMS int64) (done func()) {
+	progress.Load.SetInHand(&clusterv1.WaitingTable{Changes: int64(changes), OldestUnixMs: oldestMS})
+	return func() { progress.Load.SetInHand(nil) }
+}
