@@ -53,6 +53,7 @@ type callQueue struct {
 	// draining is true from a skipped message until the window is empty. Later messages of its key may
 	// still come back.
 	draining bool
+	isPaused bool
 	// movedAt is when the first message has become the first.
 	movedAt time.Time
 	// reviewed is the catalog's holdChanges at the last review.
@@ -126,15 +127,41 @@ func (q *callQueue) pick(limits callLimits) []kafka.Fetched {
 			}
 			picked, q.calls, q.states[i] = append(picked, *m), append(q.calls, q.removed+i), calling
 		}
-		q.begun = max(q.begun, i+1)
-		for q.whole && q.seams[q.begun-1] == inSmall {
-			q.begun++
-		}
+		q.setBegun(max(q.begun, i+1))
 		if q.states[i] != leftOut && limits.isLast != nil && limits.isLast(m) {
 			return picked
 		}
 	}
 	return picked
+}
+
+// setBegun includes the rest of a transaction that must stay whole.
+func (q *callQueue) setBegun(n int) {
+	for q.whole && n > 0 && q.seams[n-1] == inSmall {
+		n++
+	}
+	q.begun = n
+}
+
+// windDown takes back the calls after the last one that has started, once for each pause.
+func (q *callQueue) windDown(isPaused bool) {
+	begins := isPaused && !q.isPaused
+	q.isPaused = isPaused
+	if !begins || len(q.calls) == 0 {
+		return
+	}
+	for n := len(q.calls) - q.window.WithdrawTail(); n < len(q.calls); n++ {
+		if i := q.calls[n] - q.removed; q.calls[n] != abandoned {
+			q.calls[n], q.states[i], q.cursor = abandoned, uncalled, min(q.cursor, i)
+		}
+	}
+	n := q.begun
+	for n > q.finished && (q.states[n-1] == uncalled || q.states[n-1] == leftOut) {
+		n--
+		q.states[n] = uncalled
+	}
+	q.cursor = min(q.cursor, n)
+	q.setBegun(n)
 }
 
 func (q *callQueue) leaveOut(i int) {

@@ -81,7 +81,8 @@ func (l *loop) hasOpenCalls() bool {
 func (l *loop) feed(ctx context.Context, q *callQueue, limits callLimits) (int, error) {
 	q.review(l.tables.holdChanges)
 	limits.calls, limits.end = l.Throttle.Cut(q.room()), len(q.msgs)
-	if l.windsDown() {
+	q.windDown(l.windsDown())
+	if q.isPaused {
 		limits.end = q.begun
 	}
 	picked := q.pick(limits)

@@ -87,6 +87,7 @@ func withAndWithoutStep(t *testing.T, test func(*testing.T, *rig)) {
 
 func TestCallsContinueBehindHangingKey(t *testing.T) {
 	r, s := newStepRig(t)
+	r.deps.Settings.Events, r.deps.Converters.DefaultValue = true, "bytes" // as in a function target
 	r.start()
 	r.send("s1", "b:1 . a:hang .")
 	sent := time.Now()
@@ -108,6 +109,27 @@ func TestCallsContinueBehindHangingKey(t *testing.T) {
 	r.stop()
 	r.has("ab", "b:1 a:hang a:9 b:2 b:3")
 	r.await("calls", "1 2 3 9 hang", s.called)
+}
+
+func TestPauseFinishesOnlyStartedCalls(t *testing.T) {
+	r, s := newStepRig(t)
+	inline, err := pipe.NewInline(t.Context(), r.deps, r.step)
+	r.must(err)
+	defer inline.Close()
+	q, in := &callQueue{window: inline.NewWindow(), leavesOut: func(*kafka.Fetched) bool { return false }}, &input{}
+	for entry := range strings.FieldsSeq("a:hang a:1 b:2 a:3 a:4") {
+		in.msgs = append(in.msgs, kafka.Fetched{Key: []byte(entry[:1]), Value: []byte(entry[2:])})
+	}
+	q.push(in)
+	r.must(q.start(t.Context(), q.pick(callLimits{calls: 5, end: 5})))
+	r.await("calls", "2 hang", s.called)
+	q.windDown(true)
+	close(s.release)
+	r.must(q.collect(t.Context(), time.Minute))
+	r.await("calls", "1 2 hang", s.called)
+	if rest := q.begun; rest != 3 || len(q.pick(callLimits{calls: 5, end: 5})) != 2 {
+		t.Errorf("the pause ends after %d messages, and their states are %v", rest, q.states)
+	}
 }
 
 func TestHangingRetryStopsNoOtherTable(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -99,7 +101,7 @@ func Run(
 	if d.Pipeline != "" && canHold(task) {
 		d.Settings.StepRetry = runner.StepPatience
 	}
-	inline, err := pipe.NewInline(ctx, d, function)
+	inline, err := pipe.NewInline(ctx, StepDeps(d), function)
 	if err != nil {
 		return err
 	}
@@ -194,6 +196,16 @@ func Run(
 		}
 	}
 	return err
+}
+
+// StepDeps returns the dependencies of a task's steps. The converters of a sink of events keep messages
+// as bytes, but its steps need the rows.
+func StepDeps(d runner.Deps) runner.Deps {
+	withRegistry := []string{convert.Avro, convert.Protobuf, convert.JSONSchema}
+	if d.Settings.Events && !slices.Contains(withRegistry, convert.NameOf(d.Converters.Value)) {
+		d.Converters = convert.Config{}
+	}
+	return d
 }
 
 type loop struct {
