@@ -33,8 +33,8 @@ func (a *applyStream) startRecords(ctx context.Context, b *transformv1.Batch) {
 		lanes: a.lanes, groups: groupByKey(len(b.Records), a.server.Function.Concurrency, key),
 		results: out.Results, late: lateRecord, unstarted: unstartedRecord,
 	}
-	j.handle = func(l *lane, i int) (*transformv1.Result, bool) {
-		result := a.server.one(l.ctx, b.Records[i], &l.was)
+	j.handle = func(ctx context.Context, l *lane, i int) (*transformv1.Result, bool) {
+		result := a.server.one(ctx, b.Records[i], &l.was)
 		return result, result.Action == transformv1.Action_ACTION_FAIL
 	}
 	j.done = func(handlerTime time.Duration) {
@@ -78,13 +78,13 @@ func (a *applyStream) startChanges(ctx context.Context, b *transformv1.ChangeBat
 	}
 	var blocked sync.Map // the groups that wait for a retry
 	var anyBlocked atomic.Bool
-	j.handle = func(l *lane, i int) (*transformv1.ChangeResult, bool) {
+	j.handle = func(ctx context.Context, _ *lane, i int) (*transformv1.ChangeResult, bool) {
 		if anyBlocked.Load() {
 			if _, waits := blocked.Load(key(i)); waits {
 				return unstartedChange, false
 			}
 		}
-		result, err := a.server.handleChange(l.ctx, b.Changes[i], b.States, &memory.changes[i])
+		result, err := a.server.handleChange(ctx, b.Changes[i], b.States, &memory.changes[i])
 		if err != nil {
 			result = &transformv1.ChangeResult{Action: transformv1.Action_ACTION_FAIL, Reason: valid(err.Error())}
 			result.Retriable, result.RetryAfterMs = retryOf(err)

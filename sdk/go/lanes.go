@@ -22,7 +22,7 @@ const (
 
 // lane runs one handler at a time.
 type lane struct {
-	ctx    context.Context //nolint:containedctx // it lasts for many calls
+	ctx    context.Context // it lasts for many calls
 	cancel context.CancelCauseFunc
 	phase  atomic.Int32
 	// since is the beginning of the phase, as the watchdog has seen it.
@@ -125,7 +125,7 @@ type job[R any] struct {
 	lanes *lanes
 	// groups lists the items that run one after the other.
 	groups [][]int
-	handle func(l *lane, item int) (result *R, failed bool)
+	handle func(ctx context.Context, l *lane, item int) (result *R, failed bool)
 	// late and unstarted are the results of such items.
 	late, unstarted *R
 	// done is called once, when results is complete.
@@ -205,7 +205,7 @@ func (j *job[R]) run(l *lane) {
 				break
 			}
 			l.phase.Store(phaseStarted)
-			result, failed := j.handle(l, item)
+			result, failed := j.handle(l.ctx, l, item)
 			switch l.phase.Swap(phaseIdle) {
 			case phaseAbandoned:
 				return

@@ -7,6 +7,7 @@ import (
 	"io"
 	"runtime"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,6 +17,8 @@ import (
 const (
 	// bundleBytes is the size at which a bundle takes no more requests.
 	bundleBytes = 1 << 20
+	// With busyCalls open calls, bundles are bundleGap apart. A gRPC message costs more than a change.
+	busyCalls, bundleGap = 32, time.Millisecond
 	// configureID stands for the id of Configure. The ids of batches begin at 1.
 	configureID = 0
 )
@@ -93,6 +96,7 @@ func (s *sharedStream) post(id uint64, request *transformv1.ApplyRequest) <-chan
 }
 
 func (s *sharedStream) sendAll() error {
+	var sentAt time.Time
 	for {
 		select {
 		case <-s.broken:
@@ -100,7 +104,8 @@ func (s *sharedStream) sendAll() error {
 		case <-s.wake:
 		}
 		if s.bundles {
-			runtime.Gosched() // calls that are about to post join this bundle
+			s.gather(sentAt)
+			sentAt = time.Now()
 		}
 		s.mu.Lock()
 		requests := s.unsent
@@ -117,6 +122,17 @@ func (s *sharedStream) sendAll() error {
 			requests = requests[n:]
 		}
 	}
+}
+
+// gather lets the calls that are about to post join the next bundle.
+func (s *sharedStream) gather(sentAt time.Time) {
+	s.mu.Lock()
+	isBusy := len(s.open) >= busyCalls
+	s.mu.Unlock()
+	if isBusy {
+		time.Sleep(bundleGap - time.Since(sentAt))
+	}
+	runtime.Gosched()
 }
 
 // send writes one gRPC message, and returns the number of requests in it.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextvars
 import queue
 import threading
+import time
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -16,6 +17,9 @@ if TYPE_CHECKING:
 
 BUNDLE_BYTES = 1 << 20
 """The size at which a bundle takes no more responses."""
+
+BUSY_BATCHES, BUNDLE_GAP = 32, 0.002
+"""With so many open batches, bundles are so many seconds apart. A gRPC message costs more than a change."""
 
 
 class Stream:
@@ -35,6 +39,8 @@ class Stream:
         answered, reading = 0, True
         try:
             while reading or answered < self._asked:
+                if self._bundles and self._asked - answered >= BUSY_BATCHES:
+                    time.sleep(BUNDLE_GAP)
                 ready: list[pb.ApplyResponse] = []
                 for _ in range(max(1, self._unsent.qsize())):
                     item = self._unsent.get()
