@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,8 @@ var contract = []struct {
 	{"headers", "records may have many headers, the same name twice, and names that are not ASCII", (*kit).headers},
 	{"big record", "a record of 8 MiB gets a result", (*kit).big},
 	{"flight", "several batches of a stream may wait for their response, and each gets exactly one", (*kit).flight},
+	{"bundles", "each batch of a bundle gets one response, which has the handlers' time", (*kit).bundles},
+	{"deadlines", "a late record fails retriably, and only its batch may leave records unstarted", (*kit).deadlines},
 	{"streams", "several streams may be open at the same time", (*kit).streams},
 	{"sample", "no sample fails", (*kit).sample},
 	{"protocol", "a process that starts with an unknown protocol exits at once, with an error", (*kit).protocol},
@@ -95,6 +98,8 @@ type kit struct {
 	conn   *grpc.ClientConn
 	client transformv1.TransformClient
 	is     *transformv1.DescribeResponse
+	// bundled makes streams use bundles.
+	bundled bool
 }
 
 func (k *kit) launch(ctx context.Context, protocol string) error {
@@ -185,6 +190,7 @@ func (k *kit) ask(ctx context.Context, config map[string]string) (*talk, string,
 	}
 	err = s.Send(&transformv1.ApplyRequest{Kind: &transformv1.ApplyRequest_Configure{Configure: &transformv1.Configure{
 		Config: config, Connector: "conformance", Changes: true,
+		Bundles: k.bundled, ChangeTimeoutMs: k.ChangeTimeout.Milliseconds(),
 	}}})
 	if err != nil {
 		return nil, "", fmt.Errorf("cannot send Configure: %w", err)
@@ -195,6 +201,9 @@ func (k *kit) ask(ctx context.Context, config map[string]string) (*talk, string,
 	}
 	if answer.GetConfigured() == nil {
 		return nil, "", fmt.Errorf("the response to Configure is %T", answer.Kind)
+	}
+	if k.bundled {
+		s = &bundleStream{Transform_ApplyClient: s, hasDeadline: k.ChangeTimeout > 0}
 	}
 	if k.is.Changes != nil {
 		s = &changeStream{Transform_ApplyClient: s, options: k.is.Changes, sent: map[uint64][]kafka.Fetched{}}
@@ -244,11 +253,11 @@ func wellFormed(results []*transformv1.Result, records int) error {
 		return fmt.Errorf("the function returned %d results for %d records", len(results), records)
 	}
 	for i, r := range results {
-		if r.GetAction() == transformv1.Action_ACTION_FAIL && r.Reason == "" {
+		if r.GetAction() == transformv1.Action_ACTION_FAIL && r.Reason == "" && !r.Late {
 			return fmt.Errorf("record %d of the batch failed without a reason", i)
 		}
 	}
-	_, err := outcomesOf(results, false)
+	_, err := outcomesOf(results, slices.ContainsFunc(results, (*transformv1.Result).GetLate))
 	return err
 }
 

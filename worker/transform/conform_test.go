@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	transformv1 "github.com/millrace/millrace/proto/transform/v1"
+	millrace "github.com/millrace/millrace/sdk/go"
 )
 
 // conform returns the rules that are broken and those that were not looked at.
@@ -40,7 +41,8 @@ func TestConformingFunction(t *testing.T) {
 	}
 	c.Command, c.Addresses, c.Refused = nil, []string{serveAt(t, sound{})}, nil
 	broken, skipped := conform(t, c)
-	if want := []string{"refuse", "protocol", "standard input", "SIGTERM"}; len(broken) > 0 || !slices.Equal(skipped, want) {
+	want := []string{"refuse", "bundles", "deadlines", "protocol", "standard input", "SIGTERM"}
+	if len(broken) > 0 || !slices.Equal(skipped, want) {
 		t.Errorf("at an address: broken %v, skipped %v, want %v", broken, skipped, want)
 	}
 }
@@ -201,5 +203,44 @@ func (s sound) Apply(stream transformv1.Transform_ApplyServer) error {
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// untimed is a function of the SDK that sets no handler_time_ns.
+type untimed struct{ *millrace.Server }
+
+func (u untimed) Apply(s transformv1.Transform_ApplyServer) error {
+	return u.Server.Apply(untimedStream{s})
+}
+
+type untimedStream struct {
+	transformv1.Transform_ApplyServer
+}
+
+func (s untimedStream) Send(r *transformv1.ApplyResponse) error {
+	if result := r.GetResult(); result != nil {
+		result.HandlerTimeNs = 0
+	}
+	return s.Transform_ApplyServer.Send(r)
+}
+
+func TestRulesOfConcurrency(t *testing.T) {
+	t.Parallel()
+	drop := func(context.Context, millrace.Record) ([]millrace.Record, error) { return nil, nil }
+	c := Conformance{Options: options(t, "")}
+	c.Command = nil
+	c.Addresses = []string{serveAt(t, untimed{&millrace.Server{Function: millrace.Function{Name: "x", Handle: drop}}})}
+	if broken, _ := conform(t, c); !slices.Equal(broken, []string{"bundles", "deadlines"}) {
+		t.Errorf("broken are %v", broken)
+	}
+	wait := func(ctx context.Context, _ millrace.Record) ([]millrace.Record, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	c.Addresses = []string{serveAt(t, &millrace.Server{Function: millrace.Function{Handle: wait, Concurrency: 4}})}
+	k := &kit{Conformance: c}
+	defer k.stop()
+	if err := k.deadlines(t.Context()); err != nil {
+		t.Errorf("a handler that is always late: %v", err)
 	}
 }
