@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -161,11 +160,7 @@ func (w *Worker) task(
 
 // stages returns the options of the first step inside a source or sink, or nil if there is none.
 func (w *Worker) stages(raw map[string]string, d runner.Deps) (first *pipe.Options, _ error) {
-	// The converters of a sink of events keep messages as bytes, but its steps need the rows.
-	withRegistry := []string{convert.Avro, convert.Protobuf, convert.JSONSchema}
-	if d.Settings.Events && !slices.Contains(withRegistry, convert.NameOf(d.Converters.Value)) {
-		d.Converters = convert.Config{}
-	}
+	d = sink.StepDeps(d)
 	next, hasFunction := &first, false
 	for _, stage := range smt.Stages(raw) {
 		hasFunction = hasFunction || transform.RunsProgram(stage)
