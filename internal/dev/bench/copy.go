@@ -66,6 +66,7 @@ func copies(ctx context.Context, e *env, o options) error {
 		return err
 	}
 	var results []copied
+	var builds pairs
 	for route := range strings.SplitSeq(o.routes, ",") {
 		systems := slices.DeleteFunc(slices.Clone(routes[route]), func(name string) bool {
 			return !slices.Contains(strings.Split(o.systems, ","), name)
@@ -81,7 +82,7 @@ func copies(ctx context.Context, e *env, o options) error {
 			for round := 1; round <= o.rounds; round++ {
 				for _, name := range systems {
 					r := copied{Route: route, System: name, Tables: tables, Round: round}
-					if err := r.run(ctx, e, o); err != nil {
+					if err := r.runBuilds(ctx, e, o, &builds); err != nil {
 						return fmt.Errorf("%s, %s, %d tables: %w", name, route, tables, err)
 					}
 					results = append(results, r)
@@ -94,7 +95,31 @@ func copies(ctx context.Context, e *env, o options) error {
 		}
 	}
 	sizes := fmt.Sprintf("%d rows, and a backlog of %d transactions. ", o.copyRows(), o.transactions)
-	return show(o, "copies", sizes+heading(ctx)+copyTable(results)+stepTable(results)+copyChart(results))
+	return show(o, "copies", sizes+heading(ctx)+copyTable(results)+stepTable(results)+copyChart(results)+builds.table())
+}
+
+// runBuilds is run. With -against, it also runs a pipeline on the other build, which goes first in
+// every second round.
+func (r *copied) runBuilds(ctx context.Context, e *env, o options, builds *pairs) error {
+	if o.against == "" || !masks(r.System) && r.System != asPipeline {
+		return r.run(ctx, e, o)
+	}
+	theirs, other := *r, *e
+	other.bin = o.against
+	runs := []func(context.Context) error{
+		func(ctx context.Context) error { return r.run(ctx, e, o) },
+		func(ctx context.Context) error { return theirs.run(ctx, &other, o) },
+	}
+	if r.Round%2 == 0 {
+		slices.Reverse(runs)
+	}
+	err := steps(ctx, runs...)
+	name := fmt.Sprintf("%s, %s, %d tables, processor time of the ", r.Route, r.System, r.Tables)
+	for build, x := range map[string]*copied{"Millrace": r, otherBuild: &theirs} {
+		builds.add(build, name+"load", x.Load.Worker)
+		builds.add(build, name+"backlog", x.Backlog.Worker)
+	}
+	return err
 }
 
 // warmBroker makes a small copy, because a new broker is slow and lacks its internal topics.

@@ -9,6 +9,11 @@
 //
 //	go run ./internal/dev/bench -parts copy -routes postgres-postgres -systems pipeline,subscription -rounds 1
 //
+// The part slow measures functions and HTTP targets that wait for a service, beside the same handler
+// in a plain loop:
+//
+//	go run ./internal/dev/bench -parts slow -cases go:step:even,http:target:tail -rounds 1
+//
 // A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is noise. For each system and
 // table it measures
 //

@@ -55,12 +55,18 @@ func fleetLoads(ctx context.Context, e *env, o options) error {
 	return show(o, "fleet", fmt.Sprintf("%d rows. ", o.copyRows())+heading(ctx)+table.String())
 }
 
-// limitedFleet starts a coordinator, and workers that each get workerShare once they have started.
-func (e *env) limitedFleet(ctx context.Context) (*system, error) {
+// cpuLimit is the part of a core that a worker may use, alone or with its functions. 0 is no limit.
+type cpuLimit struct {
+	share         float64
+	withFunctions bool
+}
+
+// startFleet starts a coordinator, and workers that get their limit once they have started.
+func (e *env) startFleet(ctx context.Context, workers int, limit cpuLimit) (*system, error) {
 	dir := filepath.Join(e.dir, strconv.FormatInt(time.Now().UnixNano(), 10))
 	f := &fleet.Fleet{Bin: e.bin, Dir: dir, Args: []string{"--brokers", e.brokers}}
 	err := startNode(ctx, f, "coordinator", "--roles", "coordinator")
-	for i, profile := 0, e.profile; i < e.workers && err == nil; i, profile = i+1, "" {
+	for i, profile := 0, e.profile; i < workers && err == nil; i, profile = i+1, "" {
 		err = startNode(ctx, f, fmt.Sprint("worker", i), "--roles", "worker", "--profile", profile)
 	}
 	if err != nil {
@@ -69,9 +75,11 @@ func (e *env) limitedFleet(ctx context.Context) (*system, error) {
 	}
 	limited, release := context.WithCancel(ctx)
 	var throttles sync.WaitGroup
-	failures := make([]error, e.workers)
+	failures := make([]error, workers)
 	for i, n := range f.Nodes[1:] {
-		throttles.Go(func() { failures[i] = throttle(limited, n) })
+		if limit.share > 0 {
+			throttles.Go(func() { failures[i] = throttle(limited, n, limit) })
+		}
 	}
 	return &system{name: "Millrace", url: f.Nodes[0].REST, pid: f.Nodes[1].PID(), stop: func() error {
 		release()
@@ -96,21 +104,31 @@ func startNode(ctx context.Context, f *fleet.Fleet, id string, args ...string) e
 
 // throttle suspends a node while it has used more than its share. Unlike a cgroup, that needs no root. As with a
 // cgroup's quota, a node can save the share of at most 100 ms.
-func throttle(ctx context.Context, n *fleet.Node) error {
+func throttle(ctx context.Context, n *fleet.Node, limit cpuLimit) error {
 	var credit time.Duration
-	_, used, err := usageOf(n.PID())
-	for last := time.Now(); err == nil && backoff.Sleep(ctx, throttleStep) == nil; {
-		before, now := used, time.Now()
-		if _, used, err = usageOf(n.PID()); err != nil {
-			break
+	_, atStart, err := usageOf(n.PID())
+	used := map[int]time.Duration{n.PID(): atStart}
+	for last, ends := time.Now(), false; err == nil && !ends; {
+		ends = backoff.Sleep(ctx, throttleStep) != nil
+		pids, now := []int{n.PID()}, time.Now()
+		for i := 0; i < len(pids); i++ {
+			if _, total, err := usageOf(pids[i]); err == nil { // a function may have ended
+				credit, used[pids[i]] = credit-(total-used[pids[i]]), total
+			}
+			if limit.withFunctions {
+				pids = append(pids, childrenOf(pids[i])...)
+			}
 		}
-		credit += time.Duration(workerShare*float64(now.Sub(last))) - (used - before)
-		credit, last = min(credit, workerShare*100*1e6), now
+		credit += time.Duration(limit.share * float64(now.Sub(last)))
+		credit, last = min(credit, time.Duration(limit.share*100*1e6)), now
 		signal := syscall.SIGCONT
-		if credit < 0 {
+		if credit < 0 && !ends {
 			signal = syscall.SIGSTOP
+		}
+		for _, pid := range pids[1:] {
+			_ = syscall.Kill(pid, signal)
 		}
 		err = n.Signal(signal)
 	}
-	return errors.Join(err, n.Signal(syscall.SIGCONT))
+	return err
 }

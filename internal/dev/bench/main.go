@@ -23,7 +23,8 @@ type options struct {
 	out, doc                           string
 	format, profile, functionProfile   string
 	routes, systems, sizes, timed      string
-	transactions                       int
+	cases                              string
+	slowSeconds, transactions          int
 }
 
 func main() {
@@ -35,8 +36,8 @@ func main() {
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
-	flag.StringVar(&parts, "parts", "copy,fleet,rates,latency,sink,decoder",
-		"what to measure: copy, fleet, rates, latency, sink, decoder, iceberg, failover, function, call, "+
+	flag.StringVar(&parts, "parts", "copy,fleet,slow,rates,latency,sink,decoder",
+		"what to measure: copy, fleet, slow, rates, latency, sink, decoder, iceberg, failover, function, call, "+
 			"service, counting, join, keys; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
@@ -49,8 +50,11 @@ func main() {
 	flag.StringVar(&o.sizes, "sizes", "10,100,1000", "copy: numbers of tables")
 	flag.StringVar(&o.timed, "timed", "", "copy: the only systems whose latency is measured; empty means all")
 	flag.IntVar(&o.transactions, "transactions", 100_000, "copy: transactions of the backlog")
+	flag.StringVar(&o.cases, "cases", slowCases, "slow: cases as HANDLER:PLACE:LOAD, of go, python, typescript or http; "+
+		"step or target; even, tail, update, uncapped, hang, compute (only go) or memory")
+	flag.IntVar(&o.slowSeconds, "slow-seconds", 4, "slow: how long each rate is measured, after its warm-up")
 	flag.BoolVar(&o.alone, "alone", false, "measure Millrace only")
-	flag.StringVar(&o.against, "against", "", "rates, latency, sink: another millrace binary to compare with")
+	flag.StringVar(&o.against, "against", "", "copy, rates, latency, sink: another millrace binary to compare with")
 	flag.StringVar(&o.format, "format", "canal-json", "what Millrace writes: canal-json, its default, or debezium-json as Debezium does")
 	flag.StringVar(&o.profile, "profile", "", "address for Millrace's profiles while it is measured")
 	flag.StringVar(&o.functionProfile, "function-profile", "", "function: address for the Go function's profiles")
@@ -89,7 +93,7 @@ func run(ctx context.Context, o options) (err error) {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context, *env, options) error
-	}{{"copy", copies}, {"fleet", fleetLoads}, {"failover", failover}} {
+	}{{"copy", copies}, {"fleet", fleetLoads}, {"slow", slowFunctions}, {"failover", failover}} {
 		if !slices.Contains(o.parts, part.name) {
 			continue
 		}

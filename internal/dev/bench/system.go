@@ -111,7 +111,7 @@ func (e *env) connect(ctx context.Context, options ...string) (*system, error) {
 
 func (e *env) millrace(ctx context.Context) (*system, error) {
 	if e.workers > 0 {
-		return e.limitedFleet(ctx)
+		return e.startFleet(ctx, e.workers, cpuLimit{share: workerShare})
 	}
 	return e.node(ctx)
 }
