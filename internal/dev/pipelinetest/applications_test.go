@@ -39,14 +39,10 @@ var applications = []application{
 // TestApplications copies each database with only --from and --to, while the application runs and the node is killed.
 func TestApplications(t *testing.T) {
 	testkit.Integration(t, "database servers")
+	testkit.Slow(t)
 	t.Parallel()
-	for i, app := range applications {
-		t.Run(app.name, func(t *testing.T) {
-			if i > 0 && os.Getenv(testkit.Incumbents) == "" {
-				t.Skip("SKIP: make test-all runs the larger applications")
-			}
-			app.copy(t)
-		})
+	for _, app := range applications {
+		t.Run(app.name, app.copy)
 	}
 }
 

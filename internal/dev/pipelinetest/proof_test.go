@@ -111,6 +111,9 @@ func TestProofThroughSteps(t *testing.T) {
 			targets = "postgres,mariadb,clickhouse,chdb,opensearch"
 		}
 		t.Run(source, func(t *testing.T) {
+			if source != "mariadb" && *proofTargets == "" {
+				testkit.Slow(t)
+			}
 			t.Parallel()
 			r := startProof(t, sourceServer(t, source)(t), strings.Split(cmp.Or(*proofTargets, targets), ","))
 			r.checkEqual()

@@ -35,10 +35,13 @@ type scenario struct {
 }
 
 var fixedScenarios = map[string][]scenario{
-	"mysql":    {{"postgres", "canal-json", 1}, {"iceberg", "avro", 2}},
+	"mysql":    {{"postgres", "canal-json", 1}},
 	"mariadb":  {{"mysql+opensearch", "debezium-json", 27}},
-	"postgres": {{"mariadb", "protobuf", 5}, {"clickhouse", "canal-json", 6}},
+	"postgres": {{"clickhouse", "canal-json", 6}},
 }
+
+// slowScenarios follow the fixed ones in make test-all.
+var slowScenarios = map[string][]scenario{"mysql": {{"iceberg", "avro", 2}}, "postgres": {{"mariadb", "protobuf", 5}}}
 
 func TestRandom(t *testing.T) {
 	testkit.Integration(t, "database servers")
@@ -56,6 +59,9 @@ func TestRandom(t *testing.T) {
 
 func scenarios(source string) iter.Seq[scenario] {
 	if *minutes == 0 && *onlySeed == 0 {
+		if os.Getenv(testkit.Incumbents) != "" {
+			return slices.Values(slices.Concat(fixedScenarios[source], slowScenarios[source]))
+		}
 		return slices.Values(fixedScenarios[source])
 	}
 	targets := strings.Split(cmp.Or(*targetList, strings.Join(targetKinds, ",")), ",")

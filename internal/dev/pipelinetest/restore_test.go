@@ -42,7 +42,7 @@ func TestRestoredTarget(t *testing.T) {
 	t.Parallel()
 	for kind, newOperator := range operators {
 		t.Run(kind, func(t *testing.T) {
-			if !strings.HasSuffix(kind, "chdb") {
+			if kind != "chdb" {
 				testkit.Slow(t)
 			}
 			t.Parallel()

@@ -72,6 +72,9 @@ func TestCutover(t *testing.T) {
 		"postgres-postgres", "postgres-mysql", "mariadb-postgres", "mysql-mysql", "mariadb-mariadb",
 	} {
 		t.Run(way, func(t *testing.T) {
+			if way == "postgres-mysql" || way == "mariadb-mariadb" {
+				testkit.Slow(t)
+			}
 			t.Parallel()
 			from, to, _ := strings.Cut(way, "-")
 			src, dst := sideOf(t, from, ""), sideOf(t, to, "")

@@ -177,6 +177,9 @@ func TestProofOfWarehouses(t *testing.T) {
 	}
 	for kind, shape := range map[string]string{"mysql": "mirror", "postgres": "soft-delete", "mariadb": "history"} {
 		t.Run(kind, func(t *testing.T) {
+			if kind == "mysql" {
+				testkit.Slow(t)
+			}
 			ctx, src, house, lake := t.Context(), sideOf(t, kind, ""), server.Database(t), t.TempDir()
 			_, c := nodes(t, 1, "--embedded-kafka", "127.0.0.1:0", "--plugin.path", plugins)
 			var names, columns, first, second, change []string
