@@ -52,10 +52,12 @@ func (d *definition) callers() (all []caller) {
 	return slices.DeleteFunc(all, func(c caller) bool { return !runsFunction(c.Keys) })
 }
 
-// gets reports whether the rows of a table reach the function. The table of a sum exists only behind it.
+// gets reports whether the rows of a table reach the function. The table of a sum exists only
+// behind it.
 func (c caller) gets(p *Pipeline, table string) bool {
 	_, name, _ := strings.Cut(table, ".")
-	exists := p.inputOf(table) == table || slices.ContainsFunc(c.earlier, func(s Step) bool { return s.sumTable() == name })
+	exists := p.inputOf(table) == table ||
+		slices.ContainsFunc(c.earlier, func(s Step) bool { return s.sumTable() == name })
 	return exists && c.Applies(table) && (!c.inSink || p.delivers(c.target.Name, table))
 }
 
@@ -162,7 +164,8 @@ func describeCalls(c api.PlannedCalls) string {
 		function = fmt.Sprintf("Function %s (%s)", c.Function, c.Step)
 	}
 	if len(c.Uncounted) == len(c.Tables) {
-		return fmt.Sprintf("%s gets all rows of %s. The source has no estimate of their number.", function, enumerate(c.Tables))
+		return fmt.Sprintf("%s gets all rows of %s. The source has no estimate of their number.",
+			function, enumerate(c.Tables))
 	}
 	bound, again := "about", ""
 	if c.AtMost {
@@ -175,7 +178,8 @@ func describeCalls(c api.PlannedCalls) string {
 	default:
 		again = ", " + humanize.Comma(c.Again) + " of them again"
 	}
-	text := fmt.Sprintf("%s gets %s %s rows%s, from %s.", function, bound, humanize.Comma(c.Rows), again, enumerate(c.Tables))
+	text := fmt.Sprintf("%s gets %s %s rows%s, from %s.",
+		function, bound, humanize.Comma(c.Rows), again, enumerate(c.Tables))
 	if len(c.Uncounted) > 0 {
 		text += " That number lacks the rows of " + enumerate(c.Uncounted) + ", for which the source has no estimate."
 	}

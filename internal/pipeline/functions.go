@@ -38,7 +38,8 @@ func checkCalls(path string, s api.PipelineStep) error {
 	case s.OnSlow != "" && !isFunction:
 		return invalid(path+".on_slow", "only a function has this key")
 	}
-	return cmp.Or(checkOrderBy(path, s.OrderBy, s.OnError), checkChoice(path+".on_slow", s.OnSlow, onSlowWait, onSlowQueue))
+	return cmp.Or(checkOrderBy(path, s.OrderBy, s.OnError),
+		checkChoice(path+".on_slow", s.OnSlow, onSlowWait, onSlowQueue))
 }
 
 func checkOrderBy(path string, columns []string, onError string) error {
@@ -151,7 +152,8 @@ func (o observation) functionLoads() (loads []api.PipelineFunction) {
 
 // holdNote describes a shared step that delays all tables because it does not queue, or returns "".
 func (o observation) holdNote(f hostedFunction) string {
-	if f.mayQueue() || !o.isShared(f.host) || !o.runs(f.host) || !slices.ContainsFunc(o.reports[f.host.Name].Tasks, isHeld) {
+	holdsAll := o.isShared(f.host) && o.runs(f.host) && slices.ContainsFunc(o.reports[f.host.Name].Tasks, isHeld)
+	if !holdsAll || f.mayQueue() {
 		return ""
 	}
 	note := fmt.Sprintf("%s: All tables wait for %s, which is slow.", f.host.Part, f.label)

@@ -55,15 +55,13 @@ func (s *Service) Parked(ctx context.Context, name string) (*api.ParkedRows, err
 	if err != nil {
 		return nil, err
 	}
-	o := s.observe(p)
 	out := &api.ParkedRows{Rows: []api.ParkedRow{}}
 	return out, s.eachParked(ctx, p, func(m Member, q *parked.Queue) {
 		row := api.ParkedRow{
 			Step: p.stepLabel(m, q.Step), Table: q.Table, Key: q.Row, WholeTable: q.Key == "", Waiting: q.Waiting,
 			SinceUnixMS: q.SinceMS, Cause: cmp.Or(q.Cause, "the changes wait for their next attempt"),
 		}
-		isSlow := func(w api.WaitingTable) bool { return w.Slow && w.Table == q.Table }
-		if row.WholeTable && q.Cause == "" && slices.ContainsFunc(o.queuesIn(m), isSlow) {
+		if q.Slow && q.Cause == "" {
 			f, _ := p.hostedBy(m)
 			row.Step, row.Key, row.Slow = f.label, "", true
 			row.Cause = "nothing has failed: the step is slow, and works through these changes"

@@ -170,6 +170,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		}
 		p.out.Calls = forecast{p}.calls()
 		p.noteLaterCalls()
+		s.notePolledTables(p)
 		p.checkEventGaps()
 		s.checkHeldBack(ctx, p)
 		p.checkPastRows()

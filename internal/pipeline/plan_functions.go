@@ -114,6 +114,24 @@ func (p *planner) noteLaterCalls() {
 	}
 }
 
+// notePolledTables names the tables that a source follows by reloads, which the forecast cannot count.
+func (s *Service) notePolledTables(p *planner) {
+	for _, c := range p.callers() {
+		if c.alias == aliasFunction && !c.target.reloads() {
+			continue
+		}
+		var polled []string
+		for _, m := range p.old.With(api.RoleSource) {
+			polled = append(polled, marked(s.cluster.Report(m.Name).Tasks, connectors.MarkPolled)...)
+		}
+		polled = slices.DeleteFunc(polled, func(table string) bool { return !c.gets(p.next, table) })
+		if len(polled) > 0 {
+			p.note(c.Label, "The source's log lacks "+enumerate(polled)+". The function also gets all their rows "+
+				"whenever they change or the source restarts.")
+		}
+	}
+}
+
 func (p *planner) note(part, message string) {
 	p.out.Problems = append(p.out.Problems, api.PipelineProblem{Severity: api.SeverityNote, Part: part, Message: message})
 }

@@ -42,7 +42,8 @@ func (o observation) queuesIn(m Member) (tables []api.WaitingTable) {
 }
 
 // before returns the age of the oldest waiting change that a table lacks, and the number of those that
-// queue for a slow step. A table also lacks the changes of the tables that are joined or summed with it.
+// queue for a slow step. A table also lacks the changes of the tables that are joined or
+// summed with it.
 func (q queues) before(table string) (lagMS, slow int64) {
 	group := groupOf(q.route, table)
 	for _, w := range q.tables {

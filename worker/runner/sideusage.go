@@ -6,8 +6,8 @@ import (
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
-// SideUsage meters the shadows and canaries of a task. Their calls count in the task's report, but not in
-// Progress.Usage, with which a canary is compared. It is safe for concurrent use.
+// SideUsage meters the shadows and canaries of a task. Their calls count in the task's report,
+// but not in Progress.Usage, with which a canary is compared. It is safe for concurrent use.
 type SideUsage struct {
 	shadow Usage
 
@@ -47,8 +47,8 @@ func (s *SideUsage) addTo(total *clusterv1.FunctionUsage) {
 	}
 }
 
-// addCalls adds the calls and their cost. Errors stay out, because those of a version on trial must not
-// raise the alerts of the current one.
+// addCalls adds the calls and their cost. Errors stay out, because those of a version on trial
+// must not raise the alerts of the current one.
 func addCalls(total, more *clusterv1.FunctionUsage) {
 	total.Invocations += more.GetInvocations()
 	total.RecordsIn += more.GetRecordsIn()

@@ -13,7 +13,8 @@ func TestUsageCountsShadowsAndCanaries(t *testing.T) {
 		canary.Is("f", "2")
 		canary.Called(Call{In: 100})
 	}
-	if all, own := p.Message().Function, p.Usage.Message(); all.RecordsIn != 211 || all.RecordErrors > 0 || own.RecordsIn != 1 {
+	all, own := p.Message().Function, p.Usage.Message()
+	if all.RecordsIn != 211 || all.RecordErrors > 0 || own.RecordsIn != 1 {
 		t.Errorf("the task has used %v, and its current version %v", all, own)
 	}
 }

@@ -73,10 +73,10 @@ func TestMetrics(t *testing.T) {
 	late := map[string]bool{
 		"millrace_function_canary_records_total": true, "millrace_function_canary_errors_total": true, "millrace_function_canary_worse_records_total": true,
 		"millrace_function_shadow_records_total": true, "millrace_function_takeover_failed": true,
-		"millrace_cluster_function_records_total": true,
-		"millrace_raft_snapshot_age_seconds":      true, "millrace_task_snapshot_rows_estimated": true, "millrace_task_snapshot_tables": true,
+		"millrace_raft_snapshot_age_seconds": true, "millrace_task_snapshot_rows_estimated": true, "millrace_task_snapshot_tables": true,
 		"millrace_task_snapshot_tables_done": true, "millrace_task_slot_retained_bytes": true,
 		"millrace_cluster_compared_tables": true, "millrace_cluster_comparison_age_seconds": true, // need a pipeline
+		"millrace_cluster_function_records_total": true,
 	}
 	for _, m := range obs.Declared() {
 		if strings.HasPrefix(m.Name, "millrace_pipeline_") { // TestRepairsAsk reads them from a pipeline

@@ -20,7 +20,7 @@ type Lag struct {
 
 // LagOf returns the lag of a task.
 func LagOf(p *clusterv1.Progress, now time.Time) Lag {
-	lag := Lag{Records: p.GetLagRecords(), MS: p.GetLagMs(), OtherTablesMS: p.GetLagMs()}
+	lag := Lag{Records: p.GetLagRecords(), MS: -1, OtherTablesMS: p.GetLagMs()}
 	var queued int64
 	for _, w := range p.GetWaitingTables() {
 		table := api.WaitingTable{Table: w.Table, Changes: w.Changes, Slow: w.Slow}
@@ -33,8 +33,12 @@ func LagOf(p *clusterv1.Progress, now time.Time) Lag {
 			continue
 		}
 		// A reader of topics already counts the changes in its hand.
-		lag.Records, lag.OtherTablesMS = max(lag.Records, w.Changes), max(lag.OtherTablesMS, table.LagMS)
+		lag.Records = max(lag.Records, w.Changes)
+		if w.OldestUnixMs > 0 { // the task's own figure includes the idle time before these changes
+			lag.OtherTablesMS = table.LagMS
+		}
 	}
+	lag.MS = max(lag.MS, lag.OtherTablesMS)
 	if queued > 0 {
 		lag.Records = max(0, lag.Records) + queued
 	}

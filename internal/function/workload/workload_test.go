@@ -18,7 +18,7 @@ func TestLagIncludesWaitingChanges(t *testing.T) {
 		"-1 -1 -1":      {LagRecords: -1, LagMs: -1},
 		"5 1000 1000":   {WaitingTables: []*clusterv1.WaitingTable{inHand}},
 		"100 8000 0":    {LagRecords: -1, WaitingTables: []*clusterv1.WaitingTable{queued}},
-		"120 8000 3000": {LagRecords: 20, LagMs: 3000, WaitingTables: []*clusterv1.WaitingTable{queued, inHand}},
+		"120 8000 1000": {LagRecords: 20, LagMs: 3000, WaitingTables: []*clusterv1.WaitingTable{queued, inHand}},
 	} {
 		if lag := LagOf(p, time.UnixMilli(10_000)); fmt.Sprint(lag.Records, lag.MS, lag.OtherTablesMS) != want {
 			t.Errorf("%v has the lag %+v, want %s", p, lag, want)
@@ -55,7 +55,8 @@ func TestAdviceNamesTheSettingThatCounts(t *testing.T) {
 		{"rate", Settings{Own: deployed}, "millrace function scale f --max-rate 0"},
 		{"calls", Settings{}, "max.in.flight.requests in the target's config."},
 	} {
-		if cause, fix := Explain(api.FunctionLoad{Limit: c.limit}, c.settings); cause == "" || !strings.HasSuffix(fix, c.want) {
+		cause, fix := Explain(api.FunctionLoad{Limit: c.limit}, c.settings)
+		if cause == "" || !strings.HasSuffix(fix, c.want) {
 			t.Errorf("%s with %v: %s %s", c.limit, c.settings, cause, fix)
 		}
 	}

@@ -68,7 +68,7 @@ export function ScaleForm(p: { scale: FunctionScale; save: (scale: FunctionScale
   return (
     <section>
       <h2>{t.scale}</h2>
-      <form onSubmit={submit}>
+      <form class="scale" onSubmit={submit}>
         <div class="pairs">
           <Input
             label={t.max}
