@@ -149,6 +149,20 @@ func TestHangingRetryStopsNoOtherTable(t *testing.T) {
 	r.has("abc", "b:2 a:flaky a:1 b:hang a:3 c:4")
 }
 
+func TestHangingCatchUpStopsNoOtherTable(t *testing.T) {
+	r, s := newStepRig(t)
+	r.start("a")
+	r.send("s1", "a:hang b:1 .")
+	r.has("ab", "b:1")
+	r.start()
+	r.await("the catch-up", "1 hang", s.called)
+	r.send("s1", "a:3 b:2 .")
+	r.has("ab", "b:1 b:2")
+	close(s.release)
+	r.has("a", "a:hang a:3")
+	r.shows("a=streaming b=streaming")
+}
+
 func TestChangesBehindFailureAreKept(t *testing.T) {
 	for _, way := range []string{"tolerance", "tolerance without a window", "skip"} {
 		t.Run(way, func(t *testing.T) {

@@ -17,7 +17,14 @@ type heldFlow struct {
 	queue *callQueue
 	// read has the offsets after the messages that the current catch-up has read.
 	read map[kafka.TopicPartition]int64
+	// slowest is its longest wait for a call that has ended.
+	slowest time.Duration
+	// handOverEnd is when the normal reading stops waiting for it.
+	handOverEnd time.Time
 }
+
+// handOverEvery is how long the normal reading runs freely after a hand-over that took too long.
+const handOverEvery = 5 * time.Second
 
 func (f *heldFlow) isBusy() bool { return f != nil && f.queue.isBusy() }
 
@@ -25,7 +32,7 @@ func (f *heldFlow) isBusy() bool { return f != nil && f.queue.isBusy() }
 func (f *heldFlow) reset(from map[kafka.TopicPartition]int64) {
 	if f != nil {
 		f.queue.reset()
-		f.read = maps.Clone(from)
+		f.read, f.slowest, f.handOverEnd = maps.Clone(from), 0, time.Time{}
 	}
 }
 
@@ -54,9 +61,19 @@ func (f *heldFlow) backlog() int64 {
 	return int64(len(f.queue.msgs)-f.queue.cursor) + f.unread()
 }
 
-// isHandingOver reports whether the catch-up has started its last calls. The normal reading must wait
-// for them, or a table that changes all the time would never reach it.
+// isHandingOver reports whether the normal reading must wait for the catch-up's last calls. Otherwise
+// a table that changes all the time would never reach it. The wait is short, because a call may hang.
 func (f *heldFlow) isHandingOver() bool {
+	if !f.hasStartedAll() {
+		return false
+	}
+	if time.Since(f.handOverEnd) > handOverEvery {
+		f.handOverEnd = time.Now().Add(catchUpTurn + f.slowest)
+	}
+	return time.Now().Before(f.handOverEnd)
+}
+
+func (f *heldFlow) hasStartedAll() bool {
 	if !f.isBusy() {
 		return false
 	}
@@ -87,9 +104,13 @@ func (f *heldFlow) advance(ctx context.Context, turn time.Duration) (more, yield
 	if err := q.collect(ctx, wait); err != nil {
 		return false, true, err
 	}
+	waited := time.Since(q.movedAt)
 	passed, err := l.passDue(ctx, q, turn/2, l.passOutcomes)
 	if err != nil {
 		return false, true, err
+	}
+	if passed {
+		f.slowest = max(f.slowest, waited)
 	}
 	return l.advanceHolds(f.reached()), !reads && !passed && wait == 0, nil
 }

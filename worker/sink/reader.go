@@ -64,6 +64,9 @@ func (r *reader) next(ctx context.Context, poll func() ([]kafka.Fetched, error))
 		r.rest, r.passed = msgs, r.consumer.Positions()
 		if r.sequencer != nil {
 			r.rest, r.seams = r.sequencer.order(msgs)
+			if len(msgs) > len(r.rest) { // a transaction that arrives slowly is no stall
+				r.deps.Live.Moved()
+			}
 			if err := r.park(ctx); err != nil {
 				return nil, err
 			}
