@@ -67,6 +67,9 @@ func (p *Parking) call(ctx context.Context, in []kafka.Fetched) (out []Outcome, 
 	free := in
 	var waits []bool
 	if p.Busy() {
+		if isLargeBatch(in) && p.queuesSlowTables() && p.Steps.IsSlow() {
+			p.returnAt = time.Now().Add(returnDelay.Delay(p.failedReturns)) // the task is still behind its input
+		}
 		free, waits = nil, make([]bool, len(in))
 		for i := range in {
 			_, waits[i] = p.queueFor(&in[i])
@@ -125,12 +128,8 @@ func (p *Parking) await(ctx context.Context, started *flight) error {
 	if started.batch.left.Load() == 0 || !p.queuesSlowTables() {
 		return p.Steps.wait(ctx, started)
 	}
-	began, rows := time.Now(), 0
-	for i := range started.in {
-		rows += countChanges(&started.in[i])
-	}
 	// A fast step is part of the task's own work, which a queue would only increase.
-	isLarge := (rows >= largeBatchRows || kafka.Size(started.in) >= largeBatchBytes) && p.Steps.IsSlow()
+	began, isLarge := time.Now(), isLargeBatch(started.in) && p.Steps.IsSlow()
 	p.budget.idle(began.Sub(p.awaitedAt))
 	limit := p.budget.limit(began, isLarge)
 	defer func() {
@@ -151,6 +150,14 @@ func (p *Parking) await(ctx context.Context, started *flight) error {
 			return err
 		}
 	}
+}
+
+func isLargeBatch(in []kafka.Fetched) bool {
+	rows := 0
+	for i := 0; i < len(in) && rows < largeBatchRows; i++ {
+		rows += countChanges(&in[i])
+	}
+	return rows >= largeBatchRows || kafka.Size(in) >= largeBatchBytes
 }
 
 // canQueue reports whether each unfinished message belongs to a table.

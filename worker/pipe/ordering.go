@@ -32,7 +32,7 @@ func (o *ordering) of(m *kafka.Fetched) dispatch.Order {
 		if order, ok := o.ofRows(m); ok {
 			return order
 		}
-		if isStream {
+		if isStream && m.Key == nil {
 			return dispatch.Order{Fence: true}
 		}
 	}
