@@ -41,7 +41,9 @@ func (l *loop) watchBacklog(ctx context.Context) error {
 			if more = still && (m || silent(err)); more && err != nil {
 				l.Live.Silent(asked)
 			}
-			l.Progress.Quiet(still && !m && err == nil)
+			if still { // a heartbeat during the question is no sign of a backlog
+				l.Progress.Quiet(!m && err == nil)
+			}
 			if wait = min(2*wait, backlogLast); more {
 				wait = backlogFirst
 			}
