@@ -97,6 +97,19 @@ func (w *Window) Withdraw(matches func(*kafka.Fetched) bool) {
 	}
 }
 
+// WithdrawTail skips the messages after the newest one that has started, and returns their number. The
+// others can then finish without a gap, so that a stop repeats no call. It stops at a table event
+// that the function gets.
+func (w *Window) WithdrawTail() (n int) {
+	for _, t := range slices.Backward(w.tickets) {
+		if t.isEvent() && !t.isFinished() || !t.withdraw() {
+			break
+		}
+		n++
+	}
+	return n
+}
+
 // Close empties the window. Calls that are open still end, and still read their messages.
 func (w *Window) Close() {
 	abandon(w.tickets)

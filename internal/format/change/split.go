@@ -50,10 +50,22 @@ func objectWith(members []jsonMember, values map[string][]byte) []byte {
 	return append(out, '}')
 }
 
+// mayListObjects is false if no object follows another one in a JSON array. That saves parsing the
+// usual message, which has one row.
+func mayListObjects(value []byte) bool {
+	for {
+		_, rest, found := bytes.Cut(value, []byte("},"))
+		value = bytes.TrimLeft(rest, " \t\r\n")
+		if !found || bytes.HasPrefix(value, []byte("{")) {
+			return found
+		}
+	}
+}
+
 // Split returns one message for each row of a Canal message. The rows keep their bytes. It returns
 // any other message alone.
 func Split(m kafka.Fetched) []kafka.Fetched {
-	if m.Encode(); !bytes.Contains(m.Value, []byte("},")) {
+	if m.Encode(); !mayListObjects(m.Value) {
 		return []kafka.Fetched{m}
 	}
 	members, lists := canalMembers(m.Value), map[string][]json.RawMessage{}
