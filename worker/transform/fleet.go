@@ -90,6 +90,7 @@ func (p *placed) launch(ctx context.Context) (Process, error) {
 	}
 	local, err := owner.StartLocal(ctx, instance)
 	if err == nil {
+		go p.retireOnDrain(local, local.Draining())
 		return localProcess{local}, nil
 	}
 	if !errors.Is(err, hosting.ErrNoRoom) || !o.Named {
@@ -100,19 +101,19 @@ func (p *placed) launch(ctx context.Context) (Process, error) {
 		return nil, forPool(err)
 	}
 	p.remote.Store(true)
-	go p.retireOnDrain(remote)
+	go p.retireOnDrain(remote, remote.Draining())
 	return remoteProcess{remote}, nil
 }
 
-// retireOnDrain stops a process after its open calls if its host drains. It ends with the process.
-func (p *placed) retireOnDrain(remote *hosting.Remote) {
+// retireOnDrain stops a process after its open calls if its worker asks. It ends with the process.
+func (p *placed) retireOnDrain(process Process, draining <-chan struct{}) {
 	select {
-	case <-remote.Done():
-	case <-remote.Draining():
+	case <-process.Done():
+	case <-draining:
 		p.calls.Lock()
 		p.retired = true
 		p.calls.Unlock()
-		remote.Stop(retireGrace)
+		process.Stop(retireGrace)
 	}
 }
 

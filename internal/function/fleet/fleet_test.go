@@ -24,14 +24,34 @@ func TestRoom(t *testing.T) {
 		"little memory":              {Room{Cores: 2, Bytes: 550}, waits, 5},
 		"the node's setting":         {Room{Cores: 2, Max: 3}, waits, 3},
 	} {
-		for c.room.Fits("v") {
-			c.room.Add("v").Observe(c.used)
+		if got := fill(&c.room, "a", c.used); got != c.want {
+			t.Errorf("%s: %d instances, want %d", name, got, c.want)
 		}
-		got := len(c.room.slots)
-		c.room.Remove(c.room.slots[0])
-		if got != c.want || !c.room.Fits("v") {
-			t.Errorf("%s: %d instances, want %d; room after a removal: %v", name, got, c.want, c.room.Fits("v"))
+		if first, _ := c.room.Admit(Claim{Task: "a", First: true}); first == nil {
+			t.Errorf("%s: a first instance was refused", name)
 		}
+	}
+}
+
+// fill returns the number of further instances that a task gets.
+func fill(r *Room, task string, used Sample) int {
+	for n := 0; ; n++ {
+		slot, displaced := r.Admit(Claim{Task: task, Version: task})
+		if slot == nil {
+			return n
+		}
+		slot.Observe(used)
+		r.Remove(displaced)
+	}
+}
+
+func TestTasksShareFullRoom(t *testing.T) {
+	t.Parallel()
+	room := &Room{Cores: 2}
+	waits, computes := Sample{Elapsed: time.Second}, Sample{Elapsed: time.Second, CPU: time.Second}
+	got := [4]int{fill(room, "a", waits), fill(room, "b", waits), fill(room, "a", waits), fill(room, "c", computes)}
+	if want := [4]int{15, 7, 0, 2}; got != want {
+		t.Errorf("the tasks got %v instances, want %v", got, want)
 	}
 }
 

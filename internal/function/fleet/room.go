@@ -38,9 +38,17 @@ type Room struct {
 	slots []*Slot
 }
 
+// Claim is a request for a slot.
+type Claim struct {
+	Task, Version string
+	// First marks a task's first instance. It needs no room, and is never displaced.
+	First bool
+}
+
 // Slot is the part of a Room that one instance occupies.
 type Slot struct {
-	version string
+	Claim
+	displaced bool
 	// weight is in cores.
 	weight       float64
 	bytes        int64
@@ -48,24 +56,72 @@ type Slot struct {
 	elapsed, cpu time.Duration
 }
 
-// Fits reports whether there is room for another instance of a version.
-func (r *Room) Fits(version string) bool {
+// Admit returns a slot, or nil if there is no room.
+//
+// In a full room, a task displaces an instance of a task that has at least two more. Otherwise the
+// first backlog would keep the whole fleet. The caller must end the displaced instance.
+func (r *Room) Admit(c Claim) (slot, displaced *Slot) {
+	slot = r.estimate(c)
+	if !c.First && !r.fits(slot) {
+		displaced = r.findSurplus(c.Task)
+		if displaced == nil || !r.canReplace(displaced, slot) {
+			return nil, nil
+		}
+		displaced.displaced = true
+	}
+	r.slots = append(r.slots, slot)
+	return slot, displaced
+}
+
+func (r *Room) fits(next *Slot) bool {
 	if r.Max > 0 {
 		return len(r.slots) < r.Max
 	}
-	sum := r.estimate(version)
+	weight, bytes := next.weight, next.bytes
 	for _, s := range r.slots {
-		sum.weight += s.weight
-		sum.bytes += s.bytes
+		weight, bytes = weight+s.weight, bytes+s.bytes
 	}
-	return sum.weight <= float64(r.Cores) && (r.Bytes == 0 || sum.bytes <= r.Bytes)
+	return r.holds(weight, bytes)
+}
+
+func (r *Room) holds(weight float64, bytes int64) bool {
+	return weight <= float64(r.Cores) && (r.Bytes == 0 || bytes <= r.Bytes)
+}
+
+// findSurplus returns a slot of the task with the most instances, if it has two more than task.
+func (r *Room) findSurplus(task string) (surplus *Slot) {
+	counts := map[string]int{}
+	for _, s := range r.slots {
+		if !s.displaced {
+			counts[s.Task]++
+		}
+	}
+	most := counts[task] + 2
+	for _, s := range r.slots {
+		if !s.First && !s.displaced && counts[s.Task] >= most {
+			surplus, most = s, counts[s.Task]
+		}
+	}
+	return surplus
+}
+
+// canReplace keeps a heavy function from replacing many light instances.
+func (r *Room) canReplace(old, next *Slot) bool {
+	ownWeight, bytes := next.weight, next.bytes-old.bytes
+	for _, s := range r.slots {
+		bytes += s.bytes
+		if s.Task == next.Task {
+			ownWeight += s.weight
+		}
+	}
+	return r.Max > 0 || r.holds(ownWeight, bytes)
 }
 
 // estimate expects a new instance to be like the heaviest one of its version, or to need a core.
-func (r *Room) estimate(version string) *Slot {
-	next := &Slot{version: version}
+func (r *Room) estimate(c Claim) *Slot {
+	next := &Slot{Claim: c}
 	for _, s := range r.slots {
-		if s.version == version && s.measured {
+		if s.Version == c.Version && s.measured {
 			next.weight, next.bytes = max(next.weight, s.weight, weightNew), max(next.bytes, s.bytes)
 		}
 	}
@@ -73,13 +129,6 @@ func (r *Room) estimate(version string) *Slot {
 		next.weight = 1
 	}
 	return next
-}
-
-// Add counts an instance, whether it fits or not.
-func (r *Room) Add(version string) *Slot {
-	s := r.estimate(version)
-	r.slots = append(r.slots, s)
-	return s
 }
 
 // Remove frees a slot.

@@ -145,7 +145,8 @@ func (g *guest) run(ctx context.Context, request *clusterv1.VouchRequest) error 
 		return ErrLost
 	}
 	both := func() time.Duration { return min(own(), time.Duration(g.until.Load())-time.Since(g.began)) }
-	process, err := g.host.Machine.Start(ctx, Spec{Version: request.Digest, Launch: launch, Meter: g.addSample}, both)
+	spec := Spec{Version: request.Digest, Launch: launch, Meter: g.addSample}
+	process, err := g.host.Machine.Start(ctx, request.Unit, spec, both)
 	if err != nil {
 		return err
 	}
@@ -153,15 +154,20 @@ func (g *guest) run(ctx context.Context, request *clusterv1.VouchRequest) error 
 	g.host.sockets.Store(token, strings.TrimPrefix(process.Addr(), "unix://"))
 	defer g.host.sockets.Delete(token)
 	_ = g.send(&hostingv1.Report{Token: token, Fenced: process.Fenced()})
-	select {
-	case <-ctx.Done():
-		process.Stop(0)
-		return ErrLost
-	case grace := <-g.stop:
-		process.Stop(grace)
-	case <-process.Done():
+	for displaced := process.Draining(); ; {
+		select {
+		case <-ctx.Done():
+			process.Stop(0)
+			return ErrLost
+		case <-displaced:
+			displaced = nil
+			_ = g.send(&hostingv1.Report{Draining: true})
+		case grace := <-g.stop:
+			process.Stop(grace)
+		case <-process.Done():
+			return process.Failure()
+		}
 	}
-	return process.Failure()
 }
 
 func (g *guest) readPermits() {
@@ -190,7 +196,7 @@ func (g *guest) send(r *hostingv1.Report) error {
 	g.mu.Lock()
 	r.Samples, g.samples = g.samples, nil
 	g.mu.Unlock()
-	r.AtNs, r.Draining = int64(time.Since(g.began)), g.host.draining.Load()
+	r.AtNs, r.Draining = int64(time.Since(g.began)), r.Draining || g.host.draining.Load()
 	return g.wire.send(r)
 }
 

@@ -2,22 +2,28 @@ package hosting
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/function/fleet"
 	"github.com/millrace/millrace/internal/host/watchdog"
+	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
 // Machine starts the instances on one worker, for its own tasks and for others. It is safe for
 // concurrent use.
 type Machine struct {
-	mu   sync.Mutex // guards room and its slots
+	mu   sync.Mutex // guards the fields, and the slots
 	room fleet.Room
+	// displaced has a channel for each slot, which is closed when another task takes the slot.
+	displaced map[*fleet.Slot]chan struct{}
 }
 
 // NewMachine returns a machine without instances.
-func NewMachine(room fleet.Room) *Machine { return &Machine{room: room} }
+func NewMachine(room fleet.Room) *Machine {
+	return &Machine{room: room, displaced: map[*fleet.Slot]chan struct{}{}}
+}
 
 // Spec describes an instance.
 type Spec struct {
@@ -33,20 +39,18 @@ type Spec struct {
 // Local is a process that ends with a lease.
 type Local struct {
 	Process
-	done chan struct{}
+	displaced, done chan struct{}
 	// expired is valid once done is closed.
 	expired bool
 }
 
-// Start starts an instance, or returns ErrNoRoom.
-func (m *Machine) Start(ctx context.Context, spec Spec, lease Lease) (*Local, error) {
-	m.mu.Lock()
-	if !spec.First && !m.room.Fits(spec.Version) {
-		m.mu.Unlock()
+// Start starts an instance for a task, or returns ErrNoRoom.
+func (m *Machine) Start(ctx context.Context, unit *clusterv1.Unit, spec Spec, lease Lease) (*Local, error) {
+	task := fmt.Sprint(unit.GetConnector(), "-", unit.GetTask())
+	slot, displaced := m.admit(fleet.Claim{Task: task, Version: spec.Version, First: spec.First})
+	if slot == nil {
 		return nil, ErrNoRoom
 	}
-	slot := m.room.Add(spec.Version)
-	m.mu.Unlock()
 	process, err := spec.Launch(ctx, func(used fleet.Sample) {
 		spec.Meter(used)
 		m.mu.Lock()
@@ -63,7 +67,7 @@ func (m *Machine) Start(ctx context.Context, spec Spec, lease Lease) (*Local, er
 		m.free(slot)
 		return nil, err
 	}
-	l := &Local{Process: process, done: make(chan struct{})}
+	l := &Local{Process: process, displaced: displaced, done: make(chan struct{})}
 	go func() { // ends with the process
 		l.expired = followLease(process, dog, lease)
 		dog.Close()
@@ -74,10 +78,25 @@ func (m *Machine) Start(ctx context.Context, spec Spec, lease Lease) (*Local, er
 	return l, nil
 }
 
+func (m *Machine) admit(claim fleet.Claim) (*fleet.Slot, chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	slot, other := m.room.Admit(claim)
+	if slot == nil {
+		return nil, nil
+	}
+	if other != nil {
+		close(m.displaced[other])
+	}
+	m.displaced[slot] = make(chan struct{})
+	return slot, m.displaced[slot]
+}
+
 func (m *Machine) free(slot *fleet.Slot) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.room.Remove(slot)
+	delete(m.displaced, slot)
 }
 
 // followLease extends the watchdog until the process or the lease ends.
@@ -92,6 +111,9 @@ func followLease(process Process, dog *watchdog.Watchdog, lease Lease) (expired 
 	}
 	return true
 }
+
+// Draining is closed when the caller should finish the open calls and stop the process.
+func (l *Local) Draining() <-chan struct{} { return l.displaced }
 
 // Done is closed when the process has ended and its room is free.
 func (l *Local) Done() <-chan struct{} { return l.done }

@@ -37,7 +37,7 @@ type Owner struct {
 
 // StartLocal starts an instance on the task's worker, or returns ErrNoRoom.
 func (o *Owner) StartLocal(ctx context.Context, spec Spec) (*Local, error) {
-	return o.Machine.Start(ctx, spec, o.Lease)
+	return o.Machine.Start(ctx, o.Unit, spec, o.Lease)
 }
 
 // StartRemote starts an instance on another worker. spec.Version is the digest of a deployed
