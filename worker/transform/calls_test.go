@@ -236,7 +236,8 @@ func TestCrashRepeatsNeighboursOnce(t *testing.T) {
 	t.Parallel()
 	o := callOptions(t, "go", 1)
 	o.Destination = true
-	applyToRows(t, opened(t, opener(o)), rowDoing(1, ""), rowDoing(2, ""), rowDoing(3, ""), rowDoing(4, "die"), rowDoing(5, ""))
+	applyToRows(t, opened(t, opener(o)), rowDoing(1, ""), rowDoing(2, ""), rowDoing(3, ""),
+		rowDoing(4, "die"), rowDoing(5, ""))
 	if got := callsOf(o); got != "1 1 2 2 3 3 4 4 4 5" {
 		t.Errorf("the calls are %s", got)
 	}

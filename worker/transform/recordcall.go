@@ -35,7 +35,8 @@ func (s *session) callRecords(ctx context.Context, records []kafka.Fetched) (rep
 	}
 	for i := range records {
 		m, r := &records[i], &(*block)[i]
-		r.Key, r.Value, r.Topic, r.Partition, r.Offset, r.TimestampMs = m.Key, m.Value, m.Topic, m.Partition, m.Offset, m.TimestampMS
+		r.Key, r.Value, r.Topic = m.Key, m.Value, m.Topic
+		r.Partition, r.Offset, r.TimestampMs = m.Partition, m.Offset, m.TimestampMS
 		r.Headers, r.Id = nil, recordID(m)
 		for _, h := range m.Headers {
 			r.Headers = append(r.Headers, &transformv1.Header{Key: h.Key, Value: h.Value})
