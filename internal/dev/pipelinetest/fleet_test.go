@@ -46,14 +46,16 @@ func TestFunctionOnFleet(t *testing.T) {
 				execute(t, source.db, "UPDATE orders SET v = v + 1")
 			}
 			s.disturb()
+			check(t, checkCallOrder(s.service.since(0), false))
+			s.freezeOwner()
 			s.service.fast.Store(true)
 			s.requireEqual("shop", source, copied)
 			calls := s.service.since(0)
-			check(t, checkCallOrder(calls))
-			if distinct := len(calls) - countRepeats(calls); distinct != fleetKeys*fleetUpdates {
+			check(t, checkCallOrder(calls, true))
+			if distinct := len(calls) - countDuplicateCalls(calls); distinct != fleetKeys*fleetUpdates {
 				t.Errorf("the service got %d changes, want %d", distinct, fleetKeys*fleetUpdates)
 			}
-			t.Logf("%d calls, %d repeated", len(calls), countRepeats(calls))
+			t.Logf("%d calls, %d repeated", len(calls), countDuplicateCalls(calls))
 		})
 	}
 }
@@ -101,7 +103,7 @@ func (s *fleetScene) disturb() {
 	}
 	check(t, stopped.Stop(time.Minute))
 	s.awaitAllKeys()
-	if repeats := countRepeats(s.service.since(0)); repeats > 0 {
+	if repeats := countDuplicateCalls(s.service.since(0)); repeats > 0 {
 		t.Errorf("SIGTERM has repeated %d calls", repeats)
 	}
 	s.awaitCallsOn(killed)
@@ -113,6 +115,22 @@ func (s *fleetScene) disturb() {
 	s.awaitCallsOn(added)
 	s.function("deploy", "--env", "VERSION=2")
 	s.awaitCall("version 2 on a host", func(c serviceCall) bool { return c.version == 2 && c.parent != s.PID() })
+}
+
+// freezeOwner moves the task to a worker, and freezes that while the task has instances on another.
+func (s *fleetScene) freezeOwner() {
+	output(s.t, s.command("worker", "drain", s.ID))
+	workers := slices.DeleteFunc(slices.Clone(s.fleet.Nodes[1:]), func(n *fleet.Node) bool { return !n.Alive() })
+	for _, worker := range workers {
+		s.awaitCallsOn(worker)
+	}
+	f, err := parseJSON[api.Function]([]byte(s.function("status", "--json")))
+	check(s.t, err)
+	owner := slices.IndexFunc(workers, func(n *fleet.Node) bool { return n.ID == f.Tasks[0].Worker })
+	if owner < 0 {
+		s.t.Fatalf("the task is on no worker: %+v", f.Tasks)
+	}
+	s.freeze(workers[owner], false)
 }
 
 // freeze stops a worker, with or without an instance, until others have taken over its keys.
@@ -192,11 +210,12 @@ func (s *calledService) since(index int) []serviceCall {
 	return s.calls[index:]
 }
 
-// checkCallOrder allows only the repetition of a key's latest change, or its next change.
-func checkCallOrder(calls []serviceCall) error {
+// checkCallOrder allows only the repetition of a key's latest change, or its next change. With
+// replays, a key may go back, because a task that moves continues at its last commit.
+func checkCallOrder(calls []serviceCall, replays bool) error {
 	latest := map[int]serviceCall{}
 	for i, c := range calls {
-		if before := latest[c.key]; c.value != before.value && c.value != before.value+1 {
+		if before := latest[c.key]; c.value > before.value+1 || c.value < before.value && !replays {
 			return fmt.Errorf("call %d, %+v, follows %+v", i, c, before)
 		}
 		latest[c.key] = c
@@ -204,7 +223,7 @@ func checkCallOrder(calls []serviceCall) error {
 	return nil
 }
 
-func countRepeats(calls []serviceCall) int {
+func countDuplicateCalls(calls []serviceCall) int {
 	distinct := map[[2]int]bool{}
 	for _, c := range calls {
 		distinct[[2]int{c.key, c.value}] = true
