@@ -15,8 +15,8 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// paidService takes 50 ms for a call. The bodies of two calls are equal if they are for the same change.
-type paidService struct {
+// billingAPI takes 50 ms for a call. The bodies of two calls are equal if they are for the same change.
+type billingAPI struct {
 	url    string
 	isBusy atomic.Bool
 
@@ -25,8 +25,8 @@ type paidService struct {
 	calls   int
 }
 
-func newPaidService(t *testing.T) *paidService {
-	s := &paidService{changes: map[string]bool{}}
+func newBillingAPI(t *testing.T) *billingAPI {
+	s := &billingAPI{changes: map[string]bool{}}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil || s.isBusy.Load() {
@@ -46,7 +46,7 @@ func newPaidService(t *testing.T) *paidService {
 	return s
 }
 
-func (s *paidService) counts() (changes, repeats int) {
+func (s *billingAPI) counts() (changes, repeats int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.changes), s.calls - len(s.changes)
@@ -60,22 +60,22 @@ func TestRepeatedCalls(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "handlers")
 	build(program, "../bench/handlers")
 	t.Run("SIGTERM", func(t *testing.T) {
-		countRepeats(t, program, 300, 0, func(n node) { check(t, n.Stop(*waitLimit)) })
+		endNodeInBacklog(t, program, 300, 0, func(n node) { check(t, n.Stop(*waitLimit)) })
 	})
 	t.Run("SIGKILL", func(t *testing.T) {
 		if os.Getenv(testkit.Incumbents) == "" {
 			t.Skip("SKIP: make test-all runs this case")
 		}
-		countRepeats(t, program, 1200, 160, node.Kill)
+		endNodeInBacklog(t, program, 1200, 160, node.Kill)
 	})
 }
 
-func countRepeats(t *testing.T, program string, rows, repeatsMax int, end func(node)) {
+func endNodeInBacklog(t *testing.T, program string, rows, repeatsMax int, end func(node)) {
 	r := tableRun{source: postgresDatabase(t, "REPLICATION"), node: startNode(t)}
 	r.write("CREATE TABLE orders (id int PRIMARY KEY, n text); CREATE TABLE lines (id int PRIMARY KEY, n text)")
-	services := map[string]*paidService{"http": newPaidService(t)}
+	services := map[string]*billingAPI{"http": newBillingAPI(t)}
 	for _, name := range []string{"step", "own-step", "target"} {
-		services[name] = newPaidService(t)
+		services[name] = newBillingAPI(t)
 		output(t, r.node.command("function", "deploy", name, "--command", program+" "+services[name].url,
 			"--env", "CONCURRENCY=4", "--max", "auto", "--max-calls", "4"))
 	}
