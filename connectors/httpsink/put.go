@@ -58,7 +58,8 @@ func (t *task) queue(items []*item) {
 	t.sender.add(items)
 }
 
-// Answered returns how many queued records in a row have a result, and whether the others wait for a Put.
+// Answered returns how many queued records in a row have a result, and whether the others wait
+// for a Put.
 func (t *task) Answered(records []record.Record) (n int, stuck bool) {
 	t.resolveBlamed(nil)
 	return t.sender.countAnswered(len(records), func(i int) *item { return t.known[placeOf(&records[i])] })
@@ -90,7 +91,8 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 	if err != nil {
 		return err
 	}
-	// After a blame that ends the task, the worker puts the accepted records again. That tolerates nothing.
+	// After a blame that ends the task, the worker puts the accepted records again. That
+	// tolerates nothing.
 	if n, stuck := t.sender.countAnswered(len(items), func(i int) *item { return items[i] }); n < len(items) || stuck {
 		t.resolveBlamed(items)
 	}

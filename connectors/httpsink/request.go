@@ -124,8 +124,8 @@ type report struct {
 	} `json:"batchItemFailures"`
 }
 
-// failures reads which items the endpoint says it could not handle; nothing: it took all. One that names an item that was not sent,
-// or none, has taken nothing for sure: all of it failed.
+// failures returns the items that the endpoint reports as failed. If the report names an unknown
+// item, all have failed.
 func (t *task) failures(items []*item, resp *webclient.Response) (map[*item]error, error) {
 	if !bytes.Contains(resp.Body, []byte("batchItemFailures")) {
 		return nil, nil

@@ -236,7 +236,8 @@ func (s *sender) rest(rests bool) uint64 {
 	return s.begun
 }
 
-// countAnswered returns how many of n items in a row have a result, and whether the others wait for a Put.
+// countAnswered returns how many of n items in a row have a result, and whether the others wait
+// for a Put.
 func (s *sender) countAnswered(n int, itemAt func(int) *item) (count int, stuck bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -70,7 +70,8 @@ var spec = configdef.New(
 	configdef.Key{Name: BatchSize, Type: configdef.Int, Default: "500", HasMin: true, Min: 1, Importance: configdef.High, Group: groupBatch, Doc: "Largest number of records in one request. All records of a request come from one topic partition. To fill requests, set linger.ms."},
 	configdef.Key{Name: BatchBytes, Type: configdef.Int, Default: "1048576", HasMin: true, Min: 1, Importance: configdef.Medium, Group: groupBatch, Doc: "Largest body of a request, in bytes. A single record may be larger."},
 	configdef.Key{
-		Name: InFlight, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true, Max: webclient.InFlightMax, Importance: configdef.Medium, Group: groupBatch,
+		Name: InFlight, Type: configdef.Int, Default: "1", HasMin: true, Min: 1, HasMax: true,
+		Max: webclient.InFlightMax, Importance: configdef.Medium, Group: groupBatch,
 		Doc: "Number of requests that one task may have in flight. Records of one key are never in two of them, so their order is kept. With more than 1, records of different keys can arrive in another order.",
 	},
 	configdef.Key{

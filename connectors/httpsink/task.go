@@ -81,7 +81,8 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	}
 	t.tc, t.known = tc, map[place]*item{}
 	t.url, t.method, t.format, t.record, t.nulls = v.String(webclient.URL), v.String(Method), v.String(BatchFormat), v.String(RecordFormat), v.String(NullValues)
-	t.size, t.bytes, t.inFlight, t.blame = int(v.Int(BatchSize)), int(v.Int(BatchBytes)), int(v.Int(InFlight)), v.String(AtLimit) == "blame"
+	t.size, t.bytes, t.inFlight = int(v.Int(BatchSize)), int(v.Int(BatchBytes)), int(v.Int(InFlight))
+	t.blame = v.String(AtLimit) == "blame"
 	if t.format == formatSingle {
 		t.size = 1
 	}

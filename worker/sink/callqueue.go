@@ -37,12 +37,12 @@ type callQueue struct {
 	whole bool
 
 	// These lists have one entry for each message.
-	msgs     []kafka.Fetched
-	seams    []seam
-	states   []callState
-	outcomes []pipe.Outcome
-	hasSeams bool
-	bytes    int
+	msgs        []kafka.Fetched
+	seams       []seam
+	states      []callState
+	outcomes    []pipe.Outcome
+	hasSeams    bool
+	bytes, rows int
 
 	// calls has the index plus removed for each message in the window, or abandoned.
 	calls   []int
@@ -67,7 +67,7 @@ func (q *callQueue) isBusy() bool { return q.begun > 0 }
 
 // wantsInput reports whether all messages have their calls, and the queue has room for more (I8).
 func (q *callQueue) wantsInput(bytesMax int) bool {
-	return q.cursor == len(q.msgs) && len(q.msgs) < dispatch.WindowMax && q.bytes < 2*bytesMax
+	return q.cursor == len(q.msgs) && q.rows < dispatch.WindowMax && q.bytes < 2*bytesMax
 }
 
 // push takes over the messages of an input.
@@ -77,7 +77,7 @@ func (q *callQueue) push(in *input) {
 	if seams == nil {
 		seams = make([]seam, n)
 	}
-	q.bytes += kafka.Size(in.msgs)
+	q.bytes, q.rows = q.bytes+kafka.Size(in.msgs), q.rows+countRows(in.msgs)
 	if q.isEmpty() {
 		q.msgs, q.movedAt = slices.Clip(in.msgs), time.Now()
 	} else {
@@ -89,11 +89,11 @@ func (q *callQueue) push(in *input) {
 	q.outcomes = append(q.outcomes, make([]pipe.Outcome, n)...)
 }
 
-// room returns the number of messages that the function should get now.
+// room returns the number of rows that the function should get now.
 func (q *callQueue) room() int {
 	switch {
 	case q.window == nil:
-		return len(q.msgs)
+		return q.rows
 	case q.draining:
 		return 0
 	}
@@ -102,7 +102,7 @@ func (q *callQueue) room() int {
 
 // callLimits say where pick stops.
 type callLimits struct {
-	// calls bounds the number of picked messages, and end their indexes.
+	// calls bounds the rows of the picked messages before the last, and end their indexes.
 	calls, end int
 	// If set, no message is picked from one that isEarly on, or after one that isLast.
 	isEarly, isLast func(*kafka.Fetched) bool
@@ -119,13 +119,14 @@ func (q *callQueue) pick(limits callLimits) []kafka.Fetched {
 		case q.states[i] != uncalled:
 		case q.leavesOut(m):
 			q.leaveOut(i)
-		case len(picked) == limits.calls:
+		case limits.calls <= 0:
 			return picked
 		default:
 			if picked == nil {
 				picked = make([]kafka.Fetched, 0, min(limits.calls, limits.end-i))
 			}
 			picked, q.calls, q.states[i] = append(picked, *m), append(q.calls, q.removed+i), calling
+			limits.calls -= rowsIn(m)
 		}
 		q.setBegun(max(q.begun, i+1))
 		if q.states[i] != leftOut && limits.isLast != nil && limits.isLast(m) {
@@ -242,7 +243,7 @@ func (q *callQueue) first(n int) (msgs []kafka.Fetched, seams []seam, outcomes [
 
 // remove forgets the first n messages.
 func (q *callQueue) remove(n int) {
-	q.bytes -= kafka.Size(q.msgs[:n])
+	q.bytes, q.rows = q.bytes-kafka.Size(q.msgs[:n]), q.rows-countRows(q.msgs[:n])
 	clear(q.msgs[:n])
 	clear(q.outcomes[:n])
 	q.msgs, q.seams, q.states, q.outcomes = q.msgs[n:], q.seams[n:], q.states[n:], q.outcomes[n:]

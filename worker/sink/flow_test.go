@@ -132,6 +132,18 @@ func TestPauseFinishesOnlyStartedCalls(t *testing.T) {
 	}
 }
 
+func TestQueueCountsRowsOfGroups(t *testing.T) {
+	q := &callQueue{leavesOut: func(*kafka.Fetched) bool { return false }}
+	q.push(&input{msgs: slices.Repeat([]kafka.Fetched{{Value: []byte(strings.Repeat(`},{"`, 999))}}, 40)})
+	if n := len(q.pick(callLimits{calls: 1500, end: 40})); n != 2 {
+		t.Errorf("room for 1,500 rows has started %d messages of 1,000", n)
+	}
+	q.pick(callLimits{calls: q.room(), end: 40})
+	if q.wantsInput(1 << 30) {
+		t.Error("a queue with 40,000 rows wants more")
+	}
+}
+
 func TestHangingRetryStopsNoOtherTable(t *testing.T) {
 	r, s := newStepRig(t)
 	r.start()

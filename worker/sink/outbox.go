@@ -31,14 +31,15 @@ type sender interface {
 
 // outbox has the messages whose records a sender works on. A nil outbox is empty, and has room.
 type outbox struct {
-	l               *loop
-	task            sender
-	batches         []*sentBatch
-	messages, bytes int
-	busy            bool
+	l                     *loop
+	task                  sender
+	batches               []*sentBatch
+	messages, rows, bytes int
+	busy                  bool
 }
 
-// sentBatch is a decoded batch. The sender has the messages before sent, and those before next are done.
+// sentBatch is a decoded batch. The sender has the messages before sent, and those before
+// next are done.
 type sentBatch struct {
 	msgs       []kafka.Fetched
 	seams      []seam
@@ -68,7 +69,7 @@ func (o *outbox) hasRoom() bool {
 		return true
 	}
 	last := o.batches[len(o.batches)-1]
-	return last.sent == len(last.msgs) && o.messages < dispatch.WindowMax && o.bytes < o.l.Settings.MaxBytes
+	return last.sent == len(last.msgs) && o.rows < dispatch.WindowMax && o.bytes < o.l.Settings.MaxBytes
 }
 
 func (o *outbox) oldestTime() int64 {
@@ -86,7 +87,7 @@ func (o *outbox) add(_ context.Context, msgs []kafka.Fetched, seams []seam, outc
 		return b.rows.unread[n-1].err // it is not the message's fault
 	}
 	o.batches = append(o.batches, b)
-	o.messages, o.bytes = o.messages+len(msgs), o.bytes+kafka.Size(msgs)
+	o.messages, o.rows, o.bytes = o.messages+len(msgs), o.rows+countRows(msgs), o.bytes+kafka.Size(msgs)
 	return nil
 }
 
@@ -156,7 +157,8 @@ func (o *outbox) pass(ctx context.Context, n int) error {
 	if err := o.l.passDecoded(ctx, msgs, seamsOf(b.seams, b.next, n), &b.rows, b.next); err != nil {
 		return err
 	}
-	b.next, o.messages, o.bytes = b.next+n, o.messages-n, o.bytes-kafka.Size(msgs)
+	b.next += n
+	o.messages, o.rows, o.bytes = o.messages-n, o.rows-countRows(msgs), o.bytes-kafka.Size(msgs)
 	if b.next == len(b.msgs) {
 		o.batches[0] = nil
 		o.batches = o.batches[1:]

@@ -93,6 +93,13 @@ func cutAtRows(msgs []kafka.Fetched, rows int) int {
 	return len(msgs)
 }
 
+func countRows(msgs []kafka.Fetched) (n int) {
+	for i := range msgs {
+		n += rowsIn(&msgs[i])
+	}
+	return n
+}
+
 // rowsIn estimates the rows of a message without decoding it.
 func rowsIn(m *kafka.Fetched) int {
 	if m.Key != nil {
