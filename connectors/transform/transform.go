@@ -197,7 +197,7 @@ func Spec() *configdef.Spec {
 			Min:        10,
 			Importance: configdef.Medium,
 			Group:      "Function",
-			Doc:        "Time in milliseconds that a batch may take. If the function takes longer, the worker kills it and tries the batch again.",
+			Doc:        "Time in milliseconds that a batch may take. If the function takes longer, the worker kills it and tries the batch again. A function with a deadline for each change also gets function.change.timeout.ms.",
 		},
 		configdef.Key{
 			Name:       BatchMax,
@@ -217,7 +217,7 @@ func Spec() *configdef.Spec {
 			Min:        1,
 			Importance: configdef.Low,
 			Group:      "Function",
-			Doc:        "How often a batch may crash or hang the function before the worker splits it to find the bad record. That record counts as failed, and errors.tolerance applies.",
+			Doc:        "How often a record alone may crash or hang the function. The worker splits a batch to find it. That record then counts as failed, and errors.tolerance applies.",
 		},
 		configdef.Key{
 			Name:       InstancesMin,

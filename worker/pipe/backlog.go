@@ -52,9 +52,10 @@ type backlog struct {
 	*dispatch.Dispatcher[slot]
 	backlogRules
 	isKeyed bool
-	// hasRowConcurrency is true if the function handles the rows of different keys concurrently.
-	hasRowConcurrency bool
-	added             uint64
+	// handlesChanges is false for a function of raw records. hasRowConcurrency is true if it handles the
+	// changes of different keys concurrently.
+	handlesChanges, hasRowConcurrency bool
+	added                             uint64
 }
 
 func newBacklog(rules backlogRules) *backlog {
@@ -62,7 +63,8 @@ func newBacklog(rules backlogRules) *backlog {
 }
 
 func (w *backlog) noteFunction(f Function) {
-	w.hasRowConcurrency = ProfileOf(f).Concurrency > 1 && TakesDrafts(f)
+	w.handlesChanges = TakesDrafts(f)
+	w.hasRowConcurrency = w.handlesChanges && ProfileOf(f).Concurrency > 1
 }
 
 func (w *backlog) add(b *batch, indexes []int, owner *pool) {

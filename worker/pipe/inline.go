@@ -106,9 +106,9 @@ func (f *Inline) Expect(backlog int64) {
 // rows must not share messages.
 func (f *Inline) NeedsKeys() (changes, loads bool) {
 	for _, step := range f.all() {
-		state := step.pool.state()
-		loads = loads || step.hasCanary() || step.opts.Program && state.speed.waits()
-		changes = changes || loads || state.scale.Max > 1 && (!state.scale.Auto || state.isSlow())
+		scale := step.pool.state().scale
+		loads = loads || step.hasCanary()
+		changes = changes || loads || scale.Max > 1 && !scale.Auto
 	}
 	return changes, loads
 }
@@ -148,8 +148,7 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 		return started, nil
 	}
 	b.in = in
-	// Within a message, an SDK would run all rows at once, and order them only by their keys.
-	needsRows := len(f.main.opts.OrderBy) > 0 || f.main.pool.state().scale.hasCaps()
+	needsRows := len(in) > 0 && f.needsRows(&in[0])
 	if len(f.before) > 0 || needsRows {
 		started.earlier = keepAll(len(in))
 		for _, step := range f.before {
@@ -158,7 +157,7 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 			}
 		}
 		if needsRows {
-			splitRows(in, started.earlier)
+			f.main.splitRows(in, started.earlier)
 		}
 		b.in, started.bounds = resultsOf(in, started.earlier)
 	}
@@ -193,12 +192,25 @@ func (f *Inline) wait(ctx context.Context, started *flight) error {
 
 func keepAll(n int) []Outcome { return slices.Repeat([]Outcome{{Action: Keep}}, n) }
 
-// splitRows replaces each result that has several rows by a message for each row.
-func splitRows(in []kafka.Fetched, out []Outcome) {
+// needsRows reports whether each row needs its own message, in the batch that begins with first. An
+// SDK runs the rows of one message together: in one time limit, ordered only by their keys, and beyond the caps.
+func (f *Inline) needsRows(first *kafka.Fetched) bool {
+	state := f.main.pool.state()
+	if len(f.main.opts.OrderBy) > 0 || state.scale.hasCaps() {
+		return true
+	}
+	// Outside a source, a split changes the rows' ids, so it must not depend on the speed.
+	return first.Offset < 0 && (state.handlesChanges || state.scale.Auto) && f.IsSlow()
+}
+
+// splitRows replaces each result that the step gets by a message for each of its rows.
+func (c *crew) splitRows(in []kafka.Fetched, out []Outcome) {
+	c.door <- struct{}{}
+	defer func() { <-c.door }()
 	results, bounds := resultsOf(in, out)
 	split := keepAll(len(results))
 	for i := range results {
-		if countChanges(&results[i]) == 1 {
+		if countChanges(&results[i]) == 1 || !c.filter.needsCall(&results[i]) {
 			continue
 		}
 		split[i].Action = Replace

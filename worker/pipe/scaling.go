@@ -155,7 +155,8 @@ type poolState struct {
 	// active counts the changes that need only an instance.
 	active int
 	// instances is at least 1.
-	instances int
+	instances      int
+	handlesChanges bool
 }
 
 func (p *pool) state() poolState {
@@ -166,7 +167,7 @@ func (p *pool) state() poolState {
 	if p.work.isKeyed {
 		active = counts.Ready + counts.Running
 	}
-	return poolState{p.scale, p.speed, counts, active, max(1, p.instances.count())}
+	return poolState{p.scale, p.speed, counts, active, max(1, p.instances.count()), p.work.handlesChanges}
 }
 
 // perSecond returns the expected number of changes a second, or 0 if it is unknown.

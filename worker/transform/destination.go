@@ -15,6 +15,9 @@ type destination struct{ pipe.Function }
 // TakesSamples is true, because a sample passes without a call, and so its table event stays exact.
 func (destination) TakesSamples() bool { return true }
 
+// TakesDrafts reports whether the function does.
+func (d destination) TakesDrafts() bool { return pipe.TakesDrafts(d.Function) }
+
 // NamedColumns implements pipe.ColumnNamer. A destination masks nothing, so it accepts all renames.
 func (destination) NamedColumns(string) (columns []string, ok bool) { return nil, true }
 
