@@ -33,10 +33,10 @@ func (o *ordering) of(m *kafka.Fetched) dispatch.Order {
 			return order
 		}
 		if isStream && m.Key == nil {
-			return dispatch.Order{Fence: true}
+			return dispatch.Order{Table: tableKey(m), FencesTable: true}
 		}
 	}
-	return dispatch.Order{Keys: []dispatch.Key{messageKey(m)}}
+	return dispatch.Order{Table: tableKey(m), Keys: []dispatch.Key{messageKey(m)}}
 }
 
 // ofRows reports false for a message without readable rows.
@@ -58,7 +58,7 @@ func (o *ordering) ofRows(m *kafka.Fetched) (order dispatch.Order, ok bool) {
 	for _, text := range texts {
 		order.Keys = append(order.Keys, dispatch.Key(maphash.Comparable(keySeed, [2]string{row.Topic, text})))
 	}
-	order.Fence = !known
+	order.Table, order.FencesTable = tableKey(m), !known
 	return order, true
 }
 

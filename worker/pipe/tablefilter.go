@@ -10,7 +10,7 @@ import (
 // cachedLabelsMax bounds the cache of a tableFilter (I8).
 const cachedLabelsMax = 20_000
 
-// tableFilter finds the messages of a stream that need no call. These neither wait behind a slow
+// tableFilter finds the messages that need no call. These neither wait behind a slow
 // function, nor start one that has scaled to zero.
 type tableFilter struct {
 	// tables is nil for all tables.
@@ -28,9 +28,12 @@ func (f *tableFilter) needsCall(m *kafka.Fetched) bool {
 			return false
 		}
 	}
-	label, isStream := tableevent.RawLabel(m.Headers)
-	if f.tables == nil || !isStream {
+	if f.tables == nil {
 		return true
+	}
+	label, isStream := tableevent.RawLabel(m.Headers)
+	if !isStream {
+		label = []byte(m.Topic)
 	}
 	matches, known := f.matches[string(label)]
 	if !known {

@@ -40,7 +40,7 @@ type Dispatcher[T any] struct {
 // New returns an empty dispatcher without caps.
 func New[T any](options Options) *Dispatcher[T] {
 	d := &Dispatcher[T]{options: options}
-	d.queues.tails = map[Key]*Job[T]{}
+	d.queues.tails, d.queues.tableFences = map[Key]*Job[T]{}, map[Key]*Job[T]{}
 	d.ready.before, d.chained.before, d.delayed.before = runsBefore, runsBefore, retriesBefore
 	return d
 }
@@ -69,6 +69,7 @@ func (d *Dispatcher[T]) Add(j *Job[T], order Order) {
 // caller can add fences, and compute keys only when concurrency turns out to be useful.
 func (d *Dispatcher[T]) Relax(orderOf func(*Job[T]) Order) {
 	clear(d.queues.tails)
+	clear(d.queues.tableFences)
 	d.queues.fence = nil
 	var free []*Job[T]
 	for j := d.queues.oldest; j != nil; j = j.newer {

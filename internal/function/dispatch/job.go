@@ -33,6 +33,9 @@ type Order struct {
 	Keys []Key
 	// Fence makes the job follow all earlier jobs, and precede all later ones.
 	Fence bool
+	// FencesTable is like Fence, but only among the jobs with the same Table.
+	Table       Key
+	FencesTable bool
 }
 
 // Job is one message. The caller allocates it, and sets the exported fields before Add.
@@ -46,6 +49,7 @@ type Job[T any] struct {
 	state    State
 	number   uint64
 	keys     []Key
+	table    Key
 	failures int
 	// failedAt is the time of the first failure, and retryAt that of the next call.
 	failedAt, retryAt time.Time

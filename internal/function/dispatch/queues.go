@@ -7,6 +7,8 @@ type queues[T any] struct {
 	// tails has the newest job of each key, and fence is the newest fence.
 	tails map[Key]*Job[T]
 	fence *Job[T]
+	// tableFences has the newest fence of each table.
+	tableFences map[Key]*Job[T]
 }
 
 // append makes a job the newest one.
@@ -22,7 +24,7 @@ func (q *queues[T]) append(j *Job[T]) {
 
 // link makes a job follow the older jobs that its order names. No newer job may be linked yet.
 func (q *queues[T]) link(j *Job[T], order Order) {
-	j.keys, j.blockers, j.followers = nil, 0, j.firstFollower[:0]
+	j.keys, j.table, j.blockers, j.followers = nil, order.Table, 0, j.firstFollower[:0]
 	follow := func(earlier *Job[T]) {
 		if earlier != nil && earlier != j {
 			earlier.followers = append(earlier.followers, j)
@@ -37,6 +39,16 @@ func (q *queues[T]) link(j *Job[T], order Order) {
 		q.fence = j
 		return
 	}
+	tableFence := q.tableFences[j.table]
+	follow(tableFence)
+	if order.FencesTable {
+		for earlier := j.older; earlier != tableFence; earlier = earlier.older {
+			if earlier.table == j.table {
+				follow(earlier)
+			}
+		}
+		q.tableFences[j.table] = j
+	}
 	j.keys = order.Keys
 	for _, key := range order.Keys {
 		follow(q.tails[key])
@@ -50,6 +62,9 @@ func (q *queues[T]) remove(j *Job[T], freed []*Job[T]) []*Job[T] {
 		if q.tails[key] == j {
 			delete(q.tails, key)
 		}
+	}
+	if q.tableFences[j.table] == j {
+		delete(q.tableFences, j.table)
 	}
 	if q.fence == j {
 		q.fence = nil

@@ -22,6 +22,7 @@ type message struct {
 
 func (m message) precedes(later message) bool {
 	shares := slices.ContainsFunc(m.order.Keys, func(k Key) bool { return slices.Contains(later.order.Keys, k) })
+	shares = shares || m.order.Table == later.order.Table && (m.order.FencesTable || later.order.FencesTable)
 	return m.number < later.number && (shares || m.order.Fence || later.order.Fence)
 }
 
@@ -103,7 +104,9 @@ func (w *world) refill(total int) {
 	for range min(fill.Room(), total-w.read) {
 		j := &Job[message]{Item: message{w.read, w.orderOf(w.read)}}
 		w.window, w.read = append(w.window, j), w.read+1
-		w.Add(j, Order{Keys: j.Item.order.Keys, Fence: j.Item.order.Fence || w.isSerial})
+		order := j.Item.order
+		order.Fence = order.Fence || w.isSerial
+		w.Add(j, order)
 	}
 }
 
@@ -129,7 +132,7 @@ func simulate(t *testing.T, random *rand.Rand) {
 		for range random.IntN(3) {
 			order.Keys = append(order.Keys, Key(random.IntN(keys)))
 		}
-		order.Fence = random.IntN(100) == 0
+		order.Table, order.FencesTable, order.Fence = Key(random.IntN(3)), random.IntN(30) == 0, random.IntN(100) == 0
 		return order
 	}
 	ended := map[int]int{}
