@@ -44,6 +44,7 @@ type canary struct {
 	crew   *crew
 	pool   *pool
 	tally  *tally
+	order  ordering // belongs to the holder of the door
 	// calls ends when what is under way is to go to the current version.
 	calls context.Context
 	cut   context.CancelFunc
@@ -123,7 +124,9 @@ func inShare(m *kafka.Fetched, share uint32) bool {
 // split says which records of a batch are the canary's.
 func (k *canary) split(b *batch, indexes []int) (others, own []int) {
 	for _, i := range indexes {
-		if inShare(&b.in[i], k.Share) {
+		m := b.in[i]
+		m.Key = k.order.canaryKey(&m)
+		if inShare(&m, k.Share) {
 			own = append(own, i)
 		} else {
 			others = append(others, i)
@@ -252,7 +255,7 @@ func (c *crew) engage(ctx context.Context, want Canary, t *tally) error {
 	if err != nil {
 		return err
 	}
-	k := &canary{Canary: want, crew: c, tally: t, broken: make(chan struct{})}
+	k := &canary{Canary: want, crew: c, tally: t, order: c.backlogRules().order, broken: make(chan struct{})}
 	k.calls, k.cut = context.WithCancel(ctx)
 	open := plan.Open
 	plan.Prove = true

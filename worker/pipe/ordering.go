@@ -39,19 +39,40 @@ func (o *ordering) of(m *kafka.Fetched) dispatch.Order {
 	return dispatch.Order{Table: tableKey(m), Keys: []dispatch.Key{messageKey(m)}}
 }
 
-// ofRows reports false for a message without readable rows.
-func (o *ordering) ofRows(m *kafka.Fetched) (order dispatch.Order, ok bool) {
+// decode returns a message's rows, which last until the next call. It returns none if they are unreadable.
+func (o *ordering) decode(row *kafka.Fetched) change.Message {
 	if o.codec == nil {
 		codec, err := change.NewCodec(o.converters)
 		if err != nil {
-			return order, false
+			return change.Message{}
 		}
 		o.codec = codec
 	}
-	defer o.codec.Recycle()
+	o.codec.Recycle()
+	decoded, _ := o.codec.Decode(row) // the function's call reports the error
+	return decoded
+}
+
+// canaryKey returns the key by which a canary takes its share. The two versions have a dispatcher each,
+// so messages that must stay in order need the same key.
+func (o *ordering) canaryKey(m *kafka.Fetched) []byte {
 	row := tableevent.Unwrap(*m)
-	decoded, err := o.codec.Decode(&row)
-	if err != nil || len(decoded.Changes) == 0 {
+	if len(o.columns) > 0 {
+		return []byte(row.Topic)
+	}
+	if row.Unwrapped && m.Offset < 0 && !tableevent.Is(m) { // a source's queued rows may lack their message's key
+		if keys, _ := o.decode(&row).OrderKeys(nil); len(keys) > 0 {
+			return []byte(keys[0])
+		}
+	}
+	return m.Key
+}
+
+// ofRows reports false for a message without readable rows.
+func (o *ordering) ofRows(m *kafka.Fetched) (order dispatch.Order, ok bool) {
+	row := tableevent.Unwrap(*m)
+	decoded := o.decode(&row)
+	if len(decoded.Changes) == 0 {
 		return order, false
 	}
 	texts, known := decoded.OrderKeys(o.columns)
