@@ -231,6 +231,30 @@ func TestSlowQueueSurvivesKillsAndRetries(t *testing.T) {
 	s.checkOutput("also_slow")
 }
 
+// A change that has used up its retries stops its table, but the finished calls behind it still count.
+func TestFailureRepeatsNoFinishedCall(t *testing.T) {
+	t.Parallel()
+	s := newSlowStream(t)
+	s.options.OrderBy, s.deps.Settings.MaxBytes = []string{"id"}, 1<<20
+	s.fails = func(row testRow) *Outcome {
+		if row.N > 1 || len(s.deps.Progress.Message().Findings) > 0 {
+			return nil
+		}
+		return &Outcome{Action: Fail, Reason: "busy", Retriable: true}
+	}
+	s.write("slow", 20)
+	s.write("other", 1)
+	s.start()
+	s.checkOutput("other")
+	close(s.released)
+	s.checkOutput("slow")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.calls) != s.count {
+		t.Errorf("%d changes have had %d successful calls", s.count, len(s.calls))
+	}
+}
+
 // With on_error: park, a bad row of a queued table holds only its key, also inside a message of several rows.
 func TestSlowQueueParksBadRow(t *testing.T) {
 	t.Parallel()

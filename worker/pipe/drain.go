@@ -1,17 +1,20 @@
 package pipe
 
 import (
+	"context"
 	"slices"
 
+	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/deadletter"
 )
 
 // rampFactor is how much a drain's limit grows with each success.
 const rampFactor = 8
 
-// drain takes the changes of one queue through the steps, until the queue is empty or a change fails.
+// drain takes the changes of one queue through the steps, until the queue is empty.
 // It has the head of the queue in memory. New changes join that directly while it is complete, and
 // are otherwise read from the topic.
 type drain struct {
@@ -19,6 +22,8 @@ type drain struct {
 	sequence *sequence
 	// maySkip is true if the user has asked to discard a change that fails again.
 	maySkip bool
+	// isStopped is true from a failure to its retry. Such a drain only keeps the results of later changes.
+	isStopped bool
 	// entries is the head of the queue. The first started of them have gone to the steps.
 	entries []waitingEntry
 	started int
@@ -40,6 +45,8 @@ type waitingEntry struct {
 	timeMS       int64
 	// ticket has no flight if the change has not started, or gets no call because it follows a parked key.
 	ticket ticket
+	// outcome replaces the ticket once it has been taken.
+	outcome *Outcome
 }
 
 // isComplete reports whether the whole queue is in memory.
@@ -60,6 +67,9 @@ func (d *drain) fullness(bytesMax int) float64 {
 }
 
 func (d *drain) push(e waitingEntry) {
+	if d.queue.Key != "" { // it is late, so it belongs to no transaction or reload around it
+		e.message.Headers = append([]kafka.Header{{Key: deadletter.ReplayedHeader}}, e.message.Headers...)
+	}
 	d.entries, d.rows, d.bytes = append(d.entries, e), d.rows+e.rows, d.bytes+e.message.Size()
 }
 
@@ -75,9 +85,7 @@ func (d *drain) offer(e waitingEntry, rows []kafka.Fetched, bytesMax int) (hasTi
 		return true
 	}
 	if d.fullness(bytesMax) < 1 {
-		for i, row := range rows {
-			d.push(waitingEntry{message: row, number: e.number - e.rows + 1 + int64(i), rows: 1, timeMS: e.timeMS})
-		}
+		d.pushRows(e, rows)
 	}
 	return false
 }
@@ -106,14 +114,20 @@ func (d *drain) finished() int {
 	return n
 }
 
-// tickets returns those of the first n entries.
-func (d *drain) tickets(n int) (tickets []ticket) {
-	for i := range d.entries[:n] {
-		if t := d.entries[i].ticket; t.flight != nil {
-			tickets = append(tickets, t)
+// takeOutcomes replaces the finished tickets of the first n entries by their outcomes.
+func (d *drain) takeOutcomes(ctx context.Context, n int) error {
+	var tickets []ticket
+	var owners []*waitingEntry
+	for i := range n {
+		if e := &d.entries[i]; e.ticket.flight != nil && e.ticket.isFinished() {
+			tickets, owners = append(tickets, e.ticket), append(owners, e)
 		}
 	}
-	return tickets
+	out, err := takeAll(ctx, tickets)
+	for i := range out {
+		owners[i].ticket, owners[i].outcome = ticket{}, &out[i]
+	}
+	return err
 }
 
 // withdrawTail takes back the entries behind the last one that the function has got.
@@ -127,17 +141,43 @@ func (d *drain) withdrawTail() {
 	}
 }
 
-// rewind discards the work on all entries. They start again from the first.
-func (d *drain) rewind() {
-	abandon(d.tickets(d.started))
-	for i := range d.entries[:d.started] {
-		d.entries[i].ticket = ticket{}
+// rewind starts the entries again from the first. It keeps their successful outcomes, because calls
+// may cost money. Those after a failure that needs a corrected step stay only for a destination, which
+// has got no later change of the failed key.
+func (d *drain) rewind(ctx context.Context, isDestination bool) error {
+	var tickets []ticket
+	for i := range d.started {
+		if t := d.entries[i].ticket; t.flight != nil {
+			tickets = append(tickets, t)
+		}
+	}
+	abandon(tickets)
+	err := d.takeOutcomes(ctx, d.started)
+	keeps := true
+	for i := range d.entries {
+		e := &d.entries[i]
+		hasFailed := e.outcome != nil && e.outcome.Action == Fail
+		keeps = keeps && (!hasFailed || e.outcome.Retriable || isDestination)
+		if hasFailed || !keeps {
+			e.outcome = nil
+		}
+		e.ticket = ticket{}
 	}
 	d.started = 0
+	return err
 }
 
-// reload is rewind, but reads the entries again, each with one row.
-func (d *drain) reload() {
-	d.rewind()
-	d.entries, d.rows, d.bytes, d.readTo, d.limit = nil, 0, 0, 0, 1
+// splitFirst replaces the first entry, which has not started, by one for each of its rows.
+func (d *drain) splitFirst() {
+	first, rest := d.entries[0], d.entries[1:]
+	d.entries, d.rows, d.bytes, d.limit = nil, d.rows-first.rows, d.bytes-first.message.Size(), 1
+	d.pushRows(first, change.Split(first.message))
+	d.entries = append(d.entries, rest...)
+}
+
+// pushRows adds an entry for each row of e.
+func (d *drain) pushRows(e waitingEntry, rows []kafka.Fetched) {
+	for i, row := range rows {
+		d.push(waitingEntry{message: row, number: e.number - e.rows + 1 + int64(i), rows: 1, timeMS: e.timeMS})
+	}
 }

@@ -48,11 +48,34 @@ func (l *loop) park(ctx context.Context, run []*batch) (err error) {
 		if uncalled {
 			l.uncalled.Add(-1)
 		}
-		for i := range b.in {
-			l.within = !tableevent.IsCommit(&b.in[i]) && (l.within || OpensTransaction(&b.in[i]))
-		}
+		l.within = endsWithin(l.within, b.in)
 	}
 	return nil
+}
+
+// endsWithin reports whether a source's transaction is open after messages. within says so for their start.
+func endsWithin(within bool, msgs []kafka.Fetched) bool {
+	for i := range msgs {
+		within = !tableevent.IsCommit(&msgs[i]) && (within || OpensTransaction(&msgs[i]))
+	}
+	return within
+}
+
+// readsDuringPause reports whether the reader must reach the end of a source's transaction, because
+// the results of queued changes can be written only after it.
+func (l *loop) readsDuringPause() bool {
+	return l.hasReadWithin && (l.parking.Busy() || l.parking.queuesSlowTables())
+}
+
+// enterGate passes the gate with the reader's next batch.
+func (l *loop) enterGate(ctx context.Context, b *batch) (err error) {
+	if l.readsDuringPause() {
+		l.Gate.Join()
+	} else {
+		err = l.Gate.Pass(ctx)
+	}
+	l.hasReadWithin = l.parking != nil && endsWithin(l.hasReadWithin, b.in)
+	return err
 }
 
 // OpensTransaction reports whether a commit mark follows a message, sooner or later.
@@ -70,9 +93,6 @@ func OpensTransaction(m *kafka.Fetched) bool {
 // retryParked commits the waiting changes that pass now.
 func (l *loop) retryParked(ctx context.Context) error {
 	if l.within {
-		if l.Gate.Paused() { // the transaction's end does not come, so results cannot be written
-			l.parking.rewind()
-		}
 		return nil
 	}
 	msgs, committed, err := l.parking.Advance(ctx)

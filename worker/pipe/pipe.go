@@ -297,11 +297,15 @@ type loop struct {
 	parking  *Parking
 	uncalled atomic.Int64
 	within   bool
+	// hasReadWithin is like within, for the reader.
+	hasReadWithin bool
 }
 
 func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 	for {
-		l.Gate.Wait(ctx.Done())
+		if !l.readsDuringPause() {
+			l.Gate.Wait(ctx.Done())
+		}
 		msgs, late, err := l.poll(ctx)
 		if err != nil {
 			return l.Explain(err)
@@ -341,7 +345,7 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			if err := l.room.Acquire(ctx, l.weight(b)); err != nil {
 				return err
 			}
-			if err := l.Gate.Pass(ctx); err != nil { // a pause does not wait for the rest of the fetch
+			if err := l.enterGate(ctx, b); err != nil {
 				return err
 			}
 			l.crew.unread.Add(-int64(n))

@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/worker/deadletter"
 )
 
 const (
@@ -73,12 +73,8 @@ func (p *Parking) releaseGateIfIdle() {
 	}
 }
 
-// rewind discards the work on all queued changes.
-func (p *Parking) rewind() {
-	for _, d := range p.drains {
-		d.rewind()
-	}
-	p.releaseGateIfIdle()
+func (p *Parking) rewind(ctx context.Context, d *drain) error {
+	return d.rewind(ctx, p.Steps != nil && p.Steps.main.opts.Destination)
 }
 
 // holdGate must be called inside the gate, before queued changes start.
@@ -100,11 +96,14 @@ func (p *Parking) Close() {
 func (p *Parking) beginDrains() {
 	p.retries.applyRequests(p.log)
 	for id, retry := range p.retries.due {
-		if p.drains[id] != nil || time.Now().Before(retry.at) {
+		d := p.drains[id]
+		if d != nil && !d.isStopped || time.Now().Before(retry.at) {
 			continue
 		}
 		delete(p.retries.due, id)
-		if q := p.log.Get(id); q != nil {
+		if d != nil {
+			d.isStopped, d.maySkip = false, retry.maySkip
+		} else if q := p.log.Get(id); q != nil {
 			p.beginDrain(q).maySkip = retry.maySkip
 		}
 	}
@@ -145,7 +144,7 @@ func (p *Parking) feed(ctx context.Context) error {
 	}
 	var waiting []*drain
 	for _, d := range p.drains {
-		if d.started < min(len(d.entries), d.limit) {
+		if !d.isStopped && d.started < min(len(d.entries), d.limit) {
 			waiting = append(waiting, d)
 		}
 	}
@@ -171,10 +170,8 @@ func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
 	var called []*waitingEntry
 	for end := d.started + n; d.started < end; d.started++ {
 		e := &d.entries[d.started]
-		if d.queue.Key != "" { // it is late, so it belongs to no transaction or reload around it
-			late := e.message
-			late.Headers = append([]kafka.Header{{Key: deadletter.ReplayedHeader}}, late.Headers...)
-			in, called = append(in, late), append(called, e)
+		if d.queue.Key != "" {
+			in, called = append(in, e.message), append(called, e)
 			continue
 		}
 		id, isBehindKey := p.behindKeys(&e.message)
@@ -184,7 +181,7 @@ func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
 		}
 		if stopsTable {
 			end, d.limit = 1, 1
-		} else if !isBehindKey {
+		} else if !isBehindKey && e.outcome == nil {
 			in, called = append(in, e.message), append(called, e)
 		}
 	}
@@ -193,7 +190,7 @@ func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
 	}
 	started, err := p.Steps.start(ctx, in, d.sequence, true)
 	for i, e := range called {
-		e.ticket = ticket{started, i}
+		e.ticket, e.outcome = ticket{started, i}, nil
 	}
 	return err
 }
@@ -226,16 +223,13 @@ func (p *Parking) collect(ctx context.Context, d *drain, msgs []kafka.Message) (
 	if n == 0 {
 		return msgs, nil
 	}
-	out, err := takeAll(ctx, d.tickets(n))
-	if err != nil {
+	if err := d.takeOutcomes(ctx, n); err != nil {
 		return nil, err
 	}
+	notCalled := &Outcome{Action: Fail, Skipped: true}
 	for range n {
-		m, o := &d.entries[0].message, &Outcome{Action: Fail, Skipped: true}
-		if t := d.entries[0].ticket; t.flight != nil {
-			m, o, out = t.message(), &out[0], out[1:]
-		}
-		made, passed, err := p.settle(ctx, d, m, o)
+		first := d.entries[0]
+		made, passed, err := p.settle(ctx, d, &first.message, cmp.Or(first.outcome, notCalled))
 		if err != nil {
 			return nil, err
 		}
@@ -246,14 +240,22 @@ func (p *Parking) collect(ctx context.Context, d *drain, msgs []kafka.Message) (
 		d.pass()
 		p.retries.afterSuccess(d.queue.QueueID)
 	}
-	if d.queue.Waiting == 0 {
-		delete(p.drains, d.queue.QueueID)
+	msgs = append(msgs, p.log.Status(d.queue))
+	if d.queue.Waiting > 0 {
+		return msgs, nil
 	}
-	return append(msgs, p.log.Status(d.queue)), nil
+	delete(p.drains, d.queue.QueueID)
+	// The table's queue may have passed over changes of this key, which must now go before its later ones.
+	whole := p.drains[parked.QueueID{Table: d.queue.Table}]
+	isUncalled := func(e waitingEntry) bool { return e.ticket.flight == nil && e.outcome == nil }
+	if whole != nil && slices.ContainsFunc(whole.entries[:whole.started], isUncalled) {
+		return msgs, p.rewind(ctx, whole)
+	}
+	return msgs, nil
 }
 
 // settle decides on the first change of a drain. passed is true if it leaves its queue. Otherwise the
-// drain has started again, or has ended.
+// drain has started again, or has stopped.
 func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Outcome,
 ) (msgs []kafka.Message, passed bool, err error) {
 	q := d.queue
@@ -269,14 +271,15 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 	ownQueue, canPark := p.ownQueue(m, o)
 	switch {
 	case d.entries[0].rows > 1: // the other rows must pass
-		d.reload()
+		err = p.rewind(ctx, d)
+		d.splitFirst()
 	case isBehindKey && keyQueue.Key == "":
-		p.stopDrain(d, &Outcome{Reason: "its next change must follow a parked row"})
+		err = p.stopDrain(ctx, d, &Outcome{Reason: "its next change must follow a parked row"})
 	case isBehindKey:
 		msgs, err = p.divert(ctx, keyQueue, m, arrival{})
 		return msgs, true, err
 	case o.Skipped:
-		d.rewind()
+		err = p.rewind(ctx, d)
 	case d.maySkip && (q.Key != "" || q.Cause != ""), !o.Retriable && p.Settings.Dead.TolerateAll:
 		p.discard(q, o)
 		return nil, true, nil
@@ -284,9 +287,9 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		msgs, err = p.divert(ctx, ownQueue, m, arrival{failure: o})
 		return msgs, true, err
 	default:
-		p.stopDrain(d, o)
+		err = p.stopDrain(ctx, d, o)
 	}
-	return nil, false, nil
+	return nil, false, err
 }
 
 // results returns the messages for the output topic.
@@ -306,11 +309,16 @@ func (p *Parking) results(ctx context.Context, m *kafka.Fetched, o *Outcome) ([]
 	return msgs, nil
 }
 
-func (p *Parking) stopDrain(d *drain, failure *Outcome) {
-	d.rewind()
-	delete(p.drains, d.queue.QueueID)
+func (p *Parking) stopDrain(ctx context.Context, d *drain, failure *Outcome) error {
 	p.noteFailure(d.queue, failure)
 	p.retries.afterFailure(d.queue.QueueID, failure.RetryAfter)
+	err := p.rewind(ctx, d)
+	d.isStopped, d.limit = true, 1
+	hasResults := slices.ContainsFunc(d.entries, func(e waitingEntry) bool { return e.outcome != nil })
+	if d.queue.Key != "" || !hasResults {
+		delete(p.drains, d.queue.QueueID)
+	}
+	return err
 }
 
 // discard records that a failed change is skipped (I5). A later reload is no reason for that, because
