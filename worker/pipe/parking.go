@@ -40,6 +40,8 @@ type Parking struct {
 	codec  *change.Codec
 	// Steps must be set before the first message. It is nil if the task no longer has any.
 	Steps *Inline
+	// SourceMS, if set, is the source's time of the next messages. Their own timestamps are at most an hour old.
+	SourceMS int64
 	// accepts is false if new failures are left to errors.tolerance, and only earlier ones wait.
 	accepts, created bool
 	busy             atomic.Bool
@@ -294,6 +296,7 @@ func (p *Parking) divert(ctx context.Context, id parked.QueueID, m *kafka.Fetche
 	}
 	p.queuedAt = time.Now()
 	isNew, timeMS, whole := p.log.Get(id) == nil, TimeOf(m), detach(*m)
+	timeMS = min(timeMS, cmp.Or(p.SourceMS, timeMS))
 	rows := change.Split(whole)
 	for _, row := range rows {
 		entries = append(entries, p.log.Append(id, row, timeMS))

@@ -70,6 +70,14 @@ func (p *Parking) reportBacklog() {
 	}
 }
 
+// Backlog returns the number of queued changes that wait only for the step's speed.
+func (p *Parking) Backlog() int64 {
+	if !p.Busy() || p.Steps == nil {
+		return 0
+	}
+	return p.Steps.main.queued.Load()
+}
+
 // ReportHeld tells the status that the task waits for its steps with some messages, until the result
 // is called.
 func ReportHeld(progress *runner.Progress, changes int, oldestMS int64) (done func()) {

@@ -273,7 +273,7 @@ func (p *pool) run(in *instance, c *call) error {
 	switch {
 	case errors.Is(err, ErrInstanceLost):
 		if p.instances.retire(in) {
-			p.log.Warn("an instance of the function is lost; others get its changes", "worker", profile.Worker, "err", err)
+			p.log.Info("an instance of the function has gone; others get its changes", "worker", profile.Worker, "err", err)
 		}
 		p.work.repeat(now, c)
 	case err != nil:

@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -21,6 +23,9 @@ const (
 	paceEvery = 500 * time.Millisecond
 	// paceWaitMax bounds one wait, so that task 0 does not take a waiting helper for dead.
 	paceWaitMax = 5 * time.Second
+	// A load that is queueLeadMax rows ahead of a slow step waits up to queueWaitMax after each batch.
+	// A longer wait would delay the log, which comes through the same polls.
+	queueLeadMax, queueWaitMax = 100_000, time.Second
 )
 
 // pacer compares the end of the stream topic with its readers' offsets.
@@ -91,4 +96,14 @@ func (l *loop) pace(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// paceQueue slows a load whose rows queue for a step, so that Kafka need not hold the whole table.
+func (l *loop) paceQueue(ctx context.Context, out chan<- *bundle) error {
+	for began := time.Now(); l.parking.Backlog() > queueLeadMax && time.Since(began) < queueWaitMax; {
+		if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.ParkingPoll)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -272,6 +272,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			return err
 		}
 		b, err := l.convert(ctx, batch)
+		isLoad := err == nil && l.parking.Busy() && !within && b.hasLoadedRows()
 		if err == nil {
 			err = l.through(ctx, b)
 		}
@@ -285,12 +286,17 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			batch.Release()
 		}
 		l.stream.markCommit(b)
+		queuesLoad := isLoad && !b.hasLoadedRows()
 		loads := len(l.Settings.Readers) > 0 && !within && b.hasLoadedRows()
 		if err := l.enqueue(ctx, b, out); err != nil {
 			return err
 		}
 		if loads {
 			l.pace(ctx)
+		} else if queuesLoad {
+			if err := l.paceQueue(ctx, out); err != nil {
+				return err
+			}
 		}
 	}
 }

@@ -93,6 +93,7 @@ func (l *loop) applySteps(ctx context.Context, in []kafka.Fetched, sourceMS int6
 		defer pipe.ReportHeld(l.Progress, len(in), min(oldest, cmp.Or(sourceMS, oldest)))()
 	}
 	if l.parking != nil {
+		l.parking.SourceMS = sourceMS
 		return l.parking.Run(ctx, in, nil)
 	}
 	return l.function.Apply(ctx, in)
