@@ -39,9 +39,8 @@ func (d *Dispatcher[T]) Next(now time.Time, shape Shape[T]) *Call[T] {
 	if !d.CanStart(now) {
 		return nil
 	}
-	if room, _ := d.throttle.room(now); !d.options.CountCalls {
-		shape.Changes = min(shape.Changes, room)
-	}
+	room, _ := d.throttle.room(now)
+	shape.Changes = min(shape.Changes, room)
 	call, heads := &Call[T]{}, 0
 	for j := d.candidate(true); j != nil && shape.admits(call, j); j = d.candidate(heads != shape.Heads) {
 		if j.state == Blocked {
@@ -59,7 +58,7 @@ func (d *Dispatcher[T]) Next(now time.Time, shape Shape[T]) *Call[T] {
 		d.forgetOffers(call)
 	}
 	slices.SortFunc(call.Jobs, func(a, b *Job[T]) int { return cmp.Compare(a.number, b.number) })
-	d.throttle.start(now, d.countCalls(call.Changes))
+	d.throttle.start(now, call.Changes)
 	d.runningPeak = max(d.runningPeak, d.changes[Running])
 	return call
 }
@@ -117,13 +116,13 @@ func (d *Dispatcher[T]) Finish(now time.Time, call *Call[T], resultOf func(index
 		}
 	}
 	if rejected > 0 && d.failing >= overloadSigns {
-		d.throttle.shrink(now, d.countCalls(rejected))
+		d.throttle.shrink(now, rejected)
 	}
 	if accepted > 0 {
 		d.acceptedAt = now
-		d.throttle.grow(now, d.countCalls(accepted))
+		d.throttle.grow(now, accepted)
 	}
-	d.throttle.inFlight -= d.countCalls(call.Changes)
+	d.throttle.inFlight -= call.Changes
 }
 
 func (d *Dispatcher[T]) retry(now time.Time, j *Job[T], after time.Duration) {
@@ -140,12 +139,4 @@ func (d *Dispatcher[T]) retry(now time.Time, j *Job[T], after time.Duration) {
 	}
 	j.retryAt = now.Add(wait)
 	d.setState(j, Delayed)
-}
-
-// countCalls returns how much the changes of one call count for the limits.
-func (d *Dispatcher[T]) countCalls(changes int) int {
-	if d.options.CountCalls {
-		return 1
-	}
-	return changes
 }

@@ -15,8 +15,6 @@ const (
 // Options are the fixed settings of a Dispatcher.
 type Options struct {
 	Retry RetryPolicy
-	// CountCalls makes the limits count whole calls, such as HTTP requests. Otherwise they count changes.
-	CountCalls bool
 }
 
 // Dispatcher orders the jobs of one task for one receiver. It is not safe for concurrent use.
