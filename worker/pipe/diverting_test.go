@@ -235,7 +235,7 @@ func TestSlowQueueSurvivesKillsAndRetries(t *testing.T) {
 func TestFailureRepeatsNoFinishedCall(t *testing.T) {
 	t.Parallel()
 	s := newSlowStream(t)
-	s.options.OrderBy, s.deps.Settings.MaxBytes = []string{"id"}, 1<<20
+	s.deps.Settings.MaxBytes = 1 << 20
 	s.fails = func(row testRow) *Outcome {
 		if row.N > 1 || len(s.deps.Progress.Message().Findings) > 0 {
 			return nil

@@ -47,6 +47,8 @@ type waitingEntry struct {
 	ticket ticket
 	// outcome replaces the ticket once it has been taken.
 	outcome *Outcome
+	// hasParts is true if the message has had several calls.
+	hasParts bool
 }
 
 // isComplete reports whether the whole queue is in memory.
@@ -119,7 +121,12 @@ func (d *drain) takeOutcomes(ctx context.Context, n int) error {
 	var tickets []ticket
 	var owners []*waitingEntry
 	for i := range n {
-		if e := &d.entries[i]; e.ticket.flight != nil && e.ticket.isFinished() {
+		e := &d.entries[i]
+		if e.ticket.flight == nil {
+			continue
+		}
+		e.hasParts = len(e.ticket.jobs()) > 1
+		if e.ticket.isFinished() {
 			tickets, owners = append(tickets, e.ticket), append(owners, e)
 		}
 	}
@@ -160,6 +167,9 @@ func (d *drain) rewind(ctx context.Context, isDestination bool) error {
 		keeps = keeps && (!hasFailed || e.outcome.Retriable || isDestination)
 		if hasFailed || !keeps {
 			e.outcome = nil
+		}
+		if e.outcome == nil && e.hasParts { // its finished parts run again, so later changes of their keys must too
+			keeps = false
 		}
 		e.ticket = ticket{}
 	}
