@@ -29,12 +29,13 @@ func newKeyReader(columns []string) (k keyReader, err error) {
 }
 
 // read returns a record's own key, and those of order.by. key and value are the record's, as JSON. A
-// record whose columns are unknown keeps its place among all others.
+// record whose columns are unknown keeps its place within its table.
 func (k keyReader) read(r *record.Record, key, value []byte) (order dispatch.Order) {
 	var m kafka.Fetched
 	if r.Key != nil {
 		m.Key, order.Keys = key, []dispatch.Key{dispatch.Key(maphash.Bytes(keySeed, key))}
 	}
+	order.Table = dispatch.Key(maphash.String(keySeed, r.Topic))
 	if k.codec == nil || r.Value == nil {
 		return order
 	}
@@ -42,7 +43,7 @@ func (k keyReader) read(r *record.Record, key, value []byte) (order dispatch.Ord
 	m.Topic, m.Value = r.Topic, value
 	decoded, err := k.codec.Decode(new(m))
 	texts, known := decoded.OrderKeys(k.columns)
-	order.Fence = err != nil || !known || len(texts) == 0
+	order.FencesTable = err != nil || !known || len(texts) == 0
 	for _, text := range texts {
 		order.Keys = append(order.Keys, dispatch.Key(maphash.Comparable(keySeed, [2]string{r.Topic, text})))
 	}
@@ -52,26 +53,30 @@ func (k keyReader) read(r *record.Record, key, value []byte) (order dispatch.Ord
 // orderOf returns the earlier items that an item must follow. With one request in flight, these are
 // all. Items without a key keep the order of their partition.
 func (t *task) orderOf(it *item) dispatch.Order {
+	order := it.order
 	switch {
-	case t.inFlight == 1 || it.order.Fence:
+	case t.inFlight == 1:
 		return dispatch.Order{Fence: true}
-	case len(it.order.Keys) == 0:
-		return dispatch.Order{Keys: []dispatch.Key{dispatch.Key(maphash.Comparable(keySeed, it.tp))}}
+	case len(order.Keys) == 0 && !order.FencesTable:
+		order.Keys = []dispatch.Key{dispatch.Key(maphash.Comparable(keySeed, it.tp))}
 	}
-	return it.order
+	return order
 }
 
 // keySet has the orders of some items. The zero value is empty.
 type keySet struct {
 	keys  map[dispatch.Key]bool
 	fence bool
+	// tables has an entry for each item's table, which is true if an item fences it.
+	tables map[dispatch.Key]bool
 }
 
 func (s *keySet) add(order dispatch.Order) {
 	if s.keys == nil {
-		s.keys = map[dispatch.Key]bool{}
+		s.keys, s.tables = map[dispatch.Key]bool{}, map[dispatch.Key]bool{}
 	}
 	s.fence = s.fence || order.Fence
+	s.tables[order.Table] = s.tables[order.Table] || order.FencesTable
 	for _, key := range order.Keys {
 		s.keys[key] = true
 	}
@@ -81,6 +86,9 @@ func (s *keySet) add(order dispatch.Order) {
 func (s *keySet) blocks(order dispatch.Order) bool {
 	if s.keys == nil {
 		return false
+	}
+	if isFenced, hasTable := s.tables[order.Table]; isFenced || hasTable && order.FencesTable {
+		return true
 	}
 	return s.fence || order.Fence || slices.ContainsFunc(order.Keys, func(key dispatch.Key) bool { return s.keys[key] })
 }

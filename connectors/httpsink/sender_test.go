@@ -76,6 +76,25 @@ func TestOrderBy(t *testing.T) {
 	awaitIdle(t, k, r, 0, "0 1 2 3 4")
 }
 
+func TestDeleteWithoutColumnsHoldsOnlyItsTable(t *testing.T) {
+	t.Parallel()
+	r, release := holdFirst(t)
+	k, records := open(t, r.URL, InFlight, "8", BatchSize, "1", OrderBy, "order_id"), recs(4, 4)
+	for i := range records {
+		row, kind := fmt.Sprintf(`"id":"%d","order_id":"%[1]d"`, i), "INSERT"
+		if i == 1 {
+			row, kind = `"id":"1"`, "DELETE"
+		}
+		records[i].Value = fmt.Appendf(nil, `{"data":[{%s}],"database":"d","table":"lines",
+			"mysqlType":{"id":"int","order_id":"int"},"pkNames":["id"],"isDdl":false,"type":%q}`, row, kind)
+	}
+	records[3].Topic, records[3].Origin = "other", "t"
+	k.SendAhead(records, false)
+	awaitIdle(t, k, r, 1, "0 3")
+	release()
+	awaitIdle(t, k, r, 0, "0 1 2 3")
+}
+
 func TestBlamedRecordHoldsItsKey(t *testing.T) {
 	t.Parallel()
 	r := receive(t, func(_ int, q request, w http.ResponseWriter) {
