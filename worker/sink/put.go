@@ -127,7 +127,7 @@ func (l *loop) passDecoded(ctx context.Context, msgs []kafka.Fetched, seams []se
 func oldestTime(msgs []kafka.Fetched) int64 {
 	for i := range msgs {
 		if !tableevent.IsCommit(&msgs[i]) {
-			return msgs[i].TimestampMS
+			return sourceTime(&msgs[i])
 		}
 	}
 	return 0
