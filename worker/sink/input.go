@@ -17,6 +17,8 @@ type input struct {
 	// passed is the consumer's place behind the answer, of which more messages follow. Control records move it, too.
 	passed map[kafka.TopicPartition]kafka.Position
 	more   int
+	// awaitsWriter is true if the topic has no more messages, and ends inside a transaction of the source.
+	awaitsWriter bool
 	// rows are those of all messages, if they were decoded ahead.
 	rows *rows
 	err  error

@@ -56,6 +56,7 @@ func (r *reader) close() {
 }
 
 func (r *reader) next(ctx context.Context, poll func() ([]kafka.Fetched, error)) (*input, error) {
+	awaitsWriter := false
 	if len(r.rest) == 0 {
 		msgs, err := poll()
 		if err != nil {
@@ -67,13 +68,14 @@ func (r *reader) next(ctx context.Context, poll func() ([]kafka.Fetched, error))
 			if len(msgs) > len(r.rest) { // a transaction that arrives slowly is no stall
 				r.deps.Live.Moved()
 			}
+			awaitsWriter = runner.Lag(r.passed) == 0 && r.sequencer.isInTransaction()
 			if err := r.park(ctx); err != nil {
 				return nil, err
 			}
 			r.sequencer.limit(r.passed)
 		}
 	}
-	in, n := &input{passed: r.passed}, r.deps.Settings.Cut(r.rest)
+	in, n := &input{passed: r.passed, awaitsWriter: awaitsWriter}, r.deps.Settings.Cut(r.rest)
 	if r.seams != nil {
 		n = cutAtSeam(r.seams, cutAtRows(r.rest[:n], r.deps.Settings.MaxRecords))
 		in.seams, r.seams = r.seams[:n], r.seams[n:]

@@ -1,10 +1,30 @@
 package sink
 
 import (
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/millrace/millrace/internal/kafka"
 )
+
+func TestReaderAwaitsRestOfTransaction(t *testing.T) {
+	r := newRig(t)
+	from := reader{deps: r.deps, sequencer: &sequencer{}}
+	r.must(from.seek(t.Context(), map[kafka.TopicPartition]int64{{Topic: "s1"}: 0}))
+	defer from.close()
+	awaitsWriter := func() []string {
+		in, err := from.next(t.Context(), func() ([]kafka.Fetched, error) { return from.poll(t.Context(), flowTick) })
+		r.must(err)
+		return []string{strconv.FormatBool(in.awaitsWriter)}
+	}
+	for _, rows := range []int{1, 30} { // 30 exceed the sequencer's memory
+		r.send("s1", strings.Repeat("a:1 ", rows))
+		r.await("the wait", "true", awaitsWriter)
+		r.send("s1", ".")
+		r.await("its end", "false", awaitsWriter)
+	}
+}
 
 // A backlog of 160 MB is less than 1 MB in Kafka. The reader must not fetch it at once.
 func TestCompressedBacklog(t *testing.T) {

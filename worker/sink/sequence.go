@@ -116,6 +116,16 @@ func (s *sequencer) emitTail(t *tail, after seam) {
 	t.msgs, t.bytes = t.msgs[:0], 0
 }
 
+// isInTransaction reports whether the commit mark of a transaction has yet to arrive.
+func (s *sequencer) isInTransaction() bool {
+	for _, t := range s.tails {
+		if len(t.msgs) > 0 {
+			return true
+		}
+	}
+	return s.large != nil
+}
+
 // limit moves positions back to the first messages that the sequencer keeps.
 func (s *sequencer) limit(positions map[kafka.TopicPartition]kafka.Position) {
 	back := func(m *kafka.Fetched) {

@@ -468,6 +468,9 @@ func (l *loop) settled(in *input) {
 			l.done[tp] = max(o, p.Next)
 		}
 	}
+	if in.awaitsWriter { // the sink has lag, but nothing to do
+		l.Live.Moved()
+	}
 	l.backlog.WaitsSince(l.open.oldest)
 	l.backlog.Holds(in.passed, in.more+l.open.msgs)
 }
