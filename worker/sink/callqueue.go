@@ -35,6 +35,8 @@ type callQueue struct {
 	leavesOut func(*kafka.Fetched) bool
 	// whole is true if the target cannot commit a part of a transaction.
 	whole bool
+	// kept is shared by the readings. It is nil unless the sink is a function target.
+	kept *keptCalls
 
 	// These lists have one entry for each message.
 	msgs        []kafka.Fetched
@@ -47,6 +49,9 @@ type callQueue struct {
 	// calls has the index plus removed for each message in the window, or abandoned.
 	calls   []int
 	removed int
+	// keptOpen has the abandoned calls whose outcomes are kept, by their index in calls plus ended.
+	keptOpen map[int]*keptCall
+	ended    int
 	// No message before cursor needs a call. Those before finished are ready for the target. A pause
 	// must finish those before begun.
 	cursor, finished, begun int
@@ -122,6 +127,14 @@ func (q *callQueue) pick(limits callLimits) []kafka.Fetched {
 		case limits.calls <= 0:
 			return picked
 		default:
+			state, outcome := q.kept.claim(m)
+			if state == calling {
+				return picked
+			}
+			if state == answered {
+				q.states[i], q.outcomes[i] = answered, outcome
+				break
+			}
 			if picked == nil {
 				picked = make([]kafka.Fetched, 0, min(limits.calls, limits.end-i))
 			}
@@ -206,7 +219,9 @@ func (q *callQueue) collect(ctx context.Context, wait time.Duration) error {
 // noteOutcome ends the oldest call.
 func (q *callQueue) noteOutcome(o *pipe.Outcome) {
 	call := q.calls[0]
-	q.calls = q.calls[1:]
+	q.kept.end(q.keptOpen[q.ended], o)
+	delete(q.keptOpen, q.ended)
+	q.calls, q.ended = q.calls[1:], q.ended+1
 	switch i := call - q.removed; {
 	case call == abandoned:
 	case o.Skipped:
@@ -252,8 +267,7 @@ func (q *callQueue) remove(n int) {
 }
 
 // review follows changes of the holds. A table that has caught up gets the calls that were left out.
-// A newly held table loses its outcomes too: its catch-up repeats earlier changes of the same keys,
-// so these must follow again (I4).
+// The outcomes of a newly held table move to kept, or are lost.
 func (q *callQueue) review(holdChanges int) {
 	if q.reviewed == holdChanges {
 		return
@@ -262,9 +276,17 @@ func (q *callQueue) review(holdChanges int) {
 	for i, state := range q.states[:q.begun] {
 		switch isOut := q.leavesOut(&q.msgs[i]); {
 		case isOut && state != uncalled:
+			if state == answered {
+				q.kept.end(q.kept.add(&q.msgs[i]), &q.outcomes[i])
+			}
 			q.leaveOut(i)
 		case !isOut && state == leftOut:
 			q.states[i], q.cursor, q.finished = uncalled, min(q.cursor, i), min(q.finished, i)
+		}
+	}
+	for n, call := range q.calls {
+		if i := call - q.removed; call != abandoned && q.states[i] == leftOut {
+			q.keptOpen[q.ended+n] = q.kept.add(&q.msgs[i])
 		}
 	}
 	q.abandon(q.leavesOut)

@@ -50,17 +50,18 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 		return
 	}
 	l.FinishCallsOnStop()
-	l.flow = &flow{l: l, queue: l.newCallQueue()}
+	kept := l.newKeptCalls()
+	l.flow = &flow{l: l, queue: l.newCallQueue(kept)}
 	if sends {
 		l.flow.outbox = newOutbox(ctx, l, task)
 	} else {
-		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue()}
+		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
 	}
 }
 
-func (l *loop) newCallQueue() *callQueue {
+func (l *loop) newCallQueue(kept *keptCalls) *callQueue {
 	_, stages := l.task.(connectors.Stager)
-	q := &callQueue{leavesOut: l.leavesOut, whole: stages}
+	q := &callQueue{leavesOut: l.leavesOut, whole: stages, kept: kept, keptOpen: map[int]*keptCall{}}
 	if l.function != nil {
 		q.window = l.function.NewWindow()
 	}
@@ -117,8 +118,8 @@ func (l *loop) passDue(
 			return passed, err
 		}
 		l.now.reset()
+		q.review(l.tables.holdChanges) // first, because the batch may have outcomes behind a failure
 		q.remove(n)
-		q.review(l.tables.holdChanges)
 	}
 }
 
@@ -147,6 +148,7 @@ func (f *flow) turn(ctx context.Context) (*input, error) {
 	} else if err != nil {
 		return nil, err
 	}
+	f.queue.kept.sweep(l.done)
 	if f.isEmpty() {
 		l.settled(&f.read)
 	} else {
@@ -247,7 +249,7 @@ func (f *flow) readInput(ctx context.Context) error {
 	if err := f.l.observe(ctx, in); err != nil {
 		return err
 	}
-	f.read = input{passed: in.passed, more: in.more}
+	f.read = input{passed: in.passed, more: in.more, awaitsWriter: in.awaitsWriter}
 	if len(in.msgs) > 0 {
 		f.queue.push(in)
 		f.reportLag()

@@ -94,6 +94,9 @@ func (f *heldFlow) advance(ctx context.Context, turn time.Duration) (more, yield
 			return false, true, err
 		}
 	}
+	if err := l.flow.queue.collect(ctx, 0); err != nil { // it may have kept calls that are still open
+		return false, true, err
+	}
 	if _, err := l.feed(ctx, q, callLimits{isEarly: f.isEarly, isLast: l.hasFailedAt}); err != nil {
 		return false, true, err
 	}
@@ -123,13 +126,18 @@ func (f *heldFlow) readInput(ctx context.Context) error {
 	maps.Copy(f.read, reached)
 	for i := range wanted.msgs { // a few messages must not keep a whole response of Kafka in memory (I8)
 		m := &wanted.msgs[i]
-		m.Key, m.Value, m.Headers = slices.Clone(m.Key), slices.Clone(m.Value), slices.Clone(m.Headers)
-		for n := range m.Headers {
-			m.Headers[n].Value = slices.Clone(m.Headers[n].Value)
-		}
+		m.Key, m.Value, m.Headers = slices.Clone(m.Key), slices.Clone(m.Value), cloneHeaders(m.Headers)
 	}
 	f.queue.push(wanted)
 	return nil
+}
+
+func cloneHeaders(headers []kafka.Header) []kafka.Header {
+	headers = slices.Clone(headers)
+	for i := range headers {
+		headers[i].Value = slices.Clone(headers[i].Value)
+	}
+	return headers
 }
 
 // reached returns the offsets before which the target has got all messages of the catch-up.
