@@ -28,6 +28,15 @@ type slot struct {
 
 func (s *slot) message() *kafka.Fetched { return &s.batch.in[s.index] }
 
+// blockFollowers stops the later messages of the slot's keys, or of its whole table.
+func (s *slot) blockFollowers(wholeTable bool) {
+	s.table = tableKey(s.message())
+	if wholeTable || len(s.keys) == 0 {
+		s.batch.sequence.block(s, s.table)
+	}
+	s.batch.sequence.block(s, s.keys...)
+}
+
 // backlogRules say how a step orders and retries its messages.
 type backlogRules struct {
 	order ordering
@@ -197,15 +206,10 @@ func (w *backlog) finish(now time.Time, c *call, out []Outcome) (retryCause erro
 func (w *backlog) blockFollowers(jobs []*job, out []Outcome) {
 	hasBlocked := false
 	for i, j := range jobs {
-		failure := &j.Item
-		if out[i].Action != Fail || !out[i].Retriable && !w.isDestination {
-			continue
+		if out[i].Action == Fail && (out[i].Retriable || w.isDestination) {
+			j.Item.blockFollowers(out[i].Retriable)
+			hasBlocked = true
 		}
-		failure.table, hasBlocked = tableKey(failure.message()), true
-		if out[i].Retriable || len(failure.keys) == 0 {
-			failure.batch.sequence.block(failure, failure.table)
-		}
-		failure.batch.sequence.block(failure, failure.keys...)
 	}
 	if hasBlocked {
 		w.skipBlocked()
@@ -219,9 +223,14 @@ func (w *backlog) skipBlocked() {
 }
 
 func (w *backlog) skipIfBlocked(j *job) {
-	if j.Item.isTaken.Load() || j.Item.batch.sequence.blocker(&j.Item) != nil {
-		w.skip(j)
+	row := &j.Item
+	if j.State() == dispatch.Running || !row.isTaken.Load() && row.batch.sequence.blocker(row) == nil {
+		return
 	}
+	if len(row.keys) != 1 { // its other keys must now wait too
+		row.blockFollowers(false)
+	}
+	w.skip(j)
 }
 
 // skip finishes a job without a call, unless it is running or finished.

@@ -2,6 +2,7 @@ package pipe
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -158,4 +159,29 @@ func TestNewVersionGetsRetriesAtOnce(t *testing.T) {
 			t.Errorf("got %v after %v", err, took)
 		}
 	})
+}
+
+// The second message has the failed row and another one. That row's later change must not overtake it.
+func TestSkippedMessageBlocksItsOtherKeys(t *testing.T) {
+	t.Parallel()
+	plan := waiter{8, func(_ context.Context, m *kafka.Fetched) (Outcome, error) {
+		if rowsIn(m)[0].N == 1 {
+			return Outcome{Action: Fail, Reason: "bad"}, nil
+		}
+		return Outcome{Action: Keep}, nil
+	}}.plan()
+	deps := runner.Deps{Logger: slog.New(slog.DiscardHandler), Progress: runner.NewProgress()}
+	f, err := NewInline(t.Context(), deps, &Options{Plan: plan, Destination: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var in []kafka.Fetched
+	for _, rows := range [][]testRow{{{ID: 1, N: 1}}, {{ID: 1}, {ID: 2}}, {{ID: 2}}, {{ID: 3}}} {
+		m := streamMessage("t", rows...)
+		in = append(in, kafka.Fetched{Topic: m.Topic, Value: m.Value, Headers: m.Headers})
+	}
+	if out, err := f.Apply(t.Context(), in); err != nil || !out[2].Skipped || out[3].Action != Keep {
+		t.Errorf("got %+v, %v", out, err)
+	}
 }
