@@ -52,6 +52,40 @@ func (b *holdBudget) spend(now time.Time, waited time.Duration, isLarge bool) {
 // idle counts a time in which the task has not waited for the step.
 func (b *holdBudget) idle(d time.Duration) { b.used = max(0, min(b.used, 2*holdMax)-d) }
 
+// inputPriority limits the calls of queued changes while the task is behind its input. Thousands of
+// concurrent calls would otherwise take the processor from the reading, for which the other tables wait.
+type inputPriority struct {
+	// calls may still start before the next large batch, which is expected until behindUntil.
+	calls       int
+	behindUntil time.Time
+}
+
+// rowsPerCall is the number of rows that a task reads for each call while it is behind.
+const rowsPerCall = 4
+
+func (p *inputPriority) isBehind() bool { return time.Now().Before(p.behindUntil) }
+
+// noteBatch counts a large batch.
+func (p *inputPriority) noteBatch(in []kafka.Fetched) {
+	rows := 0
+	for i := range in {
+		rows += countChanges(&in[i])
+	}
+	if !p.isBehind() {
+		p.calls = 0
+	}
+	p.calls, p.behindUntil = p.calls+rows/rowsPerCall+1, time.Now().Add(briefHold)
+}
+
+// grant returns how many of the wanted calls may start.
+func (p *inputPriority) grant(wanted int) int {
+	if p.isBehind() {
+		wanted = min(wanted, p.calls)
+		p.calls -= wanted
+	}
+	return wanted
+}
+
 // queuesSlowTables reports whether the step's slow tables move to the topic. It is safe for concurrent use.
 func (p *Parking) queuesSlowTables() bool {
 	if p == nil || !p.accepts || p.Steps == nil || !p.Steps.main.opts.Program {
@@ -68,7 +102,7 @@ func (p *Parking) call(ctx context.Context, in []kafka.Fetched) (out []Outcome, 
 	var waits []bool
 	if p.Busy() {
 		if isLargeBatch(in) && p.queuesSlowTables() && p.Steps.IsSlow() {
-			p.returnAt = time.Now().Add(returnDelay.Delay(p.failedReturns)) // the task is still behind its input
+			p.inputFirst.noteBatch(in)
 		}
 		free, waits = nil, make([]bool, len(in))
 		for i := range in {
@@ -173,7 +207,8 @@ func canQueue(f *flight) bool {
 // awaitLastChanges holds the task briefly for the queues that have almost caught up. Under a steady
 // load, they would otherwise never be empty, and their tables would never return to the fast path.
 func (p *Parking) awaitLastChanges(ctx context.Context) {
-	if p.Steps == nil || time.Now().Before(p.returnAt) || time.Since(p.queuedAt) > holdMemory {
+	isDue := time.Now().After(p.returnAt) && time.Since(p.queuedAt) < holdMemory && !p.inputFirst.isBehind()
+	if p.Steps == nil || !isDue {
 		return
 	}
 	state := p.Steps.main.pool.state()

@@ -59,6 +59,7 @@ type Parking struct {
 	// The times of the latest Advance, feed, await and divert.
 	advancedAt, fedAt, awaitedAt, queuedAt time.Time
 	budget                                 holdBudget
+	inputFirst                             inputPriority
 	// returnAt and failedReturns space the attempts of awaitLastChanges.
 	returnAt      time.Time
 	failedReturns int

@@ -149,7 +149,7 @@ func (p *Parking) feed(ctx context.Context) error {
 		}
 	}
 	slices.SortFunc(waiting, func(a, b *drain) int { return len(a.entries) - a.started - (len(b.entries) - b.started) })
-	room := p.Steps.room(p.sequence, 0, 0)
+	room := p.inputFirst.grant(p.Steps.room(p.sequence, 0, 0))
 	for i, d := range waiting {
 		n := min(room/(len(waiting)-i), min(len(d.entries), d.limit)-d.started)
 		if d.started == 0 {
