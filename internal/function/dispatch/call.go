@@ -131,12 +131,20 @@ func (d *Dispatcher[T]) retry(now time.Time, j *Job[T], after time.Duration) {
 		d.failing += j.size()
 	}
 	j.failures++
-	isBusy := d.throttle.isShrunk(now) && now.Sub(d.acceptedAt) < calmTime
-	wait, ok := d.options.Retry.delay(j.failures, now.Sub(j.failedAt), after, isBusy)
+	wait, ok := d.options.Retry.delay(j.failures, now.Sub(j.failedAt), after, d.isServiceBusy(now, j, after))
 	if !ok {
 		d.end(j, Exhausted)
 		return
 	}
 	j.retryAt = now.Add(wait)
 	d.setState(j, Delayed)
+}
+
+// isServiceBusy reports whether a job's failure seems to come from a service that still accepts other
+// calls. Rejections are quick, so at first those calls are still open.
+func (d *Dispatcher[T]) isServiceBusy(now time.Time, j *Job[T], after time.Duration) bool {
+	if after > busyWaitMax || after == 0 && !d.throttle.isShrunk(now) {
+		return false
+	}
+	return now.Sub(d.acceptedAt) < calmTime+after || j.failures == 1 && d.changes[Running] > j.size()
 }

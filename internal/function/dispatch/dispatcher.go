@@ -10,6 +10,8 @@ const (
 	overloadSigns = 3
 	// failingSpare is how many changes may wait for a retry, beyond one round of calls.
 	failingSpare = 16
+	// busyWaitMax is the longest wait that a busy service may name. A longer one counts as an outage.
+	busyWaitMax = 10 * time.Second
 )
 
 // Options are the fixed settings of a Dispatcher.

@@ -49,6 +49,12 @@ func TestFailingKeyDelaysNoOther(t *testing.T) {
 
 func TestCallsShrinkToWhatTheServiceAccepts(t *testing.T) {
 	t.Parallel()
+	testBusyService(t, 0)
+	testBusyService(t, 3*time.Second)
+}
+
+func testBusyService(t *testing.T, retryAfter time.Duration) {
+	t.Helper()
 	const total, accepts = 10_000, 20
 	options := patient
 	options.Retry.For, options.Retry.WhileBusy = 2*time.Second, 6
@@ -57,7 +63,7 @@ func TestCallsShrinkToWhatTheServiceAccepts(t *testing.T) {
 	w.serve = func(*Call[message]) (time.Duration, []Result) {
 		if served == accepts {
 			rejected++
-			return time.Millisecond, reject
+			return time.Millisecond, []Result{{Verdict: Retry, After: retryAfter}}
 		}
 		served++
 		return callTime, accept
@@ -70,7 +76,7 @@ func TestCallsShrinkToWhatTheServiceAccepts(t *testing.T) {
 		}
 	}
 	took, ideal := w.run(t, total), total/accepts*callTime
-	if rejected > total/8 || took > ideal*5/4 {
+	if rejected > total/8 || took > ideal*5/4+3*retryAfter {
 		t.Errorf("%d calls were rejected, and all took %v instead of %v", rejected, took, ideal)
 	}
 }
