@@ -30,7 +30,8 @@ type crew struct {
 	pool   *pool
 	shadow atomic.Pointer[shadow] // nil: there is none
 	// unread and queued count the changes that wait for the step in its input, and as parked changes.
-	unread, queued atomic.Int64
+	// stopped counts the parked changes behind a failure, which need no instances.
+	unread, queued, stopped atomic.Int64
 
 	// door has room for who lets records in, or who changes shares: the latter waits inside until all that is in is done.
 	door   chan struct{}
@@ -65,7 +66,7 @@ func newCrew(ctx context.Context, d runner.Deps, o Options, state *taskState) (*
 	}
 	if o.Program {
 		d.FinishCallsOnStop()
-		d.Progress.Load.WatchFunction(func() *clusterv1.FunctionLoad { return c.pool.load(c.backlog()) })
+		d.Progress.Load.WatchFunction(func() *clusterv1.FunctionLoad { return c.pool.load(c.backlog() + c.stopped.Load()) })
 	}
 	return c, nil
 }

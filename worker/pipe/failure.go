@@ -45,7 +45,7 @@ func describeFailure(step, table, key, reason string) string {
 // FixForWaitingTable returns the advice for a table whose changes wait for a failed step.
 func FixForWaitingTable(pipeline, table string) string {
 	return "The table's changes wait, and continue by themselves when the step succeeds. If the row is wrong, " +
-		"correct it at the source, and discard all waiting changes of the table that still fail with " +
+		"correct it at the source, and discard its failed change with " +
 		shell.Command("millrace pipeline parked skip", pipeline, table)
 }
 

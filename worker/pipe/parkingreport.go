@@ -41,6 +41,18 @@ func (p *Parking) report() {
 	p.SetFindings("parked changes", found...)
 	p.Progress.Load.SetQueued(waitingTables(queues))
 	p.reportBacklog()
+	if p.Steps != nil {
+		p.Steps.main.stopped.Store(countStopped(queues))
+	}
+}
+
+func countStopped(queues []*parked.Queue) (changes int64) {
+	for _, q := range queues {
+		if q.Cause != "" {
+			changes += q.Waiting
+		}
+	}
+	return changes
 }
 
 // waitingTables sums up queues that are sorted by table.
