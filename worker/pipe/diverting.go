@@ -55,18 +55,30 @@ func (b *holdBudget) idle(d time.Duration) { b.used = max(0, min(b.used, 2*holdM
 // inputPriority limits the calls of queued changes while the task is behind its input. Thousands of
 // concurrent calls would otherwise take the processor from the reading, for which the other tables wait.
 type inputPriority struct {
-	// calls may still start before the next large batch, which is expected until behindUntil.
-	calls       int
-	behindUntil time.Time
+	// calls may still start before the next large batch.
+	calls int
+	// turnsLeft counts down the task's turns without a large batch. A clock would end the priority just
+	// when the calls make the turns long.
+	turnsLeft int
 }
 
-// rowsPerCall is the number of rows that a task reads for each call while it is behind.
-const rowsPerCall = 4
+const (
+	// rowsPerCall is the number of rows that a task reads for each call while it is behind.
+	rowsPerCall = 4
+	// behindTurns is the number of turns without a large batch after which a task has caught up.
+	behindTurns = 3
+	// cheapSlots is the number of concurrent calls that leaves the reading enough processor time.
+	cheapSlots = 256
+)
 
-func (p *inputPriority) isBehind() bool { return time.Now().Before(p.behindUntil) }
+func (p *inputPriority) isBehind() bool { return p.turnsLeft > 0 }
 
-// noteBatch counts a large batch.
-func (p *inputPriority) noteBatch(in []kafka.Fetched) {
+// noteTurn counts a batch, or with nil, a turn without one.
+func (p *inputPriority) noteTurn(in []kafka.Fetched) {
+	if !isLargeBatch(in) {
+		p.turnsLeft = max(0, p.turnsLeft-1)
+		return
+	}
 	rows := 0
 	for i := range in {
 		rows += countChanges(&in[i])
@@ -74,12 +86,12 @@ func (p *inputPriority) noteBatch(in []kafka.Fetched) {
 	if !p.isBehind() {
 		p.calls = 0
 	}
-	p.calls, p.behindUntil = p.calls+rows/rowsPerCall+1, time.Now().Add(briefHold)
+	p.calls, p.turnsLeft = p.calls+rows/rowsPerCall+1, behindTurns
 }
 
 // grant returns how many of the wanted calls may start.
-func (p *inputPriority) grant(wanted int) int {
-	if p.isBehind() {
+func (p *inputPriority) grant(wanted int, steps *Inline) int {
+	if p.isBehind() && steps.main.pool.state().slots() > cheapSlots {
 		wanted = min(wanted, p.calls)
 		p.calls -= wanted
 	}
@@ -101,9 +113,6 @@ func (p *Parking) call(ctx context.Context, in []kafka.Fetched) (out []Outcome, 
 	free := in
 	var waits []bool
 	if p.Busy() {
-		if isLargeBatch(in) && p.queuesSlowTables() && p.Steps.IsSlow() {
-			p.inputFirst.noteBatch(in)
-		}
 		free, waits = nil, make([]bool, len(in))
 		for i := range in {
 			_, waits[i] = p.queueFor(&in[i])

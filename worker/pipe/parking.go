@@ -117,6 +117,9 @@ func (p *Parking) Run(ctx context.Context, in []kafka.Fetched, out []Outcome) (_
 		return out, nil
 	}
 	defer p.report()
+	if p.queuesSlowTables() && p.Steps.IsSlow() {
+		p.inputFirst.noteTurn(in)
+	}
 	if p.created && time.Since(p.reader.indexedAt) > 2*indexEvery {
 		p.reader.index(ctx)
 	}

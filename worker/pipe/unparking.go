@@ -35,6 +35,7 @@ func (p *Parking) Advance(ctx context.Context) (msgs []kafka.Message, committed 
 	}
 	p.holdsGate = true
 	defer p.releaseGateIfIdle()
+	p.inputFirst.noteTurn(nil)
 	p.beginDrains()
 	if err := p.feed(ctx); err != nil {
 		return nil, nil, err
@@ -149,7 +150,7 @@ func (p *Parking) feed(ctx context.Context) error {
 		}
 	}
 	slices.SortFunc(waiting, func(a, b *drain) int { return len(a.entries) - a.started - (len(b.entries) - b.started) })
-	room := p.inputFirst.grant(p.Steps.room(p.sequence, 0, 0))
+	room := p.inputFirst.grant(p.Steps.room(p.sequence, 0, 0), p.Steps)
 	for i, d := range waiting {
 		n := min(room/(len(waiting)-i), min(len(d.entries), d.limit)-d.started)
 		if d.started == 0 {
