@@ -21,7 +21,7 @@ import (
 // functions. It is valid once Ready.
 func (c *Coordinator) Instances() net.Listener { return c.mux.Instances() }
 
-// Vouch implements Cluster.
+// Vouch implements Fleet.
 func (s server) Vouch(_ context.Context, r *clusterv1.VouchRequest) (*clusterv1.VouchResponse, error) {
 	if !s.c.leading.Load() {
 		return nil, s.notLeader()

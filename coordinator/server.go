@@ -24,6 +24,7 @@ import (
 // server answers the other nodes.
 type server struct {
 	clusterv1.UnimplementedClusterServer
+	clusterv1.UnimplementedFleetServer
 	c *Coordinator
 }
 
@@ -35,6 +36,7 @@ func (c *Coordinator) serve(g *errgroup.Group) (stop func()) {
 		// Workers ping every 10 s; gRPC's default would take that for abuse.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))
 	clusterv1.RegisterClusterServer(s, server{c: c})
+	clusterv1.RegisterFleetServer(s, server{c: c})
 	g.Go(func() error {
 		if err := s.Serve(c.mux.GRPC()); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			c.opts.Logger.Debug("grpc server ended", "err", err)

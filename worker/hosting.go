@@ -52,11 +52,7 @@ func (w *Worker) vouch(ctx context.Context, request *clusterv1.VouchRequest) (ho
 	}
 	ctx, cancel := context.WithTimeout(ctx, vouchTimeout)
 	defer cancel()
-	var response *clusterv1.VouchResponse
-	err := w.client.Leader(ctx, func(ctx context.Context, c clusterv1.ClusterClient) (err error) {
-		response, err = c.Vouch(ctx, request)
-		return err
-	})
+	response, err := w.client.Vouch(ctx, request)
 	if err != nil {
 		return nil, fmt.Errorf("the leader does not confirm the instance: %s", status.Convert(err).Message())
 	}

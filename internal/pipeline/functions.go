@@ -19,8 +19,8 @@ const (
 	// keySinkOrder is the key of order_by in a sink of events.
 	keySinkOrder    = "order.by"
 	orderColumnsMax = 16
-	// holdTimeMin is how long a step must hold its task before the status names it.
-	holdTimeMin = 3 * time.Second
+	// shortestHold is how long a step must hold its task before the status names it.
+	shortestHold = 3 * time.Second
 )
 
 // runsFunction reports whether the keys of a step are those of a user's function.
@@ -173,6 +173,6 @@ func (o observation) holdNote(f hostedFunction) string {
 // isHeld reports whether a whole task has waited for its function for a noticeable time.
 func isHeld(task api.TaskProgress) bool {
 	return slices.ContainsFunc(task.WaitingTables, func(w api.WaitingTable) bool {
-		return w.Table == "" && w.LagMS >= holdTimeMin.Milliseconds()
+		return w.Table == "" && w.LagMS >= shortestHold.Milliseconds()
 	})
 }

@@ -13,8 +13,8 @@ import (
 const (
 	// holdMax is how long a slow step may hold its task before its tables queue in Kafka.
 	holdMax = 1500 * time.Millisecond
-	// briefHold is the wait for a small batch that does not count. largeHoldMin is the least for a large one.
-	briefHold, largeHoldMin = 300 * time.Millisecond, 20 * time.Millisecond
+	// briefHold is the wait for a small batch that does not count. shortestHold is the least for a large one.
+	briefHold, shortestHold = 300 * time.Millisecond, 20 * time.Millisecond
 	// largeBatchRows and largeBatchBytes show that more input waits behind a batch.
 	largeBatchRows, largeBatchBytes = 256, 256 << 10
 	// holdMemory is the time without a hold after which earlier ones no longer count.
@@ -37,14 +37,14 @@ func (b *holdBudget) limit(now time.Time, isLarge bool) time.Duration {
 		b.used = 0
 	}
 	if isLarge {
-		return max(holdMax-b.used, largeHoldMin)
+		return max(holdMax-b.used, shortestHold)
 	}
 	return max(holdMax-b.used, briefHold)
 }
 
 // spend counts a wait that has ended now.
 func (b *holdBudget) spend(now time.Time, waited time.Duration, isLarge bool) {
-	if waited >= briefHold || isLarge && waited >= largeHoldMin {
+	if waited >= briefHold || isLarge && waited >= shortestHold {
 		b.used, b.usedAt = b.used+waited, now
 	}
 }
@@ -121,7 +121,7 @@ func (p *Parking) call(ctx context.Context, in []kafka.Fetched) (out []Outcome, 
 			}
 		}
 	}
-	started, err := p.Steps.start(ctx, free, p.sequence, false)
+	started, err := p.start(ctx, free, p.sequence, false)
 	if err == nil {
 		err = p.await(ctx, started)
 	}
@@ -180,7 +180,7 @@ func (p *Parking) await(ctx context.Context, started *flight) error {
 		p.budget.spend(p.awaitedAt, p.awaitedAt.Sub(began), isLarge)
 	}()
 	for {
-		slice, cancel := context.WithTimeout(ctx, min(limit, ParkingPoll))
+		slice, cancel := context.WithTimeout(ctx, min(limit, AdvanceEvery))
 		err := p.Steps.wait(slice, started)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || p.Steps.failure() != nil {

@@ -17,14 +17,23 @@ import (
 // Inline runs the messages of a source or a sink through steps, without a topic between them.
 // Versions, canary, shadow, scale and retries work as in a transform connector. A nil Inline has no steps.
 type Inline struct {
-	// main is the user's function, or the last step without one. Only it runs beside the task's loop,
-	// because the built-in steps before and after it are fast.
-	main          *crew
-	before, after []*crew
+	*stepChain
 	// streak counts the changes of the latest large batches that have followed each other without a
 	// pause. The next batch continues it if it comes before streakEnd.
 	streak    int64
 	streakEnd time.Time
+}
+
+// stepChain has the steps of a task in their order.
+type stepChain struct {
+	// main is the user's function, or the last step without one. Only it runs beside the task's loop,
+	// because the built-in steps before and after it are fast.
+	main          *crew
+	before, after []*crew
+}
+
+func inlineOf(before []*crew, main *crew) *Inline {
+	return &Inline{stepChain: &stepChain{before: before, main: main}}
 }
 
 // backlogBytes is the smallest batch that suggests a backlog.
@@ -42,7 +51,7 @@ func NewInline(ctx context.Context, d runner.Deps, o *Options) (*Inline, error) 
 		case f != nil && f.main.opts.Program && !o.Program:
 			f.after = append(f.after, step)
 		default:
-			f = &Inline{before: f.all(), main: step}
+			f = inlineOf(f.all(), step)
 		}
 	}
 	return f, nil

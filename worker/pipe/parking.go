@@ -40,6 +40,8 @@ type Parking struct {
 	codec  *change.Codec
 	// Steps must be set before the first message. It is nil if the task no longer has any.
 	Steps *Inline
+	// Apply may stand in for Steps. The task then waits for each call.
+	Apply ApplyFunc
 	// SourceMS, if set, is the source's time of the next messages. Their own timestamps are at most an hour old.
 	SourceMS int64
 	// accepts is false if new failures are left to errors.tolerance, and only earlier ones wait.
@@ -140,7 +142,7 @@ func (p *Parking) Run(ctx context.Context, in []kafka.Fetched, out []Outcome) (_
 			d.withdrawTail()
 		}
 	}
-	if late != nil || time.Since(p.fedAt) >= ParkingPoll {
+	if late != nil || time.Since(p.fedAt) >= AdvanceEvery {
 		err = p.feed(ctx)
 	}
 	return out, err

@@ -223,7 +223,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 	}
 	defer hands.close()
 	if parking != nil {
-		parking.Steps, hands.routes[parking.log.Topic] = &Inline{main: hands}, true
+		parking.Steps, hands.routes[parking.log.Topic] = inlineOf(nil, hands), true
 		d.Signals.Set(parking.Signals(nil))
 		defer d.Signals.Set(nil)
 	}
@@ -401,7 +401,7 @@ func (l *loop) write(ctx context.Context, in <-chan *batch) error {
 		}
 		var parkingDue <-chan time.Time
 		if l.parking.Busy() {
-			parkingDue = time.After(ParkingPoll)
+			parkingDue = time.After(AdvanceEvery)
 		}
 		b := next
 		if b == nil {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// ParkingPoll is how often a task must call Parking.Advance while changes wait.
-	ParkingPoll = 100 * time.Millisecond
+	// AdvanceEvery is how often a task must call Parking.Advance while changes wait.
+	AdvanceEvery = 100 * time.Millisecond
 	// drainBytesMin is the least memory of a drain, however many there are.
 	drainBytesMin = 4 << 10
 )
@@ -24,13 +24,15 @@ const (
 // none is, and only then rests.
 func (p *Parking) IsCalling() bool { return p != nil && p.holdsGate }
 
+func (p *Parking) isAdvanceDue() bool { return p.Busy() && time.Since(p.advancedAt) >= AdvanceEvery/2 }
+
 // Advance starts queued changes, and returns the results of the finished ones. It does not wait for
 // slow calls. The task must not call it inside a source's transaction.
 //
 // If there are messages, they have entered the gate as one batch. The caller must write them in one
 // transaction, and then call committed, which may be nil.
 func (p *Parking) Advance(ctx context.Context) (msgs []kafka.Message, committed func(), err error) {
-	if !p.Busy() || time.Since(p.advancedAt) < ParkingPoll/2 || !p.holdsGate && !p.Gate.Enter() {
+	if !p.isAdvanceDue() || !p.holdsGate && !p.Gate.Enter() {
 		return nil, nil, nil
 	}
 	p.holdsGate = true
@@ -189,7 +191,7 @@ func (p *Parking) startEntries(ctx context.Context, d *drain, n int) error {
 	if len(in) == 0 {
 		return nil
 	}
-	started, err := p.Steps.start(ctx, in, d.sequence, true)
+	started, err := p.start(ctx, in, d.sequence, true)
 	for i, e := range called {
 		e.ticket, e.outcome = ticket{started, i}, nil
 	}

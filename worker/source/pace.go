@@ -101,7 +101,7 @@ func (l *loop) pace(ctx context.Context) {
 // paceQueue slows a load whose rows queue for a step, so that Kafka need not hold the whole table.
 func (l *loop) paceQueue(ctx context.Context, out chan<- *bundle) error {
 	for began := time.Now(); l.parking.Backlog() > queueLeadMax && time.Since(began) < queueWaitMax; {
-		if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.ParkingPoll)); err != nil {
+		if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.AdvanceEvery)); err != nil {
 			return err
 		}
 	}

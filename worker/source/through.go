@@ -102,7 +102,7 @@ func (l *loop) applySteps(ctx context.Context, in []kafka.Fetched, sourceMS int6
 // pollSlice returns how long the next poll may block.
 func (l *loop) pollSlice() time.Duration {
 	if l.parking.Busy() {
-		return pipe.ParkingPoll
+		return pipe.AdvanceEvery
 	}
 	return runner.PollSlice
 }
@@ -126,7 +126,7 @@ func (l *loop) awaitResume(ctx context.Context, out chan<- *bundle) error {
 	for l.Gate.Paused() && ctx.Err() == nil {
 		if !l.parking.IsCalling() {
 			l.Gate.Wait(ctx.Done())
-		} else if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.ParkingPoll/2)); err != nil {
+		} else if err := cmp.Or(l.retryParked(ctx, out), backoff.Sleep(ctx, pipe.AdvanceEvery/2)); err != nil {
 			return err
 		}
 	}

@@ -104,7 +104,7 @@ func (c *Client) dial(addr string) (clusterv1.ClusterClient, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if conn := c.conns[addr]; conn != nil {
-		return clusterv1.NewClusterClient(conn), nil
+		return servicesOf(conn), nil
 	}
 	opts := []grpc.DialOption{
 		// The dialer below does the TLS, one for gRPC and for Raft, whose connections share the port.
@@ -126,7 +126,7 @@ func (c *Client) dial(addr string) (clusterv1.ClusterClient, error) {
 		return nil, fmt.Errorf("dial %s: %w", addr, err)
 	}
 	c.conns[addr] = conn
-	return clusterv1.NewClusterClient(conn), nil
+	return servicesOf(conn), nil
 }
 
 // Leader calls f with coordinators until one does not answer that it is not the leader. It follows hints, and returns the last error when

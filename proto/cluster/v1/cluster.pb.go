@@ -5214,13 +5214,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fSTATE_PAUSED\x10\x03\x12\x11\n" +
 	"\rSTATE_STOPPED\x10\x04\x12\x10\n" +
 	"\fSTATE_FAILED\x10\x05\x12\x14\n" +
-	"\x10STATE_RESTARTING\x10\x062\xf9\x03\n" +
+	"\x10STATE_RESTARTING\x10\x062\xa9\x03\n" +
 	"\aCluster\x12K\n" +
 	"\x04Info\x12 .millrace.cluster.v1.InfoRequest\x1a!.millrace.cluster.v1.InfoResponse\x12K\n" +
 	"\x04Join\x12 .millrace.cluster.v1.JoinRequest\x1a!.millrace.cluster.v1.JoinResponse\x12U\n" +
 	"\aSession\x12\".millrace.cluster.v1.WorkerMessage\x1a\".millrace.cluster.v1.LeaderMessage(\x010\x01\x12T\n" +
 	"\tFetchCode\x12%.millrace.cluster.v1.FetchCodeRequest\x1a\x1e.millrace.cluster.v1.CodeChunk0\x01\x12W\n" +
-	"\bHoldCode\x12$.millrace.cluster.v1.HoldCodeRequest\x1a%.millrace.cluster.v1.HoldCodeResponse\x12N\n" +
+	"\bHoldCode\x12$.millrace.cluster.v1.HoldCodeRequest\x1a%.millrace.cluster.v1.HoldCodeResponse2W\n" +
+	"\x05Fleet\x12N\n" +
 	"\x05Vouch\x12!.millrace.cluster.v1.VouchRequest\x1a\".millrace.cluster.v1.VouchResponseB9Z7github.com/millrace/millrace/proto/cluster/v1;clusterv1b\x06proto3"
 
 var (
@@ -5392,13 +5393,13 @@ var file_cluster_v1_cluster_proto_depIdxs = []int32{
 	15, // 78: millrace.cluster.v1.Cluster.Session:input_type -> millrace.cluster.v1.WorkerMessage
 	4,  // 79: millrace.cluster.v1.Cluster.FetchCode:input_type -> millrace.cluster.v1.FetchCodeRequest
 	6,  // 80: millrace.cluster.v1.Cluster.HoldCode:input_type -> millrace.cluster.v1.HoldCodeRequest
-	2,  // 81: millrace.cluster.v1.Cluster.Vouch:input_type -> millrace.cluster.v1.VouchRequest
+	2,  // 81: millrace.cluster.v1.Fleet.Vouch:input_type -> millrace.cluster.v1.VouchRequest
 	10, // 82: millrace.cluster.v1.Cluster.Info:output_type -> millrace.cluster.v1.InfoResponse
 	14, // 83: millrace.cluster.v1.Cluster.Join:output_type -> millrace.cluster.v1.JoinResponse
 	16, // 84: millrace.cluster.v1.Cluster.Session:output_type -> millrace.cluster.v1.LeaderMessage
 	5,  // 85: millrace.cluster.v1.Cluster.FetchCode:output_type -> millrace.cluster.v1.CodeChunk
 	7,  // 86: millrace.cluster.v1.Cluster.HoldCode:output_type -> millrace.cluster.v1.HoldCodeResponse
-	3,  // 87: millrace.cluster.v1.Cluster.Vouch:output_type -> millrace.cluster.v1.VouchResponse
+	3,  // 87: millrace.cluster.v1.Fleet.Vouch:output_type -> millrace.cluster.v1.VouchResponse
 	82, // [82:88] is the sub-list for method output_type
 	76, // [76:82] is the sub-list for method input_type
 	76, // [76:76] is the sub-list for extension type_name
@@ -5430,7 +5431,7 @@ func file_cluster_v1_cluster_proto_init() {
 			NumEnums:      2,
 			NumMessages:   69,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_cluster_v1_cluster_proto_goTypes,
 		DependencyIndexes: file_cluster_v1_cluster_proto_depIdxs,

@@ -27,7 +27,6 @@ const (
 	Cluster_Session_FullMethodName   = "/millrace.cluster.v1.Cluster/Session"
 	Cluster_FetchCode_FullMethodName = "/millrace.cluster.v1.Cluster/FetchCode"
 	Cluster_HoldCode_FullMethodName  = "/millrace.cluster.v1.Cluster/HoldCode"
-	Cluster_Vouch_FullMethodName     = "/millrace.cluster.v1.Cluster/Vouch"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -46,9 +45,6 @@ type ClusterClient interface {
 	FetchCode(ctx context.Context, in *FetchCodeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CodeChunk], error)
 	// HoldCode asks a coordinator to have such files on its disk, and answers when it has: it fetches them from the others. Protocol 3.
 	HoldCode(ctx context.Context, in *HoldCodeRequest, opts ...grpc.CallOption) (*HoldCodeResponse, error)
-	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
-	// has the epoch and uses the version, and the worker may host it. Protocol 8.
-	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
 }
 
 type clusterClient struct {
@@ -121,16 +117,6 @@ func (c *clusterClient) HoldCode(ctx context.Context, in *HoldCodeRequest, opts 
 	return out, nil
 }
 
-func (c *clusterClient) Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(VouchResponse)
-	err := c.cc.Invoke(ctx, Cluster_Vouch_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // ClusterServer is the server API for Cluster service.
 // All implementations must embed UnimplementedClusterServer
 // for forward compatibility.
@@ -147,9 +133,6 @@ type ClusterServer interface {
 	FetchCode(*FetchCodeRequest, grpc.ServerStreamingServer[CodeChunk]) error
 	// HoldCode asks a coordinator to have such files on its disk, and answers when it has: it fetches them from the others. Protocol 3.
 	HoldCode(context.Context, *HoldCodeRequest) (*HoldCodeResponse, error)
-	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
-	// has the epoch and uses the version, and the worker may host it. Protocol 8.
-	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }
 
@@ -174,9 +157,6 @@ func (UnimplementedClusterServer) FetchCode(*FetchCodeRequest, grpc.ServerStream
 }
 func (UnimplementedClusterServer) HoldCode(context.Context, *HoldCodeRequest) (*HoldCodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method HoldCode not implemented")
-}
-func (UnimplementedClusterServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
 }
 func (UnimplementedClusterServer) mustEmbedUnimplementedClusterServer() {}
 func (UnimplementedClusterServer) testEmbeddedByValue()                 {}
@@ -271,24 +251,6 @@ func _Cluster_HoldCode_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Cluster_Vouch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(VouchRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(ClusterServer).Vouch(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Cluster_Vouch_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ClusterServer).Vouch(ctx, req.(*VouchRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Cluster_ServiceDesc is the grpc.ServiceDesc for Cluster service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -308,10 +270,6 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "HoldCode",
 			Handler:    _Cluster_HoldCode_Handler,
 		},
-		{
-			MethodName: "Vouch",
-			Handler:    _Cluster_Vouch_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -326,5 +284,115 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			ServerStreams: true,
 		},
 	},
+	Metadata: "cluster/v1/cluster.proto",
+}
+
+const (
+	Fleet_Vouch_FullMethodName = "/millrace.cluster.v1.Fleet/Vouch"
+)
+
+// FleetClient is the client API for Fleet service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Fleet serves the workers that host instances of functions.
+type FleetClient interface {
+	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
+	// has the epoch and uses the version, and the worker may host it. Protocol 8.
+	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
+}
+
+type fleetClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewFleetClient(cc grpc.ClientConnInterface) FleetClient {
+	return &fleetClient{cc}
+}
+
+func (c *fleetClient) Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VouchResponse)
+	err := c.cc.Invoke(ctx, Fleet_Vouch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// FleetServer is the server API for Fleet service.
+// All implementations must embed UnimplementedFleetServer
+// for forward compatibility.
+//
+// Fleet serves the workers that host instances of functions.
+type FleetServer interface {
+	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
+	// has the epoch and uses the version, and the worker may host it. Protocol 8.
+	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
+	mustEmbedUnimplementedFleetServer()
+}
+
+// UnimplementedFleetServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedFleetServer struct{}
+
+func (UnimplementedFleetServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
+}
+func (UnimplementedFleetServer) mustEmbedUnimplementedFleetServer() {}
+func (UnimplementedFleetServer) testEmbeddedByValue()               {}
+
+// UnsafeFleetServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to FleetServer will
+// result in compilation errors.
+type UnsafeFleetServer interface {
+	mustEmbedUnimplementedFleetServer()
+}
+
+func RegisterFleetServer(s grpc.ServiceRegistrar, srv FleetServer) {
+	// If the following call panics, it indicates UnimplementedFleetServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Fleet_ServiceDesc, srv)
+}
+
+func _Fleet_Vouch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(VouchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FleetServer).Vouch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Fleet_Vouch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FleetServer).Vouch(ctx, req.(*VouchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Fleet_ServiceDesc is the grpc.ServiceDesc for Fleet service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Fleet_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "millrace.cluster.v1.Fleet",
+	HandlerType: (*FleetServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Vouch",
+			Handler:    _Fleet_Vouch_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "cluster/v1/cluster.proto",
 }
