@@ -67,7 +67,8 @@ type tally struct {
 
 func (c *crew) newTally(of Canary) *tally {
 	base := c.Progress.Usage.Message()
-	return &tally{of: of, usage: c.Progress.Side.NewCanary(), current: func() *clusterv1.FunctionUsage { return runner.Since(c.Progress.Usage.Message(), base) }}
+	current := func() *clusterv1.FunctionUsage { return runner.Since(c.Progress.Usage.Message(), base) }
+	return &tally{of: of, usage: c.Progress.Side.NewCanary(), current: current}
 }
 
 // has notes which share goes through it by now.

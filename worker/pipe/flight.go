@@ -106,9 +106,9 @@ func (t ticket) withdraw() bool {
 // withdrawParts skips those parts of a message that have not started.
 func (t ticket) withdrawParts() {
 	jobs := t.jobs()
-	for i := len(jobs) - 1; i >= 0; i-- {
-		if owner := jobs[i].Item.pool; owner != nil {
-			owner.withdraw(jobs[i : i+1])
+	for end := len(jobs); end > 0; end-- {
+		if owner := jobs[end-1].Item.pool; owner != nil {
+			owner.withdraw(jobs[end-1 : end])
 		}
 	}
 }

@@ -148,7 +148,7 @@ func TestSameUnderAnotherName(t *testing.T) {
 	})
 }
 
-// What is tried again in place, for ever even, holds up no change of a canary, which may be what mends it: the task begins anew with the change.
+// Endless retries do not hold up a change of the canary: the task restarts with that change.
 func TestChangesEndRetries(t *testing.T) {
 	t.Parallel()
 	canary := Canary{Version: "2", Digest: "2", Share: Whole / 2, Began: 1, Plan: func(*runner.Usage) (Plan, error) { return away("2"), nil }}

@@ -251,7 +251,8 @@ func (p *pool) nextCall(now time.Time, in *instance, want int) *call {
 		return c
 	}
 	counts := p.work.Counts()
-	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, max(want, p.instances.countWorking()+1), p.scale))
+	instances := max(want, p.instances.countWorking()+1)
+	return p.work.next(now, p.speed.callSize(counts.Ready+counts.Blocked, instances, p.scale))
 }
 
 // run makes a call, and records its results.

@@ -46,7 +46,8 @@ func TestLookupFileBesidePrivateFiles(t *testing.T) {
 		t.Fatalf("the function read a private file: %+v, %v", out, err)
 	}
 	process := processOf(f)
-	if out, err := f.Apply(t.Context(), records(secret)); err != nil || out[0].Action != pipe.Fail || processOf(f) != process {
+	if out, err := f.Apply(t.Context(), records(secret)); err != nil || out[0].Action != pipe.Fail ||
+		processOf(f) != process {
 		t.Errorf("a repeated denial gave %+v, %v, restarted: %t", out, err, processOf(f) != process)
 	}
 }

@@ -12,7 +12,9 @@ import (
 
 var seeds = flag.Uint64("dispatch.seeds", 200, "number of seeds of TestSimulation")
 
-var patient = Options{Retry: RetryPolicy{Backoff: backoff.Policy{Min: 300 * time.Millisecond, Max: time.Minute}, For: -1}}
+var patient = Options{
+	Retry: RetryPolicy{Backoff: backoff.Policy{Min: 300 * time.Millisecond, Max: time.Minute}, For: -1},
+}
 
 // message is a job's item. The world checks the calls against its order.
 type message struct {
