@@ -137,6 +137,8 @@ linters:
         text: .
       - path: ^internal/format/convert/(canal_fast|fold|unfold)\.go$
         text: .
+      - path: ^internal/dev/archtest/rules\.go$
+        text: .
       - linters: [lll]
         source: '`[^`]{60,}|"([^"\\]|\\.){60,}"' # a text stays in one piece, so that it can be searched for
       - path: ^main\.go$|/main\.go$|^internal/cli/|^sdk/go/ # the SDK's Main is a function's main
