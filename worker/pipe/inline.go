@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
@@ -157,7 +158,7 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 		return started, nil
 	}
 	b.in = in
-	needsRows := len(in) > 0 && f.needsRows(&in[0])
+	needsRows := len(in) > 0 && f.needsRows(in)
 	if len(f.before) > 0 || needsRows {
 		started.earlier = keepAll(len(in))
 		for _, step := range f.before {
@@ -201,15 +202,19 @@ func (f *Inline) wait(ctx context.Context, started *flight) error {
 
 func keepAll(n int) []Outcome { return slices.Repeat([]Outcome{{Action: Keep}}, n) }
 
-// needsRows reports whether each row needs its own message, in the batch that begins with first. An
-// SDK runs the rows of one message together: in one time limit, ordered only by their keys, and beyond the caps.
-func (f *Inline) needsRows(first *kafka.Fetched) bool {
+// needsRows reports whether each row of a batch needs its own message. An SDK runs the rows of one
+// message together: in one time limit, ordered only by their keys, and beyond the caps.
+func (f *Inline) needsRows(in []kafka.Fetched) bool {
 	state := f.main.pool.state()
 	if len(f.main.opts.OrderBy) > 0 || state.scale.hasCaps() {
 		return true
 	}
+	isLoaded := func(m kafka.Fetched) bool { return tableevent.Has(m.Headers, tableevent.SnapshotHeader) }
+	if state.speed.changes == 0 && slices.ContainsFunc(in, isLoaded) {
+		return false // the function tries a few rows of a group by itself, and a fast one keeps its groups
+	}
 	// Outside a source, a split changes the rows' ids, so it must not depend on the speed.
-	return first.Offset < 0 && (state.handlesChanges || state.scale.Auto) && f.IsSlow()
+	return in[0].Offset < 0 && (state.handlesChanges || state.scale.Auto) && f.IsSlow()
 }
 
 // splitRows replaces each result that the step gets by a message for each of its rows.
