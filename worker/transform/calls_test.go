@@ -255,7 +255,7 @@ func (doomedProcess) Worker() string   { return "other" }
 func failingWith(t *testing.T, failure error) Options {
 	o := callOptions(t, "go", 2)
 	o.Launch = func(ctx context.Context) (Process, error) {
-		p, err := StartProcess(ctx, &o)
+		p, err := startProcess(ctx, &o, meter(o.Usage))
 		return doomedProcess{p, failure}, err
 	}
 	return o

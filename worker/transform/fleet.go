@@ -205,11 +205,7 @@ func launcher(options Options, secrets *config.Secrets) hosting.Launch {
 				return nil, err
 			}
 		}
-		process, err := plugin.Start(ctx, plugin.Options{
-			Command: o.Command, Dir: o.Dir, Env: o.Env, Ready: describes, StartTimeout: o.StartTimeout,
-			Limits: o.Limits, Private: o.Private, Logger: o.Logger,
-			Meter: func(m plugin.Metered) { meter(fleet.Sample(m)) },
-		})
+		process, err := startProcess(ctx, &o, func(m plugin.Metered) { meter(fleet.Sample(m)) })
 		if err != nil {
 			release()
 			return nil, secrets.Error(err)

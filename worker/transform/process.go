@@ -33,12 +33,11 @@ type Dialer interface {
 	Dial(context.Context) (net.Conn, error)
 }
 
-// StartProcess starts Command in Dir on this worker, and waits until it answers. It ignores Files
-// and Launch, and needs Usage.
-func StartProcess(ctx context.Context, o *Options) (*plugin.Process, error) {
+// startProcess starts Command in Dir on this worker, and waits until it answers.
+func startProcess(ctx context.Context, o *Options, meter func(plugin.Metered)) (*plugin.Process, error) {
 	return plugin.Start(ctx, plugin.Options{
 		Command: o.Command, Dir: o.Dir, Env: o.Env, Ready: describes, StartTimeout: o.StartTimeout,
-		Limits: o.Limits, Private: o.Private, Meter: meter(o.Usage), Logger: o.Logger,
+		Limits: o.Limits, Private: o.Private, Meter: meter, Logger: o.Logger,
 	})
 }
 
@@ -46,7 +45,7 @@ func (o *Options) launch(ctx context.Context) (Process, error) {
 	if o.Launch != nil {
 		return o.Launch(ctx)
 	}
-	return StartProcess(ctx, o)
+	return startProcess(ctx, o, meter(o.Usage))
 }
 
 func dialThrough(tunnel Dialer) (*grpc.ClientConn, error) {

@@ -42,7 +42,7 @@ type Options struct {
 	Env map[string]string
 	// Files, if set, brings the files of a version; Command runs in their directory, until release is called.
 	Files func(context.Context) (dir string, release func(), err error)
-	// Launch, if set, starts each process of Command in place of StartProcess. Files is then unused.
+	// Launch, if set, starts each process of Command in place of startProcess. Files is then unused.
 	Launch func(context.Context) (Process, error)
 	// Named: Usage knows the function's name and version from whoever deployed it.
 	Named bool
