@@ -45,7 +45,7 @@ func newOwner(w *Worker, a *clusterv1.Assignment, d runner.Deps) *hosting.Owner 
 	return o
 }
 
-// vouch asks the leader what to run for another worker's request.
+// vouch asks the leader which version to run for another worker's request.
 func (w *Worker) vouch(ctx context.Context, request *clusterv1.VouchRequest) (hosting.Launch, error) {
 	if id := w.opts.Node.Id; request.Host != id {
 		return nil, fmt.Errorf("the address leads to worker %s; set --cluster-advertise on worker %s", id, request.Host)

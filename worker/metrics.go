@@ -45,7 +45,8 @@ var (
 	metricCommitted = obs.Gauge("millrace_task_last_commit_timestamp_seconds", "Time of the task's last commit.",
 		"connector", "task")
 	metricLag     = obs.Gauge("millrace_task_lag_records", "Records of the input that remain to be processed. Missing if unknown.", "connector", "task")
-	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step, or of the newest processed record if more records are waiting. Missing if unknown.", "connector", "task")
+	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step, "+
+		"or of the newest processed record if more records are waiting. Missing if unknown.", "connector", "task")
 
 	// Of transforms; they count since the task started on this worker, too.
 	metricInstances = obs.Gauge("millrace_function_instances", "Running instances of the function.", "connector", "task",

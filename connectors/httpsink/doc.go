@@ -3,7 +3,7 @@
 //	records ──► items ──► batches of one topic partition ──► requests ──► accepted, retried, or blamed
 //
 // A key is in at most one batch at a time, so its events keep their order (I4). The worker gives the
-// task its records ahead, and calls Put for those that have a result. So a slow request delays only
+// task its records ahead, and calls Put for the answered records. So a slow request delays only
 // its own keys. Put also sends records that the task has not seen yet, and waits for them.
 //
 // HTTP has no transaction, so this is at least once: an answer that is lost, or a worker that dies, has items sent again. Each item has an id that

@@ -12,7 +12,7 @@ import (
 )
 
 // inventory has the items from their first sending until their Flush. So a repeated Put sends only
-// those that are not accepted. It belongs to the task's goroutine.
+// the unaccepted items. It belongs to the task's goroutine.
 type inventory struct {
 	known map[place]*item
 	// put are the items that the next Flush forgets, and blamed those that a Put has blamed.

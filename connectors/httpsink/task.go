@@ -124,7 +124,7 @@ func (t *task) noteAccepted(n int) {
 	t.accepted += int64(n)
 }
 
-// noteRetry shows in status why something is sent again.
+// noteRetry shows the cause of a repeated request in the status.
 func (t *task) noteRetry(why error) {
 	t.mu.Lock()
 	t.repeated++

@@ -197,7 +197,9 @@ func Spec() *configdef.Spec {
 			Min:        10,
 			Importance: configdef.Medium,
 			Group:      "Function",
-			Doc:        "Time in milliseconds that a batch may take. If the function takes longer, the worker kills it and tries the batch again. A function with a deadline for each change also gets function.change.timeout.ms.",
+			Doc: "Time in milliseconds that a batch may take. If the function takes longer, the worker " +
+				"kills it and tries the batch again. A function with a deadline for each change also gets " +
+				"function.change.timeout.ms.",
 		},
 		configdef.Key{
 			Name:       BatchMax,
@@ -217,7 +219,8 @@ func Spec() *configdef.Spec {
 			Min:        1,
 			Importance: configdef.Low,
 			Group:      "Function",
-			Doc:        "How often a record alone may crash or hang the function. The worker splits a batch to find it. That record then counts as failed, and errors.tolerance applies.",
+			Doc: "How often a record alone may crash or hang the function. The worker splits a batch to " +
+				"find it. That record then counts as failed, and errors.tolerance applies.",
 		},
 		configdef.Key{
 			Name:       InstancesMin,
@@ -227,7 +230,9 @@ func Spec() *configdef.Spec {
 			Min:        0,
 			Importance: configdef.Medium,
 			Group:      "Scaling",
-			Doc:        "Smallest number of instances that each task keeps. 0: none while there is no input; a wrong command then only shows with the first batch. If function.instances.max is auto, the default is 0.",
+			Doc: "Smallest number of instances that each task keeps. 0: none while there is no input; a " +
+				"wrong command then only shows with the first batch. If function.instances.max is auto, " +
+				"the default is 0.",
 		},
 		configdef.Key{
 			Name:       InstancesMax,
@@ -381,7 +386,10 @@ func leastMost(v configdef.Values) []configdef.Problem {
 	if least <= most || v.String(Name) != "" {
 		return nil
 	}
-	return []configdef.Problem{{Key: InstancesMax, Value: strconv.Itoa(most), Message: fmt.Sprintf("Invalid value %d for configuration %s: it must not be less than %s, which is %d", most, InstancesMax, InstancesMin, least)}}
+	return []configdef.Problem{{Key: InstancesMax, Value: strconv.Itoa(most), Message: fmt.Sprintf(
+		"Invalid value %d for configuration %s: it must not be less than %s, which is %d",
+		most, InstancesMax, InstancesMin, least,
+	)}}
 }
 
 // ownUser: a limit of a user's processes that is meant for a function would count the node's own.

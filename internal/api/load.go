@@ -2,7 +2,7 @@ package api
 
 // FunctionLoad is the present work of a function, in one task or summed over several.
 type FunctionLoad struct {
-	// Backlog counts the changes that are not finished, including those that are still in Kafka.
+	// Backlog counts the unfinished changes, in memory and in Kafka.
 	Backlog int64 `json:"backlog"`
 	// CallsInFlight counts the changes that the function is handling.
 	CallsInFlight int `json:"calls_in_flight"`

@@ -133,7 +133,7 @@ type PipelineStep struct {
 	// OrderBy lists columns. A function gets the changes of a table that have equal values in them one
 	// after another. The changes of one row always keep their order.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
-	// OnSlow says what waits for a slow function: all tables (wait), or only the slow table, in Kafka
+	// OnSlow selects the tables that wait for a slow function: all (wait), or only the slow table, in Kafka
 	// (queue). The default is queue for a function with --max auto, and otherwise wait.
 	OnSlow string `json:"on_slow,omitempty" yaml:"on_slow,omitempty" enum:"wait,queue"`
 	// Config has further keys of a transform connector.

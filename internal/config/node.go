@@ -69,7 +69,9 @@ func Node() *configdef.Spec {
 		{Name: NodeRoles, Type: configdef.List, Default: "coordinator,worker", OneOf: []string{"coordinator", "worker"}, Group: "Node", Doc: "Roles of the node: coordinator (stores the cluster's state; use 1, 3 or 5), worker (runs tasks), or both.", Example: "worker"},
 		s(NodeREST, "127.0.0.1:8083", "Addresses", "Listen address of the REST API. :8083 listens on all interfaces. Without logins (rest-logins) or client certificates (rest-tls-client-auth), everybody who can reach it can manage the cluster.", ":8083"),
 		s(NodeRESTAdvertise, "", "Addresses", "Address at which other nodes reach the REST API. Empty: the listen address.", "node1:8083"),
-		s(NodeCluster, "127.0.0.1:8084", "Addresses", "Listen address for other nodes (Raft, worker sessions and instances of functions). A node that is only a worker takes a free port if this one is not set or is busy.", ":8084"),
+		s(NodeCluster, "127.0.0.1:8084", "Addresses", "Listen address for other nodes (Raft, worker sessions "+
+			"and instances of functions). A node that is only a worker takes a free port if this one "+
+			"is not set or is busy.", ":8084"),
 		s(
 			NodeClusterAdvert, "", "Addresses",
 			"Address at which other nodes reach the cluster port. Empty: the listen address, with this machine's name if it has no host (:8084).", "node1:8084",

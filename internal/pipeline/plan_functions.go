@@ -74,7 +74,7 @@ func (p *planner) tablesThrough(step Step) (indexes []int) {
 	return indexes
 }
 
-// checkQueueing says what happens when a step that should queue is slow.
+// checkQueueing tells the plan whether a slow step's tables can queue.
 func (p *planner) checkQueueing(f hostedFunction) {
 	if !f.wantsQueue() || f.Own[transform.Destination] != "" {
 		return

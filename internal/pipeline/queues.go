@@ -41,8 +41,8 @@ func (o observation) queuesIn(m Member) (tables []api.WaitingTable) {
 	return tables
 }
 
-// before returns the age of the oldest waiting change that a table lacks, and the number of those that
-// queue for a slow step. A table also lacks the changes of the tables that are joined or
+// before returns the age of the oldest waiting change that a table lacks, and the number of changes
+// that queue for a slow step. A table also lacks the changes of the tables that are joined or
 // summed with it.
 func (q queues) before(table string) (lagMS, slow int64) {
 	group := groupOf(q.route, table)

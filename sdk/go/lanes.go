@@ -93,7 +93,7 @@ func (p *lanes) release(l *lane, abandoned bool) {
 }
 
 // watch cancels late handlers until ctx ends. If the worker restarts processes, it also gives up
-// on those that ignore the cancellation.
+// on handlers that ignore the cancellation.
 func (p *lanes) watch(ctx context.Context, timeout time.Duration, restarts bool) {
 	tick := time.NewTicker(min(max(timeout/16, 5*time.Millisecond), 250*time.Millisecond))
 	defer tick.Stop()

@@ -142,7 +142,8 @@ func keepCanary(t *testing.T, seed uint64, ill string) {
 		},
 	}
 	var err error
-	if c.pool, err = newPool(ctx, g.plan(1, ""), plainPool()); err != nil {
+	c.pool, err = newPool(ctx, g.plan(1, ""), plainPool())
+	if err != nil {
 		t.Fatal(err)
 	}
 	deployed.Works("f", "1")

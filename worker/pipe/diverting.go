@@ -135,8 +135,8 @@ func (p *Parking) call(ctx context.Context, in []kafka.Fetched) (out []Outcome, 
 	return takeTimely(ctx, started, len(in), waits)
 }
 
-// takeTimely returns the results of call. The flight has those of n messages for which waits, if it
-// is not nil, is false.
+// takeTimely divides a batch of n messages into outcomes and late tickets, as call returns them.
+// waits marks the messages that are not part of the flight. It may be nil.
 func takeTimely(ctx context.Context, started *flight, n int, waits []bool) (out []Outcome, late []ticket, _ error) {
 	var timely []ticket
 	var places []int

@@ -9,7 +9,7 @@ import (
 )
 
 // flight is a list of messages on their way through the steps. They have passed the steps before the
-// main one, and pass those after it when the caller takes their outcomes.
+// main one, and pass the later steps when the caller takes their outcomes.
 type flight struct {
 	steps *Inline
 	in    []kafka.Fetched
@@ -103,7 +103,7 @@ func (t ticket) withdraw() bool {
 	return true
 }
 
-// withdrawParts skips those parts of a message that have not started.
+// withdrawParts skips a message's unstarted parts.
 func (t ticket) withdrawParts() {
 	jobs := t.jobs()
 	for end := len(jobs); end > 0; end-- {

@@ -100,7 +100,7 @@ func tableKey(m *kafka.Fetched) dispatch.Key {
 	return dispatch.Key(maphash.Comparable(keySeed, kafka.TopicPartition{Topic: m.Topic, Partition: m.Partition}))
 }
 
-// countChanges returns the number of rows in a message. Only those of a stream without a key have several.
+// countChanges returns the number of rows in a message. Only a stream's keyless ones have several.
 func countChanges(m *kafka.Fetched) int {
 	if m.Key != nil || !tableevent.Has(m.Headers, tableevent.StreamHeader) {
 		return 1

@@ -29,7 +29,7 @@ func (p *pool) demand() int {
 	return max(int(min(needed, demandMax)), 1+p.instances.countStuck())
 }
 
-// resize starts the instances that come in time to help, and ends those that are not needed.
+// resize starts instances for the backlog, and ends idle or surplus ones.
 func (p *pool) resize(now time.Time, want int) {
 	set := &p.instances
 	if set.count() == 0 && p.work.CanStart(now) {
@@ -234,7 +234,7 @@ func (p *pool) load(behind int64) *clusterv1.FunctionLoad {
 	return load
 }
 
-// limit returns what delays the waiting changes.
+// limit returns the limit that delays the waiting changes.
 func (p *pool) limit(now time.Time) dispatch.Limit {
 	limit, set := p.work.Limit(now), &p.instances
 	switch {

@@ -129,7 +129,7 @@ func (p *Parking) drainBytes() int {
 }
 
 // feed keeps the steps busy with queued changes, which the drains share evenly. While the task is
-// paused, it takes back those that have not started.
+// paused, it takes back the unstarted changes.
 func (p *Parking) feed(ctx context.Context) error {
 	if len(p.drains) == 0 {
 		return nil

@@ -298,7 +298,7 @@ func (q *callQueue) reset() {
 	q.remove(len(q.msgs))
 }
 
-// abandon withdraws the matching calls, and ignores the outcomes of those that have started.
+// abandon withdraws the matching calls, and ignores the outcomes of the running ones.
 func (q *callQueue) abandon(matches func(*kafka.Fetched) bool) {
 	for n, call := range q.calls {
 		if call != abandoned && matches(&q.msgs[call-q.removed]) {

@@ -138,7 +138,7 @@ func (f *flow) patience() time.Duration {
 	return fastPatience
 }
 
-// turn reads, calls and writes what is possible now. It returns the consumer's place.
+// turn runs one round of reads, calls and writes. It returns the consumer's place.
 func (f *flow) turn(ctx context.Context) (*input, error) {
 	l := f.l
 	if err := f.advance(ctx); errors.Is(err, errRewind) {

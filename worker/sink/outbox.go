@@ -91,7 +91,7 @@ func (o *outbox) add(_ context.Context, msgs []kafka.Fetched, seams []seam, outc
 	return nil
 }
 
-// advance sends new records, and passes those that have results. It reports whether it has passed any.
+// advance sends new records, and passes the answered ones. It reports whether it has passed any.
 func (o *outbox) advance(ctx context.Context, rests bool) (passed bool, err error) {
 	if o == nil {
 		return false, nil

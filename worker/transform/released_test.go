@@ -34,7 +34,7 @@ serve(defineFunction({ name: "old", version: "1", handle(r) {
   if (r.text() === "later") throw new RetryError("away");
   return r.text() === "drop" ? null : r.with({ value: r.text() + "!" });
 }}));`
-	// releasedGoChanges does what testdata/changes.py does with the emails of table people.
+	// releasedGoChanges handles the emails of table people like testdata/changes.py.
 	releasedGoChanges = `package main
 import ("context"; m "github.com/millrace/millrace/sdk/go")
 func mask(_ context.Context, c m.RowChange) ([]m.RowChange, error) {

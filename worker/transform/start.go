@@ -86,7 +86,7 @@ func (s *session) describe(ctx context.Context, addr string) (d *transformv1.Des
 	return d, nil
 }
 
-// adopt prepares the session for what the function declares.
+// adopt prepares the session for the function's declared options.
 func (s *session) adopt(ctx context.Context, d *transformv1.DescribeResponse) (err error) {
 	s.name, s.recordsMax, s.concurrency = d.Name, s.opts.MaxRecords, int(min(d.Concurrency, fullWidth))
 	if !s.opts.Named {
@@ -137,7 +137,7 @@ func (s *session) configure(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkConfig compares the pipeline's function.config.* with what the function declares.
+// checkConfig compares the pipeline's function.config.* with the function's declared keys.
 func (s *session) checkConfig(d *transformv1.DescribeResponse) error {
 	if len(d.Config) == 0 {
 		return nil // it declares nothing, so nothing can be said
@@ -147,12 +147,14 @@ func (s *session) checkConfig(d *transformv1.DescribeResponse) error {
 	for _, k := range d.Config {
 		known[k.Name] = true
 		if _, given := s.opts.Config[k.Name]; k.Required && !given {
-			bad = append(bad, fmt.Sprintf("Missing required configuration %q which has no default value.", spec.ConfigPrefix+k.Name))
+			bad = append(bad, fmt.Sprintf("Missing required configuration %q which has no default value.",
+				spec.ConfigPrefix+k.Name))
 		}
 	}
 	for k := range s.opts.Config {
 		if !known[k] {
-			bad = append(bad, fmt.Sprintf("Unknown configuration key %q: function %s has no such setting.", spec.ConfigPrefix+k, d.Name))
+			bad = append(bad, fmt.Sprintf("Unknown configuration key %q: function %s has no such setting.",
+				spec.ConfigPrefix+k, d.Name))
 		}
 	}
 	if len(bad) > 0 {

@@ -105,7 +105,8 @@ type plainLoop struct {
 func slowFunctions(ctx context.Context, e *env, o options) (err error) {
 	names, cases := strings.Split(o.cases, ","), map[string]slowCase{}
 	for _, name := range names {
-		if cases[name], err = parseSlowCase(name); err != nil {
+		cases[name], err = parseSlowCase(name)
+		if err != nil {
 			return err
 		}
 	}
@@ -184,7 +185,8 @@ func (b *slowBench) measure(ctx context.Context, c slowCase) (r slowResult, err 
 		return b.compare(ctx, c, cpuLimit{}, [2]int{1, 1}, [2]int{smallBacklog, 10 * smallBacklog})
 	}
 	if b.cluster == nil {
-		if b.cluster, err = b.startFleet(ctx, 3, cpuLimit{}); err != nil {
+		b.cluster, err = b.startFleet(ctx, 3, cpuLimit{})
+		if err != nil {
 			return r, err
 		}
 	}

@@ -60,7 +60,8 @@ func (b *slowBench) runPipeline(ctx context.Context, s *system, c slowCase, chan
 	if err := g.Wait(); err != nil {
 		return r, err
 	}
-	if r.Later, err = p.measureDelays(ctx, 2); err != nil {
+	r.Later, err = p.measureDelays(ctx, 2)
+	if err != nil {
 		return r, err
 	}
 	peak, _, errUsage := usageOf(s.pid)
@@ -82,10 +83,12 @@ func (b *slowBench) newSlowPipeline(ctx context.Context) (*slowPipeline, error) 
 		Name: name, Sources: []api.PipelineSource{{Name: "source", URL: url}},
 		Targets: []api.PipelineTarget{{Name: "copy", URL: url + "copy"}},
 	}}
-	if p.source, err = db.create(ctx, name); err != nil {
+	p.source, err = db.create(ctx, name)
+	if err != nil {
 		return nil, err
 	}
-	if p.target, err = db.create(ctx, name+"copy"); err != nil {
+	p.target, err = db.create(ctx, name+"copy")
+	if err != nil {
 		return nil, err
 	}
 	return p, execute(ctx, p.source, "create table orders (id int primary key, v int, n text)",
@@ -146,7 +149,8 @@ func (p *slowPipeline) measureDelays(ctx context.Context, id int) (d delays, err
 			return holds, err
 		})
 	}
-	if d.Table, err = await(p.target, "exists (select from other where id = $1)", id); err != nil {
+	d.Table, err = await(p.target, "exists (select from other where id = $1)", id)
+	if err != nil {
 		return d, err
 	}
 	d.Slot, err = await(p.source, `not exists (select from pg_replication_slots

@@ -75,7 +75,7 @@ func (d *Dispatcher[T]) candidate(mayBeHead bool) *Job[T] {
 	return ready
 }
 
-// offerFollowers lets those followers of a job join its call that have no blocker outside it.
+// offerFollowers lets a job's follower join the call if all its blockers are in that call.
 func (d *Dispatcher[T]) offerFollowers(j *Job[T]) {
 	for _, follower := range j.followers {
 		follower.blockersInCall++

@@ -117,7 +117,7 @@ func (d *Dispatcher[T]) Unfinished() iter.Seq[*Job[T]] {
 // Counts has the numbers of unfinished changes.
 type Counts struct {
 	Blocked, Ready, Running, Delayed int
-	// Failing counts those of them that have failed before.
+	// Failing counts the unfinished changes that have failed before.
 	Failing int
 }
 

@@ -53,8 +53,8 @@ type Job[T any] struct {
 	failures int
 	// failedAt is the time of the first failure, and retryAt that of the next call.
 	failedAt, retryAt time.Time
-	// blockers counts the jobs that have this one among their followers. blockersInCall counts those
-	// of them that the call in the making has.
+	// blockers counts the jobs that have this one among their followers. blockersInCall counts the
+	// blockers in the call that Next is building.
 	blockers, blockersInCall int
 	followers                []*Job[T]
 	firstFollower            [1]*Job[T] // saves an allocation for most jobs

@@ -14,7 +14,7 @@ type Caps struct {
 const (
 	// burstTime is the longest pause that later calls may make up for under Caps.PerSecond.
 	burstTime = 50 * time.Millisecond
-	// probeGrowth is what a success adds to the service's limit, while a rejection takes 1 away. So the
+	// probeGrowth is the increase of the service's limit for a success. A rejection subtracts 1. So the
 	// limit settles where 5 % of the calls are rejected, and rarer failures do not slow a function.
 	probeGrowth = 0.05
 	// After calmTime without a rejection, the limit doubles with each round of calls. After

@@ -25,7 +25,7 @@ type Host struct {
 	Vouch func(context.Context, *clusterv1.VouchRequest) (Launch, error)
 
 	draining atomic.Bool
-	// guests counts the instances, including those that start.
+	// guests counts the running and the starting instances.
 	guests atomic.Int64
 	// sockets maps the token of each running instance to the path of its socket.
 	sockets sync.Map

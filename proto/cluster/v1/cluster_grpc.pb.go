@@ -297,8 +297,9 @@ const (
 //
 // Fleet serves the workers that host instances of functions.
 type FleetClient interface {
-	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
-	// has the epoch and uses the version, and the worker may host it. Protocol 8.
+	// Vouch returns the version that a worker may run for another worker's task. Only the leader answers.
+	// It fails with PERMISSION_DENIED unless the task has the epoch and uses the version, and the worker
+	// may host it. Protocol 8.
 	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
 }
 
@@ -326,8 +327,9 @@ func (c *fleetClient) Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.
 //
 // Fleet serves the workers that host instances of functions.
 type FleetServer interface {
-	// Vouch tells a worker what to run for another worker's task. Only the leader answers it. It fails with PERMISSION_DENIED unless the task
-	// has the epoch and uses the version, and the worker may host it. Protocol 8.
+	// Vouch returns the version that a worker may run for another worker's task. Only the leader answers.
+	// It fails with PERMISSION_DENIED unless the task has the epoch and uses the version, and the worker
+	// may host it. Protocol 8.
 	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
 	mustEmbedUnimplementedFleetServer()
 }

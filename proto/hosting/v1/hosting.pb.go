@@ -4,8 +4,10 @@
 // 	protoc        (unknown)
 // source: hosting/v1/hosting.proto
 
-// Package hosting.v1 has the messages between a task's worker (the owner) and a worker that runs an instance of its function (the host).
-// A connection to the cluster port begins with the byte 0x02. Each message follows its length as a varint. Fields are only ever added.
+// Package hosting.v1 has the messages between a task's worker (the owner) and a worker that runs
+// an instance of its function (the host).
+// A connection to the cluster port begins with the byte 0x02. Each message follows its length
+// as a varint. Fields are only ever added.
 
 package hostingv1
 

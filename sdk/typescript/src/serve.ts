@@ -8,7 +8,10 @@ import { type ChangeFunction, changeJob } from "./on-change.js";
 import { Outbox } from "./outbox.js";
 import { packResults, unpack } from "./packed.js";
 import type { Batch, Change, ChangeBatch, Configure } from "./proto/transform/v1/transform.js";
-import { Action, ApplyRequest, type ApplyResponse, type OutputRecord, type Result, type Record as WireRecord, TransformService, type TransformServer } from "./proto/transform/v1/transform.js";
+import {
+  Action, ApplyRequest, type ApplyResponse, type OutputRecord, type Result, type Record as WireRecord,
+  TransformService, type TransformServer,
+} from "./proto/transform/v1/transform.js";
 import { Record } from "./record.js";
 
 const MAX_MESSAGE = 64 << 20;

@@ -125,7 +125,10 @@ function tests(): void {
       call.write(request);
       return ((await answers.next()).value as ApplyResponse).kind;
     };
-    const configure = (config: { [name: string]: string }) => ask({ kind: { $case: "configure", value: { config, connector: "c", task: 0, changes: true, destination: false, bundles: false, changeTimeoutMs: 0n, restarts: false } } });
+    const configure = (config: { [name: string]: string }) => ask({ kind: { $case: "configure", value: {
+      config, connector: "c", task: 0, changes: true, destination: false, bundles: false, changeTimeoutMs: 0n,
+      restarts: false,
+    } } });
     assert.deepEqual(await configure({ limit: "10" }), { $case: "configured", value: { error: "limit is more than 9" } });
     assert.deepEqual(await configure({ limit: "5" }), { $case: "configured", value: { error: "" } });
     const values = ["boom", "later", "odd", "forgot", "none", "bytes", "time", "limit", "fine", "", "same", "in place"].map((v) => Buffer.from(v));

@@ -5,7 +5,7 @@ from typing import Any, Dict, List, Optional, Tuple, Union
 
 
 class RetryError(Exception):
-    """Raise it to fail a record that may well pass later (a service is away); errors.retry.timeout says how long it is tried again.
+    """Fails a record that may pass later. errors.retry.timeout limits its retries.
 
     `retry_after` is the shortest wait before the retry, in seconds, such as a service's Retry-After."""
 
