@@ -121,14 +121,18 @@ func (s *fleetScene) disturb() {
 func (s *fleetScene) freezeOwner() {
 	output(s.t, s.command("worker", "drain", s.ID))
 	workers := slices.DeleteFunc(slices.Clone(s.fleet.Nodes[1:]), func(n *fleet.Node) bool { return !n.Alive() })
+	var owner int
+	testkit.Eventually(s.t, 20*time.Second, "the task's move", func() error {
+		f, err := parseJSON[api.Function]([]byte(s.function("status", "--json")))
+		check(s.t, err)
+		owner = slices.IndexFunc(workers, func(n *fleet.Node) bool { return n.ID == f.Tasks[0].Worker })
+		if owner < 0 {
+			return fmt.Errorf("the task is on none of the workers: %+v", f.Tasks)
+		}
+		return nil
+	})
 	for _, worker := range workers {
 		s.awaitCallsOn(worker)
-	}
-	f, err := parseJSON[api.Function]([]byte(s.function("status", "--json")))
-	check(s.t, err)
-	owner := slices.IndexFunc(workers, func(n *fleet.Node) bool { return n.ID == f.Tasks[0].Worker })
-	if owner < 0 {
-		s.t.Fatalf("the task is on no worker: %+v", f.Tasks)
 	}
 	s.freeze(workers[owner], false)
 }
