@@ -35,7 +35,9 @@ type functionUsage struct {
 func functionUsageCommand(c *client) *cobra.Command {
 	return &cobra.Command{
 		Use: "usage [NAME...]", Short: "Show the resources that functions have used since their tasks started",
-		Long: "Show the resources that functions have used since their tasks started: calls, records,\nbytes, time in calls, memory multiplied by time, errors and starts. The counts of a task\nstart at zero when it moves or restarts; the metrics millrace_function_* keep the history.\n" +
+		Long: "Show the resources that functions have used since their tasks started: calls, records,\n" +
+			"bytes, time in calls, memory multiplied by time, errors and starts. The counts of a task\n" +
+			"start at zero when it moves or restarts; the metrics millrace_function_* keep the history.\n" +
 			"A task's counts include reloads, repairs, shadows and canaries. Without NAME, further lines count\n" +
 			"the calls of comparisons, previews and trials, since the leader started.",
 		RunE: func(cmd *cobra.Command, args []string) error {
