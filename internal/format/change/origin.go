@@ -35,6 +35,13 @@ func (c *Change) Transaction() (id string, commitTimeMS int64) {
 	return cmp.Or(string(bytes.ToValidUTF8(header, nil)), c.Source.GTID), max(c.Source.TimeMS, 0)
 }
 
+// Context returns the JSON object that the application has attached to the change's transaction, or
+// nil. It shares the message's memory.
+func (c *Change) Context() []byte {
+	context, _ := tableevent.Value(c.headers, tableevent.ContextHeader)
+	return context
+}
+
 // Changed returns the columns that may have changed, in the row's order. An insert changes all of
 // its columns, and a delete none. If nothing tells an update's old values, it returns all columns
 // and known is false.

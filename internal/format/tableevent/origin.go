@@ -13,6 +13,8 @@ const (
 	OriginHeader = "millrace.origin"
 	// TransactionHeader has the ID of a change's transaction at the source.
 	TransactionHeader = "millrace.transaction"
+	// ContextHeader has the JSON object that the application has attached to a change's transaction.
+	ContextHeader = "millrace.context"
 	// ChangedHeader marks an update that lacks old values. Its value is a JSON list of the columns that
 	// may have changed, or * for all columns.
 	ChangedHeader = "millrace.changed"
