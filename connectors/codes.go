@@ -124,6 +124,13 @@ const (
 	CodeRecordUnfit Code = "record-unfit"
 	// CodeTypesInferred means that the types of some columns come from the records, and can widen.
 	CodeTypesInferred Code = "types-inferred"
+	// CodeNoContext means that a source cannot read the context of any transaction, for example
+	// because its context table is missing.
+	CodeNoContext Code = "no-context"
+	// CodeContextIncomplete means that some changes lack their transaction's context, or a part of it.
+	CodeContextIncomplete Code = "context-incomplete"
+	// CodeContextUnmasked means that a step may mask values that the context of transactions shows.
+	CodeContextUnmasked Code = "context-unmasked"
 	// CodeNoReload means that a source cannot read all rows of a table again.
 	CodeNoReload Code = "no-reload"
 )

@@ -22,6 +22,8 @@ type Survey struct {
 	Findings []Finding
 	// Notes describe special handling that still gives a right copy, such as repeated reloads of a table.
 	Notes []Finding
+	// ContextColumns are the columns of the table in ContextTableKey, or nil if they are unknown.
+	ContextColumns []string
 }
 
 // SurveyedTable is a captured table.

@@ -65,6 +65,10 @@ type TableEvent struct {
 	Order uint64 `json:"order,omitempty"`
 	// Gap, of a StreamSynced, is the ID of the source's open gap.
 	Gap string `json:"gap,omitempty"`
+	// Transaction and Context are as in record.Source. Only the TableReloadBegun of a truncation has
+	// them.
+	Transaction string `json:"transaction,omitempty"`
+	Context     string `json:"context,omitempty"`
 	// Table is set by the source, and is nil for sinks. With TableDropped it needs no columns.
 	Table *record.Table `json:"-"`
 

@@ -91,6 +91,9 @@ type Source struct {
 	TxnOrder, TxnTableOrder int64
 	// ProcessedMS is the ts of a Canal message: when its connector processed the change. It is 0 if unknown.
 	ProcessedMS int64
+	// Context is the JSON object that the application has attached to the transaction. The worker
+	// sets it.
+	Context string
 }
 
 // Table is one version of a table's shape. It is immutable; a changed table is a new Table.

@@ -46,6 +46,18 @@ type PipelineSource struct {
 	Key []string `json:"key,omitempty" yaml:"key,omitempty"`
 	// Columns declares columns by their names, as TYPE or TYPE from PLACE. The others are inferred.
 	Columns map[string]string `json:"columns,omitempty" yaml:"columns,omitempty"`
+	// Context says where applications write the context of their transactions, such as the user.
+	Context *PipelineContext `json:"context,omitempty" yaml:"context,omitempty"`
+}
+
+// PipelineContext says where a database has the context of transactions. It needs Table or Prefix.
+type PipelineContext struct {
+	// Table names a table. A row that a transaction inserts or updates there is its context.
+	Table string `json:"table,omitempty" yaml:"table,omitempty"`
+	// Prefix selects the messages of PostgreSQL's pg_logical_emit_message that are contexts.
+	Prefix string `json:"prefix,omitempty" yaml:"prefix,omitempty"`
+	// Exclude lists the columns or members that are left out of the context.
+	Exclude []string `json:"exclude,omitempty" yaml:"exclude,omitempty"`
 }
 
 // PipelineTarget is a system that a pipeline writes to. It has one of URL, Function and Class.
