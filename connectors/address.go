@@ -20,6 +20,9 @@ type Address struct {
 	// Path has no leading slash.
 	Path   string
 	Params map[string]string
+	// Written is the text after the host, with the user's escapes and order, and without the parameters
+	// that have become keys. Only endpoints with ParamsOwn have it. URL prefers it to Path and Params.
+	Written string
 }
 
 // PortOrDefault returns the URL's port, or else the scheme's.
@@ -53,6 +56,9 @@ func (a *Address) URL() string {
 	}
 	if a.Port != "" {
 		text += ":" + a.Port
+	}
+	if a.Written != "" {
+		return text + a.Written
 	}
 	if a.Path != "" || len(a.Params) > 0 {
 		text += "/" + strings.ReplaceAll(escape(a.Path), "%2F", "/")

@@ -174,6 +174,8 @@ type TargetEndpoint struct {
 	// Topics, with Events, is for a target that has a topic or subject for each table. It returns the
 	// URL's format of their names, with ${table}, ${schema} and ${source}, or "" for the default.
 	Topics func(a *Address) string
+	// TopicName returns the name that the sink uses in place of a wanted one. Optional: the same.
+	TopicName func(wanted string) string
 	// Transactions means that readers see only whole transactions of a source.
 	Transactions bool
 	// CompletesChanges means that a mirror can run a cascade, delete one of several equal rows, and keep

@@ -78,6 +78,9 @@ type PipelineTarget struct {
 	When string `json:"when,omitempty" yaml:"when,omitempty"`
 	// Origins selects the changes that a target of events gets: log, load and reload.
 	Origins []string `json:"origins,omitempty" yaml:"origins,omitempty"`
+	// Truncations says whether a target of events gets a message when a table is truncated. The default
+	// is send. HTTP, notifications and functions get none.
+	Truncations string `json:"truncations,omitempty" yaml:"truncations,omitempty" enum:"send,omit"`
 	// OnError is as in a step, for Function.
 	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
 	// OrderBy is as in a step, for Function and for an HTTP target.

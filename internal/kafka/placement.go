@@ -33,7 +33,7 @@ func (p *Producer) place(ctx context.Context, m *Message, now int64) (int32, err
 		list, err := p.client.Partitions(m.Topic)
 		if err != nil {
 			return 0, fmt.Errorf("cannot read the partitions of topic %s: %w", m.Topic,
-				onTopic.needs("Write", m.Topic, classify(err)))
+				ofTopics(onTopic.needs("Write", m.Topic, classify(err)), m.Topic))
 		}
 		l = &layout{all: int32(len(list))}
 		p.layouts[m.Topic] = l

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -405,7 +406,7 @@ func (p *Producer) addPartitions(ctx context.Context, runs []*run) error {
 		return firstError(resp.Errors), nil
 	})
 	if err != nil {
-		return onTopic.needs("Write", denied, err)
+		return ofTopics(onTopic.needs("Write", denied, err), strings.Split(denied, ", ")...)
 	}
 	for topic, parts := range fresh {
 		for _, n := range parts {
@@ -474,12 +475,12 @@ func (p *Producer) take(a ack) error {
 				return fmt.Errorf("cannot produce to %v: %w", x.tp,
 					&Error{ErrUnavailable, fmt.Errorf("%w: the next attempt uses smaller batches", block.Err)})
 			}
-			return fmt.Errorf("cannot produce to %v: %w", x.tp, kerror(block.Err))
+			return fmt.Errorf("cannot produce to %v: %w", x.tp, x.rejection(kerror(block.Err)))
 		case sarama.ErrInvalidTimestamp:
-			return fmt.Errorf("cannot produce to %v: %w", x.tp, refusedTime(x.b.MaxTimestamp, time.Now()))
+			return fmt.Errorf("cannot produce to %v: %w", x.tp, x.rejection(refusedTime(x.b.MaxTimestamp, time.Now())))
 		default:
 			err := onTransaction.needs("Write", p.id, onTopic.needs("Write", x.tp.Topic, kerror(block.Err)))
-			return fmt.Errorf("cannot produce to %v: %w", x.tp, err)
+			return fmt.Errorf("cannot produce to %v: %w", x.tp, x.rejection(err))
 		}
 		if p.refusals.IsZero() {
 			p.refusals = time.Now()

@@ -25,7 +25,7 @@ func (p *Producer) requests(list []sent) ([]*request, error) {
 		leader, err := p.client.Leader(x.tp.Topic, x.tp.Partition)
 		if err != nil {
 			return nil, fmt.Errorf("cannot find the leader of %v: %w", x.tp,
-				onTopic.needs("Write", x.tp.Topic, classify(err)))
+				x.rejection(onTopic.needs("Write", x.tp.Topic, classify(err))))
 		}
 		size := 0
 		if limit > 0 {
