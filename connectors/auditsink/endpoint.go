@@ -19,7 +19,9 @@ func init() {
 		Help:    "audit+postgres://user:password@host/database?table=NAME and audit+mysql:// write to a table.",
 		Params:  []connectors.Param{{Names: "table", Key: Table}, {Names: "secret", Key: Secret}},
 		Managed: map[string]string{Path: "url", URL: "url"}, URLKeys: []string{Path, URL, User, Password},
-		Target: &connectors.TargetEndpoint{Events: true, Config: pipelineConfig},
+		Target: &connectors.TargetEndpoint{
+			Events: true, Config: pipelineConfig, NoReplay: "an audit log would record each change twice in its chain",
+		},
 	})
 }
 

@@ -28,7 +28,7 @@ type PipelineSpec struct {
 	// Verify sets the comparison and repair in the background.
 	Verify *VerifySettings `json:"verify,omitempty" yaml:"verify,omitempty"`
 	// Retention is how long Kafka keeps the records that all readers have passed, such as 24h, or off.
-	// The default is an hour if all sources are databases.
+	// If all sources are databases, the default is an hour, or 25 hours if a target can have a replay.
 	Retention string `json:"retention,omitempty" yaml:"retention,omitempty"`
 }
 
@@ -257,6 +257,8 @@ type PipelineStatus struct {
 	Incidents []Incident `json:"incidents,omitempty"`
 	// Functions has the present work of the functions in steps and targets.
 	Functions []PipelineFunction `json:"functions,omitempty"`
+	// Replays are the running replays.
+	Replays []Replay `json:"replays,omitempty"`
 }
 
 // Incident is a problem of a pipeline, or an action of Millrace. Repeats within ten minutes are one incident.
