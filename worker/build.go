@@ -304,6 +304,9 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		}
 	} else {
 		s.ParkSecret, s.ParkSteps = v.String(config.ParkSecret), v.List(config.ParkSteps)
+		if tables := v.String(config.StreamWholeTables); tables != "" {
+			s.WholeTables = regexp.MustCompile("^(?:" + tables + ")$") // checked by the spec
+		}
 		s.Creation = creationOf(v)
 		s.Compression = v.String(config.CompressionType)
 		if config.KeepsLedger(p, v) {

@@ -26,7 +26,7 @@ const (
 )
 
 func stepKeys() []configdef.Key {
-	return []configdef.Key{
+	keys := []configdef.Key{
 		{
 			Name: Tables, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: "Transform",
 			Example: `shop\.(orders|items)`,
@@ -66,6 +66,7 @@ func stepKeys() []configdef.Key {
 				"millrace function deploy sets this key when it builds a directory.",
 		},
 	}
+	return append(keys, transactionKeys()...)
 }
 
 // TablePattern compiles a value of Tables. The result matches the topics of the selected tables.

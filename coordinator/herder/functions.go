@@ -247,7 +247,7 @@ func version(in api.DeployFunction) (*commandv1.FunctionVersion, error) {
 			msgs = append(msgs, fmt.Sprintf("%s is not a function setting.", k))
 		case known && declared.Group == "Scaling":
 			msgs = append(msgs, fmt.Sprintf("%s belongs to the function's scale, not to a version.", k))
-		case k == fleet.OrderBy || k == fleet.OnSlow:
+		case k == fleet.OrderBy || k == fleet.OnSlow || strings.HasPrefix(k, functionPrefix+"transaction"):
 			msgs = append(msgs, fmt.Sprintf("%s belongs to the step or connector that uses the function.", k))
 		case k == "function.dir" && v.Code != nil:
 			msgs = append(msgs, "function.dir: a command with code always runs in the code's directory.")

@@ -85,6 +85,9 @@ type PipelineTarget struct {
 	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
 	// OrderBy is as in a step, for Function and for an HTTP target.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`
+	// Per is change by default. With transaction, Function gets all selected changes of a source's
+	// transaction in one call.
+	Per string `json:"per,omitempty" yaml:"per,omitempty" enum:"change,transaction"`
 	// Schema is the PostgreSQL schema or Iceberg namespace of all tables.
 	Schema string `json:"schema,omitempty" yaml:"schema,omitempty"`
 	// Shape is mirror by default, which has the current rows. soft-delete also keeps deleted rows, and

@@ -14,6 +14,7 @@ const (
 	StreamLate        = "stream.late"
 	StreamEvents      = "stream.events"
 	StreamTruncations = "stream.truncations"
+	StreamWholeTables = "stream.whole.tables"
 	ParkSecret        = "errors.park.secret"
 	ParkSteps         = "errors.park.steps"
 )
@@ -29,6 +30,12 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			Name: ParkSteps, Type: configdef.List, Default: "",
 			Doc: "Pipelines set this key for on_error: park. It lists the transforms whose failure holds back only " +
 				"the row's key, or is * for a transform connector.",
+		},
+		{
+			Name: StreamWholeTables, Type: configdef.String, Default: "",
+			Check: func(pattern string) error { _, err := regexp.Compile(pattern); return err },
+			Doc: "Pipelines set this key for per: transaction, to a regular expression on schema.table. These tables " +
+				"wait together for a failed or slow step, and a change that is left out leaves a mark in the stream.",
 		},
 	}
 	if kind == connectors.KindSource {

@@ -117,7 +117,7 @@ func eventOutcome(m *kafka.Fetched, e *tableevent.Event, sample *Outcome) (Outco
 // remove them.
 var originHeaders = []string{
 	tableevent.SnapshotHeader, tableevent.ReloadHeader, tableevent.OriginHeader, tableevent.TransactionHeader,
-	connectors.ForHeader, deadletter.ReplayedHeader,
+	tableevent.ContextHeader, connectors.ForHeader, deadletter.ReplayedHeader,
 }
 
 // relabel puts the messages that a function has made of a stream's message back into the stream. A topic that the

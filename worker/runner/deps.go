@@ -65,6 +65,8 @@ type Settings struct {
 	Late, Events, Truncations bool
 	ParkSecret                string
 	ParkSteps                 []string
+	// WholeTables matches the tables of the targets that take whole transactions. It is nil without any.
+	WholeTables *regexp.Regexp
 	// StepRetry, if set, limits the retries of a step in place, unless Retry has a limit.
 	StepRetry time.Duration
 }

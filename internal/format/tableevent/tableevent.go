@@ -63,7 +63,7 @@ func Decode(m *kafka.Fetched) (*Event, error) {
 	}
 	switch e.Kind {
 	case connectors.TableDescribed, connectors.TableReloadBegun, connectors.TableReloadEnded, connectors.TableDropped,
-		connectors.StreamSynced:
+		connectors.StreamSynced, omittedKind:
 		return &e, nil
 	}
 	return nil, fmt.Errorf("the table event has the unknown kind %q: upgrade this node", e.Kind)

@@ -24,6 +24,7 @@ const (
 	OrderBy          = "function.order.by"
 	OnSlow           = "function.on.slow"
 	ChangeTimeout    = "function.change.timeout.ms"
+	Transactions     = "function.transactions"
 	Auto             = "auto"
 	AutoInstancesMax = 256
 )
@@ -48,7 +49,7 @@ func NeedsProtocol(key, value string) bool {
 	switch key {
 	case InstancesMax:
 		return IsAuto(map[string]string{key: value})
-	case CallsMax, CallsPerSecond, OrderBy, OnSlow, ChangeTimeout:
+	case CallsMax, CallsPerSecond, OrderBy, OnSlow, ChangeTimeout, Transactions:
 		return true
 	}
 	return false

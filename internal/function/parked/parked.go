@@ -56,6 +56,8 @@ type Queue struct {
 	RenamedAt int64 `json:",omitempty"`
 	// Slow is true if the queue has begun because the step was slow, and not with a failure.
 	Slow bool `json:",omitempty"`
+	// Shared lists the tables in the queue if the tables of a target of whole transactions share it.
+	Shared []string `json:",omitempty"`
 	// OldestMS is the time of the first change. Earlier releases have stored only SinceMS.
 	OldestMS int64 `json:",omitempty"`
 }

@@ -333,7 +333,9 @@ type ChangeOptions struct {
 	// pipeline may then call it with the source's rows.
 	Deterministic bool `protobuf:"varint,4,opt,name=deterministic,proto3" json:"deterministic,omitempty"`
 	// The function also reads ChangeBatch.packed, which costs far less for each row.
-	Packed        bool `protobuf:"varint,5,opt,name=packed,proto3" json:"packed,omitempty"`
+	Packed bool `protobuf:"varint,5,opt,name=packed,proto3" json:"packed,omitempty"`
+	// The function handles whole transactions, as a pipeline's target: see ChangeBatch.transactions.
+	Transactions  bool `protobuf:"varint,6,opt,name=transactions,proto3" json:"transactions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -399,6 +401,13 @@ func (x *ChangeOptions) GetDeterministic() bool {
 func (x *ChangeOptions) GetPacked() bool {
 	if x != nil {
 		return x.Packed
+	}
+	return false
+}
+
+func (x *ChangeOptions) GetTransactions() bool {
+	if x != nil {
+		return x.Transactions
 	}
 	return false
 }
@@ -659,7 +668,9 @@ type Configure struct {
 	ChangeTimeoutMs int64 `protobuf:"varint,7,opt,name=change_timeout_ms,json=changeTimeoutMs,proto3" json:"change_timeout_ms,omitempty"`
 	// The worker can restart the process. If a handler still runs one second after its cancellation, the function then
 	// reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
-	Restarts      bool `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	Restarts bool `protobuf:"varint,8,opt,name=restarts,proto3" json:"restarts,omitempty"`
+	// The worker sends whole transactions. A function that needs them refuses a config without this field.
+	Transactions  bool `protobuf:"varint,9,opt,name=transactions,proto3" json:"transactions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -746,6 +757,13 @@ func (x *Configure) GetChangeTimeoutMs() int64 {
 func (x *Configure) GetRestarts() bool {
 	if x != nil {
 		return x.Restarts
+	}
+	return false
+}
+
+func (x *Configure) GetTransactions() bool {
+	if x != nil {
+		return x.Transactions
 	}
 	return false
 }
@@ -1373,7 +1391,11 @@ type ChangeBatch struct {
 	// The state of each group before the batch, as JSON; empty if there is none. Only for functions with state.
 	States [][]byte `protobuf:"bytes,3,rep,name=states,proto3" json:"states,omitempty"`
 	// Takes the place of changes. The response then has ChangeBatchResult.packed.
-	Packed        *PackedChanges `protobuf:"bytes,4,opt,name=packed,proto3" json:"packed,omitempty"`
+	Packed *PackedChanges `protobuf:"bytes,4,opt,name=packed,proto3" json:"packed,omitempty"`
+	// With Configure.transactions: the transactions to which the changes belong, in the same order. They share no key,
+	// so they may run concurrently. The response has one result for each transaction, DROP for success or FAIL, and is
+	// never packed. Deadlines and concurrency then count transactions.
+	Transactions  []*Transaction `protobuf:"bytes,5,rep,name=transactions,proto3" json:"transactions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1436,6 +1458,84 @@ func (x *ChangeBatch) GetPacked() *PackedChanges {
 	return nil
 }
 
+func (x *ChangeBatch) GetTransactions() []*Transaction {
+	if x != nil {
+		return x.Transactions
+	}
+	return nil
+}
+
+// Transaction describes consecutive changes of a batch: all selected changes of one transaction at the source.
+type Transaction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These three are as in Change.
+	Id           string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	CommitTimeMs int64  `protobuf:"varint,2,opt,name=commit_time_ms,json=commitTimeMs,proto3" json:"commit_time_ms,omitempty"`
+	Context      []byte `protobuf:"bytes,3,opt,name=context,proto3" json:"context,omitempty"`
+	// The number of its changes, at least 1.
+	Changes       uint32 `protobuf:"varint,4,opt,name=changes,proto3" json:"changes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transaction) Reset() {
+	*x = Transaction{}
+	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transaction) ProtoMessage() {}
+
+func (x *Transaction) ProtoReflect() protoreflect.Message {
+	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transaction.ProtoReflect.Descriptor instead.
+func (*Transaction) Descriptor() ([]byte, []int) {
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *Transaction) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Transaction) GetCommitTimeMs() int64 {
+	if x != nil {
+		return x.CommitTimeMs
+	}
+	return 0
+}
+
+func (x *Transaction) GetContext() []byte {
+	if x != nil {
+		return x.Context
+	}
+	return nil
+}
+
+func (x *Transaction) GetChanges() uint32 {
+	if x != nil {
+		return x.Changes
+	}
+	return 0
+}
+
 // PackedChanges is a list of changes that repeats no names and types.
 type PackedChanges struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1452,14 +1552,18 @@ type PackedChanges struct {
 	// The offset after each value.
 	Ends []uint32 `protobuf:"varint,7,rep,packed,name=ends,proto3" json:"ends,omitempty"`
 	// A byte for each value: 1 if it is NULL, else 0.
-	Nulls         []byte `protobuf:"bytes,8,opt,name=nulls,proto3" json:"nulls,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Nulls []byte `protobuf:"bytes,8,opt,name=nulls,proto3" json:"nulls,omitempty"`
+	// Both are empty if no change has a context. Otherwise each change has an index in contexts, whose first entry is
+	// empty.
+	Contexts       [][]byte `protobuf:"bytes,9,rep,name=contexts,proto3" json:"contexts,omitempty"`
+	ContextIndexes []uint32 `protobuf:"varint,10,rep,packed,name=context_indexes,json=contextIndexes,proto3" json:"context_indexes,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PackedChanges) Reset() {
 	*x = PackedChanges{}
-	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	mi := &file_transform_v1_transform_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1471,7 +1575,7 @@ func (x *PackedChanges) String() string {
 func (*PackedChanges) ProtoMessage() {}
 
 func (x *PackedChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[16]
+	mi := &file_transform_v1_transform_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1484,7 +1588,7 @@ func (x *PackedChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackedChanges.ProtoReflect.Descriptor instead.
 func (*PackedChanges) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{16}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PackedChanges) GetShapesKept() uint32 {
@@ -1543,6 +1647,20 @@ func (x *PackedChanges) GetNulls() []byte {
 	return nil
 }
 
+func (x *PackedChanges) GetContexts() [][]byte {
+	if x != nil {
+		return x.Contexts
+	}
+	return nil
+}
+
+func (x *PackedChanges) GetContextIndexes() []uint32 {
+	if x != nil {
+		return x.ContextIndexes
+	}
+	return nil
+}
+
 // Change is the change of one row. In a result, the worker reads only op, table, key, row and topic.
 type Change struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1573,14 +1691,16 @@ type Change struct {
 	CommitTimeMs int64 `protobuf:"varint,13,opt,name=commit_time_ms,json=commitTimeMs,proto3" json:"commit_time_ms,omitempty"`
 	// The columns that an update may have changed. A column with an unknown old value is among them. Empty for inserts,
 	// which change all of their columns, and for deletes.
-	Changed       []string `protobuf:"bytes,14,rep,name=changed,proto3" json:"changed,omitempty"`
+	Changed []string `protobuf:"bytes,14,rep,name=changed,proto3" json:"changed,omitempty"`
+	// The JSON object that the application has attached to the transaction, or empty.
+	Context       []byte `protobuf:"bytes,15,opt,name=context,proto3" json:"context,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_transform_v1_transform_proto_msgTypes[17]
+	mi := &file_transform_v1_transform_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1592,7 +1712,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[17]
+	mi := &file_transform_v1_transform_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1605,7 +1725,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{17}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Change) GetOp() string {
@@ -1706,6 +1826,13 @@ func (x *Change) GetChanged() []string {
 	return nil
 }
 
+func (x *Change) GetContext() []byte {
+	if x != nil {
+		return x.Context
+	}
+	return nil
+}
+
 // Field is a column's value.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1719,7 +1846,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_transform_v1_transform_proto_msgTypes[18]
+	mi := &file_transform_v1_transform_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1858,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[18]
+	mi := &file_transform_v1_transform_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1871,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{18}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Field) GetName() string {
@@ -1783,7 +1910,7 @@ type ChangeBatchResult struct {
 
 func (x *ChangeBatchResult) Reset() {
 	*x = ChangeBatchResult{}
-	mi := &file_transform_v1_transform_proto_msgTypes[19]
+	mi := &file_transform_v1_transform_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +1922,7 @@ func (x *ChangeBatchResult) String() string {
 func (*ChangeBatchResult) ProtoMessage() {}
 
 func (x *ChangeBatchResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[19]
+	mi := &file_transform_v1_transform_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +1935,7 @@ func (x *ChangeBatchResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeBatchResult.ProtoReflect.Descriptor instead.
 func (*ChangeBatchResult) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{19}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeBatchResult) GetId() uint64 {
@@ -1864,7 +1991,7 @@ type PackedResults struct {
 
 func (x *PackedResults) Reset() {
 	*x = PackedResults{}
-	mi := &file_transform_v1_transform_proto_msgTypes[20]
+	mi := &file_transform_v1_transform_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1876,7 +2003,7 @@ func (x *PackedResults) String() string {
 func (*PackedResults) ProtoMessage() {}
 
 func (x *PackedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[20]
+	mi := &file_transform_v1_transform_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1889,7 +2016,7 @@ func (x *PackedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackedResults.ProtoReflect.Descriptor instead.
 func (*PackedResults) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{20}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PackedResults) GetAnswered() []uint32 {
@@ -1947,7 +2074,7 @@ type EditedColumn struct {
 
 func (x *EditedColumn) Reset() {
 	*x = EditedColumn{}
-	mi := &file_transform_v1_transform_proto_msgTypes[21]
+	mi := &file_transform_v1_transform_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2086,7 @@ func (x *EditedColumn) String() string {
 func (*EditedColumn) ProtoMessage() {}
 
 func (x *EditedColumn) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[21]
+	mi := &file_transform_v1_transform_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2099,7 @@ func (x *EditedColumn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditedColumn.ProtoReflect.Descriptor instead.
 func (*EditedColumn) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{21}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EditedColumn) GetName() string {
@@ -2017,7 +2144,7 @@ type ChangeResult struct {
 
 func (x *ChangeResult) Reset() {
 	*x = ChangeResult{}
-	mi := &file_transform_v1_transform_proto_msgTypes[22]
+	mi := &file_transform_v1_transform_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2156,7 @@ func (x *ChangeResult) String() string {
 func (*ChangeResult) ProtoMessage() {}
 
 func (x *ChangeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[22]
+	mi := &file_transform_v1_transform_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2169,7 @@ func (x *ChangeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeResult.ProtoReflect.Descriptor instead.
 func (*ChangeResult) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{22}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeResult) GetAction() Action {
@@ -2113,7 +2240,7 @@ type StateUpdate struct {
 
 func (x *StateUpdate) Reset() {
 	*x = StateUpdate{}
-	mi := &file_transform_v1_transform_proto_msgTypes[23]
+	mi := &file_transform_v1_transform_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2125,7 +2252,7 @@ func (x *StateUpdate) String() string {
 func (*StateUpdate) ProtoMessage() {}
 
 func (x *StateUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_transform_v1_transform_proto_msgTypes[23]
+	mi := &file_transform_v1_transform_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2138,7 +2265,7 @@ func (x *StateUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateUpdate.ProtoReflect.Descriptor instead.
 func (*StateUpdate) Descriptor() ([]byte, []int) {
-	return file_transform_v1_transform_proto_rawDescGZIP(), []int{23}
+	return file_transform_v1_transform_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StateUpdate) GetValue() []byte {
@@ -2168,13 +2295,14 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x06config\x18\x04 \x03(\v2 .millrace.transform.v1.ConfigKeyR\x06config\x12*\n" +
 	"\x11max_batch_records\x18\x05 \x01(\rR\x0fmaxBatchRecords\x12>\n" +
 	"\achanges\x18\x06 \x01(\v2$.millrace.transform.v1.ChangeOptionsR\achanges\x12 \n" +
-	"\vconcurrency\x18\a \x01(\rR\vconcurrency\"\x9a\x01\n" +
+	"\vconcurrency\x18\a \x01(\rR\vconcurrency\"\xbe\x01\n" +
 	"\rChangeOptions\x12\x18\n" +
 	"\adeletes\x18\x01 \x01(\bR\adeletes\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\bR\x05state\x12\x1b\n" +
 	"\tstate_key\x18\x03 \x03(\tR\bstateKey\x12$\n" +
 	"\rdeterministic\x18\x04 \x01(\bR\rdeterministic\x12\x16\n" +
-	"\x06packed\x18\x05 \x01(\bR\x06packed\"\x8a\x01\n" +
+	"\x06packed\x18\x05 \x01(\bR\x06packed\x12\"\n" +
+	"\ftransactions\x18\x06 \x01(\bR\ftransactions\"\x8a\x01\n" +
 	"\tConfigKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03doc\x18\x02 \x01(\tR\x03doc\x12\x1a\n" +
@@ -2188,7 +2316,7 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x06bundle\x18\x04 \x01(\v2\x1d.millrace.transform.v1.BundleH\x00R\x06bundleB\x06\n" +
 	"\x04kind\"$\n" +
 	"\x06Bundle\x12\x1a\n" +
-	"\bmessages\x18\x01 \x03(\fR\bmessages\"\xdc\x02\n" +
+	"\bmessages\x18\x01 \x03(\fR\bmessages\"\x80\x03\n" +
 	"\tConfigure\x12D\n" +
 	"\x06config\x18\x01 \x03(\v2,.millrace.transform.v1.Configure.ConfigEntryR\x06config\x12\x1c\n" +
 	"\tconnector\x18\x02 \x01(\tR\tconnector\x12\x12\n" +
@@ -2197,7 +2325,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\vdestination\x18\x05 \x01(\bR\vdestination\x12\x18\n" +
 	"\abundles\x18\x06 \x01(\bR\abundles\x12*\n" +
 	"\x11change_timeout_ms\x18\a \x01(\x03R\x0fchangeTimeoutMs\x12\x1a\n" +
-	"\brestarts\x18\b \x01(\bR\brestarts\x1a9\n" +
+	"\brestarts\x18\b \x01(\bR\brestarts\x12\"\n" +
+	"\ftransactions\x18\t \x01(\bR\ftransactions\x1a9\n" +
 	"\vConfigEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x02\n" +
@@ -2250,12 +2379,18 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x05topic\x18\x04 \x01(\tR\x05topic\x12!\n" +
 	"\ftimestamp_ms\x18\x05 \x01(\x03R\vtimestampMsB\x06\n" +
 	"\x04_keyB\b\n" +
-	"\x06_value\"\xac\x01\n" +
+	"\x06_value\"\xf4\x01\n" +
 	"\vChangeBatch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x127\n" +
 	"\achanges\x18\x02 \x03(\v2\x1d.millrace.transform.v1.ChangeR\achanges\x12\x16\n" +
 	"\x06states\x18\x03 \x03(\fR\x06states\x12<\n" +
-	"\x06packed\x18\x04 \x01(\v2$.millrace.transform.v1.PackedChangesR\x06packed\"\x88\x02\n" +
+	"\x06packed\x18\x04 \x01(\v2$.millrace.transform.v1.PackedChangesR\x06packed\x12F\n" +
+	"\ftransactions\x18\x05 \x03(\v2\".millrace.transform.v1.TransactionR\ftransactions\"w\n" +
+	"\vTransaction\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12$\n" +
+	"\x0ecommit_time_ms\x18\x02 \x01(\x03R\fcommitTimeMs\x12\x18\n" +
+	"\acontext\x18\x03 \x01(\fR\acontext\x12\x18\n" +
+	"\achanges\x18\x04 \x01(\rR\achanges\"\xcd\x02\n" +
 	"\rPackedChanges\x12\x1f\n" +
 	"\vshapes_kept\x18\x01 \x01(\rR\n" +
 	"shapesKept\x12<\n" +
@@ -2266,7 +2401,10 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x0fcommit_times_ms\x18\x05 \x03(\x03R\rcommitTimesMs\x12\x16\n" +
 	"\x06values\x18\x06 \x01(\fR\x06values\x12\x12\n" +
 	"\x04ends\x18\a \x03(\rR\x04ends\x12\x14\n" +
-	"\x05nulls\x18\b \x01(\fR\x05nulls\"\x8c\x03\n" +
+	"\x05nulls\x18\b \x01(\fR\x05nulls\x12\x1a\n" +
+	"\bcontexts\x18\t \x03(\fR\bcontexts\x12'\n" +
+	"\x0fcontext_indexes\x18\n" +
+	" \x03(\rR\x0econtextIndexes\"\xa6\x03\n" +
 	"\x06Change\x12\x0e\n" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12\x14\n" +
 	"\x05table\x18\x02 \x01(\tR\x05table\x12\x10\n" +
@@ -2282,7 +2420,8 @@ const file_transform_v1_transform_proto_rawDesc = "" +
 	"\x06origin\x18\v \x01(\tR\x06origin\x12 \n" +
 	"\vtransaction\x18\f \x01(\tR\vtransaction\x12$\n" +
 	"\x0ecommit_time_ms\x18\r \x01(\x03R\fcommitTimeMs\x12\x18\n" +
-	"\achanged\x18\x0e \x03(\tR\achanged\"b\n" +
+	"\achanged\x18\x0e \x03(\tR\achanged\x12\x18\n" +
+	"\acontext\x18\x0f \x01(\fR\acontext\"b\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x1b.millrace.transform.v1.TypeR\x04type\x12\x14\n" +
@@ -2355,7 +2494,7 @@ func file_transform_v1_transform_proto_rawDescGZIP() []byte {
 }
 
 var file_transform_v1_transform_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_transform_v1_transform_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_transform_v1_transform_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_transform_v1_transform_proto_goTypes = []any{
 	(Action)(0),               // 0: millrace.transform.v1.Action
 	(Type)(0),                 // 1: millrace.transform.v1.Type
@@ -2375,15 +2514,16 @@ var file_transform_v1_transform_proto_goTypes = []any{
 	(*Result)(nil),            // 15: millrace.transform.v1.Result
 	(*OutputRecord)(nil),      // 16: millrace.transform.v1.OutputRecord
 	(*ChangeBatch)(nil),       // 17: millrace.transform.v1.ChangeBatch
-	(*PackedChanges)(nil),     // 18: millrace.transform.v1.PackedChanges
-	(*Change)(nil),            // 19: millrace.transform.v1.Change
-	(*Field)(nil),             // 20: millrace.transform.v1.Field
-	(*ChangeBatchResult)(nil), // 21: millrace.transform.v1.ChangeBatchResult
-	(*PackedResults)(nil),     // 22: millrace.transform.v1.PackedResults
-	(*EditedColumn)(nil),      // 23: millrace.transform.v1.EditedColumn
-	(*ChangeResult)(nil),      // 24: millrace.transform.v1.ChangeResult
-	(*StateUpdate)(nil),       // 25: millrace.transform.v1.StateUpdate
-	nil,                       // 26: millrace.transform.v1.Configure.ConfigEntry
+	(*Transaction)(nil),       // 18: millrace.transform.v1.Transaction
+	(*PackedChanges)(nil),     // 19: millrace.transform.v1.PackedChanges
+	(*Change)(nil),            // 20: millrace.transform.v1.Change
+	(*Field)(nil),             // 21: millrace.transform.v1.Field
+	(*ChangeBatchResult)(nil), // 22: millrace.transform.v1.ChangeBatchResult
+	(*PackedResults)(nil),     // 23: millrace.transform.v1.PackedResults
+	(*EditedColumn)(nil),      // 24: millrace.transform.v1.EditedColumn
+	(*ChangeResult)(nil),      // 25: millrace.transform.v1.ChangeResult
+	(*StateUpdate)(nil),       // 26: millrace.transform.v1.StateUpdate
+	nil,                       // 27: millrace.transform.v1.Configure.ConfigEntry
 }
 var file_transform_v1_transform_proto_depIdxs = []int32{
 	5,  // 0: millrace.transform.v1.DescribeResponse.config:type_name -> millrace.transform.v1.ConfigKey
@@ -2392,10 +2532,10 @@ var file_transform_v1_transform_proto_depIdxs = []int32{
 	11, // 3: millrace.transform.v1.ApplyRequest.batch:type_name -> millrace.transform.v1.Batch
 	17, // 4: millrace.transform.v1.ApplyRequest.changes:type_name -> millrace.transform.v1.ChangeBatch
 	7,  // 5: millrace.transform.v1.ApplyRequest.bundle:type_name -> millrace.transform.v1.Bundle
-	26, // 6: millrace.transform.v1.Configure.config:type_name -> millrace.transform.v1.Configure.ConfigEntry
+	27, // 6: millrace.transform.v1.Configure.config:type_name -> millrace.transform.v1.Configure.ConfigEntry
 	10, // 7: millrace.transform.v1.ApplyResponse.configured:type_name -> millrace.transform.v1.Configured
 	14, // 8: millrace.transform.v1.ApplyResponse.result:type_name -> millrace.transform.v1.BatchResult
-	21, // 9: millrace.transform.v1.ApplyResponse.changes:type_name -> millrace.transform.v1.ChangeBatchResult
+	22, // 9: millrace.transform.v1.ApplyResponse.changes:type_name -> millrace.transform.v1.ChangeBatchResult
 	7,  // 10: millrace.transform.v1.ApplyResponse.bundle:type_name -> millrace.transform.v1.Bundle
 	12, // 11: millrace.transform.v1.Batch.records:type_name -> millrace.transform.v1.Record
 	13, // 12: millrace.transform.v1.Record.headers:type_name -> millrace.transform.v1.Header
@@ -2403,28 +2543,29 @@ var file_transform_v1_transform_proto_depIdxs = []int32{
 	0,  // 14: millrace.transform.v1.Result.action:type_name -> millrace.transform.v1.Action
 	16, // 15: millrace.transform.v1.Result.records:type_name -> millrace.transform.v1.OutputRecord
 	13, // 16: millrace.transform.v1.OutputRecord.headers:type_name -> millrace.transform.v1.Header
-	19, // 17: millrace.transform.v1.ChangeBatch.changes:type_name -> millrace.transform.v1.Change
-	18, // 18: millrace.transform.v1.ChangeBatch.packed:type_name -> millrace.transform.v1.PackedChanges
-	19, // 19: millrace.transform.v1.PackedChanges.new_shapes:type_name -> millrace.transform.v1.Change
-	20, // 20: millrace.transform.v1.Change.row:type_name -> millrace.transform.v1.Field
-	20, // 21: millrace.transform.v1.Change.before:type_name -> millrace.transform.v1.Field
-	1,  // 22: millrace.transform.v1.Field.type:type_name -> millrace.transform.v1.Type
-	24, // 23: millrace.transform.v1.ChangeBatchResult.results:type_name -> millrace.transform.v1.ChangeResult
-	22, // 24: millrace.transform.v1.ChangeBatchResult.packed:type_name -> millrace.transform.v1.PackedResults
-	23, // 25: millrace.transform.v1.PackedResults.columns:type_name -> millrace.transform.v1.EditedColumn
-	1,  // 26: millrace.transform.v1.EditedColumn.type:type_name -> millrace.transform.v1.Type
-	0,  // 27: millrace.transform.v1.ChangeResult.action:type_name -> millrace.transform.v1.Action
-	19, // 28: millrace.transform.v1.ChangeResult.changes:type_name -> millrace.transform.v1.Change
-	25, // 29: millrace.transform.v1.ChangeResult.state:type_name -> millrace.transform.v1.StateUpdate
-	2,  // 30: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
-	6,  // 31: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
-	3,  // 32: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
-	9,  // 33: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
-	32, // [32:34] is the sub-list for method output_type
-	30, // [30:32] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	20, // 17: millrace.transform.v1.ChangeBatch.changes:type_name -> millrace.transform.v1.Change
+	19, // 18: millrace.transform.v1.ChangeBatch.packed:type_name -> millrace.transform.v1.PackedChanges
+	18, // 19: millrace.transform.v1.ChangeBatch.transactions:type_name -> millrace.transform.v1.Transaction
+	20, // 20: millrace.transform.v1.PackedChanges.new_shapes:type_name -> millrace.transform.v1.Change
+	21, // 21: millrace.transform.v1.Change.row:type_name -> millrace.transform.v1.Field
+	21, // 22: millrace.transform.v1.Change.before:type_name -> millrace.transform.v1.Field
+	1,  // 23: millrace.transform.v1.Field.type:type_name -> millrace.transform.v1.Type
+	25, // 24: millrace.transform.v1.ChangeBatchResult.results:type_name -> millrace.transform.v1.ChangeResult
+	23, // 25: millrace.transform.v1.ChangeBatchResult.packed:type_name -> millrace.transform.v1.PackedResults
+	24, // 26: millrace.transform.v1.PackedResults.columns:type_name -> millrace.transform.v1.EditedColumn
+	1,  // 27: millrace.transform.v1.EditedColumn.type:type_name -> millrace.transform.v1.Type
+	0,  // 28: millrace.transform.v1.ChangeResult.action:type_name -> millrace.transform.v1.Action
+	20, // 29: millrace.transform.v1.ChangeResult.changes:type_name -> millrace.transform.v1.Change
+	26, // 30: millrace.transform.v1.ChangeResult.state:type_name -> millrace.transform.v1.StateUpdate
+	2,  // 31: millrace.transform.v1.Transform.Describe:input_type -> millrace.transform.v1.DescribeRequest
+	6,  // 32: millrace.transform.v1.Transform.Apply:input_type -> millrace.transform.v1.ApplyRequest
+	3,  // 33: millrace.transform.v1.Transform.Describe:output_type -> millrace.transform.v1.DescribeResponse
+	9,  // 34: millrace.transform.v1.Transform.Apply:output_type -> millrace.transform.v1.ApplyResponse
+	33, // [33:35] is the sub-list for method output_type
+	31, // [31:33] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_transform_v1_transform_proto_init() }
@@ -2453,7 +2594,7 @@ func file_transform_v1_transform_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_transform_v1_transform_proto_rawDesc), len(file_transform_v1_transform_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

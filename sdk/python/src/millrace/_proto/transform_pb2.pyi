@@ -69,18 +69,20 @@ class DescribeResponse(_message.Message):
     def __init__(self, name: _Optional[str] = ..., version: _Optional[str] = ..., description: _Optional[str] = ..., config: _Optional[_Iterable[_Union[ConfigKey, _Mapping]]] = ..., max_batch_records: _Optional[int] = ..., changes: _Optional[_Union[ChangeOptions, _Mapping]] = ..., concurrency: _Optional[int] = ...) -> None: ...
 
 class ChangeOptions(_message.Message):
-    __slots__ = ("deletes", "state", "state_key", "deterministic", "packed")
+    __slots__ = ("deletes", "state", "state_key", "deterministic", "packed", "transactions")
     DELETES_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     STATE_KEY_FIELD_NUMBER: _ClassVar[int]
     DETERMINISTIC_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
     deletes: bool
     state: bool
     state_key: _containers.RepeatedScalarFieldContainer[str]
     deterministic: bool
     packed: bool
-    def __init__(self, deletes: bool = ..., state: bool = ..., state_key: _Optional[_Iterable[str]] = ..., deterministic: bool = ..., packed: bool = ...) -> None: ...
+    transactions: bool
+    def __init__(self, deletes: bool = ..., state: bool = ..., state_key: _Optional[_Iterable[str]] = ..., deterministic: bool = ..., packed: bool = ..., transactions: bool = ...) -> None: ...
 
 class ConfigKey(_message.Message):
     __slots__ = ("name", "doc", "required", "default_value", "secret")
@@ -115,7 +117,7 @@ class Bundle(_message.Message):
     def __init__(self, messages: _Optional[_Iterable[bytes]] = ...) -> None: ...
 
 class Configure(_message.Message):
-    __slots__ = ("config", "connector", "task", "changes", "destination", "bundles", "change_timeout_ms", "restarts")
+    __slots__ = ("config", "connector", "task", "changes", "destination", "bundles", "change_timeout_ms", "restarts", "transactions")
     class ConfigEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -131,6 +133,7 @@ class Configure(_message.Message):
     BUNDLES_FIELD_NUMBER: _ClassVar[int]
     CHANGE_TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     RESTARTS_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
     config: _containers.ScalarMap[str, str]
     connector: str
     task: int
@@ -139,7 +142,8 @@ class Configure(_message.Message):
     bundles: bool
     change_timeout_ms: int
     restarts: bool
-    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: bool = ..., destination: bool = ..., bundles: bool = ..., change_timeout_ms: _Optional[int] = ..., restarts: bool = ...) -> None: ...
+    transactions: bool
+    def __init__(self, config: _Optional[_Mapping[str, str]] = ..., connector: _Optional[str] = ..., task: _Optional[int] = ..., changes: bool = ..., destination: bool = ..., bundles: bool = ..., change_timeout_ms: _Optional[int] = ..., restarts: bool = ..., transactions: bool = ...) -> None: ...
 
 class ApplyResponse(_message.Message):
     __slots__ = ("configured", "result", "changes", "bundle")
@@ -240,19 +244,33 @@ class OutputRecord(_message.Message):
     def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., topic: _Optional[str] = ..., timestamp_ms: _Optional[int] = ...) -> None: ...
 
 class ChangeBatch(_message.Message):
-    __slots__ = ("id", "changes", "states", "packed")
+    __slots__ = ("id", "changes", "states", "packed", "transactions")
     ID_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     STATES_FIELD_NUMBER: _ClassVar[int]
     PACKED_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
     id: int
     changes: _containers.RepeatedCompositeFieldContainer[Change]
     states: _containers.RepeatedScalarFieldContainer[bytes]
     packed: PackedChanges
-    def __init__(self, id: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., states: _Optional[_Iterable[bytes]] = ..., packed: _Optional[_Union[PackedChanges, _Mapping]] = ...) -> None: ...
+    transactions: _containers.RepeatedCompositeFieldContainer[Transaction]
+    def __init__(self, id: _Optional[int] = ..., changes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., states: _Optional[_Iterable[bytes]] = ..., packed: _Optional[_Union[PackedChanges, _Mapping]] = ..., transactions: _Optional[_Iterable[_Union[Transaction, _Mapping]]] = ...) -> None: ...
+
+class Transaction(_message.Message):
+    __slots__ = ("id", "commit_time_ms", "context", "changes")
+    ID_FIELD_NUMBER: _ClassVar[int]
+    COMMIT_TIME_MS_FIELD_NUMBER: _ClassVar[int]
+    CONTEXT_FIELD_NUMBER: _ClassVar[int]
+    CHANGES_FIELD_NUMBER: _ClassVar[int]
+    id: str
+    commit_time_ms: int
+    context: bytes
+    changes: int
+    def __init__(self, id: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., context: _Optional[bytes] = ..., changes: _Optional[int] = ...) -> None: ...
 
 class PackedChanges(_message.Message):
-    __slots__ = ("shapes_kept", "new_shapes", "shapes", "groups", "commit_times_ms", "values", "ends", "nulls")
+    __slots__ = ("shapes_kept", "new_shapes", "shapes", "groups", "commit_times_ms", "values", "ends", "nulls", "contexts", "context_indexes")
     SHAPES_KEPT_FIELD_NUMBER: _ClassVar[int]
     NEW_SHAPES_FIELD_NUMBER: _ClassVar[int]
     SHAPES_FIELD_NUMBER: _ClassVar[int]
@@ -261,6 +279,8 @@ class PackedChanges(_message.Message):
     VALUES_FIELD_NUMBER: _ClassVar[int]
     ENDS_FIELD_NUMBER: _ClassVar[int]
     NULLS_FIELD_NUMBER: _ClassVar[int]
+    CONTEXTS_FIELD_NUMBER: _ClassVar[int]
+    CONTEXT_INDEXES_FIELD_NUMBER: _ClassVar[int]
     shapes_kept: int
     new_shapes: _containers.RepeatedCompositeFieldContainer[Change]
     shapes: _containers.RepeatedScalarFieldContainer[int]
@@ -269,10 +289,12 @@ class PackedChanges(_message.Message):
     values: bytes
     ends: _containers.RepeatedScalarFieldContainer[int]
     nulls: bytes
-    def __init__(self, shapes_kept: _Optional[int] = ..., new_shapes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., shapes: _Optional[_Iterable[int]] = ..., groups: _Optional[_Iterable[int]] = ..., commit_times_ms: _Optional[_Iterable[int]] = ..., values: _Optional[bytes] = ..., ends: _Optional[_Iterable[int]] = ..., nulls: _Optional[bytes] = ...) -> None: ...
+    contexts: _containers.RepeatedScalarFieldContainer[bytes]
+    context_indexes: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, shapes_kept: _Optional[int] = ..., new_shapes: _Optional[_Iterable[_Union[Change, _Mapping]]] = ..., shapes: _Optional[_Iterable[int]] = ..., groups: _Optional[_Iterable[int]] = ..., commit_times_ms: _Optional[_Iterable[int]] = ..., values: _Optional[bytes] = ..., ends: _Optional[_Iterable[int]] = ..., nulls: _Optional[bytes] = ..., contexts: _Optional[_Iterable[bytes]] = ..., context_indexes: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Change(_message.Message):
-    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group", "origin", "transaction", "commit_time_ms", "changed")
+    __slots__ = ("op", "table", "key", "row", "topic", "before", "id", "schema", "sample", "group", "origin", "transaction", "commit_time_ms", "changed", "context")
     OP_FIELD_NUMBER: _ClassVar[int]
     TABLE_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
@@ -287,6 +309,7 @@ class Change(_message.Message):
     TRANSACTION_FIELD_NUMBER: _ClassVar[int]
     COMMIT_TIME_MS_FIELD_NUMBER: _ClassVar[int]
     CHANGED_FIELD_NUMBER: _ClassVar[int]
+    CONTEXT_FIELD_NUMBER: _ClassVar[int]
     op: str
     table: str
     key: _containers.RepeatedScalarFieldContainer[str]
@@ -301,7 +324,8 @@ class Change(_message.Message):
     transaction: str
     commit_time_ms: int
     changed: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: bool = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ...) -> None: ...
+    context: bytes
+    def __init__(self, op: _Optional[str] = ..., table: _Optional[str] = ..., key: _Optional[_Iterable[str]] = ..., row: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., topic: _Optional[str] = ..., before: _Optional[_Iterable[_Union[Field, _Mapping]]] = ..., id: _Optional[str] = ..., schema: _Optional[str] = ..., sample: bool = ..., group: _Optional[int] = ..., origin: _Optional[str] = ..., transaction: _Optional[str] = ..., commit_time_ms: _Optional[int] = ..., changed: _Optional[_Iterable[str]] = ..., context: _Optional[bytes] = ...) -> None: ...
 
 class Field(_message.Message):
     __slots__ = ("name", "type", "value")

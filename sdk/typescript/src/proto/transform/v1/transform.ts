@@ -99,6 +99,8 @@ export interface ChangeOptions {
   deterministic: boolean;
   /** The function also reads ChangeBatch.packed, which costs far less for each row. */
   packed: boolean;
+  /** The function handles whole transactions, as a pipeline's target: see ChangeBatch.transactions. */
+  transactions: boolean;
 }
 
 /** ConfigKey declares one setting of the function, given in the pipeline as function.config.<name>. */
@@ -150,6 +152,8 @@ export interface Configure {
    * reports it as late, and the stream is stuck: see BatchResult.stuck. Otherwise the function waits for the handler.
    */
   restarts: boolean;
+  /** The worker sends whole transactions. A function that needs them refuses a config without this field. */
+  transactions: boolean;
 }
 
 export interface Configure_ConfigEntry {
@@ -244,7 +248,25 @@ export interface ChangeBatch {
   /** The state of each group before the batch, as JSON; empty if there is none. Only for functions with state. */
   states: Buffer[];
   /** Takes the place of changes. The response then has ChangeBatchResult.packed. */
-  packed: PackedChanges | undefined;
+  packed:
+    | PackedChanges
+    | undefined;
+  /**
+   * With Configure.transactions: the transactions to which the changes belong, in the same order. They share no key,
+   * so they may run concurrently. The response has one result for each transaction, DROP for success or FAIL, and is
+   * never packed. Deadlines and concurrency then count transactions.
+   */
+  transactions: Transaction[];
+}
+
+/** Transaction describes consecutive changes of a batch: all selected changes of one transaction at the source. */
+export interface Transaction {
+  /** These three are as in Change. */
+  id: string;
+  commitTimeMs: bigint;
+  context: Buffer;
+  /** The number of its changes, at least 1. */
+  changes: number;
 }
 
 /** PackedChanges is a list of changes that repeats no names and types. */
@@ -263,6 +285,12 @@ export interface PackedChanges {
   ends: number[];
   /** A byte for each value: 1 if it is NULL, else 0. */
   nulls: Buffer;
+  /**
+   * Both are empty if no change has a context. Otherwise each change has an index in contexts, whose first entry is
+   * empty.
+   */
+  contexts: Buffer[];
+  contextIndexes: number[];
 }
 
 /** Change is the change of one row. In a result, the worker reads only op, table, key, row and topic. */
@@ -297,6 +325,8 @@ export interface Change {
    * which change all of their columns, and for deletes.
    */
   changed: string[];
+  /** The JSON object that the application has attached to the transaction, or empty. */
+  context: Buffer;
 }
 
 /** Field is a column's value. */
@@ -517,7 +547,7 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
 };
 
 function createBaseChangeOptions(): ChangeOptions {
-  return { deletes: false, state: false, stateKey: [], deterministic: false, packed: false };
+  return { deletes: false, state: false, stateKey: [], deterministic: false, packed: false, transactions: false };
 }
 
 export const ChangeOptions: MessageFns<ChangeOptions> = {
@@ -536,6 +566,9 @@ export const ChangeOptions: MessageFns<ChangeOptions> = {
     }
     if (message.packed !== false) {
       writer.uint32(40).bool(message.packed);
+    }
+    if (message.transactions !== false) {
+      writer.uint32(48).bool(message.transactions);
     }
     return writer;
   },
@@ -591,6 +624,14 @@ export const ChangeOptions: MessageFns<ChangeOptions> = {
             }
 
             message.packed = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.transactions = reader.bool();
             continue;
           }
         }
@@ -833,6 +874,7 @@ function createBaseConfigure(): Configure {
     bundles: false,
     changeTimeoutMs: 0n,
     restarts: false,
+    transactions: false,
   };
 }
 
@@ -864,6 +906,9 @@ export const Configure: MessageFns<Configure> = {
     }
     if (message.restarts !== false) {
       writer.uint32(64).bool(message.restarts);
+    }
+    if (message.transactions !== false) {
+      writer.uint32(72).bool(message.transactions);
     }
     return writer;
   },
@@ -946,6 +991,14 @@ export const Configure: MessageFns<Configure> = {
             }
 
             message.restarts = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.transactions = reader.bool();
             continue;
           }
         }
@@ -1694,7 +1747,7 @@ export const OutputRecord: MessageFns<OutputRecord> = {
 };
 
 function createBaseChangeBatch(): ChangeBatch {
-  return { id: 0n, changes: [], states: [], packed: undefined };
+  return { id: 0n, changes: [], states: [], packed: undefined, transactions: [] };
 }
 
 export const ChangeBatch: MessageFns<ChangeBatch> = {
@@ -1713,6 +1766,9 @@ export const ChangeBatch: MessageFns<ChangeBatch> = {
     }
     if (message.packed !== undefined) {
       PackedChanges.encode(message.packed, writer.uint32(34).fork()).join();
+    }
+    for (const v of message.transactions) {
+      Transaction.encode(v!, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1762,6 +1818,96 @@ export const ChangeBatch: MessageFns<ChangeBatch> = {
             message.packed = PackedChanges.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.transactions.push(Transaction.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTransaction(): Transaction {
+  return { id: "", commitTimeMs: 0n, context: Buffer.alloc(0), changes: 0 };
+}
+
+export const Transaction: MessageFns<Transaction> = {
+  encode(message: Transaction, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.commitTimeMs !== 0n) {
+      if (BigInt.asIntN(64, message.commitTimeMs) !== message.commitTimeMs) {
+        throw new globalThis.Error("value provided for field message.commitTimeMs of type int64 too large");
+      }
+      writer.uint32(16).int64(message.commitTimeMs);
+    }
+    if (message.context.length !== 0) {
+      writer.uint32(26).bytes(message.context);
+    }
+    if (message.changes !== 0) {
+      writer.uint32(32).uint32(message.changes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Transaction {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTransaction();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.commitTimeMs = reader.int64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.context = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.changes = reader.uint32();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1785,6 +1931,8 @@ function createBasePackedChanges(): PackedChanges {
     values: Buffer.alloc(0),
     ends: [],
     nulls: Buffer.alloc(0),
+    contexts: [],
+    contextIndexes: [],
   };
 }
 
@@ -1832,6 +1980,16 @@ export const PackedChanges: MessageFns<PackedChanges> = {
     }
     if (message.nulls.length !== 0) {
       writer.uint32(66).bytes(message.nulls);
+    }
+    for (const v of message.contexts) {
+      writer.uint32(74).bytes(v!);
+    }
+    if (message.contextIndexes.length !== 0) {
+      writer.uint32(82).fork();
+      for (const v of message.contextIndexes) {
+        writer.uint32(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -1953,6 +2111,32 @@ export const PackedChanges: MessageFns<PackedChanges> = {
             message.nulls = Buffer.from(reader.bytes());
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.contexts.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 10: {
+            if (tag === 80) {
+              message.contextIndexes.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 82) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.contextIndexes.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1982,6 +2166,7 @@ function createBaseChange(): Change {
     transaction: "",
     commitTimeMs: 0n,
     changed: [],
+    context: Buffer.alloc(0),
   };
 }
 
@@ -2031,6 +2216,9 @@ export const Change: MessageFns<Change> = {
     }
     for (const v of message.changed) {
       writer.uint32(114).string(v!);
+    }
+    if (message.context.length !== 0) {
+      writer.uint32(122).bytes(message.context);
     }
     return writer;
   },
@@ -2158,6 +2346,14 @@ export const Change: MessageFns<Change> = {
             }
 
             message.changed.push(reader.string());
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.context = Buffer.from(reader.bytes());
             continue;
           }
         }

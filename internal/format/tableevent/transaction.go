@@ -1,0 +1,63 @@
+package tableevent
+
+import (
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// These messages occur only in a pipeline with a target of whole transactions. Other targets ignore them.
+const (
+	// omittedKind is the event that takes the place of a change. omittedHeader has the change's table.
+	omittedKind   = "omitted"
+	omittedHeader = "millrace.omitted"
+	// overtakingHeader marks a commit mark that has overtaken changes which wait for a step.
+	overtakingHeader = "millrace.overtaking"
+)
+
+// Omission says that a transaction lacks a change.
+type Omission struct {
+	Transaction, Table string
+	// Cause completes the sentence "A change of the table …".
+	Cause string
+}
+
+// Message returns the omission as a message of a stream. Its label has no table.
+func (o Omission) Message(stream string) kafka.Message {
+	e := Event{TableEvent: connectors.TableEvent{Kind: omittedKind, Cause: o.Cause}}
+	headers, _ := e.Encode() // it has only text
+	return kafka.Message{Topic: stream, Headers: append(headers,
+		kafka.Header{Key: omittedHeader, Value: []byte(o.Table)},
+		kafka.Header{Key: TransactionHeader, Value: []byte(o.Transaction)}, Label{}.Header(),
+	)}
+}
+
+// OmissionOf returns the omission in a message, and whether it is one.
+func OmissionOf(m *kafka.Fetched) (Omission, bool) {
+	table, ok := Value(m.Headers, omittedHeader)
+	if !ok || !Is(m) {
+		return Omission{}, false
+	}
+	o := Omission{Table: string(table), Transaction: TransactionOf(m.Headers)}
+	if e, err := Decode(m); err == nil {
+		o.Cause = e.Cause
+	}
+	return o, true
+}
+
+// TransactionOf returns the value of the TransactionHeader, or "".
+func TransactionOf(headers []kafka.Header) string {
+	id, _ := Value(headers, TransactionHeader)
+	return string(id)
+}
+
+var overtakingHeaders = slices.Concat([]kafka.Header{{Key: overtakingHeader, Value: []byte("true")}}, commitHeaders)
+
+// OvertakingCommit is like Commit, but changes of the earlier transactions may still follow it.
+func OvertakingCommit(stream string) kafka.Message {
+	return kafka.Message{Topic: stream, Headers: overtakingHeaders}
+}
+
+// IsFinalCommit reports whether a message is a commit mark that has overtaken no change.
+func IsFinalCommit(m *kafka.Fetched) bool { return IsCommit(m) && !Has(m.Headers, overtakingHeader) }
