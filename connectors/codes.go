@@ -59,6 +59,9 @@ const (
 	// CodeTableSuspended means that the sink holds back the changes of a table after an error. It
 	// retries them by itself.
 	CodeTableSuspended Code = "table-suspended"
+	// CodeRowRejected means that a target of events does not accept a row. The changes of its table
+	// wait, and the sink retries the row by itself.
+	CodeRowRejected Code = "row-rejected"
 	// CodeTableLocked means that another session of the target, such as a long report, holds a lock
 	// on a table. The other tables continue, and this one follows when the lock is released.
 	CodeTableLocked Code = "table-locked"
@@ -151,8 +154,8 @@ const (
 	CodeNoMatch Code = "no-match"
 	// CodeStepFails means that a step cannot process the rows of a table.
 	CodeStepFails Code = "step-fails"
-	// CodeRowsParked means that a step has failed on some rows. Their changes wait, and all other rows
-	// continue.
+	// CodeRowsParked means that a step or a target of events has failed on some rows. Their changes
+	// wait, and all other rows continue.
 	CodeRowsParked Code = "rows-parked"
 	// CodeOldValuesMissing means that a condition needs the old values of updates, but does not get
 	// them. All columns then count as changed.

@@ -299,6 +299,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 	if p.Kind == connectors.KindSink {
 		s.Late, s.Events = v.Bool(config.StreamLate), v.Bool(config.StreamEvents)
 		s.Truncations = v.Bool(config.StreamTruncations)
+		s.ParkRows = v.Bool(config.ParkRows)
 		if tables := v.String(config.StreamTables); tables != "" {
 			s.Tables = regexp.MustCompile("^(?:" + tables + ")$") // checked by the spec
 		}

@@ -17,6 +17,7 @@ const (
 	StreamWholeTables = "stream.whole.tables"
 	ParkSecret        = "errors.park.secret"
 	ParkSteps         = "errors.park.steps"
+	ParkRows          = "errors.park.rows"
 )
 
 func streamKeys(kind connectors.Kind) []configdef.Key {
@@ -60,6 +61,10 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 			{
 				Name: StreamEvents, Type: configdef.Boolean, Default: "false",
 				Doc: "Pipelines set this key if the sink passes on changes, and keeps no copy of tables.",
+			},
+			{
+				Name: ParkRows, Type: configdef.Boolean, Default: "false",
+				Doc: "Pipelines set this key for a target with on_error: park. A rejected row then holds back only its key.",
 			},
 			{
 				Name: StreamTruncations, Type: configdef.Boolean, Default: "false",

@@ -67,6 +67,8 @@ type Settings struct {
 	ParkSteps                 []string
 	// WholeTables matches the tables of the targets that take whole transactions. It is nil without any.
 	WholeTables *regexp.Regexp
+	// ParkRows is true if a sink of events holds back only the key of a rejected row.
+	ParkRows bool
 	// StepRetry, if set, limits the retries of a step in place, unless Retry has a limit.
 	StepRetry time.Duration
 }
