@@ -12,6 +12,7 @@ const (
 	StreamTables      = "stream.tables"
 	StreamReaders     = "stream.readers"
 	StreamLate        = "stream.late"
+	StreamDestination = "stream.destination"
 	StreamEvents      = "stream.events"
 	StreamTruncations = "stream.truncations"
 	StreamWholeTables = "stream.whole.tables"
@@ -57,6 +58,11 @@ func streamKeys(kind connectors.Kind) []configdef.Key {
 				Name: StreamLate, Type: configdef.Boolean, Default: "false",
 				Doc: "Pipelines set this key if the sink joins a running stream. It skips a table's rows until the " +
 					"table's first event, and takes the first reload as the table's load.",
+			},
+			{
+				Name: StreamDestination, Type: configdef.String, Default: "",
+				Doc: "Pipelines change this key when a target of events gets another address. With stream.late, the " +
+					"sink takes each table's next reload as the load of that address.",
 			},
 			{
 				Name: StreamEvents, Type: configdef.Boolean, Default: "false",

@@ -37,6 +37,9 @@ type table struct {
 	Reloaded int64 `json:"reloaded,omitempty"`
 	// ReloadedMS is when the sink has read the end of the last reload that was no first load or truncation.
 	ReloadedMS int64 `json:"reloaded_ms,omitempty"`
+	// Destination is the last config.StreamDestination. LoadDue means that its load has not begun.
+	Destination string `json:"destination,omitempty"`
+	LoadDue     bool   `json:"load_due,omitempty"`
 	// New is true if the table has appeared after the source's start.
 	New bool `json:"new,omitempty"`
 	// Joined follows the first event that the sink has read. Foreign are the reloads for other sinks.
@@ -157,7 +160,7 @@ func (c *catalog) tableOf(m *kafka.Fetched) *table {
 func (c *catalog) named(tp kafka.TopicPartition, name string) *table {
 	t := c.byName[tableKey{tp, name}]
 	if t == nil {
-		t = &table{tp: tp, Name: name}
+		t = &table{tp: tp, Name: name, Destination: c.destination()}
 		c.byName[tableKey{tp, name}] = t
 	}
 	return t
@@ -234,6 +237,7 @@ func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
 	switch e.Kind {
 	case connectors.TableReloadBegun:
 		t.Begun, t.Rows = next, 0
+		t.beginDueLoad()
 	case connectors.TableReloadEnded:
 		if t.Ended, t.Reloaded = next, t.Begun; t.Loaded == 0 {
 			t.Loaded = next
@@ -288,6 +292,7 @@ func (c *catalog) identify(t *table, id string, next int64) {
 	c.relink(former, t)
 	if former.ID == id {
 		t.Begun, t.Ended, t.Loaded, t.Rows, t.Changes = former.Begun, former.Ended, former.Loaded, former.Rows, former.Changes
+		t.LoadDue = former.LoadDue
 		former.ID, former.Seen, former.Gone, former.Successor = "", next, next, t.Name
 		c.touch(former)
 	}

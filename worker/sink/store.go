@@ -139,7 +139,7 @@ func (c *catalog) restore(ctx context.Context) error {
 		}
 		damaged := json.Unmarshal(value, t) != nil || slices.Contains(t.Holds, nil)
 		if _, mine := c.start[t.tp]; !mine {
-			if t.Loaded > 0 && c.Settings.Events {
+			if c.Settings.Events && c.hasLoadOf(t) {
 				c.loadedElsewhere[t.lastingName()] = true
 			}
 			continue
@@ -165,6 +165,7 @@ func (c *catalog) restore(ctx context.Context) error {
 
 // adopt adds a stored table. If a user has moved the offset back before a hold, the task reads its records anyway.
 func (c *catalog) adopt(t *table) {
+	c.followDestination(t)
 	if t.Epoch < c.VoidBelow(connectors.TopicPartition(t.tp)) {
 		t.Holds = slices.DeleteFunc(t.Holds, func(h *hold) bool { return h.Closed || c.start[t.tp] <= h.Next })
 		for _, h := range t.Holds {
