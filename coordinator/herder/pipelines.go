@@ -68,11 +68,13 @@ type storedSpec struct {
 	CutoverRequest *api.StartCheck    `json:"cutover_request,omitempty"`
 	Intent         *pipeline.Intent   `json:"intent,omitempty"`
 	Outdated       *pipeline.Outdated `json:"outdated,omitempty"`
+
+	Feeds map[string]pipeline.Feed `json:"feeds,omitempty"`
 }
 
 func encodeSpec(p *pipeline.Pipeline) (string, error) {
 	text, err := json.Marshal(storedSpec{
-		p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest, p.Intent, p.Outdated,
+		p.Spec, p.CutOver, p.Skipped, p.Heals, p.Returns, p.CutoverRequest, p.Intent, p.Outdated, p.Feeds,
 	})
 	return string(text), err
 }
@@ -96,7 +98,7 @@ func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
 		_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted
 		p.Spec, p.CutOver, p.Skipped, p.Heals = spec.PipelineSpec, spec.CutOver, spec.Skipped, spec.Heals
 		p.Spec.Name, p.Returns, p.CutoverRequest = stored.Name, spec.Returns, spec.CutoverRequest
-		p.Intent, p.Outdated = spec.Intent, spec.Outdated
+		p.Intent, p.Outdated, p.Feeds = spec.Intent, spec.Outdated, spec.Feeds
 		for _, m := range stored.Members {
 			if connector, ok := s.Connector(m.Connector); ok {
 				p.Members = append(p.Members, pipeline.Member{
@@ -110,7 +112,7 @@ func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
 }
 
 func (c pipelineCluster) Store(ctx context.Context, p *pipeline.Pipeline, detail string) error {
-	spec, err := encodeSpec(p)
+	spec, err := encodeSpec(pipeline.WithFeeds(ctx, c, p))
 	if err != nil {
 		return err
 	}
@@ -284,6 +286,17 @@ func (c pipelineCluster) DeleteTopic(ctx context.Context, topic string) error {
 
 func (c pipelineCluster) LoadParked(ctx context.Context, log *parked.Log) error {
 	return c.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
+}
+
+func (c pipelineCluster) Rewind(ctx context.Context, connector string, offsets map[string]int64) error {
+	var in api.Offsets
+	for topic, offset := range offsets {
+		in.Offsets = append(in.Offsets, api.Offset{
+			Partition: map[string]any{"kafka_topic": topic, "kafka_partition": 0},
+			Offset:    map[string]any{"kafka_offset": offset},
+		})
+	}
+	return c.h.alterOffsets(ctx, connector, in)
 }
 
 func (c pipelineCluster) StartAtEnd(ctx context.Context, connector, topic string) error {

@@ -71,6 +71,10 @@ func pipelineRoutes() []route {
 			out: ok(api.ParkedAction{}), about: "Retry parked rows, or skip those that fail again.",
 		},
 		{
+			method: http.MethodPost, path: one + "/replay", handle: replayPipeline, in: api.ReplayRequest{},
+			out: ok(api.Replay{}), about: "Send a target of events its changes since a time again.",
+		},
+		{
 			method: http.MethodPost, path: one + "/confirmations", handle: confirmCopies, in: api.Confirmation{},
 			out: ok(api.ConfirmedCopies{}), about: "Confirm the repairs that wait for a user, or keep the copies' rows.",
 		},
@@ -200,6 +204,15 @@ func retryParkedRows(s *Server, r *http.Request) (int, any, error) {
 		return 0, nil, err
 	}
 	out, err := s.opts.Herder.Pipelines().RetryParked(r.Context(), seg(r, 3), in)
+	return http.StatusOK, out, err
+}
+
+func replayPipeline(s *Server, r *http.Request) (int, any, error) {
+	var in api.ReplayRequest
+	if err := body(r, &in); err != nil {
+		return 0, nil, err
+	}
+	out, err := s.opts.Herder.Pipelines().Replay(r.Context(), seg(r, 3), in)
 	return http.StatusOK, out, err
 }
 

@@ -20,7 +20,7 @@ func newPipelineCommand(c *client) *cobra.Command {
 		pipelineCreateCommand(c), pipelinePlanCommand(c), pipelineStatusCommand(c), pipelineWaitCommand(c),
 		pipelineListCommand(c), pipelineGetCommand(c), pipelineDeleteCommand(c), pipelineTableCommand(c),
 		pipelineReloadCommand(c), newPipelineVerifyCommand(c), newPipelineCutoverCommand(c), newPipelinePreviewCommand(c),
-		pipelineParkedCommand(c), pipelineConfirmCommand(c), pipelineKeepCommand(c),
+		pipelineParkedCommand(c), pipelineConfirmCommand(c), pipelineKeepCommand(c), pipelineReplayCommand(c),
 		pipelineStateCommand(c, "pause", "Pause a pipeline", (*api.Client).PausePipeline),
 		pipelineStateCommand(c, "resume", "Resume a pipeline, and restart its failed tasks", (*api.Client).ResumePipeline),
 	)

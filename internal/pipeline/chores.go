@@ -46,7 +46,12 @@ func (w *watcher) chores() []supervisor.Chore {
 			if err := w.service.removeSpareTasks(ctx, o); err != nil {
 				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)
 			}
-			if err := topics.trim(ctx, w.service.cluster, o, time.Now()); err != nil && ctx.Err() == nil {
+			if err := w.service.endReplays(ctx, o.Pipeline); err != nil {
+				w.log.Debug("cannot check the progress of a replay", "err", err)
+			}
+			// The lock keeps the records that a request has just chosen for a replay.
+			trim := func() error { return topics.trim(ctx, w.service.cluster, o, time.Now()) }
+			if err := w.service.ifUnchanged(ctx, o.Pipeline, trim); err != nil && ctx.Err() == nil {
 				w.log.Warn("cannot delete the records that all readers have passed", "err", err)
 			}
 			w.board.setWarnings(trimChore, topics.problems())

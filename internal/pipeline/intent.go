@@ -29,6 +29,8 @@ type Intent struct {
 	Replaced []Member `json:"replaced,omitempty"`
 	// Clean makes the stage delete remove slots, publications and topics.
 	Clean bool `json:"clean,omitempty"`
+	// Replay is set in the stage replay.
+	Replay *replay `json:"replay,omitempty"`
 }
 
 type stage string
@@ -145,6 +147,8 @@ func (s *Service) finish(ctx context.Context, p *Pipeline) (err error) {
 		}
 	case stageStart:
 		_, err = s.startSuccessor(ctx, p)
+	case stageReplay:
+		err = s.rewindSenders(ctx, p)
 	case stageDelete:
 		_, err = s.finishDelete(ctx, p)
 	default:
@@ -158,7 +162,7 @@ func (s *Service) finish(ctx context.Context, p *Pipeline) (err error) {
 // a deletion the pipeline stays stopped, because a slot may be gone.
 func (s *Service) abandon(ctx context.Context, name string) bool {
 	p := s.unfinished(name)
-	if p == nil || p.Intent == nil || !slices.Contains([]stage{stageStop, stageDelete}, p.Intent.Stage) {
+	if p == nil || p.Intent == nil || !slices.Contains([]stage{stageStop, stageDelete, stageReplay}, p.Intent.Stage) {
 		return false
 	}
 	err := s.restart(ctx, p, p.Intent.Before)

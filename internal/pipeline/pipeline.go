@@ -41,6 +41,8 @@ type Pipeline struct {
 	Intent *Intent
 	// Outdated is set while a restored pipeline waits for its latest definition.
 	Outdated *Outdated
+	// Feeds are by the sinks of events. Cluster.Store keeps them up to date.
+	Feeds map[string]Feed
 }
 
 // Changing reports whether a change or restore of the pipeline has begun, and has not ended.
@@ -178,6 +180,8 @@ type Cluster interface {
 	Kafka() kafka.Config
 	// StartAtEnd makes a connector that does not run begin at the present end of a topic, if that exists.
 	StartAtEnd(ctx context.Context, connector, topic string) error
+	// Rewind moves a stopped connector to offsets of stream topics. The offsets in its target become void.
+	Rewind(ctx context.Context, connector string, offsets map[string]int64) error
 	// LoadParked calls the log's Load.
 	LoadParked(ctx context.Context, log *parked.Log) error
 }

@@ -86,6 +86,7 @@ func (o observation) status() *api.PipelineStatus {
 	o.deriveTableStates(status)
 	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
 	o.showQueues(status)
+	o.showReplays(status)
 	return status
 }
 

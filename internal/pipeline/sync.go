@@ -117,6 +117,8 @@ func (o observation) sync(token int64, arrival control.Arrival) *api.PipelineSyn
 	switch pending := arrival.Pending; {
 	case pending == control.Start:
 		out.Waiting = "the connectors to start"
+	case len(o.replays()) > 0:
+		out.Waiting = "the replay for " + o.replays()[0].Target
 	case pending == control.WrongCopies || slices.ContainsFunc(o.With(api.RoleSource), showsGap):
 		out.Waiting = "the repair of the copies"
 	case pending == control.Tables:

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/pipeline/rewind"
+)
+
+func pipelineReplayCommand(c *client) *cobra.Command {
+	var in api.ReplayRequest
+	cmd := &cobra.Command{
+		Use: "replay PIPELINE TARGET --since TIME", Args: cobra.ExactArgs(2),
+		Short: "Send a target of events its changes since a time again",
+		Long: "Send a target of events its changes since a time again, with their original ids. Its new\n" +
+			"changes follow afterwards, and other targets get nothing. If some of the changes are not\n" +
+			"available, the command names the earliest possible time, and sends nothing.",
+		Example: "  millrace pipeline replay shop billing --since 2h --dry-run\n" +
+			"  millrace pipeline replay shop billing --since 2026-01-31T12:00:00Z",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			in.Target = args[1]
+			out, err := c.api().ReplayPipeline(cmd.Context(), args[0], in)
+			if err != nil {
+				return err
+			}
+			return c.show(cmd, out, func(w io.Writer) { showPipelineReplay(w, args[0], out, in.DryRun) })
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&in.Since, "since", "", "Start: a time (2026-01-31T12:00:00Z), or an age (2h).")
+	f.BoolVar(&in.DryRun, "dry-run", false, "Only describe the replay.")
+	f.BoolVar(&in.Partial, "partial", false, "Begin at the earliest possible time if --since is before it.")
+	f.BoolVar(&in.AcrossEdits, "across-edits", false, "Also send changes from before an edit of steps or the condition.")
+	_ = cmd.MarkFlagRequired("since")
+	return cmd
+}
+
+func showPipelineReplay(w io.Writer, pipeline string, r *api.Replay, dryRun bool) {
+	if r.Gap != "" {
+		say(w, "%s\n", r.Gap)
+	}
+	verb, next := "gets", shell.Command("millrace pipeline wait", pipeline)+" waits for the end"
+	if dryRun {
+		verb, next = "would get", "nothing was sent"
+	}
+	say(w, "target %s %s its changes since %s again, out of %d records in Kafka; %s\n",
+		r.Target, verb, rewind.FormatTime(r.SinceUnixMS), r.Records, next)
+	for _, note := range r.Notes {
+		say(w, "%s\n", note)
+	}
+}

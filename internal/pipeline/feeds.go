@@ -1,0 +1,165 @@
+package pipeline
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/kafka"
+)
+
+// Feed has the facts about the input of a target of events that a replay needs. Times are in Unix ms,
+// and are 0 if nothing has changed since the pipeline's creation.
+type Feed struct {
+	// JoinedMS is when the target has begun to read its present topics, at the offsets Joined.
+	JoinedMS int64   `json:"joined_ms,omitempty"`
+	Joined   offsets `json:"joined,omitempty"`
+	// UpstreamMS is the last edit of the steps whose results are in these topics.
+	UpstreamMS int64 `json:"upstream_ms,omitempty"`
+	// SelectionMS is the last edit of the steps or the condition inside the sink.
+	SelectionMS int64 `json:"selection_ms,omitempty"`
+	// Replay is nil unless one runs.
+	Replay *replay `json:"replay,omitempty"`
+}
+
+// offsets has an offset for each stream topic.
+type offsets = map[string]int64
+
+// senders returns the connectors that deliver a target's changes: its sink, or the steps that call its
+// function. A change's id is its position in their input.
+func (p *Pipeline) senders(sink Member) []Member {
+	steps := slices.DeleteFunc(membersOf(p.Members, sink.Part), func(m Member) bool {
+		return m.Role != api.RoleStep || m.Config[transform.Destination] != "true"
+	})
+	if len(steps) > 0 {
+		return steps
+	}
+	return []Member{sink}
+}
+
+func inputTopics(members ...Member) (topics []string) {
+	for _, m := range members {
+		topics = append(topics, strings.Split(m.Config[config.Topics], ",")...)
+	}
+	return topics
+}
+
+// feedOf returns a sink's feed. Earlier releases have stored none, so it assumes the latest possible times.
+func (p *Pipeline) feedOf(sink Member, now time.Time) Feed {
+	feed, stored := p.Feeds[sink.Name]
+	if stored {
+		return feed
+	}
+	feed.JoinedMS = p.Created.UnixMilli()
+	if !strings.HasSuffix(sink.Name, "."+p.ID) { // an edit has added it
+		feed.UpstreamMS = now.UnixMilli()
+	}
+	return feed
+}
+
+// withReplay returns a copy of the pipeline in which a sink has a replay, which may be nil.
+func (p *Pipeline) withReplay(sink string, r *replay) *Pipeline {
+	next, feed := *p, p.feedOf(p.member(sink), time.Now())
+	feed.Replay = r
+	next.Feeds = map[string]Feed{}
+	maps.Copy(next.Feeds, p.Feeds)
+	next.Feeds[sink] = feed
+	return &next
+}
+
+// WithFeeds returns a pipeline as it must be stored in place of the present one.
+func WithFeeds(ctx context.Context, c Cluster, p *Pipeline) *Pipeline {
+	var old *Pipeline
+	if found := c.Load(p.Spec.Name); len(found) > 0 {
+		old = found[0]
+	}
+	next := *p
+	next.Feeds = nextFeeds(old, p, time.Now(), func(senders []Member) offsets {
+		at, err := committedBy(ctx, c, senders)
+		if err != nil {
+			return nil // a replay then finds the start by its time
+		}
+		return at
+	})
+	return &next
+}
+
+// nextFeeds returns the feeds of next, which replaces old. old is nil for a new pipeline.
+func nextFeeds(old, next *Pipeline, now time.Time, committed func([]Member) offsets) map[string]Feed {
+	feeds := map[string]Feed{}
+	for _, sink := range next.With(api.RoleTarget) {
+		if !sink.canReplay() {
+			continue
+		}
+		if old == nil {
+			feeds[sink.Name] = Feed{}
+			continue
+		}
+		former, senders := old.member(sink.Name), next.senders(sink)
+		if former.Name == "" || !next.keepsInputOf(old.senders(former), senders) {
+			feeds[sink.Name] = Feed{JoinedMS: now.UnixMilli(), Joined: committed(senders)}
+			continue
+		}
+		feed, given := next.Feeds[sink.Name]
+		if !given {
+			feed = old.feedOf(former, now)
+		}
+		if !maps.Equal(rowRules(old.upstreamOf(former)...), rowRules(next.upstreamOf(sink)...)) {
+			feed.UpstreamMS = now.UnixMilli()
+		}
+		if !maps.Equal(rowRules(former), rowRules(sink)) {
+			feed.SelectionMS = now.UnixMilli()
+		}
+		feeds[sink.Name] = feed
+	}
+	return feeds
+}
+
+// keepsInputOf reports whether a target's former senders remain, with all their topics.
+func (p *Pipeline) keepsInputOf(former, present []Member) bool {
+	isGone := func(m Member) bool { return p.member(m.Name).Name == "" }
+	isUnread := func(topic string) bool { return !slices.Contains(inputTopics(present...), topic) }
+	return !slices.ContainsFunc(former, isGone) && !slices.ContainsFunc(inputTopics(former...), isUnread)
+}
+
+// upstreamOf returns the connectors before a target's senders.
+func (p *Pipeline) upstreamOf(sink Member) []Member {
+	return slices.DeleteFunc(slices.Clone(p.Members), func(m Member) bool {
+		isOwnStep := m.Part == sink.Part && m.Role == api.RoleStep && m.Config[transform.Destination] != "true"
+		return !isOwnStep && !p.isShared(m)
+	})
+}
+
+// ruleKey matches the keys that decide the results of a step, in its own connector or inside another.
+var ruleKey = regexp.MustCompile(`^(transform\.|transforms\.(step\d+|select)\.)?` +
+	`(mapping|expression|tables|when|select\.when|select\.origins|function\.name|function\.config\..*)$`)
+
+func rowRules(members ...Member) settings {
+	rules := settings{}
+	for _, m := range members {
+		for key, value := range m.Config {
+			if ruleKey.MatchString(key) {
+				rules[m.Name+" "+key] = value
+			}
+		}
+	}
+	return rules
+}
+
+// committedBy returns the offsets that connectors have committed in their present topics, or 0.
+func committedBy(ctx context.Context, c Cluster, readers []Member) (offsets, error) {
+	ctx, cancel := context.WithTimeout(ctx, cleanTime)
+	defer cancel()
+	admin, err := kafka.NewAdmin(ctx, c.Kafka())
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	return passedOffsets(ctx, admin, &Pipeline{Members: readers})
+}

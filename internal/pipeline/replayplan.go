@@ -1,0 +1,174 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
+	rowchange "github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/rewind"
+)
+
+const (
+	replayPlanTime = time.Minute
+	// groupSearchTime limits the search for messages with several rows. After it, the plan assumes some.
+	groupSearchTime = 10 * time.Second
+)
+
+// The reasons why a replay cannot go back further.
+const (
+	gapDeleted = "Kafka has deleted earlier records, or is about to. The pipeline's retention and the topic's " +
+		"retention.ms limit them, and pipeline reload removes them"
+	gapJoined   = "the target was added later, or has got new topics"
+	gapUpstream = "the pipeline was edited later, and Kafka has the results of its former steps, so a new mask or " +
+		"condition would not apply. --across-edits accepts that"
+	gapSelection = "the target's steps or condition were edited later, so a row may get the id of another row of its " +
+		"statement. --across-edits accepts that"
+)
+
+// replayPlanner finds the start of a replay in each topic.
+type replayPlanner struct {
+	feed        Feed
+	acrossEdits bool
+	// gets reports whether a message is of the target's tables and origins.
+	gets           func(*kafka.Fetched) bool
+	sinceMS, nowMS int64
+
+	// earliestMS is the time since which the replay is complete, and gap the reason if that is after sinceMS.
+	earliestMS int64
+	gap        string
+}
+
+func planReplay(ctx context.Context, c Cluster, p *Pipeline, sink Member, in api.ReplayRequest, since time.Time,
+) (*replay, error) {
+	ctx, cancel := context.WithTimeout(ctx, replayPlanTime)
+	defer cancel()
+	d, err := define(p.Spec)
+	if err != nil {
+		return nil, refuseSpec(err)
+	}
+	t, now := d.target(sink.Part), time.Now()
+	planner := replayPlanner{
+		feed: p.feedOf(sink, now), acrossEdits: in.AcrossEdits, gets: t.messageFilter(),
+		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: now.UnixMilli(),
+	}
+	r := &replay{Sink: sink.Name, From: offsets{}, Until: offsets{}}
+	if err := planner.place(ctx, c, p.senders(sink), r); err != nil {
+		return nil, fault.New(fault.Unavailable, "Cannot find the start of the replay: %v", err)
+	}
+	r.Replay = api.Replay{
+		Target: sink.Part, SinceUnixMS: planner.earliestMS, Records: r.distanceFrom(r.From), Notes: p.replayNotes(t, sink),
+	}
+	if planner.gap != "" {
+		r.Gap = fmt.Sprintf("Target %s cannot get all changes since %s: %s. The earliest possible time is %s.",
+			sink.Part, rewind.FormatTime(planner.sinceMS), planner.gap, rewind.FormatTime(planner.earliestMS))
+	}
+	return r, nil
+}
+
+func (t target) messageFilter() func(*kafka.Fetched) bool {
+	selected := matcher(t.Tables...)
+	return func(m *kafka.Fetched) bool {
+		label, _ := tableevent.StreamOf(m)
+		hasOrigin := t.loads() || slices.Contains(t.origins(), tableevent.OriginOf(m.Headers))
+		return hasOrigin && (len(t.Tables) == 0 || selected(label.Table))
+	}
+}
+
+func (p *Pipeline) replayNotes(t target, sink Member) (notes []string) {
+	for _, m := range membersOf(p.upstreamOf(sink), sink.Part) {
+		if m.Config[keyFunction] != "" || keepsState(m.Config) {
+			notes = append(notes, fmt.Sprintf("The replay sends the stored results of %s, which does not run again.",
+				p.stepLabel(m, "")))
+		}
+	}
+	if t.Class != "" {
+		notes = append(notes, "A plugin that stores offsets in its own system may drop the replayed changes.")
+	}
+	if sink.State != running {
+		notes = append(notes, fmt.Sprintf("The target is paused or stopped, and gets the changes after %s.",
+			observation{Pipeline: p}.resumeCommand()))
+	}
+	return slices.Compact(notes)
+}
+
+// place sets the offsets of a replay.
+func (pl *replayPlanner) place(ctx context.Context, c Cluster, senders []Member, r *replay) error {
+	admin, err := kafka.NewAdmin(ctx, c.Kafka())
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	committed, err := passedOffsets(ctx, admin, &Pipeline{Members: senders})
+	if err != nil {
+		return err
+	}
+	for topic, at := range committed {
+		stream, err := rewind.Open(ctx, c.Kafka(), admin, topic)
+		if err != nil {
+			return err
+		}
+		start, err := pl.startIn(ctx, topic, stream)
+		if err != nil {
+			return err
+		}
+		r.From[topic], r.Until[topic] = min(start, at), at // a target that lags must skip nothing
+		if running := pl.feed.Replay; running != nil {
+			r.Until[topic] = max(at, running.Until[topic])
+		}
+	}
+	return nil
+}
+
+func (pl *replayPlanner) limit(ms int64, gap string) {
+	if ms > max(pl.earliestMS, 0) {
+		pl.earliestMS, pl.gap = ms, gap
+	}
+}
+
+// startIn returns the first offset of a topic that the replay may send, and notes the limits.
+func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewind.Stream) (int64, error) {
+	completeMS, err := stream.CompleteSince(ctx, pl.sinceMS, pl.nowMS)
+	if err != nil {
+		return 0, err
+	}
+	pl.limit(completeMS, gapDeleted)
+	pl.limit(pl.feed.JoinedMS, gapJoined)
+	fromMS := pl.sinceMS
+	if joined, known := pl.feed.Joined[topic]; known {
+		stream.First = max(stream.First, joined)
+	} else {
+		fromMS = max(fromMS, pl.feed.JoinedMS)
+	}
+	if pl.acrossEdits {
+		return stream.StartAt(ctx, fromMS)
+	}
+	pl.limit(pl.feed.UpstreamMS, gapUpstream)
+	fromMS = max(fromMS, pl.feed.UpstreamMS)
+	start, err := stream.StartAt(ctx, fromMS)
+	if err != nil || fromMS >= pl.feed.SelectionMS {
+		return start, err
+	}
+	edit, err := stream.StartAt(ctx, pl.feed.SelectionMS)
+	if err != nil || !pl.mayHaveGroups(ctx, stream, start, edit) {
+		return start, err
+	}
+	pl.limit(pl.feed.SelectionMS, gapSelection)
+	return edit, nil
+}
+
+// mayHaveGroups looks for a message with several rows. Their ids count only the selected ones.
+func (pl *replayPlanner) mayHaveGroups(ctx context.Context, log rewind.Log, from, to int64) (found bool) {
+	ctx, cancel := context.WithTimeout(ctx, groupSearchTime)
+	defer cancel()
+	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
+		found = pl.gets(m) && len(rowchange.Split(*m)) > 1
+		return !found
+	})
+	return found || err != nil
+}
