@@ -25,6 +25,8 @@ type Replay struct {
 	SinceUnixMS int64 `json:"since_unix_ms"`
 	// Gap says why the replay cannot begin at the requested time. It is empty if it can.
 	Gap string `json:"gap,omitempty"`
+	// From has the first offset in each of the target's topics.
+	From map[string]int64 `json:"from"`
 	// Records counts the offsets that the target reads again, including those of other tables.
 	Records int64    `json:"records"`
 	Notes   []string `json:"notes,omitempty"`

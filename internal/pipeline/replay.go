@@ -23,7 +23,6 @@ const stageReplay stage = "replay"
 type replay struct {
 	api.Replay
 	Sink  string  `json:"sink"`
-	From  offsets `json:"from"`
 	Until offsets `json:"until"`
 }
 

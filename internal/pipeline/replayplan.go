@@ -16,8 +16,8 @@ import (
 
 const (
 	replayPlanTime = time.Minute
-	// groupSearchTime limits the search for messages with several rows. After it, the plan assumes some.
-	groupSearchTime = 10 * time.Second
+	// hazardSearchTime limits the reading of the records before an edit. After it, the plan assumes a hazard.
+	hazardSearchTime = 10 * time.Second
 )
 
 // The reasons why a replay cannot go back further.
@@ -27,7 +27,9 @@ const (
 	gapJoined   = "the target was added later, or has got new topics"
 	gapUpstream = "the pipeline was edited later, and Kafka has the results of its former steps, so a new mask or " +
 		"condition would not apply. --across-edits accepts that"
-	gapSelection = "the target's steps or condition were edited later, so a row may get the id of another row of its " +
+	gapRename = "the target's steps or condition were edited after a rename, so a mask may miss the former name. " +
+		"--across-edits accepts that"
+	gapIDs = "the target's steps or condition were edited later, so a row may get the id of another row of its " +
 		"statement. --across-edits accepts that"
 )
 
@@ -57,13 +59,11 @@ func planReplay(ctx context.Context, c Cluster, p *Pipeline, sink Member, in api
 		feed: p.feedOf(sink, now), acrossEdits: in.AcrossEdits, gets: t.messageFilter(),
 		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: now.UnixMilli(),
 	}
-	r := &replay{Sink: sink.Name, From: offsets{}, Until: offsets{}}
+	r := &replay{Replay: api.Replay{Target: sink.Part, From: offsets{}}, Sink: sink.Name, Until: offsets{}}
 	if err := planner.place(ctx, c, p.senders(sink), r); err != nil {
 		return nil, fault.New(fault.Unavailable, "Cannot find the start of the replay: %v", err)
 	}
-	r.Replay = api.Replay{
-		Target: sink.Part, SinceUnixMS: planner.earliestMS, Records: r.distanceFrom(r.From), Notes: p.replayNotes(t, sink),
-	}
+	r.SinceUnixMS, r.Records, r.Notes = planner.earliestMS, r.distanceFrom(r.From), p.replayNotes(t, sink)
 	if planner.gap != "" {
 		r.Gap = fmt.Sprintf("Target %s cannot get all changes since %s: %s. The earliest possible time is %s.",
 			sink.Part, rewind.FormatTime(planner.sinceMS), planner.gap, rewind.FormatTime(planner.earliestMS))
@@ -155,20 +155,33 @@ func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewi
 		return start, err
 	}
 	edit, err := stream.StartAt(ctx, pl.feed.SelectionMS)
-	if err != nil || !pl.mayHaveGroups(ctx, stream, start, edit) {
-		return start, err
+	if err != nil {
+		return 0, err
 	}
-	pl.limit(pl.feed.SelectionMS, gapSelection)
-	return edit, nil
+	if gap := pl.findHazard(ctx, stream, start, edit); gap != "" {
+		pl.limit(pl.feed.SelectionMS, gap)
+		return edit, nil
+	}
+	return start, nil
 }
 
-// mayHaveGroups looks for a message with several rows. Their ids count only the selected ones.
-func (pl *replayPlanner) mayHaveGroups(ctx context.Context, log rewind.Log, from, to int64) (found bool) {
-	ctx, cancel := context.WithTimeout(ctx, groupSearchTime)
+// findHazard returns a reason why edited steps must not get earlier messages, or "".
+func (pl *replayPlanner) findHazard(ctx context.Context, log rewind.Log, from, to int64) (gap string) {
+	ctx, cancel := context.WithTimeout(ctx, hazardSearchTime)
 	defer cancel()
 	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
-		found = pl.gets(m) && len(rowchange.Split(*m)) > 1
-		return !found
+		switch {
+		case tableevent.Is(m):
+			if e, err := tableevent.Decode(m); err == nil && e.Rename != nil {
+				gap = gapRename
+			}
+		case pl.gets(m) && len(rowchange.Split(*m)) > 1: // ids count only the selected rows of a message
+			gap = gapIDs
+		}
+		return gap != gapRename
 	})
-	return found || err != nil
+	if err != nil {
+		return gapIDs
+	}
+	return gap
 }

@@ -242,6 +242,9 @@ func (c *catalog) tidy(ctx context.Context, restartOffset func(kafka.TopicPartit
 		}
 	}
 	var obsolete []connectors.Note
+	if c.Settings.Events {
+		restartOffset = c.replayOffsets(ctx)
+	}
 	for key, t := range c.byName {
 		for len(t.Foreign) > 0 && len(t.Holds) == 0 && t.Foreign[0].To > 0 && t.Foreign[0].To <= restartOffset(t.tp) {
 			t.Foreign = t.Foreign[1:]

@@ -45,7 +45,7 @@ func NewStream(ctx context.Context, log Log, first, end int64) (*Stream, error) 
 		if row == nil && opensTransaction(m) {
 			row = new(*m)
 		}
-		if tableevent.IsCommit(m) {
+		if tableevent.IsFinalCommit(m) {
 			commit = m.Offset
 		}
 		return row != nil && commit == end
@@ -61,11 +61,15 @@ func NewStream(ctx context.Context, log Log, first, end int64) (*Stream, error) 
 	return s, err
 }
 
-// opensTransaction reports whether a commit mark follows a message.
+// opensTransaction reports whether a final commit mark follows a message.
 func opensTransaction(m *kafka.Fetched) bool {
+	if tableevent.IsCommit(m) {
+		return !tableevent.IsFinalCommit(m)
+	}
 	if tableevent.Is(m) {
+		_, isOmission := tableevent.OmissionOf(m)
 		e, err := tableevent.Decode(m)
-		return err == nil && e.Empties()
+		return isOmission || err == nil && e.Empties()
 	}
 	return !tableevent.Has(m.Headers, tableevent.SnapshotHeader)
 }
@@ -112,7 +116,7 @@ func (s *Stream) TransactionStart(ctx context.Context, offset int64) (int64, err
 		opened, hasCommit, hasMessages := int64(-1), false, false
 		err := s.Read(ctx, max(to-size, s.First), to, func(m *kafka.Fetched) bool {
 			hasMessages = true
-			if tableevent.IsCommit(m) {
+			if tableevent.IsFinalCommit(m) {
 				opened, hasCommit = -1, true
 			} else if opened < 0 && opensTransaction(m) {
 				opened = m.Offset

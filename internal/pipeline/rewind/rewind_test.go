@@ -40,6 +40,8 @@ func (l textLog) Read(_ context.Context, from, to int64, visit func(*kafka.Fetch
 			continue
 		case 'c':
 			m.Value, m.Headers = nil, tableevent.Commit("").Headers
+		case 'o':
+			m.Value, m.Headers = nil, tableevent.OvertakingCommit("").Headers
 		case 'l':
 			m.Headers = []kafka.Header{{Key: tableevent.SnapshotHeader}}
 		}
@@ -60,6 +62,7 @@ func TestStartAndCompleteness(t *testing.T) {
 		"inside a transaction":   {"rc.rrc.", 40, 3, 40},
 		"between transactions":   {"rc.rrc.", 15, 2, 15},
 		"rows with coarse times": {"rc.RRc.", 45, 3, 45},
+		"an overtaking commit":   {"rcrorc", 40, 2, 40},
 		"after the end":          {"rc.", 500, 3, 500},
 		"after a load":           {"lllrrc", 40, 3, 40},
 		"inside a load":          {"rcllll", 40, 4, 40},
