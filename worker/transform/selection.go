@@ -137,9 +137,10 @@ func (s *selection) selects(ctx context.Context, c *change.Change) (bool, error)
 			row, before = append(row, &change.Field{Name: name}), append(before, &change.Field{Name: name})
 		}
 	}
+	transaction, _ := c.Transaction()
 	return s.when.Selects(ctx, &mapping.WhenInput{
 		Op: c.Op, Origin: c.Origin(), Schema: c.Table.Database, Table: c.Table.Name, Changed: changed,
-		Row: row.AppendJSON(nil), Before: before.AppendJSON(nil),
+		Row: row.AppendJSON(nil), Before: before.AppendJSON(nil), Transaction: transaction, Context: c.Context(),
 	})
 }
 

@@ -43,6 +43,9 @@ func (c *Condition) True(ctx context.Context, values []byte) (bool, error) {
 		}
 		return false, err
 	}
+	if v == types.NullValue {
+		return false, ErrOpen
+	}
 	b, ok := v.(types.Bool)
 	if !ok {
 		return false, fmt.Errorf("the condition returned a %s; it must return true or false", v.Type().TypeName())

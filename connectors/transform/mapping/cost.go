@@ -33,7 +33,7 @@ func bytesWithinCost(root ast.Expr, text string, costMax uint64) int {
 // size estimates the bytes of the values that a mapping can read.
 func (c *Change) size() int {
 	const fixedBytes = 32
-	n := len(c.Table) + len(c.Transaction) + fixedBytes*len(c.Changed)
+	n := len(c.Table) + len(c.Transaction) + len(c.Context) + fixedBytes*len(c.Changed)
 	for _, columns := range [...][]Column{c.Key, c.Row, c.Before} {
 		for i := range columns {
 			switch n += fixedBytes; v := columns[i].Value.(type) {

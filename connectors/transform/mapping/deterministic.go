@@ -28,10 +28,13 @@ func IsDeterministic(text string) bool {
 	}
 	env, _ := environment() // Compile has used it
 	root := parseText(text)
-	harmless, deterministic := harmlessValues(root), true
+	harmless, deterministic := harmlessValues(root), !ReadsContext(text)
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		if op := comparedWithDelete(e); op != nil {
 			harmless[op.ID()] = true
+		}
+		if e.AsIdent() == contextName { // ReadsContext tells it from a macro's variable
+			return
 		}
 		if name := e.AsIdent(); name != "" && !harmless[e.ID()] && !slices.Contains(stableVariables, name) {
 			declared := func(v *decls.VariableDecl) bool { return v.Name() == name && v.Type().TypeName() != "type" }

@@ -76,8 +76,8 @@ type Mapping struct {
 	uncounted      cel.Program
 	uncountedBytes int
 	// These describe a row mapping.
-	rows, usesOp, usesChanged, usesKey, filter bool
-	masked, required                           *[]string // pointers keep Mapping comparable
+	rows, usesOp, usesChanged, usesKey, usesContext, filter bool
+	masked, required                                        *[]string // pointers keep Mapping comparable
 }
 
 var language = sync.OnceValues(func() (*cel.Env, error) {
@@ -129,7 +129,7 @@ func check(env *cel.Env, text string) (*cel.Ast, error) {
 
 // checkAt is check for an expression whose places are elsewhere for who wrote it.
 func checkAt(env *cel.Env, text string, place func(common.Location) (line, column int)) (*cel.Ast, error) {
-	checked, issues := env.Compile(text)
+	checked, issues := compileWithContext(env, text)
 	if issues.Err() == nil {
 		return checked, nil
 	}

@@ -28,6 +28,8 @@ type Change struct {
 	// Transaction and CommitTime are zero if they are unknown.
 	Transaction string
 	CommitTime  time.Time
+	// Context is the JSON object of the transaction, or nil.
+	Context []byte
 	// Changed names the columns that may have changed.
 	Changed []string
 }
@@ -49,7 +51,8 @@ var rowLanguage = sync.OnceValues(func() (*cel.Env, error) {
 		cel.Variable("keep", dyn), cel.Variable("drop", dyn), cel.Variable("op", str), cel.Variable("table", str),
 		cel.Variable("key", dyn), cel.Variable("row", dyn), cel.Variable("before", dyn),
 		cel.Variable("origin", str), cel.Variable("snapshot", cel.BoolType), cel.Variable("transaction", str),
-		cel.Variable("commit_time", dyn), cel.Variable("changed", cel.ListType(str)),
+		cel.Variable("commit_time", dyn), cel.Variable("changed", cel.ListType(str)), cel.Variable(contextName, dyn),
+		memberOrNull,
 		cel.Function("rename", cel.MemberOverload("map_rename", []*cel.Type{dyn, str, str}, dyn,
 			cel.FunctionBinding(rename))),
 		cel.Function("decimal", cel.Overload("decimal_dyn_int", []*cel.Type{dyn, cel.IntType}, dyn,
@@ -63,7 +66,7 @@ var rowLanguage = sync.OnceValues(func() (*cel.Env, error) {
 
 // rowVariable matches the error of a record mapping that uses a variable of row mappings.
 var rowVariable = regexp.MustCompile(
-	`undeclared reference to '(row|before|op|table|origin|snapshot|transaction|commit_time|changed)'`)
+	`undeclared reference to '(row|before|op|table|origin|snapshot|transaction|commit_time|changed|context)'`)
 
 func compileRows(text string, costMax uint64) (*Mapping, error) {
 	env, err := rowLanguage()
@@ -79,7 +82,7 @@ func compileRows(text string, costMax uint64) (*Mapping, error) {
 	default:
 		return nil, fmt.Errorf("the expression returns a %s; it must return a row, true or false", t)
 	}
-	m := &Mapping{rows: true, filter: checked.OutputType().Kind() == cel.BoolKind}
+	m := &Mapping{rows: true, filter: checked.OutputType().Kind() == cel.BoolKind, usesContext: ReadsContext(text)}
 	ast.PreOrderVisit(checked.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		m.usesOp = m.usesOp || e.Kind() == ast.IdentKind && e.AsIdent() == "op"
 		m.usesChanged = m.usesChanged || e.Kind() == ast.IdentKind && e.AsIdent() == "changed"
@@ -105,6 +108,9 @@ func (m *Mapping) UsesOp() bool { return m.usesOp }
 
 // UsesChanged reports whether a row mapping reads the changed columns.
 func (m *Mapping) UsesChanged() bool { return m.usesChanged }
+
+// UsesContext reports whether a row mapping reads the context of transactions.
+func (m *Mapping) UsesContext() bool { return m.usesContext }
 
 // UsesKey reports whether a row mapping reads Change.Key.
 func (m *Mapping) UsesKey() bool { return m.usesKey }
@@ -190,6 +196,8 @@ func (v *rowVariables) ResolveName(name string) (any, bool) {
 		return cmp.Or(c.Origin, originLog) != originLog, true
 	case "transaction":
 		return c.Transaction, true
+	case contextName:
+		return parse(contextOrEmpty(c.Context)), true
 	case "commit_time":
 		if c.CommitTime.IsZero() {
 			return types.NullValue, true

@@ -34,6 +34,9 @@ type WhenInput struct {
 	Changed []string        `json:"changed"`
 	Row     json.RawMessage `json:"row"`
 	Before  json.RawMessage `json:"before"`
+	// Transaction and Context are empty if the change has none.
+	Transaction string          `json:"transaction"`
+	Context     json.RawMessage `json:"context"`
 }
 
 // CompileWhen returns nil for an empty text.
@@ -45,6 +48,7 @@ func CompileWhen(text string) (*When, error) {
 	condition, err := CompileCondition(text, Names{Vars: map[string]*cel.Type{
 		"op": cel.StringType, "origin": cel.StringType, "schema": cel.StringType, "table": cel.StringType,
 		"changed": cel.ListType(cel.StringType), "row": row, "before": row,
+		"transaction": cel.StringType, contextName: row,
 	}}, whenCostMax)
 	if err != nil {
 		return nil, err
@@ -80,6 +84,7 @@ func (w *When) Selects(ctx context.Context, in *WhenInput) (bool, error) {
 	if in.Changed == nil {
 		in.Changed = []string{}
 	}
+	in.Context = contextOrEmpty(in.Context)
 	values, err := json.Marshal(in)
 	if err != nil {
 		return false, err
