@@ -18,15 +18,16 @@ import (
 
 // event is one of a change stream.
 type event struct {
-	ID     bson.Raw       `bson:"_id"`
-	Type   string         `bson:"operationType"`
-	Time   bson.Timestamp `bson:"clusterTime"`
-	Wall   bson.DateTime  `bson:"wallTime"`
-	Txn    *int64         `bson:"txnNumber"`
-	Key    bson.Raw       `bson:"documentKey"`
-	Full   bson.RawValue  `bson:"fullDocument"`
-	Before bson.RawValue  `bson:"fullDocumentBeforeChange"`
-	NS     struct {
+	ID      bson.Raw       `bson:"_id"`
+	Type    string         `bson:"operationType"`
+	Time    bson.Timestamp `bson:"clusterTime"`
+	Wall    bson.DateTime  `bson:"wallTime"`
+	Txn     *int64         `bson:"txnNumber"`
+	Session bson.Raw       `bson:"lsid"`
+	Key     bson.Raw       `bson:"documentKey"`
+	Full    bson.RawValue  `bson:"fullDocument"`
+	Before  bson.RawValue  `bson:"fullDocumentBeforeChange"`
+	NS      struct {
 		DB   string `bson:"db"`
 		Coll string `bson:"coll"`
 	} `bson:"ns"`
@@ -75,9 +76,10 @@ func (e *event) change(f filter) (*change, error) {
 		}
 		return c, nil
 	}
-	if !f.collection(c.coll) {
+	if !f.reads(c.coll) {
 		return nil, nil
 	}
+	c.session, c.writes, c.whole = e.Session, c.op != record.OpDelete, e.Update == nil
 	if c.id = e.Key.Lookup("_id"); c.id.Type == 0 {
 		return nil, fmt.Errorf("%s event of %s at %s: it has no documentKey._id", e.Type, c.coll, c.at)
 	}
@@ -104,6 +106,9 @@ func (e *event) change(f filter) (*change, error) {
 // checkImages returns an error if a change lacks an image that the config requires. The server cannot check this: it
 // would also end the stream for collections that the connector does not capture.
 func (s *settings) checkImages(c *change) error {
+	if s.filter.isContext(c.coll) && !s.filter.collection(c.coll) {
+		return nil
+	}
 	if s.full == fullRequired && c.op == record.OpUpdate && c.full == nil ||
 		s.before == fullRequired && (c.op == record.OpUpdate || c.op == record.OpDelete) && c.before == nil {
 		return fmt.Errorf("the server has no stored image of a document of %s: run collMod with "+
@@ -233,6 +238,9 @@ func (s *settings) pipeline(after bson.Raw) mongo.Pipeline {
 	}
 	if len(either) == 0 {
 		return mongo.Pipeline{}
+	}
+	if t := s.filter.Context; t.Name != "" {
+		either = append(either, bson.D{{Key: "ns.db", Value: t.Space}, {Key: "ns.coll", Value: t.Name}})
 	}
 	if after != nil {
 		either = append(either, bson.D{{Key: "_id", Value: after}})

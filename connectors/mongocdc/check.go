@@ -19,7 +19,10 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 	if err != nil {
 		return nil, err
 	}
-	var out []connectors.Finding
+	out, err := s.checkContext(ctx, c)
+	if err != nil {
+		return nil, err
+	}
 	for _, id := range series {
 		out = append(out, connectors.Finding{
 			Code:  connectors.CodeTableNotCaptured,

@@ -171,7 +171,7 @@ var spec = configdef.New(append(ignoredKeys(),
 		Doc: "Whether the connector announces created, reloaded and dropped collections. Records then have the " +
 			"columns _id, as text, and doc, as with document.format=document.",
 	},
-	cdc.RateKey, cdc.ShardKey, cdc.ReloadRequestsKey,
+	cdc.RateKey, cdc.ShardKey, cdc.ReloadRequestsKey, cdc.ContextTableKey, cdc.ContextExcludeKey,
 )...).Declare(cdc.RowEffects, rowEffects).Cross(checkTogether)
 
 // ignoredKeys are keys of Debezium's connector that have nothing to act on here.

@@ -28,6 +28,11 @@ type change struct {
 	full     bson.Raw // the document afterwards; nil: not known
 	before   bson.Raw
 	update   *update // what an update changed; nil: not known
+	// session is the session of a change stream's transaction, or nil.
+	session bson.Raw
+	// writes is true if the log has an insert or update, and whole if it has the new document too.
+	// Lookups change neither.
+	writes, whole bool
 	// sharded: its collection is, by more than _id.
 	sharded bool
 	at      place
@@ -79,7 +84,7 @@ func (e *entry) changes(to []change, f filter, at place, ms int64, lookup bool) 
 	case "n", "db", "km", "xi", "xd", "xu":
 		return to, nil
 	case "i", "d":
-		if !f.collection(coll) {
+		if !f.reads(coll) {
 			return to, nil
 		}
 		if c.id = e.O.Lookup("_id"); c.id.Type == 0 {
@@ -89,7 +94,7 @@ func (e *entry) changes(to []change, f filter, at place, ms int64, lookup bool) 
 			c.op, c.full = record.OpCreate, e.O
 		}
 	case "u":
-		if !f.collection(coll) {
+		if !f.reads(coll) {
 			return to, nil
 		}
 		if c.id = e.O2.Lookup("_id"); c.id.Type == 0 {
@@ -104,6 +109,7 @@ func (e *entry) changes(to []change, f filter, at place, ms int64, lookup bool) 
 	default:
 		return to, errForm(e, "the operation is unknown")
 	}
+	c.writes, c.whole = c.op != record.OpDelete, c.full != nil
 	return append(to, c), nil
 }
 

@@ -191,8 +191,8 @@ func (s *stream) take(ctx context.Context, got fed) (sent bool, err error) {
 // add appends the records of a change.
 func (s *stream) add(records []record.Record, c *change) ([]record.Record, error) {
 	src := record.Source{TimeMS: c.ms, Pos: uint64(c.at), Row: c.row}
-	if s.set.stream { // the changes of a transaction share their time
-		src.TxnID = c.at.String()
+	if s.set.stream {
+		src.TxnID = c.transaction()
 	}
 	switch c.op {
 	case record.OpUnknown:
@@ -207,6 +207,12 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 		ev := &record.ChangeEvent{Table: &record.Table{Database: c.coll.db, Name: c.coll.name, Envelope: s.shapes.env}, Op: c.op, SQL: c.ddl, DDLType: c.ddlType, Source: src}
 		return append(records, record.Record{Topic: cdc.TopicName(s.set.prefix), Partition: record.AnyPartition, Value: ev, TimestampMS: c.ms}), nil
 	default:
+	}
+	if s.set.filter.isContext(c.coll) {
+		var err error
+		if records, err = s.addContext(records, *c); err != nil || !s.set.filter.collection(c.coll) {
+			return records, err
+		}
 	}
 	if c.op == record.OpCreate && len(s.copies.Dropped) > 0 {
 		s.noteInsert(c.coll)

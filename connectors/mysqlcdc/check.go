@@ -28,6 +28,8 @@ type checkResult struct {
 	readable []tableID
 	// granted are the readable tables that were unreadable in the previous run.
 	granted []tableID
+	// contextColumns are the columns of the context table.
+	contextColumns []string
 }
 
 func newChecker(set *settings) *checker {
@@ -74,6 +76,10 @@ func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 	}
 	out.findings = append(out.findings, found...)
 	if found, err = k.set.checkVersioned(ctx, c, info); err != nil {
+		return nil, err
+	}
+	out.findings = append(out.findings, found...)
+	if out.contextColumns, found, err = k.set.checkContext(ctx, c); err != nil {
 		return nil, err
 	}
 	out.findings = append(out.findings, found...)

@@ -45,6 +45,7 @@ type shape struct {
 	topic    string
 	captured bool
 	signals  bool // its rows are signals
+	contexts bool // its rows are the contexts of transactions
 	codecs   []codec
 	// keyless tables need the other snapshot rule.
 	id tableID

@@ -62,7 +62,7 @@ func (o *outlook) since(
 		}
 	}
 	for id := range ids {
-		if id.name != "" && !f.table(id) || !f.Space(id.db) {
+		if !f.decodes(id) && (id.name != "" || !f.Space(id.db)) {
 			continue
 		}
 		from := looked(id)
@@ -260,7 +260,7 @@ func (s *stream) baseline(
 
 // catalogue reads what the server says of the captured tables now.
 func (s *stream) catalogue(ctx context.Context, c *conn) (map[tableID]*catalogTable, error) {
-	known, err := c.catalogs(ctx, "table_schema NOT IN ("+systemDatabases+")", s.set.filter.table)
+	known, err := c.catalogs(ctx, "table_schema NOT IN ("+systemDatabases+")", s.set.filter.decodes)
 	if err != nil || s.set.Shape.Stream {
 		return known, err
 	}
@@ -330,7 +330,10 @@ func (s *stream) begins(ctx context.Context, tc connectors.SourceContext, c *con
 		}
 	}
 	for id, t := range known {
-		t.sure, s.listed[id] = true, true
+		t.sure = true
+		if s.set.filter.table(id) {
+			s.listed[id] = true
+		}
 		stored.note(id, t)
 	}
 	return p, s.restore(p)
@@ -364,6 +367,9 @@ func (s *stream) settle(ctx context.Context, id tableID) (*catalogTable, error) 
 		return nil, err
 	}
 	if a, found := s.outlook.of(id, s.read); found {
+		if s.set.filter.Context.Is(id.db, id.name) && !s.set.filter.table(id) { // emitContexts reports the loss
+			return nil, errReadLater
+		}
 		if s.set.TableEvents && s.set.ReadsNew() && !s.set.ReadsPart(id.String()) {
 			s.snap.Replace(id, "has changes whose columns the connector does not know")
 			return nil, errReadLater

@@ -181,6 +181,11 @@ func (s *stream) rows(ctx context.Context, e *replication.BinlogEvent) error {
 	if body.end {
 		defer clear(s.maps)
 	}
+	if sh.contexts && !s.xa {
+		if err := s.emitContexts(ctx, sh, &body); err != nil {
+			return err
+		}
+	}
 	if sh.captured && !s.xa {
 		if len(body.present) != (len(sh.codecs)+7)/8 {
 			return s.errColumnCount(sh)

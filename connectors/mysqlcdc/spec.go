@@ -122,6 +122,8 @@ func ownKeys() []configdef.Key {
 		cdc.AlterColumnsKey,
 		cdc.CompleteKey,
 		cdc.ShardKey,
+		cdc.ContextTableKey,
+		cdc.ContextExcludeKey,
 		cdc.ReloadRequestsKey,
 		cdc.GapKey,
 		cascadeKey,

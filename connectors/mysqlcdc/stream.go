@@ -207,6 +207,7 @@ func (s *stream) run(ctx context.Context) (err error) {
 		if errors.As(err, new(*unknownShapeError)) && s.set.ReadsAnew() { // the next task does, by this mark
 			p := s.position()
 			p.anew = true
+			s.abandonContext()
 			s.sent = ""
 			if serr := s.send(ctx, s.batch, &p, true); serr != nil {
 				return serr

@@ -57,7 +57,7 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
-	out.Notes = append(out.Notes, notes...)
+	out.Notes, out.ContextColumns = append(out.Notes, notes...), checked.contextColumns
 	out.Findings = slices.Concat(checked.findings, out.Findings, s.checkLocks(ctx, c, info, tables))
 	return out, nil
 }

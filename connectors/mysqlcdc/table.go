@@ -196,7 +196,7 @@ func (s *schema) change(st *statement) ([]tableChange, error) {
 	h := &history{
 		flavor: s.flavor, lower: s.lower, charsets: s.charsets, serverCharset: s.collates[st.server], known: s.tables,
 		lookup: func(id tableID) (*catalogTable, error) {
-			if !s.filter.table(id) && s.tables[id] == nil {
+			if !s.filter.decodes(id) && s.tables[id] == nil {
 				return nil, nil // what is not captured is not followed
 			}
 			return s.lookup(id)
@@ -211,7 +211,7 @@ func (s *schema) change(st *statement) ([]tableChange, error) {
 		if c.old != (tableID{}) {
 			s.drop(c.old)
 		}
-		if c.table != nil || c.kind != "DROP" && c.kind != "DROP DATABASE" && s.filter.table(c.id) {
+		if c.table != nil || c.kind != "DROP" && c.kind != "DROP DATABASE" && s.filter.decodes(c.id) {
 			s.set(c.id, c.table)
 		} else {
 			s.drop(c.id)
@@ -228,7 +228,7 @@ func (s *schema) doubt(st *statement) {
 		}
 	}
 	for _, id := range st.tables {
-		if id = id.stored(s.lower); s.filter.table(id) {
+		if id = id.stored(s.lower); s.filter.decodes(id) {
 			s.set(id, nil)
 		} else {
 			s.drop(id)
@@ -348,9 +348,9 @@ func fits(c *record.Column, typ byte, meta uint16, width int) bool {
 // make prepares the shape of a table map. meta is the map with its optional metadata decoded.
 func (s *schema) make(m *replication.TableMapEvent) (*shape, error) {
 	id := tableID{string(m.Schema), string(m.Table)}
-	sh := &shape{id: id, signals: id == s.signals}
+	sh := &shape{id: id, signals: id == s.signals, contexts: s.filter.Context.Is(id.db, id.name)}
 	sh.captured = s.filter.table(id) && !slices.Contains(s.workingCopies, id)
-	if !sh.captured && !sh.signals {
+	if !sh.captured && !sh.signals && !sh.contexts {
 		return sh, nil
 	}
 	if !consistent(m) {

@@ -62,7 +62,8 @@ func (s *stream) sharesTopic(id tableID) bool {
 // truncate delivers a truncation, or reports a finding if the config skips it.
 func (s *stream) truncate(id tableID, src *record.Source) {
 	if s.set.TableEvents {
-		if sh := s.knownShape(id); sh != nil && s.admits(sh) && s.snap.Emptied(id, s.description(sh, "")) {
+		sh := s.knownShape(id)
+		if sh != nil && s.admits(sh) && s.snap.Emptied(id, s.description(sh, ""), src.Transaction()) {
 			return
 		}
 	}

@@ -25,8 +25,12 @@ type undoLog struct {
 	events     []undoEvent
 	dropped    int // number of the first event in events
 	size       int
-	savepoints map[string]int // number of the first event after each savepoint
+	contexts   int // number of the transaction's next context
+	savepoints map[string]savepoint
 }
+
+// savepoint has the numbers of the first event and the first context after it.
+type savepoint struct{ event, context int }
 
 type undoEvent struct {
 	shape *shape
@@ -36,7 +40,7 @@ type undoEvent struct {
 func (u *undoLog) reset() {
 	clear(u.events)
 	clear(u.savepoints)
-	u.events, u.dropped, u.size = u.events[:0], 0, 0
+	u.events, u.dropped, u.size, u.contexts = u.events[:0], 0, 0, 0
 }
 
 func (u *undoLog) add(sh *shape, body *rowsBody) {
@@ -50,22 +54,23 @@ func (u *undoLog) add(sh *shape, body *rowsBody) {
 
 func (u *undoLog) setSavepoint(name string) {
 	if u.savepoints == nil {
-		u.savepoints = map[string]int{}
+		u.savepoints = map[string]savepoint{}
 	}
-	u.savepoints[strings.ToLower(name)] = u.dropped + len(u.events)
+	u.savepoints[strings.ToLower(name)] = savepoint{u.dropped + len(u.events), u.contexts}
 }
 
 // rollBack delivers the opposite of the changes that a ROLLBACK has undone, in reverse order.
 func (s *stream) rollBack(ctx context.Context, e *replication.BinlogEvent, q *statement) error {
-	u, from := &s.undo, 0
+	u, from := &s.undo, savepoint{}
 	if q.partial { // a savepoint before the transaction's first change is not in the binlog
 		from = u.savepoints[strings.ToLower(q.savepoint)]
 	}
-	if from < u.dropped {
+	s.revokeContexts(from.context)
+	if from.event < u.dropped {
 		return s.errRolledBack(fmt.Sprintf("they exceed %d MiB", undoBytesMax>>20))
 	}
 	s.stmt, s.unwritten = "", ""
-	for u.dropped+len(u.events) > from {
+	for u.dropped+len(u.events) > from.event {
 		last := u.events[len(u.events)-1]
 		u.events, u.size = slices.Delete(u.events, len(u.events)-1, len(u.events)), u.size-len(last.body.rows)
 		n := len(last.shape.codecs)

@@ -58,8 +58,16 @@ func (t *source) Survey(ctx context.Context, config map[string]string) (*connect
 		if err != nil {
 			return nil, err
 		}
-		survey.Tables = append(survey.Tables, connectors.SurveyedTable{Table: table.Table, Topic: table.topic})
+		for i := 0; s.context.Is(c.owner, c.name) && i < len(c.columns); i++ {
+			survey.ContextColumns = append(survey.ContextColumns, c.columns[i].name)
+		}
+		if !s.isOnlyContext(table) {
+			survey.Tables = append(survey.Tables, connectors.SurveyedTable{Table: table.Table, Topic: table.topic})
+		}
 		survey.Findings = append(survey.Findings, findingsOf(table, c.logged)...)
+	}
+	if s.context.Name != "" && survey.ContextColumns == nil {
+		survey.Findings = append(survey.Findings, s.context.Missing()...)
 	}
 	return survey, nil
 }

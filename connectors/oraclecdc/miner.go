@@ -82,6 +82,11 @@ type miner struct {
 	seen map[string]bool
 	sql  strings.Builder // of a statement that goes on
 
+	// transaction is the ID of the transaction that is being written to a stream topic, or "". within
+	// is true if the last batch has ended inside one.
+	transaction string
+	within      bool
+
 	batch *cdc.Batch
 	// sent is when an offset was last handed on: where nothing is captured it moves on all the same, so that the log may go.
 	sent time.Time
@@ -228,7 +233,7 @@ func (m *miner) take(ctx context.Context, r *redo) error {
 			t.close()
 		}
 	case codeDDL:
-		if m.tables[r.owner+"."+r.table] != nil || r.table != "" && m.set.captures(r.owner, r.table) {
+		if m.tables[r.owner+"."+r.table] != nil || r.table != "" && m.set.reads(r.owner, r.table) {
 			m.log.Info("a captured table has changed", "table", r.owner+"."+r.table, "scn", r.scn)
 			return errReload
 		}
@@ -244,7 +249,10 @@ func (m *miner) take(ctx context.Context, r *redo) error {
 
 // deliver writes a transaction.
 func (m *miner) deliver(ctx context.Context, t *txn, commit *redo) error {
-	part := fmt.Sprintf("%s@%d", commit.slot, commit.scn)
+	part := commit.transaction()
+	if m.set.shape.Stream {
+		m.transaction = part
+	}
 	skip := int64(0)
 	if m.pos.part == part {
 		skip = m.pos.rows
@@ -263,10 +271,14 @@ func (m *miner) deliver(ctx context.Context, t *txn, commit *redo) error {
 		p.scn, p.part, p.rows = min(p.scn, t.start), part, n+1
 		return m.send(ctx, p)
 	})
+	m.transaction = ""
 	if err != nil {
 		return err
 	}
 	m.pos.finish(commit.slot, commit.scn)
+	if m.within { // the sinks wait for the end
+		return m.send(ctx, m.place())
+	}
 	return nil
 }
 
@@ -292,7 +304,7 @@ func (m *miner) send(ctx context.Context, p position) error {
 	if b == nil {
 		b = cdc.NewBatch()
 	}
-	m.batch, m.sent = nil, time.Now()
+	m.batch, m.sent, m.within = nil, time.Now(), m.transaction != ""
 	m.rows += int64(len(b.Records))
 	if m.report != nil {
 		phase := "streaming"
@@ -301,8 +313,9 @@ func (m *miner) send(ctx context.Context, p position) error {
 		}
 		m.report(map[string]string{"phase": phase, "scn": strconv.FormatUint(p.scn, 10), "rows": strconv.FormatInt(m.rows, 10), "open.transactions": strconv.Itoa(len(m.buf.open))})
 	}
+	offset := connectors.Offset{Partition: m.set.partition(), Position: p.encode()}
 	select {
-	case m.out <- &connectors.Batch{Records: b.Records, Offset: connectors.Offset{Partition: m.set.partition(), Position: p.encode()}, Release: b.Release}:
+	case m.out <- &connectors.Batch{Records: b.Records, Offset: offset, Within: m.within, Release: b.Release}:
 		return nil
 	case <-ctx.Done():
 		b.Release()
@@ -323,7 +336,12 @@ func (m *miner) change(e *entry, commit *redo) error {
 	if err != nil {
 		return err // without the statement, which holds the row's values
 	}
-	if m.set.skip[st.op] {
+	if m.set.context.Is(t.owner, t.name) && st.op != record.OpDelete {
+		if err := m.addContext(t, st.where, st.set); err != nil {
+			return err
+		}
+	}
+	if m.set.skip[st.op] || m.set.isOnlyContext(t) {
 		return nil
 	}
 	noValues := needsSnapshot(fmt.Errorf("the log does not identify the row: run ALTER TABLE %s.%s ADD SUPPLEMENTAL "+
@@ -332,7 +350,7 @@ func (m *miner) change(e *entry, commit *redo) error {
 		return noValues
 	}
 	b := m.into()
-	src := &record.Source{TimeMS: commit.ms, Pos: e.scn, CommitPos: commit.scn}
+	src := &record.Source{TimeMS: commit.ms, Pos: e.scn, CommitPos: commit.scn, TxnID: m.transaction}
 	b.Size += cdc.EventBytes + 2*len(t.Columns)*cdc.DatumBytes
 	before := record.Row(b.Datums.Take(len(t.Columns)))
 	if st.op == record.OpCreate {
@@ -400,7 +418,7 @@ func (m *miner) snapshot(ctx context.Context) error {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		if slices.Contains(m.pos.tables, id) {
+		if slices.Contains(m.pos.tables, id) || m.set.isOnlyContext(m.tables[id]) {
 			continue
 		}
 		if err := m.readTable(ctx, m.tables[id]); err != nil {

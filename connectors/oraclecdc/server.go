@@ -220,7 +220,7 @@ func (o *oracle) tables(ctx context.Context) ([]*catalogTable, error) {
 		"AND C.OWNER NOT IN (SELECT USERNAME FROM ALL_USERS WHERE ORACLE_MAINTAINED='Y') "+
 		"ORDER BY C.OWNER, C.TABLE_NAME, C.COLUMN_ID", nil, func(v []sql.NullString) error {
 		owner, name := v[0].String, v[1].String
-		if !o.set.captures(owner, name) {
+		if !o.set.reads(owner, name) {
 			return nil
 		}
 		t := found[owner+"."+name]

@@ -91,6 +91,7 @@ var spec = func() *configdef.Spec {
 	})
 	without := []string{cdc.KeyTxnMetadata, cdc.KeyTxnTopic, cdc.KeyBeatQuery, cdc.KeyBeatPrefix}
 	keys = append(keys, slices.DeleteFunc(cdc.ShapeKeys("schema.table"), func(k configdef.Key) bool { return slices.Contains(without, k.Name) })...)
+	keys = append(keys, cdc.ContextTableKey, cdc.ContextExcludeKey)
 	declared := configdef.New(append(keys, ignored()...)...).Declare(cdc.RowEffects, rowEffects)
 	return declared.Cross(func(v configdef.Values) []configdef.Problem {
 		return append(cdc.CheckExclusive(v, cdc.FilterPairs...), cdc.CheckShape(v)...)
@@ -147,6 +148,7 @@ type settings struct {
 	memory                             int
 	dir                                string
 	shape                              cdc.Shaping
+	context                            cdc.ContextTable
 	envelope                           *record.Envelope
 
 	schemaIn, schemaOut, tableIn, tableOut, colIn, colOut []*regexp.Regexp
@@ -164,6 +166,7 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 		sleep: v.Duration(keySleep), memory: int(v.Int(keyMemory)) << 20, dir: v.String(keyBufferDir), shape: cdc.ParseShape(v),
 		envelope: &record.Envelope{Connector: "oracle", Name: v.String(keyPrefix), Version: version, Decimal: v.String(keyDecimal), TimePrecision: v.String(keyTimePrecision), Binary: v.String(keyBinary)},
 	}
+	s.context = cdc.ContextTableOf(v)
 	skipped := v.List(keySkipped)
 	s.skip = map[record.Op]bool{record.OpCreate: slices.Contains(skipped, "c"), record.OpUpdate: slices.Contains(skipped, "u"), record.OpDelete: slices.Contains(skipped, "d")}
 	for key, to := range map[string]*[]*regexp.Regexp{keySchemaInclude: &s.schemaIn, keySchemaExclude: &s.schemaOut, keyTableInclude: &s.tableIn, keyTableExclude: &s.tableOut, keyColInclude: &s.colIn, keyColExclude: &s.colOut} {

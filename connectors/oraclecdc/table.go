@@ -67,7 +67,9 @@ func (s *settings) build(c *catalogTable) (*table, error) {
 	for _, col := range c.columns {
 		t.at[col.name] = -1
 		inKey := slices.Contains(c.key, col.name)
-		if full := t.id() + "." + col.name; !inKey && (cdc.Matches(s.colOut, full) || len(s.colIn) > 0 && !cdc.Matches(s.colIn, full)) {
+		full := t.id() + "." + col.name
+		included := len(s.colIn) == 0 || cdc.Matches(s.colIn, full) || s.isOnlyContext(t)
+		if !inKey && (cdc.Matches(s.colOut, full) || !included) {
 			continue
 		}
 		rc, ok := columnOf(col.name, col.typ, col.length, col.precision, col.scale)

@@ -19,7 +19,7 @@ const (
 
 // findings lists the problems of a survey that the connector cannot repair. A running task and doctor share it.
 func (s *settings) findings(v *survey) []connectors.Finding {
-	var out []connectors.Finding
+	out := s.contextFindings(v.info)
 	for _, r := range s.serverProblems(v) {
 		out = append(out, r.Finding(""))
 	}

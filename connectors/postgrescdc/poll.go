@@ -34,7 +34,8 @@ func (s *settings) polls() bool { return s.TableEvents && s.ReadsNew() && s.auto
 func (s *settings) markPolled(info *serverInfo) {
 	for i := range info.tables {
 		t := &info.tables[i]
-		t.polled = s.polls() && t.id != s.signals &&
+		needsLog := t.id == s.signals || s.isContext(t.id) && !t.unlogged
+		t.polled = s.polls() && !needsLog &&
 			(!t.told || len(t.untold) > 0 || info.lacksGenerated(t.id) || (t.unfillable || t.ambiguous) && s.Shape.Stream)
 	}
 }

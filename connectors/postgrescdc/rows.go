@@ -42,6 +42,11 @@ func (s *stream) emitChange(kind byte) error {
 	if sh == nil {
 		return fmt.Errorf("the log has a row of relation %d, but not the definition of this relation", m.relation)
 	}
+	if sh.contexts && kind != 'D' {
+		if err := s.contextRow(sh); err != nil {
+			return err
+		}
+	}
 	if !sh.captured && !sh.signals || s.leavesOut(sh) {
 		return nil
 	}
@@ -184,7 +189,7 @@ func (s *stream) truncate(m truncateMsg) error {
 		}
 		s.epochs[sh.id]++
 		s.emitted()
-		if s.set.TableEvents && (s.muted || s.snap.Emptied(sh.id, sh.description())) && s.set.SkipTruncate {
+		if s.set.TableEvents && (s.muted || s.snap.Emptied(sh.id, sh.description(), s.txnID())) && s.set.SkipTruncate {
 			continue
 		}
 		s.snap.Truncated(sh.id, s.set.SkipTruncate)

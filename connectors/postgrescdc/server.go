@@ -231,7 +231,7 @@ func (s *settings) listTables(ctx context.Context, c *conn, info *serverInfo) er
 			}
 			continue
 		}
-		if matches || t.id == s.signals {
+		if matches || t.id == s.signals || s.isContext(t.id) {
 			out = append(out, t)
 		}
 		for at := above[t.oid]; at != 0 && !t.partitioned; at = above[at] {
@@ -431,7 +431,7 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 		refused[id] = true
 	}
 	for _, t := range tables {
-		if !t.readable {
+		if !t.readable && !s.isOnlyContext(t.id) {
 			note(&unreadable, t.id)
 		}
 		if t.missed && !viaRoot && s.listed != "" {
@@ -567,7 +567,7 @@ func (s *settings) publishing(info *serverInfo) (sql string, joined []tableID, e
 	}
 	if s.polls() {
 		sql, joined = s.publishEach(info, options)
-		return sql, joined, nil
+		return sql, slices.DeleteFunc(joined, s.isOnlyContext), nil
 	}
 	var want []string
 	var add []string

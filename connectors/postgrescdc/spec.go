@@ -173,6 +173,9 @@ func captureKeys() []configdef.Key {
 		cdc.AlterColumnsKey,
 		cdc.CompleteKey,
 		cdc.ShardKey,
+		cdc.ContextTableKey,
+		contextPrefixKey,
+		cdc.ContextExcludeKey,
 		cdc.ReloadRequestsKey,
 		cdc.GapKey,
 		{
@@ -225,7 +228,7 @@ func ignoredKeys() []configdef.Key {
 		"database.tcpKeepAlive":                  "TCP keep-alive always detects dead connections",
 		"event.processing.failure.handling.mode": "an event that can't be handled always stops the task",
 		"include.schema.comments":                "the connector does not write comments",
-		"message.prefix.exclude.list":            "the connector does not capture messages of pg_logical_emit_message",
+		"message.prefix.exclude.list":            "the connector writes no records for messages of pg_logical_emit_message",
 		"include.schema.changes":                 "PostgreSQL's log has no schema changes",
 	})
 }
@@ -254,6 +257,7 @@ type settings struct {
 	listed                   string  // the list that says what is captured: of tables, or of schemas; empty: there is none
 	debezium                 bool    // the class is: its events have a mark where a value is not there
 	signals                  tableID // none: empty
+	contextPrefix            string
 	// standby has the same settings with the standby's address, or is nil.
 	standby *settings
 }
@@ -285,6 +289,9 @@ func parseSettings(connector string, config map[string]string) (*settings, []con
 		s.signals = tableID{schema, table}
 	}
 	s.Envelope.Interval = v.String(keyInterval)
+	if cdc.HasStreamTopic(v) {
+		s.contextPrefix = v.String(contextPrefixKey.Name)
+	}
 	s.filter = filter{filters.New(v)}
 	for _, key := range []string{keySchemaInclude, keyTableInclude} {
 		if len(v.List(key)) > 0 {

@@ -419,7 +419,9 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 			return err
 		}
 		return s.onChange(ctx, start, kind, func() error { return s.truncate(m) }, len(body))
-	case 'O', 'Y', 'M', 'A': // where it came from, a type, a message, and what PostgreSQL 18 says of transactions that were broken off
+	case 'M':
+		return s.contextMessage(ctx, start, body)
+	case 'O', 'Y', 'A': // where it came from, a type, and what PostgreSQL 18 says of transactions that were broken off
 		return nil
 	}
 	return errors.New("the message has an unknown kind, and skipping it could lose changes")

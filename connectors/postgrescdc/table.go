@@ -21,6 +21,7 @@ type shape struct {
 	identity byte     // relreplident
 	captured bool
 	signals  bool // its inserted rows are signals
+	contexts bool // its rows are the contexts of transactions
 	gone     bool // the catalog has it no more
 	body     string
 	keys     keyAccess
@@ -281,7 +282,8 @@ func (s *schema) relation(
 ) (*shape, *catalogTable, error) {
 	sh := &shape{id: tableID{m.schema, m.name}, identity: m.identity, body: body, handle: handleOf(m.id), xid: xid}
 	sh.captured, sh.signals = s.set.filter.table(sh.id), sh.id == s.set.signals
-	if !sh.captured && !sh.signals {
+	sh.contexts = s.set.isContext(sh.id)
+	if !sh.captured && !sh.signals && !sh.contexts {
 		return sh, nil, nil
 	}
 	cat, columns, err := s.lookup(ctx, m)

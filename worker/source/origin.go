@@ -17,6 +17,7 @@ type origin struct {
 	// transaction is empty if the source numbers its transactions, with xid.
 	transaction string
 	xid         uint32
+	context     string
 	// changed is the value of tableevent.ChangedHeader, or nil.
 	changed *[]byte
 }
@@ -27,7 +28,7 @@ func originOf(c *record.ChangeEvent) origin {
 	s := &c.Source
 	o := origin{snapshot: s.Snapshot, reload: s.Snapshot && s.Reload}
 	if !s.Snapshot {
-		o.transaction, o.xid = cmp.Or(s.GTID, s.TxnID), s.XID
+		o.transaction, o.xid, o.context = cmp.Or(s.GTID, s.TxnID), s.XID, s.Context
 	}
 	if c.Op == record.OpUpdate {
 		o.changed = changedColumns(c)
@@ -68,6 +69,9 @@ func (o *origin) headers(label tableevent.Label) []kafka.Header {
 		add(tableevent.TransactionHeader, strconv.AppendUint(nil, uint64(o.xid), 10))
 	} else if o.transaction != "" {
 		add(tableevent.TransactionHeader, []byte(o.transaction))
+	}
+	if o.context != "" {
+		add(tableevent.ContextHeader, []byte(o.context))
 	}
 	if o.changed != nil {
 		add(tableevent.ChangedHeader, *o.changed)

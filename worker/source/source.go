@@ -130,6 +130,9 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		bundles:  make(chan *bundle, bundlesMax),
 		blocks:   make(chan []byte, max(1, d.Settings.MaxBytes/blockSize)),
 	}
+	if l.input, err = withContexts(ctx, d, task, stored); err != nil {
+		return err
+	}
 	if err := l.loadOversized(ctx); err != nil {
 		return err
 	}
@@ -178,6 +181,7 @@ const (
 type loop struct {
 	runner.Deps
 	task      connectors.SourceTask
+	input     poller        // gives the batches of task
 	function  *pipe.Inline  // nil: there is none
 	parking   *pipe.Parking // nil: a failed step fails the task; owned by poll
 	enc, dead Encoder
@@ -245,7 +249,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 			slice, end = next, cancel //nolint:fatcontext // a child of ctx, not of the one that it replaces
 		}
 		leave := l.Live.Call(runner.WaitSource)
-		batch, err := l.task.Poll(slice)
+		batch, err := l.input.Poll(slice)
 		leave()
 		if err != nil {
 			if errors.Is(err, context.DeadlineExceeded) && slice.Err() != nil && ctx.Err() == nil {

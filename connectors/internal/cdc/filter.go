@@ -63,7 +63,9 @@ type Filters struct {
 // Filter says what is captured of spaces (databases, or a database's schemas), tables in them, and columns. Immutable.
 type Filter struct {
 	// Text is the part about spaces and tables, as JSON by the names of the keys: offsets tell by it which tables have joined.
-	Text                    string
+	Text string
+	// Context is read even if it is not captured.
+	Context                 ContextTable
 	system                  func(string) bool
 	spaces, tables, columns pair
 }
@@ -91,7 +93,7 @@ func (f *Filters) New(v configdef.Values) *Filter {
 	}
 	out, _ := f.compile(lists) // the spec's check compiled them already
 	b, _ := json.Marshal(text)
-	out.Text = string(b)
+	out.Text, out.Context = string(b), ContextTableOf(v)
 	return out
 }
 
@@ -132,5 +134,8 @@ func (f *Filter) Table(space, name string) bool {
 
 // Column reports whether a column of a captured table is.
 func (f *Filter) Column(space, table, name string) bool {
+	if f.Context.Is(space, table) && !f.Table(space, table) { // the including list is about captured tables
+		return !Matches(f.columns[1], space+"."+table+"."+name)
+	}
 	return f.columns.passes(space + "." + table + "." + name)
 }

@@ -221,6 +221,10 @@ func (c *catalog) admit(records []record.Record, wanted func(string) bool) (list
 	old = map[string]*table{}
 	for i := range records {
 		r := &records[i]
+		if isContext(r) {
+			list = append(list, admitted{from: r})
+			continue
+		}
 		if bad, ok := r.Value.(*record.Unreadable); ok {
 			list = append(list, admitted{from: r, err: bad.Err})
 			continue
@@ -254,6 +258,12 @@ func (c *catalog) admit(records []record.Record, wanted func(string) bool) (list
 		c.tables[id] = c.tables[id].settled(c.options)
 	}
 	return list, old
+}
+
+// isContext reports whether a record has the context of a transaction, which passes unchanged.
+func isContext(r *record.Record) bool {
+	_, is := r.Value.(*connectors.ContextEvent)
+	return is
 }
 
 // unfit words the error of a record. It returns nil for nil.

@@ -194,6 +194,7 @@ func changesOf(e *record.ChangeEvent) []change {
 		fields: typedFields(e.Table, e.After),
 		source: record.Source{
 			TimeMS: e.Source.TimeMS, TimeUS: e.Source.TimeUS, GTID: e.Source.GTID, Snapshot: e.Source.Snapshot,
+			TxnID: e.Source.TxnID,
 		},
 	}
 	for _, at := range e.Table.RecordKey() {

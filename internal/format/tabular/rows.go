@@ -75,6 +75,10 @@ func (t *task) convert(b *connectors.Batch, l *load) error {
 	}
 	for i := range list {
 		a := &list[i]
+		if isContext(a.from) {
+			b.Records = append(b.Records, *a.from)
+			continue
+		}
 		if a.err == nil {
 			a.err = unfit(a.table(), t.addRows(b, a, l))
 		}

@@ -165,7 +165,7 @@ func (t *task) step(ctx context.Context) (*connectors.Batch, error) {
 		return b, nil
 	case held || t.idle:
 		return nil, backoff.Sleep(ctx, pollTime)
-	case len(t.state.Reloads) > 0 && !loading:
+	case len(t.state.Reloads) > 0 && !loading && (!t.within || t.reload != nil):
 		return t.stepReload(ctx)
 	case t.input.draining:
 	case loading:

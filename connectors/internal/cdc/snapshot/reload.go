@@ -50,7 +50,7 @@ func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
 
 // Emptied announces a truncation as a reload without rows, and reports whether it could. That needs no read, and keeps
 // the truncation in its transaction. Called on the stream's goroutine, and only with table events.
-func (n *Snapshot[K, P, T]) Emptied(id K, d Description) bool {
+func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) bool {
 	a := n.announcer
 	if !a.Options.Shape.Stream || !a.Options.SkipTruncate || a.Options.ReadsPart(id.String()) || n.Reading(id) ||
 		!a.describes(d.Handle, d.Shape) {
@@ -59,8 +59,11 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description) bool {
 	reload := rand.Text()
 	n.clearStale(id.String())
 	b := a.Batch()
-	for _, kind := range []connectors.TableEventKind{connectors.TableReloadBegun, connectors.TableReloadEnded} {
-		b.Records = append(b.Records, n.event(&d, connectors.TableEvent{Kind: kind, Reload: reload, Cause: "was truncated"}))
+	for _, e := range []connectors.TableEvent{
+		{Kind: connectors.TableReloadBegun, Transaction: transaction}, {Kind: connectors.TableReloadEnded},
+	} {
+		e.Reload, e.Cause = reload, "was truncated"
+		b.Records = append(b.Records, n.event(&d, e))
 	}
 	return true
 }
