@@ -31,15 +31,12 @@ func (s *source) request(p *position) (string, error) {
 		}
 		return to.String(), nil
 	}
-	q := u.Query()
+	webclient.RepairQuery(u)
 	if p.At != "" {
-		q.Set(s.parameter, p.At)
+		webclient.SetParam(u, s.parameter, p.At)
 	}
 	if s.size > 0 && s.sizeParameter != "" {
-		q.Set(s.sizeParameter, strconv.Itoa(s.size))
-	}
-	if len(q) > 0 {
-		u.RawQuery = q.Encode()
+		webclient.SetParam(u, s.sizeParameter, strconv.Itoa(s.size))
 	}
 	return u.String(), nil
 }

@@ -91,13 +91,14 @@ func parseAddress(text string, kind connectors.Kind) (*address, error) {
 		user, password := cut(rest[:at], ":")
 		a.User, a.Password, rest = unescape(user), unescape(password), rest[at+1:]
 	}
-	rest, query := cut(rest, "?")
-	host, path := cut(rest, "/")
-	if a.endpoint.OtherParams != connectors.ParamsOwn {
-		path = strings.TrimRight(path, "/")
+	location, query := cut(rest, "?")
+	host, path := cut(location, "/")
+	if a.endpoint.OtherParams == connectors.ParamsOwn {
+		a.Path, err = unescape(path), a.parseWritten(rest[len(host):])
+	} else {
+		a.Path, err = unescape(strings.TrimRight(path, "/")), a.parseQuery(query)
 	}
-	a.Path = unescape(path)
-	if err := cmp.Or(a.parseHosts(host), a.parseQuery(query)); err != nil {
+	if err := cmp.Or(a.parseHosts(host), err); err != nil {
 		return nil, err
 	}
 	return a, nil

@@ -46,6 +46,7 @@ func (x *expansion) add(role, part, label string, c settings) (topic string) {
 	if c[config.Name] = name; role != api.RoleTarget {
 		keepTypes(c)
 	}
+	x.keepStoredURL(part, c)
 	x.members = append(x.members, Member{Name: name, Role: role, Part: part, Config: c})
 	return x.topicPrefix + name
 }

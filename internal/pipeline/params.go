@@ -79,6 +79,7 @@ func (a *address) applyParams(given settings) (config settings, err error) {
 			delete(a.Params, name)
 		}
 	}
+	a.removeOwnParams()
 	maps.Copy(config, given)
 	a.tunnel = config[a.endpoint.TunnelKey]
 	return config, a.checkParts()
@@ -104,8 +105,6 @@ func (a *address) unknownParam(name string) (connectors.Param, error) {
 		r.Fix = fmt.Sprintf("Did you mean %s?", near)
 	}
 	switch {
-	case others == connectors.ParamsOwn:
-		return connectors.Param{Keep: true}, nil
 	case others == connectors.ParamsChecked:
 		r.Message, r.guess = fmt.Sprintf("The parameter %s is unknown, so the server gets it as a setting.", name), true
 	case others == connectors.ParamsIgnored:

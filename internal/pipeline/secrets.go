@@ -75,14 +75,20 @@ func (a *address) shown() string {
 	}
 	out.Params = settings{}
 	show := config.Shower(settings{config.ConnectorClass: a.endpoint.Class})
-	for name, value := range a.Params {
+	showParam := func(name, value string) string {
 		if p, _ := a.param(name); p.Key != "" {
-			value = *show(p.Key, value)
-		} else if !isReference(value) && (a.endpoint.SecretPath || secretParam.MatchString(name)) {
-			value = hidden
+			return *show(p.Key, value)
 		}
-		out.Params[name] = value
+		if !isReference(value) && (a.endpoint.SecretPath || secretParam.MatchString(name)) {
+			return hidden
+		}
+		return value
 	}
+	for name, value := range a.Params {
+		out.Params[name] = showParam(name, value)
+	}
+	isSecret := func(name, value string) bool { return showParam(name, value) != value }
+	out.Written = a.shownWritten(out.Path == hidden, isSecret)
 	return strings.ReplaceAll(out.URL(), url.QueryEscape(hidden), hidden)
 }
 
