@@ -66,6 +66,9 @@ func (p *Pipeline) isCopied(table string) bool {
 
 // checkEvents checks the fields that only targets of events have, or lack.
 func (t target) checkEvents(path string) error {
+	if err := t.checkTruncations(path + ".truncations"); err != nil {
+		return err
+	}
 	if !t.endpoint.Target.Events {
 		if t.When != "" || t.Origins != nil || t.OnError != "" {
 			return invalid(path, "when, origins and on_error are only for targets of events; to filter the rows of a "+
@@ -93,6 +96,18 @@ func (t target) checkEvents(path string) error {
 	return cmp.Or(checkOnError(path, t.OnError), each(path+".origins", t.Origins, func(path, origin string) error {
 		return checkChoice(path, cmp.Or(origin, " "), tableevent.OriginLog, tableevent.OriginLoad, tableevent.OriginReload)
 	}))
+}
+
+const truncationsSend, truncationsOmit = "send", "omit"
+
+func (t target) checkTruncations(path string) error {
+	switch can := t.endpoint.Target; {
+	case t.Truncations != "" && !can.Events:
+		return invalid(path, "only targets of events have this key; a copy follows its table")
+	case t.Truncations == truncationsSend && can.Effects:
+		return invalid(path, "HTTP endpoints, notifications and functions get no truncations; remove the key")
+	}
+	return checkChoice(path, t.Truncations, truncationsSend, truncationsOmit)
 }
 
 // origins returns the origins of the changes that a target of events gets.
@@ -140,7 +155,8 @@ func (t target) allSteps(source string) []Step {
 
 // eventConfig completes the keys of the sink of a target of events.
 func (t target) eventConfig(c settings) settings {
-	if c[config.StreamEvents] = "true"; !t.endpoint.Target.Effects {
+	c[config.StreamEvents] = "true"
+	if !t.endpoint.Target.Effects && t.Truncations != truncationsOmit {
 		c[config.StreamTruncations] = "true"
 	}
 	if t.Function == "" && t.OrderBy != nil {

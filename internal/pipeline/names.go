@@ -56,13 +56,17 @@ type rule struct {
 type naming struct {
 	rules    []rule
 	fallback string
+	// accepted returns the name that the target uses in place of a wanted one. It may be nil.
+	accepted func(wanted string) string
 }
 
 // namingOf returns the routes of a target, followed by its default names. A name never depends on the other tables, so
 // a new table cannot change it.
 func (d *definition) namingOf(t target) (n naming) {
 	if t.endpoint.Target.Events {
-		return d.topicNaming(t)
+		n = d.topicNaming(t)
+		n.accepted = t.endpoint.Target.TopicName
+		return n
 	}
 	add := func(s source, tables, format string) {
 		n.rules = append(n.rules, rule{regexp.MustCompile("^" + s.Name + `\.` + tables + "$"), format})
@@ -119,5 +123,9 @@ func (n naming) name(source, table string) string {
 			break
 		}
 	}
-	return strings.NewReplacer(values...).Replace(format)
+	name = strings.NewReplacer(values...).Replace(format)
+	if n.accepted != nil {
+		return n.accepted(name)
+	}
+	return name
 }

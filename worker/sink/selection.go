@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/deadletter"
@@ -106,27 +105,16 @@ func (c *catalog) asFirstLoad(m kafka.Fetched) kafka.Fetched {
 	return m
 }
 
-// readTruncation adds the message that tells a target of events of a truncation.
-func (l *loop) readTruncation(r *rows, m kafka.Fetched, e *tableevent.Event) error {
-	if !l.Settings.Truncations || !e.Empties() || e.Sample == nil {
-		return nil
-	}
-	label, _ := tableevent.StreamOf(&m)
-	if m.Value, m.Headers = change.Truncation(e.Sample.Value), []kafka.Header{label.Header()}; m.Value == nil {
-		return nil
-	}
-	_, err := l.read(r, m, m.Topic)
-	return err
-}
-
 // missedChanges returns the finding of a target of events whose table was read because the log lacks
-// changes, or nil.
-func (l *loop) missedChanges(t *table, m *kafka.Fetched, e *connectors.TableEvent) *connectors.Finding {
+// changes, or that has got no message for a truncation. Otherwise it returns nil.
+func (l *loop) missedChanges(t *table, m *kafka.Fetched, event *tableevent.Event) *connectors.Finding {
+	e := l.tables.ownEvent(*event)
 	cause := e.Cause
 	if t.New && t.Loaded == m.Offset+1 && !l.Settings.Late { // only late sinks of events get loads
 		cause = "was not captured, and may have got rows"
 	}
-	if e.Kind != connectors.TableReloadEnded || cause == "" || l.Settings.Truncations && t.Emptied == e.Reload {
+	wasSent := t.Emptied == e.Reload && l.truncationOf(event) != nil
+	if e.Kind != connectors.TableReloadEnded || cause == "" || wasSent {
 		return nil
 	}
 	return &connectors.Finding{

@@ -173,7 +173,7 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	task, follows := l.task.(connectors.TableFollower)
 	switch {
 	case l.Settings.Events:
-		return l.findings.set(ctx, tp, event, l.missedChanges(t, m, event))
+		return l.findings.set(ctx, tp, event, l.missedChanges(t, m, e.event))
 	case !follows:
 		return l.findings.set(ctx, tp, event, event.Unapplied("this sink does not apply table events"))
 	}

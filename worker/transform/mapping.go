@@ -108,6 +108,9 @@ func (e *expression) mapAll(ctx context.Context, records []kafka.Fetched) ([]pip
 			return nil, ctx.Err()
 		}
 	}
+	if e.changes == nil {
+		markOwnParts(records, out)
+	}
 	keys := keyReader{converters: e.converters}
 	keys.nameFailures(records, out)
 	e.usage.Called(called(records, out, time.Since(began)))

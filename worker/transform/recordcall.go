@@ -76,6 +76,7 @@ func (s *session) readRecords(records []kafka.Fetched, r *transformv1.BatchResul
 	if err != nil {
 		return got, fmt.Errorf("function %s %w", s.name, err)
 	}
+	markOwnParts(records, got.outcomes)
 	if cutShort {
 		got.findUnstartedRecords(records)
 	}

@@ -63,7 +63,10 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 		switch o.Action = pipe.Drop; {
 		case isSample(m):
 			o.Action = pipe.Keep
-		case m.Value != nil && slices.Contains(s.origins, tableevent.OriginOf(m.Headers)):
+		case !slices.Contains(s.origins, tableevent.OriginOf(m.Headers)):
+		case tableevent.Has(m.Headers, tableevent.OwnMessageHeader):
+			*o = s.selectOwn(ctx, m)
+		case m.Value != nil:
 			for _, row := range change.Split(*m) {
 				if err := s.addRow(ctx, &row, o); err != nil {
 					fail(o, nil, err)

@@ -15,8 +15,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -546,7 +548,10 @@ func (d *Decoder) Decode(dst []record.Record, m kafka.Fetched) ([]record.Record,
 	}
 	var err error
 	if r.Key, err = d.half(keyPrefix, m.Key); err != nil {
-		return dst, fmt.Errorf("key: %w", err)
+		if connectors.IsRetriable(err) || !tableevent.Has(m.Headers, tableevent.OwnMessageHeader) {
+			return dst, fmt.Errorf("key: %w", err)
+		}
+		r.Key = string(m.Key) // a step's key need not have the source's format
 	}
 	if m.Value == nil {
 		return append(dst, r), nil
