@@ -9,11 +9,13 @@ import (
 	"maps"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/queue"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -40,6 +42,8 @@ type sink struct {
 	topics   map[string]string // created ones, by the records' topic
 
 	pending []kafka.Message
+	// indexes has the index of each pending message's record in its Put.
+	indexes []int
 	reached map[connectors.TopicPartition]int64
 }
 
@@ -51,7 +55,7 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) (err error) 
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
-	s.tc, s.v, s.topics = tc, v, map[string]string{}
+	s.tc, s.v, s.topics, s.reached = tc, v, map[string]string{}, map[connectors.TopicPartition]int64{}
 	if s.cluster, err = targetCluster(ctx, v); err == nil {
 		s.admin, err = kafka.NewAdmin(ctx, s.cluster)
 	}
@@ -85,7 +89,7 @@ func (s *sink) connect(ctx context.Context) error {
 	if err != nil {
 		return sinkError(err)
 	}
-	s.next, s.reached, s.pending = map[connectors.TopicPartition]int64{}, map[connectors.TopicPartition]int64{}, nil
+	s.next = map[connectors.TopicPartition]int64{}
 	if err := kafka.ReadToEnd(ctx, s.cluster, s.admin, s.offsetsTopic(), nil, s.readOffset); err != nil {
 		return errors.Join(sinkError(err), producer.Close())
 	}
@@ -143,6 +147,9 @@ func (s *sink) ensureTopic(ctx context.Context, r *record.Record) (string, error
 	if name == r.From() && len(s.v.List(sinkBrokers)) == 0 {
 		return "", fmt.Errorf("the sink would write to topic %s, which it reads: rename the topic with RegexRouter", name)
 	}
+	if name == s.offsetsTopic() || kafka.Internal(name) {
+		return "", fmt.Errorf("topic %s holds the state of Millrace: choose another name", name)
+	}
 	c := kafka.TopicConfig{
 		Partitions: int32(s.v.Int(sinkPartitions)), Configs: map[string]string{"max.message.bytes": largestMessage},
 	}
@@ -164,15 +171,22 @@ func (s *sink) Put(ctx context.Context, records []record.Record) error {
 	}
 	for i := range records {
 		if err := s.add(ctx, &records[i]); err != nil {
-			s.pending = nil
-			clear(s.reached)
+			s.discard()
 			if connectors.IsRetriable(err) {
 				return err
 			}
 			return &connectors.RecordError{Index: i, Err: err}
 		}
+		for len(s.indexes) < len(s.pending) {
+			s.indexes = append(s.indexes, i)
+		}
 	}
 	return nil
+}
+
+func (s *sink) discard() {
+	s.pending, s.indexes = nil, s.indexes[:0]
+	clear(s.reached)
 }
 
 func (s *sink) add(ctx context.Context, r *record.Record) (err error) {
@@ -193,8 +207,21 @@ func (s *sink) add(ctx context.Context, r *record.Record) (err error) {
 	for _, h := range r.Headers {
 		m.Headers = append(m.Headers, kafka.Header{Key: h.Key, Value: h.Value})
 	}
-	s.pending, s.reached[tp] = append(s.pending, m), r.Offset+1
-	return nil
+	if id, ok := queue.ChangeID(s.tc, r); ok {
+		m.Headers = append(m.Headers, kafka.Header{Key: queue.IDHeader, Value: []byte(id)})
+	}
+	s.reached[tp] = r.Offset + 1
+	if r.Key != nil || !tableevent.Has(m.Headers, tableevent.TruncationHeader) {
+		s.pending = append(s.pending, m)
+		return nil
+	}
+	return s.addTruncation(ctx, m)
+}
+
+func (s *sink) addTruncation(ctx context.Context, m kafka.Message) error {
+	partitions, err := s.admin.Partitions(ctx, m.Topic)
+	s.pending = append(s.pending, copyTruncation(m, partitions, time.Now())...)
+	return sinkError(err)
 }
 
 // Flush implements connectors.SinkTask.
@@ -202,23 +229,67 @@ func (s *sink) Flush(ctx context.Context) error {
 	if len(s.pending) == 0 {
 		return nil
 	}
+	defer s.discard()
 	for tp, next := range s.reached {
 		value, _ := json.Marshal(sinkOffset{tp, next, s.tc.Epoch}) // it has only text and numbers
 		key := fmt.Appendf(nil, "%s%s-%d", s.keyPrefix(), tp.Topic, tp.Partition)
 		s.pending = append(s.pending, kafka.Message{Topic: s.offsetsTopic(), Partition: -1, Key: key, Value: value})
 	}
+	err := s.commit(ctx)
+	for kafka.NeedsSmallerBatches(err) {
+		stored := s.next
+		if err := s.connect(ctx); err != nil {
+			return err
+		}
+		if !maps.Equal(stored, s.next) { // another task has written meanwhile
+			break
+		}
+		err = s.commit(ctx)
+	}
+	if err != nil {
+		return s.blame(err)
+	}
+	maps.Copy(s.next, s.reached)
+	return nil
+}
+
+// commit writes the pending messages in one transaction. After an error it aborts the transaction,
+// because readers of all its topics would wait for it.
+func (s *sink) commit(ctx context.Context) error {
 	err := s.producer.Send(ctx, s.pending)
 	if err == nil {
 		err = s.producer.Commit(ctx)
 	}
-	if s.pending = nil; err != nil {
-		_ = s.producer.Close()
+	if err != nil {
+		s.producer.End(ctx)
 		s.producer = nil
+	}
+	return err
+}
+
+// blame returns the error of a failed transaction, with the records that Kafka has rejected.
+func (s *sink) blame(err error) error {
+	rejected, isRejected := errors.AsType[*kafka.RejectionError](err)
+	if !isRejected || !queue.BlamesRows(s.tc) {
+		clear(s.topics) // one may have been deleted
 		return sinkError(err)
 	}
-	maps.Copy(s.next, s.reached)
-	clear(s.reached)
-	return nil
+	switch {
+	case rejected.NeedsKey:
+		err = fmt.Errorf("a compacted topic needs a key in each message; set the topic's cleanup.policy to delete: %w", err)
+	case errors.Is(err, kafka.ErrTooLarge):
+		err = fmt.Errorf("the message exceeds the topic's limit; raise its max.message.bytes: %w", err)
+	}
+	var blamed []error
+	for i, index := range s.indexes {
+		if rejected.Concerns(&s.pending[i]) {
+			blamed = append(blamed, &connectors.RecordError{Index: index, Err: err})
+		}
+	}
+	if blamed == nil { // the topic of offsets
+		return err
+	}
+	return errors.Join(blamed...)
 }
 
 // Close implements connectors.SinkTask.

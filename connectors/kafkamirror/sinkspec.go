@@ -55,6 +55,7 @@ func init() {
 		Managed: map[string]string{sinkBrokers: "url"}, URLKeys: []string{sinkBrokers},
 		Target: &connectors.TargetEndpoint{
 			Events: true, Config: sinkConfig, Topics: func(a *connectors.Address) string { return a.Path },
+			TopicName: topicName,
 		},
 	})
 }

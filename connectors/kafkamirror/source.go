@@ -37,7 +37,7 @@ type source struct {
 	pending queue.Pending
 	// The rest is the pending read's while there is one.
 	admin    *kafka.Admin
-	consumer *kafka.Consumer
+	consumer *alignedConsumer
 	fresh    bool      // nothing was ever copied
 	same     bool      // the source is the cluster that the copies go to
 	looked   time.Time // for new topics
@@ -79,8 +79,16 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := s.checkLoop(ctx); err != nil {
 		return err
 	}
-	if s.consumer, err = kafka.NewConsumer(ctx, c, kafka.ConsumerOptions{MaxBytes: int32(v.Int(FetchBytes))}); err != nil {
+	open := func(ctx context.Context) (*kafka.Consumer, error) {
+		return kafka.NewConsumer(ctx, c, kafka.ConsumerOptions{MaxBytes: int32(v.Int(FetchBytes))})
+	}
+	consumer, err := open(ctx)
+	if err != nil {
 		return explain(err)
+	}
+	s.consumer = &alignedConsumer{
+		Consumer: consumer, admin: s.admin, open: open,
+		waiting: map[kafka.TopicPartition]*kafka.Fetched{}, ends: map[kafka.TopicPartition]int64{},
 	}
 	return s.look(ctx)
 }
@@ -346,6 +354,12 @@ func (s *source) next(ctx context.Context) (*connectors.Batch, error) {
 			}
 			continue
 		}
+		if m := s.consumer.dueTruncation(); m != nil {
+			if err := s.addTruncation(ctx, m); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		wait, cancel := context.WithTimeout(ctx, drainDelayMax)
 		msgs, err := s.consumer.Poll(wait)
 		timeout := wait.Err() != nil
@@ -355,6 +369,11 @@ func (s *source) next(ctx context.Context) (*connectors.Batch, error) {
 				continue
 			}
 			return nil, endOf(ctx, explain(err))
+		}
+		if s.tables {
+			if msgs, err = s.consumer.stopAtTruncations(ctx, msgs); err != nil {
+				return nil, endOf(ctx, explain(err))
+			}
 		}
 		s.sort(msgs)
 	}

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	mqtt "github.com/eclipse/paho.mqtt.golang"
 
@@ -40,19 +43,21 @@ func init() {
 }
 
 type message struct {
-	topic string
-	body  []byte
+	*queue.Label
+	body []byte
 }
 
 type sink struct {
 	v       configdef.Values
 	id      string
+	blames  bool
 	client  mqtt.Client
 	pending []message
+	courier *queue.Courier[message]
 	window  int // of messages that wait for their acknowledgement
 }
 
-var _ connectors.SinkTask = (*sink)(nil)
+var _ connectors.PartialSink = (*sink)(nil)
 
 // Open implements connectors.SinkTask.
 func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
@@ -60,7 +65,7 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
-	s.v, s.id = v, v.String(ClientID)
+	s.v, s.id, s.blames = v, v.String(ClientID), queue.BlamesRows(tc)
 	if s.id == "" {
 		s.id = "millrace-" + tc.Connector
 	}
@@ -68,6 +73,7 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if s.window = int(v.Int(InFlight)); s.window == 0 {
 		s.window = map[int64]int{0: 1000, 1: 1000, 2: 10}[v.Int(QoS)]
 	}
+	s.courier = queue.NewCourier[message](tc, math.MaxInt)
 	return s.connect(ctx)
 }
 
@@ -78,6 +84,7 @@ func (s *sink) connect(ctx context.Context) (err error) {
 
 // Put implements connectors.SinkTask.
 func (s *sink) Put(_ context.Context, records []record.Record) error {
+	s.courier.Reset()
 	var err error
 	s.pending, err = queue.Gather(s.pending, records, s.message)
 	return err
@@ -88,31 +95,43 @@ func (s *sink) message(r *record.Record) (message, error) {
 	if err != nil {
 		return message{}, err
 	}
-	m := message{topic: to, body: append([]byte{}, body...)}
-	if m.topic == "" || len(m.topic) > 65535 || strings.ContainsAny(m.topic, "+#\x00") {
-		return message{}, fmt.Errorf("%q is not a valid topic to publish to", m.topic)
+	isText := utf8.ValidString(to) && !strings.ContainsFunc(to, unicode.IsControl)
+	hasValidLength := to != "" && len(to) <= math.MaxUint16
+	if !isText || !hasValidLength || strings.ContainsAny(to, "+#") {
+		return message{}, fmt.Errorf("%q is not a valid topic to publish to", to)
 	}
-	return m, nil
+	return message{Label: queue.NewLabel(r, to, body), body: append([]byte{}, body...)}, nil
 }
 
 // Flush implements connectors.SinkTask. After an error it connects anew: what was not acknowledged may be there, and comes again.
 func (s *sink) Flush(ctx context.Context) error {
 	list := s.pending
 	s.pending = nil
-	if len(list) == 0 {
-		return nil
-	}
-	if s.client == nil {
-		if err := s.connect(ctx); err != nil {
+	return s.courier.Send(list, func(part []message) error { return s.deliver(ctx, part) })
+}
+
+// deliver sends some messages. An MQTT 3 broker can reject a message only by closing the connection. That
+// counts as a rejection if it happens twice, and the broker accepts a new connection each time.
+func (s *sink) deliver(ctx context.Context, list []message) (err error) {
+	for failures := 0; ; failures++ {
+		if s.client == nil {
+			if err := s.connect(ctx); err != nil {
+				return err
+			}
+		}
+		if failures == 2 {
+			return &queue.RejectedError{Err: fmt.Errorf("the broker closes the connection at the message; "+
+				"check its limit of the packet size, and the user's permission for the topic: %w", err)}
+		}
+		if err = s.send(ctx, list); err == nil {
+			return nil
+		}
+		s.client.Disconnect(0)
+		s.client = nil
+		if ctx.Err() != nil || !s.blames {
 			return err
 		}
 	}
-	if err := s.send(ctx, list); err != nil {
-		s.client.Disconnect(0)
-		s.client = nil
-		return err
-	}
-	return nil
 }
 
 // send publishes the next message when the one that is a window before it is acknowledged.
@@ -127,7 +146,7 @@ func (s *sink) send(ctx context.Context, list []message) error {
 		}
 		if i < len(list) {
 			m := list[i]
-			waits[i] = s.client.Publish(m.topic, byte(s.v.Int(QoS)), s.v.Bool(Retained), m.body)
+			waits[i] = s.client.Publish(m.Address, byte(s.v.Int(QoS)), s.v.Bool(Retained), m.body)
 		}
 	}
 	if !s.client.IsConnected() { // a connection that ends completes what waits
@@ -135,6 +154,9 @@ func (s *sink) send(ctx context.Context, list []message) error {
 	}
 	return nil
 }
+
+// Accepted implements connectors.PartialSink.
+func (s *sink) Accepted(index int) bool { return s.courier.Accepted(index) }
 
 // Close implements connectors.SinkTask.
 func (s *sink) Close() error {

@@ -1,6 +1,7 @@
 package natsqueue
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -46,6 +47,7 @@ type sink struct {
 	most    int64         // bytes that the server takes in a message
 	gone    chan struct{} // closed with the connection: the driver leaves who waits alone
 	pending []message
+	courier *queue.Courier[message]
 	// last is where streams have what they confirmed last, by partition and stream. It is in the notes, too, for the task that goes on after a failure.
 	last  map[string]map[string]mark
 	fresh map[string]bool // partitions of last that the notes don't have
@@ -57,6 +59,7 @@ type sink struct {
 // message has the place of its record.
 type message struct {
 	*nats.Msg
+	*queue.Label
 	from   string // the partition
 	offset int64
 	nth    int32
@@ -79,7 +82,7 @@ const orders = "Nats-"
 // inFlight is how many messages may wait for their confirmation.
 const inFlight = 1000
 
-var _ connectors.SinkTask = (*sink)(nil)
+var _ connectors.PartialSink = (*sink)(nil)
 
 // Open implements connectors.SinkTask.
 func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
@@ -88,6 +91,7 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return configdef.AsError(problems)
 	}
 	s.v, s.tc, s.last, s.fresh = v, tc, map[string]map[string]mark{}, map[string]bool{}
+	s.courier = queue.NewCourier[message](tc, inFlight)
 	s.patience = cmp.Or(s.patience, 20*time.Second)
 	if tc.Notes != nil {
 		found, err := tc.Notes.Load(ctx)
@@ -149,13 +153,14 @@ func (s *sink) connect(ctx context.Context) error {
 
 // Put implements connectors.SinkTask.
 func (s *sink) Put(_ context.Context, records []record.Record) error {
+	s.courier.Reset()
 	var err error
 	s.pending, err = queue.Gather(s.pending, records, s.message)
 	return err
 }
 
 func (s *sink) message(r *record.Record) (message, error) {
-	to, body, _, err := queue.Addressed(s.v.String(Subject), r)
+	to, body, key, err := queue.Addressed(s.v.String(Subject), r)
 	if err != nil {
 		return message{}, err
 	}
@@ -163,7 +168,7 @@ func (s *sink) message(r *record.Record) (message, error) {
 	if strings.ContainsAny(m.Subject, " \t\r\n*>") || strings.Contains("."+m.Subject+".", "..") {
 		return message{}, fmt.Errorf("%q is not a valid subject to publish to", m.Subject)
 	}
-	if int64(len(body)) > s.most {
+	if int64(len(body)) > s.most && !queue.BlamesRows(s.tc) { // a held row's retry asks a new connection
 		return message{}, fmt.Errorf("the message has %d bytes, but the server accepts only %d (max_payload)", len(body), s.most)
 	}
 	for _, h := range r.Headers {
@@ -175,8 +180,14 @@ func (s *sink) message(r *record.Record) (message, error) {
 		}
 		m.Header[h.Key] = append(m.Header[h.Key], string(h.Value))
 	}
-	m.Data = body
+	m.Data, m.Label = body, queue.NewLabel(r, to, body)
 	m.Header.Set(jetstream.MsgIDHeader, queue.ID(s.tc, r, m.Subject, m.Header, m.Data))
+	if id, ok := queue.ChangeID(s.tc, r); ok {
+		m.Header.Set(queue.IDHeader, id)
+		if key != nil && !bytes.ContainsAny(key, "\r\n") {
+			m.Header.Set(queue.KeyHeader, string(key))
+		}
+	}
 	return m, nil
 }
 
@@ -184,31 +195,37 @@ func (s *sink) message(r *record.Record) (message, error) {
 func (s *sink) Flush(ctx context.Context) error {
 	list := s.pending
 	s.pending = nil
-	if len(list) == 0 {
-		return nil
-	}
+	return s.courier.Send(list, func(part []message) error { return s.publish(ctx, part) })
+}
+
+// publish sends some messages. It closes the connection after an error, and opens it again if necessary.
+func (s *sink) publish(ctx context.Context, list []message) error {
 	if s.conn == nil || s.conn.IsClosed() {
 		if err := s.connect(ctx); err != nil {
 			return err
 		}
 	}
-	for len(list) > 0 {
-		n := min(len(list), inFlight)
-		send := s.send
-		if !s.v.Bool(JetStream) {
-			send = s.tell
-		}
-		err := send(ctx, list[:n])
-		if said := s.conn.LastError(); errors.Is(said, nats.ErrPermissionViolation) {
-			err = fmt.Errorf("the user lacks a permission: change %s, or the user's permissions: %w", Subject, said)
-		}
-		if err != nil {
-			s.conn.Close()
-			return errors.Join(err, s.note(ctx))
-		}
-		list = list[n:]
+	send := s.send
+	if !s.v.Bool(JetStream) {
+		send = s.tell
 	}
-	return nil
+	err := send(ctx, list)
+	_, isAnswer := errors.AsType[*jetstream.APIError](err)
+	switch said := s.conn.LastError(); {
+	case errors.Is(said, nats.ErrPermissionViolation):
+		err = fmt.Errorf("the user lacks a permission: change the subject, or the user's permissions: %w", said)
+		err = &queue.RejectedError{Err: err, OfAddress: true}
+	case errors.Is(err, nats.ErrMaxPayload):
+		err = &queue.RejectedError{Err: fmt.Errorf("the server accepts only %d bytes (max_payload): %w", s.most, err)}
+	case errors.Is(err, nats.ErrBadHeaderMsg):
+		err = &queue.RejectedError{Err: fmt.Errorf("a header's name is not valid in NATS: %w", err)}
+	case isAnswer && !connectors.IsRetriable(err):
+		err = &queue.RejectedError{Err: err}
+	case err == nil:
+		return nil
+	}
+	s.conn.Close()
+	return errors.Join(err, s.note(ctx))
 }
 
 // tell publishes to who listens.
@@ -271,9 +288,8 @@ func (s *sink) send(ctx context.Context, list []message) error {
 }
 
 func noStream(subject string, err error) error {
-	return connectors.Retriable(
-		fmt.Errorf("no stream accepts subject %s: create one, or set %s=false: %w", subject, JetStream, err),
-	)
+	err = fmt.Errorf("no stream accepts subject %s: create one, or set %s=false: %w", subject, JetStream, err)
+	return connectors.Retriable(&queue.RejectedError{Err: err, OfAddress: true})
 }
 
 // silent says why a message was not confirmed.
@@ -307,6 +323,9 @@ func (s *sink) overtook(m message, ack *jetstream.PubAck) bool {
 	s.last[m.from][ack.Stream], s.fresh[m.from] = mark{m.offset, m.nth, ack.Sequence}, true
 	return false
 }
+
+// Accepted implements connectors.PartialSink.
+func (s *sink) Accepted(index int) bool { return s.courier.Accepted(index) }
 
 // Close implements connectors.SinkTask.
 func (s *sink) Close() error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -54,20 +55,20 @@ type sink struct {
 	link    *link
 	back    chan amqp.Return
 	pending []message
+	courier *queue.Courier[message]
 	// patience is how long the server may neither take nor confirm anything.
 	patience time.Duration
 }
 
 type message struct {
-	key string
+	*queue.Label
 	amqp.Publishing
-	index int // of the record in the batch
 }
 
 // inFlight is how many messages may wait for their confirmation.
 const inFlight = 1000
 
-var _ connectors.SinkTask = (*sink)(nil)
+var _ connectors.PartialSink = (*sink)(nil)
 
 // Open implements connectors.SinkTask.
 func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
@@ -76,6 +77,7 @@ func (s *sink) Open(ctx context.Context, tc connectors.TaskContext) error {
 		return configdef.AsError(problems)
 	}
 	s.v, s.tc, s.patience = v, tc, cmp.Or(s.patience, time.Minute)
+	s.courier = queue.NewCourier[message](tc, inFlight)
 	return s.connect(ctx)
 }
 
@@ -94,12 +96,9 @@ func (s *sink) connect(ctx context.Context) error {
 
 // Put implements connectors.SinkTask.
 func (s *sink) Put(_ context.Context, records []record.Record) error {
-	before := len(s.pending)
+	s.courier.Reset()
 	var err error
 	s.pending, err = queue.Gather(s.pending, records, s.message)
-	for i := range s.pending[min(before, len(s.pending)):] {
-		s.pending[before+i].index = i
-	}
 	return err
 }
 
@@ -108,16 +107,16 @@ func (s *sink) message(r *record.Record) (message, error) {
 	if err != nil {
 		return message{}, err
 	}
-	m := message{key: to}
-	if len(m.key) > 255 {
-		return message{}, fmt.Errorf("the routing key has %d bytes, but AMQP allows 255", len(m.key))
+	m := message{Label: queue.NewLabel(r, to, body)}
+	if len(to) > 255 {
+		return message{}, fmt.Errorf("the routing key has %d bytes, but AMQP allows 255", len(to))
 	}
 	m.Body, m.DeliveryMode, m.Headers = body, amqp.Persistent, amqp.Table{}
 	if r.TimestampMS > 0 {
 		m.Timestamp = time.UnixMilli(r.TimestampMS)
 	}
 	if r.Key != nil {
-		m.Headers["kafka.key"] = headerOf(key)
+		m.Headers[queue.KeyHeader] = headerOf(key)
 	}
 	for _, h := range r.Headers {
 		if h.Value == nil {
@@ -126,7 +125,10 @@ func (s *sink) message(r *record.Record) (message, error) {
 		}
 		m.Headers[h.Key] = headerOf(h.Value)
 	}
-	id := queue.ID(s.tc, r, m.key, m.Headers, m.Body)
+	id := queue.LastingID(s.tc, r, to, m.Headers, m.Body)
+	if change, ok := queue.ChangeID(s.tc, r); ok {
+		m.Headers[queue.IDHeader] = change
+	}
 	m.MessageId = id[max(0, len(id)-255):] // AMQP takes no more
 	return m, nil
 }
@@ -145,30 +147,48 @@ func headerOf(value []byte) any {
 func (s *sink) Flush(ctx context.Context) error {
 	list := s.pending
 	s.pending = nil
-	if len(list) == 0 {
-		return nil
-	}
+	return s.courier.Send(list, func(part []message) error { return s.deliver(ctx, part) })
+}
+
+// deliver sends some messages, and marks the server's lasting rejections.
+func (s *sink) deliver(ctx context.Context, list []message) error {
 	if s.link == nil {
 		if err := s.connect(ctx); err != nil {
 			s.hangUp()
 			return err
 		}
 	}
-	for len(list) > 0 {
-		n := min(len(list), inFlight)
-		if err := s.send(ctx, list[:n]); err != nil {
-			if len(connectors.Blamed(err)) == 0 {
-				s.hangUp()
-			}
-			return err
-		}
-		list = list[n:]
-		if s.tc.Moved != nil {
-			s.tc.Moved()
-		}
+	err := s.send(ctx, list)
+	switch returned := connectors.Blamed(err); {
+	case len(returned) > 0 && queue.BlamesRows(s.tc):
+		markRouted(list, returned)
+		return &queue.RejectedError{Err: returned[0].Err, OfAddress: s.v.String(Exchange) == ""} // headers can route too
+	case err == nil && s.tc.Moved != nil:
+		s.tc.Moved()
+	case err != nil && len(returned) == 0:
+		s.hangUp()
 	}
-	return nil
+	said, isAnswer := errors.AsType[*amqp.Error](err)
+	if isAnswer && slices.Contains(rejections, said.Code) {
+		return &queue.RejectedError{Err: err, OfAddress: said.Code == amqp.AccessRefused}
+	}
+	return err
 }
+
+// markRouted marks the confirmed messages, except those that have overtaken a returned one with their
+// routing key. returned is sorted.
+func markRouted(list []message, returned []*connectors.RecordError) {
+	unroutable := map[string]bool{}
+	for _, m := range list {
+		if len(returned) > 0 && returned[0].Index == m.Index {
+			unroutable[m.Address], returned = true, returned[1:]
+		}
+		m.Accepted = !unroutable[m.Address]
+	}
+}
+
+// rejections are the codes for a denied routing key, and for a large body or an invalid header.
+var rejections = []int{amqp.AccessRefused, amqp.PreconditionFailed}
 
 func (s *sink) hangUp() {
 	s.link.close()
@@ -195,7 +215,7 @@ func (s *sink) publish(ctx context.Context, list []message, moved func()) error 
 	waits := make([]*amqp.DeferredConfirmation, len(list))
 	var err error
 	for i, m := range list {
-		if waits[i], err = s.link.ch.PublishWithDeferredConfirmWithContext(ctx, s.v.String(Exchange), m.key, true, false, m.Publishing); err != nil {
+		if waits[i], err = s.link.ch.PublishWithDeferredConfirmWithContext(ctx, s.v.String(Exchange), m.Address, true, false, m.Publishing); err != nil {
 			return s.link.explain(err)
 		}
 		moved()
@@ -222,10 +242,13 @@ func (s *sink) blame(list []message) error {
 	var all []error
 	for {
 		select {
-		case r := <-s.back:
+		case r, open := <-s.back:
+			if !open {
+				break
+			}
 			for _, m := range list {
 				if m.MessageId == r.MessageId {
-					all = append(all, &connectors.RecordError{Index: m.index, Err: fmt.Errorf("no queue accepts the message: exchange %q, routing key %q: %s", r.Exchange, r.RoutingKey, r.ReplyText)})
+					all = append(all, &connectors.RecordError{Index: m.Index, Err: fmt.Errorf("no queue accepts the message: exchange %q, routing key %q: %s", r.Exchange, r.RoutingKey, r.ReplyText)})
 					break
 				}
 			}
@@ -235,6 +258,9 @@ func (s *sink) blame(list []message) error {
 		return errors.Join(all...)
 	}
 }
+
+// Accepted implements connectors.PartialSink.
+func (s *sink) Accepted(index int) bool { return s.courier.Accepted(index) }
 
 // Close implements connectors.SinkTask.
 func (s *sink) Close() error {

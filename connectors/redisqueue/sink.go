@@ -49,7 +49,7 @@ var (
 
 // entry is one of a stream in the making.
 type entry struct {
-	stream string
+	*queue.Label
 	tp     connectors.TopicPartition
 	offset int64
 	nth    int32 // of the message
@@ -130,7 +130,7 @@ func explainScript(err error) error {
 			return connectors.Restart(errors.New("the server has lost confirmed entries, for example by a failover or a crash; the task continues from the offset that the server has now"))
 		}
 		if _, after, ok := strings.Cut(err.Error(), "NOSTREAM "); ok {
-			return fmt.Errorf("key %s exists but is not a stream: delete it, or set %s", strings.Fields(after)[0], Stream)
+			return fmt.Errorf("key %s exists but is not a stream: delete it, or name another stream", strings.Fields(after)[0])
 		}
 	}
 	return explain(err)
@@ -144,7 +144,10 @@ func (s *sink) Put(_ context.Context, records []record.Record) error {
 }
 
 func (s *sink) entry(r *record.Record) (entry, error) {
-	e := entry{stream: strings.ReplaceAll(s.v.String(Stream), "${topic}", r.Topic), tp: connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, offset: r.Offset, nth: r.Nth}
+	e := entry{
+		Label: queue.NewLabel(r, strings.ReplaceAll(s.v.String(Stream), "${topic}", r.Topic), nil),
+		tp:    connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, offset: r.Offset, nth: r.Nth,
+	}
 	add := func(name string, v any) error {
 		b, err := queue.Bytes(v)
 		if err == nil {
@@ -171,6 +174,9 @@ func (s *sink) entry(r *record.Record) (entry, error) {
 			return e, err
 		}
 	}
+	if id, ok := queue.ChangeID(s.tc, r); ok {
+		e.fields = append(e.fields, queue.IDHeader, id)
+	}
 	if len(e.fields) == 0 {
 		return e, errors.New("the record has neither key nor value nor headers, but an entry needs at least one field")
 	}
@@ -188,7 +194,7 @@ func (s *sink) Flush(ctx context.Context) error {
 			n++
 		}
 		if err := s.write(ctx, list[:n]); err != nil {
-			return err
+			return s.blame(ctx, list, err)
 		}
 		if s.tc.Moved != nil {
 			s.tc.Moved()
@@ -196,6 +202,33 @@ func (s *sink) Flush(ctx context.Context) error {
 		list = list[n:]
 	}
 	return nil
+}
+
+// blame finds the stream at which a write has failed: the user may lack the permission for its key, or
+// the key may have another type. It runs the script without entries for that.
+func (s *sink) blame(ctx context.Context, unwritten []entry, cause error) error {
+	probe := func(streams ...string) error {
+		return explainScript(appendScript.Run(ctx, s.client, streams, s.tc.Epoch, 0, 0).Err())
+	}
+	isOfTask := connectors.IsRetriable(cause) || connectors.WantsRestart(cause) || errors.Is(cause, errFenced)
+	if isOfTask || !queue.BlamesRows(s.tc) || probe() != nil {
+		return cause
+	}
+	probed := map[string]bool{}
+	for i, e := range unwritten {
+		if probed[e.Address] {
+			continue
+		}
+		probed[e.Address] = true
+		switch err := probe(e.Address); {
+		case connectors.IsRetriable(err) || ctx.Err() != nil:
+			return connectors.Retriable(cause)
+		case err != nil:
+			err = fmt.Errorf("cannot append to stream %s: %w", e.Address, err)
+			return queue.Blame(unwritten[i:], &queue.RejectedError{Err: err, OfAddress: true})
+		}
+	}
+	return cause
 }
 
 // write appends entries and stores their offsets, together.
@@ -216,14 +249,14 @@ func (s *sink) write(ctx context.Context, list []entry) error {
 			keys = append(keys, s.key(e.tp))
 			args = append(args, s.next[e.tp])
 		}
-		if _, ok := streamAt[e.stream]; !ok {
-			streams = append(streams, e.stream)
-			streamAt[e.stream] = len(streams)
+		if _, ok := streamAt[e.Address]; !ok {
+			streams = append(streams, e.Address)
+			streamAt[e.Address] = len(streams)
 		}
 	}
 	args[1] = len(parts)
 	for _, e := range list {
-		args = append(args, partAt[e.tp], len(parts)+streamAt[e.stream], e.offset, len(e.fields))
+		args = append(args, partAt[e.tp], len(parts)+streamAt[e.Address], e.offset, len(e.fields))
 		args = append(args, e.fields...)
 	}
 	next, err := appendScript.Run(ctx, s.client, append(keys, streams...), args...).Int64Slice()

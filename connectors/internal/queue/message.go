@@ -81,12 +81,13 @@ func Bytes(v any) ([]byte, error) {
 }
 
 // Gather appends what is made of records to those that wait for a Flush. A record of which nothing can be made is blamed, and then nothing waits.
-func Gather[M any](pending []M, records []record.Record, message func(*record.Record) (M, error)) ([]M, error) {
+func Gather[M Labelled](pending []M, records []record.Record, message func(*record.Record) (M, error)) ([]M, error) {
 	for i := range records {
 		m, err := message(&records[i])
 		if err != nil {
 			return nil, &connectors.RecordError{Index: i, Err: err}
 		}
+		m.label().Index = i
 		pending = append(pending, m)
 	}
 	return pending, nil
@@ -102,7 +103,7 @@ func ID(tc connectors.TaskContext, r *record.Record, content ...any) string {
 	}
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %d %d %q", tc.Connector, void, r.TimestampMS, content)
-	id := r.From() + "-" + strconv.Itoa(int(r.Partition)) + "@" + strconv.FormatInt(r.Offset, 10)
+	id := r.From() + "-" + strconv.Itoa(int(connectors.HomePartition(r.Partition))) + "@" + strconv.FormatInt(r.Offset, 10)
 	if r.Nth > 0 {
 		id += "." + strconv.Itoa(int(r.Nth))
 	}
@@ -141,5 +142,22 @@ func Addressed(to string, r *record.Record) (address string, body, key []byte, e
 	if key, err = Bytes(r.Key); err != nil {
 		return "", nil, nil, fmt.Errorf("key: %w", err)
 	}
+	if key == nil {
+		key = truncationKey(r)
+	}
 	return strings.NewReplacer("${topic}", r.Topic, "${key}", string(key)).Replace(to), body, key, nil
+}
+
+// KeyHeader has a record's key in systems whose messages have none.
+const KeyHeader = "kafka.key"
+
+// truncationKey returns the key of a truncation, or nil for another record. A compacted topic needs a
+// key, and then keeps the last truncation of each table.
+func truncationKey(r *record.Record) (key []byte) {
+	for _, h := range r.Headers {
+		if h.Key == "millrace.truncation" {
+			key, _ = json.Marshal(map[string]string{h.Key: string(h.Value)}) // texts always encode
+		}
+	}
+	return key
 }

@@ -78,9 +78,11 @@ var rules = []rule{
 		why: "the HTTP sink orders and retries its calls as functions do, and reads order.by from the same messages",
 	},
 	{
-		from:  []string{"connectors/kafkamirror"},
-		allow: slices.Concat(forConnectors, []string{"internal/kafka", "internal/kafka/kafkaconf"}),
-		why:   "the mirror's driver is internal/kafka, which knows how sarama must be driven; a second Kafka client in the binary would have its own bugs",
+		from: []string{"connectors/kafkamirror"},
+		allow: slices.Concat(forConnectors, []string{
+			"internal/kafka", "internal/kafka/kafkaconf", "internal/format/tableevent",
+		}),
+		why: "the mirror's driver is internal/kafka, which knows how sarama must be driven; a second Kafka client in the binary would have its own bugs",
 	},
 	{
 		from:  []string{"coordinator/state/...", "coordinator/assign/..."},
