@@ -13,7 +13,8 @@ import (
 //
 // It takes the cheapest way. Connectors keep their names and offsets wherever the copied rows stay
 // right, or a reload of some tables makes them right. Otherwise a target gets new connectors, and a
-// repair if it may have most rows already. All connectors are replaced only if a source changes.
+// repair if it may have most rows already. All copies get new connectors only if a source changes.
+// Targets of events follow other rules, which are in continuity.go.
 type change struct {
 	*definition
 	old, next *Pipeline
@@ -23,8 +24,12 @@ type change struct {
 	loads []load
 	// repaired has the targets whose other tables are compared and repaired.
 	repaired []string
-	// switched has the targets of events that keep their connectors, but read new topics.
+	// switched has the former names of the targets of events that must first deliver all their changes.
 	switched []string
+	// broken has the sources and targets that cannot continue at their stored offsets.
+	broken map[string]bool
+	// moved has the former configs of the sources that continue on another server.
+	moved []Member
 	// stranded names a target that needs new connectors, although it has not changed. The name of a
 	// source stands for the shared steps.
 	stranded string
@@ -45,6 +50,9 @@ func (c *change) loadsAll() bool {
 
 // loadsCopy reports whether the change loads a schema.table into a target.
 func (c *change) loadsCopy(t target, table string) bool {
+	if c.loadsAll() && c.hasLoad(t.Name) {
+		return t.reloads()
+	}
 	if c.loadsAll() {
 		return t.loads()
 	}
@@ -84,18 +92,17 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 		c.action = api.PlanReload
 	}
 	if c.action == api.PlanCreate || c.action == api.PlanReload {
-		s.renew(c)
+		s.renew(ctx, c)
 	}
 	return c, nil
 }
 
-// renew gives the next pipeline a new ID, and so new connectors and topics.
-func (s *Service) renew(c *change) {
+// renew gives the next pipeline a new ID, and so new connectors and topics. Only the connectors that
+// carry events stay.
+func (s *Service) renew(ctx context.Context, c *change) {
 	l := newLayout(s.cluster.TopicPrefix(), c.old.ID)
 	c.stored, c.loads = nil, nil
-	for _, name := range c.switched {
-		l.ids[name] = layoutOf(c.old, l.topicPrefix).idOf(name)
-	}
+	unread := c.carryEvents(ctx, l)
 	if c.action == api.PlanCreate {
 		c.adoptTargets()
 	}
@@ -107,9 +114,14 @@ func (s *Service) renew(c *change) {
 		}
 		c.requestLoads(l)
 	case c.action == api.PlanReload: // it marks the rows of the new source's first load as reloaded
+		c.loads = nil
 		c.request(l, connectors.ReloadRequest{})
+		for _, name := range unread {
+			delete(l.requests, name)
+		}
 	}
 	c.next.ID, c.next.Members, c.next.Skipped = l.id, c.expand(l), nil
+	c.switched = switchedTargets(c.old, c.next)
 }
 
 // adoptTargets lets a repair replace a new pipeline's first load, unless some target needs that load.
@@ -151,15 +163,13 @@ func (c *change) continueStreams(ctx context.Context, l *layout) bool {
 	}
 	newSteps = newSteps || slices.Contains(c.sourceNames(), c.stranded)
 	c.addLoad("", slices.Concat(changedTables(before.spec.Steps, c.spec.Steps), newlyApproved(before.spec, c.spec)))
+	formers := c.formerEventTargets(before)
 	for _, t := range c.targets {
 		kept := c.continues(alike, l, t.Name) && t.Name != c.stranded && !c.old.hasLost(t.Name)
-		keepsState := len(stateInputs(t.Steps...)) > 0
 		switch {
+		case formers[t.Name] != "": // it follows when the shared steps have their names
 		case kept && !newSteps:
 			c.continueTarget(before.target(t.Name), t, l)
-		case kept && t.endpoint.Target.Events && !keepsState:
-			c.continueTarget(before.target(t.Name), t, l)
-			c.switched = append(c.switched, t.Name)
 		case c.continues(alike.withPlacesOf(before), l, t.Name):
 			c.addLoad(t.Name, changedTables(before.target(t.Name).Steps, t.Steps))
 			c.replaceTarget(t, l, true)
@@ -168,15 +178,20 @@ func (c *change) continueStreams(ctx context.Context, l *layout) bool {
 		}
 	}
 	if newSteps {
-		l.stepsID, l.insideMax = newID(l.idOfSteps()), stepsMax
+		l.insideMax = stepsMax
+		for _, name := range c.sourceNames() {
+			l.renewSteps(name)
+		}
 		c.addLoad("", stateInputs(c.spec.Steps...))
 	}
+	c.continueEventTargets(ctx, before, l, false)
 	for _, name := range c.repaired {
 		tables := c.inputsOf(c.target(name), c.target(name).Tables)
 		c.request(l, connectors.ReloadRequest{Tables: anyOf(tables...), For: c.sinkOf(name, l), Repair: true})
 	}
 	c.requestLoads(l)
 	c.next.Members = c.expand(l)
+	c.switched = switchedTargets(c.old, c.next)
 	c.next.Skipped = slices.DeleteFunc(slices.Clone(c.old.Skipped), func(name string) bool {
 		return c.next.member(name).Name == ""
 	})
@@ -205,19 +220,20 @@ func (c *change) repairMoved(unmoved *definition, l *layout) {
 		return
 	}
 	for _, t := range c.targets {
-		if !c.continues(unmoved, l, t.Name) || !t.endpoint.Target.Events && !c.canRepair(t) {
+		if t.endpoint.Target.Events && c.old.End(t.Name).AsTarget().Events {
+			continue
+		}
+		if !c.continues(unmoved, l, t.Name) || !c.canRepair(t) {
 			c.repaired = nil
 			return
 		}
-		if !t.endpoint.Target.Events {
-			c.repaired = append(c.repaired, t.Name)
-		}
+		c.repaired = append(c.repaired, t.Name)
 	}
 }
 
 // replaceTarget gives a target new connectors. hasRows means that it may have most rows already.
 func (c *change) replaceTarget(t target, l *layout, hasRows bool) {
-	l.ids[t.Name], l.late[t.Name] = newID(l.idOf(t.Name)), t.loads()
+	l.renewTarget(t)
 	switch {
 	case hasRows && c.canRepair(t) && c.old.Outdated == nil:
 		c.repaired = append(c.repaired, t.Name)
@@ -251,7 +267,7 @@ func (c *change) sinkOf(target string, l *layout) string {
 	if target == "" {
 		return ""
 	}
-	return c.spec.Name + "." + target + "." + l.idOf(target)
+	return c.spec.Name + "." + l.labelOf(target) + "." + l.idOf(target)
 }
 
 // continueTarget adds the loads of a target whose connectors stay.
@@ -316,6 +332,7 @@ func (c *change) replaced() *Pipeline {
 // needsStop reports whether the connectors must stop for the change. An old one would otherwise write
 // beside its successor, or take the rows that are read again for its new steps.
 func (c *change) needsStop() bool {
-	return c.action != api.PlanCreate &&
-		(len(c.loads)+len(c.switched) > 0 || len(c.replaced().Members) > 0 || len(c.next.Members) != len(c.old.Members))
+	hasWork := len(c.loads)+len(c.switched)+len(redirectedSinks(c.old, c.next)) > 0
+	hasOtherMembers := len(c.replaced().Members) > 0 || len(c.next.Members) != len(c.old.Members)
+	return c.action == api.PlanReload || c.action != api.PlanCreate && (hasWork || hasOtherMembers)
 }

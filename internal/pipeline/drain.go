@@ -19,9 +19,9 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 	if len(c.switched) == 0 {
 		return nil
 	}
-	refusal := fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and new topics "+
-		"would lose them. Repeat the request when the pipeline runs and has caught up. To give up these changes, give "+
-		"the target another name with millrace apply", enumerate(c.switched))
+	refusal := fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this change of "+
+		"steps or sources would lose them. Repeat the request when the pipeline runs and has caught up. To give up these "+
+		"changes, first remove the target, or delete the pipeline if it has no other", enumerate(c.switched))
 	refuseWaiting := func() error {
 		drops, err := s.dropsQueues(ctx, c, c.switched)
 		if drops || s.observe(c.old).holdsChanges(c.switched) {
@@ -47,7 +47,7 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 	defer admin.Close()
 	deadline := time.Now().Add(handOverTime)
 	for _, m := range c.old.Members { // each comes after the writers of its topics
-		if !slices.Contains(c.switched, m.Part) && (m.Role != api.RoleStep || !slices.Contains(c.sourceNames(), m.Part)) {
+		if !slices.Contains(c.switched, m.Part) && (m.Role != api.RoleStep || !c.old.isShared(m)) {
 			continue
 		}
 		for done := false; !done; time.Sleep(syncPoll) {

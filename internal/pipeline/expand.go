@@ -39,8 +39,8 @@ func (d *definition) expand(l *layout) []Member {
 // add adds a member, and returns the name of its topic.
 func (x *expansion) add(role, part, label string, c settings) (topic string) {
 	id := x.idOf(part)
-	if role == api.RoleStep && slices.Contains(x.sourceNames(), part) {
-		id = x.idOfSteps()
+	if role == api.RoleStep {
+		id = x.idOfSteps(part)
 	}
 	name := x.spec.Name + "." + label + "." + id
 	if c[config.Name] = name; role != api.RoleTarget {
@@ -89,9 +89,12 @@ func (x *expansion) addSteps(part, prefix string, steps []Step, topic string) st
 func (x *expansion) addTarget(t target, streams []string) {
 	steps := t.allSteps(anySource)
 	outside := len(steps) - t.insideSink(steps)
+	if x.events[t.Name].earlierPlacement && t.Function == "" {
+		outside = len(t.Steps)
+	}
 	streams = slices.Clone(streams)
 	for i, s := range x.sources {
-		prefix := t.Name
+		prefix := x.labelOf(t.Name)
 		if len(x.sources) > 1 {
 			prefix += "." + s.Name
 		}
@@ -107,7 +110,10 @@ func (x *expansion) addTarget(t target, streams []string) {
 	if x.late[t.Name] || t.endpoint.Target.Events && t.loads() {
 		c[config.StreamLate] = "true"
 	}
-	x.add(api.RoleTarget, t.Name, t.Name, c)
+	if destination := x.events[t.Name].destination; destination != "" {
+		c[config.StreamDestination] = destination
+	}
+	x.add(api.RoleTarget, t.Name, x.labelOf(t.Name), c)
 }
 
 // joinList joins the parts that are not empty with commas.

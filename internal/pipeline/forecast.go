@@ -138,7 +138,7 @@ func (f forecast) isLoaded(c caller, index int, isAdded bool) bool {
 		takesLoads, takesReloads = c.target.loads(), c.target.reloads()
 	}
 	switch {
-	case p.loadsAll() && slices.Contains(p.switched, c.owner):
+	case p.loadsAll() && p.hasLoad(c.owner):
 		return takesReloads
 	case p.loadsAll() && p.action == api.PlanReload:
 		return takesLoads || takesReloads

@@ -27,9 +27,9 @@ type history struct {
 	CoveredMS int64 `json:"covered"`
 	// DownMS has, for each source connector that does not run, the time at which it was first seen so.
 	DownMS map[string]int64 `json:"down,omitempty"`
-	// Sinks has the connector of each target of events, and ID is the pipeline's.
-	Sinks map[string]string `json:"sinks,omitempty"`
-	ID    string            `json:"id,omitempty"`
+	// Sinks has the connector of each target of events, and Sources that of each database.
+	Sinks   map[string]string `json:"sinks,omitempty"`
+	Sources map[string]string `json:"sources,omitempty"`
 	// Totals has the counters of each target.
 	Totals map[string]totals `json:"totals,omitempty"`
 	// Gaps has the latest gap of each source and target that Incidents has.
@@ -87,7 +87,13 @@ func (h *history) addGaps(spec api.PipelineSpec, part string, now time.Time) {
 
 // addReplacedSinks records that a target of events has got a new connector, or new sources.
 func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
-	sinks := map[string]string{}
+	sinks, sources, hasNewSource := map[string]string{}, map[string]string{}, false
+	for _, m := range p.With(api.RoleSource) {
+		if !m.AsSource().Records {
+			sources[m.Part] = m.Name
+			hasNewSource = hasNewSource || cmp.Or(h.Sources[m.Part], m.Name) != m.Name
+		}
+	}
 	for _, m := range p.With(api.RoleTarget) {
 		if !m.AsTarget().Events {
 			continue
@@ -96,12 +102,12 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 		if cmp.Or(h.Sinks[m.Part], m.Name) != m.Name {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
 				"The target has got a new connector, and lacks the changes that the old one had not delivered.", now)
-		} else if h.Sinks[m.Part] != "" && cmp.Or(h.ID, p.ID) != p.ID {
+		} else if h.Sinks[m.Part] != "" && hasNewSource {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
-				"The target lacks any changes that were committed while the reload replaced the sources.", now)
+				"A source has begun at the end of its log. The target lacks any changes that the former one had not read.", now)
 		}
 	}
-	h.Sinks, h.ID = sinks, p.ID
+	h.Sinks, h.Sources = sinks, sources
 }
 
 // addTransition records the incidents of a copy's new state. It misses none, however short they are.

@@ -27,6 +27,8 @@ type Intent struct {
 	Next *successor `json:"next,omitempty"`
 	// Replaced has, in the stage start, the former connectors whose objects and topics may remain.
 	Replaced []Member `json:"replaced,omitempty"`
+	// Moved has, in that stage, the former configs of the sources that continue on another server.
+	Moved []Member `json:"moved,omitempty"`
 	// Clean makes the stage delete remove slots, publications and topics.
 	Clean bool `json:"clean,omitempty"`
 	// Replay is set in the stage replay.
@@ -48,6 +50,7 @@ type successor struct {
 	Members  []Member         `json:"members"`
 	Skipped  []string         `json:"skipped,omitempty"`
 	Switched []string         `json:"switched,omitempty"`
+	Moved    []Member         `json:"moved,omitempty"`
 	// Detail describes the change in the cluster's history.
 	Detail string `json:"detail"`
 }

@@ -21,10 +21,12 @@ const requestsMax = 100
 // layout has the parts of the connectors' configs that come from a pipeline's history, not from its spec.
 type layout struct {
 	topicPrefix string
-	// id ends the names of connectors. A target that was replaced on its own has another in ids,
-	// and so have the shared steps in stepsID.
-	id, stepsID string
-	ids         map[string]string
+	// id ends the names of connectors. A source or target that is older or younger than the others has
+	// another in ids, and so have the connectors of its steps in stepIDs.
+	id           string
+	ids, stepIDs map[string]string
+	// events has the history of the targets of events.
+	events map[string]eventLayout
 	// insideMax limits the steps inside a source, so that those of an earlier release stay where they are.
 	insideMax int
 	// secret encrypts the changes that wait for a step. parks is true if the sources have it.
@@ -33,8 +35,18 @@ type layout struct {
 	// requests are by source, and late has the targets that have joined a running stream.
 	requests map[string][]connectors.ReloadRequest
 	late     map[string]bool
-	// continued is true if the sources exist already.
-	continued bool
+	// continued has the sources that exist already.
+	continued map[string]bool
+}
+
+// eventLayout is the part of a layout for one target of events, whose sink outlasts all changes.
+type eventLayout struct {
+	// label stands for the target in the names of its connectors. It is the target's first name.
+	label string
+	// destination is the value of config.StreamDestination.
+	destination string
+	// earlierPlacement keeps the steps in the connectors that an earlier release has given them.
+	earlierPlacement bool
 }
 
 // newLayout returns the layout of a pipeline's first connectors. Its ID differs from the given one.
@@ -42,6 +54,7 @@ func newLayout(topicPrefix, formerID string) *layout {
 	return &layout{
 		topicPrefix: topicPrefix, id: newID(formerID), ids: map[string]string{}, insideMax: stepsMax,
 		secret: cryptorand.Text(), requests: map[string][]connectors.ReloadRequest{}, late: map[string]bool{},
+		stepIDs: map[string]string{}, events: map[string]eventLayout{}, continued: map[string]bool{},
 	}
 }
 
@@ -56,21 +69,22 @@ func newID(former string) string {
 // layoutOf reads the layout from the connectors of a stored pipeline.
 func layoutOf(p *Pipeline, topicPrefix string) *layout {
 	l := newLayout(topicPrefix, "")
-	l.id, l.continued = p.ID, true
+	l.id = p.ID
 	for _, m := range p.Members {
 		l.secret = cmp.Or(m.Config[config.ParkSecret], l.secret)
 		id := m.Name[strings.LastIndexByte(m.Name, '.')+1:]
 		switch m.Role {
 		case api.RoleStep:
-			if _, shared := l.requests[m.Part]; shared { // its source comes before it
-				l.stepsID = id
-			}
+			l.stepIDs[m.Part] = id
 		case api.RoleSource:
+			l.ids[m.Part], l.continued[m.Part] = id, true
 			var requests []connectors.ReloadRequest
 			_ = json.Unmarshal([]byte(m.Config[connectors.ReloadRequestsKey]), &requests) // most have none
 			l.requests[m.Part], l.parks = requests, l.parks || m.Config[config.ParkSecret] != ""
 		case api.RoleTarget:
 			l.ids[m.Part], l.late[m.Part] = id, m.Config[config.StreamLate] != ""
+			label := strings.TrimSuffix(strings.TrimPrefix(m.Name, p.Spec.Name+"."), "."+id)
+			l.events[m.Part] = eventLayout{label: label, destination: m.Config[config.StreamDestination]}
 		}
 	}
 	return l
@@ -79,7 +93,28 @@ func layoutOf(p *Pipeline, topicPrefix string) *layout {
 // idOf returns the ID in the names of a source's or target's connectors.
 func (l *layout) idOf(part string) string { return cmp.Or(l.ids[part], l.id) }
 
-func (l *layout) idOfSteps() string { return cmp.Or(l.stepsID, l.id) }
+// idOfSteps returns the ID in the names of the step connectors behind a source or before a target.
+func (l *layout) idOfSteps(part string) string { return cmp.Or(l.stepIDs[part], l.idOf(part)) }
+
+// labelOf returns the word for a target in the names of its connectors.
+func (l *layout) labelOf(target string) string { return cmp.Or(l.events[target].label, target) }
+
+// renewSteps gives the steps of a source or target new connectors and topics.
+func (l *layout) renewSteps(part string) { l.stepIDs[part] = newID(l.idOfSteps(part)) }
+
+// renewTarget gives a target new connectors, which join running streams.
+func (l *layout) renewTarget(t target) {
+	l.ids[t.Name], l.late[t.Name] = newID(l.idOf(t.Name)), t.loads()
+	delete(l.stepIDs, t.Name)
+	delete(l.events, t.Name)
+}
+
+// inherit gives a source or target the connectors that it has in another layout, by its former name.
+func (l *layout) inherit(part string, from *layout, former string) {
+	l.ids[part], l.stepIDs[part] = from.idOf(former), from.idOfSteps(former)
+	l.events[part], l.late[part] = from.events[former], from.late[former]
+	l.requests[part], l.continued[part] = from.requests[former], from.continued[former]
+}
 
 // request adds a request for a source, and gives it its ID. A source that exists may have served
 // requests that a restored backup lacks. Only a new one gets the ID 1, which can replace its load.
@@ -88,7 +123,7 @@ func (l *layout) request(source string, r connectors.ReloadRequest) {
 	switch {
 	case len(list) > 0:
 		r.ID = control.NextID(list[len(list)-1].ID, time.Now())
-	case l.continued:
+	case l.continued[source]:
 		r.ID = control.NextID(0, time.Now())
 	default:
 		r.ID = 1

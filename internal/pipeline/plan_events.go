@@ -93,22 +93,6 @@ func (p *planner) checkOldValues(part string, table int, reader string) {
 	}
 }
 
-// checkEventGaps warns of the targets of events that new connectors interrupt.
-func (p *planner) checkEventGaps() {
-	for _, m := range p.replaced().With(api.RoleTarget) {
-		if m.AsTarget().Events && slices.Contains(p.targetNames(), m.Part) {
-			message := "The target gets a new connector, and misses the changes that the old one has not delivered."
-			if p.target(m.Part).loads() && (p.action != api.PlanReload || len(p.repaired) == 0) {
-				message += " It gets all rows again, as a load."
-			}
-			p.add(api.SeverityWarning, m.Part, connectors.Finding{
-				Code: connectors.CodeChangesMissed, Message: message,
-				Fix: "To miss none, stop the writes and run millrace pipeline wait first.",
-			})
-		}
-	}
-}
-
 // checkHeldBack names the tables and columns that wait for an approval.
 func (s *Service) checkHeldBack(ctx context.Context, p *planner) {
 	if p.spec.Approved != nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
-// Reload replaces the connectors and topics of a pipeline, so that it loads all tables again. It
-// needs nothing of their state, so it also works after lost records or a lost position. Only
-// healthy targets of events keep their connectors.
+// Reload loads all tables again, through new connectors. It needs nothing of their state, so it also
+// works after lost records or a lost position. The connectors that carry events stay, unless they are
+// broken.
 func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error) {
 	unlock, err := s.lockSettled(ctx, name)
 	if err != nil {
@@ -33,33 +33,41 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	}
 	next := *p
 	c.action, c.changes, c.next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
-	c.switched, c.repaired = s.observe(p).intactEventTargets(), nil
-	s.renew(c)
+	c.broken, c.repaired = s.observe(p).brokenParts(), nil
+	s.renew(ctx, c)
 	plan := s.plan(ctx, c)
 	if err := Refusal(plan); err != nil {
 		return nil, err
 	}
 	out := c.next.Describe()
 	out.Calls = plan.Calls
-	out.Leftovers, err = s.replace(context.WithoutCancel(ctx), c)
-	return out, err
+	delivered := s.deliveredOffsets(ctx, c)
+	ctx = context.WithoutCancel(ctx)
+	if out.Leftovers, err = s.replace(ctx, c); err != nil {
+		return nil, err
+	}
+	out.Leftovers = append(out.Leftovers, s.purge(ctx, c, delivered)...)
+	return out, nil
 }
 
-// intactEventTargets returns the targets of events that can deliver their waiting changes, and then
-// continue with new topics. A new connector would miss these changes, and would repeat the load.
-func (o observation) intactEventTargets() (names []string) {
-	isIntact := func(m Member) bool { return o.runs(m) && len(o.concerns(m)) == 0 }
-	isBrokenStep := func(m Member) bool { return !isIntact(m) && o.isShared(m) }
-	if !o.canReload() || slices.ContainsFunc(o.With(api.RoleStep), isBrokenStep) {
-		return nil
-	}
-	for _, m := range o.With(api.RoleTarget) {
-		hasSteps := len(membersOf(o.Members, m.Part)) > 1
-		if m.AsTarget().Events && !hasSteps && isIntact(m) && !o.holdsChanges([]string{m.Part}) {
-			names = append(names, m.Part)
+// brokenParts returns the sources and targets that only new connectors can help. If a shared connector
+// has lost records or state, that includes all targets. A lost log breaks only its source.
+func (o observation) brokenParts() map[string]bool {
+	broken := map[string]bool{}
+	for _, m := range o.Members {
+		for _, p := range o.concerns(m) {
+			if p.Action != connectors.ActionReset {
+				continue
+			}
+			broken[m.Part] = true
+			if o.isShared(m) && p.Code != connectors.CodePositionLost {
+				for _, target := range o.With(api.RoleTarget) {
+					broken[target.Part] = true
+				}
+			}
 		}
 	}
-	return names
+	return broken
 }
 
 // isShared reports whether a member comes before all targets.

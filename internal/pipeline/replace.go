@@ -4,14 +4,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/kafka"
 )
 
 // carryOut stores a change, and returns the objects that it has left behind.
@@ -81,7 +81,7 @@ func (c *change) intent() *Intent {
 	}
 	return &Intent{Stage: stageStop, Before: c.old.states(), After: after, Next: &successor{
 		Spec: c.next.Spec, ID: c.next.ID, Members: c.next.Members, Skipped: c.next.Skipped, Switched: c.switched,
-		Detail: "changed: " + c.fields(),
+		Moved: c.moved, Detail: "changed: " + c.fields(),
 	}}
 }
 
@@ -112,7 +112,12 @@ func (s *Service) storeSuccessor(ctx context.Context, p *Pipeline, c *change) (*
 	if err := s.placeNewReaders(ctx, c); err != nil {
 		return nil, err
 	}
-	intent := &Intent{Stage: stageStart, After: p.Intent.After, Replaced: c.replaced().Members}
+	if err := s.detachOffsets(ctx, redirectedSinks(c.old, c.next)); err != nil {
+		return nil, err
+	}
+	intent := &Intent{
+		Stage: stageStart, After: p.Intent.After, Replaced: c.replaced().Members, Moved: p.Intent.Next.Moved,
+	}
 	return s.storeIntent(ctx, p.successor(), intent, p.Intent.Next.Detail)
 }
 
@@ -143,37 +148,11 @@ func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error
 			return nil, fault.New(fault.Unavailable, "The old connectors must deliver their changes, but have not "+
 				"started; see millrace cluster status")
 		}
-		if err := s.catchUp(ctx, c); err != nil {
-			return nil, err
-		}
 		if err := s.handOver(ctx, c); err != nil {
 			return nil, err
 		}
 	}
 	return s.storeSuccessor(ctx, p, c)
-}
-
-// catchUp waits until the switched targets have the changes that were committed during an
-// interruption. A new source begins at the end of its log, and would not deliver them.
-func (s *Service) catchUp(ctx context.Context, c *change) error {
-	isSettled := func(stream control.Stream) bool {
-		keepsSource := c.next.member(stream.Connectors.Source).Name != ""
-		return keepsSource || !stream.Running || !slices.Contains(c.switched, stream.Target)
-	}
-	barrier := control.Barrier{Token: s.tokenAbove(s.observe(c.old)), Level: control.ChangesArrived}
-	ctx, cancel := context.WithTimeout(ctx, handOverTime)
-	defer cancel()
-	for {
-		streams := slices.DeleteFunc(s.observe(c.old).streams(), isSettled)
-		if len(streams) == 0 || barrier.Check(streams, nil).Passed() {
-			return nil
-		}
-		_ = s.signalSync(ctx, c.old, barrier.Token) // the next round repeats it
-		if backoff.Sleep(ctx, syncPoll) != nil {
-			return fault.New(fault.Conflict, "The target %s has not caught up. Repeat the request when it has",
-				enumerate(c.switched))
-		}
-	}
 }
 
 // startSuccessor runs the stage start, and returns the objects that it could not remove.
@@ -196,7 +175,7 @@ func cleanReplaced(ctx context.Context, p *Pipeline) (left []api.Leftover) {
 	if !p.isStopped() {
 		return nil
 	}
-	for _, m := range p.replaced().With(api.RoleSource) {
+	for _, m := range slices.Concat(p.replaced().With(api.RoleSource), p.Intent.Moved) {
 		if !slices.ContainsFunc(p.Members, m.sharesObjects) && m.clean(ctx) != nil {
 			left = append(left, sourceLeftovers(m)...)
 		}
@@ -216,6 +195,40 @@ func (s *Service) placeNewReaders(ctx context.Context, c *change) error {
 			if err := s.cluster.StartAtEnd(ctx, m.Name, topic); err != nil {
 				return fault.New(fault.Unavailable, "Cannot store the first offset of connector %s: %v", m.Name, err)
 			}
+		}
+	}
+	return nil
+}
+
+// detachOffsets lets stopped sinks continue at their groups' offsets, although their next destinations
+// have no offsets of them, or older ones.
+func (s *Service) detachOffsets(ctx context.Context, sinks []Member) error {
+	if len(sinks) == 0 {
+		return nil
+	}
+	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	for _, m := range sinks {
+		group := admin.Names().Group(m.Name, m.Config[config.GroupOverride])
+		offsets, err := admin.GroupCommitted(ctx, group)
+		if err != nil {
+			return err
+		}
+		detached := map[kafka.TopicPartition]kafka.Committed{}
+		for _, topic := range m.inputs() {
+			tp := kafka.TopicPartition{Topic: topic}
+			if _, err := strconv.ParseInt(offsets[tp].Note, 10, 64); err == nil { // the note is the target's offset
+				detached[tp] = kafka.Committed{Offset: offsets[tp].Offset, Note: kafka.NoteUnread}
+			}
+		}
+		if len(detached) == 0 {
+			continue
+		}
+		if err := admin.CommitGroup(ctx, group, detached); err != nil {
+			return fault.New(fault.Unavailable, "Cannot store the offsets of connector %s: %v", m.Name, err)
 		}
 	}
 	return nil

@@ -34,7 +34,7 @@ func (c *change) shareLoad(plan *api.PipelinePlan, workers int, queueing ...stri
 				rows[copied.Target], loaded = rows[copied.Target]+max(1, t.Rows), true
 			}
 		}
-		if loaded && c.action != api.PlanChange { // helpers read no reloads
+		if loaded && c.isNew(c.next.End(t.Source)) { // helpers read no reloads
 			rows[t.Source] += max(1, t.Rows)
 		}
 	}

@@ -131,14 +131,15 @@ func insideSource(steps []Step) int {
 }
 
 // insideSink returns how many steps, from the last, run inside a target's sink. A sink cannot park a
-// row, and most sinks of events cannot let a table wait.
+// row for a step. Before a receiver of events, a function has its own connector, so that a retry of
+// the receiver gets the same results. The last mappings run inside, so that an edit can cure a held row.
 func (t target) insideSink(steps []Step) int {
-	if t.endpoint.Target.Events && t.Function == "" {
-		return 1
+	needsConnector := func(s Step) bool {
+		return s.OnError == onErrorPark || t.endpoint.Target.Events && t.Function == "" && runsFunction(s.Keys)
 	}
 	steps = slices.Clone(steps)
 	slices.Reverse(steps)
-	if at := slices.IndexFunc(steps, func(s Step) bool { return s.OnError == onErrorPark }); at >= 0 {
+	if at := slices.IndexFunc(steps, needsConnector); at >= 0 {
 		steps = steps[:at]
 	}
 	return insideSource(steps)

@@ -1,0 +1,116 @@
+package pipeline
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+)
+
+// eventFile returns a pipeline with one Kafka target. edits are pairs of an old and a new text.
+func eventFile(edits ...string) string {
+	return strings.NewReplacer(edits...).Replace(`{pipeline: shop, steps: [],
+		sources: [{url: 'postgres://cdc@127.0.0.1:1/shop'}], targets: [{url: 'kafka:///a'}]}`)
+}
+
+// effectsOnEvents describes the ended connectors, the drained targets, their loads, and the plan's problems.
+func effectsOnEvents(c *change) string {
+	var effects []string
+	for _, m := range c.replaced().Members {
+		effects = append(effects, "end "+strings.TrimSuffix(strings.TrimPrefix(m.Name, "shop."), ".id"))
+	}
+	for _, name := range c.switched {
+		effects = append(effects, "drain "+name)
+	}
+	for _, m := range c.moved {
+		effects = append(effects, "move "+m.Part)
+	}
+	for _, t := range c.targets {
+		if c.loadsCopy(t, "public.orders") {
+			effects = append(effects, "load "+t.Name)
+		}
+	}
+	p := &planner{change: c, out: &api.PipelinePlan{}}
+	p.checkEventGaps()
+	for _, problem := range p.out.Problems {
+		effects = append(effects, fmt.Sprint(problem.Severity, " ", problem.Part))
+	}
+	return strings.Join(effects, ", ")
+}
+
+func TestEditsKeepThePlaceOfEvents(t *testing.T) {
+	t.Parallel()
+	const mask = `[{mapping: 'row.without("x")'}]`
+	plain := eventFile()
+	target := func(more string) string { return eventFile("/a'", "/a', "+more) }
+	source := func(more string) string { return eventFile("/shop'", "/shop', "+more) }
+	twoSources := source("name: source}, {name: b, url: 'mysql://cdc@127.0.0.1:2/b'")
+	for name, c := range map[string][3]string{
+		"format":           {plain, target("config: {value.converter: json}"), ""},
+		"topics":           {plain, eventFile("/a", "/b"), "load target"},
+		"kind":             {plain, eventFile("kafka:///", "http://127.0.0.1/"), ""},
+		"second target":    {plain, target("name: k}, {name: dw, url: 'mysql://b/b'"), "load dw"},
+		"name and topics":  {plain, eventFile("/a'", "/b', name: k"), "end target, load k, warning target"},
+		"own mapping":      {plain, target("steps: " + mask), ""},
+		"own function":     {plain, target("steps: [{function: f}]"), "drain target"},
+		"other function":   {target("steps: [{function: f}]"), target("name: k, steps: [{function: g}]"), ""},
+		"no function":      {target("steps: [{function: f}]"), plain, "end target.step1, drain target"},
+		"shared mapping":   {plain, eventFile("[]", mask), ""},
+		"moved mapping":    {target("steps: " + mask), eventFile("[]", mask), "drain target"},
+		"shard column":     {plain, eventFile("steps: []", "shard_column: shard"), ""},
+		"source's format":  {plain, source("config: {value.converter: json}"), "drain target"},
+		"second source":    {plain, twoSources, ""},
+		"removed source":   {twoSources, plain, "end b, drain target"},
+		"source's server":  {plain, eventFile(":1", ":3"), "move source"},
+		"another database": {plain, eventFile("/shop", "/other"), "end source, drain target, warning source"},
+		"source's name":    {plain, source("name: eu"), "end source, drain target, error eu"},
+	} {
+		change, err := NewService(storedOnly{stored: healing(t, c[0])}).prepare(t.Context(), mustParse(t, c[1]))
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if got := effectsOnEvents(change); got != c[2] {
+			t.Errorf("%s: %q, want %q", name, got, c[2])
+		}
+		// The stored connectors must give the same layout again.
+		if work := workFor(t, change.next, mustParse(t, "{retention: 9h, "+c[1][1:])); work != "" {
+			t.Errorf("%s: the next change needs %q", name, work)
+		}
+	}
+}
+
+func TestReloadReplacesOnlyCopiesAndBrokenParts(t *testing.T) {
+	t.Parallel()
+	file := eventFile("/a'", "/a', name: k, steps: [{function: f}]}, {name: dw, url: 'mysql://b/b'")
+	for broken, want := range map[string]string{
+		"":       "end dw, load dw",
+		"source": "end source, end k.step1, end dw, drain k, load dw, warning source",
+		"k":      "end source, end k.step1, end k, end dw, load k, load dw, warning k",
+	} {
+		old := healing(t, file)
+		c := &change{
+			definition: defined(t, old.Spec), old: old, next: new(*old), action: api.PlanReload,
+			broken: map[string]bool{broken: true},
+		}
+		NewService(storedOnly{stored: old}).renew(t.Context(), c)
+		if got := effectsOnEvents(c); got != want {
+			t.Errorf("with %q broken: %q, want %q", broken, got, want)
+		}
+	}
+}
+
+func TestMappingsOfEarlierReleasesKeepTheirConnectors(t *testing.T) {
+	t.Parallel()
+	file := eventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}]`)
+	old, l := expanded(t, mustParse(t, file)), fixedLayout("millrace.")
+	l.events["target"] = eventLayout{earlierPlacement: true}
+	old.Members = defined(t, old.Spec).expand(l)
+	if !slices.ContainsFunc(old.Members, func(m Member) bool { return m.Name == "shop.target.step1.id" }) {
+		t.Fatal("the mapping has no connector")
+	}
+	if work := workFor(t, old, mustParse(t, strings.Replace(file, `"x"`, `"y"`, 1))); work != "" {
+		t.Errorf("the change needs %q", work)
+	}
+}

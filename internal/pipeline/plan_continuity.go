@@ -1,0 +1,69 @@
+package pipeline
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+)
+
+// checkEventGaps names the parts of a change at which a target of events cannot keep its place.
+func (p *planner) checkEventGaps() {
+	for _, m := range p.replaced().With(api.RoleTarget) {
+		if m.AsTarget().Events {
+			p.checkEndedSink(m)
+		}
+	}
+	keepsPlace := func(m Member) bool { return m.AsTarget().Events && !p.isNew(m) }
+	before, err := define(p.old.Spec)
+	if err != nil || !slices.ContainsFunc(p.next.With(api.RoleTarget), keepsPlace) {
+		return
+	}
+	for _, old := range before.sources {
+		m := p.old.End(old.Name)
+		if p.next.member(m.Name).Name == "" && m.reloads() != connectors.ReloadsNever { // a queue keeps the place
+			p.checkEndedSource(before, old)
+		}
+	}
+}
+
+func (p *planner) checkEndedSink(m Member) {
+	finding := connectors.Finding{
+		Code: connectors.CodeChangesMissed, Message: "The target ends, and misses the changes that it has not delivered.",
+		Fix: "To keep its place, change its name and its url one after the other.",
+	}
+	isAdded := func(m Member) bool { return m.AsTarget().Events && p.isNew(m) }
+	if slices.Contains(p.targetNames(), m.Part) {
+		finding.Message = "The target gets a new connector, and misses the changes that the old one has not delivered."
+		finding.Fix = ""
+		if p.target(m.Part).loads() {
+			finding.Message += " It gets all rows again, as a load."
+		}
+	} else if !slices.ContainsFunc(p.next.With(api.RoleTarget), isAdded) {
+		return
+	}
+	p.add(api.SeverityWarning, m.Part, finding)
+}
+
+func (p *planner) checkEndedSource(before *definition, old source) {
+	for _, s := range p.sources {
+		isSameSystem := s.endpoint == old.endpoint && s.Path == old.Path && slices.Equal(s.servers(), old.servers())
+		switch {
+		case s.Name == old.Name:
+			p.add(api.SeverityWarning, s.Name, connectors.Finding{
+				Code: connectors.CodeChangesMissed,
+				Message: "The source cannot continue at its position, and begins anew. Targets of events miss the changes " +
+					"that it has not read yet.",
+				Fix: "To miss none, stop the writes and run millrace pipeline wait first.",
+			})
+		case isSameSystem && !slices.Contains(p.sourceNames(), old.Name) && !slices.Contains(before.sourceNames(), s.Name):
+			p.add(api.SeverityError, s.Name, connectors.Finding{
+				Code: connectors.CodeChangesMissed,
+				Message: fmt.Sprintf("The source's position is stored under its name %q. With another name, targets of "+
+					"events would miss changes and get the load again.", old.Name),
+				Fix: fmt.Sprintf("Write name: %s for this source.", old.Name),
+			})
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline/control"
+)
+
+// Users reload a pipeline to remove the values that a new mask hides from Kafka. A topic that stays for
+// targets of events therefore loses the records that these targets have delivered.
+
+// deliveryTime is how long a reload waits for the targets of events before it leaves their records.
+const deliveryTime = 10 * time.Second
+
+// keptTopics returns the stream topics that outlast a change.
+func (c *change) keptTopics() (topics []string) {
+	for _, m := range c.next.Members {
+		if m.Role != api.RoleTarget && !c.isNew(m) {
+			topics = append(topics, m.Topic())
+		}
+	}
+	return topics
+}
+
+// deliveredOffsets returns, for each kept topic, an offset before which no kept sink needs a record. It
+// returns nil if that is not certain. A group's offset does not prove it, because held changes precede it.
+func (s *Service) deliveredOffsets(ctx context.Context, c *change) map[string]int64 {
+	if len(c.keptTopics()) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, deliveryTime)
+	defer cancel()
+	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
+	if err != nil {
+		return nil
+	}
+	defer admin.Close()
+	offsets := map[string]int64{}
+	for _, topic := range c.keptTopics() {
+		ends, err := admin.CommittedEnds(ctx, topic)
+		if err != nil {
+			return nil
+		}
+		offsets[topic] = ends[kafka.TopicPartition{Topic: topic}]
+	}
+	if !s.awaitKeptStreams(ctx, c) {
+		return nil
+	}
+	return offsets
+}
+
+// awaitKeptStreams reports whether all present changes of the kept sources reach the kept sinks in time.
+func (s *Service) awaitKeptStreams(ctx context.Context, c *change) bool {
+	ends := func(stream control.Stream) bool {
+		return c.next.member(stream.Connectors.Source).Name == "" || c.next.member(stream.Connectors.Sink).Name == ""
+	}
+	isHalted := func(stream control.Stream) bool { return !stream.Running }
+	barrier := control.Barrier{Token: s.tokenAbove(s.observe(c.old)), Level: control.ChangesArrived}
+	for {
+		streams := slices.DeleteFunc(s.observe(c.old).streams(), ends)
+		if barrier.Check(streams, nil).Passed() {
+			return true
+		}
+		_ = s.signalSync(ctx, c.old, barrier.Token) // the next round repeats it
+		if slices.ContainsFunc(streams, isHalted) || backoff.Sleep(ctx, syncPoll) != nil {
+			return false
+		}
+	}
+}
+
+// purge deletes the delivered records of the kept topics, and returns the topics that keep them.
+func (s *Service) purge(ctx context.Context, c *change, delivered map[string]int64) (left []api.Leftover) {
+	for _, topic := range c.keptTopics() {
+		cause := "a target of events may still need them"
+		if readers := s.cluster.Readers(topic); len(readers) > 0 {
+			cause = "it is read by " + enumerate(readers)
+		} else if delivered != nil {
+			err := s.deleteBefore(ctx, c.next, topic, delivered[topic])
+			if err == nil {
+				continue
+			}
+			cause = err.Error()
+		}
+		left = append(left, api.Leftover{
+			Message: fmt.Sprintf("Topic %s keeps its earlier records: %s.", topic, cause),
+			Fix:     "Let them expire, or repeat the reload after millrace pipeline wait.",
+		})
+	}
+	return left
+}
+
+// deleteBefore deletes the records of a topic that precede an offset, and the offsets of all readers.
+func (s *Service) deleteBefore(ctx context.Context, p *Pipeline, topic string, offset int64) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanTime)
+	defer cancel()
+	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	passed, err := passedOffsets(ctx, admin, p)
+	if err != nil {
+		return err
+	}
+	// The last record stays, as with the trimmer. It is the marker of a Kafka transaction.
+	return admin.DeleteRecords(ctx, topic, map[int32]int64{0: max(0, min(offset, passed[topic])-1)})
+}
