@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
@@ -89,4 +90,37 @@ func (m Member) hasReadAll(ctx context.Context, admin *kafka.Admin) (bool, error
 		}
 	}
 	return true, nil
+}
+
+// catchUp waits until the switched targets have the changes that were committed during an
+// interruption, if their source ends. No other source would deliver them.
+func (s *Service) catchUp(ctx context.Context, c *change) error {
+	losesSource := func(stream control.Stream) bool {
+		ends := c.next.member(stream.Connectors.Source).Name == ""
+		return ends && stream.Running && slices.Contains(c.switched, stream.Target)
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	defer cancel()
+	if s.awaitStreams(ctx, c.old, losesSource) {
+		return nil
+	}
+	return fault.New(fault.Conflict, "The target %s has not caught up. Repeat the request when it has",
+		enumerate(c.switched))
+}
+
+// awaitStreams reports whether all present changes of the chosen streams arrive before the context
+// ends. It does not wait for a stream that is halted.
+func (s *Service) awaitStreams(ctx context.Context, p *Pipeline, isChosen func(control.Stream) bool) bool {
+	isHalted := func(stream control.Stream) bool { return !stream.Running }
+	barrier := control.Barrier{Token: s.tokenAbove(s.observe(p)), Level: control.ChangesArrived}
+	for {
+		streams := slices.DeleteFunc(s.observe(p).streams(), func(stream control.Stream) bool { return !isChosen(stream) })
+		if barrier.Check(streams, nil).Passed() {
+			return true
+		}
+		_ = s.signalSync(ctx, p, barrier.Token) // the next round repeats it
+		if slices.ContainsFunc(streams, isHalted) || backoff.Sleep(ctx, syncPoll) != nil {
+			return false
+		}
+	}
 }

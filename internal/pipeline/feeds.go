@@ -10,7 +10,6 @@ import (
 
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -45,7 +44,7 @@ func (p *Pipeline) senders(sink Member) []Member {
 
 func inputTopics(members ...Member) (topics []string) {
 	for _, m := range members {
-		topics = append(topics, strings.Split(m.Config[config.Topics], ",")...)
+		topics = append(topics, m.inputs()...)
 	}
 	return topics
 }

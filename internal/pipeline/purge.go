@@ -3,12 +3,10 @@ package pipeline
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/kafka"
-	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
@@ -49,29 +47,13 @@ func (s *Service) deliveredOffsets(ctx context.Context, c *change) map[string]in
 		}
 		offsets[topic] = ends[kafka.TopicPartition{Topic: topic}]
 	}
-	if !s.awaitKeptStreams(ctx, c) {
+	isKept := func(stream control.Stream) bool {
+		return c.next.member(stream.Connectors.Source).Name != "" && c.next.member(stream.Connectors.Sink).Name != ""
+	}
+	if !s.awaitStreams(ctx, c.old, isKept) {
 		return nil
 	}
 	return offsets
-}
-
-// awaitKeptStreams reports whether all present changes of the kept sources reach the kept sinks in time.
-func (s *Service) awaitKeptStreams(ctx context.Context, c *change) bool {
-	ends := func(stream control.Stream) bool {
-		return c.next.member(stream.Connectors.Source).Name == "" || c.next.member(stream.Connectors.Sink).Name == ""
-	}
-	isHalted := func(stream control.Stream) bool { return !stream.Running }
-	barrier := control.Barrier{Token: s.tokenAbove(s.observe(c.old)), Level: control.ChangesArrived}
-	for {
-		streams := slices.DeleteFunc(s.observe(c.old).streams(), ends)
-		if barrier.Check(streams, nil).Passed() {
-			return true
-		}
-		_ = s.signalSync(ctx, c.old, barrier.Token) // the next round repeats it
-		if slices.ContainsFunc(streams, isHalted) || backoff.Sleep(ctx, syncPoll) != nil {
-			return false
-		}
-	}
 }
 
 // purge deletes the delivered records of the kept topics, and returns the topics that keep them.

@@ -148,6 +148,9 @@ func (s *Service) repeatStop(ctx context.Context, p *Pipeline) (*Pipeline, error
 			return nil, fault.New(fault.Unavailable, "The old connectors must deliver their changes, but have not "+
 				"started; see millrace cluster status")
 		}
+		if err := s.catchUp(ctx, c); err != nil {
+			return nil, err
+		}
 		if err := s.handOver(ctx, c); err != nil {
 			return nil, err
 		}

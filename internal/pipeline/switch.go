@@ -53,7 +53,7 @@ func keepsBacklog(chain []Member, next *Pipeline) bool {
 			return false
 		case i == 0 && now.keys().ChangesRows(converterKeys(old.Config), converterKeys(now.Config)):
 			return false
-		case !maps.Equal(stepCode(old.Config), stepCode(now.Config)):
+		case !maps.Equal(stepRules(old), stepRules(now)):
 			edited++
 		}
 	}
@@ -68,17 +68,11 @@ func converterKeys(c settings) settings {
 	return c
 }
 
-// stepCode returns the keys with the mappings, functions and tables of the user's steps in a connector.
-func stepCode(c settings) settings {
-	c = maps.Clone(c)
-	maps.DeleteFunc(c, func(key, _ string) bool {
-		if rest, isInside := strings.CutPrefix(key, transformsKey+".step"); isInside {
-			_, name, _ := strings.Cut(rest, ".")
-			return name != stageNames[keyMapping] && name != stageNames[keyStepTables] && name != keyFunction
-		}
-		return key != keyMapping && key != keyStepTables && key != keyFunction
-	})
-	return c
+// stepRules returns the keys that decide the results of the user's steps in a connector.
+func stepRules(m Member) settings {
+	m.Config = maps.Clone(m.Config)
+	maps.DeleteFunc(m.Config, func(key, _ string) bool { return strings.Contains(key, "."+aliasSelect+".") })
+	return rowRules(m)
 }
 
 // redirectedSinks returns the kept sinks of events whose next config may lead to a destination without

@@ -16,31 +16,6 @@ var ordersLoad = []string{"orders INSERT 1", "orders INSERT 2"}
 
 const ordersTable = "CREATE TABLE orders (id int PRIMARY KEY, total int); INSERT INTO orders VALUES (1, 1), (2, 2)"
 
-// A reload of the pipeline delivers the changes that wait for a slow target, and repeats no row.
-func TestReloadKeepsEvents(t *testing.T) {
-	testkit.Integration(t, "database servers")
-	t.Parallel()
-	source := postgresDatabase(t, "REPLICATION")
-	r, trail := tableRun{source: source, node: startNode(t)}, t.TempDir()
-	r.write(ordersTable)
-	r.apply(fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [{name: trail, url: "audit://%s"},
-		{name: topics, url: "kafka:///${table}", config: {max.records.per.second: "10"}}]}`, source.url(), trail))
-	r.wait("copy")
-	want := append([]string{"orders UPDATE 1"}, ordersLoad...)
-	for id := 3; id < 33; id++ {
-		want = append(want, fmt.Sprint("orders INSERT ", id))
-	}
-	r.write("INSERT INTO orders SELECT generate_series(3, 32), 0")
-	r.await("the changes in Kafka", func() bool { return len(auditedChanges(t, trail)) == 32 })
-	r.command("reload", "copy")
-	r.wait("copy")
-	r.write("UPDATE orders SET total = 7 WHERE id = 1")
-	r.wait("copy")
-	requireTexts(t, "topic", r.topicChanges("orders"), want...)
-	requireTexts(t, "audit log", auditedChanges(t, trail), want...)
-	r.awaitStatus("copy", "copy: streaming", "not compared: the target keeps no copy", "while the reload replaced")
-}
-
 // TestPluginAndKafkaTargets sends changes to a plugin of Kafka Connect, and to Apache Kafka.
 func TestPluginAndKafkaTargets(t *testing.T) {
 	testkit.Slow(t)

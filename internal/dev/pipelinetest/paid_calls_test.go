@@ -124,9 +124,7 @@ func TestQueuedChangesArrive(t *testing.T) {
 	if out := string(output(t, n.pipeline("parked", "list", "p"))); !strings.Contains(out, "nothing has failed") {
 		t.Errorf("the list of parked rows is:\n%s", out)
 	}
-	if out, _ := n.pipeline("reload", "p").CombinedOutput(); !strings.Contains(string(out), "would lose them") {
-		t.Fatalf("a reload does not protect the queued events: %s", out)
-	}
+	output(t, n.pipeline("reload", "p"))
 	apply("wait")
 	service.delayMS.Store(30)
 	n.requireEqual("p", source, tg)
