@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/webclient"
@@ -18,6 +19,10 @@ type batch struct {
 	open []*item
 	// parts are the next requests. There are several during the search for a rejected item.
 	parts []part
+	// isSuspect is true once the batch has used up its retries with an error that an item may cause.
+	isSuspect bool
+	// notBefore is the end of the wait after an error that concerns all requests.
+	notBefore time.Time
 }
 
 // part is the content of a request.
@@ -54,11 +59,24 @@ func (b *batch) attempt(ctx context.Context, t *task) (o outcome) {
 	if err == nil {
 		err = resp.Error(t.place(p.items))
 	}
+	mayBeContent := passing && webclient.MayBeContent(err)
+	isLastAttempt := p.failures >= p.retries || b.isSuspect || t.TriesOnce()
+	maySuspect := t.MaySuspect() && (!t.hasLimitRule || t.blame && t.TriesOnce())
 	switch {
 	case err == nil:
 		return b.readReport(t, resp)
+	case mayBeContent && maySuspect && isLastAttempt:
+		b.isSuspect = true
+		if !t.blame {
+			err = t.client.Suspect(err, resp)
+		}
+		return b.halve(t, err, false)
 	case passing && p.failures < p.retries:
-		return outcome{result: p.retry(t, resp, err)}
+		o.result = p.retry(t, resp, err)
+		if !mayBeContent {
+			b.notBefore = time.Now().Add(o.result.After)
+		}
+		return o
 	}
 	status, answered := errors.AsType[*webclient.StatusError](err)
 	_, broken := errors.AsType[*webclient.BrokenError](err)
@@ -113,7 +131,7 @@ func (b *batch) readReport(t *task, resp *webclient.Response) (o outcome) {
 	if len(o.accepted) > 0 {
 		t.noteAccepted(len(o.accepted))
 	}
-	if p.failures < p.retries {
+	if p.failures < p.retries && !t.TriesOnce() {
 		err = fmt.Errorf("%s accepted %d of %d items: %w", endpoint, len(sent)-len(failed), len(sent), err)
 		o.result = p.retry(t, resp, err)
 		return o

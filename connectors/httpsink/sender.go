@@ -29,6 +29,8 @@ type sender struct {
 	// begun is the highest message number in a batch. While resting, no later message is sent.
 	begun   uint64
 	resting bool
+	// notBefore keeps the waits that the endpoint has asked of recalled batches.
+	notBefore time.Time
 	// halted is true from a failure that is no record's fault until Put is called again. failure is its
 	// error, until Put has returned it.
 	halted  bool
@@ -81,6 +83,9 @@ func (s *sender) startRequests(ctx context.Context) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for now := time.Now(); !s.halted; {
+		if now.Before(s.notBefore) {
+			return s.notBefore
+		}
 		if !s.requests.CanStart(now) {
 			s.formBatch(now)
 		}
@@ -243,6 +248,9 @@ func (s *sender) countAnswered(n int, itemAt func(int) *item) (count int, stuck 
 	defer s.mu.Unlock()
 	for ; count < n; count++ {
 		it := itemAt(count)
+		if it == nil { // the worker holds the record back
+			continue
+		}
 		if !it.isAnswered() {
 			break
 		}

@@ -27,12 +27,13 @@ type task struct {
 
 	url, method, format, record, nulls        string
 	size, bytes, inFlight                     int
-	blame                                     bool
+	blame, hasLimitRule                       bool
 	idempotency, secret, signature, timestamp string
 
 	keys   keyReader
 	sender *sender
 	inventory
+	webclient.Probing
 
 	mu       sync.Mutex // guards: the rest
 	requests int64
@@ -82,7 +83,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.tc, t.known = tc, map[place]*item{}
 	t.url, t.method, t.format, t.record, t.nulls = v.String(webclient.URL), v.String(Method), v.String(BatchFormat), v.String(RecordFormat), v.String(NullValues)
 	t.size, t.bytes, t.inFlight = int(v.Int(BatchSize)), int(v.Int(BatchBytes)), int(v.Int(InFlight))
-	t.blame = v.String(AtLimit) == "blame"
+	t.blame, t.hasLimitRule = v.String(AtLimit) == "blame", v.IsSet(AtLimit)
 	if t.format == formatSingle {
 		t.size = 1
 	}

@@ -154,6 +154,7 @@ func (m *mailer) explain(err error, login bool) error {
 	if refused, ok := errors.AsType[*mail.SendError](err); ok {
 		code = refused.ErrorCode()
 		f.content = code >= 500 && (refused.Reason == mail.ErrSMTPData || refused.Reason == mail.ErrSMTPDataClose || refused.Reason == mail.ErrWriteContent)
+		f.suspect = code < 500 && refused.Reason == mail.ErrSMTPDataClose
 	}
 	var cert *tls.CertificateVerificationError
 	var record tls.RecordHeaderError

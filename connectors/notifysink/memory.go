@@ -161,7 +161,10 @@ func (m *memory) note(items []item, epoch uint64, now time.Time) []connectors.No
 			m.order = append(m.order, sentKey{it.key, at})
 			add(noteQuiet+it.key, quietNote{at})
 		}
-		tp := connectors.TopicPartition{Topic: it.event.Topic, Partition: it.event.Partition}
+		tp := connectors.TopicPartition{Topic: it.event.Topic, Partition: it.partition}
+		if tp.Partition >= connectors.RetryPartitions { // parked changes come in any order
+			continue
+		}
 		fresh[tp] = mark{Offset: it.event.Offset, Row: it.row, Stamp: max(m.marks[tp].Stamp, fresh[tp].Stamp, it.stamp), Epoch: epoch, Events: m.events[tp.Topic]}
 	}
 	for len(m.order) > 0 { // what is over is forgotten, here and in the notes

@@ -40,6 +40,7 @@ type failure struct {
 	err     error
 	passing bool // it may be taken later
 	content bool // it is the text that is refused
+	suspect bool // a mail server has deferred the text
 	login   bool
 	often   bool                // messages came too often
 	resp    *webclient.Response // says when to come back; nil: nothing does

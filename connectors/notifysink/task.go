@@ -30,6 +30,10 @@ type task struct {
 	bytes          int // of a text; 0: any
 	limits         []limit
 
+	webclient.Probing
+	// accepted says for each record of the last Put whether its message was sent.
+	accepted []bool
+
 	memory    memory
 	oldValues *oldValueCheck
 
@@ -44,6 +48,8 @@ type item struct {
 	key   string // of dedup.key, hashed; empty: none
 	stamp int64  // of the record
 	row   int    // of the rows that its message holds
+	// partition is the record's, and may be virtual.
+	partition int32
 }
 
 // Open implements connectors.SinkTask. It logs in where there is a login, and sends nothing.
@@ -103,6 +109,7 @@ func (t *task) lasting(err error) error {
 
 // Put implements connectors.SinkTask: it returns when people were told of each event that they are to be told of.
 func (t *task) Put(ctx context.Context, records []record.Record) error {
+	t.accepted = make([]bool, len(records))
 	items, err := t.items(ctx, records)
 	if err != nil {
 		return err
@@ -124,9 +131,23 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		if n, err = t.tell(ctx, items[:n]); err != nil {
 			return err
 		}
+		for _, it := range items[:n] {
+			t.accepted[it.index] = true
+		}
 		items = items[n:]
 	}
 	return nil
+}
+
+// Accepted implements connectors.PartialSink.
+func (t *task) Accepted(index int) bool { return t.accepted[index] }
+
+// MarksOffsets makes the worker deliver held rows in virtual partitions, which have their own marks.
+func (*task) MarksOffsets() {}
+
+// isSuspect reports whether the worker may hold back a message that fails with a temporary error.
+func (t *task) isSuspect(f *failure) bool {
+	return t.MaySuspect() && f.passing && (f.suspect || webclient.MayBeContent(f.err))
 }
 
 // items are the events to tell of. Records that a template or the condition can't deal with are blamed before anything is sent.
@@ -143,6 +164,7 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 			continue // a tombstone: its delete came before it
 		case t.memory.told(r, row):
 			t.counts["told.before"]++
+			t.accepted[i] = true
 			continue
 		case !ok:
 			blamed = append(blamed, &connectors.RecordError{Index: i, Err: fmt.Errorf("the notify sink needs change events or rows, but this record's value is a %T", r.Value)})
@@ -156,10 +178,11 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 			t.counts["too.old"]++
 			continue
 		}
+		e.Partition = connectors.HomePartition(r.Partition)
 		t.oldValues.observe(e)
 		seen := marshal(e)
 		wanted, err := t.wanted(ctx, e, seen)
-		it := item{index: i, event: e, stamp: r.TimestampMS, row: row}
+		it := item{index: i, event: e, stamp: r.TimestampMS, row: row, partition: r.Partition}
 		if err == nil && wanted && t.key != nil {
 			it.key, err = t.quietKey(ctx, seen)
 		}
@@ -260,6 +283,10 @@ func (t *task) tell(ctx context.Context, items []item) (int, error) {
 		case f.content && n > 1: // one of them may be to blame
 		case f.content:
 			return 0, &connectors.RecordError{Index: items[0].index, Err: err}
+		case t.isSuspect(f) && n > 1:
+			t.Probe(true) // the whole message has had the retries
+		case t.isSuspect(f):
+			return 0, &connectors.RecordError{Index: items[0].index, Err: t.client.Suspect(err, f.resp)}
 		default:
 			return 0, t.lasting(err)
 		}
@@ -302,7 +329,8 @@ func (t *task) deliver(ctx, late context.Context, n *notice) error {
 		t.memory.sent(t.limits, time.Now()) // one that was refused counts, too
 		t.moved()
 		f := asFailure(err)
-		if err == nil || ctx.Err() != nil || !f.passing || try >= t.client.Retries {
+		isLast := try >= t.client.Retries || t.isSuspect(f) && t.TriesOnce()
+		if ctx.Err() != nil || !f.passing || isLast {
 			return err
 		}
 		t.counts["repeated"]++

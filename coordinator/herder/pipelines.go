@@ -288,6 +288,15 @@ func (c pipelineCluster) LoadParked(ctx context.Context, log *parked.Log) error 
 	return c.withAdmin(ctx, func(admin *kafka.Admin) error { return log.Load(ctx, c.Kafka(), admin) })
 }
 
+// SinkNotes implements pipeline.Cluster.
+func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[string]json.RawMessage, err error) {
+	err = c.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
+		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.kafka.OffsetsTopic, name)
+		return err
+	})
+	return notes, err
+}
+
 func (c pipelineCluster) Rewind(ctx context.Context, connector string, offsets map[string]int64) error {
 	var in api.Offsets
 	for topic, offset := range offsets {

@@ -83,9 +83,7 @@ func (t target) checkEvents(path string) error {
 		return invalid(path, "the target keeps no tables, so shape, on_drop and on_existing do not apply")
 	case t.Origins != nil && len(t.Origins) == 0:
 		return invalid(path+".origins", "the list is empty; name log, load or reload")
-	case t.OnError != "" && t.Function == "":
-		return invalid(path+".on_error", "only steps and functions have this key")
-	case t.OnError == onErrorPark && t.loads() != t.reloads(): // only a sink knows which reload is its load
+	case t.OnError == onErrorPark && t.Function != "" && t.loads() != t.reloads(): // only a sink knows which reload is its load
 		return invalid(path+".origins", "with on_error: park, name both load and reload, or neither")
 	}
 	for _, used := range placeholder.FindAllString(t.topicFormat(), -1) {
@@ -161,6 +159,9 @@ func (t target) eventConfig(c settings) settings {
 	}
 	if t.Function == "" && t.OrderBy != nil {
 		c[keySinkOrder] = strings.Join(t.OrderBy, ",")
+	}
+	if t.Function == "" && t.OnError == onErrorPark {
+		c[config.ParkRows] = "true"
 	}
 	c = merge(c, t.Config)
 	maps.DeleteFunc(c, func(key, _ string) bool { return t.Function != "" && strings.HasPrefix(key, functionPrefix) })

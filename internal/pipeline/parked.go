@@ -14,6 +14,9 @@ import (
 	"github.com/millrace/millrace/internal/function/parked"
 )
 
+// aliasDelivery stands for the step of a row that the target itself rejects.
+const aliasDelivery = "delivery"
+
 // stepLabel names a step for users. alias is that of a transform inside the member, or empty for a
 // member that is a step.
 func (p *Pipeline) stepLabel(m Member, alias string) string {
@@ -27,8 +30,7 @@ func (p *Pipeline) stepLabel(m Member, alias string) string {
 	return label
 }
 
-// eachParked calls visit with each queue of each member. A sink keeps a table's changes in its input,
-// so only its status tells of them.
+// eachParked calls visit with each queue of each member.
 func (s *Service) eachParked(ctx context.Context, p *Pipeline, visit func(Member, *parked.Queue)) error {
 	for _, m := range p.Members {
 		if secret := m.Config[config.ParkSecret]; secret != "" {
@@ -40,16 +42,48 @@ func (s *Service) eachParked(ctx context.Context, p *Pipeline, visit func(Member
 				visit(m, q)
 			}
 		}
-		for _, problem := range s.cluster.Report(m.Name).Problems {
-			if m.Role == api.RoleTarget && problem.Code == connectors.CodeStepFails && problem.Table != "" {
-				visit(m, &parked.Queue{QueueID: parked.QueueID{Table: problem.Table}, Cause: problem.Message})
-			}
+		queues, err := s.queuesOfSink(ctx, m)
+		if err != nil {
+			return fault.New(fault.Unavailable, "Cannot read the parked rows of %s: %v", m.Part, err)
+		}
+		for _, q := range queues {
+			visit(m, q)
 		}
 	}
 	return nil
 }
 
-// Parked lists the rows on which the steps of a pipeline have failed, and the queues of slow steps.
+// queuesOfSink returns the held tables and parked keys of a member that is a sink. Their changes stay
+// in its input, so its status and its notes tell of them.
+func (s *Service) queuesOfSink(ctx context.Context, m Member) (queues []*parked.Queue, _ error) {
+	problems := s.cluster.Report(m.Name).Problems
+	if m.Role != api.RoleTarget || len(problems) == 0 && m.Config[config.ParkRows] == "" {
+		return nil, nil
+	}
+	notes, err := s.cluster.SinkNotes(ctx, m.Name)
+	if err != nil {
+		return nil, err
+	}
+	topics := strings.Split(m.Config[config.Topics], ",")
+	for _, p := range problems {
+		if p.Table == "" || p.Code != connectors.CodeStepFails && p.Code != connectors.CodeRowRejected {
+			continue
+		}
+		q := &parked.Queue{QueueID: parked.QueueID{Table: p.Table}, Cause: p.Message}
+		q.Row, q.SinceMS = parked.HeldRow(notes, topics, p.Source, p.Table)
+		if p.Code == connectors.CodeRowRejected {
+			q.Step = aliasDelivery
+		}
+		queues = append(queues, q)
+	}
+	for _, q := range parked.QueuesOfSink(notes, topics) {
+		q.Step = aliasDelivery
+		queues = append(queues, q)
+	}
+	return queues, nil
+}
+
+// Parked lists the rows on which steps or targets of events have failed, and the queues of slow steps.
 func (s *Service) Parked(ctx context.Context, name string) (*api.ParkedRows, error) {
 	p, err := s.Get(name)
 	if err != nil {

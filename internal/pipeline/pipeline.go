@@ -3,6 +3,7 @@ package pipeline
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -182,6 +183,8 @@ type Cluster interface {
 	StartAtEnd(ctx context.Context, connector, topic string) error
 	// Rewind moves a stopped connector to offsets of stream topics. The offsets in its target become void.
 	Rewind(ctx context.Context, connector string, offsets map[string]int64) error
+	// SinkNotes returns the notes of a sink connector by name.
+	SinkNotes(ctx context.Context, connector string) (map[string]json.RawMessage, error)
 	// LoadParked calls the log's Load.
 	LoadParked(ctx context.Context, log *parked.Log) error
 }

@@ -329,7 +329,7 @@ var managedKeys = settings{
 	config.GroupOverride: "", connectors.StreamTopicKey: "", connectors.TableEventsKey: "",
 	connectors.PausedTablesKey: "paused", connectors.ReloadRequestsKey: "", config.StreamTables: "tables",
 	config.StreamLate: "", config.StreamEvents: "", config.ParkSecret: "", config.ParkSteps: "on_error",
-	transform.OrderBy: "order_by", transform.OnSlow: "on_slow",
+	transform.OrderBy: "order_by", transform.OnSlow: "on_slow", config.ParkRows: "on_error",
 }
 
 // checkManaged refuses the keys that the pipeline sets. own has those of the connector, like

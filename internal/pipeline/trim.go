@@ -127,7 +127,8 @@ func (t *trimmer) due(latest mark, retention time.Duration) map[string]int64 {
 // such a table lie before the sink's offset.
 func (o observation) needsNoEarlierRecords() bool {
 	isHeld := func(t api.TableProgress) bool {
-		return t.State == api.TablePaused || t.State == api.TableSuspended || t.State == api.TableCatchingUp
+		hasFailure := t.State == api.TableSuspended || t.Cause != "" // a table with parked keys is streaming
+		return hasFailure || t.State == api.TablePaused || t.State == api.TableCatchingUp
 	}
 	for _, m := range o.With(api.RoleTarget) {
 		var tables []api.TableProgress

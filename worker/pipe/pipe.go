@@ -53,6 +53,8 @@ type Outcome struct {
 	RetryAfter time.Duration
 	// Key names the row of a Fail as the function got it, as in "id=4711". It is empty without a key.
 	Key string
+	// MessageKey is the key that the failed row's message would have had, if the step knows it.
+	MessageKey []byte
 	// Trace is the function's stack trace of a Fail, or empty.
 	Trace string
 	// Skipped marks a Fail with ErrSkipped.

@@ -37,7 +37,7 @@ func (c *catalog) relink(former, t *table) {
 
 // family returns a table and all tables that unlogged foreign keys connect with it.
 func (c *catalog) family(t *table) []*table {
-	if c.families == nil {
+	if c.families == nil && !c.Settings.Events { // a target of events runs no cascade
 		c.families = map[*table][]*table{}
 		for _, child := range c.byName {
 			for _, name := range child.Parents {

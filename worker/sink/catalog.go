@@ -95,6 +95,7 @@ type catalog struct {
 	last         *table // the last result of tableOf
 	// holding are the tables that have holds.
 	holding map[*table]bool
+	parked  parkedKeys
 	// holdChanges grows whenever a hold begins, stops its catch-up, or ends.
 	holdChanges int
 	// families caches the results of family; nil: outdated.

@@ -40,6 +40,8 @@ type catcher struct {
 	catching, caught bool
 	retries          int
 	retryAt, turnAt  time.Time
+	// portion limits the inputs of a sender's catch-up.
+	portion portion
 }
 
 // catchUp gives the held tables their turn if it is due. busy says that the normal reading has more input.
@@ -124,6 +126,9 @@ func (l *loop) beginCatchUp(ctx context.Context) error {
 	}
 	l.heldFlow.reset(from)
 	l.behind = &reader{deps: l.Deps}
+	if l.courier != nil && l.outbox() != nil {
+		l.portion, l.behind.cut = portion{}, l.cutPortion
+	}
 	return l.behind.seek(ctx, from)
 }
 
@@ -193,8 +198,12 @@ func (l *loop) readBehind(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	wanted.msgs = slices.DeleteFunc(wanted.msgs, func(m kafka.Fetched) bool { return m.Offset >= l.done[partitionOf(&m)] })
+	began := time.Now()
 	if err := l.putAll(ctx, wanted); err != nil {
 		return false, err
+	}
+	if l.behind.cut != nil {
+		l.portion.note(countRows(wanted.msgs), time.Since(began))
 	}
 	l.now.reset()
 	return l.advanceHolds(reached), nil
@@ -242,6 +251,7 @@ func (l *loop) advanceHolds(reached map[kafka.TopicPartition]int64) (more bool) 
 		if h.Next > h.Failed {
 			h.Cause = ""
 		}
+		h.Settled.keepRange(h.Next, endless)
 		if h.stop == endless && h.Next >= l.done[t.tp] {
 			h.Closed, l.tables.urgent = true, true
 			l.tables.holdChanges++

@@ -41,12 +41,8 @@ type flow struct {
 
 // useFlow prepares a sink that makes calls. Built-in steps never wait, so other sinks need no queues.
 func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
-	hasProgram := false
-	for ; steps != nil; steps = steps.Then {
-		hasProgram = hasProgram || steps.Program
-	}
 	task, sends := l.task.(sender)
-	if !hasProgram && !sends {
+	if !hasProgram(steps) && !sends {
 		return
 	}
 	l.FinishCallsOnStop()
@@ -54,9 +50,27 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 	l.flow = &flow{l: l, queue: l.newCallQueue(kept)}
 	if sends {
 		l.flow.outbox = newOutbox(ctx, l, task)
+		l.flow.queue.leavesOut = l.isForeign // a table can catch up while its rows are in the outbox
 	} else {
 		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
 	}
+}
+
+func hasProgram(steps *pipe.Options) bool {
+	return steps != nil && (steps.Program || hasProgram(steps.Then))
+}
+
+// isForeign is leavesOut without regard to holds.
+func (l *loop) isForeign(m *kafka.Fetched) bool {
+	return !l.tables.selectsMessage(m) || l.tables.ignores(m)
+}
+
+// outbox returns nil unless the task is a sender.
+func (l *loop) outbox() *outbox {
+	if l.flow == nil {
+		return nil
+	}
+	return l.flow.outbox
 }
 
 func (l *loop) newCallQueue(kept *keptCalls) *callQueue {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -29,6 +28,10 @@ type hold struct {
 	Failed int64  `json:"failed,omitempty"`
 	// Code is that of the error, if it has one.
 	Code connectors.Code `json:"code,omitempty"`
+	// Row is the key of the row that has failed, if it is known. parked.HeldRow reads it.
+	Row string `json:"row,omitempty"`
+	// Settled is only for a target of events.
+	Settled settledRows `json:"settled,omitempty"`
 	// SinceMS is the time of the message at Next, in Unix ms.
 	SinceMS int64 `json:"since_ms"`
 	// Limited is true if a held event restricts the removal of rows. If the catch-up then skips
@@ -148,9 +151,18 @@ func (l *loop) hasFailedAt(m *kafka.Fetched) bool {
 	return h != nil && h.Cause != "" && h.Failed == m.Offset
 }
 
+// offsetMarker is a sink that is not Durable, but skips the records before its highest offset.
+type offsetMarker interface{ MarksOffsets() }
+
+// hasVirtualPartitions reports whether the sink needs ascending offsets in each partition.
+func (l *loop) hasVirtualPartitions() bool {
+	_, marks := l.task.(offsetMarker)
+	return l.own != nil || marks
+}
+
 // partitionFor returns the partition in which the sink gets a message that is not skipped.
 func (l *loop) partitionFor(m *kafka.Fetched) int32 {
-	if l.catching && l.own != nil && isStream(m) {
+	if l.catching && l.hasVirtualPartitions() && isStream(m) {
 		return l.tables.tableOf(m).openHold().Partition
 	}
 	return m.Partition
@@ -199,12 +211,8 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 		h.target = b.Table
 	}
 	h.Code, _ = connectors.CodeOf(cause)
-	if hide := l.Settings.Dead.Hide; hide != nil {
-		cause = hide(cause)
-	}
-	text := cause.Error()
-	if text = strings.ToValidUTF8(text[:min(len(text), causeMax)], "\uFFFD"); text != h.Cause || m.Offset != h.Failed {
-		h.Cause, h.Failed, h.SinceMS = text, m.Offset, m.TimestampMS
+	if text := l.causeText(cause); text != h.Cause || m.Offset != h.Failed {
+		h.Cause, h.Row, h.Failed, h.SinceMS = text, rowOf(cause), m.Offset, m.TimestampMS
 		l.tables.touch(t)
 		l.tables.urgent = true
 	}
@@ -213,6 +221,14 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 		return nil
 	}
 	return l.tables.save(ctx) // I2: before the offset moves past the message
+}
+
+// causeText returns an error's text for notes and the status.
+func (l *loop) causeText(cause error) string {
+	if hide := l.Settings.Dead.Hide; hide != nil {
+		cause = hide(cause)
+	}
+	return cutText(cause.Error(), causeMax)
 }
 
 // suspendBlocked suspends the table that an error of the batch names. It returns other errors.
@@ -243,6 +259,11 @@ func (l *loop) holdRename(ctx context.Context, t *table, m *kafka.Fetched) error
 	former := l.tables.formerOf(t, m)
 	if former == nil {
 		return nil
+	}
+	if l.tables.parked.hasBefore(former, m.Offset) {
+		if err := l.holdBehindParked(ctx, t, m, "the rename of "+former.Name); err != nil {
+			return err
+		}
 	}
 	for _, pair := range [][2]*table{{t, former}, {former, t}} {
 		first, second := pair[0], pair[1]

@@ -12,7 +12,7 @@ import (
 )
 
 // sender is a sink that sends records before their Put, which then only returns the results. So
-// errors and offsets work as for any sink. A sender cannot hold tables. None of these methods blocks.
+// errors and offsets work as for any sink. Only Recall blocks.
 type sender interface {
 	// BeginSending is called once. Requests end with ctx, and start only while mayAct returns nil.
 	BeginSending(ctx context.Context, mayAct func() error)
@@ -20,11 +20,14 @@ type sender interface {
 	SendAhead(records []record.Record, tolerant bool) (n int)
 	// Answered returns the number of leading records that have a result. stuck says that the others
 	// get none before a Put has returned an error. Records that an earlier Put has blamed count as
-	// tolerated from now on.
+	// tolerated from now on, and so do records that were never queued.
 	Answered(records []record.Record) (n int, stuck bool)
 	// Rest keeps the sender from going beyond the newest record that it has sent, or ends that. It
 	// reports whether records up to that one still await their Put.
 	Rest(rests bool) (busy bool)
+	// Recall waits for the open requests, forgets all records, and ends a rest. Its result reports
+	// whether the receiver has accepted one of those records.
+	Recall(ctx context.Context) (accepted func(*record.Record) bool, err error)
 	// Trouble returns why requests are being repeated, or "".
 	Trouble() string
 }
@@ -36,6 +39,8 @@ type outbox struct {
 	batches               []*sentBatch
 	messages, rows, bytes int
 	busy                  bool
+	// yields is true while a retry waits for the sender.
+	yields bool
 }
 
 // sentBatch is a decoded batch. The sender has the messages before sent, and those before
@@ -45,7 +50,7 @@ type sentBatch struct {
 	seams      []seam
 	rows       rows
 	next, sent int
-	// stopped is true if the message at sent has an error.
+	// stopped is true if the message at sent must pass alone.
 	stopped bool
 }
 
@@ -96,8 +101,10 @@ func (o *outbox) advance(ctx context.Context, rests bool) (passed bool, err erro
 	if o == nil {
 		return false, nil
 	}
-	o.task.Rest(rests)
-	o.send()
+	o.task.Rest(rests || o.yields)
+	if err := o.send(ctx); err != nil {
+		return false, err
+	}
 	for len(o.batches) > 0 {
 		n := o.countAnswered(o.batches[0])
 		if n == 0 {
@@ -108,15 +115,21 @@ func (o *outbox) advance(ctx context.Context, rests bool) (passed bool, err erro
 		}
 		passed = true
 	}
-	o.busy = o.task.Rest(rests) || !rests
+	o.busy = o.task.Rest(rests || o.yields) || !rests
 	o.l.Live.Resending(o.task.Trouble())
 	return passed, nil
 }
 
 // send gives the sender all messages before the first one that may end the task.
-func (o *outbox) send() {
+func (o *outbox) send(ctx context.Context) error {
 	tolerant := o.l.Settings.Dead.TolerateAll
 	for _, b := range o.batches {
+		if o.l.courier != nil {
+			if err := o.sendAdmitted(ctx, b); err != nil || b.sent < len(b.msgs) {
+				return err
+			}
+			continue
+		}
 		end := len(b.msgs)
 		for i := len(b.rows.unread) - 1; i >= 0 && !tolerant && b.rows.unread[i].at >= b.sent; i-- {
 			end = b.rows.unread[i].at
@@ -127,9 +140,71 @@ func (o *outbox) send() {
 		}
 		b.stopped = b.sent < len(b.msgs)
 		if b.stopped {
-			return
+			break
 		}
 	}
+	return nil
+}
+
+// sendAdmitted gives the sender the records that the courier admits. It stops at a rename, which may
+// hold the table under its new name.
+func (o *outbox) sendAdmitted(ctx context.Context, b *sentBatch) error {
+	if b.stopped || b.sent == len(b.msgs) {
+		return nil
+	}
+	l, end := o.l, len(b.msgs)
+	for at := range b.rows.events {
+		if t := l.tables.tableOf(&b.msgs[at]); at >= b.sent && t != nil && t.Formers[b.msgs[at].Offset] != "" {
+			end = min(end, at)
+		}
+	}
+	if end > b.sent {
+		first, last := b.rows.span(b.sent, end-b.sent)
+		picked, err := l.courier.pick(ctx, &b.rows, first, last)
+		if err != nil || len(picked) > 0 && (o.yields || l.courier.retrier.claimsTurn()) {
+			return err
+		}
+		records, _ := b.rows.subset(picked, l.partitionFor)
+		l.courier.probe(false)
+		if n := o.task.SendAhead(records, false); n < len(picked) {
+			last = picked[n]
+		}
+		b.sent += b.rows.countWhole(b.sent, end, last-first)
+	}
+	b.stopped = b.sent < len(b.msgs)
+	return nil
+}
+
+// recall takes all records back from the sender, because other rows must wait from now on. The next
+// advance sends the unaccepted ones again.
+func (o *outbox) recall(ctx context.Context) (accepted func(*record.Record) bool, err error) {
+	accepted, err = o.task.Recall(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range o.batches {
+		for i, end := b.rows.span(b.next, min(b.sent+1, len(b.msgs))-b.next); i < end; i++ {
+			if accepted(&b.rows.records[i]) {
+				o.l.courier.accept(&b.rows.states[i])
+			}
+		}
+		b.sent, b.stopped = b.next, false
+	}
+	return accepted, nil
+}
+
+// yield reports whether a retry that is due may use the sink now. A sender first finishes the requests
+// that it has begun.
+func (o *outbox) yield(ctx context.Context, isDue bool) (bool, error) {
+	if o == nil {
+		return isDue, nil
+	}
+	o.yields = isDue && o.task.Rest(true)
+	if !isDue || o.yields {
+		return false, nil
+	}
+	_, err := o.recall(ctx)
+	return true, err
 }
 
 // countAnswered returns how many messages of the oldest batch can pass. One that needs a decision
@@ -158,6 +233,7 @@ func (o *outbox) pass(ctx context.Context, n int) error {
 		return err
 	}
 	b.next += n
+	b.sent = max(b.sent, b.next) // after a recall
 	o.messages, o.rows, o.bytes = o.messages-n, o.rows-countRows(msgs), o.bytes-kafka.Size(msgs)
 	if b.next == len(b.msgs) {
 		o.batches[0] = nil

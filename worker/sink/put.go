@@ -182,7 +182,7 @@ func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first in
 	if err := l.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
 	}
-	if err := l.write(ctx); err != nil {
+	if err := l.write(ctx, r, first, len(msgs)); err != nil {
 		return err
 	}
 	if err := l.buried(ctx); err != nil {
@@ -202,8 +202,12 @@ func measure(msgs []kafka.Fetched) (n, bytes int) {
 	return n, bytes
 }
 
-// write delivers the batch, without the records that are held back or tolerated as errors.
-func (l *loop) write(ctx context.Context) error {
+// write delivers n messages, without the records that are held back or tolerated as errors.
+func (l *loop) write(ctx context.Context, r *rows, first, n int) error {
+	if l.courier != nil {
+		from, to := r.span(first, n)
+		return l.courier.write(ctx, r, from, to)
+	}
 	for l.withhold(); len(l.records) > 0 || l.open.staged && !l.within; l.withhold() {
 		if err := l.buried(ctx); err != nil { // first: a target that keeps offsets moves on with what it gets
 			return err
@@ -365,10 +369,8 @@ func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage st
 	switch {
 	case l.skipsMessage(m):
 		return nil
-	case stage == deadletter.StageTransform && l.mustSkip(m):
-		l.Logger.Warn("the sink skips a change that has waited for a step", "err", l.Secrets.Error(cause))
-		l.Progress.Dropped(1)
-		l.Progress.Notice("A waiting change was skipped. " + l.Secrets.Error(cause).Error())
+	case stage == deadletter.StageTransform && l.mustSkip(m, rowOf(cause)):
+		l.noteSkip(cause)
 		return nil
 	case l.suspendsAt(m):
 		if code, _ := connectors.CodeOf(cause); code != connectors.CodeStepFails { // a step names the row

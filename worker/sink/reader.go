@@ -18,6 +18,8 @@ type reader struct {
 	undo     func()
 	// sequencer is nil if transactions need not stay whole.
 	sequencer *sequencer
+	// cut, if set, returns how many of some messages an input may have.
+	cut func([]kafka.Fetched) int
 	// parked are the partitions that are not fetched while a large transaction passes.
 	parked map[kafka.TopicPartition]kafka.Position
 
@@ -76,6 +78,9 @@ func (r *reader) next(ctx context.Context, poll func() ([]kafka.Fetched, error))
 		}
 	}
 	in, n := &input{passed: r.passed, awaitsWriter: awaitsWriter}, r.deps.Settings.Cut(r.rest)
+	if r.cut != nil {
+		n = r.cut(r.rest[:n])
+	}
 	if r.seams != nil {
 		n = cutAtSeam(r.seams, cutAtRows(r.rest[:n], r.deps.Settings.MaxRecords))
 		in.seams, r.seams = r.seams[:n], r.seams[n:]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/pipe"
@@ -72,11 +73,14 @@ func (c *catalog) progressOf(t *table, at int64) *clusterv1.TableProgress {
 		state = api.TableReloading
 	}
 	p.State = string(state)
+	if k := c.parked.oldest(t); k != nil && h == nil { // the cause keeps the leader from trimming the topic
+		p.Cause, p.HeldSinceUnixMs = c.parked.describe(k), k.SinceMS
+	}
 	return p
 }
 
 func (c *catalog) reportHolds(durable func(kafka.TopicPartition) int64) {
-	var found []connectors.Finding
+	found := c.parked.findings(c.Pipeline)
 	var records int64
 	since := time.Now().UnixMilli()
 	for t := range c.holding {
@@ -110,7 +114,15 @@ func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 		f.Message, f.Fix = cause, pipe.FixForWaitingTable(c.Pipeline, t.Name)
 		return f
 	}
-	if t.Name != "" && f.Code == connectors.CodeTableLocked {
+	if f.Code == connectors.CodeRowRejected {
+		f.Message = cause
+		f.Fix = "The table's changes wait, and continue by themselves when the target accepts this one. If it never " +
+			"will, discard it with " + shell.Command("millrace pipeline parked skip", c.Pipeline, t.Name)
+		return f
+	}
+	if f.Code == connectors.CodeRowsParked {
+		what, f.Fix = "table "+t.Name, "Retry or skip the rows in "+shell.Command("millrace pipeline parked list", c.Pipeline)
+	} else if t.Name != "" && f.Code == connectors.CodeTableLocked {
 		what, f.Fix = "table "+t.Name, "end the transaction that holds the lock; the sink then continues by itself"
 	} else if t.Name != "" && c.Settings.Events { // a reload would not replace the changes
 		what, f.Fix = "table "+t.Name, ""

@@ -13,17 +13,23 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
+const skipAction = "skip"
+
 // requests has the signals that the loop has not served yet. It is safe for concurrent use.
 type requests struct {
 	// canSkip is true if the sink runs steps.
 	canSkip bool
-	// toSkip has the tables for which a user has asked to skip the change on which a step fails.
+	// keepsActions is true if the loop calls takeActions.
+	keepsActions bool
+	// actions has each api.ParkedAction as a key.
+	actions sync.Map
+	// toSkip has the tables whose failed change a user wants to skip, each with the row's key or "".
 	toSkip sync.Map
 	// check is true if a wait needs a check of the target.
 	check atomic.Bool
 }
 
-// Signal implements connectors.Signaler. A retry needs no signal, because held tables get one anyway.
+// Signal implements connectors.Signaler.
 func (r *requests) Signal(_ context.Context, kind, data string) error {
 	if kind == connectors.SyncSignal {
 		r.check.Store(true)
@@ -33,18 +39,44 @@ func (r *requests) Signal(_ context.Context, kind, data string) error {
 	if !r.canSkip || kind != parked.RetrySignal || json.Unmarshal([]byte(data), &action) != nil {
 		return errors.New("the task does not support this signal")
 	}
-	if action.Action == "skip" {
-		r.toSkip.Store(action.Table, true)
+	if action.Action == skipAction {
+		r.toSkip.Store(action.Table, action.Key)
+	}
+	if r.keepsActions {
+		r.actions.Store(action, true)
 	}
 	return nil
 }
 
-// mustSkip reports whether a user has asked to skip a message that has failed again. It uses up the request.
-func (l *loop) mustSkip(m *kafka.Fetched) bool {
+func (r *requests) takeActions() (all []api.ParkedAction) {
+	for key := range r.actions.Range {
+		r.actions.Delete(key)
+		if action, ok := key.(api.ParkedAction); ok {
+			all = append(all, action)
+		}
+	}
+	return all
+}
+
+// noteSkip reports a change that a user has discarded (I5).
+func (l *loop) noteSkip(cause error) {
+	l.Logger.Warn("the sink skips a waiting change", "err", l.Secrets.Error(cause))
+	l.Progress.Dropped(1)
+	l.Progress.Notice("A waiting change was skipped. " + l.Secrets.Error(cause).Error())
+}
+
+// mustSkip reports whether a user has asked to skip a row that has failed again. It uses up the request.
+func (l *loop) mustSkip(m *kafka.Fetched, row string) bool {
 	t := l.tables.tableOf(m)
 	if t == nil {
 		return false
 	}
-	_, asked := l.requests.toSkip.LoadAndDelete(t.Name)
-	return asked && l.catching && t.openHold().Failed == m.Offset
+	key, asked := l.requests.toSkip.LoadAndDelete(t.Name)
+	if !asked || !l.catching {
+		return false
+	}
+	h := t.openHold()
+	hasFailedBefore := h.Failed == m.Offset && h.Code != connectors.CodeRowsParked
+	isSameRow := h.Row == "" || h.Row == row
+	return hasFailedBefore && isSameRow && (key == "" || key == row)
 }

@@ -18,6 +18,7 @@ type rows struct {
 	records []record.Record
 	from    []kafka.Fetched // the message of each record
 	ends    []int           // for each message, the number of records up to its last one
+	states  []eventRow      // for each record, if the sink has a courier
 	unread  []unread
 	events  map[int]*tableEvent // by the index of the message
 }
@@ -56,8 +57,13 @@ func (l *loop) decode(r *rows, msgs []kafka.Fetched, outcomes []pipe.Outcome, he
 		default:
 			stage, err = l.readMade(r, &msgs[i], &outcomes[i])
 		}
+		if err != nil && l.courier != nil && !connectors.IsRetriable(err) {
+			r.truncate(before)
+			err = l.courier.rows.readFailed(r, &msgs[i], &rejection{stage: stage, err: err})
+		}
+		l.addStates(r, eventRow{})
 		if err != nil {
-			r.records = r.records[:before]
+			r.truncate(before)
 			r.unread = append(r.unread, unread{i, stage, err, outcomes != nil && outcomes[i].Retriable})
 		}
 		for n := range r.records[before:] {
@@ -82,21 +88,56 @@ func (r *rows) reset() {
 	clear(r.records)
 	clear(r.from)
 	clear(r.unread)
-	r.events = nil
+	clear(r.states)
+	r.events, r.states = nil, r.states[:0]
 	r.records, r.from, r.ends, r.unread = r.records[:0], r.from[:0], r.ends[:0], r.unread[:0]
 }
 
 // of returns the records of n messages from the first on, and the message of each. They are part of the rows: clone
 // them before a change.
 func (r *rows) of(first, n int) ([]record.Record, []kafka.Fetched) {
-	from, to := 0, 0
+	from, to := r.span(first, n)
+	return r.records[from:to:to], r.from[from:to:to]
+}
+
+// span returns the range of the records of n messages from the first on.
+func (r *rows) span(first, n int) (from, to int) {
 	if first > 0 {
 		from = r.ends[first-1]
 	}
 	if n > 0 {
 		to = r.ends[first+n-1]
 	}
-	return r.records[from:to:to], r.from[from:to:to]
+	return from, to
+}
+
+// subset returns the records with some ascending indexes in their partitions, and the message of each.
+func (r *rows) subset(indexes []int, partitionFor func(*kafka.Fetched) int32) ([]record.Record, []kafka.Fetched) {
+	if len(indexes) == 0 {
+		return nil, nil
+	}
+	first, end := indexes[0], indexes[len(indexes)-1]+1
+	if end-first == len(indexes) && partitionFor(&r.from[first]) == r.from[first].Partition {
+		return r.records[first:end:end], r.from[first:end:end]
+	}
+	records, from := make([]record.Record, len(indexes)), make([]kafka.Fetched, len(indexes))
+	for n, i := range indexes {
+		records[n], from[n] = r.records[i], r.from[i]
+		records[n].Partition = partitionFor(&from[n])
+	}
+	return records, from
+}
+
+// truncate removes the records from index n on, which have no message yet.
+func (r *rows) truncate(n int) {
+	r.records, r.states = r.records[:n], r.states[:min(n, len(r.states))]
+}
+
+// addStates gives the newest records a state, if the sink needs one.
+func (l *loop) addStates(r *rows, state eventRow) {
+	for l.courier != nil && len(r.states) < len(r.records) {
+		r.states = append(r.states, state)
+	}
 }
 
 // countWhole returns how many of the messages from first to end have only the next n records.
@@ -150,11 +191,12 @@ func (l *loop) unwrap(m *kafka.Fetched) {
 func (l *loop) readMade(r *rows, m *kafka.Fetched, o *pipe.Outcome) (stage string, err error) {
 	switch o.Action {
 	case pipe.Fail:
-		return deadletter.StageTransform, o.Cause()
+		return deadletter.StageTransform, &rowError{o.Cause(), o.Key}
 	case pipe.Drop:
 		l.Progress.Dropped(1)
 	case pipe.Keep, pipe.Replace:
-		for _, x := range pipe.Made(m, o) {
+		results := pipe.Made(m, o)
+		for n, x := range results {
 			made := *m // its place stays: sinks keep offsets by it
 			made.Key, made.Value, made.Headers, made.TimestampMS = x.Key, x.Value, x.Headers, x.TimestampMS
 			if x.Topic != "" {
@@ -163,6 +205,7 @@ func (l *loop) readMade(r *rows, m *kafka.Fetched, o *pipe.Outcome) (stage strin
 			if stage, err = l.read(r, made, m.Topic); err != nil {
 				return stage, err
 			}
+			l.addStates(r, eventRow{made: &results[n], result: int32(n)})
 		}
 	}
 	return "", nil

@@ -10,6 +10,8 @@
 // fails or is paused gets a hold (hold.go), and a catch-up later reads its records again (catchup.go). Further tasks
 // of a pipeline's sink help with the first load (share.go).
 //
+// A target of events also holds a table, or parks a key, for a single rejected row (courier.go).
+//
 // A sink that calls a user's function or an HTTP endpoint keeps its calls open across inputs (flow.go).
 package sink
 
@@ -98,7 +100,11 @@ func Run(
 	}
 	notes := runner.NewNotes(d, admin)
 	defer notes.Close()
-	if d.Pipeline != "" && canHold(task) {
+	hasCourier := d.Pipeline != "" && d.Settings.Events && needsCourier(task, function)
+	if d.Settings.ParkRows && !hasCourier {
+		return errors.New("this sink cannot hold back single rows: remove on_error from its target")
+	}
+	if d.Pipeline != "" && canHold(task) || hasCourier {
 		d.Settings.StepRetry = runner.StepPatience
 	}
 	inline, err := pipe.NewInline(ctx, StepDeps(d), function)
@@ -140,6 +146,11 @@ func Run(
 	}
 	l.open.reset()
 	defer l.close()
+	if hasCourier {
+		if err := l.useCourier(ctx); err != nil {
+			return err
+		}
+	}
 	if err := l.begin(ctx); err != nil {
 		return err
 	}
@@ -222,7 +233,8 @@ type loop struct {
 	tables   *catalog
 	requests requests
 	sharing  sharing
-	flow     *flow // nil: the sink makes no calls
+	flow     *flow    // nil: the sink makes no calls
+	courier  *courier // nil: the sink is no target of events, or runs a function
 	catcher
 
 	// within is true if the messages that the sink gets, or has got last, end inside a transaction of the source.

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/worker/runner"
 )
 
 const (
-	// tableNote begins the names of the catalog's notes. The topic and the table follow.
-	tableNote = "stream-table/"
+	tableNote = parked.TableNote
 	// tidyEvery is how often the catalog stores its counters, and removes finished entries.
 	tidyEvery = 30 * time.Second
 )
@@ -146,8 +146,7 @@ func (c *catalog) restore(ctx context.Context) error {
 		}
 		switch {
 		case !c.fresh[t.tp] && damaged:
-			err := fmt.Errorf("note %s in topic %s is damaged", name, c.OffsetsTopic)
-			return connectors.WithCode(err, connectors.CodeStateDamaged, connectors.ActionReset)
+			return c.damagedNote(name)
 		case !c.fresh[t.tp]:
 			c.adopt(t)
 		case !damaged && t.Gone == 0 && t.Loaded > 0 && t.Epoch < c.VoidBelow(connectors.TopicPartition(t.tp)):
@@ -160,7 +159,16 @@ func (c *catalog) restore(ctx context.Context) error {
 		}
 		c.Progress.NoteSource(t.Name, t.Source)
 	}
-	return c.save(ctx, obsolete...)
+	keys, err := c.restoreParked(found)
+	if err != nil {
+		return err
+	}
+	return c.save(ctx, append(obsolete, keys...)...)
+}
+
+func (c *catalog) damagedNote(name string) error {
+	err := fmt.Errorf("note %s in topic %s is damaged", name, c.OffsetsTopic)
+	return connectors.WithCode(err, connectors.CodeStateDamaged, connectors.ActionReset)
 }
 
 // adopt adds a stored table. If a user has moved the offset back before a hold, the task reads its records anyway.
@@ -170,6 +178,7 @@ func (c *catalog) adopt(t *table) {
 		t.Holds = slices.DeleteFunc(t.Holds, func(h *hold) bool { return h.Closed || c.start[t.tp] <= h.Next })
 		for _, h := range t.Holds {
 			h.Written = 0 // the target's offset is void
+			h.Settled.keepRange(0, c.start[t.tp])
 		}
 		c.touch(t)
 	} else if c.start[t.tp] < c.confirmed[t.tp] {
@@ -204,6 +213,9 @@ func (c *catalog) touch(t *table) {
 
 // save stores the changed tables, after the given notes.
 func (c *catalog) save(ctx context.Context, list ...connectors.Note) error {
+	if len(c.parked.unsaved) > 0 { // first, because a hold may move past their changes
+		list, c.urgent = append(list, c.parked.unsavedNotes()...), true
+	}
 	for t := range c.unsaved {
 		t.Epoch = c.Epoch
 		value, err := json.Marshal(t)
@@ -223,6 +235,7 @@ func (c *catalog) save(ctx context.Context, list ...connectors.Note) error {
 		return err
 	}
 	clear(c.unsaved)
+	clear(c.parked.unsaved)
 	return nil
 }
 
@@ -246,6 +259,9 @@ func (c *catalog) tidy(ctx context.Context, restartOffset func(kafka.TopicPartit
 		restartOffset = c.replayOffsets(ctx)
 	}
 	for key, t := range c.byName {
+		if c.parked.of(t) != nil {
+			continue
+		}
 		for len(t.Foreign) > 0 && len(t.Holds) == 0 && t.Foreign[0].To > 0 && t.Foreign[0].To <= restartOffset(t.tp) {
 			t.Foreign = t.Foreign[1:]
 		}

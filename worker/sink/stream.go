@@ -134,7 +134,10 @@ func (l *loop) durable(tp kafka.TopicPartition) int64 {
 
 // mayCatchUp reports whether the normal reading can be interrupted here. A target of events has no
 // transactions, and may wait for a call in the middle of one of the source.
-func (l *loop) mayCatchUp() bool { return !l.within || l.Settings.Events && l.heldFlow != nil }
+func (l *loop) mayCatchUp() bool {
+	hasNoTransactions := l.courier != nil || l.Settings.Events && l.heldFlow != nil
+	return !l.within || hasNoTransactions
+}
 
 // tendTables runs between two inputs. It answers sync events, retries held tables, and reports the states.
 func (l *loop) tendTables(ctx context.Context, in *input) error {
@@ -149,7 +152,11 @@ func (l *loop) tendTables(ctx context.Context, in *input) error {
 				return err
 			}
 		}
-		if err := l.catchUp(ctx, in.hasBacklog()); err != nil {
+		retry := l.catchUp
+		if l.courier != nil {
+			retry = l.courier.retrier.turn
+		}
+		if err := retry(ctx, in.hasBacklog()); err != nil {
 			return err
 		}
 		if err := l.offerLoad(ctx); err != nil {

@@ -123,6 +123,9 @@ func (r *rows) copyMessage(other *rows, at int) {
 		u.at = len(r.ends)
 		r.unread = append(r.unread, u)
 	}
+	if first, end := other.span(at, 1); len(other.states) > 0 {
+		r.states = append(r.states, other.states[first:end]...)
+	}
 	records, from := other.of(at, 1)
 	r.records, r.from = append(r.records, records...), append(r.from, from...)
 	r.ends = append(r.ends, len(r.records))
