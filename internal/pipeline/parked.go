@@ -70,7 +70,7 @@ func (s *Service) queuesOfSink(ctx context.Context, m Member) (queues []*parked.
 			continue
 		}
 		q := &parked.Queue{QueueID: parked.QueueID{Table: p.Table}, Cause: p.Message}
-		q.Row, q.SinceMS = parked.HeldRow(notes, topics, p.Source, p.Table)
+		q.Row, q.SinceMS = parked.HeldRow(notes, topics, p.Table)
 		if p.Code == connectors.CodeRowRejected {
 			q.Step = aliasDelivery
 		}

@@ -252,6 +252,9 @@ func (l *loop) advanceHolds(reached map[kafka.TopicPartition]int64) (more bool) 
 			h.Cause = ""
 		}
 		h.Settled.keepRange(h.Next, endless)
+		if h.Next >= l.done[t.tp] && h.Next < h.leftOutEnd {
+			h.stop = min(h.stop, h.Next) // the next catch-up continues
+		}
 		if h.stop == endless && h.Next >= l.done[t.tp] {
 			h.Closed, l.tables.urgent = true, true
 			l.tables.holdChanges++

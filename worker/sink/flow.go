@@ -50,7 +50,7 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 	l.flow = &flow{l: l, queue: l.newCallQueue(kept)}
 	if sends {
 		l.flow.outbox = newOutbox(ctx, l, task)
-		l.flow.queue.leavesOut = l.isForeign // a table can catch up while its rows are in the outbox
+		l.flow.queue.leavesOut = l.senderLeavesOut
 	} else {
 		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
 	}
@@ -60,9 +60,21 @@ func hasProgram(steps *pipe.Options) bool {
 	return steps != nil && (steps.Program || hasProgram(steps.Then))
 }
 
-// isForeign is leavesOut without regard to holds.
-func (l *loop) isForeign(m *kafka.Fetched) bool {
-	return !l.tables.selectsMessage(m) || l.tables.ignores(m)
+// senderLeavesOut is leavesOut for a sender. A held table can catch up while its rows are in the outbox,
+// so they pass the steps, unless a step is the cause of the hold.
+func (l *loop) senderLeavesOut(m *kafka.Fetched) bool {
+	if !l.leavesOut(m) {
+		return false
+	}
+	if !l.tables.selectsMessage(m) || l.tables.ignores(m) {
+		return true
+	}
+	h := l.tables.tableOf(m).openHold()
+	if h == nil || h.Cause == "" || h.Code != connectors.CodeStepFails {
+		return false
+	}
+	h.leftOutEnd = max(h.leftOutEnd, m.Offset+1)
+	return true
 }
 
 // outbox returns nil unless the task is a sender.

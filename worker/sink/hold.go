@@ -47,6 +47,8 @@ type hold struct {
 	obsolete bool
 	// stop is the offset before which the current catch-up delivers records.
 	stop int64
+	// leftOutEnd follows the last message that a sender's normal reading can no longer deliver.
+	leftOutEnd int64
 }
 
 // causeMax bounds a cause, in bytes. Errors may quote large values.

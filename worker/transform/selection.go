@@ -66,11 +66,12 @@ func (s *selection) Apply(ctx context.Context, in []kafka.Fetched) ([]pipe.Outco
 		case !slices.Contains(s.origins, tableevent.OriginOf(m.Headers)):
 		case tableevent.Has(m.Headers, tableevent.OwnMessageHeader):
 			*o = s.selectOwn(ctx, m)
+			o.MessageKey = m.Key
 		case m.Value != nil:
 			for _, row := range change.Split(*m) {
 				if err := s.addRow(ctx, &row, o); err != nil {
 					fail(o, nil, err)
-					o.Key = s.codec.KeyLabel(&row)
+					o.Key, o.MessageKey = s.codec.KeyLabel(&row), s.onlyKey(&row)
 					break
 				}
 			}
@@ -99,16 +100,31 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 				return err
 			}
 		}
-		if made.Key = nil; len(c.Key) > 0 {
-			var key change.Row
-			for _, name := range slices.Sorted(slices.Values(c.Key)) {
-				key = append(key, c.Row.Only([]string{name})...)
-			}
-			made.Key = key.AppendJSON(nil)
-		}
+		made.Key = messageKey(c)
 		o.Action, o.Records = pipe.Replace, append(o.Records, made)
 	}
 	return nil
+}
+
+// messageKey returns the key of a change's message, or nil.
+func messageKey(c *change.Change) []byte {
+	if len(c.Key) == 0 {
+		return nil
+	}
+	var key change.Row
+	for _, name := range slices.Sorted(slices.Values(c.Key)) {
+		key = append(key, c.Row.Only([]string{name})...)
+	}
+	return key.AppendJSON(nil)
+}
+
+// onlyKey is messageKey for a message with one row. It returns nil if the row has changed its key.
+func (s *selection) onlyKey(m *kafka.Fetched) []byte {
+	decoded, err := s.codec.Decode(m)
+	if err != nil || len(decoded.Changes) != 1 {
+		return nil
+	}
+	return messageKey(&decoded.Changes[0])
 }
 
 func (s *selection) selects(ctx context.Context, c *change.Change) (bool, error) {

@@ -79,19 +79,18 @@ func QueuesOfSink(notes map[string]json.RawMessage, topics []string) (all []*Que
 	return all
 }
 
-// HeldRow returns the key and the time of the row at which a sink holds a source's table, if the
+// HeldRow returns the key and the time of the row at which a sink holds a table, if the
 // sink's notes have them.
-func HeldRow(notes map[string]json.RawMessage, topics []string, source, table string) (row string, sinceMS int64) {
+func HeldRow(notes map[string]json.RawMessage, topics []string, table string) (row string, sinceMS int64) {
 	for _, topic := range topics {
 		var note struct {
-			Source string `json:"source"`
-			Holds  []struct {
+			Holds []struct {
 				Closed  bool   `json:"closed"`
 				Row     string `json:"row"`
 				SinceMS int64  `json:"since_ms"`
 			} `json:"holds"`
 		}
-		if json.Unmarshal(notes[TableNote+topic+"/"+table], &note) != nil || source != "" && note.Source != source {
+		if json.Unmarshal(notes[TableNote+topic+"/"+table], &note) != nil {
 			continue
 		}
 		for _, h := range note.Holds {
