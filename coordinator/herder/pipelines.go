@@ -291,7 +291,7 @@ func (c pipelineCluster) LoadParked(ctx context.Context, log *parked.Log) error 
 // SinkNotes implements pipeline.Cluster.
 func (c pipelineCluster) SinkNotes(ctx context.Context, name string) (notes map[string]json.RawMessage, err error) {
 	err = c.withAdmin(ctx, func(admin *kafka.Admin) (err error) {
-		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.kafka.OffsetsTopic, name)
+		notes, err = kafka.ReadNotes(ctx, c.Kafka(), admin, c.h.kafka.OffsetsTopic, name)
 		return err
 	})
 	return notes, err
