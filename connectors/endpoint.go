@@ -178,6 +178,9 @@ type TargetEndpoint struct {
 	Topics func(a *Address) string
 	// TopicName returns the name that the sink uses in place of a wanted one. Optional: the same.
 	TopicName func(wanted string) string
+	// Templates, with Events, describes the valid templates and conditions in a config. Without it,
+	// the target passes on whole changes.
+	Templates func(config map[string]string) []Template
 	// Transactions means that readers see only whole transactions of a source.
 	Transactions bool
 	// CompletesChanges means that a mirror can run a cascade, delete one of several equal rows, and keep
@@ -198,6 +201,18 @@ type TargetEndpoint struct {
 	// Locate returns a text that identifies a table among all with the URL's server and path.
 	// config has only the user's keys. Optional: the name does.
 	Locate func(a *Address, config map[string]string, name string) string
+}
+
+// Template describes the input of a target's template or condition, which the plan checks.
+type Template struct {
+	// Name is its URL parameter or config key.
+	Name string
+	// Columns are the columns that it needs, and OldColumns the columns whose old value it names.
+	Columns, OldColumns []string
+	// AllOld means that it may read the old value of any column.
+	AllOld bool
+	// Context means that it reads the context of transactions.
+	Context bool
 }
 
 // TargetRequest has a pipeline's settings for a target.

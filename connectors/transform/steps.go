@@ -11,6 +11,7 @@ import (
 const (
 	Tables         = "transform.tables"
 	MappingDeletes = "transform.mapping.deletes"
+	OldRows        = "transform.old.rows"
 	State          = "transform.state.enabled"
 	Event          = "function.event"
 	Runtime        = "function.runtime"
@@ -37,6 +38,13 @@ func stepKeys() []configdef.Key {
 			Name: MappingDeletes, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: "Transform",
 			Doc: "Whether a row mapping also gets deletes, which may have only the key. It can then change key columns. " +
 				"A mapping that reads op always gets them.",
+		},
+		{
+			Name: OldRows, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Transform",
+			Rows:  configdef.RowsStay,
+			Check: func(pattern string) error { _, err := regexp.Compile(pattern); return err },
+			Doc: "Pipelines set this key to a regular expression on schema.table. For these tables, the step also " +
+				"transforms the old row of an update or delete. Empty: none.",
 		},
 		{
 			Name: State, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: "Transform",

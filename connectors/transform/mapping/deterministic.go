@@ -3,6 +3,7 @@ package mapping
 import (
 	"slices"
 
+	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/decls"
 	"cel.dev/cel-go/common/operators"
@@ -27,8 +28,12 @@ func IsDeterministic(text string) bool {
 		environment = language
 	}
 	env, _ := environment() // Compile has used it
-	root := parseText(text)
-	harmless, deterministic := harmlessValues(root), !ReadsContext(text)
+	return !ReadsContext(text) && isStable(parseText(text), env)
+}
+
+// isStable reports whether an expression depends only on a row and its table.
+func isStable(root ast.Expr, env *cel.Env) bool {
+	harmless, deterministic := harmlessValues(root), true
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		if op := comparedWithDelete(e); op != nil {
 			harmless[op.ID()] = true

@@ -22,8 +22,10 @@ import (
 //
 // It is compiled into one expression, a list of texts that are joined, so that what bounds an expression bounds a template.
 type Template struct {
-	program cel.Program
-	names   []string
+	program, partial cel.Program
+	names            []string
+	// expression is the translation.
+	expression string
 }
 
 // Encoding is how values are written into a template's text, so that none of them is taken for a part of it.
@@ -47,7 +49,7 @@ var ErrNoJSON = errors.New("the result of the template is not JSON")
 
 // CompileTemplate checks a template and makes it ready. costMax bounds the steps of one evaluation.
 func CompileTemplate(source string, names Names, encoding Encoding, costMax uint64) (*Template, error) {
-	env, err := names.environment(templateFunctions...)
+	env, err := names.environment(templateFunctions(show)...)
 	if err != nil {
 		return nil, err
 	}
@@ -59,11 +61,17 @@ func CompileTemplate(source string, names Names, encoding Encoding, costMax uint
 	if err != nil {
 		return nil, err
 	}
-	out := &Template{}
+	out := &Template{expression: t.out.String()}
 	for _, r := range checked.NativeRep().ReferenceMap() {
 		out.names = append(out.names, r.Name)
 	}
-	out.program, err = program(env, checked, costMax)
+	if out.program, err = program(env, checked, costMax); err != nil {
+		return nil, err
+	}
+	if env, err = names.environment(templateFunctions(showPartial)...); err != nil {
+		return nil, err
+	}
+	out.partial, err = program(env, checked, costMax)
 	return out, err
 }
 
@@ -74,7 +82,22 @@ func (t *Template) Uses(names ...string) bool {
 
 // Render fills the template in. The names are members of a JSON object.
 func (t *Template) Render(ctx context.Context, values []byte) (string, error) {
-	v, err := evaluate(ctx, t.program, members(values), "the template needs too many steps")
+	return render(ctx, t.program, values)
+}
+
+// Unknown stands for a value that a change lacks.
+const Unknown = "(unknown)"
+
+// RenderPartial is Render for values that include Unknown. A failed calculation shows Unknown too.
+func (t *Template) RenderPartial(ctx context.Context, values []byte) (string, error) {
+	return render(ctx, t.partial, values)
+}
+
+// Reads returns the columns that the template reads.
+func (t *Template) Reads() Reads { return ReadsOf(t.expression) }
+
+func render(ctx context.Context, p cel.Program, values []byte) (string, error) {
+	v, err := evaluate(ctx, p, members(values), "the template needs too many steps")
 	if err != nil {
 		return "", err
 	}
@@ -257,13 +280,24 @@ func (t *translation) errorAt(at int, what string) error {
 
 const ifFunction = "__true"
 
-// templateFunctions are what translations call.
-var templateFunctions = []cel.EnvOption{
-	cel.Macros(cel.GlobalMacro("__show", 2, showMacro)),
-	cel.Function("@show", cel.Overload("show_dyn", []*cel.Type{cel.DynType, cel.IntType}, cel.StringType, cel.OverloadIsNonStrict(), cel.FunctionBinding(show))),
-	cel.Function(ifFunction,
-		cel.Overload("true_bool", []*cel.Type{cel.BoolType}, cel.BoolType, cel.OverloadIsNonStrict(), cel.UnaryBinding(isTrue)),
-		cel.Overload("true_null", []*cel.Type{cel.NullType}, cel.BoolType, cel.UnaryBinding(isTrue))),
+// templateFunctions returns the functions that translations call.
+func templateFunctions(show func(...ref.Val) ref.Val) []cel.EnvOption {
+	return []cel.EnvOption{
+		cel.Macros(cel.GlobalMacro("__show", 2, showMacro)),
+		cel.Function("@show", cel.Overload("show_dyn", []*cel.Type{cel.DynType, cel.IntType}, cel.StringType,
+			cel.OverloadIsNonStrict(), cel.FunctionBinding(show))),
+		cel.Function(ifFunction,
+			cel.Overload("true_bool", []*cel.Type{cel.BoolType}, cel.BoolType,
+				cel.OverloadIsNonStrict(), cel.UnaryBinding(isTrue)),
+			cel.Overload("true_null", []*cel.Type{cel.NullType}, cel.BoolType, cel.UnaryBinding(isTrue))),
+	}
+}
+
+func showPartial(args ...ref.Val) ref.Val {
+	if types.IsError(args[0]) {
+		return show(types.String(Unknown), args[1])
+	}
+	return show(args...)
 }
 
 // isTrue is as in SQL: what compares with null is not true.

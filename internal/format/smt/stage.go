@@ -36,6 +36,10 @@ var (
 		Check: func(pattern string) error { _, err := regexp.Compile(pattern); return err },
 		Doc:   "Regular expression for the tables to process, as in transform.tables. Empty: all.",
 	}
+	oldRowsKey = configdef.Key{
+		Name: "old.rows", Type: configdef.String, Default: "", Check: tablesKey.Check, Rows: configdef.RowsStay,
+		Doc: "Pipelines set this key, as transform.old.rows.",
+	}
 	deletesKey = configdef.Key{
 		Name: "deletes", Type: configdef.Boolean, Default: "false",
 		Doc: "Whether a row mapping also gets deletes, as in transform.mapping.deletes.",
@@ -55,7 +59,7 @@ var mappingStage = &class{
 	spec: configdef.New(
 		configdef.Key{Name: expression, Type: configdef.String, Required: true, Importance: configdef.High, Width: configdef.WidthLong, Example: `value.type == "DELETE" ? drop : keep`, Doc: "CEL expression that decides what happens to each message, as in transform.mapping of a transform connector."},
 		configdef.Key{Name: costMax, Type: configdef.Long, Default: "1000000", HasMin: true, Min: 1, Doc: "Largest number of steps for one message, as in transform.mapping.cost.max."},
-		tablesKey, deletesKey,
+		tablesKey, deletesKey, oldRowsKey,
 		configdef.Key{
 			Name: accepted, Type: configdef.List, Default: "",
 			Doc: "New fields of a source of records, as TABLE.COLUMN or *, that replace no column of the mapping.",
@@ -100,7 +104,7 @@ func functionKeys() *configdef.Spec {
 			}
 		}
 	}
-	return configdef.New(append(keys, tablesKey)...)
+	return configdef.New(append(keys, tablesKey, oldRowsKey)...)
 }
 
 func soundFunction(given map[string]string) []configdef.Problem {
@@ -124,6 +128,9 @@ func stageConfig(kind string, own map[string]string) map[string]string {
 	out := map[string]string{output: "none"}
 	if tables := own[tablesKey.Name]; tables != "" {
 		out["transform.tables"] = tables
+	}
+	if tables := own[oldRowsKey.Name]; tables != "" {
+		out["transform.old.rows"] = tables
 	}
 	if kind == "mapping" {
 		if deletes := own[deletesKey.Name]; deletes != "" {

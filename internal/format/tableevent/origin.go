@@ -16,7 +16,7 @@ const (
 	// ContextHeader has the JSON object that the application has attached to a change's transaction.
 	ContextHeader = "millrace.context"
 	// ChangedHeader marks an update that lacks old values. Its value is a JSON list of the columns that
-	// may have changed, or * for all columns.
+	// may have changed from an unknown value, or * for all columns. The message tells the others.
 	ChangedHeader = "millrace.changed"
 )
 
