@@ -35,6 +35,11 @@ type Entry struct {
 	Timestamp int64           `json:"timestamp"`
 	Key       json.RawMessage `json:"key"`
 	Value     json.RawMessage `json:"value"`
+	// Transaction is the ID of the change's transaction, and Context the application's object for it.
+	Transaction string          `json:"transaction"`
+	Context     json.RawMessage `json:"context"`
+	// UnknownOld lists the columns whose old values are unknown, or is "*" for all but the key.
+	UnknownOld json.RawMessage `json:"unknown_old"`
 	// More: the next entry is of the same message, which a function made several records of. A file that ends here has lost the rest of it.
 	More bool `json:"more"`
 
@@ -131,10 +136,14 @@ func recordBody(r *record.Record, more bool) ([]byte, error) {
 	}
 	b := strconv.AppendInt([]byte(`,"offset":`), r.Offset, 10)
 	b = strconv.AppendInt(append(b, `,"timestamp":`...), r.TimestampMS, 10)
+	b = appendOrigin(b, r.Headers)
 	b = append(append(b, `,"key":`...), key...)
 	b = append(append(b, `,"value":`...), value...)
 	if more {
 		b = append(b, `,"more":true`...)
+	}
+	if len(b) > maxLine { // no reader would accept the line
+		return nil, fmt.Errorf("%w: it exceeds %d MiB; remove the large column with a step", errTooLarge, maxLine>>20)
 	}
 	return b, nil
 }

@@ -32,6 +32,8 @@ const (
 	bytesAtOnce = 1 << 20
 )
 
+const connectionsMax = 2
+
 const urlForms = "mysql://user:password@host:port/database or postgres://user:password@host:port/database"
 
 // openTable parses the address; it does not connect.
@@ -60,7 +62,8 @@ func openTable(text, user, password, name string) (*table, error) {
 		if u.Port() == "" {
 			u.Host += ":3306"
 		}
-		c, err := mysql.ParseDSN("tcp(" + u.Host + ")/" + strings.Trim(u.Path, "/") + "?" + u.RawQuery)
+		const strict = "?sql_mode=%27STRICT_ALL_TABLES%27&" // otherwise a narrow column cuts entries silently
+		c, err := mysql.ParseDSN("tcp(" + u.Host + ")/" + strings.Trim(u.Path, "/") + strict + u.RawQuery)
 		if err != nil {
 			return nil, errors.New("the URL has a parameter that MySQL's driver does not support (supported are tls=true, …)")
 		}
@@ -76,7 +79,7 @@ func openTable(text, user, password, name string) (*table, error) {
 	default:
 		return nil, fmt.Errorf("unknown database type %q; use mysql, mariadb or postgres", u.Scheme)
 	}
-	t.db.SetMaxOpenConns(2)
+	t.db.SetMaxOpenConns(connectionsMax)
 	t.db.SetConnMaxIdleTime(time.Minute)
 	return t, nil
 }
@@ -143,42 +146,6 @@ func (t *table) last(ctx context.Context, tp connectors.TopicPartition, _ int64)
 			tp.Topic, tp.Partition, t.where, err)
 	}
 	return e, nil
-}
-
-// append implements store: all of it or nothing. An entry whose number is taken is an older owner's, or one whose answer was lost.
-func (t *table) append(ctx context.Context, list []batch) error {
-	tx, err := t.db.BeginTx(ctx, nil)
-	if err != nil {
-		return t.explain(err)
-	}
-	defer func() { _ = tx.Rollback() }()
-	var values []any
-	var rows []string
-	size := 0
-	flush := func() error {
-		if len(rows) == 0 {
-			return nil
-		}
-		_, err := tx.ExecContext(ctx, "INSERT INTO "+t.name+" (topic, kpartition, n, entry) VALUES "+strings.Join(rows, ","), values...)
-		values, rows, size = nil, nil, 0
-		return err
-	}
-	for _, b := range list {
-		for i, line := range b.lines {
-			if len(rows) == rowsAtOnce || size > 0 && size+len(line) > bytesAtOnce {
-				if err := flush(); err != nil {
-					return t.explain(err)
-				}
-			}
-			rows = append(rows, "("+t.args(4, len(values))+")")
-			values = append(values, b.tp.Topic, b.tp.Partition, b.first+int64(i), string(line))
-			size += len(line)
-		}
-	}
-	if err := flush(); err != nil {
-		return t.explain(err)
-	}
-	return t.explain(tx.Commit())
 }
 
 // walk calls each for all entries, chain by chain in order.

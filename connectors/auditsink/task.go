@@ -32,7 +32,11 @@ type batch struct {
 	tp    connectors.TopicPartition
 	first int64
 	lines [][]byte
+	// records has the index of each line's record in the last Put, or noRecord.
+	records []int
 }
+
+const noRecord = -1
 
 type task struct {
 	tc     connectors.TaskContext
@@ -174,13 +178,14 @@ func (t *task) chain(ctx context.Context, tp connectors.TopicPartition) (*chain,
 		if err != nil {
 			return nil, err
 		}
-		t.add(c, append([]byte(`,"began":`), b...))
+		t.add(c, append([]byte(`,"began":`), b...), noRecord)
 	}
 	t.chains[tp] = c
 	return c, nil
 }
 
-func (t *task) add(c *chain, body []byte) {
+func (t *task) add(c *chain, body []byte, index int) {
+	c.pending.records = append(c.pending.records, index)
 	c.pending.lines = append(c.pending.lines, c.link.add(nil, t.secret, t.tc.Epoch, c.pending.tp.Topic, c.pending.tp.Partition, body))
 }
 
@@ -207,9 +212,8 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 			}
 			return &connectors.RecordError{Index: i, Err: err}
 		}
-		t.add(c, body)
+		t.add(c, body, i)
 		c.next = r.Offset + 1
-		t.added++
 	}
 	return nil
 }
@@ -240,6 +244,7 @@ func (t *task) Flush(ctx context.Context) error {
 		}
 	}
 	for _, b := range list {
+		t.added += int64(len(slices.DeleteFunc(b.records, func(index int) bool { return index == noRecord })))
 		t.chains[b.tp].pending = batch{tp: b.tp, first: b.first + int64(len(b.lines))}
 	}
 	if err := t.publish(ctx); err != nil {

@@ -32,9 +32,13 @@ func originOf(c *record.ChangeEvent) origin {
 	}
 	if c.Op == record.OpUpdate {
 		o.changed = changedColumns(c)
+	} else if c.Op == record.OpDelete && slices.ContainsFunc(c.Before, isAbsent) { // Debezium's format writes NULL
+		o.changed = &allColumns
 	}
 	return o
 }
+
+func isAbsent(d record.Datum) bool { return d.Kind == record.KindAbsent }
 
 // changedColumns tells an update without old values from one that changes nothing. Formats that
 // write only the differences show both alike. It returns nil if the rows show all changes.
