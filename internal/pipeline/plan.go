@@ -163,6 +163,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkPatterns()
 		p.checkRecordTables()
 		p.checkSteps(ctx)
+		p.checkContextReaders()
 		p.checkStepsBehindKafka()
 		s.noteCreatedTables(p)
 		for _, f := range s.functionsOf(p.next) {
@@ -227,6 +228,7 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 	if err != nil {
 		return fmt.Errorf("cannot list the tables: %w", err)
 	}
+	p.checkContextSource(m, survey)
 	p.addFrom(m, api.SeverityWarning, survey.Findings)
 	p.addFrom(m, api.SeverityNote, survey.Notes)
 	for _, loss := range formatLosses(m.Config) {

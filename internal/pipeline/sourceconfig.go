@@ -28,6 +28,7 @@ func (d *definition) sourceConfig(s source, topicPrefix string) settings {
 	}
 	c := s.endpoint.Source.Config(request)
 	addRecordKeys(c, s, request)
+	d.addContextKeys(c, s)
 	c[config.ConnectorClass], c[connectors.TableEventsKey] = s.endpoint.Class, "true"
 	if d.heals && s.awaitsRepairs() {
 		c[contract.GapModeKey] = contract.GapCompare
@@ -56,12 +57,7 @@ func (d *definition) groupsRows(s source) bool {
 }
 
 // awaitsRepairs reports whether a source can leave a gap to the comparison.
-func (s source) awaitsRepairs() (can bool) {
-	if plugin, ok := connectors.Lookup(s.endpoint.Class); ok {
-		_, can = plugin.Spec.Lookup(contract.GapModeKey)
-	}
-	return can
-}
+func (s source) awaitsRepairs() bool { return s.hasKey(contract.GapModeKey) }
 
 // storedKeys returns the keys that the stored pipeline has set for a source, without those of the
 // user.

@@ -246,7 +246,7 @@ func (d *definition) addSource(path string, s api.PipelineSource) error {
 		return invalid(path+".url", "the URL needs a user, as in %s://user:password@host/shop", a.Scheme.Name)
 	}
 	d.sources = append(d.sources, source{s, a})
-	return checkRecordFields(path, source{s, a})
+	return cmp.Or(checkRecordFields(path, source{s, a}), source{s, a}.checkContext(path))
 }
 
 // schemaParams are the parameters of a target's URL that set its schema.

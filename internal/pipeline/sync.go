@@ -189,7 +189,8 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 				return describeProblem(o.problemOf(m, p)), !o.getsReplaced(m)
 			}
 			// Large transactions stall tasks.
-			passes := p.Kind == health.Stalled || isPendingRepair(p) || p.Code == connectors.CodeOldValuesMissing
+			lacksDetails := p.Code == connectors.CodeOldValuesMissing || p.Code == connectors.CodeContextIncomplete
+			passes := p.Kind == health.Stalled || isPendingRepair(p) || lacksDetails
 			if !passes && !isOfController(p) && !o.isHealing(m, p) {
 				cause = cmp.Or(cause, describeProblem(o.problemOf(m, p)))
 			}

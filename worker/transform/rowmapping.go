@@ -38,6 +38,7 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) (_ trans
 	*given = mapping.Change{
 		Op: c.Op, Table: c.Table, Key: given.Key[:0], Row: e.appendColumns(given.Row[:0], c.Row),
 		Before: e.appendColumns(given.Before[:0], c.Before), Origin: c.Origin, Transaction: c.Transaction, Changed: c.Changed,
+		Context: c.Context,
 	}
 	for _, f := range c.Row {
 		if e.mapping.UsesKey() && slices.Contains(c.Key, f.Name) {
@@ -64,12 +65,17 @@ func (e *expression) mapRow(ctx context.Context, c *transformv1.Change) (_ trans
 				c.Row = append(c.Row, e.fieldOf(&row[i]))
 			}
 		}
-	case action == mapping.Drop && c.Op == change.Update && !e.changes.options.Deletes && !e.mapping.UsesChanged():
+	case action == mapping.Drop && c.Op == change.Update && !e.selectsChanges():
 		c.Op = change.Delete // the row may have passed the filter before
 	case action == mapping.Drop:
 		return transformv1.Action_ACTION_DROP, ""
 	}
 	return transformv1.Action_ACTION_REPLACE, ""
+}
+
+// selectsChanges reports whether a filter of the mapping is about changes, and not about rows.
+func (e *expression) selectsChanges() bool {
+	return e.changes.options.Deletes || e.mapping.UsesChanged() || e.mapping.UsesContext()
 }
 
 // appendColumns converts only the values that the mapping may read. One column stands for each run

@@ -1,0 +1,51 @@
+package pipeline
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
+)
+
+func TestContextFields(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{
+		"mysql://u@db/shop": "only PostgreSQL", "file:///data": "only databases", "postgres://u@db/shop": "<nil>",
+	} {
+		err := new(definition).addSource("s", api.PipelineSource{URL: url, Context: &api.PipelineContext{Prefix: "p"}})
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", url, err, want)
+		}
+	}
+}
+
+func TestContextAndSteps(t *testing.T) {
+	t.Parallel()
+	const table = ", context: {table: who}"
+	for _, c := range []struct{ context, step, excluded, problems string }{
+		{table, `mapping: 'row.change("email", "*")'`, "email", "warning context-incomplete"},
+		{table, `mapping: 'row.without("card")'`, "card", ""},
+		{table, `mapping: 'row.without("email")', tables: [orders]`, "", ""},
+		{table, `mapping: 'context.user != "batch"'`, "", ""},
+		{table, `function: mask`, "", "warning context-unmasked"},
+		{table, `mapping: '{"id": row.id}', tables: [who]`, "", "error context-unmasked"},
+		{", context: {table: who, exclude: [email]}", `function: mask, tables: [who]`, "email", ""},
+		{"", `mapping: 'context.user != "batch"'`, "", "error no-context"},
+	} {
+		d := defined(t, mustParse(t, fmt.Sprintf("pipeline: p\nsources: [{url: 'mysql://u@db/shop'%s}]\nsteps: [{%s}]\n"+
+			"targets: [{url: 'audit:///log'}]", c.context, c.step)))
+		p := planner{change: &change{definition: d}, out: &api.PipelinePlan{}}
+		p.checkContextSource(Member{Part: api.RoleSource}, &connectors.Survey{ContextColumns: []string{"id", "email"}})
+		p.checkContextReaders()
+		problems := ""
+		for _, problem := range p.out.Problems {
+			problems += problem.Severity + " " + problem.Code
+		}
+		excluded := d.sourceConfig(d.sources[0], "")[connectors.ContextExcludeKey]
+		if excluded != c.excluded || problems != c.problems {
+			t.Errorf("%+v: excludes %q with the problems %q", c, excluded, problems)
+		}
+	}
+}
