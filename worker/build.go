@@ -100,7 +100,7 @@ func (w *Worker) task(
 		}
 		conv := convertersOf(p, v)
 		d.Converters = conv
-		inline, err := w.stages(raw, d)
+		inline, err := stagesOf(raw, d, w.code.Use)
 		if err != nil {
 			return err
 		}
@@ -158,8 +158,8 @@ func (w *Worker) task(
 	}
 }
 
-// stages returns the options of the first step inside a source or sink, or nil if there is none.
-func (w *Worker) stages(raw map[string]string, d runner.Deps) (first *pipe.Options, _ error) {
+// stagesOf returns the options of the first step inside a source or sink, or nil if there is none.
+func stagesOf(raw map[string]string, d runner.Deps, files transform.Files) (first *pipe.Options, _ error) {
 	d = sink.StepDeps(d)
 	next, hasFunction := &first, false
 	for _, stage := range smt.Stages(raw) {
@@ -167,7 +167,7 @@ func (w *Worker) stages(raw map[string]string, d runner.Deps) (first *pipe.Optio
 	}
 	for name, stage := range smt.Stages(raw) {
 		d.Unmetered = hasFunction && !transform.RunsProgram(stage)
-		o, err := transform.Inline(stage, d, w.code.Use)
+		o, err := transform.Inline(stage, d, files)
 		if err != nil {
 			return nil, err
 		}

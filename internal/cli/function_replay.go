@@ -44,13 +44,14 @@ func functionReplayCommand(c *client) *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.Version, "version", "", "Version to run. Empty: the current one.")
-	f.StringVar(&r.Topic, "topic", "", "Topic with the input records.")
+	f.StringVar(&r.Topic, "topic", "", "Topic with the input records. Empty: that of the function's connector.")
 	f.StringVar(&r.From, "from", "", "Start position: an offset, a time (2026-01-31T12:00:00Z), or an age (2h). Empty: the oldest record.")
 	f.BoolVar(&r.Diff, "diff", false, "With --to: also compare.")
 	f.BoolVar(&r.Written, "written", false, "Compare with the records that --connector has written, as far back as its ledger and the topics go.")
 	f.StringVar(&r.Against, "against", "", "Version to compare with. Empty: the current one.")
 	f.StringVar(&r.To, "to", "", "Topic to write all results to, even those that the function routes elsewhere. It must not be the input topic.")
-	f.StringVar(&r.Connector, "connector", "", "Connector whose own function.* settings apply. Empty: those of the function.")
+	f.StringVar(&r.Connector, "connector", "",
+		"Connector whose selection, earlier steps and function.* settings apply. Empty: the one in a pipeline.")
 	f.IntVar(&r.Samples, "samples", 20, "Largest number of differences to show.")
 	f.StringSliceVar(&brokers, "brokers", nil, "Kafka brokers. Empty: those of the cluster.")
 	addFlags(f, config.KafkaClient())
@@ -58,6 +59,9 @@ func functionReplayCommand(c *client) *cobra.Command {
 }
 
 func printReplay(w io.Writer, r *replay.Result) {
+	if r.Note != "" {
+		say(w, "%s\n", r.Note)
+	}
 	say(
 		w, "%s version %s over %s: %d records, %d dropped, %d failed\n", r.Function, r.Version, r.Topic, r.Records,
 		r.Dropped, r.Failed,

@@ -290,12 +290,19 @@ func OpenTrial(ctx context.Context, name string, version *clusterv1.FunctionVers
 
 // OpenVersion starts a version of a deployed function where no task runs it. settings are a connector's own function.* keys.
 func OpenVersion(ctx context.Context, name string, version *clusterv1.FunctionVersion, settings map[string]string, files Files, log *slog.Logger) (pipe.Function, error) {
+	d := runner.Deps{Connector: name, Logger: log, Progress: runner.NewProgress(), Secrets: &config.Secrets{}}
+	return OpenVersionWith(ctx, name, version, settings, files, d)
+}
+
+// OpenVersionWith is OpenVersion with a connector's name and converters.
+func OpenVersionWith(ctx context.Context, name string, version *clusterv1.FunctionVersion, settings map[string]string,
+	files Files, d runner.Deps,
+) (pipe.Function, error) {
 	raw := maps.Clone(settings)
 	if raw == nil {
 		raw = map[string]string{}
 	}
 	raw[spec.Output] = cmp.Or(raw[spec.Output], "replay")
-	d := runner.Deps{Connector: name, Logger: log, Progress: runner.NewProgress(), Secrets: &config.Secrets{}}
 	plan, err := edition(&clusterv1.Function{Name: name}, version, raw, d, files, &runner.Usage{})
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -10,12 +11,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
-	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
+	"github.com/millrace/millrace/worker"
 	"github.com/millrace/millrace/worker/code"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/transform"
@@ -59,6 +61,8 @@ type Result struct {
 	Fields    map[string]int     `json:"fields,omitempty"`
 	Samples   []api.ShadowSample `json:"samples,omitempty"`
 	Failures  []string           `json:"failures,omitempty"`
+	// Note says how the input differs from the request.
+	Note string `json:"note,omitempty"`
 }
 
 // Run replays the records through the function of that name. It fills in the request's defaults.
@@ -67,37 +71,21 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 	if err != nil {
 		return nil, err
 	}
-	if r.Version == "" {
-		r.Version = f.Current
+	h, err := r.findHost(ctx, c.API, name)
+	if err != nil {
+		return nil, err
 	}
-	compares := !r.Written && (r.Diff || r.To == "")
-	if compares && r.Against == "" {
-		r.Against = f.Current
+	compares, err := r.complete(f, h)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case r.Written && (r.Connector == "" || r.To != "" || r.Against != ""):
-		return nil, fault.New(fault.Invalid, "--written compares with a connector's records: it needs --connector, and cannot be combined with --to and --against")
-	case r.Written: // the connector knows its topic
-	case r.Topic == "":
-		return nil, fault.New(fault.Invalid, "name the input topic: --topic")
-	case r.To == r.Topic:
-		return nil, fault.New(fault.Invalid, "--to is the input topic: the command would read its own results")
-	case compares && r.Against == r.Version:
-		return nil, fault.New(fault.Invalid, "the command would compare version %s with itself: set another version with --against, or a topic with --to", r.Version)
-	}
-	settings := map[string]string{}
-	var of *api.ConnectorInfo
-	if r.Connector != "" {
-		if of, err = c.API.Get(ctx, r.Connector); err != nil {
+	p := player{Request: r, out: &Result{Function: name, Version: r.Version, Topic: r.Topic, Fields: map[string]int{}}}
+	if h != nil {
+		p.input, err = worker.OpenFunctionInput(ctx, h.pipeline, h.Config, c.Log)
+		if err != nil {
 			return nil, err
 		}
-		settings = of.Config
-		if r.Written && r.Topic == "" {
-			r.Topic = settings[config.Topics]
-		}
-		if r.Topic == "" || strings.Contains(r.Topic, ",") {
-			return nil, fault.New(fault.Invalid, "connector %s reads several topics: choose one with --topic", r.Connector)
-		}
+		defer p.input.Close()
 	}
 	dir, err := os.MkdirTemp("", "millrace-replay-")
 	if err != nil {
@@ -110,7 +98,10 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 		if err != nil {
 			return nil, err
 		}
-		return transform.OpenVersion(ctx, name, v, settings, files.Use, c.Log)
+		if p.input != nil {
+			return transform.OpenVersionWith(ctx, name, v, p.input.Config, files.Use, p.input.Deps)
+		}
+		return transform.OpenVersion(ctx, name, v, nil, files.Use, c.Log)
 	}
 	k, a, err := c.Kafka()
 	if err != nil {
@@ -121,13 +112,17 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 	if err != nil {
 		return nil, err
 	}
-	p := player{Request: r, out: &Result{Function: name, Version: r.Version, Topic: r.Topic, Fields: map[string]int{}}}
 	if p.now, err = open(r.Version); err != nil {
 		return nil, fault.New(fault.Unavailable, "version %s: %v", r.Version, err)
 	}
 	defer p.now.Close()
 	if r.Written {
-		return p.out, p.runWritten(ctx, k, a, of, from)
+		return p.out, p.runWritten(ctx, k, a, h.ConnectorInfo, from)
+	}
+	if h != nil && h.pipeline != "" {
+		if from, err = p.placeInStream(ctx, c.API, a, h, from); err != nil {
+			return nil, err
+		}
 	}
 	if compares {
 		p.out.Against = r.Against
@@ -150,6 +145,39 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 		return nil, err
 	}
 	return p.out, p.flush(ctx)
+}
+
+// complete checks the request, and fills in its defaults. h may be nil. compares is true if a second
+// version must run.
+func (r *Request) complete(f *api.Function, h *host) (compares bool, _ error) {
+	r.Version = cmp.Or(r.Version, f.Current)
+	if h != nil {
+		r.Topic = cmp.Or(r.Topic, strings.Join(h.topics(), ","))
+	}
+	// A target has no results to compare, and a second version would repeat its side effects.
+	onlyRuns := r.To != "" || h.isTarget() && r.Against == ""
+	compares = !r.Written && (r.Diff || !onlyRuns)
+	if compares {
+		r.Against = cmp.Or(r.Against, f.Current)
+	}
+	problem := ""
+	switch {
+	case r.Written && (r.Connector == "" || r.To+r.Against != ""):
+		problem = "--written compares with a connector's records: it needs --connector, and cannot be combined with " +
+			"--to and --against"
+	case r.Topic == "":
+		problem = "name the input topic: --topic"
+	case h != nil && strings.Contains(r.Topic, ","):
+		problem = fmt.Sprintf("connector %s reads several topics (%s): choose one with --topic", h.Name, r.Topic)
+	case r.To == r.Topic:
+		problem = "--to is the input topic: the command would read its own results"
+	case compares && r.Against == r.Version:
+		problem = fmt.Sprintf("the command would compare version %s with itself: set another version with --against, "+
+			"or a topic with --to", r.Version)
+	default:
+		return compares, nil
+	}
+	return false, fault.New(fault.Invalid, "%s", problem)
 }
 
 // Span returns the first offset and the end offset of each partition that the request reads.
@@ -211,18 +239,50 @@ type player struct {
 	producer  *kafka.Producer
 	batch     []kafka.Fetched
 	out       *Result
+	// input is nil without a connector. firstRow is the offset before which it gets only table events.
+	input    *worker.FunctionInput
+	firstRow int64
+}
+
+// placeInStream returns the start in a pipeline's topic. It is before the wanted one, because the steps
+// need the earlier table events: a rename may hide a column from a mask.
+func (p *player) placeInStream(ctx context.Context, c *api.Client, a *kafka.Admin, h *host,
+	wanted map[kafka.TopicPartition]int64,
+) (map[kafka.TopicPartition]int64, error) {
+	tp := kafka.TopicPartition{Topic: p.Topic}
+	p.firstRow = wanted[tp]
+	if h.Config[connectors.StreamTopicKey] != "" {
+		p.out.Note = "The function runs inside the source, so Kafka has only its results, and these are the input here."
+	}
+	if !h.isTarget() {
+		return a.ListOffsets(ctx, p.Topic, kafka.Earliest)
+	}
+	first, since, err := h.firstOffset(ctx, c, p.Topic)
+	if first > p.firstRow {
+		p.out.Note = "Changes before " + since + " are left out; millrace pipeline replay --dry-run says why."
+	}
+	return map[kafka.TopicPartition]int64{tp: first}, err
 }
 
 func (p *player) take(ctx context.Context, m kafka.Fetched) error {
+	if m.Offset < p.firstRow && !tableevent.Is(&m) {
+		return nil
+	}
 	if p.batch = append(p.batch, m); len(p.batch) < rerunBatch {
 		return nil
 	}
 	return p.flush(ctx)
 }
 
-func (p *player) flush(ctx context.Context) error {
-	in := slices.DeleteFunc(p.batch, func(m kafka.Fetched) bool { return tableevent.Is(&m) })
+func (p *player) flush(ctx context.Context) (err error) {
+	in := p.batch
 	p.batch = nil
+	if p.input != nil {
+		if in, err = p.input.Prepare(ctx, in, p.noteFailure); err != nil {
+			return fmt.Errorf("a step before the function fails: %w", err)
+		}
+	}
+	in = slices.DeleteFunc(in, func(m kafka.Fetched) bool { return tableevent.Is(&m) })
 	if len(in) == 0 {
 		return nil
 	}
@@ -263,12 +323,16 @@ func (p *player) count(in []kafka.Fetched, got []pipe.Outcome) {
 		case pipe.Drop:
 			p.out.Dropped++
 		case pipe.Fail:
-			if p.out.Failed++; len(p.out.Failures) < p.Samples {
-				p.out.Failures = append(p.out.Failures,
-					fmt.Sprintf("%s-%d@%d: %s", in[i].Topic, in[i].Partition, in[i].Offset, o.Reason))
-			}
+			p.noteFailure(&in[i], o.Reason)
 		case pipe.Keep, pipe.Replace:
 		}
+	}
+}
+
+func (p *player) noteFailure(m *kafka.Fetched, reason string) {
+	p.out.Failed++
+	if len(p.out.Failures) < p.Samples {
+		p.out.Failures = append(p.out.Failures, fmt.Sprintf("%s-%d@%d: %s", m.Topic, m.Partition, m.Offset, reason))
 	}
 }
 

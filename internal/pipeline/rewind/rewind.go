@@ -48,7 +48,7 @@ func NewStream(ctx context.Context, log Log, first, end int64) (*Stream, error) 
 		if tableevent.IsFinalCommit(m) {
 			commit = m.Offset
 		}
-		return row != nil && commit == end
+		return commit == end && (row != nil || tableevent.Is(m)) // a loaded row is in no transaction
 	})
 	if err != nil || row == nil {
 		return s, err
