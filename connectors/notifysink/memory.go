@@ -50,7 +50,8 @@ const (
 )
 
 type quietNote struct {
-	At int64 `json:"at"`
+	At    int64  `json:"at"`
+	Epoch uint64 `json:"epoch,omitempty"`
 }
 
 type rateNote struct {
@@ -67,6 +68,7 @@ func (m *memory) load(ctx context.Context, tc connectors.TaskContext, window tim
 	if err != nil {
 		return err
 	}
+	replayed := replayEpoch(tc)
 	for name, value := range found {
 		var err error
 		if place, ok := strings.CutPrefix(name, noteTold); ok {
@@ -84,6 +86,9 @@ func (m *memory) load(ctx context.Context, tc connectors.TaskContext, window tim
 		} else if key, ok := strings.CutPrefix(name, noteQuiet); ok {
 			var q quietNote
 			err = json.Unmarshal(value, &q)
+			if q.Epoch < replayed { // the first message must not suppress its replay
+				q.At = 0
+			}
 			m.keys[key] = q.At
 			m.order = append(m.order, sentKey{key, q.At})
 		} else if name == noteRate {
@@ -97,6 +102,15 @@ func (m *memory) load(ctx context.Context, tc connectors.TaskContext, window tim
 	}
 	slices.SortFunc(m.order, func(a, b sentKey) int { return cmp.Compare(a.at, b.at) })
 	return nil
+}
+
+// replayEpoch returns the epoch of a pipeline's last replay for the sink, or 0.
+func replayEpoch(tc connectors.TaskContext) uint64 {
+	if tc.VoidBelow == nil || tc.Config["stream.events"] != "true" {
+		return 0
+	}
+	topic, _, _ := strings.Cut(tc.Config["topics"], ",") // a replay moves the offsets of all topics
+	return tc.VoidBelow(connectors.TopicPartition{Topic: topic})
 }
 
 // told reports whether people know already of a row of a record.
@@ -159,7 +173,7 @@ func (m *memory) note(items []item, epoch uint64, now time.Time) []connectors.No
 		if it.key != "" {
 			m.keys[it.key] = at
 			m.order = append(m.order, sentKey{it.key, at})
-			add(noteQuiet+it.key, quietNote{at})
+			add(noteQuiet+it.key, quietNote{at, epoch})
 		}
 		tp := connectors.TopicPartition{Topic: it.event.Topic, Partition: it.partition}
 		if tp.Partition >= connectors.RetryPartitions { // parked changes come in any order
