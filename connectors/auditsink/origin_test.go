@@ -32,7 +32,7 @@ func TestReleasedLogContinuesWithContext(t *testing.T) {
 		return chains[0]
 	}
 	old := verified()
-	k, err := opened(t, map[string]string{Path: dir}, nil, 1000, 0)
+	k, err := opened(t, map[string]string{Path: dir}, nil, 1<<62, 0)
 	must(t, err)
 	must(t, k.Put(t.Context(), []record.Record{{Topic: old.Topic, Offset: 1000, Headers: []record.Header{
 		record.TextHeader(tableevent.TransactionHeader, "17"), record.TextHeader(tableevent.ChangedHeader, "*"),
