@@ -16,7 +16,7 @@ func TestPipelineTextRepeatsNothing(t *testing.T) {
 	eventOf := func(before, after record.Row) *event {
 		r := changeOf(1, before, after)
 		change, _ := r.Value.(*record.ChangeEvent)
-		return newEvent(&r, change)
+		return newEvent(&r, change, nil)
 	}
 	update, deleted := eventOf(row(1, "1", "new"), row(1, "1", "paid")), eventOf(row(2, "1", "new"), nil)
 	for want, events := range map[string][]*event{

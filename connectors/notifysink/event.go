@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -35,6 +36,16 @@ type event struct {
 	Before json.RawMessage `json:"before"`
 	After  json.RawMessage `json:"after"`
 	Row    json.RawMessage `json:"row"`
+	// Unknown names the columns whose value in Before is mapping.Unknown.
+	Unknown []string `json:"unknown,omitempty"`
+	// Transaction and Context are empty if the change has none.
+	Transaction string          `json:"transaction"`
+	Context     json.RawMessage `json:"context"`
+
+	// marked means that a header has told the unknown values. Without one, an update that seems to
+	// change nothing may lack all of them. Texts then show doubtedBefore.
+	marked        bool
+	doubtedBefore json.RawMessage
 }
 
 // What expressions may name: eventVars of one event, and messageVars of a message, whose first event the others are then.
@@ -43,6 +54,7 @@ var (
 	eventVars = map[string]*cel.Type{
 		"topic": cel.StringType, "partition": cel.IntType, "offset": cel.IntType, "time": cel.StringType, "database": cel.StringType, "table": cel.StringType, "op": cel.StringType, "sql": cel.StringType,
 		"keys": cel.ListType(cel.StringType), "changed": cel.ListType(cel.StringType), "before": rowType, "after": rowType, "row": rowType,
+		"transaction": cel.StringType, "context": rowType,
 	}
 	messageVars = map[string]*cel.Type{"connector": cel.StringType, "count": cel.IntType, "events": cel.ListType(cel.ObjectType("event"))}
 	bodyVars    = map[string]*cel.Type{"title": cel.StringType, "text": cel.StringType}
@@ -56,7 +68,8 @@ func names(vars ...map[string]*cel.Type) mapping.Names {
 	return n
 }
 
-func newEvent(r *record.Record, c *record.ChangeEvent) *event {
+// newEvent converts a change. named are the columns that expressions need.
+func newEvent(r *record.Record, c *record.ChangeEvent, named []string) *event {
 	e := &event{
 		Topic: r.From(), Partition: r.Partition, Offset: r.Offset, Time: time.UnixMilli(max(c.Source.TimeMS, 0)).UTC(), Op: c.Op.String(), SQL: c.SQL, Keys: []string{}, Changed: []string{},
 	}
@@ -70,35 +83,83 @@ func newEvent(r *record.Record, c *record.ChangeEvent) *event {
 			e.Keys = append(e.Keys, columns[i].Name)
 		}
 	}
-	at := func(row record.Row, i int) record.Datum {
-		if i < len(row) {
-			return row[i]
+	e.setRows(c, columns, e.readHeaders(r.Headers), named)
+	return e
+}
+
+// The headers of a pipeline's changes.
+const (
+	changedHeader     = "millrace.changed"
+	transactionHeader = "millrace.transaction"
+	contextHeader     = "millrace.context"
+)
+
+func (e *event) readHeaders(headers []record.Header) (mark oldValueMark) {
+	e.Context = json.RawMessage("{}")
+	for _, h := range headers {
+		switch {
+		case h.Key == changedHeader:
+			mark, e.marked = readOldValueMark(h.Value), true
+		case h.Key == transactionHeader:
+			e.Transaction = string(h.Value)
+		case h.Key == contextHeader && json.Valid(h.Value):
+			e.Context = bytes.Clone(h.Value)
 		}
-		return record.Null()
 	}
-	e.Before, e.After = append(e.Before, '{'), append(e.After, '{')
+	return mark
+}
+
+func (e *event) setRows(c *record.ChangeEvent, columns []record.Column, mark oldValueMark, named []string) {
+	var before, after, doubted members
+	add := func(column *record.Column, old, now record.Datum) {
+		before, after = before.with(column, old), after.with(column, now)
+		if old.Kind == record.KindAbsent {
+			e.Unknown = append(e.Unknown, column.Name)
+		}
+		if c.After != nil && now.Kind != record.KindAbsent && !old.Equal(now) {
+			e.Changed = append(e.Changed, column.Name)
+		}
+	}
 	for i := range columns {
-		col := &columns[i]
-		before, after := at(c.Before, i), at(c.After, i)
-		if before.Kind == record.KindAbsent { // not in the log, for it has not changed
-			before = after
-		} else if after.Kind == record.KindAbsent {
-			after = before
-		}
-		name := append(marshal(col.Name), ':')
-		if i > 0 {
-			name = append([]byte{','}, name...)
-		}
-		e.Before, e.After = append(append(e.Before, name...), value(col, before)...), append(append(e.After, name...), value(col, after)...)
-		if c.After != nil && !before.Equal(after) {
-			e.Changed = append(e.Changed, col.Name)
+		old, now := mark.values(c, i)
+		add(&columns[i], old, now)
+	}
+	for _, name := range named { // a step can reduce a delete to its key
+		isAdded := slices.Contains(e.Unknown, name) ||
+			slices.ContainsFunc(columns, func(c record.Column) bool { return c.Name == name })
+		if c.Op == record.OpDelete && mark.present && !isAdded {
+			add(&record.Column{Name: name}, record.Datum{}, record.Null())
 		}
 	}
-	e.Before, e.After = append(e.Before, '}'), append(e.After, '}')
-	if e.Row = e.After; c.After == nil {
+	e.Before, e.After = before.object(), after.object()
+	e.Row = e.After
+	if c.After == nil {
 		e.Row = e.Before
 	}
-	return e
+	isValue := func(name string) bool { return !slices.Contains(e.Keys, name) }
+	if c.Op != record.OpUpdate || mark.present || slices.ContainsFunc(e.Changed, isValue) {
+		return
+	}
+	for i := range columns {
+		old, _ := oldValueMark{all: true}.values(c, i)
+		doubted = doubted.with(&columns[i], old)
+	}
+	e.doubtedBefore = doubted.object()
+}
+
+// isPartial reports whether the event has unknown values.
+func (e *event) isPartial() bool { return len(e.Unknown) > 0 || e.doubtedBefore != nil }
+
+// members are those of a JSON object, each followed by a comma.
+type members []byte
+
+func (m members) with(c *record.Column, d record.Datum) members {
+	m = append(append(m, marshal(c.Name)...), ':')
+	return append(append(m, value(c, d)...), ',')
+}
+
+func (m members) object() []byte {
+	return slices.Concat([]byte("{"), bytes.TrimSuffix(m, []byte(",")), []byte("}"))
 }
 
 // marshal writes JSON, in which < stays <. What there is here can always be written.
@@ -113,7 +174,9 @@ func marshal(v any) []byte {
 // value is a column's as JSON: numbers as numbers, with all their digits, documents as they are, and the rest as text.
 func value(c *record.Column, d record.Datum) []byte {
 	switch d.Kind {
-	case record.KindNull, record.KindAbsent:
+	case record.KindAbsent:
+		return marshal(mapping.Unknown)
+	case record.KindNull:
 		return []byte("null")
 	case record.KindInt:
 		if c.Family == record.FamilyTimestamp || c.Family == record.FamilyInstant {

@@ -1,56 +1,124 @@
 package notifysink
 
 import (
+	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/transform/mapping"
 )
 
-// A message does not say whether the source's log has the old values of an update. Without them,
-// no column seems to change, and a condition on the change is never true.
+// oldValueMark is the header by which a stream names the columns whose old values are unknown.
+type oldValueMark struct {
+	present, all bool
+	listed       []string
+}
 
-// namesOldValues matches a condition that uses the variable before or changed.
-var namesOldValues = regexp.MustCompile(`(^|[^\w.'"])(before|changed)\b`)
+func readOldValueMark(header []byte) oldValueMark {
+	m := oldValueMark{present: true}
+	m.all = json.Unmarshal(header, &m.listed) != nil
+	return m
+}
 
-// oldValueCheck reports the tables whose updates have never changed a column outside the key.
+// values returns a column's values before and after a change. Unknown ones are absent.
+func (m oldValueMark) values(c *record.ChangeEvent, column int) (before, after record.Datum) {
+	before, after = record.Null(), record.Null()
+	if column < len(c.After) {
+		after = c.After[column]
+	}
+	if column < len(c.Before) {
+		before = c.Before[column]
+	} else if c.Op == record.OpUpdate {
+		before = record.Datum{}
+	}
+	isKey := slices.Contains(c.Table.RecordKey(), column)
+	switch isDoubted := m.all || slices.Contains(m.listed, c.Table.Columns[column].Name); {
+	case c.Op != record.OpUpdate && c.Op != record.OpDelete:
+	case isDoubted && !isKey:
+		before = record.Datum{}
+	case after.Kind == record.KindAbsent: // logs leave out only unchanged values
+		after = before
+	case before.Kind != record.KindAbsent || c.Op == record.OpDelete:
+	case isKey || m.present:
+		before = after
+	}
+	return before, after
+}
+
+// templatesOf implements connectors.TargetEndpoint.Templates.
+func templatesOf(config map[string]string) []connectors.Template {
+	v, _ := spec.Parse(config) // the plan reports the problems
+	x, _ := compile(v)
+	return x.describe(v)
+}
+
+func (x *expressions) describe(v configdef.Values) (list []connectors.Template) {
+	add := func(name string, r mapping.Reads) {
+		list = append(list, connectors.Template{
+			Name: name, Columns: r.Columns, OldColumns: r.OldColumns, AllOld: r.AllOld, Context: r.Context,
+		})
+	}
+	names := []string{"subject", "text", QuietKey, Body}
+	for i, t := range []*mapping.Template{x.title, x.text, x.key, x.body} {
+		if t != nil {
+			add(names[i], t.Reads())
+		}
+	}
+	add(Condition, mapping.ReadsOf(v.String(Condition)))
+	return list
+}
+
+// oldValueCheck reports the tables whose updates lack old values that an expression reads.
 type oldValueCheck struct {
 	tc connectors.TaskContext
+	// reads is the sum of all expressions.
+	reads       mapping.Reads
+	inCondition bool
 	// logged is false for a table that is reported, and true after an update with old values.
 	logged map[[2]string]bool
 }
 
-// newOldValueCheck returns nil if the condition needs no old values.
-func newOldValueCheck(tc connectors.TaskContext, condition string) *oldValueCheck {
-	if !namesOldValues.MatchString(condition) {
-		return nil
+func newOldValueCheck(tc connectors.TaskContext, templates []connectors.Template) *oldValueCheck {
+	c := &oldValueCheck{tc: tc, logged: map[[2]string]bool{}}
+	for _, t := range templates {
+		c.reads.Columns = append(c.reads.Columns, t.Columns...)
+		c.reads.OldColumns = append(c.reads.OldColumns, t.OldColumns...)
+		c.reads.AllOld = c.reads.AllOld || t.AllOld
+		if t.Name == Condition {
+			c.inCondition = t.AllOld || len(t.OldColumns) > 0
+		}
 	}
-	return &oldValueCheck{tc: tc, logged: map[[2]string]bool{}}
+	return c
 }
 
-// observe looks at an event. c may be nil.
 func (c *oldValueCheck) observe(e *event) {
-	if c == nil || e.Op != record.OpUpdate.String() {
+	if e.Op != record.OpUpdate.String() {
 		return
 	}
-	id := [2]string{e.Database, e.Table}
+	id, table := [2]string{e.Database, e.Table}, e.Database+"."+e.Table
 	logged, seen := c.logged[id]
-	shows := slices.ContainsFunc(e.Changed, func(column string) bool { return !slices.Contains(e.Keys, column) })
-	if logged || seen && !shows {
-		return
+	var found []connectors.Finding
+	switch at := slices.IndexFunc(e.Unknown, c.reads.NeedsOld); {
+	case e.marked && at >= 0:
+		found = append(found, connectors.Finding{
+			Code: connectors.CodeOldValuesMissing, Table: table, Fix: mapping.UnknownOldFix,
+			Message: fmt.Sprintf("The messages need old values, but an update of table %s lacks that of %s. They show %s",
+				table, e.Unknown[at], mapping.Unknown),
+		})
+	case logged || !c.inCondition:
+	case at >= 0 || e.doubtedBefore != nil:
+		found = append(found, connectors.Finding{
+			Code: connectors.CodeLogIncomplete, Table: table,
+			Message: fmt.Sprintf("The condition needs old values, but the updates of table %s show none, so messages may be "+
+				"missing", table),
+			Fix: "for PostgreSQL, run ALTER TABLE … REPLICA IDENTITY FULL on the table; for MySQL, set binlog_row_image=FULL",
+		})
 	}
-	c.logged[id] = shows
-	table := e.Database + "." + e.Table
-	if shows {
-		c.tc.SetFindings("old values of " + table)
-		return
+	if !seen || logged != (found == nil) {
+		c.logged[id] = found == nil
+		c.tc.SetFindings("old values in messages of "+table, found...)
 	}
-	c.tc.SetFindings("old values of "+table, connectors.Finding{
-		Code: connectors.CodeLogIncomplete, Table: table,
-		Message: fmt.Sprintf("The condition needs old values, but the updates of table %s show none, so messages may be "+
-			"missing", table),
-		Fix: "for PostgreSQL, run ALTER TABLE … REPLICA IDENTITY FULL on the table; for MySQL, set binlog_row_image=FULL",
-	})
 }

@@ -63,7 +63,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if t.expressions, problems = compile(v); len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
-	t.oldValues = newOldValueCheck(tc, v.String(Condition))
+	t.oldValues = newOldValueCheck(tc, t.expressions.describe(v))
 	if namesOne(t.body) {
 		t.digest = digestNever
 	}
@@ -173,7 +173,7 @@ func (t *task) items(ctx context.Context, records []record.Record) ([]item, erro
 		if t.memory.repeats(r.From(), c) {
 			continue
 		}
-		e := newEvent(r, c)
+		e := newEvent(r, c, t.oldValues.reads.Columns)
 		if t.maxAge > 0 && now.Sub(e.Time) > t.maxAge {
 			t.counts["too.old"]++
 			continue

@@ -126,12 +126,21 @@ func ofOne(t *mapping.Template) bool { return namesOne(t) && !t.Uses("events", "
 
 // fill writes a message. What is of one event is there for each of several, but the title, which says how many more there are.
 func (x *expressions) fill(ctx context.Context, m *message) (n notice, err error) {
+	for _, e := range m.Events {
+		if e.doubtedBefore != nil {
+			e.Before = e.doubtedBefore
+		}
+	}
 	render := func(key string, t *mapping.Template, m *message) string {
 		if t == nil || err != nil {
 			return ""
 		}
+		fill := t.Render
+		if m.isPartial() || slices.ContainsFunc(m.Events, (*event).isPartial) {
+			fill = t.RenderPartial
+		}
 		var text string
-		if text, err = t.Render(ctx, marshal(m)); err == nil && len(text) > maxText {
+		if text, err = fill(ctx, marshal(m)); err == nil && len(text) > maxText {
 			err = fmt.Errorf("the result of the template is larger than %d KiB", maxText>>10)
 		}
 		if err != nil {

@@ -29,6 +29,7 @@ const (
 func (w *watcher) chores() []supervisor.Chore {
 	var logs logWatch
 	var topics trimmer
+	var oldRows oldRowUpgrade
 	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
 		return supervisor.Chore{Pause: choreEvery, Run: func(ctx context.Context, sup *supervisor.Supervisor) {
 			if p, err := w.service.Get(w.name); err == nil {
@@ -45,6 +46,9 @@ func (w *watcher) chores() []supervisor.Chore {
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
 			if err := w.service.removeSpareTasks(ctx, o); err != nil {
 				w.log.Info("cannot remove the further tasks of the first load yet", "err", err)
+			}
+			if err := oldRows.run(ctx, w.service, o.Pipeline); err != nil {
+				w.log.Info("cannot let the steps transform old rows yet", "err", err)
 			}
 			if err := w.service.endReplays(ctx, o.Pipeline); err != nil {
 				w.log.Debug("cannot check the progress of a replay", "err", err)

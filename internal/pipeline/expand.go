@@ -33,7 +33,8 @@ func (d *definition) expand(l *layout) []Member {
 	for _, t := range d.targets {
 		x.addTarget(t, streams)
 	}
-	return x.members
+	members, _ := d.withOldRows(x.members)
+	return members
 }
 
 // add adds a member, and returns the name of its topic.

@@ -92,6 +92,8 @@ type planner struct {
 	owners map[int]string
 	// owned has the copies that belong to other pipelines or to applications.
 	owned []ownedTables
+	// undeclared has the functions whose old rows are needed, but which are not deterministic.
+	undeclared map[string]bool
 }
 
 // planContext returns the context for calls of connectors.
@@ -162,6 +164,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 	if Refusal(p.out) == nil {
 		p.checkPatterns()
 		p.checkRecordTables()
+		s.findUndeclared(ctx, p)
 		p.checkSteps(ctx)
 		p.checkContextReaders()
 		p.checkStepsBehindKafka()

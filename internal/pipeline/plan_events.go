@@ -12,35 +12,63 @@ import (
 
 // checkCondition checks a target's when. rows has the columns of each table behind the steps.
 func (p *planner) checkCondition(t target, rows [][]mapping.Column) {
-	when, _ := mapping.CompileWhen(t.When) // the spec is valid
-	indexes := p.tablesFor(t)
-	if when == nil || len(indexes) == 0 {
+	if t.When == "" {
 		return
 	}
-	for _, column := range mapping.WhenColumns(t.When) {
-		if !slices.ContainsFunc(indexes, func(i int) bool { return rows[i] == nil || hasColumn(rows[i], column) }) {
-			p.add(api.SeverityError, t.Name, connectors.Finding{
-				Code:    connectors.CodeNoMatch,
-				Message: fmt.Sprintf("The condition names the column %s, which none of the target's tables has.", column),
-				Fix:     "Correct when. The case of names matters.",
-			})
-		}
-	}
-	for _, i := range indexes {
-		table := p.out.Tables[i].Table
+	p.checkReads(t, rows, "The condition", "when", mapping.ReadsOf(t.When))
+	for _, i := range p.tablesFor(t) {
 		p.checkLiterals(t, i, rows[i])
-		if when.NeedsOldValues {
-			p.checkOldValues(t.Name, i, expressionReads)
-		}
-		applies := func(s Step) bool { return s.Applies(table) }
-		if when.ReadsBefore && slices.ContainsFunc(p.next.Route("", t.Name), applies) {
-			p.add(api.SeverityError, t.Name, connectors.Finding{
-				Code: connectors.CodeOldValuesMissing, Table: table, Fix: "Write 'COLUMN' in changed instead.",
-				Message: fmt.Sprintf("The condition reads before, but a step removes the old values of table %s, "+
-					"because they could show what it masks.", table),
-			})
+	}
+}
+
+// checkTemplates is checkCondition for the expressions in a target's URL and config.
+func (p *planner) checkTemplates(t target, rows [][]mapping.Column) {
+	if t.endpoint.Target.Templates == nil {
+		return
+	}
+	for _, x := range t.endpoint.Target.Templates(p.targetConfig(t, nil)) {
+		reader := "The target's " + x.Name
+		p.checkReads(t, rows, reader, x.Name, mapping.Reads{Columns: x.Columns, OldColumns: x.OldColumns, AllOld: x.AllOld})
+		if x.Context {
+			p.requireContext(t.Name, reader)
 		}
 	}
+}
+
+// checkReads checks the columns and old values that the expression in a target's key reads. reader
+// begins a sentence.
+func (p *planner) checkReads(t target, rows [][]mapping.Column, reader, key string, reads mapping.Reads) {
+	indexes := p.tablesFor(t)
+	for _, column := range reads.Columns {
+		var lacking []string
+		inSource := false
+		for _, i := range indexes {
+			if rows[i] != nil && !hasColumn(rows[i], column) {
+				lacking = append(lacking, p.out.Tables[i].Table)
+			}
+			inSource = inSource || p.surveyed[i].Unsampled || hasColumn(sampleRow(p.surveyed[i].Table), column)
+		}
+		severity, fix := api.SeverityError, "Correct "+key+". The case of names matters."
+		var which string
+		switch isKnown := func(i int) bool { return hasColumn(rows[i], column) }; {
+		case len(indexes) == 0:
+			continue
+		case len(lacking) == len(indexes):
+			which = "none of the target's tables has"
+		case len(lacking) > 0:
+			severity, which = api.SeverityNote, "is missing in "+enumerate(lacking)
+			fix = "Unless " + key + " skips these tables, narrow the target's tables, or test has(row." + column + ")."
+		case !inSource && !slices.ContainsFunc(indexes, isKnown):
+			severity, which = api.SeverityNote, "the source lacks, so a step must add it"
+		default:
+			continue
+		}
+		p.add(severity, t.Name, connectors.Finding{
+			Code: connectors.CodeNoMatch, Fix: fix,
+			Message: fmt.Sprintf("%s names the column %s, which %s.", reader, column, which),
+		})
+	}
+	p.checkTargetInput(t, reads, api.SeverityWarning, reader+" needs old values")
 }
 
 // checkLiterals finds a condition that compares a table's column with a value of another type.
@@ -61,35 +89,6 @@ func (p *planner) checkLiterals(t target, table int, row []mapping.Column) {
 				Message: fmt.Sprintf("The condition takes column %s of table %s for %s, but it is %s.", l.Column, name, given, has),
 			})
 		}
-	}
-}
-
-// The readers of old values, as the beginning of a warning.
-const (
-	expressionReads = "The expression needs old values"
-	functionReads   = "The function needs old values if it reads changed or before"
-)
-
-// checkFunctionInput warns of a function target's tables that lack old values. Without them, the
-// function would repeat its side effect at each update.
-func (p *planner) checkFunctionInput(t target) {
-	when, _ := mapping.CompileWhen(t.When)                      // the spec is valid
-	if t.Function == "" || when != nil && when.NeedsOldValues { // checkCondition has the same advice
-		return
-	}
-	for _, i := range p.tablesFor(t) {
-		p.checkOldValues(t.Name, i, functionReads)
-	}
-}
-
-// checkOldValues warns if the source does not log the old values of a table.
-func (p *planner) checkOldValues(part string, table int, reader string) {
-	if surveyed, name := p.surveyed[table], p.out.Tables[table].Table; surveyed.PartialOldRows {
-		p.add(api.SeverityWarning, part, connectors.Finding{
-			Code: connectors.CodeOldValuesMissing, Table: name, Fix: surveyed.OldRowsFix,
-			Message: fmt.Sprintf("%s, but the source does not log them for table %s. "+
-				"All columns of its updates count as changed.", reader, name),
-		})
 	}
 }
 

@@ -33,7 +33,8 @@ func (p *planner) checkSteps(ctx context.Context) {
 		own := slices.Clone(rows)
 		p.trySteps(ctx, stepsOf(anySource, t.Name, t.Steps), own)
 		p.checkCondition(t, own)
-		p.checkFunctionInput(t)
+		p.checkTemplates(t, own)
+		p.checkWholeChanges(t)
 		p.checkOrderColumns(t.Name, t.OrderBy, p.tablesFor(t), own)
 	}
 }
@@ -44,6 +45,7 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 		if step.OrderBy != nil {
 			p.checkOrderColumns(step.Label, step.OrderBy, p.tablesThrough(step), rows)
 		}
+		p.checkMappingInput(step)
 		var problems []string
 		m, err := mapping.Compile(step.Mapping, sampleCostMax)
 		switch {
@@ -51,11 +53,6 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 			problems = p.tryOperator(step, rows)
 		case err == nil && m.OnRows() && step.Keys[keyMapping+".deletes"] == "":
 			problems = p.tryMapping(ctx, step.PipelineStep, m, rows)
-			for i, t := range p.out.Tables {
-				if m.UsesChanged() && step.Applies(t.Table) {
-					p.checkOldValues(step.Label, i, expressionReads)
-				}
-			}
 		default:
 			for i, t := range p.out.Tables {
 				if step.Applies(t.Table) {

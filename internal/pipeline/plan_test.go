@@ -94,6 +94,7 @@ func TestPlanFindsTheSourceBehindASocket(t *testing.T) {
 func TestPlanChecksJoinsAndConditions(t *testing.T) {
 	t.Parallel()
 	const join = "steps: [{join: {table: orders, with: {c: {table: customers, on: customer_id=id, columns: [name]}}}}]"
+	const chat, stamp = "  - {name: c, url: 'slack://h/p?text=", `steps: [{mapping: 'row.with({"at": origin})'}]`
 	const when = "  - {name: f, function: f, tables: [orders], when: \"'total' in changed && row.c_name != ''\"}\n"
 	for text, want := range map[string]string{
 		join: "[]",
@@ -102,14 +103,23 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		strings.Replace(join, "[name]", "[mail]", 1):              "shop.customers has no column mail",
 		"steps: [{sum: {table: orders, by: [id], columns: [x]}}]": "shop.orders has no column x",
 		when:        "names the column c_name",
-		when + join: "ALTER TABLE orders",
+		when + join: "[]", // the join has the old rows
+
+		chat + "{{row.totl}}'}":               "text names the column totl, which none",
+		chat + "a&subject={{after.totl}}'}":   "subject names the column totl",
+		chat + "{{row.id}} {{transaction}}'}": "[]",
+		chat + "{{row.total}}'}":              "missing in shop.customers",
+		chat + "{{before.total}}'}":           "ALTER TABLE orders",
+		chat + "{{context.user}}'}":           "no source has one",
+		chat + "{{before.at}}'}\n" + stamp:    "step 1 cannot compute those of at",
 
 		"steps: [{sum: {table: customers, by: [id], columns: [name]}}]": "adds up name, which is text",
 		strings.Replace(join, "customer_id=id", "total=name", 1):        "total, which is a number, with name",
 		"  - {name: f, function: f, when: \"row.total == '10'\"}":       "total of table shop.orders for text",
 		"  - {name: f, function: f, when: row.name}":                    "for true or false, but it is text",
-		"  - {name: f, url: 'http://h', when: 'row.total > 1.5'}":       "[]",
-		"  - {name: f, function: f, tables: [orders]}":                  "count as changed. ALTER TABLE orders }]",
+		"  - {name: f, url: 'http://h', tables: [orders]}":              "[{note old-values-missing",
+		chat + "a', tables: [orders], when: 'row.total > 1.5'}":         "[]",
+		"  - {name: f, function: f, tables: [orders]}":                  "counts as changed. ALTER TABLE orders }]",
 	} {
 		spec := mustParse(t, minimal+text)
 		p := planner{

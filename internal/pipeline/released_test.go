@@ -139,11 +139,13 @@ func TestChangeOfReleasedPipelines(t *testing.T) {
 		if err != nil || c.needsStop() {
 			t.Fatalf("%s: %v, %s", old.Members[0].Config, err, workFor(t, old, spec))
 		}
+		var upgraded Pipeline
+		upgraded.Members, _ = c.withOldRows(old.Members)
 		for _, m := range c.next.Members {
 			if !old.Heals {
 				delete(m.Config, config.ParkSecret)
 			}
-			if !maps.Equal(m.Config, old.member(m.Name).Config) {
+			if !maps.Equal(m.Config, upgraded.member(m.Name).Config) {
 				t.Errorf("got  %q\nwant %q", m.Config, old.member(m.Name).Config)
 			}
 		}

@@ -20,6 +20,8 @@ const cleanTime = 15 * time.Second
 
 // Service manages the pipelines of a cluster. It is safe for concurrent use.
 type Service struct {
+	// IsDeterministic asks the function in a step's keys for its declaration. It is optional, like Proofs.
+	IsDeterministic func(ctx context.Context, keys map[string]string) (bool, error)
 	// Proofs returns the latest comparisons of a pipeline's tables. It is optional, and set before the first request.
 	Proofs func(pipeline string) []api.TableProof
 

@@ -52,6 +52,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	o := s.observe(p)
 	status, b := o.status(), s.boardOf(name)
 	status.Functions = o.functionLoads()
+	status.Notes = append(status.Notes, o.oldValueNotes()...)
 	for _, f := range s.functionsOf(p) {
 		if note := o.holdNote(f); note != "" {
 			status.Notes = append(status.Notes, note)
@@ -215,6 +216,9 @@ func (o observation) concerns(m Member) []health.Problem {
 	problems := slices.Concat(o.reports[m.Name].Problems, o.skipped(m))
 	if len(problems) == 0 {
 		return nil
+	}
+	if o.notesOldValues(m) {
+		problems = slices.DeleteFunc(problems, lacksOldValues)
 	}
 	removed, selected := map[string]bool{}, selection(o.Spec)
 	for _, task := range o.reports[m.Name].Tasks {

@@ -54,6 +54,9 @@ func newChangeCaller(ctx context.Context, o *Options, options *transformv1.Chang
 	k := &changeCaller{runner: changeRunner{
 		codec: codec, options: options, output: o.Output, enableDeletes: functionDeletes, destination: o.Destination,
 	}}
+	if !k.runner.destination {
+		k.runner.oldRows = oldRowsOfFunction(o.OldRows, options)
+	}
 	if options.Packed {
 		k.packer = &packer{}
 	}

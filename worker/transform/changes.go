@@ -37,7 +37,11 @@ type changeRunner struct {
 	destination bool
 	// isMapping saves the IDs and groups of changes, which a mapping does not need.
 	isMapping bool
-	call      changeCall
+	// ignoresBefore marks a mapping that reads no old values.
+	ignoresBefore bool
+	// oldRows is nil unless the handler also gets old rows.
+	oldRows *oldRowPolicy
+	call    changeCall
 }
 
 // handleChanges returns one result for each change of a batch.
@@ -50,6 +54,9 @@ type pending struct {
 	sent    int // index in the batch, or -1 if the handler does not get the change
 	// stateKey is empty if the change has no state.
 	stateKey string
+	// old is nil unless the results get old values. isOld marks the further change that computes them.
+	old   *oldRow
+	isOld bool
 }
 
 // changeCall is the work of one call. The next call reuses its memory.
@@ -119,9 +126,14 @@ func (c *changeCall) finish(in []kafka.Fetched, out []pipe.Outcome, results []*t
 	for i, p := range c.pending {
 		var err error
 		m, o := &in[p.message], &out[p.message]
-		if p.sent < 0 {
-			err = c.addOutput(o, m, p.Change, p.Unchanged(), "")
-		} else {
+		switch {
+		case p.sent < 0:
+			err = c.addOutput(o, m, p, p.Unchanged(), "")
+		case p.isOld && isFinal(results[p.sent]):
+			if r := results[p.sent]; r.Action == transformv1.Action_ACTION_REPLACE {
+				p.old.results = r.Changes
+			}
+		default:
 			err = c.addResult(o, m, p, results[p.sent])
 		}
 		if i+1 == len(c.pending) || c.pending[i+1].message != p.message {
@@ -159,6 +171,9 @@ func (c *changeCall) addMessage(o *pipe.Outcome, m *kafka.Fetched, index int) {
 	o.Bypassed = true
 	for i := range decoded.Changes {
 		p := pending{Change: &decoded.Changes[i], message: index, sent: -1}
+		if c.oldRows.covers(p.Change) {
+			c.addOldRow(m, &p, i)
+		}
 		if p.Op != change.Delete || len(p.Key) == 0 || c.options.Deletes || c.destination {
 			if err := c.addChange(m, &p, i); err != nil {
 				fail(o, p.Change, err)
@@ -181,7 +196,12 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 	p.sent = len(c.batch.Changes)
 	sent := c.sent.New()
 	sent.Op, sent.Schema, sent.Table, sent.Sample = p.Op, p.Table.Database, p.Table.Name, sample
-	sent.Key, sent.Row, sent.Before = p.Key, p.Row, p.Before
+	sent.Key, sent.Row = p.Key, p.Row
+	if p.Op == change.Update && !c.ignoresBefore {
+		sent.Before = p.Old().Row
+	} else if p.Op == change.Delete && c.destination {
+		sent.Row = p.Old().Row
+	}
 	sent.Origin = tableevent.OriginLoad // of a sample, so that one test keeps side effects from all such rows
 	if !c.isMapping {
 		if sent.Group, err = c.groupOf(m, p, sample); err != nil {
@@ -298,7 +318,7 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 		if err := c.checkDeletes(m, p.Change, &result, x.Topic); err != nil {
 			return err
 		}
-		if err := c.addOutput(o, m, p.Change, result, x.Topic); err != nil {
+		if err := c.addOutput(o, m, p, result, x.Topic); err != nil {
 			return err
 		}
 	}
@@ -334,12 +354,12 @@ func (r *changeRunner) checkDeletes(m *kafka.Fetched, from *change.Change, to *c
 	return nil
 }
 
-func (c *changeCall) addOutput(o *pipe.Outcome, m *kafka.Fetched, from *change.Change, to change.Result,
-	topic string,
+func (c *changeCall) addOutput(o *pipe.Outcome, m *kafka.Fetched, p pending, to change.Result, topic string,
 ) (err error) {
-	if o.Action == pipe.Fail {
+	if o.Action == pipe.Fail || !c.attachOld(p, &to, topic) {
 		return nil
 	}
+	from := p.Change
 	to.Sample = isSample(m)
 	// In a source or sink, the topic's own subject has the schema before the function.
 	subject := cmp.Or(topic, c.output)

@@ -109,7 +109,7 @@ func rowMapping(t *testing.T, converters convert.Config, text string, pairs ...s
 	for i := 0; i < len(pairs); i += 2 {
 		config[pairs[i]] = pairs[i+1]
 	}
-	d := runner.Deps{Progress: runner.NewProgress(), Converters: converters}
+	d := runner.Deps{Progress: runner.NewProgress(), Converters: converters, Logger: slog.New(slog.DiscardHandler)}
 	return opened(t, func(ctx context.Context) (pipe.Function, error) { return OpenTrial(ctx, "", nil, config, d, nil) })
 }
 

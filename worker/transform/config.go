@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -185,6 +186,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		MaxCrashes:    int(v.Int(spec.Crashes)),
 		Converters:    d.Converters,
 		Output:        outputOf(v),
+		OldRows:       v.String(spec.OldRows),
 		Event:         v.String(spec.Event),
 		Destination:   v.Bool(spec.Destination),
 		Renames:       v.List(spec.Renames),
@@ -216,6 +218,9 @@ func deployed(name string, raw map[string]string, d runner.Deps, files Files) (p
 	return edition(f, f.Current, raw, d, files, &d.Progress.Usage)
 }
 
+// stepKeys are the keys outside function.* that a deployed function takes from its connector.
+var stepKeys = []string{spec.Output, spec.Tables, spec.State, spec.OldRows}
+
 // edition makes the plan of one version of a function.
 func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[string]string, d runner.Deps, files Files, usage *runner.Usage, more ...func(*Options)) (pipe.Plan, error) {
 	plan := pipe.Plan{Function: f.Name, Version: version.Version, Digest: version.Digest}
@@ -230,7 +235,7 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 		delete(given, spec.CallsPerSecond)
 	}
 	for k, val := range raw {
-		if strings.HasPrefix(k, "function.") || k == spec.Output || k == spec.Tables || k == spec.State {
+		if strings.HasPrefix(k, "function.") || slices.Contains(stepKeys, k) {
 			given[k] = val
 		}
 	}

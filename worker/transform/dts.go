@@ -52,7 +52,10 @@ func dtsRecord(m *kafka.Fetched, c *change.Change) object {
 	case change.Insert:
 		data["afterImage"] = image(c.Row)
 	case change.Update:
-		data["beforeImage"], data["afterImage"] = image(c.Before), image(c.Row)
+		data["afterImage"] = image(c.Row)
+		if old := c.Old(); len(old.Unknown) == 0 { // an image would show them as NULL
+			data["beforeImage"] = image(old.Row)
+		}
 	case change.Delete:
 		data["beforeImage"] = image(c.Row)
 	}

@@ -66,7 +66,8 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		e.changes = &changeRunner{
 			codec: codec, options: &transformv1.ChangeOptions{Deletes: v.Bool(spec.MappingDeletes) || m.UsesOp()},
 			output: outputOf(v), enableDeletes: "set " + spec.MappingDeletes + "=true (deletes=true in a source or sink)",
-			isMapping: true,
+			isMapping: true, ignoresBefore: !mapping.ReadsOf(e.text).NeedsOldValues(),
+			oldRows: oldRowsOfMapping(v.String(spec.OldRows), e),
 		}
 		if v.String(spec.Tables) != "" { // otherwise most tables lack the columns
 			e.changes.masked = m.MaskedColumns()

@@ -19,14 +19,14 @@ func markOwnParts(in []kafka.Fetched, out []pipe.Outcome) {
 		for n := 0; n < len(out[i].Records) && in[i].Unwrapped; n++ {
 			from, made := &in[i], &out[i].Records[n]
 			hasOwnKey := made.Key != nil && !bytes.Equal(made.Key, from.Key)
-			mark(from, made, tableevent.OwnMessageHeader, hasOwnKey || losesEnvelope(from.Value, made.Value))
-			mark(from, made, tableevent.OwnTopicHeader, made.Topic != "" && !sharesSchema(from.Topic, made.Topic))
+			markPart(from, made, tableevent.OwnMessageHeader, hasOwnKey || losesEnvelope(from.Value, made.Value))
+			markPart(from, made, tableevent.OwnTopicHeader, made.Topic != "" && !sharesSchema(from.Topic, made.Topic))
 		}
 	}
 }
 
-// mark adds a header if this step or an earlier one has chosen the part.
-func mark(from *kafka.Fetched, made *kafka.Message, header string, chosen bool) {
+// markPart adds a header if this step or an earlier one has chosen the part.
+func markPart(from *kafka.Fetched, made *kafka.Message, header string, chosen bool) {
 	if (chosen || tableevent.Has(from.Headers, header)) && !tableevent.Has(made.Headers, header) {
 		made.Headers = append(slices.Clip(made.Headers), kafka.Header{Key: header, Value: []byte("true")})
 	}

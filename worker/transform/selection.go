@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/connectors/transform/mapping"
@@ -19,17 +18,15 @@ import (
 // selection prepares a stream for a target of events. It drops the changes that the target does not
 // want, and gives each of the others a message with its row's key, however the source has packed them.
 type selection struct {
-	deps    runner.Deps
-	codec   *change.Codec
-	origins []string
-	when    *mapping.When
-	// unknown is true for each table whose last update has lacked old values that when needs.
-	unknown map[string]bool
+	codec     *change.Codec
+	origins   []string
+	when      *mapping.When
+	oldValues *oldValueWatch
 }
 
 func openSelection(v configdef.Values, d runner.Deps) openFunc {
 	return func(context.Context) (_ pipe.Function, err error) {
-		s := &selection{deps: d, origins: v.List(spec.SelectOrigins), unknown: map[string]bool{}}
+		s := &selection{origins: v.List(spec.SelectOrigins), oldValues: newOldValueWatch(d, v.String(spec.SelectWhen))}
 		if s.when, err = mapping.CompileWhen(v.String(spec.SelectWhen)); err == nil {
 			s.codec, err = change.NewCodec(d.Converters)
 		}
@@ -89,14 +86,21 @@ func (s *selection) addRow(ctx context.Context, m *kafka.Fetched, o *pipe.Outcom
 	}
 	for i := range decoded.Changes {
 		c := &decoded.Changes[i]
+		var unknown []string
+		if c.Op == change.Update {
+			unknown = c.Old().Unknown
+			s.oldValues.observe(c, unknown)
+		}
 		if selected, err := s.selects(ctx, c); err != nil {
 			return fmt.Errorf("when: %w", err)
 		} else if !selected {
 			continue
 		}
-		made := kafka.Message{Value: m.Value, Headers: m.Headers, TimestampMS: m.TimestampMS}
+		made := kafka.Message{Value: c.WithUnknownOld(m.Value, unknown), Headers: m.Headers, TimestampMS: m.TimestampMS}
 		if len(decoded.Changes) > 1 {
-			if made, err = s.codec.Encode(m, c, c.Unchanged(), m.Topic+".function"); err != nil {
+			half := c.Unchanged()
+			half.Old = c.Old()
+			if made, err = s.codec.Encode(m, c, half, m.Topic+".function"); err != nil {
 				return err
 			}
 		}
@@ -131,51 +135,11 @@ func (s *selection) selects(ctx context.Context, c *change.Change) (bool, error)
 	if s.when == nil {
 		return true, nil
 	}
-	changed, known := c.Changed()
-	if c.Op == change.Update && s.when.NeedsOldValues {
-		s.noteOldValues(c.Table.Database+"."+c.Table.Name, known)
-	}
-	// Values that the log lacks are NULL, and so are unknown old values.
-	var row, before change.Row
-	for i := range c.Table.Columns {
-		name := c.Table.Columns[i].Name
-		now, old := c.Row.Get(name), c.Before.Get(name)
-		if now == nil {
-			now = &change.Field{Name: name}
-		}
-		switch {
-		case c.Op != change.Insert && !slices.Contains(changed, name):
-			old = now
-		case old == nil || !known:
-			old = &change.Field{Name: name}
-		}
-		row, before = append(row, now), append(before, old)
-	}
-	for _, name := range s.when.Columns { // a step reduces a delete to its key
-		if c.Op == change.Delete && row.Get(name) == nil {
-			row, before = append(row, &change.Field{Name: name}), append(before, &change.Field{Name: name})
-		}
-	}
+	changed, _ := c.Changed()
+	row, before := conditionRows(c, s.when.Columns)
 	transaction, _ := c.Transaction()
 	return s.when.Selects(ctx, &mapping.WhenInput{
 		Op: c.Op, Origin: c.Origin(), Schema: c.Table.Database, Table: c.Table.Name, Changed: changed,
 		Row: row.AppendJSON(nil), Before: before.AppendJSON(nil), Transaction: transaction, Context: c.Context(),
-	})
-}
-
-func (s *selection) noteOldValues(table string, known bool) {
-	if s.unknown[table] != known {
-		return
-	}
-	if s.unknown[table] = !known; known {
-		s.deps.SetFindings("old values of " + table)
-		return
-	}
-	s.deps.SetFindings("old values of "+table, connectors.Finding{
-		Code: connectors.CodeOldValuesMissing, Table: table,
-		Message: fmt.Sprintf("The condition needs old values, but the updates of table %s have none. All its columns "+
-			"count as changed", table),
-		Fix: "Let the source log whole old rows. millrace pipeline plan prints the statement for that. " +
-			"The table's next update withdraws this finding",
 	})
 }

@@ -68,6 +68,8 @@ type Options struct {
 	// Converters decode and encode the changes of rows. Output is the topic that names their schemas.
 	Converters convert.Config
 	Output     string
+	// OldRows is the value of transform.old.rows.
+	OldRows string
 	// Event is the value of function.event.
 	Event string
 	// Destination is the value of function.destination.

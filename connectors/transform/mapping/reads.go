@@ -24,6 +24,14 @@ type Reads struct {
 // NeedsOldValues reports whether the expression reads before or changed.
 func (r Reads) NeedsOldValues() bool { return r.AllOld || len(r.OldColumns) > 0 }
 
+// NeedsOld reports whether the expression may read a column's old value.
+func (r Reads) NeedsOld(column string) bool { return r.AllOld || slices.Contains(r.OldColumns, column) }
+
+// UnknownOldFix is the advice of a finding about unknown old values in a pipeline.
+const UnknownOldFix = "Let the source log whole old rows, and make the earlier steps deterministic. " +
+	"millrace pipeline plan names the cause and its fix; if it names none, a step has failed or dropped the old row. " +
+	"The table's next update with old values withdraws this finding"
+
 // ReadsOf analyses an expression. The result is zero for an invalid one.
 func ReadsOf(text string) Reads {
 	f := readFinder{named: map[int64]bool{}}

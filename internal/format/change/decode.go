@@ -25,6 +25,7 @@ type Change struct {
 	// Key names the key's columns.
 	Key []string
 	// Row is the row after an insert or update, or before a delete. Before is the row before an update, or nil.
+	// Both have unknown old values as the format shows them; see Old.
 	Row, Before Row
 	Source      record.Source
 	// Index is the row's place in its message. The two changes of one update share it.
@@ -179,6 +180,11 @@ func (c *Codec) addRecord(out *Message, change *Change, r *record.Record) error 
 		out.add(change, Insert, after)
 	case keyless || before.Missing(change.Key) == "" && !sameKey(before, after, change.Key):
 		change.rekeyed = !keyless && r.Key != nil
+		if _, _, marked := change.doubts(); marked && !keyless {
+			update := *change
+			update.Op, update.Row, update.Before = Update, after, before
+			before = update.oldOfUpdate().Row
+		}
 		out.add(change, Delete, before)
 		out.add(change, Insert, after)
 	default:

@@ -17,6 +17,8 @@ type Result struct {
 	Op, Table string
 	Key       []string
 	Row       Row
+	// Old is the result of the old row. Without it, an update has no old values, and a delete only its key.
+	Old Old
 	// Sample marks the result of an invented row.
 	Sample bool
 }
@@ -52,11 +54,24 @@ func (c *Change) ChangedKey(r *Result) string {
 func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string) (out kafka.Message, err error) {
 	rekeyed := m == nil || from.rekeyed || from.ChangedKey(&r) != ""
 	table, row, err := c.convert(from, &r, subject)
+	if err != nil && r.Op == Delete && r.Old.Row != nil { // an invalid old value must not stop the delete
+		r.Old = Old{}
+		table, row, err = c.convert(from, &r, subject)
+	}
 	if err != nil {
 		return out, err
 	}
 	if m != nil {
-		out.Key, out.Headers = m.Key, withChanged(m, from, &r, rekeyed)
+		out.Key, out.Headers = m.Key, m.Headers
+	}
+	event := c.eventOf(from, r.Op, table, row)
+	if r.Old.Row != nil {
+		if r.Op == Update {
+			event.Before = c.convertOld(from, &r, table, row)
+		}
+		out.Headers = withUnknown(out.Headers, r.Old.Unknown)
+	} else if m != nil {
+		out.Headers = withChanged(m, from, &r, rekeyed)
 	}
 	if rekeyed {
 		out.Headers = slices.DeleteFunc(slices.Clone(out.Headers), func(h kafka.Header) bool {
@@ -76,10 +91,9 @@ func (c *Codec) Encode(m *kafka.Fetched, from *Change, r Result, subject string)
 	case jsonEnvelope:
 		out.Value, err = envelopeOf(from, &r, table)
 	case structured:
-		out.Value, _, err = c.structs.Value(nil, subject, c.eventOf(from, r.Op, table, row))
+		out.Value, _, err = c.structs.Value(nil, subject, event)
 	case canal:
-		event := []record.Record{{Value: c.eventOf(from, r.Op, table, row)}}
-		err = c.encodeCanal(&out, event, m != nil && m.Continued && !r.Sample)
+		err = c.encodeCanal(&out, []record.Record{{Value: event}}, m != nil && m.Continued && !r.Sample)
 	}
 	return out, err
 }
@@ -107,7 +121,12 @@ func (c *Codec) convert(from *Change, r *Result, subject string) (*record.Table,
 		return nil, nil, fmt.Errorf("the row lacks its key column %s", name)
 	}
 	r.Table = cmp.Or(r.Table, from.Table.Name)
-	if r.Op == Delete && len(r.Key) > 0 {
+	switch {
+	case r.Op == Update && r.Old.Row != nil:
+		c.outputOf(from.Table).widenForOld(from, r)
+	case r.Op == Delete && r.Old.Row != nil:
+		r.Row = r.Old.Row
+	case r.Op == Delete && len(r.Key) > 0:
 		r.Row = r.Row.Only(r.Key)
 	}
 	if r.Op != Delete && len(from.Row) == len(from.Table.Columns) {
@@ -157,6 +176,9 @@ func envelopeOf(from *Change, r *Result, t *record.Table) ([]byte, error) {
 		e["before"], e["after"] = json.RawMessage(r.Row.AppendJSON(nil)), nil
 	} else {
 		e["before"], e["after"] = nil, json.RawMessage(withPlaceholders(r.Row, t).AppendJSON(nil))
+	}
+	if r.Op == Update && r.Old.Row != nil {
+		e["before"] = json.RawMessage(r.Old.Row.AppendJSON(nil))
 	}
 	if source, ok := e["source"].(map[string]any); ok {
 		source = maps.Clone(source)

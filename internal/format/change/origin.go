@@ -3,7 +3,6 @@ package change
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"slices"
 
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -12,6 +11,9 @@ import (
 
 // allColumns is the value of a ChangedHeader that names no columns, because any may have changed.
 const allColumns = "*"
+
+// noColumns is its value if all old values are known.
+const noColumns = "[]"
 
 // Origin returns tableevent.OriginLog, OriginLoad or OriginReload.
 func (c *Change) Origin() string {
@@ -59,14 +61,8 @@ func (c *Change) Changed() (columns []string, known bool) {
 }
 
 func (c *Change) findChanged() (columns []string, known bool) {
-	var listed []string
-	header, marked := tableevent.Value(c.headers, tableevent.ChangedHeader)
-	if marked && string(header) != allColumns {
-		var names []string
-		known = json.Unmarshal(header, &names) == nil
-		listed = names
-	}
-	if marked && !known || !marked && c.Before == nil {
+	listed, all, marked := c.doubts()
+	if all || !marked && c.Before == nil {
 		return c.Row.Names(), false
 	}
 	for i, f := range c.Row {
@@ -83,17 +79,17 @@ func (c *Change) findChanged() (columns []string, known bool) {
 
 func sameValue(a, b *Field) bool { return a == b || a.Type == b.Type && bytes.Equal(a.Value, b.Value) }
 
-// withChanged returns the headers of a result of message m. In a stream, an update names the
-// columns that may have changed, because it has no old values. moved says that the result has
-// another key.
+// withChanged returns the headers of a result of message m that has no old values. In a stream, an
+// update names the columns that may have changed. moved says that the result has another key.
 func withChanged(m *kafka.Fetched, from *Change, r *Result, moved bool) []kafka.Header {
 	headers := tableevent.Without(m.Headers, tableevent.ChangedHeader)
 	inStream := m.Unwrapped || len(headers) < len(m.Headers) || tableevent.Has(headers, tableevent.StreamHeader)
-	if r.Op != Update || !inStream {
+	losesValues := len(r.Key) > 0 && (len(r.Row) < len(from.Table.Columns) || len(headers) < len(m.Headers))
+	if isWhole := r.Op == Insert || r.Op == Delete && !losesValues; isWhole || !inStream {
 		return headers
 	}
-	value := []byte(allColumns)
-	if changed, known := from.Changed(); known && !moved && r.Table == from.Table.Name {
+	value, isSameRow := []byte(allColumns), !moved && r.Table == from.Table.Name
+	if changed, known := from.Changed(); known && isSameRow && r.Op == Update {
 		value = append(make([]byte, 0, 32), '[')
 		for i, f := range r.Row {
 			if given := from.Row.near(i, f.Name); given == nil || !sameValue(given, f) || slices.Contains(changed, f.Name) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -166,6 +167,10 @@ func (d *PluginDecoder) Decode(dst []record.Record, m kafka.Fetched) ([]record.R
 			gone, made := *c, *c
 			gone.Op, gone.After, made.Op, made.Before = record.OpDelete, nil, record.OpCreate, nil
 			dst, c = append(dst, withKey(r, &gone)), &made
+		}
+		unknown, marked := tableevent.Value(m.Headers, tableevent.ChangedHeader)
+		if c.Op == record.OpUpdate && marked && string(unknown) != "[]" {
+			c.Before = nil // it would repeat new values
 		}
 		dst = append(dst, withKey(r, c))
 	}

@@ -34,6 +34,8 @@ type totals struct {
 	By    change.Row
 
 	isNew bool
+	// old is the result before the marked changes, or nil.
+	old change.Row
 }
 
 // sum is exact, also for floats, so that removing a row undoes adding it.
@@ -136,6 +138,9 @@ func (a *aggregator) add(row change.Row, sign int64) error {
 			if err := json.Unmarshal(stored, t); err != nil {
 				return fmt.Errorf("cannot read the state: %w", err)
 			}
+			if a.keepsOld() {
+				t.old = a.resultOf(key, t)
+			}
 		}
 	}
 	t.Count += sign
@@ -166,7 +171,7 @@ func (a *aggregator) writeMarked(ctx context.Context) error {
 			return err
 		}
 		result := a.resultOf(key, t)
-		if err := a.emit(ctx, op, result, a.label(), result[1+len(t.By):].Names()); err != nil {
+		if err := a.emit(ctx, op, result, t.old, a.label(), result[1+len(t.By):].Names()); err != nil {
 			return err
 		}
 	}
@@ -184,7 +189,7 @@ func (a *aggregator) describe(ctx context.Context, _ *kafka.Fetched, e tableeven
 		return err
 	}
 	invented := &totals{Sums: make([]sum, len(a.Sum)), By: a.rows.project(nil, a.By)}
-	sample, err := a.encode(change.Insert, a.resultOf("a", invented))
+	sample, err := a.encode(change.Insert, a.resultOf("a", invented), nil)
 	if err != nil {
 		return err
 	}

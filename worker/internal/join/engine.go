@@ -57,6 +57,8 @@ type engine struct {
 	// audience is that of the marked results.
 	audience audience
 	ledger   ledger
+	// transaction has the headers of the transaction that has caused the marked results.
+	transaction []kafka.Header
 }
 
 // address writes the marked results if the next ones have another audience.
@@ -158,6 +160,9 @@ func (g *engine) inputsOf(topic string, label tableevent.Label, stream bool) ([]
 
 // Process implements pipe.Operator. The other tables of a stream pass unchanged.
 func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err error) {
+	if err := g.setTransaction(ctx, m); err != nil {
+		return nil, err
+	}
 	label, stream := tableevent.StreamOf(m)
 	if !stream {
 		label.Topic = m.Topic
@@ -356,21 +361,25 @@ func (g *engine) followTable(ctx context.Context, m *kafka.Fetched, in *input, e
 	return nil
 }
 
-// encode returns the message of a result of g.table.
-func (g *engine) encode(op string, row change.Row) (kafka.Message, error) {
+// encode returns the message of a result of g.table. old is the former result, or nil.
+func (g *engine) encode(op string, row, old change.Row) (kafka.Message, error) {
 	c := change.Change{
-		Op: op, Table: g.table, Key: change.KeyOf(g.table), Row: row, Source: record.Source{TimeMS: g.timeMS},
+		Op: op, Table: g.table, Key: change.KeyOf(g.table), Row: row, Before: old,
+		Source: record.Source{TimeMS: g.timeMS},
 	}
-	return g.writer.Encode(nil, &c, c.Unchanged(), "")
+	result := c.Unchanged()
+	result.Old.Row = old
+	return g.writer.Encode(nil, &c, result, "")
 }
 
-// emit writes a result. label is its table in a stream. changed has the columns that an update may
-// change, or is nil for all.
-func (g *engine) emit(ctx context.Context, op string, row change.Row, label tableevent.Label, changed []string) error {
+// emit writes a result. label is its table in a stream. changed has the columns that an update
+// without old may change, or is nil for all.
+func (g *engine) emit(ctx context.Context, op string, row, old change.Row, label tableevent.Label, changed []string,
+) error {
 	if g.audience.silent || g.audience.noDeletes && op == change.Delete {
 		return nil
 	}
-	m, err := g.encode(op, row)
+	m, err := g.encode(op, row, old)
 	if err != nil {
 		return err
 	}
@@ -385,7 +394,10 @@ func (g *engine) emit(ctx context.Context, op string, row change.Row, label tabl
 	if narrow || g.audience.sinks != "" {
 		m.Headers = append(m.Headers, kafka.Header{Key: connectors.ForHeader, Value: []byte(g.audience.sinks)})
 	}
-	if changed != nil {
+	m.Headers = append(m.Headers, g.transaction...)
+	if old == nil && op == change.Delete && g.tellsChanges() {
+		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.ChangedHeader, Value: []byte("*")})
+	} else if old == nil && op == change.Update && changed != nil {
 		names, _ := json.Marshal(changed) // text always encodes
 		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.ChangedHeader, Value: names})
 	}

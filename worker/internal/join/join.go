@@ -59,11 +59,13 @@ type joiner struct {
 	marked []string
 	// edits has the first and the last row of each marked root. An entry is nil if only parts have changed.
 	edits map[string]*edit
+	// oldResults has the former results of marked roots. An entry is nil if a required part had no row.
+	oldResults map[string]change.Row
 }
 
 // New returns the operator that extends the rows of a root table.
 func New(d runner.Deps, tx Transaction, root *regexp.Regexp, parts []Part) (pipe.Operator, error) {
-	j := &joiner{edits: map[string]*edit{}}
+	j := &joiner{edits: map[string]*edit{}, oldResults: map[string]change.Row{}}
 	j.root = &input{pattern: root, whole: true, apply: j.editRoot}
 	j.engine = engine{
 		deps: d, tx: tx, inputs: []*input{j.root}, replaced: j.root,
@@ -101,6 +103,9 @@ func (j *joiner) editRoot(_ context.Context, e *edit) error {
 		p.roots.update(e)
 	}
 	if !j.audience.silent {
+		if j.keepsOld() && j.isUnmarked(e.key) {
+			j.noteOld(e.key, e.old, (*part).match)
+		}
 		j.mark(e.key, &edit{old: e.old, row: e.row})
 	}
 	return nil
@@ -126,6 +131,7 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 			return err
 		}
 	}
+	oldMatches := j.oldMatches(p, values)
 	p.rows.store(e)
 	p.rows.update(e)
 	for _, value := range values {
@@ -134,6 +140,9 @@ func (j *joiner) editPart(ctx context.Context, p *part, e *edit) error {
 	for _, value := range values {
 		for keys := range p.roots.chunks(value) {
 			for _, key := range keys {
+				if old, ok := oldMatches[value]; ok && j.isUnmarked(key) {
+					j.noteOldWith(key, p, old)
+				}
 				j.mark(key, nil)
 			}
 			if !many {
@@ -162,6 +171,7 @@ func (j *joiner) writeMarked(ctx context.Context) error {
 	}
 	j.marked = j.marked[:0]
 	clear(j.edits)
+	clear(j.oldResults)
 	return nil
 }
 
@@ -205,15 +215,16 @@ func (j *joiner) writeResult(ctx context.Context, key string, e *edit) (err erro
 	} else if result, err = j.extend(row, (*part).match); err != nil {
 		return err
 	}
+	old, hasOld := j.oldResults[key]
 	switch isNew, label := e != nil && e.old == nil, j.root.shape.Label; {
 	case result == nil && isNew:
 		return nil
 	case result == nil:
-		return j.emit(ctx, change.Delete, row, label, nil)
-	case isNew:
-		return j.emit(ctx, change.Insert, result, label, nil)
+		return j.emit(ctx, change.Delete, row, old, label, nil)
+	case isNew || hasOld && old == nil:
+		return j.emit(ctx, change.Insert, result, nil, label, nil)
 	default:
-		return j.emit(ctx, change.Update, result, label, changedColumns(e, row, result))
+		return j.emit(ctx, change.Update, result, old, label, changedColumns(e, row, result))
 	}
 }
 
@@ -251,7 +262,7 @@ func (j *joiner) extendSample(root change.Row) (kafka.Message, error) {
 	row, _ := j.extend(root, func(p *part, _ change.Row) (match, error) {
 		return match{p.fields([]change.Row{nil}), true}, nil
 	})
-	return j.encode(change.Insert, row)
+	return j.encode(change.Insert, row, nil)
 }
 
 // match returns the part's columns for a root.

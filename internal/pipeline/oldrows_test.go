@@ -1,0 +1,40 @@
+package pipeline
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestStepsThatTransformOldRows(t *testing.T) {
+	t.Parallel()
+	const mask, hook = `{mapping: 'row.without("a")'}`, "  - {name: h, url: 'http://h', tables: [orders]"
+	const inSource = "source transforms.step1.old.rows"
+	const own, inSink = "step transform.old.rows orders", ",target transforms.step2.old.rows"
+	for text, want := range map[string]string{
+		"steps: [" + mask + ", " + mask + "]":                 "",
+		"steps: [{function: f}]":                              "",
+		"steps: [" + mask + ", {function: f}]":                inSource,
+		"steps: [" + mask + `, {mapping: '"b" in changed'}]`:  inSource,
+		hook + "}\nsteps: [" + mask + "]":                     inSource + " orders",
+		hook + ", steps: [{function: f}, " + mask + "]}":      own + inSink,
+		hook + "}\nsteps: [{sum: {table: orders, by: [id]}}]": own,
+	} {
+		var got []string
+		for _, m := range expanded(t, mustParse(t, minimal+text)).Members {
+			for key, tables := range m.Config {
+				if !strings.HasSuffix(key, "old.rows") {
+					continue
+				}
+				if tables == anyOf("orders") {
+					key += " orders"
+				}
+				got = append(got, m.Role+" "+key)
+			}
+		}
+		slices.Sort(got)
+		if strings.Join(got, ",") != want {
+			t.Errorf("%s: got %q, want %s", text, got, want)
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/api"
+)
+
+// oldValueReader is a condition, template, step or target that uses old values.
+type oldValueReader struct {
+	mapping.Reads
+	part, severity string
+	// need begins a problem's message.
+	need string
+	// behind has the steps between the source and the reader.
+	behind []Step
+}
+
+// oldValueGap says why a reader lacks old values, as a clause, and how it gets them.
+type oldValueGap struct{ cause, fix string }
+
+// checkOldValues reports the old values of a table that do not reach a reader.
+func (p *planner) checkOldValues(r oldValueReader, table int) {
+	if !r.NeedsOldValues() {
+		return
+	}
+	var gaps []oldValueGap
+	surveyed, name := p.surveyed[table], p.out.Tables[table].Table
+	if surveyed.PartialOldRows {
+		gaps = append(gaps, oldValueGap{"the source does not log them", surveyed.OldRowsFix})
+	}
+	for _, step := range r.behind {
+		if root := step.Keys[keyJoinTable]; root != "" && strings.HasSuffix("."+name, "."+root) {
+			gaps = nil // the join has stored the rows
+		} else if gap := p.gapOf(step, r.Reads); gap.cause != "" && step.Applies(name) {
+			gaps = append(gaps, gap)
+		}
+	}
+	for _, gap := range gaps {
+		p.add(r.severity, r.part, connectors.Finding{
+			Code: connectors.CodeOldValuesMissing, Table: name, Fix: gap.fix,
+			Message: fmt.Sprintf("%s, but %s for table %s. A column with an unknown old value counts as changed.",
+				r.need, gap.cause, name),
+		})
+	}
+}
+
+// findUndeclared sets p.undeclared. If no worker can describe a function, the status reports its gap.
+func (s *Service) findUndeclared(ctx context.Context, p *planner) {
+	ctx, cancel := context.WithTimeout(ctx, identifyTime)
+	defer cancel()
+	p.undeclared = map[string]bool{}
+	for _, step := range everyStep(p.spec) {
+		if step.Function != "" && s.IsDeterministic != nil && p.oldRowTables(step) != "" {
+			is, err := s.IsDeterministic(ctx, step.Keys)
+			p.undeclared[step.Function] = err == nil && !is
+		}
+	}
+}
+
+// gapOf returns the zero value if a step gives a reader all its old values.
+func (p *planner) gapOf(step Step, reads mapping.Reads) oldValueGap {
+	if p.undeclared[step.Function] {
+		return oldValueGap{
+			"the function of " + step.Label + " is not declared deterministic, and so does not compute them",
+			"If the function has no state or side effects, set its option deterministic, and deploy it again. " +
+				"Otherwise move the step to the targets that need it.",
+		}
+	}
+	if m, err := mapping.Compile(step.Mapping, sampleCostMax); err != nil || !m.OnRows() {
+		return oldValueGap{}
+	}
+	const fix = "Let the mapping compute these columns only from row, key and table."
+	columns, known := mapping.VolatileColumns(step.Mapping)
+	columns = slices.DeleteFunc(columns, func(name string) bool { return !reads.NeedsOld(name) })
+	switch {
+	case !known:
+		return oldValueGap{step.Label + " depends on more than the row, and cannot compute them", fix}
+	case len(columns) > 0:
+		return oldValueGap{step.Label + " cannot compute those of " + enumerate(columns), fix}
+	}
+	return oldValueGap{}
+}
+
+// checkMappingInput checks the old values that a step's mapping reads.
+func (p *planner) checkMappingInput(step Step) {
+	route := (&Pipeline{Spec: p.spec}).Route("", step.owner)
+	r := oldValueReader{
+		Reads: mapping.ReadsOf(step.Mapping), part: step.Label, severity: api.SeverityWarning,
+		need:   "The expression needs old values",
+		behind: route[:slices.IndexFunc(route, func(s Step) bool { return s.Label == step.Label })],
+	}
+	for _, i := range p.tablesThrough(step) {
+		p.checkOldValues(r, i)
+	}
+}
+
+// checkTargetInput checks the old values that a target reads.
+func (p *planner) checkTargetInput(t target, reads mapping.Reads, severity, need string) {
+	r := oldValueReader{Reads: reads, part: t.Name, severity: severity, need: need, behind: p.next.Route("", t.Name)}
+	for _, i := range p.tablesFor(t) {
+		p.checkOldValues(r, i)
+	}
+}
+
+// checkWholeChanges checks a target that passes on old values, which its receiver may not need.
+func (p *planner) checkWholeChanges(t target) {
+	switch all := (mapping.Reads{AllOld: true}); {
+	case !t.onlyPassesOldValues():
+	case t.Function != "": // it would repeat its side effect at each update
+		p.checkTargetInput(t, all, api.SeverityWarning, "The function needs old values if it reads changed or before")
+	default:
+		p.checkTargetInput(t, all, api.SeverityNote, "The target passes on old values")
+	}
+}
+
+// onlyPassesOldValues reports whether a target gets whole changes, and has no condition on old values.
+func (t target) onlyPassesOldValues() bool {
+	return t.endpoint.Target.Events && t.endpoint.Target.Templates == nil && !mapping.ReadsOf(t.When).NeedsOldValues()
+}

@@ -1,0 +1,166 @@
+package transform
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	spec "github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
+	millrace "github.com/millrace/millrace/sdk/go"
+	"github.com/millrace/millrace/worker/pipe"
+)
+
+// accountChange returns a change of the row (1, "secret", 9) in a stream. Without old, it is a delete.
+func accountChange(old, mark string) kafka.Fetched {
+	op := `"type":"UPDATE","old":[{` + old + `}]`
+	if old+mark == "" {
+		op = `"type":"DELETE"`
+	}
+	m := message("t", `{"id":1}`, `{"database":"shop","table":"t","pkNames":["id"],"data":[{"id":"1","m":"secret",`+
+		`"n":"9"}],"mysqlType":{"id":"int","m":"varchar(9)","n":"int"},`+op+`}`)
+	m.Unwrapped, m.Headers = true, []kafka.Header{{Key: tableevent.TransactionHeader, Value: []byte("7")}}
+	if mark != "" {
+		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.ChangedHeader, Value: []byte(mark)})
+	}
+	return m
+}
+
+// oldRowsBehind returns the operation, known old values and changed columns of each result of some steps.
+func oldRowsBehind(t *testing.T, m kafka.Fetched, steps ...pipe.Function) string {
+	t.Helper()
+	messages := []kafka.Fetched{m}
+	for _, step := range steps {
+		var next []kafka.Fetched
+		for i, o := range applyToRows(t, step, messages...) {
+			if o.Action == pipe.Fail {
+				return o.Reason
+			}
+			for _, x := range pipe.Made(&messages[i], &o) {
+				m.Key, m.Value, m.Draft, m.Headers = x.Key, x.Value, x.Draft, x.Headers
+				next = append(next, m)
+			}
+		}
+		messages = next
+	}
+	codec, _ := change.NewCodec(convert.Config{})
+	var lines []string
+	for _, m := range messages {
+		m.Encode()
+		decoded, err := codec.Decode(&m)
+		if err != nil || strings.Contains(string(m.Value), "secret") {
+			t.Fatalf("%s: %v", m.Value, err)
+		}
+		c := &decoded.Changes[0]
+		changed, _ := c.Changed()
+		lines = append(lines, fmt.Sprintf("%s %s %v", c.Op, c.Old().Row.AppendJSON(nil), changed))
+	}
+	return strings.ReplaceAll(strings.Join(lines, "; "), `"`, "")
+}
+
+func TestMappingsTransformOldRows(t *testing.T) {
+	t.Parallel()
+	const raised, stamp = `"n":"1"`, `row.with({"at": transaction})`
+	for _, c := range [][4]string{ // the mapping before a mask, old, the header, the result
+		{`row`, raised, ``, `update {id:1,m:*,n:1} [n]`},
+		{`row`, `"m":"secret2"`, ``, `update {id:1,m:*,n:9} []`},
+		{`row`, `"n":null`, ``, `update {id:1,m:*,n:null} [n]`},
+		{`row`, ``, ``, `delete {id:1,m:*,n:9} []`},
+		{`row`, ``, `*`, `update {} [id m n]`},
+		{`row`, `"id":"2","n":"1"`, ``, `delete {id:2,m:*,n:1} []; insert {} [id m n]`},
+		{`row`, `"id":"2"`, `*`, `delete {id:2} []; insert {} [id m n]`},
+		{`row.rename("n", "k")`, raised, ``, `update {id:1,m:*,k:1} [k]`},
+		{`row.with({"k": row.n > 5 ? null : dyn("low")})`, raised, ``, `update {id:1,m:*,n:1,k:low} [n k]`},
+		{`row.with({"k": 9 / row.n})`, `"n":"0"`, ``, `update {id:1,m:*} [n k]`},
+		{`row.n > 5`, raised, ``, `insert {} [id m n]`},
+		{`row.n < 5`, raised, ``, `delete {id:1,m:*,n:1} []`},
+		{`row.n < 0`, raised, ``, ``},
+		{`row.n < 0`, ``, ``, ``},
+		{`row.n < 0`, ``, `*`, `delete {id:1} []`},
+		{`op == "delete" || row.n < 0`, ``, ``, `delete {id:1} []`},
+		{`op == "delete" ? row : row.without("n")`, ``, ``, `delete {id:1,m:*} []`},
+		{`before.n < row.n`, raised, ``, `update {id:1,m:*,n:1} [n]`},
+		{stamp, raised, ``, `update {id:1,m:*,n:1} [n at]`},
+		{stamp, ``, ``, `delete {id:1,m:*,n:9} []`},
+	} {
+		first := rowMapping(t, convert.Config{}, c[0], spec.OldRows, `shop\.t`)
+		mask := rowMapping(t, convert.Config{}, `row.change("m", "*")`, spec.OldRows, ".*")
+		m := accountChange(c[1], c[2])
+		for _, m.Continued = range []bool{false, true} {
+			if got := oldRowsBehind(t, m, first, mask); got != c[3] {
+				t.Errorf("%q: got %s", c, got)
+			}
+		}
+	}
+}
+
+func TestOldRowsInEnvelopes(t *testing.T) {
+	t.Parallel()
+	plain := accountChange(`"n":"1"`, "")
+	decoder, _ := convert.NewDecoder(convert.Config{})
+	records, err := decoder.Decode(nil, plain)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, schemas := range []string{"true", "false"} {
+		format := convert.Config{Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": schemas}}
+		encoder, _ := convert.NewEncoder(format)
+		m := plain
+		if m.Value, _, err = encoder.Value(nil, m.Topic, records[0].Value); err != nil {
+			t.Fatal(err)
+		}
+		for text, want := range map[string]string{
+			`row.change("m", "*")`:    `update {id:1,m:*,n:1} [n]`,
+			`row.change("m", origin)`: `update {} [m n]`,
+		} {
+			if got := oldRowsBehind(t, m, rowMapping(t, format, text, spec.OldRows, ".*")); got != want {
+				t.Errorf("%s with schemas=%s: got %s, want %s", text, schemas, got, want)
+			}
+		}
+	}
+}
+
+func TestFunctionsTransformOldRows(t *testing.T) {
+	t.Parallel()
+	mask := func(_ context.Context, c millrace.RowChange) ([]millrace.RowChange, error) {
+		c.Row.Replace("m", "*")
+		failures := map[string]error{"0": errors.New("no"), "2": millrace.Retry(errors.New("away"))}
+		return []millrace.RowChange{c}, failures[fmt.Sprint(c.Row["n"])]
+	}
+	for deterministic, cases := range map[bool]map[string]string{
+		true: {
+			`"n":"1","m":"secret2"`: `update {id:1,m:*,n:1} [n]`, ``: `delete {id:1,m:*,n:9} []`,
+			`"n":"0"`: `update {} [m n]`, `"n":"2"`: `away`,
+		},
+		false: {`"n":"2"`: `update {} [m n]`, ``: `delete {id:1} []`},
+	} {
+		server := &millrace.Server{Function: millrace.Function{Name: "mask", Deterministic: deterministic, OnChange: mask}}
+		o := options(t, "")
+		o.Command, o.Addresses, o.OldRows = nil, []string{serveAt(t, server)}, ".*"
+		f := opened(t, opener(o))
+		for old, want := range cases {
+			if got := oldRowsBehind(t, accountChange(old, ""), f); got != want {
+				t.Errorf("%s, deterministic=%t: got %s, want %s", old, deterministic, got, want)
+			}
+		}
+	}
+}
+
+func TestUnknownOldValueInConditions(t *testing.T) {
+	t.Parallel()
+	for when, want := range map[string]bool{
+		"before.n == null": false, "before.n == row.n": false, "before.n < 10": false,
+		"before.n != row.n": true, "before.id == 1": true,
+	} {
+		f := rowMapping(t, convert.Config{}, "", spec.SelectOrigins, "log", spec.SelectWhen, when)
+		got := results(t, f, accountChange("", "*"))
+		if strings.Contains(got, `"unknownOld":["m","n"]}`) != want || strings.Contains(got, "failed") {
+			t.Errorf("%s: got %s", when, got)
+		}
+	}
+}

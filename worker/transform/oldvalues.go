@@ -1,0 +1,89 @@
+package transform
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/transform/mapping"
+	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// unknownOld is an unknown old value in a condition. It equals neither NULL nor any number or text.
+var unknownOld = []byte(`{"millrace.unknown":true}`)
+
+// conditionRows returns the variables row and before. named are the condition's columns.
+func conditionRows(c *change.Change, named []string) (row, before change.Row) {
+	known := c.Old().Row
+	add := func(name string) {
+		now, old := c.Row.Get(name), known.Get(name)
+		if c.Op == change.Delete || now == nil {
+			now = old
+		}
+		if now == nil {
+			now = &change.Field{Name: name}
+		}
+		switch {
+		case old != nil:
+		case c.Op == change.Insert:
+			old = &change.Field{Name: name}
+		case slices.Contains(c.Key, name), c.Op == change.Update && c.Row.Get(name) == nil: // unchanged
+			old = now
+		default:
+			old = &change.Field{Name: name, Type: change.JSON, Value: unknownOld}
+		}
+		row, before = append(row, now), append(before, old)
+	}
+	for i := range c.Table.Columns {
+		add(c.Table.Columns[i].Name)
+	}
+	for _, name := range named { // a step can reduce a delete to its key
+		if c.Op == change.Delete && row.Get(name) == nil {
+			add(name)
+		}
+	}
+	return row, before
+}
+
+// oldValueWatch reports the tables whose last update has lacked old values that a target needs.
+type oldValueWatch struct {
+	deps runner.Deps
+	// reader begins the finding.
+	reader   string
+	reads    mapping.Reads
+	reported map[[2]string]bool
+}
+
+func newOldValueWatch(d runner.Deps, when string) *oldValueWatch {
+	w := &oldValueWatch{
+		deps: d, reader: "The condition needs", reads: mapping.ReadsOf(when), reported: map[[2]string]bool{},
+	}
+	e := connectors.EndpointOf(d.Config[config.ConnectorClass])
+	hasTemplates := e != nil && e.Target != nil && e.Target.Templates != nil // such a sink reports its own needs
+	if !w.reads.NeedsOldValues() && !hasTemplates && d.Pipeline != "" {
+		w.reader, w.reads.AllOld = "The target passes on", true
+	}
+	return w
+}
+
+// observe takes an update, and the columns whose old values it lacks.
+func (w *oldValueWatch) observe(c *change.Change, unknown []string) {
+	id := [2]string{c.Table.Database, c.Table.Name}
+	at := slices.IndexFunc(unknown, w.reads.NeedsOld)
+	if w.reported[id] == (at >= 0) {
+		return
+	}
+	w.reported[id] = at >= 0
+	table := id[0] + "." + id[1]
+	if at < 0 {
+		w.deps.SetFindings("old values of " + table)
+		return
+	}
+	w.deps.SetFindings("old values of "+table, connectors.Finding{
+		Code: connectors.CodeOldValuesMissing, Table: table, Fix: mapping.UnknownOldFix,
+		Message: fmt.Sprintf("%s old values, but an update of table %s lacks that of %s. Such columns count as changed",
+			w.reader, table, unknown[at]),
+	})
+}
