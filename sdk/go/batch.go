@@ -69,6 +69,10 @@ func (a *applyStream) startChanges(ctx context.Context, b *transformv1.ChangeBat
 		a.shapes = append(a.shapes[:p.ShapesKept], p.NewShapes...)
 		b.Changes = memory.unpacker.unpack(p, a.shapes)
 	}
+	if a.server.Function.OnTransaction != nil {
+		a.startTransactions(ctx, b)
+		return
+	}
 	memory.changes = resized(memory.changes, len(b.Changes))
 	key := func(i int) uint32 { return b.Changes[i].Group }
 	out := &transformv1.ChangeBatchResult{Id: b.Id, Results: make([]*transformv1.ChangeResult, len(b.Changes))}

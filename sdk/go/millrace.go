@@ -92,6 +92,9 @@ type Function struct {
 	// OnChange, instead of Handle, gets the typed change of a row. It returns the change, several, or none to drop it.
 	// The context of both handlers is cancelled after function.change.timeout.ms, so pass it to requests.
 	OnChange func(ctx context.Context, c RowChange) ([]RowChange, error)
+	// OnTransaction, instead of both, is the handler of a target with per: transaction. An error fails
+	// the whole transaction. With Concurrency, transactions that share no row run at the same time.
+	OnTransaction func(ctx context.Context, t Transaction) error
 	// Deletes gives OnChange the deletes too, and lets it change keys, tables and topics. Otherwise deletes pass
 	// without a call.
 	Deletes bool
@@ -203,12 +206,21 @@ func (s *Server) Describe(context.Context, *transformv1.DescribeRequest) (*trans
 			Deletes: f.Deletes, State: f.State, StateKey: f.StateKey, Deterministic: f.Deterministic, Packed: true,
 		}
 	}
+	if s.Function.OnTransaction != nil {
+		d.Changes = &transformv1.ChangeOptions{State: s.Function.State, Packed: true, Transactions: true}
+	}
 	return d, nil
 }
 
 func (s *Server) configure(ctx context.Context, c *transformv1.Configure) *transformv1.Configured {
 	if s.Function.OnChange != nil && !c.Changes {
 		return &transformv1.Configured{Error: "this worker is too old for OnChange: upgrade it"}
+	}
+	if f := &s.Function; f.OnTransaction != nil && f.OnChange != nil {
+		return &transformv1.Configured{Error: "the function has both OnChange and OnTransaction: remove one"}
+	}
+	if s.Function.OnTransaction != nil && !c.Transactions {
+		return &transformv1.Configured{Error: "this worker is too old for OnTransaction: upgrade it"}
 	}
 	if s.Function.Init != nil {
 		if err := s.Function.Init(ctx, ConfigOf(ctx)); err != nil {

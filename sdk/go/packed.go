@@ -39,7 +39,10 @@ func (u *unpacker) unpack(p *transformv1.PackedChanges, shapes []*transformv1.Ch
 		s, c := shapes[p.Shapes[i]], &u.changes[i]
 		c.Op, c.Schema, c.Table, c.Key, c.Changed = s.Op, s.Schema, s.Table, s.Key, s.Changed
 		c.Origin, c.Sample, c.Group, c.CommitTimeMs = s.Origin, s.Sample, p.Groups[i], p.CommitTimesMs[i]
-		c.Id, c.Transaction = string(next()), string(next())
+		c.Id, c.Transaction, c.Context = string(next()), string(next()), nil
+		if len(p.ContextIndexes) > 0 {
+			c.Context = p.Contexts[p.ContextIndexes[i]]
+		}
 		c.Row, c.Before, out[i] = nextRow(s.Row), nextRow(s.Before), c
 	}
 	return out

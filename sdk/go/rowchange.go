@@ -55,6 +55,9 @@ type RowChange struct {
 	// Changed names the columns that may have changed, including those with an unknown old value. An
 	// insert changes all columns, and a delete none.
 	Changed []string
+	// Context is the JSON object that the application has attached to the transaction, or nil. Its
+	// numbers are json.Number.
+	Context map[string]any
 }
 
 // Snapshot reports whether the row comes from a load or a reload, or is a sample. Nothing has
@@ -68,6 +71,7 @@ func changeOf(in *transformv1.Change, given []any) (RowChange, []any) {
 	c := RowChange{
 		ID: in.Id, Op: in.Op, Schema: in.Schema, Table: in.Table, Key: slices.Clone(in.Key), Sample: in.Sample,
 		Origin: cmp.Or(in.Origin, OriginLog), Transaction: in.Transaction, Changed: slices.Clone(in.Changed),
+		Context: contextOf(in.Context),
 	}
 	c.Before, _ = valuesOf(in.Before, given)
 	c.Row, given = valuesOf(in.Row, given)

@@ -18,7 +18,7 @@ import (
 // packagesDir is the bundle's folder with the installed packages.
 const packagesDir = ".packages"
 
-var decorator = regexp.MustCompile(`(?m)^@(millrace\.)?(function|on_change|(arrow\.)?on_rows)\(`)
+var decorator = regexp.MustCompile(`(?m)^@(millrace\.)?(function|on_change|on_transaction|(arrow\.)?on_rows)\(`)
 
 // PythonFunctions returns the names of a folder's files that define a function.
 func PythonFunctions(dir string) []string {
@@ -34,8 +34,8 @@ func (b *builder) buildPython(ctx context.Context) (map[string]string, error) {
 	if b.Handler == "" {
 		files := PythonFunctions(b.Dir)
 		if len(files) != 1 {
-			return nil, fmt.Errorf("exactly one of its Python files must use @on_change, @on_rows or @function, but %d "+
-				"do. For a handler(event, context), use --handler", len(files))
+			return nil, fmt.Errorf("exactly one of its Python files must use @on_change, @on_transaction, @on_rows "+
+				"or @function, but %d do. For a handler(event, context), use --handler", len(files))
 		}
 		command = "python3 " + quote(files[0])
 	}

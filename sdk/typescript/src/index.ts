@@ -11,6 +11,7 @@
  * throws fails the record with the reason. It may be async. It gets the records of one key in order.
  *
  * For the rows of tables, use `onChange`: its handler gets a typed RowChange in any format, and can keep state.
+ * A target with `onTransaction` gets all changes of a transaction in one call.
  *
  * `serve(dropTests)`, in a file of its own, runs it until the worker ends it.
  */
@@ -18,6 +19,7 @@ export { Change, type Row } from "./change.js";
 export { type Config, type Definition, defineFunction, type Function, type Outcome, type Setting, type Settings } from "./function.js";
 export type { Call } from "./lanes.js";
 export { type ChangeDefinition, type ChangeFunction, type ChangeOutcome, onChange } from "./on-change.js";
+export { onTransaction, Transaction, type TransactionDefinition, type TransactionFunction } from "./on-transaction.js";
 export { type Header, Record, type RecordFields, RetryError } from "./record.js";
-export { Exact, RowChange, State, type Values } from "./row-change.js";
+export { type Context, Exact, RowChange, State, type Values } from "./row-change.js";
 export { serve } from "./serve.js";

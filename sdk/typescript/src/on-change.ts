@@ -1,7 +1,7 @@
 import { type Config, configurable, type Definition, failure, type Settings, withDefaultCall } from "./function.js";
 import type { Call, Job } from "./lanes.js";
 import { Action, type Change, type ChangeBatch, type ChangeResult } from "./proto/transform/v1/transform.js";
-import { readValues, RowChange, State, writeValues } from "./row-change.js";
+import { readContext, readValues, RowChange, State, writeValues } from "./row-change.js";
 
 /** The result for a change: null drops it. */
 export type ChangeOutcome = RowChange | readonly RowChange[] | null;
@@ -32,7 +32,7 @@ export function onChange<S extends Settings = Settings>(definition: ChangeDefini
   return { ...definition, ...configurable(definition), handle: withDefaultCall(definition.handle), onChange: true };
 }
 
-const SKIPPED: ChangeResult = {
+export const SKIPPED: ChangeResult = {
   action: Action.ACTION_UNSPECIFIED,
   changes: [],
   reason: "",
@@ -73,7 +73,7 @@ export function changeJob<S extends Settings>(
   return { items: changes, key: (c) => c.group, handle, unstarted: SKIPPED };
 }
 
-function input(c: Change, state: State | undefined): RowChange {
+export function input(c: Change, state: State | undefined): RowChange {
   const { id, schema, table, sample, transaction } = c;
   const key = [...c.key];
   const [row, before] = [readValues(c.row), c.before.length > 0 ? readValues(c.before) : null];
@@ -81,7 +81,7 @@ function input(c: Change, state: State | undefined): RowChange {
   const commitTime = c.commitTimeMs === 0n ? null : new Date(Number(c.commitTimeMs));
   const everything = op === "insert" || (op === "update" && !c.origin); // an older worker does not tell the columns
   const changed = everything ? c.row.map((f) => f.name) : c.changed;
-  const source = { origin, transaction, commitTime, changed };
+  const source = { origin, transaction, commitTime, changed, context: readContext(c.context) };
   return new RowChange({ id, op, schema, table, key, row, before, sample, state, ...source });
 }
 

@@ -26,6 +26,7 @@ export function unpack(packed: PackedChanges, shapes: Change[]): Change[] {
       changed: [...shape.changed],
       group: packed.groups[i]!,
       commitTimeMs: packed.commitTimesMs[i]!,
+      context: packed.contexts.length > 0 ? packed.contexts[packed.contextIndexes[i]!]! : shape.context,
       id: next().toString(),
       transaction: next().toString(),
       row: shape.row.map(field),

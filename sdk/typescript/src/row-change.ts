@@ -68,6 +68,17 @@ export class State {
   }
 }
 
+/** The JSON object that an application has attached to its transaction. */
+export interface Context {
+  readonly [name: string]: unknown;
+}
+
+export const NO_CONTEXT: Context = Object.freeze({});
+
+export function readContext(text: Buffer): Context {
+  return text.length > 0 ? (parseJson(text.toString()) as Context) : NO_CONTEXT;
+}
+
 /** The change of one row, whatever the topic's format. */
 export class RowChange {
   /** The same in every retry. Use it as the idempotency key of a request. */
@@ -99,6 +110,8 @@ export class RowChange {
    * delete none.
    */
   readonly changed: readonly string[] = [];
+  /** It is empty if the transaction has none. */
+  readonly context: Context = NO_CONTEXT;
   readonly #state: State | undefined;
 
   constructor({ state, ...fields }: Partial<RowChange>) {

@@ -5,9 +5,10 @@ import { Server, ServerCredentials, type ServerDuplexStream, status } from "@grp
 import { type Config, type Failure, type Function, one, reason, type Settings } from "./function.js";
 import { type Call, Lanes } from "./lanes.js";
 import { type ChangeFunction, changeJob } from "./on-change.js";
+import { type TransactionFunction, transactionJob } from "./on-transaction.js";
 import { Outbox } from "./outbox.js";
 import { packResults, unpack } from "./packed.js";
-import type { Batch, Change, ChangeBatch, Configure } from "./proto/transform/v1/transform.js";
+import type { Batch, Change, ChangeBatch, ChangeOptions, Configure } from "./proto/transform/v1/transform.js";
 import {
   Action, ApplyRequest, type ApplyResponse, type OutputRecord, type Result, type Record as WireRecord,
   TransformService, type TransformServer,
@@ -16,8 +17,10 @@ import { Record } from "./record.js";
 
 const MAX_MESSAGE = 64 << 20;
 
+type AnyFunction<S extends Settings> = Function<S> | ChangeFunction<S> | TransactionFunction<S>;
+
 /** Serves the function where MILLRACE_LISTEN says until the worker closes standard input, or a signal; then the process ends. As a service, with /dev/null or a terminal there, only a signal ends it. */
-export function serve<S extends Settings>(f: Function<S> | ChangeFunction<S>): void {
+export function serve<S extends Settings>(f: AnyFunction<S>): void {
   const address = process.env["MILLRACE_LISTEN"];
   if (!address) {
     quit(`${f.name} is a Millrace function; a worker must start it (function.command in a connector of class transform)`);
@@ -58,21 +61,12 @@ function quit(why: string): never {
 }
 
 /** The contract's service, for servers and tests of your own. */
-export function service<S extends Settings>(f: Function<S> | ChangeFunction<S>): TransformServer {
+export function service<S extends Settings>(f: AnyFunction<S>): TransformServer {
   return {
     describe(_call, callback) {
       const config = Object.entries(f.config ?? {}).map(([name, s]) => ({ name, doc: s.doc ?? "", required: s.required ?? false, defaultValue: s.default ?? "", secret: s.secret ?? false }));
       const { name, version, description = "" } = f;
-      const changes =
-        "onChange" in f
-          ? {
-              deletes: !!f.deletes,
-              state: !!f.state,
-              stateKey: f.stateKey ?? [],
-              deterministic: !!f.deterministic,
-              packed: true,
-            }
-          : undefined;
+      const changes = changeOptionsOf(f);
       const concurrency = concurrencyOf(f);
       callback(null, { name, version, description, config, maxBatchRecords: 0, changes, concurrency });
     },
@@ -81,6 +75,17 @@ export function service<S extends Settings>(f: Function<S> | ChangeFunction<S>):
       new Stream(f, call, abort).serve().catch(abort);
     },
   };
+}
+
+function changeOptionsOf<S extends Settings>(f: AnyFunction<S>): ChangeOptions | undefined {
+  if ("onChange" in f) {
+    const own = { deletes: !!f.deletes, state: !!f.state, deterministic: !!f.deterministic };
+    return { ...own, stateKey: f.stateKey ?? [], packed: true, transactions: false };
+  }
+  if ("onTransaction" in f) {
+    return { deletes: false, state: false, stateKey: [], deterministic: false, packed: true, transactions: true };
+  }
+  return undefined;
 }
 
 function concurrencyOf(f: { concurrency?: number }): number {
@@ -96,7 +101,7 @@ class Stream<S extends Settings> {
   #config: Config<S> | undefined;
 
   constructor(
-    private f: Function<S> | ChangeFunction<S>,
+    private f: AnyFunction<S>,
     private readonly call: ServerDuplexStream<ApplyRequest, ApplyResponse>,
     private readonly abort: (e: unknown) => void,
   ) {
@@ -130,6 +135,9 @@ class Stream<S extends Settings> {
       if ("onChange" in this.f && !request.changes) {
         throw new Error("this worker is too old for onChange: upgrade it");
       }
+      if ("onTransaction" in this.f && !request.transactions) {
+        throw new Error("this worker is too old for onTransaction: upgrade it");
+      }
       this.#config = await this.f.configure(Object.fromEntries(Object.entries(request.config)));
       this.f = request.destination ? withoutResults(this.f) : this.f;
     } catch (e) {
@@ -153,11 +161,16 @@ class Stream<S extends Settings> {
     }
   }
 
-  async #answerChanges({ id, packed, states, changes: plain }: ChangeBatch): Promise<void> {
-    if (this.#config === undefined || !("onChange" in this.f)) {
+  async #answerChanges({ id, packed, states, transactions, changes: plain }: ChangeBatch): Promise<void> {
+    if (this.#config === undefined || !("onChange" in this.f || "onTransaction" in this.f)) {
       throw new Error("a batch of changes came before Configure was accepted");
     }
     const changes = packed ? unpack(packed, this.#shapes) : plain;
+    if ("onTransaction" in this.f) {
+      const handled = await this.#lanes.run(transactionJob(this.f, this.#config, { changes, transactions }));
+      this.#outbox.send({ kind: { $case: "changes", value: { id, packed: undefined, ...handled } } });
+      return;
+    }
     const finished = await this.#lanes.run(changeJob(this.f, this.#config, { changes, states }));
     const value = { id, packed: undefined, ...finished, ...(packed && packResults(finished.results, changes)) };
     this.#outbox.send({ kind: { $case: "changes", value } });
@@ -165,7 +178,7 @@ class Stream<S extends Settings> {
 
   async #answerRecords({ id, records }: Batch): Promise<void> {
     const [f, config] = [this.f, this.#config];
-    if (config === undefined || "onChange" in f) {
+    if (config === undefined || "onChange" in f || "onTransaction" in f) {
       throw new Error("a batch came before Configure was accepted");
     }
     const finished = await this.#lanes.run<WireRecord, Result>({

@@ -10,12 +10,14 @@ The handler gets a Record and returns what becomes of it: the record (changed or
 empty list to drop it; an exception fails it with the reason. It gets the records of one key in order.
 
 For the rows of tables, use @on_change: its handler gets a typed RowChange in any format, and can keep state.
+A target with @on_transaction gets all changes of a transaction in one call.
 """
 
 from ._change import Json, RowChange, State
 from ._change_server import on_change
 from ._record import Change, Record, RetryError
 from ._server import ConfigKey, Function, function
+from ._transaction import Transaction, on_transaction
 
 __all__ = [
     "Change",
@@ -26,6 +28,8 @@ __all__ = [
     "RetryError",
     "RowChange",
     "State",
+    "Transaction",
     "function",
     "on_change",
+    "on_transaction",
 ]

@@ -33,6 +33,8 @@ def _pack(changes: Iterable[pb.Change]) -> pb.PackedChanges:
         fields = [*c.row, *c.before]
         packed.shapes.append(i)
         packed.groups.append(c.group)
+        packed.context_indexes.append(i)
+        packed.contexts.append(c.context)
         packed.commit_times_ms.append(c.commit_time_ms)
         values += [c.id.encode(), c.transaction.encode(), *(f.value for f in fields)]
         nulls += bytes([False, False, *(f.type == pb.TYPE_UNSPECIFIED for f in fields)])
@@ -51,6 +53,7 @@ class Batch:
         shapes[packed.shapes_kept :] = map(Shape, packed.new_shapes)
         self.groups, self.commit_times_ms = list(packed.groups), packed.commit_times_ms
         self.values, self.nulls, self.offsets = packed.values, packed.nulls, [0, *packed.ends]
+        self._packed = packed
         self.inputs: list[Input] = []
         first = 2  # after the id and the transaction
         for index, at in enumerate(packed.shapes):
@@ -62,6 +65,10 @@ class Batch:
         response.changes.id = self.id
         _write_results(self, results, response.changes)
         return response
+
+    def context(self, index: int) -> bytes:
+        indexes = self._packed.context_indexes
+        return self._packed.contexts[indexes[index]] if indexes else b""
 
     def raw(self, at: int) -> bytes:
         return self.values[self.offsets[at] : self.offsets[at + 1]]

@@ -92,6 +92,8 @@ class RowChange:
     """The columns that may have changed, including those with an unknown old value.
 
     An insert changes all columns, and a delete none."""
+    context: dict[str, Any] = dataclasses.field(default_factory=dict)
+    """The JSON object that the application has attached to the transaction. It is empty if there is none."""
 
     @property
     def snapshot(self) -> bool:
@@ -135,8 +137,11 @@ class _Lazy:
         return value
 
 
-def _commit_time(given: Input) -> datetime | None:
-    ms = given.batch.commit_times_ms[given.index]
+def read_context(text: bytes) -> dict[str, Any]:
+    return dict(json.loads(text)) if text else {}
+
+
+def read_time(ms: int) -> datetime | None:
     return _EPOCH + timedelta(milliseconds=ms) if ms else None
 
 
@@ -145,7 +150,8 @@ _LAZY: dict[str, Callable[[Input], Any]] = {
     "before": lambda given: given.read_before(),
     "id": lambda given: given.batch.text(given.first - 2),
     "transaction": lambda given: given.batch.text(given.first - 1),
-    "commit_time": _commit_time,
+    "commit_time": lambda given: read_time(given.batch.commit_times_ms[given.index]),
+    "context": lambda given: read_context(given.batch.context(given.index)),
     "key": lambda given: list(given.shape.key),
     "changed": lambda given: list(given.shape.changed),
     "state": lambda _: _NoState(),
