@@ -239,6 +239,7 @@ func (s *devSession) reload(ctx context.Context, files []string) bool {
 	fn, err := transform.Open(ctx, transform.Options{
 		Command: s.project.command(), Dir: s.project.dir, Env: env, Config: s.config, StartTimeout: s.timeout, BatchTimeout: s.timeout,
 		MaxRecords: 1000, MaxCrashes: 1, Connector: "dev", Logger: s.log, Usage: usage, Destination: s.destination,
+		AnyKind: true,
 	})
 	if ctx.Err() != nil {
 		return false

@@ -45,6 +45,8 @@ type backlogRules struct {
 	isSerial bool
 	// isDestination means that calls have effects, which must not overtake a failed change.
 	isDestination bool
+	// takesTransactions means that each message stands for a SourceTransaction.
+	takesTransactions bool
 	// toleratesFailures lets a key continue after a failed change.
 	toleratesFailures bool
 	// accept may be nil. It gets the final outcomes of each call, before the next call starts.
@@ -123,6 +125,8 @@ func (w *backlog) next(now time.Time, size int) *call {
 	switch {
 	case w.isKeyed:
 		shape.Chain = size > 1 && !w.isDestination && len(w.order.columns) == 0
+	case w.takesTransactions:
+		shape.Fits = untilTransactionsOverlap()
 	case w.isDestination:
 		shape.Fits = untilKeyRepeats()
 	}

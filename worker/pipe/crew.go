@@ -125,6 +125,7 @@ func (c *crew) backlogRules() backlogRules {
 	return backlogRules{
 		order: ordering{converters: c.Converters, columns: c.opts.OrderBy}, retry: retry, isSerial: c.opts.State != nil,
 		isDestination: c.opts.Destination, toleratesFailures: c.Settings.Dead.TolerateAll, locate: c.locateFailures,
+		takesTransactions: c.opts.Transactions != nil,
 	}
 }
 
@@ -240,7 +241,9 @@ func detach(m kafka.Fetched) kafka.Fetched {
 		m.Headers[i].Value = slices.Clone(m.Headers[i].Value)
 	}
 	m.Continued, m.Batch = false, nil
-	m.Encode()
+	if TransactionIn(&m) == nil {
+		m.Encode()
+	}
 	return m
 }
 

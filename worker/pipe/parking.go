@@ -56,6 +56,10 @@ type Parking struct {
 	unwanted []ticket
 	// renamed has the queues with renames, the latest last.
 	renamed []*parked.Queue
+	// shared is the latest shared queue (sharedqueue.go). isSharedEnded is true if a commit mark is
+	// its last entry.
+	shared        *parked.Queue
+	isSharedEnded bool
 	// holdsGate is true while queued changes are in the steps. keepsInput is the result of KeepsInput.
 	holdsGate, keepsInput bool
 	// The times of the latest Advance, feed, await and divert.
@@ -97,6 +101,11 @@ func OpenParking(ctx context.Context, d *runner.Deps, admin *kafka.Admin, topics
 	}
 	p.renamed = slices.DeleteFunc(p.log.Queues(), func(q *parked.Queue) bool { return len(q.Renamed) == 0 })
 	slices.SortFunc(p.renamed, func(a, b *parked.Queue) int { return cmp.Compare(a.RenamedAt, b.RenamedAt) })
+	for _, q := range p.log.Queues() {
+		if len(q.Shared) > 0 {
+			p.shared = q
+		}
+	}
 	p.retries.applyRequests(p.log)
 	p.report()
 	return p, nil
@@ -159,6 +168,10 @@ func (p *Parking) route(ctx context.Context, m *kafka.Fetched, o *Outcome, late 
 	how := arrival{late: late}
 	switch {
 	case waits:
+	case p.sharedQueue() != nil && tableevent.IsFinalCommit(m):
+		marks, err := p.CommitMarks(ctx, p.output)
+		*o = Outcome{Action: Replace, Records: marks}
+		return err
 	case late.flight != nil:
 		id = parked.QueueID{Table: tableOf(m)}
 	case o.Action != Fail || !p.accepts || tableOf(m) == "":
@@ -171,7 +184,11 @@ func (p *Parking) route(ctx context.Context, m *kafka.Fetched, o *Outcome, late 
 		how.failure = o
 	}
 	entries, err := p.divert(ctx, id, m, how)
-	*o = Outcome{Action: Replace, Records: entries}
+	if err != nil {
+		return err
+	}
+	marks, err := p.markStray(ctx, p.log.Get(id), m)
+	*o = Outcome{Action: Replace, Records: append(entries, marks...)}
 	return err
 }
 
@@ -205,6 +222,9 @@ func replacesRows(e *tableevent.Event) bool {
 
 // queueFor returns the queue in which a new message must wait for earlier ones.
 func (p *Parking) queueFor(m *kafka.Fetched) (id parked.QueueID, waits bool) {
+	if p.joinsSharedQueue(m) {
+		return p.shared.QueueID, true
+	}
 	names := []string{tableOf(m)}
 	if len(p.log.Tables) == 0 || names[0] == "" {
 		return id, false
@@ -277,7 +297,7 @@ func (p *Parking) ownQueue(m *kafka.Fetched, o *Outcome) (id parked.QueueID, ok 
 		o.Retriable || p.parkedKeys(id.Table) >= parkedKeysMax {
 		return id, false
 	}
-	if keys := p.keysOf(m); len(keys) == 1 {
+	if keys := p.keysOf(m); len(keys) == 1 && !isWhole(&p.Settings, id.Table) {
 		id.Key = keys[0]
 	}
 	return id, id.Key != ""
@@ -321,10 +341,11 @@ func (p *Parking) divert(ctx context.Context, id parked.QueueID, m *kafka.Fetche
 	if !p.drains[id].offer(entry, rows, p.drainBytes()) && how.late.flight != nil {
 		p.unwanted = append(p.unwanted, how.late)
 	}
+	hasNewTable := p.noteShared(q, m, isNew)
 	if replacesRows(e) {
 		p.noteRename(q, e)
 		p.retries.atOnce(id, false)
-	} else if !isNew {
+	} else if !isNew && !hasNewTable {
 		return entries, nil
 	}
 	return append(entries, p.log.Status(q)), nil
@@ -358,6 +379,9 @@ func (p *Parking) noteFailure(q *parked.Queue, o *Outcome) {
 	cause := o.Reason
 	if hide := p.Settings.Dead.Hide; hide != nil {
 		cause = hide(errors.New(cause)).Error()
+	}
+	if q == p.shared {
+		q.FailedTable = o.table
 	}
 	q.Step, q.Row, q.Cause = o.step, o.Key, strings.ToValidUTF8(cause[:min(len(cause), causeBytesMax)], "")
 }

@@ -19,7 +19,7 @@ func (p *Parking) report() {
 	queues := p.log.Queues()
 	for _, q := range queues {
 		f := connectors.Finding{
-			Code: connectors.CodeStepFails, Table: q.Table, Message: describeFailure(q.Step, q.Table, q.Row, q.Cause),
+			Code: connectors.CodeStepFails, Table: q.Table, Message: describeQueue(q),
 		}
 		switch {
 		case q.Cause == "" && (q.Slow || catchingUp[q.Table]):
@@ -37,6 +37,13 @@ func (p *Parking) report() {
 			f.Fix = fixForParkedRows(p.Pipeline, q.Table, q.Row)
 		}
 		found = append(found, f)
+		for _, table := range q.Shared {
+			if table != q.Table {
+				f.Table = table
+				f.Message = fmt.Sprintf("Table %s waits with table %s, to keep their transactions whole", table, q.Table)
+				found = append(found, f)
+			}
+		}
 	}
 	p.SetFindings("parked changes", found...)
 	p.Progress.Load.SetQueued(waitingTables(queues))
@@ -44,6 +51,10 @@ func (p *Parking) report() {
 	if p.Steps != nil {
 		p.Steps.main.stopped.Store(countStopped(queues))
 	}
+}
+
+func describeQueue(q *parked.Queue) string {
+	return describeFailure(q.Step, cmp.Or(q.FailedTable, q.Table), q.Row, q.Cause)
 }
 
 func countStopped(queues []*parked.Queue) (changes int64) {
@@ -57,6 +68,7 @@ func countStopped(queues []*parked.Queue) (changes int64) {
 
 // waitingTables sums up queues that are sorted by table.
 func waitingTables(queues []*parked.Queue) (tables []*clusterv1.WaitingTable) {
+	var sharing []*clusterv1.WaitingTable
 	for _, q := range queues {
 		oldest := cmp.Or(q.OldestMS, q.SinceMS)
 		if len(tables) == 0 || tables[len(tables)-1].Table != q.Table {
@@ -65,8 +77,13 @@ func waitingTables(queues []*parked.Queue) (tables []*clusterv1.WaitingTable) {
 		t := tables[len(tables)-1]
 		t.Changes, t.OldestUnixMs = t.Changes+q.Waiting, min(t.OldestUnixMs, oldest)
 		t.Slow = t.Slow || q.Slow && q.Cause == ""
+		for _, table := range q.Shared {
+			if table != q.Table { // the queue's own table counts all changes
+				sharing = append(sharing, &clusterv1.WaitingTable{Table: table, Changes: 1, OldestUnixMs: oldest, Slow: t.Slow})
+			}
+		}
 	}
-	return tables
+	return append(tables, sharing...)
 }
 
 // reportBacklog tells the step how many queued changes it is yet to get. Failed queues need no instances.

@@ -106,6 +106,8 @@ type Options struct {
 	Usage *runner.Usage
 	// Destination is true if the function runs for its side effects.
 	Destination bool
+	// Transactions is nil unless the function takes whole transactions, inside a sink.
+	Transactions *TransactionLimits
 	// Program is true for a user's function, and false for a built-in step such as a mapping.
 	Program bool
 	// Tables matches the topics of the tables that the step gets. It is nil for all tables.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/dispatch"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
@@ -56,7 +55,7 @@ func (p *Parking) Advance(ctx context.Context) (msgs []kafka.Message, committed 
 		return nil, nil, p.Steps.failure()
 	}
 	if slices.ContainsFunc(msgs, func(m kafka.Message) bool { return m.Topic == p.output }) {
-		msgs = append(msgs, tableevent.Commit(p.output))
+		msgs = append(msgs, p.drainMark())
 	}
 	p.report()
 	p.Gate.Join()
@@ -239,6 +238,7 @@ func (p *Parking) collect(ctx context.Context, d *drain, msgs []kafka.Message) (
 		if !passed {
 			break
 		}
+		p.markLate(d.queue, &first.message, made)
 		msgs = append(msgs, made...)
 		d.pass()
 		p.retries.afterSuccess(d.queue.QueueID)
@@ -285,7 +285,10 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		err = p.rewind(ctx, d)
 	case d.maySkip && (q.Key != "" || q.Cause != ""), !o.Retriable && p.Settings.Dead.TolerateAll:
 		p.discard(q, o)
-		return nil, true, nil
+		if q != p.shared { // its omission is in its original place
+			return nil, true, nil
+		}
+		return Omissions(&p.Settings, p.output, m, omittedBySkip), true, nil
 	case canPark && q.Key == "":
 		msgs, err = p.divert(ctx, ownQueue, m, arrival{failure: o})
 		return msgs, true, err
@@ -328,7 +331,7 @@ func (p *Parking) stopDrain(ctx context.Context, d *drain, failure *Outcome) err
 // targets of events do not get it.
 func (p *Parking) discard(q *parked.Queue, o *Outcome) {
 	p.noteFailure(q, o)
-	text := "A waiting change was skipped. " + describeFailure(q.Step, q.Table, q.Row, q.Cause)
+	text := "A waiting change was skipped. " + describeQueue(q)
 	p.Logger.Warn("the task skips a change that has waited for a step", "table", q.Table, "cause", q.Cause)
 	p.Progress.Dropped(1)
 	p.Progress.Notice(text)

@@ -52,8 +52,9 @@ func newChangeCaller(ctx context.Context, o *Options, options *transformv1.Chang
 	}
 	o.columns.share(codec)
 	k := &changeCaller{runner: changeRunner{
-		codec: codec, options: options, output: o.Output, enableDeletes: functionDeletes, destination: o.Destination,
+		codec: codec, options: options, output: o.Output, enableDeletes: functionDeletes,
 	}}
+	k.runner.destination = o.Destination || options.Transactions
 	if !k.runner.destination {
 		k.runner.oldRows = oldRowsOfFunction(o.OldRows, options)
 	}
@@ -140,7 +141,7 @@ func (s *session) postChanges(records []kafka.Fetched, out []pipe.Outcome, state
 	b := &c.batch
 	b.Id = s.lastID.Add(1)
 	if k.packer != nil {
-		b = &transformv1.ChangeBatch{Id: b.Id, States: b.States, Packed: k.packer.pack(c)}
+		b = &transformv1.ChangeBatch{Id: b.Id, States: b.States, Transactions: b.Transactions, Packed: k.packer.pack(c)}
 	}
 	return c, s.stream.post(b.Id, &transformv1.ApplyRequest{Kind: &transformv1.ApplyRequest_Changes{Changes: b}})
 }
@@ -151,7 +152,11 @@ func (s *session) readChanges(c *changeCall, records []kafka.Fetched, r *transfo
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	defer k.endCall(c)
-	if k.packer != nil {
+	if s.takesTransactions() {
+		if err := spreadResults(&c.batch, r); err != nil {
+			return err
+		}
+	} else if k.packer != nil {
 		if err := c.unpack(r); err != nil {
 			return err
 		}
@@ -174,6 +179,9 @@ func (s *session) readChanges(c *changeCall, records []kafka.Fetched, r *transfo
 	c.finish(records, got.outcomes, r.Results)
 	if got.handled < len(r.Results) {
 		got.unstarted = c.findUnstarted(got.outcomes, r.Results)
+	}
+	if s.takesTransactions() {
+		got.handled = len(c.batch.Transactions) - len(got.unstarted)
 	}
 	return nil
 }

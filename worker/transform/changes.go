@@ -83,6 +83,7 @@ func (c *changeCall) end() {
 	clear(c.pending)
 	clear(c.groups)
 	c.batch.Changes, c.batch.States, c.pending, c.groupCount = c.batch.Changes[:0], nil, c.pending[:0], 0
+	c.batch.Transactions = nil
 	c.sent.Reset()
 	c.results.Reset()
 	c.lists.Reset()
@@ -117,7 +118,11 @@ func (r *changeRunner) apply(in []kafka.Fetched, state *keyed.View, handle handl
 func (c *changeCall) begin(r *changeRunner, in []kafka.Fetched, out []pipe.Outcome, state *keyed.View) {
 	c.changeRunner, c.grouper.Codec, c.state, c.now = r, r.codec, state, time.Now()
 	for i := range in {
-		c.addMessage(&out[i], &in[i], i)
+		if r.options.Transactions {
+			c.addTransaction(&out[i], &in[i], i)
+		} else {
+			c.addMessage(&out[i], &in[i], i)
+		}
 	}
 }
 
@@ -212,6 +217,7 @@ func (c *changeCall) addChange(m *kafka.Fetched, p *pending, nth int) (err error
 	if !sample {
 		sent.Origin = p.Origin()
 		sent.Transaction, sent.CommitTimeMs = p.Transaction()
+		sent.Context = p.Context()
 	}
 	if p.Op == change.Update {
 		sent.Changed, _ = p.Changed()

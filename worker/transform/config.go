@@ -189,6 +189,7 @@ func optionsOf(v configdef.Values, d runner.Deps) (Options, error) {
 		OldRows:       v.String(spec.OldRows),
 		Event:         v.String(spec.Event),
 		Destination:   v.Bool(spec.Destination),
+		Transactions:  v.Bool(spec.Transactions),
 		Renames:       v.List(spec.Renames),
 		Connector:     d.Connector,
 		Task:          d.Task,

@@ -189,7 +189,7 @@ func (k *kit) ask(ctx context.Context, config map[string]string) (*talk, string,
 		return nil, "", err
 	}
 	err = s.Send(&transformv1.ApplyRequest{Kind: &transformv1.ApplyRequest_Configure{Configure: &transformv1.Configure{
-		Config: config, Connector: "conformance", Changes: true,
+		Config: config, Connector: "conformance", Changes: true, Transactions: k.is.Changes.GetTransactions(),
 		Bundles: k.bundled, ChangeTimeoutMs: k.ChangeTimeout.Milliseconds(),
 	}}})
 	if err != nil {

@@ -25,7 +25,8 @@ func (s *changeStream) apply(id uint64, handle handleChanges) ([]pipe.Outcome, e
 		return nil, err
 	}
 	r := changeRunner{
-		codec: codec, options: &transformv1.ChangeOptions{Deletes: s.options.Deletes}, enableDeletes: functionDeletes,
+		codec: codec, enableDeletes: functionDeletes, destination: s.options.Transactions,
+		options: &transformv1.ChangeOptions{Deletes: s.options.Deletes, Transactions: s.options.Transactions},
 	}
 	return r.apply(s.sent[id], nil, func(b *transformv1.ChangeBatch) ([]*transformv1.ChangeResult, error) {
 		if b.Id = id; s.options.State {
@@ -63,6 +64,11 @@ func (s *changeStream) Recv() (*transformv1.ApplyResponse, error) {
 	}
 	got := answer.GetChanges()
 	out, err := s.apply(got.GetId(), func(b *transformv1.ChangeBatch) ([]*transformv1.ChangeResult, error) {
+		if s.options.Transactions {
+			if err := spreadResults(b, got); err != nil {
+				return nil, err
+			}
+		}
 		return got.GetResults(), checkChangeResults(b, got)
 	})
 	if err != nil {

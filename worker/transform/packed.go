@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -37,6 +38,7 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 	}
 	out.Shapes, out.Groups, out.CommitTimesMs = out.Shapes[:0], out.Groups[:0], out.CommitTimesMs[:0]
 	out.Values, out.Ends, out.Nulls, out.ShapesKept = out.Values[:0], out.Ends[:0], out.Nulls[:0], uint32(len(k.shapes))
+	out.Contexts, out.ContextIndexes = nil, nil
 	for _, p := range c.pending {
 		if p.sent < 0 {
 			continue
@@ -44,6 +46,9 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 		x := c.batch.Changes[p.sent]
 		out.Shapes, out.Groups = append(out.Shapes, k.shapeOf(x, p.Table)), append(out.Groups, x.Group)
 		out.CommitTimesMs = append(out.CommitTimesMs, x.CommitTimeMs)
+		if len(x.Context) > 0 {
+			addContext(out, x.Context, p.sent, len(c.batch.Changes))
+		}
 		addValue(out, x.Id, false)
 		addValue(out, x.Transaction, false)
 		for _, row := range [...]change.Row{x.Row, x.Before} {
@@ -54,6 +59,17 @@ func (k *packer) pack(c *changeCall) *transformv1.PackedChanges {
 	}
 	out.NewShapes = k.shapes[out.ShapesKept:]
 	return out
+}
+
+// addContext sets the context of one of n changes. Neighbours share an equal one.
+func addContext(out *transformv1.PackedChanges, context []byte, index, n int) {
+	if out.Contexts == nil {
+		out.Contexts, out.ContextIndexes = [][]byte{nil}, make([]uint32, n)
+	}
+	if !bytes.Equal(context, out.Contexts[len(out.Contexts)-1]) {
+		out.Contexts = append(out.Contexts, context)
+	}
+	out.ContextIndexes[index] = uint32(len(out.Contexts) - 1)
 }
 
 func addValue[T string | []byte](out *transformv1.PackedChanges, value T, isNull bool) {

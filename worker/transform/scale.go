@@ -53,6 +53,11 @@ func stepOptions(v configdef.Values, raw map[string]string, d runner.Deps) pipe.
 		Destination: v.Bool(spec.Destination), Program: RunsProgram(raw), OrderBy: v.List(spec.OrderBy),
 		OnSlow: pipe.SlowPolicy(strings.TrimSpace(v.String(spec.OnSlow))),
 	}
+	if v.Bool(spec.Transactions) {
+		o.Transactions = &pipe.TransactionLimits{
+			Changes: int(v.Int(spec.TransactionChangesMax)), Bytes: int(v.Int(spec.TransactionBytesMax)),
+		}
+	}
 	if tables := v.String(spec.Tables); tables != "" {
 		o.Tables, _ = spec.TablePattern(tables) // checked by the spec
 	}

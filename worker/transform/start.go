@@ -108,6 +108,9 @@ func (s *session) adopt(ctx context.Context, d *transformv1.DescribeResponse) (e
 	if err := noteTraits(ctx, d.Changes); err != nil {
 		return err
 	}
+	if err := s.opts.checkKind(d); err != nil {
+		return err
+	}
 	if d.Changes != nil {
 		s.changes, err = newChangeCaller(ctx, s.opts, d.Changes)
 	}
@@ -123,6 +126,7 @@ func (s *session) configure(ctx context.Context) (err error) {
 	request := &transformv1.ApplyRequest_Configure{Configure: &transformv1.Configure{
 		Config: o.Config, Connector: o.Connector, Task: int32(o.Task), Changes: true, Destination: o.Destination,
 		Bundles: s.concurrency > 1, ChangeTimeoutMs: s.changeTimeout.Milliseconds(), Restarts: s.proc != nil,
+		Transactions: s.takesTransactions(),
 	}}
 	answer, err := s.await(ctx, s.stream.post(configureID, &transformv1.ApplyRequest{Kind: request}), o.StartTimeout,
 		"if its init needs longer, "+plugin.StartTimeoutAdvice)

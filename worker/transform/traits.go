@@ -15,6 +15,8 @@ type Traits struct {
 	Described, Deterministic bool
 	// Deletes means that the function gets deletes, and so may change keys and tables.
 	Deletes bool
+	// Transactions means that the function handles whole transactions.
+	Transactions bool
 }
 
 type traitsKey struct{}
@@ -31,6 +33,7 @@ func noteTraits(ctx context.Context, options *transformv1.ChangeOptions) error {
 		return nil
 	}
 	t.Described, t.Deterministic, t.Deletes = true, options.GetDeterministic() && !options.GetState(), options.GetDeletes()
+	t.Transactions = options.GetTransactions()
 	if t.OnlyDeterministic && !t.Deterministic {
 		return fmt.Errorf("%w: it is not deterministic", errRefused)
 	}

@@ -74,6 +74,9 @@ type Options struct {
 	Event string
 	// Destination is the value of function.destination.
 	Destination bool
+	// Transactions is the value of function.transactions. AnyKind accepts a handler of either kind, for
+	// development. Consecutive records with equal transaction ids then count as a transaction.
+	Transactions, AnyKind bool
 
 	columns *columnStore // nil outside a task
 }
@@ -157,6 +160,9 @@ func (f *Function) Close() error {
 func (f *Function) Apply(ctx context.Context, records []kafka.Fetched) (out []pipe.Outcome, err error) {
 	f.applying.RLock()
 	defer f.applying.RUnlock()
+	if f.sessions.latest().takesTransactions() {
+		return f.applyTransactions(ctx, records)
+	}
 	if f.sessions.latest().changes == nil || f.opts.Destination {
 		out, err = f.applyGroups(ctx, records, f.applyBatches)
 	} else {
