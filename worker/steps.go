@@ -37,6 +37,8 @@ type StepRequest struct {
 	// OnlyDeterministic is as in transform.Traits. Any other function gets no messages.
 	OnlyDeterministic bool
 	Messages          []api.NodeMessage
+	// OnlyDescribe ends the function before it gets its config.
+	OnlyDescribe bool
 	// Close ends the instance.
 	Close bool
 }
@@ -45,6 +47,8 @@ type StepRequest struct {
 type StepResponse struct {
 	Deterministic, Deletes bool
 	Outcomes               []api.NodeOutcome
+	// Described and Transactions answer OnlyDescribe.
+	Described, Transactions bool
 	// Usage is that of this request.
 	Usage api.FunctionUsage
 }
@@ -127,7 +131,11 @@ func (s *Steps) run(ctx context.Context, in *StepRequest) (out StepResponse, err
 	x := s.take(in.Instance)
 	if x == nil {
 		x = &stepInstance{traits: transform.Traits{OnlyDeterministic: in.OnlyDeterministic}, meter: newRunMeter()}
+		x.traits.OnlyDescribe = in.OnlyDescribe
 		x.function, err = s.worker.open(transform.WithTraits(ctx, &x.traits), &in.Run, x.meter)
+		if in.OnlyDescribe && x.traits.Described {
+			return StepResponse{Described: true, Transactions: x.traits.Transactions}, nil
+		}
 		if t := x.traits; t.OnlyDeterministic && t.Described && !t.Deterministic {
 			return out, nil
 		} else if err != nil {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -69,6 +70,22 @@ func (r *stepRuntime) Open(ctx context.Context, keys map[string]string, onlyDete
 	return nil, derive.ErrNotDeterministic
 }
 
+// takesTransactions asks a worker for the kind of a function's handler. The function's init does not run.
+func (n *node) takesTransactions(ctx context.Context, keys map[string]string) (bool, error) {
+	run, workers, err := n.herder.StepRun(keys)
+	if err != nil {
+		return false, err
+	}
+	// An earlier release knows only OnlyDeterministic.
+	request := worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDescribe: true, OnlyDeterministic: true}
+	for _, id := range workers[:min(len(workers), workersTried)] {
+		if got, err := (&remoteFunction{node: n, worker: id}).ask(ctx, request); err == nil && got.Described {
+			return got.Transactions, nil
+		}
+	}
+	return false, errors.New("no worker has described the function")
+}
+
 // localMapping implements derive.Function.
 type localMapping struct{ function pipe.Function }
 
@@ -111,7 +128,9 @@ func (f *remoteFunction) ask(ctx context.Context, in worker.StepRequest) (out wo
 		purpose = api.PurposeComparisons
 	}
 	out, err = worker.DecodeStep[worker.StepResponse](response)
-	f.node.herder.OutsideUsage.Add(&in.Run, purpose, out.Usage)
+	if !in.OnlyDescribe {
+		f.node.herder.OutsideUsage.Add(&in.Run, purpose, out.Usage)
+	}
 	return out, err
 }
 

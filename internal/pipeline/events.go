@@ -146,6 +146,9 @@ func (t target) allSteps(source string) []Step {
 		keys := maps.Clone(t.Config)
 		maps.DeleteFunc(keys, func(key, _ string) bool { return !strings.HasPrefix(key, functionPrefix) })
 		keys[functionPrefix+"destination"] = "true"
+		if t.takesTransactions() {
+			return append(steps, t.transactionStep(source, keys))
+		}
 		add(aliasFunction, api.PipelineStep{Function: t.Function, OnError: t.OnError, OrderBy: t.OrderBy, Config: keys})
 	}
 	return steps

@@ -33,6 +33,7 @@ func (d *definition) expand(l *layout) []Member {
 	for _, t := range d.targets {
 		x.addTarget(t, streams)
 	}
+	x.addTransactionKeys()
 	members, _ := d.withOldRows(x.members)
 	return members
 }

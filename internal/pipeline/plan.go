@@ -177,6 +177,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		s.notePolledTables(p)
 		p.checkEventGaps()
 		s.checkHeldBack(ctx, p)
+		s.checkTransactions(ctx, p)
 		p.checkPastRows()
 		p.checkExcludedCase()
 		p.checkHostAliases(ctx)

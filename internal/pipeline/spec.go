@@ -96,6 +96,9 @@ func define(spec api.PipelineSpec) (*definition, error) {
 	); err != nil {
 		return nil, err
 	}
+	if err := each("targets", d.targets, d.checkPer); err != nil {
+		return nil, err
+	}
 	return d, nil
 }
 
@@ -330,6 +333,7 @@ var managedKeys = settings{
 	connectors.PausedTablesKey: "paused", connectors.ReloadRequestsKey: "", config.StreamTables: "tables",
 	config.StreamLate: "", config.StreamEvents: "", config.ParkSecret: "", config.ParkSteps: "on_error",
 	transform.OrderBy: "order_by", transform.OnSlow: "on_slow", config.ParkRows: "on_error",
+	transform.Transactions: "per", config.StreamWholeTables: "",
 }
 
 // checkManaged refuses the keys that the pipeline sets. own has those of the connector, like

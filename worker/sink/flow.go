@@ -41,6 +41,9 @@ type flow struct {
 
 // useFlow prepares a sink that makes calls. Built-in steps never wait, so other sinks need no queues.
 func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
+	if l.transactions != nil {
+		return
+	}
 	task, sends := l.task.(sender)
 	if !hasProgram(steps) && !sends {
 		return
@@ -101,7 +104,7 @@ func (l *loop) windsDown() bool { return l.Gate.Paused() || l.ends() }
 
 // hasOpenCalls reports whether a stop would now repeat calls.
 func (l *loop) hasOpenCalls() bool {
-	return l.flow.isBusy() || l.heldFlow.isBusy() && l.mayCatchUp()
+	return l.flow.isBusy() || l.transactions.isBusy() || l.heldFlow.isBusy() && l.mayCatchUp()
 }
 
 // feed starts the calls for which a queue has room, and returns their number.

@@ -148,6 +148,7 @@ func (l *loop) commit(ctx context.Context) error {
 			fresh[tp] = c
 		}
 	}
+	l.transactions.addNotes(fresh)
 	if len(fresh) == 0 {
 		return nil
 	}

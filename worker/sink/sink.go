@@ -101,7 +101,7 @@ func Run(
 	notes := runner.NewNotes(d, admin)
 	defer notes.Close()
 	hasCourier := d.Pipeline != "" && d.Settings.Events && needsCourier(task, function)
-	if d.Settings.ParkRows && !hasCourier {
+	if d.Settings.ParkRows && !hasCourier && !takesTransactions(function) {
 		return errors.New("this sink cannot hold back single rows: remove on_error from its target")
 	}
 	if d.Pipeline != "" && canHold(task) || hasCourier {
@@ -155,6 +155,9 @@ func Run(
 		return err
 	}
 	if err := l.beginSharing(ctx, mine, hasHelpers); err != nil {
+		return err
+	}
+	if err := l.useTransactions(ctx, group); err != nil {
 		return err
 	}
 	if err := l.reader.seek(ctx, l.done); err != nil {
@@ -235,6 +238,8 @@ type loop struct {
 	sharing  sharing
 	flow     *flow    // nil: the sink makes no calls
 	courier  *courier // nil: the sink is no target of events, or runs a function
+	// transactions takes the place of flow if the function gets whole transactions.
+	transactions *transactionFlow
 	catcher
 
 	// within is true if the messages that the sink gets, or has got last, end inside a transaction of the source.
@@ -353,6 +358,9 @@ func (l *loop) run(ctx context.Context) error {
 
 // turn takes the next messages of the normal reading to the target. reading ends lookAhead.
 func (l *loop) turn(ctx, reading context.Context) (*input, error) {
+	if l.transactions != nil {
+		return l.transactions.turn(ctx)
+	}
 	isShared := l.sharesLoad() && l.flow.isEmpty()
 	if l.flow != nil && !isShared {
 		return l.flow.turn(ctx)

@@ -12,6 +12,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/pipe"
 )
 
 // A row that Kafka refuses must not stop the other tables of a stream, and it cannot wait in Kafka.
@@ -71,6 +73,8 @@ func (l *loop) addOversized(
 		change.Before, smaller.Value = before, &change
 		return l.add(ctx, b, &smaller)
 	}
+	omitted := kafka.Fetched{Headers: l.stream.headers}
+	b.msgs = append(b.msgs, pipe.Omissions(&l.Settings, l.stream.topic, &omitted, "is too large for Kafka")...)
 	row := c.After
 	if row == nil {
 		row = c.Before

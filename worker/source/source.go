@@ -289,7 +289,9 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 		if batch.Release != nil && !l.parking.KeepsInput() {
 			batch.Release()
 		}
-		l.stream.markCommit(b)
+		if err := l.stream.markCommit(ctx, b, l.parking); err != nil {
+			return err
+		}
 		queuesLoad := isLoad && !b.hasLoadedRows()
 		loads := len(l.Settings.Readers) > 0 && !within && b.hasLoadedRows()
 		if err := l.enqueue(ctx, b, out); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -133,10 +134,12 @@ func isNews(r record.Record) bool {
 }
 
 // markCommit ends a bundle with a commit mark if the bundle ends between two transactions. s may be nil.
-func (s *stream) markCommit(b *bundle) {
-	if s != nil && s.open && !b.within {
-		s.open = false
-		b.add(tableevent.Commit(s.topic))
-		b.marks++
+func (s *stream) markCommit(ctx context.Context, b *bundle, parking *pipe.Parking) error {
+	if s == nil || !s.open || b.within {
+		return nil
 	}
+	s.open = false
+	marks, err := parking.CommitMarks(ctx, s.topic)
+	b.msgs, b.marks = append(b.msgs, marks...), b.marks+len(marks)
+	return err
 }

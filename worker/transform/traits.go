@@ -11,6 +11,8 @@ import (
 type Traits struct {
 	// OnlyDeterministic fails the start of any other function, before it gets its config.
 	OnlyDeterministic bool
+	// OnlyDescribe fails the start of every function at that point.
+	OnlyDescribe bool
 	// Described is set once the function has described itself.
 	Described, Deterministic bool
 	// Deletes means that the function gets deletes, and so may change keys and tables.
@@ -34,6 +36,9 @@ func noteTraits(ctx context.Context, options *transformv1.ChangeOptions) error {
 	}
 	t.Described, t.Deterministic, t.Deletes = true, options.GetDeterministic() && !options.GetState(), options.GetDeletes()
 	t.Transactions = options.GetTransactions()
+	if t.OnlyDescribe {
+		return errRefused
+	}
 	if t.OnlyDeterministic && !t.Deterministic {
 		return fmt.Errorf("%w: it is not deterministic", errRefused)
 	}

@@ -1,0 +1,118 @@
+package sink
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/whole"
+	"github.com/millrace/millrace/worker/pipe"
+	"github.com/millrace/millrace/worker/runner"
+)
+
+// shownTransactionsMax bounds the findings about transactions.
+const shownTransactionsMax = 100
+
+// transactionProblems reports the transactions that wait, and serves the user's retries and skips.
+type transactionProblems struct {
+	runner.Deps
+	queue  *whole.Queue
+	limits pipe.TransactionLimits
+	// shown are the problems of the last report. isStale is true if one of them has failed again.
+	shown   []*whole.Transaction
+	isStale bool
+}
+
+// serveRequests retries the matching transactions. A skip applies to all parked ones, and to the first other one.
+func (p *transactionProblems) serveRequests(actions []api.ParkedAction) {
+	for _, action := range actions {
+		isFirst := true
+		for _, t := range p.queue.Problems() {
+			if t.Tables[0] != action.Table || action.Key != "" && action.Key != t.ID {
+				continue
+			}
+			maySkip := action.Action == skipAction && (isFirst || p.queue.IsParked(t))
+			isFirst = isFirst && p.queue.IsParked(t)
+			if p.queue.Retry(time.Now(), t, maySkip) {
+				p.noteSkip(t)
+			}
+		}
+	}
+}
+
+func (p *transactionProblems) fail(t *whole.Transaction, o *pipe.Outcome) {
+	p.isStale = true
+	if p.queue.Fail(time.Now(), t, whole.Failure{Reason: o.Reason, Retriable: o.Retriable, After: o.RetryAfter}) {
+		p.noteSkip(t)
+	}
+}
+
+func (p *transactionProblems) noteSkip(t *whole.Transaction) {
+	cause := p.findingOf(t).Message
+	p.Logger.Warn("the sink skips a transaction", "cause", cause)
+	p.Progress.Dropped(t.Size.Changes)
+	p.Progress.Notice("A waiting transaction was skipped. " + cause)
+}
+
+func (p *transactionProblems) report() {
+	problems := p.queue.Problems()
+	if len(problems) > 0 {
+		p.Live.Moved() // the findings explain the wait
+	}
+	if !p.isStale && slices.Equal(problems, p.shown) {
+		return
+	}
+	p.shown, p.isStale = problems, false
+	var found []connectors.Finding
+	named := map[string]bool{}
+	for i, t := range problems {
+		if i < shownTransactionsMax || !named[t.Tables[0]] {
+			found, named[t.Tables[0]] = append(found, p.findingOf(t)), true
+		}
+	}
+	for _, t := range problems {
+		for _, table := range t.Tables {
+			if !named[table] {
+				named[table] = true
+				found = append(found, connectors.Finding{
+					Code: connectors.CodeTableSuspended, Table: table,
+					Message: fmt.Sprintf("Changes of table %s wait with transaction %s", table, t.ID),
+					Fix:     "Solve the problem of table " + t.Tables[0],
+				})
+			}
+		}
+	}
+	p.SetFindings("transactions", found...)
+}
+
+func (p *transactionProblems) findingOf(t *whole.Transaction) connectors.Finding {
+	f := connectors.Finding{Code: connectors.CodeStepFails, Table: t.Tables[0]}
+	switch {
+	case t.Defect != "":
+		f.Message = fmt.Sprintf("Transaction %s %s", t.ID, t.Defect)
+		f.Fix = "If the target's own steps or its when are the cause, correct them"
+	case t.IsTooLarge:
+		f.Message = fmt.Sprintf("Transaction %s is too large for one call: it has %d changes and %d bytes, and the "+
+			"limits are %d and %d", t.ID, t.Size.Changes, t.Size.Bytes, p.limits.Changes, p.limits.Bytes)
+		f.Fix = fmt.Sprintf("Raise the limits in the target, with config: {%s: %d, %s: %d}",
+			transform.TransactionChangesMax, max(t.Size.Changes, p.limits.Changes),
+			transform.TransactionBytesMax, max(t.Size.Bytes, p.limits.Bytes))
+	default:
+		f.Message = fmt.Sprintf("The function fails on transaction %s: %s", t.ID, t.Failure.Reason)
+		f.Fix = "Later transactions of its tables wait, and continue by themselves when the function succeeds"
+	}
+	if p.queue.IsParked(t) {
+		f.Fix = "Correct the function, then run " + shell.Command("millrace pipeline parked retry", p.Pipeline, f.Table)
+	}
+	f.Fix += "\nTo discard the whole transaction, run " +
+		shell.Command("millrace pipeline parked skip", p.Pipeline, f.Table)
+	text := p.Secrets.Error(errors.New(f.Message)).Error()
+	f.Message = strings.ToValidUTF8(text[:min(len(text), causeMax)], "\uFFFD")
+	return f
+}
