@@ -64,6 +64,9 @@ func (s *Service) queuesOfSink(ctx context.Context, m Member) (queues []*parked.
 	if err != nil {
 		return nil, err
 	}
+	if m.takesTransactions() && len(problems) > 0 {
+		return parked.TransactionsOfSink(notes), nil
+	}
 	topics := strings.Split(m.Config[config.Topics], ",")
 	for _, p := range problems {
 		if p.Table == "" || p.Code != connectors.CodeStepFails && p.Code != connectors.CodeRowRejected {

@@ -23,6 +23,10 @@ const (
 
 func (t target) takesTransactions() bool { return t.Per == perTransaction }
 
+func (m Member) takesTransactions() bool {
+	return m.Config[transformsKey+"."+aliasFunction+"."+transform.Transactions] != ""
+}
+
 // checkPer refuses a target of transactions whose input could not be proved whole.
 func (d *definition) checkPer(path string, t target) error {
 	if err := checkChoice(path+".per", t.Per, perChange, perTransaction); err != nil || !t.takesTransactions() {

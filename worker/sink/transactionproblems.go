@@ -1,6 +1,8 @@
 package sink
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/function/whole"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -60,20 +63,22 @@ func (p *transactionProblems) noteSkip(t *whole.Transaction) {
 	p.Progress.Notice("A waiting transaction was skipped. " + cause)
 }
 
-func (p *transactionProblems) report() {
+func (p *transactionProblems) report(ctx context.Context, notes connectors.Notes) error {
 	problems := p.queue.Problems()
 	if len(problems) > 0 {
 		p.Live.Moved() // the findings explain the wait
 	}
 	if !p.isStale && slices.Equal(problems, p.shown) {
-		return
+		return nil
 	}
 	p.shown, p.isStale = problems, false
 	var found []connectors.Finding
+	listed := []parked.Queue{}
 	named := map[string]bool{}
 	for i, t := range problems {
 		if i < shownTransactionsMax || !named[t.Tables[0]] {
 			found, named[t.Tables[0]] = append(found, p.findingOf(t)), true
+			listed = append(listed, p.queueOf(t))
 		}
 	}
 	for _, t := range problems {
@@ -88,7 +93,20 @@ func (p *transactionProblems) report() {
 			}
 		}
 	}
-	p.SetFindings("transactions", found...)
+	defer p.SetFindings("transactions", found...) // their advice needs the note
+	value, _ := json.Marshal(listed)              // it has only text and numbers
+	return notes.Save(ctx, connectors.Note{Name: parked.TransactionsNote, Value: value})
+}
+
+func (p *transactionProblems) queueOf(t *whole.Transaction) parked.Queue {
+	q := parked.Queue{
+		QueueID: parked.QueueID{Table: t.Tables[0]}, Step: "transaction", Row: t.ID, Cause: p.findingOf(t).Message,
+		SinceMS: t.TimeMS, Waiting: int64(t.Size.Changes),
+	}
+	if p.queue.IsParked(t) {
+		q.Key = t.ID
+	}
+	return q
 }
 
 func (p *transactionProblems) findingOf(t *whole.Transaction) connectors.Finding {
@@ -111,7 +129,7 @@ func (p *transactionProblems) findingOf(t *whole.Transaction) connectors.Finding
 		f.Fix = "Correct the function, then run " + shell.Command("millrace pipeline parked retry", p.Pipeline, f.Table)
 	}
 	f.Fix += "\nTo discard the whole transaction, run " +
-		shell.Command("millrace pipeline parked skip", p.Pipeline, f.Table)
+		shell.Command("millrace pipeline parked skip --row-key "+shell.Word(t.ID), p.Pipeline, f.Table)
 	text := p.Secrets.Error(errors.New(f.Message)).Error()
 	f.Message = strings.ToValidUTF8(text[:min(len(text), causeMax)], "\uFFFD")
 	return f

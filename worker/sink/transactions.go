@@ -134,7 +134,9 @@ func (f *transactionFlow) turn(ctx context.Context) (*input, error) {
 		l.backlog.WaitsSince(oldestMS)
 		l.backlog.Holds(f.read.passed, f.read.more+changes)
 	}
-	f.problems.report()
+	if err := f.problems.report(ctx, l.tables.notes); err != nil {
+		return nil, err
+	}
 	return &f.read, l.tendTables(ctx, &f.read)
 }
 

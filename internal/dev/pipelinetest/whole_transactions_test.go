@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
@@ -126,8 +127,11 @@ func TestTransactionsThatWait(t *testing.T) {
 		r.write(orderTransaction(3, 30))
 		r.expect("3:3")
 		r.awaitStatus(r.name, "fails on transaction", "unlucky total")
-		t.Log(string(output(t, r.pipeline("parked", "list", r.name))))
-		r.skip("order_lines")
+		list, err := parseJSON[api.ParkedRows](output(t, r.pipeline("parked", "list", r.name, "--json")))
+		if err != nil || len(list.Rows) != 1 || list.Rows[0].Waiting != 3 {
+			t.Fatalf("parked transactions: %+v, %v", list, err)
+		}
+		r.skip("order_lines", "--row-key", list.Rows[0].Key)
 		r.expect("1:1")
 		r.wait(r.name)
 
