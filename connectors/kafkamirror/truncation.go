@@ -27,16 +27,9 @@ func copyTruncation(m kafka.Message, partitions int32, now time.Time) (copies []
 	return copies
 }
 
-// truncationID returns the ID of a truncation that has several copies, or "".
+// truncationID returns the ID of a truncation's copy, or "" for another message.
 func truncationID(m *kafka.Fetched) string {
-	id, isCopy := tableevent.Value(m.Headers, tableevent.TruncationIDHeader)
-	if !isCopy {
-		return ""
-	}
-	copies, _ := tableevent.Value(m.Headers, tableevent.TruncationCopiesHeader)
-	if n, _ := strconv.Atoi(string(copies)); n < 2 {
-		return ""
-	}
+	id, _ := tableevent.Value(m.Headers, tableevent.TruncationIDHeader)
 	return string(id)
 }
 
@@ -140,11 +133,26 @@ func (c *alignedConsumer) pass(ctx context.Context, truncation *kafka.Fetched) (
 	return passed, nil
 }
 
+// hasReadFrom reports whether records have passed in a topic's partitions from first on.
+func (c *alignedConsumer) hasReadFrom(topic string, first int32) bool {
+	for tp, next := range c.offsets() {
+		if tp.Topic == topic && tp.Partition >= first && next > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // addTruncation adds a batch with one copy of a truncation, and with the offsets behind all copies.
 func (s *source) addTruncation(ctx context.Context, m *kafka.Fetched) error {
 	passed, err := s.consumer.pass(ctx, m)
 	if err != nil {
 		return endOf(ctx, explain(err))
+	}
+	copies, _ := tableevent.Value(m.Headers, tableevent.TruncationCopiesHeader)
+	if n, _ := strconv.ParseInt(string(copies), 10, 32); s.consumer.hasReadFrom(m.Topic, int32(n)) {
+		// Later rows of an added partition have passed. Without its ID, the truncation counts as unordered.
+		m.Headers = tableevent.Without(m.Headers, tableevent.TruncationIDHeader)
 	}
 	s.sort([]kafka.Fetched{*m})
 	b := s.ready[len(s.ready)-1]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
 )
 
 // tablesMax bounds the number of a source's included tables, and of its excluded tables.
@@ -126,6 +127,12 @@ var (
 		"arrived already")
 )
 
+// isAligned reports whether a truncation was in all partitions. The Kafka source then passes it once,
+// between the earlier and the later rows.
+func isAligned(r *record.Record) bool {
+	return slices.ContainsFunc(r.Headers, func(h record.Header) bool { return h.Key == tableevent.TruncationIDHeader })
+}
+
 // fit returns the version of a table that holds a change, or nil if the change concerns no row. It
 // stores nothing, and may add the message's key to the change. mu is held.
 func (c *catalog) fit(ch *change, r *record.Record) (*table, error) {
@@ -133,7 +140,7 @@ func (c *catalog) fit(ch *change, r *record.Record) (*table, error) {
 	switch {
 	case old == nil && (ch.tombstone || ch.op == record.OpTruncate), old != nil && old.Events && ch.tombstone:
 		return nil, nil // no row has arrived, or the tombstone follows Debezium's delete
-	case ch.op == record.OpTruncate && c.topics.traits(r.Topic).unordered:
+	case ch.op == record.OpTruncate && c.topics.traits(r.Topic).unordered && !isAligned(r):
 		return nil, errUnordered
 	case ch.op == record.OpTruncate:
 		return old, nil
