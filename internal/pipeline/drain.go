@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline/control"
@@ -25,6 +26,9 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 		"changes, first remove the target, or delete the pipeline if it has no other", enumerate(c.switched))
 	refuseWaiting := func() error {
 		drops, err := s.dropsQueues(ctx, c, c.switched)
+		if err == nil && !drops {
+			drops, err = s.hasStoredHolds(ctx, c.old, c.switched)
+		}
 		if drops || s.observe(c.old).holdsChanges(c.switched) {
 			return refusal
 		}
@@ -60,6 +64,22 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 		}
 	}
 	return refuseWaiting()
+}
+
+// hasStoredHolds reports whether one of some targets holds changes back. It reads their notes, because a
+// report can be late, and a stopped task sends none.
+func (s *Service) hasStoredHolds(ctx context.Context, p *Pipeline, targets []string) (bool, error) {
+	for _, target := range targets {
+		sink := p.End(target)
+		notes, err := s.cluster.SinkNotes(ctx, sink.Name)
+		if err != nil {
+			return false, err
+		}
+		if parked.HoldsChanges(notes, sink.inputs()) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // holdsChanges is withholds for all sources, and for the targets with some names.

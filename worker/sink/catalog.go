@@ -45,6 +45,8 @@ type table struct {
 	// Joined follows the first event that the sink has read. Foreign are the reloads for other sinks.
 	Joined  int64  `json:"joined,omitempty"`
 	Foreign []span `json:"foreign,omitempty"`
+	// Covered has the changes that the first load contains; see noteCovered.
+	Covered *span `json:"covered,omitempty"`
 	// Emptied is the ID of the last reload that stands for a truncation.
 	Emptied string `json:"emptied,omitempty"`
 	// Gone follows the event that has dropped the table, or renamed it to Successor.
@@ -90,6 +92,8 @@ type catalog struct {
 
 	// loadedElsewhere has the sources and tables whose load a sink of events has got from an earlier topic.
 	loadedElsewhere map[[2]string]bool
+	// hasSwitched is true if a sink of events has read such a topic.
+	hasSwitched bool
 
 	byName, byID map[tableKey]*table
 	last         *table // the last result of tableOf
@@ -238,7 +242,7 @@ func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
 	switch e.Kind {
 	case connectors.TableReloadBegun:
 		t.Begun, t.Rows = next, 0
-		t.beginDueLoad()
+		c.beginDueLoad(t)
 	case connectors.TableReloadEnded:
 		if t.Ended, t.Reloaded = next, t.Begun; t.Loaded == 0 {
 			t.Loaded = next
@@ -258,6 +262,7 @@ func (c *catalog) noteEvent(t *table, e *tableevent.Event, next int64) {
 		}
 	case connectors.StreamSynced:
 	}
+	c.noteCovered(t, e, next)
 }
 
 // formerOf returns the table under its earlier name if a message has renamed it, or else nil.

@@ -25,8 +25,9 @@ func (c *catalog) hasLoadOf(t *table) bool {
 }
 
 // beginDueLoad takes the reload that begins now as the load of a new destination.
-func (t *table) beginDueLoad() {
-	if t.LoadDue {
-		t.Loaded, t.LoadDue = 0, false
+func (c *catalog) beginDueLoad(t *table) {
+	if t.LoadDue && !c.loadedElsewhere[t.lastingName()] {
+		t.Loaded = 0
 	}
+	t.LoadDue = false
 }

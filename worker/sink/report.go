@@ -67,7 +67,7 @@ func (c *catalog) progressOf(t *table, at int64) *clusterv1.TableProgress {
 		state = api.TableSuspended
 	case h != nil:
 		state = api.TableCatchingUp
-	case at < t.Described, c.Settings.Late && t.Described == 0, loading && (t.Loaded == 0 || at < t.Loaded):
+	case at < t.Described, c.joinsLate() && t.Described == 0, loading && (t.Loaded == 0 || at < t.Loaded):
 		state = api.TableLoading
 	case loading:
 		state = api.TableReloading

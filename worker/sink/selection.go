@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/deadletter"
 )
 
@@ -20,6 +21,8 @@ type span struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to,omitempty"`
 }
+
+func (s span) contains(offset int64) bool { return offset >= s.From && (s.To == 0 || offset < s.To) }
 
 // selects reports whether the sink gets a table. It is safe for concurrent use.
 func (c *catalog) selects(name string) bool {
@@ -67,6 +70,28 @@ func (c *catalog) noteForeignReload(t *table, e *tableevent.Event, next int64) {
 	}
 }
 
+// joinsLate reports whether the sink skips a table's rows until the table's first event. A sink of
+// events that has come from another topic needs them all, and may get no event.
+func (c *catalog) joinsLate() bool { return c.Settings.Late && !c.hasSwitched }
+
+func (t *table) isDescribedAt(offset int64) bool { return t.Described > 0 && offset >= t.Joined }
+
+// noteCovered begins or ends the first load of a table with numbered rows in a late sink. That load
+// has the rows of earlier changes under other numbers. next follows the event, which t already has.
+func (c *catalog) noteCovered(t *table, e *tableevent.Event, next int64) {
+	isLoading := t.Begun > t.Ended && t.Loaded == 0 && t.Gone == 0
+	if t.Covered != nil && t.Covered.To == 0 && !isLoading {
+		t.Covered.To = next
+	}
+	if !c.joinsLate() || !isLoading || t.Joined != next || e.Definition == nil {
+		return
+	}
+	isNumber := func(column connectors.ColumnDefinition) bool { return column.Name == contract.RowColumn }
+	if slices.ContainsFunc(e.Definition.Columns, isNumber) {
+		t.Covered = &span{From: next}
+	}
+}
+
 // ignores reports whether a message of a stream is not meant for this sink.
 func (c *catalog) ignores(m *kafka.Fetched) bool {
 	if c.Pipeline == "" && c.Settings.Tables == nil {
@@ -80,15 +105,15 @@ func (c *catalog) ignores(m *kafka.Fetched) bool {
 		return true
 	case tableevent.Is(m):
 		return false
-	case c.Settings.Late && (t.Described == 0 || m.Offset < t.Joined):
+	case c.joinsLate() && !t.isDescribedAt(m.Offset):
 		return true
 	case tableevent.OriginOf(m.Headers) == tableevent.OriginLog:
-		return false
+		return t.Covered != nil && t.Covered.contains(m.Offset)
 	}
 	if sinks, ok := tableevent.Value(m.Headers, connectors.ForHeader); ok {
 		return c.isForOthers(string(sinks))
 	}
-	within := func(s span) bool { return m.Offset >= s.From && (s.To == 0 || m.Offset < s.To) }
+	within := func(s span) bool { return s.contains(m.Offset) }
 	return slices.ContainsFunc(t.Foreign, within) && !tableevent.Has(m.Headers, deadletter.ReplayedHeader)
 }
 
@@ -97,7 +122,7 @@ func (c *catalog) asFirstLoad(m kafka.Fetched) kafka.Fetched {
 	if !c.Settings.Late || tableevent.OriginOf(m.Headers) != tableevent.OriginReload {
 		return m
 	}
-	if t := c.tableOf(&m); t != nil && (t.Loaded == 0 || m.Offset < t.Loaded) {
+	if t := c.tableOf(&m); t != nil && t.isDescribedAt(m.Offset) && (t.Loaded == 0 || m.Offset < t.Loaded) {
 		origin := kafka.Header{Key: tableevent.OriginHeader, Value: []byte(tableevent.OriginLoad)}
 		rest := tableevent.Without(tableevent.Without(m.Headers, tableevent.ReloadHeader), tableevent.OriginHeader)
 		m.Headers = append([]kafka.Header{origin}, rest...)

@@ -139,6 +139,7 @@ func (c *catalog) restore(ctx context.Context) error {
 		}
 		damaged := json.Unmarshal(value, t) != nil || slices.Contains(t.Holds, nil)
 		if _, mine := c.start[t.tp]; !mine {
+			c.hasSwitched = c.Settings.Events
 			if c.Settings.Events && c.hasLoadOf(t) {
 				c.loadedElsewhere[t.lastingName()] = true
 			}

@@ -83,21 +83,43 @@ func QueuesOfSink(notes map[string]json.RawMessage, topics []string) (all []*Que
 // sink's notes have them.
 func HeldRow(notes map[string]json.RawMessage, topics []string, table string) (row string, sinceMS int64) {
 	for _, topic := range topics {
-		var note struct {
-			Holds []struct {
-				Closed  bool   `json:"closed"`
-				Row     string `json:"row"`
-				SinceMS int64  `json:"since_ms"`
-			} `json:"holds"`
-		}
-		if json.Unmarshal(notes[TableNote+topic+"/"+table], &note) != nil {
-			continue
-		}
-		for _, h := range note.Holds {
-			if !h.Closed {
-				return h.Row, h.SinceMS
-			}
+		if h := openHold(notes[TableNote+topic+"/"+table]); h != nil {
+			return h.Row, h.SinceMS
 		}
 	}
 	return "", 0
+}
+
+// HoldsChanges reports whether a sink's notes have a held table or a parked key in some topics.
+func HoldsChanges(notes map[string]json.RawMessage, topics []string) bool {
+	for name, value := range notes {
+		place, isTable := strings.CutPrefix(name, TableNote)
+		if topic, _, _ := strings.Cut(place, "/"); isTable && slices.Contains(topics, topic) && openHold(value) != nil {
+			return true
+		}
+	}
+	return len(QueuesOfSink(notes, topics)) > 0
+}
+
+// storedHold is a part of a hold in a table's note.
+type storedHold struct {
+	Closed  bool   `json:"closed"`
+	Row     string `json:"row"`
+	SinceMS int64  `json:"since_ms"`
+}
+
+// openHold returns the open hold of a table's note, or nil.
+func openHold(value json.RawMessage) *storedHold {
+	var note struct {
+		Holds []storedHold `json:"holds"`
+	}
+	if json.Unmarshal(value, &note) != nil {
+		return nil
+	}
+	for _, h := range note.Holds {
+		if !h.Closed {
+			return &h
+		}
+	}
+	return nil
 }
