@@ -158,7 +158,7 @@ func TestMovedSourceKeepsEvents(t *testing.T) {
 				r.requireEachEventOnce()
 				return
 			}
-			r.awaitStatus("copy", "changes-missed")
+			r.awaitStatus("copy", "hook: The target lacks the changes in the lost part")
 			requireResult(t, s.database, "SELECT slot_name FROM pg_replication_slots WHERE database = current_database()")
 		})
 	}
@@ -195,4 +195,37 @@ func TestNewDestinationAndPurge(t *testing.T) {
 	}
 	requireTexts(t, "new topic", r.topicChanges("new.orders"), ordersLoad...)
 	requireTexts(t, "new audit log", auditedChanges(t, moved), ordersLoad...)
+}
+
+// The changes of a table without a key reach targets of events while the table waits for a reload.
+func TestKeylessReloadKeepsEvents(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	for _, kind := range []string{"postgres", "mariadb"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			source, first, late := sourceServer(t, kind)(t), t.TempDir(), t.TempDir()
+			r := tableRun{source: source, node: startNode(t), tg: newTarget(t, "postgres", source)}
+			r.write("CREATE TABLE log (id int)", "INSERT INTO log VALUES (1), (2)")
+			if source.isPostgres() {
+				r.write("ALTER TABLE log REPLICA IDENTITY FULL")
+			}
+			file := fmt.Sprintf(`{pipeline: copy, sources: [{url: %q}], targets: [{name: dw, url: %q},
+				{name: first, url: "audit://%s"}`, source.url(), r.tg.url, first)
+			r.apply(file + "]}")
+			r.wait("copy")
+			r.command("pause", "copy")
+			r.awaitStatus("copy", "copy: paused")
+			r.write("INSERT INTO log VALUES (3)", "UPDATE log SET id = 4 WHERE id = 1", "DELETE FROM log WHERE id = 2")
+			r.apply(file + fmt.Sprintf(`, {name: late, url: "audit://%s"}]}`, late))
+			r.command("resume", "copy")
+			r.wait("copy")
+			r.write("DELETE FROM log WHERE id = 3")
+			r.wait("copy")
+			requireTexts(t, "first log", auditedChanges(t, first),
+				"log INSERT 1", "log INSERT 2", "log INSERT 3", "log UPDATE 4", "log DELETE 2", "log DELETE 3")
+			requireTexts(t, "late log", auditedChanges(t, late), "log INSERT 3", "log INSERT 4", "log DELETE 3")
+			requireTexts(t, "copy", r.tg.sql.texts(t, "SELECT id FROM log"), "4")
+		})
+	}
 }

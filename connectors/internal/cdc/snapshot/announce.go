@@ -64,6 +64,10 @@ type announcer[K Name, P any] struct {
 	begun map[string]begun
 	// unseen are the tables that a new sink may not know, until their first event.
 	unseen map[K]bool
+	// streamed has the tables whose reloads must begin again, and provisional the IDs of such reloads
+	// until their first event has passed extend. See keylessreload.go.
+	streamed    map[K]bool
+	provisional map[string]bool
 	// took is the duration of each table's last read.
 	took map[string]time.Duration
 	// extended, numbers and deleted belong to extend.
@@ -98,6 +102,7 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 		Announcer: a, wake: make(chan struct{}, 1), syncs: cdc.NewSyncs(), told: told, epochs: map[K]uint64{},
 		begun: map[string]begun{}, took: map[string]time.Duration{}, extended: map[*record.Table]*record.Table{},
 		numbers: map[K]int64{}, unseen: map[K]bool{}, staleChanged: true,
+		streamed: map[K]bool{}, provisional: map[string]bool{},
 		repairs: make(chan *connectors.RepairRequest, repairsMax), inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
 	}
 	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline

@@ -57,9 +57,13 @@ func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Tabl
 }
 
 // Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
-// is the case before a table's first description, and while a table without a key waits for its snapshot.
+// is the case before a table's first description, and while a table without a key waits for a snapshot that
+// the log cannot replace.
 func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
 	if len(t.RecordKey()) > 0 && n.announcer.told.byHandle[handle] != nil || !n.awaitsLoad(id) {
+		return false
+	}
+	if n.announcer.told.byHandle[handle] != nil && n.streamsUntilRead(id) {
 		return false
 	}
 	if r := n.at.Requests[id.String()]; r != nil { // a stopped snapshot must become a finding

@@ -41,7 +41,7 @@ func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
 
 func (a *announcer[K, P]) extendEvent(e *connectors.TableEvent) (err error) {
 	if a.rows != nil {
-		a.rows.Numbers.Follow(e)
+		a.followNumbers(*e)
 	}
 	if e.Table == nil || e.Kind == connectors.TableDropped {
 		return nil

@@ -21,6 +21,9 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 		}, func() (P, error) { return c.Freeze(ctx, r.Of) }); err != nil {
 			return err
 		}
+		if err := n.Do(ctx, func() { n.restartStreamedReload(r) }); err != nil {
+			return err
+		}
 	}
 	b := cdc.NewBatch()
 	emit := func(last bool) error {

@@ -99,6 +99,9 @@ func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
 	n.forgetReload(id)
 	b := begun{id: rand.Text(), sinks: n.sinksOf(id)}
 	n.announcer.begun[id.String()] = b
+	if n.streamsUntilRead(id) {
+		n.announcer.provisional[b.id] = true
+	}
 	delete(n.announcer.unseen, id)
 	n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id, For: b.sinks})
 }

@@ -1,0 +1,53 @@
+package snapshot
+
+import (
+	"crypto/rand"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+// The read of a table without a key numbers all rows anew, so copies need none of the changes before
+// it. Targets of events do. If a reload is only requested, the table's changes therefore continue with
+// their old numbers, and the reload begins a second time at the position of the read.
+//
+// The methods in this file are called on the stream's goroutine.
+
+// streamsUntilRead reports whether the changes of a table without a key continue while it awaits a
+// reload. If so, it notes that the reload must begin again.
+func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
+	a, name := n.announcer, id.String()
+	hasNumbers := a.rows != nil && a.Options.KeepsNumbers && n.loadedBefore(id)
+	if !hasNumbers || !a.told.byName[name].Keyless || n.planned(id) || n.lacksChanges(name) {
+		return false
+	}
+	a.streamed[id] = true
+	return true
+}
+
+// restartStreamedReload gives a running reload a new beginning, so that copies remove the rows of the
+// changes since the first one. The stream must stand at the position of the read.
+func (n *Snapshot[K, P, T]) restartStreamedReload(r *reading[K, T]) {
+	a, name := n.announcer, r.id.String()
+	if a == nil || !a.streamed[r.id] || n.passes[r.id] != r.pass {
+		return
+	}
+	running, isRunning := n.at.Events.reloads[name]
+	if !isRunning {
+		return
+	}
+	delete(a.streamed, r.id)
+	running.id = rand.Text()
+	n.at.Events.reloads[name] = running
+	n.addEvent(r.id, &r.Description, connectors.TableEvent{
+		Kind: connectors.TableReloadBegun, Reload: running.id, For: running.sinks,
+	})
+}
+
+// followNumbers applies an event to the rows' numbers. A provisional beginning of a reload keeps them.
+func (a *announcer[K, P]) followNumbers(e connectors.TableEvent) {
+	if e.Kind == connectors.TableReloadBegun && a.provisional[e.Reload] {
+		delete(a.provisional, e.Reload)
+		e.Kind = connectors.TableDescribed
+	}
+	a.rows.Numbers.Follow(&e)
+}
