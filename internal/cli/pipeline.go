@@ -127,7 +127,8 @@ func pipelineDeleteCommand(c *client) *cobra.Command {
 func pipelineReloadCommand(c *client) *cobra.Command {
 	return &cobra.Command{
 		Use: "reload NAME", Short: "Load all tables again, for example after lost records", Args: cobra.ExactArgs(1),
-		Long: "Replace the connectors and topics of a pipeline, and load all tables again.\n" +
+		Long: "Load all tables again, through new connectors. Targets of events keep their place.\n" +
+			"Kafka loses the delivered changes, so no replay reaches back before a reload.\n" +
 			"Changes that still wait in Kafka for a copy are discarded, so a history copy lacks their versions.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, err := c.api().ReloadPipeline(cmd.Context(), args[0])
