@@ -139,7 +139,8 @@ func envelope(r *record.Record, it *item, key, value json.RawMessage) []byte {
 	return append(append(append(b, `,"value":`...), value...), '}')
 }
 
-// cloudEvent is the record as one of CloudEvents 1.0, with the extensions partitionkey and sequence.
+// cloudEvent is the record as one of CloudEvents 1.0, with the extensions partitionkey, sequence,
+// transaction and context.
 func (t *task) cloudEvent(r *record.Record, it *item, key, value json.RawMessage) []byte {
 	b := make([]byte, 0, len(value)+len(key)+2*len(r.Topic)+320)
 	b = appendText(append(b, `{"specversion":"1.0","id":`...), it.id())
@@ -153,6 +154,14 @@ func (t *task) cloudEvent(r *record.Record, it *item, key, value json.RawMessage
 		b = appendText(append(b, `,"partitionkey":`...), string(key))
 	}
 	b = fmt.Appendf(b, `,"sequence":"%020d"`, r.Offset)
+	for _, h := range r.Headers {
+		switch h.Key {
+		case "millrace.transaction":
+			b = appendText(append(b, `,"transaction":`...), string(h.Value))
+		case "millrace.context":
+			b = appendText(append(b, `,"context":`...), string(h.Value))
+		}
+	}
 	return append(append(append(b, `,"data":`...), value...), '}')
 }
 

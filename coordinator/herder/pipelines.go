@@ -28,6 +28,9 @@ const memberCheckTime = 15 * time.Second
 // ordersProtocol is the first protocol whose nodes know orders.
 const ordersProtocol = 7
 
+// contextProtocol is the first protocol whose nodes know the context of transactions.
+const contextProtocol = 8
+
 // Pipelines returns the service that manages pipelines.
 func (h *Herder) Pipelines() *pipeline.Service { return h.pipelines }
 
@@ -155,9 +158,14 @@ func (c pipelineCluster) Workers() (n int) {
 	return n
 }
 
-func (c pipelineCluster) KnowsOrders() bool {
+func (c pipelineCluster) KnowsOrders() bool { return c.allSpeak(ordersProtocol) }
+
+func (c pipelineCluster) KnowsContext() bool { return c.allSpeak(contextProtocol) }
+
+// allSpeak reports whether all live nodes know a protocol.
+func (c pipelineCluster) allSpeak(protocol int) bool {
 	return !slices.ContainsFunc(c.h.c.Info().Nodes, func(n *clusterv1.NodeInfo) bool {
-		return n.Alive && n.Protocol < ordersProtocol
+		return n.Alive && int(n.Protocol) < protocol
 	})
 }
 

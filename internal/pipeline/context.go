@@ -183,3 +183,15 @@ func (p *planner) requireContext(part, reader string) {
 		})
 	}
 }
+
+// checkContextRelease refuses a context that a worker of an earlier release would not attach.
+func (p *planner) checkContextRelease(cluster Cluster) {
+	for _, s := range p.sources {
+		if s.Context != nil && !cluster.KnowsContext() {
+			p.add(api.SeverityError, s.Name, connectors.Finding{
+				Code: connectors.CodeNoContext, Fix: "Upgrade all nodes first.",
+				Message: "A node runs an earlier release, which does not read the context of transactions.",
+			})
+		}
+	}
+}

@@ -167,6 +167,8 @@ type Cluster interface {
 	Workers() int
 	// KnowsOrders is false while a live node runs a release without orders.
 	KnowsOrders() bool
+	// KnowsContext is the same for the context of transactions.
+	KnowsContext() bool
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.
 	FunctionVersion(name string) string

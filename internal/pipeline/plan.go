@@ -167,6 +167,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		s.findUndeclared(ctx, p)
 		p.checkSteps(ctx)
 		p.checkContextReaders()
+		p.checkContextRelease(s.cluster)
 		p.checkStepsBehindKafka()
 		s.noteCreatedTables(p)
 		for _, f := range s.functionsOf(p.next) {
