@@ -29,8 +29,8 @@ const (
 		"condition would not apply. --across-edits accepts that"
 	gapRename = "the target's steps or condition were edited after a rename, so a mask may miss the former name. " +
 		"--across-edits accepts that"
-	gapIDs = "the target's steps or condition were edited later, so a row may get the id of another row of its " +
-		"statement. --across-edits accepts that"
+	gapIDs = "the target's steps or condition were edited later, so rows that share a record, as in a load, may " +
+		"get each other's ids. --across-edits accepts that"
 )
 
 // replayPlanner finds the start of a replay in each topic.

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/pipeline/rewind"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker"
 	"github.com/millrace/millrace/worker/code"
@@ -120,7 +121,12 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 		return p.out, p.runWritten(ctx, k, a, h.ConnectorInfo, from)
 	}
 	if h != nil && h.pipeline != "" {
-		if from, err = p.placeInStream(ctx, c.API, a, h, from); err != nil {
+		stream, err := rewind.Open(ctx, k, a, r.Topic)
+		if err != nil {
+			return nil, err
+		}
+		tp := kafka.TopicPartition{Topic: r.Topic}
+		if from[tp], err = p.placeInStream(ctx, c.API, stream, h, from[tp]); err != nil {
 			return nil, err
 		}
 	}
@@ -246,22 +252,23 @@ type player struct {
 
 // placeInStream returns the start in a pipeline's topic. It is before the wanted one, because the steps
 // need the earlier table events: a rename may hide a column from a mask.
-func (p *player) placeInStream(ctx context.Context, c *api.Client, a *kafka.Admin, h *host,
-	wanted map[kafka.TopicPartition]int64,
-) (map[kafka.TopicPartition]int64, error) {
-	tp := kafka.TopicPartition{Topic: p.Topic}
-	p.firstRow = wanted[tp]
+func (p *player) placeInStream(ctx context.Context, c *api.Client, stream *rewind.Stream, h *host, wanted int64,
+) (_ int64, err error) {
+	p.firstRow, err = stream.TransactionStart(ctx, wanted)
+	if err != nil {
+		return 0, err
+	}
 	if h.Config[connectors.StreamTopicKey] != "" {
 		p.out.Note = "The function runs inside the source, so Kafka has only its results, and these are the input here."
 	}
 	if !h.isTarget() {
-		return a.ListOffsets(ctx, p.Topic, kafka.Earliest)
+		return stream.First, nil
 	}
 	first, since, err := h.firstOffset(ctx, c, p.Topic)
 	if first > p.firstRow {
 		p.out.Note = "Changes before " + since + " are left out; millrace pipeline replay --dry-run says why."
 	}
-	return map[kafka.TopicPartition]int64{tp: first}, err
+	return first, err
 }
 
 func (p *player) take(ctx context.Context, m kafka.Fetched) error {
