@@ -29,7 +29,9 @@ const (
 		"condition would not apply. --across-edits accepts that"
 	gapRename = "the target's steps or condition were edited after a rename, so a mask may miss the former name. " +
 		"--across-edits accepts that"
-	gapIDs = "the target's steps or condition were edited later, so rows that share a record, as in a load, may " +
+	gapUnchecked = "the target's steps or condition were edited later, and the earlier records could not be searched " +
+		"for a rename that a mask would miss. --across-edits accepts that"
+	gapIDs = "the target's steps or condition were edited later, so rows that share a record may " +
 		"get each other's ids. --across-edits accepts that"
 )
 
@@ -181,7 +183,7 @@ func (pl *replayPlanner) findHazard(ctx context.Context, log rewind.Log, from, t
 		return gap != gapRename
 	})
 	if err != nil {
-		return gapIDs
+		return gapUnchecked
 	}
 	return gap
 }

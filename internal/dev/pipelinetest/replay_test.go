@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	natsserver "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/redis/go-redis/v9"
@@ -121,15 +122,21 @@ func (r *replayRun) addRedis(stream string) {
 }
 
 func (r *replayRun) addNATS(stream string) {
-	url, address := testkit.Queue(r.t, "nats")
-	conn, err := nats.Connect(url)
+	server, err := natsserver.NewServer(&natsserver.Options{
+		Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: r.t.TempDir(), NoSigs: true, NoLog: true,
+	})
+	check(r.t, err)
+	server.Start()
+	r.t.Cleanup(func() { server.Shutdown(); server.WaitForShutdown() })
+	server.ReadyForConnections(time.Minute)
+	conn, err := nats.Connect(server.ClientURL())
 	check(r.t, err)
 	js, err := conn.JetStream()
 	check(r.t, err)
-	r.t.Cleanup(func() { _ = js.DeleteStream(stream); conn.Close() })
+	r.t.Cleanup(conn.Close)
 	_, err = js.AddStream(&nats.StreamConfig{Name: stream, Duplicates: time.Hour})
 	check(r.t, err)
-	r.add("nats", fmt.Sprintf(`url: "nats://%s/%s"`, address, stream), func() (got []string) {
+	r.add("nats", fmt.Sprintf(`url: "%s/%s"`, server.ClientURL(), stream), func() (got []string) {
 		for {
 			m, err := js.GetMsg(stream, uint64(len(got)+1))
 			if err != nil {
@@ -323,9 +330,9 @@ func TestReplayNamesItsGaps(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	r := newReplayRun(t, "mariadb")
-	r.write("INSERT INTO orders VALUES (8, 'loaded', '')")
-	r.addHTTP("first", `url: "%s", origins: [log, load]`)
+	r.addHTTP("first", `url: "%s"`)
 	r.applyTargets()
+	r.write("ALTER TABLE others RENAME COLUMN id TO number")
 	since, _ := r.writeChanges()
 	r.addHTTP("late", `url: "%s"`)
 	r.applyTargets()
@@ -336,7 +343,7 @@ func TestReplayNamesItsGaps(t *testing.T) {
 	requireTexts(t, "partial", r.during(func() { r.replay("late", since, "--partial") })["late"], want...)
 
 	r.edit("row.id != 9", "row.id == 9")
-	r.refuses("first", "1h", "each other's ids")
+	r.refuses("first", "1h", "after a rename")
 	selected := r.during(func() { r.replay("first", since) })["first"]
 	if len(selected) != 1 {
 		t.Errorf("the new condition has selected %q", selected)
