@@ -14,6 +14,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/xoptions"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -344,7 +345,7 @@ func TestPipeline(t *testing.T) {
 			`{"$match": {"$or": [` + ddl + `,{"ns.db": "shop","ns.coll": "a"},{"ns.db": "shop","ns.coll": "b"},{"ns.db": "eu","ns.coll": "c"},{"_id": {"_data": "82"}}]}}`,
 		},
 	} {
-		s := settings{included: x.collections, databases: x.databases}
+		s := settings{filter: filter{Filter: &cdc.Filter{}}, included: x.collections, databases: x.databases}
 		var after bson.Raw
 		if x.after != "" {
 			after = raw(t, x.after)
