@@ -134,7 +134,8 @@ func (s *Steps) run(ctx context.Context, in *StepRequest) (out StepResponse, err
 		x.traits.OnlyDescribe = in.OnlyDescribe
 		x.function, err = s.worker.open(transform.WithTraits(ctx, &x.traits), &in.Run, x.meter)
 		if in.OnlyDescribe && x.traits.Described {
-			return StepResponse{Described: true, Transactions: x.traits.Transactions}, nil
+			t := x.traits
+			return StepResponse{Described: true, Transactions: t.Transactions, Deterministic: t.Deterministic}, nil
 		}
 		if t := x.traits; t.OnlyDeterministic && t.Described && !t.Deterministic {
 			return out, nil

@@ -30,7 +30,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		Steps: derive.Engine{Runtime: &stepRuntime{node: n}, Dir: dir},
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
-	pipelines.TakesTransactions = n.takesTransactions
+	pipelines.TakesTransactions, pipelines.IsDeterministic = n.takesTransactions, n.isDeterministic
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {

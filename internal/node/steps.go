@@ -70,20 +70,30 @@ func (r *stepRuntime) Open(ctx context.Context, keys map[string]string, onlyDete
 	return nil, derive.ErrNotDeterministic
 }
 
-// takesTransactions asks a worker for the kind of a function's handler. The function's init does not run.
 func (n *node) takesTransactions(ctx context.Context, keys map[string]string) (bool, error) {
+	got, err := n.describeFunction(ctx, keys)
+	return got.Transactions, err
+}
+
+func (n *node) isDeterministic(ctx context.Context, keys map[string]string) (bool, error) {
+	got, err := n.describeFunction(ctx, keys)
+	return got.Deterministic, err
+}
+
+// describeFunction asks a worker for a function's declarations. The function's init does not run.
+func (n *node) describeFunction(ctx context.Context, keys map[string]string) (worker.StepResponse, error) {
 	run, workers, err := n.herder.StepRun(keys)
 	if err != nil {
-		return false, err
+		return worker.StepResponse{}, err
 	}
 	// An earlier release knows only OnlyDeterministic.
 	request := worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDescribe: true, OnlyDeterministic: true}
 	for _, id := range workers[:min(len(workers), workersTried)] {
 		if got, err := (&remoteFunction{node: n, worker: id}).ask(ctx, request); err == nil && got.Described {
-			return got.Transactions, nil
+			return got, nil
 		}
 	}
-	return false, errors.New("no worker has described the function")
+	return worker.StepResponse{}, errors.New("no worker has described the function")
 }
 
 // localMapping implements derive.Function.

@@ -52,7 +52,7 @@ func (p *planner) checkOldValues(r oldValueReader, table int) {
 
 // findUndeclared sets p.undeclared. If no worker can describe a function, the status reports its gap.
 func (s *Service) findUndeclared(ctx context.Context, p *planner) {
-	ctx, cancel := context.WithTimeout(ctx, identifyTime)
+	ctx, cancel := context.WithTimeout(ctx, describeTime)
 	defer cancel()
 	p.undeclared = map[string]bool{}
 	for _, step := range everyStep(p.spec) {
