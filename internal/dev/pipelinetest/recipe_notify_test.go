@@ -71,7 +71,7 @@ func TestRecipeNotify(t *testing.T) {
 		}
 		const count = 60
 		r.write("UPDATE accounts SET email = 'other@example.com'")
-		r.writeDisturbed(count, raise, `"***")`, `"***").with({"version": 2})`)
+		r.writeDisturbed(count, raise, `"***")`, `"***").with({"version":2})`)
 		chat.await(t, want)
 
 		r.write("UPDATE cards SET credit = 5", raise(count+1))
