@@ -150,6 +150,9 @@ func TestMovedSourceKeepsEvents(t *testing.T) {
 			r.command("pause", "copy")
 			r.awaitStatus("copy", "copy: paused")
 			r.underWrites(func() {})
+			if s.isPostgres() {
+				execute(t, s.admin, "CHECKPOINT") // test servers commit without a flush
+			}
 			s.promote()
 			r.edit(net.JoinHostPort(s.host, s.port), s.replicaAddr)
 			r.command("resume", "copy")
@@ -226,6 +229,15 @@ func TestKeylessReloadKeepsEvents(t *testing.T) {
 				"log INSERT 1", "log INSERT 2", "log INSERT 3", "log UPDATE 4", "log DELETE 2", "log DELETE 3")
 			requireTexts(t, "late log", auditedChanges(t, late), "log INSERT 3", "log INSERT 4", "log DELETE 3")
 			requireTexts(t, "copy", r.tg.sql.texts(t, "SELECT id FROM log"), "4")
+
+			r.command("pause", "copy")
+			r.awaitStatus("copy", "copy: paused")
+			r.write("TRUNCATE log", "INSERT INTO log VALUES (5)")
+			r.command("reload", "copy")
+			r.command("resume", "copy")
+			r.wait("copy")
+			requireTexts(t, "late log", auditedChanges(t, late)[3:], "log TRUNCATE", "log INSERT 5")
+			requireTexts(t, "copy", r.tg.sql.texts(t, "SELECT id FROM log"), "5")
 		})
 	}
 }

@@ -16,8 +16,8 @@ import (
 // reload. If so, it notes that the reload must begin again.
 func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
 	a, name := n.announcer, id.String()
-	hasNumbers := a.rows != nil && a.Options.KeepsNumbers && n.loadedBefore(id)
-	if !hasNumbers || !a.told.byName[name].Keyless || n.planned(id) || n.lacksChanges(name) {
+	hasNumbers := a.rows != nil && a.Options.KeepsNumbers
+	if !hasNumbers || !n.isReadOnRequest(id) || !a.told.byName[name].Keyless {
 		return false
 	}
 	a.streamed[id] = true

@@ -52,9 +52,16 @@ func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
 // the truncation in its transaction. Called on the stream's goroutine, and only with table events.
 func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) bool {
 	a := n.announcer
-	if !a.Options.Shape.Stream || !a.Options.SkipTruncate || a.Options.ReadsPart(id.String()) || n.Reading(id) ||
-		!a.describes(d.Handle, d.Shape) {
+	if !a.Options.Shape.Stream || !a.Options.SkipTruncate || a.Options.ReadsPart(id.String()) {
 		return false
+	}
+	if !a.describes(d.Handle, d.Shape) || n.Reading(id) && !n.isReadOnRequest(id) {
+		return false
+	}
+	if n.Reading(id) { // the sinks abandon that reload at the truncation, so it begins again
+		terms := n.at.Events.terms[id.String()]
+		n.rereadFor(id, n.sinksOf(id), "")
+		n.at.Events.terms.set(id.String(), terms)
 	}
 	reload := rand.Text()
 	n.clearStale(id.String())
@@ -66,6 +73,13 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) boo
 		b.Records = append(b.Records, n.event(&d, e))
 	}
 	return true
+}
+
+// isReadOnRequest reports whether a table is reloaded although the log has all its changes.
+func (n *Snapshot[K, P, T]) isReadOnRequest(id K) bool {
+	r := n.request(id)
+	isReload := r != nil && r.Where == "" && n.loadedBefore(id)
+	return isReload && !n.planned(id) && !n.lacksChanges(id.String())
 }
 
 // awaitsLoad reports whether all rows of a table will be read, and no chunk with a key was emitted yet.
