@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -71,6 +72,8 @@ func (b *batch) attempt(ctx context.Context, t *task) (o outcome) {
 			err = t.client.Suspect(err, resp)
 		}
 		return b.halve(t, err, false)
+	case !passing && t.mayConcernOneRow(err):
+		return b.halve(t, t.client.Suspect(err, resp), false)
 	case passing && p.failures < p.retries:
 		o.result = p.retry(t, resp, err)
 		if !mayBeContent {
@@ -93,6 +96,24 @@ func (b *batch) attempt(ctx context.Context, t *task) (o outcome) {
 	}
 	p.failures = 0 // for errors.retry.timeout
 	return o
+}
+
+// mayConcernOneRow reports whether the worker should hold back a row for a status that usually concerns
+// all requests. An API may not find the row's object, and a firewall may forbid its content.
+func (t *task) mayConcernOneRow(err error) bool {
+	answer, ok := errors.AsType[*webclient.StatusError](err)
+	if _, isLogin := errors.AsType[*webclient.LoginError](err); !ok || isLogin || !t.MaySuspect() {
+		return false
+	}
+	switch answer.Status {
+	case http.StatusNotFound, http.StatusGone:
+		return true
+	case http.StatusForbidden:
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		return t.accepted > 0 || t.TriesOnce()
+	}
+	return false
 }
 
 func (p *part) retry(t *task, resp *webclient.Response, why error) dispatch.Result {
