@@ -18,6 +18,8 @@ type flight struct {
 	// batch is the main step's work. With earlier, its messages bounds[i] to bounds[i+1] come from in[i].
 	batch  *batch
 	bounds []int
+	// groups has the messages with settled rows, by their indexes.
+	groups map[int]*rowGroup
 }
 
 // ticket stands for one message of a flight.
@@ -48,6 +50,9 @@ func (f *flight) take(ctx context.Context, from, to int) ([]Outcome, error) {
 	if f.earlier != nil {
 		out = f.earlier[from:to:to]
 		combineAll(out, f.batch.outcomes, f.bounds[from:to+1])
+		if err := f.narrowFailures(ctx, from, to); err != nil {
+			return nil, err
+		}
 	}
 	for i, step := range f.steps.after {
 		if err := step.continueWith(ctx, f.in[from:to], out, i+1 < len(f.steps.after)); err != nil {

@@ -31,6 +31,8 @@ type stepChain struct {
 	// because the built-in steps before and after it are fast.
 	main          *crew
 	before, after []*crew
+	// settledRows is nil without TrackRows.
+	settledRows func(*kafka.Fetched) []int
 }
 
 func inlineOf(before []*crew, main *crew) *Inline {
@@ -169,7 +171,9 @@ func (f *Inline) start(ctx context.Context, in []kafka.Fetched, s *sequence, isB
 		if needsRows {
 			f.main.splitRows(in, started.earlier)
 		}
-		b.in, started.bounds = resultsOf(in, started.earlier)
+		if err := started.prepareBatch(ctx); err != nil {
+			return nil, err
+		}
 	}
 	for i := range b.in {
 		b.in[i].Continued = len(f.after) > 0

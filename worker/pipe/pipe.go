@@ -55,6 +55,8 @@ type Outcome struct {
 	Key string
 	// MessageKey is the key that the failed row's message would have had, if the step knows it.
 	MessageKey []byte
+	// Group is set for a Fail of a message with several rows; see Inline.TrackRows.
+	Group *FailedGroup
 	// Trace is the function's stack trace of a Fail, or empty.
 	Trace string
 	// Skipped marks a Fail with ErrSkipped.

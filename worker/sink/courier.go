@@ -256,6 +256,8 @@ type rowError struct {
 	error
 	// row is the row's key, as in id=17, or empty.
 	row string
+	// group is set if a function target has failed on one of a message's rows.
+	group *pipe.FailedGroup
 }
 
 // Unwrap returns the cause.
@@ -272,7 +274,7 @@ func rowOf(err error) string {
 func (c *courier) describe(t *table, r *rows, b blame) *rowError {
 	row := c.rows.label(r, b.index, b.rejection)
 	if code, _ := connectors.CodeOf(b.err); code == connectors.CodeStepFails {
-		return &rowError{b.err, row}
+		return &rowError{error: b.err, row: row}
 	}
 	who, what := "The target rejects", "the row "+row
 	if b.stage != deadletter.StagePut {
@@ -286,7 +288,7 @@ func (c *courier) describe(t *table, r *rows, b blame) *rowError {
 		what = "a row"
 	}
 	err := fmt.Errorf("%s %s of table %s: %w", who, what, t.Name, b.err)
-	return &rowError{connectors.WithCode(err, connectors.CodeRowRejected, ""), row}
+	return &rowError{error: connectors.WithCode(err, connectors.CodeRowRejected, ""), row: row}
 }
 
 // probe tells the sink whether the next failure is expected.

@@ -56,6 +56,7 @@ func (l *loop) useFlow(ctx context.Context, steps *pipe.Options) {
 		l.flow.queue.leavesOut = l.senderLeavesOut
 	} else {
 		l.heldFlow = &heldFlow{l: l, queue: l.newCallQueue(kept)}
+		l.function.TrackRows(l.settledRowsOf)
 	}
 }
 

@@ -150,7 +150,7 @@ func (r *keyRetry) read(ctx context.Context) ([]kafka.Fetched, error) {
 func (r *keyRetry) noteLost(offset int64) {
 	for _, k := range r.keys[offset] {
 		cause := fmt.Errorf("%s: a change of the row %s of table %s can only be skipped", causeLost, k.Row, k.Table)
-		r.fail(k, k.Changes[0].Place, k.SinceMS, &rowError{cause, k.Row})
+		r.fail(k, k.Changes[0].Place, k.SinceMS, &rowError{error: cause, row: k.Row})
 	}
 }
 

@@ -3,6 +3,7 @@ package sink
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -366,9 +367,12 @@ func (l *loop) condemn(ctx context.Context, guilty []*connectors.RecordError) er
 // reject handles the error of a message's record: it suspends the table, or applies errors.tolerance.
 func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage string, cause error) error {
 	at := placeOf(*m)
+	failure, ofRow := errors.AsType[*rowError](cause)
 	switch {
 	case l.skipsMessage(m):
 		return nil
+	case ofRow && failure.group != nil && l.suspendsAt(m):
+		return l.holdGroup(ctx, m, failure)
 	case stage == deadletter.StageTransform && l.mustSkip(m, rowOf(cause)):
 		l.noteSkip(cause)
 		return nil

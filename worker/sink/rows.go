@@ -194,7 +194,7 @@ func (l *loop) unwrap(m *kafka.Fetched) {
 func (l *loop) readMade(r *rows, m *kafka.Fetched, o *pipe.Outcome) (stage string, err error) {
 	switch o.Action {
 	case pipe.Fail:
-		return deadletter.StageTransform, &rowError{o.Cause(), o.Key}
+		return deadletter.StageTransform, &rowError{error: o.Cause(), row: o.Key, group: o.Group}
 	case pipe.Drop:
 		l.Progress.Dropped(1)
 	case pipe.Keep, pipe.Replace:

@@ -1,10 +1,12 @@
 package sink
 
 import (
+	"context"
 	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/kafka"
 )
 
 const (
@@ -40,4 +42,35 @@ func (s *settledRows) add(p parked.Place) bool {
 // keepRange forgets the messages before from, and those from end on.
 func (s *settledRows) keepRange(from, end int64) {
 	maps.DeleteFunc(*s, func(offset int64, _ []int64) bool { return offset < from || offset >= end })
+}
+
+// settledRowsOf returns the rows of a message that a function target must not get again.
+func (l *loop) settledRowsOf(m *kafka.Fetched) (rows []int) {
+	if !l.catching {
+		return nil
+	}
+	if h := l.tables.tableOf(m).openHold(); h != nil {
+		for _, packed := range h.Settled[m.Offset] {
+			rows = append(rows, int(packed>>partBits))
+		}
+	}
+	return rows
+}
+
+// holdGroup holds a table at a message with several rows, on one of which a function target has failed.
+func (l *loop) holdGroup(ctx context.Context, m *kafka.Fetched, failure *rowError) error {
+	t, skips := l.tables.tableOf(m), l.mustSkip(m, failure.row)
+	if err := l.suspend(ctx, t, m, failure); err != nil {
+		return err
+	}
+	h, settled := t.openHold(), failure.group.Handled
+	if skips { // the next catch-up continues with the other rows
+		l.noteSkip(failure)
+		settled, h.Cause, l.retries = append(settled, failure.group.Failed), "", 0
+	}
+	for _, row := range settled {
+		h.Settled.add(parked.Place{Offset: m.Offset, Row: int32(row)})
+	}
+	l.tables.touch(t)
+	return l.tables.save(ctx)
 }
