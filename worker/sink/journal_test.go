@@ -112,6 +112,7 @@ type rig struct {
 	stop     func()
 	// step is nil for a sink without one.
 	step *pipe.Options
+	task connectors.SinkTask
 }
 
 func newRig(t *testing.T) *rig {
@@ -120,6 +121,7 @@ func newRig(t *testing.T) *rig {
 	retryDelay = backoff.Policy{Min: 10 * time.Millisecond, Max: 100 * time.Millisecond}
 	r := &rig{t: t, stop: func() {}}
 	r.journal = &journal{offsets: map[connectors.TopicPartition]int64{}, broken: map[string]bool{}}
+	r.task = r.journal
 	r.discard()
 	r.deps, r.admin, _ = bench(t)
 	r.deps.OffsetsTopic, r.deps.Config = kafka.OffsetsTopic, map[string]string{"truncate.enabled": "true"}
@@ -155,7 +157,7 @@ func (r *rig) start(paused ...string) {
 	dec := decoder(r.t)
 	running.Go(func() {
 		for ctx.Err() == nil {
-			if err := Run(ctx, r.deps, r.journal, dec, r.step); ctx.Err() == nil && !connectors.WantsRestart(err) {
+			if err := Run(ctx, r.deps, r.task, dec, r.step); ctx.Err() == nil && !connectors.WantsRestart(err) {
 				r.t.Errorf("the task has ended: %v", err)
 				return
 			}

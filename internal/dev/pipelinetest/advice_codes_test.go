@@ -22,6 +22,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeRowTooLarge:       "TestOversizedRowStopsNoOther follows its fix",
 	connectors.CodeStepFails:         "TestFailingSteps follows its fix",
 	connectors.CodeRowsParked:        "TestFailingSteps follows its fix",
+	connectors.CodeRowRejected:       "TestRejectedRows follows its fix",
 	connectors.CodeUnapproved:        "TestChangesLoadLittle follows its fix",
 	connectors.CodeHelperTable:       "the status has a note instead, which TestPerconaSchemaChange follows",
 	connectors.CodeChangesMissed:     "nothing can fix it, so the status has a note and an incident instead",

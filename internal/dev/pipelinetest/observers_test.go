@@ -84,11 +84,16 @@ type inbox struct {
 	mu    sync.Mutex
 	texts []string
 	down  bool
+	// rejected, if set, is a part of the texts that the inbox does not take.
+	rejected string
 }
 
 func (b *inbox) add(text string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.rejected != "" && strings.Contains(text, b.rejected) {
+		return false
+	}
 	if !b.down {
 		b.texts = append(b.texts, text)
 	}
@@ -133,7 +138,9 @@ func mailInbox(t *testing.T) (b *inbox, address string) {
 			}
 			if line == "DATA" && c.PrintfLine("354 go on") == nil {
 				mail, _ := c.ReadDotBytes()
-				b.add(string(mail))
+				if !b.add(string(mail)) {
+					reply = "554 content rejected"
+				}
 			}
 		}
 	}
