@@ -47,7 +47,7 @@ func (p *Pipeline) retention() time.Duration {
 // trimmer deletes the records of a pipeline's topics that all readers have passed a while ago.
 type trimmer struct {
 	marks []mark // oldest first
-	next  time.Time
+	last  time.Time
 	// refusal is Kafka's denial of a deletion, until one succeeds.
 	refusal error
 }
@@ -76,10 +76,10 @@ func (t *trimmer) trim(ctx context.Context, c Cluster, o observation, now time.T
 	if retention == 0 {
 		t.refusal = nil
 	}
-	if retention == 0 || now.Before(t.next) || !o.needsNoEarlierRecords() {
+	if retention == 0 || now.Sub(t.last) < retention/marksPerRetention || !o.needsNoEarlierRecords() {
 		return nil
 	}
-	t.next = now.Add(retention / marksPerRetention)
+	t.last = now
 	ctx, cancel := context.WithTimeout(ctx, cleanTime)
 	defer cancel()
 	admin, err := kafka.NewAdmin(ctx, c.Kafka())
