@@ -93,6 +93,8 @@ func (f *transactionFlow) classify(m *kafka.Fetched) whole.Message {
 		out.Kind = whole.Commit
 	case tableevent.IsCommit(m):
 		out.Kind = whole.OvertakingCommit
+	case isOmission && omission.Table == "":
+		out.Kind = whole.LostLog
 	case isOmission:
 		out.Kind, out.Table = whole.Change, omission.Table
 		out.Defect = fmt.Sprintf("is incomplete: a change of table %s %s", omission.Table, omission.Cause)

@@ -23,6 +23,7 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	b.bytes, b.newest, b.offset, b.notes, b.within, b.topics = 0, 0, batch.Offset, batch.Notes, batch.Within, b.topics[:0]
 	b.more, b.done, b.marks = batch.Offsets, batch.Durable, 0
 	clear(b.positions)
+	l.lostLog.mark(b, l.Settings.Stream)
 	l.keysChanges, l.keysLoads = l.function.NeedsKeys()
 	var err error
 	if batch.Written == nil {

@@ -100,7 +100,12 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	defer kept.close()
 	defer d.Live.Close(task)
 	d.Progress.NoteSource("", d.Connector)
+	var lost *lostLog
 	if err := d.Open(func(tc connectors.TaskContext) error {
+		if d.Settings.WholeTables != nil && tc.Gaps != nil && d.Task == 0 {
+			lost = &lostLog{}
+			tc.Gaps = lost.watch(tc.Gaps)
+		}
 		return task.Open(ctx, connectors.SourceContext{
 			TaskContext: tc, Cluster: topics, Whole: d.Settings.Whole || stream != nil,
 			Offset: stored.of, Peers: peersOf(d, admin), State: kept.opener(d, admin),
@@ -116,6 +121,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		Deps:     d,
 		task:     task,
 		function: inline,
+		lostLog:  lost,
 		parking:  parking,
 		enc:      enc,
 		group:    grouper(enc),
@@ -211,6 +217,8 @@ type loop struct {
 	stepInput     []kafka.Fetched
 	spareMessages []kafka.Message
 
+	// lostLog is nil unless a target takes whole transactions.
+	lostLog *lostLog
 	// oversized has the tables with a row that was left out; owned by poll.
 	oversized map[string]oversized
 

@@ -100,6 +100,9 @@ func TestTransactionsBehindFailingStep(t *testing.T) {
 		r.write(orderTransaction(4, 44), orderTransaction(5, 30))
 		r.expect("4:3", "5:3")
 		r.wait(r.name)
+		output(t, r.pipeline("replay", r.name, "check", "--since", "1h", "--partial"))
+		r.expect("1:3", "2:3", "3:3", "4:3", "5:3")
+		r.wait(r.name)
 
 		r.write(orderTransaction(6, 66), orderTransaction(7, 30))
 		r.awaitStatus(r.name, "bad total")

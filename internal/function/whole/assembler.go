@@ -22,6 +22,8 @@ const (
 	Commit
 	// OvertakingCommit may precede changes of the earlier transactions.
 	OvertakingCommit
+	// LostLog means that the source continues at a later place.
+	LostLog
 )
 
 // Message is a message of a stream, with the results of the target's steps and condition.
@@ -115,7 +117,7 @@ func openAfter(messages []Message) (id string) {
 			hasBoundary = true
 		case Foreign:
 			hasBoundary, id = hasBoundary || id != "" && id != m.Transaction, m.Transaction
-		case Passive:
+		case Passive, LostLog:
 		}
 	}
 	if hasBoundary {
@@ -143,6 +145,10 @@ func (a *Assembler) Add(m *Message) (ended *Transaction) {
 		ended, a.isWithin = a.end(m.Offset), false
 	case OvertakingCommit:
 		a.isWithin = a.open != nil
+	case LostLog:
+		if a.open != nil {
+			a.open.Defect, a.open.Changes = "may be incomplete, because the source has lost its log", nil
+		}
 	case Passive:
 	}
 	a.Pass(m.Offset + 1)

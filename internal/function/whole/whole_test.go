@@ -21,7 +21,8 @@ func change(offset int, id, table string, key int) Message {
 }
 
 // A letter is a change of that transaction, and a capital one of another table. "." is a commit mark,
-// "," an overtaking one, "_" a loaded row, and "!" an omission in a. The reading begins at ">".
+// "," an overtaking one, "_" a loaded row, "?" a lost log, and "!" an omission in a.
+// The reading begins at ">".
 func TestAssembler(t *testing.T) {
 	for text, want := range map[string]string{
 		">aab.c":     "a2 b1",
@@ -29,6 +30,7 @@ func TestAssembler(t *testing.T) {
 		">aa,":       "",
 		">aaaab.":    "a4! b1",
 		">a!b.":      "a1! b1",
+		">a.?b?.":    "a1 b1!",
 		">a.a.":      "a1 a1!",
 		"a_A>ab.":    "a1! b1",
 		"AA>a.":      "a1!",
@@ -40,7 +42,8 @@ func TestAssembler(t *testing.T) {
 		var messages []Message
 		for i, c := range text {
 			m := change(i, strings.ToLower(string(c)), "t", 0)
-			if kind, ok := map[rune]Kind{'.': Commit, ',': OvertakingCommit, '_': Passive, '>': Passive}[c]; ok {
+			kinds := map[rune]Kind{'.': Commit, ',': OvertakingCommit, '_': Passive, '>': Passive, '?': LostLog}
+			if kind, ok := kinds[c]; ok {
 				m.Kind = kind
 			} else if c == '!' {
 				m.Transaction, m.Changes, m.Defect = "a", nil, "lacks a change"
