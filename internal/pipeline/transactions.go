@@ -112,7 +112,8 @@ func (s *Service) checkTransactions(ctx context.Context, p *planner) {
 	}
 }
 
-// checkFunctionKind compares a target's per with its handler. If no worker can tell that, the task does.
+// checkFunctionKind compares a target's per with its handler. If no worker can tell that, the
+// task does.
 func (s *Service) checkFunctionKind(ctx context.Context, p *planner, t target) {
 	if s.TakesTransactions == nil {
 		return

@@ -111,7 +111,8 @@ func (p *Parking) markStray(ctx context.Context, q *parked.Queue, m *kafka.Fetch
 	return p.divert(ctx, shared.QueueID, &kafka.Fetched{Topic: p.output, Offset: -1, Headers: marks[0].Headers}, arrival{})
 }
 
-// markLate takes the results of a change that leaves a queue of its own out of the transactions around them.
+// markLate takes the results of a change that leaves a queue of its own out of the transactions
+// around them.
 func (p *Parking) markLate(q *parked.Queue, m *kafka.Fetched, made []kafka.Message) {
 	if q == p.shared || !isWholeChange(&p.Settings, m) {
 		return
@@ -121,7 +122,8 @@ func (p *Parking) markLate(q *parked.Queue, m *kafka.Fetched, made []kafka.Messa
 	}
 }
 
-// drainMark returns the commit mark after the results of queues. It cannot vouch for whole transactions.
+// drainMark returns the commit mark after the results of queues. It cannot vouch for whole
+// transactions.
 func (p *Parking) drainMark() kafka.Message {
 	if p.Settings.WholeTables != nil {
 		return tableevent.OvertakingCommit(p.output)

@@ -38,7 +38,8 @@ func TransactionIn(m *kafka.Fetched) *SourceTransaction {
 	return t
 }
 
-// TransactionSteps are the steps of a sink whose function takes transactions. They belong to one goroutine.
+// TransactionSteps are the steps of a sink whose function takes transactions. They belong to one
+// goroutine.
 type TransactionSteps struct {
 	Limits TransactionLimits
 	// Window takes the messages of SourceTransactions to the function.

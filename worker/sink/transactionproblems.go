@@ -32,7 +32,8 @@ type transactionProblems struct {
 	isStale bool
 }
 
-// serveRequests retries the matching transactions. A skip applies to all parked ones, and to the first other one.
+// serveRequests retries the matching transactions. A skip applies to all parked ones, and to the
+// first other one.
 func (p *transactionProblems) serveRequests(actions []api.ParkedAction) {
 	for _, action := range actions {
 		isFirst := true

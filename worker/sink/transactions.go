@@ -299,7 +299,8 @@ func (f *transactionFlow) collect(ctx context.Context, wait time.Duration) error
 	return err
 }
 
-// addNotes completes the offsets that the task is about to store. A failure to store them ends the task.
+// addNotes completes the offsets that the task is about to store. A failure to store them ends
+// the task.
 func (f *transactionFlow) addNotes(fresh map[kafka.TopicPartition]kafka.Committed) {
 	if f == nil {
 		return

@@ -160,7 +160,8 @@ func (q *Queue) Retry(now time.Time, t *Transaction, maySkip bool) (isSkipped bo
 	return maySkip
 }
 
-// Problems returns the failed transactions and the ones that are not whole, in the order of their discovery.
+// Problems returns the failed transactions and the ones that are not whole, in the order of
+// their discovery.
 func (q *Queue) Problems() []*Transaction { return slices.Clone(q.problems) }
 
 func (q *Queue) reconsider() { q.cursor, q.held = 0, held{} }

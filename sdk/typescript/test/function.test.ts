@@ -127,7 +127,7 @@ function tests(): void {
     };
     const configure = (config: { [name: string]: string }) => ask({ kind: { $case: "configure", value: {
       config, connector: "c", task: 0, changes: true, destination: false, bundles: false, changeTimeoutMs: 0n,
-      restarts: false,
+      restarts: false, transactions: false,
     } } });
     assert.deepEqual(await configure({ limit: "10" }), { $case: "configured", value: { error: "limit is more than 9" } });
     assert.deepEqual(await configure({ limit: "5" }), { $case: "configured", value: { error: "" } });
