@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -42,6 +43,8 @@ type Attacher struct {
 	queue []*transaction
 	// at is the state after the released batches, and noted the state in the note.
 	at, noted state
+	// guard is in the note too.
+	guard, notedGuard renameGuard
 	// restored is true until a record shows whether the note's transaction continues.
 	restored bool
 }
@@ -68,12 +71,14 @@ func (a *Attacher) Restore(note map[string]any) {
 	text := func(name string) string { s, _ := note[name].(string); return s }
 	a.at = state{transaction: text("transaction"), context: text("context"), missed: note["missed"] == true}
 	a.at.number, _ = strconv.Atoi(text("number"))
-	a.noted, a.restored = a.at, true
+	a.guard.columns = text("columns")
+	a.noted, a.notedGuard, a.restored = a.at, a.guard, true
 }
 
-func (s state) note() connectors.Offset {
+func (s state) note(guard renameGuard) connectors.Offset {
 	return connectors.Offset{Partition: NotePartition(), Position: map[string]any{
 		"transaction": s.transaction, "context": s.context, "number": strconv.Itoa(s.number), "missed": s.missed,
+		"columns": guard.columns,
 	}}
 }
 
@@ -172,8 +177,9 @@ func (a *Attacher) release(b *connectors.Batch) {
 	if !b.Within && !a.restored {
 		a.at = state{}
 	}
-	if a.at != a.noted {
-		b.Notes, a.noted = append(b.Notes, a.at.note()), a.at
+	if a.at != a.noted || a.guard != a.notedGuard {
+		b.Notes = append(b.Notes, a.at.note(a.guard))
+		a.noted, a.notedGuard = a.at, a.guard
 	}
 }
 
@@ -213,7 +219,12 @@ func (a *Attacher) apply(t *transaction, e *connectors.ContextEvent) {
 			"waits for at most %d MiB of changes", t.id, a.HeldBytesMax>>20),
 			"write the context at the start of a large transaction")
 	}
-	context, flaw := render(e, a.Exclude)
+	suspects := a.guard.suspects(e.Table, a.Exclude)
+	if len(suspects) > 0 {
+		a.report(fmt.Sprintf("The context of transaction %s lacks %s, which may be the new name of a masked column",
+			t.id, strings.Join(suspects, ", ")), "replace or remove the former name in context.exclude, or in the mask")
+	}
+	context, flaw := render(e, slices.Concat(a.Exclude, suspects))
 	if flaw != nil {
 		a.report(fmt.Sprintf("The context of transaction %s %s", t.id, flaw.cause), flaw.fix)
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/change"
@@ -50,9 +49,7 @@ func render(e *connectors.ContextEvent, exclude []string) (_ string, found *flaw
 	} else if partial {
 		found = unlogged
 	}
-	maps.DeleteFunc(members, func(name string, _ json.RawMessage) bool {
-		return slices.ContainsFunc(exclude, func(excluded string) bool { return strings.EqualFold(name, excluded) })
-	})
+	maps.DeleteFunc(members, func(name string, _ json.RawMessage) bool { return hasName(exclude, name) })
 	if found != nil {
 		members[incompleteMember] = marshal(true)
 	}
