@@ -2,7 +2,13 @@ package kafkamirror
 
 import (
 	"crypto/rand"
+	"errors"
+	"fmt"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace/millrace/connectors/connectortest"
 	"github.com/millrace/millrace/connectors/record"
@@ -37,4 +43,42 @@ func TestRejections(t *testing.T) {
 	if err != nil || n != 2*len(bad) {
 		t.Errorf("the topic has %d messages: %v", n, err)
 	}
+}
+
+func TestDeniedTopics(t *testing.T) {
+	testkit.Slow(t)
+	addr := fmt.Sprint("127.0.0.1:", testkit.KafkaInstance(t, func(int) []string {
+		return []string{
+			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+			"allow.everyone.if.no.acl.found=true",
+		}
+	}))
+	request := kmsg.NewPtrCreateACLsRequest()
+	add := func(topic string, permission kmsg.ACLPermissionType, operation kmsg.ACLOperation) {
+		request.Creations = append(request.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: kmsg.ACLResourceTypeTopic, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+			ResourceName: topic, Principal: "User:ANONYMOUS", Host: "*", PermissionType: permission, Operation: operation,
+		})
+	}
+	add("visible", kmsg.ACLPermissionTypeAllow, kmsg.ACLOperationDescribe)
+	add("hidden", kmsg.ACLPermissionTypeDeny, kmsg.ACLOperationAll)
+	client, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	_, denyErr := request.RequestWith(t.Context(), client)
+	admin, err := kafka.NewAdmin(t.Context(), kafka.Config{Brokers: []string{addr}})
+	if err := errors.Join(denyErr, err); err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	testkit.Eventually(t, time.Minute, "the ACLs", func() error {
+		if _, err := admin.Partitions(t.Context(), "hidden"); !kafka.Denied(err) {
+			return errors.New("the topic is not denied")
+		}
+		return nil
+	})
+	connectortest.Rejections(t, &sink{}, map[string]string{sinkBrokers: addr}, record.Record{Topic: "open"},
+		map[string]record.Record{"ACL Write": {Topic: "visible"}, "ACL Describe": {Topic: "hidden"}})
 }

@@ -49,6 +49,7 @@ func (x *expansion) add(role, part, label string, c settings) (topic string) {
 		keepTypes(c)
 	}
 	x.keepStoredURL(part, c)
+	x.inheritSpelling(part, c)
 	x.members = append(x.members, Member{Name: name, Role: role, Part: part, Config: c})
 	return x.topicPrefix + name
 }

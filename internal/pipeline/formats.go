@@ -2,7 +2,9 @@ package pipeline
 
 import (
 	"cmp"
+	"slices"
 
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
 )
 
@@ -37,5 +39,27 @@ func keepTypes(c settings) {
 		c[keySchemas] = cmp.Or(c[keySchemas], "true")
 	case convert.Avro, convert.Protobuf, convert.JSONSchema:
 		c[key] = cmp.Or(c[key], "true")
+	}
+}
+
+// inheritSpelling gives a connector of a target of events the spelling of Canal JSON that all sources
+// have. Its steps would otherwise turn the names of enums into numbers. A stored connector without the
+// key stays as it is.
+func (d *definition) inheritSpelling(part string, c settings) {
+	if !slices.Contains(d.targetNames(), part) || !d.target(part).endpoint.Target.Events {
+		return
+	}
+	for _, key := range []string{"value.converter.canal.enum.mode", "value.converter.timestamp.zone"} {
+		first := d.sources[0]
+		value := first.Config[key]
+		if value == "" || slices.ContainsFunc(d.sources, func(s source) bool { return s.Config[key] != value }) {
+			continue
+		}
+		if d.stored != nil && d.stored.End(first.Name).Config[key] == value {
+			if old := d.stored.member(c[config.Name]); old.Name != "" && old.Config[key] == "" {
+				continue
+			}
+		}
+		c[key] = cmp.Or(c[key], value)
 	}
 }

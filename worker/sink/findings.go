@@ -85,10 +85,27 @@ func (f *tableFindings) set(
 		f.store(ctx, rows, found)
 	case connectors.TableDropped:
 		f.store(ctx, rows, nil) // no later event would withdraw it
+		f.store(ctx, table+truncatedNote, nil)
 		f.store(ctx, columns, found)
 	default:
 		f.store(ctx, columns, found)
 	}
+	return ctx.Err()
+}
+
+// truncatedNote ends the name of the note of an omitted truncation.
+const truncatedNote = "/truncated"
+
+// noteTruncation stores the finding of a truncation that a target of events has not got. A reload does
+// not withdraw it, because the readers still have the old rows.
+func (f *tableFindings) noteTruncation(
+	ctx context.Context, tp kafka.TopicPartition, e *connectors.TableEvent, found *connectors.Finding,
+) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.load(ctx)
+	found.Source = e.Connector
+	f.store(ctx, partitionNote(tp)+e.Origin+"/"+e.Name+truncatedNote, found)
 	return ctx.Err()
 }
 

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -25,6 +26,13 @@ func keepOwnParts(m *kafka.Fetched, records []record.Record) {
 			r.Topic = m.Topic
 		}
 	}
+}
+
+// canalOptions returns the options with which steps read and write the values of Canal JSON.
+func canalOptions(options map[string]string) map[string]string {
+	options = maps.Clone(options)
+	maps.DeleteFunc(options, func(name, _ string) bool { return name != "canal.enum.mode" && name != "timestamp.zone" })
+	return options
 }
 
 // truncationOf returns the value of a truncation's message, or nil if the target gets none. Only Canal

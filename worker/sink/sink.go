@@ -217,7 +217,7 @@ func Run(
 func StepDeps(d runner.Deps) runner.Deps {
 	withRegistry := []string{convert.Avro, convert.Protobuf, convert.JSONSchema}
 	if d.Settings.Events && !slices.Contains(withRegistry, convert.NameOf(d.Converters.Value)) {
-		d.Converters = convert.Config{}
+		d.Converters = convert.Config{ValueOptions: canalOptions(d.Converters.ValueOptions)}
 	}
 	return d
 }

@@ -176,7 +176,11 @@ func (l *loop) followTable(ctx context.Context, t *table, m *kafka.Fetched, e *t
 	task, follows := l.task.(connectors.TableFollower)
 	switch {
 	case l.Settings.Events:
-		return l.findings.set(ctx, tp, event, l.missedChanges(t, m, e.event))
+		missed := l.missedChanges(t, m, e.event)
+		if missed != nil && t.Emptied == event.Reload {
+			return l.findings.noteTruncation(ctx, tp, event, missed)
+		}
+		return l.findings.set(ctx, tp, event, missed)
 	case !follows:
 		return l.findings.set(ctx, tp, event, event.Unapplied("this sink does not apply table events"))
 	}
