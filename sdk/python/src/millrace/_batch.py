@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Any
 
@@ -51,7 +51,8 @@ class Batch:
         self.is_packed = request.HasField("packed")
         packed = request.packed if self.is_packed else _pack(request.changes)
         shapes[packed.shapes_kept :] = map(Shape, packed.new_shapes)
-        self.groups, self.commit_times_ms = list(packed.groups), packed.commit_times_ms
+        self.groups = list(packed.groups)
+        self.commit_times_ms: Sequence[int] = packed.commit_times_ms
         self.values, self.nulls, self.offsets = packed.values, packed.nulls, [0, *packed.ends]
         self._packed = packed
         self.inputs: list[Input] = []
