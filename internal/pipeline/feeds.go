@@ -13,8 +13,8 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// Feed has the facts about the input of a target of events that a replay needs. Times are in Unix ms,
-// and are 0 if nothing has changed since the pipeline's creation.
+// Feed has the facts about the input of a target of events that a replay needs. Times are in Unix
+// ms, and are 0 if nothing has changed since the pipeline's creation.
 type Feed struct {
 	// JoinedMS is when the target has begun to read its present topics, at the offsets Joined.
 	JoinedMS int64   `json:"joined_ms,omitempty"`
@@ -30,8 +30,8 @@ type Feed struct {
 // offsets has an offset for each stream topic.
 type offsets = map[string]int64
 
-// senders returns the connectors that deliver a target's changes: its sink, or the steps that call its
-// function. A change's id is its position in their input.
+// senders returns the connectors that deliver a target's changes: its sink, or the steps that call
+// its function. A change's id is its position in their input.
 func (p *Pipeline) senders(sink Member) []Member {
 	steps := slices.DeleteFunc(membersOf(p.Members, sink.Part), func(m Member) bool {
 		return m.Role != api.RoleStep || m.Config[transform.Destination] != "true"
@@ -49,7 +49,8 @@ func inputTopics(members ...Member) (topics []string) {
 	return topics
 }
 
-// feedOf returns a sink's feed. Earlier releases have stored none, so it assumes the latest possible times.
+// feedOf returns a sink's feed. Earlier releases have stored none, so it assumes the latest
+// possible times.
 func (p *Pipeline) feedOf(sink Member, now time.Time) Feed {
 	feed, stored := p.Feeds[sink.Name]
 	if stored {
@@ -135,7 +136,8 @@ func (p *Pipeline) upstreamOf(sink Member) []Member {
 	})
 }
 
-// ruleKey matches the keys that decide the results of a step, in its own connector or inside another.
+// ruleKey matches the keys that decide the results of a step, in its own connector or inside
+// another.
 var ruleKey = regexp.MustCompile(`^(transform\.|transforms\.(step\d+|select)\.)?` +
 	`(mapping|expression|tables|when|select\.when|select\.origins|function\.name|function\.config\..*)$`)
 

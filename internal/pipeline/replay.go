@@ -13,8 +13,8 @@ import (
 )
 
 // A replay moves the offsets of a target's senders back. They then read old and new changes in one
-// order, so ids stay the same, and each key ends on its newest change. A second reader beside the live
-// one could overtake it.
+// order, so ids stay the same, and each key ends on its newest change. A second reader beside the
+// live one could overtake it.
 
 // stageReplay stops the senders and moves their offsets. The stage start follows.
 const stageReplay stage = "replay"
@@ -28,7 +28,8 @@ type replay struct {
 
 func (m Member) canReplay() bool { return m.AsTarget().Events && m.AsTarget().NoReplay == "" }
 
-// Replay sends a target of events its changes since a time again. It does not wait for their delivery.
+// Replay sends a target of events its changes since a time again. It does not wait for their
+// delivery.
 func (s *Service) Replay(ctx context.Context, name string, in api.ReplayRequest) (out *api.Replay, err error) {
 	since, err := rewind.ParseTime(in.Since, time.Now())
 	if err != nil {
@@ -152,7 +153,8 @@ func (s *Service) endReplays(ctx context.Context, p *Pipeline) error {
 	return nil
 }
 
-// ifUnchanged calls f under a pipeline's lock, unless the pipeline is changing, or has changed since it was read.
+// ifUnchanged calls f under a pipeline's lock, unless the pipeline is changing, or has changed
+// since it was read.
 func (s *Service) ifUnchanged(ctx context.Context, read *Pipeline, f func() error) error {
 	unlock, free := s.tryLock(ctx, read.Spec.Name)
 	if !free {

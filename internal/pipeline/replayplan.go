@@ -16,7 +16,8 @@ import (
 
 const (
 	replayPlanTime = time.Minute
-	// hazardSearchTime limits the reading of the records before an edit. After it, the plan assumes a hazard.
+	// hazardSearchTime limits the reading of the records before an edit. After it, the plan assumes a
+	// hazard.
 	hazardSearchTime = 10 * time.Second
 )
 
@@ -43,7 +44,8 @@ type replayPlanner struct {
 	gets           func(*kafka.Fetched) bool
 	sinceMS, nowMS int64
 
-	// earliestMS is the time since which the replay is complete, and gap the reason if that is after sinceMS.
+	// earliestMS is the time since which the replay is complete, and gap the reason if that is after
+	// sinceMS.
 	earliestMS int64
 	gap        string
 }

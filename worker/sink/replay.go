@@ -9,8 +9,8 @@ import (
 	"github.com/millrace/millrace/worker/runner"
 )
 
-// replayOffsets returns a function for the lowest offset at which a replay can start. A replay must still
-// know the dropped tables and the reloads of other sinks. After an error the offset is 0.
+// replayOffsets returns a function for the lowest offset at which a replay can start. A replay must
+// still know the dropped tables and the reloads of other sinks. After an error the offset is 0.
 func (c *catalog) replayOffsets(ctx context.Context) func(kafka.TopicPartition) int64 {
 	known := map[kafka.TopicPartition]int64{}
 	return func(tp kafka.TopicPartition) int64 {
@@ -33,7 +33,8 @@ func NewSelector(d runner.Deps) *Selector {
 	return &Selector{newCatalog(d, nil, store{})}
 }
 
-// Selects reports whether the sink's steps get a message. It must see a topic's table events in order.
+// Selects reports whether the sink's steps get a message. It must see a topic's table events in
+// order.
 func (s *Selector) Selects(m *kafka.Fetched) bool {
 	if t := s.tables.tableOf(m); t != nil && tableevent.Is(m) {
 		if e, err := tableevent.Decode(m); err == nil {

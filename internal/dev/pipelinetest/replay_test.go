@@ -55,12 +55,14 @@ func (r *replayRun) add(name, keys string, got func() []string) {
 }
 
 func (r *replayRun) applyTargets() {
-	r.text = fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [%s]}`, r.source.url(), strings.Join(r.targets, ","))
+	r.text = fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], targets: [%s]}`,
+		r.source.url(), strings.Join(r.targets, ","))
 	r.edit()
 	r.wait("p")
 }
 
-// receiver returns an HTTP server's URL. It notes each item of a JSON list, and any other body as a whole.
+// receiver returns an HTTP server's URL. It notes each item of a JSON list, and any other body as a
+// whole.
 func (r *replayRun) receiver() (got func() []string, url string) {
 	box := &inbox{}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
@@ -240,7 +242,8 @@ func TestReplay(t *testing.T) {
 	})
 	requireTexts(t, "function replay", got["ship"], first["ship"]...)
 	requireTexts(t, "dry run", got["http"])
-	if history := output(t, r.command("cluster", "history")); !strings.Contains(string(history), "replay for target http") {
+	history := output(t, r.command("cluster", "history"))
+	if !strings.Contains(string(history), "replay for target http") {
 		t.Errorf("history:\n%s", history)
 	}
 }
@@ -348,7 +351,8 @@ func TestReplayNamesItsGaps(t *testing.T) {
 	if len(selected) != 1 {
 		t.Errorf("the new condition has selected %q", selected)
 	}
-	r.during(func() { r.edit("pipeline: p,", `pipeline: p, steps: [{mapping: "row.without('note')", tables: [orders]}],`) })
+	r.edit("pipeline: p,", `pipeline: p, steps: [{mapping: "row.without('note')", tables: [orders]}],`)
+	r.wait("p")
 	r.refuses("first", since, "former steps")
 	requireTexts(t, "across", r.during(func() { r.replay("first", since, "--across-edits") })["first"], selected...)
 	earliest = time.Now().Format(time.RFC3339Nano)
@@ -365,7 +369,8 @@ func TestReplayNamesItsGaps(t *testing.T) {
 	r.during(func() { r.replay("late", earliest, "--partial") })
 }
 
-// The ids of two sources differ, and a replay passes a dropped table and the load of another target.
+// The ids of two sources differ, and a replay passes a dropped table and the load of another
+// target.
 func TestReplayOfTwoSources(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()

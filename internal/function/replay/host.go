@@ -22,7 +22,8 @@ type host struct {
 	pipeline, part string
 }
 
-// topics returns the connector's input. For a source it returns the output, because Kafka has only that.
+// topics returns the connector's input. For a source it returns the output, because Kafka has only
+// that.
 func (h *host) topics() []string {
 	if stream := h.Config[connectors.StreamTopicKey]; stream != "" {
 		return []string{stream}
@@ -74,7 +75,8 @@ func (r *Request) findHost(ctx context.Context, c *api.Client, function string) 
 	return &host{ConnectorInfo: info}, err
 }
 
-// usersOf returns the members that run a function in the pipeline of a topic, or without one, in any.
+// usersOf returns the members that run a function in the pipeline of a topic, or without one, in
+// any.
 func usersOf(members []*host, function, topic string) []*host {
 	pipelines := map[string]bool{}
 	for _, h := range members {
@@ -110,8 +112,8 @@ func chooseHost(users []*host, topic string) (*host, error) {
 	return nil, fault.New(fault.Invalid, "%s: use %s", problem, strings.Join(choices, ", or "))
 }
 
-// firstOffset returns the offset of a topic at which pipeline replay would begin at the earliest, and its
-// time. Earlier rows may lack a mask.
+// firstOffset returns the offset of a topic at which pipeline replay would begin at the earliest,
+// and its time. Earlier rows may lack a mask.
 func (h *host) firstOffset(ctx context.Context, c *api.Client, topic string) (int64, string, error) {
 	plan, err := c.ReplayPipeline(ctx, h.pipeline, api.ReplayRequest{
 		Target: h.part, Since: rewind.FormatTime(0), DryRun: true,

@@ -1,7 +1,8 @@
 // Package rewind finds the offset of a stream topic at which a replay begins.
 //
-// Rows have the time of their source, but commit marks and Kafka's own markers have the time of writing.
-// So a search by time finds each change that was committed, or has reached Kafka, since then.
+// Rows have the time of their source, but commit marks and Kafka's own markers have the time of
+// writing. So a search by time finds each change that was committed, or has reached Kafka, since
+// then.
 package rewind
 
 import (
@@ -15,7 +16,8 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// window is the number of offsets in the first step of a backward search. Each further step doubles it.
+// window is the number of offsets in the first step of a backward search. Each further step doubles
+// it.
 const window = 256
 
 // Log reads one stream topic.

@@ -10,8 +10,8 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 )
 
-// textLog has a letter for each offset: deleted (x), a row, a loaded row, a commit mark, or a marker of
-// Kafka (.). A record's time is ten times its offset, but a late row (R) has the time 0.
+// textLog has a letter for each offset: deleted (x), a row, a loaded row, a commit mark, or a
+// marker of Kafka (.). A record's time is ten times its offset, but a late row (R) has the time 0.
 type textLog string
 
 func (l textLog) timeOf(offset int64) int64 {
