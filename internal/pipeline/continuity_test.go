@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 )
 
 // eventFile returns a pipeline with one Kafka target. edits are pairs of an old and a new text.
@@ -112,5 +113,23 @@ func TestMappingsOfEarlierReleasesKeepTheirConnectors(t *testing.T) {
 	}
 	if work := workFor(t, old, mustParse(t, strings.Replace(file, `"x"`, `"y"`, 1))); work != "" {
 		t.Errorf("the change needs %q", work)
+	}
+}
+
+// editOf returns the change between two files.
+func editOf(t *testing.T, before, after string) *change {
+	t.Helper()
+	c, err := NewService(storedOnly{stored: healing(t, before)}).prepare(t.Context(), mustParse(t, after))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func TestTargetWithoutLoadsAwaitsNone(t *testing.T) {
+	t.Parallel()
+	c := editOf(t, eventFile("/a'", "/a', tables: [a]"), eventFile("/a'", "/a', tables: [a, b], origins: [log]"))
+	if c.next.End("target").Config[config.StreamLate] != "" {
+		t.Error("the sink would skip the changes of table b until a load")
 	}
 }

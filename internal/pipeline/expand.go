@@ -110,7 +110,7 @@ func (x *expansion) addTarget(t target, streams []string) {
 	if endless := retryPrefix + "timeout"; c[endless] == "-1" && t.Config[endless] == "" {
 		delete(c, endless) // it would also apply to the target's errors, and the sink retries the table anyway
 	}
-	if x.late[t.Name] || t.endpoint.Target.Events && t.loads() {
+	if t.loads() && (x.late[t.Name] || t.endpoint.Target.Events) {
 		c[config.StreamLate] = "true"
 	}
 	if destination := x.events[t.Name].destination; destination != "" {

@@ -92,8 +92,8 @@ type catalog struct {
 
 	// loadedElsewhere has the sources and tables whose load a sink of events has got from an earlier topic.
 	loadedElsewhere map[[2]string]bool
-	// hasSwitched is true if a sink of events has read such a topic.
-	hasSwitched bool
+	// needsAllChanges is true if a sink of events has read such a topic, or has run without loads.
+	needsAllChanges bool
 
 	byName, byID map[tableKey]*table
 	last         *table // the last result of tableOf

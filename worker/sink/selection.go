@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -71,8 +72,21 @@ func (c *catalog) noteForeignReload(t *table, e *tableevent.Event, next int64) {
 }
 
 // joinsLate reports whether the sink skips a table's rows until the table's first event. A sink of
-// events that has come from another topic needs them all, and may get no event.
-func (c *catalog) joinsLate() bool { return c.Settings.Late && !c.hasSwitched }
+// events that continues after an edit needs them all, and may get no event.
+func (c *catalog) joinsLate() bool { return c.Settings.Late && !c.needsAllChanges }
+
+// joinedNote says that a sink of events has run without loads, and so without the tables' first events.
+const joinedNote = "joined"
+
+// restoreJoined reads the joinedNote, and returns it if the task must store it.
+func (c *catalog) restoreJoined(notes map[string]json.RawMessage) []connectors.Note {
+	if notes[joinedNote] != nil {
+		c.needsAllChanges = true
+	} else if c.Settings.Events && !c.Settings.Late {
+		return []connectors.Note{{Name: joinedNote, Value: []byte(`{"joined":true}`)}}
+	}
+	return nil
+}
 
 func (t *table) isDescribedAt(offset int64) bool { return t.Described > 0 && offset >= t.Joined }
 

@@ -139,7 +139,7 @@ func (c *catalog) restore(ctx context.Context) error {
 		}
 		damaged := json.Unmarshal(value, t) != nil || slices.Contains(t.Holds, nil)
 		if _, mine := c.start[t.tp]; !mine {
-			c.hasSwitched = c.Settings.Events
+			c.needsAllChanges = c.Settings.Events
 			if c.Settings.Events && c.hasLoadOf(t) {
 				c.loadedElsewhere[t.lastingName()] = true
 			}
@@ -164,7 +164,7 @@ func (c *catalog) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return c.save(ctx, append(obsolete, keys...)...)
+	return c.save(ctx, slices.Concat(obsolete, keys, c.restoreJoined(found))...)
 }
 
 func (c *catalog) damagedNote(name string) error {
