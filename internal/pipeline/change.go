@@ -61,7 +61,8 @@ func (c *change) loadsCopy(t target, table string) bool {
 	})
 }
 
-// prepare validates and expands a spec. Its only I/O is the identification of changed addresses.
+// prepare validates and expands a spec. Its only I/O identifies changed addresses, and finds the keys
+// of a source of records.
 func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, error) {
 	old, err := s.Get(spec.Name)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // A load can rebuild a copy, but not a sequence of events. So a change keeps the connectors that store
@@ -153,7 +154,7 @@ func (c *change) keepSource(ctx context.Context, before *definition, old, s sour
 		return false
 	case (isMoved || old.Path != s.Path) && !checksPosition:
 		return false
-	case s.endpoint.Source.Records && c.needsRecordsAgain(was, unmoved):
+	case s.endpoint.Source.Records && c.needsRecordsAgain(ctx, was, unmoved):
 		return false
 	case isMoved:
 		c.moved = append(c.moved, was)
@@ -164,10 +165,31 @@ func (c *change) keepSource(ctx context.Context, before *definition, old, s sour
 
 // needsRecordsAgain reports whether a source of plain records must begin anew: its tables change, or a
 // copy needs the records of a table without a key, which only a new connector reads again.
-func (c *change) needsRecordsAgain(old, next Member) bool {
+func (c *change) needsRecordsAgain(ctx context.Context, old, next Member) bool {
 	isCopy := func(t target) bool { return !t.endpoint.Target.Events }
-	lacksKey := old.reloads() == connectors.ReloadsKept && old.Config[connectors.TableKeyKey] == ""
-	return changesSourceRows(old, next) || lacksKey && slices.ContainsFunc(c.targets, isCopy)
+	loadsCopies := old.reloads() == connectors.ReloadsKept && slices.ContainsFunc(c.targets, isCopy)
+	return changesSourceRows(old, next) || loadsCopies && !next.hasKeys(ctx)
+}
+
+// hasKeys reports whether all tables of a source of records are known to have a key. Oracle's tables,
+// change events and compacted topics have one without a declaration.
+func (m Member) hasKeys(ctx context.Context) (has bool) {
+	if key := m.Config[connectors.TableKeyKey]; key != "" {
+		return key != contract.RowColumn
+	}
+	ctx, cancel := context.WithTimeout(ctx, handOverTime)
+	defer cancel()
+	lacksKey := func(t connectors.SurveyedTable) bool { return t.NoReload }
+	_ = m.call(func(p *connectors.Plugin, resolved settings) error { // the plan reports a failed survey
+		surveyor, ok := p.NewSource().(connectors.Surveyor)
+		if !ok {
+			return nil
+		}
+		survey, err := surveyor.Survey(ctx, resolved)
+		has = err == nil && len(survey.Tables) > 0 && !slices.ContainsFunc(survey.Tables, lacksKey)
+		return err
+	})
+	return has
 }
 
 // changesSourceRows is the opposite of keepsRows for two sources, whatever their names.

@@ -2,6 +2,8 @@ package pipeline
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -131,5 +133,26 @@ func TestTargetWithoutLoadsAwaitsNone(t *testing.T) {
 	c := editOf(t, eventFile("/a'", "/a', tables: [a]"), eventFile("/a'", "/a', tables: [a, b], origins: [log]"))
 	if c.next.End("target").Config[config.StreamLate] != "" {
 		t.Error("the sink would skip the changes of table b until a load")
+	}
+}
+
+func TestReloadKeepsRecordSourcesWithKeys(t *testing.T) {
+	t.Parallel()
+	const event = `{"database":"d","table":"t","type":"INSERT","pkNames":["id"],"mysqlType":{"id":"int"},` +
+		`"sqlType":{"id":4},"data":[{"id":"1"}]}`
+	path := filepath.Join(t.TempDir(), "t.jsonl")
+	if err := os.WriteFile(path, []byte(event+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for fields, want := range map[string]bool{
+		"table: t": false, "key: [type]": true, "key: [_millrace_row]": false, "config: {record.format: changes}": true,
+	} {
+		old := healing(t, eventFile("postgres://cdc@127.0.0.1:1/shop'", "file://"+path+"', "+fields,
+			"/a'", "/a', name: k}, {name: dw, url: 'mysql://b/b'"))
+		c := &change{definition: defined(t, old.Spec), old: old, next: new(*old), action: api.PlanReload}
+		NewService(storedOnly{stored: old}).renew(t.Context(), c)
+		if kept := !c.isNew(c.next.End("source")); kept != want {
+			t.Errorf("%s: the source is kept: %v", fields, kept)
+		}
 	}
 }

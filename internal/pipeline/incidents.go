@@ -27,7 +27,7 @@ type history struct {
 	CoveredMS int64 `json:"covered"`
 	// DownMS has, for each source connector that does not run, the time at which it was first seen so.
 	DownMS map[string]int64 `json:"down,omitempty"`
-	// Sinks has the connector of each target of events, and Sources that of each database.
+	// Sinks has the connector of each target of events, and Sources that of each source.
 	Sinks   map[string]string `json:"sinks,omitempty"`
 	Sources map[string]string `json:"sources,omitempty"`
 	// Totals has the counters of each target.
@@ -89,7 +89,7 @@ func (h *history) addGaps(spec api.PipelineSpec, part string, now time.Time) {
 func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 	sinks, sources, hasNewSource := map[string]string{}, map[string]string{}, false
 	for _, m := range p.With(api.RoleSource) {
-		if !m.AsSource().Records {
+		if m.reloads() != connectors.ReloadsNever { // a queue keeps the place
 			sources[m.Part] = m.Name
 			hasNewSource = hasNewSource || cmp.Or(h.Sources[m.Part], m.Name) != m.Name
 		}
@@ -104,7 +104,7 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 				"The target has got a new connector, and lacks the changes that the old one had not delivered.", now)
 		} else if h.Sinks[m.Part] != "" && hasNewSource {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
-				"A source has begun at the end of its log. The target lacks any changes that the former one had not read.", now)
+				"A source has begun anew. The target lacks any changes that the former one had not read.", now)
 		}
 	}
 	h.Sinks, h.Sources = sinks, sources
