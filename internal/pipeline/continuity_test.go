@@ -8,8 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 // eventFile returns a pipeline with one Kafka target. edits are pairs of an old and a new text.
@@ -154,5 +156,31 @@ func TestReloadKeepsRecordSourcesWithKeys(t *testing.T) {
 		if kept := !c.isNew(c.next.End("source")); kept != want {
 			t.Errorf("%s: the source is kept: %v", fields, kept)
 		}
+	}
+}
+
+func TestReloadRescuesADamagedSource(t *testing.T) {
+	t.Parallel()
+	p, tables := healing(t, eventFile()), []api.TableProgress{{Table: "public.orders"}}
+	damage := health.Problem{Kind: health.Failed, Code: connectors.CodeStateDamaged, Action: connectors.ActionReset}
+	o := observation{Pipeline: p, reports: map[string]Report{
+		p.End("source").Name: {Problems: []health.Problem{damage}, Tasks: []api.TaskProgress{{State: "FAILED"}}},
+		p.End("target").Name: {Tasks: []api.TaskProgress{{Tables: tables}}},
+	}}
+	for _, isEmpty := range []bool{false, true} {
+		if broken := o.brokenParts(func(Member) bool { return isEmpty }); !broken["source"] || broken["target"] == isEmpty {
+			t.Errorf("the queues are empty: %v; broken are %v", isEmpty, broken)
+		}
+	}
+	for state, want := range map[api.TableState]bool{
+		api.TableLoading: false, api.TableReloading: false, api.TableSuspended: true,
+	} {
+		tables[0].State = state
+		if got := o.holdsChanges([]string{"target"}, map[string]bool{"source": true}); got != want {
+			t.Errorf("a %s table refuses the reload: %v", state, got)
+		}
+	}
+	if len(o.keptFailures(p)) != 1 || len(o.keptFailures(&Pipeline{})) != 0 {
+		t.Error("only a kept source needs advice")
 	}
 }

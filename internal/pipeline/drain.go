@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -29,7 +30,7 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 		if err == nil && !drops {
 			drops, err = s.hasStoredHolds(ctx, c.old, c.switched)
 		}
-		if drops || s.observe(c.old).holdsChanges(c.switched) {
+		if drops || s.observe(c.old).holdsChanges(c.switched, c.broken) {
 			return refusal
 		}
 		return err
@@ -82,17 +83,27 @@ func (s *Service) hasStoredHolds(ctx context.Context, p *Pipeline, targets []str
 	return false, nil
 }
 
-// holdsChanges is withholds for all sources, and for the targets with some names.
-func (o observation) holdsChanges(targets []string) bool {
-	return slices.ContainsFunc(o.With(api.RoleSource), func(source Member) bool {
-		return slices.ContainsFunc(targets, func(target string) bool { return o.withholds(source, o.End(target)) })
+// holdsChanges is withholds for all sources, and for the targets with some names. A broken source never
+// ends its loads, and its successor repeats them, so they do not count.
+func (o observation) holdsChanges(targets []string, broken map[string]bool) bool {
+	isLoading := func(_ string, t control.TableFacts) bool {
+		return t.State == control.TableLoading || t.State == control.TableReloading
+	}
+	return slices.ContainsFunc(o.streams(), func(stream control.Stream) bool {
+		if broken[stream.Source] {
+			maps.DeleteFunc(stream.Tables, isLoading)
+		}
+		return slices.Contains(targets, stream.Target) && isIncompleteAtEnd(stream)
 	})
 }
 
 // withholds reports whether a target would lack changes of a source even after it has read its topics
 // to their ends. These changes wait for a table or a step.
 func (o observation) withholds(source, target Member) bool {
-	stream := o.stream(source, target)
+	return isIncompleteAtEnd(o.stream(source, target))
+}
+
+func isIncompleteAtEnd(stream control.Stream) bool {
 	stream.Drained = true
 	return !control.Barrier{Level: control.ChangesArrived}.Check([]control.Stream{stream}, nil).Passed()
 }

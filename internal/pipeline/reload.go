@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -33,7 +34,8 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	}
 	next := *p
 	c.action, c.changes, c.next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
-	c.broken, c.repaired = s.observe(p).brokenParts(), nil
+	o := s.observe(p)
+	c.broken, c.repaired = o.brokenParts(func(source Member) bool { return s.hasEmptyQueues(ctx, source) }), nil
 	s.renew(ctx, c)
 	plan := s.plan(ctx, c)
 	if err := Refusal(plan); err != nil {
@@ -46,13 +48,14 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	if out.Leftovers, err = s.replace(ctx, c); err != nil {
 		return nil, err
 	}
-	out.Leftovers = append(out.Leftovers, s.purge(ctx, c, delivered)...)
+	out.Leftovers = slices.Concat(out.Leftovers, s.purge(ctx, c, delivered), o.keptFailures(c.next))
 	return out, nil
 }
 
 // brokenParts returns the sources and targets that only new connectors can help. If a shared connector
-// has lost records or state, that includes all targets. A lost log breaks only its source.
-func (o observation) brokenParts() map[string]bool {
+// has lost changes on their way, that includes all targets. A lost log breaks only its source, and so
+// does damaged state unless changes wait in the source.
+func (o observation) brokenParts(hasEmptyQueues func(source Member) bool) map[string]bool {
 	broken := map[string]bool{}
 	for _, m := range o.Members {
 		for _, p := range o.concerns(m) {
@@ -60,7 +63,8 @@ func (o observation) brokenParts() map[string]bool {
 				continue
 			}
 			broken[m.Part] = true
-			if o.isShared(m) && p.Code != connectors.CodePositionLost {
+			isOwnDamage := m.Role == api.RoleSource && p.Code == connectors.CodeStateDamaged && hasEmptyQueues(m)
+			if o.isShared(m) && p.Code != connectors.CodePositionLost && !isOwnDamage {
 				for _, target := range o.With(api.RoleTarget) {
 					broken[target.Part] = true
 				}
@@ -68,6 +72,27 @@ func (o observation) brokenParts() map[string]bool {
 		}
 	}
 	return broken
+}
+
+// hasEmptyQueues reports whether it is certain that no change waits for a step inside a connector.
+func (s *Service) hasEmptyQueues(ctx context.Context, m Member) bool {
+	isEmpty := true
+	err := s.eachParked(ctx, &Pipeline{Members: []Member{m}}, func(Member, *parked.Queue) { isEmpty = false })
+	return err == nil && isEmpty
+}
+
+// keptFailures names the failed sources that a reload restarts at their positions.
+func (o observation) keptFailures(next *Pipeline) (left []api.Leftover) {
+	for _, m := range o.With(api.RoleSource) {
+		if o.hasFailed(m) && next.member(m.Name).Name != "" {
+			left = append(left, api.Leftover{
+				Message: fmt.Sprintf("The source %q had failed. It keeps its position for the targets of events.", m.Part),
+				Fix: "If it fails again, follow the fix in the status. To give up its unread changes, remove these targets " +
+					"and reload again, or delete the pipeline if it has no other.",
+			})
+		}
+	}
+	return left
 }
 
 // isShared reports whether a member comes before all targets.
