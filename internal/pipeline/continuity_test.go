@@ -1,6 +1,8 @@
 package pipeline
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -64,6 +67,8 @@ func TestEditsKeepThePlaceOfEvents(t *testing.T) {
 		"no function":      {target("steps: [{function: f}]"), plain, "end target.step1, drain target"},
 		"shared mapping":   {plain, eventFile("[]", mask), ""},
 		"moved mapping":    {target("steps: " + mask), eventFile("[]", mask), "drain target"},
+		"condition":        {plain, target("when: row.y > 1"), ""},
+		"mapping and when": {plain, eventFile("[]", mask, "/a'", "/a', when: row.y > 1"), "drain target"},
 		"shard column":     {plain, eventFile("steps: []", "shard_column: shard"), ""},
 		"source's format":  {plain, source("config: {value.converter: json}"), "drain target"},
 		"second source":    {plain, twoSources, ""},
@@ -182,5 +187,27 @@ func TestReloadRescuesADamagedSource(t *testing.T) {
 	}
 	if len(o.keptFailures(p)) != 1 || len(o.keptFailures(&Pipeline{})) != 0 {
 		t.Error("only a kept source needs advice")
+	}
+}
+
+// parkingCluster gives each sink one parked key.
+type parkingCluster struct {
+	Cluster
+	key parked.Key
+}
+
+func (c parkingCluster) SinkNotes(context.Context, string) (map[string]json.RawMessage, error) {
+	note, err := json.Marshal(c.key)
+	return map[string]json.RawMessage{c.key.Note(): note}, err
+}
+
+func TestParkedKeysDoNotPassToAFunction(t *testing.T) {
+	t.Parallel()
+	for target, isRefused := range map[string]bool{"function: f": true, "url: 'http://127.0.0.1/a'": false} {
+		c := editOf(t, eventFile(), eventFile("url: 'kafka:///a'", target))
+		s := NewService(parkingCluster{key: parked.Key{Topic: c.old.End("source").Topic()}})
+		if err := s.refuseOrphanedKeys(t.Context(), c); (err != nil) != isRefused {
+			t.Errorf("%s: %v", target, err)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -23,8 +24,9 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 		return nil
 	}
 	refusal := fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this change of "+
-		"steps or sources would lose them. Repeat the request when the pipeline runs and has caught up. To give up these "+
-		"changes, first remove the target, or delete the pipeline if it has no other", enumerate(c.switched))
+		"steps or sources would lose them. Repeat the request when the pipeline runs and has caught up, or edit only "+
+		"the target's url, when or mappings first. To give up these changes, first remove the target, or delete the "+
+		"pipeline if it has no other", enumerate(c.switched))
 	refuseWaiting := func() error {
 		drops, err := s.dropsQueues(ctx, c, c.switched)
 		if err == nil && !drops {
@@ -81,6 +83,25 @@ func (s *Service) hasStoredHolds(ctx context.Context, p *Pipeline, targets []str
 		}
 	}
 	return false, nil
+}
+
+// refuseOrphanedKeys keeps a stopped sink with parked keys from becoming a function target, which would
+// never retry them.
+func (s *Service) refuseOrphanedKeys(ctx context.Context, c *change) error {
+	for _, old := range redirectedSinks(c.old, c.next) {
+		if c.target(c.next.member(old.Name).Part).Function == "" {
+			continue
+		}
+		notes, err := s.cluster.SinkNotes(ctx, old.Name)
+		if err != nil {
+			return err
+		}
+		if len(parked.QueuesOfSink(notes, old.inputs())) > 0 {
+			return fault.New(fault.Conflict, "Nothing was changed: a function cannot take over the parked rows of target "+
+				"%s. First retry or skip the rows in %s", old.Part, shell.Command("millrace pipeline parked list", c.spec.Name))
+		}
+	}
+	return nil
 }
 
 // holdsChanges is withholds for all sources, and for the targets with some names. A broken source never

@@ -109,6 +109,9 @@ func (s *Service) storeSuccessor(ctx context.Context, p *Pipeline, c *change) (*
 	if err := s.stop(ctx, p); err != nil {
 		return nil, err
 	}
+	if err := s.refuseOrphanedKeys(ctx, c); err != nil {
+		return nil, err
+	}
 	if err := s.placeNewReaders(ctx, c); err != nil {
 		return nil, err
 	}

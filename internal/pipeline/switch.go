@@ -68,10 +68,13 @@ func converterKeys(c settings) settings {
 	return c
 }
 
-// stepRules returns the keys that decide the results of the user's steps in a connector.
+// stepRules returns the keys that decide the results of the user's steps and condition in a connector.
+// The condition counts because it may read a column that only the edited steps before it add.
 func stepRules(m Member) settings {
 	m.Config = maps.Clone(m.Config)
-	maps.DeleteFunc(m.Config, func(key, _ string) bool { return strings.Contains(key, "."+aliasSelect+".") })
+	maps.DeleteFunc(m.Config, func(key, _ string) bool {
+		return strings.Contains(key, "."+aliasSelect+".") && !strings.HasSuffix(key, ".when")
+	})
 	return rowRules(m)
 }
 
