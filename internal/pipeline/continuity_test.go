@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -208,6 +209,22 @@ func TestParkedKeysDoNotPassToAFunction(t *testing.T) {
 		s := NewService(parkingCluster{key: parked.Key{Topic: c.old.End("source").Topic()}})
 		if err := s.refuseOrphanedKeys(t.Context(), c); (err != nil) != isRefused {
 			t.Errorf("%s: %v", target, err)
+		}
+	}
+}
+
+func TestNewStateIsReported(t *testing.T) {
+	t.Parallel()
+	const join = "[{join: {table: a, with: {b: {table: b, on: b=id, as: object}}}}]"
+	for _, file := range []string{eventFile("[]", join), eventFile("/a'", "/a', steps: "+join)} {
+		for edit, want := range map[[2]string]int{{"b=id", "c=id"}: 1, {"/a'", "/a', when: before.x != row.x"}: 0} {
+			c := editOf(t, file, strings.Replace(file, edit[0], edit[1], 1))
+			var h history
+			h.addReplacedSinks(c.old, time.Now())
+			h.addReplacedSinks(c.next, time.Now())
+			if effects := effectsOnEvents(c); strings.Count(effects, "warning") != want || len(h.Incidents) != want {
+				t.Errorf("%q: %q, and the incidents %v", edit, effects, h.Incidents)
+			}
 		}
 	}
 }

@@ -30,6 +30,8 @@ type history struct {
 	// Sinks has the connector of each target of events, and Sources that of each source.
 	Sinks   map[string]string `json:"sinks,omitempty"`
 	Sources map[string]string `json:"sources,omitempty"`
+	// States has the result of statesBefore for each sink of events.
+	States map[string][]string `json:"states,omitempty"`
 	// Totals has the counters of each target.
 	Totals map[string]totals `json:"totals,omitempty"`
 	// Gaps has the latest gap of each source and target that Incidents has.
@@ -108,6 +110,22 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 		}
 	}
 	h.Sinks, h.Sources = sinks, sources
+	h.addNewStates(p, now)
+}
+
+// addNewStates records that a step before a kept sink of events has begun with an empty state.
+func (h *history) addNewStates(p *Pipeline, now time.Time) {
+	states := map[string][]string{}
+	for _, m := range p.With(api.RoleTarget) {
+		if !m.AsTarget().Events {
+			continue
+		}
+		states[m.Name] = p.statesBefore(m)
+		if before, known := h.States[m.Name]; known && hasNewNames(before, states[m.Name]) {
+			h.note(string(connectors.CodeChangesMissed), m.Part, "", newStateMessage, now)
+		}
+	}
+	h.States = states
 }
 
 // addTransition records the incidents of a copy's new state. It misses none, however short they are.

@@ -20,12 +20,37 @@ func (p *planner) checkEventGaps() {
 	if err != nil || !slices.ContainsFunc(p.next.With(api.RoleTarget), keepsPlace) {
 		return
 	}
+	for _, m := range p.next.With(api.RoleTarget) {
+		if keepsPlace(m) && hasNewNames(p.old.statesBefore(p.old.member(m.Name)), p.next.statesBefore(m)) {
+			p.add(api.SeverityWarning, m.Part, connectors.Finding{
+				Code: connectors.CodeChangesMissed, Message: newStateMessage,
+				Fix: "To avoid that, stop the writes to these tables, and run millrace pipeline wait before and after the change.",
+			})
+		}
+	}
 	for _, old := range before.sources {
 		m := p.old.End(old.Name)
 		if p.next.member(m.Name).Name == "" && m.reloads() != connectors.ReloadsNever { // a queue keeps the place
 			p.checkEndedSource(before, old)
 		}
 	}
+}
+
+const newStateMessage = "A join, sum or function before the target begins with an empty state. Until its tables are " +
+	"loaded, their changes can give incomplete results, or none."
+
+// statesBefore returns the names of the step connectors with state that a sink's changes pass.
+func (p *Pipeline) statesBefore(sink Member) (names []string) {
+	for _, m := range p.With(api.RoleStep) {
+		if keepsState(m.Config) && (m.Part == sink.Part || p.isShared(m)) {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+func hasNewNames(before, after []string) bool {
+	return slices.ContainsFunc(after, func(name string) bool { return !slices.Contains(before, name) })
 }
 
 func (p *planner) checkEndedSink(m Member) {
