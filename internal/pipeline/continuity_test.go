@@ -228,3 +228,14 @@ func TestNewStateIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestSomeEditsAwaitTheUpgrade(t *testing.T) {
+	t.Parallel()
+	for edit, want := range map[string]int{"/b'": 1, "/a', steps: [{function: f}]": 1, "/a', when: row.x > 1": 0} {
+		p := &planner{change: editOf(t, eventFile(), eventFile("/a'", edit)), out: &api.PipelinePlan{}}
+		p.checkContinuityRelease(func() bool { return false })
+		if len(p.out.Problems) != want {
+			t.Errorf("%s: %v", edit, p.out.Problems)
+		}
+	}
+}

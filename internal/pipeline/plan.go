@@ -177,6 +177,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.noteLaterCalls()
 		s.notePolledTables(p)
 		p.checkEventGaps()
+		p.checkContinuityRelease(s.cluster.KnowsContext)
 		s.checkHeldBack(ctx, p)
 		s.checkTransactions(ctx, p)
 		p.checkPastRows()

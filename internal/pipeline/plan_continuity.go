@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/config"
 )
 
 // checkEventGaps names the parts of a change at which a target of events cannot keep its place.
@@ -88,6 +89,26 @@ func (p *planner) checkEndedSource(before *definition, old source) {
 				Message: fmt.Sprintf("The source's position is stored under its name %q. With another name, targets of "+
 					"events would miss changes and get the load again.", old.Name),
 				Fix: fmt.Sprintf("Write name: %s for this source.", old.Name),
+			})
+		}
+	}
+}
+
+// checkContinuityRelease refuses an edit after which a worker of an earlier release would skip the
+// changes of a kept sink, or the load of its new destination.
+func (p *planner) checkContinuityRelease(isUpgraded func() bool) {
+	for _, m := range p.next.With(api.RoleTarget) {
+		if !m.AsTarget().Events || p.isNew(m) || m.Config[config.StreamLate] == "" {
+			continue
+		}
+		old := p.old.member(m.Name)
+		// A reload describes all tables in the new topics.
+		lacksDescriptions := p.action != api.PlanReload && hasNewNames(old.inputs(), m.inputs())
+		needsUpgrade := lacksDescriptions || old.Config[config.StreamLate] == "" || !p.hasLoad(m.Part)
+		if needsUpgrade && !isUpgraded() {
+			p.add(api.SeverityError, m.Part, connectors.Finding{
+				Code: connectors.CodeChangesMissed, Fix: "Upgrade all nodes first.",
+				Message: "A node runs an earlier release, on which the target would miss rows after this edit.",
 			})
 		}
 	}
