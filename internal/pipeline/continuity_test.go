@@ -147,7 +147,7 @@ func TestTargetWithoutLoadsAwaitsNone(t *testing.T) {
 func TestReloadKeepsRecordSourcesWithKeys(t *testing.T) {
 	t.Parallel()
 	const event = `{"database":"d","table":"t","type":"INSERT","pkNames":["id"],"mysqlType":{"id":"int"},` +
-		`"sqlType":{"id":4},"data":[{"id":"1"}]}`
+		`"isDdl":false,"sqlType":{"id":4},"data":[{"id":"1"}]}`
 	path := filepath.Join(t.TempDir(), "t.jsonl")
 	if err := os.WriteFile(path, []byte(event+"\n"), 0o600); err != nil {
 		t.Fatal(err)
