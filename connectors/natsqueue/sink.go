@@ -263,6 +263,9 @@ func (s *sink) send(ctx context.Context, list []message) error {
 				again = append(again, m)
 			}
 		case err := <-w.Err():
+			if queue.BlamesRows(s.tc) && len(again) == 0 {
+				s.markAccepted(ctx, m, list[i+1:], waits[i+1:])
+			}
 			if errors.Is(err, jetstream.ErrNoStreamResponse) || errors.Is(err, nats.ErrNoResponders) {
 				return noStream(m.Subject, err)
 			}
@@ -285,6 +288,26 @@ func (s *sink) send(ctx context.Context, list []message) error {
 		}
 	}
 	return nil
+}
+
+// markAccepted marks the messages that streams have taken behind a failed one. Their table may wait for
+// longer than the duplicate window. Later messages of a failed key come again (I4).
+func (s *sink) markAccepted(ctx context.Context, failed message, later []message, waits []jetstream.PubAckFuture) {
+	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	defer cancel()
+	failedKeys := map[string]bool{string(failed.Key): true}
+	for i, m := range later {
+		select {
+		case ack := <-waits[i].Ok():
+			m.Accepted = !ack.Duplicate && !failedKeys[string(m.Key)]
+		case <-waits[i].Err():
+		case <-s.gone:
+			return
+		case <-ctx.Done():
+			return
+		}
+		failedKeys[string(m.Key)] = !m.Accepted
+	}
 }
 
 func noStream(subject string, err error) error {

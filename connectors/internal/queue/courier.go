@@ -32,6 +32,8 @@ type Label struct {
 	Address string
 	// Accepted means that the server has the message. A sink may set it when it returns a rejection.
 	Accepted bool
+	// Key is the record's key, or nil.
+	Key []byte
 
 	topic string
 	size  int
@@ -40,6 +42,7 @@ type Label struct {
 // NewLabel returns the label of a record's message with a body.
 func NewLabel(r *record.Record, address string, body []byte) *Label {
 	l := &Label{Address: address, topic: r.Topic, size: len(body)}
+	l.Key, _ = Bytes(r.Key) // Addressed has checked it
 	for _, h := range r.Headers {
 		l.size += len(h.Key) + len(h.Value)
 	}
@@ -54,10 +57,14 @@ type Labelled interface{ label() *Label }
 // topicsMax bounds the topics that a Courier remembers.
 const topicsMax = 100_000
 
+// smallMessage is a size in bytes that no server's limit is expected to be below.
+const smallMessage = 1024
+
 // Courier sends messages to a server without transactions, and finds the one that the server rejects.
 //
 // A topic's first message travels alone, and so does one that is larger than all before it. The server
-// is most likely to reject these, and later messages then cannot overtake them.
+// is most likely to reject these, and later messages then cannot overtake them. A limit can also be
+// lowered, so a message does not travel with a larger, earlier one of its key.
 type Courier[M Labelled] struct {
 	blames bool
 	window int
@@ -109,10 +116,17 @@ func (c *Courier[M]) Send(list []M, send func([]M) error) error {
 // countTogether returns how many messages, from the first, can travel together.
 func (c *Courier[M]) countTogether(list []M) int {
 	list = list[:min(len(list), c.window)]
+	sizes := map[string]int{}
 	for n := 0; n < len(list) && c.blames; n++ {
 		l := list[n].label()
 		if largest, known := c.largest[l.topic]; !known || l.size > largest {
 			return max(n, 1)
+		}
+		if l.size < sizes[string(l.Key)] {
+			return n
+		}
+		if l.size > smallMessage && l.Key != nil {
+			sizes[string(l.Key)] = l.size
 		}
 	}
 	return len(list)
