@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
 )
 
@@ -71,6 +72,9 @@ func (f *flight) prepareBatch(ctx context.Context) error {
 		}
 		f.groups[i], f.earlier[i] = g, g.outcome
 	}
+	if f.steps.settledRows != nil {
+		f.skipBehindFailures()
+	}
 	f.batch.in, f.bounds = resultsOf(f.in, f.earlier)
 	for i, g := range f.groups {
 		for n, part := range g.parts {
@@ -78,6 +82,20 @@ func (f *flight) prepareBatch(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// skipBehindFailures keeps a table's rows from overtaking one that has failed in an earlier step.
+func (f *flight) skipBehindFailures() {
+	failed := map[string]bool{}
+	for i := range f.in {
+		switch m := &f.in[i]; {
+		case f.failsEarly && !tableevent.Is(m) && failed[tableOf(m)]:
+			f.earlier[i] = Outcome{Action: Fail, Reason: ErrSkipped.Error(), Skipped: true}
+			delete(f.groups, i)
+		case f.earlier[i].Action == Fail:
+			failed[tableOf(m)], f.failsEarly = true, true
+		}
+	}
 }
 
 // narrowFailures adds the FailedGroup to the combined outcomes of the messages from to to.

@@ -20,6 +20,8 @@ type flight struct {
 	bounds []int
 	// groups has the messages with settled rows, by their indexes.
 	groups map[int]*rowGroup
+	// failsEarly is true if a message has failed on its way to a destination.
+	failsEarly bool
 }
 
 // ticket stands for one message of a flight.

@@ -45,6 +45,7 @@ func (w *Window) Add(ctx context.Context, in []kafka.Fetched) error {
 	if err != nil {
 		return err
 	}
+	w.hasFailed = w.hasFailed || f.failsEarly
 	for i := range in {
 		w.tickets, w.bytes = append(w.tickets, ticket{f, i}), w.bytes+in[i].Size()
 	}

@@ -46,6 +46,8 @@ type rejectingTarget struct {
 	isExact, isUnordered bool
 	// parksInStep is true if a change of on_error needs other connectors.
 	parksInStep bool
+	// isUnmasked leaves out the mask, so that the rows of a statement share a message.
+	isUnmasked bool
 }
 
 var rejectingTargets = []struct {
@@ -70,6 +72,18 @@ var rejectingTargets = []struct {
 	{"class", "postgres", false, classReceiver},
 	{"function", "postgres", false, rejectingFunction},
 	{"function-condition", "mariadb", false, withFailingCondition(rejectingFunction)},
+	{"function-grouped", "mariadb", false, withoutMask(rejectingFunction)},
+	{"function-condition-grouped", "mariadb", false, withoutMask(withFailingCondition(rejectingFunction))},
+	{"http-grouped", "mariadb", false, withoutMask(rejectingEndpoint(http.StatusConflict, ""))},
+	{"redis-grouped", "mariadb", false, withoutMask(rejectingRedis)},
+}
+
+func withoutMask(open func(node) rejectingTarget) func(node) rejectingTarget {
+	return func(n node) rejectingTarget {
+		target := open(n)
+		target.isUnmasked = true
+		return target
+	}
 }
 
 func withFailingCondition(open func(node) rejectingTarget) func(node) rejectingTarget {

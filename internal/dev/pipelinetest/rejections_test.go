@@ -40,7 +40,7 @@ var rejectionScenarios = []struct {
 	}},
 }
 
-// TestRejectedRows runs the same scenarios against all targets of events, behind a mask.
+// TestRejectedRows runs the same scenarios against all targets of events.
 func TestRejectedRows(t *testing.T) {
 	testkit.Integration(t, "database servers and queues")
 	t.Parallel()
@@ -85,8 +85,12 @@ func (r *rejectionRun) configure(onError, condition string) {
 		return
 	}
 	r.onError, r.condition = onError, condition
-	r.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [{mapping: "row.change('email', '***')"}],
-		targets: [{name: out, on_error: %s, when: %q, %s}]}`, r.source.url(), onError, condition, r.keys))
+	steps := `{mapping: "row.change('email', '***')"}`
+	if r.isUnmasked {
+		steps = ""
+	}
+	r.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [%s],
+		targets: [{name: out, on_error: %s, when: %q, %s}]}`, r.source.url(), steps, onError, condition, r.keys))
 }
 
 func (r *rejectionRun) setRejecting(on bool) {
