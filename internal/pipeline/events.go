@@ -83,7 +83,8 @@ func (t target) checkEvents(path string) error {
 		return invalid(path, "the target keeps no tables, so shape, on_drop and on_existing do not apply")
 	case t.Origins != nil && len(t.Origins) == 0:
 		return invalid(path+".origins", "the list is empty; name log, load or reload")
-	case t.OnError == onErrorPark && t.Function != "" && t.loads() != t.reloads(): // only a sink knows which reload is its load
+	case t.OnError == onErrorPark && t.Function != "" && t.loads() != t.reloads():
+		// Only a sink knows which reload is its load.
 		return invalid(path+".origins", "with on_error: park, name both load and reload, or neither")
 	}
 	for _, used := range placeholder.FindAllString(t.topicFormat(), -1) {
@@ -139,9 +140,13 @@ func (t target) allSteps(source string) []Step {
 		step.Tables = t.Tables
 		steps = append(steps, Step{PipelineStep: step, Keys: stepConfig(source, step), alias: alias})
 	}
-	add(aliasSelect, api.PipelineStep{Config: merge(settings{
+	selection := api.PipelineStep{Config: merge(settings{
 		selectPrefix + "origins": strings.Join(t.origins(), ","), selectPrefix + "when": t.When,
-	}, nil)})
+	}, nil)}
+	if t.Function != "" && t.When != "" && !t.takesTransactions() { // other sinks park such rows themselves
+		selection.OnError = t.OnError
+	}
+	add(aliasSelect, selection)
 	if t.Function != "" {
 		keys := maps.Clone(t.Config)
 		maps.DeleteFunc(keys, func(key, _ string) bool { return !strings.HasPrefix(key, functionPrefix) })
