@@ -28,7 +28,7 @@ type PipelineSpec struct {
 	// Verify sets the comparison and repair in the background.
 	Verify *VerifySettings `json:"verify,omitempty" yaml:"verify,omitempty"`
 	// Retention is how long Kafka keeps the records that all readers have passed, such as 24h, or off.
-	// If all sources are databases, the default is an hour, or 25 hours if a target can have a replay.
+	// If all sources are databases, the default is an hour.
 	Retention string `json:"retention,omitempty" yaml:"retention,omitempty"`
 }
 

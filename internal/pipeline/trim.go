@@ -17,8 +17,6 @@ import (
 
 const (
 	defaultRetention = time.Hour
-	// replayRetention is the default if a target can have a replay. It covers a whole day.
-	replayRetention = 25 * time.Hour
 	// shortestRetention gives a sink the time to report a table that it has begun to hold back.
 	shortestRetention = 10 * time.Second
 	// marksPerRetention is how often the trimmer notes the readers' offsets within the retention.
@@ -35,9 +33,6 @@ func checkRetention(text string) error {
 // retention returns how long records stay after all readers have passed them. 0 leaves them to Kafka.
 func (p *Pipeline) retention() time.Duration {
 	if p.Spec.Retention == "" && p.Heals && p.canReload() {
-		if slices.ContainsFunc(p.Members, Member.canReplay) {
-			return replayRetention
-		}
 		return defaultRetention
 	}
 	d, _ := time.ParseDuration(p.Spec.Retention) // off gives 0
