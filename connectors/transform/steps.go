@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 )
 
@@ -11,7 +12,7 @@ import (
 const (
 	Tables         = "transform.tables"
 	MappingDeletes = "transform.mapping.deletes"
-	OldRows        = "transform.old.rows"
+	OldRows        = connectors.OldRowsKey
 	State          = "transform.state.enabled"
 	Event          = "function.event"
 	Runtime        = "function.runtime"

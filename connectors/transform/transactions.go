@@ -1,12 +1,15 @@
 package transform
 
-import "github.com/millrace/millrace/connectors/configdef"
+import (
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+)
 
 // The keys of a function that takes whole transactions.
 const (
 	Transactions          = "function.transactions"
-	TransactionChangesMax = "function.transaction.changes.max"
-	TransactionBytesMax   = "function.transaction.bytes.max"
+	TransactionChangesMax = connectors.TransactionChangesMaxKey
+	TransactionBytesMax   = connectors.TransactionBytesMaxKey
 )
 
 func transactionKeys() []configdef.Key {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/parked"
@@ -120,8 +119,8 @@ func (p *transactionProblems) findingOf(t *whole.Transaction) connectors.Finding
 		f.Message = fmt.Sprintf("Transaction %s is too large for one call: it has %d changes and %d bytes, and the "+
 			"limits are %d and %d", t.ID, t.Size.Changes, t.Size.Bytes, p.limits.Changes, p.limits.Bytes)
 		f.Fix = fmt.Sprintf("Raise the limits in the target, with config: {%s: %d, %s: %d}",
-			transform.TransactionChangesMax, max(t.Size.Changes, p.limits.Changes),
-			transform.TransactionBytesMax, max(t.Size.Bytes, p.limits.Bytes))
+			connectors.TransactionChangesMaxKey, max(t.Size.Changes, p.limits.Changes),
+			connectors.TransactionBytesMaxKey, max(t.Size.Bytes, p.limits.Bytes))
 	default:
 		f.Message = fmt.Sprintf("The function fails on transaction %s: %s", t.ID, t.Failure.Reason)
 		f.Fix = "Later transactions of its tables wait, and continue by themselves when the function succeeds"

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
@@ -14,7 +14,7 @@ import (
 // For readers of changes, results have old values, and the transaction that has caused them. Copies
 // need neither, so their results can merge several transactions.
 
-func (g *engine) tellsChanges() bool { return g.deps.Config[transform.OldRows] != "" }
+func (g *engine) tellsChanges() bool { return g.deps.Config[connectors.OldRowsKey] != "" }
 
 func (g *engine) keepsOld() bool { return g.origin == tableevent.OriginLog && g.tellsChanges() }
 
