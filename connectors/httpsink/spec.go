@@ -81,7 +81,13 @@ var spec = configdef.New(
 	},
 	configdef.Key{
 		Name: AtLimit, Type: configdef.String, Default: "restart", OneOf: []string{"restart", "blame"}, Importance: configdef.Medium, Group: webclient.GroupRetry, DependsOn: []string{webclient.MaxRetries},
-		Doc: "What happens when the last retry of a request (max.retries) fails. restart: errors.retry.timeout and the task's restarts decide, which suits an unavailable endpoint. blame: the sink assumes that a record is the cause, for example because a function crashes on it. It halves the request until it finds the bad records, and applies errors.tolerance to them. It blames no record while the endpoint refuses connections. Do not use blame behind a proxy or load balancer that answers for an unavailable endpoint: the sink would blame all records. In a pipeline without this key, the sink finds the failing row, holds it back as on_error says, and retries it.",
+		Doc: "What happens when the last retry of a request (max.retries) fails. restart: errors.retry.timeout and the " +
+			"task's restarts decide, which suits an unavailable endpoint. blame: the sink assumes that a record is " +
+			"the cause, for example because a function crashes on it. It halves the request until it finds the bad " +
+			"records, and applies errors.tolerance to them. It blames no record while the endpoint refuses " +
+			"connections. Do not use blame behind a proxy or load balancer that answers for an unavailable endpoint: " +
+			"the sink would blame all records. In a pipeline without this key, the sink finds the failing row, holds " +
+			"it back as on_error says, and retries it.",
 	},
 	configdef.Key{
 		Name: IdempotencyName, Type: configdef.String, Default: "Idempotency-Key", Check: headerName, Importance: configdef.Medium, Group: groupSignature,

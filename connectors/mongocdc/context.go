@@ -49,7 +49,8 @@ func (s *stream) addContext(records []record.Record, c change) ([]record.Record,
 	}
 	if doc != nil {
 		var err error
-		if e.Text, err = (codec{}).document(doc); err != nil {
+		e.Text, err = (codec{}).document(doc)
+		if err != nil {
 			return nil, fmt.Errorf("cannot read the context in %s at %s: %w", c.coll, c.at, err)
 		}
 	}

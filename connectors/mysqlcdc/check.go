@@ -79,7 +79,8 @@ func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 		return nil, err
 	}
 	out.findings = append(out.findings, found...)
-	if out.contextColumns, found, err = k.set.checkContext(ctx, c); err != nil {
+	out.contextColumns, found, err = k.set.checkContext(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	out.findings = append(out.findings, found...)

@@ -150,7 +150,7 @@ func (e *event) setRows(c *record.ChangeEvent, columns []record.Column, mark old
 // isPartial reports whether the event has unknown values.
 func (e *event) isPartial() bool { return len(e.Unknown) > 0 || e.doubtedBefore != nil }
 
-// members are those of a JSON object, each followed by a comma.
+// members has the members of a JSON object, each followed by a comma.
 type members []byte
 
 func (m members) with(c *record.Column, d record.Datum) members {

@@ -79,7 +79,8 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 		out.Tables[i].Bytes = bytes[tableID{t.Table.Database, t.Table.Name}]
 	}
 	out.Findings, out.Notes = append(s.findings(v), out.Findings...), append(notes, out.Notes...)
-	if out.ContextColumns, err = c.contextColumns(ctx, v.info); err != nil {
+	out.ContextColumns, err = c.contextColumns(ctx, v.info)
+	if err != nil {
 		return nil, err
 	}
 	return out, c.findPartialOldRows(ctx, out.Tables, polled)

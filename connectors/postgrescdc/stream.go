@@ -421,7 +421,7 @@ func (s *stream) logical(ctx context.Context, start lsn, kind byte, body []byte)
 		return s.onChange(ctx, start, kind, func() error { return s.truncate(m) }, len(body))
 	case 'M':
 		return s.contextMessage(ctx, start, body)
-	case 'O', 'Y', 'A': // where it came from, a type, and what PostgreSQL 18 says of transactions that were broken off
+	case 'O', 'Y', 'A': // an origin, a type, and PostgreSQL 18's notice of an aborted transaction
 		return nil
 	}
 	return errors.New("the message has an unknown kind, and skipping it could lose changes")

@@ -215,7 +215,9 @@ func (s *sink) publish(ctx context.Context, list []message, moved func()) error 
 	waits := make([]*amqp.DeferredConfirmation, len(list))
 	var err error
 	for i, m := range list {
-		if waits[i], err = s.link.ch.PublishWithDeferredConfirmWithContext(ctx, s.v.String(Exchange), m.Address, true, false, m.Publishing); err != nil {
+		waits[i], err = s.link.ch.PublishWithDeferredConfirmWithContext(
+			ctx, s.v.String(Exchange), m.Address, true, false, m.Publishing)
+		if err != nil {
 			return s.link.explain(err)
 		}
 		moved()
@@ -248,7 +250,9 @@ func (s *sink) blame(list []message) error {
 			}
 			for _, m := range list {
 				if m.MessageId == r.MessageId {
-					all = append(all, &connectors.RecordError{Index: m.Index, Err: fmt.Errorf("no queue accepts the message: exchange %q, routing key %q: %s", r.Exchange, r.RoutingKey, r.ReplyText)})
+					cause := fmt.Errorf("no queue accepts the message: exchange %q, routing key %q: %s",
+						r.Exchange, r.RoutingKey, r.ReplyText)
+					all = append(all, &connectors.RecordError{Index: m.Index, Err: cause})
 					break
 				}
 			}

@@ -122,7 +122,7 @@ func (p *planner) checkContextSource(m Member, survey *connectors.Survey) {
 	}
 }
 
-// checkContextMask says what a step means for the context. columns is nil if they are unknown.
+// checkContextMask reports a step's effect on the context. columns is nil if they are unknown.
 func (p *planner) checkContextMask(s source, mask contextMask, columns []string) {
 	removed := slices.DeleteFunc(mask.columns, func(name string) bool {
 		same := func(other string) bool { return strings.EqualFold(name, other) }

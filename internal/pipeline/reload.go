@@ -45,7 +45,8 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	out.Calls = plan.Calls
 	delivered := s.deliveredOffsets(ctx, c)
 	ctx = context.WithoutCancel(ctx)
-	if out.Leftovers, err = s.replace(ctx, c); err != nil {
+	out.Leftovers, err = s.replace(ctx, c)
+	if err != nil {
 		return nil, err
 	}
 	out.Leftovers = slices.Concat(out.Leftovers, s.purge(ctx, c, delivered), o.keptFailures(c.next))

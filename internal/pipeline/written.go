@@ -37,7 +37,7 @@ func (a *address) parseWritten(text string) (err error) {
 	return err
 }
 
-// rewriteParams replaces each parameter of a path with a query by those that rewrite returns.
+// rewriteParams replaces each parameter of a path with a query by the results of rewrite.
 func rewriteParams(text string, rewrite func(name, value, pair string) []string) string {
 	path, query := cut(text, "?")
 	if query == "" {

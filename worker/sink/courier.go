@@ -58,7 +58,7 @@ func (l *loop) useCourier(ctx context.Context) error {
 	return err
 }
 
-// write delivers the records from first to end, except those that must wait.
+// write delivers the records from first to end, unless they must wait.
 func (c *courier) write(ctx context.Context, r *rows, first, end int) error {
 	l := c.l
 	for {

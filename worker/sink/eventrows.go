@@ -26,7 +26,7 @@ type eventRow struct {
 	result int32
 	// failure is set if a step or converter has failed on the row. The record is then empty.
 	failure *rejection
-	// row and part are those of parked.Place. They are valid if isLocated.
+	// row and part are as in parked.Place. They are valid if isLocated.
 	row, part int32
 	isLocated bool
 	// isDone is true if the receiver has the record, or if it was discarded.

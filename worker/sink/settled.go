@@ -39,7 +39,7 @@ func (s *settledRows) add(p parked.Place) bool {
 	return true
 }
 
-// keepRange forgets the messages before from, and those from end on.
+// keepRange forgets the messages outside the range [from, end).
 func (s *settledRows) keepRange(from, end int64) {
 	maps.DeleteFunc(*s, func(offset int64, _ []int64) bool { return offset < from || offset >= end })
 }

@@ -19,7 +19,7 @@ import (
 const lookBack = 1024
 
 // transactionFlow is the reading of a sink whose function takes whole transactions. It uses no holds,
-// because those divide a stream by table. A nil transactionFlow is idle.
+// because they divide a stream by table. A nil transactionFlow is idle.
 //
 //	reader ──► steps and condition ──► whole.Assembler ──► whole.Queue ──► function
 type transactionFlow struct {

@@ -136,7 +136,8 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 		bundles:  make(chan *bundle, bundlesMax),
 		blocks:   make(chan []byte, max(1, d.Settings.MaxBytes/blockSize)),
 	}
-	if l.input, err = withContexts(ctx, d, task, stored); err != nil {
+	l.input, err = withContexts(ctx, d, task, stored)
+	if err != nil {
 		return err
 	}
 	if err := l.loadOversized(ctx); err != nil {

@@ -111,7 +111,8 @@ func TestOldRowsInEnvelopes(t *testing.T) {
 		format := convert.Config{Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": schemas}}
 		encoder, _ := convert.NewEncoder(format)
 		m := plain
-		if m.Value, _, err = encoder.Value(nil, m.Topic, records[0].Value); err != nil {
+		m.Value, _, err = encoder.Value(nil, m.Topic, records[0].Value)
+		if err != nil {
 			t.Fatal(err)
 		}
 		for text, want := range map[string]string{

@@ -65,7 +65,8 @@ func CompileTemplate(source string, names Names, encoding Encoding, costMax uint
 	for _, r := range checked.NativeRep().ReferenceMap() {
 		out.names = append(out.names, r.Name)
 	}
-	if out.program, err = program(env, checked, costMax); err != nil {
+	out.program, err = program(env, checked, costMax)
+	if err != nil {
 		return nil, err
 	}
 	if env, err = names.environment(templateFunctions(showPartial)...); err != nil {

@@ -82,7 +82,8 @@ var rules = []rule{
 		allow: slices.Concat(forConnectors, []string{
 			"internal/kafka", "internal/kafka/kafkaconf", "internal/format/tableevent",
 		}),
-		why: "the mirror's driver is internal/kafka, which knows how sarama must be driven; a second Kafka client in the binary would have its own bugs",
+		why: "the mirror's driver is internal/kafka, which knows how sarama must be driven; " +
+			"a second Kafka client in the binary would have its own bugs",
 	},
 	{
 		from:  []string{"coordinator/state/...", "coordinator/assign/..."},

@@ -126,7 +126,8 @@ func (r *Request) Run(ctx context.Context, c Cluster, name string) (*Result, err
 			return nil, err
 		}
 		tp := kafka.TopicPartition{Topic: r.Topic}
-		if from[tp], err = p.placeInStream(ctx, c.API, stream, h, from[tp]); err != nil {
+		from[tp], err = p.placeInStream(ctx, c.API, stream, h, from[tp])
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -43,7 +43,7 @@ type Queue struct {
 
 	streams map[string]*stream
 	list    []*Transaction
-	// problems are the failed transactions, and those that are not whole.
+	// problems are the failed and the incomplete transactions.
 	problems []*Transaction
 	bytes    int
 	// Each transaction before cursor has its call, or is part of held.

@@ -21,7 +21,7 @@ type topicLog struct {
 	partition kafka.TopicPartition
 }
 
-// Open returns the committed records of a stream topic, except those that are about to expire.
+// Open returns the committed records of a stream topic, unless they are about to expire.
 func Open(ctx context.Context, c kafka.Config, admin *kafka.Admin, topic string) (*Stream, error) {
 	log := topicLog{c, admin, kafka.TopicPartition{Topic: topic}}
 	first, err := log.OffsetAt(ctx, kafka.Earliest)
