@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -36,6 +40,11 @@ func (s *Service) Reload(ctx context.Context, name string) (*api.Pipeline, error
 	c.action, c.changes, c.next = api.PlanReload, []api.KeyChange{{Key: "connectors"}}, &next
 	o := s.observe(p)
 	c.broken, c.repaired = o.brokenParts(func(source Member) bool { return s.hasEmptyQueues(ctx, source) }), nil
+	cutOff, err := s.cutOffTargets(ctx, p)
+	if err != nil {
+		return nil, fault.New(fault.Unavailable, "Cannot check the topics of the targets of events: %v", err)
+	}
+	maps.Copy(c.broken, cutOff)
 	s.renew(ctx, c)
 	plan := s.plan(ctx, c)
 	if err := Refusal(plan); err != nil {
@@ -73,6 +82,45 @@ func (o observation) brokenParts(hasEmptyQueues func(source Member) bool) map[st
 		}
 	}
 	return broken
+}
+
+// cutOffTargets returns the targets of events whose changes have passed a topic that is now deleted.
+// Their tasks report the loss only when the topic exists again.
+func (s *Service) cutOffTargets(ctx context.Context, p *Pipeline) (map[string]bool, error) {
+	cutOff := map[string]bool{}
+	sinks := slices.DeleteFunc(p.With(api.RoleTarget), func(m Member) bool { return !m.AsTarget().Events })
+	if len(sinks) == 0 {
+		return cutOff, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, cleanTime)
+	defer cancel()
+	admin, err := kafka.NewAdmin(ctx, s.cluster.Kafka())
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	topics, err := admin.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lacksTopic := func(m Member) bool { return m.Role != api.RoleTarget && !slices.Contains(topics, m.Topic()) }
+	for _, sink := range sinks {
+		for _, input := range sink.inputs() {
+			if !slices.ContainsFunc(p.chainTo(sink, input), lacksTopic) {
+				continue
+			}
+			notes, err := s.cluster.SinkNotes(ctx, sink.Name)
+			if err != nil {
+				return nil, err
+			}
+			// Without a note, the topic may only await its writer's first start.
+			provesRead := func(name string) bool { return strings.HasPrefix(name, parked.TableNote+input+"/") }
+			if slices.ContainsFunc(slices.Collect(maps.Keys(notes)), provesRead) {
+				cutOff[sink.Part] = true
+			}
+		}
+	}
+	return cutOff, nil
 }
 
 // hasEmptyQueues reports whether it is certain that no change waits for a step inside a connector.
