@@ -25,7 +25,7 @@ func (p *planner) checkEventGaps() {
 		if keepsPlace(m) && hasNewNames(p.old.statesBefore(p.old.member(m.Name)), p.next.statesBefore(m)) {
 			p.add(api.SeverityWarning, m.Part, connectors.Finding{
 				Code: connectors.CodeChangesMissed, Message: newStateMessage,
-				Fix: "To avoid that, stop the writes to these tables, and run millrace pipeline wait before and after the change.",
+				Fix: "To avoid that, stop their writes, and run millrace pipeline wait before and after the change.",
 			})
 		}
 	}
