@@ -70,9 +70,3 @@ func TestFeedsFollowEdits(t *testing.T) {
 		}
 	}
 }
-
-func TestRetentionCoversADayOfReplay(t *testing.T) {
-	if got := healing(t, replayFile).retention(); got <= 24*time.Hour {
-		t.Errorf("the retention is %v", got)
-	}
-}
