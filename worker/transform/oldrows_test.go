@@ -85,6 +85,8 @@ func TestMappingsTransformOldRows(t *testing.T) {
 		{`op == "delete" || row.n < 0`, ``, ``, `delete {id:1} []`},
 		{`op == "delete" ? row : row.without("n")`, ``, ``, `delete {id:1,m:*} []`},
 		{`before.n < row.n`, raised, ``, `update {id:1,m:*,n:1} [n]`},
+		{`row.with({"by": context.user})`, raised, ``, `update {id:1,m:*,n:1} [n by]`},
+		{`context.user == null ? row : row.change("n", 0)`, raised, ``, `update {id:1,m:*} [n]`},
 		{stamp, raised, ``, `update {id:1,m:*,n:1} [n at]`},
 		{stamp, ``, ``, `delete {id:1,m:*,n:9} []`},
 	} {

@@ -28,17 +28,18 @@ func IsDeterministic(text string) bool {
 		environment = language
 	}
 	env, _ := environment() // Compile has used it
-	return !ReadsContext(text) && isStable(parseText(text), env)
+	return !ReadsContext(text) && isStable(parseText(text), env, contextName)
 }
 
-// isStable reports whether an expression depends only on a row and its table.
-func isStable(root ast.Expr, env *cel.Env) bool {
+// isStable reports whether an expression depends only on a row and its table. local has the names
+// of variables that a macro declares anew.
+func isStable(root ast.Expr, env *cel.Env, local ...string) bool {
 	harmless, deterministic := harmlessValues(root), true
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		if op := comparedWithDelete(e); op != nil {
 			harmless[op.ID()] = true
 		}
-		if e.AsIdent() == contextName { // ReadsContext tells it from a macro's variable
+		if slices.Contains(local, e.AsIdent()) {
 			return
 		}
 		if name := e.AsIdent(); name != "" && !harmless[e.ID()] && !slices.Contains(stableVariables, name) {
