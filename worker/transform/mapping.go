@@ -38,6 +38,8 @@ type expression struct {
 	converters convert.Config
 	// renames are the values of function.renames.accepted.
 	renames []string
+	// stripper is nil unless a record mapping may mask only new rows.
+	stripper *oldStripper
 }
 
 // openExpression returns what starts instances of a config's mapping.
@@ -54,6 +56,9 @@ func openExpression(v configdef.Values, d runner.Deps) openFunc {
 		e := &expression{mapping: m, text: v.String(spec.Mapping), limit: limit, usage: usage, converters: d.Converters}
 		e.renames = v.List(spec.Renames)
 		if !m.OnRows() {
+			if mapping.EditsOnlyNewRows(e.text) {
+				e.stripper = &oldStripper{}
+			}
 			return e, nil
 		}
 		codec, err := change.NewCodec(d.Converters)
@@ -97,6 +102,11 @@ var errSlow = errors.New("the mapping takes longer than function.batch.timeout.m
 
 // Apply implements pipe.Function.
 func (e *expression) Apply(ctx context.Context, records []kafka.Fetched) ([]pipe.Outcome, error) {
+	if e.stripper != nil {
+		return e.stripper.around(e.converters, records, func(in []kafka.Fetched) ([]pipe.Outcome, error) {
+			return e.mapAll(ctx, in)
+		})
+	}
 	return e.columns.around(ctx, func() ([]pipe.Outcome, error) { return e.mapAll(ctx, records) })
 }
 

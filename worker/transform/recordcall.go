@@ -19,7 +19,16 @@ func (s *session) call(ctx context.Context, records []kafka.Fetched, state *keye
 	if s.changes != nil {
 		return s.callChanges(ctx, records, state)
 	}
-	return s.callRecords(ctx, records)
+	if s.opts.Destination {
+		return s.callRecords(ctx, records)
+	}
+	var got reply
+	out, err := s.stripper.around(s.opts.Converters, records, func(in []kafka.Fetched) (_ []pipe.Outcome, err error) {
+		got, err = s.callRecords(ctx, in)
+		return got.outcomes, err
+	})
+	got.outcomes = out
+	return got, err
 }
 
 // recordBlocks has the memory of answered batches, as *[]transformv1.Record.

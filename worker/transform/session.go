@@ -35,6 +35,8 @@ type session struct {
 	changeTimeout time.Duration
 	// changes is nil for a function of raw records.
 	changes *changeCaller
+	// stripper prepares the input of a function of raw records.
+	stripper oldStripper
 
 	mu      sync.Mutex // guards: retired, and the start of a call
 	retired bool

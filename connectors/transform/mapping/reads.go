@@ -106,3 +106,18 @@ func (f *readFinder) addMember(access ast.Expr, variable string) {
 		f.optional = append(f.optional, name)
 	}
 }
+
+// EditsOnlyNewRows reports whether a record mapping may replace the new rows of a message, and leave
+// its old values as they are. Only a text, as in value.with("data", …), can name the replaced member.
+func EditsOnlyNewRows(text string) bool {
+	isOld := func(name string) bool { return name == "old" || name == "before" }
+	root, namesNew := parseText(text), false
+	if _, usesRows := ChangedColumns(text); root == nil || usesRows {
+		return false
+	}
+	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
+		name, _ := constantText(e)
+		namesNew = namesNew || name == "data" || name == "after"
+	}))
+	return namesNew && !slices.ContainsFunc(Mentions(text), isOld)
+}
