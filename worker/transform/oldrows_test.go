@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	spec "github.com/millrace/millrace/connectors/transform"
+	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -34,6 +35,11 @@ func accountChange(old, mark string) kafka.Fetched {
 // oldRowsBehind returns the operation, known old values and changed columns of each result of some steps.
 func oldRowsBehind(t *testing.T, m kafka.Fetched, steps ...pipe.Function) string {
 	t.Helper()
+	return oldRowsIn(t, convert.Config{}, m, steps...)
+}
+
+func oldRowsIn(t *testing.T, format convert.Config, m kafka.Fetched, steps ...pipe.Function) string {
+	t.Helper()
 	messages := []kafka.Fetched{m}
 	for _, step := range steps {
 		var next []kafka.Fetched
@@ -48,7 +54,7 @@ func oldRowsBehind(t *testing.T, m kafka.Fetched, steps ...pipe.Function) string
 		}
 		messages = next
 	}
-	codec, _ := change.NewCodec(convert.Config{})
+	codec, _ := change.NewCodec(format)
 	var lines []string
 	for _, m := range messages {
 		m.Encode()
@@ -109,8 +115,15 @@ func TestOldRowsInEnvelopes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, schemas := range []string{"true", "false"} {
-		format := convert.Config{Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": schemas}}
+	registry := func() map[string]string {
+		return map[string]string{"schema.registry.url": testkit.Registry(t, "", "").URL}
+	}
+	for _, format := range []convert.Config{
+		{Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": "true"}},
+		{Value: convert.Debezium, ValueOptions: map[string]string{"schemas.enable": "false"}},
+		{Value: convert.Avro, ValueOptions: registry()},
+		{Value: convert.Protobuf, ValueOptions: registry()},
+	} {
 		encoder, _ := convert.NewEncoder(format)
 		m := plain
 		m.Value, _, err = encoder.Value(nil, m.Topic, records[0].Value)
@@ -121,9 +134,13 @@ func TestOldRowsInEnvelopes(t *testing.T) {
 			`row.change("m", "*")`:    `update {id:1,m:*,n:1} [n]`,
 			`row.change("m", origin)`: `update {} [m n]`,
 		} {
-			if got := oldRowsBehind(t, m, rowMapping(t, format, text, spec.OldRows, ".*")); got != want {
-				t.Errorf("%s with schemas=%s: got %s, want %s", text, schemas, got, want)
+			if got := oldRowsIn(t, format, m, rowMapping(t, format, text, spec.OldRows, ".*")); got != want {
+				t.Errorf("%s in %v: got %s, want %s", text, format, got, want)
 			}
+		}
+		mask := rowMapping(t, format, `row.change("m", "*")`, spec.OldRows, ".*")
+		if got := oldRowsIn(t, format, m, mask, keepingFunction(t, format)); got != `update {id:1,m:*} [n]` {
+			t.Errorf("a function of raw records in %v: got %s", format, got)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	spec "github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/format/convert"
 	millrace "github.com/millrace/millrace/sdk/go"
+	"github.com/millrace/millrace/worker/pipe"
 )
 
 func TestMappedOldValuesPassNoMaskOfNewRows(t *testing.T) {
@@ -24,12 +25,18 @@ func TestMappedOldValuesPassNoMaskOfNewRows(t *testing.T) {
 		}
 	}
 
+	raw := keepingFunction(t, convert.Config{})
+	if got := oldRowsBehind(t, accountChange("", ""), first, raw); got != `delete {id:1} []` {
+		t.Errorf("a function of raw records: got %s", got)
+	}
+}
+
+// keepingFunction returns a function of raw records that changes nothing.
+func keepingFunction(t *testing.T, format convert.Config) pipe.Function {
 	keep := func(_ context.Context, r millrace.Record) ([]millrace.Record, error) {
 		return []millrace.Record{r}, nil
 	}
 	server, o := &millrace.Server{Function: millrace.Function{Name: "keep", Handle: keep}}, options(t, "")
-	o.Command, o.Addresses = nil, []string{serveAt(t, server)}
-	if got := oldRowsBehind(t, accountChange("", ""), first, opened(t, opener(o))); got != `delete {id:1} []` {
-		t.Errorf("a function of raw records: got %s", got)
-	}
+	o.Command, o.Addresses, o.Converters = nil, []string{serveAt(t, server)}, format
+	return opened(t, opener(o))
 }
