@@ -104,8 +104,11 @@ type oldRow struct {
 // addOldRow adds the old row of a change to the batch, if the handler can transform it.
 func (c *changeCall) addOldRow(m *kafka.Fetched, p *pending, nth int) {
 	policy, old := c.oldRows, p.Old()
+	isValue := func(f *change.Field) bool { return f.Type != change.Null && !slices.Contains(p.Key, f.Name) }
 	switch {
 	case len(old.Row) <= len(p.Key):
+		return
+	case p.Op == change.Delete && !slices.ContainsFunc(old.Row, isValue): // MongoDB's unlogged values are NULL
 		return
 	case policy.ignoresRows || policy.selectsChanges && p.Op == change.Update:
 		p.old = &oldRow{Old: old, sent: -1}

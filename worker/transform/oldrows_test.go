@@ -184,3 +184,14 @@ func TestUnknownOldValueInConditions(t *testing.T) {
 		}
 	}
 }
+
+func TestDeleteWithoutValuesPassesFilter(t *testing.T) {
+	t.Parallel()
+	m := accountChange("", "")
+	m.Value = []byte(strings.NewReplacer(`"secret"`, "null", `"9"`, "null").Replace(string(m.Value)))
+	derive := rowMapping(t, convert.Config{}, `row.with({"large": row.n > 5})`, spec.OldRows, ".*")
+	filter := rowMapping(t, convert.Config{}, `row.large == true`, spec.OldRows, ".*")
+	if got := oldRowsBehind(t, m, derive, filter); got != `delete {id:1} []` {
+		t.Errorf("got %q", got)
+	}
+}
