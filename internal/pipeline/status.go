@@ -53,6 +53,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	status, b := o.status(), s.boardOf(name)
 	status.Functions = o.functionLoads()
 	status.Notes = append(status.Notes, o.oldValueNotes()...)
+	status.Notes = append(status.Notes, o.transactionNotes()...)
 	for _, f := range s.functionsOf(p) {
 		if note := o.holdNote(f); note != "" {
 			status.Notes = append(status.Notes, note)

@@ -135,3 +135,18 @@ func (s *Service) checkFunctionKind(ctx context.Context, p *planner, t target) {
 	}
 	p.add(api.SeverityError, t.Name, f)
 }
+
+// transactionNotes returns the notices about the transactions that functions have not got.
+func (o observation) transactionNotes() (notes []string) {
+	for _, m := range o.Members {
+		if !m.takesTransactions() {
+			continue
+		}
+		for _, task := range o.reports[m.Name].Tasks {
+			for _, notice := range task.Notices {
+				notes = append(notes, m.Part+": "+notice+".")
+			}
+		}
+	}
+	return notes
+}
