@@ -211,6 +211,9 @@ func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *sh
 		if s.snap.Announces() && s.count() {
 			s.snap.ParentChanged(sh.id, body.op)
 		}
+		if isDue := s.count() && !s.xa; isDue && sh.captured && s.snap.MarksOmissions() {
+			s.snap.MarkOmission(sh.id, s.txnID())
+		}
 		done()
 		return nil
 	}

@@ -48,6 +48,9 @@ func (s *stream) emitChange(kind byte) error {
 		}
 	}
 	if !sh.captured && !sh.signals || s.leavesOut(sh) {
+		if sh.captured && s.snap.MarksOmissions() {
+			s.snap.MarkOmission(sh.id, s.txnID())
+		}
 		return nil
 	}
 	for _, t := range []tuple{m.old, m.new} {

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/internal/function/whole"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -95,6 +96,8 @@ func (f *transactionFlow) classify(m *kafka.Fetched) whole.Message {
 		out.Kind = whole.OvertakingCommit
 	case isOmission && omission.Table == "":
 		out.Kind = whole.LostLog
+	case isOmission && omission.Cause == contract.OmittedForLoad:
+		out.Kind, out.Table, out.AwaitsLoad = whole.Change, omission.Table, true
 	case isOmission:
 		out.Kind, out.Table = whole.Change, omission.Table
 		out.Defect = fmt.Sprintf("is incomplete: a change of table %s %s", omission.Table, omission.Cause)
@@ -213,9 +216,14 @@ func (f *transactionFlow) assemble(ctx context.Context, msgs []kafka.Fetched) er
 		if err := f.noteMessage(ctx, &msgs[i], len(parts[i].Changes)); err != nil {
 			return err
 		}
-		if t := f.assemblers[partitionOf(&msgs[i])].Add(&parts[i]); t != nil && t.IsCut {
+		switch t := f.assemblers[partitionOf(&msgs[i])].Add(&parts[i]); {
+		case t == nil:
+		case t.Unloaded != "":
+			f.l.Progress.Notice("The function has not got the transactions that changed table " + t.Unloaded +
+				" while it awaited its load")
+		case t.IsCut:
 			f.l.Progress.Notice("The function has not got transaction " + t.ID + ", which began before the target's start")
-		} else if t != nil {
+		default:
 			f.queue.Add(t)
 		}
 	}

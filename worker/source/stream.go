@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -49,6 +50,11 @@ func openStream(ctx context.Context, d runner.Deps, topics *runner.Topics) (*str
 func (l *loop) convertStream(ctx context.Context, b *bundle, records []record.Record) error {
 	s := l.stream
 	for len(records) > 0 {
+		if o, ok := records[0].Value.(*contract.Omission); ok {
+			l.addOmission(b, o)
+			records = records[1:]
+			continue
+		}
 		s.table, s.origin = s.tableOf(&records[0])
 		n := 1
 		for n < len(records) && s.sameRun(&records[0], &records[n]) {
@@ -61,6 +67,14 @@ func (l *loop) convertStream(ctx context.Context, b *bundle, records []record.Re
 		records = records[n:]
 	}
 	return nil
+}
+
+// addOmission adds a source's omission, if a target of whole transactions needs it.
+func (l *loop) addOmission(b *bundle, o *contract.Omission) {
+	if tables := l.Settings.WholeTables; tables != nil && (o.Table == "" || tables.MatchString(o.Table)) {
+		b.add(tableevent.Omission(*o).Message(l.stream.topic))
+		l.stream.open = true
+	}
 }
 
 func (s *stream) sameRun(a, b *record.Record) bool {

@@ -215,6 +215,8 @@ type Options struct {
 	// Complete is CompleteKey. With KeepsNumbers, updates and deletes find their numbered rows in the
 	// state.
 	Complete, KeepsNumbers bool
+	// MarksOmissions asks for each contract.Omission.
+	MarksOmissions bool
 	// altersAll and altered belong to ReloadsAltered.
 	altersAll bool
 	altered   []*regexp.Regexp
@@ -235,6 +237,7 @@ func ParseOptions(v configdef.Values, connector, version string) Options {
 	}
 	o.Shape.UniqueAsKey, o.altersAll = o.TableEvents, v.String(KeyAlter) == "reload"
 	o.altered, _ = CompileList(v.List(AlterColumnsKey.Name)) // the spec has checked it
+	o.MarksOmissions = HasStreamTopic(v) && v.Given()[contract.WholeTablesKey] != ""
 	o.Complete = v.Bool(CompleteKey.Name)
 	o.KeepsNumbers, o.Extension.Numbers = o.Complete && !o.Extension.Numbers, o.Complete || o.Extension.Numbers
 	o.Reloads, _ = ParseReloadRequests(v.String(connectors.ReloadRequestsKey)) // the spec has checked it

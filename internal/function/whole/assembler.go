@@ -35,6 +35,8 @@ type Message struct {
 	Order              dispatch.Order
 	// Defect says why Changes is incomplete. It completes the sentence "The transaction …".
 	Defect string
+	// AwaitsLoad marks the omission of changes that the load of Table replaces.
+	AwaitsLoad bool
 }
 
 // Limits bound the selected changes of a transaction.
@@ -52,6 +54,8 @@ type Transaction struct {
 	// Defect is the first one of its messages. IsCut is true if the reading has begun inside it.
 	Defect            string
 	IsTooLarge, IsCut bool
+	// Unloaded is a table whose changes it lacks, because the table awaited its load.
+	Unloaded string
 	// Failure is the result of the latest call that has failed, or nil.
 	Failure *Failure
 
@@ -62,11 +66,16 @@ type Transaction struct {
 }
 
 // IsWhole reports whether the function may get the transaction.
-func (t *Transaction) IsWhole() bool { return t.Defect == "" && !t.IsTooLarge && !t.IsCut }
+func (t *Transaction) IsWhole() bool {
+	isComplete := t.Defect == "" && t.Unloaded == "" && !t.IsCut
+	return isComplete && !t.IsTooLarge
+}
 
 func (t *Transaction) add(m *Message, limits Limits) {
 	t.last = m.Offset
-	if len(m.Changes) == 0 && m.Defect == "" {
+	if m.AwaitsLoad {
+		t.Unloaded = m.Table
+	} else if len(m.Changes) == 0 && m.Defect == "" {
 		return
 	}
 	if !slices.Contains(t.Tables, m.Table) {

@@ -22,7 +22,7 @@ func change(offset int, id, table string, key int) Message {
 
 // A letter is a change of that transaction, and a capital one of another table. "." is a commit mark,
 // "," an overtaking one, "_" a loaded row, "?" a lost log, and "!" an omission in a.
-// The reading begins at ">".
+// "~" is an omission in a for a load. The reading begins at ">".
 func TestAssembler(t *testing.T) {
 	for text, want := range map[string]string{
 		">aab.c":     "a2 b1",
@@ -31,6 +31,8 @@ func TestAssembler(t *testing.T) {
 		">aaaab.":    "a4! b1",
 		">a!b.":      "a1! b1",
 		">a.?b?.":    "a1 b1!",
+		">a~b.":      "a1! b1",
+		">~ab.":      "a1! b1",
 		">a.a.":      "a1 a1!",
 		"a_A>ab.":    "a1! b1",
 		"AA>a.":      "a1!",
@@ -47,6 +49,8 @@ func TestAssembler(t *testing.T) {
 				m.Kind = kind
 			} else if c == '!' {
 				m.Transaction, m.Changes, m.Defect = "a", nil, "lacks a change"
+			} else if c == '~' {
+				m.Transaction, m.Changes, m.AwaitsLoad = "a", nil, true
 			} else if c < 'a' {
 				m.Kind = Foreign
 			}

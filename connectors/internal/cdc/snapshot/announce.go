@@ -68,6 +68,8 @@ type announcer[K Name, P any] struct {
 	// until their first event has passed extend. See keylessreload.go.
 	streamed    map[K]bool
 	provisional map[string]bool
+	// omitted belongs to MarkOmission.
+	omitted omittedTables[K]
 	// took is the duration of each table's last read.
 	took map[string]time.Duration
 	// extended, numbers and deleted belong to extend.

@@ -120,6 +120,7 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 	if err := n.completeBatch(b); err != nil {
 		return nil, err
 	}
+	n.markJump(b)
 	d := n.announcer.told
 	for page := range d.dirty {
 		note, err := cdc.EncodeNote(d.pages[page])

@@ -26,6 +26,8 @@ type Events struct {
 	terms   reloadTerms
 	// doubted means that the running initial snapshot follows a lost log, so its reloads are limited.
 	doubted bool
+	// hasJumped means that the task does not continue at the stored position. It is not stored.
+	hasJumped bool
 	// gap is zero unless copies wait for a comparison.
 	gap gap
 	// state is the version of the connectors.State that is true at this offset, or empty.
@@ -52,7 +54,7 @@ func (e *Events) Anew() *Events {
 		return nil
 	}
 	out := newEvents()
-	out.pages, out.inserts = e.pages, e.inserts
+	out.pages, out.inserts, out.hasJumped = e.pages, e.inserts, true
 	out.served, out.ordered, out.terms = e.served, e.ordered, maps.Clone(e.terms)
 	return out
 }

@@ -62,7 +62,11 @@ func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 		number, known := n.numberOf(t, change)
 		if !known {
 			n.Repeat(a.ID(t.Database, t.Name), "has no key, and has updated or deleted rows")
-			return false, nil
+			if change == nil || !n.MarksOmissions() {
+				return false, nil
+			}
+			*r = unnumbered(change)
+			return true, nil
 		}
 		added = append(added, record.Int(number))
 	}

@@ -1,0 +1,51 @@
+package pipelinetest
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// The source omits the changes of the keyless order_lines until the slow load of archive has ended.
+func TestTransactionsDuringLoad(t *testing.T) {
+	eachRecipeEngine(t, "", func(t *testing.T, base *recipeRun) {
+		calls, url := httpInbox(t)
+		r := &wholeRun{recipeRun: base, calls: calls}
+		r.deployPythonText("count", countingHandler, url)
+		r.write(strings.Replace(validatedTables, "id int PRIMARY KEY, order_id", "id int, order_id", 1))
+		rows := "seq_1_to_20000"
+		if r.source.isPostgres() {
+			rows = "generate_series(1, 20000) seq"
+			r.write("ALTER TABLE order_lines REPLICA IDENTITY FULL")
+		}
+		r.write("CREATE TABLE archive (id int PRIMARY KEY)", "INSERT INTO archive SELECT seq FROM "+rows)
+		r.name, r.text = "whole", fmt.Sprintf(`{pipeline: whole, sources: [{url: "%s",
+  config: {snapshot.max.threads: 1, snapshot.max.rows.per.second: 10}}], targets: [
+  {name: check, function: count, per: transaction, tables: [orders, order_lines]},
+  {name: all, url: "kafka:///whole.${table}"}]}`, r.source.url())
+		r.edit()
+		id := 0
+		testkit.Eventually(t, *waitLimit, "a call during the load", func() error {
+			id++
+			r.write(orderTransaction(id, 30), fmt.Sprintf("INSERT INTO orders VALUES (%d, '', 0)", -id))
+			if len(calls.all()) < 3 {
+				return errors.New("too few calls")
+			}
+			return nil
+		})
+		r.awaitStatus(r.name, "order_lines while it awaited its load")
+		r.edit("second: 10", "second: 1000000")
+		r.wait(r.name)
+		for _, call := range calls.all() {
+			if !strings.HasPrefix(call, "-") && !strings.HasSuffix(call, ":3") {
+				t.Errorf("the function has got a part of a transaction: %s", call)
+			}
+		}
+		r.seen = len(calls.all())
+		r.write(orderTransaction(id+1, 30))
+		r.expect(fmt.Sprint(id+1, ":3"))
+	})
+}
