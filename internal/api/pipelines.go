@@ -266,7 +266,7 @@ type PipelineStatus struct {
 
 // Incident is a problem of a pipeline, or an action of Millrace. Repeats within ten minutes are one incident.
 type Incident struct {
-	// Code is that of the problem, or else failure, reload, repair or target-reload.
+	// Code is that of the problem, or else failure, reload, repair, skip or target-reload.
 	Code string `json:"code"`
 	Part string `json:"part"`
 	// Message is that of the first occurrence. Tables has the first ten tables.
@@ -283,6 +283,7 @@ const (
 	IncidentFailure      = "failure"
 	IncidentReload       = "reload"
 	IncidentRepair       = "repair"
+	IncidentSkip         = "skip"
 	IncidentTargetReload = "target-reload"
 )
 
@@ -453,13 +454,19 @@ type ParkedRow struct {
 	SinceUnixMS int64 `json:"since_unix_ms"`
 	// Slow is true if nothing has failed, and the table's changes queue for a slow step.
 	Slow bool `json:"slow,omitempty"`
+	// Target is the target for which the row waits, or SharedSteps.
+	Target string `json:"target,omitempty"`
 }
+
+// SharedSteps stands for the target of a row that waits at a step before all targets. No target has this name.
+const SharedSteps = "-"
 
 // ParkedAction is the body of POST /millrace/v1/pipelines/{name}/parked.
 type ParkedAction struct {
 	// Action is retry, or skip to discard the changes that fail again.
 	Action string `json:"action" enum:"retry,skip"`
-	// Table and Key limit the action. They are as in ParkedRow.
-	Table string `json:"table,omitempty"`
-	Key   string `json:"key,omitempty"`
+	// Table, Key and Target limit the action. They are as in ParkedRow.
+	Table  string `json:"table,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Target string `json:"target,omitempty"`
 }
