@@ -47,7 +47,7 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 		}
 	}
 	view = control.View{
-		Streams: o.streams(), Parts: o.parts(), Every: p.CompareEvery(),
+		Streams: o.streams(), Parts: o.parts(), Every: p.CompareEvery(), OrphanedGaps: w.orphanedGaps(o),
 		RowsPerSecond: cmp.Or(p.Verify().RowsPerSecond, DefaultRowsPerSecond),
 		Describe: func(id control.ID) (control.Policy, string, bool) {
 			r := rules.rulesOf(id)
@@ -111,6 +111,26 @@ func (w *watcher) Send(ctx context.Context, m control.Message) error {
 		err = errors.Join(err, cluster.Signal(ctx, m.Connector, TokenSignal(m.Token)))
 	}
 	return err
+}
+
+// orphanedGaps returns control.View.OrphanedGaps. The successor of a sink has its own load or gap.
+func (w *watcher) orphanedGaps(o observation) map[string]string {
+	gaps := map[string]string{}
+	exists := func(sink string) bool { return o.member(sink).Name != "" }
+	for _, m := range o.With(api.RoleSource) {
+		for _, task := range o.reports[m.Name].Tasks {
+			if gap := task.Gap; gap != nil && len(gap.Sinks) > 0 && !slices.ContainsFunc(gap.Sinks, exists) {
+				gaps[m.Part] = gap.ID
+			}
+		}
+	}
+	if len(gaps) == 0 || o.Changing() {
+		return nil
+	}
+	if latest, err := w.service.Get(w.name); err != nil || latest.Index != o.Index { // the sinks may be new ones
+		return nil
+	}
+	return gaps
 }
 
 func signalOf(kind string, value any) api.Signal {

@@ -241,3 +241,17 @@ func TestKeylessReloadKeepsEvents(t *testing.T) {
 		})
 	}
 }
+
+// A reload replaces a sink whose repair is still open. The kept source must not wait for that repair.
+func TestReloadEndsOpenRepair(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	source := postgresDatabase(t, "REPLICATION")
+	r := startEditRun(t, source, source.url())
+	r.command("pause", "copy")
+	r.edit("steps: []", "routes: [{from: orders, to: sales}]")
+	r.command("reload", "copy")
+	r.underWrites(func() { r.command("resume", "copy") })
+	r.requireEachEventOnce()
+	requireTexts(t, "copy", r.tg.sql.texts(t, "SELECT count(*) FROM sales"), fmt.Sprint(len(r.inserted)+2))
+}

@@ -78,6 +78,9 @@ func (o *Outbox) Due(p *Pipeline, source string, now time.Time) (m Message, isDu
 			m.CloseGap, next.closed = next.gap, next.gap
 		}
 	}
+	if gap := p.view.OrphanedGaps[source]; gap != "" {
+		m.CloseGap, next.closed = gap, gap
+	}
 	isEmpty := len(m.Reloads) == 0 && !needsToken && m.CloseGap == ""
 	if isEmpty || next == last && now.Sub(last.sent) < resendEvery {
 		return Message{}, false

@@ -9,6 +9,8 @@ import (
 // View has the definition and the reports of a pipeline at one moment.
 type View struct {
 	Streams []Stream
+	// OrphanedGaps has, by source, the ID of an open gap whose sinks have all been replaced or removed.
+	OrphanedGaps map[string]string
 	// Parts has an entry for each target, and for each source with steps of its own.
 	Parts []PartFacts
 	// Describe returns a copy's policy and TableFacts.Version, also if the sink does not list it. ok is
