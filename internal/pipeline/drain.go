@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -23,21 +24,7 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 	if len(c.switched) == 0 {
 		return nil
 	}
-	refusal := fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this change of "+
-		"steps or sources would lose them. Repeat the request when the pipeline runs and has caught up, or edit only "+
-		"the target's url, when or mappings first. To give up these changes, first remove the target, or delete the "+
-		"pipeline if it has no other", enumerate(c.switched))
-	refuseWaiting := func() error {
-		drops, err := s.dropsQueues(ctx, c, c.switched)
-		if err == nil && !drops {
-			drops, err = s.hasStoredHolds(ctx, c.old, c.switched)
-		}
-		if drops || s.observe(c.old).holdsChanges(c.switched, c.broken) {
-			return refusal
-		}
-		return err
-	}
-	if err := refuseWaiting(); err != nil {
+	if err := s.refuseHeld(ctx, c); err != nil {
 		return err
 	}
 	for _, m := range c.old.With(api.RoleSource) {
@@ -62,27 +49,42 @@ func (s *Service) drain(ctx context.Context, c *change) error {
 			if done, err = m.hasReadAll(ctx, admin); err != nil {
 				return err
 			} else if !done && (m.State != running || time.Now().After(deadline)) {
-				return refusal
+				return refuseBacklog(c, m.Part)
 			}
 		}
 	}
-	return refuseWaiting()
+	return s.refuseHeld(ctx, c)
 }
 
-// hasStoredHolds reports whether one of some targets holds changes back. It reads their notes, because a
-// report can be late, and a stopped task sends none.
-func (s *Service) hasStoredHolds(ctx context.Context, p *Pipeline, targets []string) (bool, error) {
-	for _, target := range targets {
-		sink := p.End(target)
+// refuseHeld refuses a change if a switched target would lack changes at the ends of its topics. It also
+// reads the sinks' notes, because a report can be late, and a stopped task sends none.
+func (s *Service) refuseHeld(ctx context.Context, c *change) error {
+	for _, target := range c.switched {
+		sink, names := c.old.End(target), []string{target}
+		drops, err := s.dropsQueues(ctx, c, names)
+		if err != nil {
+			return err
+		}
 		notes, err := s.cluster.SinkNotes(ctx, sink.Name)
 		if err != nil {
-			return false, err
+			return err
 		}
-		if parked.HoldsChanges(notes, sink.inputs()) {
-			return true, nil
+		if drops || parked.HoldsChanges(notes, sink.inputs()) || s.observe(c.old).holdsChanges(names, c.broken) {
+			return refuseBacklog(c, target)
 		}
 	}
-	return false, nil
+	return nil
+}
+
+// refuseBacklog takes the name of a target, or that of a source for its shared steps.
+func refuseBacklog(c *change, part string) error {
+	if !slices.Contains(c.switched, part) {
+		part = enumerate(c.switched)
+	}
+	return fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this change of "+
+		"steps or sources would lose them. %s shows the cause. Repeat the request when the pipeline runs and has "+
+		"caught up, or edit only the target's url, when or mappings first. To give up these changes, first remove the "+
+		"target, or delete the pipeline if it has no other", part, shell.Command("millrace pipeline status", c.spec.Name))
 }
 
 // refuseOrphanedKeys keeps a stopped sink with parked keys from becoming a function target, which would
@@ -137,6 +139,9 @@ func (m Member) hasReadAll(ctx context.Context, admin *kafka.Admin) (bool, error
 	}
 	for topic := range strings.SplitSeq(m.Config[config.Topics], ",") {
 		ends, err := admin.CommittedEnds(ctx, topic)
+		if errors.Is(err, kafka.ErrUnknownTopic) && offsets[kafka.TopicPartition{Topic: topic}] == 0 {
+			continue // its writer has never run
+		}
 		if tp := (kafka.TopicPartition{Topic: topic}); err != nil || offsets[tp] < ends[tp] {
 			return false, err
 		}
