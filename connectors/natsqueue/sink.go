@@ -300,7 +300,7 @@ func (s *sink) markAccepted(ctx context.Context, failed message, later []message
 		select {
 		case ack := <-waits[i].Ok():
 			m.Accepted = !ack.Duplicate && !failedKeys[string(m.Key)]
-		case <-waits[i].Err():
+		case <-waits[i].Err(): //nolint:errcheck // the message counts as not accepted, whatever the cause
 		case <-s.gone:
 			return
 		case <-ctx.Done():

@@ -68,7 +68,8 @@ func (o observation) replayTarget(name string) (Member, error) {
 		return Member{}, fault.New(fault.NotFound, "Pipeline %s has no target %q; it has %s",
 			o.Spec.Name, name, enumerate(names))
 	}
-	sink, reason := sinks[at], ""
+	var reason string
+	sink := sinks[at]
 	switch senders := o.senders(sink); {
 	case !sink.AsTarget().Events:
 		reason = "it keeps a copy, in which old changes would replace newer rows. To correct a table, use " +

@@ -167,7 +167,7 @@ func (r *Request) complete(f *api.Function, h *host) (compares bool, _ error) {
 	if compares {
 		r.Against = cmp.Or(r.Against, f.Current)
 	}
-	problem := ""
+	var problem string
 	switch {
 	case r.Written && (r.Connector == "" || r.To+r.Against != ""):
 		problem = "--written compares with a connector's records: it needs --connector, and cannot be combined with " +

@@ -8,7 +8,7 @@ import (
 )
 
 // A failed transaction that is not parked waits between these times for its retry.
-const retryMin, retryMax = time.Second, 15 * time.Second
+const shortestRetry, longestRetry = time.Second, 15 * time.Second
 
 // Failure is the result of a failed call.
 type Failure struct {
@@ -138,7 +138,7 @@ func (q *Queue) Fail(now time.Time, t *Transaction, f Failure) (isSkipped bool) 
 		q.Succeed(t)
 		return true
 	}
-	t.calls.delay = min(max(2*t.calls.delay, retryMin), retryMax)
+	t.calls.delay = min(max(2*t.calls.delay, shortestRetry), longestRetry)
 	t.calls.retryAt = now.Add(max(t.calls.delay, f.After))
 	if q.IsParked(t) {
 		t.calls.retryAt = time.Time{}
