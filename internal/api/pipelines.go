@@ -81,7 +81,7 @@ type PipelineTarget struct {
 	// Truncations says whether a target of events gets a message when a table is truncated. The default
 	// is send. HTTP, notifications and functions get none.
 	Truncations string `json:"truncations,omitempty" yaml:"truncations,omitempty" enum:"send,omit"`
-	// OnError is as in a step, for Function.
+	// OnError is as in a step, for the rows on which a target of events fails.
 	OnError string `json:"on_error,omitempty" yaml:"on_error,omitempty" enum:"wait,park"`
 	// OrderBy is as in a step, for Function and for an HTTP target.
 	OrderBy []string `json:"order_by,omitempty" yaml:"order_by,omitempty"`

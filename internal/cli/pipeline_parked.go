@@ -10,10 +10,10 @@ import (
 )
 
 func pipelineParkedCommand(c *client) *cobra.Command {
-	cmd := &cobra.Command{Use: "parked", Short: "List, retry or skip the rows on which a step has failed"}
+	cmd := &cobra.Command{Use: "parked", Short: "List, retry or skip the rows on which a step or target has failed"}
 	cmd.AddCommand(
 		&cobra.Command{
-			Use: "list PIPELINE", Short: "List the rows on which a step has failed", Args: cobra.ExactArgs(1),
+			Use: "list PIPELINE", Short: "List the rows on which a step or target has failed", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
 				parked, err := c.api().ParkedRows(cmd.Context(), args[0])
 				if err != nil {
@@ -22,7 +22,7 @@ func pipelineParkedCommand(c *client) *cobra.Command {
 				return c.show(cmd, parked, func(w io.Writer) { showParkedRows(w, parked.Rows) })
 			},
 		},
-		parkedActionCommand(c, "retry", "Run waiting changes through their steps again"),
+		parkedActionCommand(c, "retry", "Give waiting changes to their step or target again"),
 		parkedActionCommand(c, "skip", "Retry waiting changes, and discard those that fail again"),
 	)
 	return cmd
@@ -42,13 +42,14 @@ func parkedActionCommand(c *client, action, short string) *cobra.Command {
 			}
 			return c.show(cmd, done, func(w io.Writer) {
 				if action == "skip" {
-					say(w, "changes that fail again are discarded, and the copies lack them\n")
+					say(w, "changes that fail again are discarded, and never reach their target; the status records the skip\n")
 				}
 				say(w, "the retry has begun; millrace pipeline parked list shows what remains\n")
 			})
 		},
 	}
 	cmd.Flags().StringVar(&in.Key, "row-key", "", "Only the row with this key, as the list shows it.")
+	cmd.Flags().StringVar(&in.Target, "target", "", "Only the rows of this target, or with - those of the shared steps.")
 	return cmd
 }
 
@@ -57,15 +58,18 @@ func showParkedRows(w io.Writer, rows []api.ParkedRow) {
 		say(w, "no row is parked\n")
 		return
 	}
-	say(w, "TABLE\tKEY\tSTEP\tWAITING\tSINCE\tCAUSE\n")
+	say(w, "TABLE\tKEY\tTARGET\tSTEP\tWAITING\tSINCE\tCAUSE\n")
 	for _, r := range rows {
 		waiting, since := "the key", ""
 		if r.WholeTable {
 			waiting = "the table"
 		}
 		if r.Waiting > 0 { // a sink does not count
-			waiting, since = saying("%d of %s", r.Waiting, waiting), time.UnixMilli(r.SinceUnixMS).Format(time.DateTime)
+			waiting = saying("%d of %s", r.Waiting, waiting)
 		}
-		say(w, "%s\t%s\t%s\t%s\t%s\t%.200s\n", r.Table, r.Key, r.Step, waiting, since, r.Cause)
+		if r.SinceUnixMS > 0 {
+			since = time.UnixMilli(r.SinceUnixMS).Format(time.DateTime)
+		}
+		say(w, "%s\t%s\t%s\t%s\t%s\t%s\t%.200s\n", r.Table, r.Key, r.Target, r.Step, waiting, since, r.Cause)
 	}
 }

@@ -201,8 +201,9 @@ func (h *history) note(code, part, table, message string, now time.Time) {
 // incident begins.
 func (h *history) add(x api.Incident, table string, now time.Time) (begins bool) {
 	at := slices.IndexFunc(h.Incidents, func(old api.Incident) bool {
-		return old.Code == x.Code && old.Part == x.Part &&
-			(old.EndedUnixMS == 0 || now.Sub(time.UnixMilli(old.EndedUnixMS)) < incidentQuiet)
+		namesOtherRows := x.Code == api.IncidentSkip && old.Message != x.Message
+		isAlike := old.Code == x.Code && old.Part == x.Part && !namesOtherRows
+		return isAlike && (old.EndedUnixMS == 0 || now.Sub(time.UnixMilli(old.EndedUnixMS)) < incidentQuiet)
 	})
 	if begins = at < 0 || h.Incidents[at].EndedUnixMS > 0; at < 0 {
 		if len(h.Incidents) >= incidentsMax {

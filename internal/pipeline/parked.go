@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -97,6 +98,7 @@ func (s *Service) Parked(ctx context.Context, name string) (*api.ParkedRows, err
 		row := api.ParkedRow{
 			Step: p.stepLabel(m, q.Step), Table: q.Table, Key: q.Row, WholeTable: q.Key == "", Waiting: q.Waiting,
 			SinceUnixMS: q.SinceMS, Cause: cmp.Or(q.Cause, "the changes wait for their next attempt"),
+			Target: p.targetOf(m),
 		}
 		if q.Slow && q.Cause == "" {
 			f, _ := p.hostedBy(m)
@@ -110,37 +112,38 @@ func (s *Service) Parked(ctx context.Context, name string) (*api.ParkedRows, err
 // RetryParked asks the tasks to run waiting changes through their steps again. It does not wait for
 // the result. The action that it returns has the table's full name.
 func (s *Service) RetryParked(ctx context.Context, name string, in api.ParkedAction) (*api.ParkedAction, error) {
-	if err := checkChoice("action", cmp.Or(in.Action, "none"), "retry", "skip"); err != nil {
+	if err := checkChoice("action", cmp.Or(in.Action, "none"), "retry", actionSkip); err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	p, err := s.Get(name)
 	if err != nil {
 		return nil, err
 	}
-	var tables, holders []string
-	var queues []*parked.Queue
-	err = s.eachParked(ctx, p, func(m Member, q *parked.Queue) {
-		tables, holders, queues = append(tables, q.Table), append(holders, m.Name), append(queues, q)
-	})
-	if err == nil && in.Table != "" && len(tables) > 0 {
-		in.Table, err = resolveTable(in.Table, tables)
-	}
-	if err != nil {
+	var all parkedGroups
+	if err := s.eachParked(ctx, p, all.add); err != nil {
 		return nil, err
 	}
-	sent := map[[2]string]bool{}
-	for i, q := range queues {
-		if !q.Matches(in.Table, in.Key) || sent[[2]string{holders[i], q.Table}] {
-			continue
+	if in.Table != "" && len(all) > 0 {
+		var tables []string
+		for _, g := range all {
+			tables = append(tables, g.table)
 		}
-		sent[[2]string{holders[i], q.Table}] = true
-		data, _ := json.Marshal(api.ParkedAction{Action: in.Action, Table: q.Table, Key: in.Key}) // it has only text
-		if err := s.cluster.Signal(ctx, holders[i], api.Signal{Type: parked.RetrySignal, Data: data}); err != nil {
+		if in.Table, err = resolveTable(in.Table, tables); err != nil {
 			return nil, err
 		}
 	}
-	if len(sent) == 0 {
-		return nil, fault.New(fault.NotFound, "Pipeline %s has no such parked row", name)
+	chosen, err := p.chooseParked(all, in)
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range chosen {
+		data, _ := json.Marshal(api.ParkedAction{Action: in.Action, Table: g.table, Key: in.Key}) // it has only text
+		if err := s.cluster.Signal(ctx, g.holder.Name, api.Signal{Type: parked.RetrySignal, Data: data}); err != nil {
+			return nil, err
+		}
+		if in.Action == actionSkip {
+			s.boardOf(name).changeHistory(func(h *history) { h.addSkip(p, g, time.Now()) })
+		}
 	}
 	return &in, nil
 }

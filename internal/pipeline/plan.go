@@ -177,6 +177,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.noteLaterCalls()
 		s.notePolledTables(p)
 		p.checkEventGaps()
+		s.checkUndelivered(ctx, p)
 		p.checkContinuityRelease(s.cluster.KnowsContext)
 		s.checkHeldBack(ctx, p)
 		s.checkTransactions(ctx, p)
@@ -378,10 +379,13 @@ func (p *planner) checkPatterns() {
 		for _, pattern := range patterns {
 			matches := matcher(pattern)
 			if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return matches(t.Table) }) {
+				fix := "Check its spelling and case. Patterns are table or schema.table, and * is the only wildcard."
+				namesContext := func(s source) bool { return s.contextTable() != "" && matches(s.contextTable()) }
+				if field == "steps" && slices.ContainsFunc(p.sources, namesContext) {
+					fix = "The context passes no step. Remove the pattern, and list the columns in the source's context.exclude."
+				}
 				p.add(severity, field, connectors.Finding{
-					Code:    connectors.CodeNoMatch,
-					Message: fmt.Sprintf("No copied table matches %q.", pattern),
-					Fix:     "Check its spelling and case. Patterns are table or schema.table, and * is the only wildcard.",
+					Code: connectors.CodeNoMatch, Message: fmt.Sprintf("No copied table matches %q.", pattern), Fix: fix,
 				})
 			}
 		}

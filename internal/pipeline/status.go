@@ -279,7 +279,7 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	}
 	return api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
-		Message: p.Message, Fix: p.Fix, Keys: strings.Join(o.exampleKeys(m, p), "; "),
+		Message: p.Message, Fix: limitToTarget(p.Fix, o.targetOf(m)), Keys: strings.Join(o.exampleKeys(m, p), "; "),
 	}
 }
 

@@ -54,9 +54,9 @@ func TestFailingSteps(t *testing.T) {
 		"the service is down", "public.orders copy: streaming")
 	n.Kill()
 	n.start()
-	n.awaitStatus("p", "public.orders ship: suspended", "millrace pipeline parked skip p public.orders")
-	output(t, n.pipeline("parked", "skip", "p", "public.orders"))
-	n.awaitStatus("p", "public.orders ship: streaming")
+	n.awaitStatus("p", "public.orders ship: suspended", "millrace pipeline parked skip --target ship p public.orders")
+	output(t, n.pipeline("parked", "skip", "--target", "ship", "p", "public.orders"))
+	n.awaitStatus("p", "public.orders ship: streaming", "public.orders for target ship: row id=1")
 	execute(t, source.db, "INSERT INTO orders VALUES (2)")
 	n.awaitStatus("p", "row id=2 of table public.orders")
 	shipped.setDown(false)
@@ -73,10 +73,10 @@ func TestFailingSteps(t *testing.T) {
 	}
 
 	// The status advises to correct the row, and to skip the failed change.
-	n.awaitStatus("p", "millrace pipeline parked skip --row-key id=1 p public.toys")
+	n.awaitStatus("p", "millrace pipeline parked skip --target copy --row-key id=1 p public.toys")
 	execute(t, source.db, "UPDATE toys SET age = '1' WHERE id = 1")
 	testkit.Eventually(t, time.Minute, "the skip", func() error {
-		return n.pipeline("parked", "skip", "--row-key", "id=1", "p", "public.toys").Run()
+		return n.pipeline("parked", "skip", "--target", "copy", "--row-key", "id=1", "p", "public.toys").Run()
 	})
 	awaitRows(t, tg.sql, "SELECT id, age FROM toys", "1 1", "2 2")
 

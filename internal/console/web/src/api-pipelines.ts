@@ -172,6 +172,7 @@ export interface PipelineStatus {
 }
 
 export interface ParkedRow {
+  target?: string
   step: string
   table: string
   key: string

@@ -23,6 +23,7 @@ export function Parked({ name, news }: { name: string; news: string }): JSX.Elem
   const send = (action: string, row?: ParkedRow): Promise<void> =>
     ask('POST', pipelinePath(name, '/parked'), {
       action,
+      target: row?.target,
       table: row?.table,
       key: row?.whole_table ? undefined : row?.key,
     }).then(parked.again)

@@ -1,0 +1,55 @@
+package pipelinetest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// Two targets hold the same row. One skips it, and the other gets it behind a new mask.
+func TestSkipForOneTarget(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	source, n := sourceServer(t, "postgres")(t), startNode(t)
+	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY, status text); CREATE TABLE b (LIKE a INCLUDING ALL)")
+	file := func(shared, keys string) string {
+		return fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [%s], targets: [
+			{name: one, url: "kafka:///one", when: %q},
+			{name: two, url: "kafka:///two", when: %[3]q, on_error: park, %s}]}`,
+			source.url(), shared, failingCondition, keys)
+	}
+	says := func(want string, args ...string) {
+		t.Helper()
+		if out, _ := n.command(args...).CombinedOutput(); !strings.Contains(string(out), want) {
+			t.Fatalf("%v lacks %q:\n%s", args, want, out)
+		}
+	}
+	warns := func(want, text string) {
+		t.Helper()
+		path := filepath.Join(t.TempDir(), "p.yaml")
+		check(t, os.WriteFile(path, []byte(text), 0o600))
+		says(want, "apply", "--dry-run", "-f", path)
+	}
+	n.apply(file("", ""))
+	n.wait("p")
+	execute(t, source.db, "INSERT INTO a VALUES (1, 'bad')")
+	n.awaitStatus("p", "skip --target one p public.a", "skip --target two --row-key id=1 p public.a")
+	says("skip --target two p public.a", "pipeline", "parked", "skip", "p", "a")
+	output(t, n.pipeline("parked", "skip", "--target", "one", "p", "public.a"))
+	n.awaitStatus("p", "public.a one: streaming")
+
+	const mask = `{mapping: "row.change('status', 'masked')"}`
+	warns("public.a wait for the target. It never gets", file("", "tables: [b]"))
+	warns("step 1 does not apply", file(mask, ""))
+	n.apply(file(mask, ""))
+	n.apply(file(mask, "steps: ["+mask+"]"))
+	n.wait("p")
+	says("masked", "topic", "tail", "two", "--from-beginning", "--follow=false")
+	n.Kill()
+	n.start()
+	n.awaitStatus("p", "public.a for target one: row id=1")
+}
