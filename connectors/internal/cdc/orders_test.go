@@ -136,7 +136,8 @@ func TestOrders(t *testing.T) {
 		c.exec("TRUNCATE t", "INSERT INTO k VALUES (1)")
 		c.until("insert", func() bool { return len(c.seen) > 0 })
 		c.signal("resume-snapshot", nil)
-		c.wantEnds("t:a=few t:b=all")
+		c.wantEnds("t:a=few") // the truncation has its own events, for all sinks
+		c.equal()
 	})
 }
 
