@@ -11,6 +11,16 @@
 //	i, index, value, primary key  an entry of an index
 //	g, group                      the totals of a group
 //	l                             the ledger of reloads
+//	b                             the backlog's progress
+//	q, offset, input              a held change
+//	f or z, input, primary key    a row before its first held change, or after the load
+//
+// # The first load
+//
+// Until all inputs are loaded, the results of the log's changes are incomplete. If a pipeline has
+// readers of changes, these results get the origin reload, and the changes wait in a backlog. After
+// the load, the operator rewinds the changed rows, which only later steps see, and applies the
+// changes again. A sync, or the truncation or drop of an input, releases them earlier.
 //
 // # Reloads
 //

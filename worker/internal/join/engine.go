@@ -59,6 +59,9 @@ type engine struct {
 	ledger   ledger
 	// transaction has the headers of the transaction that has caused the marked results.
 	transaction []kafka.Header
+	backlog     backlog
+	// lacksOld is set if the old values of the marked results are unknown.
+	lacksOld bool
 }
 
 // address writes the marked results if the next ones have another audience.
@@ -90,7 +93,7 @@ func (g *engine) open() (err error) {
 		}
 		g.report(in)
 	}
-	if err := g.ledger.load(g.tx); err != nil {
+	if err := cmp.Or(g.ledger.load(g.tx), g.backlog.open(g)); err != nil {
 		return err
 	}
 	if g.reader, err = change.NewCodec(g.deps.Converters); err == nil {
@@ -132,7 +135,7 @@ func (g *engine) Flush(ctx context.Context) error {
 		return err
 	}
 	g.unmarked = false
-	return g.tx.Emit(ctx, tableevent.Commit(""))
+	return g.tx.Emit(ctx, g.backlog.commit())
 }
 
 // inputsOf returns the inputs that read a table from a topic.
@@ -160,14 +163,17 @@ func (g *engine) inputsOf(topic string, label tableevent.Label, stream bool) ([]
 
 // Process implements pipe.Operator. The other tables of a stream pass unchanged.
 func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err error) {
-	if err := g.setTransaction(ctx, m); err != nil {
-		return nil, err
-	}
 	label, stream := tableevent.StreamOf(m)
 	if !stream {
 		label.Topic = m.Topic
 	}
 	inputs, err := g.inputsOf(m.Topic, label, stream)
+	if err == nil {
+		err = g.backlog.before(ctx, m, inputs)
+	}
+	if err == nil {
+		err = g.setTransaction(ctx, m)
+	}
 	g.within = g.within || !tableevent.Is(m) && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) &&
 		!tableevent.Has(m.Headers, deadletter.ReplayedHeader)
 	switch {
@@ -175,16 +181,14 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 	case tableevent.IsCommit(m):
 		err = g.write(ctx)
 		g.within, g.unmarked = false, false
-	case tableevent.Is(m):
-		if g.ledger.Passed != m.Offset+1 {
-			if err := g.followEvent(ctx, m, inputs); err != nil {
-				return nil, err
-			}
+		if err == nil && g.backlog.Held {
+			return nil, g.tx.Emit(ctx, g.backlog.commit())
 		}
-		return nil, reloader{g}.settle(ctx, m)
+	case tableevent.Is(m):
+		return nil, g.processEvent(ctx, m, inputs)
 	case len(inputs) > 0:
 		own := tableevent.Unwrap(*m)
-		if err = g.setOrigin(ctx, tableevent.OriginOf(m.Headers)); err == nil {
+		if err = g.adoptOrigin(ctx, m); err == nil {
 			rejected, err = g.applyMessage(ctx, &own, inputs)
 		}
 		stream = stream && !slices.Contains(inputs, g.replaced)
@@ -195,6 +199,29 @@ func (g *engine) Process(ctx context.Context, m *kafka.Fetched) (rejected, err e
 		return rejected, err
 	}
 	return nil, g.pass(ctx, m)
+}
+
+func (g *engine) processEvent(ctx context.Context, m *kafka.Fetched, inputs []*input) error {
+	if g.ledger.Passed != m.Offset+1 {
+		if err := g.followEvent(ctx, m, inputs); err != nil {
+			return err
+		}
+	}
+	if err := (reloader{g}).settle(ctx, m); err != nil {
+		return err
+	}
+	return g.backlog.afterEvent(ctx, m)
+}
+
+// adoptOrigin sets the origin of a row's results. Those of a held change are only for copies.
+func (g *engine) adoptOrigin(ctx context.Context, m *kafka.Fetched) error {
+	if !g.backlog.holds(m) {
+		return g.setOrigin(ctx, tableevent.OriginOf(m.Headers))
+	}
+	read := g.readOrigin
+	err := g.setOrigin(ctx, tableevent.OriginReload)
+	g.readOrigin = read
+	return err
 }
 
 func (g *engine) pass(ctx context.Context, m *kafka.Fetched) error {
@@ -208,7 +235,7 @@ func (g *engine) applyMessage(ctx context.Context, m *kafka.Fetched, inputs []*i
 	}
 	for _, in := range inputs {
 		var to audience
-		if g.origin != tableevent.OriginLog {
+		if g.origin != tableevent.OriginLog && !g.backlog.holds(m) {
 			to = reloader{g}.audienceOf(in)
 		}
 		err = cmp.Or(err, g.address(ctx, to))
@@ -219,19 +246,29 @@ func (g *engine) applyMessage(ctx context.Context, m *kafka.Fetched, inputs []*i
 			}
 		}
 		for i := 0; i < len(decoded.Changes) && rejected == nil && err == nil; i++ {
-			rejected, err = g.applyChange(ctx, m, in, &decoded.Changes[i])
+			rejected, err = g.applyChange(ctx, m, i, in, &decoded.Changes[i])
 		}
 	}
 	return rejected, err
 }
 
-func (g *engine) applyChange(ctx context.Context, m *kafka.Fetched, in *input, c *change.Change) (rejected, err error) {
+// applyChange takes a change with its index in the message.
+func (g *engine) applyChange(ctx context.Context, m *kafka.Fetched, index int, in *input, c *change.Change,
+) (rejected, err error) {
+	isHeld := g.backlog.holds(m)
+	if isHeld && c.Op == change.Delete && in.shape.Table == nil {
+		in.adoptKey(c.Table)
+		g.table = nil
+	}
 	if c.Op != change.Delete {
 		if err := g.reshape(ctx, in, c.Table); err != nil {
 			return nil, err // no row of this table could pass
 		}
 	}
 	e, rejected := in.editOf(m, c)
+	if rejected == nil && isHeld {
+		g.backlog.enqueue(m, index, in, c, e)
+	}
 	if rejected != nil || e.old == nil && e.row == nil {
 		return rejected, nil
 	}
@@ -394,8 +431,11 @@ func (g *engine) emit(ctx context.Context, op string, row, old change.Row, label
 	if narrow || g.audience.sinks != "" {
 		m.Headers = append(m.Headers, kafka.Header{Key: connectors.ForHeader, Value: []byte(g.audience.sinks)})
 	}
-	m.Headers = append(m.Headers, g.transaction...)
-	if old == nil && op == change.Delete && g.tellsChanges() {
+	if g.origin == tableevent.OriginLog {
+		m.Headers = append(m.Headers, g.transaction...)
+	}
+	isUnknown := op == change.Delete && g.tellsChanges() || op == change.Update && g.lacksOld
+	if old == nil && isUnknown {
 		m.Headers = append(m.Headers, kafka.Header{Key: tableevent.ChangedHeader, Value: []byte("*")})
 	} else if old == nil && op == change.Update && changed != nil {
 		names, _ := json.Marshal(changed) // text always encodes

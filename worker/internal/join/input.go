@@ -54,6 +54,8 @@ type edit struct {
 	key      string
 	old, row change.Row
 	stored   []byte // of row
+	// isUnsure means that old has guessed values.
+	isUnsure bool
 }
 
 func stateKey(parts ...string) string { return strings.Join(parts, "\x00") }
@@ -125,6 +127,12 @@ func (in *input) reshape(t *record.Table) error {
 	return nil
 }
 
+// adoptKey takes the table of a delete that precedes all rows. That table may lack columns.
+func (in *input) adoptKey(t *record.Table) {
+	in.shape.Table, in.key = t, slices.Sorted(slices.Values(change.KeyOf(t)))
+	in.saveShape()
+}
+
 // row returns a stored row, or nil.
 func (in *input) row(key string) (change.Row, error) {
 	return decodeRow(in.tx.Get(stateKey("r", in.name, key)))
@@ -179,7 +187,7 @@ func (in *input) editOf(m *kafka.Fetched, c *change.Change) (e *edit, err error)
 }
 
 func (e *edit) changesNothing() bool {
-	return slices.EqualFunc(e.old, e.row, func(a, b *change.Field) bool {
+	return !e.isUnsure && slices.EqualFunc(e.old, e.row, func(a, b *change.Field) bool {
 		return a.Name == b.Name && a.Type == b.Type && bytes.Equal(a.Value, b.Value)
 	})
 }

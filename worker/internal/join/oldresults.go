@@ -16,7 +16,13 @@ import (
 
 func (g *engine) tellsChanges() bool { return g.deps.Config[connectors.OldRowsKey] != "" }
 
-func (g *engine) keepsOld() bool { return g.origin == tableevent.OriginLog && g.tellsChanges() }
+func (g *engine) keepsOld() bool {
+	return g.origin == tableevent.OriginLog && g.tellsChanges() && !g.lacksOld
+}
+
+func sameValues(a, b []kafka.Header) bool {
+	return slices.EqualFunc(a, b, func(x, y kafka.Header) bool { return bytes.Equal(x.Value, y.Value) })
+}
 
 // setTransaction writes the marked results if a message belongs to another transaction.
 func (g *engine) setTransaction(ctx context.Context, m *kafka.Fetched) error {
@@ -29,7 +35,7 @@ func (g *engine) setTransaction(ctx context.Context, m *kafka.Fetched) error {
 			headers = append(headers, kafka.Header{Key: key, Value: bytes.Clone(value)})
 		}
 	}
-	if slices.EqualFunc(headers, g.transaction, func(a, b kafka.Header) bool { return bytes.Equal(a.Value, b.Value) }) {
+	if sameValues(headers, g.transaction) {
 		return nil
 	}
 	err := g.write(ctx)

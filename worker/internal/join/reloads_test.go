@@ -70,6 +70,8 @@ type copyOf struct {
 	had         int
 	reload      string
 	asks        bool
+	// events has the log's changes, with the column's old and new value.
+	events []string
 }
 
 func (c *copyOf) follow(t *testing.T, sink string, e *tableevent.Event) {
@@ -148,6 +150,10 @@ func (s *stream) deliver(sink string, m *kafka.Fetched) {
 		decoded, err := s.codec.Decode(m)
 		s.must(err)
 		one := decoded.Changes[0]
+		if one.Origin() == tableevent.OriginLog {
+			old, now := one.Old().Row.Get(s.column), one.Row.Get(s.column)
+			c.events = append(c.events, fmt.Sprintf("%s %s>%s", one.Op, old.GetValue(), now.GetValue()))
+		}
 		key := one.Row.KeyText(one.Key)
 		delete(c.stale, key)
 		delete(c.rows, key)
