@@ -37,8 +37,9 @@ func (p *planner) checkEventGaps() {
 	}
 }
 
-const newStateMessage = "A join, sum or function before the target begins with an empty state. Until its tables are " +
-	"loaded, their changes can give incomplete results, or none."
+const newStateMessage = "A join, sum or function before the target begins with an empty state. For changes during " +
+	"its load, a function's results can be incomplete. Those of a join or sum arrive after the load, and are " +
+	"complete only if the source logs old rows."
 
 // statesBefore returns the names of the step connectors with state that a sink's changes pass.
 func (p *Pipeline) statesBefore(sink Member) (names []string) {
