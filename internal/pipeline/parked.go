@@ -128,7 +128,8 @@ func (s *Service) RetryParked(ctx context.Context, name string, in api.ParkedAct
 		for _, g := range all {
 			tables = append(tables, g.table)
 		}
-		if in.Table, err = resolveTable(in.Table, tables); err != nil {
+		in.Table, err = resolveTable(in.Table, tables)
+		if err != nil {
 			return nil, err
 		}
 	}

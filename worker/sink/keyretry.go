@@ -100,7 +100,7 @@ func (r *keyRetry) resolveAttempts(ctx context.Context) (err error) {
 }
 
 // chooseKeys lists the due changes. A change that has failed goes without the later ones of its key,
-// because a sink may send those before it has the answer.
+// because a sink may send them before it has the answer.
 func (r *keyRetry) chooseKeys() {
 	r.keys, r.stopped = map[int64][]*parkedKey{}, map[*parkedKey]bool{}
 	now := time.Now()
@@ -197,7 +197,7 @@ func (r *keyRetry) decode(ctx context.Context, decoded *rows, msgs []kafka.Fetch
 	return list, r.l.Throttle.Wait(ctx, r.l.Live, len(msgs))
 }
 
-// claim returns a key's records among those of one message. The steps may have changed, so a parked
+// claim returns a key's records in one message. The steps may have changed, so a parked
 // row can now have no record or several.
 func (r *keyRetry) claim(k *parkedKey, offset int64, records []retriedRow) (own []retriedRow) {
 	if r.stopped[k] {

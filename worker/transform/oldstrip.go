@@ -70,7 +70,8 @@ func (s *oldStripper) strip(formats convert.Config, m *kafka.Fetched) (err error
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.codec == nil {
-		if s.codec, err = change.NewCodec(formats); err != nil {
+		s.codec, err = change.NewCodec(formats)
+		if err != nil {
 			return err
 		}
 	}

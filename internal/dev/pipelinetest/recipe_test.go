@@ -15,7 +15,7 @@ const recipeLinesMax = 20
 type recipeRun struct {
 	node
 	source *database
-	// name and text are those of the applied pipeline.
+	// name and text belong to the applied pipeline.
 	name, text string
 }
 

@@ -32,7 +32,7 @@ import (
 
 // rejectingTarget is a receiver of events for TestRejectedRows.
 type rejectingTarget struct {
-	// keys are those of the target in the pipeline's file.
+	// keys are the target's keys in the pipeline's file.
 	keys string
 	// changes returns the accepted changes, as canalChange does.
 	changes func() []string

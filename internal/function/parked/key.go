@@ -17,7 +17,7 @@ const KeyNote = "parked-key/"
 const TableNote = "stream-table/"
 
 // Place locates a change in a stream topic. It does not depend on the sink's steps, so a user can
-// correct those while the change waits.
+// correct them while the change waits.
 type Place struct {
 	Offset int64 `json:"o"`
 	// Row is the index among the message's rows.

@@ -260,7 +260,8 @@ func (h *heldRow) editIn(inputs []*input) (in *input, e *edit, err error) {
 		return nil, nil, errDamaged
 	}
 	e = &edit{key: string(h.Key), stored: h.Row}
-	if e.old, err = inputs[at].row(e.key); err == nil {
+	e.old, err = inputs[at].row(e.key)
+	if err == nil {
 		e.row, err = decodeRow(h.Row)
 	}
 	return inputs[at], e, err
