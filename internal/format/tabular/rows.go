@@ -114,7 +114,7 @@ func (t *task) addRows(b *connectors.Batch, a *admitted, l *load) error {
 		// The position tells equal records apart in the IDs that functions get.
 		e.Source = a.source
 		e.Source.Pos, e.Source.TimeMS = uint64(t.number), cmp.Or(a.source.TimeMS, time.Now().UnixMilli())
-		if l != nil && (l.sinceMS == 0 || a.from.TimestampMS < l.sinceMS) {
+		if l != nil && (l.sinceMS == 0 || a.from.TimestampMS < l.sinceMS && !isFromLog(a.from)) {
 			e.Source.Snapshot, e.Source.Reload = true, l.sinceMS == 0 || t.state.Again
 		}
 		key := &record.KeyRow{Table: table.shape, Row: e.After}
@@ -138,4 +138,11 @@ func (t *task) addTruncation(b *connectors.Batch, table *table, l *load) {
 	if b.Records = append(b.Records, table.event(e)); l != nil {
 		t.announce(b, table, l, true)
 	}
+}
+
+// isFromLog reports whether a source has read a record from its database's log. Such a record can
+// precede the end of the first load, if the snapshot has ended before the task has asked for that.
+func isFromLog(r *record.Record) bool {
+	c, isChange := r.Value.(*record.ChangeEvent)
+	return isChange && c.Source.TxnID != "" && !c.Source.Snapshot
 }
