@@ -92,6 +92,7 @@ func TestEveryField(t *testing.T) {
 			f.fill(reflect.ValueOf(p).Elem())
 		}
 		change.Source.Reload = false // sinks get it as the header millrace.reload
+		change.Source.Context = ""   // and this as millrace.context
 		want.Key, want.Value, bools = key, change, f.bools
 
 		body, err := (&Writer{}).Append(nil, &want)
