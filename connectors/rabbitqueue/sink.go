@@ -175,8 +175,8 @@ func (s *sink) deliver(ctx context.Context, list []message) error {
 	return err
 }
 
-// markRouted marks the confirmed messages, except those that have overtaken a returned one with their
-// routing key. returned is sorted.
+// markRouted marks the confirmed messages. It skips a message if the broker has returned an earlier
+// message with the same routing key. returned is sorted.
 func markRouted(list []message, returned []*connectors.RecordError) {
 	unroutable := map[string]bool{}
 	for _, m := range list {

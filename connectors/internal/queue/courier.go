@@ -60,7 +60,7 @@ const topicsMax = 100_000
 // smallMessage is a size in bytes that no server's limit is expected to be below.
 const smallMessage = 1024
 
-// Courier sends messages to a server without transactions, and finds the one that the server rejects.
+// Courier sends messages to a server without transactions, and identifies rejected messages.
 //
 // A topic's first message travels alone, and so does one that is larger than all before it. The server
 // is most likely to reject these, and later messages then cannot overtake them. A limit can also be
