@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -137,7 +136,7 @@ func (m Member) hasReadAll(ctx context.Context, admin *kafka.Admin) (bool, error
 	if err != nil {
 		return false, err
 	}
-	for topic := range strings.SplitSeq(m.Config[config.Topics], ",") {
+	for _, topic := range m.inputs() {
 		ends, err := admin.CommittedEnds(ctx, topic)
 		if errors.Is(err, kafka.ErrUnknownTopic) && offsets[kafka.TopicPartition{Topic: topic}] == 0 {
 			continue // its writer has never run

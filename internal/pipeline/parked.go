@@ -68,7 +68,7 @@ func (s *Service) queuesOfSink(ctx context.Context, m Member) (queues []*parked.
 	if m.takesTransactions() && len(problems) > 0 {
 		return parked.TransactionsOfSink(notes), nil
 	}
-	topics := strings.Split(m.Config[config.Topics], ",")
+	topics := m.inputs()
 	for _, p := range problems {
 		if p.Table == "" || p.Code != connectors.CodeStepFails && p.Code != connectors.CodeRowRejected {
 			continue

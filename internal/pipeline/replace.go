@@ -192,9 +192,9 @@ func cleanReplaced(ctx context.Context, p *Pipeline) (left []api.Leftover) {
 // placeNewReaders makes connectors start at the end of the existing topics that they have not read.
 func (s *Service) placeNewReaders(ctx context.Context, c *change) error {
 	for _, m := range c.next.Members {
-		for topic := range strings.SplitSeq(m.Config[config.Topics], ",") {
+		for _, topic := range m.inputs() {
 			writes := func(old Member) bool { return old.Role != api.RoleTarget && old.Topic() == topic }
-			read := strings.Split(c.old.member(m.Name).Config[config.Topics], ",")
+			read := c.old.member(m.Name).inputs()
 			if slices.Contains(read, topic) || !slices.ContainsFunc(c.old.Members, writes) {
 				continue
 			}

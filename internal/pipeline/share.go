@@ -63,7 +63,7 @@ func (c *change) paceLoad(plan *api.PipelinePlan) {
 	for _, source := range c.next.With(api.RoleSource) {
 		var readers []string
 		for _, m := range c.next.Members {
-			if slices.Contains(strings.Split(m.Config[config.Topics], ","), source.Topic()) {
+			if slices.Contains(m.inputs(), source.Topic()) {
 				readers = append(readers, m.Name)
 			}
 		}

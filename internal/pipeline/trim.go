@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -148,7 +147,7 @@ func passedOffsets(ctx context.Context, admin *kafka.Admin, p *Pipeline) (map[st
 		if err != nil {
 			return nil, err
 		}
-		for topic := range strings.SplitSeq(m.Config[config.Topics], ",") {
+		for _, topic := range m.inputs() {
 			lowest, known := passed[topic]
 			if !known {
 				lowest = math.MaxInt64
