@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -179,10 +180,14 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 	if err := c.markExpired(ctx, rows[0], rows[1]); err != nil {
 		return err
 	}
+	checkTypes := sync.OnceValue(func() error { return c.checkTypes(ctx) })
 	var next *mark
 	now := time.Now()
 	for _, s := range list {
 		k := id(s.key)
+		if c.suspects[k] == nil { // settled by an attempt that failed later
+			continue
+		}
 		a, b := rows[0][k], rows[1][k]
 		if a != nil && a.failed {
 			a = b
@@ -200,6 +205,9 @@ func (c *Comparison) look(ctx context.Context, list []*suspect) error {
 			delete(c.suspects, k)
 			c.report.Moving++
 		case proven:
+			if err := checkTypes(); err != nil {
+				return err
+			}
 			delete(c.suspects, k)
 			before := s.start.rows + s.start.kept.extra - s.start.kept.missing
 			if len(c.report.Differences) == 0 || before < c.report.rowsBefore {

@@ -250,6 +250,7 @@ func (c *Comparison) match(ctx context.Context) error {
 	if all[1], described, err = c.describeCopy(ctx); err != nil {
 		return err
 	}
+	c.types = [2]map[string]string{typesByName(all[0]), typesByName(all[1])}
 	all[1] = c.o.Copy.withAbsent(all)
 	c.sums = c.sums && c.o.Source.Derived == nil
 	c.sums = c.sums && described == nil // a Reader's SQL cannot write all values in the source's form

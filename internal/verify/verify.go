@@ -88,6 +88,8 @@ type Comparison struct {
 	o      Options
 	sides  [2]*side
 	report *Report
+	// types has the types of each side's columns at the start.
+	types [2]map[string]string
 	// sums: the databases' sums are used; wasted counts chunks in a row whose sums differed and whose rows did not.
 	sums   bool
 	wasted int
