@@ -103,6 +103,8 @@ type guest struct {
 	// stop has the grace of the owner's request to stop.
 	stop chan time.Duration
 
+	// sending keeps the last report from overtaking one with samples, which the owner would not read.
+	sending sync.Mutex
 	mu      sync.Mutex // guards samples
 	samples []*hostingv1.Sample
 }
@@ -193,6 +195,8 @@ func (g *guest) addSample(s fleet.Sample) {
 
 // send completes a report and sends it.
 func (g *guest) send(r *hostingv1.Report) error {
+	g.sending.Lock()
+	defer g.sending.Unlock()
 	g.mu.Lock()
 	r.Samples, g.samples = g.samples, nil
 	g.mu.Unlock()
