@@ -41,6 +41,7 @@ func (p *Process) watch(o Options, exited <-chan struct{}) {
 	defer tick.Stop()
 	account := throttle{share: o.Limits.CPU, credit: time.Duration(o.Limits.CPU * float64(burst))}
 	last, before, still := time.Now(), look(p.PID()), false
+	before.cpu = 0 // the time before this first sample counts too
 	// The priority is lowered twice, because a child that was being forked the first time has kept its parent's.
 	prioritySet := o.KeepPriority
 	if !prioritySet {
