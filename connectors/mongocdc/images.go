@@ -6,7 +6,15 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/millrace/millrace/connectors/record"
 )
+
+// unknownOldValues returns the headers of a stream's delete without an image. Its doc is NULL, which
+// readers would otherwise take for the old value.
+func unknownOldValues() []record.Header {
+	return []record.Header{{Key: "millrace.changed", Value: []byte("*")}}
+}
 
 // storesImages reports whether the server keeps a collection's documents before and after each
 // change. It returns true for a collection that is gone.

@@ -241,6 +241,9 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	if c.op == record.OpUpdate && c.full == nil {
 		r.Headers = []record.Header{{Key: updateHeader, Value: c.update.note()}}
 	}
+	if c.op == record.OpDelete && c.before == nil && s.set.stream {
+		r.Headers = unknownOldValues()
+	}
 	records = append(records, r)
 	if c.op == record.OpDelete && s.set.tombstones {
 		r.Value = nil

@@ -216,3 +216,33 @@ func TestContextInMongoDB(t *testing.T) {
 	requireTexts(t, "changes", auditedActors(t, log), "t INSERT 0 a", "t INSERT 1 b", "t INSERT 2 c", "t INSERT 3 nobody")
 	n.awaitStatus("p", "may lack values")
 }
+
+func TestAuditedDeletesOfMongoDB(t *testing.T) {
+	testkit.Slow(t)
+	server := testkit.MongoDB(t)
+	t.Parallel()
+	db, n, log := server.Database(t), startNode(t), t.TempDir()
+	withImages := bson.D{
+		{Key: "create", Value: "logged"}, {Key: "changeStreamPreAndPostImages", Value: bson.M{"enabled": true}},
+	}
+	check(t, cmp.Or(db.CreateCollection(t.Context(), "plain"), db.CreateCollection(t.Context(), "masked"),
+		db.RunCommand(t.Context(), withImages).Err()))
+	n.apply(fmt.Sprintf(`{pipeline: p, targets: [{url: 'audit://%s', when: 'op == "delete"'}],
+		sources: [{url: '%s', config: {change.stream.full.document.before.change: whenAvailable}}],
+		steps: [{mapping: 'row.change("doc", {})', tables: [masked]}]}`, log, mongoURL(t, server, db)))
+	n.wait("p")
+	session, err := db.Client().StartSession()
+	check(t, err)
+	defer session.EndSession(t.Context())
+	for _, name := range []string{"plain", "masked", "logged"} {
+		_, err := db.Collection(name).InsertOne(t.Context(), bson.M{"_id": 1, "v": 1})
+		check(t, err)
+		_, err = session.WithTransaction(t.Context(), func(ctx context.Context) (any, error) {
+			return db.Collection(name).DeleteOne(ctx, bson.M{})
+		})
+		check(t, err)
+	}
+	n.wait("p")
+	requireTexts(t, "changes", auditedActors(t, log),
+		`plain DELETE 1 nobody"*"`, `masked DELETE 1 nobody"*"`, "logged DELETE 1 nobody")
+}
