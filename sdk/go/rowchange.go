@@ -39,6 +39,7 @@ type RowChange struct {
 	// Row is the row after an insert or update, or before a delete. It lacks columns that the source has not logged.
 	Row Values
 	// Before is the row before an update, as far as the source has logged it. It never reaches the output.
+	// It lacks the columns with unknown old values, and is nil if only the key is known.
 	Before Values
 	// Topic, if you set it, routes the change. The topic must be in transform.routes.
 	Topic string

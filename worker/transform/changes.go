@@ -307,6 +307,9 @@ func (c *changeCall) addResult(o *pipe.Outcome, m *kafka.Fetched, p pending, r *
 			o.Trace = shortTrace(r.Trace)
 		}
 		failed := pipe.Outcome{Reason: cmp.Or(r.Reason, "the function gave no reason"), Retriable: r.Retriable}
+		if o.Action != pipe.Fail && !r.Retriable {
+			failed.Reason += c.explainMissingOld(p)
+		}
 		return failed.Err()
 	}
 	if r.State != nil && p.stateKey != "" {

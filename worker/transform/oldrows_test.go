@@ -195,3 +195,23 @@ func TestDeleteWithoutValuesPassesFilter(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestFailureOnUnknownOldValueIsExplained(t *testing.T) {
+	t.Parallel()
+	unlogged, logged := accountChange("", "*"), accountChange(`"n":"0"`, "")
+	for _, c := range []struct {
+		mapping         string
+		m               kafka.Fetched
+		fails, explains bool
+	}{
+		{`row.with({"k": 9 / before.n})`, unlogged, true, true},
+		{`row.with({"k": has(before.n) ? 9 / before.n : 0})`, unlogged, false, false},
+		{`row.with({"k": 9 / before.n})`, logged, true, false},
+		{`row.with({"k": row.n / 0})`, unlogged, true, false},
+	} {
+		o := applyToRows(t, rowMapping(t, convert.Config{}, c.mapping), c.m)[0]
+		if (o.Action == pipe.Fail) != c.fails || strings.Contains(o.Reason, "has(before.COLUMN)") != c.explains {
+			t.Errorf("%s: %q", c.mapping, o.Reason)
+		}
+	}
+}

@@ -87,3 +87,21 @@ func (w *oldValueWatch) observe(c *change.Change, unknown []string) {
 			w.reader, table, unknown[at]),
 	})
 }
+
+// explainMissingOld returns an addition to the reason of a failure, if the handler has got an update
+// without all old values. Handlers of release bac1e0d2 got the new values there, and may lack a guard.
+func (c *changeCall) explainMissingOld(failed pending) string {
+	lacksOld := func(p pending) bool {
+		return p.message == failed.message && p.Op == change.Update && len(p.Old().Unknown) > 0
+	}
+	isAffected := lacksOld(failed) || c.options.Transactions && slices.ContainsFunc(c.pending, lacksOld)
+	if c.ignoresBefore || !isAffected {
+		return ""
+	}
+	remedy := "deploy a version of the function that allows for it"
+	if c.isMapping {
+		remedy = "test has(before.COLUMN) in the mapping"
+	}
+	return ". The update has unknown old values, so before is null or lacks columns. If that is the cause, " + remedy +
+		". Whole old rows in the source's log, as with REPLICA IDENTITY FULL, help only later changes"
+}

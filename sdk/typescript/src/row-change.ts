@@ -91,7 +91,10 @@ export class RowChange {
   key: string[] = [];
   /** The row after an insert or update, or before a delete. It lacks columns that the source has not logged. */
   row: Values = {};
-  /** The row before an update, as far as the source has logged it. It never reaches the output. */
+  /**
+   * The row before an update, as far as the source has logged it. It never reaches the output.
+   * It lacks the columns with unknown old values, and is null if only the key is known.
+   */
   readonly before: Values | null = null;
   /** If you set it, it routes the change. The topic must be in transform.routes. */
   topic = "";

@@ -74,7 +74,9 @@ class RowChange:
     key: list[str] = dataclasses.field(default_factory=list)
     """The names of the key's columns."""
     before: dict[str, Any] | None = None
-    """The row before an update, as far as the source has logged it. It never reaches the output."""
+    """The row before an update, as far as the source has logged it. It never reaches the output.
+
+    It lacks the columns with unknown old values, and is None if only the key is known."""
     id: str = ""
     """The same in every retry. Use it as the idempotency key of a request."""
     topic: str = ""
