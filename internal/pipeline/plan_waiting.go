@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -76,26 +77,49 @@ func (p *planner) findingsOfUndelivered(sink Member, u undelivered) (found []con
 				shell.Command("millrace pipeline wait", p.spec.Name) + " succeed before this edit.",
 		})
 	}
-	for _, step := range stepsOf(anySource, "", p.spec.Steps) {
+	return append(found, p.findingsOfBypassedSteps(sink, u)...)
+}
+
+// findingsOfBypassedSteps names the edited steps that the changes in Kafka have passed already. Even
+// a target that has caught up can have such changes at the time of the edit.
+func (p *planner) findingsOfBypassedSteps(sink Member, u undelivered) (found []connectors.Finding) {
+	stored, inSink := p.next.splitRoute(sink)
+	applied, _ := p.old.splitRoute(p.old.member(sink.Name))
+	for _, step := range stored {
+		alike := slices.DeleteFunc(slices.Concat(applied, inSink), func(other Step) bool {
+			return !sameResults(other.PipelineStep, step.PipelineStep)
+		})
 		isUncovered := func(table string) bool {
-			covers := func(other api.PipelineStep) bool {
-				return sameResults(other, step.PipelineStep) && matcher(tablesOf(other)...)(table)
-			}
 			return step.Applies(table) && p.next.delivers(sink.Part, table) &&
-				!slices.ContainsFunc(slices.Concat(p.old.Spec.Steps, p.target(sink.Part).Steps), covers)
+				!slices.ContainsFunc(alike, func(other Step) bool { return other.Applies(table) })
 		}
-		if waiting := u.describe(p.out.Tables, isUncovered); waiting != "" {
-			fix := "To cover them, also add the mapping to the target's steps, in a separate edit. " +
-				"While both have it, new changes pass it twice."
-			if step.Mapping == "" {
-				fix = "If they must not arrive as they are, add a mapping to the target's steps, in a separate edit."
-			}
-			found = append(found, connectors.Finding{
-				Code: connectors.CodeChangesMissed, Fix: fix,
-				Message: fmt.Sprintf("%s They have passed the shared steps already, so the new or changed %s does not "+
-					"apply to them.", waiting, step.Label),
-			})
+		waiting := u.describe(p.out.Tables, isUncovered)
+		isReached := slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return isUncovered(t.Table) })
+		if waiting == "" && !isReached {
+			continue
 		}
+		fix := "If they must not arrive as they are, first add a mapping at the end of the target's steps, " +
+			"in a separate edit."
+		if step.Mapping != "" {
+			fix += " If it is the same mapping, new changes pass it twice until you remove it."
+		}
+		found = append(found, connectors.Finding{
+			Code: connectors.CodeChangesMissed, Fix: fix,
+			Message: fmt.Sprintf("%s They have passed the former steps, so the new or changed %s does not apply to them.",
+				cmp.Or(waiting, "Earlier changes may still be in Kafka, on their way to the target."), step.Label),
+		})
 	}
 	return found
+}
+
+// splitRoute returns the user's steps whose results a sink reads from Kafka, and the sink's own steps.
+func (p *Pipeline) splitRoute(sink Member) (stored, inSink []Step) {
+	for _, step := range p.Route(anySource, sink.Part) {
+		if step.owner != "" && sink.Config[transformsKey+"."+step.alias+".type"] != "" {
+			inSink = append(inSink, step)
+		} else {
+			stored = append(stored, step)
+		}
+	}
+	return stored, inSink
 }

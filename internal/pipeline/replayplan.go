@@ -85,11 +85,12 @@ func (t target) messageFilter() func(*kafka.Fetched) bool {
 }
 
 func (p *Pipeline) replayNotes(t target, sink Member) (notes []string) {
-	for _, m := range membersOf(p.upstreamOf(sink), sink.Part) {
-		if m.Config[keyFunction] != "" || keepsState(m.Config) {
-			notes = append(notes, fmt.Sprintf("The replay sends the stored results of %s, which does not run again.",
-				p.stepLabel(m, "")))
-		}
+	// The time of the last edit is no proof: a function can get a new version, a transaction can span
+	// the edit, and the source's clock can be ahead.
+	stored, _ := p.splitRoute(sink)
+	for _, step := range stored {
+		notes = append(notes, fmt.Sprintf("The replay sends the stored results of %s, which does not run again. "+
+			"A mask that it has got since then does not apply.", step.Label))
 	}
 	if t.Class != "" {
 		notes = append(notes, "A plugin that stores offsets in its own system may drop the replayed changes.")
@@ -98,7 +99,7 @@ func (p *Pipeline) replayNotes(t target, sink Member) (notes []string) {
 		notes = append(notes, fmt.Sprintf("The target is paused or stopped, and gets the changes after %s.",
 			observation{Pipeline: p}.resumeCommand()))
 	}
-	return slices.Compact(notes)
+	return notes
 }
 
 // place sets the offsets of a replay.
