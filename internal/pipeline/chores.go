@@ -87,6 +87,7 @@ func (w *watcher) noteProblems(o observation) {
 	w.board.changeHistory(func(h *history) {
 		h.update(o.Spec, status, now)
 		h.addReplacedSinks(o.Pipeline, now)
+		h.addDiscards(o, now)
 	})
 }
 

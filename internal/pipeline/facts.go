@@ -68,9 +68,14 @@ func (o observation) stream(source, sink Member) control.Stream {
 	isParked := func(p health.Problem) bool {
 		return p.Kind == health.Finding && (p.Code == connectors.CodeRowsParked || p.Code == connectors.CodeStepFails)
 	}
+	parkedTables := map[string]bool{}
 	for _, m := range o.Path(source.Part, sink.Part) {
 		s.Running = s.Running && o.runs(m)
-		s.Parked = s.Parked || slices.ContainsFunc(o.concerns(m), isParked)
+		for _, p := range o.concerns(m) {
+			if isParked(p) {
+				s.Parked, parkedTables[p.Table] = true, true
+			}
+		}
 	}
 	waiting := o.queuesBetween(source.Part, sink.Part)
 	foreign := map[string]bool{}
@@ -89,7 +94,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 			facts := control.TableFacts{
 				State: StateOf(t), Damage: damage[t.Table], Rows: t.RowsLoaded, RowsLoaded: t.RowsLoaded,
 				Loads:         control.Loads{First: t.RowsLoaded > 0, ReloadedUnixMS: t.ReloadedUnixMS},
-				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0,
+				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0, Parked: parkedTables[t.Table],
 			}
 			if proof := o.proofs[copyID{source.Name, sink.Name, t.Table}]; proof != nil {
 				facts.Rows = max(facts.Rows, proof.Rows)

@@ -36,6 +36,8 @@ type history struct {
 	Totals map[string]totals `json:"totals,omitempty"`
 	// Gaps has the latest gap of each source and target that Incidents has.
 	Gaps map[string]string `json:"gaps,omitempty"`
+	// DiscardedUS has the time of each connector's latest discard that Incidents has.
+	DiscardedUS map[string]int64 `json:"discarded,omitempty"`
 }
 
 // totals has the rows that repairs have written and deleted, and how often changes were missed.

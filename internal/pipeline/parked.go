@@ -137,6 +137,11 @@ func (s *Service) RetryParked(ctx context.Context, name string, in api.ParkedAct
 	if err != nil {
 		return nil, err
 	}
+	if in.Action == actionSkip {
+		if err := s.announceSkip(ctx, p, chosen); err != nil {
+			return nil, err
+		}
+	}
 	for _, g := range chosen {
 		data, _ := json.Marshal(api.ParkedAction{Action: in.Action, Table: g.table, Key: in.Key}) // it has only text
 		if err := s.cluster.Signal(ctx, g.holder.Name, api.Signal{Type: parked.RetrySignal, Data: data}); err != nil {

@@ -2,15 +2,18 @@ package pipeline
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/pipeline/control"
 )
 
 const (
@@ -130,12 +133,69 @@ func (g parkedGroup) skippedRows() string {
 	return strings.Join(rows, "; ")
 }
 
-// addSkip records a skip that a task has accepted.
-func (h *history) addSkip(p *Pipeline, g parkedGroup, now time.Time) {
-	whom := "target " + g.holder.Part
-	if p.isShared(g.holder) {
-		whom = "all targets"
+// announceSkip tells the controller which copies may lose a change. It precedes the signal, so that a
+// crash cannot leave a discard without a comparison.
+func (s *Service) announceSkip(ctx context.Context, p *Pipeline, chosen parkedGroups) error {
+	return s.request(ctx, p.Spec.Name, control.Skip, func(copies *control.Pipeline) ([]control.ID, error) {
+		return copies.Select(func(id control.ID, _ control.Copy) bool {
+			return slices.ContainsFunc(chosen, func(g parkedGroup) bool { return p.feedsCopy(g, id) })
+		}), nil
+	})
+}
+
+// feedsCopy reports whether a group's changes affect a copy. A queue has no table to compare it with.
+func (p *Pipeline) feedsCopy(g parkedGroup, id control.ID) bool {
+	isOnPath := g.holder.Part == id.Source || g.holder.Part == id.Target
+	if !isOnPath || id.Table == "" || p.End(id.Source).reloads() == connectors.ReloadsNever {
+		return false
 	}
-	h.note(api.IncidentSkip, g.holder.Part, g.table, fmt.Sprintf("A user has skipped changes of table %s for %s: %s. "+
-		"They were discarded unless their last retry succeeded.", g.table, whom, g.skippedRows()), now)
+	route := p.Route(id.Source, id.Target)
+	group, tables := groupOf(route, id.Table), []string{g.table}
+	for _, q := range g.queues {
+		if q.FailedTable != "" {
+			tables = append(tables, q.FailedTable)
+		}
+	}
+	return slices.ContainsFunc(tables, func(table string) bool {
+		return table == id.Table || group != "" && group == groupOf(route, table)
+	})
+}
+
+// receiversOf words the targets behind a member.
+func (p *Pipeline) receiversOf(m Member) string {
+	if p.isShared(m) {
+		return "all targets"
+	}
+	return "target " + m.Part
+}
+
+// addSkip records a request that a task has accepted. It remains if the task dies between a discard
+// and its report.
+func (h *history) addSkip(p *Pipeline, g parkedGroup, now time.Time) {
+	h.note(api.IncidentSkip, g.holder.Part, g.table, fmt.Sprintf(
+		"A user has asked to skip the failing changes of table %s for %s: %s.",
+		g.table, p.receiversOf(g.holder), g.skippedRows()), now)
+}
+
+// addDiscards records the discards that tasks have reported since the last call.
+func (h *history) addDiscards(o observation, now time.Time) {
+	latest := map[string]int64{}
+	for _, m := range o.Members {
+		known := h.DiscardedUS[m.Name]
+		if known > 0 {
+			latest[m.Name] = known
+		}
+		for _, task := range o.reports[m.Name].Tasks {
+			for _, d := range parked.ReadDiscards(task.Detail) {
+				if d.LastUS <= known {
+					continue
+				}
+				latest[m.Name] = max(latest[m.Name], d.LastUS)
+				h.note(api.IncidentSkip, m.Part, d.Table, fmt.Sprintf(
+					"Millrace has discarded changes of table %s for %s: %d since the task started, last for %s.",
+					d.Table, o.receiversOf(m), d.Changes, cmp.Or(d.Last, "a row without a key")), now)
+			}
+		}
+	}
+	h.DiscardedUS = latest
 }

@@ -58,6 +58,26 @@ func TestEachSkippedRowHasAnIncident(t *testing.T) {
 	}
 }
 
+func TestEachDiscardIsRecordedOnce(t *testing.T) {
+	t.Parallel()
+	p, details, now := healing(t, eventFile()), map[string]string{}, time.Now()
+	o := observation{Pipeline: p, reports: map[string]Report{
+		p.End("target").Name: {Tasks: []api.TaskProgress{{Detail: details}}},
+	}}
+	var h history
+	var discards parked.Discards
+	for i, row := range []string{"id=1", "id=2"} {
+		discards.Add("public.a", row, 1, now.Add(time.Duration(i)*time.Second))
+		discards.Report(details)
+		h.addDiscards(o, now)
+		h.addDiscards(observation{Pipeline: p}, now) // a new leader has no reports yet
+		h.addDiscards(o, now)
+		if len(h.Incidents) != i+1 || h.Incidents[i].Count != 1 || !strings.Contains(h.Incidents[i].Message, row) {
+			t.Fatalf("incidents: %+v", h.Incidents)
+		}
+	}
+}
+
 func TestPlanWarnsOfUndeliveredChanges(t *testing.T) {
 	t.Parallel()
 	const mask = `[{mapping: 'row.without("x")', tables: [a]}]`
@@ -72,7 +92,10 @@ func TestPlanWarnsOfUndeliveredChanges(t *testing.T) {
 		"kept table":     {narrowed, b, "[]"},
 		"halted target":  {narrowed, undelivered{isHalted: true}, "may wait"},
 		"masked table":   {masked, a, "step 1 does not apply"},
-		"unmasked table": {masked, b, "[]"},
+		"unmasked table": {masked, b, "Earlier changes may still be in Kafka"},
+		"no held change": {masked, undelivered{}, "step 1 does not apply"},
+		"other table":    {eventFile("[]", strings.Replace(mask, "[a]", "[b]", 1)), a, "[]"},
+		"mask in sink":   {eventFile("/a'", "/a', steps: "+mask), a, "[]"},
 	} {
 		change, err := NewService(storedOnly{stored: healing(t, eventFile())}).prepare(t.Context(), mustParse(t, c.file))
 		if err != nil {
@@ -83,5 +106,24 @@ func TestPlanWarnsOfUndeliveredChanges(t *testing.T) {
 		if !strings.Contains(got, c.want) || len(change.switched) > 0 {
 			t.Errorf("%s: got %s, and drains %v", name, got, change.switched)
 		}
+	}
+}
+
+func TestEditOfATargetsStepConnectorIsAnnounced(t *testing.T) {
+	t.Parallel()
+	file := func(column string) string {
+		return eventFile("/a'", `/a', steps: [{mapping: 'row.without("`+column+`")', on_error: park}]`)
+	}
+	change, err := NewService(storedOnly{stored: healing(t, file("x"))}).prepare(t.Context(), mustParse(t, file("y")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := &planner{change: change, out: &api.PipelinePlan{Tables: []api.PlannedTable{{Table: "public.a"}}}}
+	sink := change.next.End("target")
+	if got := fmt.Sprint(p.findingsOfUndelivered(sink, undelivered{})); !strings.Contains(got, "does not apply") {
+		t.Errorf("the plan says %s", got)
+	}
+	if got := fmt.Sprint(change.next.replayNotes(change.target("target"), sink)); !strings.Contains(got, "mask") {
+		t.Errorf("a replay says %s", got)
 	}
 }

@@ -285,6 +285,9 @@ func (p *Parking) settle(ctx context.Context, d *drain, m *kafka.Fetched, o *Out
 		err = p.rewind(ctx, d)
 	case d.maySkip && (q.Key != "" || q.Cause != ""), !o.Retriable && p.Settings.Dead.TolerateAll:
 		p.discard(q, o)
+		if d.maySkip {
+			p.Progress.Discarded(cmp.Or(q.FailedTable, q.Table), q.Row, 1)
+		}
 		if q != p.shared { // its omission is in its original place
 			return nil, true, nil
 		}

@@ -90,13 +90,16 @@ func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
 	for _, f := range findings {
 		notices = append(notices, f.Message+"; "+f.Fix)
 	}
-	if len(notices) == 0 {
+	if len(notices)+len(p.discards) == 0 {
 		return p.detail
 	}
 	out := maps.Clone(p.detail)
 	if out == nil {
 		out = map[string]string{}
 	}
-	out[NoticeDetail] = strings.Join(notices, "; ")
+	if len(notices) > 0 {
+		out[NoticeDetail] = strings.Join(notices, "; ")
+	}
+	p.discards.Report(out)
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -52,6 +53,8 @@ type Progress struct {
 	measure func(context.Context) error
 	// notices are what the connector warned of when it opened.
 	notices []string
+	// discards are the results of users' skips.
+	discards parked.Discards
 	// findings are the current findings of each check of the connector.
 	findings map[string][]connectors.Finding
 	advisor  health.Advisor
@@ -295,4 +298,12 @@ func (p *Progress) Message() *clusterv1.Progress {
 	m.AddLegacyDetail()
 	m.Topics, m.TopicsSince = slices.Sorted(maps.Keys(p.topics)), p.since
 	return m
+}
+
+// Discarded reports changes that the task has dropped at a user's request. last names their row or
+// transaction.
+func (p *Progress) Discarded(table, last string, changes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.discards.Add(table, p.hide(last), changes, time.Now())
 }

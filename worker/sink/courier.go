@@ -207,7 +207,7 @@ func (c *courier) reject(ctx context.Context, r *rows, b blame) error {
 	failure := c.describe(t, r, b)
 	if l.mustSkip(m, failure.row) {
 		r.states[b.index].isDone = true
-		l.noteSkip(failure)
+		l.noteSkip(t.Name, failure)
 		return nil
 	}
 	if isSuspect(b.err) && !l.hasFailedAt(m) {

@@ -157,7 +157,7 @@ func (r *keyRetry) noteLost(offset int64) {
 // fail discards a change if a user has asked for that, and otherwise stops its key.
 func (r *keyRetry) fail(k *parkedKey, at parked.Place, timeMS int64, failure *rowError) {
 	if at.Offset < k.discardsBefore {
-		r.l.noteSkip(failure)
+		r.l.noteSkip(k.Table, failure)
 		r.l.tables.parked.remove(k, at)
 		return
 	}

@@ -374,7 +374,7 @@ func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage st
 	case ofRow && failure.group != nil && l.suspendsAt(m):
 		return l.holdGroup(ctx, m, failure)
 	case stage == deadletter.StageTransform && l.mustSkip(m, rowOf(cause)):
-		l.noteSkip(cause)
+		l.noteSkip(l.tables.tableOf(m).Name, cause)
 		return nil
 	case l.suspendsAt(m):
 		if code, _ := connectors.CodeOf(cause); code != connectors.CodeStepFails { // a step names the row

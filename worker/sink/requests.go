@@ -59,9 +59,10 @@ func (r *requests) takeActions() (all []api.ParkedAction) {
 }
 
 // noteSkip reports a change that a user has discarded (I5).
-func (l *loop) noteSkip(cause error) {
+func (l *loop) noteSkip(table string, cause error) {
 	l.Logger.Warn("the sink skips a waiting change", "err", l.Secrets.Error(cause))
 	l.Progress.Dropped(1)
+	l.Progress.Discarded(table, rowOf(cause), 1)
 	l.Progress.Notice("A waiting change was skipped. " + l.Secrets.Error(cause).Error())
 }
 

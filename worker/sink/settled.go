@@ -65,7 +65,7 @@ func (l *loop) holdGroup(ctx context.Context, m *kafka.Fetched, failure *rowErro
 	}
 	h, settled := t.openHold(), failure.group.Handled
 	if skips { // the next catch-up continues with the other rows
-		l.noteSkip(failure)
+		l.noteSkip(t.Name, failure)
 		settled, h.Cause, l.retries = append(settled, failure.group.Failed), "", 0
 	}
 	for _, row := range settled {

@@ -60,6 +60,7 @@ func (p *transactionProblems) noteSkip(t *whole.Transaction) {
 	cause := p.findingOf(t).Message
 	p.Logger.Warn("the sink skips a transaction", "cause", cause)
 	p.Progress.Dropped(t.Size.Changes)
+	p.Progress.Discarded(t.Tables[0], "transaction "+t.ID, t.Size.Changes)
 	p.Progress.Notice("A waiting transaction was skipped. " + cause)
 }
 

@@ -53,3 +53,30 @@ func TestSkipForOneTarget(t *testing.T) {
 	n.start()
 	n.awaitStatus("p", "public.a for target one: row id=1")
 }
+
+// A copy is not streaming while it lacks a skipped change, also after a crash.
+func TestCopyLacksSkippedChange(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	source := sourceServer(t, "postgres")(t)
+	tg, n := newTarget(t, "postgres", source), startNode(t)
+	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY, v text); CREATE TABLE b (LIKE a INCLUDING ALL)")
+	const step = `mapping: 'row.v != "bad" ? keep : fail("bad value")'`
+	n.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: %q}], steps: [{%s, tables: [a]}],
+		targets: [{name: copy, url: %q, steps: [{%[2]s, tables: [b]}]}]}`, source.url(), step, tg.url))
+	n.wait("p")
+	for _, table := range []string{"public.a", "public.b"} {
+		execute(t, source.db, "INSERT INTO "+table+" VALUES (1, 'bad')")
+		n.awaitStatus("p", "row id=1 of table "+table)
+		output(t, n.pipeline("parked", "skip", "p", table))
+		n.awaitStatus("p", "discarded changes of table "+table, "Table "+table+" may differ")
+	}
+	n.Kill()
+	n.start()
+	n.awaitStatus("p", "p: degraded", "keep p public.a", "keep p public.b")
+	output(t, n.pipeline("keep", "p", "public.b"))
+	execute(t, source.db, "UPDATE a SET v = 'good'")
+	awaitRows(t, tg.sql, "SELECT id, v FROM a", "1 good")
+	n.wait("p")
+	n.awaitStatus("p", "p: streaming")
+}

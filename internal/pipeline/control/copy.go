@@ -64,6 +64,8 @@ const (
 	Differs Cause = "differs"
 	// UserReload means that a user has asked for a reload.
 	UserReload Cause = "user-reload"
+	// UserSkip means that a user has skipped a change on its way to the copy.
+	UserSkip Cause = "user-skip"
 )
 
 // Question says why a copy needs a confirmation.
@@ -79,6 +81,8 @@ const (
 	Uncounted Question = "uncounted"
 	// KeptBefore means that a user has kept changed rows, which would hide the changes of a new gap.
 	KeptBefore Question = "kept-before"
+	// UnprovenSkip means that no comparison can show whether the copy still lacks a skipped change.
+	UnprovenSkip Question = "unproven-skip"
 )
 
 // Copy is the state of one table in one target. Later releases read its JSON: only add fields.
@@ -107,6 +111,8 @@ type Copy struct {
 	// Excused means that missed deletes have caused the latest comparison, and no repair has followed.
 	// A filter can cause that, so they do not cause the next one.
 	Excused bool `json:"excused,omitempty"`
+	// SkipPending means that a recovery with the cause UserSkip follows the present one.
+	SkipPending bool `json:"skip_pending,omitempty"`
 
 	// The remaining fields have the last values of the Facts with these names.
 

@@ -101,6 +101,8 @@ type TableFacts struct {
 	MissedDeletes int64
 	// Queued means that changes of the table queue for a slow step. Tokens and orders overtake them.
 	Queued bool
+	// Parked means that changes of the table wait for a step that has failed.
+	Parked bool
 	// Version identifies the functions on the table's way, or is empty if there are none.
 	Version string
 }
@@ -153,6 +155,8 @@ const (
 	Keep Request = "keep"
 	// ReloadTable loads the table again, for all targets.
 	ReloadTable Request = "reload"
+	// Skip announces that a failed change of the table may be discarded.
+	Skip Request = "skip"
 )
 
 // Verdict is the result of a job.

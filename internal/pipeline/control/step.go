@@ -32,6 +32,7 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 	s.withdrawConfirmation()
 	if s.c.Phase != Gone {
 		s.followDamage()
+		s.followSkip()
 		s.issueOrder()
 		s.showTableState()
 	}
@@ -88,6 +89,9 @@ func (s *step) followSink() {
 		c.Loads = Loads{First: true, ReloadedUnixMS: f.Loads.ReloadedUnixMS}
 		if c.AwaitsUser() || c.Kept != (Kept{}) {
 			c.Compared = time.Time{}
+		}
+		if c.asksAboutSkip() { // the load has replaced the skipped change
+			s.settle()
 		}
 	default:
 		c.LoadVersion = ""
@@ -178,7 +182,12 @@ func (s *step) followRequest() {
 		c.AnswerVersion = s.facts.Version
 	}
 	switch request := s.facts.Request; {
+	case request == Skip:
+		c.SkipPending = s.policy.Kind == TableCopy
+	case request == Keep && c.asksAboutSkip():
+		s.settle()
 	case request == ReloadTable:
+		c.SkipPending = false
 		if c.Kept != (Kept{}) { // the latest result counts rows as kept
 			c.Compared, c.Retains = time.Time{}, false
 		}
@@ -255,7 +264,7 @@ func (s *step) askForWithheld() {
 func (s *step) issueOrder() {
 	c := &s.c
 	switch {
-	case c.Order.IsOpen() || !s.isReady():
+	case c.Order.IsOpen() || !s.isReady() || s.awaitsDiscard():
 	case s.policy.Kind == Part:
 		s.issueReplacement()
 	case c.Cause == "" || c.AwaitsUser():
