@@ -42,3 +42,6 @@ type ContextEvent struct {
 	// Partial means that the log may lack members of Text.
 	Partial bool
 }
+
+// ContextIncompleteMember marks a context that lacks members, so that an audit log keeps that fact.
+const ContextIncompleteMember = "_incomplete"

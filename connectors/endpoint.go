@@ -213,6 +213,8 @@ type Template struct {
 	AllOld bool
 	// Context means that it reads the context of transactions.
 	Context bool
+	// ContextMembers are the members of the context that it names.
+	ContextMembers []string
 }
 
 // TargetRequest has a pipeline's settings for a target.

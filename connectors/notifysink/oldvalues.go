@@ -58,7 +58,8 @@ func templatesOf(config map[string]string) []connectors.Template {
 func (x *expressions) describe(v configdef.Values) (list []connectors.Template) {
 	add := func(name string, r mapping.Reads) {
 		list = append(list, connectors.Template{
-			Name: name, Columns: r.Columns, OldColumns: r.OldColumns, AllOld: r.AllOld, Context: r.Context,
+			Name: name, Columns: r.Columns, OldColumns: r.OldColumns, AllOld: r.AllOld,
+			Context: r.Context, ContextMembers: r.ContextMembers,
 		})
 	}
 	names := []string{"subject", "text", QuietKey, Body}

@@ -46,6 +46,8 @@ func (s source) checkContext(path string) error {
 		return invalid(path, "the context needs table or prefix")
 	case c.Prefix != "" && !s.hasKey(connectors.ContextPrefixKey):
 		return invalid(path+".prefix", "only PostgreSQL has messages with a prefix; use table instead")
+	case strings.HasPrefix(c.Table, ".") || strings.HasSuffix(c.Table, "."):
+		return invalid(path+".table", "write the name as table or schema.table")
 	case c.Table != "" && needsSchema && !strings.Contains(c.Table, "."):
 		return invalid(path+".table", "the source has several schemas, so write the name as schema.table")
 	}
@@ -69,13 +71,18 @@ func (d *definition) addContextKeys(c settings, s source) {
 	if s.Context == nil {
 		return
 	}
+	c[connectors.ContextTableKey], c[connectors.ContextPrefixKey] = s.contextTable(), s.Context.Prefix
+	c[connectors.ContextExcludeKey] = strings.Join(d.excludedFromContext(s), ",")
+}
+
+// excludedFromContext returns the sorted members that a source with a context leaves out.
+func (d *definition) excludedFromContext(s source) []string {
 	excluded := slices.Clone(s.Context.Exclude)
 	for _, mask := range d.contextMasks(s) {
 		excluded = append(excluded, mask.columns...)
 	}
 	slices.Sort(excluded)
-	c[connectors.ContextTableKey], c[connectors.ContextPrefixKey] = s.contextTable(), s.Context.Prefix
-	c[connectors.ContextExcludeKey] = strings.Join(slices.Compact(excluded), ",")
+	return slices.Compact(excluded)
 }
 
 // contextMask is a step that would change the rows of a context table.
@@ -117,6 +124,15 @@ func (p *planner) checkContextSource(m Member, survey *connectors.Survey) {
 		return f.Code == connectors.CodeNoContext
 	})
 	s := p.sources[slices.Index(p.sourceNames(), m.Part)]
+	if s.Context == nil {
+		return
+	}
+	shape := contextShape{excluded: p.excludedFromContext(s)}
+	if s.Context.Prefix == "" {
+		shape.columns = survey.ContextColumns
+	}
+	p.contexts = append(p.contexts, shape)
+	p.checkContextExclude(s, shape)
 	for _, mask := range p.contextMasks(s) {
 		p.checkContextMask(s, mask, survey.ContextColumns)
 	}
@@ -125,8 +141,7 @@ func (p *planner) checkContextSource(m Member, survey *connectors.Survey) {
 // checkContextMask reports a step's effect on the context. columns is nil if they are unknown.
 func (p *planner) checkContextMask(s source, mask contextMask, columns []string) {
 	removed := slices.DeleteFunc(mask.columns, func(name string) bool {
-		same := func(other string) bool { return strings.EqualFold(name, other) }
-		return columns != nil && !slices.ContainsFunc(columns, same) || slices.ContainsFunc(s.Context.Exclude, same)
+		return columns != nil && !containsFold(columns, name) || containsFold(s.Context.Exclude, name)
 	})
 	if len(removed) > 0 {
 		p.add(api.SeverityWarning, mask.step.Label, connectors.Finding{
@@ -157,7 +172,7 @@ func (p *planner) checkContextReaders() {
 		if !mapping.ReadsContext(step.Mapping) {
 			continue
 		}
-		p.requireContext(step.Label, "The mapping")
+		p.checkContextReads(step.Label, "The mapping", mapping.ReadsOf(step.Mapping).ContextMembers)
 		copies := func(t target) bool { return !t.endpoint.Target.Events && cmp.Or(step.owner, t.Name) == t.Name }
 		if slices.ContainsFunc(p.targets, copies) {
 			p.add(api.SeverityWarning, step.Label, connectors.Finding{
@@ -169,18 +184,8 @@ func (p *planner) checkContextReaders() {
 	}
 	for _, t := range p.targets {
 		if mapping.ReadsContext(t.When) {
-			p.requireContext(t.Name, "The condition")
+			p.checkContextReads(t.Name, "The condition", mapping.ReadsOf(t.When).ContextMembers)
 		}
-	}
-}
-
-// requireContext refuses a reader of the context if no source has one. reader begins a sentence.
-func (p *planner) requireContext(part, reader string) {
-	if !slices.ContainsFunc(p.sources, func(s source) bool { return s.Context != nil }) {
-		p.add(api.SeverityError, part, connectors.Finding{
-			Code: connectors.CodeNoContext, Message: reader + " reads context, but no source has one.",
-			Fix: "Give the source context: {table: NAME}, or in PostgreSQL context: {prefix: TEXT}.",
-		})
 	}
 }
 

@@ -21,6 +21,16 @@ func TestContextFields(t *testing.T) {
 	}
 }
 
+func TestContextTableWithEmptyPart(t *testing.T) {
+	t.Parallel()
+	for _, table := range []string{"who.", ".who"} {
+		s := api.PipelineSource{URL: "mysql://u@db/shop", Context: &api.PipelineContext{Table: table}}
+		if err := new(definition).addSource("s", s); !strings.Contains(fmt.Sprint(err), "context.table") {
+			t.Errorf("%s: %v", table, err)
+		}
+	}
+}
+
 func TestContextAndSteps(t *testing.T) {
 	t.Parallel()
 	const table = ", context: {table: who}"
@@ -32,12 +42,19 @@ func TestContextAndSteps(t *testing.T) {
 		{table, `function: mask`, "", "warning context-unmasked"},
 		{table, `mapping: '{"id": row.id}', tables: [who]`, "", "error context-unmasked"},
 		{", context: {table: who, exclude: [email]}", `function: mask, tables: [who]`, "email", ""},
+		{table, `mapping: 'context.usr != "batch"'`, "", "error no-match"},
+		{table, `mapping: 'context["User"] != "batch"'`, "", "error no-match"},
+		{table, `mapping: '!has(context._incomplete) && size(context) > 0'`, "", ""},
+		{", context: {table: who, exclude: [Email]}", `mapping: 'has(context.email)'`, "Email", "error no-match"},
+		{", context: {table: who, exclude: [emal]}", `mapping: 'true'`, "emal", "error no-match"},
+		{", context: {table: who, prefix: p, exclude: [pin]}", `mapping: 'has(context.any)'`, "pin", ""},
+		{", context: {prefix: p, exclude: [user.pin]}", `mapping: 'true'`, "user.pin", "warning no-match"},
 		{"", `mapping: 'context.user != "batch"'`, "", "error no-context"},
 	} {
-		d := defined(t, mustParse(t, fmt.Sprintf("pipeline: p\nsources: [{url: 'mysql://u@db/shop'%s}]\nsteps: [{%s}]\n"+
+		d := defined(t, mustParse(t, fmt.Sprintf("pipeline: p\nsources: [{url: 'postgres://u@db/s'%s}]\nsteps: [{%s}]\n"+
 			"targets: [{url: 'audit:///log'}]", c.context, c.step)))
 		p := planner{change: &change{definition: d}, out: &api.PipelinePlan{}}
-		p.checkContextSource(Member{Part: api.RoleSource}, &connectors.Survey{ContextColumns: []string{"id", "email"}})
+		p.checkContextSource(Member{Part: api.RoleSource}, &connectors.Survey{ContextColumns: []string{"user", "email"}})
 		p.checkContextReaders()
 		problems := ""
 		for _, problem := range p.out.Problems {

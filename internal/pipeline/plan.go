@@ -94,6 +94,8 @@ type planner struct {
 	owned []ownedTables
 	// undeclared has the functions whose old rows are needed, but which are not deterministic.
 	undeclared map[string]bool
+	// contexts has an entry for each source with a context.
+	contexts []contextShape
 }
 
 // planContext returns the context for calls of connectors.

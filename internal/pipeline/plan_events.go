@@ -30,7 +30,7 @@ func (p *planner) checkTemplates(t target, rows [][]mapping.Column) {
 		reader := "The target's " + x.Name
 		p.checkReads(t, rows, reader, x.Name, mapping.Reads{Columns: x.Columns, OldColumns: x.OldColumns, AllOld: x.AllOld})
 		if x.Context {
-			p.requireContext(t.Name, reader)
+			p.checkContextReads(t.Name, reader, x.ContextMembers)
 		}
 	}
 }

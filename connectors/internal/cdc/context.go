@@ -27,7 +27,7 @@ var (
 )
 
 func checkContextTable(name string) error {
-	if name != "" && !strings.Contains(name, ".") {
+	if space, table, _ := strings.Cut(name, "."); name != "" && (space == "" || table == "") {
 		return errors.New("write the name as schema.table")
 	}
 	return nil

@@ -19,6 +19,8 @@ type Reads struct {
 	Values bool
 	// Context means that it reads the context of the transaction.
 	Context bool
+	// ContextMembers are the members of the context that it names.
+	ContextMembers []string
 }
 
 // NeedsOldValues reports whether the expression reads before or changed.
@@ -39,7 +41,7 @@ func ReadsOf(text string) Reads {
 		ast.PreOrderVisit(root, ast.NewExprVisitor(f.visit))
 	}
 	isOptional := func(name string) bool { return slices.Contains(f.optional, name) }
-	for _, names := range []*[]string{&f.Columns, &f.OldColumns} {
+	for _, names := range []*[]string{&f.Columns, &f.OldColumns, &f.ContextMembers} {
 		slices.Sort(*names)
 		*names = slices.Compact(*names)
 	}
@@ -99,6 +101,9 @@ func (f *readFinder) addMember(access ast.Expr, variable string) {
 		f.Columns, f.OldColumns = append(f.Columns, name), append(f.OldColumns, name)
 	case "row", "after":
 		f.Columns = append(f.Columns, name)
+	case contextName:
+		f.ContextMembers = append(f.ContextMembers, name)
+		return
 	default:
 		return
 	}

@@ -15,9 +15,6 @@ import (
 // bytesMax limits a context, because each change of the transaction repeats it.
 const bytesMax = 8 << 10
 
-// incompleteMember marks a context that lacks members, so that an audit log keeps that fact.
-const incompleteMember = "_incomplete"
-
 // flaw describes a context that differs from the written one.
 type flaw struct{ cause, fix string }
 
@@ -51,7 +48,7 @@ func render(e *connectors.ContextEvent, exclude []string) (_ string, found *flaw
 	}
 	maps.DeleteFunc(members, func(name string, _ json.RawMessage) bool { return hasName(exclude, name) })
 	if found != nil {
-		members[incompleteMember] = marshal(true)
+		members[connectors.ContextIncompleteMember] = marshal(true)
 	}
 	if out := marshal(members); len(out) <= bytesMax {
 		return string(out), found
@@ -61,7 +58,7 @@ func render(e *connectors.ContextEvent, exclude []string) (_ string, found *flaw
 
 // smallest returns as many members as fit. The name of a user is rarely among the large ones.
 func smallest(members map[string]json.RawMessage) map[string]json.RawMessage {
-	kept := map[string]json.RawMessage{incompleteMember: marshal(true)}
+	kept := map[string]json.RawMessage{connectors.ContextIncompleteMember: marshal(true)}
 	free := bytesMax - len(marshal(kept))
 	for _, name := range slices.SortedFunc(maps.Keys(members), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(a)+len(members[a]), len(b)+len(members[b])), cmp.Compare(a, b))
