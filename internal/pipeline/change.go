@@ -169,7 +169,7 @@ func (c *change) continueStreams(ctx context.Context, l *layout) bool {
 		kept := c.continues(alike, l, t.Name) && t.Name != c.stranded && !c.old.hasLost(t.Name)
 		switch {
 		case formers[t.Name] != "": // it follows when the shared steps have their names
-		case kept && !newSteps:
+		case kept && !newSteps && !t.endpoint.Target.Events: // a renamed target may have taken that sink
 			c.continueTarget(before.target(t.Name), t, l)
 		case c.continues(alike.withPlacesOf(before), l, t.Name):
 			c.addLoad(t.Name, changedTables(before.target(t.Name).Steps, t.Steps))

@@ -17,7 +17,7 @@ import (
 
 // formerEventTargets returns the earlier name of each target of events that keeps its sink. A target
 // with a new name continues a removed one with the same address: a second target forces such a name
-// on the first.
+// on the first. A renamed target also keeps its sink if another one takes its former name.
 func (c *change) formerEventTargets(before *definition) map[string]string {
 	candidates := slices.DeleteFunc(slices.Clone(before.targets), func(old target) bool {
 		return !old.endpoint.Target.Events || c.broken[old.Name] || c.old.hasLost(old.Name)
@@ -32,15 +32,16 @@ func (c *change) formerEventTargets(before *definition) map[string]string {
 			}
 		}
 	}
-	isRenamed := func(old, t target) bool {
-		return !slices.Contains(before.targetNames(), t.Name) && hasSamePath(old, t) &&
-			slices.Equal(old.servers(), t.servers())
-	}
-	match(func(old, t target) bool { return old.Name == t.Name })
+	hasSameAddress := func(old, t target) bool { return hasSamePath(old, t) && slices.Equal(old.servers(), t.servers()) }
+	hasNewName := func(t target) bool { return !slices.Contains(before.targetNames(), t.Name) }
+	match(func(old, t target) bool { return old.Name == t.Name && hasSameAddress(old, t) })
 	match(func(old, t target) bool { // several targets can share an address
-		return isRenamed(old, t) && old.URL == t.URL && old.When == t.When && slices.Equal(old.Tables, t.Tables)
+		isAlike := old.URL == t.URL && old.When == t.When && slices.Equal(old.Tables, t.Tables)
+		isRenamed := hasNewName(t) || slices.Contains(c.targetNames(), old.Name)
+		return isAlike && isRenamed && hasSameAddress(old, t)
 	})
-	match(isRenamed)
+	match(func(old, t target) bool { return old.Name == t.Name })
+	match(func(old, t target) bool { return hasNewName(t) && hasSameAddress(old, t) })
 	return formers
 }
 

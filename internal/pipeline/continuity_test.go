@@ -239,3 +239,28 @@ func TestSomeEditsAwaitTheUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestReceiversKeepTheirSinksWhenNamesAreReused(t *testing.T) {
+	t.Parallel()
+	file := func(a, b, more string) string {
+		return eventFile("/a'", "/a', name: "+a+"}, {url: 'kafka:///b', name: "+b+more)
+	}
+	for _, c := range []struct{ a, b, more, effects string }{
+		{"two", "one", "", ""},
+		{"legacy", "two", "}, {name: one, url: 'kafka:///c'", "load one"},
+		{"legacy", "two", "}, {name: one, url: 'mysql://b/b'", "load one"},
+	} {
+		old, spec := healing(t, file("one", "two", "")), mustParse(t, file(c.a, c.b, c.more))
+		change, err := NewService(storedOnly{stored: old}).prepare(t.Context(), spec)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var h history
+		h.addReplacedSinks(old, time.Now())
+		h.addReplacedSinks(change.next, time.Now())
+		keeps := change.next.End(c.a).Name == old.End("one").Name && change.next.End(c.b).Name == old.End("two").Name
+		if got := effectsOnEvents(change); !keeps || got != c.effects || len(h.Incidents) > 0 {
+			t.Errorf("%+v: keeps the sinks: %v, effects %q, incidents %v", c, keeps, got, h.Incidents)
+		}
+	}
+}

@@ -103,7 +103,7 @@ func (h *history) addReplacedSinks(p *Pipeline, now time.Time) {
 			continue
 		}
 		sinks[m.Part] = m.Name
-		if cmp.Or(h.Sinks[m.Part], m.Name) != m.Name {
+		if former := h.Sinks[m.Part]; former != "" && p.member(former).Name == "" {
 			h.note(string(connectors.CodeChangesMissed), m.Part, "",
 				"The target has got a new connector, and lacks the changes that the old one had not delivered.", now)
 		} else if h.Sinks[m.Part] != "" && hasNewSource {
