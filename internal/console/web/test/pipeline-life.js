@@ -172,6 +172,7 @@ test('a parked row is shown and skipped', async (t) => {
   await page.getByRole('heading', { name: 'Parked rows' }).waitFor({ state: 'detached' })
   await sql('source', "UPDATE items SET amount = '2' WHERE id = 2")
   await arrives('SELECT count(*) FROM items', '2')
+  await synced() // it compares the copy that has lacked the skipped change
 })
 
 test('an operator pauses and resumes, and sees no definition', async (t) => {
