@@ -25,8 +25,12 @@ func (s *stream) announceTables(ctx context.Context, tc connectors.SourceContext
 		LogsDDL: true,
 		ID:      func(db, name string) tableID { return tableID{db, name} },
 		Batch:   func() *cdc.Batch { return s.batch },
-	}); err != nil || !first {
+	}); err != nil {
 		return err
+	}
+	s.cascadeMarks = s.snap.MarkCascades(s.txnID)
+	if !first {
+		return nil
 	}
 	p.workingCopies = workingCopiesAmong(s.listed)
 	for handle, id := range s.snap.Described(s.snap.Version()) {
@@ -135,6 +139,7 @@ func (s *stream) announceChange(q *statement, c *tableChange) {
 		s.snap.Drop(c.old.quoted())
 	}
 	s.doubtCascades(q, c)
+	s.cascadeMarks.Altered(c.id)
 	s.snap.RenameColumns(handle, func(name string) string {
 		if now, ok := c.names[strings.ToLower(name)]; ok {
 			return now

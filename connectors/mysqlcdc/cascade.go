@@ -92,12 +92,37 @@ func (s *stream) cascade(
 	if body.op == record.OpCreate || !sh.captured || !s.followsCascades() {
 		return before, after, nil
 	}
+	if !body.unchecked {
+		s.cascadeMarks.RowChanged(sh.id, sh.table, before, after)
+	}
 	split := after != nil && !s.set.Shape.UpdateKeys && keyChanged(sh.table.RecordKey(), before, after)
 	if s.snap.ParentRowChanged(sh.id, sh.table, before, after, !body.unchecked && !split) && !body.unchecked {
 		before, after, s.children.source = cloneRow(before), cloneRow(after), *src
 		err = s.snap.WriteCascades(ctx, &s.children, sh.id, sh.table, before, after)
 	}
 	return before, after, err
+}
+
+// refreshCascadeMarks prepares the marks for the rows of an event.
+func (s *stream) refreshCascadeMarks(ctx context.Context, op record.Op) error {
+	if s.cascadeMarks == nil || op == record.OpCreate || !s.followsCascades() {
+		return nil
+	}
+	return s.cascadeMarks.Refresh(func(id tableID) ([]connectors.ForeignKey, error) {
+		return s.children.readForeignKeys(ctx, id)
+	})
+}
+
+// markOmitted marks the transaction of an event that the stream leaves out.
+func (s *stream) markOmitted(sh *shape, body *rowsBody) {
+	if sh.captured {
+		s.snap.MarkOmission(sh.id, s.txnID())
+	}
+	// The updates of a parent outside the filter are never decoded, and few of them change a key. The
+	// status names its cascades instead.
+	if !body.unchecked && (sh.captured || body.op == record.OpDelete) {
+		s.cascadeMarks.RowsOmitted(sh.id, body.op)
+	}
 }
 
 // doubtCascades reloads tables after a statement that may have changed their cascades. The sinks learn of foreign keys

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
@@ -113,17 +114,37 @@ func (w *childWriter) ReadChildren(ctx context.Context, id tableID, keys []recor
 	return rows, err
 }
 
+func (w *childWriter) connect(ctx context.Context) error {
+	if w.conn != nil {
+		return nil
+	}
+	// Without a snapshot, its lookups do not wait for the stream's goroutine.
+	detached := &stream{set: w.s.set, server: w.s.server, schema: &schema{envelope: w.s.schema.envelope}}
+	c, err := detached.snapshotConn(ctx)
+	if err == nil {
+		w.conn = c.(*snapshotConn)
+	}
+	return err
+}
+
+// readForeignKeys returns a table's present foreign keys.
+func (w *childWriter) readForeignKeys(ctx context.Context, id tableID) ([]connectors.ForeignKey, error) {
+	if err := w.connect(ctx); err != nil {
+		return nil, err
+	}
+	declared, err := w.conn.showCreate(ctx, id)
+	if err != nil {
+		w.close()
+		return nil, err
+	}
+	return parseDefinition(declared, id.db).ForeignKeys, nil
+}
+
 // lookUp returns the reader of a table that still has the columns of the stream's position.
 func (w *childWriter) lookUp(ctx context.Context, id tableID) (*childReader, error) {
 	s := w.s
-	if w.conn == nil {
-		// Without a snapshot, its lookups do not wait for the stream's goroutine.
-		detached := &stream{set: s.set, server: s.server, schema: &schema{envelope: s.schema.envelope}}
-		c, err := detached.snapshotConn(ctx)
-		if err != nil {
-			return nil, err
-		}
-		w.conn = c.(*snapshotConn)
+	if err := w.connect(ctx); err != nil {
+		return nil, err
 	}
 	if w.readers == nil || w.lookedUp != s.txnStart {
 		w.readers, w.lookedUp = map[tableID]*childReader{}, s.txnStart

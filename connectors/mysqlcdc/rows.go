@@ -201,6 +201,9 @@ func (s *stream) errColumnCount(sh *shape) error {
 
 // deliver counts a row event and emits its rows. e gives the events their time and server.
 func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *shape, body *rowsBody) error {
+	if err := s.refreshCascadeMarks(ctx, body.op); err != nil {
+		return err
+	}
 	s.ownCount()
 	done := func() { s.event++; s.row = 0 }
 	stmt := s.unwritten
@@ -211,8 +214,8 @@ func (s *stream) deliver(ctx context.Context, e *replication.BinlogEvent, sh *sh
 		if s.snap.Announces() && s.count() {
 			s.snap.ParentChanged(sh.id, body.op)
 		}
-		if isDue := s.count() && !s.xa; isDue && sh.captured && s.snap.MarksOmissions() {
-			s.snap.MarkOmission(sh.id, s.txnID())
+		if isDue := s.count() && !s.xa; isDue && s.snap.MarksOmissions() {
+			s.markOmitted(sh, body)
 		}
 		done()
 		return nil

@@ -68,6 +68,7 @@ type stream struct {
 	delivered     bool       // a row of the transaction in progress was emitted
 	undo          undoLog
 	children      childWriter
+	cascadeMarks  *snapshot.CascadeMarks[tableID]
 	// What of the first transaction was delivered before the restart.
 	skipEvent, skipRow int64
 	skipTxn            string

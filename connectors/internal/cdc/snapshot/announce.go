@@ -70,6 +70,8 @@ type announcer[K Name, P any] struct {
 	provisional map[string]bool
 	// omitted belongs to MarkOmission.
 	omitted omittedTables[K]
+	// cascadeMarks may be nil.
+	cascadeMarks *CascadeMarks[K]
 	// took is the duration of each table's last read.
 	took map[string]time.Duration
 	// extended, numbers and deleted belong to extend.

@@ -22,6 +22,14 @@ type Cascade struct {
 // reloads reports whether each run of the cascade reloads its table.
 func (c Cascade) reloads() bool { return !c.Described && !c.Written }
 
+// follows reports whether an operation on the parent can run the cascade.
+func (c Cascade) follows(op record.Op) bool {
+	if op == record.OpDelete {
+		return Cascades(c.Key.OnDelete)
+	}
+	return op == record.OpUpdate && Cascades(c.Key.OnUpdate)
+}
+
 // continues reports whether copies miss no cascade when one form of it follows another.
 func (c Cascade) continues(other Cascade) bool {
 	if c.Written || other.Written { // the description switches the source and the sinks at the same position
@@ -101,7 +109,7 @@ func (n *Snapshot[K, P, T]) DoubtCascades(id K) {
 // ParentChanged reloads the children of a table whose deletes or updates the sinks do not get.
 func (n *Snapshot[K, P, T]) ParentChanged(id K, op record.Op) {
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
-		if op == record.OpDelete && Cascades(e.Key.OnDelete) || op == record.OpUpdate && Cascades(e.Key.OnUpdate) {
+		if e.follows(op) {
 			n.DoubtCascades(n.announcer.ID(e.child.Schema, e.child.Name))
 		}
 	}

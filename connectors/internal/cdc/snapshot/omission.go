@@ -25,8 +25,8 @@ func (n *Snapshot[K, P, T]) MarksOmissions() bool {
 	return n.Announces() && n.announcer.Options.MarksOmissions
 }
 
-// MarkOmission notes in the stream's batch that a transaction lacks a change of a table that awaits
-// its load.
+// MarkOmission notes in the stream's batch that a transaction may lack changes of a table, which
+// only a load or reload covers.
 func (n *Snapshot[K, P, T]) MarkOmission(id K, transaction string) {
 	marked, b := &n.announcer.omitted, n.announcer.Batch()
 	if marked.transaction != transaction {
