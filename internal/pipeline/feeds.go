@@ -23,6 +23,8 @@ type Feed struct {
 	UpstreamMS int64 `json:"upstream_ms,omitempty"`
 	// SelectionMS is the last edit of the steps or the condition inside the sink.
 	SelectionMS int64 `json:"selection_ms,omitempty"`
+	// WholeMS is the last edit that has let the target take the transactions of further tables.
+	WholeMS int64 `json:"whole_ms,omitempty"`
 	// Replay is nil unless one runs.
 	Replay *replay `json:"replay,omitempty"`
 }
@@ -115,6 +117,11 @@ func nextFeeds(old, next *Pipeline, now time.Time, committed func([]Member) offs
 		}
 		if !maps.Equal(rowRules(former), rowRules(sink)) {
 			feed.SelectionMS = now.UnixMilli()
+		}
+		if widensTransactions(old, next, sink.Name) {
+			feed.WholeMS = now.UnixMilli()
+		} else if !sink.takesTransactions() {
+			feed.WholeMS = 0
 		}
 		feeds[sink.Name] = feed
 	}

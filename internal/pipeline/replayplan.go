@@ -26,6 +26,7 @@ const (
 	gapDeleted = "Kafka has deleted earlier records, or is about to. The pipeline's retention and the topic's " +
 		"retention.ms limit them, and pipeline reload removes them"
 	gapJoined   = "the target was added later, or has got new topics"
+	gapWhole    = "the target's per or tables were edited later, so earlier transactions may be incomplete"
 	gapUpstream = "the pipeline was edited later, and Kafka has the results of its former steps, so a new mask or " +
 		"condition would not apply. --across-edits accepts that"
 	gapRename = "the target's steps or condition were edited after a rename, so a mask may miss the former name. " +
@@ -144,7 +145,8 @@ func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewi
 	}
 	pl.limit(completeMS, gapDeleted)
 	pl.limit(pl.feed.JoinedMS, gapJoined)
-	fromMS := pl.sinceMS
+	pl.limit(pl.feed.WholeMS, gapWhole)
+	fromMS := max(pl.sinceMS, pl.feed.WholeMS)
 	if joined, known := pl.feed.Joined[topic]; known {
 		stream.First = max(stream.First, joined)
 	} else {

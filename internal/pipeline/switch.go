@@ -22,7 +22,8 @@ func (m Member) inputs() []string {
 func switchedTargets(old, next *Pipeline) (names []string) {
 	for _, sink := range old.With(api.RoleTarget) {
 		strands := func(topic string) bool { return !keepsBacklog(old.chainTo(sink, topic), next) }
-		if sink.AsTarget().Events && next.member(sink.Name).Name != "" && slices.ContainsFunc(sink.inputs(), strands) {
+		isKept := sink.AsTarget().Events && next.member(sink.Name).Name != ""
+		if isKept && (slices.ContainsFunc(sink.inputs(), strands) || widensTransactions(old, next, sink.Name)) {
 			names = append(names, sink.Part)
 		}
 	}

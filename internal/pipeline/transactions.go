@@ -95,6 +95,28 @@ func (x *expansion) addTransactionKeys() {
 	}
 }
 
+// wholeTables returns the patterns of the tables whose transactions a sink takes, or nil.
+func (p *Pipeline) wholeTables(sink string) []string {
+	for _, t := range p.Spec.Targets {
+		if t.Per != perTransaction || nameOf(t) != p.member(sink).Part {
+			continue
+		}
+		if len(t.Tables) == 0 {
+			return allTables
+		}
+		return t.Tables
+	}
+	return nil
+}
+
+// widensTransactions reports whether an edit lets a sink take the transactions of further tables.
+// The earlier records of these tables have no marks of missing changes.
+func widensTransactions(old, next *Pipeline, sink string) bool {
+	before := old.wholeTables(sink)
+	isNew := func(pattern string) bool { return !slices.Contains(before, pattern) }
+	return isNew("*") && slices.ContainsFunc(next.wholeTables(sink), isNew)
+}
+
 // checkTransactions checks the function targets that are new, or have another function or per.
 func (s *Service) checkTransactions(ctx context.Context, p *planner) {
 	for _, t := range p.targets {
@@ -141,6 +163,16 @@ func (o observation) transactionNotes() (notes []string) {
 	for _, m := range o.Members {
 		if !m.takesTransactions() {
 			continue
+		}
+		var polled []string
+		for _, source := range o.With(api.RoleSource) {
+			polled = append(polled, marked(o.reports[source.Name].Tasks, connectors.MarkPolled)...)
+		}
+		polled = slices.DeleteFunc(polled, func(table string) bool { return !o.delivers(m.Part, table) })
+		if len(polled) > 0 {
+			notes = append(notes, fmt.Sprintf("%s: The source's log lacks the changes of %s, so no transaction has "+
+				"them. Make each a logged table with a primary key that is not deferrable, or narrow the target's tables.",
+				m.Part, enumerate(polled)))
 		}
 		for _, task := range o.reports[m.Name].Tasks {
 			for _, notice := range task.Notices {
