@@ -109,6 +109,14 @@ func (f *tableFindings) noteTruncation(
 	return ctx.Err()
 }
 
+// noteWithheld stores the finding of transactions that a function has not got. It is permanent.
+func (f *tableFindings) noteWithheld(ctx context.Context, tp kafka.TopicPartition, found *connectors.Finding) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.load(ctx)
+	f.store(ctx, partitionNote(tp)+found.Table+"/withheld", found)
+}
+
 func (f *tableFindings) store(ctx context.Context, name string, found *connectors.Finding) {
 	note := connectors.Note{Name: name}
 	switch old, had := f.found[name]; {

@@ -212,6 +212,7 @@ func (f *transactionFlow) assemble(ctx context.Context, msgs []kafka.Fetched) er
 			parts[i].Defect = "is incomplete. " + err.Error()
 		}
 	}
+	withheld := map[[2]string]*whole.Transaction{} // the latest one of each stream and table
 	for i := range msgs {
 		if err := f.noteMessage(ctx, &msgs[i], len(parts[i].Changes)); err != nil {
 			return err
@@ -219,15 +220,28 @@ func (f *transactionFlow) assemble(ctx context.Context, msgs []kafka.Fetched) er
 		switch t := f.assemblers[partitionOf(&msgs[i])].Add(&parts[i]); {
 		case t == nil:
 		case t.Unloaded != "":
-			f.l.Progress.Notice("The function has not got the transactions that changed table " + t.Unloaded +
-				" while it awaited its load")
+			withheld[[2]string{t.Stream, t.Unloaded}] = t
 		case t.IsCut:
 			f.l.Progress.Notice("The function has not got transaction " + t.ID + ", which began before the target's start")
 		default:
 			f.queue.Add(t)
 		}
 	}
-	return nil
+	for _, t := range withheld {
+		f.l.findings.noteWithheld(ctx, kafka.TopicPartition{Topic: t.Stream}, withheldFinding(t))
+	}
+	return ctx.Err()
+}
+
+// withheldFinding rounds its time up to a minute, because each new text is a write to Kafka.
+func withheldFinding(t *whole.Transaction) *connectors.Finding {
+	before := time.UnixMilli(t.TimeMS).UTC().Truncate(time.Minute).Add(time.Minute)
+	return &connectors.Finding{
+		Code: connectors.CodeChangesMissed, Table: t.Unloaded,
+		Message: fmt.Sprintf("The function has not got some transactions from before %s, because they may lack "+
+			"changes of table %s. The table was unpublished, awaited its load, or was changed by a cascade",
+			before.Format(time.DateTime+" MST"), t.Unloaded),
+	}
 }
 
 // noteMessage applies a table event, or counts a row's selected changes.

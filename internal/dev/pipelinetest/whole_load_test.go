@@ -36,7 +36,7 @@ func TestTransactionsDuringLoad(t *testing.T) {
 			}
 			return nil
 		})
-		r.awaitStatus(r.name, "order_lines while it awaited its load")
+		r.awaitStatus(r.name, "may lack changes of table", "order_lines. The table")
 		r.edit("second: 10", "second: 1000000")
 		r.wait(r.name)
 		for _, call := range calls.all() {

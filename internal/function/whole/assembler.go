@@ -54,7 +54,7 @@ type Transaction struct {
 	// Defect is the first one of its messages. IsCut is true if the reading has begun inside it.
 	Defect            string
 	IsTooLarge, IsCut bool
-	// Unloaded is a table whose changes it lacks, because the table awaited its load.
+	// Unloaded is a table whose changes it may lack, because only a load has them.
 	Unloaded string
 	// Failure is the result of the latest call that has failed, or nil.
 	Failure *Failure
