@@ -1,0 +1,176 @@
+package pipelinetest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+const (
+	wholeOrders   = "CREATE TABLE orders (id int PRIMARY KEY, total int)"
+	cascadedLines = `CREATE TABLE order_lines (id int PRIMARY KEY, order_id int,
+		FOREIGN KEY (order_id) REFERENCES orders (id) ON DELETE CASCADE)`
+)
+
+func newWholeGapRun(t *testing.T, kind string) *wholeRun {
+	testkit.Integration(t, "database servers")
+	t.Parallel()
+	calls, url := httpInbox(t)
+	r := &wholeRun{recipeRun: &recipeRun{source: sourceServer(t, kind)(t), node: startNode(t)}, calls: calls}
+	r.deployPythonText("count", countingHandler, url)
+	r.name, r.text = "whole", fmt.Sprintf(`{pipeline: whole, sources: [{url: "%s", config: {}}],
+  steps: [{mapping: "row.change('total', 0)", tables: [orders]}],
+  targets: [{name: check, function: count, per: transaction, tables: ["order*"]}]}`, r.source.url())
+	r.write(wholeOrders)
+	return r
+}
+
+func bareOrder(id int) string { return fmt.Sprintf("INSERT INTO orders VALUES (%d, 0)", id) }
+
+func orderWithRowIn(table string, id int) string {
+	return fmt.Sprintf("BEGIN; %s; SAVEPOINT s; INSERT INTO %s VALUES (%[3]d, %[3]d); COMMIT", bareOrder(id), table, id)
+}
+
+func TestTransactionsWithNewPostgresTable(t *testing.T) {
+	r := newWholeGapRun(t, "postgres")
+	r.edit()
+	r.wait(r.name)
+	r.write("CREATE TABLE order_tags (id int PRIMARY KEY); " + bareOrder(1))
+	r.write("CREATE TABLE visits (id int PRIMARY KEY, n int); " + orderWithRowIn("visits", 2))
+	r.expect("1:1", "2:1")
+
+	r.write(cascadedLines + ";" + orderWithRowIn("order_lines", 3))
+	r.wait(r.name)
+	r.write(orderWithRowIn("order_lines", 4))
+	r.expect("4:2")
+	r.awaitStatus(r.name, "may lack changes of table public.order_lines")
+}
+
+func TestTransactionsWithUnpublishedTables(t *testing.T) {
+	testkit.Slow(t)
+	r := newWholeGapRun(t, "postgres")
+	r.write("CREATE TABLE order_log (id int, n int)")
+	r.edit()
+	r.wait(r.name)
+	r.Kill()
+	r.write(cascadedLines, orderWithRowIn("order_lines", 1), "DELETE FROM order_lines")
+	r.start()
+	r.wait(r.name)
+	r.write(orderWithRowIn("order_log", 2))
+	r.expect("2:1")
+	r.awaitStatus(r.name, "log lacks the changes of public.order_log")
+
+	r.edit(`"order*"`, "orders, order_lines, order_log")
+	r.wait(r.name)
+	r.write(orderWithRowIn("order_log", 3))
+	r.awaitStatus(r.name, "may lack changes of table public.order_lines", "may lack changes of table public.order_log")
+	r.write("ALTER TABLE order_log REPLICA IDENTITY FULL")
+	r.wait(r.name)
+	r.write(orderWithRowIn("order_log", 4))
+	r.expect("4:2")
+}
+
+func TestTransactionsWithCascadeIntoLoad(t *testing.T) {
+	testkit.Slow(t)
+	r := newWholeGapRun(t, "mariadb")
+	r.write(cascadedLines, orderWithRowIn("order_lines", 1), orderWithRowIn("order_lines", 2))
+	r.write("CREATE TABLE archive (id int PRIMARY KEY)", "INSERT INTO archive SELECT seq FROM seq_1_to_20000")
+	r.edit("{}", "{snapshot.max.threads: 1, snapshot.max.rows.per.second: 10}",
+		"targets: [", `targets: [{name: all, url: "kafka:///whole.${table}"}, `)
+	r.awaitStatus(r.name, "order_lines", "orders")
+	r.write("DELETE FROM orders WHERE id = 1", bareOrder(1))
+	r.expect("1:1")
+	r.edit("second: 10", "second: 1000000")
+	r.wait(r.name)
+	r.write("DELETE FROM orders WHERE id = 2")
+	r.expect("2:2")
+	r.awaitStatus(r.name, "may lack changes of table")
+}
+
+// The source learns of the foreign key only after its backlog.
+func TestTransactionsWithCascadeIntoNewTable(t *testing.T) {
+	testkit.Slow(t)
+	r := newWholeGapRun(t, "mariadb")
+	r.edit()
+	r.wait(r.name)
+	r.Kill()
+	r.write(cascadedLines, orderWithRowIn("order_lines", 1), orderWithRowIn("order_lines", 2),
+		"DELETE FROM orders WHERE id = 1", "UPDATE orders SET total = 5")
+	r.start()
+	r.wait(r.name)
+	r.expect("1:2", "2:2", "2:1")
+	r.awaitStatus(r.name, "may lack changes of table")
+	r.write("DELETE FROM orders")
+	r.expect("2:2")
+}
+
+func TestTransactionsFromBeforeAnEdit(t *testing.T) {
+	testkit.Slow(t)
+	r := newWholeGapRun(t, "postgres")
+	r.edit("order*", "orders")
+	r.wait(r.name)
+	r.calls.setDown(true)
+	r.write(cascadedLines + ";" + orderWithRowIn("order_lines", 1))
+	r.awaitStatus(r.name, "503")
+	file := filepath.Join(t.TempDir(), "wider.yaml")
+	check(t, os.WriteFile(file, []byte(strings.Replace(r.text, `"orders"`, `"order*"`, 1)), 0o600))
+	out, err := r.command("apply", "-f", file).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "Nothing was changed") {
+		t.Errorf("more tables during a backlog: %v\n%s", err, out)
+	}
+	r.calls.setDown(false)
+	r.expect("1:1")
+	r.wait(r.name)
+	r.edit(`"orders"`, `"order*"`)
+	r.write(orderWithRowIn("order_lines", 2))
+	r.expect("2:2")
+	r.wait(r.name)
+	out, err = r.pipeline("replay", r.name, "check", "--since", "1h", "--across-edits").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "may be incomplete") {
+		t.Errorf("a replay from before the edit: %v\n%s", err, out)
+	}
+}
+
+// Several sessions write while the source publishes a partitioned table.
+func TestTransactionsWhileATableIsPublished(t *testing.T) {
+	testkit.Slow(t)
+	r := newWholeGapRun(t, "postgres")
+	r.edit()
+	r.wait(r.name)
+	r.write(`CREATE TABLE order_lines (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
+		CREATE TABLE all_lines PARTITION OF order_lines DEFAULT`)
+	began := time.Now()
+	var last atomic.Int32
+	var writers sync.WaitGroup
+	for range 3 {
+		writers.Go(func() {
+			for len(r.calls.all()) == 0 && time.Since(began) < *waitLimit {
+				// The pause keeps transactions open across the publishing.
+				order := orderWithRowIn("order_lines", int(last.Add(1)))
+				if _, err := r.source.db.Exec(strings.Replace(order, "COMMIT", "SELECT pg_sleep(0.02); COMMIT", 1)); err != nil {
+					t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	writers.Wait()
+	took := time.Since(began)
+	r.wait(r.name)
+	for _, call := range r.calls.all() {
+		if !strings.HasSuffix(call, ":2") {
+			t.Fatalf("the function has got a part of a transaction: %s", call)
+		}
+	}
+	r.seen = len(r.calls.all())
+	t.Logf("the function has got %d of %d transactions from %v", r.seen, last.Load(), took)
+	r.write(orderWithRowIn("order_lines", 0))
+	r.expect("0:2")
+}
