@@ -195,6 +195,7 @@ func (c *catalog) observe(ctx context.Context, in *input) error {
 			if err != nil {
 				return err
 			}
+			c.identifyFormer(t, e)
 			if !c.selects(t.Name) && (e.Definition == nil || c.byID[tableKey{t.tp, e.Definition.ID}] == nil) {
 				continue // but a selected table may have got this name
 			}
@@ -277,6 +278,21 @@ func (c *catalog) formerOf(t *table, m *kafka.Fetched) *table {
 		former.Source, former.Seen, former.Gone, former.Successor = t.Source, m.Offset+1, m.Offset+1, t.Name
 	}
 	return former
+}
+
+// identifyFormer gives the ID of a renamed table to its earlier name, if that name has had no event.
+// A sink that was added to a running stream may know the name only from rows.
+func (c *catalog) identifyFormer(t *table, e *tableevent.Event) {
+	if e.Rename == nil || e.Definition == nil || e.Definition.ID == "" {
+		return
+	}
+	name, id := e.Rename.Former.Schema+"."+e.Rename.Former.Name, tableKey{t.tp, e.Definition.ID}
+	if name == t.Name || c.byID[id] != nil || !c.selects(name) {
+		return
+	}
+	if former := c.named(t.tp, name); former.Seen == 0 {
+		former.ID, former.Source, c.byID[id] = id.name, e.Connector, former
+	}
 }
 
 // formersMax bounds the renames that a table remembers while no table is held.

@@ -266,7 +266,8 @@ func (c *catalog) tidy(ctx context.Context, restartOffset func(kafka.TopicPartit
 		for len(t.Foreign) > 0 && len(t.Holds) == 0 && t.Foreign[0].To > 0 && t.Foreign[0].To <= restartOffset(t.tp) {
 			t.Foreign = t.Foreign[1:]
 		}
-		if t.Gone > 0 && len(t.Holds) == 0 && t.Gone <= restartOffset(t.tp) {
+		isPast := t.Gone > 0 && len(t.Holds) == 0 && t.Gone <= restartOffset(t.tp)
+		if isPast && !c.holdsBefore(t.tp, t.Gone) {
 			delete(c.byName, key)
 			delete(c.unsaved, t)
 			c.last, c.families, obsolete = nil, nil, append(obsolete, connectors.Note{Name: noteOf(t)})
@@ -278,4 +279,15 @@ func (c *catalog) tidy(ctx context.Context, restartOffset func(kafka.TopicPartit
 		}
 	}
 	return c.save(ctx, obsolete...)
+}
+
+// holdsBefore reports whether a catch-up may read messages before an offset. It meets the rows of
+// all tables there, and would add a forgotten table again.
+func (c *catalog) holdsBefore(tp kafka.TopicPartition, offset int64) bool {
+	for t := range c.holding {
+		if h := t.openHold(); h != nil && t.tp == tp && h.Next < offset {
+			return true
+		}
+	}
+	return false
 }
