@@ -45,7 +45,10 @@ func (x *expansion) add(role, part, label string, c settings) (topic string) {
 		id = x.idOfSteps(part)
 	}
 	name := x.spec.Name + "." + label + "." + id
-	if c[config.Name] = name; role != api.RoleTarget {
+	c[config.Name] = name
+	if role == api.RoleTarget {
+		x.keepTypesInSink(c)
+	} else {
 		keepTypes(c)
 	}
 	x.keepStoredURL(part, c)

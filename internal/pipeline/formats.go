@@ -42,6 +42,26 @@ func keepTypes(c settings) {
 	}
 }
 
+// keepTypesInSink is keepTypes for the steps inside a sink, which encode their results with the sink's
+// converters. A stored sink without the key gets it only with its first step: the copies behind
+// earlier steps may have other column types, and would reject the rows.
+func (d *definition) keepTypesInSink(c settings) {
+	var old Member
+	if d.stored != nil {
+		old = d.stored.member(c[config.Name])
+	}
+	getsFirstStep := old.Config[transformsKey] == "" && c[transformsKey] != ""
+	for _, converter := range []string{config.KeyConverter, config.ValueConverter} {
+		key := converter + "." + convert.ExactSchemas
+		switch convert.NameOf(c[converter]) {
+		case convert.Avro, convert.Protobuf, convert.JSONSchema:
+			if old.Config[converter] == "" || old.Config[key] != "" || getsFirstStep {
+				c[key] = cmp.Or(c[key], "true")
+			}
+		}
+	}
+}
+
 // inheritSpelling gives a connector of a target of events the spelling of Canal JSON that all sources
 // have. Its steps would otherwise turn the names of enums into numbers. A stored connector without the
 // key stays as it is.
