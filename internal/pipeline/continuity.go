@@ -90,9 +90,9 @@ func isSameServer(ctx context.Context, a, b site) bool {
 // replaces them.
 func (c *change) continueOwnSteps(former string, t target, l *layout, newRows bool) {
 	history := l.events[t.Name]
-	for _, earlier := range []bool{false, true} {
+	for outside := range len(t.Steps) + 1 {
 		tried := history
-		tried.earlierPlacement = earlier
+		tried.outsideMin = outside
 		l.events[t.Name] = tried
 		if c.keepsSteps(former, t.Name, l, newRows) {
 			return

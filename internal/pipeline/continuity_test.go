@@ -116,7 +116,7 @@ func TestMappingsOfEarlierReleasesKeepTheirConnectors(t *testing.T) {
 	t.Parallel()
 	file := eventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}]`)
 	old, l := expanded(t, mustParse(t, file)), fixedLayout("millrace.")
-	l.events["target"] = eventLayout{earlierPlacement: true}
+	l.events["target"] = eventLayout{outsideMin: 1}
 	old.Members = defined(t, old.Spec).expand(l)
 	if !slices.ContainsFunc(old.Members, func(m Member) bool { return m.Name == "shop.target.step1.id" }) {
 		t.Fatal("the mapping has no connector")
@@ -262,5 +262,26 @@ func TestReceiversKeepTheirSinksWhenNamesAreReused(t *testing.T) {
 		if got := effectsOnEvents(change); !keeps || got != c.effects || len(h.Incidents) > 0 {
 			t.Errorf("%+v: keeps the sinks: %v, effects %q, incidents %v", c, keeps, got, h.Incidents)
 		}
+	}
+}
+
+func TestMaskBehindStepOfEarlierRelease(t *testing.T) {
+	t.Parallel()
+	file := func(more string) string { return eventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}`+more+"]") }
+	old := healing(t, file(""))
+	d, err := define(old.Spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := layoutOf(old, storedOnly{}.TopicPrefix())
+	l.events["target"], d.heals = eventLayout{outsideMin: 1}, true
+	old.Members = d.expand(l)
+	c, err := NewService(storedOnly{stored: old}).prepare(t.Context(), mustParse(t, file(`, {mapping: 'row.without("y")'}`)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored, inSink := c.next.splitRoute(c.next.End("target"))
+	if effects := effectsOnEvents(c); effects != "" || len(stored) != 1 || len(inSink) != 1 {
+		t.Errorf("effects %q, %d steps before the sink, %d inside", effects, len(stored), len(inSink))
 	}
 }

@@ -95,8 +95,8 @@ func (x *expansion) addSteps(part, prefix string, steps []Step, topic string) st
 func (x *expansion) addTarget(t target, streams []string) {
 	steps := t.allSteps(anySource)
 	outside := len(steps) - t.insideSink(steps)
-	if x.events[t.Name].earlierPlacement && t.Function == "" {
-		outside = len(t.Steps)
+	if t.Function == "" {
+		outside = max(outside, x.events[t.Name].outsideMin)
 	}
 	streams = slices.Clone(streams)
 	for i, s := range x.sources {

@@ -45,8 +45,9 @@ type eventLayout struct {
 	label string
 	// destination is the value of config.StreamDestination.
 	destination string
-	// earlierPlacement keeps the steps in the connectors that an earlier release has given them.
-	earlierPlacement bool
+	// outsideMin counts the first steps that keep the connectors which an earlier release has given them.
+	// A further mapping runs in the sink, and so covers waiting changes.
+	outsideMin int
 }
 
 // newLayout returns the layout of a pipeline's first connectors. Its ID differs from the given one.
