@@ -267,7 +267,9 @@ func TestReceiversKeepTheirSinksWhenNamesAreReused(t *testing.T) {
 
 func TestMaskBehindStepOfEarlierRelease(t *testing.T) {
 	t.Parallel()
-	file := func(more string) string { return eventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}`+more+"]") }
+	file := func(more string) string {
+		return eventFile("/a'", `/a', steps: [{mapping: 'row.without("x")'}`+more+"]")
+	}
 	old := healing(t, file(""))
 	d, err := define(old.Spec)
 	if err != nil {
@@ -276,7 +278,8 @@ func TestMaskBehindStepOfEarlierRelease(t *testing.T) {
 	l := layoutOf(old, storedOnly{}.TopicPrefix())
 	l.events["target"], d.heals = eventLayout{outsideMin: 1}, true
 	old.Members = d.expand(l)
-	c, err := NewService(storedOnly{stored: old}).prepare(t.Context(), mustParse(t, file(`, {mapping: 'row.without("y")'}`)))
+	masked := mustParse(t, file(`, {mapping: 'row.without("y")'}`))
+	c, err := NewService(storedOnly{stored: old}).prepare(t.Context(), masked)
 	if err != nil {
 		t.Fatal(err)
 	}
