@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
-	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // version is what events say of their writer.
@@ -218,11 +217,6 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	if err := st.announceTables(ctx, tc); err != nil {
 		return err
-	}
-	if st.snap.MarksOmissions() {
-		if st.omissions, err = newOmissionCheck(st, tc.Config[contract.WholeTablesKey]); err != nil {
-			return err
-		}
 	}
 	return t.start(ctx, tc, c, p, before, joins)
 }

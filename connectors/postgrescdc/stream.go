@@ -64,7 +64,6 @@ type stream struct {
 	checking  sync.Mutex
 	polls     polls
 	preloaded preloaded
-	omissions *omissionCheck
 	// oids are the numbers of the tables that the initial snapshot reads. Immutable.
 	oids map[tableID]uint32
 	// durable is what the server need not keep any longer: the end of the last transaction whose offset is durable (I2).
@@ -206,7 +205,6 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	defer s.preloaded.hangUp()
-	defer s.omissions.close()
 	// While a chunk waits, the stream asks for the server's position. The server reports it by itself, but late.
 	impatient, patience := time.NewTimer(askLongest), askLongest
 	defer impatient.Stop()
@@ -252,7 +250,6 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			ask(min(2*patience, askLongest))
 		case <-tick.C:
 			s.preloaded.hangUp()
-			s.omissions.closeIfIdle()
 			if s.report != nil {
 				now := s.status()
 				s.said.Store(&now)
@@ -459,11 +456,6 @@ func (s *stream) partial() bool { return s.skipping && s.txn.final == s.skip.txn
 func (s *stream) commit(ctx context.Context, m commitMsg) error {
 	if !s.inTxn || m.at != s.txn.final {
 		return fmt.Errorf("the log has a commit of %s inside the transaction of %s", m.at, s.txn.final)
-	}
-	if s.omissions != nil && (s.delivered || s.partial()) {
-		if err := s.omissions.mark(ctx); err != nil {
-			return err
-		}
 	}
 	if s.partial() || s.skip.foreign {
 		s.skipping, s.skip, s.takenOver = false, position{}, false

@@ -156,9 +156,10 @@ func (l *loop) missedChanges(t *table, m *kafka.Fetched, event *tableevent.Event
 	if e.Kind != connectors.TableReloadEnded || cause == "" || wasSent {
 		return nil
 	}
-	return &connectors.Finding{
-		Code: connectors.CodeChangesMissed, Table: e.Name,
-		Message: fmt.Sprintf("Before %s, table %s %s. The target has got no changes for that",
-			time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), e.Name, cause),
+	message := fmt.Sprintf("Before %s, table %s %s. The target has got no changes for that",
+		time.UnixMilli(m.TimestampMS).UTC().Format(time.DateTime+" MST"), e.Name, cause)
+	if l.transactions != nil {
+		message += ", so the function may have got incomplete transactions"
 	}
+	return &connectors.Finding{Code: connectors.CodeChangesMissed, Table: e.Name, Message: message}
 }

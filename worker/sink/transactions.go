@@ -239,7 +239,7 @@ func withheldFinding(t *whole.Transaction) *connectors.Finding {
 	return &connectors.Finding{
 		Code: connectors.CodeChangesMissed, Table: t.Unloaded,
 		Message: fmt.Sprintf("The function has not got some transactions from before %s, because they may lack "+
-			"changes of table %s. The table was unpublished, awaited its load, or was changed by a cascade",
+			"changes of table %s. The table awaited its load, or was changed by a cascade",
 			before.Format(time.DateTime+" MST"), t.Unloaded),
 	}
 }

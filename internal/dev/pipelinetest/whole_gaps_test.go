@@ -5,10 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
@@ -38,42 +35,24 @@ func orderWithRowIn(table string, id int) string {
 	return fmt.Sprintf("BEGIN; %s; SAVEPOINT s; INSERT INTO %s VALUES (%[3]d, %[3]d); COMMIT", bareOrder(id), table, id)
 }
 
-func TestTransactionsWithNewPostgresTable(t *testing.T) {
-	r := newWholeGapRun(t, "postgres")
-	r.edit()
-	r.wait(r.name)
-	r.write("CREATE TABLE order_tags (id int PRIMARY KEY); " + bareOrder(1))
-	r.write("CREATE TABLE visits (id int PRIMARY KEY, n int); " + orderWithRowIn("visits", 2))
-	r.expect("1:1", "2:1")
-
-	r.write(cascadedLines + ";" + orderWithRowIn("order_lines", 3))
-	r.wait(r.name)
-	r.write(orderWithRowIn("order_lines", 4))
-	r.expect("4:2")
-	r.awaitStatus(r.name, "may lack changes of table public.order_lines")
-}
-
+// The log does not show which transactions have changed an unpublished table. None may be lost for that.
 func TestTransactionsWithUnpublishedTables(t *testing.T) {
-	testkit.Slow(t)
 	r := newWholeGapRun(t, "postgres")
 	r.write("CREATE TABLE order_log (id int, n int)")
 	r.edit()
 	r.wait(r.name)
 	r.Kill()
-	r.write(cascadedLines, orderWithRowIn("order_lines", 1), "DELETE FROM order_lines")
+	r.write(cascadedLines, orderWithRowIn("order_lines", 1), bareOrder(2))
 	r.start()
 	r.wait(r.name)
-	r.write(orderWithRowIn("order_log", 2))
-	r.expect("2:1")
-	r.awaitStatus(r.name, "log lacks the changes of public.order_log")
+	r.write(orderWithRowIn("order_lines", 3))
+	r.expect("1:1", "2:1", "3:2")
+	r.awaitStatus(r.name, "table public.order_lines was not captured", "may have got incomplete transactions",
+		"log lacks the changes of public.order_log")
 
-	r.edit(`"order*"`, "orders, order_lines, order_log")
-	r.wait(r.name)
-	r.write(orderWithRowIn("order_log", 3))
-	r.awaitStatus(r.name, "may lack changes of table public.order_lines", "may lack changes of table public.order_log")
-	r.write("ALTER TABLE order_log REPLICA IDENTITY FULL")
-	r.wait(r.name)
-	r.write(orderWithRowIn("order_log", 4))
+	r.write("CREATE TABLE order_tags (id int PRIMARY KEY, n int)")
+	r.wait(r.name) // the guide's advice for a migration
+	r.write(orderWithRowIn("order_tags", 4))
 	r.expect("4:2")
 }
 
@@ -136,41 +115,4 @@ func TestTransactionsFromBeforeAnEdit(t *testing.T) {
 	if err == nil || !strings.Contains(string(out), "may be incomplete") {
 		t.Errorf("a replay from before the edit: %v\n%s", err, out)
 	}
-}
-
-// Several sessions write while the source publishes a partitioned table.
-func TestTransactionsWhileATableIsPublished(t *testing.T) {
-	testkit.Slow(t)
-	r := newWholeGapRun(t, "postgres")
-	r.edit()
-	r.wait(r.name)
-	r.write(`CREATE TABLE order_lines (id int PRIMARY KEY, n int) PARTITION BY RANGE (id);
-		CREATE TABLE all_lines PARTITION OF order_lines DEFAULT`)
-	began := time.Now()
-	var last atomic.Int32
-	var writers sync.WaitGroup
-	for range 3 {
-		writers.Go(func() {
-			for len(r.calls.all()) == 0 && time.Since(began) < *waitLimit {
-				// The pause keeps transactions open across the publishing.
-				order := orderWithRowIn("order_lines", int(last.Add(1)))
-				if _, err := r.source.db.Exec(strings.Replace(order, "COMMIT", "SELECT pg_sleep(0.02); COMMIT", 1)); err != nil {
-					t.Error(err)
-					return
-				}
-			}
-		})
-	}
-	writers.Wait()
-	took := time.Since(began)
-	r.wait(r.name)
-	for _, call := range r.calls.all() {
-		if !strings.HasSuffix(call, ":2") {
-			t.Fatalf("the function has got a part of a transaction: %s", call)
-		}
-	}
-	r.seen = len(r.calls.all())
-	t.Logf("the function has got %d of %d transactions from %v", r.seen, last.Load(), took)
-	r.write(orderWithRowIn("order_lines", 0))
-	r.expect("0:2")
 }
