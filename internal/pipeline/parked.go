@@ -128,8 +128,10 @@ func (s *Service) RetryParked(ctx context.Context, name string, in api.ParkedAct
 		for _, g := range all {
 			tables = append(tables, g.table)
 		}
-		in.Table, err = resolveTable(in.Table, tables)
-		if err != nil {
+		table, err := resolveTable(in.Table, tables)
+		if err == nil {
+			in.Table = table
+		} else if fault.KindOf(err) != fault.NotFound { // the table may exist without a parked row
 			return nil, err
 		}
 	}

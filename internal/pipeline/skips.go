@@ -75,11 +75,21 @@ func (p *Pipeline) chooseParked(all parkedGroups, in api.ParkedAction) (chosen p
 	}
 	switch {
 	case len(chosen) == 0:
-		return nil, fault.New(fault.NotFound, "Pipeline %s has no such parked row", p.Spec.Name)
+		return nil, p.noParkedRow(all)
 	case in.Action == actionSkip:
 		return chosen, p.refuseWideSkip(chosen, in)
 	}
 	return chosen, nil
+}
+
+// noParkedRow returns the error for an action that matches none of the groups.
+func (p *Pipeline) noParkedRow(all parkedGroups) error {
+	hint := ""
+	if slices.ContainsFunc(all, func(g parkedGroup) bool { return g.holder.takesTransactions() }) {
+		hint = ". A transaction is listed under only one of its tables"
+	}
+	return fault.New(fault.NotFound, "Pipeline %s has no such parked row; %s shows the tables, targets and keys%s",
+		p.Spec.Name, shell.Command("millrace pipeline parked list", p.Spec.Name), hint)
 }
 
 // refuseWideSkip refuses a skip for several targets if it would discard events. No repair restores them.

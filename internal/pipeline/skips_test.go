@@ -1,13 +1,17 @@
 package pipeline
 
 import (
+	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/function/parked"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 func parkedIn(p *Pipeline, row string, parts ...string) (all parkedGroups) {
@@ -125,5 +129,26 @@ func TestEditOfATargetsStepConnectorIsAnnounced(t *testing.T) {
 	}
 	if got := fmt.Sprint(change.next.replayNotes(change.target("target"), sink)); !strings.Contains(got, "mask") {
 		t.Errorf("a replay says %s", got)
+	}
+}
+
+// holdingCluster has sinks that hold the table public.a.
+type holdingCluster struct{ *memoryCluster }
+
+func (holdingCluster) Report(string) Report {
+	return Report{Problems: []health.Problem{{Code: connectors.CodeRowRejected, Table: "public.a"}}}
+}
+
+func (holdingCluster) SinkNotes(context.Context, string) (map[string]json.RawMessage, error) {
+	return map[string]json.RawMessage{}, nil
+}
+
+func TestSkipOfATableWithoutParkedRows(t *testing.T) {
+	t.Parallel()
+	c := holdingCluster{&memoryCluster{t: t}}
+	c.put(healing(t, `{pipeline: p, sources: [{url: 'postgres://u@db/a'}], targets: [{url: 'http://h/'}]}`))
+	_, err := NewService(c).RetryParked(t.Context(), "p", api.ParkedAction{Action: actionSkip, Table: "b"})
+	if !strings.Contains(fmt.Sprint(err), "no such parked row; millrace pipeline parked list p") {
+		t.Error(err)
 	}
 }
