@@ -87,6 +87,7 @@ func (o observation) status() *api.PipelineStatus {
 	status.Problems = append(status.Problems, o.idleSteps(status.Tables)...)
 	o.deriveTableStates(status)
 	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
+	status.Notes = append(status.Notes, o.silentTargetNotes(status)...)
 	o.showQueues(status)
 	o.showReplays(status)
 	return status
@@ -396,6 +397,22 @@ func (o observation) allConnected(tables []api.PipelineTable) bool {
 		}
 	}
 	return true
+}
+
+// silentTargetNotes names the targets that a status lacks because they are starting. The problems
+// of other targets hide the state starting.
+func (o observation) silentTargetNotes(status *api.PipelineStatus) (notes []string) {
+	if len(status.Tables) == 0 || status.State != api.PipelineDegraded && status.State != api.PipelineFailed {
+		return nil
+	}
+	for _, m := range o.With(api.RoleTarget) {
+		hasTable := slices.ContainsFunc(status.Tables, func(t api.PipelineTable) bool { return t.Target == m.Part })
+		hasProblem := slices.ContainsFunc(status.Problems, func(p api.PipelineProblem) bool { return p.Part == m.Part })
+		if !hasTable && !hasProblem {
+			notes = append(notes, m.Part+": The target has not reported its tables and problems yet.")
+		}
+	}
+	return notes
 }
 
 func (o observation) notes(tables []api.PipelineTable) []string {

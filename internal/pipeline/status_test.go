@@ -99,3 +99,17 @@ func TestStatusAndSync(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusNamesASilentTarget(t *testing.T) {
+	t.Parallel()
+	p := healing(t, replayFile)
+	for i := range p.Members {
+		p.Members[i].State = running
+	}
+	tables := []api.TableProgress{{Table: "public.a", State: api.TableSuspended}}
+	reports := map[string]Report{p.End("hook").Name: {Tasks: []api.TaskProgress{{Tables: tables}}}}
+	notes := observation{Pipeline: p, reports: reports}.status().Notes
+	if fmt.Sprint(notes) != "[parks: The target has not reported its tables and problems yet.]" {
+		t.Error(notes)
+	}
+}
