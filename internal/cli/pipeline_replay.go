@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/pipeline/rewind"
 )
@@ -24,7 +26,7 @@ func pipelineReplayCommand(c *client) *cobra.Command {
 			in.Target = args[1]
 			out, err := c.api().ReplayPipeline(cmd.Context(), args[0], in)
 			if err != nil {
-				return err
+				return explainReplayFailure(err, in)
 			}
 			return c.show(cmd, out, func(w io.Writer) { showPipelineReplay(w, args[0], out, in.DryRun) })
 		},
@@ -36,6 +38,17 @@ func pipelineReplayCommand(c *client) *cobra.Command {
 	f.BoolVar(&in.AcrossEdits, "across-edits", false, "Also send changes from before an edit of steps or the condition.")
 	_ = cmd.MarkFlagRequired("since")
 	return cmd
+}
+
+// explainReplayFailure adds advice unless the error is a refusal. The leader may have stored the
+// replay before its response was lost.
+func explainReplayFailure(err error, in api.ReplayRequest) error {
+	if kind := fault.KindOf(err); in.DryRun || kind != fault.Internal && kind != fault.Unavailable {
+		return err
+	}
+	return fmt.Errorf("%w\nThe outcome is unknown: the replay may have begun, and then continues by itself. "+
+		"millrace cluster history lists each replay that has begun. Repeating the command loses nothing, "+
+		"but may send the changes once more", err)
 }
 
 func showPipelineReplay(w io.Writer, pipeline string, r *api.Replay, dryRun bool) {
