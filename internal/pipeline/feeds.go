@@ -5,7 +5,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace/millrace/connectors/transform"
@@ -19,8 +18,13 @@ type Feed struct {
 	// JoinedMS is when the target has begun to read its present topics, at the offsets Joined.
 	JoinedMS int64   `json:"joined_ms,omitempty"`
 	Joined   offsets `json:"joined,omitempty"`
-	// UpstreamMS is the last edit of the steps whose results are in these topics.
+	// UpstreamMS is the last edit of the sources or steps whose results are in these topics.
 	UpstreamMS int64 `json:"upstream_ms,omitempty"`
+	// UnrecordedMS is the last change of their configs by a release that stores no feeds.
+	UnrecordedMS int64 `json:"unrecorded_ms,omitempty"`
+	// AddedMS and RemovedMS are the last edits that may have added or removed tables of the pipeline.
+	AddedMS   int64 `json:"added_ms,omitempty"`
+	RemovedMS int64 `json:"removed_ms,omitempty"`
 	// SelectionMS is the last edit of the steps or the condition inside the sink.
 	SelectionMS int64 `json:"selection_ms,omitempty"`
 	// WholeMS is the last edit that has let the target take the transactions of further tables.
@@ -51,23 +55,9 @@ func inputTopics(members ...Member) (topics []string) {
 	return topics
 }
 
-// feedOf returns a sink's feed. Earlier releases have stored none, so it assumes the latest
-// possible times.
-func (p *Pipeline) feedOf(sink Member, now time.Time) Feed {
-	feed, stored := p.Feeds[sink.Name]
-	if stored {
-		return feed
-	}
-	feed.JoinedMS = p.Created.UnixMilli()
-	if !strings.HasSuffix(sink.Name, "."+p.ID) { // an edit has added it
-		feed.UpstreamMS = now.UnixMilli()
-	}
-	return feed
-}
-
 // withReplay returns a copy of the pipeline in which a sink has a replay, which may be nil.
 func (p *Pipeline) withReplay(sink string, r *replay) *Pipeline {
-	next, feed := *p, p.feedOf(p.member(sink), time.Now())
+	next, feed := *p, p.Feeds[sink]
 	feed.Replay = r
 	next.Feeds = map[string]Feed{}
 	maps.Copy(next.Feeds, p.Feeds)
@@ -79,7 +69,8 @@ func (p *Pipeline) withReplay(sink string, r *replay) *Pipeline {
 func WithFeeds(ctx context.Context, c Cluster, p *Pipeline) *Pipeline {
 	var old *Pipeline
 	if found := c.Load(p.Spec.Name); len(found) > 0 {
-		old = found[0]
+		old = new(*found[0])
+		old.Feeds = old.allFeeds(c)
 	}
 	next := *p
 	next.Feeds = nextFeeds(old, p, time.Now(), func(senders []Member) offsets {
@@ -110,10 +101,16 @@ func nextFeeds(old, next *Pipeline, now time.Time, committed func([]Member) offs
 		}
 		feed, given := next.Feeds[sink.Name]
 		if !given {
-			feed = old.feedOf(former, now)
+			feed = old.Feeds[sink.Name]
 		}
-		if !maps.Equal(rowRules(old.upstreamOf(former)...), rowRules(next.upstreamOf(sink)...)) {
+		if editsStoredRows(old, next, sink) {
 			feed.UpstreamMS = now.UnixMilli()
+		}
+		if mayAddTables(old.Spec, next.Spec) {
+			feed.AddedMS = now.UnixMilli()
+		}
+		if mayAddTables(next.Spec, old.Spec) {
+			feed.RemovedMS = now.UnixMilli()
 		}
 		if !maps.Equal(rowRules(former), rowRules(sink)) {
 			feed.SelectionMS = now.UnixMilli()
@@ -144,9 +141,10 @@ func (p *Pipeline) upstreamOf(sink Member) []Member {
 }
 
 // ruleKey matches the keys that decide the results of a step, in its own connector or inside
-// another.
+// another, and the keys of a source's context.
 var ruleKey = regexp.MustCompile(`^(transform\.|transforms\.(step\d+|select)\.)?` +
-	`(mapping|expression|tables|when|select\.when|select\.origins|function\.name|function\.config\..*)$`)
+	`(mapping|expression|tables|when|select\.when|select\.origins|(mapping\.)?deletes|` +
+	`function\.(name|command|address|dir|(config|env)\..*)|context\.(table|prefix|exclude))$`)
 
 func rowRules(members ...Member) settings {
 	rules := settings{}

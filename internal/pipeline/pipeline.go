@@ -172,6 +172,8 @@ type Cluster interface {
 	// FunctionVersion identifies the code and settings that a function runs now, with those of its
 	// canary. It is empty for an unknown function.
 	FunctionVersion(name string) string
+	// EditTimes returns zeros for an unknown connector.
+	EditTimes(connector string) EditTimes
 	// FunctionScale returns the keys of a deployed function's scale, which must not be changed.
 	FunctionScale(name string) map[string]string
 	TopicPrefix() string

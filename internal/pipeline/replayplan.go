@@ -27,8 +27,16 @@ const (
 		"retention.ms limit them, and pipeline reload removes them"
 	gapJoined   = "the target was added later, or has got new topics"
 	gapWhole    = "the target's per or tables were edited later, so earlier transactions may be incomplete"
-	gapUpstream = "the pipeline was edited later, and Kafka has the results of its former steps, so a new mask or " +
-		"condition would not apply. --across-edits accepts that"
+	gapUpstream = "the pipeline was edited later, and Kafka has the results of its former steps and source " +
+		"settings, so a new mask, exclusion or condition would not apply. --across-edits accepts that"
+	gapFunction = "a step's function has got another version later, and Kafka has the results of the former one, so " +
+		"a new mask would not apply. --across-edits accepts that"
+	gapUnrecorded = "the pipeline was edited later, before the upgrade of Millrace (see millrace cluster history). " +
+		"If that has added a mask or removed a table, Kafka still has the former values. --across-edits accepts that"
+	gapRemoved = "Kafka has changes of a table that was removed from the pipeline later. To leave it out, list the " +
+		"others in the target's tables. --across-edits sends it too"
+	gapRemovedUnchecked = "the pipeline's tables were edited later, and the earlier records could not be searched " +
+		"for changes of a removed table. --across-edits accepts that"
 	gapRename = "the target's steps or condition were edited after a rename, so a mask may miss the former name. " +
 		"--across-edits accepts that"
 	gapUnchecked = "the target's steps or condition were edited later, and the earlier records could not be searched " +
@@ -41,6 +49,10 @@ const (
 type replayPlanner struct {
 	feed        Feed
 	acrossEdits bool
+	// functionMS is when the steps before the senders have got the present versions of their functions.
+	functionMS int64
+	// reads reports whether a table is still in the pipeline.
+	reads func(table string) bool
 	// gets reports whether a message is of the target's tables and origins.
 	gets           func(*kafka.Fetched) bool
 	sinceMS, nowMS int64
@@ -51,6 +63,15 @@ type replayPlanner struct {
 	gap        string
 }
 
+func newReplayPlanner(c Cluster, p *Pipeline, t target, since time.Time, acrossEdits bool) *replayPlanner {
+	sink := p.End(t.Name)
+	return &replayPlanner{
+		feed: p.allFeeds(c)[sink.Name], functionMS: latestEdits(c, p.upstreamOf(sink)...).FunctionMS,
+		acrossEdits: acrossEdits, reads: readTables(p.Spec), gets: t.messageFilter(),
+		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: time.Now().UnixMilli(),
+	}
+}
+
 func planReplay(ctx context.Context, c Cluster, p *Pipeline, sink Member, in api.ReplayRequest, since time.Time,
 ) (*replay, error) {
 	ctx, cancel := context.WithTimeout(ctx, replayPlanTime)
@@ -59,16 +80,17 @@ func planReplay(ctx context.Context, c Cluster, p *Pipeline, sink Member, in api
 	if err != nil {
 		return nil, refuseSpec(err)
 	}
-	t, now := d.target(sink.Part), time.Now()
-	planner := replayPlanner{
-		feed: p.feedOf(sink, now), acrossEdits: in.AcrossEdits, gets: t.messageFilter(),
-		sinceMS: since.UnixMilli(), earliestMS: since.UnixMilli(), nowMS: now.UnixMilli(),
-	}
+	t := d.target(sink.Part)
+	planner := newReplayPlanner(c, p, t, since, in.AcrossEdits)
 	r := &replay{Replay: api.Replay{Target: sink.Part, From: offsets{}}, Sink: sink.Name, Until: offsets{}}
 	if err := planner.place(ctx, c, p.senders(sink), r); err != nil {
 		return nil, fault.New(fault.Unavailable, "Cannot find the start of the replay: %v", err)
 	}
 	r.SinceUnixMS, r.Records, r.Notes = planner.earliestMS, r.distanceFrom(r.From), p.replayNotes(t, sink)
+	if addedMS := planner.feed.AddedMS; addedMS > max(r.SinceUnixMS, 0) {
+		r.Notes = append(r.Notes, fmt.Sprintf("Tables were added to the pipeline, last at %s. The replay lacks their "+
+			"changes from the time when they were not in it.", rewind.FormatTime(addedMS)))
+	}
 	if planner.gap != "" {
 		r.Gap = fmt.Sprintf("Target %s cannot get all changes since %s: %s. The earliest possible time is %s.",
 			sink.Part, rewind.FormatTime(planner.sinceMS), planner.gap, rewind.FormatTime(planner.earliestMS))
@@ -156,20 +178,54 @@ func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewi
 		return stream.StartAt(ctx, fromMS)
 	}
 	pl.limit(pl.feed.UpstreamMS, gapUpstream)
-	fromMS = max(fromMS, pl.feed.UpstreamMS)
+	pl.limit(pl.feed.UnrecordedMS, gapUnrecorded)
+	pl.limit(pl.functionMS, gapFunction)
+	return pl.startAfterHazards(ctx, stream, max(fromMS, pl.feed.UpstreamMS, pl.feed.UnrecordedMS, pl.functionMS))
+}
+
+// startAfterHazards returns the offset of a time, or of a later edit that the messages before it do
+// not suit.
+func (pl *replayPlanner) startAfterHazards(ctx context.Context, stream *rewind.Stream, fromMS int64) (int64, error) {
 	start, err := stream.StartAt(ctx, fromMS)
-	if err != nil || fromMS >= pl.feed.SelectionMS {
-		return start, err
-	}
-	edit, err := stream.StartAt(ctx, pl.feed.SelectionMS)
 	if err != nil {
 		return 0, err
 	}
-	if gap := pl.findHazard(ctx, stream, start, edit); gap != "" {
-		pl.limit(pl.feed.SelectionMS, gap)
-		return edit, nil
+	for _, edit := range []struct {
+		ms     int64
+		search func(ctx context.Context, log rewind.Log, from, to int64) string
+	}{{pl.feed.RemovedMS, pl.findRemovedTable}, {pl.feed.SelectionMS, pl.findHazard}} {
+		if fromMS >= edit.ms {
+			continue
+		}
+		end, err := stream.StartAt(ctx, edit.ms)
+		if err != nil {
+			return 0, err
+		}
+		if gap := edit.search(ctx, stream, start, end); gap != "" {
+			pl.limit(edit.ms, gap)
+			start, fromMS = end, edit.ms
+		}
 	}
 	return start, nil
+}
+
+// findRemovedTable returns a reason if the target would get rows of a removed table, or "". A sink
+// does not know the pipeline's tables.
+func (pl *replayPlanner) findRemovedTable(ctx context.Context, log rewind.Log, from, to int64) (gap string) {
+	ctx, cancel := context.WithTimeout(ctx, hazardSearchTime)
+	defer cancel()
+	err := log.Read(ctx, from, to, func(m *kafka.Fetched) bool {
+		label, _ := tableevent.StreamOf(m)
+		isRow := label.Table != "" && !tableevent.Is(m)
+		if isRow && !pl.reads(label.Table) && pl.gets(m) {
+			gap = gapRemoved
+		}
+		return gap == ""
+	})
+	if err != nil {
+		return gapRemovedUnchecked
+	}
+	return gap
 }
 
 // findHazard returns a reason why edited steps must not get earlier messages, or "".

@@ -1,0 +1,115 @@
+package pipeline
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/internal/api"
+)
+
+// Kafka keeps the records of a pipeline's former definitions. This file finds the edits after which
+// these records may contain values that the target must no longer get.
+
+// EditTimes has the times of a connector in Unix ms. An unknown time is estimated on the late side.
+type EditTimes struct {
+	CreatedMS int64
+	// ConfigMS is a user's last change of the config.
+	ConfigMS int64
+	// FunctionMS is when the connector has stopped running a former version of its function, or 0.
+	FunctionMS int64
+}
+
+// latestEdits returns the latest of each time of some connectors.
+func latestEdits(c Cluster, members ...Member) (latest EditTimes) {
+	for _, m := range members {
+		times := c.EditTimes(m.Name)
+		latest.CreatedMS = max(latest.CreatedMS, times.CreatedMS)
+		latest.ConfigMS = max(latest.ConfigMS, times.ConfigMS)
+		latest.FunctionMS = max(latest.FunctionMS, times.FunctionMS)
+	}
+	return latest
+}
+
+// allFeeds returns the stored feeds, and estimates the others. Earlier releases have stored none.
+func (p *Pipeline) allFeeds(c Cluster) map[string]Feed {
+	feeds := map[string]Feed{}
+	maps.Copy(feeds, p.Feeds)
+	for _, sink := range p.With(api.RoleTarget) {
+		if _, stored := feeds[sink.Name]; !stored && sink.canReplay() {
+			own, upstream := latestEdits(c, p.senders(sink)...), latestEdits(c, p.upstreamOf(sink)...)
+			feeds[sink.Name] = Feed{JoinedMS: own.CreatedMS, SelectionMS: own.ConfigMS, UnrecordedMS: upstream.ConfigMS}
+		}
+	}
+	return feeds
+}
+
+// editsStoredRows reports whether an edit changes the content of the records that a sink reads.
+func editsStoredRows(old, next *Pipeline, sink Member) bool {
+	former := old.upstreamOf(old.member(sink.Name))
+	if !maps.Equal(rowRules(former...), rowRules(next.upstreamOf(sink)...)) || withdrawsColumns(old.Spec, next.Spec) {
+		return true
+	}
+	// Only the user's keys count: the pipeline changes others when it gets a target or another host.
+	return slices.ContainsFunc(next.With(api.RoleSource), func(m Member) bool {
+		before, after := old.sourceSpec(m.Name), next.sourceSpec(m.Name)
+		if before == nil || after == nil || maps.Equal(before.Config, after.Config) {
+			return false
+		}
+		return m.keys().ChangesRows(before.Config, after.Config) ||
+			!maps.Equal(filterLists(before.Config), filterLists(after.Config))
+	})
+}
+
+// sourceSpec returns the definition of a source connector, or nil.
+func (p *Pipeline) sourceSpec(connector string) *api.PipelineSource {
+	at := slices.IndexFunc(p.With(api.RoleSource), func(m Member) bool { return m.Name == connector })
+	if at < 0 || at >= len(p.Spec.Sources) {
+		return nil
+	}
+	return &p.Spec.Sources[at]
+}
+
+// filterLists returns the keys such as schema.exclude.list. They hide data, but change no row.
+func filterLists(c settings) settings {
+	c = maps.Clone(c)
+	maps.DeleteFunc(c, func(key, _ string) bool {
+		return !strings.HasSuffix(key, ".include.list") && !strings.HasSuffix(key, ".exclude.list")
+	})
+	return c
+}
+
+// withdrawsColumns reports whether an edit may end the approval of a column.
+func withdrawsColumns(before, after api.PipelineSpec) bool {
+	for table, columns := range after.Approved {
+		if before.Approved == nil || hasNewNames(columns, before.Approved[table]) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayAddTables reports whether the second spec may read a table that the first does not read.
+func mayAddTables(from, to api.PipelineSpec) bool {
+	widens := func(from, to []string) bool { return len(from) > 0 && (len(to) == 0 || hasNewNames(from, to)) }
+	if widens(from.Tables, to.Tables) || hasNewNames(to.Exclude, from.Exclude) {
+		return true
+	}
+	for table := range to.Approved {
+		if !isApproved(from, table) {
+			return true
+		}
+	}
+	return from.Approved != nil && to.Approved == nil
+}
+
+func isApproved(spec api.PipelineSpec, table string) bool {
+	_, listed := spec.Approved[table]
+	return listed || spec.Approved == nil
+}
+
+// readTables returns a test of whether a pipeline reads a schema.table.
+func readTables(spec api.PipelineSpec) func(table string) bool {
+	selected := selection(spec)
+	return func(table string) bool { return selected(table) && isApproved(spec, table) }
+}
