@@ -64,11 +64,6 @@ var questions = map[control.Question]struct{ why, check string }{
 		"A user has kept rows of the copy, and it has missed changes since. A repair cannot tell the two apart.",
 		"Decide again: kept rows stay without the missed updates and deletes.",
 	},
-	control.UnprovenSkip: {
-		"A user has skipped a change, and no comparison can check all rows and values.",
-		"If a step still fails on the row, first correct the row at the source, or the step. " +
-			"A confirmation sends all rows of the table through the steps again.",
-	},
 	control.Uncounted: {
 		"The source has lost a part of its log, and the table cannot be compared now, so a reload would overwrite rows uncounted.",
 		"Remove the cause that the table's state or comparison names, or check that the source is the right server and has its data.",

@@ -54,7 +54,7 @@ func TestSkipForOneTarget(t *testing.T) {
 	n.awaitStatus("p", "public.a for target one: row id=1")
 }
 
-// A copy is not streaming while it lacks a skipped change, also after a crash.
+// The status shows that a copy lacks a skipped change, also after a crash. A wait still ends.
 func TestCopyLacksSkippedChange(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
@@ -69,14 +69,13 @@ func TestCopyLacksSkippedChange(t *testing.T) {
 		execute(t, source.db, "INSERT INTO "+table+" VALUES (1, 'bad')")
 		n.awaitStatus("p", "row id=1 of table "+table)
 		output(t, n.pipeline("parked", "skip", "p", table))
-		n.awaitStatus("p", "discarded changes of table "+table, "Table "+table+" may differ")
+		n.awaitStatus("p", "discarded changes of table "+table)
 	}
 	n.Kill()
 	n.start()
-	n.awaitStatus("p", "p: degraded", "keep p public.a", "keep p public.b")
-	output(t, n.pipeline("keep", "p", "public.b"))
-	execute(t, source.db, "UPDATE a SET v = 'good'")
-	awaitRows(t, tg.sql, "SELECT id, v FROM a", "1 good")
 	n.wait("p")
-	n.awaitStatus("p", "p: streaming")
+	status := string(output(t, n.pipeline("status", "p")))
+	if strings.Count(status, "fails for some rows") != 2 || strings.Count(status, "discarded changes of table") != 2 {
+		t.Errorf("the status after the skips:\n%s", status)
+	}
 }

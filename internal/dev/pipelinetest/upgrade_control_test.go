@@ -132,9 +132,8 @@ func (u controlUpgrade) continueWith(program string, confirmation ...string) {
 
 	u.awaitStatus("parks", "rows-parked")
 	u.awaitParked()
-	awaitRows(u.t, u.copies, "SELECT id, v FROM parks", "1 witness", "2 a", "3 later")
 	u.command("pipeline", "parked", "skip", "--row-key", "id=2", "parks", "shop.parks")
-	awaitRows(u.t, u.copies, "SELECT id, v FROM parks WHERE id > 1", "2 good", "3 later") // a repair follows
+	awaitRows(u.t, u.copies, "SELECT id, v FROM parks", "1 witness", "2 good", "3 later")
 
 	u.wait("inferred")
 	u.requireRows("SELECT id, v, CAST(price * 100 AS int) cents FROM inferred", "1 witness 125", "2 7 300")

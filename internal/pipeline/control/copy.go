@@ -81,8 +81,6 @@ const (
 	Uncounted Question = "uncounted"
 	// KeptBefore means that a user has kept changed rows, which would hide the changes of a new gap.
 	KeptBefore Question = "kept-before"
-	// UnprovenSkip means that no comparison can show whether the copy still lacks a skipped change.
-	UnprovenSkip Question = "unproven-skip"
 )
 
 // Copy is the state of one table in one target. Later releases read its JSON: only add fields.

@@ -108,8 +108,6 @@ func (j judge) treatEqual() {
 		j.ask(DeletesMuch)
 	case c.NeedsReload || isUnproven && !c.Reloaded:
 		j.reload()
-	case c.needsProofAfterSkip() && !o.Complete:
-		j.treatUnprovenSkip()
 	case o.Narrowed && c.Cause != "":
 		c.Phase, c.Recovery = Suspect, Recovery{Cause: Differs}
 	default:
@@ -154,8 +152,6 @@ func (j judge) treatUncompared() {
 		j.reload()
 	case c.Found.Exists() && c.Answer == "":
 		c.Phase = Differing
-	case c.needsProofAfterSkip():
-		j.treatUnprovenSkip()
 	default:
 		j.settle()
 	}

@@ -1,15 +1,13 @@
 package control
 
-// A copy counts as wrong from a user's skip until a complete comparison finds it equal. Without
-// that proof, the user decides: an automatic reload would stop at the failing row again, or send
-// all rows through a paid function.
+// A copy counts as wrong from a user's skip until its next comparison. If that can prove nothing, the
+// user's decision stands: a reload would stop at the failing row again, or repeat paid calls.
 
 // followSkip starts the recovery for a skip. Other work ends first, because it may have passed the
 // row already.
 func (s *step) followSkip() {
 	c := &s.c
-	isFree := c.Cause == "" || c.asksAboutSkip()
-	if c.SkipPending && isFree {
+	if c.SkipPending && c.Cause == "" {
 		c.Recovery, c.SkipPending = Recovery{Cause: UserSkip}, false
 		s.restart()
 	}
@@ -21,21 +19,4 @@ func (s *step) followSkip() {
 // awaitsDiscard reports whether the comparison after a skip would be too early.
 func (s *step) awaitsDiscard() bool {
 	return s.c.Cause == UserSkip && s.c.Phase == Suspect && s.facts.Parked
-}
-
-func (c Copy) needsProofAfterSkip() bool {
-	return c.Cause == UserSkip && !c.Reloaded && c.Answer != Keep
-}
-
-func (c Copy) asksAboutSkip() bool {
-	isUnanswered := c.Question == UnprovenSkip && c.Answer == ""
-	return c.Cause == UserSkip && isUnanswered && !c.Found.Exists()
-}
-
-func (j judge) treatUnprovenSkip() {
-	if j.c.Answer == Confirm {
-		j.reload()
-	} else {
-		j.ask(UnprovenSkip)
-	}
 }

@@ -4,7 +4,7 @@ import "testing"
 
 func TestCopyAfterSkip(t *testing.T) {
 	t.Parallel()
-	const asks, compares = "needs-confirmation unproven-skip", "comparing compare"
+	const compares = "comparing compare"
 	skip, partial := user(Skip), verdict(Equal)
 	parked := func(is bool) act { return func(s *story) { s.facts.Parked = is } }
 	for name, c := range map[string]struct {
@@ -12,18 +12,14 @@ func TestCopyAfterSkip(t *testing.T) {
 		want string
 	}{
 		"not discarded yet": {[]act{parked(true), skip, due}, "suspect"},
-		"discarded":         {[]act{comparesOff, parked(true), skip, parked(false)}, compares},
+		"discarded":         {[]act{parked(true), skip, parked(false)}, compares},
 		"two skips":         {[]act{parked(true), skip, skip, parked(false), equal}, "streaming"},
 		"corrected row":     {[]act{skip, equal}, "streaming"},
 		"lost change":       {[]act{skip, finds(0, 0, 1)}, "repairing repair"},
 		"repairs off":       {[]act{repairsOff, skip, finds(0, 0, 1)}, "differing"},
-		"still failing":     {[]act{skip, partial, recheck, partial}, asks},
-		"not comparable":    {[]act{skip, verdict(Unknown)}, asks},
-		"corrected later":   {[]act{skip, partial, recheck, equal}, "streaming"},
-		"kept":              {[]act{skip, partial, user(Keep)}, "streaming"},
-		"confirmed":         {[]act{skip, partial, user(Confirm), partial}, "reloading reload"},
-		"confirmed, served": {[]act{skip, partial, user(Confirm), partial, served}, "streaming"},
-		"loaded by an edit": {[]act{skip, partial, reloaded, partial}, "streaming"},
+		"still failing":     {[]act{skip, partial}, "streaming"},
+		"not comparable":    {[]act{skip, verdict(Unknown)}, "streaming"},
+		"comparisons off":   {[]act{comparesOff, skip}, "streaming"},
 		"during a reload":   {[]act{user(ReloadTable), skip, served}, compares},
 		"during comparison": {[]act{skip, skip, equal}, compares},
 		"events":            {[]act{kind(EventFeed), skip}, "streaming"},

@@ -90,9 +90,6 @@ func (s *step) followSink() {
 		if c.AwaitsUser() || c.Kept != (Kept{}) {
 			c.Compared = time.Time{}
 		}
-		if c.asksAboutSkip() { // the load has replaced the skipped change
-			s.settle()
-		}
 	default:
 		c.LoadVersion = ""
 	}
@@ -183,9 +180,7 @@ func (s *step) followRequest() {
 	}
 	switch request := s.facts.Request; {
 	case request == Skip:
-		c.SkipPending = s.policy.Kind == TableCopy
-	case request == Keep && c.asksAboutSkip():
-		s.settle()
+		c.SkipPending = s.policy.Kind == TableCopy && s.policy.Compares
 	case request == ReloadTable:
 		c.SkipPending = false
 		if c.Kept != (Kept{}) { // the latest result counts rows as kept
