@@ -75,7 +75,7 @@ func TestCopyLacksSkippedChange(t *testing.T) {
 	n.start()
 	n.wait("p")
 	status := string(output(t, n.pipeline("status", "p")))
-	if strings.Count(status, "fails for some rows") != 2 || strings.Count(status, "discarded changes of table") != 2 {
+	if strings.Count(status, "fails for some rows") != 2 || strings.Count(status, "asked to skip") != 2 {
 		t.Errorf("the status after the skips:\n%s", status)
 	}
 }
