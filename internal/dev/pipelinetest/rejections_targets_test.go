@@ -65,7 +65,7 @@ var rejectingTargets = []struct {
 	{"mail", "postgres", false, rejectingMailServer},
 	{"kafka", "postgres", false, rejectingKafka},
 	{"nats", "postgres", false, rejectingNATS},
-	{"redis", "postgres", true, rejectingRedis},
+	{"redis", "postgres", false, rejectingRedis},
 	{"rabbitmq", "mariadb", false, rejectingRabbitMQ},
 	{"mqtt", "postgres", false, mqttReceiver},
 	{"audit", "mariadb", false, auditReceiver},

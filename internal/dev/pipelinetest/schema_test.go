@@ -129,6 +129,7 @@ func (m move) expectEqualDumps() {
 }
 
 func TestOwnSchemaWithinPostgres(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	testkit.Program(t, "pg_dump")
 	t.Parallel()

@@ -95,6 +95,7 @@ func (r tableRun) restart() {
 
 // One table is paused, suspended and reloaded while the node is killed. A second pipeline then takes the copy over.
 func TestTableStates(t *testing.T) {
+	testkit.Slow(t)
 	eachTarget(t, []string{"files"}, func(r tableRun) {
 		r.write("CREATE TABLE orders (id int PRIMARY KEY, price numeric(6,2), note text)",
 			"INSERT INTO orders SELECT n, n, 'loaded' FROM generate_series(1, 100) n")

@@ -181,6 +181,7 @@ func readStamped(ctx context.Context, t *testing.T, broker, topic string) (map[s
 // A function that is deployed is brought to the workers; its versions take over and go back while records flow, and none is lost, doubled or out of its
 // order; one that does not start or refuses its settings leaves the one before at work, and says why. The death of a node changes none of that.
 func TestFunctionVersions(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
 	defer cancel()

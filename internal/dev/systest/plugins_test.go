@@ -21,6 +21,7 @@ import (
 // TestPlugins runs connectors of Kafka Connect's own jars: their keys and checks come by REST, a source writes
 // each line once though its node is killed again and again, and a sink loses none. Then it runs the guide.
 func TestPlugins(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

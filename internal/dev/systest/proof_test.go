@@ -77,6 +77,7 @@ func serves(t *testing.T, c fleet.Cluster, path, text string) {
 }
 
 func TestProofOfShardsAndShapes(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	src, soft, history := sideOf(t, "postgres", ""), sideOf(t, "postgres", ""), sideOf(t, "mariadb", "")
@@ -168,6 +169,7 @@ func restlessWrites(n int) []string {
 
 // Each type is equal in ClickHouse and Iceberg, and a change that the log lacks is found in each column.
 func TestProofOfWarehouses(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	server, plugins := testkit.ClickHouseServer(t), t.TempDir()
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(plugins, "millrace-iceberg"), ".")

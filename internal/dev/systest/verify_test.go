@@ -153,6 +153,7 @@ func verified(ctx context.Context, t *testing.T, url string, args ...string) *ve
 
 // What the sql sink makes of each type is what verify takes for equal, whichever the databases are; and any other value of each column is named.
 func TestVerifyTypes(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("SKIP: needs servers, which -short leaves out")
