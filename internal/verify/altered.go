@@ -19,10 +19,10 @@ func typesByName(columns []*column) map[string]string {
 // The expressions that read the values depend on both types, so equal values can then look different.
 // A copy that lags can change in this way long after its source.
 func (c *Comparison) checkTypes(ctx context.Context) error {
-	var now [2][]*column
-	var err error
-	if now[0], err = c.o.Source.columns(ctx); err == nil {
-		now[1], _, err = c.describeCopy(ctx)
+	var copied []*column
+	source, err := c.o.Source.columns(ctx)
+	if err == nil {
+		copied, _, err = c.describeCopy(ctx)
 	}
 	if errors.As(err, new(*TableError)) {
 		return refusal{err}
@@ -30,7 +30,7 @@ func (c *Comparison) checkTypes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for at, columns := range now {
+	for at, columns := range [][]*column{source, copied} {
 		for _, col := range columns {
 			if before, existed := c.types[at][col.Name]; existed && before != col.Type {
 				return refusal{&TableError{
