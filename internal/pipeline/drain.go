@@ -81,7 +81,7 @@ func refuseBacklog(c *change, part string) error {
 		part = enumerate(c.switched)
 	}
 	return fault.New(fault.Conflict, "Nothing was changed: changes for %s still wait in Kafka, and this edit would "+
-		"lose them or tear their transactions. %s shows the cause. Repeat the request when the pipeline runs and has "+
+		"lose them or split their transactions. %s shows the cause. Repeat the request when the pipeline runs and has "+
 		"caught up, or edit only the target's url, when or mappings first. To give up these changes, first remove the "+
 		"target, or delete the pipeline if it has no other", part, shell.Command("millrace pipeline status", c.spec.Name))
 }

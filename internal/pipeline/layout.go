@@ -45,8 +45,8 @@ type eventLayout struct {
 	label string
 	// destination is the value of config.StreamDestination.
 	destination string
-	// outsideMin counts the first steps that keep the connectors which an earlier release has given them.
-	// A further mapping runs in the sink, and so covers waiting changes.
+	// outsideMin is the number of leading steps that stay in their own connectors, where an earlier
+	// release has placed them. A later mapping runs in the sink, so it also applies to waiting changes.
 	outsideMin int
 }
 

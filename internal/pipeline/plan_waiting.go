@@ -80,7 +80,7 @@ func (p *planner) findingsOfUndelivered(sink Member, u undelivered) (found []con
 	return append(found, p.findingsOfBypassedSteps(sink, u)...)
 }
 
-// findingsOfBypassedSteps names the edited steps that the changes in Kafka have passed already. Even
+// findingsOfBypassedSteps names the edited steps that will not run on changes already in Kafka. Even
 // a target that has caught up can have such changes at the time of the edit.
 func (p *planner) findingsOfBypassedSteps(sink Member, u undelivered) (found []connectors.Finding) {
 	stored, inSink := p.next.splitRoute(sink)

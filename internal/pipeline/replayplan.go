@@ -183,8 +183,8 @@ func (pl *replayPlanner) startIn(ctx context.Context, topic string, stream *rewi
 	return pl.startAfterHazards(ctx, stream, max(fromMS, pl.feed.UpstreamMS, pl.feed.UnrecordedMS, pl.functionMS))
 }
 
-// startAfterHazards returns the offset of a time, or of a later edit that the messages before it do
-// not suit.
+// startAfterHazards returns the offset at fromMS. If a later edit makes the messages before it unsafe
+// to send, it returns the offset at that edit.
 func (pl *replayPlanner) startAfterHazards(ctx context.Context, stream *rewind.Stream, fromMS int64) (int64, error) {
 	start, err := stream.StartAt(ctx, fromMS)
 	if err != nil {

@@ -171,7 +171,7 @@ func (p *Pipeline) feedsCopy(g parkedGroup, id control.ID) bool {
 	})
 }
 
-// receiversOf words the targets behind a member.
+// receiversOf names the targets behind a member, for a message.
 func (p *Pipeline) receiversOf(m Member) string {
 	if p.isShared(m) {
 		return "all targets"
