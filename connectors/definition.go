@@ -12,6 +12,9 @@ type TableDefinition struct {
 	ForeignKeys []ForeignKey       `json:"foreign_keys,omitempty"`
 	// Irreplaceable means that a reload may not bring the rows back, so no change of a copy may lose them.
 	Irreplaceable bool `json:"irreplaceable,omitempty"`
+	// Design has the options, indexes and views of a MongoDB collection, as extended JSON. It is empty
+	// if they are unknown.
+	Design string `json:"design,omitempty"`
 }
 
 // ColumnDefinition is a column's declaration at the source.
