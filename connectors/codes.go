@@ -164,6 +164,8 @@ const (
 	CodeUnapproved Code = "unapproved"
 	// CodeUnmaskedInKafka means that rows reach Kafka before the first step changes them.
 	CodeUnmaskedInKafka Code = "unmasked-in-kafka"
+	// CodeUnmaskedCopy means that another column still has the values that a step masks.
+	CodeUnmaskedCopy Code = "unmasked-copy"
 	// CodeCheckFailed means that a check could not run, so other problems may be unknown.
 	CodeCheckFailed Code = "check-failed"
 	// CodeStateDamaged means that the stored state of a connector is unreadable or incomplete.

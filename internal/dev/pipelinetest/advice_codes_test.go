@@ -40,6 +40,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeNoReload:          onlyInPlans,
 	connectors.CodeNoEffect:          onlyInPlans,
 	connectors.CodeUnmaskedInKafka:   onlyInPlans,
+	connectors.CodeUnmaskedCopy:      onlyInPlans,
 	connectors.CodeTargetConstraint:  unused,
 	connectors.CodeTargetReadOnly:    unused,
 }
