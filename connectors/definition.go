@@ -32,6 +32,8 @@ type ColumnDefinition struct {
 	AutoIncrement bool `json:"auto_increment,omitempty"`
 	// Generated is the SQL expression of a generated column.
 	Generated string `json:"generated,omitempty"`
+	// Collation is set for a text column of MySQL, unless it is unknown.
+	Collation string `json:"collation,omitempty"`
 }
 
 // Index is an index, a unique constraint or the primary key.
