@@ -109,7 +109,7 @@ func (r *cutoverRun) declarations(ctx context.Context, t *cutoverTable) (have, w
 // restoreMySQL gives the copies the declarations of their sources, and creates the source's other
 // objects. A table that does not take its declaration gets the translation.
 func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
-	if err := cmp.Or(r.readSequences(ctx), r.moveDefaultCollation(ctx)); err != nil {
+	if err := r.readSequences(ctx); err != nil {
 		return err
 	}
 	for _, s := range r.sequences {
@@ -136,23 +136,6 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 		return err
 	}
 	return r.restorePrograms(ctx)
-}
-
-// moveDefaultCollation sets the collation that the application's next tables get.
-func (r *cutoverRun) moveDefaultCollation(ctx context.Context) error {
-	const query = "SELECT default_collation_name FROM information_schema.schemata WHERE schema_name=?"
-	var have, want string
-	schema := r.Tables[0].Table.Database
-	err := cmp.Or(r.Source.QueryRowContext(ctx, query, schema).Scan(&want),
-		r.conn.QueryRowContext(ctx, query, r.home).Scan(&have))
-	if err != nil || have == want {
-		return err
-	}
-	alter := "ALTER DATABASE " + r.Target.identifier(r.home) + " COLLATE " + r.Target.identifier(want)
-	if err := r.exec(ctx, alter); err != nil {
-		r.reject(SchemaObject{Kind: "collation", Name: schema}, "the target has refused it: "+err.Error())
-	}
-	return nil
 }
 
 func (r *cutoverRun) restoreSequence(ctx context.Context, s *sourceSequence) error {

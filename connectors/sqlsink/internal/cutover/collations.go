@@ -1,0 +1,99 @@
+package cutover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace/millrace/connectors/sqlsink/internal/collation"
+)
+
+// mysqlDefaultCollations returns the default collations of a database's tables, and under the empty
+// name its own.
+const mysqlDefaultCollations = `SELECT '', default_collation_name FROM information_schema.schemata WHERE schema_name=?
+UNION ALL SELECT table_name, table_collation FROM information_schema.tables WHERE table_schema=?`
+
+// defaultCollations returns the rows of mysqlDefaultCollations by schema and table.
+func (d *Pool) defaultCollations(ctx context.Context, schemas ...string) (map[[2]string]string, error) {
+	found := map[[2]string]string{}
+	for _, schema := range schemas {
+		rows, err := d.texts(ctx, mysqlDefaultCollations, schema, schema)
+		if err != nil {
+			return nil, fmt.Errorf("cannot read the default collations: %w", err)
+		}
+		for _, v := range rows {
+			found[[2]string{schema, v[0]}] = v[1]
+		}
+	}
+	return found, nil
+}
+
+// collationMover sets the default collations of a database and its tables in MySQL or MariaDB. The
+// application's next migration gives them to each column that it adds or modifies.
+type collationMover struct {
+	*cutoverRun
+	known collation.Set
+	// substitutes has the target's replacements for the collations that it lacks.
+	substitutes map[string]string
+}
+
+// moveCollations moves the defaults, and gives the source's columns the target's names for their
+// collations, which moveColumns sets.
+func (r *cutoverRun) moveCollations(ctx context.Context) error {
+	if r.Source.Postgres || r.Target.Postgres || len(r.copies) == 0 {
+		return nil
+	}
+	rows, errKnown := r.Target.texts(ctx, collation.Query)
+	want, errSource := r.Source.defaultCollations(ctx, r.schemas()...)
+	have, err := r.Target.defaultCollations(ctx, r.home)
+	if err = cmp.Or(errKnown, errSource, err); err != nil {
+		return err
+	}
+	m := collationMover{r, collation.SetOf(rows), map[string]string{}}
+	first := want[[2]string{r.schemas()[0]}]
+	m.setDefault(ctx, r.schemas()[0], "DATABASE "+r.Target.identifier(r.home), have[[2]string{r.home}], first)
+	for _, schema := range r.schemas() {
+		if own := want[[2]string{schema}]; own != first {
+			r.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
+				first+" in the target, which has the tables of several databases")
+		}
+	}
+	for _, t := range r.copies {
+		m.setDefault(ctx, t.sourceName(), "TABLE "+t.quoted, have[[2]string{t.Schema, t.Name}],
+			want[[2]string{t.Table.Database, t.Table.Name}])
+		for i := range t.source.list {
+			t.source.list[i].collation = m.translate(t.source.list[i].collation)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.substitutes)) {
+		r.leave(SchemaObject{Kind: "collation", Name: name}, "the target lacks it, and has got "+m.substitutes[name]+
+			", which may compare some letters or trailing spaces differently")
+	}
+	return ctx.Err()
+}
+
+func (m collationMover) translate(name string) string {
+	if name == "" {
+		return ""
+	}
+	nearest := cmp.Or(m.known.Nearest(name), name)
+	if !collation.Same(name, nearest) {
+		m.substitutes[name] = nearest
+	}
+	return nearest
+}
+
+func (m collationMover) setDefault(ctx context.Context, name, object, have, want string) {
+	if want = m.translate(want); want == "" || want == have {
+		return
+	}
+	o := SchemaObject{Kind: "default collation", Name: name}
+	statement := "ALTER " + object + " DEFAULT COLLATE " + m.Target.identifier(want)
+	if err := m.exec(ctx, statement); err != nil {
+		m.leave(o, fmt.Sprintf("the target has refused it (%v); have an administrator run %s;", err, statement))
+	} else {
+		m.note(o, nil)
+	}
+}
