@@ -26,3 +26,24 @@ type ApplicationTarget interface {
 	// label of an enum. The sink may be running. It returns the statements that it has run.
 	FollowSchema(ctx context.Context, c Copies) ([]string, error)
 }
+
+// InstalledSchemaKey is true in the config of a sink whose tables the application has installed.
+// It is also the prefix of the other keys that describe such a schema.
+const InstalledSchemaKey = "schema.installed"
+
+// Installation describes the tables that a target has before the sink writes to it.
+type Installation struct {
+	// Tables are the existing copies that Millrace has not defined.
+	Tables []string
+	// OtherEngine means that source and target differ in engine. MySQL and MariaDB count as two.
+	OtherEngine bool
+	// Keys are the settings with which the sink fits these tables.
+	Keys map[string]string
+}
+
+// InstallationFinder is an ApplicationTarget that can keep a schema which the application has
+// installed.
+type InstallationFinder interface {
+	// FindInstallation only reads both databases.
+	FindInstallation(ctx context.Context, c Copies) (Installation, error)
+}
