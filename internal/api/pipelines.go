@@ -46,6 +46,9 @@ type PipelineSource struct {
 	Key []string `json:"key,omitempty" yaml:"key,omitempty"`
 	// Columns declares columns by their names, as TYPE or TYPE from PLACE. The others are inferred.
 	Columns map[string]string `json:"columns,omitempty" yaml:"columns,omitempty"`
+	// Complete declares which delivery is the whole table: all files or pages together, or the newest
+	// file. Rows that it lacks leave the copies.
+	Complete string `json:"complete,omitempty" yaml:"complete,omitempty" enum:"all,newest"`
 	// Context says where applications write the context of their transactions, such as the user.
 	Context *PipelineContext `json:"context,omitempty" yaml:"context,omitempty"`
 }

@@ -14,6 +14,7 @@ const (
 	ColumnInclude   = "column.include.list"
 	ShardColumn     = "shard.column"
 	TableColumns    = "table.columns."
+	TableComplete   = "table.complete"
 	RecordConverter = "record.converter."
 )
 
@@ -30,6 +31,10 @@ var RecordKeys = func() *configdef.Spec {
 		{
 			Name: connectors.TableKeyKey, Type: configdef.List, Rows: stay,
 			Doc: "Key columns. Empty: those of change events and compacted topics; other records get a number.",
+		},
+		{
+			Name: TableComplete, Rows: change,
+			Doc: "Delivery that is the whole table. all: all files or pages together. newest: the last file. Empty: none.",
 		},
 		{
 			Name: TableColumns, Prefix: true, Rows: stay,
