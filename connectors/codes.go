@@ -24,6 +24,9 @@ const (
 	CodeCascadeNotFollowed Code = "cascade-not-followed"
 	// CodeValuesChanged means that the target rounds, shortens or rewrites some values.
 	CodeValuesChanged Code = "values-changed"
+	// CodeAnswersDiffer means that a copy has the source's values, but that some queries give other
+	// answers there, for example because of padding or letter case.
+	CodeAnswersDiffer Code = "answers-differ"
 	// CodeKeysCollide means that different keys of the source are equal in the target, so their
 	// rows replace each other.
 	CodeKeysCollide Code = "keys-collide"

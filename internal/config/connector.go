@@ -341,6 +341,9 @@ func connector(kind connectors.Kind) *configdef.Spec {
 
 func declared(kind connectors.Kind) *configdef.Spec {
 	keys := slices.Concat(common(), streamKeys(kind))
+	if kind == connectors.KindSink {
+		keys = append(keys, trimCharKey())
+	}
 	if kind != connectors.KindTransform { // a function does what these do, and more
 		keys = slices.Concat(keys, smt.Keys())
 	}

@@ -19,6 +19,7 @@ var codesWithoutCase = map[connectors.Code]string{
 	connectors.CodeRepairUnconfirmed: "TestLostLogIsRepaired follows its fix",
 	connectors.CodeTableOwned:        "TestTablesHaveOneOwner follows its fix",
 	connectors.CodeComparisonOverdue: "it takes ten minutes, so package supervisor tests it with a simulated clock",
+	connectors.CodeAnswersDiffer:     "TestPaddedCopyOfRelease follows its fix",
 	connectors.CodeRowTooLarge:       "TestOversizedRowStopsNoOther follows its fix",
 	connectors.CodeStepFails:         "TestFailingSteps follows its fix",
 	connectors.CodeRowsParked:        "TestFailingSteps follows its fix",
