@@ -64,6 +64,9 @@ type CopyLayout struct {
 	KeepsDeleted, KeepsTruncated, SkipsInserts bool
 	// ColumnName returns the copy's name for a column. db is nil for a scanned copy. Optional.
 	ColumnName func(db *Database, name string) string
+	// Omits reports whether the copy lacks a source's column on purpose, even one of the key. It may
+	// be nil.
+	Omits func(schema, table, column string) bool
 	// Stores reports whether the sink writes a column that is not part of the key. Optional.
 	Stores func(topic, column string) bool
 }

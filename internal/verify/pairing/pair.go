@@ -97,6 +97,9 @@ func (p *Pair) Copied(column string) bool {
 	if p.Source.Derived == nil && !p.From.Captures(p.Table.Table, column) { // results have the connector's changes
 		return false
 	}
+	if omits := p.To.Copies.Omits; omits != nil && omits(p.Table.Table.Database, p.Table.Table.Name, column) {
+		return false
+	}
 	stores := p.To.Copies.Stores
 	return stores == nil || stores(p.Table.Topic, column) || slices.Contains(p.Key(), column)
 }
