@@ -159,7 +159,7 @@ func (j *job) csvRows(l lines, f *form) *csvRows {
 	c := &csvRows{lines: l, dialect: f.dialect(), comma: j.comma}
 	c.escape = j.escape
 	c.total = func(at, name string) {
-		j.log.Warn("the last row of a file looks like a total; the source writes it as a normal record",
+		j.log.Warn("a row of a file looks like a total; the source writes it as a normal record",
 			"file", j.name, "at", at, "value", name)
 	}
 	return c

@@ -205,7 +205,7 @@ func typed(rows []sampled, row int) (out []int) {
 
 // hint tells of numbers that other programs would not take for such.
 func (j *job) hint(rows []sampled, c *csvRows, above int64) {
-	if c.comma || c.separator == ',' || j.commaSet {
+	if c.comma || c.separator == ',' || j.commaSet || j.locates { // tables detect the sign
 		return
 	}
 	for _, r := range rows {

@@ -120,7 +120,7 @@ func (s *source) read(ctx context.Context, f found, p *position, show *progress)
 
 // gather makes a batch. The error is why there is no more behind it.
 func (j *job) gather(r reader) (*connectors.Batch, error) {
-	b := &connectors.Batch{}
+	b, origin := &connectors.Batch{}, newLocator(j.name, r)
 	for size := 0; len(b.Records) < j.batch && size < batchBytes; {
 		v, err := r.next()
 		if errors.Is(err, errPartial) && j.final() {
@@ -135,6 +135,9 @@ func (j *job) gather(r reader) (*connectors.Batch, error) {
 		}
 		size += sizeOf(v)
 		b.Records = append(b.Records, record.Record{Topic: j.topic, Partition: record.AnyPartition, Value: v})
+		if j.locates {
+			origin.locate(&b.Records[len(b.Records)-1])
+		}
 	}
 	return b, nil
 }

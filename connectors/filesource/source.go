@@ -31,6 +31,8 @@ type source struct {
 	age, interval                                 time.Duration
 	precise, decode                               bool
 	textConfig
+	// locates is true if the records become rows, whose errors name the file and the line.
+	locates bool
 
 	log    *slog.Logger
 	report func(map[string]string)
@@ -71,6 +73,7 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if s.textConfig, err = textConfigOf(v); err != nil {
 		return err
 	}
+	s.locates = tc.Check != nil
 	s.letters = tc.Config["errors.deadletterqueue.topic.name"] != ""
 	if s.pattern, err = regexp.Compile("^(?:" + v.String(Pattern) + ")$"); err != nil {
 		return fmt.Errorf("%s: %w", Pattern, err)

@@ -29,7 +29,12 @@ type text struct {
 	at int64 // place in the file's text, unpacked, of what is next
 	// line is its number, from 1; 0: unknown.
 	line int64
+	// takenLine is the line on which the last taken part has begun.
+	takenLine int64
 }
+
+// lastLine returns the first line of the last record, or 0 if it is unknown.
+func (t *text) lastLine() int64 { return t.takenLine }
 
 // rest is what there is.
 func (t *text) rest() []byte { return t.buf[t.from:] }
@@ -66,6 +71,7 @@ func (t *text) more() error {
 func (t *text) take(n int) {
 	part := t.rest()[:n]
 	t.from += n
+	t.takenLine = t.line
 	if t.wide {
 		t.at += utf16Width(part)
 	} else {

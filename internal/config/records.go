@@ -16,6 +16,10 @@ const (
 	TableColumns    = "table.columns."
 	TableComplete   = "table.complete"
 	RecordConverter = "record.converter."
+	RecordDecimal   = "record.decimal"
+	RecordDateOrder = "record.date.order"
+	RecordNulls     = "record.nulls"
+	StepColumns     = "table.step.columns"
 )
 
 // RecordKeys declares these keys. Full adds them for sources with SourceEndpoint.Records.
@@ -50,6 +54,19 @@ var RecordKeys = func() *configdef.Spec {
 			Name: RecordConverter, Type: configdef.Password, Prefix: true, Rows: stay,
 			Doc: "Settings of the converter for record.format, such as schema.registry.url.",
 		},
+		{
+			Name: RecordDecimal, Default: "auto", OneOf: []string{"auto", ".", ","}, Rows: stay,
+			Doc: "Decimal sign of numbers in text. The other sign separates thousands. auto: as the values show.",
+		},
+		{
+			Name: RecordDateOrder, Default: "auto", OneOf: []string{"auto", "dmy", "mdy", "ymd"}, Rows: stay,
+			Doc: "Order of day, month and year in dates such as 03/04/2024. auto: as the values show.",
+		},
+		{
+			Name: RecordNulls, Type: configdef.List, Default: `N/A,NA,#N/A,NULL,None,-,\N`, Rows: stay,
+			Doc: "Texts that mean NULL, in any letter case. Columns of text keep them.",
+		},
+		{Name: StepColumns, Rows: stay, Doc: "Columns that steps read, which a pipeline sets. They keep their types."},
 		{Name: TableInclude, Type: configdef.List, Rows: stay, Doc: "Expressions for the schema.table to copy. Empty: all."},
 		{Name: TableExclude, Type: configdef.List, Rows: stay, Doc: "Expressions for the schema.table to leave out."},
 		{
