@@ -1,14 +1,13 @@
 package filesource
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
-	"github.com/xuri/excelize/v2"
+	"github.com/millrace/millrace/connectors/filesource/internal/xlsx"
 )
 
 // errNoRows means that a workbook is valid and empty.
@@ -16,10 +15,10 @@ var errNoRows = errors.New("the workbook has no values")
 
 // sheetRows reads a sheet of a workbook. Its records are those of the same table as CSV.
 type sheetRows struct {
-	book       *workbook
-	raw, shown *excelize.Rows
-	alive      func() error
-	csv        *csvRows
+	book  *xlsx.Workbook
+	rows  *xlsx.Rows
+	alive func() error
+	csv   *csvRows
 	// ahead are rows that were read to find the header. margin counts the empty columns left of the table.
 	ahead  []sampled
 	margin int
@@ -31,7 +30,7 @@ func (j *job) openSheet() (_ reader, err error) {
 	if j.size == 0 {
 		return nil, errNoRows
 	}
-	book, err := openWorkbook(io.NewSectionReader(j.c, 0, j.size), j.size, j.c.alive)
+	book, err := xlsx.Open(io.NewSectionReader(j.c, 0, j.size), j.size, j.c.alive)
 	if err != nil {
 		return nil, err
 	}
@@ -42,17 +41,45 @@ func (j *job) openSheet() (_ reader, err error) {
 			s.close()
 		}
 	}()
-	name, err := book.chooseSheet(j.sheet)
+	sheet, err := chooseSheet(book, j.sheet)
 	if err != nil {
 		return nil, err
 	}
-	if s.raw, err = book.Rows(name); err != nil {
-		return nil, err
-	}
-	if s.shown, err = book.Rows(name); err != nil {
+	s.rows, err = book.Rows(sheet)
+	if err != nil {
 		return nil, err
 	}
 	return s, s.begin(j)
+}
+
+// chooseSheet returns the sheet with that name, or without a name the only visible one with values.
+func chooseSheet(book *xlsx.Workbook, name string) (chosen xlsx.Sheet, _ error) {
+	var all, filled []string
+	for _, sheet := range book.Sheets {
+		if name != "" && strings.EqualFold(sheet.Name, name) {
+			return sheet, nil
+		}
+		all = append(all, sheet.Name)
+		if name != "" || !sheet.Visible {
+			continue
+		}
+		hasValues, err := book.HasValues(sheet)
+		if err != nil {
+			return chosen, err
+		}
+		if hasValues {
+			chosen, filled = sheet, append(filled, sheet.Name)
+		}
+	}
+	switch {
+	case name != "":
+		return chosen, fmt.Errorf("the workbook has no sheet %q: set %s to one of %q", name, Sheet, all)
+	case len(filled) == 0:
+		return chosen, errNoRows
+	case len(filled) > 1:
+		return chosen, fmt.Errorf("the workbook has several sheets with values: set %s to one of %q", Sheet, filled)
+	}
+	return chosen, nil
 }
 
 // begin finds the header, and leaves the rows below it in ahead.
@@ -102,20 +129,13 @@ func (s *sheetRows) readRow() (sampled, error) {
 	if err := s.alive(); err != nil {
 		return sampled{}, err
 	}
-	if !s.raw.Next() || !s.shown.Next() {
-		return sampled{}, cmp.Or(s.raw.Error(), s.shown.Error(), io.EOF)
+	cells, err := s.rows.Next()
+	if err != nil {
+		return sampled{}, err
 	}
 	s.read++
-	raw, err := s.raw.Columns(excelize.Options{RawCellValue: true})
-	shown, shownErr := s.shown.Columns()
-	if err = cmp.Or(err, shownErr); err != nil {
-		return sampled{}, fmt.Errorf("row %d: %w", s.read, err)
-	}
-	row := sampled{line: s.read, values: make([]any, len(raw))}
-	for i, text := range raw {
-		if i < len(shown) {
-			text = s.book.cellText(text, shown[i])
-		}
+	row := sampled{line: s.read, values: make([]any, len(cells))}
+	for i, text := range cells {
 		if text != "" {
 			row.values[i] = text
 		}
@@ -161,11 +181,4 @@ func (s *sheetRows) record(row sampled) any {
 
 func (s *sheetRows) move(p *position) { p.At = s.at }
 
-func (s *sheetRows) close() {
-	for _, rows := range []*excelize.Rows{s.raw, s.shown} {
-		if rows != nil {
-			_ = rows.Close()
-		}
-	}
-	_ = s.book.Close() // removes the temporary files
-}
+func (s *sheetRows) close() { s.book.Close() }

@@ -1,0 +1,130 @@
+package xlsx
+
+import (
+	"archive/zip"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+// workbookWith returns a file with one sheet. Its style 1 is a date, and style 2 a duration.
+func workbookWith(rows, shared string) []byte {
+	var b bytes.Buffer
+	w := zip.NewWriter(&b)
+	for name, content := range map[string]string{
+		"xl/workbook.xml":            `<workbook><sheets><sheet name="a" r:id="s"/></sheets></workbook>`,
+		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="s" Target="/xl/data.xml"/></Relationships>`,
+		"xl/styles.xml":              `<styleSheet><cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="46"/></cellXfs></styleSheet>`,
+		`xl\SharedStrings.xml`:       "<sst>" + shared + "</sst>",
+		"xl/data.xml":                "<worksheet><sheetData>" + rows + "</sheetData></worksheet>",
+	} {
+		part, _ := w.CreateHeader(&zip.FileHeader{Name: name})
+		io.WriteString(part, content)
+	}
+	w.Close()
+	return b.Bytes()
+}
+
+func eachRow(file []byte, visit func([]string)) error {
+	book, err := Open(bytes.NewReader(file), int64(len(file)), func() error { return nil })
+	if err != nil {
+		return err
+	}
+	defer book.Close()
+	rows, err := book.Rows(book.Sheets[0])
+	for err == nil {
+		var cells []string
+		if cells, err = rows.Next(); err == nil {
+			visit(cells)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+const sharedSample = `<si><r><t>a</t></r><r><t> b</t></r><rPh><t>hint</t></rPh></si><si/>` +
+	`<si><t>_x005F_x0041__xD83D__xDE00_</t></si>`
+
+var rowSamples = map[string]string{
+	`<row><c t="s"><v>0</v></c><c t="s"><v>1</v></c><c t="s"><v>2</v></c></row>`:     "a b,,_x0041_😀;",
+	`<row r="2"><c r="B2"><f>1+1</f><v>2</v></c><c t="b"><v>0</v></c></row><row/>`:   ";,2,false;;",
+	`<row><c s="1"><v>45351</v></c><c s="2"><v>-1.5</v></c><c><v>1E-3</v></c></row>`: "2024-02-29,-36:00:00,0.001;",
+	`<x:row><x:c s="1" t="inlineStr"><x:is><x:t>007</x:t></x:is></x:c></x:row>`:      "007;",
+
+	`<row><c t="s"><v>3</v></c></row>`: `row 1: there is no shared string "3"`,
+	`<row><c r="ZZZZ1"/></row>`:        "is outside the sheet",
+	`<row r="2000000000"/>`:            "is beyond the last row of a sheet",
+}
+
+func TestRows(t *testing.T) {
+	for rows, want := range rowSamples {
+		got := ""
+		err := eachRow(workbookWith(rows, sharedSample), func(cells []string) { got += strings.Join(cells, ",") + ";" })
+		if err == nil && got != want || err != nil && !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%s: got %q, %v; want %q", rows, got, err, want)
+		}
+	}
+}
+
+func TestDamagedValueIsNotReturned(t *testing.T) {
+	file := bytes.Replace(workbookWith(`<row><c><v>19.9</v></c></row>`, ""), []byte("19.9"), []byte("91.9"), 1)
+	if err := eachRow(file, func(cells []string) { t.Errorf("got %q", cells) }); !errors.Is(err, zip.ErrChecksum) {
+		t.Errorf("got %v, want a checksum error", err)
+	}
+}
+
+func heapBytes() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+func TestMemoryDoesNotGrowWithTheWorkbook(t *testing.T) {
+	memoryFor := func(count int) (used int64) {
+		var rows, shared strings.Builder
+		for i := range count {
+			fmt.Fprintf(&rows, `<row><c t="s"><v>%d</v></c></row>`, i)
+			fmt.Fprintf(&shared, "<si><t>%0500d</t></si>", i)
+		}
+		file := workbookWith(rows.String(), shared.String())
+		rows.Reset()
+		shared.Reset()
+		before, read := heapBytes(), 0
+		err := eachRow(file, func(cells []string) {
+			if cells[0] != fmt.Sprintf("%0500d", read) {
+				t.Fatalf("row %d is %q", read, cells)
+			}
+			if read++; read == count {
+				used = heapBytes() - before
+			}
+		})
+		if err != nil || read != count {
+			t.Fatalf("read %d of %d rows: %v", read, count, err)
+		}
+		runtime.KeepAlive(file)
+		return used
+	}
+	if small, large := memoryFor(7_000), memoryFor(70_000); large > 2*small {
+		t.Errorf("ten times the rows need %d bytes instead of %d", large, small)
+	}
+}
+
+func FuzzRows(f *testing.F) {
+	for rows := range rowSamples {
+		f.Add(rows, sharedSample)
+	}
+	f.Fuzz(func(t *testing.T, rows, shared string) {
+		_ = eachRow(workbookWith(rows, shared), func(cells []string) {
+			if len(cells) > columnsMax {
+				t.Fatalf("a row has %d cells", len(cells))
+			}
+		})
+	})
+}
