@@ -32,6 +32,7 @@ func (p *planner) checkSteps(ctx context.Context) {
 	for _, t := range p.targets {
 		own := slices.Clone(rows)
 		p.trySteps(ctx, stepsOf(anySource, t.Name, t.Steps), own)
+		p.checkMaskedCopies(t, own)
 		p.checkCondition(t, own)
 		p.checkTemplates(t, own)
 		p.checkWholeChanges(t)
