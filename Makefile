@@ -300,12 +300,13 @@ demo: ## a complete pipeline; kills a node, then compares all rows
 # installed: clones may share a cache.
 .PHONY: venv
 venv: $(VENV)/.stamp$(subst /,_,$(ROOT))
-$(VENV)/.stamp$(subst /,_,$(ROOT)): $(wildcard sdk/python/pyproject.toml) internal/dev/systest/clients/requirements.txt
+$(VENV)/.stamp$(subst /,_,$(ROOT)): $(wildcard sdk/python/pyproject.toml) internal/dev/systest/clients/requirements.txt \
+  internal/dev/testkit/lake-requirements.txt
 	rm -rf $(VENV)
 	$(PYTHON) -m venv $(VENV)
 	$(VENV)/bin/pip install -q --disable-pip-version-check pytest -e 'sdk/python[arrow]' -r internal/dev/systest/clients/requirements.txt
 	$(VENV)/bin/pip install -q --disable-pip-version-check --no-deps chdb-core-lite==26.5.0 # ClickHouse in process; what it depends on is for data frames
-	$(VENV)/bin/pip install -q --disable-pip-version-check --target $(VENV)/lake duckdb==1.5.5 duckdb-extension-avro==1.5.5 duckdb-extension-iceberg==1.5.5 # the newest with packaged extensions
+	$(VENV)/bin/pip install -q --disable-pip-version-check --target $(VENV)/lake -r internal/dev/testkit/lake-requirements.txt
 	touch $@
 
 # The example that computes embeddings needs more than the SDK; its guide's test uses this environment, too.
