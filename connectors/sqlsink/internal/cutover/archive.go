@@ -36,6 +36,8 @@ type dumpEntry struct {
 type schemaDump struct {
 	entries []*dumpEntry
 	byKey   map[entryKey]*dumpEntry
+	// namesNotNull is true if the server has names for NOT NULL constraints.
+	namesNotNull bool
 }
 
 // The versions of the archive's format that parseArchive knows: those of pg_dump 12 to 18.
@@ -99,8 +101,11 @@ func parseArchive(archive []byte) (*schemaDump, error) {
 	} else {
 		a.number()
 	}
-	a.skip(7, 3) // the time, the database, and the versions of server and program
-	d := &schemaDump{byKey: map[entryKey]*dumpEntry{}}
+	a.skip(7, 1) // the time and the database
+	var major int
+	_, _ = fmt.Sscanf(a.text(), "%d", &major) // an unknown version of the server counts as old
+	a.text()                                  // the program's version
+	d := &schemaDump{byKey: map[entryKey]*dumpEntry{}, namesNotNull: major >= 18}
 	byID, needs := map[string]*dumpEntry{}, map[*dumpEntry][]string{}
 	for count := a.number(); count > 0 && a.err == nil; count-- {
 		id, e := a.entry(version)
@@ -191,6 +196,8 @@ func (e *dumpEntry) isIgnored() bool {
 		return true
 	case "SCHEMA":
 		return e.tag == "public"
+	case "INDEX":
+		return strings.HasPrefix(e.tag, ownPrefix+"fk_")
 	case "EVENT TRIGGER":
 		return e.tag == ownPrefix+"guard"
 	case "COMMENT":
@@ -224,6 +231,11 @@ func (e *dumpEntry) inherits() bool      { return e.kind == "TABLE" && e.has("\n
 func (e *dumpEntry) isPartitioned() bool { return e.kind == "TABLE" && e.has("\nPARTITION BY ") }
 func (e *dumpEntry) isPrimaryKey() bool  { return e.kind == "CONSTRAINT" && e.has(" PRIMARY KEY (") }
 
+// isViewQuery reports whether an entry has the query of a view that the dump first creates empty.
+func (e *dumpEntry) isViewQuery() bool {
+	return e.kind == "RULE" && strings.HasSuffix(e.tag, " _RETURN")
+}
+
 // disturbsSink reports whether an object would change or reject replicated rows. The sink's
 // statements on a parent would also reach the rows of the tables that inherit from it.
 func (e *dumpEntry) disturbsSink() bool {
@@ -231,7 +243,7 @@ func (e *dumpEntry) disturbsSink() bool {
 	case "TRIGGER", "EVENT TRIGGER", "ROW SECURITY":
 		return true
 	case "RULE":
-		return !strings.HasSuffix(e.tag, " _RETURN") // that is the query of a view
+		return !e.isViewQuery()
 	case "SEQUENCE":
 		return e.has(" ADD GENERATED ALWAYS AS IDENTITY")
 	case "COMMENT":

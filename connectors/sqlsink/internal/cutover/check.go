@@ -136,7 +136,7 @@ func (r *cutoverRun) checkValues(ctx context.Context, t CopiedTable, c *record.C
 	table := t.Table.Database + "." + t.Table.Name
 	f := connectors.Finding{Code: connectors.CodeTableNotWritable, Table: table}
 	column, choose := table+"."+c.Name, "Choose another type with --type or types."
-	const probe = ownPrefix + "probe"
+	const probe = probeName
 	if err := r.runScript(ctx, "CREATE TEMPORARY TABLE "+probe+" (v "+typ+")"); err != nil {
 		f.Message = fmt.Sprintf("The target has no type %s for %s: %v.", typ, column, err)
 		f.Fix = choose + " Or create the type in the target."

@@ -28,9 +28,13 @@ var (
 
 // readSource reads the source's catalog, and decides where the target must have its objects.
 func (r *cutoverRun) readSource(ctx context.Context) (err error) {
-	if r.wanted, err = r.Source.objects(ctx, r.schemas()); err != nil {
+	if err := r.chooseSearchPaths(ctx); err != nil {
 		return err
 	}
+	if r.wanted, err = r.Source.objects(ctx, r.schemas(), r.sourcePath); err != nil {
+		return err
+	}
+	r.wanted = slices.DeleteFunc(r.wanted, catalogEntry.isOwn)
 	r.places = map[string][]string{"": {""}}
 	for _, t := range r.Tables {
 		if from, to := t.Table.Database, cmp.Or(t.Schema, r.home); !slices.Contains(r.places[from], to) {
@@ -54,6 +58,33 @@ func (r *cutoverRun) readSource(ctx context.Context) (err error) {
 	return nil
 }
 
+// chooseSearchPaths lets PostgreSQL omit the schemas of the tables and extensions that are in
+// another schema in the target. The definitions of both sides then have the same names.
+func (r *cutoverRun) chooseSearchPaths(ctx context.Context) error {
+	if !r.Source.Postgres || !r.Target.Postgres {
+		return nil
+	}
+	var from, to []string
+	add := func(source, target string) {
+		if source != target && (!slices.Contains(from, source) || !slices.Contains(to, target)) {
+			from, to = append(from, source), append(to, target)
+		}
+	}
+	for _, t := range r.Tables {
+		add(t.Table.Database, cmp.Or(t.Schema, r.home))
+	}
+	const query = "SELECT extname, nspname FROM pg_extension JOIN pg_namespace n ON n.oid=extnamespace ORDER BY 1"
+	wanted, errSource := r.Source.texts(ctx, query)
+	present, err := r.Target.texts(ctx, query)
+	for _, v := range wanted {
+		if at := slices.IndexFunc(present, func(p []string) bool { return p[0] == v[0] }); at >= 0 {
+			add(v[1], present[at][1])
+		}
+	}
+	r.sourcePath, r.targetPath = slices.Concat(from, to), slices.Concat(to, from)
+	return cmp.Or(errSource, err)
+}
+
 // identity returns the fields by which an entry of the source finds one of the target.
 func (r *cutoverRun) identity(e catalogEntry) catalogEntry {
 	if e.kind == "function" || e.kind == "procedure" {
@@ -65,7 +96,7 @@ func (r *cutoverRun) identity(e catalogEntry) catalogEntry {
 	if !r.sameDialect() {
 		e.signature = ""
 	}
-	e.signature, e.definition = essence(e.signature), ""
+	e.definition = ""
 	return e
 }
 
@@ -76,7 +107,7 @@ func (r *cutoverRun) compares(e catalogEntry) bool {
 // compareCatalogs lists the objects that only one side has, and those whose definitions differ.
 func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 	schemas := slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(r.places))...))))
-	present, err := r.Target.objects(ctx, schemas)
+	present, err := r.Target.objects(ctx, schemas, r.targetPath)
 	if err != nil {
 		return err
 	}
@@ -84,7 +115,7 @@ func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 	for _, e := range present {
 		unmatched[r.identity(e)] = e
 	}
-	r.listMissing(unmatched)
+	r.listMissing(ctx, unmatched)
 	dropped, mirrors := r.droppedCopies(ctx, present), map[[2]string]bool{}
 	for _, t := range r.copies {
 		mirrors[[2]string{t.Schema, t.Name}] = true
@@ -102,12 +133,12 @@ func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 				"this list has triggers, routines and events only if the source's user has TRIGGER, EXECUTE and EVENT")
 		}
 	}
-	return nil
+	return r.compareClauses(ctx)
 }
 
 // listMissing lists the source's objects that the target lacks, and removes the others from
 // unmatched.
-func (r *cutoverRun) listMissing(unmatched map[catalogEntry]catalogEntry) {
+func (r *cutoverRun) listMissing(ctx context.Context, unmatched map[catalogEntry]catalogEntry) {
 	present, listed := maps.Clone(unmatched), map[string]bool{}
 	for _, o := range r.objects {
 		listed[o.Name] = listed[o.Name] || o.Reason != "" && !o.Note
@@ -143,12 +174,78 @@ func (r *cutoverRun) listMissing(unmatched map[catalogEntry]catalogEntry) {
 		case !r.compares(e) || listed[o.Name] && e.table != "" && e.name != "":
 		case other.kind == "":
 			r.leave(o, "create it in the target if the application needs it")
-		case r.sameDialect() && e.definition != "" && other.definition != "" &&
-			essence(e.definition) != essence(other.definition):
-			r.leave(o, "its definition differs"+briefly("; the source has ", e.definition)+
-				briefly("; the target has ", other.definition))
+		case r.sameDialect():
+			if reason := r.whyDifferent(ctx, e, other); reason != "" {
+				r.leave(o, reason)
+			}
 		}
 	}
+}
+
+// whyDifferent compares an object of the source with the target's. It returns "" if they mean the same.
+func (r *cutoverRun) whyDifferent(ctx context.Context, want, have catalogEntry) string {
+	same, advice := want.definition == have.definition, ""
+	switch {
+	case r.Target.Postgres:
+		same = pgPrinter{r.Target, r.targetPath}.same(ctx, r.scopeOf(have), r.withCopiedParent(want), have.definition)
+	case !slices.Contains(programKinds, want.kind):
+	case slices.Contains(r.objects, want.object()): // this run has created it from the source's statement
+		return ""
+	case want.definition == "" || have.definition == "":
+		return "the cut-over cannot read both definitions; grant both users SHOW VIEW for a view, and SELECT ON *.* " +
+			"for a routine"
+	case want.kind == "view":
+		v := r.compareMySQLViews(ctx, want, have)
+		if same = v == equivalent; v == unreadable {
+			advice = "; if only its spelling differs, grant the target's user CREATE VIEW, which the comparison needs"
+		}
+	case slices.ContainsFunc(r.copies, func(t *cutoverTable) bool { return t.restored }):
+		advice = "; drop it in the target, and run the command again"
+	}
+	if same {
+		return ""
+	}
+	return "its definition differs" + briefly("; the source has ", want.definition) +
+		briefly("; the target has ", have.definition) + advice
+}
+
+// scopeOf returns the scope of the expressions in an object of a PostgreSQL target.
+func (r *cutoverRun) scopeOf(e catalogEntry) string {
+	switch {
+	case e.kind == "type":
+		return valueScope(r.Target.identifier(e.schema, e.name))
+	case e.kind == "trigger":
+		return triggerScope(r.Target.identifier(e.schema, e.table))
+	case e.table != "":
+		return r.Target.identifier(e.schema, e.table)
+	}
+	return ""
+}
+
+// withCopiedParent returns a definition. In a foreign key, it has the name of the parent's copy.
+func (r *cutoverRun) withCopiedParent(e catalogEntry) string {
+	head, rest, _ := strings.Cut(e.definition, " REFERENCES ")
+	if parent, tail, ok := strings.Cut(rest, " ("); ok && strings.HasPrefix(head, "FOREIGN KEY ") {
+		if t := r.copyOf(parent); t != nil {
+			return head + " REFERENCES " + t.Schema + "." + t.Name + " (" + tail
+		}
+	}
+	return e.definition
+}
+
+func (r *cutoverRun) compareMySQLViews(ctx context.Context, want, have catalogEntry) verdict {
+	wantOptions, query, _ := strings.Cut(want.definition, "\n")
+	haveOptions, present, _ := strings.Cut(have.definition, "\n")
+	for _, schema := range r.schemas() {
+		query = renameDatabase(query, r.Source.identifier(schema), r.Target.identifier(have.schema))
+	}
+	switch {
+	case wantOptions != haveOptions:
+		return different
+	case query == present:
+		return equivalent
+	}
+	return mysqlPrinter{r.conn}.compareQueries(ctx, query, present)
 }
 
 // briefly returns a definition after a prefix, or nothing if it does not fit into a line.
@@ -165,11 +262,16 @@ func briefly(prefix, definition string) string {
 func (r *cutoverRun) listExtra(e catalogEntry, dropped map[string]bool) {
 	o := e.object()
 	o.Kind = "added " + o.Kind
+	isOverload := func(w catalogEntry) bool {
+		return w.kind == e.kind && w.name == e.name && slices.Contains(r.places[w.schema], e.schema)
+	}
 	switch {
 	case e.kind == "table" && (dropped[e.name] || dropped[o.Name] || strings.Contains(e.name, "__old_")):
 		r.leave(o, "it is the copy of a table that the source no longer has; drop it")
 	case strings.HasPrefix(e.name, ownPrefix):
 		r.remark(o, "Millrace has created it for itself; drop it when no pipeline writes to the target")
+	case e.kind == "routine" && slices.ContainsFunc(r.wanted, isOverload):
+		r.leave(o, "the source has no such routine for ("+e.signature+"), so calls may reach the wrong one; drop it")
 	case slices.Contains(bindingKinds, e.kind):
 		advice := "drop it unless the application expects it"
 		if isSpareName(e.table, e.name) {

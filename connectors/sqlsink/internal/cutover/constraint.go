@@ -73,12 +73,11 @@ func (r *cutoverRun) listMySQLChecks(ctx context.Context, t *cutoverTable) error
 		return err
 	}
 	existing, err := r.targetConstraints(ctx, t)
-	plain := func(check string) string { return essence(strings.ReplaceAll(check, "`", "")) }
 	for _, m := range checks {
 		name := unquoteIdentifier(m[1])
 		to := t.target.find(name)
 		isJSON := m[2] == "CHECK (json_valid("+m[1]+"))" && to != nil // MariaDB's JSON is a text with this check
-		same := func(e []string) bool { return e[0] == name || plain(e[1]) == plain(m[2]) }
+		same := func(e []string) bool { return e[0] == name || r.sameCheck(ctx, t, m[2], e[1]) }
 		var translated string
 		if r.Application && r.Target.Postgres && !strings.Contains(declaration, m[2]+" /*!80016 NOT ENFORCED") {
 			translated = r.translateCheck(t, m[2])

@@ -73,6 +73,8 @@ type cutoverRun struct {
 	// nil for a schema whose tables the pipeline leaves out.
 	wanted []catalogEntry
 	places map[string][]string
+	// sourcePath and targetPath are the search paths under which PostgreSQL prints definitions.
+	sourcePath, targetPath []string
 }
 
 // cutoverTable is a copied table with the catalogs of both sides.
@@ -80,6 +82,8 @@ type cutoverTable struct {
 	CopiedTable
 	quoted         string
 	source, target catalogColumns
+	// restored is true if the copy was compared with the source's own declaration.
+	restored bool
 }
 
 func (t *cutoverTable) sourceName() string { return t.Table.Database + "." + t.Table.Name }

@@ -21,9 +21,6 @@ func FuzzCutoverDeclarations(f *testing.F) {
 		if text == "" || !utf8.ValidString(text) {
 			return
 		}
-		if literal := "'" + strings.ReplaceAll(text, "'", "''") + "'"; essence("(s.a = "+literal+"::text)") != "a="+literal {
-			t.Errorf("essence changes the literal %s", literal)
-		}
 		cast := "'" + strings.ReplaceAll(text, "'", "''") + "'::character varying"
 		for postgres, constant := range map[bool]string{false: my.literal(text), true: cast} {
 			if got, _ := constantDefault(constant, postgres); got != text {

@@ -78,11 +78,11 @@ func (c Cutover) pendingChanges(ctx context.Context) (statements []string, err e
 	var rows [2][][]string
 	has := [2]map[[2]string]bool{{}, {}}
 	for side, d := range []*Pool{c.Source, c.Target} {
-		if rows[side], err = d.texts(ctx, pgParts); err != nil {
+		if rows[side], err = d.tryScript(ctx, nil, pgParts); err != nil {
 			return nil, err
 		}
 		for _, v := range rows[side] {
-			has[side][[2]string{v[1], essence(v[2])}] = true
+			has[side][[2]string{v[1], v[2]}] = true
 		}
 	}
 	copied := map[string]bool{}
@@ -95,7 +95,12 @@ func (c Cutover) pendingChanges(ctx context.Context) (statements []string, err e
 	for side, adds := range []string{"1", "0"} {
 		other := has[1-side]
 		for _, v := range rows[side] {
-			if v[4] == adds && copied[v[0]] && other[[2]string{v[1], ""}] && !other[[2]string{v[1], essence(v[2])}] {
+			isAlone := other[[2]string{v[1], ""}] && !other[[2]string{v[1], v[2]}]
+			isRespelled := func(w []string) bool {
+				return w[1] == v[1] && w[3] == v[3] && pgPrinter{server: c.Target}.sameCondition(ctx, v[1], w[2], v[2])
+			}
+			isPending := v[4] == adds && copied[v[0]] && isAlone
+			if isPending && !slices.ContainsFunc(rows[1-side], isRespelled) {
 				statements = append(statements, v[3])
 			}
 		}

@@ -56,16 +56,28 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 	if r.Target.Postgres {
 		return r.whyNoPgDump(ctx)
 	}
+	if same, err := r.hasOneEngine(ctx); same || err != nil {
+		return "", err
+	}
+	return "MySQL and MariaDB declare their tables differently", nil
+}
+
+// hasOneEngine is sameDialect, but also tells MariaDB from MySQL.
+func (r *cutoverRun) hasOneEngine(ctx context.Context) (bool, error) {
 	var mariaDB [2]bool
 	for i, d := range []*Pool{r.Source, r.Target} {
 		if err := d.QueryRowContext(ctx, "SELECT VERSION() LIKE '%MariaDB%'").Scan(&mariaDB[i]); err != nil {
-			return "", err
+			return false, err
 		}
 	}
-	if mariaDB[0] != mariaDB[1] {
-		return "MySQL and MariaDB declare their tables differently", nil
+	return r.sameDialect() && mariaDB[0] == mariaDB[1], nil
+}
+
+func (r *cutoverRun) translateAndReview(ctx context.Context) error {
+	if err := r.translateSchema(ctx); err != nil {
+		return err
 	}
-	return "", nil
+	return leftovers{r}.review(ctx)
 }
 
 // moveSchema gives the target the source's own schema if it can, and otherwise a translation.
@@ -74,14 +86,14 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 		return err
 	}
 	if !r.wantsOwnSchema() {
-		return r.translateSchema(ctx)
+		return r.translateAndReview(ctx)
 	}
 	switch why, err := r.whyTranslated(ctx); {
 	case err != nil:
 		return err
 	case why != "":
 		r.remark(SchemaObject{Kind: "schema", Name: "translated"}, "the target cannot get the source's own: "+why)
-		return r.translateSchema(ctx)
+		return r.translateAndReview(ctx)
 	}
 	if r.Live {
 		for _, e := range r.wanted {

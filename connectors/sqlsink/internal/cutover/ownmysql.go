@@ -23,8 +23,6 @@ var (
 	firstIdentifier = regexp.MustCompile(mysqlIdentifier)
 	foreignKeyLine  = regexp.MustCompile(`^CONSTRAINT ` + mysqlIdentifier + ` FOREIGN KEY `)
 	counterOption   = regexp.MustCompile(`^([^']*?) AUTO_INCREMENT=\d+`)
-	// impliedCharset is printed by MySQL only if the last statement has named the collation.
-	impliedCharset = regexp.MustCompile(` CHARACTER SET \w+( COLLATE )`)
 )
 
 func parseMySQLTable(declaration string) (t mysqlTable) {
@@ -46,13 +44,7 @@ func parseMySQLTable(declaration string) (t mysqlTable) {
 }
 
 // sameLine compares two lines, without the spellings that differ between versions of the server.
-func sameLine(a, b string) bool {
-	plain := func(line string) string {
-		line = displayWidth.ReplaceAllString(impliedCharset.ReplaceAllString(line, "$1"), "$1")
-		return strings.NewReplacer("utf8mb3", "utf8", "_utf8mb4'", "'").Replace(line)
-	}
-	return a == b || strings.Contains(a, "tinyint(1)") == strings.Contains(b, "tinyint(1)") && plain(a) == plain(b)
-}
+func sameLine(a, b string) bool { return a == b || respellMySQL(a) == respellMySQL(b) }
 
 // replaceLines returns the clauses that lead from one list of keys or constraints to another, in
 // its order.
@@ -125,6 +117,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 		} else if !r.Live {
 			translated = append(translated, r.copies[i])
 		}
+		r.copies[i].restored = done || r.Live // the switch completes the others
 	}
 	if err == nil {
 		err = r.eachCopy(ctx, restored, r.restoreForeignKeys, r.moveCounters)
@@ -205,7 +198,7 @@ var programKinds = []string{"function", "procedure", "package", "package body", 
 // version.
 func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	schema := r.Tables[0].Table.Database
-	present, err := r.Target.objects(ctx, []string{r.home})
+	present, err := r.Target.objects(ctx, []string{r.home}, nil)
 	if err != nil {
 		return err
 	}
@@ -287,9 +280,7 @@ func (r *cutoverRun) relocate(e catalogEntry, statement string) string {
 	from := r.Source.identifier(e.schema) + "."
 	switch e.kind {
 	case "view":
-		if r.copyOf(e.schema+"."+e.schema) == nil { // else the text can also be a table's name
-			statement = strings.ReplaceAll(statement, from, r.Target.identifier(r.home)+".")
-		}
+		statement = renameDatabase(statement, r.Source.identifier(e.schema), r.Target.identifier(r.home))
 		return strings.Replace(statement, "CREATE ", "CREATE OR REPLACE ", 1)
 	case "trigger":
 		if head := triggerHead.FindString(statement); head != "" {

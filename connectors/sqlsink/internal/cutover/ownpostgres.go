@@ -218,6 +218,9 @@ func (r *cutoverRun) restorePostgres(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, t := range r.copies {
+		t.restored = true
+	}
 	for _, step := range []func(context.Context) error{
 		s.replaceOutdated, s.readTarget, s.createMissing, s.readTarget, s.listDifferences, s.copyPositions,
 		s.closeOlderObjects, s.refreshViews, s.moveAllLargeObjects,
@@ -247,10 +250,32 @@ func (s *restorer) wantedEntries() []*dumpEntry {
 	return slices.DeleteFunc(s.source.ordered(wanted), func(e *dumpEntry) bool { return s.Live && e.disturbsSink() })
 }
 
-// isSame compares two entries by their essence, because the server prints some expressions
-// differently after it has read its own output.
-func (e *dumpEntry) isSame(other *dumpEntry) bool {
-	return other != nil && (e.create == other.create || essence(e.create) == essence(other.create))
+// isSame reports whether an entry of the source means the same as one of the target, which may be nil.
+func (s *restorer) isSame(ctx context.Context, e, present *dumpEntry) bool {
+	if present == nil {
+		return false
+	}
+	a, b := e.create, present.create
+	if a != b && s.source.namesNotNull != s.target.namesNotNull && !e.isReplaceable() {
+		a, b = withoutNotNullNames(a), withoutNotNullNames(b)
+	}
+	return a == b || pgPrinter{server: s.Target}.same(ctx, s.scopeOfEntry(present), a, b)
+}
+
+// scopeOfEntry returns the scope of the expressions in an entry of the target.
+func (s *restorer) scopeOfEntry(e *dumpEntry) string {
+	for _, holder := range slices.Concat([]*dumpEntry{e, cmp.Or(e.owner(), e)}, e.needs) {
+		switch name := s.Target.identifier(holder.schema, holder.tag); {
+		case holder.kind == "DOMAIN":
+			return valueScope(name)
+		case !strings.HasSuffix(holder.kind, "TABLE") && !strings.HasSuffix(holder.kind, "VIEW"):
+		case e.kind == "TRIGGER":
+			return triggerScope(name)
+		default:
+			return name
+		}
+	}
+	return ""
 }
 
 func (e *dumpEntry) isReplaceable() bool {
@@ -293,10 +318,10 @@ func (s *restorer) createMissing(ctx context.Context) error {
 	return nil
 }
 
-func (s *restorer) listDifferences(context.Context) error {
+func (s *restorer) listDifferences(ctx context.Context) error {
 	for _, e := range s.wantedEntries() {
 		switch present, cause := s.target.byKey[e.entryKey], s.causes[e.root().entryKey]; {
-		case e.isSame(present) && (!e.isReplaceable() || cause == nil):
+		case s.isSame(ctx, e, present) && (!e.isReplaceable() || cause == nil):
 		case cause != nil && present == nil:
 			s.reject(e.object(), "the target has refused it: "+cause.Error())
 		case cause != nil:

@@ -17,8 +17,8 @@ import (
 // restores the indexes and views that went with them.
 func (s *restorer) replaceOutdated(ctx context.Context) error {
 	replaced := entrySet{}
-	for _, e := range s.outdated() {
-		if replaced[e] {
+	for _, e := range s.outdated(ctx) {
+		if replaced[e] || s.redefineView(ctx, e) {
 			continue
 		}
 		affected := s.target.ordered(entrySet{}.reach(func(e *dumpEntry) []*dumpEntry { return e.users }, e))
@@ -39,15 +39,30 @@ func (s *restorer) replaceOutdated(ctx context.Context) error {
 	return nil
 }
 
+// redefineView gives a view the source's query, and reports whether its columns allow that. The
+// view keeps its grants and its dependents.
+func (s *restorer) redefineView(ctx context.Context, e *dumpEntry) bool {
+	wanted := s.source.byKey[e.entryKey]
+	if e.kind != "VIEW" || !s.has[e.entryKey] || slices.ContainsFunc(wanted.users, (*dumpEntry).isViewQuery) {
+		return false
+	}
+	if s.runScript(ctx, "CREATE OR REPLACE "+strings.TrimPrefix(wanted.create, "CREATE ")) != nil {
+		return false
+	}
+	s.changed = true
+	s.note(e.object(), nil)
+	return true
+}
+
 // outdated returns the target's entries that must make way.
-func (s *restorer) outdated() []*dumpEntry {
+func (s *restorer) outdated(ctx context.Context) []*dumpEntry {
 	found := entrySet{}
 	for _, e := range s.wantedEntries() {
 		present := s.target.byKey[e.entryKey]
 		switch {
 		case present == nil && e.parent != nil: // a default partition may have its rows
 			found[s.target.byKey[e.root().entryKey]] = true
-		case present == nil || e.isSame(present) || e.isReplaceable() || e.kind == "EXTENSION":
+		case present == nil || e.isReplaceable() || e.kind == "EXTENSION", s.isSame(ctx, e, present):
 		case e.kind == "TABLE ATTACH":
 			found[s.target.table(e.schema, e.tag).root()] = true
 		default:
@@ -56,7 +71,8 @@ func (s *restorer) outdated() []*dumpEntry {
 	}
 	for _, e := range s.target.entries {
 		ownIndex := e.kind == "INDEX" && slices.ContainsFunc(e.users, (*dumpEntry).isOwnComment)
-		if s.source.byKey[e.entryKey] == nil && (e.parent != nil || ownIndex || e.isPrimaryKey()) {
+		followsSource := e.parent != nil || ownIndex || e.isPrimaryKey() || e.kind == "DEFAULT" && e.owner() != nil
+		if s.source.byKey[e.entryKey] == nil && followsSource {
 			found[e.root()] = true
 		}
 	}
