@@ -44,6 +44,7 @@ func applicationKeys() []configdef.Key {
 type choices struct {
 	application, postgres, lowerCase bool
 	overrides                        tables.Overrides
+	installed                        *installation
 }
 
 // choicesOf reads a valid config.
@@ -51,6 +52,7 @@ func choicesOf(config map[string]string, postgres bool) choices {
 	word := func(key string) string { return strings.ToLower(strings.TrimSpace(config[key])) }
 	c := choices{application: word(tables.Purpose) == connectors.PurposeApplication, postgres: postgres}
 	c.overrides = tables.OverridesOf(config[tables.ColumnTypes])
+	c.installed = installationOf(config)
 	c.lowerCase = word(keyNameCase) == "lower" ||
 		word(keyNameCase) == "" && c.application && postgres && word(contract.SourceSystemKey) == "mysql"
 	return c
@@ -81,6 +83,9 @@ const assumedUUID = "pg_catalog.uuid"
 
 // typeOf returns the chosen type of a source's column, or "". dialect is the source's.
 func (c choices) typeOf(src *record.Table, column *record.Column, dialect string) (typ string, byUser bool) {
+	if c.installed != nil {
+		return "", false
+	}
 	if typ := c.overrides.TypeOf(src, column); typ != "" || !c.application {
 		return typ, typ != ""
 	}
@@ -113,7 +118,8 @@ func postgresTypeFor(mysqlType string) string {
 // expectsRewrite reports whether a column is meant to parse the source's text. A cut-over makes
 // jsonb of MariaDB's JSON, which is a longtext.
 func (c choices) expectsRewrite(f sqldb.Field) bool {
-	return tables.Chosen(f.From) != "" || c.application && f.From.Type == "longtext" && f.To.Type.Base == "jsonb"
+	chosen := c.installed != nil || tables.Chosen(f.From) != ""
+	return chosen || c.application && f.From.Type == "longtext" && f.To.Type.Base == "jsonb"
 }
 
 // AdviseApplication implements contract.ApplicationTarget.

@@ -60,6 +60,8 @@ type pending struct {
 	copies []*follow.State
 	// keyless and versions mean that each change counts: the table has no key, or the shape history.
 	keyless, versions bool
+	// repeats means that a table without a key may already have the rows, or may still lack them.
+	repeats bool
 }
 
 // add appends records to the batch.

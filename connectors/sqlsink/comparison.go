@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -53,6 +54,7 @@ func (*task) DescribeCopies(config map[string]string) contract.CopyLayout {
 	layout.ColumnName = func(db *contract.Database, name string) string {
 		return choicesOf(config, db.Postgres).columnName(db.Postgres, name)
 	}
+	layout.Omits = installationOf(config).omits
 	layout.Stores = func(topic, column string) bool {
 		in := func(list []string) bool {
 			return slices.ContainsFunc(list, func(s string) bool {
@@ -101,7 +103,8 @@ func (*task) CompleteSchema(ctx context.Context, c contract.Copies) ([]contract.
 	if err != nil || len(c.Tables) == 0 {
 		return nil, err
 	}
-	return cutoverOf(c).Run(ctx, c.Live, c.Original)
+	objects, err := cutoverOf(c).Run(ctx, c.Live, c.Original)
+	return objects, cmp.Or(err, recordGenerated(ctx, c))
 }
 
 func cutoverOf(c contract.Copies) cutover.Cutover {
@@ -111,7 +114,7 @@ func cutoverOf(c contract.Copies) cutover.Cutover {
 	chosen := choicesOf(c.Config, c.Target.Postgres)
 	out := cutover.Cutover{
 		Source: pool(c.Source), Target: pool(c.Target), Tables: c.Tables, ColumnName: chosen.columnName,
-		Application: chosen.application, Live: c.Live, HasSteps: c.HasSteps,
+		Application: chosen.application, Installed: chosen.installed != nil, Live: c.Live, HasSteps: c.HasSteps,
 	}
 	if c.Config != nil {
 		out.ChosenType = func(t cutover.CopiedTable, column *record.Column) (string, bool) {

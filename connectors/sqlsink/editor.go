@@ -16,7 +16,7 @@ import (
 func followOptions(s *session, format string, store follow.Store) follow.Options {
 	o := follow.Options{
 		Format: format, Evolves: s.policy.Evolve, LeavesOut: s.policy.LeaveOut, FillsItself: true,
-		FoldsCase: s.traits.FoldsCase, Store: store,
+		FoldsCase: s.traits.FoldsCase, Store: store, HasSeedRows: s.choices.installed != nil,
 		AsideName: func(name, id string) string {
 			schema, table := s.dialect.Split(name)
 			return s.dialect.Join(schema, tables.AsideName(table, id))
@@ -115,6 +115,10 @@ func (t *tableEditor) DropTable(ctx context.Context, table string) error {
 
 // RenameColumn implements follow.Target.
 func (t *tableEditor) RenameColumn(ctx context.Context, table, from, to string) error {
+	if t.choices.installed != nil && t.differ != nil {
+		t.differ(table, "the source has replaced column "+from)
+		return nil
+	}
 	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.Names, from) {
 		return err
 	}
@@ -123,6 +127,9 @@ func (t *tableEditor) RenameColumn(ctx context.Context, table, from, to string) 
 
 // DropColumn implements follow.Target. A column of the primary key stays.
 func (t *tableEditor) DropColumn(ctx context.Context, table, name string) error {
+	if t.choices.installed != nil {
+		return nil
+	}
 	if tgt, err := t.current(ctx, table); tgt == nil || !slices.Contains(tgt.Names, name) || tgt.Column(name).Key {
 		return err
 	}
@@ -132,7 +139,7 @@ func (t *tableEditor) DropColumn(ctx context.Context, table, name string) error 
 // relax lets columns accept NULL.
 func (t *tableEditor) relax(ctx context.Context, table string, names ...string) error {
 	tgt, err := t.schema.presentTarget(ctx, table)
-	if err != nil {
+	if err != nil || t.choices.installed != nil {
 		return err
 	}
 	var clauses []string

@@ -89,6 +89,9 @@ func (t *schema) makeShape(ctx context.Context, tgt *sqldb.Table, src *record.Ta
 
 // plan returns the planner's steps, or why the table cannot take the source's rows.
 func (t *schema) plan(tgt *sqldb.Table, src *record.Table) (tables.Steps[string], error) {
+	if err := t.choices.installed.checkColumns(tgt, src); err != nil {
+		return nil, err
+	}
 	if t.mode != sqldb.DoInsert {
 		if _, err := tgt.KeysOf(src); err != nil {
 			return nil, err // a key's column is never added: no index would have it

@@ -37,6 +37,9 @@ func (t *schema) isForeign(ctx context.Context, name string) (bool, error) {
 // isDesigned reports whether a user has chosen a table's primary key, so that the sink must keep it.
 // A config with a history or with shards asks for another key.
 func (t *schema) isDesigned(ctx context.Context, tgt *sqldb.Table) (bool, error) {
+	if t.choices.installed != nil {
+		return true, nil
+	}
 	if len(tgt.Key) == 0 || t.following.Shape == tables.History || t.following.Shard != "" {
 		return false, nil
 	}
@@ -55,6 +58,9 @@ func (t *schema) hazards(
 	for _, row := range triggers {
 		report(connectors.CodeTargetTrigger, row[1], "Trigger %s of table %s runs for the copied rows, and may change "+
 			"them. A table that is loaded already needs a reload after the fix", row[0], tgt.Name)
+		if last := &found[len(found)-1]; t.choices.installed != nil {
+			*last = installedTrigger(*last, t.choices.postgres)
+		}
 	}
 	folds := func(c sqldb.Column) bool {
 		return c.Key && c.Kind == "text" && strings.Contains(c.Attributes, "_ci ") && distinguishesCase(def, c.Name)
@@ -72,8 +78,13 @@ func (t *schema) hazards(
 // distinguishesCase reports whether a key column of the source can have values that differ only in case. A MySQL
 // source declares a collation only for such columns.
 func distinguishesCase(def *connectors.TableDefinition, name string) bool {
-	if def == nil || def.Dialect != "mysql" {
+	if def == nil {
 		return true
+	}
+	if def.Dialect != "mysql" {
+		return !slices.ContainsFunc(def.Columns, func(c connectors.ColumnDefinition) bool {
+			return strings.EqualFold(c.Name, name) && c.Type == "uuid"
+		})
 	}
 	return slices.ContainsFunc(def.Columns, func(c connectors.ColumnDefinition) bool {
 		base, _, _ := strings.Cut(c.Type, "(")

@@ -42,10 +42,14 @@ func (s *streamReader) takeKeyless(ctx context.Context, p *pending, c *record.Ch
 			return lacksColumn(lacks)
 		}
 		one := sqldb.Change{Table: c.Table, Shape: fitted, Row: row, Key: row, Index: index, Fresh: true}
-		if i == 0 {
-			one.Row, p.deletes = nil, true
+		if i == 0 || p.repeats {
+			gone := one
+			gone.Row, p.deletes = nil, true
+			p.changes = append(p.changes, gone)
 		}
-		p.changes = append(p.changes, one)
+		if i == 1 {
+			p.changes = append(p.changes, one)
+		}
 	}
 	return nil
 }
@@ -93,7 +97,7 @@ func (s *streamWriter) writeKeyless(ctx context.Context, p *pending) (guilty []e
 		if err != nil {
 			return nil, err
 		}
-		if deletes = deletes[n:]; found < int64(n) {
+		if deletes = deletes[n:]; found < int64(n) && !p.repeats {
 			s.missRows(p)
 		}
 	}

@@ -16,20 +16,21 @@ type nameFormat struct {
 	namer tables.Namer
 	// underscores replace the points of a topic's name.
 	underscores bool
+	installed   *installation
 }
 
 func nameFormatOf(config map[string]string, v configdef.Values, d sqldb.Dialect) nameFormat {
 	format, underscores := naming(config, v)
 	chosen := choicesOf(config, isPostgres(d))
 	part := func(name string) string { return d.Join("", chosen.spell(name)) }
-	return nameFormat{tables.Namer{Format: format, Routes: tables.RoutesOf(v), Part: part}, underscores}
+	return nameFormat{tables.Namer{Format: format, Routes: tables.RoutesOf(v), Part: part}, underscores, chosen.installed}
 }
 
 func (n *nameFormat) name(src *record.Table, topic string) string {
 	if n.underscores {
 		topic = strings.ReplaceAll(topic, ".", "_")
 	}
-	return n.namer.Name(src, topic)
+	return n.installed.spell(n.namer.Name(src, topic))
 }
 
 // tableNamer finds the target of a source's table.

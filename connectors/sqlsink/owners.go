@@ -141,12 +141,17 @@ func (l *ledger) WriteOwners(ctx context.Context, owners map[string]guard.Owner)
 		key := l.keyOf(name)
 		rows[key] = fmt.Sprintf("('/owner','','%s',-3,'',%s)", key, l.syntax.TextLiteral(string(text)))
 	}
+	return l.writeRows(ctx, slices.Sorted(maps.Values(rows)))
+}
+
+// writeRows inserts or updates rows of the table of states, which are given as SQL.
+func (l *ledger) writeRows(ctx context.Context, rows []string) error {
 	insert := "INSERT INTO " + l.syntax.Quote(l.states) + " (connector, topic, source, kpartition, target, state) VALUES "
 	update := " ON DUPLICATE KEY UPDATE state=VALUES(state)"
 	if isPostgres(l.syntax) {
 		update = " ON CONFLICT (connector, topic, source, kpartition) DO UPDATE SET state=excluded.state"
 	}
-	for part := range slices.Chunk(slices.Sorted(maps.Values(rows)), ownersPerStatement) {
+	for part := range slices.Chunk(rows, ownersPerStatement) {
 		if err := l.execute(ctx, insert+strings.Join(part, ",")+update); err != nil {
 			return err
 		}

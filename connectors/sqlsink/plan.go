@@ -118,6 +118,14 @@ func (t *planner) inspectTarget(ctx context.Context, name string) (tgt *sqldb.Ta
 	if err != nil {
 		return nil, nil, t.failure("read privileges", err)
 	}
+	ofTable := func(p sqldb.Privilege) bool { return p.OfTable }
+	if t.choices.installed != nil && slices.ContainsFunc(missing, ofTable) {
+		grants, err := installedPrivileges(ctx, t.session, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		missing = append(slices.DeleteFunc(missing, ofTable), grants...)
+	}
 	for _, p := range missing {
 		if p.OfTable {
 			own = append(own, p)
@@ -200,6 +208,9 @@ func (t *planner) checkRowSize(ctx context.Context, name string, src *record.Tab
 
 // checkExisting returns why an existing table cannot take the source's rows.
 func (t *planner) checkExisting(ctx context.Context, tgt *sqldb.Table, src *record.Table) error {
+	if err := t.choices.installed.checkColumns(tgt, src); err != nil {
+		return err
+	}
 	planned := *src
 	if designed, _ := t.schema.isDesigned(ctx, tgt); designed { // a finding names a missing privilege
 		if err := t.schema.checkKeyOf(ctx, tgt, src); err != nil {
@@ -253,6 +264,8 @@ func (t *planner) planColumn(
 		if typ, required = to.Text, sqldb.NotNull(to); grows && t.policy.Evolve {
 			typ = wide
 		}
+	} else if t.choices.installed.omits(src.Database, src.Name, c.Name) {
+		return connectors.ColumnPlan{Name: c.Name, SourceType: c.Type, Loss: "the installed table lacks the column"}
 	} else if t.keepsType(c, &src.Columns[at], dialect) {
 		return connectors.ColumnPlan{Name: c.Name, SourceType: c.Type, TargetType: c.Type}
 	}

@@ -39,7 +39,9 @@ func (t *replacer) watches(s *sqldb.Shape) []sqldb.Field {
 	for _, f := range s.Fields {
 		zero := t.zeroDates && f.To.Times == sqldb.Moments
 		nul := t.nulBytes && (sqldb.Textual(f.To) || f.To.Type.Base == "jsonb")
-		if t.traits.StrictValues && (zero || nul || t.widensClock(f)) || t.limitsRange(f) || rewritesText(f) {
+		strict := t.traits.StrictValues && (zero || nul || t.widensClock(f))
+		rewritten := rewritesText(f) || converterOf(f, t.choices.installed) != nil
+		if strict || t.limitsRange(f) || rewritten {
 			s.Watched = append(s.Watched, f)
 		}
 	}
@@ -63,6 +65,10 @@ func rewritesText(f sqldb.Field) bool {
 func (t *replacer) replaceValues(ctx context.Context, tgt *sqldb.Table, s *sqldb.Shape, c *record.ChangeEvent) error {
 	var uncounted replaced
 	for _, f := range t.watches(s) {
+		if convert := converterOf(f, t.choices.installed); convert != nil {
+			c.Before, c.After = convert.apply(c.Before, f.At), convert.apply(c.After, f.At)
+			continue
+		}
 		if t.traits.StrictValues || t.limitsRange(f) {
 			c.Before, c.After = t.replaceValue(f, c.Before, &uncounted), t.replaceValue(f, c.After, &t.counts.uncommitted)
 		}

@@ -21,6 +21,9 @@ type retyper struct {
 // Convert implements follow.Target. It reports a loss if the rows do not fit the key. Without
 // Lossless, the table then has no key.
 func (t *tableEditor) Convert(ctx context.Context, table string, c follow.Conversion) (lost bool, err error) {
+	if t.choices.installed != nil {
+		return false, nil
+	}
 	if c.Adopted { // the sink has no record of the table's former types, and only widens them
 		c.Columns, c.Rekey = nil, false
 	}

@@ -64,6 +64,9 @@ func (t *schema) target(ctx context.Context, name string, src *record.Table) (*s
 }
 
 func (t *schema) errNoTable(name string) error {
+	if t.choices.installed != nil {
+		return errNotInstalled(name)
+	}
 	return fmt.Errorf("table %s does not exist at %s: create it, or set schema.evolution=evolve", name, t.connector.Shown())
 }
 

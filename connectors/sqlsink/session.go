@@ -29,6 +29,7 @@ type session struct {
 
 // newSession reads the config and logs in.
 func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error) {
+	tc.Config = withoutDDL(tc.Config)
 	v, problems := parseConfig(tc.Config)
 	if len(problems) > 0 {
 		return nil, configdef.AsError(problems)

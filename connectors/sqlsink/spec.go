@@ -59,7 +59,7 @@ var spec = newSpec(nil)
 
 // newSpec declares the keys. defaults replaces some of the defaults, for the classes that stand in for another connector.
 func newSpec(defaults map[string]string) *configdef.Spec {
-	keys := slices.Concat(ownKeys(), applicationKeys(), jdbcKeys())
+	keys := slices.Concat(ownKeys(), applicationKeys(), installedKeys(), jdbcKeys())
 	for i, k := range keys {
 		if d, ok := defaults[k.Name]; ok {
 			keys[i].Default, keys[i].NoDefault = d, false

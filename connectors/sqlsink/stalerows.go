@@ -33,8 +33,12 @@ func (t *tableEditor) countCurrent(
 	if err != nil || found.Rows == 0 || len(key) == 0 {
 		return found, err
 	}
+	tgt, err := t.schema.presentTarget(ctx, table)
+	if err != nil {
+		return found, err
+	}
 	var texts []string
-	for _, name := range key {
+	for _, name := range spelled(tgt, key) {
 		texts = append(texts, "concat_ws('',"+t.dialect.Column(name)+")") // text, also for NULL
 	}
 	found.Keys, err = t.run.query(ctx, table, "SELECT "+strings.Join(texts, ",")+from+" LIMIT "+

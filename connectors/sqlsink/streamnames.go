@@ -47,6 +47,7 @@ const verbatimJSON = "pg_catalog.json"
 func (t *tableNamer) adaptTable(name string, src *record.Table, dialect string) (*record.Table, error) {
 	out, f := *src, t.following
 	out.Columns = slices.Clone(src.Columns)
+	t.installed.leaveOut(&out)
 	if f.Shard != "" {
 		at := columnAt(src, f.Shard)
 		if at < 0 || src.HasKey() && !slices.Contains(src.Key, at) {

@@ -42,6 +42,8 @@ type route struct {
 	table *record.Table // the result of adaptTable
 	// shard is the index of the shard column, or -1.
 	shard int
+	// losesKey is the result of installation.losesKey.
+	losesKey bool
 	// copy is that of the last row. It is nil for a table without events, which a function can make.
 	copy *follow.State
 	// side and sideFrom are the results of sideShape, if the copy has a side table.
@@ -121,6 +123,9 @@ func (s *streamReader) takeRecord(ctx context.Context, r *record.Record, index i
 	if err != nil {
 		return err
 	}
+	if way.losesKey && (c.Op == record.OpRead || way.copy != nil && way.copy.Loading()) {
+		p.repeats = true
+	}
 	fitted, err := s.schema.fit(ctx, p.t, c.Table)
 	if err == nil {
 		err = s.replacer.replaceValues(ctx, p.t, fitted, &c)
@@ -173,6 +178,7 @@ func (s *streamReader) routeOf(r *record.Record, c *record.ChangeEvent) (*route,
 		return way, nil
 	}
 	way = &route{name: s.names.streamName(c.Table, r.Topic), shard: columnAt(c.Table, s.following.Shard)}
+	way.losesKey = s.choices.installed.losesKey(c.Table)
 	dialect := ""
 	if copies := s.follower.StatesOf(way.name); slices.ContainsFunc(copies, owns) {
 		way.copy = copies[slices.IndexFunc(copies, owns)]

@@ -132,7 +132,11 @@ func (s *Service) approveFirst(ctx context.Context, c *change) (_ *change, err e
 	if len(spec.Approved) == 0 {
 		return nil, fault.New(fault.Invalid, "on_new: %s needs a source that has a table already", onNewHold)
 	}
-	return s.prepare(ctx, spec)
+	approved, err := s.prepare(ctx, spec)
+	if err == nil {
+		approved.inheritInstalled(c.next)
+	}
+	return approved, err
 }
 
 // approveTable approves a table with its present columns, and returns its full name.

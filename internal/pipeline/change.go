@@ -95,6 +95,7 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 	if c.action == api.PlanCreate || c.action == api.PlanReload {
 		s.renew(ctx, c)
 	}
+	c.inheritInstalled(old)
 	return c, nil
 }
 

@@ -151,6 +151,9 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		case m.Role == api.RoleSource:
 			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.survey(ctx, m, plugin, resolved) })
 		case m.Role == api.RoleTarget:
+			if err = (installationPlanner{p, m}).decide(ctx); err != nil {
+				break
+			}
 			err = m.call(func(plugin *connectors.Plugin, resolved settings) error { return p.place(ctx, m, plugin, resolved) })
 		}
 		if err != nil {
@@ -310,23 +313,31 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 		}
 		table.Copies = append(table.Copies, planned)
 		findings := p.noteOwned(m, planned, plan.Findings)
-		p.addFrom(m, severity, findings)
+		for _, f := range findings {
+			p.addFrom(m, installationPlanner{p, m}.severityOf(table, f, severity), []connectors.Finding{f})
+		}
 		if len(findings) < len(plan.Findings) { // no load will replace its rows
 			continue
 		}
 		isLoaded := !slices.Contains(p.repaired, t.Name) && p.old.member(m.Name).Name == ""
+		replacesRows := plan.Exists && (plan.Foreign || !m.hasInstalledSchema())
 		if plan.Foreign && !t.overwrites() {
 			foreign = append(foreign, planned.Name)
-		} else if plan.Exists && isLoaded && !p.loadsOnly(*table) {
+		} else if replacesRows && isLoaded && !p.loadsOnly(*table) {
 			existing = append(existing, planned.Name)
 		}
 	}
 	if len(foreign) > 0 {
+		fix := "Choose another database or schema. To replace the rows, use --replace or on_existing: replace. " +
+			"If they come from a backup of the source, use --adopt or on_existing: adopt."
+		if m.hasInstalledSchema() {
+			fix = "If the application's installer has written them, use --replace or on_existing: replace, and the " +
+				"source's rows take their place. Otherwise choose another database."
+		}
 		p.add(api.SeverityError, m.Part, connectors.Finding{
 			Code:    connectors.CodeTargetHasRows,
 			Message: "These tables have rows that Millrace has not written: " + enumerate(foreign) + ".",
-			Fix: "Choose another database or schema. To replace the rows, use --replace or on_existing: replace. " +
-				"If they come from a backup of the source, use --adopt or on_existing: adopt.",
+			Fix:     fix,
 		})
 	}
 	if len(existing) > 0 {

@@ -126,6 +126,8 @@ func (c *Comparison) pair(a, b *column) pair {
 			f := foldFloat(either(record.FamilyFloat))
 			p.fold = [2]func([]byte) []byte{f, f}
 		}
+	case either(record.FamilyInterval) && either(record.FamilyBigInt, record.FamilyInt): // microseconds
+		p.kind = asNumber
 	case both(moments...):
 		p.kind = asMoment
 		p.dated = a.is(record.FamilyDate) != b.is(record.FamilyDate)
@@ -260,6 +262,8 @@ func (c *column) readPostgres(p pair, source bool) string {
 	switch p.kind {
 	case asNumber, asFloat:
 		switch {
+		case c.is(record.FamilyInterval):
+			return "(extract(epoch FROM " + q + ")*1000000)::bigint::text"
 		case c.is(record.FamilyBoolean):
 			return q + "::int::text"
 		case c.is(record.FamilyBit):

@@ -65,6 +65,7 @@ func (e reloader) startLoad(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	startsEmpty := e.Cause != "" || e.f.HasSeedRows && s.Ended == Reload{} && !e.isGuarded(s)
 	switch keyless := !e.row.Table.HasKey(); {
 	case s.Todo.AddKey:
 		r.Side = SideRows
@@ -75,7 +76,7 @@ func (e reloader) startLoad(ctx context.Context) (err error) {
 			s.Differ("a reload has repeated its rows, and " + keeps)
 		}
 		return nil
-	case e.Cause != "" && e.Stream && !e.isLimited():
+	case startsEmpty && e.Stream && !e.isLimited():
 		// A truncation needs no side table, whose DDL may commit the transaction.
 		r, err = Reload{ID: e.Reload}, e.sweep(ctx, s, 0)
 	case keyless:

@@ -89,7 +89,15 @@ func (p *Pair) Key() (names []string) {
 	for _, at := range p.Table.Table.Key {
 		names = append(names, p.Table.Table.Columns[at].Name)
 	}
+	if slices.ContainsFunc(names, p.omits) {
+		return nil
+	}
 	return slices.DeleteFunc(names, p.Added)
+}
+
+func (p *Pair) omits(column string) bool {
+	omits := p.To.Copies.Omits
+	return omits != nil && omits(p.Table.Table.Database, p.Table.Table.Name, column)
 }
 
 // Copied reports whether both connectors take a column to the copy unchanged.
@@ -97,7 +105,7 @@ func (p *Pair) Copied(column string) bool {
 	if p.Source.Derived == nil && !p.From.Captures(p.Table.Table, column) { // results have the connector's changes
 		return false
 	}
-	if omits := p.To.Copies.Omits; omits != nil && omits(p.Table.Table.Database, p.Table.Table.Name, column) {
+	if p.omits(column) {
 		return false
 	}
 	stores := p.To.Copies.Stores

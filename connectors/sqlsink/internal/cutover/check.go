@@ -28,6 +28,9 @@ func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err err
 	if err := r.openSession(ctx); err != nil {
 		return nil, err
 	}
+	if c.Installed {
+		return installedSchema{r}.check(ctx)
+	}
 	if c.wantsOwnSchema() {
 		if found, err = r.checkOwnSchema(ctx); err != nil {
 			return found, err

@@ -31,6 +31,8 @@ type Cutover struct {
 	ChosenType func(t CopiedTable, c *record.Column) (typ string, byUser bool)
 	// Application is true if the target has connectors.PurposeApplication.
 	Application bool
+	// Installed is true if the application has installed its own schema, which must stay as it is.
+	Installed bool
 	// Live and HasSteps are as in contract.Copies.
 	Live, HasSteps bool
 }
@@ -57,7 +59,7 @@ type cutoverRun struct {
 	// conn is a session of the target with the settings for DDL.
 	conn      *sql.Conn
 	copies    []*cutoverTable
-	sequences []*sourceSequence
+	sequences sequenceList
 	objects   []SchemaObject
 	// rejected are the parts of an own schema that the target lacks.
 	rejected []SchemaObject
@@ -94,6 +96,9 @@ func (t *cutoverTable) object(kind, name string) SchemaObject {
 
 // CreateIndexes creates plain indexes without blocking the sink's writes, and drops them after the source has.
 func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
+	if c.Installed {
+		return nil, nil
+	}
 	r := &cutoverRun{Cutover: c}
 	defer r.close()
 	if err := r.open(ctx); err != nil {
@@ -125,6 +130,9 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 		return r.objects, err
 	}
 	if err := r.moveSchema(ctx); err != nil {
+		return r.objects, err
+	}
+	if err := r.noteGenerated(ctx); err != nil {
 		return r.objects, err
 	}
 	if r.caseless > 0 {

@@ -26,7 +26,8 @@ func (c Cutover) isOverridden(t CopiedTable, column string) bool {
 }
 
 func (c Cutover) wantsOwnSchema() bool {
-	return c.Application && c.Source.Postgres == c.Target.Postgres && len(c.Tables) > 0
+	defines := c.Application && !c.Installed
+	return defines && c.Source.Postgres == c.Target.Postgres && len(c.Tables) > 0
 }
 
 // whyNotVerbatim returns why the source's statements do not suit the copies, or "".
@@ -64,13 +65,8 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 
 // hasOneEngine is sameDialect, but also tells MariaDB from MySQL.
 func (r *cutoverRun) hasOneEngine(ctx context.Context) (bool, error) {
-	var mariaDB [2]bool
-	for i, d := range []*Pool{r.Source, r.Target} {
-		if err := d.QueryRowContext(ctx, "SELECT VERSION() LIKE '%MariaDB%'").Scan(&mariaDB[i]); err != nil {
-			return false, err
-		}
-	}
-	return r.sameDialect() && mariaDB[0] == mariaDB[1], nil
+	other, err := r.ChangesEngine(ctx)
+	return !other && err == nil, err
 }
 
 func (r *cutoverRun) translateAndReview(ctx context.Context) error {

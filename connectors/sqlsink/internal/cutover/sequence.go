@@ -45,37 +45,46 @@ var (
 	autoIncrementSQL = regexp.MustCompile(`\n\)[^'\n]* AUTO_INCREMENT=(\d+)`)
 )
 
-func (r *cutoverRun) readSequences(ctx context.Context) error {
-	if r.Source.Postgres {
-		rows, err := r.Source.texts(ctx, pgSequencesQuery)
+func (r *cutoverRun) readSequences(ctx context.Context) (err error) {
+	r.sequences, err = r.Source.sequences(ctx, r.schemas())
+	return err
+}
+
+// sequenceList has the sequences of one database.
+type sequenceList []*sourceSequence
+
+// sequences returns at least the sequences of some schemas.
+func (d *Pool) sequences(ctx context.Context, schemas []string) (list sequenceList, _ error) {
+	if d.Postgres {
+		rows, err := d.texts(ctx, pgSequencesQuery)
 		for _, v := range rows {
-			r.sequences = append(r.sequences, &sourceSequence{
+			list = append(list, &sourceSequence{
 				schema: v[0], name: v[1], spellings: v[2:4], options: v[4], declared: v[5], owner: v[6], identity: v[7] == "i",
 			})
 		}
-		return err
+		return list, err
 	}
 	const query = "SELECT table_name FROM information_schema.tables WHERE table_type='SEQUENCE' AND table_schema=?"
-	for _, schema := range r.schemas() {
-		rows, err := r.Source.texts(ctx, query, schema)
+	for _, schema := range schemas {
+		rows, err := d.texts(ctx, query, schema)
 		if err != nil {
-			return err
+			return list, err
 		}
 		for _, v := range rows {
-			quoted := r.Source.identifier(schema, v[0])
+			quoted := d.identifier(schema, v[0])
 			s := &sourceSequence{schema: schema, name: v[0], spellings: []string{quoted}, declared: "bigint"}
-			if err := r.Source.QueryRowContext(ctx, mariaSequenceOptions+quoted).Scan(&s.options); err != nil {
-				return err
+			if err := d.QueryRowContext(ctx, mariaSequenceOptions+quoted).Scan(&s.options); err != nil {
+				return list, err
 			}
-			r.sequences = append(r.sequences, s)
+			list = append(list, s)
 		}
 	}
-	return nil
+	return list, nil
 }
 
-// sequenceNamed returns the sequence with a spelling, or nil.
-func (r *cutoverRun) sequenceNamed(spelling string) *sourceSequence {
-	for _, s := range r.sequences {
+// named returns the sequence with a spelling, or nil.
+func (list sequenceList) named(spelling string) *sourceSequence {
+	for _, s := range list {
 		if slices.Contains(s.spellings, spelling) {
 			return s
 		}
@@ -83,8 +92,8 @@ func (r *cutoverRun) sequenceNamed(spelling string) *sourceSequence {
 	return nil
 }
 
-// sequenceIn returns the first sequence that an expression uses, or nil.
-func (r *cutoverRun) sequenceIn(expression string) *sourceSequence {
+// usedBy returns the first sequence that an expression uses, or nil.
+func (list sequenceList) usedBy(expression string) *sourceSequence {
 	m := nextValueSQL.FindStringSubmatch(expression)
 	if m == nil {
 		return nil
@@ -92,14 +101,26 @@ func (r *cutoverRun) sequenceIn(expression string) *sourceSequence {
 	// A name that is cast from text keeps its author's spelling.
 	name := strings.ReplaceAll(m[1], "''", "'") + m[2]
 	unquoted := strings.ReplaceAll(name, `"`, "")
-	return cmp.Or(r.sequenceNamed(name), r.sequenceNamed(unquoted), r.sequenceNamed(strings.ToLower(name)))
+	return cmp.Or(list.named(name), list.named(unquoted), list.named(strings.ToLower(name)))
+}
+
+// find returns the sequence for the first of some names that a schema has, in any case, or nil.
+func (list sequenceList) find(schema string, names ...string) *sourceSequence {
+	for _, name := range names {
+		for _, s := range list {
+			if s.schema == schema && strings.EqualFold(s.name, name) {
+				return s
+			}
+		}
+	}
+	return nil
 }
 
 // renameSequences makes an expression use the target's sequences. known is false if the target lacks one.
 func (r *cutoverRun) renameSequences(expression string) (renamed string, known bool) {
 	known = true
 	renamed = nextValueSQL.ReplaceAllStringFunc(expression, func(call string) string {
-		switch s := r.sequenceIn(call); {
+		switch s := r.sequences.usedBy(call); {
 		case s == nil || s.copy == "":
 			known = false
 			return call
@@ -121,7 +142,7 @@ func (r *cutoverRun) moveSequences(ctx context.Context) error {
 	for _, t := range slices.Backward(r.copies) {
 		neighbours[t.Table.Database] = t
 		for _, d := range t.Definition.Columns {
-			users[r.sequenceIn(d.Default)] = t
+			users[r.sequences.usedBy(d.Default)] = t
 		}
 	}
 	taken := map[string]bool{}
@@ -217,7 +238,7 @@ func (r *cutoverRun) moveCounters(ctx context.Context, t *cutoverTable) error {
 		if !d.AutoIncrement || from == nil || to == nil {
 			continue
 		}
-		s := cmp.Or(r.sequenceIn(d.Default), r.sequenceNamed(from.sequence))
+		s := cmp.Or(r.sequences.usedBy(d.Default), r.sequences.named(from.sequence))
 		switch o := t.object("counter", d.Name); {
 		case s == nil && r.Source.Postgres:
 			r.note(o, fmt.Errorf("cannot find the sequence of %s; name it with its schema in the default", d.Default))
@@ -273,6 +294,12 @@ func (r *cutoverRun) movePostgresCounter(ctx context.Context, t *cutoverTable, s
 		return nil // moveSequences has set or reported it
 	}
 	column, name := r.Target.identifier(to.name), to.sequence
+	if name == "" && s == nil && to.hasDefault {
+		var err error
+		if name, err = r.defaultSequence(ctx, t, to); err != nil {
+			return err
+		}
+	}
 	if name == "" {
 		if err := r.exec(ctx, r.counterStatements(t, s, to)...); err != nil {
 			return err
@@ -290,6 +317,22 @@ func (r *cutoverRun) movePostgresCounter(ctx context.Context, t *cutoverTable, s
 		return err
 	}
 	return r.advanceSequence(ctx, name, "SELECT greatest("+next+"-1, max("+column+")) FROM "+t.quoted, true)
+}
+
+// defaultSequence returns the quoted name of the sequence that a user has given to a column of
+// PostgreSQL as its default, or "".
+func (r *cutoverRun) defaultSequence(ctx context.Context, t *cutoverTable, to *catalogColumn) (string, error) {
+	own, err := r.Target.sequences(ctx, nil)
+	if err != nil {
+		return "", err
+	}
+	defaults, err := r.Target.askCatalog(ctx, columnDefaults, t.Schema, t.Name)
+	for _, v := range defaults {
+		if s := own.usedBy(v[1]); s != nil && v[0] == to.name {
+			return r.Target.identifier(s.schema, s.name), nil
+		}
+	}
+	return "", err
 }
 
 // counterStatements returns the ways to make a column of PostgreSQL own a sequence.

@@ -9,7 +9,11 @@ import (
 
 // Run does one stage of a cut-over. live and original are as in contract.Copies.
 func (c Cutover) Run(ctx context.Context, live, original bool) ([]SchemaObject, error) {
-	if c.Live = live; original {
+	c.Live = live
+	if c.Installed {
+		return c.completeInstalled(ctx)
+	}
+	if original {
 		return c.moveBack(ctx)
 	}
 	return c.Complete(ctx)
@@ -59,7 +63,7 @@ func (r *cutoverRun) moveUsedSequences(ctx context.Context, t *cutoverTable) err
 			continue
 		}
 		to.sequence = rows[at][1] // otherwise moveCounters would create one
-		if s := r.sequenceIn(d.Default); s != nil {
+		if s := r.sequences.usedBy(d.Default); s != nil {
 			if err := r.copyPosition(ctx, s, to.sequence); err != nil {
 				r.note(t.object("counter", d.Name), err)
 			}

@@ -133,6 +133,9 @@ func (r *cutoverRun) typeDifference(t *cutoverTable, from, to *catalogColumn) st
 	switch column := r.Target.identifier(to.name); {
 	case to.unconverted != nil:
 		return reason + ": " + to.unconverted.Error()
+	case isDashedUUID(from, to):
+		return reason + ", with dashes. An application that expects 32 digits, as Django does, finds no row by this " +
+			"column; install its own schema, or create the pipeline with --type 'uuid=char(32)'"
 	case from.declared == "tinyint(1)" && r.Target.Postgres:
 		return reason + "; for a boolean, run ALTER TABLE " + t.quoted + " ALTER " + column + " DROP DEFAULT, ALTER " +
 			column + " TYPE boolean USING " + column + "<>0, and this command again"
