@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/millrace/millrace/connectors"
 )
 
 // ServeHTTP takes one request.
@@ -93,7 +95,12 @@ func (s *source) serve(w http.ResponseWriter, q *http.Request) {
 		return
 	}
 	h := &hook{done: make(chan struct{})}
-	if h.records, err = s.recordsOf(body, q); err != nil {
+	h.records, err = s.recordsOf(body, q)
+	if connectors.IsRetriable(err) { // the record may fit after a change of the config
+		s.refuse(w, http.StatusServiceUnavailable, err.Error(), true)
+		return
+	}
+	if err != nil {
 		s.refuse(w, http.StatusBadRequest, err.Error(), false)
 		return
 	}

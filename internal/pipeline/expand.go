@@ -35,6 +35,7 @@ func (d *definition) expand(l *layout) []Member {
 	}
 	x.addTransactionKeys()
 	members, _ := d.withOldRows(x.members)
+	members, _ = d.withStepColumns(members)
 	return members
 }
 

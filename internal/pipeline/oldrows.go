@@ -122,8 +122,8 @@ func (o observation) oldValueNotes() (notes []string) {
 	return notes
 }
 
-// oldRowUpgrade gives transform.old.rows to a pipeline of an earlier release. Its connectors restart
-// at their offsets.
+// oldRowUpgrade gives transform.old.rows and table.step.columns to a pipeline of an earlier release.
+// Its connectors restart at their offsets.
 type oldRowUpgrade struct {
 	// checked is the last Pipeline.Index that has needed nothing.
 	checked uint64
@@ -135,13 +135,15 @@ func (u *oldRowUpgrade) run(ctx context.Context, s *Service, p *Pipeline) error 
 	}
 	next, changed := *p, false
 	if d, err := define(p.Spec); err == nil {
-		next.Members, changed = d.withOldRows(p.Members)
+		members, lackedOldRows := d.withOldRows(p.Members)
+		next.Members, changed = d.withStepColumns(members)
+		changed = changed || lackedOldRows
 	}
 	if !changed {
 		u.checked = p.Index
 		return nil
 	}
 	return s.modify(ctx, p.Spec.Name, func(*Pipeline) error {
-		return s.cluster.Store(ctx, &next, "steps transform old rows")
+		return s.cluster.Store(ctx, &next, "steps get the keys of this release")
 	})
 }

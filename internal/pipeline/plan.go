@@ -237,11 +237,16 @@ func (p *planner) survey(ctx context.Context, m Member, plugin *connectors.Plugi
 		return nil
 	}
 	survey, err := surveyor.Survey(ctx, resolved)
+	if code, _ := connectors.CodeOf(err); code == connectors.CodeRecordUnfit {
+		return err
+	}
 	if err != nil {
 		return fmt.Errorf("cannot list the tables: %w", err)
 	}
 	p.checkContextSource(m, survey)
-	p.addFrom(m, api.SeverityWarning, survey.Findings)
+	for _, f := range survey.Findings {
+		p.addFrom(m, p.surveySeverity(m, f), []connectors.Finding{f})
+	}
 	p.addFrom(m, api.SeverityNote, survey.Notes)
 	for _, loss := range formatLosses(m.Config) {
 		p.add(api.SeverityWarning, m.Part, connectors.Finding{

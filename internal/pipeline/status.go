@@ -429,6 +429,7 @@ func (o observation) notes(tables []api.PipelineTable) []string {
 				". If one is an ordinary table, copy it with "+
 				shell.Command("millrace pipeline table reload", o.Spec.Name, "TABLE"))
 		}
+		notes = append(notes, o.recordNotes(m)...)
 		for _, loss := range formatLosses(m.Config) {
 			notes = append(notes, m.Part+": "+loss)
 		}

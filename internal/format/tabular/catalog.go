@@ -26,9 +26,12 @@ type catalog struct {
 	// renames belongs to the goroutine that calls admit.
 	renames renameFinders
 
-	mu      sync.Mutex // guards: decoder, tables
+	mu      sync.Mutex // guards: decoder, tables, ahead, trials
 	decoder *decoder
 	tables  map[string]*table
+	ahead   *lookahead
+	// trials has the tables of a user's running reload.
+	trials map[string]trial
 }
 
 func newCatalog(o *options) (*catalog, error) {
@@ -197,18 +200,44 @@ func matchKey(l *layout, ch *change, r *record.Record) error {
 	return nil
 }
 
+// fitChecked is fit with the checks for steps and the key. described is the version of the table that
+// steps know, or nil.
+func (c *catalog) fitChecked(described, before *table, ch *change, r *record.Record) (*table, error) {
+	t, err := c.fit(ch, r)
+	if t == nil || err != nil {
+		return t, err
+	}
+	if t != before {
+		err = t.checkTypes(described, before, ch, r)
+	}
+	return t, cmp.Or(err, t.checkNames(ch))
+}
+
 // check returns the error with which admit or the record's rows would fail now.
 func (c *catalog) check(r *record.Record) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	changes, err := c.decoder.decode(r)
 	for i := 0; i < len(changes) && err == nil; i++ {
-		var t *table
-		if ch := &changes[i]; c.selects(ch.table()) {
-			if t, err = c.fit(ch, r); t != nil && err == nil && ch.op != record.OpTruncate {
-				_, err = t.events(ch)
-			}
+		if id := changes[i].table(); c.selects(id) {
+			err = c.checkChange(id, &changes[i], r)
 		}
+	}
+	if waits(err) {
+		return connectors.Retriable(err)
+	}
+	return err
+}
+
+func (c *catalog) checkChange(id string, ch *change, r *record.Record) error {
+	alone := deliveries{catalog: c}
+	alone.add(id, ch, r)
+	if err := alone.interpret(nil); err != nil {
+		return err
+	}
+	t, err := c.fitChecked(c.tables[id], c.tables[id], ch, r)
+	if t != nil && err == nil && ch.op != record.OpTruncate {
+		_, err = t.events(ch)
 	}
 	return err
 }
@@ -218,6 +247,8 @@ type admitted struct {
 	change
 	from *record.Record
 	err  error
+	// id is the schema.name of the change's table. It is empty without a change.
+	id string
 }
 
 // admit decodes records, and lets the tables grow. wanted selects tables by their schema.name. It
@@ -225,7 +256,27 @@ type admitted struct {
 func (c *catalog) admit(records []record.Record, wanted func(string) bool) (list []admitted, old map[string]*table) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old = map[string]*table{}
+	batch := deliveries{catalog: c}
+	decoded := c.decodeAll(records, wanted, &batch)
+	if err := batch.interpret(c.ahead); err != nil {
+		return []admitted{{from: &records[0], err: err}}, nil
+	}
+	list, old = decoded[:0], map[string]*table{}
+	for i := range decoded {
+		if a := &decoded[i]; a.id == "" || c.admitChange(a, old) {
+			list = append(list, *a)
+		}
+	}
+	batch.store(old)
+	for id := range old {
+		c.tables[id] = c.tables[id].settled(c.options)
+	}
+	return list, old
+}
+
+// decodeAll returns the wanted changes of records, and adds them to a batch.
+func (c *catalog) decodeAll(records []record.Record, wanted func(string) bool, batch *deliveries) []admitted {
+	list := make([]admitted, 0, len(records))
 	for i := range records {
 		r := &records[i]
 		if isContext(r) {
@@ -238,33 +289,37 @@ func (c *catalog) admit(records []record.Record, wanted func(string) bool) (list
 		}
 		changes, err := c.decoder.decode(r)
 		if err != nil {
-			list = append(list, admitted{from: r, err: unfit(connectors.RecordsSchema+"."+c.plainName(r.Topic), err)})
+			list = append(list, admitted{from: r, err: unfit(connectors.RecordsSchema+"."+c.plainName(r.Topic), r, err)})
 			continue
 		}
-		for _, ch := range changes {
-			id := ch.table()
-			if !wanted(id) {
-				continue
+		for j := range changes {
+			if id := changes[j].table(); wanted(id) {
+				batch.add(id, &changes[j], r)
+				list = append(list, admitted{change: changes[j], from: r, id: id})
 			}
-			t, err := c.fit(&ch, r)
-			if t != nil || err != nil {
-				list = append(list, admitted{ch, r, unfit(id, err)})
-			}
-			if t == nil || err != nil {
-				continue
-			}
-			before := c.tables[id]
-			if _, noted := old[id]; !noted && t != before {
-				old[id] = before
-			}
-			c.tables[id] = t
-			c.renames.of(id).observe(&ch, old[id], before, t)
 		}
 	}
-	for id := range old {
-		c.tables[id] = c.tables[id].settled(c.options)
+	return list
+}
+
+// admitChange lets a table grow, or sets the change's error. It reports false if the change concerns
+// no row.
+func (c *catalog) admitChange(a *admitted, old map[string]*table) bool {
+	before := c.tables[a.id]
+	described, noted := old[a.id]
+	if !noted {
+		described = before
 	}
-	return list, old
+	t, err := c.fitChecked(described, before, &a.change, a.from)
+	a.err = unfit(a.id, a.from, err)
+	if t == nil || err != nil {
+		return err != nil
+	}
+	if t != before {
+		old[a.id], c.tables[a.id] = described, t
+	}
+	c.renames.of(a.id).observe(&a.change, described, before, t)
+	return true
 }
 
 // isContext reports whether a record has the context of a transaction, which passes unchanged.
@@ -274,9 +329,15 @@ func isContext(r *record.Record) bool {
 }
 
 // unfit words the error of a record. It returns nil for nil.
-func unfit(table string, err error) error {
+func unfit(table string, r *record.Record, err error) error {
 	if err == nil || connectors.IsRetriable(err) { // a schema registry may be down
 		return err
+	}
+	if place := placeOf(r); place != "" {
+		err = fmt.Errorf("%s: %w", place, err)
+	}
+	if waits(err) {
+		err = connectors.Retriable(err)
 	}
 	return connectors.WithCode(fmt.Errorf("a record of %s cannot become a row: %w", table, err),
 		connectors.CodeRecordUnfit, "")

@@ -33,6 +33,8 @@ type change struct {
 	// op is OpUnknown for a plain record, and for a tombstone.
 	op        record.Op
 	tombstone bool
+	// hasHeader is true if a header or schema names the fields, so that null values are there too.
+	hasHeader bool
 	// fields has the new row, or the deleted one. before is nil if the old row is unknown.
 	fields, before []value
 	// key is that of a change event.
@@ -149,7 +151,9 @@ func (d *decoder) decodeValue(r *record.Record, decoded record.Record) ([]change
 		return d.tombstone(r), nil
 	}
 	fields, err := d.fieldsOf(decoded.Value)
-	return d.plain(r, fields), err
+	changes := d.plain(r, fields)
+	_, changes[0].hasHeader = decoded.Value.(*record.Struct)
+	return changes, err
 }
 
 func (d *decoder) fieldsOf(v any) ([]value, error) {

@@ -1,6 +1,8 @@
 package tabular
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,6 +13,8 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/notation"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // The values of connectors.RecordFormatKey that are no converter's name.
@@ -30,6 +34,10 @@ type options struct {
 	include, exclude, approved *regexp.Regexp
 	requests                   []connectors.ReloadRequest
 	rereads                    bool
+	// The declared conventions are 0 if the values decide.
+	decimal, csvDecimal, dateOrder notation.Reading
+	nulls                          []string
+	uses                           []Use
 }
 
 func parseOptions(class string, given map[string]string) (*options, error) {
@@ -47,7 +55,14 @@ func parseOptions(class string, given map[string]string) (*options, error) {
 		return nil, fmt.Errorf("%s=true needs %s and %s", connectors.TableEventsKey, connectors.StreamTopicKey,
 			config.TopicPrefix)
 	}
-	var err error
+	o.csvDecimal, o.nulls = notation.Named(given[contract.CSVDecimalKey]), v.List(config.RecordNulls)
+	o.decimal = cmp.Or(notation.Named(v.String(config.RecordDecimal)), o.csvDecimal)
+	o.dateOrder = notation.Named(strings.ToLower(v.String(config.RecordDateOrder)))
+	uses, err := parseUses(v.String(config.StepColumns))
+	if err != nil {
+		return nil, err
+	}
+	o.uses = uses
 	for key, list := range map[string]**regexp.Regexp{
 		config.TableInclude: &o.include, config.TableExclude: &o.exclude, config.ColumnInclude: &o.approved,
 	} {
@@ -101,6 +116,24 @@ func (o *options) declared(name string) *declaration {
 		}
 	}
 	return nil
+}
+
+// givenFor returns the conventions that the user has declared for a column.
+func (o *options) givenFor(name string) notation.Reading {
+	if d := o.declared(name); d != nil && d.order != 0 {
+		return o.decimal | d.order
+	}
+	return o.decimal | o.dateOrder
+}
+
+func (o *options) isNullMarker(text []byte) bool {
+	text = bytes.TrimSpace(text)
+	for _, marker := range o.nulls {
+		if len(marker) == len(text) && strings.EqualFold(marker, string(text)) {
+			return true
+		}
+	}
+	return len(text) == 0
 }
 
 // onlyTable returns the schema.table that gets all records, or "" if the records decide.

@@ -67,6 +67,10 @@ func (t *task) stepReload(ctx context.Context) (*connectors.Batch, error) {
 	if err := t.convert(b, &t.reload.load); err != nil || !read.Drained {
 		return b, err
 	}
+	for _, corrected := range t.endTrials() {
+		t.announce(b, corrected, nil, false)
+		t.askReloadOf(corrected.id())
+	}
 	t.describeAll(b, &t.reload.load)
 	err = t.reload.Close()
 	t.reload, t.state.Reloads, t.unsaved = nil, t.state.Reloads[1:], true
@@ -80,6 +84,9 @@ func (t *task) beginReload(ctx context.Context) (*connectors.Batch, error) {
 		return nil, fmt.Errorf("%s: %w", connectors.ReloadRequestsKey, err)
 	}
 	b, l := &connectors.Batch{}, load{id: rand.Text(), tables: tables, sinks: request.For, terms: request.terms()}
+	if request.Confirmed && request.For == "" {
+		t.beginTrials(&l)
+	}
 	for _, table := range t.all() {
 		if t.selects(table.id()) && l.covers(table) {
 			t.announce(b, table, &l, true)

@@ -45,6 +45,7 @@ func (t *task) announce(b *connectors.Batch, table *table, l *load, begins bool)
 	description.Headers = t.renames.of(table.id()).takeHeaders(table)
 	b.Records = append(b.Records, description)
 	t.saveTable(b, table)
+	t.showRemarks(table)
 	var held []connectors.Finding
 	if len(table.held) > 0 {
 		held = append(held, heldFinding(table))
@@ -80,9 +81,9 @@ func (t *task) convert(b *connectors.Batch, l *load) error {
 			continue
 		}
 		if a.err == nil {
-			a.err = unfit(a.table(), t.addRows(b, a, l))
+			a.err = unfit(a.id, a.from, t.addRows(b, a, l))
 		}
-		if connectors.IsRetriable(a.err) {
+		if connectors.IsRetriable(a.err) && (!t.sampling || !waits(a.err)) {
 			return a.err
 		}
 		if a.err != nil {

@@ -217,6 +217,19 @@ var conversions = map[string]struct {
 		in:   `{"id":1,"a":2,"secret":3}`,
 		want: "described public.t(*id bigint, a bigint, *s varchar(191))\nupdate 1|2|in.public.t",
 	},
+	"local values in JSON": {keys: []string{"table.columns.n=int", "table.columns.e=date mdy"}, in: `
+		{"p":"1.234,50","d":"24/03/2022","n":"","e":"03/04/2024","c":"NA","q":1}
+		---
+		{"p":"1.200","d":"03/04/2022","n":"12.426","c":"DE","q":"N/A"}
+		{"e":"24/03/2022"}`, want: `
+		described public.t(p decimal, d date, n int, e date, c text, q bigint, …
+		create 1234.50|2022-03-24|NULL|2024-03-04|NA|1|#
+		described…
+		create 1200|2022-04-03|12426|NULL|DE|NULL|#
+		` + unfitted + `the value "24/03/2022" of column e contradicts…`},
+	"an ambiguous new field stays text": {
+		in: "{\"a\":1}\n---\n" + `{"d":"03/04/2024"}`, want: "described…\ncreate…\ndescribed…\ncreate NULL|03/04/2024|#",
+	},
 	"bytes": {
 		keys: []string{"record.format=bytes"}, in: "\xff\x00", want: "described public.t(value bytes, …\ncreate ff00|#",
 	},
@@ -231,6 +244,7 @@ func TestRecordsBecomeRows(t *testing.T) {
 			if err := source.prepareAlone(given); err != nil {
 				t.Fatal(err)
 			}
+			source.ahead = nil // there are no files
 			source.topics.known.Store("t", c.traits)
 			var got []string
 			for text := range strings.SplitSeq(c.in, "---") {

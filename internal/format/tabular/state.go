@@ -92,7 +92,11 @@ func (t *task) restore(ctx context.Context) error {
 		}
 		return t.selects(id)
 	})
-	return t.restoreTables(layouts)
+	if err := t.restoreTables(layouts); err != nil {
+		return err
+	}
+	t.reviewOlder(ctx, layouts)
+	return nil
 }
 
 func (t *task) restoreTables(layouts []layout) error {
@@ -100,11 +104,12 @@ func (t *task) restoreTables(layouts []layout) error {
 		if l.Name == "" { // a user has deleted the note, and the next records describe the table again
 			continue
 		}
+		outdated := l.adoptSettings(t.options) && len(l.Key) > 0
 		restored, err := t.add(l)
 		if err != nil {
 			return err
 		}
-		if !slices.Equal(restored.Key, l.Key) {
+		if outdated || !slices.Equal(restored.Key, l.Key) {
 			t.askReloadOf(l.id())
 		}
 		if !t.idle {

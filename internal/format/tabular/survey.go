@@ -32,25 +32,33 @@ func (t *task) prepareAlone(given map[string]string) error {
 	}})
 }
 
-// sample converts about the first records, and consumes none. It returns none if that is
-// impossible.
+// sample converts the result of firstRecords.
 func (t *task) sample(ctx context.Context) ([]record.Record, error) {
-	b := &connectors.Batch{}
-	var err error
-	switch {
-	case t.idle:
-	case t.rereads:
-		b.Records, err = t.readFirst(ctx)
-	case t.plugin.Preview != nil:
-		short, cancel := context.WithTimeout(ctx, previewTimeMax)
-		defer cancel()
-		b.Records, err = t.plugin.Preview(short, t.tc.Config, sampleRecordsMax)
-	}
+	records, err := t.firstRecords(ctx)
 	if err != nil {
 		return nil, err
 	}
+	t.sampling = true
+	t.ahead.setSample(records)
+	b := &connectors.Batch{Records: records}
 	err = t.convert(b, nil)
 	return b.Records, err
+}
+
+// firstRecords returns about the first records, and consumes none. It returns none if that is
+// impossible.
+func (t *task) firstRecords(ctx context.Context) ([]record.Record, error) {
+	_, readsFiles := t.plugin.NewSource().(contract.FileScanner) // it removes a file only after a commit
+	switch {
+	case t.idle:
+	case t.rereads || readsFiles:
+		return t.readFirst(ctx)
+	case t.plugin.Preview != nil:
+		short, cancel := context.WithTimeout(ctx, previewTimeMax)
+		defer cancel()
+		return t.plugin.Preview(short, t.tc.Config, sampleRecordsMax)
+	}
+	return nil, nil
 }
 
 func (t *task) readFirst(ctx context.Context) (records []record.Record, err error) {
@@ -126,6 +134,10 @@ func (t *task) Survey(ctx context.Context, given map[string]string) (*connectors
 			s.OldRowsFix = "A plain record has no old values. Use only the new row."
 		}
 		survey.Tables, survey.Notes = append(survey.Tables, s), append(survey.Notes, t.notesOn(table, s.Unsampled)...)
+		for _, f := range table.mismatches() {
+			f.Code = connectors.CodeStepFails
+			survey.Findings = append(survey.Findings, f)
+		}
 		if len(table.held) > 0 {
 			survey.Findings = append(survey.Findings, heldFinding(table))
 		}
@@ -143,18 +155,33 @@ func (t *task) surveySample(ctx context.Context, survey *connectors.Survey) erro
 		})
 		return nil
 	}
-	for _, r := range records {
-		if bad, ok := r.Value.(*record.Unreadable); ok {
-			if !strings.EqualFold(t.tc.Config[config.ErrorsTolerance], "all") {
-				return bad.Err
-			}
-			survey.Findings = append(survey.Findings, connectors.Finding{
-				Code: connectors.CodeRecordUnfit, Message: fmt.Sprintf("The source skips records, such as this: %v.", bad.Err),
-			})
-			break
+	if waiting := firstRefusal(records, true); waiting != nil {
+		survey.Findings = append(survey.Findings, connectors.Finding{
+			Code: connectors.CodeTypesInferred, Message: fmt.Sprintf("The source needs a decision, because %v.", waiting),
+		})
+	}
+	if bad := firstRefusal(records, false); bad != nil {
+		if !strings.EqualFold(t.tc.Config[config.ErrorsTolerance], "all") {
+			return connectors.WithCode(bad, connectors.CodeRecordUnfit, "")
 		}
+		survey.Findings = append(survey.Findings, connectors.Finding{
+			Code: connectors.CodeRecordUnfit, Message: fmt.Sprintf("The source skips records, such as this: %v.", bad),
+		})
+	}
+	for _, text := range t.board.texts() {
+		survey.Notes = append(survey.Notes, connectors.Finding{Code: connectors.CodeTypesInferred, Message: text})
 	}
 	return err
+}
+
+// firstRefusal returns the error of the first record that waits, or of the first that fails.
+func firstRefusal(records []record.Record, waiting bool) error {
+	for _, r := range records {
+		if bad, ok := r.Value.(*record.Unreadable); ok && waits(bad.Err) == waiting {
+			return bad.Err
+		}
+	}
+	return nil
 }
 
 // addUnsampled adds the tables that are expected, but have had no record.
@@ -206,6 +233,10 @@ func (t *task) notesOn(table *table, unsampled bool) (notes []connectors.Finding
 	case len(inferred) > 0 && !table.Events:
 		add(connectors.CodeTypesInferred, declare, "%shas these inferred types, which later values can widen: %s.", key,
 			strings.Join(inferred, ", "))
+	}
+	if readings := table.readings(); len(readings) > 0 {
+		add(connectors.CodeTypesInferred, "To choose another reading, set "+config.RecordDecimal+" or "+
+			config.RecordDateOrder+" in the source's config.", "reads %s.", strings.Join(readings, ", "))
 	}
 	const declareKey = "If columns identify a row, declare them as the source's key."
 	switch {

@@ -33,6 +33,9 @@ type layout struct {
 	// OtherKeys is true if a message's key has differed from the key column, so a tombstone names no
 	// row.
 	OtherKeys bool `json:"other_keys,omitempty"`
+	// Detects is false in the note of a release that had no Habits.
+	Detects bool             `json:"detects,omitempty"`
+	Habits  map[string]habit `json:"habits,omitempty"`
 }
 
 type column struct {
@@ -68,7 +71,7 @@ func (l *layout) declare(o *options) {
 	}
 	for _, name := range l.Key {
 		if l.indexOf(name) < 0 {
-			l.setType(name, typeText)
+			l.setType(name, cmp.Or(o.usesOf(l.id()).Compared[name], typeText))
 		}
 	}
 }
@@ -83,6 +86,7 @@ type table struct {
 	// held lists the columns that shape lacks, because nobody has approved them.
 	held       []string
 	definition *connectors.TableDefinition
+	uses       Use
 }
 
 type slot struct {
@@ -101,13 +105,14 @@ func newTable(o *options, l layout) (*table, error) {
 		layout: l, topic: o.prefix + "." + l.id(), shape: &record.Table{Database: l.Schema, Name: l.Name},
 		slots: map[string]slot{}, definition: &connectors.TableDefinition{ID: l.id(), Irreplaceable: true},
 	}
+	t.Detects, t.uses = true, o.usesOf(l.id())
 	for i, c := range l.Columns {
 		if err := checkName(c.Name); err != nil {
 			return nil, err
 		}
 		s := slot{at: -1, typ: c.Type, declared: o.declared(c.Name)}
 		if slices.Contains(l.Key, c.Name) || matches(o.approved, l.id()+"."+c.Name) {
-			s.at = t.addColumn(i+1, c, s.declared != nil)
+			s.at = t.addColumn(i+1, c, s.declared != nil || l.Habits[c.Name].Firm)
 		} else {
 			t.held = append(t.held, c.Name)
 		}
@@ -137,14 +142,17 @@ func newTable(o *options, l layout) (*table, error) {
 func (t *table) settled(o *options) *table {
 	l := t.layout
 	for _, c := range t.Columns {
-		l.setType(c.Name, cmp.Or(c.Type, typeText))
+		if c.Type == "" {
+			l.setType(c.Name, typeText)
+			l.editHabit(c.Name, func(h *habit) { h.Empty = !l.Events })
+		}
 	}
 	settled, _ := newTable(o, l) // it has the same names
 	return settled
 }
 
 // addColumn adds a column to the shape, and returns its index. The definition has only declared
-// types.
+// and firm types.
 func (t *table) addColumn(id int, c column, declared bool) int {
 	d := connectors.ColumnDefinition{ID: id, Name: c.Name}
 	if declared {
@@ -173,11 +181,19 @@ func (l *layout) grow(o *options, slots map[string]slot, fields []value) (change
 			l.setType(v.name, widen(l.Columns[l.indexOf(v.name)].Type, v.inferType()))
 			changed = true
 		default:
-			l.setType(v.name, v.inferType())
+			l.setType(v.name, l.firstType(o, v))
 			changed = true
 		}
 	}
 	return changed
+}
+
+// firstType returns the type of a new column.
+func (l *layout) firstType(o *options, v *value) string {
+	if v.column != nil || l.Events {
+		return v.inferType()
+	}
+	return widen(o.usesOf(l.id()).Compared[v.name], v.inferType())
 }
 
 // row returns the fields as a row, without its number. Other columns get the value missing.
@@ -189,21 +205,36 @@ func (t *table) row(fields []value, missing record.Datum) (record.Row, error) {
 		if !known || s.at < 0 || s.declared != nil && s.declared.from != "" && find(fields, v.name) != v {
 			continue
 		}
-		spelling, unitUS := spell(s.typ), int64(0)
-		if s.declared != nil {
-			spelling, unitUS = s.declared.spelling, s.declared.unitUS
+		datum, err := s.datum(&t.shape.Columns[s.at], v)
+		if err != nil {
+			return nil, err
 		}
-		var err error
-		if row[s.at], err = toDatum(&t.shape.Columns[s.at], unitUS, v); err != nil {
-			return nil, fmt.Errorf("the value %.40q of column %s does not fit the type %s: %w; correct the value, or "+
-				"declare another type under columns", v.text(), v.name, spelling, err)
-		}
+		row[s.at] = datum
 	}
 	if t.definition.Columns[t.shape.Key[0]].ID == shardColumnID {
 		row[t.shape.Key[0]] = record.Text([]byte(t.topic))
 	}
 	return row, nil
 }
+
+// datum returns a value in the type of the slot's column.
+func (s slot) datum(c *record.Column, v *value) (record.Datum, error) {
+	read, d := v, cmp.Or(s.declared, &undeclared)
+	if v.meaning != nil && !keepsText(c.Family) {
+		if v.meaning.err != nil {
+			return record.Datum{}, v.meaning.err
+		}
+		read = new(v.plain())
+	}
+	datum, err := toDatum(c, d.unitUS, read)
+	if err != nil {
+		return datum, fmt.Errorf("the value %.40q of column %s does not fit the type %s: %w; correct the value, or "+
+			"declare another type under columns", v.text(), v.name, cmp.Or(d.spelling, spell(s.typ)), err)
+	}
+	return datum, nil
+}
+
+var undeclared declaration
 
 // checkKey returns an error unless the fields have a value for each column of a key.
 func checkKey(key []string, fields []value) error {

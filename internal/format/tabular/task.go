@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -55,6 +56,9 @@ type task struct {
 	idle  bool
 	// reload is the running reload, or nil.
 	reload *reload
+	board  *noteBoard
+	// sampling is true for the task of a plan, which goes on behind a record that would wait.
+	sampling bool
 
 	state state
 	// unsaved is true if the next batch must store the state.
@@ -91,10 +95,22 @@ func (t *task) prepare(tc connectors.SourceContext) error {
 		return err
 	}
 	t.tc, t.selected = tc, map[string]bool{}
-	t.tc.Config, t.tc.Cluster, t.tc.Check, t.tc.Whole = maps.Clone(tc.Config), &t.topics, t.check, false
+	t.tc.Config, t.tc.Cluster, t.tc.Check, t.tc.Whole = maps.Clone(tc.Config), &t.topics, t.checkSent, false
+	t.ahead, t.board = &lookahead{task: t}, &noteBoard{report: tc.Report, notes: map[string]string{}}
+	t.tc.Report, t.tc.Logger = t.board.setDetails, slog.New(noteHandler{tc.Logger.Handler(), t.board})
 	delete(t.tc.Config, "transforms")
 	t.idle = t.onlyTable() != "" && !t.selects(t.onlyTable())
 	return nil
+}
+
+// checkSent is SourceContext.Check. A user must learn of the records that need a decision.
+func (t *task) checkSent(r *record.Record) error {
+	err := t.check(r)
+	if err != nil {
+		t.board.set("rejected", fmt.Sprintf("The source has rejected a record at %s: %v",
+			time.Now().UTC().Format(time.RFC3339), err))
+	}
+	return err
 }
 
 // Open implements connectors.SourceTask.

@@ -66,6 +66,9 @@ func (f *folder) sync() (lines []string) {
 	defer cancel()
 	for {
 		b, err := f.task.Poll(ctx)
+		if waits(err) {
+			return append(lines, "waits: "+err.Error())
+		}
 		if err != nil {
 			f.t.Fatalf("%v after %q", err, lines)
 		}

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/notation"
 )
 
 // declaration is a user's column.
@@ -24,6 +25,8 @@ type declaration struct {
 	unitUS int64
 	// from is the place of the value. It is empty for the field with the column's name.
 	from string
+	// order is that of day, month and year, or 0.
+	order notation.Reading
 }
 
 // The places of a value besides a JSON pointer.
@@ -72,6 +75,12 @@ func parseDeclaration(name, text string) (declaration, error) {
 	if placed && d.from != fromKey && d.from != fromTime && !strings.HasPrefix(d.from, "/") &&
 		(!strings.HasPrefix(d.from, fromHeader) || d.from == fromHeader) {
 		return d, errors.New("after from, write a JSON pointer such as /customer/id, or key, time or header:NAME")
+	}
+	if base, order, _ := strings.Cut(d.spelling, " "); base == "date" || strings.HasPrefix(base, "timestamp") {
+		d.spelling, d.order = base, notation.Named(strings.TrimSpace(order))&notation.Orders
+		if order != "" && d.order == 0 {
+			return d, fmt.Errorf("after %s, write only the order of day, month and year: dmy, mdy or ymd", base)
+		}
 	}
 	if size := decimalForm.FindStringSubmatch(d.spelling); size != nil {
 		digits, _ := strconv.Atoi(size[1])
@@ -126,6 +135,45 @@ func columnOf(name, typ string) record.Column {
 	}
 	c.Name, c.Nullable = name, true
 	return c
+}
+
+// userFamilies saves the parsing of common types.
+var userFamilies = func() map[string]record.Family {
+	families := map[string]record.Family{"": record.FamilyText}
+	for _, t := range userTypes {
+		families[t[1]] = columnOf("", t[1]).Family
+	}
+	return families
+}()
+
+func familyOf(typ string) record.Family {
+	if family, ok := userFamilies[typ]; ok {
+		return family
+	}
+	return columnOf("", typ).Family
+}
+
+// keepsText reports whether a column takes texts as they are, also null markers.
+func keepsText(f record.Family) bool {
+	switch f {
+	case record.FamilyText, record.FamilyVarchar, record.FamilyChar, record.FamilyJSON, record.FamilyBlob:
+		return true
+	default:
+		return false
+	}
+}
+
+// kindOf returns notation.Signs for numbers, notation.Orders for dates, and otherwise 0.
+func kindOf(f record.Family) notation.Reading {
+	switch f {
+	case record.FamilySmallInt, record.FamilyInt, record.FamilyBigInt, record.FamilyDecimal, record.FamilyNumeric,
+		record.FamilyDouble:
+		return notation.Signs
+	case record.FamilyDate, record.FamilyDateTime, record.FamilyInstant:
+		return notation.Orders
+	default:
+		return 0
+	}
 }
 
 // widest returns the widest type with the same form of values as a type, and whether it holds
@@ -258,7 +306,7 @@ func numberDatum(c *record.Column, text string) (record.Datum, error) {
 	errRange := errors.New("it has too many digits")
 	switch c.Family {
 	case record.FamilyNumeric:
-		if numberForm.MatchString(text) { // 1.50 keeps its zero
+		if notation.IsPlainNumber([]byte(text)) { // 1.50 keeps its zero
 			return record.Text([]byte(text)), nil
 		}
 		return record.Text(n.Append(nil)), nil
@@ -290,6 +338,9 @@ func numberDatum(c *record.Column, text string) (record.Datum, error) {
 // parseTime accepts the years 1 to 9999.
 func parseTime(text string) (record.Time, error) {
 	t, err := record.ParseTime([]byte(text))
+	if errors.Is(err, record.ErrAmbiguous) && len(text) > 3 && strings.ContainsAny(text[1:3], "./-") {
+		return t, errors.New("it is no valid date")
+	}
 	if errors.Is(err, record.ErrAmbiguous) {
 		return t, errors.New("it is ambiguous; write 2024-02-29, or for a number declare unix-seconds or unix-millis")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/notation"
 )
 
 // The declarations of the types that inference gives. All sinks know them.
@@ -36,6 +37,18 @@ type value struct {
 	datum  record.Datum
 	json   []byte
 	column *record.Column
+	// meaning is set for a null marker, and for a number or date that is not in its plain form.
+	meaning *meaning
+}
+
+func (v *value) isQuoted() bool { return v.json != nil && v.json[0] == '"' }
+
+// plain returns the value that a column with a type gets for a value with a meaning.
+func (v *value) plain() value {
+	if v.meaning.text == nil {
+		return value{name: v.name, datum: record.Null()}
+	}
+	return textValue(v.name, v.meaning.text)
 }
 
 func (v *value) isSet() bool { return v.datum.Kind != record.KindAbsent && !v.datum.IsNull() }
@@ -149,14 +162,17 @@ func point(fields []value, pointer string) value {
 	return point(inner, "/"+rest)
 }
 
-// Inference takes only these forms, so that 007 and 1e5 stay text.
-var (
-	numberForm = regexp.MustCompile(`^(0|-?[1-9]\d*|-?(0|[1-9]\d*)\.\d+)$`)
-	timeForm   = regexp.MustCompile(`^[1-9]\d{3}-\d\d-\d\d([T ]\d\d:\d\d:\d\d(\.\d{1,6})?(Z|[+-]\d\d:\d\d)?)?$`)
-)
+var timeForm = regexp.MustCompile(`^[1-9]\d{3}-\d\d-\d\d([T ]\d\d:\d\d:\d\d(\.\d{1,6})?(Z|[+-]\d\d:\d\d)?)?$`)
+
+// hasISODay reports whether a text may begin like 2024-02-29.
+func hasISODay(text []byte) bool { return len(text) >= 10 && text[4] == '-' && text[7] == '-' }
 
 // inferType returns the narrowest type that holds the value, or "" if the value does not tell.
 func (v *value) inferType() string {
+	if v.meaning != nil {
+		plain := v.plain()
+		return plain.inferType()
+	}
 	if c := v.column; c != nil {
 		switch {
 		case c.Untyped || v.datum.Kind == record.KindAbsent:
@@ -170,11 +186,11 @@ func (v *value) inferType() string {
 		}
 		return c.Type
 	}
-	text, quoted := v.datum.B, v.json != nil && v.json[0] == '"'
+	text, quoted := v.datum.B, v.isQuoted()
 	switch {
 	case !v.isSet():
 		return ""
-	case timeForm.Match(text):
+	case hasISODay(text) && timeForm.Match(text):
 		return inferTime(text)
 	case quoted:
 		return typeText
@@ -182,7 +198,7 @@ func (v *value) inferType() string {
 		return typeBoolean
 	case v.json != nil && (text[0] == '{' || text[0] == '['):
 		return typeJSON
-	case v.json == nil && !numberForm.Match(text):
+	case v.json == nil && !notation.IsPlainNumber(text):
 		return typeText
 	}
 	if _, err := strconv.ParseInt(string(text), 10, 64); err == nil {

@@ -1,0 +1,160 @@
+package tabular
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+)
+
+const (
+	waiting     = "waits: a record of public.t cannot become a row: "
+	filterOnV   = `table.step.columns=[{"columns":["v"],"required":["v"],"compared":{"v":"bigint"}}]`
+	germanFirst = "id;v\n1;3,50\n"
+)
+
+// Each file is a delivery of its own. want has only the rows.
+var spellings = map[string]struct {
+	keys, files []string
+	want, note  string
+}{
+	"another column shows the sign": {files: []string{"id;n;p\n1;1.200;3,50\n"}, want: "1|1200|3.50"},
+	"a later batch shows the order": {
+		keys: []string{"batch.size=1"}, files: []string{"id,d\n1,24/03/2022\n", "id,d\n2,03/04/2022\n3,08/17/2022\n"},
+		want: "1|2022-03-24\n2|2022-03-04\n3|2022-08-17", note: "more than one order",
+	},
+	"the stored sign applies": {files: []string{germanFirst, "id;v\n2;1.200\n"}, want: "1|3.50\n2|1200"},
+	"another separator": {
+		files: []string{germanFirst, "id,v\n2,1.200\n"}, want: "1|3.50\n" + waiting + "file 1.csv, line 2: the value…",
+	},
+	"two locales": {
+		files: []string{germanFirst, "id;v\n2;1,200\n3;0.5\n", "id;v\n4;1.200\n"},
+		want:  "1|3.50\n2|1200\n3|0.5\n" + waiting + "…",
+	},
+	"a typing error": {
+		files: []string{"id;v;w\n1;3,5;3,5\n", "id;v;w\n2;1.200;3,5\n3;1.5;1\n"}, want: "1|3.5|3.5\n" + waiting + "…",
+	},
+	"two readings": {
+		keys: []string{"errors.tolerance=all"}, files: []string{"id;v\n1;950\n2;1.200\n"},
+		want: waiting + `file 0.csv, line 3: the value "1.200" of column v can mean 1.200 or 1200; set…`,
+	},
+	"declared readings": {
+		keys:  []string{"record.decimal=,", "record.date.order=dmy", "record.nulls=k.A.,-999"},
+		files: []string{"id;v;d\n1;1.200;3/4/24\n2;-999;k.A.\n"}, want: "1|1200|2024-04-03\n2|NULL|NULL",
+	},
+	"csv.decimal converts once": {keys: []string{"csv.decimal=,"}, files: []string{"id;v\n1;1,200\n"}, want: "1|1.200"},
+	"declared integer": {
+		keys: []string{"table.columns.v=int"}, files: []string{"id,v\n1,\"12,426\"\n2,\"\"\n"}, want: "1|12426\n2|NULL",
+	},
+	"codes stay text": {
+		files: []string{"id,a,b,c,d,e,f\n1,1.250,\"1,2\",NA,+4930123,192.168.100.200,1.10.12\n2,0.5,3,DE,4930,,\n"},
+		want:  "1|1.250|1,2|NA|+4930123|192.168.100.200|1.10.12\n2|0.5|3|DE|4930|NULL|NULL",
+	},
+	"harmless changes under a step": {
+		keys: []string{filterOnV}, files: []string{"id,v,w\n1,N/A,1\n", "id,v,w\n2,1.5,x\n"},
+		want: "1|NULL|1\n2|1.5|x", note: "file 1.csv, line 2",
+	},
+	"text under a step": {
+		keys: []string{filterOnV}, files: []string{"id,v\n1,5\n", "id,v\n2,five\n"},
+		want: "1|5\n" + waiting + `file 1.csv, line 2: the value "five" would change column v…`,
+	},
+	"text under the key": {files: []string{"id,v\n1,5\n", "id,v\nN/A,6\n"}, want: "1|5\n" + waiting + "…"},
+	"a missing column under a step": {
+		keys: []string{filterOnV}, files: []string{"id,v,w\n1,5,6\n", "id,w\n2,6\n"},
+		want: "1|5|6\n" + waiting + "file 1.csv, line 2: it lacks the column v…",
+	},
+}
+
+func rowsIn(lines []string) (rows []string) {
+	for _, line := range lines {
+		if _, row, isRow := strings.Cut(line, "update "); isRow {
+			rows = append(rows, row)
+		} else if !strings.Contains(line, "public.t(") {
+			rows = append(rows, line)
+		}
+	}
+	return rows
+}
+
+func (f *folder) expectNote(part string) {
+	f.t.Helper()
+	if notes := strings.Join(f.task.board.texts(), "\n"); !strings.Contains(notes, part) {
+		f.t.Errorf("the notes lack %q: %s", part, notes)
+	}
+}
+
+func TestSpellings(t *testing.T) {
+	t.Parallel()
+	for name, c := range spellings {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFolder(t)
+			var got []string
+			for i, text := range c.files {
+				f.write(fmt.Sprint(i, ".csv"), text)
+				f.restart(append(slices.Clip(c.keys), "table.key=id")...)
+				got = append(got, f.sync()...)
+			}
+			expect(t, rowsIn(got), c.want)
+			f.expectNote(c.note)
+		})
+	}
+}
+
+func TestReloadRestoresType(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("a.csv", germanFirst)
+	f.restart("table.key=id")
+	f.sync()
+	for _, step := range [][2]string{{"x", "text"}, {"1.200", "decimal"}} {
+		f.write("b.csv", "id;v\n2;"+step[0]+"\n")
+		f.sync()
+		if err := f.task.Signal(t.Context(), reloadSignal, `{"data-collections":["public.t"]}`); err != nil {
+			t.Fatal(err)
+		}
+		got := f.sync()
+		expect(t, got[len(got)-1:], "described public.t(*id bigint, v "+step[1]+")")
+	}
+}
+
+func TestOlderTableKeepsItsReading(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	for name, text := range map[string]string{
+		stateNote: `{"tables":["public.t"]}`,
+		tableNote + "public.t": `{"schema":"public","name":"t","key":["id"],"columns":[{"name":"id","type":"bigint"},` +
+			`{"name":"n","type":"numeric"},{"name":"p","type":"longtext"}]}`,
+	} {
+		stored := note(name, json.RawMessage(text))
+		position, _ := json.Marshal(stored.Position)
+		f.offsets.Store(fmt.Sprint(stored.Partition), position)
+	}
+	f.write("a.csv", "id;n;p\n1;1.200;3,50\n")
+	f.restart("table.key=id")
+	if got := f.task.table("public.t").Habits["n"].Remark; got != remarkMisread {
+		t.Errorf("before any new record, the remark is %q", got)
+	}
+	expect(t, rowsIn(f.sync()), "1|1.200|3,50")
+	f.expectNote("Column p of table public.t is text")
+	f.restart("table.key=id", "record.decimal=,", "table.columns.p=decimal")
+	expect(t, rowsIn(f.sync()), "1|1200|3.50")
+}
+
+func TestPlanAsksAndShowsWarnings(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("a.csv", "name,d\na,03/04/2024\nTotal,\n")
+	survey, err := newTask(t, f.config()).Survey(t.Context(), f.config())
+	if err != nil || len(survey.Findings) != 1 || survey.Findings[0].Code != connectors.CodeTypesInferred {
+		t.Fatalf("got %+v, %v", survey, err)
+	}
+	for _, part := range []string{"record.date.order", "looks like a total"} {
+		if !strings.Contains(fmt.Sprint(survey), part) {
+			t.Errorf("%+v lacks %q", survey, part)
+		}
+	}
+}
