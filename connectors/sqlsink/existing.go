@@ -63,7 +63,8 @@ func (t *schema) hazards(
 		}
 	}
 	folds := func(c sqldb.Column) bool {
-		return c.Key && c.Kind == "text" && strings.Contains(c.Attributes, "_ci ") && distinguishesCase(def, c.Name)
+		unchecked := c.Key && c.Kind == "text" && !c.ExactKey
+		return unchecked && strings.Contains(c.Attributes, "_ci ") && distinguishesCase(def, c.Name)
 	}
 	if at := slices.IndexFunc(tgt.Columns, folds); at >= 0 {
 		c := tgt.Columns[at]
@@ -78,13 +79,8 @@ func (t *schema) hazards(
 // distinguishesCase reports whether a key column of the source can have values that differ only in case. A MySQL
 // source declares a collation only for such columns.
 func distinguishesCase(def *connectors.TableDefinition, name string) bool {
-	if def == nil {
+	if def == nil || def.Dialect != "mysql" {
 		return true
-	}
-	if def.Dialect != "mysql" {
-		return !slices.ContainsFunc(def.Columns, func(c connectors.ColumnDefinition) bool {
-			return strings.EqualFold(c.Name, name) && c.Type == "uuid"
-		})
 	}
 	return slices.ContainsFunc(def.Columns, func(c connectors.ColumnDefinition) bool {
 		base, _, _ := strings.Cut(c.Type, "(")

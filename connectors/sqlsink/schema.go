@@ -178,6 +178,7 @@ func (t *schema) columns(ctx context.Context, tgt *sqldb.Table) error {
 		c.Precision, c.BytesMax = sqldb.PrecisionOf(t.traits, c), t.traits.BytesMax[c.Type.Base]
 		tgt.Names = append(tgt.Names, c.Name)
 		if c.Key {
+			c.ExactKey = t.choices.installed.needsExactKey(c)
 			tgt.Key = append(tgt.Key, strings.ToLower(c.Name))
 		}
 	}

@@ -169,6 +169,8 @@ func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 		fix := "reload the table. If the source does not have that constraint or index, drop it instead"
 		if s.db.ForeignKey(clash) {
 			fix = s.db.ForeignKeyFix()
+		} else if s.choices.installed != nil {
+			fix = "correct the rows at the source and reload the table, or change the index or collation in the target"
 		}
 		err = fmt.Errorf("%s: %s", clash.Err.Error(), fix) // in commit order, waiting cannot help
 	}

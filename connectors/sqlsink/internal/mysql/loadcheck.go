@@ -17,6 +17,9 @@ import (
 // suits returns an unloaded unless LOAD DATA does the same to the table as INSERT. It asks anew in each transaction,
 // whose lock keeps the table as it is.
 func (m *mysqlTransaction) suits(ctx context.Context, tgt *sqldb.Table, replace bool) error {
+	if replace && slices.ContainsFunc(tgt.Columns, func(c sqldb.Column) bool { return c.ExactKey }) {
+		return sqldb.Unloaded("the collation may make two keys equal")
+	}
 	var local bool
 	if err := m.tx.QueryRowContext(ctx, "SELECT @@local_infile").Scan(&local); err != nil {
 		return m.refusal(err)

@@ -435,11 +435,14 @@ const beyond = "18446744073709551615"
 func updates(s *sqldb.Shape) string {
 	q := dialect{}.Quote
 	keys := slices.DeleteFunc(slices.Clone(s.Keys), func(f sqldb.Field) bool { return f.To.Generated })
-	if len(keys) == 0 || !keys[0].To.Astray {
+	exact := slices.DeleteFunc(slices.Clone(keys), func(f sqldb.Field) bool { return !f.To.ExactKey })
+	if len(keys) == 0 || !keys[0].To.Astray && len(exact) == 0 {
 		return sqldb.Names(q, s.Fields, ",", "%[1]s=VALUES(%[1]s)")
 	}
+	same := sqldb.Names(q, keys, " AND ", "%[1]s<=>VALUES(%[1]s)") +
+		sqldb.Names(q, exact, "", " AND HEX(%[1]s)=HEX(VALUES(%[1]s))")
 	// Assignments are made from left to right: this one comes first, while the row is as it was.
-	list := []string{sqldb.Names(q, keys[:1], "", "%[1]s=IF("+beyond+"+(NOT ("+sqldb.Names(q, keys, " AND ", "%[1]s<=>VALUES(%[1]s)")+")),VALUES(%[1]s),NULL)")}
+	list := []string{sqldb.Names(q, keys[:1], "", "%[1]s=IF("+beyond+"+(NOT ("+same+")),VALUES(%[1]s),NULL)")}
 	for _, f := range s.Fields {
 		if f.At != keys[0].At {
 			list = append(list, sqldb.Names(q, []sqldb.Field{f}, "", "%[1]s=VALUES(%[1]s)"))
@@ -457,7 +460,8 @@ func wentAstray(me *mysql.MySQLError) bool {
 type collision struct{ err error }
 
 func (collision) Error() string {
-	return "another row already has this value in a second unique index, or in an index on a part of the key; insert.mode=upsert only replaces rows with the same key"
+	return "another row already has this value in a second unique index, or in an index on a part of the key, or " +
+		"the collation makes both keys equal; insert.mode=upsert only replaces rows with the same key"
 }
 func (c collision) Unwrap() error { return c.err }
 

@@ -39,6 +39,8 @@ type Column struct {
 	// Astray is true if the table has a second unique index, or one on a prefix. An upsert of MySQL
 	// may then find a row with another key.
 	Astray bool
+	// ExactKey is true if an upsert of MySQL must refuse a row whose key only the collation makes equal.
+	ExactKey bool
 	// Staged is true if PostgreSQL refuses to COPY into the table: a view, or one with row-level security.
 	Staged bool
 	// Stays is true if the sink could not widen the column, and checks each value instead.
