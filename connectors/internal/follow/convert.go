@@ -76,7 +76,7 @@ func (e converter) agreedColumns() (indexes []int) {
 	src, peers := e.s.Aliased(e.row.Table), e.peers()
 	for i := range src.Columns {
 		c := columnOf(e.s.Layout, src.Columns[i].Name)
-		differs := func(o *State) bool { return o.Layout.Has(c.Name) && columnOf(o.Layout, c.Name).Type != c.Type }
+		differs := func(o *State) bool { return o.hasOtherType(c.Name, c.Type) }
 		text := !e.f.transactional() && (tables.DeclaredText(&src.Columns[i]) || c.Type == tables.UnboundedText)
 		if slices.Contains(e.s.Todo.Retype, c.Name) && (text || !slices.ContainsFunc(peers, differs)) {
 			indexes = append(indexes, i)

@@ -52,8 +52,8 @@ func (e sharder) planShard(now tables.Layout) tables.Layout {
 // canCopy reports whether a renamed column's values can be copied, and overwrite no others. Only a
 // transaction can undo a conversion that fails halfway.
 func (e sharder) canCopy(was, next tables.KnownColumn) bool {
-	otherType := func(o *State) bool { return o.Layout.Has(next.Name) && columnOf(o.Layout, next.Name).Type != was.Type }
-	converts := was.Type != next.Type || slices.ContainsFunc(e.peers(), otherType)
+	otherType := func(o *State) bool { return o.hasOtherType(next.Name, was.Type) }
+	converts := !tables.SameMeaning(was.Type, next.Type) || slices.ContainsFunc(e.peers(), otherType)
 	return e.f.Rename && !e.s.Layout.Has(next.Name) && (!converts || e.f.transactional())
 }
 

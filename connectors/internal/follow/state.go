@@ -204,6 +204,11 @@ func renameIn(l *tables.Layout, to map[string]string) {
 	}
 }
 
+// hasOtherType reports whether the state has a column with another type than typ.
+func (s *State) hasOtherType(column, typ string) bool {
+	return s.Layout.Has(column) && !tables.SameMeaning(columnOf(s.Layout, column).Type, typ)
+}
+
 // columnOf returns a column by its name, or the zero value.
 func columnOf(l tables.Layout, name string) tables.KnownColumn {
 	if i := slices.IndexFunc(l.Columns, func(c tables.KnownColumn) bool { return c.Name == name }); i >= 0 {
