@@ -91,6 +91,12 @@ func (t *task) queryLosses(c *record.Column, typ string, inKey bool) (losses []s
 	if t.mode.analytics && !inKey && tables.IsNumeric(c) && to.scalar().kind == kindDecimal {
 		losses = append(losses, tables.NumericLoss(to.scalar().scale))
 	}
+	if to.kind == kindDecimal && to.scale < numericScale {
+		losses = append(losses, "a quotient of decimals is cut to the dividend's fraction digits, so write toFloat64(a) / b")
+	}
+	if inKey && !t.mode.analytics && t.serverVersion >= tokens {
+		losses = append(losses, "outer joins give 0 or empty text for null, unless they set join_use_nulls=1")
+	}
 	switch {
 	case to.overflows():
 		losses = append(losses, "products can overflow without an error"+advice)

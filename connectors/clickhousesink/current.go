@@ -3,6 +3,8 @@ package clickhousesink
 import (
 	"context"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -20,7 +22,22 @@ const (
 	currentSuffix = "__current"
 	// currentComment begins the comment of such a view. A hash of its query and types follows.
 	currentComment = "Millrace keeps this view of the current rows. Version "
+	// nullableComment begins it if the view's columns are Nullable.
+	nullableComment = currentComment + "2-"
 )
+
+// mayBeNullable matches the types that are not Nullable, but can be.
+var mayBeNullable = regexp.MustCompile(
+	`^(LowCardinality\()?(U?Int\d|Float|Decimal|String|FixedString|Date|Bool|UUID|IPv|Enum)`)
+
+// nullableSQL selects a column as Nullable. By default, outer joins and aggregates over no rows give
+// other columns 0 or empty text instead of NULL. Conditions on the result still use the primary key.
+func (c *column) nullableSQL() string {
+	if !mayBeNullable.MatchString(c.text) {
+		return quote(c.name)
+	}
+	return "toNullable(" + quote(c.name) + ") AS " + quote(c.name)
+}
 
 func (t *task) keepsCurrent() bool { return t.mode.analytics && !t.mode.insert }
 
@@ -76,11 +93,12 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 	if err := t.read(ctx, tgt); err != nil || len(tgt.columns) == 0 {
 		return err
 	}
-	var names, types []string
+	var names, nullables, types []string
 	for i, c := range tgt.columns {
 		internal := i == tgt.version || i == tgt.deleted || follow.IsOwn(c.name) || c.name == contract.RowColumn
 		if !internal && !c.ephemeral {
 			names, types = append(names, quote(c.name)), append(types, c.text)
+			nullables = append(nullables, c.nullableSQL())
 		}
 	}
 	for _, c := range t.follower.Shape.Table(&record.Table{}).Columns {
@@ -91,10 +109,19 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 	if len(names) == 0 {
 		return t.dropCurrent(ctx, table)
 	}
-	query := "SELECT " + strings.Join(names, ", ") + " FROM " + t.currentRows(tgt)
-	want := fmt.Sprintf("%s%016x", currentComment, xxhash.Sum64String(query+strings.Join(types, ",")))
-	if have, err := t.checkCurrent(ctx, table); err != nil || have == want {
+	have, err := t.checkCurrent(ctx, table)
+	if err != nil {
 		return err
+	}
+	comment, selected := nullableComment, nullables
+	if isFormerView(have) && !slices.Equal(names, nullables) {
+		comment, selected = currentComment, names
+		t.formerViews.gone = false
+	}
+	query := "SELECT " + strings.Join(selected, ", ") + " FROM " + t.currentRows(tgt)
+	want := fmt.Sprintf("%s%016x", comment, xxhash.Sum64String(query+strings.Join(types, ",")))
+	if have == want {
+		return nil
 	}
 	view := table + currentSuffix
 	if err := t.run(ctx, "CREATE OR REPLACE VIEW "+quote(view)+" AS ("+query+") COMMENT "+literal(want)); err != nil {

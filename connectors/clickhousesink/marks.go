@@ -19,6 +19,9 @@ const marksKept = 1000
 // ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
 func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
 	t.checkNotices(ctx) // an idle sink has no other occasion
+	if err := t.formerViews.check(ctx, t, now); err != nil {
+		t.tc.Logger.Debug("cannot check the views of current rows", "err", err)
+	}
 	return t.follower.ConfirmTarget(ctx, now)
 }
 

@@ -27,6 +27,7 @@ type task struct {
 	server           server
 	serverVersion    int
 	events           tables.Reader
+	formerViews      formerViews
 	keys             tables.Keys
 	owners           *tables.Owners
 	event            *record.Record // the sample of the table event that is being applied
