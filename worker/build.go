@@ -300,6 +300,7 @@ func settings(p *connectors.Plugin, v configdef.Values, d runner.Deps) runner.Se
 		s.Late, s.Events = v.Bool(config.StreamLate), v.Bool(config.StreamEvents)
 		s.Truncations = v.Bool(config.StreamTruncations)
 		s.ParkRows = v.Bool(config.ParkRows)
+		s.TrimChar = v.Bool(config.TrimChar)
 		if tables := v.String(config.StreamTables); tables != "" {
 			s.Tables = regexp.MustCompile("^(?:" + tables + ")$") // checked by the spec
 		}

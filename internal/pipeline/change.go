@@ -79,6 +79,7 @@ func (s *Service) prepare(ctx context.Context, spec api.PipelineSpec) (*change, 
 		return nil, refuseSpec(err)
 	}
 	c.stored, c.heals = old, old.Heals || old.Index == 0
+	c.padding = paddingRule{former: old, allNodesTrim: s.cluster.KnowsContext}
 	c.next = &Pipeline{
 		Spec: spec, ID: old.ID, Index: old.Index, CutOver: old.CutOver, Skipped: old.Skipped,
 		Heals: c.heals, Returns: old.Returns, CutoverRequest: old.CutoverRequest,

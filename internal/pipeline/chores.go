@@ -22,6 +22,7 @@ const (
 	changeChore chore = iota
 	logChore
 	trimChore
+	paddingChore
 	choreCount
 )
 
@@ -29,6 +30,7 @@ const (
 func (w *watcher) chores() []supervisor.Chore {
 	var logs logWatch
 	var topics trimmer
+	var padded paddingWatch
 	var oldRows oldRowUpgrade
 	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
 		return supervisor.Chore{Pause: choreEvery, Run: func(ctx context.Context, sup *supervisor.Supervisor) {
@@ -59,6 +61,9 @@ func (w *watcher) chores() []supervisor.Chore {
 				w.log.Warn("cannot delete the records that all readers have passed", "err", err)
 			}
 			w.board.setWarnings(trimChore, topics.problems())
+			if err := padded.check(ctx, o.Pipeline, w.board, time.Now()); err != nil {
+				w.log.Debug("cannot look for padded columns", "err", err)
+			}
 			if err := logs.check(ctx, o, w.board, time.Now()); err != nil {
 				w.log.Debug("cannot check the log of a source", "err", err)
 			}

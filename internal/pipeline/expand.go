@@ -177,6 +177,7 @@ func (d *definition) targetConfig(t target, streams []string) settings {
 		paused = append(paused, strings.ReplaceAll(table, ",", `\x2c`))
 	}
 	d.addSourceSystem(t, c)
+	c[config.TrimChar] = d.padding.keyFor(t)
 	if !t.endpoint.Target.Log { // --take-over gives its tokens to all targets
 		c[contract.TakeOverKey] = strings.Join(t.TakeOver, ",")
 	}

@@ -190,6 +190,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkExcludedCase()
 		p.checkHostAliases(ctx)
 		p.checkApplications(ctx)
+		p.checkAnswers(ctx)
 		p.checkCollisions(ctx, s.foreignCopies(ctx, p))
 		s.checkReaders(p)
 	}

@@ -51,6 +51,8 @@ type definition struct {
 	stored *Pipeline
 	// heals is Pipeline.Heals.
 	heals bool
+	// padding chooses whether a target trims char(n).
+	padding paddingRule
 }
 
 // source and target have the config keys from their URL's parameters in Config.

@@ -52,6 +52,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	o := s.observe(p)
 	status, b := o.status(), s.boardOf(name)
 	status.Functions = o.functionLoads()
+	status.Problems = append(status.Problems, o.answerWarnings()...)
 	status.Notes = append(status.Notes, o.oldValueNotes()...)
 	status.Notes = append(status.Notes, o.transactionNotes()...)
 	for _, f := range s.functionsOf(p) {
@@ -213,7 +214,7 @@ func (o observation) resumeCommand() string {
 }
 
 // concerns returns the problems of a member, except the normal wait for a worker, those of removed
-// tables, and missed changes, which nothing can fix.
+// tables, answerWarnings, and missed changes, which nothing can fix.
 func (o observation) concerns(m Member) []health.Problem {
 	problems := slices.Concat(o.reports[m.Name].Problems, o.skipped(m))
 	if len(problems) == 0 {
@@ -230,8 +231,22 @@ func (o observation) concerns(m Member) []health.Problem {
 	}
 	return slices.DeleteFunc(problems, func(p health.Problem) bool {
 		return p.Kind == health.Unassigned && p.Severity == health.Warning || removed[p.Table] ||
-			p.Code == connectors.CodeChangesMissed || o.matchesElsewhere(m, p) || o.isAnswered(m, p)
+			p.Code == connectors.CodeChangesMissed || p.Code == connectors.CodeAnswersDiffer ||
+			o.matchesElsewhere(m, p) || o.isAnswered(m, p)
 	})
+}
+
+// answerWarnings returns the known differences between the answers of copies and sources. These copies
+// have all rows, so the warnings change no state.
+func (o observation) answerWarnings() (warnings []api.PipelineProblem) {
+	for _, m := range o.With(api.RoleTarget) {
+		for _, p := range o.reports[m.Name].Problems {
+			if p.Code == connectors.CodeAnswersDiffer {
+				warnings = append(warnings, o.problemOf(m, p))
+			}
+		}
+	}
+	return warnings
 }
 
 // matchesElsewhere reports whether a join or sum misses a table that another source has. Such a

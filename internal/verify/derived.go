@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/padding"
 )
 
 // Derived describes the rows that steps make of a source's tables. They stand for the source.
@@ -109,7 +110,7 @@ func (c *column) render(p pair, f *change.Field) []byte {
 		return bytes.ToLower(text)
 	case asText:
 		if p.trim {
-			return trimBlanks(text)
+			return padding.TrimText(text)
 		}
 	case asJSON, asList:
 	}

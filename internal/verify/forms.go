@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/padding"
 )
 
 // kind is how the values of a pair of columns are compared.
@@ -77,8 +78,23 @@ func (c *column) base() string {
 // lacksDashes reports whether a column of MySQL has UUIDs as 16 bytes, or as 32 digits.
 func (c *column) lacksDashes() bool { return c.is(octets...) || strings.HasSuffix(c.Type, "char(32)") }
 
-// filled: PostgreSQL's character(n), which has its blanks.
-func (c *column) filled() bool { return c.pg && strings.HasPrefix(c.Type, "character(") }
+// filled reports whether a column is PostgreSQL's character(n), which has its blanks.
+func (c *column) filled() bool { return c.pg && padding.Has(&c.Column) && !c.is(record.FamilyArray) }
+
+// trimPadding makes a pair expect a copy without the padding of char(n). A type that pads its values
+// again is compared without the blanks.
+func (p *pair) trimPadding(a, b *column) {
+	switch {
+	case !padding.Has(&a.Column):
+	case p.kind == asText:
+		p.trim = p.trim || a.derived // a step can add blanks to MySQL's values
+	case p.kind == asList:
+		p.fold[0] = chain(padding.TrimItems, p.fold[0])
+		if padding.Has(&b.Column) {
+			p.fold[1] = chain(padding.TrimItems, p.fold[1])
+		}
+	}
+}
 
 // pair says how a column of the source and its copy are compared.
 func (c *Comparison) pair(a, b *column) pair {
@@ -152,6 +168,9 @@ func (c *Comparison) pair(a, b *column) pair {
 		p.fold = [2]func([]byte) []byte{f, f}
 	default:
 		p.trim = a.filled() || b.filled()
+	}
+	if c.o.CharTrimmed {
+		p.trimPadding(a, b)
 	}
 	if c.o.NULReplaced && b.pg {
 		p.replaceNUL()

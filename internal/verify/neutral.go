@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/padding"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -62,12 +63,17 @@ func (c *Comparison) pairNeutral(a, b *column) pair {
 		}
 	case a.is(octets...), a.is(record.FamilyVector):
 		p.kind, form = asBytes, contract.Bytes
+	case a.filled() && c.o.CharTrimmed: // a blank in the copy is a difference
+		p.trim = true
 	case a.filled():
-		p.trim, p.fold[1], form = true, trimBlanks, contract.TextWithoutBlanks
+		p.trim, p.fold[1], form = true, padding.TrimText, contract.TextWithoutBlanks
 	}
 	b.Family = record.FamilyText
 	if b.setForm(form); b.sql.Decode != nil {
 		p.fold[1] = b.sql.Decode
+	}
+	if c.o.CharTrimmed {
+		p.trimPadding(a, b)
 	}
 	if c.o.NULReplaced {
 		p.replaceNUL()
@@ -90,8 +96,6 @@ func foldVariant(text []byte) []byte {
 	}
 	return text
 }
-
-func trimBlanks(text []byte) []byte { return text[:len(bytes.TrimRight(text, " "))] }
 
 // trimFraction removes the zeros that end a fraction.
 func trimFraction(text []byte) []byte {

@@ -33,6 +33,8 @@ type Options struct {
 	CopyColumn func(name string) string
 	// NULReplaced means that the copy has U+FFFD in place of each NUL byte in text.
 	NULReplaced bool
+	// CharTrimmed means that the copy has char(n) without its padding.
+	CharTrimmed bool
 	// Skip names columns that are not compared. Optional.
 	Skip func(column string) bool
 	// ZeroNull: dates of MySQL that PostgreSQL has not are NULL in the copy.

@@ -58,6 +58,8 @@ type Settings struct {
 	Transform func(*record.Record) (bool, error)
 	// Recoded: a sink's task gets bytes that differ from its messages, so dead letters cannot use what it rejects.
 	Recoded bool
+	// TrimChar is the key config.TrimChar of a sink.
+	TrimChar bool
 
 	// Tables, Late, Events, Truncations, ParkSecret and ParkSteps are the keys for stream topics in
 	// package config. Tables is nil for all.

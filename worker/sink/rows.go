@@ -164,6 +164,9 @@ func (l *loop) read(r *rows, m kafka.Fetched, at string) (stage string, err erro
 	if l.Settings.Transform != nil {
 		r.records, err = l.transform(r.records, before)
 	}
+	if l.Settings.TrimChar && err == nil {
+		l.trimmer.Trim(r.records[before:])
+	}
 	if l.Settings.Events {
 		keepOwnParts(&m, r.records[before:])
 	}

@@ -32,6 +32,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/convert"
+	"github.com/millrace/millrace/internal/format/padding"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -253,8 +254,9 @@ type loop struct {
 	// rejected are the tolerated records of an open transaction. They come again if the target discards it.
 	rejected map[recordPlace]bool
 
-	decoder sync.Mutex        // guards: dec, the transforms, labels
+	decoder sync.Mutex        // guards: dec, the transforms, labels, trimmer
 	labels  map[string]string // the table's topic for each label of a stream
+	trimmer padding.Trimmer
 
 	reader   reader
 	ahead    chan *input // the next input, while lookAhead reads it; nil: nothing is read ahead

@@ -151,6 +151,10 @@ func (e *End) Close() {
 // Stream returns the topic that carries all tables of a source, or "" if each has its own.
 func (e *End) Stream() string { return e.resolved[connectors.StreamTopicKey] }
 
+func (e *End) trimsChar() bool {
+	return strings.EqualFold(strings.TrimSpace(e.resolved[config.TrimChar]), "true")
+}
+
 // Survey describes the tables that a source connector captures, as its sinks get them.
 func (e *End) Survey(ctx context.Context) (*connectors.Survey, error) {
 	surveyor, ok := e.Task.(connectors.Surveyor)

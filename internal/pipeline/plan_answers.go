@@ -1,0 +1,175 @@
+package pipeline
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/pairing"
+)
+
+// copiedColumn is a source's column with its table's copy in one target.
+type copiedColumn struct {
+	*record.Column
+	source Member
+	table  *record.Table
+	copy   *api.PlannedCopy
+	inKey  bool
+}
+
+func (c copiedColumn) fullName() string { return c.table.Database + "." + c.table.Name + "." + c.Name }
+
+// targetType is empty if the target has not planned the column.
+func (c copiedColumn) targetType() string {
+	for _, planned := range c.copy.Columns {
+		if planned.Name == c.Name {
+			return planned.TargetType
+		}
+	}
+	return ""
+}
+
+// queryDifferences are the rules of a source's SQL that no type of a warehouse has.
+var queryDifferences = []struct {
+	message, fix string
+	applies      func(copiedColumn, verify.Collation) bool
+}{
+	{
+		"Only the source ignores letter case in",
+		"Compare and group by lower(column), in ClickHouse lowerUTF8(column). A search index has case_insensitive.",
+		func(c copiedColumn, collation verify.Collation) bool {
+			name := c.Type[strings.LastIndexByte(c.Type, '.')+1:]
+			return collation.IgnoresCase || strings.TrimSuffix(name, "[]") == "citext"
+		},
+	},
+	{
+		"Only the source ignores accents in",
+		`Use strip_accents(column) in DuckDB, or replaceRegexpAll(normalizeUTF8NFD(column), '\\pM', '') in ClickHouse.`,
+		func(_ copiedColumn, collation verify.Collation) bool { return collation.IgnoresAccents },
+	},
+	{
+		"Only the source ignores trailing blanks in", "Compare and group by rtrim(column).",
+		func(c copiedColumn, collation verify.Collation) bool {
+			return collation.IgnoresBlanks && (c.Family == record.FamilyVarchar || c.Family == record.FamilyText)
+		},
+	},
+	{
+		"The copy sorts enums by their names in", "Sort by CASE column WHEN 'first' THEN 1 ... END.",
+		func(c copiedColumn, _ verify.Collation) bool {
+			return c.Family == record.FamilyEnum || c.Family == record.FamilyLabel
+		},
+	},
+	{
+		"Only the source drops the fraction when it divides integers, as in", "Use trunc(a / b).",
+		func(c copiedColumn, _ verify.Collation) bool {
+			isInteger := c.Family == record.FamilySmallInt || c.Family == record.FamilyInt || c.Family == record.FamilyBigInt
+			isQuantity, hasSQL := isInteger && !c.inKey, c.copy.Query != ""
+			return isQuantity && hasSQL && c.source.endpoint().System == "postgres"
+		},
+	},
+}
+
+// checkAnswers names the columns on which a copy's queries can give other answers than the source.
+func (p *planner) checkAnswers(ctx context.Context) {
+	var collations map[sourceColumn]verify.Collation
+	for _, t := range p.targets {
+		if t.endpoint.Target.Events || t.isForApplication() {
+			continue
+		}
+		columns := p.copiedColumns(t)
+		p.checkPadding(t, columns)
+		if !slices.Contains(t.endpoint.Target.Purposes, connectors.PurposeAnalytics) {
+			continue
+		}
+		if collations == nil {
+			collations = p.readCollations(ctx)
+		}
+		for _, d := range queryDifferences {
+			var names []string
+			for _, c := range columns {
+				if d.applies(c, collations[sourceColumn{c.source.Part, c.table.Database, c.table.Name, c.Name}]) {
+					names = append(names, c.fullName())
+				}
+			}
+			if len(names) > 0 {
+				p.add(api.SeverityNote, t.Name, connectors.Finding{
+					Code: connectors.CodeAnswersDiffer, Message: d.message + " " + enumerateColumns(names) + ".", Fix: d.fix,
+				})
+			}
+		}
+	}
+}
+
+// enumerateColumns lists schema.table.column names, which are grouped by table. Unlike enumerate, it
+// has room for all columns of a small schema, because a user must know each of them.
+func enumerateColumns(names []string) string {
+	const columnsMax = 40
+	var list []string
+	previous := ""
+	for _, name := range names[:min(len(names), columnsMax)] {
+		table := name[:strings.LastIndexByte(name, '.')]
+		if table == previous {
+			name = name[len(table):]
+		}
+		list, previous = append(list, name), table
+	}
+	if len(names) > columnsMax {
+		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), len(names)-columnsMax)
+	}
+	return strings.Join(list, ", ")
+}
+
+func (p *planner) copiedColumns(t target) (columns []copiedColumn) {
+	for _, i := range p.tablesFor(t) {
+		planned, table := p.out.Tables[i], p.surveyed[i].Table
+		at := slices.IndexFunc(planned.Copies, func(c api.PlannedCopy) bool { return c.Target == t.Name })
+		if at < 0 {
+			continue
+		}
+		for n := range table.Columns {
+			columns = append(columns, copiedColumn{
+				Column: &table.Columns[n], source: p.next.End(planned.Source), table: table, copy: &planned.Copies[at],
+				inKey: slices.Contains(table.Key, n),
+			})
+		}
+	}
+	return columns
+}
+
+type sourceColumn struct{ source, schema, table, column string }
+
+// readCollations asks the SQL sources for the collations of the planned tables.
+func (p *planner) readCollations(ctx context.Context) map[sourceColumn]verify.Collation {
+	all := map[sourceColumn]verify.Collation{}
+	for _, m := range p.next.With(api.RoleSource) {
+		schemas := map[string]bool{}
+		for i, t := range p.out.Tables {
+			if t.Source == m.Part {
+				schemas[p.surveyed[i].Table.Database] = true
+			}
+		}
+		err := m.withEnd(ctx, func(end *pairing.End) error {
+			for schema := range schemas {
+				found, err := verify.ReadCollations(ctx, end.DB.SQL, end.DB.Postgres, schema)
+				if err != nil {
+					return err
+				}
+				for name, collation := range found {
+					all[sourceColumn{m.Part, schema, name[0], name[1]}] = collation
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			p.add(api.SeverityWarning, m.Part, connectors.Finding{
+				Code: connectors.CodeCheckFailed, Message: "The plan has not checked the collations: " + err.Error(),
+			})
+		}
+	}
+	return all
+}
