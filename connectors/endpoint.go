@@ -118,6 +118,10 @@ type SourceEndpoint struct {
 	Documents bool
 	// ZeroDates means that columns can have dates such as 0000-00-00.
 	ZeroDates bool
+	// PadsChar means that values of char(n) have trailing blanks, which the source's queries ignore.
+	PadsChar bool
+	// WholeQuotients means that the source's SQL drops the fraction when it divides integers.
+	WholeQuotients bool
 	// ReadsLater reports whether a change can carry a later version of its row. Optional.
 	ReadsLater func(config map[string]string) bool
 	// ObjectKeys identify the objects that the source keeps on its server, such as a replication

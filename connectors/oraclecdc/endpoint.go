@@ -19,7 +19,7 @@ func init() {
 		Managed: map[string]string{keyHost: "url", keyPort: "url", keySnapshotMode: "", keyTombstones: ""},
 		URLKeys: []string{keyHost, keyPort, keyUser, keyPassword},
 		Source: &connectors.SourceEndpoint{
-			Config: pipelineConfig, Records: true, Rereads: func(map[string]string) bool { return true },
+			Config: pipelineConfig, Records: true, Rereads: func(map[string]string) bool { return true }, PadsChar: true,
 		},
 	})
 }

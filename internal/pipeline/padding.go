@@ -1,7 +1,6 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -56,12 +55,6 @@ func (m Member) trimsChar() bool {
 	return strings.EqualFold(strings.TrimSpace(m.Config[config.TrimChar]), "true")
 }
 
-// padsChar reports whether a source's values of char(n) have trailing blanks. MySQL removes them.
-func (m Member) padsChar() bool {
-	system := cmp.Or(m.endpoint().System, m.endpoint().Class)
-	return system == "postgres" || system == "oracle"
-}
-
 // paddingFinding describes the columns whose padding a target compares.
 func paddingFinding(t target, columns []string, exists bool) connectors.Finding {
 	fix := "Set " + setTrimChar + "."
@@ -84,7 +77,7 @@ func paddingFinding(t target, columns []string, exists bool) connectors.Finding 
 func (p *planner) checkPadding(t target, columns []copiedColumn) {
 	var padded, lasting []string
 	for _, c := range columns {
-		if !padding.Has(c.Column) || !c.source.padsChar() || padding.Has(&record.Column{Type: c.targetType()}) {
+		if !padding.Has(c.Column) || !c.source.AsSource().PadsChar || padding.Has(&record.Column{Type: c.targetType()}) {
 			continue
 		}
 		padded = append(padded, c.fullName())
@@ -154,7 +147,7 @@ func (p *Pipeline) surveyPadded(ctx context.Context, sink Member) (columns []str
 	ctx, cancel := context.WithTimeout(ctx, planTime)
 	defer cancel()
 	for _, source := range p.With(api.RoleSource) {
-		if !source.padsChar() {
+		if !source.AsSource().PadsChar {
 			continue
 		}
 		survey := &connectors.Survey{}

@@ -69,7 +69,7 @@ var queryDifferences = []struct {
 		func(c copiedColumn, _ verify.Collation) bool {
 			isInteger := c.Family == record.FamilySmallInt || c.Family == record.FamilyInt || c.Family == record.FamilyBigInt
 			isQuantity, hasSQL := isInteger && !c.inKey, c.copy.Query != ""
-			return isQuantity && hasSQL && c.source.endpoint().System == "postgres"
+			return isQuantity && hasSQL && c.source.AsSource().WholeQuotients
 		},
 	},
 }
