@@ -11,6 +11,9 @@
 // replaced, and is read anew. A file that has grown is read on. It is deleted or moved when its end is durable in the topic (I2), and only then, and its position
 // is forgotten after it.
 //
+// A checksum of all bytes before the position finds any other change on disk. It is compared only after the
+// file's ctime has changed (checksum.go, revisions.go).
+//
 // On disk a position follows its file to another name, and to a copy that was made before the file was cut (moved.go):
 // so are logs rotated.
 //

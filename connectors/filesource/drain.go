@@ -11,10 +11,17 @@ import (
 // goroutine.
 type drain struct {
 	asked chan struct{}
-	// listing is true until the next list. awaited then has each unread file with the time of its last
-	// change. It is nil if nobody waits.
+	// listing is true until the next list. awaited then has each unread file as it was at the time
+	// since. It is nil if nobody waits.
 	listing bool
-	awaited map[string]time.Time
+	awaited map[string]found
+	since   time.Time
+}
+
+// awaits reports whether a Drain waits for a file.
+func (d *drain) awaits(name string) bool {
+	_, awaited := d.awaited[name]
+	return awaited || d.listing
 }
 
 // Drain implements connectors.Drainer.
@@ -29,15 +36,20 @@ func (d *drain) update(all []found, files map[string]*known) {
 	if !d.listing && d.awaited == nil {
 		return
 	}
-	left := map[string]time.Time{}
+	if d.listing {
+		d.since = time.Now()
+	}
+	left := map[string]found{}
 	for _, f := range all {
-		changed, awaited := d.awaited[f.name]
+		first, awaited := d.awaited[f.name]
 		if d.listing {
-			changed, awaited = f.changed, true
+			first, awaited = f, true
 		}
 		k := files[f.name]
-		if awaited && (k.reading != nil || !k.done(f) && k.archived.IsZero() && !k.tried.changed.After(changed)) {
-			left[f.name] = changed
+		hasLater := k.started.After(d.since) && k.tried.size > first.size && k.begun() && !k.lost
+		isUnread := (!k.done(f) || k.isRevised()) && k.archived.IsZero() && !hasLater
+		if awaited && (k.reading != nil || isUnread) {
+			left[f.name] = first
 		}
 	}
 	d.listing, d.awaited = false, left

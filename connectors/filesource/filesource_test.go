@@ -62,6 +62,12 @@ func (k *topic) commit(t testing.TB, s *source, batches []*connectors.Batch) {
 		if k.offsets == nil {
 			k.offsets = map[string]map[string]any{}
 		}
+		for _, note := range b.Notes {
+			name, _ := json.Marshal(note.Partition)
+			if k.offsets[string(name)] = note.Position; note.Position == nil {
+				delete(k.offsets, string(name))
+			}
+		}
 		if b.Offset.Position == nil {
 			delete(k.offsets, string(key))
 		} else {

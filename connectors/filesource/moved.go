@@ -33,6 +33,8 @@ type origin struct {
 	reading bool
 	// gone is when no file was found any more that the position is of.
 	gone time.Time
+	// superseded means that other content was read under the name since. A return is then a change.
+	superseded bool
 }
 
 // moves finds out which files are earlier ones under another name.
@@ -99,21 +101,26 @@ func (m *moves) sort(ctx context.Context) error {
 		origins = append(origins, o)
 		now, there := m.there[name]
 		settled := k.Mark == "" || k.done(now) // it has moved and was not read since, or it is as it was read
-		if there && now.inode == 0 || o.reading || settled && (k.Inode == 0 || k.Inode == now.inode) {
+		canCheck := there && k.Mark != "" && !m.readsOnce()
+		checks := canCheck && k.needsCheck(now, m.drain.awaits(name), time.Now())
+		isInPlace := settled && (k.Inode == 0 || k.Inode == now.inode)
+		if now.tag != "" || o.reading || isInPlace && !checks {
 			continue
 		}
 		same := false
 		if there {
 			var err error
-			if same, err = m.holds(ctx, now, o); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if same, err = m.keeps(ctx, now, o, checks); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
-		if same {
-			k.Inode = now.inode // a copy in its place, as from a backup, is not looked into again
-		} else {
+		if !same {
 			m.adrift[name] = o
 		}
+	}
+	for _, o := range m.gone {
+		later := m.adrift[o.name]
+		o.superseded = o.superseded || later != nil && later.At > 0
 	}
 	for _, o := range origins {
 		if o.Inode != 0 {
@@ -124,6 +131,27 @@ func (m *moves) sort(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// keeps reports whether a file continues at its own position. With checks, it compares all bytes.
+func (m *moves) keeps(ctx context.Context, f found, o *origin, checks bool) (bool, error) {
+	k := m.files[f.name]
+	same, err := m.holds(ctx, f, o, checksum{})
+	if same && checks {
+		same, err = revisions{m.source}.check(ctx, f, k)
+	}
+	if !same {
+		return false, err
+	}
+	if k.Inode != f.inode && k.isTouched(f) && o.version.Sum.Bytes > 0 { // an equal copy is no touch
+		k.Time = modifiedUS(f)
+	}
+	k.Inode = f.inode                                           // a copy in its place, as from a backup, is not looked into again
+	savesCheck := k.version != o.version && f.size > batchBytes // that of the next task
+	if k.done(f) && (savesCheck || k.version.Sum != o.version.Sum || k.Time != o.Time) {
+		err = m.send(ctx, m.withPosition(&connectors.Batch{}, f.name, &k.position))
+	}
+	return true, err
 }
 
 // find looks for the earlier name of a file.
@@ -181,12 +209,12 @@ func (m *moves) copying(ctx context.Context, f found) error {
 
 // take moves a position to a file that holds what was read under the earlier name. The furthest one counts.
 func (m *moves) take(ctx context.Context, f found, o *origin) error {
-	if had := m.to[f.name]; had != nil && had.At >= o.At {
+	if had := m.to[f.name]; had != nil && had.At >= o.At || o.superseded && o.name == f.name {
 		return nil
 	}
 	same, err := o.reading && o.Inode == f.inode, error(nil)
 	if !same && o.begun() {
-		same, err = m.holds(ctx, f, o)
+		same, err = m.holds(ctx, f, o, o.version.Sum)
 	}
 	switch {
 	case !same || err != nil:
@@ -198,8 +226,9 @@ func (m *moves) take(ctx context.Context, f found, o *origin) error {
 	return err
 }
 
-// holds reports whether a file holds what was read under a name.
-func (m *moves) holds(ctx context.Context, f found, o *origin) (bool, error) {
+// holds reports whether a file holds what was read under a name. It compares both ends, and the
+// bytes that a checksum covers.
+func (m *moves) holds(ctx context.Context, f found, o *origin, sum checksum) (bool, error) {
 	c, err := m.place.open(ctx, f)
 	if err != nil {
 		return false, err
@@ -209,12 +238,17 @@ func (m *moves) holds(ctx context.Context, f found, o *origin) (bool, error) {
 	switch {
 	case packed(f.name) && !packed(o.name):
 		mark, err = markUnpacked(f, c, o.At)
+		sum = checksum{}
 	case !m.grows(o.name):
 		mark, err = markOf(f, c, f.size)
 	case f.size >= o.At:
 		mark, err = markOf(f, c, o.At)
 	}
-	return err == nil && mark == o.Mark, err
+	if err != nil || mark != o.Mark || (revisions{m.source}).extendsLastRow(f, c, &o.position) {
+		return false, err
+	}
+	present, err := checksum{}.extend(c, sum.Bytes, ctx.Err)
+	return err == nil && present == sum, err
 }
 
 // settle gives each file the position that it has now.
@@ -234,19 +268,22 @@ func (m *moves) settle(ctx context.Context) error {
 		if _, there := m.there[name]; !there {
 			continue // look forgets it
 		}
-		k.position = position{}
+		k.position = position{version: version{Revised: !taken[o] && (o.At > 0 || o.version.Revised)}}
 		if !taken[o] {
-			m.log.Warn("a file was replaced; the source reads the new one from its beginning", "file", name, "read", o.At)
+			m.log.Log(ctx, m.replacedLevel(),
+				"a file was replaced; the source reads the new one from its beginning", "file", name, "read", o.At)
 		}
 	}
 	for name, o := range m.to {
 		p := o.position
 		if p.Inode = m.there[name].inode; packed(name) != packed(o.name) { // it most likely ends there
-			p.Size, p.Time, p.Mark = 0, 0, ""
+			p.Size, p.Time, p.Mark, p.version = 0, 0, "", version{}
+		} else if f := m.there[name]; p.Time != 0 && p.Size == f.size { // a copy is no touch
+			p.Time = modifiedUS(f)
 		}
 		m.files[name].position = p
 		m.log.Info("a file was renamed; the source continues at the same position", "file", name, "was", o.name, "read", p.At)
-		if err := m.send(ctx, &connectors.Batch{Offset: m.offset(name, &p)}); err != nil {
+		if err := m.send(ctx, m.withPosition(&connectors.Batch{}, name, &p)); err != nil {
 			return err
 		}
 	}

@@ -28,6 +28,8 @@ type found struct {
 	tag string
 	// inode is the file's own number, which a new name does not change; 0: unknown.
 	inode uint64
+	// ctime is from ctimeOf. It is 0 for an object.
+	ctime int64
 }
 
 // errArchived: an object can't be read until somebody restores it from an archive such as S3 Glacier.
@@ -126,7 +128,7 @@ func (d directory) list(ctx context.Context, each func(found) error) error {
 }
 
 func foundAs(name string, st fs.FileInfo) found {
-	return found{name: name, size: st.Size(), changed: st.ModTime(), inode: inodeOf(st)}
+	return found{name: name, size: st.Size(), changed: st.ModTime(), inode: inodeOf(st), ctime: ctimeOf(st)}
 }
 
 // frozen is a file as long as it was found: what is written meanwhile is for the next time.

@@ -27,6 +27,8 @@ type position struct {
 	// Kept: something of the file is neither in the topic nor in a dead letter, so that cleanup.policy leaves the file
 	// where it is.
 	Kept bool `json:"kept,omitempty"`
+
+	version version
 }
 
 // begun reports whether anything of the file was read.
@@ -34,8 +36,11 @@ func (p *position) begun() bool { return p.At > 0 || p.Time != 0 }
 
 // done reports whether all is read of what was found.
 func (p *position) done(f found) bool {
-	return p.Time != 0 && p.Size == f.size && (f.tag != "" && p.Mark == f.tag || f.tag == "" && p.Time == f.changed.UnixMicro())
+	return p.Time != 0 && p.Size == f.size && (f.tag != "" && p.Mark == f.tag || f.tag == "" && p.Time == modifiedUS(f))
 }
+
+// modifiedUS returns position.Time for a file.
+func modifiedUS(f found) int64 { return max(f.changed.UnixMicro(), 1) }
 
 func (p position) encode() map[string]any {
 	if p.Form != nil && *p.Form == (form{}) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
@@ -19,6 +20,9 @@ type heard struct {
 	tell func(read int64)
 	// alive is why reading has to end. It is asked here: a little that is read can be much to unpack.
 	alive func() error
+	// at is the place of the next Read. seen covers the bytes as Read has returned them, or is nil.
+	at   int64
+	seen *checksum
 }
 
 func (h *heard) note(n int, err error) (int, error) {
@@ -34,7 +38,12 @@ func (h *heard) Read(b []byte) (int, error) {
 	if err := h.alive(); err != nil {
 		return h.note(0, err)
 	}
-	return h.note(h.content.Read(b))
+	n, err := h.content.Read(b)
+	if h.seen != nil && h.at <= h.seen.Bytes && h.seen.Bytes < h.at+int64(n) {
+		h.seen.add(b[h.seen.Bytes-h.at : n])
+	}
+	h.at += int64(n)
+	return h.note(n, err)
 }
 
 func (h *heard) ReadAt(b []byte, at int64) (int, error) {
@@ -46,7 +55,9 @@ func (h *heard) ReadAt(b []byte, at int64) (int, error) {
 
 func (h *heard) Seek(at int64, whence int) (int64, error) {
 	h.read = at
-	return h.content.Seek(at, whence)
+	at, err := h.content.Seek(at, whence)
+	h.at = at
+	return at, err
 }
 
 // batchBytes is about how much text a batch has at most.
@@ -59,14 +70,20 @@ type job struct {
 	c     *heard
 	p     *position
 	grows bool
+	// settled means that each change during the job changes the file's ctime.
+	settled bool
 	// openedMark is the mark of the whole file when the job began.
 	openedMark string
 	// handed is the position behind the last batch that was handed on.
 	handed position
+	emit   sender
 }
 
+// sender hands a batch on.
+type sender func(context.Context, *connectors.Batch) error
+
 // read hands a file's records on, from p on, and moves p.
-func (s *source) read(ctx context.Context, f found, p *position, show *progress) error {
+func (s *source) read(ctx context.Context, f found, p *position, show *progress, emit sender) error {
 	kind, unknown := s.formatOf(f.name)
 	c, err := s.place.open(ctx, f)
 	if err != nil {
@@ -78,8 +95,8 @@ func (s *source) read(ctx context.Context, f found, p *position, show *progress)
 		alive:   ctx.Err,
 		tell:    func(n int64) { show.percent.Store(int32(min(100, 100*n/max(f.size, 1)))) },
 	}
-	j := &job{source: s, found: f, c: h, p: p, grows: s.grows(f.name)}
-	if err := j.begin(); err != nil {
+	j := &job{source: s, found: f, c: h, p: p, grows: s.grows(f.name), emit: emit}
+	if err := j.begin(ctx); err != nil {
 		return err
 	}
 	if unknown != nil { // one stray file does not keep the others
@@ -199,12 +216,16 @@ func (j *job) markPosition() error {
 	if err != nil {
 		return err
 	}
+	intact, err := j.extendSum()
+	if err != nil {
+		return err
+	}
 	// This check comes last, so that it also detects a cut while the mark was computed.
 	now, err := markOf(j.found, j.c.content, j.size)
 	if err != nil {
 		return err
 	}
-	if now != j.openedMark {
+	if now != j.openedMark || !intact {
 		*j.p = j.handed
 		return fs.ErrNotExist
 	}
@@ -212,8 +233,50 @@ func (j *job) markPosition() error {
 	return nil
 }
 
+// extendSum moves the checksum of a growing file to the position. It reports whether the file still
+// has the bytes that the reader has got since the last batch.
+func (j *job) extendSum() (intact bool, err error) {
+	if j.c.seen == nil {
+		return true, nil
+	}
+	sum, err := j.p.version.Sum.extend(j.c.content, j.p.At, j.c.alive)
+	if err != nil {
+		return false, err
+	}
+	j.p.version.Sum = sum
+	if sum.Bytes > j.c.seen.Bytes { // the reader has jumped ahead
+		*j.c.seen = sum
+	}
+	if on, ok := j.c.content.(frozen); ok && j.settled {
+		if st, err := on.file.Stat(); err == nil && ctimeOf(st) == j.ctime {
+			return true, nil
+		}
+	}
+	ahead, err := sum.extend(j.c.content, j.c.seen.Bytes, j.c.alive)
+	return ahead == *j.c.seen, err
+}
+
+// beginSum gives the position of a file on disk its checksum.
+func (j *job) beginSum() (err error) {
+	if j.tag != "" || j.readsOnce() {
+		return nil
+	}
+	v, ctime := &j.p.version, settledCTime(j.ctime, time.Now())
+	j.settled = ctime != 0
+	if v.Sum.Bytes == 0 {
+		v.CTime = ctime
+	}
+	if !j.grows {
+		v.Sum, err = v.Sum.extend(j.c.content, j.size, j.c.alive)
+		return err
+	}
+	v.Sum, err = v.Sum.extend(j.c.content, j.p.At, j.c.alive)
+	j.c.seen = new(v.Sum)
+	return err
+}
+
 // begin finds out whether the file is the one that the position is of; otherwise it is read from its beginning.
-func (j *job) begin() (err error) {
+func (j *job) begin(ctx context.Context) (err error) {
 	if j.openedMark, err = markOf(j.found, j.c.content, j.size); err != nil {
 		return err
 	}
@@ -227,16 +290,18 @@ func (j *job) begin() (err error) {
 		return fs.ErrNotExist // replaced since it was found; the next look finds out where its earlier content is
 	}
 	if mark != j.p.Mark && j.p.Mark != "" {
-		j.log.Warn("a file was replaced; the source reads the new one from its beginning", "file", j.name, "read", j.p.At)
-		*j.p = position{}
+		j.log.Log(ctx, j.replacedLevel(),
+			"a file was replaced; the source reads the new one from its beginning", "file", j.name, "read", j.p.At)
+		*j.p = position{version: version{Revised: j.p.At > 0}}
 		if mark, err = j.mark(); err != nil {
 			return err
 		}
 	}
 	j.p.Mark, j.p.Inode, j.p.Time, j.p.Size = mark, j.inode, 0, 0
 	j.p.Kept = j.p.Kept && j.p.At > 0
+	err = j.beginSum()
 	j.handed = *j.p
-	return nil
+	return err
 }
 
 func (j *job) reader(kind string) (reader, error) {
@@ -264,13 +329,12 @@ func (j *job) hand(ctx context.Context, b *connectors.Batch) error {
 		j.files.Add(1)
 	}
 	j.records.Add(int64(len(b.Records)))
-	b.Offset = j.offset(j.name, j.p)
-	return j.send(ctx, b)
+	return j.emit(ctx, j.withPosition(b, j.name, j.p))
 }
 
 // end hands the last batch of a file on.
 func (j *job) end(ctx context.Context, b *connectors.Batch) error {
-	j.p.Size, j.p.Time = j.size, max(j.changed.UnixMicro(), 1)
+	j.p.Size, j.p.Time = j.size, modifiedUS(j.found)
 	return j.hand(ctx, b)
 }
 

@@ -1,7 +1,6 @@
 package filesource
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +20,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/bucket"
+	"github.com/millrace/millrace/internal/format/versioned"
 )
 
 // source is a task.
@@ -38,6 +38,8 @@ type source struct {
 	report func(map[string]string)
 	stored func(context.Context, map[string]any) (map[string]any, error)
 	place  place
+	// table is nil outside a pipeline.
+	table *versioned.Table
 
 	// gone are positions of which no file was found lately. They belong to run's goroutine.
 	gone  []*origin
@@ -58,6 +60,20 @@ var _ connectors.SourceTask = (*source)(nil)
 
 // Open implements connectors.SourceTask.
 func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
+	if err := s.configure(ctx, tc); err != nil {
+		return err
+	}
+	run, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the task outlives Open's context; Close ends it
+	s.cancel, s.ended, s.out = cancel, make(chan struct{}), make(chan *connectors.Batch)
+	s.drain.asked = make(chan struct{}, 1)
+	go func() { // ends with cancel
+		defer close(s.ended)
+		s.err = guard(func() error { return s.run(run) })
+	}()
+	return nil
+}
+
+func (s *source) configure(ctx context.Context, tc connectors.SourceContext) error {
 	v, problems := spec.Parse(tc.Config)
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
@@ -84,13 +100,6 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := s.place.look(ctx); err != nil {
 		return fmt.Errorf("%s: %w", Path, err)
 	}
-	run, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the task outlives Open's context; Close ends it
-	s.cancel, s.ended, s.out = cancel, make(chan struct{}), make(chan *connectors.Batch)
-	s.drain.asked = make(chan struct{}, 1)
-	go func() { // ends with cancel
-		defer close(s.ended)
-		s.err = guard(func() error { return s.run(run) })
-	}()
 	return nil
 }
 
@@ -157,6 +166,8 @@ type known struct {
 	reading *progress // nil: nobody reads it
 	// tried is the file as it was when it was read last.
 	tried found
+	// started is the start of that read, and checked the time of the last comparison with the checksum.
+	started, checked time.Time
 	// lost: it was taken away, or got another name, before all of it was read.
 	lost bool
 	// archived is when it was last found to be in an archive; zero: it is not.
@@ -194,12 +205,12 @@ func (s *source) run(ctx context.Context) error {
 			f := queue[0]
 			queue = queue[1:]
 			k := files[f.name]
-			k.reading, k.tried = &progress{}, f
+			k.reading, k.tried, k.started = &progress{}, f, time.Now()
 			active++
 			p, at := k.reading, k.position
 			readers.Go(func() {
 				r := result{found: f, position: at}
-				r.err = guard(func() error { return s.read(ctx, f, &r.position, p) })
+				r.err = guard(func() error { return s.read(ctx, f, &r.position, p, s.send) })
 				ended <- r
 			})
 		}
@@ -258,28 +269,31 @@ func (s *source) after(files map[string]*known, r result) error {
 }
 
 // whole reports whether a file has been left alone for long enough.
-func (s *source) whole(f found) bool { return f.tag != "" || time.Since(f.changed) >= s.age }
+func (s *source) whole(f found) bool {
+	isDatedAhead := f.ctime != 0 && time.Since(time.Unix(0, f.ctime)) >= s.age && f.changed.UnixNano() > f.ctime
+	return f.tag != "" || time.Since(f.changed) >= s.age || isDatedAhead
+}
 
 // look lists the files and returns those that there is something to read of, in order.
 func (s *source) look(ctx context.Context, files map[string]*known) ([]found, error) {
-	var all, fresh []found
-	err := s.place.list(ctx, func(f found) error {
-		if !s.pattern.MatchString(f.name) {
-			return nil
-		}
-		if all = append(all, f); files[f.name] == nil {
-			fresh = append(fresh, f)
-		}
-		return nil
-	})
+	all, err := s.listFiles(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the files: %w", err)
+	}
+	var fresh []found
+	for _, f := range all {
+		if files[f.name] == nil {
+			fresh = append(fresh, f)
+		}
 	}
 	if err := s.recall(ctx, files, fresh); err != nil {
 		return nil, err
 	}
 	later, err := s.follow(ctx, all, files)
 	if err != nil {
+		return nil, err
+	}
+	if err := (revisions{s}).follow(ctx, all, files, later); err != nil {
 		return nil, err
 	}
 	s.drain.update(all, files)
@@ -312,12 +326,6 @@ func (s *source) look(ctx context.Context, files map[string]*known) ([]found, er
 		}
 		return gone
 	})
-	slices.SortFunc(queue, func(a, b found) int {
-		if c := a.changed.Compare(b.changed); s.order == "time" && c != 0 {
-			return c
-		}
-		return cmp.Compare(a.name, b.name)
-	})
 	return queue, nil
 }
 
@@ -336,6 +344,9 @@ func (s *source) recall(ctx context.Context, files map[string]*known, fresh []fo
 			if stored != nil {
 				if k.position, err = decodePosition(stored); err != nil {
 					return fmt.Errorf("%s: %w", f.name, err)
+				}
+				if err := s.recallVersion(ctx, f.name, &k.position); err != nil {
+					return fmt.Errorf("cannot read the stored checksum of %s: %w", f.name, err)
 				}
 			}
 			mu.Lock()
@@ -368,8 +379,13 @@ func (s *source) clean(ctx context.Context, files map[string]*known) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		ok := err == nil
-		if ok && (k == nil || !k.done(f)) {
+		ok, same := err == nil, false
+		if ok && k != nil {
+			if same, err = (revisions{s}).isUnchanged(ctx, f, k); err != nil {
+				return err
+			}
+		}
+		if ok && !same {
 			continue // it has changed since, and will be read
 		}
 		if ok {
@@ -383,7 +399,7 @@ func (s *source) clean(ctx context.Context, files map[string]*known) error {
 			}
 		}
 		delete(files, name)
-		if err := s.send(ctx, &connectors.Batch{Offset: s.offset(name, nil)}); err != nil {
+		if err := s.send(ctx, s.withPosition(&connectors.Batch{}, name, nil)); err != nil {
 			return err
 		}
 	}

@@ -42,8 +42,7 @@ type source struct {
 
 var _ connectors.SourceTask = (*source)(nil)
 
-// Open implements connectors.SourceTask.
-func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
+func (s *source) configure(tc connectors.SourceContext) (err error) {
 	v, problems := spec.Parse(tc.Config)
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
@@ -53,19 +52,25 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	s.parameter = cmp.Or(v.String(Parameter), parameters[s.mode])
 	s.itemsAt, s.cursorAt, s.recordKey, s.recordCursor, s.interval = v.String(Items), v.String(NextCursor), v.String(RecordKey), v.String(RecordCursor), v.Duration(Interval)
 	s.decode = tc.Config["transforms"] != ""
+	s.start = cmp.Or(v.String(Start), starts[s.mode])
+	s.client, err = webclient.New(v)
+	return err
+}
+
+// Open implements connectors.SourceTask.
+func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
+	if err := s.configure(tc); err != nil {
+		return err
+	}
 	stored, err := tc.Offset(ctx, partition(s.url))
 	if err != nil {
 		return fmt.Errorf("cannot read the stored offset: %w", err)
 	}
-	s.start = cmp.Or(v.String(Start), starts[s.mode])
 	p := &position{Mode: s.mode, At: s.start}
 	if stored != nil {
 		if p, err = decodePosition(stored, s.mode); err != nil {
 			return err
 		}
-	}
-	if s.client, err = webclient.New(v); err != nil {
-		return err
 	}
 	run, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the task outlives Open's context; Close ends it
 	s.cancel, s.ended, s.out = cancel, make(chan struct{}), make(chan *connectors.Batch)

@@ -14,6 +14,7 @@ const (
 	Topic         = "topic"
 	Interval      = "request.interval.ms"
 	Mode          = "paging.mode"
+	Appends       = "paging.appends"
 	Parameter     = "paging.parameter"
 	Start         = "paging.start"
 	Size          = "paging.size"
@@ -41,7 +42,7 @@ const (
 
 var rowEffects = configdef.RowEffects{
 	Change: []string{
-		Topic, RecordKey, Items, Mode, Parameter, Start, Size, SizeParameter, NextCursor, RecordCursor,
+		Topic, RecordKey, Items, Mode, Appends, Parameter, Start, Size, SizeParameter, NextCursor, RecordCursor,
 	},
 	Stay: []string{Interval},
 }
@@ -64,7 +65,12 @@ var spec = configdef.New(
 	},
 	configdef.Key{
 		Name: Mode, Type: configdef.String, Default: modeNone, OneOf: []string{modeNone, modeCursor, modePage, modeOffset, modeLink, modeTimestamp}, Importance: configdef.High, Group: groupPaging,
-		Doc: "How the source gets further items. none: it reads all items again when the response has changed. cursor: the response holds the next page's cursor at response.cursor.pointer. page: by page number, with paging.size items each. offset: by number of items to skip. link: the Link header (rel=next) or response.cursor.pointer holds the next page's URL. timestamp: it asks for items at or after the largest record.cursor.pointer so far, oldest first. cursor, page, offset and link need an API that adds new items only at the end; the source polls the last page for them.",
+		Doc: "How the source gets further items. none: it reads all items again when the response has changed. cursor: the response holds the next page's cursor at response.cursor.pointer. page: by page number, with paging.size items each. offset: by number of items to skip. link: the Link header (rel=next) or response.cursor.pointer holds the next page's URL. timestamp: it asks for items at or after the largest record.cursor.pointer so far, oldest first. With cursor, page, offset and link, see paging.appends.",
+	},
+	configdef.Key{
+		Name: Appends, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: groupPaging,
+		Doc: "Whether the API only adds items at the end, so that the source polls only the last page. Otherwise a " +
+			"pipeline reads all pages again, and writes the changed items. A single connector always polls the last page.",
 	},
 	configdef.Key{
 		Name: Parameter, Type: configdef.String, Default: "", Importance: configdef.Medium, Group: groupPaging, DependsOn: []string{Mode}, Example: "after",

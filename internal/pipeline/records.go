@@ -30,6 +30,9 @@ var managedRecordKeys = settings{
 
 // checkRecordFields checks the table, the key and the columns of a source.
 func checkRecordFields(path string, s source) error {
+	if err := tabular.CheckComplete(s.endpoint.Class, s.Complete, s.Config); err != nil {
+		return invalid(path+".complete", "%v", err)
+	}
 	if !s.endpoint.Source.Records {
 		if s.Table != "" || s.Key != nil || s.Columns != nil {
 			return invalid(path, "a database has its own tables, so table, key and columns do not apply; select tables "+
@@ -71,6 +74,7 @@ func addRecordKeys(c settings, s source, r connectors.SourceRequest) {
 		config.KeyConverter: "json", config.ValueConverter: "canal-json", config.TopicPrefix: r.Name,
 		config.TableInclude: r.Tables, config.TableExclude: r.Exclude, config.ColumnInclude: r.Columns,
 		config.ShardColumn:      r.ShardColumn,
+		config.TableComplete:    s.Complete,
 		connectors.TableNameKey: cmp.Or(s.Table, tabular.TableName(c[connectors.TableNameKey])),
 		connectors.TableKeyKey:  cmp.Or(strings.Join(s.Key, ","), c[connectors.TableKeyKey]),
 	})
@@ -89,13 +93,15 @@ func (p *planner) checkRecordTables() {
 			continue
 		}
 		p.checkNewKey(m)
-		var unread, partly []string
+		var unread, partly, replaced []string
 		for i, t := range p.out.Tables {
 			for j, c := range t.Copies {
 				switch _, isSum := p.owners[i]; {
 				case t.Source != m.Part || !c.Load || p.action == api.PlanCreate && !c.Exists:
 				case isSum:
 					p.checkRestartedSum(m, i, c)
+				case m.Config[config.TableComplete] != "":
+					replaced = append(replaced, t.Table)
 				case !p.surveyed[i].NoReload:
 					partly = append(partly, t.Table)
 				case !p.readsFromStart(m):
@@ -112,6 +118,8 @@ func (p *planner) checkRecordTables() {
 		}
 		p.warnOfKeptRows(m, unread, "The source cannot read %s again. Existing copies keep their rows as they are; new "+
 			"targets and changed steps get only later records.")
+		p.warnOfKeptRows(m, replaced, "The load of %s removes the rows that the delivery lacks. If they are many, it "+
+			"waits for millrace pipeline confirm.")
 		p.warnOfKeptRows(m, partly, "The load of %s finds only the records that the source has kept, and removes no "+
 			"row. Other rows stay as they are, also with values that a step now masks.")
 	}

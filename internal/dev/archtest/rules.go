@@ -28,7 +28,7 @@ var (
 	forConnectors = []string{
 		"std", "other", "self", "connectors", "connectors/record", "connectors/configdef", "connectors/internal/...",
 		"internal/network/backoff", "internal/network/httpclient", "internal/network/dbaccess", "internal/verify/contract",
-		"internal/pipeline/guard", "internal/api/recordfault",
+		"internal/pipeline/guard", "internal/api/recordfault", "internal/format/versioned",
 	}
 	// byContract are the packages that work with all connectors, and may know none of them.
 	byContract = []string{"internal/pipeline/...", "internal/verify/..."}
@@ -123,7 +123,7 @@ var rules = []rule{
 		why:   "the supervisor reaches the cluster only through its interfaces, so that its tests need no server",
 	},
 	{
-		from:  []string{"internal/verify/contract"},
+		from:  []string{"internal/verify/contract", "internal/format/versioned"},
 		allow: []string{"std", "connectors", "connectors/record", "connectors/configdef", "internal/pipeline/guard"},
 		why:   "connectors import this contract, so it knows no implementation",
 	},

@@ -12,6 +12,8 @@
 //   - A record with a key is an update with unknown old values, because the copy may have its row.
 //   - A load never removes rows, because the system may have deleted records that the copy needs.
 //     So it ends with a description, which abandons the reload that it has begun.
+//   - Complete deliveries are the exception. The task compares each with a ledger of the rows, and
+//     writes the differences (differ.go). An API whose pages are read again has a ledger too.
 //
 // # State
 //

@@ -38,6 +38,8 @@ type options struct {
 	decimal, csvDecimal, dateOrder notation.Reading
 	nulls                          []string
 	uses                           []Use
+	// complete is empty, versioned.All or versioned.Newest.
+	complete string
 }
 
 func parseOptions(class string, given map[string]string) (*options, error) {
@@ -63,6 +65,10 @@ func parseOptions(class string, given map[string]string) (*options, error) {
 		return nil, err
 	}
 	o.uses = uses
+	o.complete = v.String(config.TableComplete)
+	if err := CheckComplete(class, o.complete, given); err != nil {
+		return nil, fmt.Errorf("complete: %w", err)
+	}
 	for key, list := range map[string]**regexp.Regexp{
 		config.TableInclude: &o.include, config.TableExclude: &o.exclude, config.ColumnInclude: &o.approved,
 	} {

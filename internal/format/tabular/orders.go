@@ -14,6 +14,8 @@ type waitingReload struct {
 	connectors.ReloadRequest
 	// Confirmed means that a user has asked for the reload.
 	Confirmed bool `json:"confirmed,omitempty"`
+	// From names the first file to read. It is empty for all.
+	From string `json:"from,omitempty"`
 }
 
 func (w waitingReload) terms() contract.Terms {

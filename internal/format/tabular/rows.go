@@ -24,11 +24,21 @@ type load struct {
 	tables *regexp.Regexp
 	sinks  string
 	terms  contract.Terms
+	// complete means that the load removes rows, and that rows without a key keep their numbers.
+	complete bool
+}
+
+// limit lets a load of complete deliveries remove many rows only after a confirmation (I10).
+func (o *options) limit(l *load) *load {
+	if o.complete != "" {
+		l.complete, l.terms = true, l.terms.Limit()
+	}
+	return l
 }
 
 // covers reports whether the load writes the rows of a table. A reload would repeat numbered rows.
 func (l *load) covers(t *table) bool {
-	return l.sinceMS > 0 || len(t.Key) > 0 && matches(l.tables, t.id())
+	return l.sinceMS > 0 || (len(t.Key) > 0 || l.complete) && matches(l.tables, t.id())
 }
 
 // announce describes and stores a version of a table. With begins, it begins the table's load, if
@@ -98,7 +108,7 @@ func (t *task) convert(b *connectors.Batch, l *load) error {
 
 func (t *task) addRows(b *connectors.Batch, a *admitted, l *load) error {
 	table := t.table(a.table())
-	if l != nil && !l.covers(table) {
+	if l != nil && !l.covers(table) && t.differ == nil {
 		return nil
 	}
 	if a.op == record.OpTruncate {
@@ -108,23 +118,32 @@ func (t *task) addRows(b *connectors.Batch, a *admitted, l *load) error {
 	events, err := table.events(&a.change)
 	for i := range events {
 		e := &events[i]
-		t.number++
-		if len(table.Key) == 0 {
-			e.After[len(e.After)-1] = record.Int(t.number)
-		}
-		// The position tells equal records apart in the IDs that functions get.
 		e.Source = a.source
-		e.Source.Pos, e.Source.TimeMS = uint64(t.number), cmp.Or(a.source.TimeMS, time.Now().UnixMilli())
+		if t.differ != nil && e.After != nil {
+			t.differ.addRow(b, table, e, a.fields)
+			continue
+		}
+		if len(table.Key) == 0 {
+			e.After[len(e.After)-1] = record.Int(t.number + 1)
+		}
 		if l != nil && (l.sinceMS == 0 || a.from.TimestampMS < l.sinceMS && !isFromLog(a.from)) {
 			e.Source.Snapshot, e.Source.Reload = true, l.sinceMS == 0 || t.state.Again
 		}
-		key := &record.KeyRow{Table: table.shape, Row: e.After}
-		if e.After == nil {
-			key.Row = e.Before
-		}
-		b.Records = append(b.Records, record.Record{Topic: table.topic, Partition: record.AnyPartition, Key: key, Value: e})
+		t.addEvent(b, table, e)
 	}
 	return err
+}
+
+// addEvent gives an event the next number, which tells equal records apart in the IDs that functions
+// get.
+func (t *task) addEvent(b *connectors.Batch, table *table, e *record.ChangeEvent) {
+	t.number++
+	e.Source.Pos, e.Source.TimeMS = uint64(t.number), cmp.Or(e.Source.TimeMS, time.Now().UnixMilli())
+	key := &record.KeyRow{Table: table.shape, Row: e.After}
+	if e.After == nil {
+		key.Row = e.Before
+	}
+	b.Records = append(b.Records, record.Record{Topic: table.topic, Partition: record.AnyPartition, Key: key, Value: e})
 }
 
 // addTruncation empties the copies, as the upstream database has done. The table's load then goes

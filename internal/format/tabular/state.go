@@ -36,6 +36,12 @@ type state struct {
 	Reloads []waitingReload `json:"reloads,omitempty"`
 	// Ordered is the highest ID of the orders that have become Reloads.
 	Ordered uint64 `json:"ordered,omitempty"`
+	// Versions is false for a connector of an earlier release. It keeps polling only an API's last
+	// page, and lets the file win that it has read last.
+	Versions bool `json:"versions,omitempty"`
+	// Revised names the last file whose second read may have repeated or reverted rows.
+	Revised   string    `json:"revised,omitempty"`
+	Delivered delivered `json:"delivered,omitzero"`
 }
 
 func note(name string, v any) connectors.Offset {
@@ -65,6 +71,10 @@ func (t *task) restore(ctx context.Context) error {
 	}
 	if !known && t.rereads {
 		t.state.LoadingSinceMS, t.state.Again = time.Now().UnixMilli(), len(t.requests) > 0
+		t.state.Versions = true
+	}
+	if t.state.Delivered.Spared > 0 { // the refused records may fit a changed config
+		t.state.Delivered.Version = ""
 	}
 	// A later connector starts above all numbers of this one, unless it has had a million rows a
 	// second.
@@ -104,13 +114,14 @@ func (t *task) restoreTables(layouts []layout) error {
 		if l.Name == "" { // a user has deleted the note, and the next records describe the table again
 			continue
 		}
-		outdated := l.adoptSettings(t.options) && len(l.Key) > 0
+		outdated := l.adoptSettings(t.options) && (len(l.Key) > 0 || t.complete != "")
 		restored, err := t.add(l)
 		if err != nil {
 			return err
 		}
 		if outdated || !slices.Equal(restored.Key, l.Key) {
 			t.askReloadOf(l.id())
+			t.state.Revised = ""
 		}
 		if !t.idle {
 			t.admits(l.id()) // the task of a database leaves the table out by itself

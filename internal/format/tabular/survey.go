@@ -128,7 +128,7 @@ func (t *task) Survey(ctx context.Context, given map[string]string) (*connectors
 		s := connectors.SurveyedTable{
 			Table: table.shape, Definition: table.definition, Topic: table.topic, Rows: -1, Bytes: -1,
 			PartialOldRows: len(table.Key) > 0 && !table.Events, Unsampled: !slices.Contains(sampled, table),
-			NoReload: !t.rereads || len(table.Key) == 0,
+			NoReload: !t.rereads || len(table.Key) == 0 && t.complete == "",
 		}
 		if s.PartialOldRows {
 			s.OldRowsFix = "A plain record has no old values. Use only the new row."
@@ -245,5 +245,5 @@ func (t *task) notesOn(table *table, unsampled bool) (notes []connectors.Finding
 	case len(table.Key) == 0:
 		add(connectors.CodeNoKey, declareKey, "has no key. Each record becomes a new row, with a number in %s.", rowColumn)
 	}
-	return notes
+	return append(notes, t.versionNotes(table)...)
 }

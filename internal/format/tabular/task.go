@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/versioned"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -54,6 +55,8 @@ type task struct {
 	// where they are.
 	input *input
 	idle  bool
+	// differ replaces input if the task reads whole deliveries.
+	differ *differ
 	// reload is the running reload, or nil.
 	reload *reload
 	board  *noteBoard
@@ -73,6 +76,8 @@ type task struct {
 	endedOrder uint64
 	// within is true if the last batch has ended within a transaction.
 	within bool
+	// revising is true if the last poll has returned a versioned.Revision.
+	revising bool
 
 	signals sync.Mutex // guards: token, signalled, heldUntil, asked, orders
 	token   int64
@@ -130,7 +135,12 @@ func (t *task) Open(ctx context.Context, tc connectors.SourceContext) error {
 			t.askReloadOf(id)
 		}
 	}
-	t.input = &input{SourceTask: t.plugin.NewSource()}
+	if source := t.deliverySource(); source != nil {
+		t.differ, err = openDiffer(ctx, t, source)
+		return err
+	}
+	t.showRevised()
+	t.input = t.newInput(versioned.Table{})
 	return t.input.Open(ctx, t.tc)
 }
 
@@ -181,6 +191,9 @@ func (t *task) step(ctx context.Context) (*connectors.Batch, error) {
 		return b, nil
 	case held || t.idle:
 		return nil, backoff.Sleep(ctx, pollTime)
+	case t.differ != nil:
+		return t.differ.step(ctx, token)
+	case t.revising: // further revisions may share the reload
 	case len(t.state.Reloads) > 0 && !loading && (!t.within || t.reload != nil):
 		return t.stepReload(ctx)
 	case t.input.draining:
@@ -191,6 +204,7 @@ func (t *task) step(ctx context.Context) (*connectors.Batch, error) {
 		t.input.drain()
 	}
 	b, err := t.input.poll(ctx)
+	t.revising = b != nil && t.takeRevision(b)
 	if b == nil || err != nil {
 		return nil, err
 	}
@@ -202,7 +216,9 @@ func (t *task) step(ctx context.Context) (*connectors.Batch, error) {
 		t.describeAll(b, nil)
 		return b, t.greet(b)
 	}
-	t.answer(b, t.answering)
+	if len(t.state.Reloads) == 0 { // otherwise another drain follows the reload
+		t.answer(b, t.answering)
+	}
 	return b, nil
 }
 
@@ -251,7 +267,7 @@ func (t *task) firstLoad() *load {
 	if t.state.LoadingSinceMS == 0 {
 		return nil
 	}
-	return &load{id: strconv.FormatInt(t.state.LoadingSinceMS, 36), sinceMS: t.state.LoadingSinceMS}
+	return t.limit(&load{id: strconv.FormatInt(t.state.LoadingSinceMS, 36), sinceMS: t.state.LoadingSinceMS})
 }
 
 // describeAll ends the load of the tables that it has covered. nil means the first load.
@@ -265,11 +281,17 @@ func (t *task) describeAll(b *connectors.Batch, l *load) {
 
 // Committed implements connectors.SourceTask.
 func (t *task) Committed(ctx context.Context, o connectors.Offset) error {
+	if t.input == nil {
+		return nil
+	}
 	return t.input.Committed(ctx, o)
 }
 
 // Close implements connectors.SourceTask.
 func (t *task) Close() (err error) {
+	if t.differ != nil {
+		return t.differ.fetcher.close()
+	}
 	if t.reload != nil {
 		err = t.reload.Close()
 	}
