@@ -310,7 +310,7 @@ func (s Source) testResume(t *testing.T) {
 	for n := range min(tries, len(all)) {
 		at := len(all) - 1 - n*len(all)/min(tries, len(all))
 		for _, o := range all[at].Offsets {
-			if p.CheckOffset != nil {
+			if _, isNote := o.Partition["note"]; p.CheckOffset != nil && !isNote { // no user can set a note
 				if err := p.CheckOffset(w.Config, o); err != nil {
 					t.Errorf("%s is stored, and refused where somebody sets it: %v", text(o), err)
 				}

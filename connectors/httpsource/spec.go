@@ -68,7 +68,7 @@ var spec = configdef.New(
 		Doc: "How the source gets further items. none: it reads all items again when the response has changed. cursor: the response holds the next page's cursor at response.cursor.pointer. page: by page number, with paging.size items each. offset: by number of items to skip. link: the Link header (rel=next) or response.cursor.pointer holds the next page's URL. timestamp: it asks for items at or after the largest record.cursor.pointer so far, oldest first. With cursor, page, offset and link, see paging.appends.",
 	},
 	configdef.Key{
-		Name: Appends, Type: configdef.Boolean, Default: "false", Importance: configdef.Medium, Group: groupPaging,
+		Name: Appends, Type: configdef.Boolean, NoDefault: true, Importance: configdef.Medium, Group: groupPaging,
 		Doc: "Whether the API only adds items at the end, so that the source polls only the last page. Otherwise a " +
 			"pipeline reads all pages again, and writes the changed items. A single connector always polls the last page.",
 	},

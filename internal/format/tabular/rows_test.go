@@ -2,6 +2,7 @@ package tabular
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -29,7 +30,7 @@ func configOf(keys ...string) map[string]string {
 
 func newTask(t testing.TB, given map[string]string) *task {
 	t.Helper()
-	p, _ := connectors.Lookup("file-source")
+	p, _ := connectors.Lookup(cmp.Or(given["connector.class"], "file-source"))
 	return Adapt(p, given).NewSource().(*task)
 }
 

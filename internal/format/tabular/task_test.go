@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,6 +23,8 @@ type folder struct {
 	offsets sync.Map
 	task    *task
 	token   int64
+	// state has the committed entries of the ledger.
+	state memoryState
 	// events has all table events so far.
 	events []*connectors.TableEvent
 }
@@ -48,10 +51,21 @@ func (f *folder) restart(keys ...string) {
 		}
 		return nil, nil
 	}}
+	tc.State = func(context.Context) (connectors.State, error) { return maps.Clone(f.state), nil }
 	tc.Config, tc.Logger = f.config(keys...), slog.New(slog.DiscardHandler)
 	f.task = newTask(f.t, tc.Config)
 	if err := f.task.Open(f.t.Context(), tc); err != nil {
 		f.t.Fatal(err)
+	}
+}
+
+func (f *folder) commit(b *connectors.Batch) {
+	for _, o := range append(b.Notes, b.Offset) {
+		text, _ := json.Marshal(o.Position)
+		f.offsets.Store(fmt.Sprint(o.Partition), text)
+	}
+	for _, e := range b.State {
+		f.state.Put(e)
 	}
 }
 
@@ -72,10 +86,7 @@ func (f *folder) sync() (lines []string) {
 		if err != nil {
 			f.t.Fatalf("%v after %q", err, lines)
 		}
-		for _, o := range append(b.Notes, b.Offset) {
-			text, _ := json.Marshal(o.Position)
-			f.offsets.Store(fmt.Sprint(o.Partition), text)
-		}
+		f.commit(b)
 		for _, r := range b.Records {
 			if e, ok := r.Value.(*connectors.TableEvent); ok {
 				f.events = append(f.events, e)
@@ -92,7 +103,7 @@ func (f *folder) sync() (lines []string) {
 }
 
 func newFolder(t *testing.T) *folder {
-	f := &folder{t: t, dir: t.TempDir()}
+	f := &folder{t: t, dir: t.TempDir(), state: memoryState{}}
 	t.Cleanup(func() {
 		if f.task != nil {
 			_ = f.task.Close()

@@ -104,7 +104,9 @@ func (n *Needs) Add(name string, kind connectors.Kind, given map[string]string) 
 }
 
 func keepsState(given map[string]string) bool {
-	return given["join.table"] != "" || given["aggregate.table"] != "" ||
+	pollsTable := given[config.ConnectorClass] == "http-source" && given[connectors.TableEventsKey] == "true"
+	comparesDeliveries := pollsTable || given[config.TableComplete] != ""
+	return given["join.table"] != "" || given["aggregate.table"] != "" || comparesDeliveries ||
 		strings.EqualFold(strings.TrimSpace(given[connectors.CompleteChangesKey]), "true") ||
 		strings.EqualFold(strings.TrimSpace(given["transform.state.enabled"]), "true")
 }

@@ -74,6 +74,9 @@ func (s *step) followConnectors() {
 // followSink notes the sink's report of the table.
 func (s *step) followSink() {
 	c, f := &s.c, s.facts
+	if s.hasSinkWithdrawn() {
+		s.settle()
+	}
 	if f.Running {
 		c.Damage = f.Damage
 	}
@@ -96,6 +99,16 @@ func (s *step) followSink() {
 	if s.facts.Doubted.After(c.Compared) {
 		c.Compared = time.Time{}
 	}
+}
+
+// hasSinkWithdrawn reports whether a source's own reload has ended a question that only the sink had
+// raised. Without repairs, no work of the controller would end it.
+func (s *step) hasSinkWithdrawn() bool {
+	c, f := s.c, s.facts
+	asks := c.Phase == NeedsConfirmation && c.Question == DeletesMuch && c.Damage == Withheld
+	isOnlyCause := c.Cause == Differs && !c.Found.Exists()
+	hasEnded := f.Running && f.Damage == Intact
+	return asks && isOnlyCause && hasEnded && !s.policy.Repairs
 }
 
 // followGap starts a recovery for each new gap. An earlier confirmation does not cover it.

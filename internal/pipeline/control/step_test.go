@@ -95,6 +95,17 @@ func numbered(s *story)     { s.facts.Outcome.Renumbers = true }
 func sumsKept(s *story)     { s.policy.IsSum, s.facts.GroupKept.Extra = true, true }
 func missesDelete(s *story) { s.facts.MissedDeletes++ }
 
+func TestSinkWithdrawsItsQuestion(t *testing.T) {
+	t.Parallel()
+	s := newStory()
+	s.play(repairsOff, damage(Withheld), verdict(Unknown))
+	asked := s.Phase
+	s.play(both(reloaded, damage(Intact)))
+	if asked != NeedsConfirmation || s.Phase != Streaming {
+		t.Errorf("the copy was %s, and is %s", asked, s)
+	}
+}
+
 func TestStep(t *testing.T) {
 	t.Parallel()
 	const (

@@ -1,0 +1,254 @@
+package pipelinetest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// exportLocale is the way in which a country's programs write CSV.
+type exportLocale struct{ separator, point, thousands, date, null, lineEnd string }
+
+var exportLocales = []exportLocale{
+	{",", ".", "", "2006-01-02", "", "\n"},
+}
+
+// exportRow has no amount if cents is 0.
+type exportRow struct {
+	id, cents int
+	day       time.Time
+}
+
+func (l exportLocale) line(r exportRow) string {
+	amount := fmt.Sprintf("%d%s%03d%s%02d", r.cents/100000, l.thousands, r.cents/100%1000, l.point, r.cents%100)
+	if r.cents == 0 {
+		amount = l.null
+	} else if strings.Contains(amount, l.separator) {
+		amount = `"` + amount + `"`
+	}
+	return strings.Join([]string{fmt.Sprint(r.id), amount, r.day.Format(l.date)}, l.separator) + l.lineEnd
+}
+
+// supplier delivers the files of one table, and knows their rows.
+type supplier struct {
+	t               *testing.T
+	random          *rand.Rand
+	table, complete string
+	keyed           bool
+	dir             string
+	locale          exportLocale
+	files           [][]exportRow
+	lastID          int
+}
+
+func (s *supplier) source() string {
+	return fmt.Sprintf("  - {name: %s, table: %[1]s, url: 'file://%s/*.csv?file.minimum.age.ms=100', complete: '%s'%s}\n",
+		s.table, s.dir, s.complete, map[bool]string{true: ", key: [id]"}[s.keyed])
+}
+
+func (s *supplier) newRows(n int) (rows []exportRow) {
+	for range n {
+		s.lastID++
+		r := exportRow{id: s.lastID, day: time.Date(2024, 1, 1+s.random.IntN(365), 0, 0, 0, 0, time.UTC)}
+		if s.random.IntN(10) > 0 {
+			r.cents = 100000 + s.random.IntN(900000)
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
+// write delivers a file, either in place or by a rename. It may keep the file's time, as cp -p does.
+func (s *supplier) write(file int) {
+	lines := []string{strings.Join([]string{"id", "amount", "day"}, s.locale.separator) + s.locale.lineEnd}
+	for _, r := range s.files[file] {
+		lines = append(lines, s.locale.line(r))
+	}
+	path, text := filepath.Join(s.dir, fmt.Sprintf("export-%03d.csv", file)), strings.Join(lines, "")
+	old, missing := os.Stat(path)
+	written := path + ".tmp"
+	if missing == nil && old.Size() <= int64(len(text)) && s.random.IntN(2) == 0 {
+		written = path
+	}
+	f, err := os.OpenFile(written, os.O_WRONLY|os.O_CREATE, 0o600)
+	check(s.t, err)
+	_, err = f.WriteString(text)
+	check(s.t, cmp.Or(err, f.Close()))
+	if missing == nil && s.random.IntN(2) == 0 {
+		check(s.t, os.Chtimes(written, old.ModTime(), old.ModTime()))
+	}
+	check(s.t, os.Rename(written, path))
+}
+
+// change does one of four things to a file.
+func (s *supplier) change(kind int) {
+	file := s.random.IntN(len(s.files))
+	if s.complete == "newest" {
+		file = len(s.files) - 1
+	}
+	rows := slices.Clone(s.files[file])
+	correct := func() { rows[len(rows)/2+s.random.IntN(9)].cents = 100000 + s.random.IntN(900000) }
+	switch kind % 4 {
+	case 0: // the next delivery
+		correct()
+		file, s.files = len(s.files), append(s.files, nil)
+		rows = append(rows[3:], s.newRows(3)...)
+	case 1:
+		correct()
+	case 2: // a replacement
+		s.random.Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
+		if rows = append(rows, s.newRows(4)...); s.complete != "" {
+			rows = rows[4:]
+		}
+	default:
+		rows = append(rows, s.newRows(2)...)
+	}
+	s.files[file] = rows
+	s.write(file)
+}
+
+// rows returns the table that the files describe.
+func (s *supplier) rows() []exportRow {
+	rows := slices.Concat(s.files...)
+	if s.complete == "newest" {
+		rows = s.files[len(s.files)-1]
+	}
+	if !s.keyed {
+		return rows
+	}
+	latest := map[int]exportRow{}
+	for _, r := range rows {
+		latest[r.id] = r
+	}
+	return slices.Collect(maps.Values(latest))
+}
+
+// requireIn compares a copy with some rows behind the pipeline's filter.
+func (s *supplier) requireIn(d *database, rows []exportRow) {
+	s.t.Helper()
+	found, err := d.query("SELECT concat(id, ' ', round(coalesce(amount, 0) * 100), ' ', day) r FROM " + s.table)
+	check(s.t, err)
+	surplus := map[string]int{}
+	for _, r := range found.rows {
+		surplus[textOf(r["r"])]++
+	}
+	for _, r := range rows {
+		if r.id != 13 {
+			surplus[fmt.Sprintf("%d %d %s", r.id, r.cents, r.day.Format(time.DateOnly))]--
+		}
+	}
+	if maps.DeleteFunc(surplus, func(_ string, n int) bool { return n == 0 }); len(surplus) > 0 {
+		s.t.Fatalf("%s in %s (%q) has extra or missing rows: %v", s.table, d.kind, s.locale, surplus)
+	}
+}
+
+// startSuppliers starts the pipeline exports, with a source for each kind of table.
+func startSuppliers(n node, seed uint64, copies ...*database) []*supplier {
+	suppliers := []*supplier{
+		{table: "daily", keyed: true, complete: "newest"},
+		{table: "unkeyed", complete: "all"},
+		{table: "merged", keyed: true, complete: "all"},
+		{table: "upserts", keyed: true},
+	}
+	file := []string{"pipeline: exports\nsources:\n"}
+	for i, s := range suppliers {
+		s.t, s.dir, s.random = n.t, n.t.TempDir(), rand.New(rand.NewPCG(seed, uint64(i)))
+		s.locale = exportLocales[(int(seed)+i)%len(exportLocales)]
+		s.files = append(s.files, s.newRows(150))
+		s.write(0)
+		file = append(file, s.source())
+	}
+	file = append(file, "steps: [{mapping: 'row.id != 13'}]\ntargets:\n")
+	for i, d := range copies {
+		file = append(file, fmt.Sprintf("  - {name: t%d, url: '%s'}\n", i, d.url()))
+	}
+	n.apply(strings.Join(file, ""))
+	n.wait("exports")
+	return suppliers
+}
+
+func runSuppliers(t *testing.T, seed uint64, rounds int, copies ...*database) {
+	t.Logf("repeat with -pipelinetest.seed %d", seed)
+	n := startNode(t)
+	suppliers := startSuppliers(n, seed, copies...)
+	for round := range rounds {
+		for _, s := range suppliers {
+			s.change(round)
+			s.change(s.random.Int())
+		}
+		if round%5 == 4 {
+			n.Kill()
+			for _, s := range suppliers {
+				s.change(s.random.Int())
+			}
+			n.start()
+		}
+		n.wait("exports")
+		for _, s := range suppliers {
+			for _, d := range copies {
+				s.requireIn(d, s.rows())
+			}
+		}
+	}
+}
+
+func TestFileVersions(t *testing.T) {
+	t.Parallel()
+	runSuppliers(t, cmp.Or(*onlySeed, 1), 4, postgresDatabase(t, ""))
+}
+
+func TestFileVersionsWithKills(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	for _, seed := range []uint64{2, cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))} {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			runSuppliers(t, seed, 12, postgresDatabase(t, ""), postgresDatabase(t, ""))
+		})
+	}
+}
+
+func TestShortDeliveryAsks(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	n, first, second := startNode(t), postgresDatabase(t, ""), postgresDatabase(t, "")
+	for _, s := range startSuppliers(n, 1, first, second)[:2] {
+		all := s.files[0]
+		deliver := func(rows int) {
+			s.files[0] = all[:rows]
+			s.write(0)
+		}
+		requireQuestion := func() {
+			t.Helper()
+			out, err := n.pipeline("wait", "exports", "--timeout", waitLimit.String()).CombinedOutput()
+			if err == nil || !strings.Contains(string(out), "pipeline confirm") {
+				t.Fatalf("wait ends with %v: %s", err, out)
+			}
+			n.awaitStatus("exports", "--target t0", "--target t1")
+			s.requireIn(first, all)
+		}
+		deliver(0)
+		requireQuestion()
+		deliver(len(all))
+		n.wait("exports")
+		deliver(40)
+		requireQuestion()
+		output(t, n.pipeline("confirm", "exports", "--target", "t0"))
+		output(t, n.pipeline("keep", "exports", "--target", "t1"))
+		n.wait("exports")
+		s.requireIn(first, all[:40])
+		s.requireIn(second, all)
+		deliver(len(all))
+		n.wait("exports")
+		s.requireIn(first, all)
+		s.requireIn(second, all)
+	}
+}
