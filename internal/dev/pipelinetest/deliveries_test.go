@@ -20,6 +20,10 @@ type exportLocale struct{ separator, point, thousands, date, null, lineEnd strin
 
 var exportLocales = []exportLocale{
 	{",", ".", "", "2006-01-02", "", "\n"},
+	{";", ",", ".", "02.01.2006", "", "\r\n"},
+	{",", ".", ",", "01/02/2006", "N/A", "\r\n"},
+	{";", ",", "\u00a0", "02/01/2006", "NULL", "\n"},
+	{"\t", ".", "'", "2.1.2006", "n/a", "\n"},
 }
 
 // exportRow has no amount if cents is 0.

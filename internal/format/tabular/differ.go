@@ -30,7 +30,7 @@ type delivered struct {
 type phase int
 
 const (
-	waiting phase = iota
+	resting phase = iota
 	listing
 	reading
 	sweeping
@@ -38,7 +38,7 @@ const (
 
 // differ replaces the input of a task that reads whole deliveries. It works in rounds:
 //
-//	waiting ──► listing ──► reading ──► sweeping ──► waiting
+//	resting ──► listing ──► reading ──► sweeping ──► resting
 //	                           ▲───────────┘ a second pass, if rows are doubtful or outdated
 type differ struct {
 	t       *task
@@ -90,7 +90,7 @@ func openDiffer(ctx context.Context, t *task, source versioned.Source) (*differ,
 func (d *differ) step(ctx context.Context, token int64) (_ *connectors.Batch, err error) {
 	b := &connectors.Batch{}
 	switch d.phase {
-	case waiting:
+	case resting:
 		err = d.await(ctx, token)
 	case listing, reading:
 		err = d.receive(ctx, b)
@@ -122,7 +122,7 @@ func (d *differ) await(ctx context.Context, token int64) error {
 
 // postpone ends a round whose delivery is being written. A reload then begins again.
 func (d *differ) postpone() {
-	d.phase, d.t.reload = waiting, nil
+	d.phase, d.t.reload = resting, nil
 	d.earliest, d.due = time.Now().Add(pollTime), time.Now().Add(d.fetcher.reader.Interval())
 }
 
@@ -337,7 +337,7 @@ func (d *differ) endRound(b *connectors.Batch, removes bool) (err error) {
 	if d.token > t.answered && len(t.state.Reloads) == 0 {
 		t.answer(b, d.token)
 	}
-	d.phase, d.token, d.askedMS = waiting, 0, 0
+	d.phase, d.token, d.askedMS = resting, 0, 0
 	d.due = time.Now().Add(max(d.fetcher.reader.Interval(), time.Since(d.began)))
 	return err
 }
