@@ -49,6 +49,9 @@ func keepsValues(was, now *record.Column) bool {
 	if was.Nullable && !now.Nullable || !was.AutoIncrement && now.AutoIncrement { // NULL and 0 get other values
 		return false
 	}
+	if !was.Generated && now.Generated {
+		return false
+	}
 	if was.Charset != now.Charset && !holdsCharset(now.Charset, was.Charset) {
 		return false
 	}

@@ -177,13 +177,16 @@ func (e *entry) reloadCause(d *Description, next *connectors.TableDefinition, ke
 	if !slices.Equal(e.Key, key) {
 		return "has another key"
 	}
-	names := map[int]string{}
+	old := map[int]connectors.ColumnDefinition{}
 	for _, c := range e.Definition.Columns {
-		names[c.ID] = c.Name
+		old[c.ID] = c
 	}
 	for _, c := range next.Columns {
-		if name, known := names[c.ID]; known && name != c.Name { // some targets cannot rename
-			return fmt.Sprintf("has column %s, which was renamed from %s", c.Name, name)
+		switch was, known := old[c.ID]; {
+		case known && was.Name != c.Name: // some targets cannot rename
+			return fmt.Sprintf("has column %s, which was renamed from %s", c.Name, was.Name)
+		case was.Generated != "" && was.Generated != c.Generated: // a copy may have computed the column until now
+			return "has the generated column " + c.Name + " with new values"
 		}
 	}
 	return ""
