@@ -25,7 +25,7 @@ func applicationKeys() []configdef.Key {
 			Doc: "Use of the copies of a stream topic, which chooses their types. application: the types that " +
 				"applications expect, such as boolean for MySQL's tinyint(1).",
 		},
-		tables.ColumnTypesKey(nil),
+		tables.ColumnTypesKey(nil), baselineKey(),
 		{
 			Name: keyNameCase, Type: configdef.String, NoDefault: true, OneOf: []string{"keep", "lower"},
 			Importance: configdef.Low, Group: "Schema", Rows: configdef.RowsChange,

@@ -116,6 +116,9 @@ func cutoverOf(c contract.Copies) cutover.Cutover {
 		Source: pool(c.Source), Target: pool(c.Target), Tables: c.Tables, ColumnName: chosen.columnName,
 		Application: chosen.application, Installed: chosen.installed != nil, Live: c.Live, HasSteps: c.HasSteps,
 	}
+	if c.Config[contract.BaselineKey] != "" {
+		out.Baseline = baselineStore{ledgerOf(c), c.Config}
+	}
 	if c.Config != nil {
 		out.ChosenType = func(t cutover.CopiedTable, column *record.Column) (string, bool) {
 			return chosen.typeOf(t.Table, column, dialectOf(t.SurveyedTable))

@@ -97,20 +97,25 @@ func (t *schema) plan(tgt *sqldb.Table, src *record.Table) (tables.Steps[string]
 			return nil, err // a key's column is never added: no index would have it
 		}
 	}
+	policy := t.policy
+	policy.Evolve = policy.Evolve || t.migrates
 	steps := tables.Plan(src, tables.Target[string]{
 		Name: tgt.Name, Columns: tgt.Names, FoldsCase: t.traits.FoldsCase, TypeOf: t.dialect.TypeOf,
 		Compare: func(at int, _ *record.Column, want string) (tables.Verdict, string) {
-			if wide, grow := sqldb.Wider(t.traits, tgt.Columns[at].Text, want); grow && !tgt.Columns[at].Stays {
+			wide, grow := sqldb.Wider(t.traits, tgt.Columns[at].Text, want)
+			if grow && !tgt.Columns[at].Stays && !t.migrates {
 				return tables.Widens, wide
 			}
 			return tables.Fits, "" // the server or checkValues rejects a value that does not fit
 		},
-	}, t.policy)
+	}, policy)
 	return steps, steps.Err()
 }
 
 // leavesOut reports whether the policy continues after a change of a table that has failed with err.
-func (t *schema) leavesOut(err error) bool { return t.policy.LeaveOut && lasts(err) }
+func (t *schema) leavesOut(err error) bool {
+	return t.policy.LeaveOut && lasts(err) || errors.Is(err, errRemovedEarly)
+}
 
 // stays reports whether the sink continues with a column that it has failed to widen. It then checks each value.
 func (t *schema) stays(tgt *sqldb.Table, to *sqldb.Column, wide string, inKey bool, err error) bool {
@@ -127,6 +132,11 @@ func (t *schema) stays(tgt *sqldb.Table, to *sqldb.Column, wide string, inKey bo
 func (t *schema) addColumn(ctx context.Context, tgt *sqldb.Table, c *record.Column, typ string) error {
 	if t.follower != nil {
 		if err := t.follower.CheckAddition(tgt.Name, c.Name); err != nil {
+			return err
+		}
+	}
+	if t.original != nil {
+		if err := t.original.checkAddition(tgt.Name, c.Name); err != nil {
 			return err
 		}
 	}

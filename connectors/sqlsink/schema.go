@@ -26,6 +26,8 @@ type schema struct {
 	// beforeDDL and follower are nil unless the task reads stream topics.
 	beforeDDL func(ctx context.Context) error
 	follower  *follow.Follower
+	// original is nil unless the sink follows migrations.
+	original *originalTarget
 }
 
 func newSchema(s *session) *schema {

@@ -25,6 +25,8 @@ type session struct {
 	sql       sqlText
 	connector sqldb.Connector
 	db        sqldb.Database
+	// migrates is set by followMigrations.
+	migrates bool
 }
 
 // newSession reads the config and logs in.

@@ -22,6 +22,13 @@ type copyDetails struct {
 	Unique   [][]string              `json:"unique,omitempty"`
 	// Hazards are properties of the target that can make the copy wrong.
 	Hazards []connectors.Finding `json:"hazards,omitempty"`
+	// Expressions has the source's generated columns, by their IDs.
+	Expressions map[int]string `json:"expressions,omitempty"`
+	// NotNull has all columns of an originalTarget, by their IDs. Created and Altered are as in
+	// migration.Copy.
+	NotNull map[int]bool `json:"not_null,omitempty"`
+	Created bool         `json:"created,omitempty"`
+	Altered bool         `json:"altered,omitempty"`
 	// relax are columns that must accept NULL, from the unfinished event of an earlier release.
 	relax []string
 }

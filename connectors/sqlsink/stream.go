@@ -51,7 +51,12 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	target := newStreamTarget(tx, t.changes, t.names, t.writer)
 	options := followOptions(t.session, t.names.namer.Format, store)
 	options.Rounder = t.schema.rounder
-	follower := follow.New(t.tc, target, options)
+	var followed follow.Target = target
+	if t.migrates {
+		original := &originalTarget{streamTarget: target}
+		followed, options.LeavesOut, t.schema.original = original, true, original
+	}
+	follower := follow.New(t.tc, followed, options)
 	target.follower, store.findingsOf = follower, follower.Findings
 	if err := follower.Load(ctx); err != nil {
 		return nil, err

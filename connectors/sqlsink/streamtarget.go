@@ -133,6 +133,9 @@ func (t *streamTarget) Adopt(ctx context.Context, table, shard string) (tables.L
 // Describe implements follow.Describer. It follows NOT NULL, unique indexes and foreign keys.
 func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.Description) error {
 	own, def, digest := detailsOf(s), definitionOf(d.Event), t.digest(s.Target, d.Event, d.Layout)
+	if err := (expressionFollower{t, s, d.Event}).follow(ctx, own.Digest != "" && own.Digest != digest); err != nil {
+		return err
+	}
 	if own.Digest == digest && len(own.Hazards) == 0 && !d.Created {
 		return nil
 	}

@@ -33,6 +33,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if err != nil {
 		return err
 	}
+	s.followMigrations()
 	t.session = s
 	schema := newSchema(s)
 	changes, names, offsets := newChangeSet(schema), newTableNamer(ctx, s), newOffsetTable(s)

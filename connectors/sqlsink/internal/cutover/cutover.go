@@ -35,6 +35,8 @@ type Cutover struct {
 	Installed bool
 	// Live and HasSteps are as in contract.Copies.
 	Live, HasSteps bool
+	// Baseline is nil unless the copies belong to a pipeline back that follows migrations.
+	Baseline BaselineStore
 }
 
 // Pool has the connections to a source or a target.
