@@ -26,7 +26,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Draft,
 		Kafka: pipelines.Kafka, StopConnector: pipelines.StopConnector, SetState: h.SetTarget,
 		PlanReverse: pipelines.PlanReverse, Pipeline: pipelines.Get, Supervisor: pipelines.Supervisor,
-		NewToken: pipelines.NewToken, Findings: pipelines.Findings,
+		NewToken: pipelines.NewToken, Findings: pipelines.Findings, ReportSchema: pipelines.ReportSchema,
 		Steps: derive.Engine{Runtime: &stepRuntime{node: n}, Dir: dir},
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs

@@ -23,6 +23,7 @@ const (
 	logChore
 	trimChore
 	paddingChore
+	schemaChore
 	choreCount
 )
 

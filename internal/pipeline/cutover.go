@@ -3,6 +3,7 @@ package pipeline
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,12 +41,15 @@ type Copies struct {
 	// Originals has the source's table of each copy. Existing has all tables of the target.
 	Originals map[TableName]TableName
 	Existing  []TableName
+	// SameEngine means that the pipeline back can follow migrations.
+	SameEngine bool
 }
 
 // reverseSuffix ends the name of a pipeline back. Its own pipeline back has the first name.
 const reverseSuffix = "-back"
 
 // keepsSchema has the keys with which a sink runs no DDL on the tables that it writes to.
+// contract.BaselineKey overrides them.
 var keepsSchema = settings{"schema.evolution": "none", "rename.enabled": "false", "retype.enabled": "false"}
 
 // nameCaseKey changes only the case of names. A pipeline back needs no counterpart: it has routes
@@ -173,7 +177,28 @@ func (p *Pipeline) reverseSpec(copies Copies) (back api.PipelineSpec, err error)
 		Targets: []api.PipelineTarget{{URL: to, Config: merge(toKeys, keepsSchema), OnExisting: onExistingAdopt}},
 	}
 	addReverseRoutes(&back, copies, source.endpoint.Source.HomeSchema != "")
+	if copies.SameEngine {
+		back.Targets[0].Config[contract.BaselineKey] = rand.Text()
+		if source.endpoint.Source.HomeSchema != "" && copies.coverAllSchemas() { // a migration may add a schema
+			back.Tables = nil
+		}
+	}
 	return back, cmp.Or(errFrom, errTo)
+}
+
+// coverAllSchemas reports whether each schema of the target has copies from the schema of its name.
+func (c Copies) coverAllSchemas() bool {
+	covered := map[string]bool{"information_schema": true}
+	for name, original := range c.Originals {
+		if name.Schema != original.Schema {
+			return false
+		}
+		covered[name.Schema] = true
+	}
+	isOwn := matcher(ownTables)
+	return !slices.ContainsFunc(c.Existing, func(t TableName) bool {
+		return !covered[t.Schema] && !strings.HasPrefix(t.Schema, "pg_") && !isOwn(t.String())
+	})
 }
 
 // addReverseRoutes selects the schemas of the copies, so that the status will name a new table. It
@@ -237,7 +262,7 @@ func (p *Pipeline) otherEnd(part, url string, given settings) (string, settings,
 		switch _, shared := dbaccess.Spec().Lookup(key); {
 		case shared:
 			kept[key] = keys[key]
-		case p.Returns && keepsSchema[key] != "", key == nameCaseKey:
+		case p.Returns && keepsSchema[key] != "", key == contract.BaselineKey, key == nameCaseKey:
 		case securityParam.MatchString(key) || slices.Contains(a.endpoint.URLKeys, key):
 			return "", nil, fmt.Errorf("only %s knows the key %s; write the setting into its URL, and apply that", part, key)
 		case m.keys().ChangesRows(m.Config, without):

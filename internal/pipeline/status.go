@@ -60,7 +60,8 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 			status.Notes = append(status.Notes, note)
 		}
 	}
-	status.Problems, status.Incidents = append(status.Problems, b.allWarnings()...), b.incidents()
+	showWarnings(status, b.allWarnings())
+	status.Incidents = b.incidents()
 	for _, f := range s.heldBack(p) {
 		status.Notes = append(status.Notes, f.Message+" "+f.Fix)
 	}
@@ -89,6 +90,7 @@ func (o observation) status() *api.PipelineStatus {
 	o.deriveTableStates(status)
 	status.State, status.Notes = o.judge(status), o.notes(status.Tables)
 	status.Notes = append(status.Notes, o.silentTargetNotes(status)...)
+	o.adviseMigration(status)
 	o.showQueues(status)
 	o.showReplays(status)
 	return status

@@ -29,6 +29,7 @@ func (s *Service) Chores(name string) []supervisor.Chore {
 	return []supervisor.Chore{
 		chore(time.Second, upkeep.followSchemas), chore(probesEvery, upkeep.probeCopies),
 		chore(schemaPause, upkeep.releaseSuspended), chore(time.Second, upkeep.forgetOnEachChange),
+		chore(time.Second, upkeep.unblockTables),
 	}
 }
 

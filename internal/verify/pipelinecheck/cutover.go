@@ -221,7 +221,7 @@ func (r *checkRun) catchUp(ctx context.Context, pairs []*pair) error {
 	if err := r.wait(ctx, pairs); err != nil {
 		return fmt.Errorf("the changes do not reach the target: %w", err)
 	}
-	return nil
+	return r.awaitUnblocked(ctx)
 }
 
 // checkDifferences returns an error if the catalogs differ in a way that the user has not accepted.

@@ -46,6 +46,11 @@ func (r *checkRun) planReverse(ctx context.Context, pairs []*pair) (back *pipeli
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the target's tables: %w", err)
 	}
+	sameEngine, missing, err := checkMigrations(ctx, pairs)
+	if err != nil {
+		return nil, err
+	}
+	copies.SameEngine = sameEngine
 	check := checkSeesTriggers
 	if pairs[0].From.DB.Postgres {
 		check = checkNoHeirs
@@ -54,7 +59,7 @@ func (r *checkRun) planReverse(ctx context.Context, pairs []*pair) (back *pipeli
 	if err := errors.Join(err, check(ctx, pairs)); err != nil {
 		return nil, err
 	}
-	for _, p := range back.Problems {
+	for _, p := range slices.Concat(back.Problems, missing) {
 		if p.Severity == api.SeverityWarning {
 			r.out.Objects = append(r.out.Objects, api.SchemaObject{
 				Sink: pairs[0].id.sink, Kind: "pipeline back", Name: cmp.Or(p.Table, p.Part), Outcome: "left",
@@ -125,7 +130,10 @@ func (r *checkRun) startReverse(ctx context.Context, back *pipeline.Reversal) er
 		return fmt.Errorf("cannot start the pipeline back to the source; run the command again: %w", err)
 	}
 	r.out.Reverse = p.Spec.Name
-	if err := r.cluster.awaitStream(ctx, p); err != nil {
+	if err = r.cluster.awaitStream(ctx, p); err == nil {
+		err = r.cluster.recordBaseline(ctx, p)
+	}
+	if err != nil {
 		return fmt.Errorf("pipeline %s does not copy back to the source yet, so do not start the application: %w. "+
 			"Fix the cause, and run the command again", p.Spec.Name, err)
 	}

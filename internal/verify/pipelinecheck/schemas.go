@@ -26,19 +26,15 @@ const (
 // applications, until its list of tables is old. It does not claim the targets, because a cut-over may
 // be waiting for a table that needs such a change.
 func (w upkeep) followSchemas(ctx context.Context) {
-	forApplication := func(t api.PipelineTarget) bool { return t.For == connectors.PurposeApplication }
-	if w.pipeline.CutOver || !slices.ContainsFunc(w.pipeline.Spec.Targets, forApplication) {
+	if w.pipeline.CutOver || !slices.ContainsFunc(w.pipeline.Spec.Targets, isForApplication) {
 		return
 	}
 	s := w.cluster.open(ctx, w.pipeline)
 	defer s.close()
-	groups, age := map[[2]*end][]*pair{}, schemaSurveyAge
-	for _, p := range s.survey(ctx) {
-		if p.err != nil { // the status has the cause
-			age = schemaPauseMax
-		} else if p.From.DB != nil && p.Table.Definition != nil && takesCutover(p.sink.Member) {
-			groups[[2]*end{p.source, p.sink}] = append(groups[[2]*end{p.source, p.sink}], p)
-		}
+	age := schemaSurveyAge
+	groups, err := s.mirrorGroups(ctx)
+	if err != nil { // the status has the cause
+		age = schemaPauseMax
 	}
 	reported := ""
 	for until := time.Now().Add(age); time.Now().Before(until) && !w.cutOver(w.pipeline.Spec.Name); {
@@ -67,4 +63,19 @@ func (w upkeep) followGroups(ctx context.Context, groups map[[2]*end][]*pair) (f
 		}
 	}
 	return failures
+}
+
+func isForApplication(t api.PipelineTarget) bool { return t.For == connectors.PurposeApplication }
+
+// mirrorGroups returns the SQL mirrors of SQL tables by source and sink, and the error of any other pair.
+func (s *session) mirrorGroups(ctx context.Context) (groups map[[2]*end][]*pair, err error) {
+	groups = map[[2]*end][]*pair{}
+	for _, p := range s.survey(ctx) {
+		if p.err != nil {
+			err = p.err
+		} else if p.From.DB != nil && p.Table.Definition != nil && takesCutover(p.sink.Member) {
+			groups[[2]*end{p.source, p.sink}] = append(groups[[2]*end{p.source, p.sink}], p)
+		}
+	}
+	return groups, err
 }

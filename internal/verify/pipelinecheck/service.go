@@ -48,6 +48,7 @@ type Cluster struct {
 	Supervisor    func(ctx context.Context, pipeline string) (*supervisor.Supervisor, error)
 	NewToken      func(passed int64) int64
 	Findings      func(sink string) []health.Problem
+	ReportSchema  func(pipeline string, problems []api.PipelineProblem)
 }
 
 // Service holds the latest result of each table, and the checks that users have started.

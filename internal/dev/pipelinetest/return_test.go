@@ -1,0 +1,185 @@
+package pipelinetest
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+)
+
+// returnScript has the sections of a file in testdata/return.
+type returnScript struct{ schema, relaxation, relaxedWrites, migration, writes string }
+
+func returnScriptOf(t *testing.T, kind string) returnScript {
+	text, err := os.ReadFile("testdata/return/" + strings.Replace(kind, "mariadb", "mysql", 1) + ".sql")
+	check(t, err)
+	s := strings.Split(string(text), "-- next\n")
+	return returnScript{s[0], s[1], s[2], s[3], s[4]}
+}
+
+// wayBack is the pipeline p, and after its cut-over p-back.
+type wayBack struct {
+	move
+	servers *switchServers
+}
+
+func newWayBack(t *testing.T, from, to string) wayBack {
+	testkit.Slow(t)
+	servers := &switchServers{t: t}
+	w := wayBack{move{source: servers.source(from), target: servers.target(to)}, servers}
+	w.node = startNode(t)
+	t.Cleanup(func() { // the slots would keep the databases
+		for _, name := range []string{"p", "p-back"} {
+			_, _ = api.NewClient(w.REST).DeletePipeline(context.WithoutCancel(t.Context()), name, true) // it may not exist
+		}
+	})
+	return w
+}
+
+// prepare gives the guides' users only the grants that the command names.
+func (w wayBack) prepare(keys string) {
+	w.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [{url: "%s", for: application}], %s}`,
+		w.source.url(), w.target.url(), keys))
+	w.settle("p")
+	if !w.target.isPostgres() {
+		w.servers.grant(w.target, "GRANT ALL ON "+w.target.name+".* TO "+w.target.user)
+	}
+	w.grantAndPrepare("p", w.servers, w.source, w.target)
+	for _, o := range w.cutOver("p", "--prepare", "--reverse").Objects {
+		if grant := grantAdvice.FindString(o.Reason); strings.Contains(grant, w.source.user) {
+			w.servers.grant(w.source, grant)
+		}
+	}
+}
+
+func (w wayBack) settle(name string) {
+	w.t.Helper()
+	if out, err := w.pipeline("wait", name, "--timeout", "60s").CombinedOutput(); err != nil {
+		status, _ := w.pipeline("status", name).CombinedOutput()
+		w.t.Fatalf("%s\n%s", out, status)
+	}
+}
+
+func TestReturnAfterMigration(t *testing.T) {
+	for _, kind := range []string{"postgres", "mysql", "mariadb"} {
+		for _, order := range []string{"only-new", "old-first"} {
+			t.Run(kind+"-"+order, func(t *testing.T) { returnAfterMigration(t, kind, order == "old-first") })
+		}
+	}
+}
+
+func returnAfterMigration(t *testing.T, kind string, oldFirst bool) {
+	w, script := newWayBack(t, kind, kind), returnScriptOf(t, kind)
+	old, moved := w.source, w.target
+	execute(t, old.db, script.schema+"; CREATE TABLE private (id int); INSERT INTO private VALUES (7)")
+	w.prepare("exclude: [private]")
+	before := old.dumpSchema(t)
+	w.ready("p", "--reverse", "--accept", "*private")
+	w.ready("p-back", "--prepare")
+	if !slices.Equal(before, old.dumpSchema(t)) {
+		t.Error("the old schema has changed without a migration")
+	}
+	execute(t, old.db, "CREATE INDEX mine ON users (email, id); CREATE VIEW my_view AS SELECT id FROM private")
+	if oldFirst {
+		execute(t, old.db, script.relaxation)
+		execute(t, old.db, script.migration)
+		execute(t, moved.db, "INSERT INTO users (email, nick) VALUES ('b', 'b'); INSERT INTO tags (v) VALUES ('t')")
+	}
+	for _, statements := range []string{script.relaxation, script.relaxedWrites, script.migration, script.writes} {
+		execute(t, moved.db, statements)
+	}
+	w.settle("p-back")
+
+	execute(t, moved.db, "CREATE TABLE private (id int PRIMARY KEY)")
+	w.awaitStatus("p-back", "the old database has its own table")
+	execute(t, old.db, "DROP VIEW my_view; ALTER TABLE private RENAME TO kept")
+	w.ready("p-back", "--prepare")
+	w.ready("p-back")
+	old.expect(t, "SELECT id FROM kept", "7")
+	if execute(t, old.db, "DROP TABLE kept"); old.isPostgres() {
+		execute(t, old.db, "DROP INDEX mine")
+	} else {
+		execute(t, old.db, "DROP INDEX mine ON users")
+	}
+	w.expectEqualDumps()
+	execute(t, old.db, script.writes)
+}
+
+func TestApplicationFollowsRelaxedSchema(t *testing.T) {
+	for _, kind := range []string{"postgres", "mysql", "mariadb"} {
+		t.Run(kind, func(t *testing.T) {
+			w, script := newWayBack(t, kind, kind), returnScriptOf(t, kind)
+			execute(t, w.source.db, script.schema)
+			w.prepare(`verify: {every: "off"}`)
+			execute(t, w.source.db, script.relaxation)
+			execute(t, w.source.db, script.relaxedWrites)
+			w.settle("p")
+			w.expectSame("SELECT * FROM posts ORDER BY id", "SELECT * FROM users ORDER BY id", "SELECT max(id) FROM hits")
+			w.ready("p")
+		})
+	}
+}
+
+func migrateBlog(t *testing.T, d *database, version string) string {
+	cmd := d.command("python3", "testdata/return/manage.py", d.kind, "migrate", "blog", version)
+	cmd.Env = append(cmd.Env, "PYTHONPATH="+unpack(t, "django")+"/lib")
+	return string(output(t, cmd))
+}
+
+// TestReturnAfterDjangoMigration follows the steps of the guide, and of a suspended table's status.
+func TestReturnAfterDjangoMigration(t *testing.T) {
+	for _, way := range []string{
+		"postgres-postgres-new", "mysql-mysql-old", "mariadb-postgres-old", "mariadb-postgres-new", "postgres-mysql-old",
+	} {
+		t.Run(way, func(t *testing.T) {
+			words := strings.Split(way, "-")
+			w, oneEngine, oldFirst := newWayBack(t, words[0], words[1]), words[0] == words[1], words[2] == "old"
+			if migrateBlog(t, w.source, "0001"); !oneEngine {
+				migrateBlog(t, w.target, "0001")
+			}
+			w.prepare("")
+			w.ready("p", "--reverse", "--accept", "*")
+			if oldFirst {
+				migrateBlog(t, w.source, "0002")
+			}
+			migrateBlog(t, w.target, "0002")
+			execute(t, w.target.db, "INSERT INTO blog_post (name, likes) VALUES ('a longer name', 7);"+
+				"INSERT INTO blog_vote (post_id) VALUES (2)")
+			if !oneEngine && !oldFirst {
+				w.awaitStatus("p-back", "first delete the new versions")
+				awaitRows(t, w.source, "SELECT max(name) FROM django_migrations", "0002")
+				execute(t, w.source.db, "DELETE FROM django_migrations WHERE name='0002'")
+				migrateBlog(t, w.source, "0002")
+			}
+			if oneEngine {
+				w.ready("p-back")
+				w.expectEqualDumps()
+			} else {
+				w.reloadNamedTables()
+				w.run("verify", "p-back", "--repair")
+				w.ready("p-back", "--accept", "collation:*")
+			}
+			expectTexts(t, migrateBlog(t, w.source, "0002"), "No migrations to apply")
+			execute(t, w.source.db, "INSERT INTO blog_vote (post_id) VALUES (1)")
+			w.source.expect(t, "SELECT likes FROM blog_vote JOIN blog_post p ON p.id=post_id ORDER BY 1", "4 7")
+		})
+	}
+}
+
+func (w wayBack) reloadNamedTables() {
+	if w.pipeline("wait", "p-back", "--timeout", "20s").Run() == nil {
+		return
+	}
+	status, _ := w.pipeline("status", "p-back").Output() // it fails for a degraded pipeline
+	w.t.Logf("%s", status)
+	for _, m := range regexp.MustCompile(`table\s+reload\s+p-back\s+(\S+)`).FindAllSubmatch(status, -1) {
+		w.run("table", "reload", "p-back", string(m[1]))
+	}
+	w.settle("p-back")
+}

@@ -1,0 +1,162 @@
+package pipelinecheck
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/verify/contract"
+)
+
+const (
+	// grantsEvery is the time between two checks of the privileges of a pipeline back.
+	grantsEvery = time.Minute
+	// unblockTime is how long a cut-over waits for suspended tables. It covers two retries of a sink.
+	unblockTime = 40 * time.Second
+)
+
+// suspendedTables returns the sorted names of each sink's suspended tables.
+func (c *Cluster) suspendedTables(p *pipeline.Pipeline) map[string][]string {
+	names := map[string][]string{}
+	for id, t := range c.tables(p) {
+		if t.State == api.TableSuspended {
+			names[id.sink] = append(names[id.sink], id.table)
+		}
+	}
+	for _, list := range names {
+		slices.Sort(list)
+	}
+	return names
+}
+
+func followsDefinitions(p *pipeline.Pipeline) bool {
+	return !p.CutOver && (p.FollowsMigrations() || slices.ContainsFunc(p.Spec.Targets, isForApplication))
+}
+
+// unblockTables relaxes the targets whose outdated definitions suspend tables, until the pipeline
+// changes. It reads the definitions only while a table is suspended.
+func (w upkeep) unblockTables(ctx context.Context) {
+	name := w.pipeline.Spec.Name
+	if !followsDefinitions(w.pipeline) {
+		<-ctx.Done()
+		return
+	}
+	defer w.cluster.ReportSchema(name, nil)
+	var seen map[string][]string
+	var due time.Time
+	for pause := schemaPause; backoff.Sleep(ctx, time.Second) == nil && !w.cutOver(name); {
+		suspended := w.cluster.suspendedTables(w.pipeline)
+		if !maps.EqualFunc(seen, suspended, slices.Equal) {
+			seen, pause = suspended, schemaPause
+		} else if time.Now().Before(due) {
+			continue
+		}
+		began := time.Now()
+		w.cluster.ReportSchema(name, w.unblock(ctx, suspended))
+		if len(suspended) == 0 {
+			pause = grantsEvery
+		}
+		due, pause = time.Now().Add(max(pause, 2*time.Since(began))), min(2*pause, schemaPauseMax)
+	}
+}
+
+// unblock returns the refused changes, and the privileges that a pipeline back lacks.
+func (w upkeep) unblock(ctx context.Context, suspended map[string][]string) (problems []api.PipelineProblem) {
+	if len(suspended) == 0 && !w.pipeline.FollowsMigrations() {
+		return nil
+	}
+	s := w.cluster.open(ctx, w.pipeline)
+	defer s.close()
+	groups, _ := s.mirrorGroups(ctx)
+	for ends, pairs := range groups {
+		target, severity := ends[1], api.SeverityNote
+		sink, ok := target.Task.(contract.MigrationFollower)
+		if !ok {
+			continue
+		}
+		var found []connectors.Finding
+		if tables := suspended[target.Name]; len(tables) > 0 {
+			done, refused, err := sink.Unblock(ctx, copiesOf(pairs), tables)
+			for _, statement := range done {
+				w.cluster.Log.Info("applied a schema change", "connector", target.Name, "statement", statement)
+			}
+			if err != nil && ctx.Err() == nil {
+				w.cluster.Log.Warn("cannot apply a schema change to a target; trying again",
+					"connector", target.Name, "err", s.explain(err))
+			}
+			found, severity = refused, api.SeverityWarning
+		}
+		if w.pipeline.FollowsMigrations() {
+			_, missing, _ := sink.CheckMigrations(ctx, copiesOf(pairs)) // the connectors report a server that is away
+			found = append(found, missing...)
+		}
+		problems = append(problems, problemsOf(found, severity, target.Part)...)
+	}
+	return problems
+}
+
+func problemsOf(found []connectors.Finding, severity, part string) (problems []api.PipelineProblem) {
+	for _, f := range found {
+		problems = append(problems, api.PipelineProblem{
+			Severity: severity, Code: string(f.Code), Part: part, Message: f.Message, Fix: f.Fix,
+		})
+	}
+	return problems
+}
+
+// awaitUnblocked gives unblockTables time for a migration just before the return. The comparison
+// reports the tables that stay suspended.
+func (r *checkRun) awaitUnblocked(ctx context.Context) error {
+	if !r.pipeline.FollowsMigrations() || r.pipeline.CutOver {
+		return nil
+	}
+	until := time.Now().Add(unblockTime)
+	isBehind := func(t api.TableProgress) bool { return t.State != api.TableStreaming && t.State != api.TablePaused }
+	return poll(ctx, func(context.Context) (bool, error) {
+		tables := slices.Collect(maps.Values(r.cluster.tables(r.pipeline)))
+		return !slices.ContainsFunc(tables, isBehind) || time.Now().After(until), nil
+	})
+}
+
+// checkMigrations reports whether the pipeline back of some pairs can follow migrations, and names
+// the privileges that it lacks for them.
+func checkMigrations(ctx context.Context, pairs []*pair) (bool, []api.PipelineProblem, error) {
+	sink, ok := pairs[0].To.Task.(contract.MigrationFollower)
+	if !ok {
+		return false, nil, nil
+	}
+	back := contract.Copies{Source: pairs[0].To.DB, Target: pairs[0].From.DB}
+	for _, p := range pairs {
+		t := contract.CopiedTable{Schema: p.Source.Schema, Name: p.Source.Table}
+		t.Table = &record.Table{Database: p.Copy.Schema, Name: p.Copy.Table}
+		back.Tables = append(back.Tables, t)
+	}
+	follows, missing, err := sink.CheckMigrations(ctx, back)
+	if err != nil {
+		return false, nil, fmt.Errorf("cannot check the privileges for migrations: %w", err)
+	}
+	return follows, problemsOf(missing, api.SeverityWarning, "migrations"), nil
+}
+
+// recordBaseline stores the schemas of a pipeline back, before the application can change one.
+func (c *Cluster) recordBaseline(ctx context.Context, p *pipeline.Pipeline) error {
+	if !p.FollowsMigrations() {
+		return nil
+	}
+	s := c.open(ctx, p)
+	defer s.close()
+	groups, err := s.mirrorGroups(ctx)
+	for ends, pairs := range groups {
+		if sink, ok := ends[1].Task.(contract.MigrationFollower); ok && err == nil {
+			err = sink.RecordBaseline(ctx, copiesOf(pairs))
+		}
+	}
+	return err
+}
