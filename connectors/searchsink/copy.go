@@ -68,6 +68,7 @@ func (t *task) createLike(
 	if err := t.removeAliases(ctx, name); err != nil {
 		return err
 	}
+	clear(t.collections.indexes)
 	if err := fill(); err != nil {
 		return err
 	}

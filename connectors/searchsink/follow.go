@@ -37,8 +37,11 @@ func (t *task) newFollower() *follow.Follower {
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
 ) (*connectors.Finding, error) {
-	t.event = sample
-	defer func() { t.event = nil }()
+	t.event, t.collections.inEvent = sample, isCollection(e.Definition)
+	defer func() {
+		t.event, t.collections.inEvent, t.collections.reported = nil, false, false
+		clear(t.collections.indexes)
+	}()
 	return t.follower.FollowTable(ctx, e, withDeclaredTypes(*sample, e.Definition))
 }
 
@@ -216,7 +219,9 @@ func (t *task) Convert(ctx context.Context, name string, change follow.Conversio
 	for _, at := range change.Columns {
 		c := &change.Table.Columns[at]
 		have, want := x.fields[c.Name], t.fieldFor(c)
-		if have == nil || isSameField(have, want) || change.Adopted && want == nil ||
+		keepsForm := t.collections.chosen() == "" || isPlain(have) == isPlain(want)
+		isSame := isSameField(have, want) && keepsForm
+		if have == nil || isSame || change.Adopted && want == nil ||
 			!slices.Contains(ownTypes, have["type"]) {
 			continue
 		}

@@ -17,7 +17,13 @@ var (
 
 // ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
 func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
-	return t.follower.ConfirmTarget(ctx, now)
+	if err := t.follower.ConfirmTarget(ctx, now); err != nil || !now {
+		return err
+	}
+	if err := t.collections.report(ctx); err != nil { // the next check repeats it
+		t.tc.Logger.Debug("cannot read the mappings of the indexes", "err", err)
+	}
+	return nil
 }
 
 // markPath returns the path of the document whose version is the connector's mark.

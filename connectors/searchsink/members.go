@@ -36,6 +36,9 @@ func memberTemplate(guessed, typ string) object {
 // fieldFor returns the mapping of a column for the sink's purpose.
 func (t *task) fieldFor(c *record.Column) object {
 	if t.analytics && c.Family == record.FamilyJSON && !c.Untyped && c.Name != "_id" {
+		if t.collections.inEvent && t.collections.chosen() != extendedValues {
+			return plainField
+		}
 		return objectField
 	}
 	field := fieldFor(c)
@@ -79,14 +82,14 @@ func unwrap(value json.RawMessage) json.RawMessage {
 	if bytes.HasPrefix(value, []byte(`{"`+wrapper+`":`)) && json.Unmarshal(value, &wrapped) == nil && len(wrapped) == 1 {
 		return json.RawMessage(wrapped[wrapper])
 	}
-	return value
+	return originalOf(value)
 }
 
 // wrap turns the values of JSON columns into text, and reports whether it has found any. Objects,
 // and lists that begin with one, stay unless objects is true.
 func (d *document) wrap(x *index, objects bool) (found bool) {
 	for _, name := range d.names {
-		value := d.values[name]
+		value := originalOf(d.values[name])
 		isObject := bytes.HasPrefix(bytes.TrimLeft(value, "["), []byte("{"))
 		isDone := !hasValue(d.values, name) || len(unwrap(value)) != len(value)
 		if hasMembers(x.fields[name]) && !isDone && (objects || !isObject) {

@@ -134,6 +134,12 @@ var spec = configdef.New(
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
 	tables.ReplaceKey(), tables.TakeOverKey(),
 	tables.PurposeKey("the members of JSON columns are searchable. It needs "+tables.Evolution+"=evolve."),
+	configdef.Key{
+		Name: keyValues, Type: configdef.String, NoDefault: true, OneOf: []string{plainValues, extendedValues},
+		Importance: configdef.Low, Group: "Schema", Rows: configdef.RowsChange,
+		Doc: "Form of MongoDB's dates, decimals and ids for analytics. plain: searchable values. extended: objects of " +
+			"extended JSON. Without the key, new indexes are plain, and existing ones keep their form.",
+	},
 	tables.ShapeKey(tables.SoftDelete, tables.History),
 ).Declare(tables.RowEffects, rowEffects)
 

@@ -44,6 +44,8 @@ type task struct {
 	order     []*write
 	batch     []record.Record // what was put since the last flush
 	analytics bool
+	// collections has the form of MongoDB's documents.
+	collections collections
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -79,6 +81,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	t.bases, t.pending = map[connectors.TopicPartition]int64{}, map[place]*write{}
 	t.ownKeys, t.keyNotes = map[string]bool{}, map[route]*keyNote{}
 	t.follower, t.analytics = t.newFollower(), tables.ForAnalytics(v)
+	t.collections = collections{t: t, indexes: map[string]*plainIndex{}}
 	var err error
 	t.client, err = connect(ctx, v)
 	return err
@@ -288,6 +291,11 @@ func (t *task) Flush(ctx context.Context) error {
 
 // sendAll writes documents in requests of the configured size. It returns blame for those that the server refuses.
 func (t *task) sendAll(ctx context.Context, writes []*write) (guilty []error, err error) {
+	if t.analytics {
+		if err := t.collections.prepare(ctx, writes); err != nil {
+			return nil, err
+		}
+	}
 	var body []byte
 	from := 0
 	for i, w := range writes {
