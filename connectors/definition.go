@@ -12,7 +12,7 @@ type TableDefinition struct {
 	ForeignKeys []ForeignKey       `json:"foreign_keys,omitempty"`
 	// Irreplaceable means that a reload may not bring the rows back, so no change of a copy may lose them.
 	Irreplaceable bool `json:"irreplaceable,omitempty"`
-	// Design has the options, indexes and views of a MongoDB collection, as extended JSON. It is empty
+	// Design has the options, indexes and views of a MongoDB collection, as BSON in base64. It is empty
 	// if they are unknown.
 	Design string `json:"design,omitempty"`
 }

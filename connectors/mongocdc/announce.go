@@ -36,6 +36,9 @@ type announced struct {
 	unsaved bool
 	// identities is nil outside a pipeline. Its note is stored with that of known.
 	identities map[string]identity
+	// designs has the last read design of each collection. undesigned asks for that of a new one.
+	designs    map[collection]string
+	undesigned chan struct{}
 }
 
 // knownNote is the partition of the note with announced.known. Unlike the offset, it outlasts a lost oplog.
@@ -43,6 +46,7 @@ var knownNote = map[string]any{"note": "mongodb.collections"}
 
 func loadAnnounced(ctx context.Context, tc connectors.SourceContext, s *settings) (a announced, err error) {
 	a = announced{reloads: map[collection]string{}, sinks: map[collection]string{}, known: map[string]bool{}}
+	a.designs, a.undesigned = map[collection]string{}, make(chan struct{}, 1)
 	if s.events {
 		_, err = cdc.ReadNote(ctx, tc, knownNote, &a.known)
 	}
@@ -97,6 +101,10 @@ func (h *shapes) describe(c collection) (*record.Table, *connectors.TableDefinit
 func (s *stream) event(c collection, kind connectors.TableEventKind) record.Record {
 	e := connectors.TableEvent{Kind: kind, Reload: s.told.reloads[c], For: s.told.sinks[c]}
 	e.Table, e.Definition = s.shapes.describe(c)
+	e.Definition.Design = s.told.designs[c]
+	if s.set.designs && e.Definition.Design == "" {
+		wake(s.told.undesigned)
+	}
 	if kind == connectors.TableReloadEnded && e.For == "" {
 		e.Cause = s.copies.Stale[c.String()]
 	}
@@ -170,6 +178,7 @@ func (s *stream) announceDDL(records []record.Record, c *change) []record.Record
 
 func (s *stream) drop(records []record.Record, c collection) []record.Record {
 	delete(s.told.reloads, c)
+	delete(s.told.designs, c)
 	delete(s.told.sinks, c)
 	delete(s.told.known, c.String())
 	s.told.unsaved = true
@@ -222,6 +231,10 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 		if err == nil && s.inPipeline {
 			present, err = identify(ctx, n.client, list)
 		}
+		var designed designs
+		if err == nil && n.set.designs {
+			designed, err = readDesigns(ctx, n.client, list)
+		}
 		if err != nil {
 			return err
 		}
@@ -234,6 +247,9 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 			}
 			changed := s.inPipeline && s.compareIdentities(known, present)
 			var records []record.Record
+			if n.set.designs {
+				records = s.announceDesigns(records, list, designed)
+			}
 			for _, c := range list {
 				records = s.describe(records, c)
 			}
@@ -255,9 +271,13 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 func (n *snapshot) announce(ctx context.Context) error {
 	s := n.s
 	for {
-		token := s.syncs.Take()
+		token, began := s.syncs.Take(), time.Now()
 		if err := n.describeAll(ctx); err != nil {
 			return err
+		}
+		interval := checkEvery
+		if n.set.designs {
+			interval = min(checkEvery, max(designsEvery, 9*time.Since(began)))
 		}
 		for ; token != 0; pause(ctx, 20*time.Millisecond) {
 			if err := s.do(ctx, func() {
@@ -273,7 +293,8 @@ func (n *snapshot) announce(ctx context.Context) error {
 		}
 		select {
 		case <-s.syncs.Ready:
-		case <-time.After(checkEvery):
+		case <-s.told.undesigned:
+		case <-time.After(interval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -307,12 +328,17 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 	if err != nil {
 		return nil, err
 	}
+	designed, err := readDesigns(ctx, client, list)
+	if err != nil {
+		return nil, err
+	}
 	out, shapes := &connectors.Survey{}, newShapes(s)
 	for _, c := range list {
 		stats := struct{ Count, Size int64 }{-1, -1} // unknown without the privilege collStats
 		_ = client.Database(c.db).RunCommand(ctx, bson.D{{Key: "collStats", Value: c.name}}).Decode(&stats)
 		t := connectors.SurveyedTable{Topic: s.topic(c), Rows: stats.Count, Bytes: stats.Size}
 		t.Table, t.Definition = shapes.describe(c)
+		t.Definition.Design = designed.encoded[c]
 		if t.OldRowsFix, err = s.oldRowsFix(ctx, client, c); err != nil {
 			return nil, err
 		}
@@ -320,5 +346,8 @@ func (*source) Survey(ctx context.Context, config map[string]string) (*connector
 		out.Tables = append(out.Tables, t)
 	}
 	out.Findings, err = s.check(ctx, client)
+	if s.designs {
+		out.Findings, out.Notes = append(out.Findings, designed.refusals...), designed.omissions
+	}
 	return out, err
 }

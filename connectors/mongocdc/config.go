@@ -37,6 +37,7 @@ const (
 	keyChunkDocs    = "incremental.snapshot.chunk.size"
 	keyFormat       = "document.format"
 	keyJSON         = "json.serialization.mode"
+	keyDesigns      = "table.designs.enabled"
 	keyTombstones   = "tombstones.on.delete"
 	keyDDL          = "include.schema.changes"
 	keyHeartbeat    = "heartbeat.interval.ms"
@@ -70,7 +71,7 @@ var rowEffects = configdef.RowEffects{
 	Change: []string{keyDBInclude, keyCapture, keyFull, keyFormat, keyJSON, keyScope, keyTarget, keyFields},
 	Stay: []string{
 		keyUser, keyPassword, keyAuthSource, keySelection, keyDBExclude, keyCollInclude, keyCollExclude,
-		keyUpdateType, keyBefore, keyAwait, keyTLS, keyAnyHost, keyDial,
+		keyUpdateType, keyBefore, keyAwait, keyTLS, keyAnyHost, keyDial, keyDesigns,
 	},
 	Unless: map[string]configdef.Harmless{
 		keyURI: endpoint.SameMongoDB,
@@ -131,6 +132,11 @@ var spec = configdef.New(append(ignoredKeys(),
 	configdef.Key{Name: keyChunkDocs, Type: configdef.Int, Default: "8192", HasMin: true, Min: 1, HasMax: true, Max: 1000000, Group: groupSnapshot, Doc: "Number of documents in one part of a collection; parts larger than 8 MB are split."},
 	configdef.Key{Name: keyFormat, Type: configdef.String, Default: "fields", OneOf: []string{"fields", "document"}, Group: groupEvents, Doc: "fields: each top-level field of a document is a column. document: the columns are _id, and doc with the whole document as extended JSON."},
 	configdef.Key{Name: keyJSON, Type: configdef.String, Default: "relaxed", OneOf: []string{"relaxed", "extended"}, Group: groupEvents, Doc: "Format of extended JSON for nested documents, arrays and values without a column type. relaxed: plain numbers and dates. extended (canonical): keeps each number's type."},
+	configdef.Key{
+		Name: keyDesigns, Type: configdef.Boolean, Default: "false", Importance: configdef.Low, Group: groupEvents,
+		Doc: "Whether table events have each collection's indexes, options and views, and a header marks small 64-bit " +
+			"integers. A pipeline sets it if it has a MongoDB target for an application.",
+	},
 	configdef.Key{Name: keyTombstones, Type: configdef.Boolean, Default: "false", Group: groupEvents, Doc: "Whether the connector writes a tombstone (same key, null value) after each delete, for compacted topics."},
 	configdef.Key{Name: keyDDL, Type: configdef.Boolean, Default: "false", Group: groupEvents, Doc: "Whether the connector writes a record to the topic topic.prefix when a captured collection is dropped or renamed, or a database is dropped."},
 	configdef.Key{Name: keyHeartbeat, Type: configdef.Int, Default: "0", HasMin: true, Min: 0, Group: groupEvents, Doc: "Interval in ms at which the connector writes a record to the heartbeat topic and stores its offset. 0: no heartbeat records; the stored offset then follows the server with a delay of at most 10 seconds."},
@@ -247,6 +253,7 @@ type settings struct {
 	snapshotMode       string
 	threads, chunkDocs int
 	whole, canonical   bool // document.format=document, json.serialization.mode=extended
+	designs            bool
 	tombstones, ddl    bool
 	heartbeat          time.Duration // how long an offset may stay behind
 	beats              bool          // heartbeats are records too
@@ -273,6 +280,7 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 		tombstones: v.Bool(keyTombstones), ddl: v.Bool(keyDDL), heartbeat: v.Duration(keyHeartbeat), batch: int(v.Int(keyBatch)), full: fullDefault, before: beforeOff,
 		databases: v.List(keyDBInclude), included: v.List(keyCollInclude), excludedFields: v.List(keyFields),
 	}
+	s.designs = v.Bool(keyDesigns)
 	if v.IsSet(keyAuthSource) {
 		s.client.login.Source = v.String(keyAuthSource)
 	}

@@ -235,8 +235,8 @@ func (s *stream) add(records []record.Record, c *change) ([]record.Record, error
 	}
 	r := record.Record{
 		Topic: s.set.topic(c.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row},
-		TimestampMS: c.ms,
-		Value:       &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
+		TimestampMS: c.ms, Headers: s.set.typeHeaders(c.full),
+		Value: &record.ChangeEvent{Table: t, Op: c.op, Before: before, After: after, Source: src},
 	}
 	if c.op == record.OpUpdate && c.full == nil {
 		r.Headers = []record.Header{{Key: updateHeader, Value: c.update.note()}}
@@ -404,8 +404,8 @@ func (s *stream) emitChunk(ctx context.Context, k *chunk) error {
 		src.Row = int32(i)
 		records = append(records, record.Record{
 			Topic: s.set.topic(k.coll), Partition: record.AnyPartition, Key: &record.KeyRow{Table: t, Row: row},
-			TimestampMS: src.TimeMS,
-			Value:       &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: src},
+			TimestampMS: src.TimeMS, Headers: s.set.typeHeaders(d),
+			Value: &record.ChangeEvent{Table: t, Op: record.OpRead, After: row, Source: src},
 		})
 	}
 	g := progress{After: n.progress[k.coll.String()].After, Done: k.last && !k.cut}

@@ -36,6 +36,13 @@ type layout struct {
 	Designed bool `bson:"designed,omitempty"`
 	// Converting is set while documents may have other types than Columns says.
 	Converting bool `bson:"converting,omitempty"`
+	// Design is the source's encoded mongodesign.Design, and Made has the parts that the sink has created.
+	Design string `bson:"design,omitempty"`
+	Made   string `bson:"made,omitempty"`
+	// Lenient means that the validator only warns, because the user cannot bypass it.
+	Lenient bool `bson:"lenient,omitempty"`
+	// CommonIDs means that no document has needed idTextField, so that the field has no index yet.
+	CommonIDs bool `bson:"common_ids,omitempty"`
 
 	// fitted is the last table whose columns and key the layout is known to have.
 	fitted *record.Table
@@ -94,8 +101,8 @@ func fieldOf(column string) string {
 
 // collectionInfo is the server's description of a collection.
 type collectionInfo struct {
-	exists bool
-	uuid   []byte
+	exists, capped bool
+	uuid           []byte
 }
 
 // describe returns a lasting error for a name that cannot hold a mirror.
@@ -120,7 +127,8 @@ func (m *mirror) describe(ctx context.Context, name string) (collectionInfo, err
 	case list[0].UUID == nil:
 		return collectionInfo{exists: true}, nil
 	}
-	return collectionInfo{true, list[0].UUID.Data}, nil
+	capped, _ := list[0].Options.Lookup("capped").BooleanOK()
+	return collectionInfo{exists: true, capped: capped, uuid: list[0].UUID.Data}, nil
 }
 
 // readLayout returns the layout of a collection, or nil if it has none or does not exist.

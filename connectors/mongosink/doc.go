@@ -9,7 +9,9 @@
 //
 // With schema.evolution=evolve, as in a pipeline, the task is a mirror (mirror.go). Package follow
 // decides what happens to its collections. A catalog holds their columns (catalog.go), from which
-// plans and comparisons read them as tables (mirror_read.go).
+// plans and comparisons read them as tables (mirror_read.go). In a pipeline, documents that a unique
+// index refuses wait in a side collection (queue.go), and copies for an application get the source's
+// indexes, options and views (designer.go).
 //
 // A task belongs to one goroutine; the driver's end with Close.
 package mongosink

@@ -16,7 +16,9 @@ func init() {
 	e.Help += " It keeps mirrors only."
 	e.NeedsDatabase, e.URLKeys = true, []string{keyURI, keyUser, keyPassword}
 	e.Managed = endpoint.TargetManaged(keyCollection, keyURI, keyDatabase)
-	e.Target = &connectors.TargetEndpoint{Config: pipelineConfig, Qualified: endpoint.FlatName}
+	e.Target = &connectors.TargetEndpoint{
+		Config: pipelineConfig, Qualified: endpoint.FlatName, Purposes: []string{connectors.PurposeApplication},
+	}
 	connectors.RegisterEndpoint(e)
 }
 

@@ -16,9 +16,16 @@ var (
 	_ follow.TableMarker = (*mirror)(nil)
 )
 
-// ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
+// ConfirmTarget lets a pipeline's worker check that the target has lost no writes. It also
+// retries the waiting documents and the unfinished designs.
 func (m *mirror) ConfirmTarget(ctx context.Context, now bool) error {
-	return m.follower.ConfirmTarget(ctx, now)
+	if err := m.follower.ConfirmTarget(ctx, now); err != nil {
+		return err
+	}
+	if err := m.waiting.check(ctx, now); err != nil || !m.designer.enabled {
+		return err
+	}
+	return m.designer.check(ctx, now)
 }
 
 // markFilter selects the connector's mark among the layouts, whose _id is text.

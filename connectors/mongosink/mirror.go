@@ -30,6 +30,8 @@ type mirror struct {
 	// definition is that of the event that is being applied, or nil.
 	definition *connectors.TableDefinition
 	connector  string
+	waiting    waiting
+	designer   designer
 }
 
 var _ interface {
@@ -37,6 +39,7 @@ var _ interface {
 	connectors.TableFollower
 	follow.Target
 	follow.Mover
+	follow.Describer
 } = (*mirror)(nil)
 
 // Open implements connectors.SinkTask.
@@ -47,7 +50,22 @@ func (m *mirror) Open(ctx context.Context, tc connectors.TaskContext) error {
 	m.db = m.client.Database(m.v.String(keyDatabase), options.Database().SetReadPreference(readpref.Primary()))
 	m.layouts, m.owners = map[string]*layout{}, tables.NewOwners(tc, keyCollection, m.names.Format)
 	m.connector, m.follower = tc.Connector, follow.New(tc, m, follow.Options{Format: m.names.Format, Evolves: true})
+	inPipeline := follow.ClaimantOf(tc.Config).Pipeline != ""
+	m.waiting = waiting{m: m, enabled: inPipeline, queues: map[string]*queue{}, active: map[string]*queue{}}
+	m.designer = designer{m: m, unfinished: map[string]attempt{}}
+	m.designer.enabled = inPipeline && isForApplication(tc.Config) && !m.follower.Merge
+	if m.designer.enabled {
+		return m.designer.readPrivileges(ctx)
+	}
 	return nil
+}
+
+// Flush implements connectors.SinkTask.
+func (m *mirror) Flush(ctx context.Context) error {
+	if m.waiting.enabled {
+		return m.flush(ctx, m.waiting.write)
+	}
+	return m.task.Flush(ctx)
 }
 
 // FollowTable implements connectors.TableFollower.
@@ -56,7 +74,23 @@ func (m *mirror) FollowTable(
 ) (*connectors.Finding, error) {
 	m.definition = e.Definition
 	defer func() { m.definition = nil }()
-	return m.follower.FollowTable(ctx, e, sample)
+	finding, err := m.follower.FollowTable(ctx, e, sample)
+	if err != nil || !m.designer.enabled {
+		return finding, err
+	}
+	name := m.follower.TargetOf(&e, sample)
+	if name == "" {
+		return finding, nil
+	}
+	if e.Kind == connectors.TableReloadEnded {
+		if err := m.designer.removeStamps(ctx, name); err != nil {
+			return nil, err
+		}
+	}
+	if err := m.designer.apply(ctx, name); err != nil {
+		return nil, err
+	}
+	return finding, m.waiting.settleCollection(ctx, name)
 }
 
 // Put implements connectors.SinkTask.
@@ -92,7 +126,7 @@ func (m *mirror) takeRow(ctx context.Context, r *record.Record, index int) error
 	}
 	p := m.pendingOf(target{m.db.Name(), name})
 	if l.Documents {
-		return m.takeDocument(p, l, r, c, index)
+		return m.takeDocument(ctx, p, l, r, c, index)
 	}
 	return takeColumns(p, l, c, index)
 }

@@ -24,6 +24,11 @@ var mirrorSpec = configdef.New(
 	follow.TruncateKey(), tables.DropKey(), tables.RenameKey(), tables.RetypeKey(), tables.ShardKey(),
 	tables.MergeKey("Schema"), tables.ReplaceKey(), tables.TakeOverKey(), tables.ShapeKey(),
 	configdef.Key{
+		Name: tables.Purpose, Type: configdef.String, NoDefault: true, OneOf: []string{connectors.PurposeApplication},
+		Importance: configdef.Low, Group: "Schema", Rows: configdef.RowsChange,
+		Doc: "Use of the copies. application: in a pipeline, they get the indexes, options and views of a MongoDB source.",
+	},
+	configdef.Key{
 		Name: keyJSONMode, Type: configdef.String, Default: "relaxed", OneOf: []string{"relaxed", "extended"},
 		Importance: configdef.Low, Group: "Schema",
 		Doc: "Form in which comparisons read the documents of a MongoDB source. Set it as in that source.",

@@ -44,8 +44,12 @@ func (m *mirror) Convert(ctx context.Context, name string, change follow.Convers
 	if err != nil {
 		return false, err
 	}
+	waits, err := m.waiting.has(ctx, name) // the reload replaces these documents
+	if err != nil {
+		return false, err
+	}
 	// A value that an interrupted attempt has converted may change again.
-	c.lost, l.Converting = l.Converting && hasRows, true
+	c.lost, l.Converting = l.Converting && hasRows || waits, true
 	if err := m.saveLayout(ctx, l); err != nil {
 		return false, err
 	}

@@ -1,15 +1,20 @@
 package mongosink
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 
+	"github.com/google/uuid"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/mongodesign"
+	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -21,6 +26,9 @@ const (
 	// idTextField holds the text of an _id of any other type.
 	idTextField = "_millrace_id"
 )
+
+// simpleCollation compares the values of idTextField, whatever the collation of the source's collection.
+var simpleCollation = &options.Collation{Locale: "simple"}
 
 // hasDocuments reports whether a table stands for a collection. An SQL table can have the same
 // columns.
@@ -39,11 +47,25 @@ func commonIDs(text string) []any {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && strconv.FormatInt(n, 10) == text {
 		list = append(list, n)
 	}
+	if id, err := uuid.Parse(text); err == nil && id.String() == text {
+		list = append(list, bson.Binary{Subtype: bson.TypeBinaryUUID, Data: id[:]})
+	}
 	return list
 }
 
+// printUUID returns the text of a UUID, or "" for other binary data.
+func printUUID(subtype byte, data []byte) string {
+	if id, err := uuid.FromBytes(data); err == nil && subtype == bson.TypeBinaryUUID {
+		return id.String()
+	}
+	return ""
+}
+
 // isCommonID reports whether commonIDs finds an _id by its text.
-func isCommonID(id any, text string) bool {
+func (l *layout) isCommonID(id any, text string) bool {
+	if b, ok := id.(bson.Binary); ok { // earlier releases find a UUID only by idTextField
+		return (l.CommonIDs || l.Design != "") && text != "" && printUUID(b.Subtype, b.Data) == text
+	}
 	if n, small := id.(int32); small {
 		id = int64(n)
 	}
@@ -51,7 +73,9 @@ func isCommonID(id any, text string) bool {
 }
 
 // takeDocument adds the writes of a row that has a whole document.
-func (m *mirror) takeDocument(p *pending, l *layout, r *record.Record, c *record.ChangeEvent, index int) error {
+func (m *mirror) takeDocument(
+	ctx context.Context, p *pending, l *layout, r *record.Record, c *record.ChangeEvent, index int,
+) error {
 	row := c.After
 	if c.Op == record.OpDelete {
 		row = c.Before
@@ -77,11 +101,19 @@ func (m *mirror) takeDocument(p *pending, l *layout, r *record.Record, c *record
 			return fmt.Errorf("column %s: %w", docColumn, err)
 		}
 	}
+	for _, h := range r.Headers {
+		if h.Key == mongodesign.LongsHeader && isForApplication(m.tc.Config) {
+			mongodesign.RestoreLongs(doc, h.Value)
+		}
+	}
 	var own any = string(text.B)
 	if at := slices.IndexFunc(doc, func(e bson.E) bool { return e.Key == "_id" }); at >= 0 {
 		own = doc[at].Value
 	}
-	if !isCommonID(own, string(text.B)) {
+	if !l.isCommonID(own, string(text.B)) {
+		if err := m.allowIDTexts(ctx, l); err != nil {
+			return tables.OfTable(l.Name, err)
+		}
 		doc = append(doc, bson.E{Key: idTextField, Value: string(text.B)})
 	}
 	id, err := idWith(own)
@@ -99,6 +131,17 @@ func (m *mirror) takeDocument(p *pending, l *layout, r *record.Record, c *record
 		return m.put(p, r, c, id, doc, index)
 	}
 	return p.replace(id, doc, index)
+}
+
+// allowIDTexts prepares a collection for its first document with idTextField.
+func (m *mirror) allowIDTexts(ctx context.Context, l *layout) error {
+	if !l.CommonIDs {
+		return nil
+	}
+	if err := m.indexIDTexts(ctx, l); err != nil {
+		return err
+	}
+	return m.editLayout(ctx, l.Name, func(stored *layout) { stored.CommonIDs = false })
 }
 
 // withoutDocument returns the columns that the source and the sink have added, such as the shard.
@@ -124,6 +167,9 @@ func removeDocument(
 		}
 		p.add(id.text, mongo.NewDeleteOneModel().SetFilter(id.filter()), index, true)
 	}
+	if l.CommonIDs {
+		return nil
+	}
 	filter := bson.D{{Key: idTextField, Value: text}}
 	for _, part := range l.Key {
 		if part.Column != idColumn {
@@ -131,7 +177,11 @@ func removeDocument(
 			filter = append(filter, bson.E{Key: fieldOf(part.Column), Value: shard})
 		}
 	}
-	p.add(idTextField, mongo.NewDeleteOneModel().SetFilter(filter), index, false)
+	model := mongo.NewDeleteOneModel().SetFilter(filter)
+	if l.Design != "" {
+		model.SetCollation(simpleCollation)
+	}
+	p.add(idTextField, model, index, false)
 	return nil
 }
 
@@ -147,6 +197,8 @@ func (l *layout) printDocument(stored bson.Raw, extended bool) (id, doc []byte, 
 	}
 	if id = printValue(kindString, own); own.Type == bson.TypeObjectID {
 		id = []byte(own.ObjectID().Hex())
+	} else if subtype, data, ok := own.BinaryOK(); ok && printUUID(subtype, data) != "" {
+		id = []byte(printUUID(subtype, data))
 	}
 	var fields bson.D
 	if !own.IsZero() {

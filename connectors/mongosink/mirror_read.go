@@ -40,12 +40,16 @@ func (*task) PlanTargets(
 		documents[s.Topic] = hasDocuments(s.Table, s.Definition)
 	}
 	err = withMirror(ctx, config, func(m *mirror) (err error) {
+		keepsLongs := m.extended() || isForApplication(config)
 		plans, err = follow.PlanTargets(ctx, config, surveyed,
 			func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
-				p.Name, p.Columns = m.names.Name(src, topic), planColumns(src, documents[topic], m.extended())
+				p.Name, p.Columns = m.names.Name(src, topic), planColumns(src, documents[topic], keepsLongs)
 				return m.planCollection(ctx, p, src)
 			})
 		follow.PlanOwners(ctx, m, config, plans)
+		if len(plans) > 0 && isForApplication(config) {
+			plans[0].Findings = append(plans[0].Findings, m.designer.warn(surveyed)...)
+		}
 		return err
 	})
 	return plans, err
@@ -64,7 +68,7 @@ func (m *mirror) planCollection(ctx context.Context, p *connectors.TargetPlan, s
 	return err
 }
 
-func planColumns(src *record.Table, documents, extended bool) (list []connectors.ColumnPlan) {
+func planColumns(src *record.Table, documents, keepsLongs bool) (list []connectors.ColumnPlan) {
 	for i := range src.Columns {
 		from := &src.Columns[i]
 		c := connectors.ColumnPlan{Name: from.Name, SourceType: from.Type, TargetType: string(kindOf(from))}
@@ -72,7 +76,7 @@ func planColumns(src *record.Table, documents, extended bool) (list []connectors
 		case documents && from.Name == idColumn:
 			c.TargetType = "as at the source"
 		case documents && from.Name == docColumn:
-			if c.TargetType = "the document"; !extended {
+			if c.TargetType = "the document"; !keepsLongs {
 				c.Loss = "small 64-bit integers get 32 bits, unless source and target have " + keyJSONMode + "=extended"
 			}
 		}

@@ -84,7 +84,7 @@ func (m *mirror) ensure(ctx context.Context, name string, t *record.Table) (*lay
 	}
 	changed := l == nil || !bytes.Equal(l.UUID, info.uuid)
 	if l == nil {
-		l = &layout{Name: name, Designed: info.exists}
+		l = &layout{Name: name, Designed: info.exists, CommonIDs: m.designer.enabled && !info.exists}
 		l.setKey(t)
 	}
 	if !l.hasKeyOf(t) {
@@ -108,13 +108,25 @@ func (m *mirror) ensure(ctx context.Context, name string, t *record.Table) (*lay
 			return nil, err
 		}
 	}
-	if l.Documents {
-		index := mongo.IndexModel{Keys: bson.D{{Key: idTextField, Value: 1}}, Options: options.Index().SetSparse(true)}
-		if _, err := m.db.Collection(name).Indexes().CreateOne(ctx, index); err != nil {
-			return nil, explain(err)
+	if l.Documents && !l.CommonIDs {
+		if err := m.indexIDTexts(ctx, l); err != nil {
+			return nil, err
 		}
 	}
 	return l, m.claim(ctx, l)
+}
+
+func (m *mirror) indexIDTexts(ctx context.Context, l *layout) error {
+	index := mongo.IndexModel{Keys: bson.D{{Key: idTextField, Value: 1}}, Options: options.Index().SetSparse(true)}
+	if l.Design != "" {
+		index.Options.SetCollation(simpleCollation)
+	}
+	_, err := m.db.Collection(l.Name).Indexes().CreateOne(ctx, index)
+	const indexKeySpecsConflict = 86
+	if mongoclient.HasCode(err, indexKeySpecsConflict) { // it exists with another collation
+		return nil
+	}
+	return explain(err)
 }
 
 // create stores the layout first. After a crash, the collection would otherwise count as a user's.
@@ -123,6 +135,9 @@ func (m *mirror) create(ctx context.Context, l *layout) error {
 		return err
 	}
 	if err := m.saveLayout(ctx, l); err != nil {
+		return err
+	}
+	if err := m.waiting.discard(ctx, l.Name); err != nil {
 		return err
 	}
 	const namespaceExists = 48
@@ -147,19 +162,31 @@ func (m *mirror) RenameTable(ctx context.Context, from, to string) error {
 			return err
 		}
 	}
-	command := bson.D{
-		{Key: "renameCollection", Value: m.db.Name() + "." + from},
-		{Key: "to", Value: m.db.Name() + "." + to},
-		{Key: "writeConcern", Value: bson.D{{Key: "w", Value: "majority"}}},
+	if err := m.waiting.passOn(ctx, from, to); err != nil {
+		return err
 	}
-	if err := m.client.Database("admin").RunCommand(ctx, command).Err(); err != nil {
-		return explain(err)
+	if err := m.rename(ctx, from, to, false); err != nil {
+		return err
 	}
-	return m.forgetLayout(ctx, from)
+	return errors.Join(m.waiting.discard(ctx, from), m.forgetLayout(ctx, from))
+}
+
+func (m *mirror) rename(ctx context.Context, from, to string, replace bool) error {
+	return runCommand(ctx, m.client.Database("admin"), "renameCollection", m.db.Name()+"."+from,
+		bson.E{Key: "to", Value: m.db.Name() + "." + to}, bson.E{Key: "dropTarget", Value: replace})
+}
+
+// runCommand runs a command on a collection, and waits for a majority of the servers.
+func runCommand(ctx context.Context, db *mongo.Database, verb, collection string, arguments ...bson.E) error {
+	command := slices.Concat(bson.D{{Key: verb, Value: collection}}, arguments, operation("writeConcern", "w", "majority"))
+	return explain(db.RunCommand(ctx, command).Err())
 }
 
 // DropTable implements follow.Target.
 func (m *mirror) DropTable(ctx context.Context, name string) error {
+	if err := errors.Join(m.designer.dropViews(ctx, name), m.waiting.discard(ctx, name)); err != nil {
+		return err
+	}
 	if err := m.db.Collection(name).Drop(ctx); err != nil {
 		return explain(err)
 	}
@@ -179,8 +206,10 @@ func operation(name, field string, value any) bson.D {
 }
 
 func (m *mirror) update(ctx context.Context, name string, shard follow.Shard, change any) error {
-	_, err := m.db.Collection(name).UpdateMany(ctx, inShard(shard), change)
-	return explain(err)
+	return m.waiting.changeBoth(ctx, name, func(c *mongo.Collection) error {
+		_, err := c.UpdateMany(ctx, inShard(shard), change, options.UpdateMany().SetBypassDocumentValidation(m.bypass))
+		return err
+	})
 }
 
 // RenameColumn implements follow.Target.
@@ -230,8 +259,13 @@ func (m *mirror) CopyColumn(ctx context.Context, name, from, to string, shard fo
 
 // Sweep implements follow.Target.
 func (m *mirror) Sweep(ctx context.Context, name string, rows follow.Stale) error {
-	_, err := m.db.Collection(name).DeleteMany(ctx, staleFilter(rows))
-	return explain(err)
+	if err := m.waiting.changeBoth(ctx, name, func(c *mongo.Collection) error {
+		_, err := c.DeleteMany(ctx, staleFilter(rows))
+		return err
+	}); err != nil {
+		return err
+	}
+	return m.waiting.settleCollection(ctx, name)
 }
 
 // Clear implements follow.Target.
@@ -240,7 +274,7 @@ func (m *mirror) Clear(ctx context.Context, name string) error {
 }
 
 // pour runs an aggregation whose last stage writes a shard's documents to another collection.
-func (m *mirror) pour(ctx context.Context, from string, shard follow.Shard, stage, to string) error {
+func (m *mirror) pour(ctx context.Context, from string, shard follow.Shard, stage string, to any) error {
 	stages := mongo.Pipeline{{{Key: "$match", Value: inShard(shard)}}, {{Key: stage, Value: to}}}
 	cursor, err := m.db.Collection(from).Aggregate(ctx, stages)
 	if err == nil {
@@ -259,7 +293,10 @@ func (m *mirror) CopyRows(ctx context.Context, from, to string, shard follow.Sha
 	if err := m.pour(ctx, from, shard, "$out", to); err != nil || l == nil {
 		return err
 	}
-	l.Name, l.Designed = to, false
+	if err := m.waiting.copyTo(ctx, from, to, shard); err != nil {
+		return err
+	}
+	l.Name, l.Designed, l.Design, l.Made = to, false, "", ""
 	return m.claim(ctx, l)
 }
 
@@ -283,6 +320,9 @@ func (m *mirror) MoveRows(ctx context.Context, from, to string) error {
 	}
 	if err == nil {
 		err = m.pour(ctx, from, follow.Shard{}, "$merge", to)
+	}
+	if err == nil {
+		err = m.waiting.passOn(ctx, from, to)
 	}
 	if err != nil || l == nil {
 		return err

@@ -22,6 +22,9 @@ func staleFilter(rows follow.Stale) bson.D {
 func (m *mirror) Count(
 	ctx context.Context, name string, rows follow.Stale, key []string,
 ) (found follow.Tally, err error) {
+	if err := m.waiting.settleCollection(ctx, name); err != nil { // their former versions would count as stale
+		return found, err
+	}
 	collection := m.db.Collection(name)
 	found.Rows, err = collection.CountDocuments(ctx, staleFilter(rows))
 	if err != nil || found.Rows == 0 || len(key) == 0 {
@@ -34,9 +37,13 @@ func (m *mirror) Count(
 		err = cursor.All(ctx, &documents)
 	}
 	for _, d := range documents {
-		text, _ := bson.MarshalExtJSON(d, false, false) // the server has sent valid BSON
-		id := strings.TrimSuffix(strings.TrimPrefix(string(text), `{"_id":`), "}")
-		found.Keys = append(found.Keys, []string{strings.ReplaceAll(id, `"`, "")})
+		found.Keys = append(found.Keys, []string{strings.ReplaceAll(printID(d), `"`, "")})
 	}
 	return found, explain(err)
+}
+
+// printID returns a document's _id as JSON.
+func printID(doc bson.Raw) string {
+	text, _ := bson.MarshalExtJSON(filterOf(doc), false, false) // the server has sent valid BSON
+	return strings.TrimSuffix(strings.TrimPrefix(string(text), `{"_id":`), "}")
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -20,6 +22,7 @@ import (
 )
 
 type task struct {
+	tc       connectors.TaskContext
 	v        configdef.Values
 	strategy string
 	values   converter
@@ -32,6 +35,8 @@ type task struct {
 	names    tables.Namer
 	// own says of a collection whether its documents have an _id apart from the rows' key.
 	own map[target]bool
+	// bypass means that writes skip the validators.
+	bypass bool
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -59,7 +64,7 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	if len(problems) > 0 {
 		return configdef.AsError(problems)
 	}
-	t.v, t.strategy = v, strategies[v.String(keyStrategy)]
+	t.tc, t.v, t.strategy = tc, v, strategies[v.String(keyStrategy)]
 	t.values = converter{plain: v.String(keyTypes) == "plain", idDocument: v.String(keyID) == "document"}
 	t.pending, t.own, t.events = map[target]*pending{}, map[target]bool{}, tables.Reader{Sink: "mongodb-sink"}
 	t.names = tables.Namer{Format: v.String(keyCollection), Routes: tables.RoutesOf(v)}
@@ -271,16 +276,24 @@ func partial(doc bson.D, header []byte) (bson.D, error) {
 }
 
 // Flush implements connectors.SinkTask.
-func (t *task) Flush(ctx context.Context) error {
+func (t *task) Flush(ctx context.Context) error { return t.flush(ctx, t.writeInOrder) }
+
+// writeInOrder writes the last change of each document, or else all changes.
+func (t *task) writeInOrder(ctx context.Context, tgt target, writes []write) (guilty []error, err error) {
+	guilty, err = t.write(ctx, tgt, writes, false)
+	isVoid := func(w write) bool { return w.void }
+	if err == nil && slices.ContainsFunc(guilty, isDuplicate) && slices.ContainsFunc(writes, isVoid) {
+		// Documents may have changed places in a unique index by way of the omitted changes.
+		return t.write(ctx, tgt, writes, true)
+	}
+	return guilty, err
+}
+
+func (t *task) flush(ctx context.Context, writeTo func(context.Context, target, []write) ([]error, error)) error {
 	defer t.reset() // what fails is put again
 	var guilty []error
 	for _, tgt := range t.order {
-		writes := t.pending[tgt].writes
-		found, err := t.write(ctx, tgt, writes, false)
-		if err == nil && slices.ContainsFunc(found, isDuplicate) && slices.ContainsFunc(writes, func(w write) bool { return w.void }) {
-			// Documents may have changed places in a unique index, and what was left out made way for the others.
-			found, err = t.write(ctx, tgt, writes, true)
-		}
+		found, err := writeTo(ctx, tgt, t.pending[tgt].writes)
 		if err != nil {
 			return fmt.Errorf("cannot write to %s.%s: %w", tgt.db, tgt.coll, err)
 		}
@@ -293,7 +306,7 @@ func (t *task) Flush(ctx context.Context) error {
 // isDuplicate reports a refusal by a unique index.
 func isDuplicate(err error) bool {
 	we, ok := errors.AsType[mongo.BulkWriteError](err)
-	return ok && we.Code == 11000
+	return ok && we.Code == codeDuplicateKey
 }
 
 // write writes to one collection; all: also what is void.
@@ -322,22 +335,11 @@ func (t *task) write(ctx context.Context, tgt target, writes []write, all bool) 
 func (t *task) bulk(ctx context.Context, tgt target, models []mongo.WriteModel, index []int) (guilty []error, err error) {
 	coll := t.client.Database(tgt.db).Collection(tgt.coll)
 	write := func(models []mongo.WriteModel) (at int, refusal, err error) {
-		err = t.fence.write(ctx, func(ctx context.Context) error {
-			_, err := coll.BulkWrite(ctx, models, options.BulkWrite().SetOrdered(true))
-			return err
-		})
-		var be mongo.BulkWriteException
-		if err == nil || !errors.As(err, &be) || len(be.WriteErrors) == 0 {
-			return 0, nil, explain(err)
+		refusals, err := t.send(ctx, coll, models, true)
+		if len(refusals) == 0 {
+			return 0, nil, err
 		}
-		first := be.WriteErrors[0]
-		switch {
-		case slices.Contains(mongoclient.TransientCodes, first.Code):
-			return 0, nil, connectors.Retriable(err)
-		case first.Code == 13 || first.Index < 0 || first.Index >= len(models):
-			return 0, nil, explain(err)
-		}
-		return first.Index, first, nil
+		return refusals[0].Index, refusals[0], nil
 	}
 	for len(models) > 0 {
 		at, refusal, err := write(models)
@@ -356,6 +358,60 @@ func (t *task) bulk(ctx context.Context, tgt target, models []mongo.WriteModel, 
 		models, index = models[at+1:], index[at+1:]
 	}
 	return guilty, nil
+}
+
+// send runs one fenced bulk write, and returns the server's refusals of single documents.
+func (t *task) send(
+	ctx context.Context, coll *mongo.Collection, models []mongo.WriteModel, ordered bool,
+) ([]mongo.BulkWriteError, error) {
+	if len(models) == 0 {
+		return nil, nil
+	}
+	defer t.moved()
+	err := t.fence.write(ctx, func(ctx context.Context) error {
+		_, err := coll.BulkWrite(ctx, models, options.BulkWrite().SetOrdered(ordered).SetBypassDocumentValidation(t.bypass))
+		return err
+	})
+	failure, _ := errors.AsType[mongo.BulkWriteException](err)
+	if len(failure.WriteErrors) == 0 || failure.WriteConcernError != nil {
+		return nil, explain(err)
+	}
+	for _, refusal := range failure.WriteErrors {
+		switch {
+		case slices.Contains(mongoclient.TransientCodes, refusal.Code):
+			return nil, connectors.Retriable(err)
+		case refusal.Code == 13 || refusal.Index < 0 || refusal.Index >= len(models):
+			return nil, explain(err)
+		}
+	}
+	return failure.WriteErrors, nil
+}
+
+func (t *task) moved() {
+	if t.tc.Moved != nil {
+		t.tc.Moved()
+	}
+}
+
+// keepAlive tells the worker that a long command, such as an index build, does not hang. The returned
+// function ends its goroutine.
+func (t *task) keepAlive() (stop func()) {
+	done := make(chan struct{})
+	var group sync.WaitGroup
+	group.Go(func() {
+		for {
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Second):
+				t.moved()
+			}
+		}
+	})
+	return func() {
+		close(done)
+		group.Wait()
+	}
 }
 
 // Close implements connectors.SinkTask.

@@ -53,13 +53,18 @@ func (p *planner) checkApplications(ctx context.Context) {
 	}
 }
 
+// applicationAdviser is the part of contract.ApplicationTarget that targets without SQL have too.
+type applicationAdviser interface {
+	AdviseApplication(config map[string]string, tables []connectors.SurveyedTable) []connectors.Finding
+}
+
 func (p *planner) adviseApplication(m Member, t target) {
 	var tables []connectors.SurveyedTable
 	for _, i := range p.tablesFor(t) {
 		tables = append(tables, p.surveyed[i])
 	}
 	_ = m.call(func(plugin *connectors.Plugin, resolved settings) error { // the plan has reported such errors
-		if sink, ok := pairing.TaskOf(plugin).(contract.ApplicationTarget); ok {
+		if sink, ok := pairing.TaskOf(plugin).(applicationAdviser); ok {
 			p.addFrom(m, api.SeverityNote, sink.AdviseApplication(resolved, tables))
 		}
 		return nil

@@ -30,6 +30,9 @@ func (d *definition) sourceConfig(s source, topicPrefix string) settings {
 	addRecordKeys(c, s, request)
 	d.addContextKeys(c, s)
 	c[config.ConnectorClass], c[connectors.TableEventsKey] = s.endpoint.Class, "true"
+	if d.needsDesigns(s) {
+		c[designsKey] = "true"
+	}
 	if d.heals && s.awaitsRepairs() {
 		c[contract.GapModeKey] = contract.GapCompare
 	}
