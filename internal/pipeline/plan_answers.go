@@ -83,6 +83,7 @@ func (p *planner) checkAnswers(ctx context.Context) {
 		}
 		columns := p.copiedColumns(t)
 		p.checkPadding(t, columns)
+		p.checkDocuments(t, columns)
 		if !slices.Contains(t.endpoint.Target.Purposes, connectors.PurposeAnalytics) {
 			continue
 		}
