@@ -16,7 +16,7 @@ import (
 func followOptions(s *session, format string, store follow.Store) follow.Options {
 	o := follow.Options{
 		Format: format, Evolves: s.policy.Evolve, LeavesOut: s.policy.LeaveOut, FillsItself: true,
-		FoldsCase: s.traits.FoldsCase, Store: store, HasSeedRows: s.choices.installed != nil,
+		FoldsCase: s.traits.FoldsCase, Store: store, Installed: s.choices.installed != nil,
 		AsideName: func(name, id string) string {
 			schema, table := s.dialect.Split(name)
 			return s.dialect.Join(schema, tables.AsideName(table, id))
@@ -172,6 +172,10 @@ func (t *tableEditor) Fill(ctx context.Context, table string, c *record.Column, 
 			return err
 		}
 		return t.update(ctx, table, to.Name, "NULL", t.sql.inShard(shard)+" AND "+t.dialect.Column(to.Name)+" IS NOT NULL")
+	}
+	if t.differ != nil && converterOf(sqldb.Field{From: c, To: to}, t.choices.installed) != nil {
+		t.differ(table, "its older rows may lack the default of column "+c.Name)
+		return nil
 	}
 	text, err := t.schema.storableDefault(c, to.Text)
 	if err != nil {

@@ -30,6 +30,9 @@ func (t *schema) isForeign(ctx context.Context, name string) (bool, error) {
 	if rows, err := t.db.Texts(ctx, "SELECT '' FROM "+t.dialect.Quote(name)+" LIMIT 1"); len(rows) == 0 {
 		return false, t.failed("read "+name, err)
 	}
+	if t.choices.installed != nil && t.follower == nil { // for a plan: the record may be that of a dropped copy
+		return true, nil
+	}
 	recorded, err := t.isRecorded(ctx, name)
 	return !recorded && err == nil, err
 }

@@ -85,6 +85,9 @@ func (t *streamTarget) Adapt(
 		if tables.Chosen(&src.Columns[i]) != "" { // another choice then converts the column
 			layout.Columns[i].Type = src.Columns[i].Type
 		}
+		if t.choices.installed.omits(src.Database, src.Name, c.Table.Columns[i].Name) {
+			layout.Columns[i].Type = "" // only a column with a type must exist
+		}
 	}
 	if layout.Key = t.names.columnNames(layout.Key); !src.HasKey() {
 		layout.Key = nil

@@ -326,6 +326,9 @@ func (p *planner) place(ctx context.Context, m Member, plugin *connectors.Plugin
 			continue
 		}
 		isLoaded := !slices.Contains(p.repaired, t.Name) && p.old.member(m.Name).Name == ""
+		if m.hasInstalledSchema() && p.continuesDatabase(p.old, m) {
+			plan.Foreign = false // the sink refuses the rows of an added table
+		}
 		replacesRows := plan.Exists && (plan.Foreign || !m.hasInstalledSchema())
 		if plan.Foreign && !t.overwrites() {
 			foreign = append(foreign, planned.Name)

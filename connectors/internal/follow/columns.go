@@ -188,9 +188,10 @@ func (e definer) dropColumns(ctx context.Context) error {
 // fillColumns gives older rows the defaults of added columns.
 func (e definer) fillColumns(ctx context.Context) error {
 	src := e.s.Aliased(e.row.Table)
+	fills := e.f.Evolves && (!e.f.FillsItself || sharder(e).merged())
 	for i := range src.Columns {
 		switch c := &src.Columns[i]; {
-		case !slices.Contains(e.s.Todo.Fill, c.Name) || e.f.FillsItself && !sharder(e).merged() || !e.f.Evolves:
+		case !slices.Contains(e.s.Todo.Fill, c.Name) || !fills && !e.f.Installed:
 		case e.Partitions > 1 || e.shared() != "":
 			e.flaw("", "may lack the default of the added column %q in its older rows", c.Name)
 		default:

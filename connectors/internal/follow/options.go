@@ -29,9 +29,10 @@ type Options struct {
 	FoldsCase bool
 	// LeavesOut is true if the sink continues without a column that it cannot add.
 	LeavesOut bool
-	// HasSeedRows is true if an installer may have written rows. Their unique values can belong to other
-	// keys at the source, so a table's first load removes them at its start.
-	HasSeedRows bool
+	// Installed is true if an application defines the tables. A first load begins by removing its
+	// installer's rows, whose unique values can belong to other keys at the source. An added column needs
+	// Target.Fill, because it may have another default.
+	Installed bool
 	// AsideName replaces tables.AsideName for targets whose names have quoted parts, unless it is nil.
 	AsideName func(table, id string) string
 	// Store is set by a target that commits the states with its rows and offsets. Other targets

@@ -65,7 +65,7 @@ func (e reloader) startLoad(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	startsEmpty := e.Cause != "" || e.f.HasSeedRows && s.Ended == Reload{} && !e.isGuarded(s)
+	startsEmpty := e.Cause != "" || e.f.Installed && s.Ended == Reload{} && !e.isGuarded(s)
 	switch keyless := !e.row.Table.HasKey(); {
 	case s.Todo.AddKey:
 		r.Side = SideRows
