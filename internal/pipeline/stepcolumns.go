@@ -60,25 +60,26 @@ func (f *useFinder) follow(steps []Step) (uses []tabular.Use) {
 		if tables == "" {
 			tables = anyOf(f.tables...)
 		}
+		count := len(uses)
 		switch expression := step.Keys[keyMapping] + step.Keys[selectPrefix+"when"]; {
 		case step.Keys[keyJoinTable] != "" || step.Keys[keySumTable] != "":
-			uses = append(uses, f.operatorUses(step)...)
-			f.joined = true
+			uses = append(uses, operatorUses(step)...)
 		case expression != "":
 			uses = append(uses, f.expressionUse(tables, expression))
 		case runsFunction(step.Keys):
 			uses = append(uses, tabular.Use{Tables: tables, All: true})
 			f.opaque = true
 		}
-		if f.joined && len(uses) > 0 && step.Keys[keyJoinTable] == "" {
-			uses = append(uses, tabular.Use{Columns: uses[len(uses)-1].Columns})
+		if f.joined && len(uses) > count { // the columns may come from any table
+			uses = append(uses, tabular.Use{All: uses[count].All, Columns: uses[count].Columns})
 		}
+		f.joined = f.joined || step.Keys[keyJoinTable] != ""
 	}
 	return uses
 }
 
-// operatorUses returns the columns by which a join matches rows, or which a sum groups and adds.
-func (*useFinder) operatorUses(step Step) (uses []tabular.Use) {
+// operatorUses returns the columns that a join matches or copies, or that a sum groups and adds.
+func operatorUses(step Step) (uses []tabular.Use) {
 	add := func(table, list string) {
 		var columns []string
 		for name := range strings.SplitSeq(list, ",") {

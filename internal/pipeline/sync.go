@@ -190,7 +190,8 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 			}
 			// Large transactions stall tasks.
 			lacksDetails := p.Code == connectors.CodeOldValuesMissing || p.Code == connectors.CodeContextIncomplete
-			passes := p.Kind == health.Stalled || isPendingRepair(p) || lacksDetails
+			isOfPastRows := p.Code == connectors.CodeValuesChanged && m.Role == api.RoleSource
+			passes := p.Kind == health.Stalled || isPendingRepair(p) || lacksDetails || isOfPastRows
 			if !passes && !isOfController(p) && !o.isHealing(m, p) {
 				cause = cmp.Or(cause, describeProblem(o.problemOf(m, p)))
 			}

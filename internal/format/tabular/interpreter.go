@@ -239,15 +239,6 @@ func (in interpreter) question(c *columnValues, v cell) string {
 		"under columns", question, key)
 }
 
-// waitError is the error of a record that needs a user's decision. errors.tolerance does not skip
-// the record. The task restarts before it, and so finds a corrected file.
-type waitError struct{ error }
-
-func waits(err error) bool {
-	_, is := errors.AsType[*waitError](err)
-	return is
-}
-
 // deliveries sorts changes by their tables and files.
 type deliveries struct {
 	*catalog

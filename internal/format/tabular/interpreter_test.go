@@ -104,6 +104,20 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
+func TestWaitOutlastsRestart(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("a.csv", "id;v\n1;1.200\n")
+	f.restart("table.key=id")
+	f.sync()
+	f.restart("table.key=id", "record.decimal=,")
+	before := f.task.waiter.cause
+	expect(t, rowsIn(f.sync()), "1|1200")
+	if after := f.task.waiter.cause; before == "" || after != "" {
+		t.Errorf("the cause was %q, and is %q", before, after)
+	}
+}
+
 func TestReloadRestoresType(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t)

@@ -82,6 +82,7 @@ func (t *task) restore(ctx context.Context) error {
 	layouts := make([]layout, len(t.state.Tables))
 	reads, each := errgroup.WithContext(ctx) // concurrent reads share one pass over the topic
 	reads.Go(func() error { _, err := readNote(each, t.tc, numberNote, &t.number); return err })
+	reads.Go(func() error { return t.waiter.restore(each, t.tc) })
 	for i, id := range t.state.Tables {
 		reads.Go(func() error { _, err := readNote(each, t.tc, tableNote+id, &layouts[i]); return err })
 	}

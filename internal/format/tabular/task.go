@@ -60,6 +60,7 @@ type task struct {
 	// reload is the running reload, or nil.
 	reload *reload
 	board  *noteBoard
+	waiter waiter
 	// sampling is true for the task of a plan, which goes on behind a record that would wait.
 	sampling bool
 
@@ -168,10 +169,10 @@ func (t *task) addListed(ctx context.Context) (added []string, _ []connectors.Fi
 // Poll implements connectors.SourceTask.
 func (t *task) Poll(ctx context.Context) (b *connectors.Batch, err error) {
 	for b == nil && err == nil {
-		b, err = t.step(ctx)
+		b, err = t.waiter.step(ctx, t.step)
 	}
 	t.within = b != nil && b.Within
-	if b != nil && t.unsaved {
+	if b != nil && t.unsaved && t.waiter.err == nil { // the state may know a batch that waits
 		b.Notes, t.unsaved = append(b.Notes, note(stateNote, t.state)), false
 	}
 	return b, err

@@ -1,0 +1,41 @@
+package pipeline
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestColumnUses(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ steps, target, want string }{
+		{steps: `{mapping: 'row.change("a", "***")'}`},
+		{
+			steps: `{mapping: '5 == row.a && row["b"] in ["x"] && has(row.c) && row.c > "2024-01"'}`,
+			want:  "false [a b c] [a b] map[a:bigint b:longtext]",
+		},
+		{
+			steps: `{mapping: 'row.change("a", size(row.a))'}`, target: "when: 'row.a > 1 && row.b == true'",
+			want: "false [a] [] map[]; false [a b] [a b] map[b:boolean]",
+		},
+		{steps: "{function: f}", target: "steps: [{mapping: 'row.a > 1'}]", want: "true [] [] map[]; false [a] [a] map[]"},
+		{steps: "{sum: {table: t, by: [a], columns: [b]}}", want: "false [a b] [a b] map[]"},
+		{
+			steps: "{join: {table: t, with: {u: {table: u, on: a=b, as: object}}}}",
+			want:  "false [a] [a] map[]; false [b] [b] map[]",
+		},
+	} {
+		d, err := define(mustParse(t, fmt.Sprintf("{pipeline: p, sources: [{url: 'file:///in/t.csv'}], steps: [%s], "+
+			"targets: [{url: 'https://hook/a', %s}]}", c.steps, c.target)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var uses []string
+		for _, u := range d.columnUses() {
+			uses = append(uses, fmt.Sprint(u.All, u.Columns, u.Required, u.Compared))
+		}
+		if got := strings.Join(uses, "; "); got != c.want {
+			t.Errorf("%s %s: got %s, want %s", c.steps, c.target, got, c.want)
+		}
+	}
+}
