@@ -46,6 +46,9 @@ type Form struct {
 	Plain bool
 	// Doubtful is true if the text may be something else, such as an IP address or a version.
 	Doubtful bool
+	// Scientific is true for a number such as 1.5E-03. It is doubtful, because spreadsheets round long
+	// codes to this form.
+	Scientific bool
 }
 
 // IsAmbiguous reports whether the text has several meanings.
@@ -79,6 +82,9 @@ func Examine(text []byte, declared Reading) Form {
 // readings. If the form has none, r is the declared order or 0.
 func (f Form) Rewrite(text []byte, r Reading) []byte {
 	trimmed := string(bytes.TrimSpace(text))
+	if f.Scientific {
+		return readScientific(trimmed)
+	}
 	if f.Kind == Signs {
 		return readNumber(trimmed, r)
 	}

@@ -24,7 +24,7 @@ var examples = map[string]string{
 	"Jan 1 2000": "2000-01-01", "Monday, March 4th, 2024": "2024-03-04", "1. März 2024": "2024-03-01",
 	"01-JAN-69": "?1969-01-01", "1.10.12": "?2012-10-01", "31.02.2026": "", "1 2 2024": "", "Foo 1 2000": "",
 	"8/17/2022 12:05 AM": "2022-08-17 00:05:00", "31.03.2026, 14:05:06,5 +0200": "2026-03-31 14:05:06.5+02:00",
-	"31.03.2026 25:00": "", "8/17/2022 1:05 PM CST": "",
+	"1,5E-03": "?0.0015", "31.03.2026 25:00": "", "8/17/2022 1:05 PM CST": "",
 }
 
 func meaningsOf(text string, declared Reading) (Form, []string) {
@@ -56,7 +56,8 @@ func FuzzExamine(f *testing.F) {
 			_, err := record.ParseTime([]byte(plain))
 			valid := err == nil
 			if form.Kind == Signs {
-				valid = IsPlainNumber([]byte(plain)) && noDigits.ReplaceAllString(plain, "") == noDigits.ReplaceAllString(text, "")
+				keepsDigits := noDigits.ReplaceAllString(plain, "") == noDigits.ReplaceAllString(text, "")
+				valid = IsPlainNumber([]byte(plain)) && (keepsDigits || form.Scientific)
 			}
 			if !valid {
 				t.Fatalf("%q becomes %q", text, plain)

@@ -2,7 +2,9 @@ package notation
 
 import (
 	"bytes"
+	"math/big"
 	"net/netip"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -37,7 +39,18 @@ func examinePlain(text []byte) Form {
 	return Form{Kind: Signs, Readings: Point, Plain: true}
 }
 
+var scientificForm = regexp.MustCompile(`^-?\d([.,]\d+)?[eE][-+]\d{1,2}$`)
+
+func readScientific(text string) []byte {
+	n, _ := new(big.Rat).SetString(strings.Replace(text, ",", ".", 1)) // it has scientificForm
+	scale, _ := n.FloatPrec()
+	return []byte(n.FloatString(scale))
+}
+
 func examineNumber(text string) Form {
+	if strings.ContainsAny(text, "eE") && scientificForm.MatchString(text) {
+		return Form{Kind: Signs, Doubtful: true, Scientific: true}
+	}
 	point, comma := readNumber(text, Point), readNumber(text, Comma)
 	// Telephone numbers and footnotes have such signs too.
 	f := Form{Kind: Signs, Doubtful: !strings.ContainsAny(text, ".,") && text != strings.TrimRight(text, "-)")}

@@ -231,7 +231,9 @@ func (c *catalog) check(r *record.Record) error {
 
 func (c *catalog) checkChange(id string, ch *change, r *record.Record) error {
 	alone := deliveries{catalog: c}
-	alone.add(id, ch, r)
+	if c.needsInterpreter(c.tables[id], ch) {
+		alone.add(id, ch, r)
+	}
 	if err := alone.interpret(nil); err != nil {
 		return err
 	}

@@ -72,6 +72,10 @@ type columnValues struct {
 	all      []*value
 	// novel is the first record that shows a convention which the column has not had before.
 	novel *record.Record
+	// values counts the set values, and misfits the foreign ones. firstMisfit is nil if these are all
+	// codes such as 007.
+	values, misfits int
+	firstMisfit     *record.Record
 	choice
 	// undecided is true if a value has no reading.
 	undecided bool
@@ -134,12 +138,14 @@ func (d *delivery) addValue(c *columnValues, v *value, r *record.Record) {
 	if c.reviewed {
 		c.all = append(c.all, v)
 	}
+	c.values++
 	switch text := v.datum.B; {
 	case v.column != nil && (!c.declared || v.column.Family != record.FamilyText):
 	case !c.isKey && d.isNullMarker(text):
 		v.meaning = &nullMeaning
+		c.values--
 	case v.json != nil && !v.isQuoted():
-	case hasISODay(text) && (len(text) == len("2006-01-02") || len(text) > 18 && text[16] == ':'):
+	case isISO(text):
 		c.kinds |= notation.Orders
 	case c.wants != 0 && d.addForm(c, v, r):
 	case bytes.EqualFold(text, []byte("true")) || bytes.EqualFold(text, []byte("false")):
@@ -147,8 +153,25 @@ func (d *delivery) addValue(c *columnValues, v *value, r *record.Record) {
 			v.meaning = &meaning{text: bytes.ToLower(text)}
 		}
 	default:
-		c.foreign, c.skipped = true, c.typ == ""
+		c.foreign, c.skipped = true, c.reviewed
+		c.misfits++
+		if c.firstMisfit == nil && len(bytes.Trim(text, "0123456789")) > 0 {
+			c.firstMisfit = r
+		}
 	}
+}
+
+// isISO reports whether a text has the outline of a day, or of a time with seconds, in ISO 8601.
+func isISO(text []byte) bool {
+	return hasISODay(text) && (len(text) == len("2006-01-02") || len(text) > 18 && text[16] == ':')
+}
+
+// needsInterpreter reports whether a change may have a value with a meaning. t may be nil.
+func (o *options) needsInterpreter(t *table, ch *change) bool {
+	return t == nil || slices.ContainsFunc(ch.fields, func(v value) bool {
+		isLiteral := v.json != nil && !v.isQuoted() || isISO(v.datum.B)
+		return v.isSet() && (!isLiteral || o.isNullMarker(v.datum.B)) && t.slots[v.name].typ != typeText
+	})
 }
 
 // addForm reports whether a value is a number or date that the column can take.

@@ -82,6 +82,10 @@ func (c *columnValues) learn(d *delivery) {
 		c.review(d)
 	case c.undecided && c.typ == "":
 		h.remark(remarkText, d.file)
+	case c.becomesText() && c.firstMisfit != nil && 2*c.misfits <= c.values:
+		h.remark(remarkWidened, placeOf(c.firstMisfit))
+	case c.becomesText() && c.misfits == 0 && c.local: // the misfit is in a later batch
+		h.remark(remarkWidened, d.file)
 	case !c.becomesText():
 		c.learnConventions(d)
 		isLocal := c.local || d.csvDecimal == notation.Comma && c.shown != 0

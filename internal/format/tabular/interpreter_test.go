@@ -57,6 +57,9 @@ var spellings = map[string]struct {
 		keys: []string{filterOnV}, files: []string{"id,v,w\n1,N/A,1\n", "id,v,w\n2,1.5,x\n"},
 		want: "1|NULL|1\n2|1.5|x", note: "file 1.csv, line 2",
 	},
+	"a bad value among the first": {
+		files: []string{"id,v,w\n1,#REF!,1e-05\n2,5,0.5\n"}, want: "1|#REF!|0.00001\n2|5|0.5", note: "file 0.csv, line 2",
+	},
 	"text under a step": {
 		keys: []string{filterOnV}, files: []string{"id,v\n1,5\n", "id,v\n2,five\n"},
 		want: "1|5\n" + waiting + `file 1.csv, line 2: the value "five" would change column v…`,

@@ -24,9 +24,9 @@ const notesMax = 20
 // showRemarks updates the findings and the note about a table's columns.
 func (t *task) showRemarks(table *table) {
 	var notes []string
-	findings := table.mismatches()
+	findings, reloads := table.mismatches(), t.rereads && (len(table.Key) > 0 || t.complete != "")
 	for _, c := range table.Columns {
-		switch f := table.remarkOn(c, t.rereads); {
+		switch f := table.remarkOn(c, reloads); {
 		case table.Habits[c.Name].Remark == remarkMisread:
 			findings = append(findings, f)
 		case f.Message != "" && len(notes) < notesMax:
@@ -38,8 +38,8 @@ func (t *task) showRemarks(table *table) {
 }
 
 // remarkOn words the remark on a column. The result is zero if there is none.
-func (t *table) remarkOn(c column, rereads bool) connectors.Finding {
-	h, kind, reloads := t.Habits[c.Name], kindOf(familyOf(c.Type)), rereads && len(t.Key) > 0
+func (t *table) remarkOn(c column, reloads bool) connectors.Finding {
+	h, kind := t.Habits[c.Name], kindOf(familyOf(c.Type))
 	setting, example := config.RecordDecimal+` to "," or "."`, "1.200"
 	if kind == notation.Orders {
 		setting, example = config.RecordDateOrder+" to dmy or mdy", "03/04/2024"

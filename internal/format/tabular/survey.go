@@ -142,6 +142,9 @@ func (t *task) Survey(ctx context.Context, given map[string]string) (*connectors
 			survey.Findings = append(survey.Findings, heldFinding(table))
 		}
 	}
+	for _, text := range t.board.texts() {
+		survey.Notes = append(survey.Notes, connectors.Finding{Code: connectors.CodeTypesInferred, Message: text})
+	}
 	return survey, nil
 }
 
@@ -167,9 +170,6 @@ func (t *task) surveySample(ctx context.Context, survey *connectors.Survey) erro
 		survey.Findings = append(survey.Findings, connectors.Finding{
 			Code: connectors.CodeRecordUnfit, Message: fmt.Sprintf("The source skips records, such as this: %v.", bad),
 		})
-	}
-	for _, text := range t.board.texts() {
-		survey.Notes = append(survey.Notes, connectors.Finding{Code: connectors.CodeTypesInferred, Message: text})
 	}
 	return err
 }

@@ -87,6 +87,9 @@ func (f *folder) sync() (lines []string) {
 			f.t.Fatalf("%v after %q", err, lines)
 		}
 		f.commit(b)
+		if b.Durable != nil {
+			b.Durable()
+		}
 		for _, r := range b.Records {
 			if e, ok := r.Value.(*connectors.TableEvent); ok {
 				f.events = append(f.events, e)
