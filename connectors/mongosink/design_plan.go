@@ -8,6 +8,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/mongodesign"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 func isForApplication(config map[string]string) bool {
@@ -62,11 +63,10 @@ func (d *designer) warn(surveyed []connectors.SurveyedTable) (found []connectors
 	if !d.enabled {
 		return d.m.AdviseApplication(d.m.tc.Config, surveyed)
 	}
-	copied, validates, hasCollections := map[string]bool{}, false, false
+	copied, validates := map[string]bool{}, false
 	for _, t := range surveyed {
 		design := designOf(t.Definition)
 		validates = validates || mongodesign.Get(design.Options, "validator") != nil
-		hasCollections = hasCollections || t.Definition != nil && t.Definition.Design != ""
 		copied[t.Table.Database+"."+t.Table.Name] = true
 		for _, view := range design.Views {
 			copied[t.Table.Database+"."+mongodesign.Name(view)] = true
@@ -83,7 +83,7 @@ func (d *designer) warn(surveyed []connectors.SurveyedTable) (found []connectors
 			}
 		}
 	}
-	if !hasCollections {
+	if d.m.v.String(contract.SourceSystemKey) != "mongodb" {
 		found = append(found, connectors.Finding{
 			Code: connectors.CodeNoEffect, Fix: "Create the application's indexes yourself.",
 			Message: "for: application brings indexes, options and views only from MongoDB.",

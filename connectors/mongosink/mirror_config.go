@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // keyJSONMode has the name of the source's key.
@@ -27,6 +28,10 @@ var mirrorSpec = configdef.New(
 		Name: tables.Purpose, Type: configdef.String, NoDefault: true, OneOf: []string{connectors.PurposeApplication},
 		Importance: configdef.Low, Group: "Schema", Rows: configdef.RowsChange,
 		Doc: "Use of the copies. application: in a pipeline, they get the indexes, options and views of a MongoDB source.",
+	},
+	configdef.Key{
+		Name: contract.SourceSystemKey, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Schema",
+		Rows: configdef.RowsStay, Doc: "Kind of the sources' servers. A pipeline sets it for an application.",
 	},
 	configdef.Key{
 		Name: keyJSONMode, Type: configdef.String, Default: "relaxed", OneOf: []string{"relaxed", "extended"},

@@ -126,7 +126,7 @@ func TestMongoDBForApplication(t *testing.T) {
 		"create", "shop", "--from", login("shop", `"read"`),
 		"--to", login("full", `"readWrite","dbAdmin"`), "--to", login("least", `"readWrite"`),
 	}
-	n.prints("option max, view recent, view both", append(create, "--dry-run")...)
+	n.prints("option max, view recent, view both", append([]string{"plan"}, create[1:]...)...)
 	output(t, n.pipeline(append(create, "--for", "application")...))
 	requireSame("the load")
 
