@@ -177,6 +177,9 @@ func (p *Pipeline) reverseSpec(copies Copies) (back api.PipelineSpec, err error)
 		Targets: []api.PipelineTarget{{URL: to, Config: merge(toKeys, keepsSchema), OnExisting: onExistingAdopt}},
 	}
 	addReverseRoutes(&back, copies, source.endpoint.Source.HomeSchema != "")
+	if !copies.SameEngine && p.End(copies.Target).hasInstalledSchema() { // both schemas are the application's
+		maps.Copy(back.Targets[0].Config, p.End(copies.Target).installedKeysBack())
+	}
 	if copies.SameEngine {
 		back.Targets[0].Config[contract.BaselineKey] = rand.Text()
 		if source.endpoint.Source.HomeSchema != "" && copies.coverAllSchemas() { // a migration may add a schema

@@ -20,6 +20,16 @@ func (m Member) hasInstalledSchema() bool {
 	return strings.EqualFold(strings.TrimSpace(m.Config[contract.InstalledSchemaKey]), "true")
 }
 
+// installedKeysBack returns the keys for the sink of the pipeline back. Its plan finds the others.
+func (m Member) installedKeysBack() settings {
+	const durations = contract.InstalledSchemaKey + ".durations"
+	keys := settings{contract.InstalledSchemaKey: "true"}
+	if unit := m.Config[durations]; unit != "" {
+		keys[durations] = unit
+	}
+	return keys
+}
+
 // continuesDatabase reports whether an earlier pipeline has a sink's target, with the same database
 // and purpose.
 func (c *change) continuesDatabase(earlier *Pipeline, sink Member) bool {

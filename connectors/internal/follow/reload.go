@@ -65,7 +65,8 @@ func (e reloader) startLoad(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	startsEmpty := e.Cause != "" || e.f.Installed && s.Ended == Reload{} && !e.isGuarded(s)
+	seeded := e.f.Installed && s.Ended == Reload{} && e.row.Table.HasKey()
+	startsEmpty := e.Cause != "" || seeded && !e.isGuarded(s)
 	switch keyless := !e.row.Table.HasKey(); {
 	case s.Todo.AddKey:
 		r.Side = SideRows
