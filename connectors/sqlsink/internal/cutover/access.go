@@ -40,25 +40,19 @@ const pgDenials = pgSecurables + `, strong AS (
     SELECT FROM pg_class c JOIN pg_namespace n ON n.oid=relnamespace
     WHERE nspname||'.'||relname IN (SELECT json_array_elements_text($2::json))
       AND NOT pg_has_role(r.oid, relowner, 'USAGE')))
-SELECT class||' '||id, kind, identity, who, string_agg(p, ',')
+SELECT class||' '||id, kind, identity, who, string_agg(p, ','), held::int
 FROM securable, aclexplode(acldefault(letter::"char", owner)) a(grantor, grantee, p, grantable),
   (SELECT rolname FROM pg_roles WHERE rolname::text IN (SELECT json_array_elements_text($1::json))
-    UNION SELECT 'public') r(who)
-WHERE grantee=owner AND p<>'MAINTAIN' AND NOT (
+    UNION SELECT 'public') r(who), LATERAL (SELECT
   CASE word WHEN 'FUNCTION' THEN has_function_privilege(who, id, p) WHEN 'TYPE' THEN has_type_privilege(who, id, p)
     WHEN 'TABLE' THEN has_table_privilege(who, id, p) WHEN 'SEQUENCE' THEN has_sequence_privilege(who, id, p)
-    ELSE has_schema_privilege(who, id, p) END
+    ELSE has_schema_privilege(who, id, p) END) h(held)
+WHERE grantee=owner AND p<>'MAINTAIN' AND NOT (held
   AND (NOT definer OR owner IN (SELECT oid FROM strong) AND has_database_privilege(who, current_database(), 'CONNECT')
     AND (nspname<>'public' OR has_schema_privilege(who, namespace, 'USAGE'))))
-GROUP BY 1, 2, 3, 4 ORDER BY 2, 3, 4`
+GROUP BY 1, 2, 3, 4, 6 ORDER BY 2, 3, 4`
 
 const pgGrantee = `CASE grantee WHEN 0 THEN 'public' ELSE pg_get_userbyid(grantee) END`
-
-// pgGrants returns the privileges of others than an object's owner and the user, and whether the
-// object still has the server's built-in ones.
-const pgGrants = pgSecurables + `SELECT kind, identity, ` + pgGrantee + `, privilege_type, (acl IS NULL)::int
-FROM securable, aclexplode(coalesce(acl, acldefault(letter::"char", owner)))
-WHERE grantee<>owner AND pg_get_userbyid(grantee)<>current_user`
 
 const pgDefaultGrantees = `SELECT DISTINCT ` + pgGrantee + ` FROM pg_default_acl, aclexplode(defaclacl)
 WHERE pg_get_userbyid(defaclrole)=current_user AND grantee<>defaclrole`
@@ -68,8 +62,8 @@ type denial struct {
 	// catalogID is as in dumpEntry. kind and name follow ON in a statement.
 	catalogID, kind, name, role string
 	privileges                  []string
-	// builtIn means that the target has the privileges although nobody has granted them.
-	builtIn bool
+	// forOwner means that the role has the privileges at the source, but on a definer with a weaker owner.
+	forOwner bool
 }
 
 func (d denial) revocation(target *Pool) string {
@@ -96,7 +90,9 @@ func (c Cutover) readDenials(ctx context.Context, roles []string) (list []denial
 		return nil, fmt.Errorf("cannot read the source's privileges: %w", err)
 	}
 	for _, v := range rows {
-		list = append(list, denial{catalogID: v[0], kind: v[1], name: v[2], role: v[3], privileges: strings.Split(v[4], ",")})
+		list = append(list, denial{
+			catalogID: v[0], kind: v[1], name: v[2], role: v[3], privileges: strings.Split(v[4], ","), forOwner: v[5] == "1",
+		})
 	}
 	return list, nil
 }
@@ -116,77 +112,22 @@ func (c Cutover) addRevocations(ctx context.Context, dump *schemaDump) error {
 		}
 	}
 	for _, e := range dump.entries {
-		e.revoke = statements[e.catalogID]
+		e.revoke = statements[e.catalogID] + c.guardRows(dump, e, roles)
 	}
 	return err
 }
 
-// compareGrants returns the denials that the target violates, and the routines that both keep closed.
-func (c Cutover) compareGrants(ctx context.Context) (wider []denial, closed []string, err error) {
-	rows, err := c.Target.texts(ctx, pgGrants)
-	if err != nil {
-		return nil, nil, err
+// guardRows returns a statement that keeps roles with default privileges from the rows of a table
+// whose policies come later. Forced row security would also stop the sink.
+func (c Cutover) guardRows(dump *schemaDump, table *dumpEntry, roles []string) string {
+	security := dump.byKey[entryKey{kind: "ROW SECURITY", schema: table.schema, tag: table.tag}]
+	switch {
+	case table.kind != "TABLE" || security == nil || len(roles) == 0:
+		return ""
+	case table.has(" FORCE ROW LEVEL SECURITY;"):
+		return "REVOKE ALL ON " + c.Target.identifier(table.schema, table.tag) + " FROM " + c.Target.identifiers(roles) + ";\n"
 	}
-	granted, roles := map[[4]string]string{}, map[string]bool{}
-	for _, v := range rows {
-		granted[[4]string(v)], roles[v[2]] = v[4], true
-	}
-	denials, err := c.readDenials(ctx, slices.Collect(maps.Keys(roles)))
-	for _, d := range denials {
-		excess := d
-		excess.privileges = nil
-		for _, privilege := range d.privileges {
-			if builtIn, ok := granted[[4]string{d.kind, d.name, d.role, privilege}]; ok {
-				excess.privileges, excess.builtIn = append(excess.privileges, privilege), builtIn == "1"
-			}
-		}
-		if excess.privileges != nil {
-			wider = append(wider, excess)
-		} else if d.closesRoutine() {
-			closed = append(closed, d.name)
-		}
-	}
-	return wider, closed, err
-}
-
-// closeOlderObjects revokes the built-in privileges on the members of extensions, and on the objects
-// that the source has closed after their creation in the target. listWiderAccess reports failures.
-func (s *restorer) closeOlderObjects(ctx context.Context) error {
-	wider, closed, err := s.compareGrants(ctx)
-	for _, d := range wider {
-		if d.builtIn && s.runScript(ctx, d.revocation(s.Target)) == nil && d.closesRoutine() {
-			closed = append(closed, d.name)
-		}
-	}
-	if len(closed) > 0 {
-		s.remark(SchemaObject{Kind: "privileges", Name: "routines"}, "PUBLIC gets no more access than at the source, "+
-			"so grant EXECUTE to the roles that need "+firstOf(closed))
-	}
-	return err
-}
-
-// listWiderAccess lists the access that roles have only in the target. A grant that somebody has made
-// there is only a remark.
-func (r *cutoverRun) listWiderAccess(ctx context.Context) error {
-	if !r.Source.Postgres || !r.Target.Postgres {
-		return nil
-	}
-	wider, _, err := r.compareGrants(ctx)
-	byRole := map[string][]string{}
-	for _, d := range wider {
-		if d.builtIn && d.closesRoutine() {
-			name, _, _ := strings.Cut(d.name, "(")
-			r.leave(SchemaObject{Kind: "privileges", Name: name},
-				"it gives all roles more access than at the source; have its owner run "+d.revocation(r.Target))
-		} else {
-			byRole[d.role] = append(byRole[d.role], strings.ToLower(d.kind)+" "+d.name)
-		}
-	}
-	for _, role := range slices.Sorted(maps.Keys(byRole)) {
-		r.remark(SchemaObject{Kind: "role", Name: role},
-			"the target grants it more than the source does on "+firstOf(byRole[role]))
-	}
-	return err
+	return security.create
 }
 
 // mysqlDefiners returns the routines and views of a schema that run with their definer's privileges.

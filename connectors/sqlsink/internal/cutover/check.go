@@ -36,6 +36,7 @@ func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err err
 			return found, err
 		}
 	}
+	found = append(found, c.checkLocale(ctx)...)
 	ctx, cancel := context.WithTimeout(ctx, sampleTime)
 	defer cancel()
 	for _, t := range c.Tables {
@@ -48,6 +49,21 @@ func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err err
 		}
 	}
 	return found, nil
+}
+
+// checkLocale warns before the load, because a database cannot change its locale.
+func (c Cutover) checkLocale(ctx context.Context) []connectors.Finding {
+	if !c.Source.Postgres || !c.Target.Postgres {
+		return nil
+	}
+	difference, _ := c.localeDifference(ctx) // the cut-over reports an error
+	if difference == "" {
+		return nil
+	}
+	return []connectors.Finding{{
+		Code: connectors.CodeAnswersDiffer, Message: "In the target, " + difference + ".",
+		Fix: "Create the target's database with TEMPLATE template0 and the source's options.",
+	}}
 }
 
 func (r *cutoverRun) checkOwnSchema(ctx context.Context) ([]connectors.Finding, error) {

@@ -133,7 +133,10 @@ func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 				"this list has triggers, routines and events only if the source's user has TRIGGER, EXECUTE and EVENT")
 		}
 	}
-	return r.compareClauses(ctx)
+	if err := r.compareClauses(ctx); err != nil {
+		return err
+	}
+	return r.compareEnvironment(ctx)
 }
 
 // listMissing lists the source's objects that the target lacks, and removes the others from
@@ -268,6 +271,7 @@ func (r *cutoverRun) listExtra(e catalogEntry, dropped map[string]bool) {
 	switch {
 	case e.kind == "table" && (dropped[e.name] || dropped[o.Name] || strings.Contains(e.name, "__old_")):
 		r.leave(o, "it is the copy of a table that the source no longer has; drop it")
+	case e.kind == "row security" && r.Live && r.wantsOwnSchema(): // see guardRows; the switch compares it
 	case strings.HasPrefix(e.name, ownPrefix):
 		r.remark(o, "Millrace has created it for itself; drop it when no pipeline writes to the target")
 	case e.kind == "routine" && slices.ContainsFunc(r.wanted, isOverload):

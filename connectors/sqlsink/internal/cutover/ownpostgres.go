@@ -223,7 +223,7 @@ func (r *cutoverRun) restorePostgres(ctx context.Context) error {
 	}
 	for _, step := range []func(context.Context) error{
 		s.replaceOutdated, s.readTarget, s.createMissing, s.readTarget, s.listDifferences, s.copyPositions,
-		s.closeOlderObjects, s.refreshViews, s.moveAllLargeObjects,
+		s.moveAllLargeObjects,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -342,29 +342,6 @@ func (s *restorer) copyPositions(ctx context.Context) error {
 		if key := (entryKey{kind: "SEQUENCE", schema: q.schema, tag: q.name}); s.has[key] && s.source.byKey[key] != nil {
 			s.note(SchemaObject{Kind: "counter", Name: q.schema + "." + q.name},
 				s.copyPosition(ctx, q, s.Target.identifier(q.schema, q.name)))
-		}
-	}
-	return nil
-}
-
-// refreshViews fills the materialized views that the source has filled. It waits for the switch,
-// because earlier rows would be stale.
-func (s *restorer) refreshViews(ctx context.Context) error {
-	const query = "SELECT 1 FROM pg_class WHERE oid=to_regclass($1) AND relispopulated"
-	for _, e := range s.source.entries {
-		if s.Live || e.kind != "MATERIALIZED VIEW" || !s.has[e.entryKey] {
-			continue
-		}
-		name := s.Target.identifier(e.schema, e.tag)
-		filled, err := s.Source.texts(ctx, query, name)
-		if err != nil {
-			return err
-		}
-		if len(filled) == 0 {
-			continue
-		}
-		if err := s.exec(ctx, "REFRESH MATERIALIZED VIEW "+name); err != nil {
-			s.reject(e.object(), "cannot refresh it: "+err.Error())
 		}
 	}
 	return nil

@@ -184,6 +184,7 @@ func (p pgConnector) config() (*pgx.ConnConfig, error) {
 	conf.User, conf.Password = p.keys.User, p.keys.Password
 	// Text goes in and comes out in one form whatever the server's settings are.
 	maps.Copy(conf.RuntimeParams, map[string]string{"TimeZone": "UTC", "DateStyle": "ISO, YMD", "client_encoding": "UTF8", "standard_conforming_strings": "on"})
+	conf.AfterConnect = keepHome
 	return conf, nil
 }
 
