@@ -64,7 +64,7 @@ func (s *stream) description(sh *shape, declared string) snapshot.Description {
 		d.Cascades = s.markCascades(sh.table, d.Definition)
 	}
 	cdc.Restrict(d.Definition, sh.table)
-	markCaseSensitiveKey(d.Definition, sh.table, declared)
+	addCollations(d.Definition, sh.table, declared)
 	return d
 }
 

@@ -1,6 +1,7 @@
 package mysqlcdc
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -31,22 +32,36 @@ func parseDefinition(sql, db string) *connectors.TableDefinition {
 	return d
 }
 
-// markCaseSensitiveKey adds COLLATE to the types of the key columns that distinguish case, so that sinks can check
-// their targets. d has the columns of t, and sql is the output of SHOW CREATE TABLE.
-func markCaseSensitiveKey(d *connectors.TableDefinition, t *record.Table, sql string) {
+// addCollations gives the text columns their collations. It also adds COLLATE to the types of the
+// key columns that distinguish case, so that sinks can check their targets. d has the columns of t,
+// and sql is the output of SHOW CREATE TABLE.
+func addCollations(d *connectors.TableDefinition, t *record.Table, sql string) {
 	r := &reducer{in: tokensOf(sql, dialect{})}
-	items := r.list()
-	ofTable := r.collation("")
-	for _, at := range t.RecordKey() {
-		c := &d.Columns[at]
-		i := slices.IndexFunc(items, func(item []token) bool { return item[0].text == c.Name })
-		if i < 0 || t.Columns[at].Charset == "" {
+	items := map[string][]token{}
+	for _, item := range slices.Backward(r.list()) { // columns come before keys
+		items[item[0].text] = item
+	}
+	ofTable, key := r.collation(""), t.RecordKey()
+	for at := range t.Columns {
+		c, charset := &d.Columns[at], t.Columns[at].Charset
+		if items[c.Name] == nil || charset == "" || charset == "binary" {
 			continue
 		}
-		if name := (&reducer{in: items[i][1:]}).collation(ofTable); name != "" && !strings.HasSuffix(name, "_ci") {
+		name := (&reducer{in: items[c.Name][1:]}).collation(ofTable)
+		if name != "" && !strings.HasSuffix(name, "_ci") && slices.Contains(key, at) {
 			c.Type += " COLLATE " + name
 		}
+		c.Collation = cmp.Or(name, impliedCollations[charset], charset+"_general_ci")
 	}
+}
+
+// impliedCollations are the defaults of character sets, except for those that end in _general_ci.
+// MySQL omits a default from a declaration, unless it is utf8mb4_0900_ai_ci.
+var impliedCollations = map[string]string{
+	"latin1": "latin1_swedish_ci", "dec8": "dec8_swedish_ci", "swe7": "swe7_swedish_ci", "hp8": "hp8_english_ci",
+	"latin5": "latin5_turkish_ci", "tis620": "tis620_thai_ci", "euckr": "euckr_korean_ci", "big5": "big5_chinese_ci",
+	"gb2312": "gb2312_chinese_ci", "gbk": "gbk_chinese_ci", "gb18030": "gb18030_chinese_ci", "ujis": "ujis_japanese_ci",
+	"sjis": "sjis_japanese_ci", "cp932": "cp932_japanese_ci", "eucjpms": "eucjpms_japanese_ci",
 }
 
 // collation reads the options of a column or table. It returns "" for a character set's default, which ignores case.

@@ -111,7 +111,7 @@ func (c *copyStore) findings(s *follow.State) []connectors.Finding {
 	if s.Dropped || s.Naming.Aside {
 		return nil
 	}
-	found := slices.Concat(detailsOf(s).Hazards, c.findingsOf(s), s.Question())
+	found := slices.Concat(detailsOf(s).Hazards, c.findingsOf(s), s.Question(), detailsOf(s).Answers)
 	for i := range detailsOf(s).Hazards { // a reload corrects the rows, and looks for the hazards again
 		found[i].Action = connectors.ActionReload
 	}
@@ -163,7 +163,7 @@ func (c *copyStore) report() {
 		all = append(all, one.findings...)
 	}
 	slices.SortFunc(all, func(a, b connectors.Finding) int { return cmp.Compare(a.Message, b.Message) })
-	c.tc.SetFindings("copies", all...)
+	c.tc.SetFindings("copies", foldAnswerFindings(all)...)
 }
 
 // adopt takes a table or shard over from the connector that has written it before, and returns that

@@ -27,7 +27,8 @@ type planner struct {
 	// checked are the schemas whose privileges for new tables the plan has.
 	checked map[string]bool
 	// missing are the missing privileges that concern all tables.
-	missing []sqldb.Privilege
+	missing    []sqldb.Privilege
+	collations collationPlan
 }
 
 // PlanTargets implements connectors.TargetPlanner, for the tables of a stream topic.
@@ -56,7 +57,7 @@ func (*task) PlanTargets(
 	}
 	follow.PlanOwners(ctx, newLedger(s), config, plans)
 	if len(plans) > 0 { // the first plan lists them once for all tables
-		plans[0].Findings = append(findingsOf(t.missing, ""), plans[0].Findings...)
+		plans[0].Findings = slices.Concat(findingsOf(t.missing, ""), plans[0].Findings, t.collations.findings())
 	}
 	return plans, t.checkCreation(plans)
 }
@@ -71,6 +72,7 @@ func newPlanner(ctx context.Context, s *session) (*planner, error) {
 		session: s, schema: newSchema(s), names: newTableNamer(ctx, s),
 		existing: map[string]bool{}, checked: map[string]bool{},
 	}
+	t.collations.collator = collator{session: s, names: t.names}
 	if t.missing, err = db.Privileges(ctx, s.besideOffsets("millrace_reload"), true); err != nil {
 		return nil, s.failure("read privileges", err)
 	}
@@ -180,7 +182,7 @@ func (t *planner) planTarget(ctx context.Context, table connectors.SurveyedTable
 	for i := range table.Table.Columns {
 		plan.Columns = append(plan.Columns, t.planColumn(tgt, &table.Table.Columns[i], src, i, dialect))
 	}
-	return nil
+	return t.collations.add(ctx, table, src, tgt)
 }
 
 // checkRowSize refuses a new table with more long columns than MySQL creates. It reserves 41 bytes

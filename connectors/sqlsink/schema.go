@@ -28,6 +28,8 @@ type schema struct {
 	follower  *follow.Follower
 	// original is nil unless the sink follows migrations.
 	original *originalTarget
+	// collations are set while a table event creates a table.
+	collations tableCollations
 }
 
 func newSchema(s *session) *schema {
@@ -119,7 +121,7 @@ func (t *schema) createSQL(name string, src *record.Table, tight bool) (string, 
 		if inKey {
 			null = " NOT NULL"
 		}
-		columns = append(columns, t.dialect.Column(c.Name)+" "+typ+null)
+		columns = append(columns, t.dialect.Column(c.Name)+" "+typ+t.collations.clause(c.Name, typ)+null)
 	}
 	for _, at := range src.Key {
 		key = append(key, t.dialect.Column(src.Columns[at].Name))

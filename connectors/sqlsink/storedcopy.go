@@ -29,6 +29,10 @@ type copyDetails struct {
 	NotNull map[int]bool `json:"not_null,omitempty"`
 	Created bool         `json:"created,omitempty"`
 	Altered bool         `json:"altered,omitempty"`
+	// FollowsCollations is true if the sink has created the table with its source's collations. Answers
+	// names the columns that lack them.
+	FollowsCollations bool                 `json:"follows_collations,omitempty"`
+	Answers           []connectors.Finding `json:"answers,omitempty"`
 	// relax are columns that must accept NULL, from the unfinished event of an earlier release.
 	relax []string
 }

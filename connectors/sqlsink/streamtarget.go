@@ -24,6 +24,7 @@ type streamTarget struct {
 	changes  *changeSet
 	names    *tableNamer
 	follower *follow.Follower
+	collator collator
 }
 
 var _ interface {
@@ -48,6 +49,7 @@ func (r streamRunner) checkDeletes(ctx context.Context, table string) error {
 func newStreamTarget(tx *streamTx, changes *changeSet, names *tableNamer, w *writer) *streamTarget {
 	t := &streamTarget{ledger: newLedger(tx.session), tx: tx, changes: changes, names: names}
 	t.tableEditor = &tableEditor{session: tx.session, schema: tx.schema, run: streamRunner{tx, w}}
+	t.collator = collator{session: tx.session, names: names}
 	t.differ = func(table, why string) {
 		for _, s := range t.follower.StatesOf(table) {
 			tx.copies.differ(s, why)
@@ -74,6 +76,7 @@ func (t *streamTarget) Adapt(
 	s *follow.State, e *connectors.TableEvent, table string, c *record.ChangeEvent,
 ) (*record.Table, tables.Layout, error) {
 	def := definitionOf(e)
+	t.collator.definition = def
 	src, err := t.names.adaptTable(table, c.Table, def.Dialect)
 	if err != nil {
 		return nil, tables.Layout{}, err
@@ -139,7 +142,7 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	if err := (expressionFollower{t, s, d.Event}).follow(ctx, own.Digest != "" && own.Digest != digest); err != nil {
 		return err
 	}
-	if own.Digest == digest && len(own.Hazards) == 0 && !d.Created {
+	if own.Digest == digest && len(own.Hazards)+len(own.Answers) == 0 && !d.Created {
 		return nil
 	}
 	nullable := slices.Concat(s.Layout.Kept, own.relax)
@@ -149,6 +152,9 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 		}
 	}
 	if err := t.relax(ctx, s.Target, nullable...); err != nil {
+		return err
+	}
+	if err := t.followCollations(ctx, s, d.Table); err != nil {
 		return err
 	}
 	own.relax, own.Hazards, own.Unique, own.Dialect = nil, nil, nil, def.Dialect

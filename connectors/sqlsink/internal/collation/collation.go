@@ -85,3 +85,23 @@ func (s Set) similar(name string) string {
 	}
 	return s.first(append(names, "utf8mb4_bin")...)
 }
+
+// ForCopy returns the collation for the copy of a column, or "" if the copy should compare bytes.
+// The result belongs to utf8mb4, so that the column takes every value of a step, or of the source
+// after a conversion. exact is false if some comparisons differ from the source's.
+func (s Set) ForCopy(name string) (own string, exact bool) {
+	charset, rules, _ := strings.Cut(name, "_")
+	if strings.HasSuffix(name, "bin") { // the server cannot join two binary collations, and keys have one
+		return "", strings.HasSuffix(name, "_nopad_bin") || IsBytewise(name)
+	}
+	if own = s.first("utf8mb4_" + rules); own != "" && (strings.HasPrefix(charset, "utf") || charset == "ascii") {
+		return own, true
+	}
+	if !strings.HasPrefix(charset, "utf") && strings.HasSuffix(name, "_ci") {
+		return s.first(own, "utf8mb4_general_ci"), false
+	}
+	if own = s.similar(name); strings.HasSuffix(own, "_bin") {
+		return "", false
+	}
+	return own, false
+}

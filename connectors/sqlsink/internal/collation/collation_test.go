@@ -21,3 +21,22 @@ func TestNearest(t *testing.T) {
 		}
 	}
 }
+
+func TestForCopy(t *testing.T) {
+	server := Set{"utf8mb4_general_ci": true, "utf8mb4_swedish_ci": true, "utf8mb4_bin": true}
+	for _, c := range []struct {
+		name, want string
+		exact      bool
+	}{
+		{"utf8mb3_general_ci", "utf8mb4_general_ci", true},
+		{"latin1_swedish_ci", "utf8mb4_swedish_ci", false},
+		{"gbk_chinese_ci", "utf8mb4_general_ci", false},
+		{"latin1_general_cs", "", false},
+		{"utf8mb4_bin", "", false},
+		{"utf8mb4_0900_bin", "", true},
+	} {
+		if got, exact := server.ForCopy(c.name); got != c.want || exact != c.exact {
+			t.Errorf("%s gives %q, %t", c.name, got, exact)
+		}
+	}
+}

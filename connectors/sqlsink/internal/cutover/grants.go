@@ -221,15 +221,15 @@ UNION ALL SELECT pg_get_userbyid(member), 'in '||pg_get_userbyid(roleid),
 UNION ALL SELECT 'public', 'connect', '' WHERE has_database_privilege('public', current_database(), 'CONNECT')
 UNION ALL SELECT current_user, 'self', '' ORDER BY 1, 2`
 
-// pgOwners returns the roles that have the owner's privileges on all of the tables $1.
-const pgOwners = `SELECT rolname FROM pg_roles r WHERE NOT EXISTS (SELECT FROM pg_tables
+// pgOwningRoles returns the roles that have the owner's privileges on all of the tables $1.
+const pgOwningRoles = `SELECT rolname FROM pg_roles r WHERE NOT EXISTS (SELECT FROM pg_tables
   WHERE schemaname||'.'||tablename=ANY($1::text[]) AND NOT pg_has_role(r.oid, tableowner, 'USAGE'))`
 
 // auditRoles finds attributes and memberships. The members of the target's user own the copies, so
 // they count also if they are its members at the source.
 func (a accessAudit) auditRoles(ctx context.Context) error {
 	wanted, errSource := a.Source.texts(ctx, pgPowers, true)
-	owners, errOwners := a.Source.texts(ctx, pgOwners, slices.Collect(maps.Keys(a.copiedNames())))
+	owners, errOwners := a.Source.texts(ctx, pgOwningRoles, slices.Collect(maps.Keys(a.copiedNames())))
 	present, err := a.Target.texts(ctx, pgPowers, false)
 	if err = cmp.Or(errSource, errOwners, err); err != nil {
 		return err
