@@ -21,7 +21,8 @@ CREATE TABLE pay (id serial PRIMARY KEY, g grade, n int DEFAULT early()+late());
 CREATE FUNCTION "Top"(grade)`+body+` CREATE FUNCTION "Top"()`+body+` CREATE FUNCTION weak()`+body+`
 CREATE PROCEDURE p(n int) LANGUAGE sql AS ''; CREATE AGGREGATE total(int) (SFUNC=int4pl, STYPE=int); CREATE SCHEMA s;
 REVOKE ALL ON ROUTINE early, "Top"(grade), p, total FROM PUBLIC; REVOKE ALL ON TYPE grade FROM PUBLIC;
-GRANT SELECT ON v TO `+guest)
+CREATE TABLE mine (id int PRIMARY KEY); ALTER TABLE mine ENABLE ROW LEVEL SECURITY;
+GRANT SELECT ON v, mine TO `+guest)
 	execute(t, open(t, "pgx", testkit.PostgreSQL(t).WithDatabase(source.name)), "ALTER FUNCTION weak OWNER TO "+guest)
 	for _, kind := range []string{"TABLES", "SEQUENCES", "SCHEMAS"} {
 		execute(t, target.db, "ALTER DEFAULT PRIVILEGES GRANT ALL ON "+kind+" TO "+guest)
@@ -32,15 +33,17 @@ GRANT SELECT ON v TO `+guest)
 	m, _ := startMove(t, source, target)
 	m.wait()
 	m.expectSame(may("function", "early()", "EXECUTE"), may("table", "pay", "SELECT"), may("type", "grade", "USAGE"))
+	m.expectSame("SELECT relrowsecurity FROM pg_class WHERE relname='mine'")
 
-	execute(t, source.db, "REVOKE ALL ON ROUTINE late FROM PUBLIC")
+	execute(t, source.db, "REVOKE ALL ON ROUTINE late FROM PUBLIC; CREATE TABLE later (id int PRIMARY KEY)")
+	m.wait()
 	execute(t, target.db, "GRANT DELETE ON pay TO "+guest)
-	expectTexts(t, m.run("cutover", "app"), "The target is ready", "public.weak()", "source does on table public.pay")
+	m.expectUnready(1, "public.weak()", "REVOKE DELETE ON TABLE public.pay")
 	for _, routine := range []string{"late()", `"Top"(grade)`, `"Top"()`, "p(int)", "total(int)"} {
 		m.expectSame(may("function", routine, "EXECUTE"))
 	}
 	m.expectSame(may("table", "v", "SELECT"), may("table", "v", "UPDATE"), may("sequence", "pay_id_seq", "USAGE"),
-		may("schema", "s", "USAGE"))
+		may("schema", "s", "USAGE"), may("table", "later", "SELECT"))
 	target.expect(t, may("function", "weak()", "EXECUTE"), "false")
 }
 

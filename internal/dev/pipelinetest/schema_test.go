@@ -170,6 +170,7 @@ CREATE TABLE notes (id serial PRIMARY KEY, job bigint REFERENCES jobs, level lev
 INSERT INTO notes (job, level, extra) VALUES (1, 'urgent', 'a=>"b c", d=>NULL'), (2, NULL, ''), (2, NULL, NULL);
 REFRESH MATERIALIZED VIEW api.totals`)
 	m.wait()
+	execute(t, source.db, "GRANT SELECT ON tasks TO PUBLIC")
 	execute(t, target.db, "GRANT SELECT ON tasks TO PUBLIC")
 	m.run("cutover", "app", "--prepare")
 	execute(t, source.db, `UPDATE jobs SET size=6 WHERE id=2; UPDATE ONLY payments SET amount=11;
