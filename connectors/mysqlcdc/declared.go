@@ -43,15 +43,18 @@ func addCollations(d *connectors.TableDefinition, t *record.Table, sql string) {
 	}
 	ofTable, key := r.collation(""), t.RecordKey()
 	for at := range t.Columns {
-		c, charset := &d.Columns[at], t.Columns[at].Charset
-		if items[c.Name] == nil || charset == "" || charset == "binary" {
+		c, column := &d.Columns[at], &t.Columns[at]
+		if isText := column.Charset != "" || len(column.Values) > 0; !isText || items[c.Name] == nil {
 			continue
 		}
 		name := (&reducer{in: items[c.Name][1:]}).collation(ofTable)
-		if name != "" && !strings.HasSuffix(name, "_ci") && slices.Contains(key, at) {
+		distinguishesCase := column.Charset != "" && name != "" && !strings.HasSuffix(name, "_ci")
+		if distinguishesCase && slices.Contains(key, at) {
 			c.Type += " COLLATE " + name
 		}
-		c.Collation = cmp.Or(name, impliedCollations[charset], charset+"_general_ci")
+		if !strings.HasPrefix(name, "binary") {
+			c.Collation = name
+		}
 	}
 }
 
@@ -64,15 +67,17 @@ var impliedCollations = map[string]string{
 	"sjis": "sjis_japanese_ci", "cp932": "cp932_japanese_ci", "eucjpms": "eucjpms_japanese_ci",
 }
 
-// collation reads the options of a column or table. It returns "" for a character set's default, which ignores case.
+// collation reads the options of a column or table. A character set alone stands for its default.
 func (r *reducer) collation(inherited string) string {
 	for len(r.in) > 0 {
 		switch {
 		case r.drop("COLLATE"):
 			r.drop("=")
 			return r.at(0).text
-		case r.drop("CHARACTER"):
-			inherited = ""
+		case r.drop("CHARACTER"), r.drop("CHARSET"):
+			r.drop("SET")
+			r.drop("=")
+			inherited = cmp.Or(impliedCollations[r.at(0).text], r.at(0).text+"_general_ci")
 		default:
 			r.skip(max(1, r.group(0)))
 		}

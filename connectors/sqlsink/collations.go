@@ -141,12 +141,12 @@ func (t *collator) describeOutdated(source string, tgt *sqldb.Table, chosen tabl
 	for _, to := range columns {
 		names = append(names, to.Name+" ("+chosen[to.Name].source+")")
 	}
-	fix := "give the columns these collations"
+	fix := "give the columns these collations;"
 	if clauses := t.modifyClauses(columns, chosen); clauses != "" {
 		fix = "ALTER TABLE " + t.dialect.Quote(tgt.Name) + " " + clauses + ";"
 	}
 	return []connectors.Finding{{
-		Code: connectors.CodeAnswersDiffer, Table: source, Fix: fix, Action: connectors.ActionReload,
+		Code: connectors.CodeAnswersDiffer, Table: source, Fix: fix + " the table's next reload ends this warning",
 		Message: fmt.Sprintf("Table %s lacks the source's collation in %s, so filters and groups may treat letter case "+
 			"differently", tgt.Name, listSome(names)),
 	}}

@@ -31,7 +31,8 @@ CREATE INDEX known ON subscription_renewal_reminders (id DESC, (s @)) WHERE s @;
 CREATE POLICY known ON subscription_renewal_reminders USING (s @);
 CREATE VIEW due AS SELECT id FROM subscription_renewal_reminders WHERE s @ WITH CHECK OPTION;
 CREATE RULE keep AS ON DELETE TO due DO INSTEAD UPDATE subscription_renewal_reminders SET g='a' WHERE s @;
-CREATE FUNCTION n(low int) RETURNS bigint RETURN (SELECT count(*) FROM subscription_renewal_reminders WHERE id>low AND s @);
+CREATE FUNCTION n(low int) RETURNS bigint
+  RETURN (SELECT count(*) FROM subscription_renewal_reminders WHERE id>low AND s @);
 CREATE TRIGGER known AFTER UPDATE ON subscription_renewal_reminders FOR EACH ROW WHEN (new.s @)
   EXECUTE FUNCTION suppress_redundant_updates_trigger();`, "@", "IN ('a', 'b')")
 
@@ -101,7 +102,7 @@ func TestReadyWithTranslatedSchema(t *testing.T) {
 	source, target := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, "")
 	const sums = "CREATE MATERIALIZED VIEW sums AS SELECT sum(a) FROM lines;"
 	execute(t, source.db, formulaTable+withFormula(formulaObjects, "a-b*c")+sums+`CREATE TYPE mood AS ENUM ('calm');
-CREATE TABLE notes (id serial PRIMARY KEY, line int REFERENCES lines, m mood DEFAULT 'calm' CHECK (m='calm'),
+CREATE TABLE notes (id serial PRIMARY KEY, line int, m mood DEFAULT 'calm' CHECK (m='calm'),
   s varchar DEFAULT 'a' CHECK (s IN ('a', 'b'))); GRANT SELECT (id) ON lines TO `+guest)
 	inSchema := *target
 	inSchema.name += "?schema=shop"
@@ -112,7 +113,8 @@ CREATE TABLE notes (id serial PRIMARY KEY, line int REFERENCES lines, m mood DEF
 	m.run("cutover", "app", "--prepare")
 
 	admin := open(t, "pgx", testkit.PostgreSQL(t).WithDatabase(target.name))
-	execute(t, source.db, withFormula(formulaObjects, "(a-b)*c")+"ALTER TABLE lines ALTER c DROP DEFAULT")
+	execute(t, source.db, withFormula(formulaObjects, "(a-b)*c")+"ALTER TABLE lines ALTER c DROP DEFAULT;"+
+		"ALTER TABLE notes ADD FOREIGN KEY (line) REFERENCES lines")
 	execute(t, admin, fmt.Sprintf("ALTER ROLE %s IN DATABASE %s SET datestyle=German; GRANT %s TO %[1]s; "+
 		"GRANT SELECT (id, a) ON shop.lines TO %[1]s; GRANT SELECT ON shop.notes TO PUBLIC", guest, source.name, target.user))
 	out := m.expectUnready(8, "public.totals", "public.total ", "lines.positive", "lines.once", "lines.seen",
@@ -155,7 +157,8 @@ INSERT INTO items (id, a, b, c, s) VALUES (2, 10, 2, 3, 'Ann');`+withFormula(obj
 	execute(t, target.db, withFormula(correction, "(a-b)*c")+cutoverAdviceSQL.FindString(out))
 	expectTexts(t, m.run("cutover", "app"), "The target is ready")
 	for _, d := range []*database{source, target} {
-		execute(t, d.db, "ALTER TABLE items MODIFY s varchar(99); CREATE TABLE next (s text); INSERT INTO items (id) VALUES (3)")
+		execute(t, d.db, "ALTER TABLE items MODIFY s varchar(99); CREATE TABLE next (s text); "+
+			"INSERT INTO items (id) VALUES (3)")
 	}
 	m.expectSame("SELECT id, c, s='ann' AS found FROM items ORDER BY id", "SELECT collation(max(s)) FROM next")
 }

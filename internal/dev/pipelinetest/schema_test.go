@@ -296,8 +296,10 @@ INSERT INTO Media (IsPublic, flag) VALUES (false, 0)`)
 	m.wait()
 	cutover := []string{"cutover", "app", "--accept", "type:*.stars", "--accept", "type:*.later"}
 	m.run(append(cutover, "--prepare")...)
+	execute(t, target.db, "CREATE MATERIALIZED VIEW docs AS SELECT count(doc) FROM media")
 	execute(t, source.db, `UPDATE Media SET doc='{"b":  2}' WHERE ID=2`)
 	expectTexts(t, m.run(cutover...), "The target is ready")
+	target.expect(t, "TABLE docs", "2")
 	target.expect(t, "SELECT id, stars, later FROM Media WHERE IsPublic AND flag AND guid=hex AND hex=raw "+
 		"AND doc->'a'='1'", "1 5 1")
 	target.expect(t, "SELECT later, code, big::text FROM media WHERE id=2", "-1 none 18446744073709551615")

@@ -125,7 +125,8 @@ func (c Cutover) guardRows(dump *schemaDump, table *dumpEntry, roles []string) s
 	case table.kind != "TABLE" || security == nil || len(roles) == 0:
 		return ""
 	case table.has(" FORCE ROW LEVEL SECURITY;"):
-		return "REVOKE ALL ON " + c.Target.identifier(table.schema, table.tag) + " FROM " + c.Target.identifiers(roles) + ";\n"
+		return "REVOKE ALL ON " + c.Target.identifier(table.schema, table.tag) + " FROM " +
+			c.Target.identifiers(roles) + ";\n"
 	}
 	return security.create
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/millrace/millrace/connectors/sqlsink/internal/collation"
 )
@@ -96,4 +97,45 @@ func (m collationMover) setDefault(ctx context.Context, name, object, have, want
 	} else {
 		m.note(o, nil)
 	}
+}
+
+// compareCollations lists the collations that differ in a schema that must stay as it is. Its
+// installer has often taken the default of the target's database. Each engine has another one, so
+// only another treatment of letter case blocks the cut-over.
+func (r *cutoverRun) compareCollations(ctx context.Context) error {
+	if r.Source.Postgres || r.Target.Postgres {
+		return nil
+	}
+	want, errSource := r.Source.defaultCollations(ctx, r.schemas()...)
+	have, err := r.Target.defaultCollations(ctx, r.home)
+	if err = cmp.Or(errSource, err); err != nil {
+		return err
+	}
+	places := map[[2]string][]string{}
+	add := func(name, want, have string) {
+		if want != "" && have != "" && !collation.Same(want, have) {
+			places[[2]string{want, have}] = append(places[[2]string{want, have}], name)
+		}
+	}
+	for _, schema := range r.schemas() {
+		add("the database", want[[2]string{schema}], have[[2]string{r.home}])
+	}
+	for _, t := range r.copies {
+		add(t.Name, want[[2]string{t.Table.Database, t.Table.Name}], have[[2]string{t.Schema, t.Name}])
+		for _, from := range t.source.list {
+			if to := t.target.find(from.name); to != nil {
+				add(t.Name+"."+to.name, from.collation, to.collation)
+			}
+		}
+	}
+	byNames := func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }
+	for _, pair := range slices.SortedFunc(maps.Keys(places), byNames) {
+		o, reason := SchemaObject{Kind: "collation", Name: pair[0]}, "the target has "+pair[1]+" in "+firstOf(places[pair])
+		if strings.HasSuffix(pair[0], "_ci") == strings.HasSuffix(pair[1], "_ci") {
+			r.remark(o, reason+", which may compare some letters or trailing spaces differently")
+		} else {
+			r.leave(o, reason+", which treats letter case differently; change it with ALTER DATABASE and ALTER TABLE")
+		}
+	}
+	return nil
 }

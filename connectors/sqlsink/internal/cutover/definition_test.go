@@ -27,9 +27,9 @@ func FuzzDefinitions(f *testing.F) {
 
 func TestRespellings(t *testing.T) {
 	for _, c := range [][2]string{
-		{withoutNotNullNames(`a int CONSTRAINT "t a" NOT NULL, b int CONSTRAINT b NOT NULL`), "a int NOT NULL, b int NOT NULL"},
+		{withoutNotNullNames(`a int CONSTRAINT "t a" NOT NULL, b CONSTRAINT b NOT NULL`), "a int NOT NULL, b NOT NULL"},
 		{respellMySQL("int(11) int(5) unsigned zerofill point(1) _utf8mb3'a'"), "int int(5) unsigned zerofill point(1) 'a'"},
-		{renameDatabase("select `a`.`x`,`a`.`f`() from `a`.`t` `a`", "`a`", "`b`"), "select `a`.`x`,`b`.`f`() from `b`.`t` `a`"},
+		{renameDatabase("`a`.`x`,`a`.`f`() from `a`.`t` `a`", "`a`", "`b`"), "`a`.`x`,`b`.`f`() from `b`.`t` `a`"},
 	} {
 		if c[0] != c[1] {
 			t.Errorf("got %s, want %s", c[0], c[1])

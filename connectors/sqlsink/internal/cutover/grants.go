@@ -167,8 +167,9 @@ func (a accessAudit) auditObjects(ctx context.Context) error {
 
 // pgFineGrants returns the privileges on columns, and the rights to pass on those on tables: relation,
 // column, role, privilege, and the statement that revokes it.
-const pgFineGrants = `SELECT nspname||'.'||relname, col, ` + pgGrantee + `, privilege, format('REVOKE %s ON %I.%I FROM %I%s;',
-  revoked, nspname, relname, ` + pgGrantee + `, CASE col WHEN '' THEN ' CASCADE' END)
+const pgFineGrants = `SELECT nspname||'.'||relname, col, ` + pgGrantee + `, privilege,
+  format('REVOKE %s ON %I.%I FROM %I%s;', revoked, nspname, relname, ` + pgGrantee + `,
+    CASE col WHEN '' THEN ' CASCADE' END)
 FROM pg_class c JOIN pg_namespace n ON n.oid=relnamespace, LATERAL (
   SELECT attname::text, grantee, privilege_type, format('%s (%I)', privilege_type, attname)
     FROM pg_attribute, aclexplode(attacl) WHERE attrelid=c.oid AND NOT attisdropped

@@ -18,7 +18,10 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 	r := &cutoverRun{Cutover: c}
 	defer r.close()
 	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
-	for _, step := range []func(context.Context) error{r.open, r.readSource, counters.move, s.listObjects, s.listOrphans} {
+	for _, step := range []func(context.Context) error{
+		r.open, r.readSource, counters.move, s.listObjects, s.listOrphans, r.compareCollations, r.compareEnvironment,
+		r.listWiderAccess,
+	} {
 		if err := step(ctx); err != nil {
 			return r.objects, err
 		}

@@ -48,7 +48,8 @@ func (l leftovers) reviewColumns(ctx context.Context, t *cutoverTable) error {
 		if !l.Target.Postgres && !has("not null") { // without a default, MySQL demands a value
 			change = " SET DEFAULT NULL"
 		}
-		l.note(t.object("default", d.Name), l.exec(ctx, "ALTER TABLE "+t.quoted+" ALTER "+l.Target.identifier(to.name)+change))
+		l.note(t.object("default", d.Name),
+			l.exec(ctx, "ALTER TABLE "+t.quoted+" ALTER "+l.Target.identifier(to.name)+change))
 	}
 	return err
 }

@@ -7,14 +7,16 @@ import (
 	"strings"
 )
 
-// pgMaterializedViews returns the filled materialized views, each after those that it reads.
+// pgMaterializedViews returns the filled materialized views, each after those that it reads. The
+// third column says whether it reads one of the tables $1.
 const pgMaterializedViews = `WITH RECURSIVE reads(view, relation) AS (
     SELECT oid, oid FROM pg_class WHERE relkind='m' AND relispopulated
     UNION SELECT view, refobjid FROM reads JOIN pg_rewrite w ON ev_class=relation
       JOIN pg_depend ON classid='pg_rewrite'::regclass AND objid=w.oid AND refclassid='pg_class'::regclass)
-SELECT nspname, relname FROM reads JOIN pg_class c ON c.oid=view JOIN pg_namespace n ON n.oid=relnamespace
-  JOIN (SELECT oid FROM pg_class WHERE relkind='m') m ON m.oid=relation
-GROUP BY 1, 2, view ORDER BY count(*), view`
+SELECT nspname, relname, bool_or(relation=ANY($1::text[]::regclass[]::oid[]))::int
+FROM reads JOIN pg_class c ON c.oid=view JOIN pg_namespace n ON n.oid=relnamespace
+  LEFT JOIN (SELECT oid FROM pg_class WHERE relkind='m') m ON m.oid=relation
+GROUP BY 1, 2, view ORDER BY count(m.oid), view`
 
 // pgRowsDigest is independent of the order of the rows. A relation with the alias millrace_row follows.
 const pgRowsDigest = `SELECT concat(count(*), ' ',
@@ -31,13 +33,13 @@ func (f viewFiller) fill(ctx context.Context) error {
 	if f.Live {
 		return nil
 	}
-	wanted, errSource := f.Source.texts(ctx, pgMaterializedViews)
+	wanted, errSource := f.Source.texts(ctx, pgMaterializedViews, "{}")
 	present, err := f.Target.texts(ctx, "SELECT schemaname, matviewname FROM pg_matviews")
 	for _, v := range wanted {
 		for _, p := range present {
 			if p[1] == v[1] && slices.Contains(f.places[v[0]], p[0]) {
 				o := SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]}
-				f.fillView(ctx, o, f.Source.identifier(v...), f.Target.identifier(p...))
+				f.fillView(ctx, o, f.Source.identifier(v[0], v[1]), f.Target.identifier(p...))
 			}
 		}
 	}
@@ -58,7 +60,7 @@ func (f viewFiller) fillView(ctx context.Context, o SchemaObject, from, to strin
 	if isEqual() {
 		return
 	}
-	switch err := f.runScript(ctx, f.sourceSettings()+"REFRESH MATERIALIZED VIEW "+to); {
+	switch err := f.refresh(ctx, to); {
 	case err != nil:
 		f.leave(o, "cannot refresh it: "+err.Error())
 	case unread != nil:
@@ -73,9 +75,9 @@ func (f viewFiller) fillView(ctx context.Context, o SchemaObject, from, to strin
 	}
 }
 
-// sourceSettings returns the statements that give one transaction the settings of the source's
-// database. In Millrace's own time zone, a view would group its rows by other days.
-func (f viewFiller) sourceSettings() string {
+// refresh uses the application's settings. In Millrace's own time zone, a view would group its rows
+// by other days.
+func (f viewFiller) refresh(ctx context.Context, quoted string) error {
 	names := slices.Clone(answerSettings)
 	for k := range f.settings.own {
 		if k.role == "" && k.isCustom() {
@@ -91,5 +93,31 @@ func (f viewFiller) sourceSettings() string {
 				"WHERE " + name + " NOT IN (SELECT name FROM pg_settings WHERE context<>'user'); ")
 		}
 	}
-	return script.String()
+	return f.runScript(ctx, script.String()+"REFRESH MATERIALIZED VIEW "+quoted)
+}
+
+// refreshOwnViews refreshes the materialized views that read the copies of another engine's tables.
+func (r *cutoverRun) refreshOwnViews(ctx context.Context) error {
+	if r.Live || !r.Target.Postgres {
+		return nil
+	}
+	var copies []string
+	for _, t := range r.copies {
+		copies = append(copies, t.quoted)
+	}
+	views, err := r.Target.texts(ctx, pgMaterializedViews, copies)
+	if views = slices.DeleteFunc(views, func(v []string) bool { return v[2] != "1" }); len(views) == 0 {
+		return err
+	}
+	settings, err := r.Target.readSettings(ctx)
+	if err != nil {
+		return err
+	}
+	for _, v := range views {
+		if err := (viewFiller{r, settings}).refresh(ctx, r.Target.identifier(v[0], v[1])); err != nil {
+			r.leave(SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]},
+				"have its owner refresh it, and accept it: "+err.Error())
+		}
+	}
+	return ctx.Err()
 }

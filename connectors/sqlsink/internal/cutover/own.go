@@ -70,6 +70,12 @@ func (r *cutoverRun) hasOneEngine(ctx context.Context) (bool, error) {
 }
 
 func (r *cutoverRun) translateAndReview(ctx context.Context) error {
+	if len(r.targetPath) > 0 { // the source's expressions omit the schema of their types
+		const set = "SELECT set_config('search_path', concat_ws(', ', $1, nullif(current_setting('search_path'), '')), false)"
+		if _, err := r.conn.ExecContext(ctx, set, r.Target.identifiers(r.targetPath)); err != nil {
+			return err
+		}
+	}
 	if err := r.translateSchema(ctx); err != nil {
 		return err
 	}

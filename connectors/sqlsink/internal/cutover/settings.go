@@ -168,11 +168,11 @@ type settingsMover struct {
 	source, target *pgSettings
 }
 
-// compareEnvironment handles the state outside the definitions that decides the answers within a
-// dialect: settings, the database's locale, and the rows of materialized views.
+// compareEnvironment handles the state outside the definitions that decides the answers: settings,
+// the database's locale, and the rows of materialized views.
 func (r *cutoverRun) compareEnvironment(ctx context.Context) error {
 	if !r.sameDialect() {
-		return nil
+		return r.refreshOwnViews(ctx)
 	}
 	if !r.Target.Postgres {
 		return r.compareMySQLSettings(ctx)
@@ -271,7 +271,8 @@ var localeSpelling = strings.NewReplacer("utf-8", "utf8", "'posix'", "'c'")
 // localeDifference describes how the default collations of two PostgreSQL databases differ, or returns "".
 func (c Cutover) localeDifference(ctx context.Context) (string, error) {
 	var want, have string
-	err := cmp.Or(c.Source.QueryRowContext(ctx, pgLocale).Scan(&want), c.Target.QueryRowContext(ctx, pgLocale).Scan(&have))
+	err := cmp.Or(c.Source.QueryRowContext(ctx, pgLocale).Scan(&want),
+		c.Target.QueryRowContext(ctx, pgLocale).Scan(&have))
 	if err != nil || localeSpelling.Replace(strings.ToLower(want)) == localeSpelling.Replace(strings.ToLower(have)) {
 		return "", err
 	}
@@ -287,7 +288,8 @@ func (r *cutoverRun) compareMySQLSettings(ctx context.Context) error {
 	if err = cmp.Or(errSource, err); err != nil {
 		return err
 	}
-	for i, name := range []string{"time_zone", "div_precision_increment", "default_week_format", "lc_time_names", "sql_mode"} {
+	names := []string{"time_zone", "div_precision_increment", "default_week_format", "lc_time_names", "sql_mode"}
+	for i, name := range names {
 		k, list := settingKey{name: name}, r.leave
 		if name == "sql_mode" { // each version has another default, and most frameworks set their own
 			list = r.remark
