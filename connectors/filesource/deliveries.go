@@ -66,8 +66,9 @@ func versionOf(f found) string {
 // Read implements versioned.Reader.
 func (w *wholeFiles) Read(ctx context.Context, part versioned.Part, emit func([]record.Record) error) error {
 	f := w.listed[part.Name]
+	var p position
 	send := func(ctx context.Context, b *connectors.Batch) error {
-		if f.tag == "" { // a bucket checks the tag itself
+		if isLast := p.Time != 0; isLast || f.tag == "" { // each request to a bucket costs money
 			now, err := w.place.stat(ctx, f.name)
 			if err != nil {
 				return err
@@ -78,7 +79,6 @@ func (w *wholeFiles) Read(ctx context.Context, part versioned.Part, emit func([]
 		}
 		return emit(b.Records)
 	}
-	var p position
 	err := w.read(ctx, f, &p, &progress{}, send)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), err == nil && p.Time == 0:

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/versioned"
 )
 
 // drained returns the number of records before the answer to a Drain.
@@ -91,6 +93,30 @@ func TestCorrectionDuringRead(t *testing.T) {
 		if drained(t, s, k); !strings.Contains(strings.Join(texts(k.values), ""), corrected) {
 			t.Errorf("row %s is not corrected", n)
 		}
+	}
+}
+
+func TestCorrectedObject(t *testing.T) {
+	t.Parallel()
+	config, put := inBucket(t)
+	k, ignore := &topic{}, func([]record.Record) error { return nil }
+	s := opened(t, k, config...)
+	whole := &wholeFiles{source: s}
+	put("a.csv", []byte("id,v\n1,19\n"))
+	drained(t, s, k)
+	parts, err := whole.Parts(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := whole.Read(t.Context(), parts[0], ignore); err != nil {
+		t.Fatal(err)
+	}
+	put("a.csv", []byte("id,v\n1,91\n"))
+	if got := drained(t, s, k); got != 1 {
+		t.Errorf("the correction gives %d records", got)
+	}
+	if err := whole.Read(t.Context(), parts[0], ignore); !errors.Is(err, versioned.ErrChanged) {
+		t.Errorf("the read of the former version ends with %v", err)
 	}
 }
 

@@ -171,6 +171,14 @@ func (p *planner) warnOfKeptRows(m Member, tables []string, format string) {
 	}
 }
 
+// awaitsDelivery reports whether a complete delivery may be on its way before a token. It can end the
+// question that an earlier one has raised.
+func (o observation) awaitsDelivery(token int64) bool {
+	return slices.ContainsFunc(o.streams(), func(s control.Stream) bool {
+		return o.member(s.Connectors.Source).Config[config.TableComplete] != "" && s.Marker.Passed < token
+	})
+}
+
 // loadsOnly reports whether the loads of a table leave the other rows of its copies.
 func (p *planner) loadsOnly(t api.PlannedTable) bool {
 	return p.sources[slices.Index(p.sourceNames(), t.Source)].endpoint.Source.Records

@@ -110,7 +110,7 @@ func (o observation) sync(token int64, arrival control.Arrival) *api.PipelineSyn
 		out.RowsLoaded += t.RowsLoaded
 	}
 	out.Obstacle, out.Final = o.obstacle(tables)
-	if cause, final := o.wrongCopy(time.UnixMilli(token)); cause != "" && !out.Final {
+	if cause, final := o.wrongCopy(time.UnixMilli(token)); cause != "" && !out.Final && !o.awaitsDelivery(token) {
 		out.Obstacle, out.Final = cause, final
 	}
 	showsGap := func(m Member) bool { return slices.ContainsFunc(o.reports[m.Name].Problems, isPendingRepair) }

@@ -54,9 +54,9 @@ type supplier struct {
 	lastID          int
 }
 
-func (s *supplier) source() string {
-	return fmt.Sprintf("  - {name: %s, table: %[1]s, url: 'file://%s/*.csv?file.minimum.age.ms=100', complete: '%s'%s}\n",
-		s.table, s.dir, s.complete, map[bool]string{true: ", key: [id]"}[s.keyed])
+func (s *supplier) source(ageMS int) string {
+	return fmt.Sprintf("  - {name: %s, table: %[1]s, url: 'file://%s/*.csv?file.minimum.age.ms=%d', complete: '%s'%s}\n",
+		s.table, s.dir, ageMS, s.complete, map[bool]string{true: ", key: [id]"}[s.keyed])
 }
 
 func (s *supplier) newRows(n int) (rows []exportRow) {
@@ -156,7 +156,7 @@ func (s *supplier) requireIn(d *database, rows []exportRow) {
 }
 
 // startSuppliers starts the pipeline exports, with a source for each kind of table.
-func startSuppliers(n node, seed uint64, copies ...*database) []*supplier {
+func startSuppliers(n node, seed uint64, ageMS int, copies ...*database) []*supplier {
 	suppliers := []*supplier{
 		{table: "daily", keyed: true, complete: "newest"},
 		{table: "unkeyed", complete: "all"},
@@ -169,7 +169,7 @@ func startSuppliers(n node, seed uint64, copies ...*database) []*supplier {
 		s.locale = exportLocales[(int(seed)+i)%len(exportLocales)]
 		s.files = append(s.files, s.newRows(150))
 		s.write(0)
-		file = append(file, s.source())
+		file = append(file, s.source(ageMS))
 	}
 	file = append(file, "steps: [{mapping: 'row.id != 13'}]\ntargets:\n")
 	for i, d := range copies {
@@ -183,7 +183,7 @@ func startSuppliers(n node, seed uint64, copies ...*database) []*supplier {
 func runSuppliers(t *testing.T, seed uint64, rounds int, copies ...*database) {
 	t.Logf("repeat with -pipelinetest.seed %d", seed)
 	n := startNode(t)
-	suppliers := startSuppliers(n, seed, copies...)
+	suppliers := startSuppliers(n, seed, 100, copies...)
 	for round := range rounds {
 		for _, s := range suppliers {
 			s.change(round)
@@ -215,7 +215,9 @@ func TestFileVersionsWithKills(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{2, cmp.Or(*onlySeed, 1+rand.Uint64N(1e6))} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			runSuppliers(t, seed, 12, postgresDatabase(t, ""), postgresDatabase(t, ""))
+			d := mysqlDatabase(t, "mysql", testkit.MySQL(t))
+			execute(t, d.db, fmt.Sprintf("GRANT ALL ON %s.* TO %s", d.name, d.user))
+			runSuppliers(t, seed, 12, postgresDatabase(t, ""), d)
 		})
 	}
 }
@@ -224,7 +226,8 @@ func TestShortDeliveryAsks(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	n, first, second := startNode(t), postgresDatabase(t, ""), postgresDatabase(t, "")
-	for _, s := range startSuppliers(n, 1, first, second)[:2] {
+	const ageMS = 3000 // each wait begins before the source reads the delivery
+	for _, s := range startSuppliers(n, 1, ageMS, first, second)[:2] {
 		all := s.files[0]
 		deliver := func(rows int) {
 			s.files[0] = all[:rows]

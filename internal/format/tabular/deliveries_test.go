@@ -90,7 +90,15 @@ func TestAllFilesAreTheTable(t *testing.T) {
 	f.restart("table.key=id", "table.complete=all")
 	expect(t, f.sync(), "described…\nupdate 1|old")
 	f.write("b.csv", "id,v\n,x\n")
-	expect(t, f.sync(), "refused…")
+	for {
+		if b, err := f.task.Poll(t.Context()); connectors.IsRetriable(err) {
+			break
+		} else if err != nil || len(b.Records) > 0 {
+			t.Fatalf("a record without its key gives %+v, %v", b, err)
+		}
+	}
+	f.restart("table.key=id", "table.complete=all", "errors.tolerance=all")
+	f.expectCounts("refused::1")
 }
 
 func TestShortDeliveryDeletesNothing(t *testing.T) {

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/format/versioned"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -137,10 +139,7 @@ func (d *differ) receive(ctx context.Context, b *connectors.Batch) error {
 	case d.phase == listing:
 		return d.begin(ctx, b, result.parts)
 	case !result.done:
-		b.Records = result.records
-		err = d.t.convert(b, d.load)
-		b.Records = slices.DeleteFunc(b.Records, d.wasRefused)
-		return err
+		return d.addRecords(b, result.records)
 	}
 	table := d.t.table(d.t.onlyTable())
 	if table == nil || d.continues {
@@ -204,6 +203,20 @@ func (d *differ) beginLoad(b *connectors.Batch) (*load, error) {
 		t.reload = &reload{load: *l}
 	}
 	return l, err
+}
+
+func (d *differ) addRecords(b *connectors.Batch, records []record.Record) error {
+	b.Records = records
+	if err := d.t.convert(b, d.load); err != nil {
+		return err
+	}
+	tolerates := strings.EqualFold(d.t.tc.Config[config.ErrorsTolerance], "all")
+	if bad := firstRefusal(b.Records, false); bad != nil && d.t.complete != "" && !tolerates {
+		// A retry finds the next delivery, so nobody has to resume the pipeline.
+		return connectors.WithCode(connectors.Retriable(bad), connectors.CodeRecordUnfit, "")
+	}
+	b.Records = slices.DeleteFunc(b.Records, d.wasRefused)
+	return nil
 }
 
 // wasRefused notes a refused record, and reports whether errors.tolerance has had it before.
