@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+	"github.com/millrace/millrace/internal/format/interval"
 )
 
 // converter returns a value in the form that applications store in another type. It returns any
@@ -84,23 +82,9 @@ func intervalOfMicros(d record.Datum) record.Datum {
 		us%1e6))
 }
 
-// fixedInterval matches an interval of ISO 8601 without years and months, which have no fixed length.
-var fixedInterval = regexp.MustCompile(`^P(?:(-?\d{1,8})D)?(?:T((?:-?[\d.]+[HMS]){1,3}))?$`)
-
 func microsOfInterval(d record.Datum) record.Datum {
-	m := fixedInterval.FindStringSubmatch(string(d.B))
-	if m == nil {
-		return d
+	if us, ok := interval.Micros(d.B); ok {
+		return record.Int(us)
 	}
-	days, _ := strconv.ParseInt(m[1], 10, 64) // the days are optional
-	us := days * 86_400e6
-	for rest := strings.ToLower(m[2]); rest != ""; {
-		end := strings.IndexAny(rest, "hms") + 1
-		part, err := time.ParseDuration(rest[:end]) // each part has its own sign
-		if err != nil {
-			return d
-		}
-		us, rest = us+part.Microseconds(), rest[end:]
-	}
-	return record.Int(us)
+	return d
 }

@@ -26,12 +26,3 @@ func TestConvertersOfInstalledTypes(t *testing.T) {
 		}
 	}
 }
-
-func FuzzMicrosOfInterval(f *testing.F) {
-	f.Add([]byte("P3DT4H5M6.7S"))
-	f.Fuzz(func(t *testing.T, text []byte) {
-		if got := microsOfInterval(record.Text(text)); got.Kind != record.KindInt && !got.Equal(record.Text(text)) {
-			t.Errorf("%q becomes %v", text, got)
-		}
-	})
-}

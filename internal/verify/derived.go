@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
+	"github.com/millrace/millrace/internal/format/interval"
 	"github.com/millrace/millrace/internal/format/padding"
 )
 
@@ -90,6 +91,9 @@ func (c *column) render(p pair, f *change.Field) []byte {
 		if f.Type == change.Boolean {
 			return []byte{"01"[b2i(string(text) == "true")]}
 		}
+		if c.is(record.FamilyInterval) {
+			return renderMicros(text)
+		}
 		if p.trim && p.kind == asNumber {
 			return trimFraction(text)
 		}
@@ -104,7 +108,10 @@ func (c *column) render(p pair, f *change.Field) []byte {
 	case asClock:
 		return trimFraction(text)
 	case asUUID:
-		if f.Type == change.Bytes && len(text) == 16 {
+		if len(text) == 32 {
+			text = decodeHex(text)
+		}
+		if len(text) == 16 {
 			return fmt.Appendf(nil, "%x-%x-%x-%x-%x", text[:4], text[4:6], text[6:8], text[8:10], text[10:])
 		}
 		return bytes.ToLower(text)
@@ -113,6 +120,14 @@ func (c *column) render(p pair, f *change.Field) []byte {
 			return padding.TrimText(text)
 		}
 	case asJSON, asList:
+	}
+	return text
+}
+
+// renderMicros writes an interval as its microseconds. Other values stay.
+func renderMicros(text []byte) []byte {
+	if us, ok := interval.Micros(text); ok {
+		return strconv.AppendInt(nil, us, 10)
 	}
 	return text
 }

@@ -78,7 +78,7 @@ func TestInstalledSchemaInPostgres(t *testing.T) {
 	source, target := installedEnds(t, "mariadb", "postgres")
 	execute(t, source.db, `
 CREATE TABLE Users (id int AUTO_INCREMENT PRIMARY KEY, login varchar(50), active bool, role enum('a','b'), token uuid,
-  data json, seen datetime(3), KEY (seen));
+  data json, seen datetime(3), KEY (seen)) AUTO_INCREMENT=20;
 CREATE TABLE posts (id bigint AUTO_INCREMENT PRIMARY KEY, userId int, editor int, twice int AS (editor*2),
   FOREIGN KEY (userId) REFERENCES Users (id) ON DELETE CASCADE) AUTO_INCREMENT=70;
 CREATE TABLE words (id int AUTO_INCREMENT PRIMARY KEY, owner int UNIQUE, list text);
@@ -113,7 +113,7 @@ UPDATE Users SET active=0; UPDATE words SET list='c'; UPDATE posts SET editor=9;
 	t.Log(m.run("cutover", "app"))
 
 	expectUnchanged()
-	target.expect(t, `INSERT INTO "Users" (login) VALUES ('new') RETURNING id`, "3")
+	target.expect(t, `INSERT INTO "Users" (login) VALUES ('new') RETURNING id`, "20")
 	target.expect(t, "SELECT nextval('numbers') a, nextval('tags_seq') b, nextval('tickets') c", "72 30 501")
 	m.expectSame("SELECT owner, list FROM words", "SELECT id FROM posts")
 }

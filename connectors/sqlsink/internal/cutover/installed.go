@@ -120,7 +120,8 @@ func (s installedSchema) listOrphans(ctx context.Context) error {
 }
 
 func (s installedSchema) copyNamed(schema, name string) *cutoverTable {
-	if at := slices.IndexFunc(s.copies, func(t *cutoverTable) bool { return t.Schema == schema && t.Name == name }); at >= 0 {
+	named := func(t *cutoverTable) bool { return t.Schema == schema && t.Name == name }
+	if at := slices.IndexFunc(s.copies, named); at >= 0 {
 		return s.copies[at]
 	}
 	return nil
