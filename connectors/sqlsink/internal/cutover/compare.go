@@ -177,12 +177,21 @@ func (r *cutoverRun) listMissing(ctx context.Context, unmatched map[catalogEntry
 		case !r.compares(e) || listed[o.Name] && e.table != "" && e.name != "":
 		case other.kind == "":
 			r.leave(o, "create it in the target if the application needs it")
+		case r.sameDialect() && r.returns && (e.isHidden() || other.isHidden()): // a privilege must not bar the way back
+			r.remark(SchemaObject{Kind: contract.HiddenObjects, Name: o.Name}, hiddenDefinition)
 		case r.sameDialect():
 			if reason := r.whyDifferent(ctx, e, other); reason != "" {
 				r.leave(o, reason)
 			}
 		}
 	}
+}
+
+const hiddenDefinition = "the cut-over cannot read both definitions; grant both users SHOW VIEW for a view, and " +
+	"SELECT ON *.* for a routine"
+
+func (e catalogEntry) isHidden() bool {
+	return e.definition == "" && slices.Contains(programKinds, e.kind)
 }
 
 // whyDifferent compares an object of the source with the target's. It returns "" if they mean the same.
@@ -194,9 +203,8 @@ func (r *cutoverRun) whyDifferent(ctx context.Context, want, have catalogEntry) 
 	case !slices.Contains(programKinds, want.kind):
 	case slices.Contains(r.objects, want.object()): // this run has created it from the source's statement
 		return ""
-	case want.definition == "" || have.definition == "":
-		return "the cut-over cannot read both definitions; grant both users SHOW VIEW for a view, and SELECT ON *.* " +
-			"for a routine"
+	case want.isHidden() || have.isHidden():
+		return hiddenDefinition
 	case want.kind == "view":
 		v := r.compareMySQLViews(ctx, want, have)
 		if same = v == equivalent; v == unreadable {

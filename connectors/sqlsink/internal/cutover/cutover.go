@@ -77,6 +77,8 @@ type cutoverRun struct {
 	// nil for a schema whose tables the pipeline leaves out.
 	wanted []catalogEntry
 	places map[string][]string
+	// returns is true if the target is the application's former database.
+	returns bool
 	// sourcePath and targetPath are the search paths under which PostgreSQL prints definitions.
 	sourcePath, targetPath []string
 }

@@ -2,7 +2,10 @@ package cutover
 
 import (
 	"context"
+	"database/sql/driver"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -105,14 +108,12 @@ WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid=class AND objid=id
   AND (deptype='e' OR deptype='i' AND kind IN ('type', 'routine', 'cast')))
 ORDER BY 1, 2, 3, 4, 5`
 
-// mysqlObjects return the fields of catalogEntry for one schema. The first line of a view's
-// definition has its options.
+// mysqlObjects return the fields of catalogEntry for one schema.
 var mysqlObjects = []string{
 	`SELECT 'table', table_schema, '', table_name, '', ''
 FROM information_schema.tables WHERE table_schema=? AND table_type NOT IN ('SEQUENCE', 'VIEW') ORDER BY 4`,
-	`SELECT 'view', table_schema, '', table_name, '',
-  CONCAT(security_type, ' ', check_option, CHAR(10 USING ascii), NULLIF(view_definition, ''))
-FROM information_schema.views WHERE table_schema=? ORDER BY 4`,
+	`SELECT 'view', table_schema, '', table_name, '', ''
+FROM information_schema.tables WHERE table_schema=? AND table_type='VIEW' ORDER BY 4`,
 	`SELECT 'partitioning', table_schema, table_name, '', '', ''
 FROM information_schema.tables WHERE table_schema=? AND create_options LIKE '%partitioned%' ORDER BY 3`,
 	`SELECT 'trigger', trigger_schema, event_object_table, trigger_name, '',
@@ -171,7 +172,43 @@ func (d *Pool) mysqlObjectRows(ctx context.Context, schema string) (all [][]stri
 		}
 		all = append(all, rows...)
 	}
-	return all, err
+	if err != nil {
+		return nil, err
+	}
+	return all, d.addViewDefinitions(ctx, schema, all)
+}
+
+// mysqlViewSQL matches a view's statement. The groups are its security, its columns and its query.
+var mysqlViewSQL = regexp.MustCompile(`(?s) (SQL SECURITY \w+) VIEW (?:` + mysqlIdentifier + `\.?)+( \(.*?\))? AS (.*)`)
+
+// addViewDefinitions gives the views among some rows a line with their options, and their query.
+// MariaDB's information_schema may show a query only to its definer.
+func (d *Pool) addViewDefinitions(ctx context.Context, schema string, rows [][]string) error {
+	views := slices.DeleteFunc(slices.Clone(rows), func(v []string) bool { return v[0] != "view" })
+	if len(views) == 0 {
+		return nil
+	}
+	conn, err := d.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Raw(func(any) error { return driver.ErrBadConn }) }()
+	// The server omits the current database from the names in a view.
+	for _, statement := range []string{"USE " + d.identifier(schema), "SET sql_mode=''"} {
+		if _, err := conn.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	for _, v := range views {
+		shown, _ := scanTexts(conn.QueryContext(ctx, "SHOW CREATE VIEW "+d.identifier(v[3]))) // it needs SHOW VIEW
+		if len(shown) == 0 {
+			continue
+		}
+		if m := mysqlViewSQL.FindStringSubmatch(shown[0][1]); m != nil {
+			v[5] = m[1] + m[2] + "\n" + m[3]
+		}
+	}
+	return ctx.Err()
 }
 
 // isOwn reports whether Millrace has created an object for itself. Its tables are not included,

@@ -22,7 +22,7 @@ func (c Cutover) Run(ctx context.Context, live, original bool) ([]SchemaObject, 
 // moveBack lets the counters of the application's former database continue after those of the
 // source, and compares both catalogs. The tables keep their definitions, apart from migrations.
 func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
-	r := &cutoverRun{Cutover: c}
+	r := &cutoverRun{Cutover: c, returns: true}
 	defer r.close()
 	for _, step := range []func(context.Context) error{r.mergeMigrations, r.open, r.readSource, r.moveSequences} {
 		if err := step(ctx); err != nil {
