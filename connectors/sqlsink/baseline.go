@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/migration"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
@@ -61,9 +62,10 @@ func (b baselineStore) Load(ctx context.Context) (base *migration.Baseline, copi
 		" AND connector="+b.syntax.TextLiteral(b.config["name"]))
 	for _, row := range rows {
 		var c storedCopy
-		if json.Unmarshal([]byte(row[0]), &c) == nil && !c.Naming.Aside { // the sink reports a damaged row
+		if json.Unmarshal([]byte(row[0]), &c) == nil && (c.Dropped || !c.Naming.Aside) { // the sink reports a damaged row
 			copies = append(copies, migration.Copy{
 				ID: c.Connector + "/" + c.ID, Table: b.plainName(c.Target), Created: c.Created, Altered: c.Altered,
+				Dropped: c.Dropped && c.Guard == follow.Guard{},
 			})
 		}
 	}

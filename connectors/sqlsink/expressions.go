@@ -13,14 +13,16 @@ import (
 )
 
 // expressionFollower keeps a copy's generated columns right. The sink writes no values to such a
-// column, so it must not outlive the source's expression. The source reloads the table after the change.
+// column, so it must not outlive the source's expression. The source reloads the table after the
+// change.
 type expressionFollower struct {
 	*streamTarget
 	state *follow.State
 	event *connectors.TableEvent
 }
 
-// follow replaces or removes outdated expressions. altered means that the table had another description.
+// follow replaces or removes outdated expressions. altered means that the table had another
+// description.
 func (f expressionFollower) follow(ctx context.Context, altered bool) error {
 	own := detailsOf(f.state)
 	tgt, err := f.schema.presentTarget(ctx, f.state.Target)
@@ -83,7 +85,8 @@ func (f expressionFollower) update(ctx context.Context, to *sqldb.Column, expres
 	return err
 }
 
-// clauses returns the alternatives for update. A virtual column cannot become an ordinary one in place.
+// clauses returns the alternatives for update. A virtual column cannot become an ordinary one in
+// place.
 func (f expressionFollower) clauses(to *sqldb.Column, expression string) []string {
 	name := f.dialect.Column(to.Name)
 	list := []string{"ALTER " + name + " SET EXPRESSION AS (" + expression + ")", "ALTER " + name + " DROP EXPRESSION"}

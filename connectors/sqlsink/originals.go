@@ -20,8 +20,8 @@ func baselineKey() configdef.Key {
 	return configdef.Key{
 		Name: contract.BaselineKey, Type: configdef.String, Default: "", Importance: configdef.Low, Group: "Schema",
 		Rows: configdef.RowsStay,
-		Doc: "Name of the record of both schemas that cutover --reverse has stored. With it, the sink creates, renames, " +
-			"converts and drops tables and columns when the source does, whatever the other keys say.",
+		Doc: "Name of the record of both schemas that cutover --reverse has stored. With it, the sink follows new and " +
+			"renamed tables and all changes of columns, whatever the other keys say.",
 	}
 }
 
@@ -137,7 +137,7 @@ var errRemovedEarly = errors.New("a migration of the target has renamed or dropp
 func (t *originalTarget) checkAddition(table, column string) error {
 	for _, s := range t.follower.StatesOf(table) {
 		for _, c := range s.Layout.Columns {
-			if _, known := detailsOf(s).NotNull[c.ID]; known && c.Name == column {
+			if _, known := detailsOf(s).NotNull[c.ID]; known && c.Name == column && s.Todo.RowsFrom == "" {
 				noteAbsence(s, column)
 				t.tx.copies.save(s)
 				return errRemovedEarly

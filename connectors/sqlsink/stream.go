@@ -54,7 +54,9 @@ func newStream(ctx context.Context, t *topicSink) (*stream, error) {
 	var followed follow.Target = target
 	if t.migrates {
 		original := &originalTarget{streamTarget: target}
-		followed, options.LeavesOut, t.schema.original = original, true, original
+		followed, t.schema.original = original, original
+		// The return drops the tables. A user who gives up the new database must not lose the old one.
+		options.LeavesOut, options.KeepsTables = true, true
 	}
 	follower := follow.New(t.tc, followed, options)
 	target.follower, store.findingsOf = follower, follower.Findings

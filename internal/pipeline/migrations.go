@@ -14,7 +14,8 @@ func (p *Pipeline) FollowsMigrations() bool {
 	return p.Returns && len(p.Spec.Targets) > 0 && p.Spec.Targets[0].Config[contract.BaselineKey] != ""
 }
 
-// ReportSchema replaces the status' warnings and notes on schema changes that a target cannot follow.
+// ReportSchema replaces the status' warnings and notes on schema changes that a target cannot
+// follow.
 func (s *Service) ReportSchema(pipeline string, problems []api.PipelineProblem) {
 	s.boardOf(pipeline).setWarnings(schemaChore, problems)
 }
@@ -34,7 +35,8 @@ func showWarnings(status *api.PipelineStatus, warnings []api.PipelineProblem) {
 var withoutEvolution = strings.NewReplacer(
 	", or set schema.evolution=evolve", " by running the migration on the old database")
 
-// adviseMigration gives the steps for a migration to the tables of a pipeline back that follows none.
+// adviseMigration gives the steps for a migration to the tables of a pipeline back that follows
+// none.
 func (p *Pipeline) adviseMigration(status *api.PipelineStatus) {
 	if !p.Returns || p.FollowsMigrations() {
 		return

@@ -33,6 +33,8 @@ type Options struct {
 	// installer's rows, whose unique values can belong to other keys at the source. An added column needs
 	// Target.Fill, because it may have another default.
 	Installed bool
+	// KeepsTables limits drop.enabled to columns.
+	KeepsTables bool
 	// AsideName replaces tables.AsideName for targets whose names have quoted parts, unless it is nil.
 	AsideName func(table, id string) string
 	// Store is set by a target that commits the states with its rows and offsets. Other targets

@@ -209,7 +209,7 @@ func (e placer) dropTable(ctx context.Context) error {
 	}
 	sharded := e.shard() != Shard{}
 	// A drop with a cause is a rename. The source loads the rows again as another shard, so they must not stay.
-	if renamed := e.Cause != "" && sharded && f.Truncate && f.Keeps == ""; !f.Drop && !renamed {
+	if renamed := e.Cause != "" && sharded && f.Truncate && f.Keeps == ""; f.KeepsTables || !f.Drop && !renamed {
 		return sharder(e).retireDropped(ctx)
 	}
 	all, err := e.partitions(ctx)

@@ -44,9 +44,10 @@ func newWayBack(t *testing.T, from, to string) wayBack {
 
 // prepare gives the guides' users only the grants that the command names.
 func (w wayBack) prepare(keys string) {
-	w.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}], targets: [{url: "%s", for: application}], %s}`,
+	w.apply(fmt.Sprintf(`{pipeline: p, sources: [{url: "%s"}],
+		targets: [{url: "%s", for: application, on_existing: replace}], %s}`,
 		w.source.url(), w.target.url(), keys))
-	w.settle("p")
+	w.node.wait("p")
 	if !w.target.isPostgres() {
 		w.servers.grant(w.target, "GRANT ALL ON "+w.target.name+".* TO "+w.target.user)
 	}
@@ -55,14 +56,6 @@ func (w wayBack) prepare(keys string) {
 		if grant := grantAdvice.FindString(o.Reason); strings.Contains(grant, w.source.user) {
 			w.servers.grant(w.source, grant)
 		}
-	}
-}
-
-func (w wayBack) settle(name string) {
-	w.t.Helper()
-	if out, err := w.pipeline("wait", name, "--timeout", "60s").CombinedOutput(); err != nil {
-		status, _ := w.pipeline("status", name).CombinedOutput()
-		w.t.Fatalf("%s\n%s", out, status)
 	}
 }
 
@@ -94,7 +87,9 @@ func returnAfterMigration(t *testing.T, kind string, oldFirst bool) {
 	for _, statements := range []string{script.relaxation, script.relaxedWrites, script.migration, script.writes} {
 		execute(t, moved.db, statements)
 	}
-	w.settle("p-back")
+	if w.node.wait("p-back"); !oldFirst {
+		old.expect(t, "SELECT count(*) FROM legacy", "0") // only the return drops it
+	}
 
 	execute(t, moved.db, "CREATE TABLE private (id int PRIMARY KEY)")
 	w.awaitStatus("p-back", "the old database has its own table")
@@ -119,7 +114,7 @@ func TestApplicationFollowsRelaxedSchema(t *testing.T) {
 			w.prepare(`verify: {every: "off"}`)
 			execute(t, w.source.db, script.relaxation)
 			execute(t, w.source.db, script.relaxedWrites)
-			w.settle("p")
+			w.node.wait("p")
 			w.expectSame("SELECT * FROM posts ORDER BY id", "SELECT * FROM users ORDER BY id", "SELECT max(id) FROM hits")
 			w.ready("p")
 		})
@@ -173,7 +168,7 @@ func TestReturnAfterDjangoMigration(t *testing.T) {
 }
 
 func (w wayBack) reloadNamedTables() {
-	if w.pipeline("wait", "p-back", "--timeout", "20s").Run() == nil {
+	if w.pipeline("wait", "p-back", "--timeout", "1m").Run() == nil {
 		return
 	}
 	status, _ := w.pipeline("status", "p-back").Output() // it fails for a degraded pipeline
@@ -181,5 +176,5 @@ func (w wayBack) reloadNamedTables() {
 	for _, m := range regexp.MustCompile(`table\s+reload\s+p-back\s+(\S+)`).FindAllSubmatch(status, -1) {
 		w.run("table", "reload", "p-back", string(m[1]))
 	}
-	w.settle("p-back")
+	w.node.wait("p-back")
 }

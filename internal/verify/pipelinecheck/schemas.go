@@ -23,8 +23,8 @@ const (
 )
 
 // followSchemas applies the schema changes that the sources' logs lack to the targets for
-// applications, until its list of tables is old. It does not claim the targets, because a cut-over may
-// be waiting for a table that needs such a change.
+// applications, until its list of tables is old. It does not claim the targets, because a cut-over
+// may be waiting for a table that needs such a change.
 func (w upkeep) followSchemas(ctx context.Context) {
 	if w.pipeline.CutOver || !slices.ContainsFunc(w.pipeline.Spec.Targets, isForApplication) {
 		return
@@ -67,7 +67,8 @@ func (w upkeep) followGroups(ctx context.Context, groups map[[2]*end][]*pair) (f
 
 func isForApplication(t api.PipelineTarget) bool { return t.For == connectors.PurposeApplication }
 
-// mirrorGroups returns the SQL mirrors of SQL tables by source and sink, and the error of any other pair.
+// mirrorGroups returns the SQL mirrors of SQL tables by source and sink, and the error of any other
+// pair.
 func (s *session) mirrorGroups(ctx context.Context) (groups map[[2]*end][]*pair, err error) {
 	groups = map[[2]*end][]*pair{}
 	for _, p := range s.survey(ctx) {

@@ -45,12 +45,18 @@ SELECT copy, owner, part, statement, adds FROM (
     format('ALTER DOMAIN %s DROP CONSTRAINT %I', name, conname), 0, 0
     FROM t JOIN pg_constraint x ON contypid=t.oid WHERE contype='c'
   UNION ALL SELECT '', name, 'NOT NULL', format('ALTER DOMAIN %s DROP NOT NULL', name), 0, 0 FROM t WHERE typnotnull
+  UNION ALL SELECT '', oid::regprocedure::text, part, part, 1, 0
+    FROM (SELECT oid, unnest(ARRAY['', pg_get_functiondef(oid)]) part FROM pg_proc WHERE provolatile='i' AND oid IN (
+      SELECT refobjid FROM pg_depend WHERE refclassid='pg_proc'::regclass
+        AND (classid='pg_attrdef'::regclass OR classid='pg_class'::regclass AND objsubid>0)
+      EXCEPT SELECT objid FROM pg_depend WHERE classid='pg_proc'::regclass AND deptype='e')) f
 ) p(copy, owner, part, statement, adds, place) ORDER BY place`
 
 // Follow applies the changes of a PostgreSQL source that its log lacks, and without which the
 // target would reject rows. It adds labels of enums, attributes of types and partitions, and drops
 // the checks that the source no longer has. New checks wait for the cut-over, because the sink may
-// still have older rows to write. It returns the statements that it has run.
+// still have older rows to write. It replaces the functions of generated columns, and returns the
+// statements that it has run.
 func (c Cutover) Follow(ctx context.Context) (done []string, err error) {
 	if !c.wantsOwnSchema() || !c.Target.Postgres {
 		return nil, nil

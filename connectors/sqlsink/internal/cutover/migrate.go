@@ -32,7 +32,8 @@ type migrator struct {
 	// records are the sink's tables. places has only the names that differ in the target.
 	records []migration.Copy
 	places  migration.Places
-	// copied has the target's names of the copied tables. sourceTables and targetTables have all tables.
+	// copied has the target's names of the copied tables. sourceTables and targetTables have all
+	// tables.
 	copied                     map[string]bool
 	sourceTables, targetTables map[string]string
 	// foreign is true for a schema that has tables, but no copied one.
@@ -70,7 +71,7 @@ func (m *migrator) setSessions(ctx context.Context) error {
 	}
 	_, err := m.source.ExecContext(ctx, source)
 	if r.Target.Postgres { // rows that change their partition fire the same triggers as the sink's
-		_ = r.exec(ctx, "SET session_replication_role=replica")
+		m.runner.ChecksForeignKeys = r.exec(ctx, "SET session_replication_role=replica") != nil
 	}
 	return cmp.Or(err, r.exec(ctx, target))
 }
@@ -100,6 +101,9 @@ func (m *migrator) findTables(ctx context.Context) (err error) {
 	}
 	for _, c := range m.records { // the sink may not have renamed or dropped the table yet
 		m.copied[c.Table] = true
+		if c.Dropped {
+			m.runner.Dropped = append(m.runner.Dropped, c.Table)
+		}
 	}
 	return err
 }
@@ -211,7 +215,8 @@ func (c Cutover) RecordBaseline(ctx context.Context) error {
 }
 
 // Unblock implements contract.MigrationFollower.
-func (c Cutover) Unblock(ctx context.Context, suspended []string) (done []string, refused []connectors.Finding, _ error) {
+func (c Cutover) Unblock(ctx context.Context, suspended []string,
+) (done []string, refused []connectors.Finding, _ error) {
 	follows := c.Baseline != nil || c.Application && !c.Installed
 	if other, err := c.ChangesEngine(ctx); other || err != nil || !follows {
 		return nil, nil, err
@@ -240,7 +245,7 @@ func (c Cutover) Unblock(ctx context.Context, suspended []string) (done []string
 	return done, refused, err
 }
 
-// targetNames returns the copies of some source tables, and all copies that wait for a rename or a drop.
+// targetNames returns the copies of some source tables, and all copies that wait for a rename.
 func (m *migrator) targetNames(tables []string) (names []string) {
 	for _, t := range m.run.Tables {
 		if t.Reshaped == "" && slices.Contains(tables, t.Table.Database+"."+t.Table.Name) {
@@ -248,7 +253,7 @@ func (m *migrator) targetNames(tables []string) (names []string) {
 		}
 	}
 	for _, c := range m.records {
-		if m.sourceTables[c.Table] == "" {
+		if m.sourceTables[c.Table] == "" && !c.Dropped {
 			names = append(names, c.Table)
 		}
 	}
@@ -316,7 +321,7 @@ func (m *migrator) report(ctx context.Context, to *cutoverRun) {
 		to.leave(SchemaObject{Kind: "added column", Name: m.sourceLabel(key)}, "a migration has left it behind; drop it")
 	}
 	for _, c := range m.records {
-		if c.Created && to.Target.Postgres {
+		if c.Created && !c.Dropped && to.Target.Postgres {
 			to.remark(SchemaObject{Kind: "grants", Name: c.Table}, "a migration has created the table; repeat its grants")
 		}
 	}

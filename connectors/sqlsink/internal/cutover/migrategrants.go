@@ -12,7 +12,8 @@ import (
 
 // pgMigrationGrants returns the statements that let the user change the tables $1, and the other
 // objects of their schemas.
-const pgMigrationGrants = `WITH t AS (SELECT c.oid, relnamespace FROM pg_class c JOIN pg_namespace n ON n.oid=relnamespace
+const pgMigrationGrants = `WITH t AS (
+  SELECT c.oid, relnamespace FROM pg_class c JOIN pg_namespace n ON n.oid=relnamespace
   WHERE nspname||'.'||relname IN (SELECT json_array_elements_text($1::json)))
 SELECT format('GRANT CREATE ON SCHEMA %s TO %I;', relnamespace::regnamespace, current_user)
 FROM t WHERE NOT has_schema_privilege(relnamespace, 'CREATE')

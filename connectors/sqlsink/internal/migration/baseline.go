@@ -40,6 +40,8 @@ type Copy struct {
 	ID, Table string
 	// Created means that the sink has created the table, and Altered that it has followed a change.
 	Created, Altered bool
+	// Dropped means that the source has dropped the table.
+	Dropped bool
 }
 
 func digest(p *Part) string {
@@ -84,10 +86,11 @@ func (b *Baseline) advance(key Key, source, target Schema) {
 func (b *Baseline) Follow(copies []Copy) {
 	renamed, tables := map[string]string{}, map[string]string{}
 	for _, c := range copies {
-		if was := b.Tables[c.ID]; was != "" && was != c.Table {
+		if was := b.Tables[c.ID]; was != "" && was != c.Table && !c.Dropped {
 			renamed[was] = c.Table
 		}
-		tables[c.ID], b.Migrated = c.Table, b.Migrated || c.Created || c.Altered
+		isChanged := c.Created || c.Altered || c.Dropped
+		tables[c.ID], b.Migrated = c.Table, b.Migrated || isChanged
 	}
 	moved := map[Key]versions{}
 	for key, v := range b.parts {

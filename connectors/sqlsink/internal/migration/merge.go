@@ -10,6 +10,8 @@ type Merge struct {
 	Base           *Baseline
 	Source, Target Schema
 	Postgres       bool
+	// Dropped are the copies of the tables that the source has dropped.
+	Dropped []string
 	// Revocations follow the creation of a PostgreSQL object, by its catalog and OID.
 	Revocations map[string]string
 	// KeepsPrograms means that the source may hide routines, triggers and events, so none is dropped.
@@ -30,7 +32,7 @@ func (m *Merge) MissingIDs() (ids []string) {
 func (m *Merge) Leftovers() (columns []Key) {
 	for _, p := range m.Target.of(kindColumn) {
 		isAside := strings.Contains(p.Name, "__old_") && m.Base.parts[p.Key].Target == ""
-		if m.isGone(p) || isAside && m.isOwn(p.Key) {
+		if isLeft := m.isGone(p) || isAside && m.isOwn(p.Key); isLeft && m.Source.hasTable(p.Table) {
 			columns = append(columns, p.Key)
 		}
 	}
@@ -111,8 +113,18 @@ func (m *Merge) renames() (steps []step) {
 
 func (m *Merge) drops(kinds []Kind) (steps []step) {
 	for _, p := range m.Target.of(kinds...) {
-		if m.isGone(p) && p.drop != "" {
+		endsWithTable := p.Table != "" && !m.Source.hasTable(p.Table) && p.Kind != kindForeignKey
+		if m.isGone(p) && p.drop != "" && !endsWithTable {
 			steps = append(steps, m.around(p, script{p.drop}))
+		}
+	}
+	return steps
+}
+
+func (m *Merge) tableDrops() (steps []step) {
+	for _, p := range m.Target.of(kindTable) {
+		if slices.Contains(m.Dropped, p.Table) && !m.Source.hasTable(p.Table) {
+			steps = append(steps, step{Part: p, scripts: []script{{"DROP TABLE " + p.object}}})
 		}
 	}
 	return steps

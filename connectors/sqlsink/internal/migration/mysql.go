@@ -86,8 +86,8 @@ func (r MySQLReader) relocate(sql string) string {
 	})
 }
 
-// ProgramPrefix begins a statement that stands for the creation of a view, routine, trigger or event
-// with its stored settings. The kind and the name follow, each after a blank.
+// ProgramPrefix begins a statement that stands for the creation of a view, routine, trigger or
+// event with its stored settings. The kind and the name follow, each after a blank.
 const ProgramPrefix = "CREATE THE SOURCE'S "
 
 // program returns an object outside the tables. row is the result of SHOW CREATE after the name.
@@ -117,7 +117,8 @@ func (r MySQLReader) program(word, name, table string, row []string) *Part {
 	return p
 }
 
-// tableParser turns the lines of SHOW CREATE TABLE into parts. Each line is also a clause of ALTER TABLE.
+// tableParser turns the lines of SHOW CREATE TABLE into parts. Each line is also a clause of ALTER
+// TABLE.
 type tableParser struct {
 	at Name
 	// alter begins a statement. collation is the table's default, and key the line of its primary key.
@@ -191,7 +192,8 @@ func (t *tableParser) addConstraint(name, line string) {
 	if strings.HasPrefix(definition, " FOREIGN KEY ") {
 		kind, drop = kindForeignKey, "DROP FOREIGN KEY "
 	}
-	t.add(kind, unquote(name, "`"), Part{definition: definition, create: t.alter + "ADD " + line, drop: t.alter + drop + name})
+	p := Part{definition: definition, create: t.alter + "ADD " + line, drop: t.alter + drop + name}
+	t.add(kind, unquote(name, "`"), p)
 }
 
 var ownIndexComment = regexp.MustCompile(` COMMENT 'millrace [0-9a-f]{8}'$`)

@@ -3,8 +3,8 @@
 //
 // The sink follows tables and columns in the order of the rows. All other objects are parts, which
 // this package reads from both catalogs. Making the target equal to the source would destroy the
-// objects that only the target has. So a Baseline records both schemas at the cut-over, and only the
-// source's later changes are merged into the target. No DROP cascades.
+// objects that only the target has. So a Baseline records both schemas at the cut-over, and only
+// the source's later changes are merged into the target. No DROP cascades.
 package migration
 
 import (
@@ -87,7 +87,8 @@ type Part struct {
 	Schema string
 	// definition changes with the part's meaning, but not with its name or that of its table.
 	definition string
-	// create, alter and drop are statements. alter gives an existing part the definition, and may be empty.
+	// create, alter and drop are statements. alter gives an existing part the definition, and may be
+	// empty.
 	create, alter, drop string
 	// rename is completed by the identifier of another part.
 	rename, identifier string

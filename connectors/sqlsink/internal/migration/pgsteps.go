@@ -36,16 +36,19 @@ func addLabels(present, wanted *Part) (statements script) {
 	return statements
 }
 
-// pgReplaceEnum is the body of a DO block. Its arguments are the type and the statement that creates it.
+// pgReplaceEnum is the body of a DO block. Its arguments are the type and the statement that
+// creates it.
 const pgReplaceEnum = `DECLARE old regtype := %s; changes text[]; change text;
 BEGIN
-  SELECT array_agg(format('ALTER TABLE %%s ALTER %%I DROP DEFAULT, ALTER %%2$I TYPE %%3$s USING %%2$I::text::%%3$s %%4$s',
+  SELECT array_agg(format(
+      'ALTER TABLE %%s ALTER %%I DROP DEFAULT, ALTER %%2$I TYPE %%3$s USING %%2$I::text::%%3$s %%4$s',
       attrelid::regclass, attname, atttypid::regtype,
       format(', ALTER %%I SET DEFAULT ', attname)||CASE WHEN %[3]s THEN pg_get_expr(adbin, adrelid) END)) INTO changes
     FROM pg_attribute JOIN pg_class c ON c.oid=attrelid JOIN pg_type y ON y.oid=atttypid
       LEFT JOIN pg_attrdef ON adrelid=attrelid AND adnum=attnum
     WHERE old IN (y.oid, typelem) AND relkind IN ('r','p') AND attinhcount=0;
-  changes := changes || (SELECT format('ALTER TYPE %%s OWNER TO %%s', old, typowner::regrole) FROM pg_type WHERE oid=old);
+  changes := changes || (SELECT format('ALTER TYPE %%s OWNER TO %%s', old, typowner::regrole)
+    FROM pg_type WHERE oid=old);
   EXECUTE format('ALTER TYPE %%s RENAME TO millrace_enum', old);
   EXECUTE %[2]s;
   FOREACH change IN ARRAY changes LOOP EXECUTE change; END LOOP;
@@ -103,7 +106,8 @@ func (m *Merge) storedColumns(table string) string {
 	return strings.Join(names, ", ")
 }
 
-// moveRows returns the statements that save the rows of some tables, and those that insert them into another.
+// moveRows returns the statements that save the rows of some tables, and those that insert them
+// into another.
 func (m *Merge) moveRows(to *Part, from []string) (save, restore script) {
 	columns := m.storedColumns(to.Table)
 	save = script{

@@ -14,8 +14,8 @@ import (
 var pgParts string
 
 // PostgresSession has the settings under which two servers print equal definitions equally.
-const PostgresSession = "SET search_path=pg_catalog; SET TimeZone=UTC; SET DateStyle=ISO; SET check_function_bodies=off; " +
-	"SELECT set_config(name, 'off', false) FROM pg_settings WHERE name='jit'"
+const PostgresSession = "SET search_path=pg_catalog; SET TimeZone=UTC; SET DateStyle=ISO; " +
+	"SET check_function_bodies=off; SELECT set_config(name, 'off', false) FROM pg_settings WHERE name='jit'"
 
 // Query returns the rows of a statement. NULL is an empty text.
 type Query func(ctx context.Context, statement string, args ...any) ([][]string, error)

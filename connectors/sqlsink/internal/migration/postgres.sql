@@ -113,10 +113,14 @@ WITH RECURSIVE
     FROM r, pg_options_to_table(reloptions) WHERE t<>''
   UNION ALL SELECT 'column order', s, t, '', class, oid, 0, NULL,
     json_build_object('definition', string_agg(col, ',' ORDER BY attnum), 'object', q) FROM a GROUP BY s, t, class, oid, q
-  -- A cast to a type with a length would cut the values.
+  -- A cast to a type with a length would cut the values. The sink writes hstore as JSON text.
   UNION ALL SELECT 'column', s, t, col, class, oid, attnum, format('COLUMN %s.%s', q, col), json_build_object(
       'definition', declared, 'object', q,
       'alter', CASE WHEN computed<>'' OR attidentity<>'' THEN altcol||'TYPE '||declared
+        WHEN typ LIKE '%.hstore' THEN format($$CREATE OR REPLACE FUNCTION pg_temp.millrace_hstore(v text) RETURNS %3$s
+          STRICT LANGUAGE sql AS $f$SELECT coalesce(string_agg(%3$s(key, value)::text, ','), '')::%3$s
+          FROM json_each_text(v::json)$f$; %1$sDROP DEFAULT, ALTER %2$s TYPE %3$s USING pg_temp.millrace_hstore(%2$s)$$,
+          altcol, col, typ)
         ELSE format('%sDROP DEFAULT, ALTER %s TYPE %s USING %2$s::text::%4$s', altcol, col, declared, unbounded) END)
     FROM a
   UNION ALL SELECT 'expression', s, t, col, class, oid, attnum, NULL, CASE computed WHEN '' THEN

@@ -20,24 +20,14 @@ func removal(p *Part) step { return step{Part: p, scripts: []script{{p.drop}}, p
 func (r relaxer) constraints() (steps []step) {
 	for _, p := range r.Target.of(kindForeignKey, kindCheck, kindUnique, kindNotNull) {
 		isOutdated := p.definition != "" && r.hasChanged(p.Key) && !r.isOwn(p.Key)
-		switch {
-		case !isOutdated || p.drop == "":
-		case p.Kind == kindForeignKey: // it may keep a suspended parent from being dropped
-			if r.concerns(p) && r.differs(p.Key) || !r.hasParent(p) {
-				steps = append(steps, removal(p))
-			}
-		case r.concerns(p) && !r.mayBeKey(p):
+		// The sink switches foreign keys off, so only a different one can be in its way.
+		isHarmless := p.Kind == kindForeignKey && !r.differs(p.Key)
+		isRemovable := p.drop != "" && !isHarmless && !r.mayBeKey(p)
+		if isOutdated && isRemovable && r.concerns(p) {
 			steps = append(steps, removal(p))
 		}
 	}
 	return steps
-}
-
-// hasParent reports whether the source still has all copied tables that a foreign key names.
-func (r relaxer) hasParent(key *Part) bool {
-	return !slices.ContainsFunc(r.Target.of(kindTable), func(t *Part) bool {
-		return !r.Source.hasTable(t.Table) && mentions(key.definition, t.object)
-	})
 }
 
 // mayBeKey reports whether the sink may need a unique index to find the rows.
@@ -86,12 +76,11 @@ func (r relaxer) routines() (steps []step) {
 	return steps
 }
 
-// obstacles removes the objects that keep the sink from dropping or converting a column or table.
+// obstacles removes the objects that keep the sink from dropping or converting a column.
 func (r relaxer) obstacles() (steps []step) {
 	seen := map[*Part]bool{}
 	for _, p := range r.Target.of(kindColumn) {
-		isSuspended := r.concerns(p) || !r.Source.hasTable(p.Table)
-		if !isSuspended || !r.differs(p.Key) || !r.hasChanged(p.Key) {
+		if !r.concerns(p) || !r.differs(p.Key) || !r.hasChanged(p.Key) {
 			continue
 		}
 		steps = append(steps, step{Part: p, scripts: []script{r.dropUsers(p, seen)}, partial: true})

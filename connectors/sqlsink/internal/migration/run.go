@@ -30,6 +30,8 @@ type Runner struct {
 	Outcomes []Outcome
 	// Created has the kinds and names of the new objects outside the tables, as in ALTER.
 	Created []string
+	// ChecksForeignKeys means that the sink cannot switch foreign keys off.
+	ChecksForeignKeys bool
 	// changeCount counts the successful steps.
 	changeCount int
 	begun       bool
@@ -46,14 +48,20 @@ func (r *Runner) Relax(ctx context.Context, suspended []string, obstacles bool) 
 	if obstacles {
 		phases = append(phases, relax.obstacles)
 	}
-	return r.runRound(ctx, phases)
+	if err := r.runRound(ctx, phases); err != nil {
+		return err
+	}
+	return r.adoptEqual(ctx, kindPartition, kindEnum)
 }
 
-// Complete merges all changes. With live, it leaves out the objects that could disturb the sink, and
-// returns them.
+// Complete merges all changes. With live, it leaves out the objects that could disturb the sink,
+// and returns them.
 func (r *Runner) Complete(ctx context.Context, live bool) (postponed []Key, err error) {
 	last := []Kind{kindTrigger, kindRowSecurity}
-	phases := []func() []step{r.renames, func() []step { return r.drops(earlyDrops) }}
+	if r.ChecksForeignKeys {
+		last = append(last, kindForeignKey)
+	}
+	phases := []func() []step{r.renames, func() []step { return r.drops(earlyDrops) }, r.tableDrops}
 	for _, kind := range creationOrder {
 		if !live || !slices.Contains(last, kind) && kind != kindComment {
 			phases = append(phases, func() []step { return r.changes(kind) })
@@ -73,7 +81,22 @@ func (r *Runner) Complete(ctx context.Context, live bool) (postponed []Key, err 
 	for _, p := range r.wanted(last...) {
 		postponed = append(postponed, p.Key)
 	}
-	return postponed, nil
+	return postponed, r.adoptEqual(ctx, creationOrder...)
+}
+
+// adoptEqual records the changed parts that both databases have, so that their next change is
+// merged too.
+func (r *Runner) adoptEqual(ctx context.Context, kinds ...Kind) error {
+	equal := slices.DeleteFunc(r.Source.of(kinds...), func(p *Part) bool {
+		return !r.hasChanged(p.Key) || r.differs(p.Key)
+	})
+	if len(equal) == 0 {
+		return nil
+	}
+	for _, p := range equal {
+		r.Base.advance(p.Key, r.Source, r.Target)
+	}
+	return r.DB.Save(ctx, r.Base)
 }
 
 func (r *Runner) runRound(ctx context.Context, phases []func() []step) error {

@@ -1,6 +1,7 @@
 CREATE TABLE versions (version int PRIMARY KEY);
 CREATE TABLE users (id int AUTO_INCREMENT PRIMARY KEY, email varchar(20) NOT NULL UNIQUE, fax text,
   nick varchar(9) NOT NULL DEFAULT 'n' COMMENT 'short', mood enum('low','high') NOT NULL DEFAULT 'low');
+CREATE TABLE swap (id int PRIMARY KEY, a int UNIQUE); INSERT INTO swap VALUES (1, 2);
 CREATE TABLE legacy (id int PRIMARY KEY);
 CREATE TABLE posts (id int AUTO_INCREMENT PRIMARY KEY, author int, old int, n int, twice int AS (n * 2) STORED,
   next int AS (n + 1) VIRTUAL, less int AS (n - 1) STORED, CONSTRAINT fits CHECK (n < 10),
@@ -33,6 +34,9 @@ RENAME TABLE tags TO labels;
 CREATE TABLE likes (id int unsigned AUTO_INCREMENT PRIMARY KEY, plus int AS (post + 1) VIRTUAL, post int NOT NULL,
   doc json, code char(3) NOT NULL DEFAULT '', liked bool, KEY (code(2)), FOREIGN KEY (post) REFERENCES posts (id))
   COLLATE utf8mb4_unicode_ci COMMENT 'why?';
-INSERT INTO likes (post, doc) VALUES (1, '{}'); INSERT INTO versions VALUES (2)
+INSERT INTO likes (post, doc) VALUES (1, '{}');
+CREATE TABLE swap_new (id int PRIMARY KEY, b int NOT NULL); INSERT INTO swap_new SELECT id, a FROM swap;
+DROP TABLE swap; ALTER TABLE swap_new RENAME TO swap;
+INSERT INTO versions VALUES (2)
 -- next
 INSERT INTO likes (post) VALUES (1); INSERT INTO labels (v) VALUES ('😀')

@@ -5,6 +5,7 @@ CREATE FUNCTION fits(n int) RETURNS boolean IMMUTABLE LANGUAGE sql AS 'SELECT n 
 CREATE TABLE versions (version int PRIMARY KEY);
 CREATE TABLE users (id serial PRIMARY KEY, email varchar(20) NOT NULL UNIQUE, nick text NOT NULL, fax text,
   mood mood DEFAULT 'low', size size DEFAULT 'l', seen timestamp(0), score score DEFAULT 1);
+CREATE TABLE swap (id int PRIMARY KEY, a int UNIQUE); INSERT INTO swap VALUES (1, 2);
 CREATE TABLE legacy (id int PRIMARY KEY);
 CREATE TABLE posts (id serial PRIMARY KEY, author int REFERENCES users, old int REFERENCES legacy, n int CHECK (fits(n)),
   state varchar(9) CHECK (state IN ('a', 'b')), twice int GENERATED ALWAYS AS (n * 2) STORED);
@@ -51,6 +52,8 @@ CREATE TABLE logs (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE logs
 INSERT INTO logs VALUES (1);
 CREATE FUNCTION touch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
 CREATE TRIGGER touched BEFORE UPDATE ON posts FOR EACH ROW EXECUTE FUNCTION touch();
+CREATE TABLE swap_new (id int PRIMARY KEY, b int NOT NULL); INSERT INTO swap_new SELECT id, a FROM swap;
+DROP TABLE swap; ALTER TABLE swap_new RENAME TO swap;
 INSERT INTO versions VALUES (2)
 -- next
 INSERT INTO extra."Likes" (post) VALUES (1); INSERT INTO labels (v) VALUES ('y')
