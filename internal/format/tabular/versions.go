@@ -27,7 +27,7 @@ func CheckComplete(class, complete string, given map[string]string) error {
 		return errors.New("change events are no complete delivery; remove complete or " + connectors.RecordFormatKey)
 	}
 	if obstacle := source.DeliveryTraits(given).Obstacle; obstacle != "" {
-		return fmt.Errorf("with %s, the source cannot read a whole delivery again; remove that setting or complete", obstacle)
+		return fmt.Errorf("with %s, the source cannot read whole deliveries; remove that setting or complete", obstacle)
 	}
 	return nil
 }
