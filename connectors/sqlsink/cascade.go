@@ -198,7 +198,7 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 	if err != nil {
 		return err
 	}
-	table, where := s.dialect.Quote(tgt.Name), " WHERE "+s.sql.among(spelled(tgt, ref.Columns), parents)
+	table, where := s.dialect.Quote(tgt.Name), " WHERE "+s.sql.among(spellingsIn(tgt, ref.Columns), parents)
 	statement, needed := "DELETE FROM "+table, s.referenced(ref.child)
 	if set != nil {
 		var clauses []string
@@ -226,7 +226,7 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 			for _, row := range rows {
 				keys = append(keys, row.of(key))
 			}
-			page = " WHERE " + s.sql.among(spelled(tgt, key), keys)
+			page = " WHERE " + s.sql.among(spellingsIn(tgt, key), keys)
 		}
 		if n, err := s.txn.exec(ctx, tgt.Name, statement+page); err != nil {
 			return err
@@ -239,8 +239,8 @@ func (s *cascader) changeChildren(ctx context.Context, ref reference, parents []
 	}
 }
 
-// spelled returns the names of columns in a table's own letter case.
-func spelled(tgt *sqldb.Table, columns []string) (names []string) {
+// spellingsIn returns the names of columns in a table's own letter case.
+func spellingsIn(tgt *sqldb.Table, columns []string) (names []string) {
 	for _, name := range columns {
 		names = append(names, tgt.Spelling(name))
 	}

@@ -38,7 +38,7 @@ func (t *tableEditor) countCurrent(
 		return found, err
 	}
 	var texts []string
-	for _, name := range spelled(tgt, key) {
+	for _, name := range spellingsIn(tgt, key) {
 		texts = append(texts, "concat_ws('',"+t.dialect.Column(name)+")") // text, also for NULL
 	}
 	found.Keys, err = t.run.query(ctx, table, "SELECT "+strings.Join(texts, ",")+from+" LIMIT "+

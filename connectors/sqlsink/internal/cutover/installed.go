@@ -28,7 +28,8 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 	}
 	err := r.eachCopy(ctx, r.copies, s.listColumns, r.moveLargeObjects)
 	r.compareLargeObjects(ctx)
-	r.remark(SchemaObject{Kind: "schema", Name: "installed"}, "it is the application's own, so only rows and counters move")
+	r.remark(SchemaObject{Kind: "schema", Name: "installed"},
+		"it is the application's own, so only rows and counters move")
 	return r.objects, cmp.Or(err, ctx.Err())
 }
 
