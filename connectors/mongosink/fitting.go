@@ -51,6 +51,10 @@ func (f *fitting) run(ctx context.Context, name string) {
 		f.noteFailure(ctx, "design", "", err)
 		return
 	}
+	if !l.Documents { // the design names fields that the copy lacks
+		f.findings = append(f.findings, tables.DocumentsAsText(f.table))
+		return
+	}
 	f.layout = l
 	f.noteFailure(ctx, "options", "", f.fitOptions(ctx))
 	f.noteFailure(ctx, "indexes", "", f.fitIndexes(ctx))

@@ -27,7 +27,7 @@ const (
 	idTextField = "_millrace_id"
 )
 
-// simpleCollation compares the values of idTextField, whatever the collation of the source's collection.
+// simpleCollation compares the values of idTextField, whatever the collection's collation.
 var simpleCollation = &options.Collation{Locale: "simple"}
 
 // hasDocuments reports whether a table stands for a collection. An SQL table can have the same

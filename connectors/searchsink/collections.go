@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
 )
 
 // For analytics, the documents of a MongoDB collection have plain dates, numbers and ids. These no
@@ -241,6 +242,10 @@ func (c *collections) report(ctx context.Context) error {
 			return err
 		}
 		if len(x.columns) > 0 || x.fields["doc"] == nil {
+			continue
+		}
+		if x.own && x.fields["doc"]["type"] == "text" {
+			found = append(found, tables.DocumentsAsText(s.Name))
 			continue
 		}
 		fix := "set " + keyValues + ": " + plainValues + " in the target's config, which converts and loads the index"
