@@ -10,6 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/format/padding"
 )
 
@@ -55,6 +56,40 @@ func (m Member) trimsChar() bool {
 	return strings.EqualFold(strings.TrimSpace(m.Config[config.TrimChar]), "true")
 }
 
+// declaresPadding reports whether a source's messages show that a column is padded. Only Canal JSON
+// has the source's types, and for an array of a domain it has only the domain's name.
+func (m Member) declaresPadding(c *record.Column) bool {
+	format := convert.NameOf(m.Config[config.ValueConverter])
+	return padding.Has(c) && (format == "" || format == convert.CanalJSON)
+}
+
+// isPadded reports whether the source pads a column's values, and the target's type compares that.
+func (c copiedColumn) isPadded() bool {
+	has := padding.Has(c.Column) || c.Items != nil && padding.Has(c.Items)
+	return has && c.source.AsSource().PadsChar && !padding.Has(&record.Column{Type: c.targetType()})
+}
+
+// noteLastingPadding names the padding that config.TrimChar does not remove.
+func (p *planner) noteLastingPadding(t target, columns []copiedColumn) {
+	var undeclared, stepped []string
+	for _, c := range columns {
+		reads := func(s Step) bool {
+			return s.Applies(c.table.Database+"."+c.table.Name) && (s.Mapping == "" || strings.Contains(s.Mapping, c.Name))
+		}
+		switch {
+		case !c.isPadded():
+		case !c.source.declaresPadding(c.Column):
+			undeclared = append(undeclared, c.fullName())
+		case p.next.End(t.Name).trimsChar() && slices.ContainsFunc(p.next.Route(c.source.Part, t.Name), reads):
+			stepped = append(stepped, c.fullName())
+		}
+	}
+	p.noteAnswers(t, "Arrays of domains, and formats other than canal-json, keep the padding of char(n) in", undeclared,
+		"Compare rtrim(value).")
+	p.noteAnswers(t, "Steps get char(n) with its padding, which stays in new or renamed columns made of", stepped,
+		"Trim such a value in the step, as in row.name.trim().")
+}
+
 // paddingFinding describes the columns whose padding a target compares.
 func paddingFinding(t target, columns []string, exists bool) connectors.Finding {
 	fix := "Set " + setTrimChar + "."
@@ -77,7 +112,7 @@ func paddingFinding(t target, columns []string, exists bool) connectors.Finding 
 func (p *planner) checkPadding(t target, columns []copiedColumn) {
 	var padded, lasting []string
 	for _, c := range columns {
-		if !padding.Has(c.Column) || !c.source.AsSource().PadsChar || padding.Has(&record.Column{Type: c.targetType()}) {
+		if !c.isPadded() || !c.source.declaresPadding(c.Column) {
 			continue
 		}
 		padded = append(padded, c.fullName())
@@ -163,7 +198,7 @@ func (p *Pipeline) surveyPadded(ctx context.Context, sink Member) (columns []str
 		for _, t := range survey.Tables {
 			table := t.Table.Database + "." + t.Table.Name
 			for _, c := range t.Table.Columns {
-				if padding.Has(&c) && p.Copies(sink, table) {
+				if source.declaresPadding(&c) && p.Copies(sink, table) {
 					columns = append(columns, table+"."+c.Name)
 				}
 			}

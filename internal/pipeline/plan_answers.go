@@ -41,7 +41,7 @@ var queryDifferences = []struct {
 }{
 	{
 		"Only the source ignores letter case in",
-		"Compare and group by lower(column), in ClickHouse lowerUTF8(column). A search index has case_insensitive.",
+		"Compare and group by lower(column), in ClickHouse lowerUTF8(column). In a search index, use a match query.",
 		func(c copiedColumn, collation verify.Collation) bool {
 			name := c.Type[strings.LastIndexByte(c.Type, '.')+1:]
 			return collation.IgnoresCase || strings.TrimSuffix(name, "[]") == "citext"
@@ -84,6 +84,7 @@ func (p *planner) checkAnswers(ctx context.Context) {
 		columns := p.copiedColumns(t)
 		p.checkPadding(t, columns)
 		p.checkDocuments(t, columns)
+		p.noteLastingPadding(t, columns)
 		if !slices.Contains(t.endpoint.Target.Purposes, connectors.PurposeAnalytics) {
 			continue
 		}
@@ -97,12 +98,17 @@ func (p *planner) checkAnswers(ctx context.Context) {
 					names = append(names, c.fullName())
 				}
 			}
-			if len(names) > 0 {
-				p.add(api.SeverityNote, t.Name, connectors.Finding{
-					Code: connectors.CodeAnswersDiffer, Message: d.message + " " + enumerateColumns(names) + ".", Fix: d.fix,
-				})
-			}
+			p.noteAnswers(t, d.message, names, d.fix)
 		}
+	}
+}
+
+// noteAnswers adds a note whose message ends with columns, unless there are none.
+func (p *planner) noteAnswers(t target, message string, columns []string, fix string) {
+	if len(columns) > 0 {
+		p.add(api.SeverityNote, t.Name, connectors.Finding{
+			Code: connectors.CodeAnswersDiffer, Message: message + " " + enumerateColumns(columns) + ".", Fix: fix,
+		})
 	}
 }
 

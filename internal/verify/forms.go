@@ -81,17 +81,18 @@ func (c *column) lacksDashes() bool { return c.is(octets...) || strings.HasSuffi
 // filled reports whether a column is PostgreSQL's character(n), which has its blanks.
 func (c *column) filled() bool { return c.pg && padding.Has(&c.Column) && !c.is(record.FamilyArray) }
 
-// trimPadding makes a pair expect a copy without the padding of char(n). A type that pads its values
-// again is compared without the blanks.
-func (p *pair) trimPadding(a, b *column) {
-	switch {
-	case !padding.Has(&a.Column):
-	case p.kind == asText:
-		p.trim = p.trim || a.derived // a step can add blanks to MySQL's values
-	case p.kind == asList:
-		p.fold[0] = chain(padding.TrimItems, p.fold[0])
-		if padding.Has(&b.Column) {
-			p.fold[1] = chain(padding.TrimItems, p.fold[1])
+// mayTrim reports whether a sink trims only some values of a step's column. The longer results for a
+// column of char(n) are plain text.
+func (c *Comparison) mayTrim(a *column) bool {
+	wasPadded := func(input record.Column) bool { return input.Name == a.Name && padding.Has(&input) }
+	return c.o.CharTrimmed && a.derived && (padding.Has(&a.Column) || slices.ContainsFunc(c.o.Format.Columns, wasPadded))
+}
+
+// trimItems makes a pair expect an array of char(n) without padding, unless the copy's type adds it.
+func (p *pair) trimItems(a, b *column) {
+	for i, x := range []*column{a, b} {
+		if p.kind == asList && padding.Has(&x.Column) {
+			p.fold[i] = chain(padding.TrimItems, p.fold[i])
 		}
 	}
 }
@@ -167,10 +168,10 @@ func (c *Comparison) pair(a, b *column) pair {
 		f := foldFloat(a.is(record.FamilyFloat))
 		p.fold = [2]func([]byte) []byte{f, f}
 	default:
-		p.trim = a.filled() || b.filled()
+		p.trim = a.filled() || b.filled() || c.mayTrim(a)
 	}
 	if c.o.CharTrimmed {
-		p.trimPadding(a, b)
+		p.trimItems(a, b)
 	}
 	if c.o.NULReplaced && b.pg {
 		p.replaceNUL()

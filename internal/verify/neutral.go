@@ -63,9 +63,9 @@ func (c *Comparison) pairNeutral(a, b *column) pair {
 		}
 	case a.is(octets...), a.is(record.FamilyVector):
 		p.kind, form = asBytes, contract.Bytes
-	case a.filled() && c.o.CharTrimmed: // a blank in the copy is a difference
+	case a.filled() && c.o.CharTrimmed && !a.derived: // a blank in the copy is a difference
 		p.trim = true
-	case a.filled():
+	case a.filled(), c.mayTrim(a):
 		p.trim, p.fold[1], form = true, padding.TrimText, contract.TextWithoutBlanks
 	}
 	b.Family = record.FamilyText
@@ -73,7 +73,7 @@ func (c *Comparison) pairNeutral(a, b *column) pair {
 		p.fold[1] = b.sql.Decode
 	}
 	if c.o.CharTrimmed {
-		p.trimPadding(a, b)
+		p.trimItems(a, b)
 	}
 	if c.o.NULReplaced {
 		p.replaceNUL()

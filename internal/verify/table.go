@@ -94,7 +94,10 @@ WHERE c.table_schema=COALESCE(NULLIF(?,''),DATABASE()) AND c.table_name=? ORDER 
 // An enum or a composite type gets its schema, so that it is not taken for an extension's type.
 const pgColumns = `SELECT a.attname,
   CASE WHEN t.typtype IN ('e','c') THEN t.typnamespace::regnamespace||'.'||quote_ident(t.typname)
-    WHEN t.typtype='d' THEN format_type(t.typbasetype, t.typtypmod) ELSE format_type(a.atttypid, a.atttypmod) END,
+    WHEN t.typtype='d' THEN (WITH RECURSIVE base(id, mod, depth) AS (SELECT t.typbasetype, t.typtypmod, 0 UNION ALL
+      SELECT d.typbasetype, d.typtypmod, depth+1 FROM base JOIN pg_type d ON d.oid=id AND d.typtype='d')
+      SELECT format_type(id, mod) FROM base ORDER BY depth DESC LIMIT 1)
+    ELSE format_type(a.atttypid, a.atttypmod) END,
   coalesce(c.collname::text,''), coalesce(array_position(i.indkey::int2[], a.attnum)+1, 0)
 FROM pg_attribute a JOIN pg_type t ON t.oid=a.atttypid LEFT JOIN pg_collation c ON c.oid=a.attcollation
   LEFT JOIN pg_index i ON i.indrelid=a.attrelid AND i.indisprimary

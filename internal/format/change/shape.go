@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/padding"
 )
 
 // columnsMax bounds the column names that are remembered for a table.
@@ -15,6 +16,8 @@ const columnsMax = 5000
 type output struct {
 	// columns has the input's columns, and the new or wider ones that results have needed.
 	columns map[string]*record.Column
+	// padded has the columns of char(n) that wider ones have replaced. It may be nil.
+	padded map[string]*record.Column
 	// dropped has the input's columns that the last result with them has left out.
 	dropped map[string]bool
 	// formerNames has the input's name of each column that a result has renamed.
@@ -136,6 +139,12 @@ func (o *output) spread(columns []*record.Column, values record.Row) (record.Row
 // fit returns a field's column and value. It replaces a column that cannot hold the value. given is
 // the column's field in the input, or nil.
 func (o *output) fit(f, given *Field) (*record.Column, record.Datum, error) {
+	// Sinks trim by the type, so a padded value must have the same type before and after a longer one.
+	if c := o.padded[f.Name]; c != nil && bytes.HasSuffix(f.Value, []byte(" ")) {
+		if d, ok := datumOf(c, f); ok {
+			return c, d, nil
+		}
+	}
 	if c := o.columns[f.Name]; c != nil {
 		d, ok := datumOf(c, f)
 		if ok && c.Added && !bytes.Equal(f.Value, given.GetValue()) {
@@ -145,6 +154,7 @@ func (o *output) fit(f, given *Field) (*record.Column, record.Datum, error) {
 		if ok && (f.Type == Null || !hasSyntax(c) || bytes.Equal(f.Value, given.GetValue())) {
 			return c, d, nil
 		}
+		o.notePadded(*c)
 	}
 	for _, declaration := range widestTypes[f.Type] {
 		c := Column(f.Name, declaration)
@@ -155,6 +165,17 @@ func (o *output) fit(f, given *Field) (*record.Column, record.Datum, error) {
 		}
 	}
 	return nil, record.Datum{}, fmt.Errorf("the value of column %s is not a valid %v", f.Name, f.Type)
+}
+
+func (o *output) notePadded(c record.Column) {
+	if !padding.Has(&c) || c.Family == record.FamilyArray {
+		return
+	}
+	if o.padded == nil {
+		o.padded = map[string]*record.Column{}
+	}
+	c.Added, c.HasDefault = false, false
+	o.padded[c.Name] = &c
 }
 
 func newTable(input *record.Table, r *Result, columns []*record.Column) *record.Table {

@@ -5,6 +5,7 @@ package padding
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -20,57 +21,79 @@ func Has(c *record.Column) bool {
 }
 
 // tablesMax bounds the cache of a Trimmer (I8).
-const tablesMax = 1000
+const tablesMax = 1 << 14
 
 // Trimmer removes the padding from rows. The zero value is ready. It serves one goroutine at a time.
 type Trimmer struct {
-	// padded has the indexes of each table's padded columns.
-	padded map[*record.Table][]int
+	tables map[*record.Table]trimmedTable
 }
 
-// Trim changes the rows of change events in place. It never writes to the bytes of a value.
+// trimmedTable is a table whose defaults have no padding. Sinks fill older rows with them.
+type trimmedTable struct {
+	*record.Table
+	// padded has the indexes of the padded columns.
+	padded []int
+}
+
+// Trim changes the rows of change events in place. It never writes to a table or to a value's bytes.
 func (t *Trimmer) Trim(records []record.Record) {
 	for i := range records {
 		c, ok := records[i].Value.(*record.ChangeEvent)
 		if !ok || c.Table == nil {
 			continue
 		}
-		t.trimRows(c.Table, c.Before, c.After)
+		table := t.tableOf(c.Table)
+		c.Table = table.Table
+		table.trimRow(c.Before)
+		table.trimRow(c.After)
 		if c.KeyOnly != nil {
-			t.trimRows(c.KeyOnly.Table, c.KeyOnly.Row)
+			t.tableOf(c.KeyOnly.Table).trimRow(c.KeyOnly.Row)
 		}
 	}
 }
 
-func (t *Trimmer) trimRows(table *record.Table, rows ...record.Row) {
-	for _, at := range t.columnsOf(table) {
-		for _, row := range rows {
-			switch {
-			case at >= len(row) || row[at].Kind != record.KindText:
-			case strings.HasSuffix(table.Columns[at].Type, "[]"):
-				row[at].B = TrimItems(row[at].B)
-			default:
-				row[at].B = TrimText(row[at].B)
-			}
+func (t trimmedTable) trimRow(row record.Row) {
+	for _, at := range t.padded {
+		if at < len(row) && row[at].Kind == record.KindText {
+			row[at].B = trimValue(&t.Columns[at], row[at].B)
 		}
 	}
 }
 
-func (t *Trimmer) columnsOf(table *record.Table) []int {
-	indexes, known := t.padded[table]
+// tableOf returns the same result for each row of a table, since sinks cache plans by its address.
+func (t *Trimmer) tableOf(table *record.Table) trimmedTable {
+	out, known := t.tables[table]
 	if known {
-		return indexes
+		return out
 	}
-	for i := range table.Columns {
-		if Has(&table.Columns[i]) {
-			indexes = append(indexes, i)
+	out.Table = new(*table)
+	out.Columns = slices.Clone(table.Columns)
+	for i := range out.Columns {
+		c := &out.Columns[i]
+		if !Has(c) {
+			continue
+		}
+		out.padded = append(out.padded, i)
+		c.Default = string(trimValue(c, []byte(c.Default)))
+		if c.Filled != nil && c.Filled.Kind == record.KindText {
+			c.Filled = new(record.Text(trimValue(c, c.Filled.B)))
 		}
 	}
-	if t.padded == nil || len(t.padded) >= tablesMax {
-		t.padded = map[*record.Table][]int{}
+	if len(out.padded) == 0 {
+		out.Table = table
 	}
-	t.padded[table] = indexes
-	return indexes
+	if t.tables == nil || len(t.tables) >= tablesMax {
+		t.tables = map[*record.Table]trimmedTable{}
+	}
+	t.tables[table] = out
+	return out
+}
+
+func trimValue(c *record.Column, value []byte) []byte {
+	if strings.HasSuffix(c.Type, "[]") {
+		return TrimItems(value)
+	}
+	return TrimText(value)
 }
 
 // TrimText returns text without trailing blanks. The result is nil only if text is nil.

@@ -21,9 +21,13 @@ func TestTrim(t *testing.T) {
 		{`"char"`, " ", " "},
 	} {
 		table, value := &record.Table{Columns: []record.Column{record.ParseCanalType(c.typ)}}, []byte(c.value)
+		table.Columns[0].Default = c.value
 		row := func() record.Row { return record.Row{record.Text(value)} }
 		e := &record.ChangeEvent{Table: table, Before: row(), After: row(), KeyOnly: &record.KeyRow{Table: table, Row: row()}}
 		trimmer.Trim([]record.Record{{}, {Value: &record.ChangeEvent{Table: table}}, {Value: e}})
+		if got := e.Table.Columns[0].Default; got != c.want || table.Columns[0].Default != c.value {
+			t.Errorf("%s %q: the default is %q", c.typ, c.value, got)
+		}
 		for _, got := range []record.Row{e.Before, e.After, e.KeyOnly.Row} {
 			if string(got[0].B) != c.want || got[0].B == nil || string(value) != c.value {
 				t.Errorf("%s %q: got %q, want %q; the input is now %q", c.typ, c.value, got[0].B, c.want, value)
