@@ -66,6 +66,8 @@ func TestCurrentView(t *testing.T) {
 		must(t, put(t, s, 0, 1, row(record.OpCreate, 1, 1), row(record.OpCreate, 2, 2)))
 		must(t, put(t, s, 0, 3, row(record.OpUpdate, 1, 3), row(record.OpDelete, 2, 2)))
 		k.answers(t, "SELECT * FROM t__current", "1\t3\t0")
+		k.answers(t, "SELECT count(b.id) FROM t__current a LEFT JOIN t__current b ON b.id = a.n", "0")
+		k.answers(t, "SELECT isNull(max(id)) FROM t__current WHERE id = 9 SETTINGS force_primary_key = 1", "1")
 
 		src = shop("t", "id int", "n bigint", "gone int")
 		must(t, put(t, s, 0, 5, row(record.OpUpdate, 1, 1<<40)))

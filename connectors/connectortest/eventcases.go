@@ -154,6 +154,7 @@ var eventCases = []struct {
 	{"shards_defaults", shardsDefaultsCase},
 	{"shards_swap", shardsSwapCase},
 	{"shards_retype", shardsRetypeCase},
+	{"shards_spelling", shardsSpellingCase},
 	{"shards_key", shardsKeyCase},
 	{"shards_renamed_rows", shardsRenamedRowsCase},
 	{"guard", guardCase},

@@ -70,6 +70,19 @@ func shardsRetypeCase(r *eventRun) {
 	r.expect("t", "y", "a", "4", "6")
 }
 
+// shardsSpellingCase widens the key of two shards whose servers spell the new type differently.
+func shardsSpellingCase(r *eventRun) {
+	a, b := r.createShards("2 val int", cells(1, 1), cells(2, 2))
+	held := r.hold(func() { a.alter("0 shard* varchar(255); 1 id* bigint; 2 val int") })
+	if r.try(held[0]) == nil {
+		held = held[1:]
+	}
+	b.alter("0 shard* varchar(255); 1 id* bigint(11); 2 val int")
+	r.catchUp(held)
+	a.put(1<<40, 3)
+	r.expect("t", "id", "1", "1099511627776", "2")
+}
+
 // shardsKeyCase renames a key column, and then replaces it. A sink may suspend a shard until the other has followed.
 func shardsKeyCase(r *eventRun) {
 	a, b := r.createShards("2 val int", cells(1, 1), cells(2, 2))

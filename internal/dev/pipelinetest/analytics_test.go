@@ -36,6 +36,8 @@ var questions = []question{
 	{postgres: "SELECT sum(rate * rate) FROM line"},
 	{postgres: "SELECT round(sum(share), 6) FROM line"},
 	{postgres: "SELECT id FROM line ORDER BY price DESC, id"},
+	{postgres: idsWhere("mode = 'MAIL'"), search: "mode.keyword:MAIL"},
+	{postgres: idsWhere("lower(mode) = 'mail'"), search: "mode:mail"},
 	{postgres: idsWhere("price > 20"), search: "price:>20"},
 	{postgres: idsWhere("until > '2300-01-01'"), search: "until:>2300-01-01"},
 	{postgres: idsWhere("day > '2025-01-01'"), search: "day:>2025-01-01"},
@@ -59,7 +61,7 @@ var questions = []question{
 const (
 	linesBefore = `CREATE TABLE line (id int PRIMARY KEY, price numeric, qty numeric, rate numeric(%s), share numeric,
 	until timestamp, day date, tags text[], sizes int[], parts numeric[], flags bool[], times timestamptz[],
-	ratios float8[], doc jsonb, memo text, ratio float8);
+	ratios float8[], doc jsonb, memo text, ratio float8, mode char(6) DEFAULT 'MAIL');
 INSERT INTO line VALUES
 	(1, 19.99, 3, 100000.5, 1/3.0, '2024-05-01', '2024-05-01', '{news,"local sport",NULL,"a,\"b"}', '{1,2}', '{1.50}',
 		'{t,f}', '{"2024-05-01 10:00:00.5+00"}', '{0.1,1e30}', '{"name": "red shoe", "weight": 1}', 'a'),
