@@ -134,7 +134,7 @@ func (t *collator) modifyClauses(columns []*sqldb.Column, chosen tableCollations
 // application's table has none, because the cut-over sets its collations.
 func (t *collator) describeOutdated(source string, tgt *sqldb.Table, chosen tableCollations) []connectors.Finding {
 	columns := t.outdated(tgt, chosen)
-	if len(columns) == 0 || t.choices.application {
+	if len(columns) == 0 || t.choices.application || t.migrates {
 		return nil
 	}
 	var names []string

@@ -92,7 +92,8 @@ func (f expressionFollower) clauses(to *sqldb.Column, expression string) []strin
 	list := []string{"ALTER " + name + " SET EXPRESSION AS (" + expression + ")", "ALTER " + name + " DROP EXPRESSION"}
 	if !isPostgres(f.dialect) {
 		ordinary := f.dialect.RelaxClause(to)
-		list = []string{strings.TrimSuffix(ordinary, " NULL") + " AS " + expression + " VIRTUAL", ordinary}
+		typed, _, _ := strings.Cut(ordinary, " NULL")
+		list = []string{typed + " AS " + expression + " VIRTUAL", ordinary}
 	}
 	if expression == "" || !f.hasSourceSchema() && !f.migrates {
 		list = list[1:]

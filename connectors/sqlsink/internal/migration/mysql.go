@@ -175,7 +175,11 @@ func (t *tableParser) addColumn(name, definition string) {
 	switch {
 	case next == " GENERATED ALWAYS": // the server makes no stored column virtual
 		column.create = t.alter + "DROP COLUMN " + name + ", ADD COLUMN " + name + declared
-		t.add(kindExpression, name, Part{definition: rest, drop: t.alter + "DROP COLUMN " + name})
+		expression := Part{definition: rest, drop: modify + typ + charset + collation}
+		if strings.Contains(rest, ") VIRTUAL") {
+			expression.drop = t.alter + "DROP COLUMN " + name
+		}
+		t.add(kindExpression, name, expression)
 	case next == " NOT NULL" && !strings.Contains(t.key, name) && !strings.HasPrefix(rest, " AUTO_INCREMENT"):
 		t.add(kindNotNull, name, Part{definition: next, drop: modify + typ + charset + collation + " NULL" + rest})
 	}

@@ -87,7 +87,9 @@ func (r relaxer) obstacles() (steps []step) {
 	}
 	for _, p := range r.Target.of(kindView, kindPolicy, kindExpression) {
 		isRenamed := p.Kind != kindView && r.Source.hasEqual(p)
-		if p.definition == "" || isRenamed || seen[p] {
+		// The sink follows the expression of a column that stays.
+		stays := isRenamed || p.Kind == kindExpression && r.Source.byKey[Key{kindColumn, p.Table, p.Name}] != nil
+		if p.definition == "" || stays || seen[p] {
 			continue
 		}
 		if r.isGone(p) && r.concerns(p) {
