@@ -200,7 +200,8 @@ func (p *collationPlan) add(ctx context.Context, table connectors.SurveyedTable,
 			own, _ = splitCollation(to)
 		}
 		switch column := table.Table.Name + "." + name; {
-		case p.choices.application, own == "", collation.Same(c.source, own), c.exact && own == p.wanted(c):
+		case p.choices.application, p.migrates: // a cut-over gives both sides the same collations
+		case own == "", collation.Same(c.source, own), c.exact && own == p.wanted(c):
 		case c.inKey && collation.IsBytewise(own):
 			forQueries, _ := p.known.ForCopy(c.source)
 			p.keys = append(p.keys, column+" ("+cmp.Or(forQueries, "utf8mb4_bin")+")")
