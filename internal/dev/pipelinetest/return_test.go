@@ -140,6 +140,9 @@ func TestReturnAfterDjangoMigration(t *testing.T) {
 			}
 			w.prepare("")
 			w.ready("p", "--reverse", "--accept", "*")
+			if !oneEngine && w.source.isPostgres() { // the migration adds the first foreign key
+				w.servers.grant(w.source, "GRANT SET ON PARAMETER session_replication_role TO "+w.source.user)
+			}
 			if oldFirst {
 				migrateBlog(t, w.source, "0002")
 			}
