@@ -64,7 +64,8 @@ func (k *topic) commit(t testing.TB, s *source, batches []*connectors.Batch) {
 		}
 		for _, note := range b.Notes {
 			name, _ := json.Marshal(note.Partition)
-			if k.offsets[string(name)] = note.Position; note.Position == nil {
+			k.offsets[string(name)] = note.Position
+			if note.Position == nil {
 				delete(k.offsets, string(name))
 			}
 		}

@@ -22,10 +22,12 @@ func (*source) ScanFile(ctx context.Context, config map[string]string, name stri
 		path: v.String(Path), topic: v.String(Topic), format: v.String(Format), age: v.Duration(MinimumAge),
 		batch: int(v.Int(BatchSize)), maxRecord: int(v.Int(MaxRecord)), log: slog.New(slog.DiscardHandler), locates: true,
 	}
-	if s.textConfig, err = textConfigOf(v); err != nil {
+	s.textConfig, err = textConfigOf(v)
+	if err != nil {
 		return err
 	}
-	if s.place, err = placeOf(v); err != nil {
+	s.place, err = placeOf(v)
+	if err != nil {
 		return err
 	}
 	defer s.place.close()

@@ -209,7 +209,8 @@ func (d *designer) dropViews(ctx context.Context, name string) error {
 		return err
 	}
 	f := fitting{m: d.m, layout: l}
-	if f.made, err = mongodesign.Decode(l.Made); err != nil {
+	f.made, err = mongodesign.Decode(l.Made)
+	if err != nil {
 		return fmt.Errorf("collection %s: %w", name, err)
 	}
 	return errors.Join(f.fitViews(ctx), f.err)

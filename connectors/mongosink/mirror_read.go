@@ -76,7 +76,8 @@ func planColumns(src *record.Table, documents, keepsLongs bool) (list []connecto
 		case documents && from.Name == idColumn:
 			c.TargetType = "as at the source"
 		case documents && from.Name == docColumn:
-			if c.TargetType = "the document"; !keepsLongs {
+			c.TargetType = "the document"
+			if !keepsLongs {
 				c.Loss = "small 64-bit integers get 32 bits, unless source and target have " + keyJSONMode + "=extended"
 			}
 		}

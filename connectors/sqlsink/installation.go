@@ -38,7 +38,8 @@ func (*task) FindInstallation(ctx context.Context, c contract.Copies) (found con
 		}
 	}
 	found.Keys[keySpellings], found.Keys[keyRedundant] = strings.Join(spellings, ","), strings.Join(redundant, ",")
-	if found.Tables, err = installedAmong(ctx, l, names, existing); err == nil {
+	found.Tables, err = installedAmong(ctx, l, names, existing)
+	if err == nil {
 		found.OtherEngine, err = cut.ChangesEngine(ctx)
 	}
 	return found, err

@@ -25,7 +25,8 @@ func (s memoryState) Get(key string) []byte { return s[key] }
 func (memoryState) Err() error              { return nil }
 
 func (s memoryState) Put(e connectors.StateEntry) {
-	if s[e.Key] = e.Value; e.Value == nil {
+	s[e.Key] = e.Value
+	if e.Value == nil {
 		delete(s, e.Key)
 	}
 }

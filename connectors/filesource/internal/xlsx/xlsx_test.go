@@ -13,12 +13,13 @@ import (
 
 // workbookWith returns a file with one sheet. Its style 1 is a date, and style 2 a duration.
 func workbookWith(rows, shared string) []byte {
+	const styles = `<styleSheet><cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="46"/></cellXfs></styleSheet>`
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for name, content := range map[string]string{
 		"xl/workbook.xml":            `<workbook><sheets><sheet name="a" r:id="s"/></sheets></workbook>`,
 		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="s" Target="/xl/data.xml"/></Relationships>`,
-		"xl/styles.xml":              `<styleSheet><cellXfs><xf/><xf numFmtId="14"/><xf numFmtId="46"/></cellXfs></styleSheet>`,
+		"xl/styles.xml":              styles,
 		`xl\SharedStrings.xml`:       "<sst>" + shared + "</sst>",
 		"xl/data.xml":                "<worksheet><sheetData>" + rows + "</sheetData></worksheet>",
 	} {

@@ -31,7 +31,8 @@ func (r *cutoverRun) readSource(ctx context.Context) (err error) {
 	if err := r.chooseSearchPaths(ctx); err != nil {
 		return err
 	}
-	if r.wanted, err = r.Source.objects(ctx, r.schemas(), r.sourcePath); err != nil {
+	r.wanted, err = r.Source.objects(ctx, r.schemas(), r.sourcePath)
+	if err != nil {
 		return err
 	}
 	r.wanted = slices.DeleteFunc(r.wanted, catalogEntry.isOwn)

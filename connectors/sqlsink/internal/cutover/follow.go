@@ -84,7 +84,8 @@ func (c Cutover) pendingChanges(ctx context.Context) (statements []string, err e
 	var rows [2][][]string
 	has := [2]map[[2]string]bool{{}, {}}
 	for side, d := range []*Pool{c.Source, c.Target} {
-		if rows[side], err = d.tryScript(ctx, nil, pgParts); err != nil {
+		rows[side], err = d.tryScript(ctx, nil, pgParts)
+		if err != nil {
 			return nil, err
 		}
 		for _, v := range rows[side] {

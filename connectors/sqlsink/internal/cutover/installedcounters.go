@@ -37,7 +37,8 @@ func (c *installedCounters) move(ctx context.Context) (err error) {
 	if err := c.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
-	if c.own, err = c.Target.sequences(ctx, c.targetSchemas()); err != nil {
+	c.own, err = c.Target.sequences(ctx, c.targetSchemas())
+	if err != nil {
 		return fmt.Errorf("cannot read the target's sequences: %w", err)
 	}
 	if err := c.eachCopy(ctx, c.copies, c.moveTable); err != nil {
