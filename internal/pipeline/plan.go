@@ -173,6 +173,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		p.checkSteps(ctx)
 		p.checkContextReaders()
 		p.checkContextRelease(s.cluster)
+		p.checkKeysRelease(s.cluster.KnowsContext)
 		p.checkStepsBehindKafka()
 		s.noteCreatedTables(p)
 		for _, f := range s.functionsOf(p.next) {
