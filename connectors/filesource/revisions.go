@@ -113,12 +113,13 @@ func (k *known) isTouched(f found) bool {
 // isRevised reports whether the table has yet to learn that a changed file was read again.
 func (k *known) isRevised() bool { return k.version.Revised && k.At > 0 }
 
-// touch reads a touched file again, if a key prevents repeated rows, or if the file had errors.
+// touch reads a touched file again, if a key prevents repeated rows.
 func (r revisions) touch(ctx context.Context, f found, k *known) error {
 	switch {
+	case r.table == nil || !r.table.Keyed:
 	case k.Kept:
 		k.position = position{version: version{Revised: k.At > 0}}
-	case r.table != nil && r.table.Keyed && r.cleanup == cleanNone:
+	case r.cleanup == cleanNone:
 		k.Time = modifiedUS(f)
 		b := &connectors.Batch{Records: []record.Record{{Value: &versioned.Revision{File: f.name, Touched: true}}}}
 		return r.send(ctx, r.withPosition(b, f.name, &k.position))

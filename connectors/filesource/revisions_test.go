@@ -120,7 +120,7 @@ func TestCorrectedObject(t *testing.T) {
 	}
 }
 
-func TestTouchRepeatsOnlyFilesWithErrors(t *testing.T) {
+func TestTouchRepeatsNoRecord(t *testing.T) {
 	t.Parallel()
 	dir, k := t.TempDir(), &topic{}
 	good, bad := filepath.Join(dir, "a.jsonl"), filepath.Join(dir, "b.jsonl")
@@ -132,7 +132,7 @@ func TestTouchRepeatsOnlyFilesWithErrors(t *testing.T) {
 	if err := errors.Join(os.Chtimes(good, now, now), os.Chtimes(bad, now, now)); err != nil {
 		t.Fatal(err)
 	}
-	if got := drained(t, s, k); got != 2 {
+	if got := drained(t, s, k); got != 0 {
 		t.Errorf("got %d records", got)
 	}
 }
