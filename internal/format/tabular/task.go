@@ -61,6 +61,8 @@ type task struct {
 	reload *reload
 	board  *noteBoard
 	waiter waiter
+	// deferrals has the requests that a sender must repeat.
+	deferrals deferrals
 	// sampling is true for the task of a plan, which goes on behind a record that would wait.
 	sampling bool
 
@@ -112,6 +114,9 @@ func (t *task) prepare(tc connectors.SourceContext) error {
 // checkSent is SourceContext.Check. A user must learn of the records that need a decision.
 func (t *task) checkSent(r *record.Record) error {
 	err := t.check(r)
+	if waits(err) {
+		t.deferrals.add(t.tc.TaskContext, err)
+	}
 	if err != nil {
 		t.board.set("rejected", fmt.Sprintf("The source has rejected a record at %s: %v",
 			time.Now().UTC().Format(time.RFC3339), err))
@@ -169,6 +174,7 @@ func (t *task) addListed(ctx context.Context) (added []string, _ []connectors.Fi
 // Poll implements connectors.SourceTask.
 func (t *task) Poll(ctx context.Context) (b *connectors.Batch, err error) {
 	for b == nil && err == nil {
+		t.deferrals.expire(t.tc.TaskContext, time.Now())
 		b, err = t.waiter.step(ctx, t.step)
 	}
 	t.within = b != nil && b.Within

@@ -3,6 +3,7 @@ package tabular
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -72,4 +73,35 @@ func (w *waiter) step(ctx context.Context, step func(context.Context) (*connecto
 		w.tc.SetFindings(waitNote)
 	}
 	return b, err
+}
+
+const (
+	deferralCheck = "deferred requests"
+	// deferralTime is how long a finding outlasts the last request. The sender may have corrected it.
+	deferralTime = 15 * time.Minute
+)
+
+// deferrals keeps a finding while the source turns requests away with a waitError. The task runs on,
+// but the copies lack these records. It is safe for concurrent use.
+type deferrals struct {
+	mu   sync.Mutex // guards: last, the finding
+	last time.Time
+}
+
+func (d *deferrals) add(tc connectors.TaskContext, cause error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.last = time.Now()
+	tc.SetFindings(deferralCheck, connectors.Finding{
+		Code: connectors.CodeRecordUnfit, Message: "A sender must repeat its request, because " + cause.Error() + ".",
+	})
+}
+
+func (d *deferrals) expire(tc connectors.TaskContext, now time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.last.IsZero() && now.Sub(d.last) > deferralTime {
+		d.last = time.Time{}
+		tc.SetFindings(deferralCheck)
+	}
 }
