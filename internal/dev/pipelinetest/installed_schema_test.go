@@ -171,3 +171,13 @@ ALTER TABLE jobs ADD note text DEFAULT 'n'; INSERT INTO jobs (id, n, done) VALUE
 	target.expect(t, "INSERT INTO names (name) VALUES ('b') RETURNING n", "41")
 	m.expectSame("SELECT a, b FROM links")
 }
+
+func TestStatusNamesUnprotectedSchema(t *testing.T) {
+	testkit.Slow(t)
+	source, target := installedEnds(t, "mariadb", "postgres")
+	execute(t, source.db, "CREATE TABLE a (id int PRIMARY KEY, n int); CREATE TABLE b LIKE a; CREATE TABLE c LIKE a")
+	execute(t, target.db, "CREATE TABLE a (id int PRIMARY KEY, n int NOT NULL DEFAULT 1)")
+	m := move{startNode(t), source, target}
+	m.create()
+	m.awaitStatus("app", "schema.installed")
+}

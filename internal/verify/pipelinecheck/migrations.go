@@ -51,6 +51,7 @@ func (w upkeep) unblockTables(ctx context.Context) {
 	defer w.cluster.ReportSchema(name, nil)
 	var seen map[string][]string
 	var due time.Time
+	installations := installationWatch{settled: w.pipeline.Returns}
 	for pause := schemaPause; backoff.Sleep(ctx, time.Second) == nil && !w.cutOver(name); {
 		suspended := w.cluster.suspendedTables(w.pipeline)
 		if !maps.EqualFunc(seen, suspended, slices.Equal) {
@@ -59,7 +60,7 @@ func (w upkeep) unblockTables(ctx context.Context) {
 			continue
 		}
 		began := time.Now()
-		w.cluster.ReportSchema(name, w.unblock(ctx, suspended))
+		w.cluster.ReportSchema(name, append(w.unblock(ctx, suspended), installations.check(ctx, w)...))
 		if len(suspended) == 0 {
 			pause = grantsEvery
 		}

@@ -172,7 +172,8 @@ func (r *cutoverRun) noteGenerated(ctx context.Context) error {
 	}
 	r.remark(SchemaObject{Kind: "schema", Name: "generated"}, "the application's migrations may expect other types, "+
 		"defaults and names. If it supports this engine, install its own schema in an empty database, and move there "+
-		"with --for application")
+		"with --for application. If it had installed this one, install it again, and set schema.installed: true in "+
+		"the target's config")
 	for _, t := range r.copies {
 		for _, from := range t.source.list {
 			if to := t.target.find(from.name); to != nil && !r.losesType(&from, to) && isDashedUUID(&from, to) {
