@@ -177,8 +177,16 @@ func (*task) CreateSchema(ctx context.Context, c contract.Copies) error {
 	if err := claimDropped(ctx, c); err != nil {
 		return err
 	}
-	return cutoverOf(c).CreateTables(ctx)
+	if err := cutoverOf(c).CreateTables(ctx); err != nil {
+		return err
+	}
+	recordInherited(ctx, c)
+	return nil
 }
+
+// recordInherited does not fail its command. Without the record, an outdated constraint suspends its
+// table, and the status names it.
+func recordInherited(ctx context.Context, c contract.Copies) { _ = cutoverOf(c).RecordInherited(ctx) }
 
 // FollowSchema implements contract.ApplicationTarget.
 func (*task) FollowSchema(ctx context.Context, c contract.Copies) ([]string, error) {

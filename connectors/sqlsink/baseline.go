@@ -74,6 +74,13 @@ func (b baselineStore) Load(ctx context.Context) (base *migration.Baseline, copi
 
 // Save implements cutover.BaselineStore.
 func (b baselineStore) Save(ctx context.Context, base *migration.Baseline) error {
+	exists, err := b.HasTable(ctx, b.states)
+	if err == nil && !exists { // the sink has not started yet
+		err = b.execute(ctx, statesDeclaration(b.syntax, b.states))
+	}
+	if err != nil {
+		return err
+	}
 	text, _ := json.Marshal(storedBaseline{b.config[contract.BaselineKey], base.Pack()}) // text and bytes always encode
 	row := fmt.Sprintf("('/baseline','','%s',-3,'',%s)", b.key(), b.syntax.TextLiteral(string(text)))
 	return b.writeRows(ctx, []string{row})

@@ -104,6 +104,9 @@ func (*task) CompleteSchema(ctx context.Context, c contract.Copies) ([]contract.
 		return nil, err
 	}
 	objects, err := cutoverOf(c).Run(ctx, c.Live, c.Original)
+	if c.Live {
+		recordInherited(ctx, c)
+	}
 	return objects, cmp.Or(err, recordGenerated(ctx, c))
 }
 
@@ -118,6 +121,8 @@ func cutoverOf(c contract.Copies) cutover.Cutover {
 	}
 	if c.Config[contract.BaselineKey] != "" {
 		out.Baseline = baselineStore{ledgerOf(c), c.Config}
+	} else if chosen.application {
+		out.Inherited = baselineStore{ledgerOf(c), c.Config}
 	}
 	if c.Config != nil {
 		out.ChosenType = func(t cutover.CopiedTable, column *record.Column) (string, bool) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
 // task reads either ordinary topics or stream topics.
@@ -158,13 +159,17 @@ func (t *task) createStates(ctx context.Context) error {
 	// A sink whose user may not create tables can use one that exists.
 	columns, err := t.db.Columns(ctx, t.statesTable())
 	if len(columns) == 0 && err == nil {
-		err = t.db.Define(ctx, t.dialect.CreateTable(t.statesTable(), []string{
-			"connector varchar(191) NOT NULL", "topic varchar(249) NOT NULL", "source varchar(16) NOT NULL",
-			"kpartition int NOT NULL", "target text NOT NULL", "state " + t.traits.Document + " NOT NULL",
-		}, []string{"connector", "topic", "source", "kpartition"}))
+		err = t.db.Define(ctx, statesDeclaration(t.dialect, t.statesTable()))
 	}
 	t.hasStates = err == nil
 	return t.failed("create table "+t.statesTable(), err)
+}
+
+func statesDeclaration(d sqldb.Dialect, table string) string {
+	return d.CreateTable(table, []string{
+		"connector varchar(191) NOT NULL", "topic varchar(249) NOT NULL", "source varchar(16) NOT NULL",
+		"kpartition int NOT NULL", "target text NOT NULL", "state " + d.Traits().Document + " NOT NULL",
+	}, []string{"connector", "topic", "source", "kpartition"})
 }
 
 // Close implements connectors.SinkTask.

@@ -112,11 +112,29 @@ func TestApplicationFollowsRelaxedSchema(t *testing.T) {
 			w, script := newWayBack(t, kind, kind), returnScriptOf(t, kind)
 			execute(t, w.source.db, script.schema)
 			w.prepare(`verify: {every: "off"}`)
+			execute(t, w.target.db, "ALTER TABLE users ADD CONSTRAINT mine UNIQUE (id, email), "+
+				"ADD CONSTRAINT sane CHECK (email<>'')")
 			execute(t, w.source.db, script.relaxation)
 			execute(t, w.source.db, script.relaxedWrites)
 			w.node.wait("p")
 			w.expectSame("SELECT * FROM posts ORDER BY id", "SELECT * FROM users ORDER BY id", "SELECT max(id) FROM hits")
+			execute(t, w.target.db, "ALTER TABLE users DROP CONSTRAINT mine; ALTER TABLE users DROP CONSTRAINT sane")
 			w.ready("p")
+		})
+	}
+}
+
+func TestUnpreparedApplicationKeepsAddedChecks(t *testing.T) {
+	for _, kind := range []string{"postgres", "mariadb"} {
+		t.Run(kind, func(t *testing.T) {
+			w := newWayBack(t, kind, kind)
+			execute(t, w.source.db, "CREATE TABLE t (id int PRIMARY KEY, n int NOT NULL, CONSTRAINT fits CHECK (n < 10))")
+			w.create()
+			w.wait()
+			execute(t, w.target.db, "ALTER TABLE t ADD CONSTRAINT mine CHECK (n > 0)")
+			execute(t, w.source.db, "ALTER TABLE t DROP CONSTRAINT fits; INSERT INTO t VALUES (1, 50)")
+			w.wait()
+			execute(t, w.target.db, "ALTER TABLE t DROP CONSTRAINT mine")
 		})
 	}
 }

@@ -37,6 +37,8 @@ type Cutover struct {
 	Live, HasSteps bool
 	// Baseline is nil unless the copies belong to a pipeline back that follows migrations.
 	Baseline BaselineStore
+	// Inherited keeps the record of migration.Inherit. It is nil unless the target is for an application.
+	Inherited BaselineStore
 }
 
 // Pool has the connections to a source or a target.

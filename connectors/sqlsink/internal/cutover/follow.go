@@ -112,5 +112,5 @@ func (c Cutover) pendingChanges(ctx context.Context) (statements []string, err e
 			}
 		}
 	}
-	return statements, nil
+	return c.sparingAddedChecks(ctx, statements)
 }

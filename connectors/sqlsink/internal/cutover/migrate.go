@@ -223,7 +223,11 @@ func (c Cutover) Unblock(ctx context.Context, suspended []string,
 	}
 	err := c.withMigrator(ctx, func(m *migrator) error {
 		if c.Baseline == nil {
-			m.runner.Base = migration.Mirror(m.runner.Source, m.runner.Target)
+			record, err := c.loadInherited(ctx)
+			if err != nil {
+				return err
+			}
+			m.runner.Base = migration.Mirror(m.runner.Source, m.runner.Target, record)
 		}
 		if err := m.readRevocations(ctx); err != nil || m.runner.Base == nil {
 			return err

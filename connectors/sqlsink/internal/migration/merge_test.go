@@ -61,6 +61,27 @@ func TestMerge(t *testing.T) {
 	}
 }
 
+func TestMirrorKeepsAddedConstraints(t *testing.T) {
+	for _, line := range []string{"UNIQUE KEY `a` (`v`)", "CONSTRAINT `c` CHECK (`v` > 0)"} {
+		with, without := schemaOf("t", line), schemaOf("t", "")
+		for name, c := range map[string]struct {
+			record *Baseline
+			drops  int
+		}{
+			"inherited":    {Inherit(Inherit(nil, with, with), without, with), 1},
+			"renamed":      {Inherit(nil, schemaOf("old", line), schemaOf("old", line)), 1},
+			"added before": {Inherit(nil, without, with), 0},
+			"added later":  {Inherit(nil, without, without), 0},
+			"no record":    {nil, 0},
+		} {
+			m := &Merge{Base: Mirror(without, with, c.record), Source: without, Target: with}
+			if got := len(relaxer{m, []string{"db.t"}}.constraints()); got != c.drops {
+				t.Errorf("%s, %s: %d drops", line, name, got)
+			}
+		}
+	}
+}
+
 func TestRelocate(t *testing.T) {
 	places := Places{{"copy", ""}: {"public", ""}, {"copy", "rates"}: {"public", "Prices"}}
 	const want = `ON public."Prices", public."order", other.rates`

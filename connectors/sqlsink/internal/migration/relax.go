@@ -18,7 +18,7 @@ func removal(p *Part) step { return step{Part: p, scripts: []script{{p.drop}}, p
 
 // constraints removes the changed constraints. That includes those which a user has added early.
 func (r relaxer) constraints() (steps []step) {
-	for _, p := range r.Target.of(kindForeignKey, kindCheck, kindUnique, kindNotNull) {
+	for _, p := range r.Target.of(constraintKinds...) {
 		isOutdated := p.definition != "" && r.hasChanged(p.Key) && !r.isOwn(p.Key)
 		// The sink switches foreign keys off, so only a different one can be in its way.
 		isHarmless := p.Kind == kindForeignKey && !r.differs(p.Key)
