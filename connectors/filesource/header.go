@@ -14,6 +14,8 @@ type sampled struct {
 	line    int64
 	values  []any
 	filled  int // how many values are not null
+	// numbers has the indexes of a sheet's numeric cells.
+	numbers []int
 }
 
 // sampleRows is how many rows are looked at to know the others.

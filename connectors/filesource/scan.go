@@ -83,6 +83,9 @@ func newLocator(name string, r reader) *locator {
 // locate takes the record that the reader has returned last.
 func (l *locator) locate(r *record.Record) {
 	r.Headers = l.headers
+	if sheet, ok := l.reader.(*sheetRows); ok {
+		r.Headers = append([]record.Header{{Key: contract.NumbersHeader, Value: sheet.numberMarks()}}, l.headers...)
+	}
 	if text, ok := l.reader.(interface{ lastLine() int64 }); ok {
 		r.Offset = text.lastLine()
 		return

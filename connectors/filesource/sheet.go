@@ -24,6 +24,8 @@ type sheetRows struct {
 	margin int
 	// read is the number of the last row that was read, and at that of the last record.
 	read, at int64
+	// numbers has the indexes of the last record's numeric cells.
+	numbers []int
 }
 
 func (j *job) openSheet() (_ reader, err error) {
@@ -134,7 +136,7 @@ func (s *sheetRows) readRow() (sampled, error) {
 		return sampled{}, err
 	}
 	s.read++
-	row := sampled{line: s.read, values: make([]any, len(cells))}
+	row := sampled{line: s.read, values: make([]any, len(cells)), numbers: s.rows.Numbers()}
 	for i, text := range cells {
 		if text != "" {
 			row.values[i] = text
@@ -156,7 +158,7 @@ func (s *sheetRows) next() (any, error) {
 			return nil, err
 		}
 		if row.line > s.at && row.filled > 0 {
-			s.at = row.line
+			s.at, s.numbers = row.line, row.numbers
 			return s.record(row), nil
 		}
 	}
@@ -177,6 +179,17 @@ func (s *sheetRows) record(row sampled) any {
 		cells[i] = row.text(i)
 	}
 	return unreadable([]byte(strings.Join(cells, "\t")), fmt.Errorf("%s: %w", at, err))
+}
+
+// numberMarks returns the value of contract.NumbersHeader for the last record.
+func (s *sheetRows) numberMarks() []byte {
+	marks := make([]byte, len(s.csv.schema.Fields))
+	for _, cell := range s.numbers {
+		if field := cell - s.margin; field >= 0 && field < len(marks) {
+			marks[field] = 1
+		}
+	}
+	return marks
 }
 
 func (s *sheetRows) move(p *position) { p.At = s.at }

@@ -151,6 +151,11 @@ func (d *decoder) decodeValue(r *record.Record, decoded record.Record) ([]change
 		return d.tombstone(r), nil
 	}
 	fields, err := d.fieldsOf(decoded.Value)
+	if marks := header(r, contract.NumbersHeader); len(marks) == len(fields) {
+		for i, mark := range marks {
+			fields[i].numericCell = mark == 1
+		}
+	}
 	changes := d.plain(r, fields)
 	_, changes[0].hasHeader = decoded.Value.(*record.Struct)
 	return changes, err

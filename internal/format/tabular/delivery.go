@@ -147,6 +147,7 @@ func (d *delivery) addValue(c *columnValues, v *value, r *record.Record) {
 	case v.json != nil && !v.isQuoted():
 	case isISO(text):
 		c.kinds |= notation.Orders
+	case v.numericCell && c.addNumericCell(v):
 	case c.wants != 0 && d.addForm(c, v, r):
 	case bytes.EqualFold(text, []byte("true")) || bytes.EqualFold(text, []byte("false")):
 		if text[0] < 'a' && v.json == nil || v.json != nil && c.typ != "" {
@@ -174,6 +175,20 @@ func (o *options) needsInterpreter(t *table, ch *change) bool {
 	})
 }
 
+// addNumericCell reports whether the column takes a cell as a number. The cell says nothing about the
+// decimal sign in cells of text.
+func (c *columnValues) addNumericCell(v *value) bool {
+	f := notation.Examine(v.datum.B, notation.Point)
+	if f.Kind&c.wants != notation.Signs {
+		return false
+	}
+	c.kinds |= notation.Signs
+	if !f.Plain {
+		v.meaning = &meaning{text: f.Rewrite(v.datum.B, notation.Point)}
+	}
+	return true
+}
+
 // addForm reports whether a value is a number or date that the column can take.
 func (d *delivery) addForm(c *columnValues, v *value, r *record.Record) bool {
 	f := notation.Examine(v.datum.B, c.given)
@@ -196,10 +211,7 @@ func (d *delivery) addForm(c *columnValues, v *value, r *record.Record) bool {
 
 // proves returns the conventions of a column that say something about the other columns.
 func (d *delivery) proves(c *columnValues) notation.Reading {
-	switch {
-	case c.typ == "" && c.isText():
-		return 0
-	case d.separator == contract.SheetSeparator && !c.local: // its cells are numbers, not text
+	if c.becomesText() {
 		return 0
 	}
 	return c.shown

@@ -99,11 +99,10 @@ func (c *columnValues) hasAmbiguous(test func(text, part []byte) bool, part stri
 // choose sets the reading of a column's ambiguous values.
 func (in interpreter) choose(c *columnValues, kind notation.Reading) (err error) {
 	onlyPoints := kind == notation.Signs && !c.hasAmbiguous(bytes.Contains, ",")
-	hasTextCells := c.local || c.hasAmbiguous(bytes.HasSuffix, "0")
 	e := in.evidence(c, kind)
 	isUsual := onlyPoints && in.writesPoints() && (e.Delivery|e.PastTable)&notation.Comma == 0
 	switch {
-	case onlyPoints && (in.separator == contract.SheetSeparator && !hasTextCells || in.isConverted()):
+	case onlyPoints && in.isConverted():
 		c.choice = choice{notation.Point, byFormat}
 	case c.given&kind != 0:
 		c.choice = choice{c.given&kind | c.shown&kind&notation.Signs, bySetting}

@@ -155,7 +155,11 @@ func sumOf(o *options, fields []value) (sum xxh3.Uint128) {
 		v := &fields[i]
 		d := o.declared(v.name)
 		if isPlaced := d != nil && d.from != "" && find(fields, v.name) == v; v.isSet() && !isPlaced {
-			h := xxh3.HashString128Seed(v.text(), xxh3.HashString(v.name))
+			seed := xxh3.HashString(v.name)
+			if v.numericCell { // the same text can mean another number
+				seed++
+			}
+			h := xxh3.HashString128Seed(v.text(), seed)
 			sum.Hi, sum.Lo = sum.Hi+h.Hi, sum.Lo+h.Lo
 		}
 	}

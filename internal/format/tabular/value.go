@@ -39,6 +39,8 @@ type value struct {
 	column *record.Column
 	// meaning is set for a null marker, and for a number or date that is not in its plain form.
 	meaning *meaning
+	// numericCell is true if a workbook stores the value as a number, so that no locale applies.
+	numericCell bool
 }
 
 func (v *value) isQuoted() bool { return v.json != nil && v.json[0] == '"' }

@@ -15,8 +15,12 @@ const (
 	SeparatorHeader = "millrace.separator"
 )
 
-// SheetSeparator marks the rows of a workbook. Cells with numbers always have a decimal point.
+// SheetSeparator marks the rows of a workbook.
 const SheetSeparator = "sheet"
+
+// NumbersHeader has a byte for each field of a workbook's row: 1 if the cell stores a number, else 0.
+// Such a number has a decimal point in any locale.
+const NumbersHeader = "millrace.numbers"
 
 // CSVDecimalKey is the key with which a source of files converts decimal commas itself.
 const CSVDecimalKey = "csv.decimal"

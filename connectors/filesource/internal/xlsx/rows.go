@@ -23,6 +23,8 @@ type Rows struct {
 	// the start tag of that row.
 	returned, opened int
 	ended            bool
+	// numbers is the result of Numbers.
+	numbers []int
 }
 
 // Rows begins to read a sheet.
@@ -42,6 +44,7 @@ func (w *Workbook) Rows(s Sheet) (*Rows, error) {
 // Next returns the cells of the next row, up to its last value. An empty row has no cells. After
 // the last row, the error is io.EOF.
 func (r *Rows) Next() ([]string, error) {
+	r.numbers = nil
 	if r.returned == r.opened {
 		if err := r.openRow(); err != nil {
 			return nil, r.part.explain(err)
@@ -57,6 +60,9 @@ func (r *Rows) Next() ([]string, error) {
 	}
 	return cells, nil
 }
+
+// Numbers returns the indexes of the last row's cells that store a number, which includes dates.
+func (r *Rows) Numbers() []int { return r.numbers }
 
 // openRow reads the start tag of the next stored row.
 func (r *Rows) openRow() error {
@@ -98,7 +104,7 @@ func (r *Rows) readCells() (cells []string, err error) {
 		if column < 1 || column > columnsMax {
 			return fmt.Errorf("the cell %.20q is outside the sheet", address)
 		}
-		text, err := r.readValue(cell)
+		text, err := r.readValue(cell, column-1)
 		if text != "" {
 			cells = append(cells, make([]string, max(column-len(cells), 0))...)
 			cells[column-1] = text
@@ -120,7 +126,7 @@ func columnOf(address string) (column int) {
 }
 
 // readValue returns a cell's value as text. For a formula, that is its stored result.
-func (r *Rows) readValue(cell xml.StartElement) (string, error) {
+func (r *Rows) readValue(cell xml.StartElement, index int) (string, error) {
 	var value string
 	var inline *richText
 	err := r.part.eachChild(func(child xml.StartElement) error {
@@ -142,6 +148,7 @@ func (r *Rows) readValue(cell xml.StartElement) (string, error) {
 	case kind == "b" && (value == "0" || value == "1"):
 		return strconv.FormatBool(value == "1"), nil
 	case kind == "" || kind == "n":
+		r.numbers = append(r.numbers, index)
 		style, _ := strconv.Atoi(attribute(cell, "s"))
 		return r.book.formats.format(value, style), nil
 	}

@@ -1,0 +1,62 @@
+package tabular
+
+import (
+	"archive/zip"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// workbookOf returns a workbook with a table from column B on. An apostrophe begins a cell of text.
+func workbookOf(values string) string {
+	var rows, file strings.Builder
+	const text = `<c t="str"><v>%s</v></c>`
+	fmt.Fprintf(&rows, "<row><c/>"+text+text+"</row>", "id", "v")
+	for id, v := range strings.Fields(values) {
+		cell := "<c><v>%s</v></c>"
+		if v[0] == '\'' {
+			cell, v = text, v[1:]
+		}
+		fmt.Fprintf(&rows, "<row><c/><c><v>%d</v></c>"+cell+"</row>", id, v)
+	}
+	w := zip.NewWriter(&file)
+	for name, content := range map[string]string{
+		"xl/workbook.xml":            `<workbook><sheets><sheet name="a" r:id="s"/></sheets></workbook>`,
+		"xl/_rels/workbook.xml.rels": `<Relationships><Relationship Id="s" Target="/xl/data.xml"/></Relationships>`,
+		"xl/data.xml":                "<worksheet><sheetData>" + rows.String() + "</sheetData></worksheet>",
+	} {
+		part, _ := w.Create(name)
+		_, _ = part.Write([]byte(content))
+	}
+	_ = w.Close()
+	return file.String()
+}
+
+func TestNumericCellsHaveNoLocale(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ values, sign, want string }{
+		{"1.234 '1.234,50", "auto", "0|1.234\n1|1234.50"},
+		{"2.5 '2.500 '3,5", "auto", "0|2.5\n1|2500\n2|3.5"},
+		{"1.234 '1.234 2.5", ",", "0|1.234\n1|1234\n2|2.5"},
+		{"0.5 1.23456789012345E-05", ",", "0|0.5\n1|0.0000123456789012345"},
+		{"2.5 '1.234", "auto", waiting + "…"},
+	} {
+		t.Run(c.values, func(t *testing.T) {
+			t.Parallel()
+			f := newFolder(t)
+			f.write("a.xlsx", workbookOf(c.values))
+			f.restart("table.key=id", "record.decimal="+c.sign)
+			expect(t, rowsIn(f.sync()), c.want)
+		})
+	}
+}
+
+func TestCellOfTextBecomesNumeric(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("a.xlsx", workbookOf("'1.234 '3,5"))
+	f.restart("table.key=id", "table.complete=all")
+	f.sync()
+	f.write("a.xlsx", workbookOf("1.234 '3,5"))
+	expect(t, rowsIn(f.sync()), "0|1.234")
+}
