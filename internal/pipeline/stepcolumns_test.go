@@ -39,3 +39,27 @@ func TestColumnUses(t *testing.T) {
 		}
 	}
 }
+
+func TestSourceKnowsOfFilteredCopies(t *testing.T) {
+	t.Parallel()
+	const filter, mirror = "{mapping: 'row.a == 5'}", "{url: 'postgres://u@db/copy'}"
+	for _, c := range []struct {
+		steps, targets string
+		want           bool
+	}{
+		{filter, mirror, true},
+		{"", "{url: 'postgres://u@db/copy', steps: [" + filter + "]}", true},
+		{`{mapping: 'row.change("a", row.b)'}`, mirror, false},
+		{filter + ", {function: f}", mirror, false},
+		{filter, "{url: 'https://hook/a'}", false},
+	} {
+		d, err := define(mustParse(t, fmt.Sprintf("{pipeline: p, sources: [{url: 'file:///in/t.csv'}], steps: [%s], "+
+			"targets: [%s]}", c.steps, c.targets)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := d.columnUses()[0].Filters; got != c.want {
+			t.Errorf("%s %s: got %t", c.steps, c.targets, got)
+		}
+	}
+}

@@ -320,7 +320,7 @@ func (d *differ) chooseRemoval(keyed bool) removal {
 		return countRows
 	case t.complete == "":
 		return forgetRows
-	case last.Withholding || d.sweep.needsReload(last.Rows, d.found, keyed):
+	case last.Withholding || d.sweep.needsReload(last.Rows, d.found, keyed, t.usesOf(t.onlyTable()).Filters):
 		return withholdRows
 	}
 	return deleteRows

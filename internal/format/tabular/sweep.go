@@ -40,13 +40,14 @@ type census struct {
 
 // needsReload reports whether the source must not delete the missing rows itself. The previous
 // delivery had some rows, and this one has found some. Without a key, a corrected row is a missing
-// and a new one, so only the loss counts.
-func (c census) needsReload(had, found int64, keyed bool) bool {
+// and a new one, so only the loss counts. Any loss can be most of a filtered copy.
+func (c census) needsReload(had, found int64, keyed, filtered bool) bool {
 	lost := c.missing
 	if !keyed {
 		lost = min(lost, had-found)
 	}
-	return c.rekeyed || guard.DeletesMuch(lost, had) || found == 0 && c.missing > 0
+	mayBeMuch := guard.DeletesMuch(lost, had) || filtered && lost > 0
+	return c.rekeyed || mayBeMuch || found == 0 && c.missing > 0
 }
 
 // sweep visits all entries of a ledger after a pass.

@@ -25,6 +25,8 @@ type Use struct {
 	// Compared has the ConstantType of the constants with which the step compares a column. A new column
 	// starts with that type.
 	Compared map[string]string `json:"compared,omitempty"`
+	// Filters is true if a copy has only some rows, so that its sink must count the removals (I10).
+	Filters bool `json:"filters,omitempty"`
 
 	tables *regexp.Regexp
 }
@@ -73,6 +75,7 @@ func (o *options) usesOf(id string) Use {
 		if matches(u.tables, id) {
 			sum.All, sum.Columns = sum.All || u.All, append(sum.Columns, u.Columns...)
 			sum.Required = append(sum.Required, u.Required...)
+			sum.Filters = sum.Filters || u.Filters
 			maps.Copy(sum.Compared, u.Compared)
 		}
 	}
@@ -115,7 +118,8 @@ func (t *table) checkTypes(described, before *table, ch *change, r *record.Recor
 		}
 		fix := "correct the value, or declare the type text under columns"
 		if !slices.Contains(t.Key, v.name) {
-			fix += " and adapt the step. If the value means NULL, list it in " + config.RecordNulls + " in the source's config"
+			fix += " and adapt the step. If the value means NULL, list it in " + config.RecordNulls +
+				" in the source's config, with the other markers in use, such as N/A"
 		}
 		return &waitError{fmt.Errorf("the value %.40q would change column %s from %s to text, but %s depends on its "+
 			"type; %s", v.text(), v.name, spell(was), dependent, fix)}
