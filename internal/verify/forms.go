@@ -43,6 +43,8 @@ type pair struct {
 	trim bool
 	// scale is the number of digits that the copy has of a second, where that is less than the source has; otherwise -1.
 	scale int
+	// cutsSeconds is that of the copy's column.
+	cutsSeconds bool
 	// dated: one of both has a date only.
 	dated bool
 	// nullDates: what is no date to the copy is NULL there.
@@ -102,7 +104,7 @@ func (c *Comparison) pair(a, b *column) pair {
 	if b.neutral {
 		return c.pairNeutral(a, b)
 	}
-	p := pair{scale: -1}
+	p := pair{scale: -1, cutsSeconds: b.cutsSeconds}
 	either := func(f ...record.Family) bool { return a.is(f...) || b.is(f...) }
 	both := func(f ...record.Family) bool { return a.is(f...) && b.is(f...) }
 	numbers := slices.Concat(whole, decimal, float)
@@ -253,7 +255,7 @@ func (c *column) momentMySQL(p pair, source bool, text, fraction string) string 
 		if p.kind == asClock {
 			word = "TIME"
 		}
-		out = fmt.Sprintf("CAST(CAST(%s AS %s(%d)) AS CHAR)", q, word, p.scale)
+		out = fmt.Sprintf("CAST(CAST(%s AS %s(%d)) AS CHAR)", c.beforeShortening(p), word, p.scale)
 		if p.scale > 0 {
 			out = "TRIM(TRAILING '.' FROM TRIM(TRAILING '0' FROM " + out + "))"
 		}
@@ -309,7 +311,7 @@ func (c *column) readPostgres(p pair, source bool) string {
 			word = "date"
 		}
 		if source && p.scale >= 0 {
-			word = fmt.Sprintf("timestamp(%d)", p.scale)
+			q, word = c.beforeShortening(p), fmt.Sprintf("timestamp(%d)", p.scale)
 		}
 		if p.nullDates { // a NOT NULL column has -infinity for a zero date
 			q = "nullif(" + q + ",'-infinity')"
@@ -317,7 +319,7 @@ func (c *column) readPostgres(p pair, source bool) string {
 		return q + "::" + word + "::text" // the session is in UTC
 	case asClock:
 		if source && p.scale >= 0 && c.is(record.FamilyTime) {
-			return fmt.Sprintf("%s::time(%d)::text", q, p.scale)
+			return fmt.Sprintf("%s::time(%d)::text", c.beforeShortening(p), p.scale)
 		}
 	case asText:
 		switch {

@@ -82,6 +82,8 @@ type column struct {
 	derived bool
 	// roundsJSON marks a copy's JSON column whose server reads doubles inexactly.
 	roundsJSON bool
+	// cutsSeconds marks a column whose server drops surplus digits of a second without rounding.
+	cutsSeconds bool
 }
 
 // LIMIT keeps the subquery apart. In a join, MariaDB would open every table of the server.
@@ -270,6 +272,9 @@ func (c *Comparison) match(ctx context.Context) error {
 	}
 	filtered, err := c.o.Copy.filterSQL(all[1])
 	if err != nil {
+		return err
+	}
+	if err := c.markCutSeconds(ctx, all); err != nil {
 		return err
 	}
 	if err := c.o.Copy.markRoundedJSON(ctx, all[1]); err != nil {
