@@ -47,7 +47,9 @@ func (r *cutoverRun) listWiderAccess(ctx context.Context) error {
 	for _, v := range roles {
 		a.known[v[0]] = true
 	}
-	for _, step := range []func(context.Context) error{a.auditObjects, a.auditColumns, a.auditRoles, a.auditOwner} {
+	for _, step := range []func(context.Context) error{
+		a.auditObjects, a.auditAddedDefiners, a.auditColumns, a.auditRoles, a.auditOwner,
+	} {
 		if err == nil {
 			err = step(ctx)
 		}
