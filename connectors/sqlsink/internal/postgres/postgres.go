@@ -452,6 +452,11 @@ func (p *pgDatabase) Explain(err error) error {
 		return fmt.Errorf("the schema of the table does not exist at %s: create it: %w", p.at, err)
 	case "42501":
 		return fmt.Errorf("user %q lacks privileges at %s: grant CREATE on the schema, TEMPORARY on the database, and ALL on the tables: %w", p.keys.User, p.at, err)
+	case "55000":
+		if pe.Routine == "CheckCmdReplicaIdentity" {
+			return fmt.Errorf("a publication at %s needs the table's key: if it belongs to a pipeline that was cut over, "+
+				"delete that pipeline with --clean; otherwise give the table REPLICA IDENTITY FULL: %w", p.at, err)
+		}
 	case "42P10":
 		return fmt.Errorf("the table at %s has no primary key or unique index on the source's key, which upserts need: create one, or use insert.mode=insert: %w", p.at, err)
 	case "23505":
