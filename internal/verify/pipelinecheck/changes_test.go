@@ -41,7 +41,7 @@ func TestLostKeysNeedWholeTable(t *testing.T) {
 	must(producer.Commit(ctx))
 	must(admin.DeleteRecords(ctx, "stream", map[int32]int64{0: 1}))
 
-	p, byTable := &pair{Pair: &pairing.Pair{From: &pairing.End{}}}, map[string][]*changes{}
+	p, byTable := &pair{Pair: &pairing.Pair{From: &pairing.End{}, To: &pairing.End{}}}, map[string][]*changes{}
 	p.Table.Table = &record.Table{Columns: []record.Column{{Name: "id"}}, Key: []int{0}}
 	for table, offset := range map[string]int64{"trimmed": 0, "busy": 1, "calm": 1} {
 		byTable[table] = []*changes{{pair: p, since: preparation{Offset: offset}, keys: map[string]bool{}}}
