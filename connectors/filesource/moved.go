@@ -146,8 +146,9 @@ func (m *moves) keeps(ctx context.Context, f found, o *origin, checks bool) (boo
 	if k.Inode != f.inode && k.isTouched(f) && o.version.Sum.Bytes > 0 { // an equal copy is no touch
 		k.Time = modifiedUS(f)
 	}
-	k.Inode = f.inode                                           // a copy in its place, as from a backup, is not looked into again
-	savesCheck := k.version != o.version && f.size > batchBytes // that of the next task
+	k.Inode = f.inode // a copy in its place, as from a backup, is not looked into again
+	// A stored version spares the next task the checksum of a large file.
+	savesCheck := k.version != o.version && f.size > batchBytes
 	if k.done(f) && (savesCheck || k.version.Sum != o.version.Sum || k.Time != o.Time) {
 		err = m.send(ctx, m.withPosition(&connectors.Batch{}, f.name, &k.position))
 	}

@@ -57,7 +57,7 @@ func TestPlanNamesCopiesThatAMaskMisses(t *testing.T) {
 		p.checkSteps(t.Context())
 		var holders []string
 		for _, problem := range p.out.Problems {
-			if string(problem.Code) == string(connectors.CodeUnmaskedCopy) {
+			if problem.Code == string(connectors.CodeUnmaskedCopy) {
 				holders = append(holders, regexp.MustCompile(`but shop\.(\S+)`).FindStringSubmatch(problem.Message)[1])
 			}
 		}

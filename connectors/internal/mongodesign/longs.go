@@ -15,10 +15,9 @@ const LongsHeader = "mongodb.longs"
 // path is the FNV-1a hash of a value's path.
 type path uint32
 
-const (
-	rootPath   path = 2166136261
-	pathDigits      = 8
-)
+const rootPath path = 2166136261
+
+const pathDigits = 8
 
 func (p path) child(key string) path {
 	const prime = 16777619

@@ -78,6 +78,8 @@ func (f *fileTally) add(d *delivery) {
 }
 
 // scanFile adds the evidence of its whole file to a delivery.
+//
+//nolint:contextcheck // The read has its own deadline, because it outlasts a poll.
 func (a *lookahead) scanFile(d *delivery) error {
 	if a == nil || d.file == "" || a.files[d.file].scanned {
 		return nil
@@ -86,7 +88,7 @@ func (a *lookahead) scanFile(d *delivery) error {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), scanTimeMax) // it outlasts the context of a poll
+	ctx, cancel := context.WithTimeout(context.Background(), scanTimeMax)
 	defer cancel()
 	f, count := a.files[d.file], 0
 	err := scanner.ScanFile(ctx, a.task.tc.Config, d.file, func(records []record.Record) bool {
@@ -107,6 +109,8 @@ func (a *lookahead) scanFile(d *delivery) error {
 }
 
 // sampled returns the conventions that the plan's sample shows for deliveries like d.
+//
+//nolint:contextcheck // The read has its own deadline, because it outlasts a poll.
 func (a *lookahead) sampled(d *delivery) (shown notation.Reading, _ error) {
 	if a == nil || d.file == "" && !a.task.rereads {
 		return 0, nil

@@ -44,7 +44,8 @@ func (t *table) remarkOn(c column, reloads bool) connectors.Finding {
 	if kind == notation.Orders {
 		setting, example = config.RecordDateOrder+" to dmy or mdy", "03/04/2024"
 	}
-	fact, fix := "", "Set "+setting+" in the source's config. "
+	var fact string
+	fix := "Set " + setting + " in the source's config. "
 	if reloads && !slices.Contains(t.Key, c.Name) {
 		fix += "If that changes the reading, the source loads the table again."
 	} else {

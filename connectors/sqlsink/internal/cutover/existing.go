@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -103,7 +104,7 @@ func (r *cutoverRun) targetSchemas() (list []string) {
 func (c Cutover) describeExisting(t CopiedTable, rows [][]string) ExistingCopy {
 	sum := sha256.Sum256(fmt.Append(nil, rows))
 	found := ExistingCopy{
-		Schema: t.Schema, Name: rows[0][0], Respelled: rows[0][0] != t.Name, Digest: fmt.Sprintf("%x", sum[:8]),
+		Schema: t.Schema, Name: rows[0][0], Respelled: rows[0][0] != t.Name, Digest: hex.EncodeToString(sum[:8]),
 		Bare: !slices.ContainsFunc(rows, func(v []string) bool { return v[2] == "1" }),
 	}
 	for _, d := range t.Definition.Columns {

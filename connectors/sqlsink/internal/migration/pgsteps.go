@@ -62,14 +62,15 @@ func (m *Merge) changeEnum(present, wanted *Part) step {
 	if slices.Equal(kept, have) {
 		return step{Part: wanted, scripts: []script{addLabels(present, wanted)}}
 	}
-	keepsDefault := "true"
+	keepsDefault := []string{"true"}
 	for _, p := range m.wanted(kindSetting) { // an outdated default may have a dropped label
 		if column, isDefault := strings.CutSuffix(p.Name, " default"); isDefault && p.Table != "" {
-			keepsDefault += fmt.Sprintf(" AND (attrelid, quote_ident(attname))<>(%s::regclass, %s)",
-				pgLiteral(p.object), pgLiteral(column))
+			keepsDefault = append(keepsDefault, fmt.Sprintf("(attrelid, quote_ident(attname))<>(%s::regclass, %s)",
+				pgLiteral(p.object), pgLiteral(column)))
 		}
 	}
-	body := fmt.Sprintf(pgReplaceEnum, pgLiteral(wanted.Name), pgLiteral(wanted.create), keepsDefault)
+	body := fmt.Sprintf(pgReplaceEnum, pgLiteral(wanted.Name), pgLiteral(wanted.create),
+		strings.Join(keepsDefault, " AND "))
 	return m.around(present, script{"DO " + pgLiteral(body)})
 }
 
