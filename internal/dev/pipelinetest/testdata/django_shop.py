@@ -46,7 +46,9 @@ if action in ("install", "migrate"):
 
 sys.path.insert(0, str(pathlib.Path.cwd()))
 pymysql.install_as_MySQLdb()
-database = dict(NAME=url.path[1:], USER=url.username, PASSWORD=url.password, HOST=url.hostname, PORT=url.port)
+database = {
+    "NAME": url.path[1:], "USER": url.username, "PASSWORD": url.password, "HOST": url.hostname, "PORT": url.port,
+}
 settings.configure(
     DATABASES={"default": dict(database, ENGINE="django.db.backends." + url.scheme)},
     INSTALLED_APPS=apps,
@@ -61,7 +63,7 @@ def use(turn):
 
     def values(n):
         delay = datetime.timedelta(days=n - 1, microseconds=7)
-        return dict(id=uuid.uuid5(uuid.NAMESPACE_OID, str(n)), details={"size": "Größe", "n": n}, delay=delay)
+        return {"id": uuid.uuid5(uuid.NAMESPACE_OID, str(n)), "details": {"size": "Größe", "n": n}, "delay": delay}
 
     user = User.objects.create(username=f"user{turn}")
     user.user_permissions.add(Permission.objects.get(codename="add_order"))
