@@ -50,6 +50,7 @@ DROP POLICY IF EXISTS seen ON lines; CREATE POLICY seen ON lines USING (@>0);`
 func withFormula(script, formula string) string { return strings.ReplaceAll(script, "@", formula) }
 
 func TestReadyMeansEqualAnswers(t *testing.T) {
+	testkit.Slow(t)
 	testkit.Integration(t, "database servers")
 	testkit.Program(t, "pg_dump")
 	t.Parallel()
@@ -58,7 +59,6 @@ func TestReadyMeansEqualAnswers(t *testing.T) {
 		moveWithLateChanges(t, testkit.PostgreSQL(t), nil)
 	})
 	t.Run("to 18", func(t *testing.T) {
-		testkit.Slow(t)
 		t.Parallel()
 		server, programs := testkit.PostgresInstance(t, "testkit.version=18"), ""
 		check(t, open(t, "pgx", server.URL).QueryRow("SELECT setting FROM pg_config WHERE name='BINDIR'").Scan(&programs))
