@@ -79,7 +79,7 @@ func (f *fileTally) add(d *delivery) {
 
 // scanFile adds the evidence of its whole file to a delivery.
 //
-//nolint:contextcheck // The read has its own deadline, because it outlasts a poll.
+//nolint:contextcheck,nolintlint // The read has its own deadline, because it outlasts a poll.
 func (a *lookahead) scanFile(d *delivery) error {
 	if a == nil || d.file == "" || a.files[d.file].scanned {
 		return nil
@@ -110,7 +110,7 @@ func (a *lookahead) scanFile(d *delivery) error {
 
 // sampled returns the conventions that the plan's sample shows for deliveries like d.
 //
-//nolint:contextcheck // The read has its own deadline, because it outlasts a poll.
+//nolint:contextcheck,nolintlint // The read has its own deadline, because it outlasts a poll.
 func (a *lookahead) sampled(d *delivery) (shown notation.Reading, _ error) {
 	if a == nil || d.file == "" && !a.task.rereads {
 		return 0, nil
