@@ -227,7 +227,7 @@ func (m *moves) take(ctx context.Context, f found, o *origin) error {
 	return err
 }
 
-// holds reports whether a file holds what was read under a name. It compares both ends, and the
+// holds reports whether a file has the content read under a name. It compares both ends, and the
 // bytes that a checksum covers.
 func (m *moves) holds(ctx context.Context, f found, o *origin, sum checksum) (bool, error) {
 	c, err := m.place.open(ctx, f)

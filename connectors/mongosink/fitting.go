@@ -210,7 +210,7 @@ func (f *fitting) fitViews(ctx context.Context) error {
 	}, planObjects(present, f.made.Views, f.wanted.Views, false))
 }
 
-// planOptions returns a collection's next options. Those that the source has never had stay.
+// planOptions returns a collection's next options. An option stays if the source has never had it.
 func planOptions(present, made, wanted mongodesign.Spec) mongodesign.Spec {
 	for _, e := range slices.Concat(made, wanted) {
 		present = mongodesign.With(present, e.Key, mongodesign.Get(wanted, e.Key))

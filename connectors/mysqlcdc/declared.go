@@ -58,7 +58,7 @@ func addCollations(d *connectors.TableDefinition, t *record.Table, sql string) {
 	}
 }
 
-// impliedCollations are the defaults of character sets, except for those that end in _general_ci.
+// impliedCollations are the defaults of character sets, unless the default ends in _general_ci.
 // MySQL omits a default from a declaration, unless it is utf8mb4_0900_ai_ci.
 var impliedCollations = map[string]string{
 	"latin1": "latin1_swedish_ci", "dec8": "dec8_swedish_ci", "swe7": "swe7_swedish_ci", "hp8": "hp8_english_ci",

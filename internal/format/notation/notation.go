@@ -44,7 +44,7 @@ type Form struct {
 	Readings Reading
 	// Plain is true for a number as programs write it.
 	Plain bool
-	// Doubtful is true if the text may be something else, such as an IP address or a version.
+	// Doubtful is true if the text may have another meaning, such as an IP address or a version.
 	Doubtful bool
 	// Scientific is true for a number such as 1.5E-03. It is doubtful, because spreadsheets round long
 	// codes to this form.

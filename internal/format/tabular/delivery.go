@@ -209,7 +209,7 @@ func (d *delivery) addForm(c *columnValues, v *value, r *record.Record) bool {
 	return true
 }
 
-// proves returns the conventions of a column that say something about the other columns.
+// proves returns the conventions of a column that are evidence for the other columns.
 func (d *delivery) proves(c *columnValues) notation.Reading {
 	if c.becomesText() {
 		return 0

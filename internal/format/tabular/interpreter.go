@@ -175,7 +175,7 @@ const (
 	byAssumption
 )
 
-// meaningOf returns nil if a value means what it says.
+// meaningOf returns nil if a value needs no interpretation.
 func (in interpreter) meaningOf(c *columnValues, v cell) *meaning {
 	f, text, given := v.form, v.datum.B, c.given&v.form.Kind
 	reading := f.Shows()

@@ -109,7 +109,7 @@ func (t *task) showRevised() {
 	t.board.set("revised file", "File "+t.state.Revised+" has changed, and was read again. "+effect)
 }
 
-// versionNotes tells a plan what a new version of a file or page does to a table.
+// versionNotes describes, for the plan, how a new version of a file or page changes a table.
 func (t *task) versionNotes(table *table) []connectors.Finding {
 	source, delivers := t.plugin.NewSource().(versioned.Source)
 	if !delivers || t.onlyTable() == "" || t.complete != "" {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// pgMaterializedViews returns the filled materialized views, each after those that it reads. The
+// pgMaterializedViews returns the filled materialized views, each after its input views. The
 // third column says whether it reads one of the tables $1.
 const pgMaterializedViews = `WITH RECURSIVE reads(view, relation) AS (
     SELECT oid, oid FROM pg_class WHERE relkind='m' AND relispopulated

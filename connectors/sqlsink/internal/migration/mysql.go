@@ -42,7 +42,7 @@ type MySQLReader struct {
 	IsDenied func(error) bool
 }
 
-// Read returns the parts. Those that the user may not read have no definition.
+// Read returns the parts. A part has no definition if the user may not read it.
 func (r MySQLReader) Read(ctx context.Context) (parts []*Part, err error) {
 	for statement := range strings.SplitSeq(mysqlObjects, ";") {
 		objects, err := r.Query(ctx, statement)
