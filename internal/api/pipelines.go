@@ -265,6 +265,17 @@ type PipelineStatus struct {
 	Functions []PipelineFunction `json:"functions,omitempty"`
 	// Replays are the running replays.
 	Replays []Replay `json:"replays,omitempty"`
+	// Comparisons are the running comparisons and repairs.
+	Comparisons []RunningComparison `json:"comparisons,omitempty"`
+}
+
+// RunningComparison says where a comparison or a repair runs.
+type RunningComparison struct {
+	Node string `json:"node"`
+	// Step describes the present work.
+	Step string `json:"step"`
+	// Fallback says why the leader does the work in place of a worker.
+	Fallback string `json:"fallback,omitempty"`
 }
 
 // Incident is a problem of a pipeline, or an action of Millrace. Repeats within ten minutes are one incident.

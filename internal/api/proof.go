@@ -40,6 +40,8 @@ type TableProof struct {
 	AsOfUnixMS  int64 `json:"as_of_unix_ms"`
 	EqualUnixMS int64 `json:"equal_unix_ms,omitempty"`
 	Rows        int64 `json:"rows"`
+	// Node is the id of the node that has read the rows.
+	Node string `json:"node,omitempty"`
 	// Reason explains any result other than equal. It contains no keys.
 	Reason string `json:"reason,omitempty"`
 	// Keys describe the first rows that differ, such as "changed id=7 (total)".

@@ -194,6 +194,12 @@ func showPipelineStatus(w io.Writer, status *api.PipelineStatus) {
 			say(w, "%s differs: %s\n", withTarget(t, t.Table), strings.Join(t.Proof.Keys, "; "))
 		}
 	}
+	for _, c := range status.Comparisons {
+		say(w, "on node %s: %s\n", c.Node, c.Step)
+		if c.Fallback != "" {
+			say(w, "  the leader does this work, because %s\n", c.Fallback)
+		}
+	}
 	for _, note := range status.Notes {
 		say(w, "note: %s\n", note)
 	}

@@ -24,6 +24,8 @@ type Service struct {
 	IsDeterministic func(ctx context.Context, keys map[string]string) (bool, error)
 	// Proofs returns the latest comparisons of a pipeline's tables. It is optional, and set before the first request.
 	Proofs func(pipeline string) []api.TableProof
+	// Comparisons returns the running ones. It is optional too.
+	Comparisons func(pipeline string) []api.RunningComparison
 	// TakesTransactions asks the function in a step's keys for its kind. It is optional, like Proofs.
 	TakesTransactions func(ctx context.Context, keys map[string]string) (bool, error)
 

@@ -52,6 +52,9 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	o := s.observe(p)
 	status, b := o.status(), s.boardOf(name)
 	status.Functions = o.functionLoads()
+	if s.Comparisons != nil {
+		status.Comparisons = s.Comparisons(name)
+	}
 	status.Problems = append(status.Problems, o.answerWarnings()...)
 	status.Notes = append(status.Notes, o.oldValueNotes()...)
 	status.Notes = append(status.Notes, o.transactionNotes()...)
