@@ -22,7 +22,10 @@ import (
 // raftMagic is the first byte of a connection that carries Raft; gRPC's begin with "PRI".
 const raftMagic = 0x01
 
-// Mux shares one listener between Raft, gRPC and hosted instances, told apart by a connection's first byte.
+// JobMagic is the first byte of a connection on which a worker fetches a job from the leader.
+const JobMagic = 0x03
+
+// Mux shares one listener between Raft, gRPC, jobs and hosted instances, told apart by a connection's first byte.
 type Mux struct {
 	port      Port
 	l         net.Listener
@@ -31,6 +34,8 @@ type Mux struct {
 	grpc      *half
 	instances *half
 	hosts     atomic.Bool
+	jobs      *half
+	hasJobs   atomic.Bool
 	closed    chan struct{}
 	once      sync.Once
 	open      atomic.Bool
@@ -67,7 +72,7 @@ func Listen(p Port) (*Mux, error) {
 		p.Advertise = net.JoinHostPort(host, port)
 	}
 	m := &Mux{port: p, l: l, advertise: address(reachable(cmp.Or(p.Advertise, l.Addr().String()))), closed: make(chan struct{})}
-	m.raft, m.grpc, m.instances = m.half(), m.half(), m.half()
+	m.raft, m.grpc, m.instances, m.jobs = m.half(), m.half(), m.half(), m.half()
 	return m, nil
 }
 
@@ -151,6 +156,10 @@ func (m *Mux) route(c net.Conn) {
 		_, _ = r.Discard(1)
 		to = m.instances
 	}
+	if first[0] == JobMagic && m.hasJobs.Load() {
+		_, _ = r.Discard(1)
+		to = m.jobs
+	}
 	if first[0] == raftMagic {
 		_, _ = r.Discard(1)
 		to = m.raft
@@ -188,6 +197,12 @@ func (m *Mux) GRPC() net.Listener { return m.grpc }
 func (m *Mux) Instances() net.Listener {
 	m.hosts.Store(true)
 	return m.instances
+}
+
+// Jobs returns the listener for workers that fetch a job. The caller must accept from it.
+func (m *Mux) Jobs() net.Listener {
+	m.hasJobs.Store(true)
+	return m.jobs
 }
 
 // Raft is the stream layer for Raft.
