@@ -324,6 +324,8 @@ type PipelineTable struct {
 	// WholeTransactions is true while readers of the table see only whole transactions of the source.
 	WholeTransactions bool        `json:"whole_transactions"`
 	Proof             *TableProof `json:"proof,omitempty"`
+	// RecentCheck is nil until the table changes, and while comparisons are off.
+	RecentCheck *RecentCheck `json:"recent_check,omitempty"`
 }
 
 // The severities of a pipeline's problems. An error in a plan prevents the change.

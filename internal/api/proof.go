@@ -58,10 +58,22 @@ type TableProof struct {
 	RepairedRows int64 `json:"repaired_rows,omitempty"`
 	// LastRepair is the table's latest repair by keys. Later comparisons keep it.
 	LastRepair *TableRepair `json:"last_repair,omitempty"`
-	// OnlyChanges is set if a cut-over has compared only the rows that have changed since its
-	// preparation. WholeBecause says why that is not possible for this table.
+	// OnlyChanges is set if the result covers only the rows that have changed recently, or since the
+	// preparation of a cut-over. WholeBecause says why a cut-over has compared the whole table.
 	OnlyChanges  bool   `json:"only_changes,omitempty"`
 	WholeBecause string `json:"whole_because,omitempty"`
+}
+
+// RecentCheck is the state of the checks of a table's recently changed keys. The table's TableProof
+// shows a difference that they find.
+type RecentCheck struct {
+	// AsOfUnixMS is the start of the latest check with a result, and Keys the number of its keys.
+	AsOfUnixMS int64 `json:"as_of_unix_ms,omitempty"`
+	Keys       int64 `json:"keys,omitempty"`
+	// WaitingSinceUnixMS is the arrival of the oldest change that waits for a check, or 0.
+	WaitingSinceUnixMS int64 `json:"waiting_since_unix_ms,omitempty"`
+	// LeftToSweep says why only the next comparison of the whole table covers some changes.
+	LeftToSweep string `json:"left_to_sweep,omitempty"`
 }
 
 // StartCheck is the body of POST /millrace/v1/pipelines/{name}/checks.

@@ -29,6 +29,8 @@ type Selection struct {
 	// Where is a condition in the source's SQL. It is empty for all rows, and for a source without
 	// SQL.
 	Where string
+	// Keys, if it has values, replaces Where for a KeyScanner.
+	Keys Keys
 	// BatchRows is the largest number of rows in a batch.
 	BatchRows int
 }
