@@ -92,10 +92,13 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 
 // pipelinesOf returns the pipeline with a name, or all pipelines if the name is empty.
 func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
-	for _, stored := range s.Pipelines() {
-		if name != "" && stored.Name != name {
-			continue
-		}
+	var selected []*commandv1.Pipeline
+	if name == "" {
+		selected = s.Pipelines()
+	} else if stored, ok := s.Pipeline(name); ok {
+		selected = append(selected, stored)
+	}
+	for _, stored := range selected {
 		p := &pipeline.Pipeline{ID: stored.Id, Index: stored.Index, Created: time.UnixMilli(stored.CreatedUnixMs)}
 		var spec storedSpec
 		_ = json.Unmarshal([]byte(stored.Spec), &spec) // a pipeline from a damaged backup can still be deleted

@@ -29,13 +29,27 @@ func (s *State) Pipelines() []*commandv1.Pipeline {
 }
 
 // PipelineOf returns the name of a connector's pipeline, or "" if it has none.
-func (s *State) PipelineOf(connector string) string {
-	for name, p := range s.pipelines {
-		if hasMember(p, connector) {
-			return name
-		}
+func (s *State) PipelineOf(connector string) string { return s.owners[connector] }
+
+// Pipeline returns a pipeline. It must not be changed.
+func (s *State) Pipeline(name string) (*commandv1.Pipeline, bool) {
+	p, ok := s.pipelines[name]
+	return p, ok
+}
+
+func (s *State) storePipeline(p *commandv1.Pipeline) {
+	s.removePipeline(p.Name)
+	s.pipelines[p.Name] = p
+	for _, m := range p.Members {
+		s.owners[m.Connector] = p.Name
 	}
-	return ""
+}
+
+func (s *State) removePipeline(name string) {
+	for _, m := range s.pipelines[name].GetMembers() {
+		delete(s.owners, m.Connector)
+	}
+	delete(s.pipelines, name)
 }
 
 func hasMember(p *commandv1.Pipeline, connector string) bool {
@@ -79,7 +93,7 @@ func (s *State) putPipeline(index uint64, nowMS int64, put *commandv1.PutPipelin
 	if old != nil && old.Id == p.Id {
 		p.CreatedUnixMs = old.CreatedUnixMs
 	}
-	s.pipelines[p.Name] = p
+	s.storePipeline(p)
 	return nil
 }
 
@@ -102,7 +116,7 @@ func (s *State) deletePipeline(name string) error {
 	for _, m := range p.Members {
 		_ = s.deleteConnector(m.Connector) // members exist
 	}
-	delete(s.pipelines, name)
+	s.removePipeline(name)
 	return nil
 }
 

@@ -106,6 +106,8 @@ type State struct {
 	functions map[string]*commandv1.Function
 	// pipelines by name. They are immutable too.
 	pipelines map[string]*commandv1.Pipeline
+	// owners has the pipeline of each member. It is derived from pipelines.
+	owners map[string]string
 	// deaths of workers with a task (see deaths.go).
 	deaths map[UnitID]*commandv1.Deaths
 	// history is what users changed, oldest first (see history.go).
@@ -124,6 +126,7 @@ func New() *State {
 		drained:     map[string]bool{},
 		functions:   map[string]*commandv1.Function{},
 		pipelines:   map[string]*commandv1.Pipeline{},
+		owners:      map[string]string{},
 		deaths:      map[UnitID]*commandv1.Deaths{},
 	}
 }
@@ -544,7 +547,7 @@ func FromImage(img *commandv1.Image) (*State, error) {
 		s.functions[f.Name] = f
 	}
 	for _, p := range img.Pipelines {
-		s.pipelines[p.Name] = p
+		s.storePipeline(p)
 	}
 	s.noteDeaths(&commandv1.NoteDeaths{Deaths: img.Deaths})
 	for _, c := range img.History {

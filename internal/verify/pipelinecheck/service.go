@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -245,9 +244,8 @@ func (s *Service) claimTargets(pipeline string) (release func()) {
 
 // cutOver reports whether a pipeline has begun a cut-over. A reload would then destroy the application's new rows.
 func (s *Service) cutOver(name string) bool {
-	return slices.ContainsFunc(s.cluster.Pipelines(), func(p *pipeline.Pipeline) bool {
-		return p.Spec.Name == name && p.CutOver
-	})
+	p, err := s.cluster.Pipeline(name)
+	return err == nil && p.CutOver
 }
 
 // forgetDropped removes the results of tables that a pipeline's survey no longer has.
