@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 const batchBytes = 4 << 20
@@ -262,8 +263,7 @@ func (s *stream) follow(ctx context.Context) error {
 
 // consume handles what comes until the connection is lost.
 func (s *stream) consume(ctx context.Context, q *queue, lost <-chan error) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
+	tick := backoff.Tick(time.Second)
 	defer s.children.close()
 	lastFlush := time.Now()
 	for {
@@ -298,7 +298,8 @@ func (s *stream) consume(ctx context.Context, q *queue, lost <-chan error) error
 			if err := s.snap.Emit(ctx); err != nil {
 				return err
 			}
-		case <-tick.C:
+		case <-tick:
+			tick = backoff.Tick(time.Second)
 			s.children.close()
 			if s.report != nil {
 				s.report(s.status())

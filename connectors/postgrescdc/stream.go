@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 const (
@@ -202,16 +203,21 @@ func (s *stream) follow(ctx context.Context) error {
 
 // consume handles what comes until the connection is lost.
 func (s *stream) consume(ctx context.Context, r *receiver) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
+	tick := backoff.Tick(time.Second)
 	defer s.preloaded.hangUp()
 	// While a chunk waits, the stream asks for the server's position. The server reports it by itself, but late.
 	impatient, patience := time.NewTimer(askLongest), askLongest
 	defer impatient.Stop()
+	isAsking := true
 	ask := func(again time.Duration) {
-		if patience = again; !s.snap.Waits() {
+		isAsking = s.snap.Waits()
+		if !isAsking {
 			patience = askLongest
-		} else if !s.inTxn {
+			impatient.Stop()
+			return
+		}
+		patience = again
+		if !s.inTxn {
 			r.tell(true)
 		}
 		impatient.Reset(patience)
@@ -240,6 +246,10 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			if err := handle(); err != nil {
 				return err
 			}
+			if !isAsking && s.snap.Waits() {
+				isAsking = true
+				impatient.Reset(askLongest)
+			}
 		case f := <-s.snap.Calls:
 			f()
 			if err := s.snap.Emit(ctx); err != nil {
@@ -248,7 +258,8 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			ask(askShortest)
 		case <-impatient.C:
 			ask(min(2*patience, askLongest))
-		case <-tick.C:
+		case <-tick:
+			tick = backoff.Tick(time.Second)
 			s.preloaded.hangUp()
 			if s.report != nil {
 				now := s.status()

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // ConsumerOptions tune a consumer; the zero value reads committed records.
@@ -24,6 +26,8 @@ type ConsumerOptions struct {
 	MaxBytes int32
 	// MaxWait is how long a broker may hold a request while there is nothing; data ends the wait at once. Default 500 ms.
 	MaxWait time.Duration
+	// AssignsOnce promises a single call of Assign, so that an idle consumer can exceed MaxWait.
+	AssignsOnce bool
 	// stall is for how long ReadRange may get no further; 0: as long as its context lasts.
 	stall time.Duration
 }
@@ -196,8 +200,7 @@ func (k *Consumer) run(ctx context.Context) {
 	ended := make(chan int32)
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
+	tick := backoff.Tick(time.Second)
 	for {
 		leaders, err := k.leaders()
 		if err != nil {
@@ -221,7 +224,8 @@ func (k *Consumer) run(ctx context.Context) {
 		case id := <-ended:
 			delete(fetching, id)
 		case <-k.wake:
-		case <-tick.C:
+		case <-tick:
+			tick = backoff.Tick(time.Second)
 		}
 	}
 }
@@ -369,6 +373,9 @@ func (k *Consumer) request(id int32) (*sarama.FetchRequest, map[TopicPartition]p
 		if p.broker == id && !p.busy {
 			asked[tp] = position{next: p.next, gen: p.gen}
 		}
+	}
+	if k.mayWaitLong(len(asked)) {
+		req.MaxWaitTime = int32(idleWait / time.Millisecond)
 	}
 	// I8: the partitions share MaxBytes. The bound of the whole answer is out of reach on purpose: when the embedded broker (kfake)
 	// meets it in the middle of a partition, it leaves out that partition's list of aborted transactions, and records

@@ -52,7 +52,7 @@ func FollowKeys(ctx context.Context, c Config, a *Admin, topic string, keys []st
 
 // tail calls each for all committed messages from some offsets on. It waits for brokers that are away.
 func tail(ctx context.Context, c Config, from map[TopicPartition]int64, each func(*Fetched) error) error {
-	k, err := NewConsumer(ctx, c, ConsumerOptions{})
+	k, err := NewConsumer(ctx, c, ConsumerOptions{AssignsOnce: true})
 	if err != nil {
 		return err
 	}

@@ -233,7 +233,7 @@ func Run(ctx context.Context, d runner.Deps, o Options) (err error) {
 		d.Signals.Set(parking.Signals(nil))
 		defer d.Signals.Set(nil)
 	}
-	fetch := kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes)}
+	fetch := kafka.ConsumerOptions{MaxBytes: d.Settings.FetchBytes(fetchBytes), AssignsOnce: true}
 	if o.State != nil && o.State.Operator != nil {
 		fetch.MaxBytes = d.Settings.FetchBytes(stateFetchBytes)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/function/hosting"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/deadletter"
 )
@@ -566,7 +567,7 @@ func (d Deps) WatchInput(ctx context.Context, a *kafka.Admin, mine []kafka.Topic
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(wait):
+		case <-backoff.Tick(wait):
 		}
 		bounded, cancel := context.WithTimeout(ctx, inputLimit)
 		now, err := d.input(bounded, a, wait/2)

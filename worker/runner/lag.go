@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 const (
@@ -50,13 +51,11 @@ func (d Deps) Behind(ctx context.Context, a *kafka.Admin, mine []kafka.TopicPart
 // WatchLag reports the lag while the task's consumer fetches nothing: the task is paused, or waits for its target or
 // function. It returns nil when ctx ends.
 func (d Deps) WatchLag(ctx context.Context, a *kafka.Admin, mine []kafka.TopicPartition, b *Backlog) error {
-	tick := time.NewTicker(watchLagEvery)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-backoff.Tick(watchLagEvery):
 		}
 		var err error
 		switch {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // OutsideEvery is how often the group's offsets are compared with those that a task has stored.
@@ -25,7 +26,7 @@ func (d Deps) WatchOutside(ctx context.Context, every time.Duration,
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(every):
+		case <-backoff.Tick(every):
 		}
 		bounded, cancel := context.WithTimeout(ctx, 10*time.Second)
 		changed, err := undo(bounded)

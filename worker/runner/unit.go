@@ -284,8 +284,6 @@ func (u *Unit) once(ctx context.Context, live *Live, attempt Attempt) error {
 	guarded := Guard(u.Logger, func() error { return attempt(run, live) })
 	go func() { done <- guarded() }()
 	began := time.Now()
-	tick := time.NewTicker(u.Policy.tick())
-	defer tick.Stop()
 	var why error
 	for why == nil {
 		select {
@@ -296,7 +294,7 @@ func (u *Unit) once(ctx context.Context, live *Live, attempt Attempt) error {
 			if ended := u.finishCalls(live, done); ended {
 				return why
 			}
-		case <-tick.C:
+		case <-backoff.Tick(u.Policy.tick()):
 			live.look(u.Gate.Paused(), u.Progress.lag.Load())
 			// One that does well for a while has a clean slate.
 			if live.calmSince().Sub(began) > u.Policy.Max {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -26,7 +27,12 @@ type reader struct {
 	rest   []kafka.Fetched // of the last answer
 	seams  []seam
 	passed map[kafka.TopicPartition]kafka.Position
+	// timeouts counts the polls since the last answer.
+	timeouts int
 }
+
+// idleTimeouts is the number of empty polls after which a reader wakes together with other tasks.
+const idleTimeouts = 5
 
 // seek forgets all that was read, and continues at the offsets.
 func (r *reader) seek(ctx context.Context, from map[kafka.TopicPartition]int64) error {
@@ -40,7 +46,8 @@ func (r *reader) seek(ctx context.Context, from map[kafka.TopicPartition]int64) 
 // connect replaces the consumer. The old one would first wait for the answer to its open request.
 func (r *reader) connect(ctx context.Context, from map[kafka.TopicPartition]int64) error {
 	r.close()
-	c, err := kafka.NewConsumer(ctx, r.deps.Kafka, kafka.ConsumerOptions{MaxBytes: r.deps.Settings.FetchBytes(fetchBytes)})
+	options := kafka.ConsumerOptions{MaxBytes: r.deps.Settings.FetchBytes(fetchBytes), AssignsOnce: true}
+	c, err := kafka.NewConsumer(ctx, r.deps.Kafka, options)
 	if err != nil {
 		return err
 	}
@@ -139,6 +146,9 @@ func (r *reader) park(ctx context.Context) error {
 
 // poll waits for messages for so long, but no longer than offsets may wait to be stored.
 func (r *reader) poll(ctx context.Context, most time.Duration) ([]kafka.Fetched, error) {
+	if most >= commitEvery && r.timeouts >= idleTimeouts {
+		most = backoff.Align(commitEvery)
+	}
 	wait, cancel := context.WithTimeout(ctx, min(most, commitEvery))
 	defer cancel()
 	msgs, err := r.consumer.Poll(wait)
@@ -146,9 +156,11 @@ func (r *reader) poll(ctx context.Context, most time.Duration) ([]kafka.Fetched,
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case errors.Is(err, context.DeadlineExceeded):
+		r.timeouts++
 		return nil, nil
 	case err != nil:
 		return nil, r.deps.Explain(err)
 	}
+	r.timeouts = 0
 	return msgs, nil
 }

@@ -38,7 +38,7 @@ func (f *Fleet) Lead(ctx context.Context, term Term) {
 		running.Go(s.Wait)
 	})
 	defer f.begin(Term{}, nil)
-	for ; ctx.Err() == nil; _ = backoff.Sleep(ctx, idlePause) {
+	for ; ctx.Err() == nil; _ = backoff.Sleep(ctx, backoff.Align(idlePause)) {
 		f.mu.Lock()
 		f.reconcile()
 		f.mu.Unlock()
@@ -52,9 +52,9 @@ func (f *Fleet) begin(term Term, start func(name string)) {
 }
 
 func (f *Fleet) reconcile() {
-	names := f.term.Names()
+	names := slices.Sorted(slices.Values(f.term.Names()))
 	for name := range f.byName {
-		if !slices.Contains(names, name) {
+		if _, exists := slices.BinarySearch(names, name); !exists {
 			f.remove(name)
 		}
 	}

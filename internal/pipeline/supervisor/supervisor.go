@@ -35,7 +35,7 @@ type Pipeline interface {
 // Chore is periodic work for a pipeline that changes no rows.
 type Chore struct {
 	Run func(ctx context.Context, s *Supervisor)
-	// Pause precedes each run.
+	// Pause precedes each run. backoff.Align shortens it.
 	Pause time.Duration
 	// EndsWithRevision means that a change of the pipeline cancels a run.
 	EndsWithRevision bool
@@ -117,10 +117,11 @@ func (s *Supervisor) loop(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause, least := idlePause, time.Duration(0)
 		s.guard(func() { pause, least = s.round(ctx) })
+		due := backoff.Tick(pause)
 		_ = backoff.Sleep(ctx, least) // the loop checks ctx
 		select {
 		case <-s.wake:
-		case <-time.After(pause - least):
+		case <-due:
 		case <-ctx.Done():
 		}
 	}
@@ -206,13 +207,14 @@ func (s *Supervisor) sendMessages(ctx context.Context) {
 }
 
 func (s *Supervisor) repeat(ctx context.Context, chore Chore) {
-	for backoff.Sleep(ctx, chore.Pause) == nil {
-		var revised chan struct{}
-		if chore.EndsWithRevision {
-			s.mu.Lock()
-			revised = s.revised
-			s.mu.Unlock()
+	for backoff.Sleep(ctx, backoff.Align(chore.Pause)) == nil {
+		if !chore.EndsWithRevision {
+			s.guard(func() { chore.Run(ctx, s) })
+			continue
 		}
+		s.mu.Lock()
+		revised := s.revised
+		s.mu.Unlock()
 		run, cancel := s.until(ctx, revised)
 		s.guard(func() { chore.Run(run, s) })
 		cancel()

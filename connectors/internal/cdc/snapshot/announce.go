@@ -151,7 +151,7 @@ func (n *Snapshot[K, P, T]) keepAnnouncing(ctx context.Context) error {
 		}
 		select {
 		case <-n.announcer.wake:
-		case <-time.After(announceEvery):
+		case <-backoff.Tick(announceEvery):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
