@@ -18,6 +18,8 @@ const (
 	clickHouse = "chdb"
 	// secondMariaDB is another instance, which can be a replica of the first.
 	secondMariaDB = mariadb + "-second"
+	// crowdedPostgres has slots and connections for 500 pipelines.
+	crowdedPostgres = postgres + "-crowded"
 )
 
 // server is a running database server.
@@ -35,7 +37,10 @@ func (e *env) database(ctx context.Context, name string) (server, error) {
 	if name == secondMariaDB {
 		args = append(args, "--opt", "server-id=2")
 	}
-	if kind == postgres { // a subscription waits for the second setting before it starts a worker
+	if name == crowdedPostgres {
+		args = append(args, "--opt", "max_replication_slots=520", "--opt", "max_wal_senders=520",
+			"--opt", "max_connections=4000")
+	} else if kind == postgres { // a subscription waits for the second setting before it starts a worker
 		args = append(args, "--opt", "max_locks_per_transaction=1024", "--opt", "wal_retrieve_retry_interval=100")
 	} else if kind != clickHouse {
 		args = append(args, "--opt", "innodb_buffer_pool_size=1G",

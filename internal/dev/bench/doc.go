@@ -14,6 +14,8 @@
 //
 //	go run ./internal/dev/bench -parts slow -cases go:step:even,http:target:tail -rounds 1
 //
+// The part idle measures the processor time and memory of three nodes with -pipelines idle pipelines.
+//
 // A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is noise. For each system and
 // table it measures
 //

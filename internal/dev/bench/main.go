@@ -23,6 +23,7 @@ type options struct {
 	out, doc                           string
 	format, profile, functionProfile   string
 	routes, systems, sizes, timed      string
+	pipelines                          int
 	cases                              string
 	slowSeconds, transactions          int
 }
@@ -38,7 +39,7 @@ func main() {
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
 	flag.StringVar(&parts, "parts", "copy,fleet,slow,rates,latency,sink,decoder",
 		"what to measure: copy, fleet, slow, rates, latency, sink, decoder, iceberg, failover, function, call, "+
-			"service, counting, join, keys; "+
+			"service, counting, join, keys, idle; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
@@ -53,6 +54,7 @@ func main() {
 	flag.StringVar(&o.cases, "cases", slowCases, "slow: cases as HANDLER:PLACE:LOAD, of go, python, typescript or http; "+
 		"step or target; even, tail, update, uncapped, hang, compute (only go) or memory")
 	flag.IntVar(&o.slowSeconds, "slow-seconds", 4, "slow: how long each rate is measured, after its warm-up")
+	flag.IntVar(&o.pipelines, "pipelines", 200, "idle: number of pipelines, at most 500")
 	flag.BoolVar(&o.alone, "alone", false, "measure Millrace only")
 	flag.StringVar(&o.against, "against", "", "copy, rates, latency, sink: another millrace binary to compare with")
 	flag.StringVar(&o.format, "format", "canal-json", "what Millrace writes: canal-json, its default, or debezium-json as Debezium does")
@@ -93,7 +95,7 @@ func run(ctx context.Context, o options) (err error) {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context, *env, options) error
-	}{{"copy", copies}, {"fleet", fleetLoads}, {"slow", slowFunctions}, {"failover", failover}} {
+	}{{"copy", copies}, {"fleet", fleetLoads}, {"slow", slowFunctions}, {"failover", failover}, {"idle", idlePipelines}} {
 		if !slices.Contains(o.parts, part.name) {
 			continue
 		}
