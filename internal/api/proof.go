@@ -8,9 +8,11 @@ import (
 
 // VerifySettings control the comparison of a pipeline's sources with its targets.
 type VerifySettings struct {
-	// Every is the pause between two background comparisons of a table, such as 1h, or off. The default is 10m.
+	// Every is the pause between two background comparisons of a table, such as 1h, or off. The default is 10m,
+	// and longer for the large tables of a large database.
 	Every string `json:"every,omitempty" yaml:"every,omitempty"`
-	// RowsPerSecond limits the background comparison. The default is 5,000.
+	// RowsPerSecond limits the background comparison. By default, all pipelines of a database server
+	// share the rate in the node setting sweep-rows-per-second.
 	RowsPerSecond int `json:"rows_per_second,omitempty" yaml:"rows_per_second,omitempty"`
 	// Repair says whether the background comparison repairs a table that differs. The default is true,
 	// except in a pipeline that an earlier release has created.

@@ -217,6 +217,7 @@ func Node() *configdef.Spec {
 			Group:   "Timing",
 			Doc:     "Number of running tasks that move at the same time, to a new worker or away from a drained one. Use the same value on all coordinators.",
 		},
+		sweepRateKey(),
 		{
 			Name:    NodeSnapEntries,
 			Type:    configdef.Int,
