@@ -1392,7 +1392,9 @@ type Hello struct {
 	// plugins. An older worker sends none.
 	Plugins []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
 	// The address at which the worker hosts instances of functions; empty: it hosts none. Protocol 8.
-	HostAddr      string `protobuf:"bytes,8,opt,name=host_addr,json=hostAddr,proto3" json:"host_addr,omitempty"`
+	HostAddr string `protobuf:"bytes,8,opt,name=host_addr,json=hostAddr,proto3" json:"host_addr,omitempty"`
+	// As in Heartbeat.
+	WantedLeaseMs int64 `protobuf:"varint,12,opt,name=wanted_lease_ms,json=wantedLeaseMs,proto3" json:"wanted_lease_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1481,6 +1483,13 @@ func (x *Hello) GetHostAddr() string {
 		return x.HostAddr
 	}
 	return ""
+}
+
+func (x *Hello) GetWantedLeaseMs() int64 {
+	if x != nil {
+		return x.WantedLeaseMs
+	}
+	return 0
 }
 
 // Death is the end of a worker's process for want of memory, or by a crash.
@@ -1616,9 +1625,11 @@ type Welcome struct {
 	// The newest protocol that the leader speaks.
 	Protocol uint32 `protobuf:"varint,4,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	// What nodes sign requests to each other with; empty: the cluster has none yet. Protocol 4.
-	NodeKey       []byte `protobuf:"bytes,5,opt,name=node_key,json=nodeKey,proto3" json:"node_key,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	NodeKey []byte `protobuf:"bytes,5,opt,name=node_key,json=nodeKey,proto3" json:"node_key,omitempty"`
+	// The lease for the hello, if it is longer than lease_ms. Protocol 8.
+	GrantedLeaseMs int64 `protobuf:"varint,6,opt,name=granted_lease_ms,json=grantedLeaseMs,proto3" json:"granted_lease_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Welcome) Reset() {
@@ -1686,6 +1697,13 @@ func (x *Welcome) GetNodeKey() []byte {
 	return nil
 }
 
+func (x *Welcome) GetGrantedLeaseMs() int64 {
+	if x != nil {
+		return x.GrantedLeaseMs
+	}
+	return 0
+}
+
 // Heartbeat renews the lease and carries what has changed since the last one that was acknowledged.
 type Heartbeat struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1698,7 +1716,9 @@ type Heartbeat struct {
 	// The worker is about to end: its units are to move to others while they still run here. Protocol 2.
 	Draining bool `protobuf:"varint,6,opt,name=draining,proto3" json:"draining,omitempty"`
 	// Replaces Hello.plugins unless it is empty: a slow program is registered after the worker's start.
-	Plugins       []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
+	Plugins []string `protobuf:"bytes,7,rep,name=plugins,proto3" json:"plugins,omitempty"`
+	// A worker on a busy machine asks for this lease in place of Welcome.lease_ms. Protocol 8.
+	WantedLeaseMs int64 `protobuf:"varint,12,opt,name=wanted_lease_ms,json=wantedLeaseMs,proto3" json:"wanted_lease_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1782,12 +1802,21 @@ func (x *Heartbeat) GetPlugins() []string {
 	return nil
 }
 
+func (x *Heartbeat) GetWantedLeaseMs() int64 {
+	if x != nil {
+		return x.WantedLeaseMs
+	}
+	return 0
+}
+
 // HeartbeatAck extends the lease counted from the sending of heartbeat seq (0: the hello).
 type HeartbeatAck struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Seq   uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The lease for this heartbeat, if it is longer than Welcome.lease_ms. Protocol 8.
+	GrantedLeaseMs int64 `protobuf:"varint,2,opt,name=granted_lease_ms,json=grantedLeaseMs,proto3" json:"granted_lease_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HeartbeatAck) Reset() {
@@ -1823,6 +1852,13 @@ func (*HeartbeatAck) Descriptor() ([]byte, []int) {
 func (x *HeartbeatAck) GetSeq() uint64 {
 	if x != nil {
 		return x.Seq
+	}
+	return 0
+}
+
+func (x *HeartbeatAck) GetGrantedLeaseMs() int64 {
+	if x != nil {
+		return x.GrantedLeaseMs
 	}
 	return 0
 }
@@ -4865,7 +4901,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x04data\x18\x03 \x01(\tR\x04data\"8\n" +
 	"\x04Unit\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x12\n" +
-	"\x04task\x18\x02 \x01(\x05R\x04task\"\xb2\x02\n" +
+	"\x04task\x18\x02 \x01(\x05R\x04task\"\xda\x02\n" +
 	"\x05Hello\x121\n" +
 	"\x04node\x18\x01 \x01(\v2\x1d.millrace.cluster.v1.NodeInfoR\x04node\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x126\n" +
@@ -4874,7 +4910,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0foldest_protocol\x18\x05 \x01(\rR\x0eoldestProtocol\x120\n" +
 	"\x05death\x18\x06 \x01(\v2\x1a.millrace.cluster.v1.DeathR\x05death\x12\x18\n" +
 	"\aplugins\x18\a \x03(\tR\aplugins\x12\x1b\n" +
-	"\thost_addr\x18\b \x01(\tR\bhostAddr\"\x9a\x01\n" +
+	"\thost_addr\x18\b \x01(\tR\bhostAddr\x12&\n" +
+	"\x0fwanted_lease_ms\x18\f \x01(\x03R\rwantedLeaseMs\"\x9a\x01\n" +
 	"\x05Death\x12\x17\n" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12/\n" +
@@ -4882,13 +4919,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x05alone\x18\x04 \x01(\v2\x19.millrace.cluster.v1.UnitR\x05alone\"N\n" +
 	"\aRunning\x12-\n" +
 	"\x04unit\x18\x01 \x01(\v2\x19.millrace.cluster.v1.UnitR\x04unit\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xc6\x01\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\xf0\x01\n" +
 	"\aWelcome\x12\x19\n" +
 	"\blease_ms\x18\x01 \x01(\x03R\aleaseMs\x122\n" +
 	"\x15heartbeat_interval_ms\x18\x02 \x01(\x03R\x13heartbeatIntervalMs\x125\n" +
 	"\x04info\x18\x03 \x01(\v2!.millrace.cluster.v1.InfoResponseR\x04info\x12\x1a\n" +
 	"\bprotocol\x18\x04 \x01(\rR\bprotocol\x12\x19\n" +
-	"\bnode_key\x18\x05 \x01(\fR\anodeKey\"\x9f\x02\n" +
+	"\bnode_key\x18\x05 \x01(\fR\anodeKey\x12(\n" +
+	"\x10granted_lease_ms\x18\x06 \x01(\x03R\x0egrantedLeaseMs\"\xc7\x02\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12;\n" +
 	"\bstatuses\x18\x02 \x03(\v2\x1f.millrace.cluster.v1.UnitStatusR\bstatuses\x126\n" +
@@ -4896,9 +4934,11 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\aleaving\x18\x04 \x01(\bR\aleaving\x12;\n" +
 	"\asignals\x18\x05 \x03(\v2!.millrace.cluster.v1.SignalResultR\asignals\x12\x1a\n" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x18\n" +
-	"\aplugins\x18\a \x03(\tR\aplugins\" \n" +
+	"\aplugins\x18\a \x03(\tR\aplugins\x12&\n" +
+	"\x0fwanted_lease_ms\x18\f \x01(\x03R\rwantedLeaseMs\"J\n" +
 	"\fHeartbeatAck\x12\x10\n" +
-	"\x03seq\x18\x01 \x01(\x04R\x03seq\"\xb3\x01\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12(\n" +
+	"\x10granted_lease_ms\x18\x02 \x01(\x03R\x0egrantedLeaseMs\"\xb3\x01\n" +
 	"\vAssignments\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12A\n" +
 	"\vassignments\x18\x02 \x03(\v2\x1f.millrace.cluster.v1.AssignmentR\vassignments\x12\x16\n" +

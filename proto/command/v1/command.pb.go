@@ -1528,7 +1528,10 @@ type SetCluster struct {
 	// What is added to Raft's indexes to make the state's, and with them epochs: targets remember those of clusters that were there before. Needs protocol 3.
 	IndexBase uint64 `protobuf:"varint,4,opt,name=index_base,json=indexBase,proto3" json:"index_base,omitempty"`
 	// What nodes sign requests to each other with. Whoever has it can act as any user; it is no part of backups. Needs protocol 4.
-	NodeKey       []byte `protobuf:"bytes,5,opt,name=node_key,json=nodeKey,proto3" json:"node_key,omitempty"`
+	NodeKey []byte `protobuf:"bytes,5,opt,name=node_key,json=nodeKey,proto3" json:"node_key,omitempty"`
+	// No worker has a longer lease, so a new leader waits for this time. 0: lease-ms is the bound.
+	// Coordinators before protocol 8 ignore it.
+	LeaseBoundMs  int64 `protobuf:"varint,6,opt,name=lease_bound_ms,json=leaseBoundMs,proto3" json:"lease_bound_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1596,6 +1599,13 @@ func (x *SetCluster) GetNodeKey() []byte {
 		return x.NodeKey
 	}
 	return nil
+}
+
+func (x *SetCluster) GetLeaseBoundMs() int64 {
+	if x != nil {
+		return x.LeaseBoundMs
+	}
+	return 0
 }
 
 // AddTopics notes topics that a connector's tasks have used. A node that does not know it shows fewer topics until its next Raft snapshot
@@ -3333,7 +3343,7 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"8\n" +
 	"\bSetDrain\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
-	"\adrained\x18\x02 \x01(\bR\adrained\"\xa8\x01\n" +
+	"\adrained\x18\x02 \x01(\bR\adrained\"\xce\x01\n" +
 	"\n" +
 	"SetCluster\x12\x1d\n" +
 	"\n" +
@@ -3342,7 +3352,8 @@ const file_command_v1_command_proto_rawDesc = "" +
 	"\x0fembedded_broker\x18\x03 \x01(\bR\x0eembeddedBroker\x12\x1d\n" +
 	"\n" +
 	"index_base\x18\x04 \x01(\x04R\tindexBase\x12\x19\n" +
-	"\bnode_key\x18\x05 \x01(\fR\anodeKey\"W\n" +
+	"\bnode_key\x18\x05 \x01(\fR\anodeKey\x12$\n" +
+	"\x0elease_bound_ms\x18\x06 \x01(\x03R\fleaseBoundMs\"W\n" +
 	"\tAddTopics\x12\x1c\n" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x04R\x05since\x12\x16\n" +
