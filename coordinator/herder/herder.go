@@ -547,12 +547,17 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 		Name:    name,
 		Type:    typeOf(c),
 		State:   units[state.PlanningHalf].state,
-		Tasks:   []api.TaskProgress{},
+		Tasks:   h.taskProgress(c, units),
 		Notices: h.noted(name),
 	}
 	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok {
 		out.Type = string(p.Kind)
 	}
+	return out, nil
+}
+
+func (h *Herder) taskProgress(c *state.Connector, units map[int32]unit) []api.TaskProgress {
+	tasks := []api.TaskProgress{}
 	for i := range c.TaskConfigs {
 		u := units[int32(i)]
 		p := u.s.GetProgress()
@@ -576,9 +581,9 @@ func (h *Herder) Progress(name string) (*api.Progress, error) {
 			t.MarkedTables = markedTables(p)
 			t.Markers, t.Gap, t.MissedDeletes = markersOf(p), gapOf(p), p.ReadMissedDeletes()
 		}
-		out.Tasks = append(out.Tasks, t)
+		tasks = append(tasks, t)
 	}
-	return out, nil
+	return tasks
 }
 
 func stalled(s *clusterv1.Stall) *api.Stalled {

@@ -232,15 +232,13 @@ func (c pipelineCluster) Report(name string) pipeline.Report {
 	if err != nil {
 		return pipeline.Report{}
 	}
-	progress, err := c.h.Progress(name)
-	if err != nil {
-		return pipeline.Report{}
-	}
+	units := c.h.units(connector)
+	tasks := c.h.taskProgress(connector, units)
 	outdated := func(t api.TaskProgress) bool { return t.Epoch < connector.Generation }
 	return pipeline.Report{
-		Tasks: progress.Tasks, Problems: c.h.judge(connector, c.h.units(connector)),
-		Current: connector.PlannedIndex == connector.ConfigIndex && len(progress.Tasks) > 0 &&
-			!slices.ContainsFunc(progress.Tasks, outdated),
+		Tasks: tasks, Problems: c.h.judge(connector, units),
+		Current: connector.PlannedIndex == connector.ConfigIndex && len(tasks) > 0 &&
+			!slices.ContainsFunc(tasks, outdated),
 	}
 }
 

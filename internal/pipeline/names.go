@@ -41,11 +41,6 @@ func anyOf(patterns ...string) string {
 	return "(?-i:" + strings.Join(expressions, "|") + ")"
 }
 
-// matcher returns a test of whether any valid pattern matches a schema.table.
-func matcher(patterns ...string) func(table string) bool {
-	return regexp.MustCompile("^" + anyOf(patterns...) + "$").MatchString
-}
-
 // rule gives the tables whose topics match a format of names. A table's topic is source.schema.table.
 type rule struct {
 	topics *regexp.Regexp

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,7 +58,7 @@ type Service struct {
 	leads atomic.Bool
 
 	mu sync.Mutex // guards: all below
-	// entries has the tables of each sink.
+	// entries has the tables of each pipeline.
 	entries map[string]map[tableID]entry
 	checks  []*check
 	// altering has the pipelines whose targets get indexes or a cut-over right now.
@@ -99,6 +100,12 @@ func (s *Service) forgetReplaced() {
 // tableID names a table's copy by its connectors, and the table's schema.name.
 type tableID struct{ source, sink, table string }
 
+// pipeline returns the pipeline's name, with which the names of its connectors begin.
+func (id tableID) pipeline() string {
+	name, _, _ := strings.Cut(id.sink, ".")
+	return name
+}
+
 func (id tableID) key() string { return KeyPrefix + id.sink + "/" + id.source + "/" + id.table }
 
 // entry has the stored results of the jobs for a copy. Other versions read it. Earlier releases have
@@ -125,22 +132,22 @@ func (e entry) id() tableID { return tableID{e.Proof.Source, e.Proof.Sink, e.Pro
 func (s *Service) entry(id tableID) entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.entries[id.sink][id]
+	return s.entries[id.pipeline()][id]
 }
 
 // set needs the lock.
 func (s *Service) set(e entry) {
-	if s.entries[e.Proof.Sink] == nil {
-		s.entries[e.Proof.Sink] = map[tableID]entry{}
+	if s.entries[e.id().pipeline()] == nil {
+		s.entries[e.id().pipeline()] = map[tableID]entry{}
 	}
-	s.entries[e.Proof.Sink][e.id()] = e
+	s.entries[e.id().pipeline()][e.id()] = e
 }
 
 // update changes and stores an entry.
 func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.entries[id.sink][id]
+	e := s.entries[id.pipeline()][id]
 	change(&e)
 	e.Pipeline, e.Proof.Source, e.Proof.Sink, e.Proof.Table = pipeline, id.source, id.sink, id.table
 	s.set(e)
@@ -169,7 +176,7 @@ func (s *Service) record(pipeline string, p result) {
 func (s *Service) remove(id tableID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.entries[id.sink], id)
+	delete(s.entries[id.pipeline()], id)
 	s.cluster.Store(id.key(), nil)
 }
 
@@ -177,7 +184,7 @@ func (s *Service) remove(id tableID) {
 func (s *Service) forget(gone func(entry) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for sink, tables := range s.entries {
+	for name, tables := range s.entries {
 		for id, e := range tables {
 			if gone(e) {
 				delete(tables, id)
@@ -185,7 +192,7 @@ func (s *Service) forget(gone func(entry) bool) {
 			}
 		}
 		if len(tables) == 0 {
-			delete(s.entries, sink)
+			delete(s.entries, name)
 		}
 	}
 }
@@ -196,7 +203,7 @@ func (s *Service) restore(stored map[string][]byte) {
 	defer s.mu.Unlock()
 	for _, value := range stored {
 		var e entry
-		if json.Unmarshal(value, &e) == nil && !e.Visited.Before(s.entries[e.Proof.Sink][e.id()].Visited) {
+		if json.Unmarshal(value, &e) == nil && !e.Visited.Before(s.entries[e.id().pipeline()][e.id()].Visited) {
 			s.set(e)
 		}
 	}
@@ -206,11 +213,9 @@ func (s *Service) restore(stored map[string][]byte) {
 func (s *Service) Proofs(pipeline string) (list []api.TableProof) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, tables := range s.entries {
-		for _, e := range tables {
-			if e.Pipeline == pipeline && e.Proof.Result != "" {
-				list = append(list, e.Proof)
-			}
+	for _, e := range s.entries[pipeline] {
+		if e.Pipeline == pipeline && e.Proof.Result != "" {
+			list = append(list, e.Proof)
 		}
 	}
 	return list
