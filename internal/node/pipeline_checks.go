@@ -31,6 +31,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	pipelines.TakesTransactions, pipelines.IsDeterministic = n.takesTransactions, n.isDeterministic
+	pipelines.SweepRates = config.SweepRates(n.v)
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {

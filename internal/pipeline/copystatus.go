@@ -40,6 +40,7 @@ func (s *Service) Findings(sink string) (list []health.Problem) {
 			Message: fmt.Sprintf("The comparison of %d tables, such as %s, is overdue. Their copies may differ "+
 				"even if the last result is equal.", len(late), slices.Min(late)),
 			Fix: "End the locks or queries that hold up the comparison in the source or the target. " +
+				"If the pipeline always lags, raise verify.rows_per_second. " +
 				shell.Command("millrace pipeline verify", name) + " compares the tables now.",
 		})
 	}

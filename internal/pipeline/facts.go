@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -84,6 +85,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 	}
 	selected, damage, hasOneSource := selection(o.Spec), o.damageIn(sink), len(o.With(api.RoleSource)) == 1
 	for _, task := range tasks {
+		hasLag := false
 		for _, t := range task.Tables {
 			// A sink knows a table's source only from its first event on.
 			isOfSource := t.Source == source.Name || t.Source == "" && hasOneSource
@@ -101,6 +103,10 @@ func (o observation) stream(source, sink Member) control.Stream {
 			}
 			if foreign[t.Table] { // no comparison, repair or reload can help
 				facts.State = control.TablePaused
+			}
+			if t.State == api.TableStreaming && !hasLag { // it is the same for all such tables of a task
+				t.LagMS = max(t.LagMS, 0)
+				s.Lag, hasLag = max(s.Lag, time.Duration(o.lag(t, sink))*time.Millisecond), true
 			}
 			s.Tables[t.Table] = facts
 		}

@@ -42,7 +42,9 @@ type Checks interface {
 // Lead supervises all pipelines until ctx ends.
 func (s *Service) Lead(ctx context.Context, memory Memory, checks Checks, log *slog.Logger) {
 	defer s.watchers.Clear()
+	budget := supervisor.NewBudget()
 	forget := func(name string) {
+		budget.Forget(name)
 		if w, known := s.watchers.LoadAndDelete(name); known {
 			w.(*watcher).board.close()
 		}
@@ -67,7 +69,7 @@ func (s *Service) Lead(ctx context.Context, memory Memory, checks Checks, log *s
 		s.watchers.Store(name, w)
 		return supervisor.Config{
 			Pipeline: w, Chores: append(w.chores(), checks.Chores(name)...), States: states, Copies: copies,
-			NewToken: s.NewToken, Log: w.log,
+			NewToken: s.NewToken, Log: w.log, Account: supervisor.Account{Budget: budget, Pipeline: name},
 		}
 	}})
 }

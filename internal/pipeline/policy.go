@@ -12,7 +12,7 @@ import (
 
 const (
 	defaultCompareEvery = 10 * time.Minute
-	// DefaultRowsPerSecond is the rate of a pipeline's routine comparisons.
+	// DefaultRowsPerSecond is the rate of the routine comparisons on one server.
 	DefaultRowsPerSecond = 5000
 )
 

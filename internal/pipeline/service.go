@@ -28,6 +28,8 @@ type Service struct {
 	Comparisons func(pipeline string) []api.RunningComparison
 	// TakesTransactions asks the function in a step's keys for its kind. It is optional, like Proofs.
 	TakesTransactions func(ctx context.Context, keys map[string]string) (bool, error)
+	// SweepRates has the budgets of servers, as config.SweepRates returns them. It is optional, like Proofs.
+	SweepRates map[string]int
 
 	cluster Cluster
 	surveys surveys

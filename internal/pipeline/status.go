@@ -46,8 +46,10 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	if err != nil {
 		return nil, err
 	}
+	var sweep []string
 	if sup := s.fleet.Get(name); sup != nil {
 		sup.Refresh()
+		sup.Read(func(copies *control.Pipeline) { sweep = sweepNotes(p, copies) })
 	}
 	o := s.observe(p)
 	status, b := o.status(), s.boardOf(name)
@@ -58,6 +60,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 	status.Problems = append(status.Problems, o.answerWarnings()...)
 	status.Notes = append(status.Notes, o.oldValueNotes()...)
 	status.Notes = append(status.Notes, o.transactionNotes()...)
+	status.Notes = append(status.Notes, sweep...)
 	for _, f := range s.functionsOf(p) {
 		if note := o.holdNote(f); note != "" {
 			status.Notes = append(status.Notes, note)

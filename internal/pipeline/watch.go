@@ -26,8 +26,9 @@ type watcher struct {
 	checks  Checks
 	log     *slog.Logger
 	board   *board
-	// rules and the latest observation belong to the supervisor's lock.
+	// rules, limits and the latest observation belong to the supervisor's lock.
 	rules  *rulebook
+	limits sweepLimits
 	latest observation
 }
 
@@ -37,7 +38,7 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 		return view, "", false
 	}
 	if w.rules == nil || w.rules.Index != p.Index {
-		w.rules = newRulebook(p)
+		w.rules, w.limits = newRulebook(p), sweepLimitsOf(p, w.service.SweepRates)
 	}
 	rules, versions, o := w.rules, map[string]string{}, w.service.observe(p)
 	w.latest = o
@@ -48,7 +49,7 @@ func (w *watcher) Observe() (view control.View, revision string, exists bool) {
 	}
 	view = control.View{
 		Streams: o.streams(), Parts: o.parts(), Every: p.CompareEvery(), OrphanedGaps: w.orphanedGaps(o),
-		RowsPerSecond: cmp.Or(p.Verify().RowsPerSecond, DefaultRowsPerSecond),
+		RowsPerSecond: w.limits.rowsPerSecond, Servers: w.limits.servers, AdaptsPause: p.Verify().Every == "",
 		Describe: func(id control.ID) (control.Policy, string, bool) {
 			r := rules.rulesOf(id)
 			var used []string

@@ -45,6 +45,8 @@ type Options struct {
 	ChunkRows int
 	// RowsPerSecond bounds how many rows are compared in a second; 0: no bound.
 	RowsPerSecond int
+	// Pace replaces RowsPerSecond. It takes the rows of a read, and returns when the next may begin. Optional.
+	Pace func(ctx context.Context, rows int) error
 	// Exact has every row compared here, not by sums that the databases compute.
 	Exact bool
 	// After is the key to go on behind, as Report.UpTo had it.
@@ -411,6 +413,15 @@ func (c *Comparison) between(ctx context.Context, upTo []string, kept keptRows, 
 
 // pace waits as long as RowsPerSecond demands for a number of rows. Earlier idle time permits no burst.
 func (c *Comparison) pace(ctx context.Context, rows int) error {
+	if c.o.Pace != nil {
+		began := time.Now()
+		err := c.o.Pace(ctx, rows)
+		waited := time.Since(began)
+		for _, s := range c.suspects { // a long pause must not use up their patience
+			s.since, s.stuck = s.since.Add(waited), s.stuck.Add(waited)
+		}
+		return err
+	}
 	if c.o.RowsPerSecond <= 0 {
 		return ctx.Err()
 	}

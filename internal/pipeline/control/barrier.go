@@ -13,6 +13,8 @@ type Stream struct {
 	// Running means that all connectors of the stream run.
 	Running bool
 	Marker  Marker
+	// Lag is the age of the oldest change on its way, apart from those of held tables and slow steps.
+	Lag time.Duration
 	// Drained means that the source has stopped, and that all readers have reached the ends of their
 	// topics. No token can pass then, and none is needed.
 	Drained bool

@@ -19,6 +19,10 @@ type View struct {
 	// RowsPerSecond is the rate of all routine comparisons together, and Every their pause.
 	RowsPerSecond int
 	Every         time.Duration
+	// Servers has the server of each source and target. It is nil if the user has set RowsPerSecond.
+	Servers map[string]Server
+	// AdaptsPause means that the user has not set Every, so large tables may rest longer.
+	AdaptsPause bool
 }
 
 // PartFacts has the facts of the connectors of a target, or of the shared steps.
@@ -46,17 +50,23 @@ type Pipeline struct {
 	copies map[ID]Copy
 	nextID func(last uint64, now time.Time) uint64
 	lastID uint64
+	// doubted has the copies with a doubt since their last comparison, and failed those whose last one failed.
+	doubted, failed map[ID]bool
 
 	// The remaining fields come from the last View.
 	view    View
 	streams map[ID]*Stream // by IDs without a table
 	groups  groups
 	loads   loadWatch
+	lags    map[ID]streamLag // by IDs without a table
+	// demand has the rows of a sweep. It takes timeAlone at the full rate, and timeShared beside other pipelines.
+	demand                map[Server]int64
+	timeAlone, timeShared time.Duration
 }
 
 // NewPipeline continues from stored states, which may be nil. The first call must be Advance.
 func NewPipeline(stored map[ID]Copy) *Pipeline {
-	p := &Pipeline{copies: map[ID]Copy{}, nextID: NextID}
+	p := &Pipeline{copies: map[ID]Copy{}, nextID: NextID, doubted: map[ID]bool{}, failed: map[ID]bool{}}
 	for id, c := range stored {
 		p.copies[id], p.lastID = c, max(p.lastID, c.Order.ID)
 	}
@@ -106,6 +116,8 @@ func (p *Pipeline) Advance(v View, now time.Time) (changes []Transition) {
 	}
 	slices.SortFunc(ids, ID.Compare)
 	p.loads.update(v, now)
+	p.followLags(now)
+	p.measureSweep()
 	p.sumUpGroups()
 	for _, id := range ids {
 		changes = p.step(changes, id, Facts{NextID: p.nextID(p.lastID, now)}, now)
@@ -127,6 +139,7 @@ func (p *Pipeline) Apply(in Input, now time.Time, ids ...ID) (changes []Transiti
 		if in.Request != ReloadTable {
 			facts.NextID = p.nextID(p.lastID, now)
 		}
+		p.noteInput(id, in)
 		changes = p.step(changes, id, facts, now)
 	}
 	return changes
@@ -149,6 +162,8 @@ func (p *Pipeline) step(changes []Transition, id ID, facts Facts, now time.Time)
 	p.copies[id] = after
 	if after.Phase == Gone {
 		delete(p.copies, id)
+		delete(p.doubted, id)
+		delete(p.failed, id)
 	}
 	t := Transition{ID: id, Before: before, After: after}
 	if o := facts.Outcome; o != nil && o.Order == before.Order.ID {
@@ -169,6 +184,7 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	}
 	f.TableFacts = s.Tables[id.Table]
 	policy, f.Version, exists = p.view.Describe(id)
+	policy.Every = p.pauseOf(id, policy, f.RoundBegins)
 	f.Connectors, f.Running, f.Gap, f.Served = s.Connectors, s.Running, s.Gap, s.Marker.Order
 	// A sink that has just started has not reported its tables and their damage yet.
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)

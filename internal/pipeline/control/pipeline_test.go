@@ -30,7 +30,7 @@ func scheduled(p *Pipeline, v View, second int64) (batches string) {
 func TestLargeTablesHaveTheirOwnLane(t *testing.T) {
 	t.Parallel()
 	v := viewOf(map[string]TableFacts{"small": {State: TableStreaming}, "large": {State: TableStreaming, Rows: 1e8}})
-	if got := scheduled(NewPipeline(nil), v, 0); got != "small 1250;large 3750;" {
+	if got := scheduled(NewPipeline(nil), v, 0); got != "small 5000;large 5000;" {
 		t.Error(got)
 	}
 }

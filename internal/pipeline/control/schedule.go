@@ -24,8 +24,15 @@ type Task struct {
 type Lane struct {
 	Class Class
 	// Target is set for Urgent, so that a target which hangs does not delay the recovery of another.
+	// Other lanes have one while a job for that target is stuck.
 	Target string
+	// Pressing lanes have the copies that may be wrong, which must not wait behind a sweep that yields.
+	Pressing bool
+	// Aside numbers the stuck jobs that have left the lane, from 1.
+	Aside int
 }
+
+func (l Lane) isPaced() bool { return l.Class == SmallTables || l.Class == LargeTables }
 
 // Class is the kind of a lane.
 type Class int
@@ -42,8 +49,9 @@ const (
 
 // Batch has the waiting jobs of a lane, in their order.
 type Batch struct {
-	Lane          Lane
-	Tasks         []Task
+	Lane  Lane
+	Tasks []Task
+	// RowsPerSecond is the highest rate that Grant allows.
 	RowsPerSecond int
 }
 
@@ -59,11 +67,14 @@ func (p *Pipeline) tasks(condition func(ID, Copy) bool) (tasks []Task) {
 	return tasks
 }
 
-func (p *Pipeline) rows(id ID) int64 {
-	if s := p.streamOf(id); s != nil {
-		return s.Tables[id.Table].Rows
+// rows estimates the size of a table. It is the same for all copies, so that they share a lane.
+func (p *Pipeline) rows(id ID) (rows int64) {
+	for i := range p.view.Streams {
+		if s := &p.view.Streams[i]; s.Source == id.Source {
+			rows = max(rows, s.Tables[id.Table].Rows)
+		}
 	}
-	return 0
+	return rows
 }
 
 func (p *Pipeline) isLarge(id ID, _ Copy) bool {
@@ -78,15 +89,16 @@ func (p *Pipeline) laneOf(t Task) Lane {
 	case isUrgent && !t.AwaitsUser():
 		return Lane{Class: Urgent, Target: t.ID.Target}
 	case p.isLarge(t.ID, t.Copy):
-		return Lane{Class: LargeTables}
+		return Lane{Class: LargeTables, Pressing: !p.canWait(t.ID, t.Copy)}
 	}
-	return Lane{Class: SmallTables}
+	return Lane{Class: SmallTables, Pressing: !p.canWait(t.ID, t.Copy)}
 }
 
 // Schedule sorts the open jobs into batches. Work on wrong copies comes first, and then the tables
-// that have waited longest. It leaves out the orders that isTaken selects.
-func (p *Pipeline) Schedule(isTaken func(ID, Order) bool) (batches []Batch) {
-	tasks := p.tasks(func(id ID, c Copy) bool { return c.Order.IsJob() && !isTaken(id, c.Order) })
+// that have waited longest. It leaves out the orders that isTaken selects, and those that yield.
+// Stuck targets get lanes of their own.
+func (p *Pipeline) Schedule(isTaken func(ID, Order) bool, stuck ...string) (batches []Batch) {
+	tasks := p.tasks(func(id ID, c Copy) bool { return c.Order.IsJob() && !isTaken(id, c.Order) && !p.isDeferred(id, c) })
 	rank := func(t Task) int {
 		if t.Cause != "" && !t.AwaitsUser() || t.Excused {
 			return 0
@@ -98,6 +110,9 @@ func (p *Pipeline) Schedule(isTaken func(ID, Order) bool) (batches []Batch) {
 	})
 	for _, t := range tasks {
 		lane := p.laneOf(t)
+		if lane.isPaced() && slices.Contains(stuck, t.ID.Target) {
+			lane.Target = t.ID.Target
+		}
 		at := slices.IndexFunc(batches, func(b Batch) bool { return b.Lane == lane })
 		if at < 0 {
 			at, batches = len(batches), append(batches, Batch{Lane: lane, RowsPerSecond: p.rateOf(lane)})
@@ -108,24 +123,15 @@ func (p *Pipeline) Schedule(isTaken func(ID, Order) bool) (batches []Batch) {
 }
 
 func (p *Pipeline) rateOf(lane Lane) int {
-	quarter := max(1, p.view.RowsPerSecond/4)
-	switch {
-	case lane.Class == LargeTables:
-		return max(1, p.view.RowsPerSecond-quarter)
-	case lane.Class != SmallTables:
+	if !lane.isPaced() {
 		return 0
-	case len(p.Select(p.isLarge)) > 0:
-		return quarter
 	}
 	return p.view.RowsPerSecond
 }
 
 // Overdue returns the copies whose comparison was ordered too long ago.
 func (p *Pipeline) Overdue(now time.Time) []Task {
-	limit := delayMax.Seconds()
-	for id := range p.copies {
-		limit += delayPasses * (1 + float64(p.rows(id))/float64(max(1, p.view.RowsPerSecond)))
-	}
+	limit := delayMax.Seconds() + delayPasses*(float64(len(p.copies))+p.SweepTime().Seconds())
 	return p.tasks(func(_ ID, c Copy) bool {
 		return c.Order.Action == Compare && now.Sub(c.Order.Issued).Seconds() > limit
 	})

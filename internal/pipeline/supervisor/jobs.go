@@ -47,17 +47,25 @@ type Job struct {
 	orders   map[control.ID]uint64
 	reported bool
 	cancel   context.CancelFunc
+	lane     control.Lane
+	// current has the copies of the last control.Reading. Without another, the job is stuck at stuckAt.
+	current []control.ID
+	stuckAt time.Time
+	// released has the copies whose orders the job has left to others.
+	released map[control.ID]bool
 }
 
 // startJobs cancels the jobs whose orders were all withdrawn, and gives each idle lane its batch.
 func (s *Supervisor) startJobs(ctx context.Context) {
+	s.lanes.setAsideStuck()
+	s.account.declare(s.copies)
 	for lane, job := range s.lanes.busy {
 		maps.DeleteFunc(job.orders, func(id control.ID, order uint64) bool { return s.copies.Copy(id).Order.ID != order })
 		if len(job.orders) == 0 && lane.Class != control.Replacements {
 			job.cancel()
 		}
 	}
-	for _, batch := range s.copies.Schedule(s.lanes.isTaken) {
+	for _, batch := range s.copies.Schedule(s.lanes.isTaken, s.lanes.stuckTargets()...) {
 		earliest := s.lanes.anyAt[batch.Lane]
 		if batch.IsRoutine() {
 			earliest = s.lanes.routineAt[batch.Lane]
@@ -74,7 +82,7 @@ func (s *Supervisor) startJob(ctx context.Context, batch control.Batch) {
 		revised = nil
 	}
 	ctx, cancel := s.until(ctx, revised)
-	job := &Job{s: s, orders: map[control.ID]uint64{}, cancel: cancel}
+	job := &Job{s: s, orders: map[control.ID]uint64{}, cancel: cancel, lane: batch.Lane}
 	for _, task := range batch.Tasks {
 		job.orders[task.ID] = task.Order.ID
 	}
@@ -84,7 +92,7 @@ func (s *Supervisor) startJob(ctx context.Context, batch control.Batch) {
 		s.guard(func() { s.pipeline.Work(ctx, job, batch) })
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		delete(s.lanes.busy, batch.Lane)
+		delete(s.lanes.busy, job.lane)
 		s.lanes.routineAt[batch.Lane] = time.Now().Add(min(s.view.Every, roundPause))
 		if !job.reported {
 			s.lanes.anyAt[batch.Lane] = time.Now().Add(failurePause)
@@ -101,7 +109,7 @@ func (j *Job) IsOpen(task control.Task) bool {
 }
 
 func (j *Job) isOpen(task control.Task) bool {
-	return !j.s.isStopped() && j.s.copies.Copy(task.ID).Order.ID == task.Order.ID
+	return !j.s.isStopped() && !j.released[task.ID] && j.s.copies.Copy(task.ID).Order.ID == task.Order.ID
 }
 
 // Clear must precede each order that writes. It waits until the order is durable, and until the copy

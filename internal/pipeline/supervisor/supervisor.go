@@ -1,6 +1,7 @@
 package supervisor
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"runtime/debug"
@@ -46,6 +47,8 @@ type Config struct {
 	Pipeline Pipeline
 	Chores   []Chore
 	States   States
+	// Account is optional. Without one, the pipeline has its servers to itself.
+	Account Account
 	// Copies has the states that an earlier leader has left.
 	Copies map[control.ID]control.Copy
 	// NewToken is that of control.Outbox.
@@ -71,6 +74,7 @@ type Supervisor struct {
 	revised, stepped chan struct{}
 	journal          journal
 	lanes            lanes
+	account          Account
 	outbox           control.Outbox
 	// sending has the sources to which a message is on its way.
 	sending map[string]bool
@@ -85,6 +89,7 @@ func Start(ctx context.Context, c Config) *Supervisor {
 		journal: journal{states: c.States, changed: map[control.ID]time.Time{}}, lanes: newLanes(),
 		sending: map[string]bool{},
 	}
+	s.account = cmp.Or(c.Account, Account{Budget: NewBudget()})
 	s.outbox = control.Outbox{IsStored: s.journal.isStored, NewToken: c.NewToken}
 	s.guard(func() { s.advance() })
 	s.running.Go(func() { s.loop(ctx) })

@@ -157,6 +157,10 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 
 // charge counts rows against RowsPerSecond. Earlier idle time permits no burst.
 func (e *Engine) charge(rows int) {
+	if e.Pace != nil {
+		e.unpaced += rows
+		return
+	}
 	if e.RowsPerSecond <= 0 {
 		return
 	}
@@ -166,7 +170,13 @@ func (e *Engine) charge(rows int) {
 	e.paced = e.paced.Add(time.Duration(rows) * time.Second / time.Duration(e.RowsPerSecond))
 }
 
-func (e *Engine) rest(ctx context.Context) error { return backoff.Sleep(ctx, time.Until(e.paced)) }
+func (e *Engine) rest(ctx context.Context) error {
+	if rows := e.unpaced; e.Pace != nil && rows > 0 {
+		e.unpaced = 0
+		return e.Pace(ctx, rows)
+	}
+	return backoff.Sleep(ctx, time.Until(e.paced))
+}
 
 var loadHeaders = []api.NodeHeader{{Key: tableevent.SnapshotHeader, Value: []byte("true")}}
 

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/lockstep"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
@@ -49,12 +50,17 @@ type Engine struct {
 	Dir string
 	// RowsPerSecond limits the reads from the sources. 0 means no limit.
 	RowsPerSecond int
+	// Pace and Share are as in verify.Options.
+	Pace  func(ctx context.Context, rows int) error
+	Share *lockstep.Member
 	// Preview also runs the steps that are not deterministic.
 	Preview bool
 
 	started map[string]started
 	// paced is the time at which RowsPerSecond allows the next read.
 	paced time.Time
+	// unpaced counts the rows that Pace has not got yet.
+	unpaced int
 }
 
 type started struct {

@@ -130,9 +130,17 @@ func (e *End) Connect(ctx context.Context) (err error) {
 
 // Identify connects, and returns the identity of the running server. It is empty if the server has none.
 func (e *End) Identify(ctx context.Context) (id string, err error) {
-	switch err := e.Connect(ctx); {
-	case err != nil || e.DB == nil || e.DB.IdentityQuery == "":
+	if err := e.Connect(ctx); err != nil {
 		return "", err
+	}
+	return e.Identity(ctx)
+}
+
+// Identity is Identify for an end that is connected.
+func (e *End) Identity(ctx context.Context) (id string, err error) {
+	switch {
+	case e.DB == nil || e.DB.IdentityQuery == "":
+		return "", nil
 	case e.DB.SQL == nil:
 		err = e.DB.Reader.Query(ctx, e.DB.IdentityQuery, func(values [][]byte) { id = string(values[0]) })
 		return id, err

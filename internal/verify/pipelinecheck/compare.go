@@ -77,6 +77,8 @@ type attempt struct {
 	doubtful, structural bool
 	// waits is set if a marker has overtaken changes of the table that wait for a step.
 	waits bool
+	// isWithdrawn is set if the job has lost its order, so the result says nothing.
+	isWithdrawn bool
 	// work is the last comparison of the rows, or nil.
 	work *verify.Comparison
 	// from is the end of the part that an interrupted comparison has found equal, or nil.
@@ -90,34 +92,42 @@ func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, repo
 	for n := 1; len(pairs) > 0; n++ {
 		doubts := map[tableID]attempt{}
 		var open []*pair
-		for i, p := range pairs {
-			if n == 1 && i > 0 && !stop.IsZero() && time.Now().After(stop) {
+		for i, copies := range groupBy(pairs, s.readOf) {
+			// A difference must not wait for the rest of a sweep that is held up.
+			isLate := time.Now().After(stop) || len(open) > 0 && s.sweep != nil && s.sweep.wasHeld.Load()
+			if mayStop := n == 1 && i > 0 && !stop.IsZero(); mayStop && isLate {
 				break
 			}
-			switch a := s.compare(ctx, p); {
-			case ctx.Err() != nil:
+			s.compareTogether(ctx, copies, func(a attempt) {
+				if a.doubtful {
+					doubts[a.pair.id], open = a, append(open, a.pair)
+				} else {
+					report(a.result)
+				}
+			})
+			if ctx.Err() != nil {
 				return
-			case a.doubtful:
-				doubts[p.id], open = a, append(open, p)
-			default:
-				report(a.result)
 			}
 		}
-		if len(open) == 0 {
-			return
+		pairs = nil
+		for _, ofTarget := range groupBy(open, func(p *pair) *end { return p.sink }) {
+			s.sweep.workOn(ofTarget)
+			pairs = append(pairs, s.confirm(ctx, ofTarget, doubts, earlier, n == attemptsMax, report)...)
+			s.sweep.workOn(nil)
 		}
-		pairs, earlier = s.confirm(ctx, open, doubts, earlier, n == attemptsMax, report), doubts
+		earlier = doubts
 	}
 }
 
 // confirm reports the doubtful results that DDL does not explain, and returns the pairs to compare again.
+// The open pairs have one target.
 func (s *session) confirm(ctx context.Context, open []*pair, doubts, earlier map[tableID]attempt, last bool,
 	report func(result),
 ) (again []*pair) {
 	behind := s.wait(ctx, open)
 	for _, p := range s.survey(ctx) {
 		a, ok := doubts[p.id]
-		if !ok || ctx.Err() != nil {
+		if !ok || p.sink != open[0].sink || ctx.Err() != nil {
 			continue
 		}
 		before := earlier[p.id]
@@ -171,7 +181,9 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 		a.unknown(s.explain(err))
 		return a
 	}
-	s.engine.RowsPerSecond = s.rowsPerSecond
+	if s.pace != nil && s.pace(ctx, 0) != nil {
+		return a // ctx has ended
+	}
 	a.from = s.resumeFrom(p)
 	s.compareCopy(ctx, &a, p.Pair)
 	s.compareCreated(ctx, &a)
@@ -278,9 +290,7 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 		o.SkipMoving = s.changes != nil && !s.quiet // the switch compares what changes during a preparation
 		s.keepCheckpoints(a, &o)
 	}
-	if s.rowsPerSecond > 0 {
-		o.ChunkRows = min(s.rowsPerSecond, pipeline.DefaultRowsPerSecond)
-	}
+	o.ChunkRows, o.Pace = s.chunkRows(), s.pace
 	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {
 		reached := s.mark(a.pair.id)
 		return func(ctx context.Context) (bool, error) {
@@ -298,6 +308,9 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 	r, err := work.Run(ctx)
 	return r, cmp.Or(context.Cause(ctx), err)
 }
+
+// chunkRows returns verify.Options.ChunkRows: at most the rows of one second.
+func (s *session) chunkRows() int { return min(s.rowsPerSecond, pipeline.DefaultRowsPerSecond) }
 
 // judge derives the result from a report.
 func (a *attempt) judge(r *verify.Report, err error) {

@@ -44,9 +44,7 @@ type jobRun struct {
 // Work carries out a batch of comparisons, and the repairs that the controller orders after them.
 func (s *Service) Work(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, batch control.Batch) {
 	name, isUrgent := p.Spec.Name, batch.Lane.Class == control.Urgent
-	if isUrgent {
-		p = withTarget(p, batch.Lane.Target)
-	}
+	p = withTargets(p, batch.Tasks)
 	r := &jobRun{session: s.cluster.open(ctx, p), service: s, job: job, keep: func(x result) { s.record(name, x) }}
 	defer r.close()
 	r.background = true
@@ -55,15 +53,16 @@ func (s *Service) Work(ctx context.Context, p *pipeline.Pipeline, job *superviso
 		r.recoverCopies(ctx, batch.Tasks, nil)
 		return
 	}
-	r.rowsPerSecond = batch.RowsPerSecond
+	r.rowsPerSecond, r.sweep = batch.RowsPerSecond, &sweep{pipeline: p, pace: job.Pace}
 	r.compareRoutinely(ctx, batch.Tasks)
 }
 
-// withTarget returns a pipeline without its other targets.
-func withTarget(p *pipeline.Pipeline, target string) *pipeline.Pipeline {
+// withTargets returns a pipeline with only the targets of some tasks.
+func withTargets(p *pipeline.Pipeline, tasks []control.Task) *pipeline.Pipeline {
 	narrow := *p
 	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m pipeline.Member) bool {
-		return m.Role == api.RoleTarget && m.Part != target
+		isFor := func(t control.Task) bool { return t.ID.Target == m.Part }
+		return m.Role == api.RoleTarget && !slices.ContainsFunc(tasks, isFor)
 	})
 	return &narrow
 }
@@ -110,6 +109,7 @@ func (r *jobRun) compareRoutinely(ctx context.Context, list []control.Task) {
 			compared = append(compared, p)
 		}
 	}
+	r.sweep.identify(ctx, compared)
 	var followUps []func()
 	r.checkpoints = r.service
 	r.prove(ctx, compared, time.Now().Add(batchTime), func(found result) {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/derive"
+	"github.com/millrace/millrace/internal/verify/lockstep"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
 
@@ -44,7 +45,12 @@ type session struct {
 	// changes limits the comparisons of a prepared cut-over. quiet means that writes have stopped.
 	changes map[tableID]*changes
 	quiet   bool
-	// engine runs the pipeline's steps.
+	// sweep is nil unless the leader sets the pace.
+	sweep *sweep
+	// share and pace are those of verify.Options. Only the session's copy for one comparison has them.
+	share *lockstep.Member
+	pace  func(ctx context.Context, rows int) error
+	// engine runs the steps of a preview. For comparisons, each target gets a copy.
 	engine derive.Engine
 	// step tells a user about the present work. Any goroutine may call its argument.
 	step func(func() string)
@@ -57,6 +63,9 @@ type end struct {
 	*pairing.End
 	// err says why the end cannot be read.
 	err error
+	// engine and recent serve the comparisons of a target's copies. They are nil before their first use.
+	engine *derive.Engine
+	recent *Cluster
 }
 
 // pair is a source table with one of its copies.
@@ -87,6 +96,9 @@ func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 func (s *session) close() {
 	s.engine.Close()
 	for _, e := range s.ends {
+		if e.engine != nil {
+			e.engine.Close()
+		}
 		e.Close()
 	}
 }
@@ -177,7 +189,7 @@ func (e *end) survey(ctx context.Context) ([]connectors.SurveyedTable, error) {
 
 // pairs finds a target's copies of a source's tables, and of the tables of sums.
 func (s *session) pairs(ctx context.Context, source, sink *end, tables []connectors.SurveyedTable) (list []*pair) {
-	route := s.engine.Route(source.End, tables, s.pipeline.Route(source.Part, sink.Part))
+	route := s.engineOf(sink).Route(source.End, tables, s.pipeline.Route(source.Part, sink.Part))
 	tables = slices.DeleteFunc(route.Tables(), func(t connectors.SurveyedTable) bool {
 		return !s.pipeline.Copies(sink.Member, nameOf(t))
 	})
