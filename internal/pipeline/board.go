@@ -26,12 +26,15 @@ type board struct {
 	history  history
 	stored   []byte
 	warnings [choreCount][]api.PipelineProblem
+	// recent has the checks of changed keys of all copies.
+	recent map[control.ID]control.Recent
 	// retained has the bytes of log that servers keep for the sources that do not run.
 	retained map[string]int64
 }
 
 func newBoard(name string, memory Memory, copies map[control.ID]control.Copy) *board {
 	b := &board{name: name, memory: memory, copies: map[control.ID]control.Copy{}}
+	b.recent = map[control.ID]control.Recent{}
 	b.stored = memory.Restored(historyPrefix + name)[historyPrefix+name]
 	if json.Unmarshal(b.stored, &b.history) != nil {
 		b.history = history{}
@@ -59,6 +62,10 @@ func (b *board) locked(f func()) {
 func (b *board) close() { b.locked(func() { b.memory = nil }) }
 
 func (b *board) setCopy(id control.ID, c control.Copy) {
+	delete(b.recent, id)
+	if c.Recent.Counting && c.Phase != control.Gone {
+		b.recent[id] = c.Recent
+	}
 	delete(b.copies, id)
 	if c.IsWrong() || c.Kept != (control.Kept{}) {
 		b.copies[id] = c

@@ -94,7 +94,7 @@ func (o observation) stream(source, sink Member) control.Stream {
 			}
 			_, queued := waiting.before(t.Table)
 			facts := control.TableFacts{
-				State: StateOf(t), Damage: damage[t.Table], Rows: t.RowsLoaded, RowsLoaded: t.RowsLoaded,
+				State: StateOf(t), Damage: damage[t.Table], Rows: t.RowsLoaded, RowsLoaded: t.RowsLoaded, Changes: t.Changes,
 				Loads:         control.Loads{First: t.RowsLoaded > 0, ReloadedUnixMS: t.ReloadedUnixMS},
 				MissedDeletes: task.MissedDeletes[t.Table], Queued: queued > 0, Parked: parkedTables[t.Table],
 			}

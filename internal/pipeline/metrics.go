@@ -20,6 +20,10 @@ var (
 	metricRetained = obs.Gauge("millrace_pipeline_retained_log_bytes",
 		"Size of the log that a PostgreSQL server keeps for a source that is paused, stopped or failed.",
 		"pipeline", "source")
+	metricCheckAge = obs.Gauge("millrace_pipeline_recent_check_age_seconds",
+		"Age of the oldest change in a target that waits for the check of its key; 0 if none waits.", "pipeline")
+	metricLeftToSweep = obs.Gauge("millrace_pipeline_tables_left_to_sweep",
+		"Copies with changes that could not be checked by their keys, so that only a sweep covers them.", "pipeline")
 )
 
 var pipelineStates = []api.PipelineState{
@@ -34,15 +38,19 @@ func (s *Service) Collect(emit obs.Emit) {
 		if _, supervised := s.watchers.Load(name); !supervised { // its counters would seem to start again
 			continue
 		}
-		present := o.status().State
+		status := o.status()
 		for _, state := range pipelineStates {
-			emit(metricState, float64(count(state == present)), name, string(state))
+			emit(metricState, float64(count(state == status.State)), name, string(state))
 		}
 		asking := map[string]int{}
 		for id, c := range o.copies {
 			asking[id.Target] += count(c.Phase == control.NeedsConfirmation)
 		}
 		b := s.boardOf(name)
+		b.showRecentChecks(status.Tables)
+		age, leftToSweep := sumUpRecentChecks(status.Tables)
+		emit(metricCheckAge, age.Seconds(), name)
+		emit(metricLeftToSweep, float64(leftToSweep), name)
 		b.locked(func() {
 			for _, target := range p.With(api.RoleTarget) {
 				totals := b.history.Totals[target.Part]

@@ -66,6 +66,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 			status.Notes = append(status.Notes, note)
 		}
 	}
+	b.showRecentChecks(status.Tables)
 	showWarnings(status, b.allWarnings())
 	status.Incidents = b.incidents()
 	for _, f := range s.heldBack(p) {

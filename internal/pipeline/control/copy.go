@@ -111,6 +111,8 @@ type Copy struct {
 	Excused bool `json:"excused,omitempty"`
 	// SkipPending means that a recovery with the cause UserSkip follows the present one.
 	SkipPending bool `json:"skip_pending,omitempty"`
+	// Recent has the checks of changed keys.
+	Recent Recent `json:"recent,omitzero"`
 
 	// The remaining fields have the last values of the Facts with these names.
 
@@ -146,6 +148,8 @@ type Recovery struct {
 	Failures int `json:"failures,omitempty"`
 	// FailedRepairs counts the repairs that an error has ended.
 	FailedRepairs int `json:"failed_repairs,omitempty"`
+	// Interrupted is the routine order that continues after a successful repair with AfterCheck.
+	Interrupted Order `json:"interrupted,omitzero"`
 }
 
 // IsWrong reports whether the copy is known or suspected to differ from its source.
@@ -174,6 +178,8 @@ const (
 	// Compare creates the copy's indexes, and compares its rows. Survey leaves out the comparison.
 	Compare Action = "compare"
 	Survey  Action = "survey"
+	// Check compares only the rows with recently changed keys.
+	Check Action = "check"
 	// Repair has the source read the rows again that the last comparison has found, and compares again.
 	Repair Action = "repair"
 	// Reload is the only order that goes to the source. The others are jobs of the leader.
@@ -193,6 +199,8 @@ type Order struct {
 	Removal    connectors.Removal `json:"removal,omitempty"`
 	LostLog    bool               `json:"lost_log,omitempty"`
 	AllTargets bool               `json:"all_targets,omitempty"`
+	// AfterCheck marks the Repair of a difference that only a Check has found.
+	AfterCheck bool `json:"after_check,omitempty"`
 }
 
 // IsOpen reports whether there is an order.

@@ -97,6 +97,8 @@ type TableFacts struct {
 	Loads  Loads
 	// Rows estimates the table's size. RowsLoaded grows during a load.
 	Rows, RowsLoaded int64
+	// Changes counts the table's changes from the log. It can fall after a crash of the sink.
+	Changes int64
 	// MissedDeletes changes when a delete finds no row.
 	MissedDeletes int64
 	// Queued means that changes of the table queue for a slow step. Tokens and orders overtake them.
@@ -127,6 +129,10 @@ type Facts struct {
 	LoadAdvances bool
 	// RoundBegins means that other routine comparisons start now. They share one read of the catalog.
 	RoundBegins bool
+	// ChecksBegin means the same for checks of changed keys. Yields is Pipeline.Yields.
+	ChecksBegin, Yields bool
+	// Copies is the number of the pipeline's copies.
+	Copies int
 	// GroupUndecided means that a reload would reach another copy that may need a confirmation: one of
 	// the Group, or one in another target that is not Separate. GroupKept joins the Group's Kept,
 	// but Extra only of those with the same Root.
@@ -190,6 +196,8 @@ type Outcome struct {
 	Began   time.Time
 	Verdict Verdict
 	Found   Difference
+	// Check is nil unless the job has compared only changed keys.
+	Check *KeyCheck
 	// Complete means that the comparison has covered all rows, columns and steps. Narrowed means that a
 	// user has excluded further columns from this run.
 	Complete, Narrowed bool

@@ -27,8 +27,11 @@ type judge struct {
 // user can look at the rows first.
 func (j judge) takeUsersComparison() {
 	c, o := &j.c, j.outcome
-	isOutdated := o.Began.Before(c.Compared)
+	isOutdated := o.Began.Before(c.Compared) || o.Began.Before(c.Recent.Differed)
 	switch {
+	case o.Verdict == Different && c.Order.AfterCheck: // that repair knows only some keys
+		c.Found = o.Found
+		j.restart()
 	case c.Cause != "" && !c.AwaitsUser(): // a recovery has its own comparisons
 	case o.Verdict == Different && c.Phase == NeedsConfirmation:
 	case o.Verdict == Different:
@@ -197,12 +200,14 @@ func (j judge) treatDifference() {
 
 // question returns why the removal of the found difference needs a confirmation, or "". This is the
 // leader's part of I10. The earlier repairs of the recovery count too, unless they have had no effect.
+// So do the repairs after recent checks.
 func (j judge) question(hadNoEffect bool) Question {
 	c := j.c
 	rows, copyRows := c.Found.Counts, c.Found.CopyRows
 	if !hadNoEffect && !c.Found.Truncated {
 		rows, copyRows = rows.plus(c.Repaired), copyRows+c.Repaired.Extra
 	}
+	rows, copyRows = rows.plus(c.Recent.Repairs), copyRows+c.Recent.Repairs.Extra
 	// The log has asked for the values that a target has missed or lost.
 	isLogged := (c.Cause == LostRecords || c.Cause == TargetDamaged) && c.Question == ""
 	isOrdinary := isLogged || c.Cause == LostLog && c.Question == "" && rows.Changed < busyRows

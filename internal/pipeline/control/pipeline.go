@@ -68,7 +68,7 @@ type Pipeline struct {
 func NewPipeline(stored map[ID]Copy) *Pipeline {
 	p := &Pipeline{copies: map[ID]Copy{}, nextID: NextID, doubted: map[ID]bool{}, failed: map[ID]bool{}}
 	for id, c := range stored {
-		p.copies[id], p.lastID = c, max(p.lastID, c.Order.ID)
+		p.copies[id], p.lastID = c, max(p.lastID, c.Order.ID, c.Recent.Order.ID)
 	}
 	return p
 }
@@ -128,7 +128,7 @@ func (p *Pipeline) Advance(v View, now time.Time) (changes []Transition) {
 			changes = p.step(changes, id, Facts{NextID: p.nextID(p.lastID, now), RoundBegins: true}, now)
 		}
 	}
-	return changes
+	return p.joinChecks(changes, now)
 }
 
 // Apply steps some copies with an input, and with the facts of the last View. Their new orders
@@ -189,6 +189,7 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	// A sink that has just started has not reported its tables and their damage yet.
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)
 	f.LoadStalled, f.LoadAdvances = p.loads.stalled[id.Target], p.loads.advances[id.Target]
+	f.Yields, f.Copies = p.Yields(id), len(p.copies)
 	g := p.groups.of(id, policy)
 	f.GroupUndecided = g.undecided
 	f.GroupKept = Kept{Extra: slices.Contains(g.keptRoots, policy.Root), Changed: g.keepsChanged}

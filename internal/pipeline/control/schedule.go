@@ -45,6 +45,8 @@ const (
 	Urgent
 	// Replacements has the orders for new connectors.
 	Replacements
+	// ChangedKeys has the checks of changed keys, and their repairs.
+	ChangedKeys
 )
 
 // Batch has the waiting jobs of a lane, in their order.
@@ -119,7 +121,7 @@ func (p *Pipeline) Schedule(isTaken func(ID, Order) bool, stuck ...string) (batc
 		}
 		batches[at].Tasks = append(batches[at].Tasks, t)
 	}
-	return batches
+	return append(batches, p.scheduleChecks(isTaken)...)
 }
 
 func (p *Pipeline) rateOf(lane Lane) int {

@@ -27,6 +27,7 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 	s.followSink()
 	s.followGap()
 	s.withdrawOrder()
+	checker{&s}.follow()
 	s.finishOrder()
 	s.followRequest()
 	s.withdrawConfirmation()
@@ -36,8 +37,10 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 		s.issueOrder()
 		s.showTableState()
 	}
-	if s.c.Order.ID == c.Order.ID {
-		return s.c, Order{}
+	checker{&s}.follow() // the step may have begun a recovery
+	if c.Needs(s.c.Order.ID) || !s.c.Order.IsOpen() { // a step has only one ID for a new order
+		check := checker{&s}.issue()
+		return s.c, check
 	}
 	return s.c, s.c.Order
 }
@@ -68,7 +71,7 @@ func (s *step) followConnectors() {
 	if c.Connectors.Source != s.facts.Connectors.Source { // a user has reloaded the whole pipeline
 		c.Kept = Kept{}
 	}
-	c.Connectors = s.facts.Connectors
+	c.Connectors, c.Recent = s.facts.Connectors, Recent{}
 }
 
 // followSink notes the sink's report of the table.
@@ -161,6 +164,8 @@ func (s *step) finishOrder() {
 	case f.Outcome == nil:
 	case f.Outcome.Order == 0:
 		judge{s, *f.Outcome}.takeUsersComparison()
+	case f.Outcome.Check != nil || f.Outcome.Order == c.Recent.Order.ID:
+		checker{s}.take(*f.Outcome)
 	case f.Outcome.Order != c.Order.ID:
 	case c.Order.Action == Replace:
 		s.settle()

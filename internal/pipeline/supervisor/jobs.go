@@ -60,7 +60,7 @@ func (s *Supervisor) startJobs(ctx context.Context) {
 	s.lanes.setAsideStuck()
 	s.account.declare(s.copies)
 	for lane, job := range s.lanes.busy {
-		maps.DeleteFunc(job.orders, func(id control.ID, order uint64) bool { return s.copies.Copy(id).Order.ID != order })
+		maps.DeleteFunc(job.orders, func(id control.ID, order uint64) bool { return !s.copies.Copy(id).Needs(order) })
 		if len(job.orders) == 0 && lane.Class != control.Replacements {
 			job.cancel()
 		}
@@ -109,7 +109,7 @@ func (j *Job) IsOpen(task control.Task) bool {
 }
 
 func (j *Job) isOpen(task control.Task) bool {
-	return !j.s.isStopped() && !j.released[task.ID] && j.s.copies.Copy(task.ID).Order.ID == task.Order.ID
+	return !j.s.isStopped() && !j.released[task.ID] && j.s.copies.Copy(task.ID).Awaits(task.Order.ID)
 }
 
 // Clear must precede each order that writes. It waits until the order is durable, and until the copy

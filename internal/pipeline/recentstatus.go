@@ -1,0 +1,50 @@
+package pipeline
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/pipeline/control"
+)
+
+// showRecentChecks adds the state of the checks of changed keys to the tables of a status.
+func (b *board) showRecentChecks(tables []api.PipelineTable) {
+	b.locked(func() {
+		for i, t := range tables {
+			recent := b.recent[control.ID{Source: t.Source, Target: t.Target, Table: t.Table}]
+			tables[i].RecentCheck = describeRecent(recent, cmp.Or(t.Proof, &api.TableProof{}))
+		}
+	})
+}
+
+// describeRecent returns nil if the table has had no changes to check.
+func describeRecent(r control.Recent, sweep *api.TableProof) *api.RecentCheck {
+	if r.Uncheckable {
+		return &api.RecentCheck{LeftToSweep: r.LeftToSweep}
+	}
+	out := api.RecentCheck{
+		AsOfUnixMS: max(0, r.Checked.UnixMilli()), Keys: r.Keys, WaitingSinceUnixMS: max(0, r.Waiting.UnixMilli()),
+	}
+	isSwept := sweep.Result != api.ProofUnknown && !sweep.OnlyChanges && sweep.AsOfUnixMS > r.Left.UnixMilli()
+	if !isSwept {
+		out.LeftToSweep = r.LeftToSweep
+	}
+	if out == (api.RecentCheck{}) {
+		return nil
+	}
+	return &out
+}
+
+// sumUpRecentChecks returns the age of the oldest change that waits for its check, and the number of
+// tables with changes that only a sweep covers.
+func sumUpRecentChecks(tables []api.PipelineTable) (age time.Duration, leftToSweep int) {
+	for _, t := range tables {
+		check := cmp.Or(t.RecentCheck, &api.RecentCheck{})
+		if check.WaitingSinceUnixMS > 0 {
+			age = max(age, time.Since(time.UnixMilli(check.WaitingSinceUnixMS)))
+		}
+		leftToSweep += count(check.LeftToSweep != "")
+	}
+	return age, leftToSweep
+}
