@@ -192,7 +192,7 @@ func (c *Comparison) scan(ctx context.Context, s *side, each func(*row, []sql.Ra
 // fetch reads rows by their keys, with their values.
 func (c *Comparison) fetch(ctx context.Context, s *side, keys [][]string) (map[string]*row, error) {
 	found := map[string]*row{}
-	if s.scanOnly() {
+	if s.scanOnly() && !c.o.KeysOnly {
 		wanted := make(map[string]bool, len(keys))
 		for _, key := range keys {
 			wanted[id(key)] = true
@@ -206,7 +206,7 @@ func (c *Comparison) fetch(ctx context.Context, s *side, keys [][]string) (map[s
 		})
 	}
 	for part := range slices.Chunk(keys, lookupRows) {
-		rows, err := s.rows(ctx, s.among(part), true)
+		rows, err := c.lookUp(ctx, s, part, true)
 		if err != nil {
 			return nil, err
 		}

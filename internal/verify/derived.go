@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/format/interval"
 	"github.com/millrace/millrace/internal/format/padding"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // Derived describes the rows that steps make of a source's tables. They stand for the source.
@@ -26,6 +27,8 @@ type Derived struct {
 	ByKey bool
 	// DropsDeletes means that a step keeps rows which the source has deleted.
 	DropsDeletes bool
+	// Lookup returns the results of the rows with some keys. It may be set for a source without a DB.
+	Lookup func(contract.Keys) *Derived
 	// Read passes the results of the source's rows that meet a condition, and returns the number of
 	// rows that it has read. where is empty unless ByKey is set. Read limits its own speed.
 	// The steps get the rows as the format writes them.

@@ -1,9 +1,11 @@
 package verify
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 
+	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 )
 
@@ -12,7 +14,7 @@ func (c *Comparison) compareKeys(ctx context.Context, keys [][]string) (int, err
 	var rows [2]map[string]*row
 	err := c.patiently(ctx, func() error {
 		return c.both(ctx, func(ctx context.Context, s *side) (err error) {
-			rows[s.at], err = s.rows(ctx, s.among(keys), false)
+			rows[s.at], err = c.lookUpOnce(ctx, s, keys)
 			return err
 		})
 	})
@@ -30,21 +32,25 @@ func (c *Comparison) compareOnly(ctx context.Context) (done bool, err error) {
 	if c.o.Only == nil {
 		return false, nil
 	}
+	if err := c.checkLookups(); err != nil && c.o.KeysOnly {
+		return false, err
+	}
 	var keys [][]string
 	flush := func() error {
 		if len(keys) == 0 {
 			return nil
 		}
 		found, err := c.compareKeys(ctx, keys)
+		read := len(keys)
 		if keys = nil; err != nil {
 			return err
 		}
 		c.rows.Add(int64(found))
-		return c.between(ctx, nil, c.kept, found)
+		return c.between(ctx, nil, c.kept, read)
 	}
 	c.report.Limited = true
 	for fields := range c.o.Only {
-		if c.needsScans() {
+		if c.needsScans() && !c.o.KeysOnly {
 			c.report.Limited = false
 			return false, nil
 		}
@@ -69,6 +75,9 @@ func (s *side) keyFrom(fields change.Row) ([]string, error) {
 		}
 		if fold := s.pairs[i].fold[s.at]; fold != nil {
 			text = fold(text)
+		}
+		if s.pairs[i].kind == asUUID && c.is(record.FamilyUUID) && len(bytes.Trim(text, "-0123456789abcdef")) > 0 {
+			return nil, fmt.Errorf("a change of table %s has no UUID in the key column %s", s.Place, c.Name)
 		}
 		key[i] = string(text)
 	}

@@ -248,7 +248,11 @@ func (c *Comparison) sample(ctx context.Context, list []*suspect, rows [2]map[st
 	if len(keys) == 0 || c.sides[0].scanOnly() && max(int(c.rows.Load()), c.sides[0].lastRead) > c.o.ChunkRows {
 		return nil
 	}
-	for range samples {
+	rounds := samples
+	if c.o.KeysOnly {
+		rounds = max(1, min(samples, samples*sampledKeysMax/len(keys)))
+	}
+	for range rounds {
 		if err := backoff.Sleep(ctx, rand.N(pause)); err != nil {
 			return err
 		}
@@ -290,7 +294,8 @@ func (s *suspect) judge(source, copied sum, now time.Time, o *Options) judgement
 		return fine
 	}
 	moved := s.source[len(s.source)-1] != source
-	if moved && o.SkipMoving {
+	skipsMoving := o.SkipMoving || o.KeysOnly && copied != s.copy
+	if moved && skipsMoving {
 		return moving
 	}
 	if moved {

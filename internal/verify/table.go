@@ -23,6 +23,8 @@ type Place struct {
 	Reader contract.Reader
 	// Scan is set instead of DB for a table that can only be read as a whole.
 	Scan ScanFunc
+	// Lookup returns a Scan of the rows with some keys. Optional.
+	Lookup func(contract.Keys) ScanFunc
 	// Derived, if set, replaces the table's rows by the results of steps.
 	Derived *Derived
 	// Schemaless means that a column which Scan does not list is NULL in all rows.

@@ -57,6 +57,11 @@ type Options struct {
 	// Only limits the comparison to the rows with these keys, unless no condition can select them.
 	// Optional.
 	Only iter.Seq[change.Row]
+	// KeysOnly makes Run fail with a contract.NoLookupError if Only would need a scan. A row then counts
+	// as moving as soon as both sides change it between two looks.
+	KeysOnly bool
+	// SourceReads shares the reads of Only with other comparisons. Optional.
+	SourceReads SourceReads
 	// Reached is told now and then up to which key the tables are equal, and how many rows that
 	// covers. Optional.
 	Reached func(upTo []string, rows int64)

@@ -37,7 +37,7 @@ func Step(c Copy, policy Policy, facts Facts, now time.Time) (Copy, Order) {
 		s.issueOrder()
 		s.showTableState()
 	}
-	checker{&s}.follow() // the step may have begun a recovery
+	checker{&s}.follow()                              // the step may have begun a recovery
 	if c.Needs(s.c.Order.ID) || !s.c.Order.IsOpen() { // a step has only one ID for a new order
 		check := checker{&s}.issue()
 		return s.c, check

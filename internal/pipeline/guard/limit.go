@@ -19,3 +19,6 @@ func Exceeds(rows, copyRows int64) bool {
 func DeletesMuch(rows, copyRows int64) bool {
 	return Exceeds(rows, copyRows) || rows > 0 && rows >= copyRows
 }
+
+// SafeCopyRows returns a size of a copy from which a number of rows needs no confirmation.
+func SafeCopyRows(rows int64) int64 { return rows * share }

@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 const (
@@ -210,6 +211,9 @@ func (c *comparison) mayFeed(t *table) bool { return t == c.from || !c.route.sou
 // explore reads a table only to learn about its results. With a limit, it reads little of all
 // tables.
 func (c *comparison) explore(ctx context.Context, t *table, sel selection) error {
+	if c.route.engine.KeysOnly {
+		sel.limit = probeRows
+	}
 	p, err := c.route.newPass(sel.limit > 0)
 	if err != nil {
 		return err
@@ -237,6 +241,15 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 		d.Key = own // in the order of the index
 	}
 	version := x.version
+	if _, ok := r.source.Task.(contract.KeyScanner); ok && c.keepsKeys(name) && len(r.Inputs(name)) == 1 {
+		d.Lookup = func(keys contract.Keys) *verify.Derived { return c.withRead(new(*d), version, keys) }
+	}
+	return c.withRead(d, version, contract.Keys{}), nil
+}
+
+// withRead sets the Read of a description with a version. keys may limit it.
+func (c *comparison) withRead(d *verify.Derived, version int, keys contract.Keys) *verify.Derived {
+	r, x := c.route, c.result
 	d.Read = func(ctx context.Context, where string, f verify.Format, each func(verify.DerivedRow)) (int, error) {
 		p, err := r.newPass(false)
 		if err != nil {
@@ -246,7 +259,7 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 		p.replacesZeroDates = f.ReplacesZeroDates
 		for _, t := range x.feeders {
 			if err == nil && c.mayFeed(t) {
-				err = c.read(ctx, p, t, selection{where: where}, func(rows []verify.DerivedRow) error {
+				err = c.read(ctx, p, t, selection{where: where, keys: keys}, func(rows []verify.DerivedRow) error {
 					if x.version != version || d.ByKey && c.joinsLargePart() {
 						return errLearned
 					}
@@ -258,7 +271,7 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 		c.Doubt = cmp.Or(c.Doubt, p.doubt)
 		return p.read, err
 	}
-	return d, nil
+	return d
 }
 
 // pass hands rows to the comparison. Only with ByKey does a failed row tell which key it affects.

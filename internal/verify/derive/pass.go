@@ -43,6 +43,7 @@ type emit func([]item) error
 // selection limits a read. The zero value selects all rows.
 type selection struct {
 	where string
+	keys  contract.Keys
 	limit int
 }
 
@@ -117,6 +118,7 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 	}
 	rows := min(batchRows, cmp.Or(sel.limit, batchRows), cmp.Or(p.engine.RowsPerSecond, batchRows))
 	from := contract.Selection{Schema: t.Table.Database, Table: t.Table.Name, Where: sel.where, BatchRows: rows}
+	from.Keys = sel.keys
 	number, hasKey := 0, len(p.keyOf(t.Table)) > 0
 	err = p.reader.ReadRows(ctx, from, func(records []record.Record) error {
 		batch := make([]item, len(records))

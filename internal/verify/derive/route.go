@@ -55,6 +55,8 @@ type Engine struct {
 	Share *lockstep.Member
 	// Preview also runs the steps that are not deterministic.
 	Preview bool
+	// KeysOnly means that only the first rows of a table are read to learn about its results.
+	KeysOnly bool
 
 	started map[string]started
 	// paced is the time at which RowsPerSecond allows the next read.

@@ -194,5 +194,13 @@ func (e *End) place(schema, table, scanned string) verify.Place {
 	scan := func(ctx context.Context, columns func([]connectors.ScannedColumn) error, row func([][]byte) error) error {
 		return TaskOf(e.Plugin).(connectors.TableScanner).ScanTable(ctx, e.resolved, scanned, columns, row)
 	}
-	return verify.Place{Scan: scan, Server: e.label, Schema: schema, Table: table, Schemaless: e.Copies.Schemaless}
+	p := verify.Place{Scan: scan, Server: e.label, Schema: schema, Table: table, Schemaless: e.Copies.Schemaless}
+	if scanner, ok := e.Task.(contract.KeyScanner); ok && e.Copies.Shard == "" {
+		p.Lookup = func(keys contract.Keys) verify.ScanFunc {
+			return func(ctx context.Context, columns func([]connectors.ScannedColumn) error, row func([][]byte) error) error {
+				return scanner.ScanKeys(ctx, e.resolved, scanned, keys, columns, row)
+			}
+		}
+	}
+	return p
 }

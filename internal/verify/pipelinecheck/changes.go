@@ -24,7 +24,7 @@ import (
 // keyOverhead.
 const keyBytesMax, keyOverhead = 64 << 20, 48
 
-// changes are those of a table since the preparation of its copy.
+// changes are those of a table since the preparation of its copy, or since its latest check.
 type changes struct {
 	pair  *pair
 	since preparation
@@ -79,7 +79,7 @@ func (c *changes) only() iter.Seq[change.Row] {
 		return nil
 	}
 	return func(yield func(change.Row) bool) {
-		for key := range c.keys {
+		for _, key := range slices.Sorted(maps.Keys(c.keys)) { // so that several copies share their reads
 			rest := []byte(key)
 			for _, f := range c.columns {
 				end := 4 + binary.BigEndian.Uint32(rest)
@@ -168,21 +168,16 @@ func (s *session) keysMislead(ctx context.Context, p *pair) string {
 // keys may take bytesMax.
 func (s *session) readTopic(ctx context.Context, topic string, byTable map[string][]*changes, bytesMax int) error {
 	brokers, partition := s.cluster.Kafka(), kafka.TopicPartition{Topic: topic}
-	admin, err := kafka.NewAdmin(ctx, brokers)
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
-	first, errFirst := admin.ListOffsets(ctx, topic, kafka.Earliest)
-	end, errEnd := admin.CommittedEnds(ctx, topic)
+	first, end, err := topicBounds(ctx, brokers, topic)
 	codec, errCodec := change.NewCodec(convert.Config{})
-	if err := cmp.Or(errFirst, errEnd, errCodec); err != nil {
+	if err := cmp.Or(err, errCodec); err != nil {
 		return err
 	}
 	const trimmed = "Kafka no longer has the changes since the preparation; see the pipeline's retention"
-	from, all := end[partition], slices.Concat(slices.Collect(maps.Values(byTable))...)
+	from, all := end, slices.Concat(slices.Collect(maps.Values(byTable))...)
 	for _, c := range all {
-		if c.end = end[partition]; c.since.Offset < first[partition] || c.since.Offset > c.end {
+		c.end = end
+		if c.since.Offset < first || c.since.Offset > c.end {
 			c.needWhole(trimmed)
 		}
 		if c.whole == "" {
@@ -190,8 +185,8 @@ func (s *session) readTopic(ctx context.Context, topic string, byTable map[strin
 		}
 	}
 	reader := &changeReader{codec: codec, byTable: byTable, room: bytesMax}
-	start := map[kafka.TopicPartition]int64{partition: from}
-	err = kafka.ReadRange(ctx, brokers, kafka.ConsumerOptions{}, start, end, reader.take)
+	start, stop := map[kafka.TopicPartition]int64{partition: from}, map[kafka.TopicPartition]int64{partition: end}
+	err = kafka.ReadRange(ctx, brokers, kafka.ConsumerOptions{}, start, stop, reader.take)
 	if !errors.Is(err, kafka.ErrOutOfRange) {
 		return err
 	}
@@ -199,6 +194,19 @@ func (s *session) readTopic(ctx context.Context, topic string, byTable map[strin
 		c.needWhole(trimmed)
 	}
 	return nil
+}
+
+// topicBounds returns the first offset of a stream topic, and the end of its committed records.
+func topicBounds(ctx context.Context, brokers kafka.Config, topic string) (first, end int64, err error) {
+	admin, err := kafka.NewAdmin(ctx, brokers)
+	if err != nil {
+		return 0, 0, err
+	}
+	defer admin.Close()
+	firsts, errFirst := admin.ListOffsets(ctx, topic, kafka.Earliest)
+	ends, errEnd := admin.CommittedEnds(ctx, topic)
+	partition := kafka.TopicPartition{Topic: topic}
+	return firsts[partition], ends[partition], cmp.Or(errFirst, errEnd)
 }
 
 // changeReader adds the messages of a stream topic to the changes of their tables.

@@ -24,10 +24,15 @@ func (s *session) resumeFrom(p *pair) *checkpoint {
 	if s.checkpoints == nil || s.repaired != nil {
 		return nil
 	}
-	if from := s.checkpoints.entry(p.id).Checkpoint; from != nil && slices.Equal(from.Key, p.Key()) {
-		return from
+	e := s.checkpoints.entry(p.id)
+	from := e.Checkpoint
+	if from == nil || !slices.Equal(from.Key, p.Key()) {
+		return nil
 	}
-	return nil
+	if e.Proof.OnlyChanges && e.Proof.AsOfUnixMS > from.AsOfUnixMS { // the part may have a newer difference
+		return nil
+	}
+	return from
 }
 
 // keepCheckpoints makes a comparison start at the attempt's checkpoint, and store further ones.

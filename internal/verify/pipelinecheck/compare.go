@@ -15,6 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/verify"
+	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/pairing"
 )
@@ -55,6 +56,8 @@ type result struct {
 	cause cause
 	// report has the rows that differ, for a repair. It may be nil.
 	report *verify.Report
+	// work is the last comparison of the rows, or nil.
+	work *verify.Comparison
 	// created has the comparisons of the differing tables that a function makes of the table's rows.
 	created []*verify.Comparison
 	// found has the counts of the table, or of that created table which a repair would change most.
@@ -79,8 +82,6 @@ type attempt struct {
 	waits bool
 	// isWithdrawn is set if the job has lost its order, so the result says nothing.
 	isWithdrawn bool
-	// work is the last comparison of the rows, or nil.
-	work *verify.Comparison
 	// from is the end of the part that an interrupted comparison has found equal, or nil.
 	from *checkpoint
 }
@@ -186,6 +187,9 @@ func (s *session) compare(ctx context.Context, p *pair) attempt {
 	}
 	a.from = s.resumeFrom(p)
 	s.compareCopy(ctx, &a, p.Pair)
+	if s.keysOnly {
+		return a
+	}
 	s.compareCreated(ctx, &a)
 	if c := s.changes[p.id]; c != nil {
 		// A key whose text selects no row on either side would look equal.
@@ -287,7 +291,9 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 	})
 	if nameOf(p.Table) == a.pair.id.table {
 		o.Repaired, o.Only = s.repaired, s.changes[a.pair.id].only()
-		o.SkipMoving = s.changes != nil && !s.quiet // the switch compares what changes during a preparation
+		o.KeysOnly, o.SourceReads = s.keysOnly, s.sourceReads
+		// The switch compares the rows that change during a preparation.
+		o.SkipMoving = s.changes != nil && !s.quiet && !s.keysOnly
 		s.keepCheckpoints(a, &o)
 	}
 	o.ChunkRows, o.Pace = s.chunkRows(), s.pace
@@ -315,7 +321,11 @@ func (s *session) chunkRows() int { return min(s.rowsPerSecond, pipeline.Default
 // judge derives the result from a report.
 func (a *attempt) judge(r *verify.Report, err error) {
 	unfit, _ := errors.AsType[*verify.TableError](err)
+	noLookup, _ := errors.AsType[contract.NoLookupError](err)
 	switch {
+	case noLookup != "":
+		a.unknown(string(noLookup))
+		a.cause = causeOmitted
 	case len(r.Differences) > 0:
 		a.Result, a.doubtful = api.ProofDifferent, true
 		a.Reason, a.Keys = describeDifferences(r)

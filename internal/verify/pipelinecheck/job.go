@@ -43,6 +43,10 @@ type jobRun struct {
 
 // Work carries out a batch of comparisons, and the repairs that the controller orders after them.
 func (s *Service) Work(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, batch control.Batch) {
+	if batch.Lane.Class == control.ChangedKeys {
+		s.checkChangedKeys(ctx, p, job, batch)
+		return
+	}
 	name, isUrgent := p.Spec.Name, batch.Lane.Class == control.Urgent
 	p = withTargets(p, batch.Tasks)
 	r := &jobRun{session: s.cluster.open(ctx, p), service: s, job: job, keep: func(x result) { s.record(name, x) }}

@@ -125,6 +125,8 @@ type entry struct {
 	Probe *probe `json:"probe,omitempty"`
 	// Prepared is nil unless a cut-over has been prepared.
 	Prepared *preparation `json:"prepared,omitempty"`
+	// Cursor is only set in the entry of cursorID, which stands for no copy.
+	Cursor *cursor `json:"cursor,omitempty"`
 }
 
 func (e entry) id() tableID { return tableID{e.Proof.Source, e.Proof.Sink, e.Proof.Table} }
@@ -257,7 +259,7 @@ func (s *Service) cutOver(name string) bool {
 func (s *Service) forgetDropped(pipeline string, pairs []*pair) {
 	present := map[tableID]bool{}
 	for _, p := range pairs {
-		present[p.id] = true
+		present[p.id], present[cursorID(p.id.source)] = true, true
 	}
 	s.forget(func(e entry) bool {
 		return e.Pipeline == pipeline && !present[e.id()] && !present[tableID{e.Proof.Source, e.Proof.Sink, "*"}]

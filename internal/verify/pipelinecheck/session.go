@@ -45,6 +45,9 @@ type session struct {
 	// changes limits the comparisons of a prepared cut-over. quiet means that writes have stopped.
 	changes map[tableID]*changes
 	quiet   bool
+	// keysOnly and sourceReads are as in verify.Options. They belong to a check of recent changes.
+	keysOnly    bool
+	sourceReads verify.SourceReads
 	// sweep is nil unless the leader sets the pace.
 	sweep *sweep
 	// share and pace are those of verify.Options. Only the session's copy for one comparison has them.

@@ -1,0 +1,303 @@
+package pipelinecheck
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/pipeline"
+	"github.com/millrace/millrace/internal/pipeline/control"
+	"github.com/millrace/millrace/internal/pipeline/guard"
+	"github.com/millrace/millrace/internal/pipeline/supervisor"
+	"github.com/millrace/millrace/internal/verify"
+)
+
+const (
+	// A round checks as many keys of a source as the rate allows in keySeconds, up to roundDifferences.
+	keySeconds = 4
+	// roundTime is the time after which a round starts no further table. These come first in the next.
+	roundTime = 20 * time.Second
+	// stepTimeout keeps a locked table or a target that hangs from holding up the others.
+	stepTimeout = 30 * time.Second
+	// readsPerKeyMax estimates how often a comparison reads a differing row.
+	readsPerKeyMax = 25
+)
+
+// keyRound checks the recently changed keys of one source in all its targets.
+type keyRound struct {
+	run    *jobRun
+	source pipeline.Member
+	tasks  map[tableID]control.Task
+	reader *recentReader
+	// outcomes waits for the release of the cursor, because the job ends with its last report.
+	outcomes map[tableID]control.Outcome
+}
+
+// withEndsOf returns a pipeline without the sources and targets that no task needs.
+func withEndsOf(p *pipeline.Pipeline, tasks []control.Task) *pipeline.Pipeline {
+	narrow := *p
+	narrow.Members = slices.DeleteFunc(slices.Clone(p.Members), func(m pipeline.Member) bool {
+		return m.Role != api.RoleStep && !slices.ContainsFunc(tasks, func(t control.Task) bool {
+			return m.Part == t.ID.Source || m.Part == t.ID.Target
+		})
+	})
+	return &narrow
+}
+
+// checkChangedKeys carries out orders with the action Check, and their repairs.
+func (s *Service) checkChangedKeys(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, b control.Batch) {
+	r := &jobRun{session: s.cluster.open(ctx, withEndsOf(p, b.Tasks)), service: s, job: job}
+	defer r.close()
+	r.background, r.rowsPerSecond = true, b.RowsPerSecond
+	r.keysOnly, r.engine.KeysOnly, r.differencesMax = true, true, roundDifferences
+	pairs := r.survey(ctx)
+	for _, source := range r.pipeline.With(api.RoleSource) {
+		k := keyRound{run: r, source: source, tasks: map[tableID]control.Task{}, outcomes: map[tableID]control.Outcome{}}
+		for _, task := range b.Tasks {
+			if task.ID.Source == source.Part {
+				id := tableID{task.Connectors.Source, task.Connectors.Sink, task.ID.Table}
+				k.tasks[id] = task
+				k.leave(id, control.Failed, "the source does not list the table")
+			}
+		}
+		chosen := k.choose(pairs)
+		if err := k.readKeys(ctx, chosen, p.With(api.RoleTarget)); err != nil {
+			for _, p := range chosen {
+				k.leave(p.id, control.Failed, "cannot read the changes: "+r.explain(err))
+			}
+		} else {
+			k.checkAll(ctx, chosen)
+		}
+		k.finish(ctx)
+	}
+}
+
+// leave notes that a copy has got no result.
+func (k *keyRound) leave(id tableID, verdict control.Verdict, reason string) {
+	k.outcomes[id] = control.Outcome{Verdict: verdict, Check: &control.KeyCheck{LeftToSweep: reason}}
+}
+
+// choose returns the ordered pairs that keys can serve. The table with the oldest change comes first.
+func (k *keyRound) choose(pairs []*pair) (chosen []*pair) {
+	oldest := map[string]time.Time{}
+	for _, p := range pairs {
+		task, isOrdered := k.tasks[p.id]
+		if !isOrdered {
+			continue
+		}
+		if why, err := k.run.obstacle(p); err != nil {
+			k.leave(p.id, verdicts[why], k.run.explain(err))
+		} else if reason := whyUncheckable(p); reason != "" {
+			k.leave(p.id, control.Omitted, reason)
+		} else {
+			k.leave(p.id, control.Busy, "")
+			chosen = append(chosen, p)
+			if known, ok := oldest[p.id.table]; !ok || task.Recent.Waiting.Before(known) {
+				oldest[p.id.table] = task.Recent.Waiting
+			}
+		}
+	}
+	slices.SortStableFunc(chosen, func(a, b *pair) int {
+		return cmp.Or(oldest[a.id.table].Compare(oldest[b.id.table]), cmp.Compare(a.id.table, b.id.table))
+	})
+	return chosen
+}
+
+// whyUncheckable returns a lasting reason that is known without a read of rows, or "".
+func whyUncheckable(p *pair) string {
+	switch {
+	case !slices.Contains(p.inputs(), p.id.table):
+		return "a sum needs all rows of its input"
+	case len(p.Key()) == 0:
+		return "the table has no key"
+	case p.Copy.Scan != nil && p.Copy.Lookup == nil:
+		return "the copy can only be read as a whole"
+	case !p.From.WritesPlainCanal():
+		return "the source has another format than the default"
+	}
+	return ""
+}
+
+// readKeys reads the source's topic, and advances its cursor.
+func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipeline.Member) error {
+	if len(chosen) == 0 {
+		return nil
+	}
+	r, id := k.run, cursorID(k.source.Name)
+	position := cmp.Or(r.service.entry(id).Cursor, &cursor{})
+	k.reader = newRecentReader(*position, chosen, min(keySeconds*r.rowsPerSecond, roundDifferences/2))
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	if err := k.reader.read(ctx, r.cluster.Kafka(), k.source.Topic()); err != nil {
+		return err
+	}
+	var sinks, tables []string
+	for _, t := range chosen[0].route.Tables() {
+		tables = append(tables, nameOf(t))
+	}
+	for _, target := range targets {
+		if !target.AsTarget().Events {
+			sinks = append(sinks, target.Name)
+		}
+	}
+	next := k.reader.nextCursor(sinks, tables)
+	r.service.update(r.pipeline.Spec.Name, id, func(e *entry) { e.Cursor, e.Visited = next, time.Now() })
+	return nil
+}
+
+// checkAll checks one table after the other.
+func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
+	r := k.run
+	// A row whose insert and delete are both on their way would look right.
+	behind := map[string]error{}
+	for _, p := range chosen {
+		if _, known := behind[p.id.sink]; !known {
+			bounded, cancel := context.WithTimeout(ctx, stepTimeout)
+			behind[p.id.sink] = r.wait(bounded, []*pair{p})
+			cancel()
+		}
+	}
+	began, reads := time.Now(), map[string]verify.SourceReads{}
+	for _, p := range chosen {
+		if behind[p.id.sink] != nil || time.Since(began) > roundTime || backoff.Sleep(ctx, tablePause) != nil {
+			continue
+		}
+		way := p.id.table
+		for _, step := range r.pipeline.Route(p.source.Part, p.sink.Part) {
+			way += fmt.Sprintf(" %q", step.Keys)
+		}
+		if reads[way] == nil {
+			reads[way] = verify.SourceReads{}
+		}
+		k.check(ctx, p, reads[way])
+	}
+}
+
+// check compares the changed keys of one copy.
+func (k *keyRound) check(ctx context.Context, p *pair, reads verify.SourceReads) {
+	task, keys := k.tasks[p.id], k.reader.tables[p.id.table]
+	reason := k.reader.leftOut(p.id.table, task.Recent.Changes())
+	if len(p.sources) > 1 {
+		reason = cmp.Or(reason, "the check does not follow the changes of joined tables")
+	}
+	if len(keys.keys) == 0 {
+		k.leave(p.id, control.Unknown, reason)
+		return
+	}
+	found, o := k.compare(ctx, p, reads)
+	o.Check.LeftToSweep = cmp.Or(o.Check.LeftToSweep, reason)
+	switch {
+	case o.Verdict != control.Different:
+		k.outcomes[p.id] = o
+	case task.Recent.SpansVersions():
+		k.leave(p.id, control.Unknown, "a former version of a function may have written the rows")
+	case k.run.job.IsOpen(task):
+		delete(k.outcomes, p.id)
+		k.reportDifference(ctx, found, o)
+	}
+}
+
+// compare reads the changed rows of a copy, and translates the result for the controller.
+func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceReads) (found result, o control.Outcome) {
+	r, keys := k.run, k.reader.tables[p.id.table]
+	readTime := time.Duration(readsPerKeyMax*len(keys.keys)) * time.Second / time.Duration(r.rowsPerSecond)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout+readTime)
+	defer cancel()
+	r.changes, r.sourceReads = map[tableID]*changes{p.id: &keys.changes}, reads
+	r.prove(ctx, []*pair{p}, time.Time{}, func(x result) { found = x })
+	o.Check = &control.KeyCheck{Keys: int64(len(keys.keys))}
+	if found.Result == "" {
+		o.Verdict, o.Check.LeftToSweep = control.Failed, "the check has not ended in time"
+		return found, o
+	}
+	r.describe(ctx, found, &o)
+	switch {
+	case o.Verdict == control.Unknown && r.planColumns(ctx, p, p.id.table).doubt != "":
+		o.Verdict, o.Check.LeftToSweep = control.Omitted, found.Reason
+	case o.Verdict != control.Different:
+		o.Check.LeftToSweep = found.Reason
+	default:
+		k.completeDifference(ctx, &found, &o.Found)
+	}
+	if len(p.route.Created(p.id.table)) > 0 {
+		o.Check.LeftToSweep = cmp.Or(o.Check.LeftToSweep, reasonScattered)
+	}
+	return found, o
+}
+
+// completeDifference counts as many rows of the copy as the limits of I10 need. An estimate could
+// be outdated, and a full count would be a scan.
+func (k *keyRound) completeDifference(ctx context.Context, found *result, d *control.Difference) {
+	d.Truncated = true
+	if d.Total() > 0 {
+		found.Reason += " among the recently changed rows"
+		d.Summary = found.Reason
+	}
+	if d.ByKeys {
+		var err error
+		limit := guard.SafeCopyRows(d.Total() + k.tasks[found.id()].Recent.Repairs.Total())
+		d.CopyRows, err = found.work.CountCopy(ctx, limit)
+		d.ByKeys = err == nil // otherwise a sweep counts
+	}
+}
+
+// reportDifference shows a difference in the copy's result, and runs the repair if the controller
+// orders one. The result of the latest sweep returns when the keys are equal.
+func (k *keyRound) reportDifference(ctx context.Context, found result, o control.Outcome) {
+	r, id, name := k.run, found.id(), k.run.pipeline.Spec.Name
+	var swept api.TableProof
+	r.service.update(name, id, func(e *entry) {
+		swept, e.Proof, e.Visited = e.Proof, found.TableProof, time.Now()
+		e.Proof.Rows, e.Proof.EqualUnixMS, e.Proof.LastRepair = swept.Rows, swept.EqualUnixMS, swept.LastRepair
+		e.Proof.OnlyChanges, e.Proof.WholeBecause = true, ""
+	})
+	task, follows := r.job.Report(k.tasks[id], o)
+	if !follows || !r.job.Clear(ctx, task) {
+		return
+	}
+	done, err := r.repair(ctx, found.pair, found)
+	if err != nil {
+		r.cluster.Log.Warn("cannot repair a copy", "connector", found.Sink, "table", found.Table, "err", r.explain(err))
+		r.job.Report(task, control.Outcome{Verdict: control.RepairFailed, Check: o.Check})
+		return
+	}
+	after, o := k.compare(ctx, found.pair, nil)
+	if o.Verdict == control.Equal && r.job.IsOpen(task) {
+		swept.LastRepair = &api.TableRepair{AsOfUnixMS: after.AsOfUnixMS, Rows: done.Total()}
+		r.service.update(name, id, func(e *entry) {
+			if e.Proof.AsOfUnixMS == found.AsOfUnixMS {
+				e.Proof, e.Visited = swept, time.Now()
+			}
+		})
+		k.release([]tableID{id})
+	}
+	o.Repaired = done
+	r.job.Report(task, o)
+}
+
+// finish reports the remaining outcomes.
+func (k *keyRound) finish(ctx context.Context) {
+	if ctx.Err() != nil {
+		return
+	}
+	var ended []tableID
+	for id, o := range k.outcomes {
+		if !k.tasks[id].Recent.Retries(o.Verdict) {
+			ended = append(ended, id)
+		}
+	}
+	k.release(ended)
+	for id, o := range k.outcomes {
+		k.run.job.Report(k.tasks[id], o)
+	}
+}
+
+func (k *keyRound) release(ids []tableID) {
+	k.run.service.update(k.run.pipeline.Spec.Name, cursorID(k.source.Name), func(e *entry) {
+		e.Cursor, e.Visited = cmp.Or(e.Cursor, &cursor{}).release(ids), time.Now()
+	})
+}
