@@ -189,7 +189,7 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	// A sink that has just started has not reported its tables and their damage yet.
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)
 	f.LoadStalled, f.LoadAdvances = p.loads.stalled[id.Target], p.loads.advances[id.Target]
-	f.Copies = len(p.copies)
+	f.Yields, f.Copies = p.Yields(id), len(p.copies)
 	g := p.groups.of(id, policy)
 	f.GroupUndecided = g.undecided
 	f.GroupKept = Kept{Extra: slices.Contains(g.keptRoots, policy.Root), Changed: g.keepsChanged}
