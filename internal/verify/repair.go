@@ -48,7 +48,7 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 			}
 		}
 		for keys := range slices.Chunk(extra, lookupRows) {
-			if err := c.sides[1].deleteRows(ctx, keys); err != nil {
+			if err := c.sides[1].deleteRows(ctx, keys, c.permit); err != nil {
 				return err
 			}
 		}
@@ -65,16 +65,43 @@ func (c *Comparison) Repair(ctx context.Context, ask func(ctx context.Context, w
 	return nil
 }
 
+func (c *Comparison) permit(ctx context.Context) error {
+	if c.o.Permit == nil {
+		return nil
+	}
+	return c.o.Permit(ctx)
+}
+
 // deleteRows deletes rows by their keys. A Reader may do that in the background.
-func (s *side) deleteRows(ctx context.Context, keys [][]string) error {
+func (s *side) deleteRows(ctx context.Context, keys [][]string, permit func(context.Context) error) error {
+	if err := permit(ctx); err != nil {
+		return err
+	}
 	where := s.among(keys) + s.filtered
 	if s.Reader != nil {
 		return s.readerError(s.Reader.Query(ctx, s.described.Delete(where), nil))
 	}
-	if _, err := s.DB.ExecContext(ctx, "DELETE FROM "+s.Quoted()+" WHERE "+where); err != nil {
+	if err := s.deleteIfPermitted(ctx, where, permit); err != nil {
 		return fmt.Errorf("%s: %w", s.Place, err)
 	}
 	return nil
+}
+
+// deleteIfPermitted asks for the permit while it holds the locks of the rows. So a process that
+// freezes at any point cannot delete a row that was written after the end of its permit (I10).
+func (s *side) deleteIfPermitted(ctx context.Context, where string, permit func(context.Context) error) error {
+	tx, err := s.DB.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
+	if _, err := tx.ExecContext(ctx, "DELETE FROM "+s.Quoted()+" WHERE "+where); err != nil {
+		return err
+	}
+	if err := permit(ctx); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
 
 // mended waits until rows are equal, and returns those that are not in the end, as they are then.
@@ -179,7 +206,7 @@ func (c *Comparison) DeleteExtra(ctx context.Context) error {
 		}
 	}
 	for keys := range slices.Chunk(extra, lookupRows) {
-		if err := c.sides[1].deleteRows(ctx, keys); err != nil {
+		if err := c.sides[1].deleteRows(ctx, keys, c.permit); err != nil {
 			return err
 		}
 	}

@@ -87,6 +87,8 @@ type Options struct {
 	// SkipMoving counts a row as moving as soon as the source changes it between two looks. It is for
 	// callers that compare all changed rows later.
 	SkipMoving bool
+	// Permit is optional. If it returns an error, the deletion of extra rows does not take effect.
+	Permit func(ctx context.Context) error
 	// Mark returns a function that tells whether all that the source had when Mark was called has reached the copy. Optional; an error: it is
 	// not known.
 	Mark func(ctx context.Context) (reached func(context.Context) (bool, error), err error)
