@@ -40,6 +40,7 @@ import (
 	"github.com/millrace/millrace/internal/telemetry/loglevel"
 	"github.com/millrace/millrace/internal/telemetry/logring"
 	"github.com/millrace/millrace/internal/telemetry/obs"
+	"github.com/millrace/millrace/internal/verify/remote"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker"
 	"github.com/millrace/millrace/worker/runner"
@@ -91,6 +92,12 @@ type node struct {
 	askedID askedID
 	// prove compares the tables of pipelines in the background.
 	prove func(context.Context)
+	// jobs places the leader's comparisons on workers, and steps runs their functions on this worker.
+	jobs  *remote.Dispatcher
+	steps atomic.Pointer[worker.Steps]
+	// undeclared has, by function, the digest of the last version that was not deterministic. Such a
+	// version starts only once.
+	undeclared sync.Map
 }
 
 // collectAt is how much the heap may grow, in percent of what is alive, before it is collected.
@@ -359,7 +366,11 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 	}
 	instances, closePort := n.listenForInstances() //nolint:contextcheck // it looks a name up, with a time limit
 	defer closePort()
-	var steps *worker.Steps
+	fetcher := &jobFetcher{node: n}
+	defer fetcher.running.Wait()
+	jobsCtx, stopJobs := context.WithCancel(ctx)
+	defer stopJobs()
+	fetchJob := func(invitation string) error { return fetcher.fetch(jobsCtx, invitation) } // a job outlasts a session
 	w, err := worker.New(worker.Options{
 		Node:         me,
 		BootID:       randomID(),
@@ -378,8 +389,11 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 		Journal:      filepath.Join(n.v.String(config.NodeData), "running.json"),
 		Crash:        n.crash,
 		Answer: func(ctx context.Context, kind, data string) (string, error) {
-			if kind == worker.StepSignal {
-				return steps.Answer(ctx, data)
+			switch kind {
+			case worker.StepSignal:
+				return n.steps.Load().Answer(ctx, data)
+			case jobSignal:
+				return "", fetchJob(data)
 			}
 			return herder.AnswerLeader(ctx, kind, data)
 		},
@@ -387,7 +401,7 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 	if err != nil {
 		return err
 	}
-	steps = worker.NewSteps(w)
+	n.steps.Store(worker.NewSteps(w))
 	n.worker.Store(w)
 	return w.Run(ctx)
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -10,8 +9,8 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/telemetry/obs"
-	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/pipelinecheck"
+	"github.com/millrace/millrace/internal/verify/remote"
 )
 
 // setUpComparisons connects the herder with the comparisons of tables. The returned function runs their background
@@ -19,19 +18,21 @@ import (
 func (n *node) setUpComparisons() func(context.Context) {
 	h, log := n.herder, n.log.With("component", "coordinator")
 	pipelines, results := h.Pipelines(), h.Results()
-	dir := filepath.Join(n.v.String(config.NodeData), "comparisons")
+	n.jobs = &remote.Dispatcher{
+		Self: n.id, Cluster: jobWorkers{n.coord, n.version}, Leader: n.setUpLeaderEnd, Worker: n.setUpWorkerEnd, Log: log,
+	}
 	s := pipelinecheck.New(pipelinecheck.Cluster{
 		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal,
-		WithHome: pipelines.WithHome, Status: pipelines.Status,
+		Node: n.id, Workers: n.jobs, Status: pipelines.Status,
 		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Draft,
 		Kafka: pipelines.Kafka, StopConnector: pipelines.StopConnector, SetState: h.SetTarget,
 		PlanReverse: pipelines.PlanReverse, Pipeline: pipelines.Get, Supervisor: pipelines.Supervisor,
 		NewToken: pipelines.NewToken, Findings: pipelines.Findings, ReportSchema: pipelines.ReportSchema,
-		Steps: derive.Engine{Runtime: &stepRuntime{node: n}, Dir: dir},
 	})
 	h.Comparer, pipelines.Proofs = n.compare, s.Proofs
 	pipelines.TakesTransactions, pipelines.IsDeterministic = n.takesTransactions, n.isDeterministic
 	pipelines.SweepRates = config.SweepRates(n.v)
+	pipelines.Comparisons = s.Comparisons
 	h.SetProver(s)
 	n.metrics.Add(func(emit obs.Emit) {
 		if n.leads() && results.Term().Settled {
@@ -40,10 +41,11 @@ func (n *node) setUpComparisons() func(context.Context) {
 		}
 	})
 	return func(ctx context.Context) {
-		var store sync.WaitGroup
-		defer store.Wait()
+		var background sync.WaitGroup
+		defer background.Wait()
 		defer s.StopChecks()
-		store.Go(func() { h.KeepResults(ctx, log) })
+		background.Go(func() { n.jobs.Accept(ctx, n.coord.Jobs()) })
+		background.Go(func() { h.KeepResults(ctx, log) })
 		for ctx.Err() == nil {
 			n.proveDuringTerm(ctx, s)
 		}

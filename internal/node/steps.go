@@ -5,12 +5,13 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors/transform"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/verify/derive"
+	"github.com/millrace/millrace/internal/verify/remote"
 	"github.com/millrace/millrace/worker"
 	"github.com/millrace/millrace/worker/pipe"
 )
@@ -25,12 +26,71 @@ const (
 	workersTried = 3
 )
 
-// stepRuntime implements derive.Runtime. Mappings run on the leader, and functions on a worker.
+// A job's calls for the functions of its steps.
+const (
+	callStepRun   = remote.Method[map[string]string, stepRun]("step-run")
+	callStepRelay = remote.Method[relayedStep, string]("step-relay")
+	callStepUsage = remote.Method[stepUsage, remote.None]("step-usage")
+	callFunction  = remote.Method[string, *api.Function]("function")
+)
+
+// stepRun has the results of Herder.StepRun.
+type stepRun struct {
+	Run     *api.NodeRun
+	Workers []string
+}
+
+// relayedStep is an encoded request to another worker than that of the job.
+type relayedStep struct {
+	Worker, Request string
+	// IsDeterministic allows a repetition. Other functions can have side effects.
+	IsDeterministic bool
+}
+
+type stepUsage struct {
+	Run     api.NodeRun
+	Purpose string
+	Used    api.FunctionUsage
+}
+
+// serveSteps answers a stepRuntime on the leader.
+func (n *node) serveSteps(l *remote.Link) {
+	callFunction.Answer(l, n.herder.Function)
+	callStepRelay.Handle(l, n.relayStep)
+	callStepRun.Answer(l, func(keys map[string]string) (stepRun, error) {
+		run, workers, err := n.herder.StepRun(keys)
+		return stepRun{run, workers}, err
+	})
+	callStepUsage.Answer(l, func(u stepUsage) (remote.None, error) {
+		n.herder.OutsideUsage.Add(&u.Run, u.Purpose, u.Used)
+		return remote.None{}, nil
+	})
+}
+
+func (n *node) relayStep(ctx context.Context, r relayedStep) (string, error) {
+	if r.IsDeterministic {
+		return n.coord.AskWorkerIdempotent(ctx, r.Worker, worker.StepSignal, r.Request)
+	}
+	return n.coord.AskWorker(ctx, r.Worker, worker.StepSignal, r.Request)
+}
+
+// stepRuntime implements derive.Runtime for one job. Steps run on the job's node. If a function
+// cannot start there, the leader relays its calls to another worker.
 type stepRuntime struct {
-	node *node
-	// undeclared has, by function, the digest of the last version that was not deterministic. Such a
-	// version starts only once.
-	undeclared sync.Map
+	node   *node
+	leader *remote.Link
+}
+
+// send delivers a request to this or another worker.
+func (r *stepRuntime) send(ctx context.Context, step relayedStep) (string, error) {
+	own := r.node.steps.Load()
+	if own == nil || step.Worker != r.node.id {
+		return callStepRelay.Call(ctx, r.leader, step)
+	}
+	// The instance ends with its context, so only a cancellation during the request may reach that.
+	lasting, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, cancel)()
+	return own.Answer(lasting, step.Request)
 }
 
 // Open implements derive.Runtime.
@@ -40,16 +100,19 @@ func (r *stepRuntime) Open(ctx context.Context, keys map[string]string, onlyDete
 		f, err := worker.OpenMapping(ctx, &api.NodeRun{Name: "mapping", Config: keys})
 		return localMapping{f}, err
 	}
-	run, workers, err := r.node.herder.StepRun(keys)
+	found, err := callStepRun.Ask(r.leader, keys)
 	if err != nil {
 		return nil, err
 	}
-	name := keys[transform.Name]
-	if digest, known := r.undeclared.Load(name); known && onlyDeterministic && digest == run.Function.Digest {
+	name, run, workers := keys[transform.Name], found.Run, found.Workers
+	if at := slices.Index(workers, r.node.id); at > 0 {
+		workers = slices.Insert(slices.Delete(workers, at, at+1), 0, r.node.id)
+	}
+	if digest, known := r.node.undeclared.Load(name); known && onlyDeterministic && digest == run.Function.Digest {
 		return nil, derive.ErrNotDeterministic
 	}
 	f := &remoteFunction{
-		node: r.node, request: worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDeterministic: onlyDeterministic},
+		runtime: r, request: worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDeterministic: onlyDeterministic},
 	}
 	f.stop = func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
@@ -65,7 +128,7 @@ func (r *stepRuntime) Open(ctx context.Context, keys map[string]string, onlyDete
 		return f, err
 	}
 	if run.Function != nil {
-		r.undeclared.Store(name, run.Function.Digest)
+		r.node.undeclared.Store(name, run.Function.Digest)
 	}
 	return nil, derive.ErrNotDeterministic
 }
@@ -89,7 +152,7 @@ func (n *node) describeFunction(ctx context.Context, keys map[string]string) (wo
 	// An earlier release knows only OnlyDeterministic.
 	request := worker.StepRequest{Instance: rand.Text(), Run: *run, OnlyDescribe: true, OnlyDeterministic: true}
 	for _, id := range workers[:min(len(workers), workersTried)] {
-		if got, err := (&remoteFunction{node: n, worker: id}).ask(ctx, request); err == nil && got.Described {
+		if got, err := askStep(ctx, n.relayStep, id, request); err == nil && got.Described {
 			return got, nil
 		}
 	}
@@ -111,35 +174,37 @@ func (m localMapping) Close() { _ = m.function.Close() } // it holds nothing
 
 // remoteFunction implements derive.Function.
 type remoteFunction struct {
-	node    *node
+	runtime *stepRuntime
 	worker  string
 	request worker.StepRequest
 	traits  worker.StepResponse
 	stop    func()
 }
 
-func (f *remoteFunction) ask(ctx context.Context, in worker.StepRequest) (out worker.StepResponse, err error) {
+func askStep(ctx context.Context, send func(context.Context, relayedStep) (string, error), id string,
+	in worker.StepRequest,
+) (out worker.StepResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, stepCallTime)
 	defer cancel()
 	request, err := worker.EncodeStep(&in)
 	if err != nil {
 		return out, err
 	}
-	ask := f.node.coord.AskWorker
-	if in.OnlyDeterministic { // other functions can have side effects
-		ask = f.node.coord.AskWorkerIdempotent
-	}
-	response, err := ask(ctx, f.worker, worker.StepSignal, request)
+	response, err := send(ctx, relayedStep{Worker: id, Request: request, IsDeterministic: in.OnlyDeterministic})
 	if err != nil {
-		return out, fmt.Errorf("worker %s: %w", f.worker, err)
+		return out, fmt.Errorf("worker %s: %w", id, err)
 	}
-	purpose := api.PurposePreviews
+	return worker.DecodeStep[worker.StepResponse](response)
+}
+
+func (f *remoteFunction) ask(ctx context.Context, in worker.StepRequest) (worker.StepResponse, error) {
+	out, err := askStep(ctx, f.runtime.send, f.worker, in)
+	usage := stepUsage{Run: in.Run, Purpose: api.PurposePreviews, Used: out.Usage}
 	if in.OnlyDeterministic {
-		purpose = api.PurposeComparisons
+		usage.Purpose = api.PurposeComparisons
 	}
-	out, err = worker.DecodeStep[worker.StepResponse](response)
-	if !in.OnlyDescribe {
-		f.node.herder.OutsideUsage.Add(&in.Run, purpose, out.Usage)
+	if usage.Used.Invocations > 0 {
+		callStepUsage.Must(f.runtime.leader, usage)
 	}
 	return out, err
 }
@@ -168,7 +233,7 @@ func (f *remoteFunction) IsCurrent() bool {
 	if run.Function == nil {
 		return true
 	}
-	now, err := f.node.herder.Function(run.Config[transform.Name])
+	now, err := callFunction.Ask(f.runtime.leader, run.Config[transform.Name])
 	if err != nil || now.Canary != nil || now.Current != run.Function.Version {
 		return false
 	}

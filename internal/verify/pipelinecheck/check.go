@@ -14,7 +14,6 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
-	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
 const (
@@ -124,7 +123,7 @@ func (s *Service) StopChecks() {
 	s.checks = nil
 }
 
-// checkRun is the state of a check that belongs to its goroutine.
+// checkRun is the state of a check that belongs to its goroutine. The leader and the worker each have one.
 type checkRun struct {
 	*session
 	service *Service
@@ -132,21 +131,32 @@ type checkRun struct {
 	out     api.Check
 	// results are those of the latest compareAll.
 	results map[tableID]result
-	watch   stopwatch
+	// The remaining fields belong to the leader. holds is that of the latest compareResponse.
+	worker *runningJob
+	holds  map[tableID]bool
+	watch  stopwatch
+}
+
+func (s *Service) newCheckRun(open *session, in api.StartCheck) *checkRun {
+	open.except, open.rowsPerSecond, open.strict = slices.Concat(open.except, in.Except), in.RowsPerSecond, in.Cutover
+	return &checkRun{session: open, service: s, in: in}
 }
 
 func (s *Service) runCheck(ctx context.Context, p *pipeline.Pipeline, c *check) {
 	defer c.stop()
-	r := &checkRun{session: s.cluster.open(ctx, p), service: s, in: c.in, out: c.out}
-	defer r.close()
-	r.except, r.rowsPerSecond = slices.Concat(r.except, c.in.Except), c.in.RowsPerSecond
-	r.strict = c.in.Cutover
+	open := &session{cluster: &s.cluster, pipeline: p}
+	if c.in.Cutover { // the leader itself changes the schemas
+		open = s.cluster.open(ctx, p)
+	}
+	defer open.close()
+	r := s.newCheckRun(open, c.in)
+	r.out = c.out
 	r.step = func(step func() string) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		c.step = step
 	}
-	run := r.verify
+	run := r.verifyOnWorker
 	if c.in.Cutover {
 		run = r.cutOver
 	}
@@ -168,7 +178,7 @@ func (p *pair) named(name string) bool {
 
 func (r *checkRun) verify(ctx context.Context) error {
 	pairs := r.survey(ctx)
-	r.service.forgetDropped(r.pipeline.Spec.Name, pairs)
+	callSurveyed.Must(r.cluster.leader, idsOf(pairs))
 	for _, name := range r.in.Tables {
 		if !slices.ContainsFunc(pairs, func(p *pair) bool { return p.named(name) }) {
 			return fmt.Errorf("the pipeline has no table %s", name)
@@ -195,10 +205,10 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 	}
 	r.prove(ctx, pairs, time.Time{}, func(p result) {
 		keep(p)
-		if r.supervisor != nil && (r.isFull(p) || r.in.Repair && p.Result == api.ProofDifferent) {
+		if r.isFull(p) || r.in.Repair && p.Result == api.ProofDifferent {
 			var outcome control.Outcome
 			r.describe(ctx, p, &outcome)
-			r.supervisor.Tell(copyOf(r.pipeline, p.id()), control.Input{Outcome: &outcome})
+			r.controller().Tell(copyOf(r.pipeline, p.id()), control.Input{Outcome: &outcome})
 		}
 	})
 	if r.in.Repair {
@@ -241,16 +251,13 @@ func (r *checkRun) isFull(p result) bool {
 
 // repairAll confirms the repair of the pairs that are wrong, and runs its jobs with the user's settings.
 func (r *checkRun) repairAll(ctx context.Context, pairs []*pair, keep func(result)) error {
-	if r.supervisor == nil || ctx.Err() != nil {
-		return cmp.Or(ctx.Err(), supervisor.ErrStopped)
-	}
 	var ids []control.ID
 	for _, p := range pairs {
 		ids = append(ids, copyOf(r.pipeline, p.id))
 	}
-	known := r.results
+	known, job := r.results, r.controller()
 	var failure error
-	err := r.supervisor.Repair(ctx, ids, func(job *supervisor.Job, tasks []control.Task) {
+	err := job.Repair(ctx, ids, func(ctx context.Context, tasks []control.Task) {
 		run := &jobRun{session: r.session, service: r.service, job: job, keep: keep, narrowed: len(r.in.Except) > 0}
 		run.recoverCopies(ctx, tasks, known)
 		known, failure = nil, run.failure

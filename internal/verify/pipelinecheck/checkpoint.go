@@ -7,7 +7,7 @@ import (
 	"github.com/millrace/millrace/internal/verify"
 )
 
-// checkpointEvery is the time of a comparison that a restart of the leader can cost.
+// checkpointEvery is the time of a comparison that a lost worker or leader can cost.
 const checkpointEvery = 15 * time.Second
 
 // checkpoint is the end of the part of a table that an unfinished comparison has found equal.

@@ -176,7 +176,8 @@ func (s *session) obstacle(p *pair) (cause, error) {
 // compare compares a pair once.
 func (s *session) compare(ctx context.Context, p *pair) attempt {
 	a := attempt{result: result{pair: p}}
-	a.Source, a.Sink, a.Table, a.AsOfUnixMS = p.id.source, p.id.sink, p.id.table, time.Now().UnixMilli()
+	a.Source, a.Sink, a.Table, a.AsOfUnixMS = p.id.source, p.id.sink, p.id.table, s.cluster.now().UnixMilli()
+	a.Node = s.cluster.Node
 	if why, err := s.obstacle(p); err != nil {
 		a.cause = why
 		a.unknown(s.explain(err))
@@ -308,6 +309,7 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 			return done || halted, nil
 		}, nil
 	}
+	o.Permit = s.controller().permit
 	work := verify.New(o)
 	a.work = work
 	s.step(func() string { return fmt.Sprintf("comparing %s: %d rows", nameOf(p.Table), work.Progress()) })

@@ -81,7 +81,7 @@ func (r *checkRun) cutOver(ctx context.Context) error {
 		return err
 	}
 	defer release()
-	err := r.runCutover(ctx)
+	err := r.withWorker(ctx, r.runCutover)
 	return cmp.Or(err, r.endSwitch(ctx, err))
 }
 
@@ -177,7 +177,7 @@ func (r *checkRun) proveWhole(ctx context.Context, pairs []*pair, quiet quietChe
 	if err := quiet(quietTime); err != nil {
 		return nil, err
 	}
-	err = r.compareAll(ctx, pairs)
+	err = r.compareOnWorker(ctx, pairs)
 	if r.watch.lap("compare"); err != nil {
 		return nil, err
 	}
@@ -190,8 +190,8 @@ func (r *checkRun) proveChanges(ctx context.Context, pairs []*pair, quiet quietC
 	var unequal error
 	plan := func(ctx context.Context) (err error) { back, err = r.planReverse(ctx, pairs); return err }
 	err := r.together(ctx, plan, func(ctx context.Context) (err error) {
-		if err = r.findChanges(ctx, pairs); err == nil {
-			unequal = r.compareAll(ctx, pairs)
+		if err = r.findChangesOnWorker(ctx, pairs); err == nil {
+			unequal = r.compareOnWorker(ctx, pairs)
 		}
 		return err
 	})

@@ -1,5 +1,6 @@
 // Package pipelinecheck compares the tables of pipelines with their copies, and cuts over to their
-// targets. It runs on the leader.
+// targets. The leader keeps the results, and orders all work on rows (orders.go). A worker carries
+// it out (executor.go), and calls the leader for facts (calls.go) and decisions (controller.go).
 //
 // A session connects to all ends of a pipeline, and has package pairing find the copies
 // (session.go). Package derive runs the source's rows through the steps, also for a preview

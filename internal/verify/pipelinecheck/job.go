@@ -12,7 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
-	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
 const (
@@ -32,7 +31,7 @@ const (
 type jobRun struct {
 	*session
 	service *Service
-	job     *supervisor.Job
+	job     controller
 	// keep takes each result before the controller gets it.
 	keep func(result)
 	// narrowed is control.Outcome.Narrowed.
@@ -41,23 +40,21 @@ type jobRun struct {
 	failure error
 }
 
-// Work carries out a batch of comparisons, and the repairs that the controller orders after them.
-func (s *Service) Work(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, batch control.Batch) {
+// work runs on a worker. It carries out a batch, and the repairs that the controller orders after it.
+func (s *Service) work(ctx context.Context, open *session, batch control.Batch) {
 	if batch.Lane.Class == control.ChangedKeys {
-		s.checkChangedKeys(ctx, p, job, batch)
+		s.checkChangedKeys(ctx, open, batch)
 		return
 	}
-	name, isUrgent := p.Spec.Name, batch.Lane.Class == control.Urgent
-	p = withTargets(p, batch.Tasks)
-	r := &jobRun{session: s.cluster.open(ctx, p), service: s, job: job, keep: func(x result) { s.record(name, x) }}
-	defer r.close()
+	p, isUrgent := open.pipeline, batch.Lane.Class == control.Urgent
+	r := &jobRun{session: open, service: s, job: open.controller(), keep: func(x result) { s.record(p.Spec.Name, x) }}
 	r.background = true
 	if isUrgent { // the comparison replaces a reload, so only the user's own rate applies
 		r.rowsPerSecond = p.Verify().RowsPerSecond
 		r.recoverCopies(ctx, batch.Tasks, nil)
 		return
 	}
-	r.rowsPerSecond, r.sweep = batch.RowsPerSecond, &sweep{pipeline: p, pace: job.Pace}
+	r.rowsPerSecond, r.sweep = batch.RowsPerSecond, &sweep{pipeline: p, pace: r.job.Pace}
 	r.compareRoutinely(ctx, batch.Tasks)
 }
 

@@ -54,7 +54,7 @@ func (r *checkRun) prepare(ctx context.Context, pairs []*pair) error {
 	if err := errors.Join(err, r.checkReplicaRoles(ctx, pairs)); err != nil {
 		return fmt.Errorf("the cut-over has changed nothing: %w", err)
 	}
-	if err := r.findChanges(ctx, pairs); err != nil {
+	if err := r.findChangesOnWorker(ctx, pairs); err != nil {
 		return err
 	}
 	if err := r.catchUp(ctx, pairs); err != nil {
@@ -109,7 +109,7 @@ func checkReplicaRole(ctx context.Context, db *sql.DB) error {
 
 // followChanges moves the preparation forward for the tables whose changes can be compared by key.
 func (r *checkRun) followChanges(ctx context.Context, pairs []*pair) error {
-	if err := r.findChanges(ctx, pairs); err != nil {
+	if err := r.findChangesOnWorker(ctx, pairs); err != nil {
 		return err
 	}
 	var keyed []*pair
@@ -141,8 +141,8 @@ func (r *checkRun) compareLive(ctx context.Context, pairs []*pair, lagging bool)
 			written[id] = w.atLeast(c.since.Writes, c.count)
 		}
 	}
-	err = r.compareAll(ctx, pairs)
-	if ctx.Err() == nil {
+	err = r.compareOnWorker(ctx, pairs)
+	if ctx.Err() == nil && r.holds != nil {
 		r.storeResults(pairs, written)
 	}
 	return err
@@ -160,7 +160,7 @@ func (r *checkRun) renewPreparation(ctx context.Context, pairs []*pair) error {
 func (r *checkRun) storeResults(pairs []*pair, written map[tableID]writes) {
 	for _, p := range pairs {
 		next := preparation{Offset: r.changes[p.id].end, Except: r.except, Writes: written[p.id]}
-		if !r.results[p.id].holds() {
+		if !r.holds[p.id] {
 			next = preparation{Whole: "it was not equal in the preparation"}
 		}
 		r.storePreparation(p, next)

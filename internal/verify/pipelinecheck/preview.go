@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/derive"
+	"github.com/millrace/millrace/internal/verify/remote"
 )
 
 // The limits of a preview.
@@ -20,6 +21,7 @@ const (
 	previewRows, previewRowsMax = 3, 1000
 	previewTablesMax            = 20
 	previewTime                 = time.Minute
+	previewPatience             = time.Second
 )
 
 // previewed is a table on its way to the targets that have the same steps for it.
@@ -41,17 +43,34 @@ func (s *Service) Preview(ctx context.Context, in api.PreviewRequest) (out *api.
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(s.cluster.WithHome(ctx), previewTime)
+	ctx, cancel := context.WithTimeout(ctx, previewTime)
 	defer cancel()
-	v := &session{pipeline: p, ends: map[string]*end{}, engine: s.cluster.Steps}
-	v.engine.Preview = true
-	defer v.close()
-	if err := s.guard(func() (err error) { out, err = v.preview(ctx, in); return err }); ctx.Err() != nil {
+	request := s.request(p, openRequest{IsPreview: true})
+	request.Key, request.Patience = "preview of "+request.Key, previewPatience
+	var job *remote.Job
+	if job, err = s.cluster.Workers.Open(ctx, request); err == nil { // no second attempt: a step may have side effects
+		defer job.Close()
+		out, err = orderPreview.Call(ctx, job.Link, in)
+	}
+	if ctx.Err() != nil {
 		return nil, fault.New(fault.Unavailable, "The preview has not ended within %v: name a table", previewTime)
+	} else if errors.Is(err, remote.ErrLost) {
+		return nil, fault.New(fault.Unavailable, "The preview has lost its worker; repeat the request")
 	} else if err != nil {
-		return nil, fault.New(fault.Invalid, "%s", v.explain(err))
+		return nil, fault.New(fault.Invalid, "%v", err)
 	}
 	return out, nil
+}
+
+// openSources returns the session of a preview.
+func (c *Cluster) openSources(ctx context.Context, p *pipeline.Pipeline) *session {
+	s := &session{pipeline: p, ends: map[string]*end{}, engine: c.Steps}
+	s.engine.Preview = true
+	for _, m := range p.With(api.RoleSource) {
+		e := &end{Member: m}
+		s.ends[m.Name], e.err = e, e.connect(ctx)
+	}
+	return s
 }
 
 func (s *session) preview(ctx context.Context, in api.PreviewRequest) (*api.PipelinePreview, error) {
@@ -92,7 +111,7 @@ func preferring(list []*previewed, test func(*previewed) bool) []*previewed {
 	return slices.DeleteFunc(list, func(t *previewed) bool { return !test(t) })
 }
 
-// listPreviewed connects to the sources, and returns the tables that a request selects.
+// listPreviewed returns the tables that a request selects.
 func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (list []*previewed, err error) {
 	targets := slices.DeleteFunc(s.pipeline.With(api.RoleTarget), func(m pipeline.Member) bool {
 		return in.Target != "" && m.Part != in.Target
@@ -101,8 +120,7 @@ func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (lis
 		return nil, fmt.Errorf("the pipeline has no target %s", in.Target)
 	}
 	for _, from := range s.pipeline.With(api.RoleSource) {
-		source := &end{Member: from}
-		s.ends[from.Name], source.err = source, source.connect(ctx)
+		source := s.ends[from.Name]
 		tables, err := source.survey(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the source %q: %w", from.Part, err)

@@ -49,6 +49,7 @@ func (c *Cluster) tasks(connector string) []api.TaskProgress {
 // tables, so one for each table would take quadratic time. The view belongs to one goroutine.
 func (c *Cluster) cached() *Cluster {
 	view, known, since := *c, map[string]*api.Progress{}, time.Now()
+	view.tableProgress = nil
 	view.Progress = func(connector string) (*api.Progress, error) {
 		if time.Since(since) > time.Second {
 			known, since = map[string]*api.Progress{}, time.Now()
@@ -65,15 +66,18 @@ func (c *Cluster) cached() *Cluster {
 
 // synced returns a sink's progress with the tokens of a source, and the table's state at that moment.
 func (c *Cluster) synced(id tableID) (marker control.Marker, table api.TableProgress) {
-	tasks := c.tasks(id.sink)
-	for _, task := range tasks {
+	p, err := c.progressOf(id.sink, id.table)
+	if err != nil {
+		return marker, table
+	}
+	for _, task := range p.Tasks {
 		for _, t := range task.Tables {
 			if t.Source == id.source && t.Table == id.table {
 				table = t
 			}
 		}
 	}
-	return pipeline.MarkerOf(tasks, id.source), table
+	return pipeline.MarkerOf(p.Tasks, id.source), table
 }
 
 // copyOf returns the controller's name of a copy.
@@ -93,11 +97,12 @@ func copyOf(p *pipeline.Pipeline, id tableID) control.ID {
 // control returns the controller's state of a copy, and whether the loads of its target have stalled.
 // A stalled load may never end, so comparisons do not wait for it.
 func (s *session) control(id tableID) (state control.Copy, isStalled bool) {
-	if s.supervisor != nil {
-		name := copyOf(s.pipeline, id)
-		s.supervisor.Read(func(p *control.Pipeline) { state, isStalled = p.Copy(name), p.IsStalled(name.Target) })
+	name := copyOf(s.pipeline, id)
+	found := readCopy(s.supervisor, name)
+	if l := s.cluster.leader; l != nil {
+		found = callCopy.Must(l, name)
 	}
-	return state, isStalled
+	return found.Copy, found.IsStalled
 }
 
 func (s *session) isStalled(id tableID) bool {
@@ -107,7 +112,7 @@ func (s *session) isStalled(id tableID) bool {
 
 // trouble says why a connector moves no records, or returns nil. With final, only a user can change that.
 func (c *Cluster) trouble(connector string) (final bool, err error) {
-	p, err := c.Progress(connector)
+	p, err := c.progressOf(connector, "")
 	switch {
 	case err != nil:
 		return true, err

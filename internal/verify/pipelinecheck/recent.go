@@ -12,7 +12,6 @@ import (
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/guard"
-	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/verify"
 )
 
@@ -49,9 +48,12 @@ func withEndsOf(p *pipeline.Pipeline, tasks []control.Task) *pipeline.Pipeline {
 }
 
 // checkChangedKeys carries out orders with the action Check, and their repairs.
-func (s *Service) checkChangedKeys(ctx context.Context, p *pipeline.Pipeline, job *supervisor.Job, b control.Batch) {
-	r := &jobRun{session: s.cluster.open(ctx, withEndsOf(p, b.Tasks)), service: s, job: job}
-	defer r.close()
+func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control.Batch) {
+	p, err := s.cluster.Pipeline(open.pipeline.Spec.Name) // the cursor also needs the targets without a task
+	if err != nil {
+		return
+	}
+	r := &jobRun{session: open, service: s, job: open.controller()}
 	r.background, r.rowsPerSecond = true, b.RowsPerSecond
 	r.keysOnly, r.engine.KeysOnly, r.differencesMax = true, true, roundDifferences
 	pairs := r.survey(ctx)
@@ -145,7 +147,7 @@ func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipel
 		}
 	}
 	next := k.reader.nextCursor(sinks, tables)
-	r.service.update(r.pipeline.Spec.Name, id, func(e *entry) { e.Cursor, e.Visited = next, time.Now() })
+	r.service.update(r.pipeline.Spec.Name, id, func(e *entry) { e.Cursor, e.Visited = next, r.cluster.now() })
 	return nil
 }
 
@@ -251,7 +253,7 @@ func (k *keyRound) reportDifference(ctx context.Context, found result, o control
 	r, id, name := k.run, found.id(), k.run.pipeline.Spec.Name
 	var swept api.TableProof
 	r.service.update(name, id, func(e *entry) {
-		swept, e.Proof, e.Visited = e.Proof, found.TableProof, time.Now()
+		swept, e.Proof, e.Visited = e.Proof, found.TableProof, r.cluster.now()
 		e.Proof.Rows, e.Proof.EqualUnixMS, e.Proof.LastRepair = swept.Rows, swept.EqualUnixMS, swept.LastRepair
 		e.Proof.OnlyChanges, e.Proof.WholeBecause = true, ""
 	})
@@ -270,7 +272,7 @@ func (k *keyRound) reportDifference(ctx context.Context, found result, o control
 		swept.LastRepair = &api.TableRepair{AsOfUnixMS: after.AsOfUnixMS, Rows: done.Total()}
 		r.service.update(name, id, func(e *entry) {
 			if e.Proof.AsOfUnixMS == found.AsOfUnixMS {
-				e.Proof, e.Visited = swept, time.Now()
+				e.Proof, e.Visited = swept, r.cluster.now()
 			}
 		})
 		k.release([]tableID{id})
@@ -298,6 +300,6 @@ func (k *keyRound) finish(ctx context.Context) {
 
 func (k *keyRound) release(ids []tableID) {
 	k.run.service.update(k.run.pipeline.Spec.Name, cursorID(k.source.Name), func(e *entry) {
-		e.Cursor, e.Visited = cmp.Or(e.Cursor, &cursor{}).release(ids), time.Now()
+		e.Cursor, e.Visited = cmp.Or(e.Cursor, &cursor{}).release(ids), k.run.cluster.now()
 	})
 }

@@ -17,14 +17,19 @@ import (
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	"github.com/millrace/millrace/internal/verify/derive"
+	"github.com/millrace/millrace/internal/verify/remote"
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
 // KeyPrefix begins the keys of stored results.
 const KeyPrefix = "table/"
 
-// Cluster gives access to the leader's pipelines and connectors.
+// Cluster gives access to the leader's pipelines and connectors. On a worker, it has only the
+// fields that Serve needs, and those that through sets.
 type Cluster struct {
+	// Node is the ID of this node.
+	Node        string
+	Workers     *remote.Dispatcher
 	Pipelines   func() []*pipeline.Pipeline
 	Pause       func(ctx context.Context, pipeline string) error
 	MarkCutover func(ctx context.Context, p *pipeline.Pipeline) error
@@ -37,9 +42,7 @@ type Cluster struct {
 	// Steps has the Runtime and the Dir. Each comparison and preview gets a copy.
 	Steps derive.Engine
 	Draft func(ctx context.Context, name string, spec *api.PipelineSpec) (*pipeline.Pipeline, error)
-	// WithHome lets a previewed source reach the cluster's own Kafka.
-	WithHome func(ctx context.Context) context.Context
-	Kafka    func() kafka.Config
+	Kafka func() kafka.Config
 	// StopConnector returns when no task of the connector runs.
 	StopConnector func(ctx context.Context, connector string) error
 	SetState      func(ctx context.Context, connector string, state commandv1.TargetState) error
@@ -49,13 +52,21 @@ type Cluster struct {
 	NewToken      func(passed int64) int64
 	Findings      func(sink string) []health.Problem
 	ReportSchema  func(pipeline string, problems []api.PipelineProblem)
+
+	// leader, tableProgress and leaderAhead are set only on a worker.
+	leader        *remote.Link
+	tableProgress func(tableRequest) (*api.Progress, error)
+	leaderAhead   time.Duration
 }
 
-// Service holds the latest result of each table, and the checks that users have started.
+// Service holds the latest result of each table, and the checks that users have started. A worker
+// has a Service for each job, which reads and writes the leader's results.
 type Service struct {
 	cluster Cluster
 	// leads is set during a term, in which the service has the entries of earlier leaders.
 	leads atomic.Bool
+	// running has each *runningJob as a key.
+	running sync.Map
 
 	mu sync.Mutex // guards: all below
 	// entries has the tables of each pipeline.
@@ -132,6 +143,10 @@ type entry struct {
 func (e entry) id() tableID { return tableID{e.Proof.Source, e.Proof.Sink, e.Proof.Table} }
 
 func (s *Service) entry(id tableID) entry {
+	if l := s.cluster.leader; l != nil {
+		e, _ := fetchEntry(l, id)
+		return e
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.entries[id.pipeline()][id]
@@ -145,12 +160,21 @@ func (s *Service) set(e entry) {
 	s.entries[e.id().pipeline()][e.id()] = e
 }
 
-// update changes and stores an entry.
+// update changes and stores an entry. On a worker, change may run more than once.
 func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
+	if l := s.cluster.leader; l != nil {
+		updateOnLeader(l, id, change)
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.entries[id.pipeline()][id]
 	change(&e)
+	s.store(pipeline, id, e)
+}
+
+// store needs the lock.
+func (s *Service) store(pipeline string, id tableID, e entry) {
 	e.Pipeline, e.Proof.Source, e.Proof.Sink, e.Proof.Table = pipeline, id.source, id.sink, id.table
 	s.set(e)
 	value, _ := json.Marshal(e) // strings and numbers always encode
@@ -160,7 +184,7 @@ func (s *Service) update(pipeline string, id tableID, change func(*entry)) {
 // record stores a result. Neither an older result nor a failed comparison hides a known difference.
 func (s *Service) record(pipeline string, p result) {
 	s.update(pipeline, p.id(), func(e *entry) {
-		e.Visited, e.Checkpoint = time.Now(), nil
+		e.Visited, e.Checkpoint = s.cluster.now(), nil
 		if p.Repaired && p.RepairedRows > 0 {
 			e.Proof.LastRepair = &api.TableRepair{AsOfUnixMS: p.AsOfUnixMS, Rows: p.RepairedRows}
 		}
@@ -176,6 +200,10 @@ func (s *Service) record(pipeline string, p result) {
 
 // remove removes one entry.
 func (s *Service) remove(id tableID) {
+	if l := s.cluster.leader; l != nil {
+		callRemove.Must(l, id)
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.entries[id.pipeline()], id)
@@ -236,6 +264,9 @@ func (s *Service) guard(run func() error) (err error) {
 
 // claimTargets reserves a pipeline's targets for DDL. It returns nil if they are reserved already.
 func (s *Service) claimTargets(pipeline string) (release func()) {
+	if l := s.cluster.leader; l != nil {
+		return claimOnLeader(l)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.altering[pipeline] {
@@ -256,10 +287,10 @@ func (s *Service) cutOver(name string) bool {
 }
 
 // forgetDropped removes the results of tables that a pipeline's survey no longer has.
-func (s *Service) forgetDropped(pipeline string, pairs []*pair) {
+func (s *Service) forgetDropped(pipeline string, surveyed []tableID) {
 	present := map[tableID]bool{}
-	for _, p := range pairs {
-		present[p.id], present[cursorID(p.id.source)] = true, true
+	for _, id := range surveyed {
+		present[id], present[cursorID(id.source)] = true, true
 	}
 	s.forget(func(e entry) bool {
 		return e.Pipeline == pipeline && !present[e.id()] && !present[tableID{e.Proof.Source, e.Proof.Sink, "*"}]

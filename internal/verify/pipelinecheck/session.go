@@ -3,6 +3,7 @@ package pipelinecheck
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,13 +23,15 @@ import (
 // catalogTimeout bounds the logins, and the survey of all sources.
 const catalogTimeout = 5 * time.Minute
 
+var errIncomparable = errors.New("cannot be compared")
+
 // session holds the connections to the sources and targets of a pipeline. It belongs to one goroutine.
 type session struct {
 	cluster *Cluster
 	// recent is the cluster as of the last second.
 	recent   *Cluster
 	pipeline *pipeline.Pipeline
-	// supervisor may be nil.
+	// supervisor may be nil. A worker has a controller instead.
 	supervisor *supervisor.Supervisor
 	ends       map[string]*end
 	// except and rowsPerSecond are as in api.VerifySettings.
@@ -87,7 +90,9 @@ func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	s := &session{cluster: c, recent: c.cached(), pipeline: p, ends: map[string]*end{}, except: p.Verify().Except}
-	s.supervisor, _ = c.Supervisor(ctx, p.Spec.Name) // a draft has none
+	if c.leader == nil {
+		s.supervisor, _ = c.Supervisor(ctx, p.Spec.Name) // a draft has none
+	}
 	s.step, s.engine = func(func() string) {}, c.Steps
 	for _, m := range slices.Concat(p.With(api.RoleSource), p.With(api.RoleTarget)) {
 		e := &end{Member: m}
@@ -97,14 +102,23 @@ func (c *Cluster) open(ctx context.Context, p *pipeline.Pipeline) *session {
 }
 
 func (s *session) close() {
+	s.closeSteps()
+	for _, e := range s.ends {
+		e.Close()
+	}
+}
+
+func (s *session) closeSteps() {
 	s.engine.Close()
 	for _, e := range s.ends {
 		if e.engine != nil {
 			e.engine.Close()
 		}
-		e.Close()
 	}
 }
+
+// controller is valid only on a worker.
+func (s *session) controller() controller { return controller{s.cluster.leader} }
 
 func (s *session) announce(step string) { s.step(func() string { return step }) }
 
@@ -121,16 +135,16 @@ func (e *end) connect(ctx context.Context) (err error) {
 	class := e.Config[config.ConnectorClass]
 	plugin, ok := connectors.Lookup(class)
 	if !ok {
-		return fmt.Errorf("the leader lacks the connector class %s", class)
+		return fmt.Errorf("the node lacks the connector class %s", class)
 	}
 	resolved, problems := config.Resolve(e.Config)
 	if len(problems) > 0 {
-		return fmt.Errorf("the leader cannot use the config of %s %s: %s", e.Role, e.Part, problems[0].Message)
+		return fmt.Errorf("the node cannot use the config of %s %s: %s", e.Role, e.Part, problems[0].Message)
 	}
 	if e.AsSource().Records { // only a preview reads it
 		plugin = tabular.Adapt(plugin, resolved)
 	} else if !pairing.Comparable(plugin) {
-		return fmt.Errorf("a %s of class %s cannot be compared", e.Role, class)
+		return fmt.Errorf("a %s of class %s %w", e.Role, class, errIncomparable)
 	}
 	if e.End, err = pairing.OfConnector(plugin, resolved, e.Part); err != nil {
 		return err
@@ -140,7 +154,11 @@ func (e *end) connect(ctx context.Context) (err error) {
 
 // survey returns all pairs in the order of their names. For a source that it cannot read, it returns the tables that
 // the sinks know, or else the table *.
-func (s *session) survey(ctx context.Context) (list []*pair) {
+func (s *session) survey(ctx context.Context) []*pair {
+	return s.withoutHelpers(s.surveyWithHelpers(ctx))
+}
+
+func (s *session) surveyWithHelpers(ctx context.Context) (list []*pair) {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 	known := s.cluster.tables(s.pipeline)
@@ -167,7 +185,7 @@ func (s *session) survey(ctx context.Context) (list []*pair) {
 		}
 	}
 	slices.SortFunc(list, func(a, b *pair) int { return cmp.Compare(a.id.key(), b.id.key()) })
-	return s.withoutHelpers(list)
+	return list
 }
 
 // withoutHelpers leaves out the tables of online schema changes. A source names them only when it has read their DDL.

@@ -57,6 +57,15 @@ type Request struct {
 	Prepare func(context.Context, *Link) (unreached []string, err error)
 }
 
+// scope is equal for the requests that need the same databases.
+func (r Request) scope() string {
+	names := []string{r.Key}
+	for _, c := range r.Connectors {
+		names = append(names, c.Name)
+	}
+	return fmt.Sprint(names)
+}
+
 // Job is a prepared job on a node. Its owner closes it.
 type Job struct {
 	*Link
@@ -78,7 +87,7 @@ type Dispatcher struct {
 	invitations invitations
 
 	mu sync.Mutex // guards: all below
-	// jobs counts the open links of each node. detours are by Request.Key.
+	// jobs counts the open links of each node. detours are by Request.scope.
 	jobs    map[string]int
 	detours map[string]detour
 }
@@ -136,7 +145,7 @@ func (d *Dispatcher) Open(ctx context.Context, r Request) (*Job, error) {
 // place returns a job on the first node that reaches as many databases as any other. So a worker
 // without a secret or a route loses the job, but the outage of a database moves nothing.
 func (d *Dispatcher) place(ctx context.Context, r Request, ranked []string) (*Job, error) {
-	first := d.firstChoice(r.Key, ranked)
+	first := d.firstChoice(r.scope(), ranked)
 	best, err := d.start(ctx, r, first.node, first.fallback)
 	isEnough := err == nil && len(best.unreached) <= first.unreached
 	if isEnough || errors.Is(err, ErrLost) || ctx.Err() != nil {
@@ -160,7 +169,7 @@ func (d *Dispatcher) place(ctx context.Context, r Request, ranked []string) (*Jo
 	if best.Fallback != "" {
 		d.Log.Warn("the leader compares tables in place of a worker", "job", r.Key, "cause", best.Fallback)
 	}
-	d.remember(r.Key, best)
+	d.remember(r.scope(), best)
 	return best, nil
 }
 
