@@ -3,17 +3,23 @@ package mongocdc
 import (
 	"context"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
-
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 // ScanTable reads the collection database.name for a comparison with its copies, like a connectors.TableScanner.
 // The config must have table events.
-func (*source) ScanTable(ctx context.Context, config map[string]string, name string,
+func (s *source) ScanTable(ctx context.Context, config map[string]string, name string,
+	columns func([]connectors.ScannedColumn) error, row func([][]byte) error,
+) error {
+	return s.ScanKeys(ctx, config, name, contract.Keys{}, columns, row)
+}
+
+// ScanKeys implements contract.KeyScanner. Without keys, it reads all documents.
+func (*source) ScanKeys(ctx context.Context, config map[string]string, name string, keys contract.Keys,
 	columns func([]connectors.ScannedColumn) error, row func([][]byte) error,
 ) error {
 	s, problems := parseSettings(config)
@@ -29,7 +35,7 @@ func (*source) ScanTable(ctx context.Context, config map[string]string, name str
 	}
 	defer mongoclient.Close(ctx, client)
 	c, shapes := split(name), newShapes(s)
-	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, bson.D{}, chunkFind(s.chunkDocs))
+	cursor, err := client.Database(c.db).Collection(c.name).Find(ctx, filterOfKeys(keys), chunkFind(s.chunkDocs))
 	if err != nil {
 		return explain(err)
 	}

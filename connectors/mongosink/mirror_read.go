@@ -5,12 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 
-	"go.mongodb.org/mongo-driver/v2/bson"
-
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/verify/contract"
 )
 
 var _ interface {
@@ -88,7 +87,14 @@ func planColumns(src *record.Table, documents, keepsLongs bool) (list []connecto
 
 // ScanTable implements connectors.TableScanner. Each column has the source's text, because a field
 // can hold values of several types, such as a zero date among dates.
-func (*task) ScanTable(ctx context.Context, config map[string]string, name string,
+func (t *task) ScanTable(ctx context.Context, config map[string]string, name string,
+	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
+) error {
+	return t.ScanKeys(ctx, config, name, contract.Keys{}, columns, row)
+}
+
+// ScanKeys implements contract.KeyScanner. Without keys, it reads all documents.
+func (*task) ScanKeys(ctx context.Context, config map[string]string, name string, keys contract.Keys,
 	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
 ) error {
 	return withMirror(ctx, config, func(m *mirror) error {
@@ -106,12 +112,16 @@ func (*task) ScanTable(ctx context.Context, config map[string]string, name strin
 		if err := columns(list); err != nil {
 			return err
 		}
-		return m.scanRows(ctx, l, row)
+		return m.scanRows(ctx, l, keys, row)
 	})
 }
 
-func (m *mirror) scanRows(ctx context.Context, l *layout, row func(values [][]byte) error) error {
-	cursor, err := m.db.Collection(l.Name).Find(ctx, bson.D{})
+func (m *mirror) scanRows(ctx context.Context, l *layout, keys contract.Keys, row func(values [][]byte) error) error {
+	filter, err := l.filterOfKeys(keys)
+	if err != nil {
+		return err
+	}
+	cursor, err := m.db.Collection(l.Name).Find(ctx, filter)
 	if err != nil {
 		return explain(err)
 	}

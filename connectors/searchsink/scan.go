@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 var _ interface {
 	connectors.TableScanner
 	contract.CopyDescriber
+	contract.KeyScanner
 } = (*task)(nil)
 
 // DescribeCopies implements contract.CopyDescriber.
@@ -31,7 +33,14 @@ func (*task) DescribeCopies(config map[string]string) contract.CopyLayout {
 
 // ScanTable implements connectors.TableScanner. The columns are the fields of the mapping and of
 // the first document, and _id.
-func (*task) ScanTable(ctx context.Context, config map[string]string, name string,
+func (t *task) ScanTable(ctx context.Context, config map[string]string, name string,
+	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
+) error {
+	return t.ScanKeys(ctx, config, name, contract.Keys{}, columns, row)
+}
+
+// ScanKeys implements contract.KeyScanner. Without keys, it reads all documents.
+func (*task) ScanKeys(ctx context.Context, config map[string]string, name string, keys contract.Keys,
 	columns func([]connectors.ScannedColumn) error, row func(values [][]byte) error,
 ) error {
 	t := &task{}
@@ -53,9 +62,13 @@ func (*task) ScanTable(ctx context.Context, config map[string]string, name strin
 	if m.Source.Enabled != nil && !*m.Source.Enabled {
 		return fmt.Errorf("index %s has no _source, so its documents cannot be read", name)
 	}
+	query, err := t.queryOfKeys(keys)
+	if err != nil {
+		return err
+	}
 	var list []connectors.ScannedColumn
 	var values [][]byte
-	err = t.rewrite(ctx, name, everything, func(h *hit) ([]*write, error) {
+	err = t.rewrite(ctx, name, query, func(h *hit) ([]*write, error) {
 		if list == nil {
 			list = scannedColumns(x, m, h.Source)
 			if err := columns(list); err != nil {
@@ -72,6 +85,46 @@ func (*task) ScanTable(ctx context.Context, config map[string]string, name strin
 		return err
 	}
 	return columns(scannedColumns(x, m, nil))
+}
+
+// queryOfKeys selects the documents with some keys, or all without keys.
+func (t *task) queryOfKeys(keys contract.Keys) (object, error) {
+	if len(keys.Values) == 0 {
+		return everything, nil
+	}
+	if t.v.Bool(keyIgnore) {
+		return nil, contract.NoLookupError("the ids of the documents do not follow from the table's key")
+	}
+	table, row := &record.Table{Columns: keys.Columns}, make(record.Row, len(keys.Columns))
+	for i := range keys.Columns {
+		table.Key = append(table.Key, i)
+	}
+	ids := []string{}
+	for _, key := range keys.Values {
+		for i, text := range key {
+			row[i] = keyDatum(&keys.Columns[i], text)
+		}
+		if id, err := idOf(table, table.Key, row); err == nil { // otherwise no document can have the key
+			ids = append(ids, id)
+		}
+	}
+	return object{"ids": object{"values": ids}}, nil
+}
+
+// keyDatum returns an integer or a text.
+func keyDatum(c *record.Column, text string) record.Datum {
+	switch c.Family {
+	case record.FamilyTinyInt, record.FamilySmallInt, record.FamilyMediumInt, record.FamilyInt, record.FamilyBigInt,
+		record.FamilyYear:
+		if n, err := strconv.ParseUint(text, 10, 64); err == nil {
+			return record.Uint(n)
+		}
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return record.Int(n)
+		}
+	default:
+	}
+	return record.Text([]byte(text))
 }
 
 // scannedTypes has the types of the fields whose values are not the source's text.
