@@ -108,7 +108,7 @@ func (p *planner) noteLaterCalls() {
 		message := "When the source adds or drops a column, all rows of that table can go through the function again."
 		if isCopied && p.next.Verify().Every != "off" {
 			message += " If the function is declared deterministic, each comparison calls it for all rows too; " +
-				"verify.every sets how often."
+				"verify.every sets how often. It then also gets each changed row again, for the check of its key."
 		}
 		p.note(step.Label, message)
 	}

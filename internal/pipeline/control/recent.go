@@ -14,6 +14,8 @@ const (
 	checkDelay, checkDelayPerCopy = 15 * time.Second, 10 * time.Millisecond
 	// uncheckablePause separates two attempts for a table that cannot be checked by keys.
 	uncheckablePause = 10 * time.Minute
+	// quickSweepRows is the size up to which a sweep ends about as soon as the next check.
+	quickSweepRows = 100_000
 	// repairMemory is the time without a difference after which earlier repairs no longer add up.
 	repairMemory = 24 * time.Hour
 )
@@ -28,6 +30,8 @@ type Recent struct {
 	// value when the open check was issued.
 	Covered int64 `json:"covered,omitempty"`
 	Ordered int64 `json:"ordered,omitempty"`
+	// MissedDeletes is the value of that fact when the latest check was issued.
+	MissedDeletes int64 `json:"missed_deletes,omitempty"`
 	// Waiting is the arrival of the oldest change that needs a check, or zero. Version identifies the
 	// functions that have run before that time.
 	Waiting time.Time `json:"waiting,omitzero"`
@@ -96,12 +100,22 @@ func (k checker) follow() {
 	case !f.Running || f.State == Unlisted: // the sink's count is unknown
 	case !r.Counting, f.State == TableLoading && r.Waiting.IsZero(): // the next sweep covers the changes
 		r.Counting, r.Covered, r.Version = true, f.Changes, f.Version
+	case r.Uncheckable && k.now.Sub(r.Ended) < uncheckablePause:
+		if k.now.Sub(r.Left) >= checkDelay && f.Changes != r.Covered { // each new state is stored
+			r.Covered, r.Left = f.Changes, k.now
+		}
 	case !r.Waiting.IsZero():
-	case f.Changes == r.Covered:
+	case f.Changes == r.Covered && !k.hasNewMisses():
 		r.Version = f.Version
 	default:
 		r.Waiting = k.now
 	}
+}
+
+// hasNewMisses reports missed deletes without a check. The sink reports them before their count.
+func (k checker) hasNewMisses() bool {
+	missed := k.facts.MissedDeletes
+	return missed != 0 && missed != k.c.MissedDeletes && missed != k.c.Recent.MissedDeletes
 }
 
 // canRun is false for a wrong copy, because only a sweep can show that it is right again.
@@ -117,13 +131,22 @@ func (k checker) issue() Order {
 	}
 	delay := max(checkDelay, time.Duration(f.Copies)*checkDelayPerCopy)
 	isDue := f.ChecksBegin || min(k.now.Sub(r.Waiting), k.now.Sub(r.Ended)) >= delay
-	isFutile := r.Uncheckable && k.now.Sub(r.Ended) < uncheckablePause
 	yields := f.Yields || f.LoadAdvances
-	if !isDue || isFutile || yields {
+	if !isDue || yields {
 		return Order{}
 	}
 	r.Order, r.Ordered = Order{ID: f.NextID, Action: Check, Issued: k.now, Version: f.Version}, f.Changes
+	r.MissedDeletes = f.MissedDeletes
 	return r.Order
+}
+
+// mayExplainMisses reports whether the sweep that missed deletes call for waits for their check. A
+// target that has ignored a delete then needs no scan.
+func (k checker) mayExplainMisses() bool {
+	c, r := k.c, k.c.Recent
+	isComing := !r.Waiting.IsZero() && k.now.Sub(r.Waiting) < recheckEvery
+	isUnchecked := r.MissedDeletes == c.MissedDeletes || r.Order.IsOpen()
+	return k.facts.Rows > quickSweepRows && k.canRun() && isComing && isUnchecked
 }
 
 // take ends a check, or the repair that has followed it.
@@ -149,7 +172,7 @@ func (k checker) takeCheck(o Outcome) {
 	}
 	r.Covered, r.Version, r.Waiting = r.Ordered, order.Version, time.Time{}
 	r.Failures, r.Uncheckable = 0, o.Verdict == Omitted
-	if k.facts.Changes != r.Covered {
+	if k.facts.Changes != r.Covered && !r.Uncheckable {
 		r.Waiting = order.Issued
 	}
 	check := cmp.Or(o.Check, &KeyCheck{})
@@ -189,6 +212,9 @@ func (k checker) takeRepair(o Outcome) {
 	case Equal:
 		k.settle()
 		c.Order, c.Recent.Repairs = sweep, c.Recent.Repairs.plus(o.Repaired)
+		if o.Repaired.Extra > 0 {
+			c.MissedDeletes = c.Recent.MissedDeletes
+		}
 	case Different:
 		c.Phase, c.Recovery = Differing, Recovery{Cause: Differs, Found: o.Found}
 		c.Order, c.Compared = Order{}, k.now

@@ -339,6 +339,7 @@ func (s *step) issueRoutine() {
 		pause -= pause / 4
 	}
 	hasMissed := f.MissedDeletes != 0 && f.MissedDeletes != c.MissedDeletes && !c.Excused
+	hasMissed = hasMissed && !checker{s}.mayExplainMisses()
 	isDue := s.now.Sub(c.Compared) >= pause || hasMissed && s.policy.Compares
 	if !isDue || f.LoadAdvances || f.State == TableSuspended {
 		return

@@ -9,6 +9,9 @@
 // (compare.go). The pipeline's controller orders comparisons and repairs (job.go), and users start
 // further runs (check.go, cutover.go). The package never chooses a repair or a reload itself.
 //
+// Between two comparisons of a table, the controller orders checks of its changed keys (recent.go,
+// recentkeys.go).
+//
 // A prepared cut-over (prepare.go) compares only the keys that the stream topic has got since
 // (changes.go), unless the target shows other writes (writes.go). reverse.go has the way back.
 package pipelinecheck

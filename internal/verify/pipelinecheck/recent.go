@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// A round checks as many keys of a source as the rate allows in keySeconds, up to roundDifferences.
+	// A round checks as many keys of a source as the rate allows in keySeconds.
 	keySeconds = 4
 	// roundTime is the time after which a round starts no further table. These come first in the next.
 	roundTime = 20 * time.Second
@@ -67,12 +67,10 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 			}
 		}
 		chosen := k.choose(pairs)
-		if err := k.readKeys(ctx, chosen, p.With(api.RoleTarget)); err != nil {
+		if err := k.readAndCheck(ctx, chosen, p.With(api.RoleTarget)); err != nil {
 			for _, p := range chosen {
 				k.leave(p.id, control.Failed, "cannot read the changes: "+r.explain(err))
 			}
-		} else {
-			k.checkAll(ctx, chosen)
 		}
 		k.finish(ctx)
 	}
@@ -124,17 +122,42 @@ func whyUncheckable(p *pair) string {
 	return ""
 }
 
-// readKeys reads the source's topic, and advances its cursor.
-func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipeline.Member) error {
+// readAndCheck checks the copies whose targets have all changes up to the topic's present end. In
+// the others, a row whose insert and delete are both on their way would look right.
+func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []pipeline.Member) error {
 	if len(chosen) == 0 {
 		return nil
 	}
+	first, end, err := topicBounds(ctx, k.run.cluster.Kafka(), k.source.Topic())
+	if err != nil {
+		return err
+	}
+	hasArrived := map[string]bool{}
+	for _, p := range chosen {
+		if _, known := hasArrived[p.id.sink]; !known {
+			bounded, cancel := context.WithTimeout(ctx, stepTimeout)
+			hasArrived[p.id.sink] = k.run.wait(bounded, []*pair{p}) == nil
+			cancel()
+		}
+	}
+	if chosen = where(chosen, func(p *pair) bool { return hasArrived[p.id.sink] }); len(chosen) == 0 {
+		return nil
+	}
+	if err := k.readKeys(ctx, chosen, targets, first, end); err != nil {
+		return err
+	}
+	k.checkAll(ctx, chosen)
+	return nil
+}
+
+// readKeys reads the source's topic within its bounds, and advances its cursor.
+func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipeline.Member, first, end int64) error {
 	r, id := k.run, cursorID(k.source.Name)
 	position := cmp.Or(r.service.entry(id).Cursor, &cursor{})
 	k.reader = newRecentReader(*position, chosen, min(keySeconds*r.rowsPerSecond, roundDifferences/2))
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := k.reader.read(ctx, r.cluster.Kafka(), k.source.Topic()); err != nil {
+	if err := k.reader.read(ctx, r.cluster.Kafka(), k.source.Topic(), first, end); err != nil {
 		return err
 	}
 	var sinks, tables []string
@@ -154,19 +177,10 @@ func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipel
 // checkAll checks one table after the other.
 func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
 	r := k.run
-	// A row whose insert and delete are both on their way would look right.
-	behind := map[string]error{}
-	for _, p := range chosen {
-		if _, known := behind[p.id.sink]; !known {
-			bounded, cancel := context.WithTimeout(ctx, stepTimeout)
-			behind[p.id.sink] = r.wait(bounded, []*pair{p})
-			cancel()
-		}
-	}
 	began, reads := time.Now(), map[string]verify.SourceReads{}
 	for _, p := range chosen {
-		if behind[p.id.sink] != nil || time.Since(began) > roundTime || backoff.Sleep(ctx, tablePause) != nil {
-			continue
+		if time.Since(began) > roundTime || backoff.Sleep(ctx, tablePause) != nil {
+			return
 		}
 		way := p.id.table
 		for _, step := range r.pipeline.Route(p.source.Part, p.sink.Part) {

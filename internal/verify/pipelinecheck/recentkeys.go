@@ -98,11 +98,8 @@ func newRecentReader(position cursor, pairs []*pair, keysMax int) *recentReader 
 	return r
 }
 
-func (r *recentReader) read(ctx context.Context, brokers kafka.Config, topic string) error {
-	first, end, err := topicBounds(ctx, brokers, topic)
-	if err != nil {
-		return err
-	}
+// read takes the results of topicBounds.
+func (r *recentReader) read(ctx context.Context, brokers kafka.Config, topic string, first, end int64) (err error) {
 	if r.codec, err = change.NewCodec(convert.Config{}); err != nil {
 		return err
 	}

@@ -1,0 +1,77 @@
+package pipelinecheck
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/format/tableevent"
+	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/kafka/embedded"
+	"github.com/millrace/millrace/internal/verify/pairing"
+)
+
+func TestRecentKeysFollowTheCursor(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	broker, err := embedded.Start(embedded.Options{Addr: "127.0.0.1:0"})
+	must(err)
+	t.Cleanup(broker.Close)
+	ctx, brokers := t.Context(), kafka.Config{Brokers: []string{broker.Addr()}}
+	admin, err := kafka.NewAdmin(ctx, brokers)
+	must(err)
+	defer admin.Close()
+	must(admin.EnsureTopic(ctx, "stream", kafka.TopicConfig{Partitions: 1}))
+	producer, err := kafka.NewProducer(ctx, brokers, "", kafka.ProducerOptions{})
+	must(err)
+	defer producer.Close()
+	var end int64
+	write := func(table string, rows int, headers ...kafka.Header) {
+		headers = append(headers, tableevent.Label{Topic: table, Table: table}.Header())
+		for range rows {
+			end++
+			value := fmt.Appendf(nil, `{"type":"INSERT","database":"d","table":%q,"pkNames":["id"],"isDdl":false,`+
+				`"mysqlType":{"id":"int"},"sqlType":{"id":4},"data":[{"id":"%d"}]}`, table, end)
+			must(producer.Send(ctx, []kafka.Message{{Topic: "stream", Headers: headers, Value: value}}))
+		}
+		must(producer.Commit(ctx))
+	}
+	var position cursor
+	expect := func(sink, table string, counted int64, keys int, reason string) *recentReader {
+		t.Helper()
+		p := &pair{id: tableID{sink: sink, table: table}, Pair: &pairing.Pair{From: &pairing.End{}, To: &pairing.End{}}}
+		p.Table.Table = &record.Table{Name: table, Columns: []record.Column{{Name: "id"}}, Key: []int{0}}
+		r := newRecentReader(position, []*pair{p}, 100)
+		first, last, err := topicBounds(ctx, brokers, "stream")
+		must(err)
+		must(r.read(ctx, brokers, "stream", first, last))
+		if got := len(r.tables[table].keys); got != keys || r.leftOut(table, counted) != reason {
+			t.Errorf("got %d keys and %q, want %d and %q", got, r.leftOut(table, counted), keys, reason)
+		}
+		position = *r.nextCursor([]string{"fast", "slow"}, []string{"a", "b"}).release([]tableID{p.id})
+		return r
+	}
+
+	write("a", 1000, kafka.Header{Key: tableevent.SnapshotHeader, Value: []byte("true")})
+	write("a", 3)
+	write("b", 2)
+	if r := expect("fast", "a", 3, 3, ""); r.reached != end-windowFirst {
+		t.Errorf("the read has gone back to offset %d of the load", r.reached)
+	}
+	write("a", 1)
+	expect("fast", "a", 1, 1, "")
+	expect("slow", "a", 4, 4, "")
+	expect("fast", "b", 2, 2, "")
+	write("a", 300)
+	expect("fast", "a", 300, 100, reasonTooMany)
+
+	write("a", 2)
+	write("b", 1)
+	must(admin.DeleteRecords(ctx, "stream", map[int32]int64{0: end - 1}))
+	expect("fast", "b", 1, 1, "")
+	expect("slow", "b", 3, 1, reasonTrimmed)
+}
