@@ -185,7 +185,7 @@ func showPipelineStatus(w io.Writer, status *api.PipelineStatus) {
 			behind = (time.Duration(t.LagMS) * time.Millisecond).String()
 		}
 		say(w, "%s\t%s\t%s\t%s\t%s\t%s\n", withSource(t, t.Table), withTarget(t, string(t.State)),
-			humanize.Comma(t.RowsLoaded), humanize.Comma(t.Changes), behind, lastVerified(t.Proof))
+			humanize.Comma(t.RowsLoaded), humanize.Comma(t.Changes), behind, lastVerified(t.Proof)+lastChecked(t.RecentCheck))
 	}
 	showPipelineFunctions(w, status.Functions)
 	showPipelineProblems(w, status.Problems)
@@ -235,6 +235,23 @@ func resultName(result string) string {
 		return "not compared"
 	}
 	return result
+}
+
+// lastChecked continues the text of lastVerified.
+func lastChecked(check *api.RecentCheck) (text string) {
+	if check == nil {
+		return ""
+	}
+	if check.AsOfUnixMS > 0 {
+		text = "; changes checked as of " + time.UnixMilli(check.AsOfUnixMS).Format(time.DateTime)
+	}
+	if since := time.UnixMilli(check.WaitingSinceUnixMS); check.WaitingSinceUnixMS > 0 && time.Since(since) > time.Minute {
+		text += "; changes unchecked since " + since.Format(time.DateTime)
+	}
+	if check.LeftToSweep != "" {
+		text += "; changes left to the sweep: " + check.LeftToSweep
+	}
+	return text
 }
 
 func lastVerified(proof *api.TableProof) string {
