@@ -182,7 +182,7 @@ const (
 	Check Action = "check"
 	// Repair has the source read the rows again that the last comparison has found, and compares again.
 	Repair Action = "repair"
-	// Reload is the only order that goes to the source. The others are jobs of the leader.
+	// Reload is the only order that goes to the source. The others are jobs.
 	Reload Action = "reload"
 	// Replace gives a target, or the shared steps, new connectors.
 	Replace Action = "replace"
@@ -206,7 +206,7 @@ type Order struct {
 // IsOpen reports whether there is an order.
 func (o Order) IsOpen() bool { return o.ID != 0 }
 
-// IsJob reports whether there is an order that the leader carries out itself.
+// IsJob reports whether there is an order that a job carries out.
 func (o Order) IsJob() bool { return o.IsOpen() && o.Action != Reload }
 
 // Writes reports whether the order changes the copy. Such an order is stored before it is sent.
