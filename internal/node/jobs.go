@@ -19,6 +19,7 @@ import (
 	"github.com/millrace/millrace/coordinator/state"
 	"github.com/millrace/millrace/internal/config"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/node/workerplugins"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/pipelinecheck"
 	"github.com/millrace/millrace/internal/verify/remote"
@@ -44,6 +45,7 @@ type jobWorkers struct {
 
 func (j jobWorkers) Workers(connectors []remote.Connector) (workers []remote.Worker, isComplete bool) {
 	live, isSettled := j.coord.Workers()
+	plugins := workerplugins.Announced(j.coord.WorkerPlugins())
 	isAbsent := func(n *commandv1.Node) bool {
 		return n.Worker && !slices.ContainsFunc(live, func(w session.Worker) bool { return w.Node.Id == n.Id })
 	}
@@ -51,7 +53,7 @@ func (j jobWorkers) Workers(connectors []remote.Connector) (workers []remote.Wor
 		isComplete = isSettled || !slices.ContainsFunc(s.Nodes(), isAbsent)
 		for _, w := range live {
 			if takesJobs(s, w) {
-				workers = append(workers, j.describe(s, w.Node, connectors))
+				workers = append(workers, j.describe(s, plugins, w.Node, connectors))
 			}
 		}
 	})
@@ -60,7 +62,9 @@ func (j jobWorkers) Workers(connectors []remote.Connector) (workers []remote.Wor
 
 func takesJobs(s *state.State, w session.Worker) bool { return !w.Draining && !s.Drained(w.Node.Id) }
 
-func (j jobWorkers) describe(s *state.State, node *clusterv1.NodeInfo, connectors []remote.Connector) remote.Worker {
+func (j jobWorkers) describe(s *state.State, plugins workerplugins.Announced, node *clusterv1.NodeInfo,
+	connectors []remote.Connector,
+) remote.Worker {
 	w := remote.Worker{
 		ID: node.Id, HasLabels: true, HasSourceLabels: true,
 		OtherRelease: node.Protocol != clusterv1.Protocol || node.Version != j.version,
@@ -69,6 +73,7 @@ func (j jobWorkers) describe(s *state.State, node *clusterv1.NodeInfo, connector
 		if !assign.Allowed(node.Labels, reconcile.NeededLabels(s, &state.Connector{Config: c.Config})) {
 			w.HasLabels, w.HasSourceLabels = false, w.HasSourceLabels && !c.IsSource
 		}
+		w.HasLabels = w.HasLabels && plugins.Has(node.Id, plugins.Needed(c.Config)...)
 		if first, _ := s.Assignment(state.UnitID{Connector: c.Name}); first.Worker == node.Id {
 			w.RunsTask = true
 		}
