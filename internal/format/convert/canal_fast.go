@@ -12,12 +12,13 @@ import (
 // in any way odd, and the slower way, which also has the words for what is wrong, decides. Members that nobody reads are passed over as they are.
 // What it makes points into the message.
 func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte) ([]record.Record, bool) {
-	var m canalFields
-	if !m.read(value, d) {
+	var read canalRead
+	if !d.readFramed(&read, r.Topic, value) && !d.readUnframed(&read, r.Topic, value) {
 		return dst, false
 	}
+	m, t := &read.fields, read.table
 	var op record.Op
-	switch string(m.kind) {
+	switch string(m[memberType]) {
 	case `"INSERT"`:
 		op = record.OpCreate
 	case `"UPDATE"`:
@@ -27,25 +28,17 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 	default:
 		return dst, false
 	}
-	database, ok1 := plainString(m.database)
-	table, ok2 := plainString(m.table)
-	gtid, ok3 := plainString(m.gtid)
-	if !ok1 || !ok2 || !ok3 || m.isDDL != nil && string(m.isDDL) != "false" {
+	gtid, isPlain := plainString(m[memberGTID])
+	if !isPlain && m[memberGTID] != nil && string(m[memberGTID]) != "null" {
 		return dst, false
 	}
-	d.shape = append(append(append(append(append(append(append(d.shape[:0], database...), 0), table...), 0), m.pkNames...), 0), m.mysqlType...)
-	d.shape = append(d.shape, m.added...)
-	t := d.tables[string(d.shape)]
-	if t == nil {
+	src := record.Source{GTID: string(gtid), ProcessedMS: processedMS(m[memberTS])}
+	if src.ProcessedMS == 0 && m[memberTS] != nil && string(m[memberTS]) != "0" {
 		return dst, false
 	}
-	src := record.Source{GTID: string(gtid), ProcessedMS: processedMS(m.ts)}
-	if src.ProcessedMS == 0 && m.ts != nil && string(m.ts) != "0" {
-		return dst, false
-	}
-	if m.es != nil {
+	if m[memberES] != nil {
 		var err error
-		if src.TimeMS, err = strconv.ParseInt(string(m.es), 10, 64); err != nil {
+		if src.TimeMS, err = strconv.ParseInt(string(m[memberES]), 10, 64); err != nil {
 			return dst, false
 		}
 	}
@@ -53,19 +46,12 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 		src.Snapshot = src.Snapshot || h.Key == "snapshot"
 	}
 	before := len(dst)
-	old := scanner{b: m.old}
-	hasOld := len(m.old) > 0 && m.old[0] == '['
-	if hasOld && !old.take('[') || !hasOld && m.old != nil && string(m.old) != "null" {
+	old := scanner{b: m[memberOld]}
+	hasOld := len(m[memberOld]) > 0 && m[memberOld][0] == '['
+	if hasOld && !old.take('[') || !hasOld && m[memberOld] != nil && string(m[memberOld]) != "null" {
 		return dst, false
 	}
-	rows, ok := m.rows, m.rows != nil && t == d.last
-	if !ok {
-		if rows, ok = d.fastRows(t, &scanner{b: m.data}); !ok {
-			return dst, false
-		}
-	}
-	d.last = t
-	for _, row := range rows {
+	for _, row := range read.rows {
 		c := d.slab.event()
 		c.Table, c.Op, c.Source = t, op, src
 		switch op {
@@ -87,46 +73,6 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 		return dst, false // a message without rows is something else
 	}
 	return dst, true
-}
-
-// sameTypes passes over the types of the columns if they are those of the last message. They are half of a small
-// message. nil: they are not, or the member is another one.
-func (d *Decoder) sameTypes(name string, s *scanner) []byte {
-	var last *[]byte
-	switch name {
-	case "mysqlType":
-		last = &d.mysqlType
-	case "sqlType":
-		last = &d.sqlType
-	default:
-		return nil
-	}
-	s.space()
-	from := s.at
-	if len(*last) > 0 && bytes.HasPrefix(s.b[from:], *last) { // it ends with its brace
-		s.at += len(*last)
-		return s.b[from:s.at]
-	}
-	raw := s.value()
-	if len(raw) > 0 && raw[0] == '{' {
-		*last = append((*last)[:0], raw...)
-	}
-	return raw
-}
-
-// rowsOfLast reads the data of a message, whose table comes after it, as rows of the last message's table. They count
-// if it is the same: then nobody has to go through the data twice.
-func (d *Decoder) rowsOfLast(s *scanner) []record.Row {
-	if d.last == nil {
-		return nil
-	}
-	from := s.at
-	rows, ok := d.fastRows(d.last, s)
-	if !ok {
-		s.at = from
-		return nil
-	}
-	return rows
 }
 
 // fastRows reads an array of rows. They are good until the next call.
@@ -152,17 +98,18 @@ const largeValue = 1 << 20
 // learn remembers the shape of a message for canalKnown, without a look at its rows; false: it has none.
 func (d *Decoder) learn(value []byte) bool {
 	var m canalFields
-	if !m.read(value, nil) {
+	if _, ok := m.read(value, nil); !ok {
 		return false
 	}
-	database, ok1 := plainString(m.database)
-	table, ok2 := plainString(m.table)
+	database, ok1 := plainString(m[memberDatabase])
+	table, ok2 := plainString(m[memberTable])
 	if !ok1 || !ok2 {
 		return false
 	}
 	schema, name := string(database), string(table)
 	_, err := d.table(&canalMessage{
-		Database: &schema, Table: &name, MySQLType: m.mysqlType, SQLType: m.sqlType, PKNames: m.pkNames, Added: m.added,
+		Database: &schema, Table: &name, MySQLType: m[memberMySQLType], SQLType: m[memberSQLType],
+		PKNames: m[memberPKNames], Added: m[memberAdded],
 	})
 	return err == nil
 }
@@ -259,73 +206,58 @@ func (d *Decoder) otherDatum(c *record.Column, raw []byte) (record.Datum, bool) 
 	return v, err == nil
 }
 
-// canalFields are the values of a message's members, as they are written.
-type canalFields struct {
-	data, old, database, table, kind, es, ts, gtid, isDDL, mysqlType, sqlType, pkNames, added []byte
-	// rows are the data if it could be read at once.
-	rows []record.Row
+// canalMember is a member of a Canal message.
+type canalMember uint8
+
+// The members before memberDatabase vary between the messages of a table.
+const (
+	memberOther canalMember = iota
+	memberData
+	memberOld
+	memberType
+	memberES
+	memberTS
+	memberGTID
+	memberDatabase
+	memberTable
+	memberIsDDL
+	memberMySQLType
+	memberSQLType
+	memberPKNames
+	memberAdded
+	memberCount
+)
+
+var membersByName = map[string]canalMember{
+	"data": memberData, "old": memberOld, "type": memberType, "es": memberES, "ts": memberTS, "gtid": memberGTID,
+	"database": memberDatabase, "table": memberTable, "isDdl": memberIsDDL, "mysqlType": memberMySQLType,
+	"sqlType": memberSQLType, "pkNames": memberPKNames, "added": memberAdded,
 }
 
-// read finds the members of an object; false: it is none. A decoder reads the data at once if it can.
-func (m *canalFields) read(value []byte, d *Decoder) bool {
+// canalFields are the values of a message's members, as they are written.
+type canalFields [memberCount][]byte
+
+// read finds the members of a message, and appends the places of the varying values. It returns
+// false unless the message is an object with data and types.
+func (m *canalFields) read(value []byte, varying []valueSpan) ([]valueSpan, bool) {
 	s := scanner{b: value}
 	if !s.take('{') {
-		return false
+		return nil, false
 	}
 	for !s.take('}') {
 		name, ok := s.member()
 		if !ok {
-			return false
+			return nil, false
 		}
-		var raw []byte
-		if string(name) == "data" && d != nil {
-			s.space()
-			from := s.at
-			if m.rows = d.rowsOfLast(&s); m.rows != nil {
-				raw = s.b[from:s.at]
-			}
-		}
-		if raw == nil && d != nil {
-			raw = d.sameTypes(string(name), &s)
-		}
-		if raw == nil {
-			raw = s.value()
+		member, raw := membersByName[string(name)], s.value()
+		m[member] = raw
+		if member < memberDatabase {
+			varying = append(varying, valueSpan{from: s.at - len(raw), to: s.at, member: member})
 		}
 		if raw == nil || !s.more('}') {
-			return false
-		}
-		switch string(name) {
-		case "data":
-			m.data = raw
-		case "old":
-			m.old = raw
-		case "database":
-			m.database = raw
-		case "table":
-			m.table = raw
-		case "type":
-			m.kind = raw
-		case "es":
-			m.es = raw
-		case "ts":
-			m.ts = raw
-		case "gtid":
-			m.gtid = raw
-		case "isDdl":
-			m.isDDL = raw
-		case "mysqlType":
-			m.mysqlType = raw
-		case "sqlType":
-			m.sqlType = raw
-		case "pkNames":
-			m.pkNames = raw
-		case "added":
-			m.added = raw
+			return nil, false
 		}
 	}
 	s.space()
-	if m.gtid == nil || string(m.gtid) == "null" {
-		m.gtid = []byte(`""`)
-	}
-	return s.at == len(s.b) && m.data != nil && m.mysqlType != nil
+	return varying, s.at == len(s.b) && m[memberData] != nil && m[memberMySQLType] != nil
 }

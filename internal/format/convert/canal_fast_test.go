@@ -54,7 +54,9 @@ func TestCanalKnown(t *testing.T) {
 		}
 		m := kafka.Fetched{Topic: "t", Value: message}
 		want, errWant := slow.Decode(nil, m)
-		_, _ = known.Decode(nil, kafka.Fetched{Topic: "t", Value: []byte(whole)}) // so that it knows the shape
+		for range 2 { // it learns the shape, and then the frame
+			_, _ = known.Decode(nil, kafka.Fetched{Topic: "t", Value: []byte(whole)})
+		}
 		got, errGot := known.Decode(nil, m)
 		if _, ok := known.canalKnown(nil, record.Record{Topic: "t"}, message); ok {
 			fast++

@@ -501,12 +501,13 @@ type Decoder struct {
 	shape   []byte                    // the key of tables that is being looked up
 	schemas map[string]*record.Schema // by their JSON
 	coders  map[string]coder
-	// last is the table of the last Canal message, and rows those that fastRows has read.
-	last               *record.Table
-	mysqlType, sqlType []byte // of the last Canal message
-	rows               []record.Row
-	slab               slab
-	lean               bool
+	// frames has the frame of each topic's last Canal message.
+	frames map[string]*canalFrame
+	// spans and rows are buffers of readUnframed and fastRows.
+	spans []valueSpan
+	rows  []record.Row
+	slab  slab
+	lean  bool
 	// scratch takes the text of a draft's value.
 	scratch []byte
 }
