@@ -153,6 +153,18 @@ func (p *Producer) batch(ctx context.Context, msgs []Message) ([]*run, error) {
 	return k.used, nil
 }
 
+// smallBytes is the size below which lz4 saves little. The broker would still decompress the batch
+// before it answers, and each transaction has such batches for its offset and its ledger entry.
+const smallBytes = 1 << 10
+
+// skipCompression leaves the run's last batch uncompressed if it is small.
+func (r *run) skipCompression() {
+	last := r.batches[len(r.batches)-1]
+	if r.size < smallBytes && last.Codec == sarama.CompressionLZ4 {
+		last.Codec = sarama.CompressionNone
+	}
+}
+
 // largeBytes is the size from which a message is looked at before it is compressed.
 const largeBytes = 8 << 20
 

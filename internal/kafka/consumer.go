@@ -472,6 +472,7 @@ func (k *Consumer) read(msgs []Fetched, tp TopicPartition, from int64, block *sa
 		}
 	}
 	msgs = slices.Grow(msgs, records)
+	headers := headerReader{records: records}
 	pending := slices.Clone(block.AbortedTransactions)
 	slices.SortFunc(pending, func(a, b *sarama.AbortedTransaction) int { return int(a.FirstOffset - b.FirstOffset) })
 	aborted := map[int64]bool{}
@@ -507,9 +508,7 @@ func (k *Consumer) read(msgs []Fetched, tp TopicPartition, from int64, block *sa
 				}
 				m := Fetched{Topic: tp.Topic, Partition: tp.Partition, Offset: offset, Key: r.Key, Value: r.Value, Batch: batch}
 				m.TimestampMS = timestampOf(b, r)
-				for _, h := range r.Headers {
-					m.Headers = append(m.Headers, Header{string(h.Key), h.Value})
-				}
+				m.Headers = headers.read(r.Headers)
 				msgs = append(msgs, m)
 			}
 		}

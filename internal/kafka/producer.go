@@ -281,6 +281,9 @@ func (p *Producer) send(ctx context.Context, runs []*run) error {
 	if err := p.settle(ctx); err != nil {
 		return err
 	}
+	for _, r := range runs {
+		r.skipCompression()
+	}
 	// Round by round: a request holds at most one batch of a partition.
 	for round := 0; ; round++ {
 		var list []sent
