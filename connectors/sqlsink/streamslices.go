@@ -13,6 +13,10 @@ import (
 // streamConnections is the default of connections.max on a stream topic.
 const streamConnections = 4
 
+// statementRowsMin is the least mean number of rows of each table in a slice. Each slice needs its
+// own statement for a table, and a statement costs the server as much as several rows.
+const statementRowsMin = 16
+
 // commitSlices writes the pending tables over several connections, and reports whether it has done
 // so. Slices end between transactions of the source, so readers see only states that the source had.
 func (s *stream) commitSlices(ctx context.Context, tables []*pending) (done bool, err error) {
@@ -23,7 +27,8 @@ func (s *stream) commitSlices(ctx context.Context, tables []*pending) (done bool
 	if s.v.IsSet(ConnectionsMax) {
 		most = int(s.v.Int(ConnectionsMax))
 	}
-	n, batch := s.parallel.wanted(most), s.changes.batch
+	batch := s.changes.batch
+	n := s.parallel.wanted(min(most, len(batch)/(len(tables)*statementRowsMin)))
 	if n < 2 {
 		return false, nil
 	}
