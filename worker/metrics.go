@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/internal/function/workload"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/internal/telemetry/obs"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
@@ -47,6 +48,13 @@ var (
 	metricLag     = obs.Gauge("millrace_task_lag_records", "Records of the input that remain to be processed. Missing if unknown.", "connector", "task")
 	metricLagTime = obs.Gauge("millrace_task_lag_seconds", "Age of the oldest change that waits for a step, "+
 		"or of the newest processed record if more records are waiting. Missing if unknown.", "connector", "task")
+
+	metricStageChanges = obs.Counter("millrace_task_stage_changes_total",
+		"Changes that have passed a stage: read, encoded, batched and published in a source; fetched and written in a "+
+			"sink, which counts messages. Loaded rows do not count.", "connector", "task", "stage")
+	metricStageAge = obs.Counter("millrace_task_stage_age_seconds_total",
+		"Sum of the ages of these changes at the stage. A source measures from the commit in the database, and a sink "+
+			"from the message's timestamp.", "connector", "task", "stage")
 
 	// Of transforms; they count since the task started on this worker, too.
 	metricInstances = obs.Gauge("millrace_function_instances", "Running instances of the function.", "connector", "task",
@@ -173,6 +181,12 @@ func (t taskNow) collect(emit obs.Emit) {
 	number := strconv.Itoa(int(t.key.task))
 	put := func(m *obs.Metric, v float64, more ...string) {
 		emit(m, v, append([]string{t.key.connector, number}, more...)...)
+	}
+	for stage := range delay.Stages {
+		if total := t.progress.Delay.Total(stage); total.Changes > 0 {
+			put(metricStageChanges, float64(total.Changes), stage.String())
+			put(metricStageAge, total.Seconds, stage.String())
+		}
 	}
 	p, c := t.progress.Message(), t.progress.Counted()
 	put(metricState, 1, t.state)

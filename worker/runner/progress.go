@@ -12,6 +12,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/function/parked"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
@@ -36,6 +37,8 @@ type Progress struct {
 	Side SideUsage
 	// Load is the present work of the steps.
 	Load StepLoad
+	// Delay meters the age of changes at the task's stages.
+	Delay delay.Meter
 	// Deployed is the function that the connector's config names.
 	Deployed Deployed
 

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
@@ -179,6 +180,7 @@ func (l *loop) pass(ctx context.Context, msgs []kafka.Fetched, r *rows, first in
 		n, bytes := measure(msgs)
 		l.Progress.In(n)
 		l.Progress.BytesIn(bytes)
+		l.Progress.Delay.Observe(delay.Fetched, changesOf(msgs), time.Now())
 	}
 	if err := l.Lease.Check(); err != nil {
 		return connectors.Retriable(err)
@@ -271,6 +273,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 			l.open.newest = max(l.open.newest, msgs[i].TimestampMS)
 		}
 	}
+	l.open.changes.Merge(changesOf(msgs))
 	if advance(l.open.done, msgs); l.open.staged {
 		l.open.oldest = cmp.Or(l.open.oldest, oldestTime(msgs))
 		l.Live.Moved()
@@ -280,6 +283,7 @@ func (l *loop) passed(msgs []kafka.Fetched) {
 		l.done[tp] = max(l.done[tp], o)
 		l.Progress.Used(tp.Topic)
 	}
+	l.Progress.Delay.Observe(delay.Written, l.open.changes, time.Now())
 	l.Progress.Newest(l.open.newest)
 	l.Progress.Committed(l.open.msgs, l.open.bytes)
 	l.open.reset()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 )
 
 // sourceTime returns the time of a message's change in Unix ms. A change that the source has read
@@ -29,3 +30,13 @@ func sourceTime(m *kafka.Fetched) int64 {
 
 // sourceTimeSlackMS is how much older es must be to count. It may be less precise than the timestamp.
 const sourceTimeSlackMS = 60_000
+
+// changesOf returns the times of the messages that are neither events nor loaded rows.
+func changesOf(msgs []kafka.Fetched) (changes delay.Changes) {
+	for i := range msgs {
+		if m := &msgs[i]; m.Value != nil && !tableevent.Has(m.Headers, tableevent.SnapshotHeader) {
+			changes.Add(m.TimestampMS)
+		}
+	}
+	return changes
+}

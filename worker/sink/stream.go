@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -23,6 +24,7 @@ type uncommitted struct {
 	msgs, bytes int
 	// oldest and newest are times of messages, in Unix ms.
 	oldest, newest int64
+	changes        delay.Changes
 }
 
 func (u *uncommitted) reset() {

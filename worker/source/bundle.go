@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 )
 
 // bundle is a batch of the task as messages, whose keys and values lie in the blocks, and the place after it.
@@ -24,6 +25,8 @@ type bundle struct {
 	weight int64    // of the budget
 	// positions has kafka.Fetched.LogPosition by the index in msgs, if the task has a function.
 	positions map[int]uint64
+	// changes has the commit times of the batch's changes.
+	changes delay.Changes
 }
 
 // write lets f append to memory of the bundle, and returns what f has appended.

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -27,6 +28,7 @@ func (l *loop) commit(ctx context.Context) error {
 		return err
 	}
 	l.Progress.Committed(l.records, l.bytes)
+	l.Progress.Delay.Observe(delay.Published, l.changes, time.Now())
 	l.Progress.Newest(l.newest)
 	l.Progress.Used(l.used...)
 	if len(l.offsets) > 0 {

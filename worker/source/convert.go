@@ -3,11 +3,13 @@ package source
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/convert"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -22,6 +24,8 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	}
 	b.bytes, b.newest, b.offset, b.notes, b.within, b.topics = 0, 0, batch.Offset, batch.Notes, batch.Within, b.topics[:0]
 	b.more, b.done, b.marks = batch.Offsets, batch.Durable, 0
+	b.changes = changesOf(batch.Records)
+	l.Progress.Delay.Observe(delay.Read, b.changes, time.Now())
 	clear(b.positions)
 	l.lostLog.mark(b, l.Settings.Stream)
 	l.keysChanges, l.keysLoads = l.function.NeedsKeys()
@@ -36,6 +40,16 @@ func (l *loop) convert(ctx context.Context, batch *connectors.Batch) (*bundle, e
 	}
 	l.Progress.In(len(batch.Records))
 	return b, nil
+}
+
+// changesOf returns the commit times of the records that come from a database's log.
+func changesOf(records []record.Record) (changes delay.Changes) {
+	for i := range records {
+		if c, _ := records[i].Value.(*record.ChangeEvent); c != nil && !c.Source.Snapshot {
+			changes.Add(c.Source.TimeMS)
+		}
+	}
+	return changes
 }
 
 // convertAll adds records to a bundle, through the transforms if there are any.

@@ -23,6 +23,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/kafka/ledger"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/pipe"
 	"github.com/millrace/millrace/worker/runner"
 )
@@ -230,6 +231,7 @@ type loop struct {
 	records int
 	bytes   int
 	newest  int64
+	changes delay.Changes
 	used    []string // topics
 	offsets map[string]connectors.Offset
 	notes   map[string]connectors.Offset
@@ -318,6 +320,7 @@ func (l *loop) poll(ctx context.Context, out chan<- *bundle) error {
 
 // enqueue hands a bundle to the committer.
 func (l *loop) enqueue(ctx context.Context, b *bundle, out chan<- *bundle) error {
+	l.Progress.Delay.Observe(delay.Encoded, b.changes, time.Now())
 	b.weight = min(int64(b.bytes), int64(l.Settings.MaxBytes))
 	if err := l.budget.Acquire(ctx, b.weight); err != nil {
 		return err

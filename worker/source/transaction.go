@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/telemetry/delay"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -58,6 +59,7 @@ func (l *loop) begin(ctx context.Context) error {
 func (l *loop) gather(ctx context.Context, b *bundle, in <-chan *bundle) (whole bool, err error) {
 	l.last, l.taken, l.records, l.bytes, l.newest, l.used = nil, 0, 0, 0, 0, l.used[:0]
 	l.offsets, l.notes, l.after = map[string]connectors.Offset{}, map[string]connectors.Offset{}, nil
+	l.changes = delay.Changes{}
 	var linger <-chan time.Time
 	if l.Settings.Linger > 0 {
 		t := time.NewTimer(l.Settings.Linger)
@@ -129,6 +131,8 @@ func (l *loop) take(ctx context.Context, b *bundle) error {
 		l.notes[string(key)] = note
 	}
 	l.taken++
+	l.changes.Merge(b.changes)
+	l.Progress.Delay.Observe(delay.Batched, b.changes, time.Now())
 	l.newest = max(l.newest, b.newest)
 	for _, t := range b.topics {
 		if !slices.Contains(l.used, t) {
