@@ -40,7 +40,9 @@ type Task struct {
 	ended  chan struct{}
 	err    error // why it ended; read after ended is closed
 	out    <-chan *connectors.Batch
-	first  []connectors.Offset // notes that go with the first batch
+	// ahead is a batch that Poll has received from out, but has not returned yet.
+	ahead *connectors.Batch
+	first []connectors.Offset // notes that go with the first batch
 }
 
 // Outlive returns the context for the goroutines: the task outlives Open's ctx, and Close ends it.
@@ -124,6 +126,9 @@ func AllRead(offset map[string]any) bool {
 // Poll implements connectors.SourceTask.
 func (t *Task) Poll(ctx context.Context) (*connectors.Batch, error) {
 	b, err := t.next(ctx)
+	if b != nil {
+		t.ahead = mergeWaiting(b, t.out)
+	}
 	if b != nil && t.first != nil {
 		b.Notes, t.first = append(b.Notes, t.first...), nil
 	}
@@ -131,6 +136,9 @@ func (t *Task) Poll(ctx context.Context) (*connectors.Batch, error) {
 }
 
 func (t *Task) next(ctx context.Context) (*connectors.Batch, error) {
+	if t.ahead != nil {
+		return t.ahead, nil
+	}
 	select {
 	case b := <-t.out:
 		return b, nil
