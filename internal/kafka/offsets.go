@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -62,11 +63,14 @@ func ReadOffset(ctx context.Context, c Config, topic, connector string, partitio
 }
 
 // OffsetReader reads source offsets for many tasks. Those that ask while their partition is being read share its next read, so that a thousand tasks
-// that start together read each partition a few times and not a thousand times. It keeps nothing: a read begins after all of its askers have asked, and so
+// that start together read each partition a few times and not a thousand times.
+// It keeps no values: a read begins after all of its askers have asked, and so
 // after each of them has fenced the older owner (I3). The zero value is ready; safe for concurrent use.
 type OffsetReader struct {
 	// Admins are what it asks the brokers with, and others may.
 	Admins Admins
+	// scans has the recent *offsetScan of each offsetSource.
+	scans sync.Map
 
 	mu    sync.Mutex // guards: all below
 	reads map[offsetSource]*offsetReads
@@ -214,53 +218,50 @@ func (r *OffsetReader) serve(c Config, at offsetSource) {
 		ctx, cancel := context.WithCancel(context.Background())
 		read.cancel = cancel
 		r.mu.Unlock()
-		read.err = r.readKeys(ctx, c, at.TopicPartition, read)
+		read.err = r.readKeys(ctx, c, at, read)
 		cancel()
 		close(read.done)
 	}
 }
 
 // readKeys fills a read with the last values of its keys, by time where they are in several partitions.
-func (r *OffsetReader) readKeys(ctx context.Context, c Config, tp TopicPartition, read *offsetRead) (err error) {
+func (r *OffsetReader) readKeys(ctx context.Context, c Config, at offsetSource, read *offsetRead) (err error) {
 	a, done, err := r.Admins.Get(ctx, c)
 	if err != nil {
 		return err
 	}
 	defer func() { done(err) }()
 	var only []int32
-	if tp.Partition != everyPartition {
-		only = []int32{tp.Partition}
+	if at.Partition != everyPartition {
+		only = []int32{at.Partition}
 	}
-	read.values, read.marks = map[string][]byte{}, map[string]string{}
-	last := map[string]Fetched{}
-	return readToEnd(ctx, c, ConsumerOptions{stall: readLimit}, a, tp.Topic, only, func(m Fetched) error {
-		key, ok := canonical(m.Key, read.keys)
-		if ok && m.Partition != last[key].Partition && m.TimestampMS < last[key].TimestampMS {
-			return nil
-		}
-		if ok {
-			read.values[key], last[key] = bytes.Clone(m.Value), Fetched{Partition: m.Partition, TimestampMS: m.TimestampMS}
-		}
-		if mark := markOf(&m); mark != "" && m.Value != nil {
-			read.marks[key] = mark
-		} else {
-			delete(read.marks, key)
-		}
-		return nil
-	})
+	from, end, err := boundsOf(ctx, a, at.Topic, only)
+	if err != nil {
+		return err
+	}
+	scan := r.takeScan(at)
+	if !scan.canContinue(read.keys, from, end) {
+		scan = newOffsetScan()
+	}
+	maps.Copy(from, scan.end)
+	err = ReadRange(ctx, c, ConsumerOptions{stall: readLimit}, from, end, scan.collector(read))
+	if err == nil && at.Partition == everyPartition {
+		scan.end = end
+		r.keepScan(at, *scan)
+	}
+	return asTrimmed(err, at.Topic)
 }
 
-// canonical is a stored key as this package writes it, if it is wanted. Keys are compared as JSON: another writer may order members otherwise.
-func canonical(stored []byte, wanted map[string]bool) (string, bool) {
-	if wanted[string(stored)] {
-		return string(stored), true
-	}
-	var x any
-	if json.Unmarshal(stored, &x) != nil {
-		return "", false
-	}
-	c, err := compactJSON(x)
-	return string(c), err == nil && wanted[string(c)]
+// takeScan removes and returns the recent scan of a topic, or nil.
+func (r *OffsetReader) takeScan(at offsetSource) *offsetScan {
+	kept, _ := r.scans.LoadAndDelete(at)
+	scan, _ := kept.(*offsetScan)
+	return scan
+}
+
+func (r *OffsetReader) keepScan(at offsetSource, scan offsetScan) {
+	r.scans.Store(at, &scan)
+	time.AfterFunc(scanLife, func() { r.scans.CompareAndDelete(at, &scan) })
 }
 
 // ReadToEnd calls each for the committed records of the given partitions (nil: all), from their start to where they ended at the call.
@@ -269,22 +270,31 @@ func ReadToEnd(ctx context.Context, c Config, a *Admin, topic string, only []int
 }
 
 func readToEnd(ctx context.Context, c Config, o ConsumerOptions, a *Admin, topic string, only []int32, each func(Fetched) error) error {
-	first, err := a.ListOffsets(ctx, topic, Earliest)
+	first, end, err := boundsOf(ctx, a, topic, only)
 	if err != nil {
-		return fmt.Errorf("cannot read topic %s: %w", topic, err)
+		return err
 	}
-	end, err := a.ListOffsets(ctx, topic, Latest)
+	return asTrimmed(ReadRange(ctx, c, o, first, end, each), topic)
+}
+
+// boundsOf returns the first offsets of some partitions (nil: all), and the ends of all.
+func boundsOf(
+	ctx context.Context, a *Admin, topic string, only []int32,
+) (first, end map[TopicPartition]int64, err error) {
+	first, err = a.ListOffsets(ctx, topic, Earliest)
+	if err == nil {
+		end, err = a.ListOffsets(ctx, topic, Latest)
+	}
 	if err != nil {
-		return fmt.Errorf("cannot read topic %s: %w", topic, err)
+		return nil, nil, fmt.Errorf("cannot read topic %s: %w", topic, err)
 	}
-	from := map[TopicPartition]int64{}
-	for tp, at := range first {
-		if wanted(only, tp.Partition) && end[tp] > at {
-			from[tp] = at
-		}
-	}
-	err = ReadRange(ctx, c, o, from, end, each)
-	if errors.Is(err, ErrOutOfRange) { // the next read begins at the new start
+	maps.DeleteFunc(first, func(tp TopicPartition, _ int64) bool { return !wanted(only, tp.Partition) })
+	return first, end, nil
+}
+
+// asTrimmed replaces ErrOutOfRange in a read of a whole topic, because the next read begins at the new start.
+func asTrimmed(err error, topic string) error {
+	if errors.Is(err, ErrOutOfRange) {
 		return fmt.Errorf("cannot read topic %s: %w", topic, ErrTrimmed)
 	}
 	return err
