@@ -11,7 +11,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -100,18 +99,13 @@ type node struct {
 	undeclared sync.Map
 }
 
-// collectAt is how much the heap may grow, in percent of what is alive, before it is collected.
-// Most of it is buffers that hold no pointers: collecting twice as often as Go's default costs
-// little and saves a third of the resident memory. GOGC says otherwise.
-const collectAt = 50
-
 // Run runs a node until ctx ends or one of its parts fails.
 func Run(ctx context.Context, o Options) error {
 	v := o.Settings
 	n := &node{v: v, file: o.File, version: o.Version, commit: o.Commit, metrics: obs.NewRegistry(), logs: logring.New()}
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(collectAt)
-	}
+	tuning, stopTuning := context.WithCancel(ctx)
+	defer stopTuning()
+	go tuneCollector(tuning)
 	// Functions that run as users of their own pass through it to their files; nobody can list it.
 	if err := os.MkdirAll(v.String(config.NodeData), 0o711); err != nil {
 		return fault.New(fault.Invalid, "data directory (--data): %v", err)
