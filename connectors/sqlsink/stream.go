@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -108,7 +109,7 @@ func (s *stream) writeBatch(ctx context.Context, commit bool) error {
 	}
 }
 
-// writeRecords writes the batch in the transaction. If a commit follows, it may commit slices instead.
+// writeRecords writes the batch in the transaction. If a commit follows, it may commit by itself instead.
 func (s *stream) writeRecords(ctx context.Context, commit bool) error {
 	s.requireHelped()
 	if err := s.reader.takeBatch(ctx); err != nil {
@@ -119,11 +120,23 @@ func (s *stream) writeRecords(ctx context.Context, commit bool) error {
 		return err
 	}
 	if commit {
+		if done, err := s.commitSmall(ctx, all); done || err != nil {
+			return err
+		}
 		if done, err := s.commitSlices(ctx, all); done || err != nil {
 			return err
 		}
 	}
 	return s.reader.output.writePrepared(ctx, all)
+}
+
+// finishBatch notes that the batch has been committed without streamTx.
+func (s *stream) finishBatch() {
+	maps.Copy(s.offsets.known, s.offsets.next)
+	clear(s.offsets.next)
+	clear(s.txn.outdated)
+	s.changes.forget()
+	s.txn.counts.report(s.tc)
 }
 
 // follow applies a table event.

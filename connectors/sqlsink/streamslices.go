@@ -2,7 +2,6 @@ package sqlsink
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/millrace/millrace/connectors"
@@ -48,11 +47,7 @@ func (s *stream) commitSlices(ctx context.Context, tables []*pending) (done bool
 	case failed != nil:
 		return false, errWriteAgain
 	}
-	maps.Copy(s.offsets.known, s.offsets.next)
-	clear(s.offsets.next)
-	clear(s.txn.outdated)
-	s.changes.forget()
-	s.txn.counts.report(s.tc)
+	s.finishBatch()
 	return true, nil
 }
 

@@ -65,17 +65,22 @@ func (s *streamTx) checkpoint(ctx context.Context) error {
 		return err
 	}
 	if err := s.tx.Commit(ctx); err != nil {
-		if s.db.ForeignKey(err) { // a deferred one
-			err = fmt.Errorf("%w: %s", err, s.db.ForeignKeyFix())
-		}
-		// The outcome may be unknown, and a new task reads it from the database.
-		return connectors.Restart(s.failure("cannot commit", err))
+		return s.commitError(err)
 	}
 	s.tx, s.staged = nil, false
 	maps.Copy(s.offsets.known, s.offsets.next)
 	s.counts.report(s.tc)
 	s.copies.noteCommit()
 	return nil
+}
+
+// commitError explains the error of a commit.
+func (s *streamTx) commitError(err error) error {
+	if s.db.ForeignKey(err) { // a deferred one
+		err = fmt.Errorf("%w: %s", err, s.db.ForeignKeyFix())
+	}
+	// The outcome may be unknown, and a new task reads it from the database.
+	return connectors.Restart(s.failure("cannot commit", err))
 }
 
 // commit ends a batch or an event.

@@ -113,11 +113,7 @@ func (s *streamWriter) writePipelined(ctx context.Context, list []*pending, isFi
 	case err != nil:
 		return err
 	case !undone:
-		for _, one := range changes {
-			if one.MissedDelete {
-				s.missDelete(one.Table.Name)
-			}
-		}
+		s.noteMissedDeletes(changes)
 		return nil
 	case len(list) == 1 || locked: // each half with the locked table would wait again
 		return s.writeTables(ctx, list)
@@ -126,6 +122,14 @@ func (s *streamWriter) writePipelined(ctx context.Context, list []*pending, isFi
 		return err
 	}
 	return s.writePipelined(ctx, list[len(list)/2:], false)
+}
+
+func (s *streamWriter) noteMissedDeletes(changes []sqldb.TableChanges) {
+	for _, one := range changes {
+		if one.MissedDelete {
+			s.missDelete(one.Table.Name)
+		}
+	}
 }
 
 // refit renews the shapes of pending changes if a later row has changed a table's columns.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -76,16 +77,23 @@ func (t *pgTransaction) upsertFew(ctx context.Context, tgt *sqldb.Table, list []
 type pipeline struct {
 	db    *pgDatabase
 	batch pgconn.Batch
+	count int // of the statements in batch
 	// arguments and text are buffers.
 	arguments [][]byte
 	text      []byte
 	// invalid is set if a value has no form in its column.
 	invalid bool
+	// onlyPrepared makes a new statement an error.
+	onlyPrepared bool
 }
 
 func (t *pgTransaction) SendPipeline(ctx context.Context, list []sqldb.TableChanges) (complete bool, err error) {
-	b := &pipeline{db: t.p}
-	var owners []*sqldb.TableChanges // of each statement
+	return (&pipeline{db: t.p}).send(ctx, list)
+}
+
+// send adds changes, runs all statements, and reports whether each update has found its row.
+func (b *pipeline) send(ctx context.Context, list []sqldb.TableChanges) (complete bool, err error) {
+	owners := make([]*sqldb.TableChanges, b.count) // of each statement
 	for i, one := range list {
 		for _, changes := range [][]sqldb.Change{one.Deletes, one.Rows} {
 			for len(changes) > 0 {
@@ -100,7 +108,7 @@ func (t *pgTransaction) SendPipeline(ctx context.Context, list []sqldb.TableChan
 			}
 		}
 	}
-	results, err := t.p.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
+	results, err := b.db.conn.PgConn().ExecBatch(ctx, &b.batch).ReadAll()
 	for i, r := range results {
 		if r.CommandTag.Delete() && r.CommandTag.RowsAffected() == 0 {
 			owners[i].MissedDelete = true
@@ -130,19 +138,30 @@ func (b *pipeline) add(ctx context.Context, tgt *sqldb.Table, list []sqldb.Chang
 	for i := range arguments {
 		arguments[i] = b.appendArray(arguments[i][:0], list, i)
 	}
-	name, known := b.db.prepared[s.Statement]
+	return b.addStatement(ctx, s.Statement, arguments, binaryFormat)
+}
+
+var errUnprepared = errors.New("the statement is not prepared yet")
+
+// addStatement adds a statement, and prepares it first if it is new.
+func (b *pipeline) addStatement(ctx context.Context, statement string, arguments [][]byte, formats []int16) error {
+	b.count++
+	name, known := b.db.prepared[statement]
 	if !known && len(b.db.prepared) >= preparedMax {
-		b.batch.ExecParams(s.Statement, arguments, nil, binaryFormat, nil)
+		b.batch.ExecParams(statement, arguments, nil, formats, nil)
 		return nil
+	}
+	if !known && b.onlyPrepared {
+		return errUnprepared
 	}
 	if !known {
 		name = "millrace_" + strconv.Itoa(len(b.db.prepared))
-		if _, err := b.db.conn.PgConn().Prepare(ctx, name, s.Statement, nil); err != nil {
+		if _, err := b.db.conn.PgConn().Prepare(ctx, name, statement, nil); err != nil {
 			return err
 		}
-		b.db.prepared[s.Statement] = name
+		b.db.prepared[statement] = name
 	}
-	b.batch.ExecPrepared(name, arguments, binaryFormat, nil)
+	b.batch.ExecPrepared(name, arguments, formats, nil)
 	return nil
 }
 

@@ -54,8 +54,15 @@ func (t *pgTransaction) Rollback() {
 	t.p.rest()
 }
 
+// storeSQL returns the update of an offset. It finds no row if the task is fenced, or if the
+// database has lost commits.
+func storeSQL(table string) string {
+	return "UPDATE " + dialect{}.Quote(table) + " SET next_offset=$1, epoch=$2 " +
+		"WHERE connector=$3 AND topic=$4 AND kpartition=$5 AND epoch<=$2 AND next_offset>=$6"
+}
+
 func (t *pgTransaction) Store(ctx context.Context, o sqldb.Claim, next int64) (bool, error) {
-	tag, err := t.tx.Exec(ctx, "UPDATE "+dialect{}.Quote(o.Table)+" SET next_offset=$1, epoch=$2 WHERE connector=$3 AND topic=$4 AND kpartition=$5 AND epoch<=$2 AND next_offset>=$6",
+	tag, err := t.tx.Exec(ctx, storeSQL(o.Table),
 		next, int64(o.Epoch), o.Connector, o.Partition.Topic, o.Partition.Partition, o.Next)
 	return tag.RowsAffected() == 1, err
 }

@@ -1,0 +1,65 @@
+package postgres
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+)
+
+// beginSmall opens the transaction of a small batch. It hardly waits for a lock, because the
+// general way will wait for it again, and can name the table.
+var beginSmall = []string{"BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL lock_timeout='50ms'"}
+
+// CommitSmall implements sqldb.SmallCommitter with two round trips instead of four.
+func (p *pgDatabase) CommitSmall(ctx context.Context, batch sqldb.SmallBatch) (bool, error) {
+	needsCopy := func(t sqldb.TableChanges) bool {
+		return !fitsPipeline(t.Table, t.Rows) || !fitsPipeline(t.Table, t.Deletes)
+	}
+	isReady := !slices.ContainsFunc(batch.Tables, needsCopy) && p.isConnected(ctx)
+	if !isReady {
+		return false, nil
+	}
+	defer p.rest()
+	if p.writeSmall(ctx, batch) {
+		_, err := p.conn.Exec(ctx, "commit")
+		return err == nil, err
+	}
+	if p.conn.PgConn().TxStatus() == 'I' {
+		return false, nil
+	}
+	if _, err := p.conn.Exec(ctx, "rollback"); err != nil {
+		_ = p.conn.Close(ctx) // the general way must not continue this transaction
+	}
+	return false, nil
+}
+
+// isConnected is ensure without a new attempt after a lost connection, which Begin makes and explains.
+func (p *pgDatabase) isConnected(ctx context.Context) bool {
+	p.wake()
+	return p.conn != nil && !p.conn.IsClosed() && p.ensure(ctx) == nil
+}
+
+// writeSmall begins a transaction, and reports whether it has written the offset and all changes.
+func (p *pgDatabase) writeSmall(ctx context.Context, batch sqldb.SmallBatch) bool {
+	b := &pipeline{db: p}
+	for _, statement := range beginSmall {
+		if b.addStatement(ctx, statement, nil, nil) != nil {
+			return false
+		}
+	}
+	claim := batch.Claim
+	arguments := [][]byte{
+		strconv.AppendInt(nil, batch.Next, 10), strconv.AppendUint(nil, claim.Epoch, 10),
+		[]byte(claim.Connector), []byte(claim.Partition.Topic),
+		strconv.AppendInt(nil, int64(claim.Partition.Partition), 10), strconv.AppendInt(nil, claim.Next, 10),
+	}
+	if b.addStatement(ctx, storeSQL(claim.Table), arguments, nil) != nil {
+		return false
+	}
+	// Preparing a statement would wait for a locked table before the timeout applies.
+	b.onlyPrepared = true
+	complete, _ := b.send(ctx, batch.Tables) // I1: the update of a fenced task finds no row
+	return complete
+}
