@@ -35,6 +35,8 @@ type cost struct {
 	Seconds float64 `json:"seconds"`
 	Worker  float64 `json:"worker_cpu"`
 	Broker  float64 `json:"broker_cpu"`
+	// Idle is the unused time of all cores.
+	Idle float64 `json:"idle_cpu"`
 }
 
 // copier is a system that is ready to copy a workload.
@@ -95,7 +97,8 @@ func copies(ctx context.Context, e *env, o options) error {
 		}
 	}
 	sizes := fmt.Sprintf("%d rows, and a backlog of %d transactions. ", o.copyRows(), o.transactions)
-	return show(o, "copies", sizes+heading(ctx)+copyTable(results)+stepTable(results)+copyChart(results)+builds.table())
+	tables := copyTable(results) + phaseTable(results) + stepTable(results) + copyChart(results) + builds.table()
+	return show(o, "copies", sizes+heading(ctx)+tables)
 }
 
 // runBuilds is run. With -against, it also runs a pipeline on the other build, which goes first in
@@ -219,17 +222,18 @@ func (c *copier) measure(ctx context.Context, e *env, list ...func(context.Conte
 	}
 	took := time.Since(began).Seconds()
 	after, err := c.spent(e)
-	return cost{took, after.Worker - before.Worker, after.Broker - before.Broker}, err
+	return cost{took, after.Worker - before.Worker, after.Broker - before.Broker, after.Idle - before.Idle}, err
 }
 
 // spent returns the processor time of the worker and the broker so far.
 func (c *copier) spent(e *env) (cost, error) {
-	if c.worker == nil {
-		return cost{}, nil
+	idle, err := machineIdle()
+	if c.worker == nil || err != nil {
+		return cost{Idle: idle}, err
 	}
 	_, worker, workerErr := c.worker.usage()
 	_, broker, brokerErr := usageOf(e.brokerPID)
-	return cost{Worker: worker.Seconds(), Broker: broker.Seconds()}, errors.Join(workerErr, brokerErr)
+	return cost{Worker: worker.Seconds(), Broker: broker.Seconds(), Idle: idle}, errors.Join(workerErr, brokerErr)
 }
 
 // figures returns a sorted figure of all rounds of the same system and size as r.
