@@ -41,7 +41,8 @@ func (e *env) database(ctx context.Context, name string) (server, error) {
 		args = append(args, "--opt", "max_replication_slots=520", "--opt", "max_wal_senders=520",
 			"--opt", "max_connections=4000")
 	} else if kind == postgres { // a subscription waits for the second setting before it starts a worker
-		args = append(args, "--opt", "max_locks_per_transaction=1024", "--opt", "wal_retrieve_retry_interval=100")
+		args = append(args, "--opt", "max_locks_per_transaction=1024", "--opt", "wal_retrieve_retry_interval=100",
+			"--opt", "track_commit_timestamp=on")
 	} else if kind != clickHouse {
 		args = append(args, "--opt", "innodb_buffer_pool_size=1G",
 			"--opt", "net_write_timeout=3600") // a busy machine reads slowly

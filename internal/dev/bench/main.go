@@ -37,8 +37,8 @@ func main() {
 	flag.IntVar(&o.seconds, "seconds", 20, "how long the latency is measured")
 	flag.StringVar(&tables, "tables", "orders,tiny,wide,postgres", "tables to measure")
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
-	flag.StringVar(&parts, "parts", "copy,fleet,slow,rates,latency,sink,decoder",
-		"what to measure: copy, fleet, slow, rates, latency, sink, decoder, iceberg, failover, function, call, "+
+	flag.StringVar(&parts, "parts", "copy,delay,fleet,slow,rates,latency,sink,decoder",
+		"what to measure: copy, delay, fleet, slow, rates, latency, sink, decoder, iceberg, failover, function, call, "+
 			"service, counting, join, keys, idle; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
@@ -95,7 +95,14 @@ func run(ctx context.Context, o options) (err error) {
 	for _, part := range []struct {
 		name string
 		run  func(context.Context, *env, options) error
-	}{{"copy", copies}, {"fleet", fleetLoads}, {"slow", slowFunctions}, {"failover", failover}, {"idle", idlePipelines}} {
+	}{
+		{"copy", copies},
+		{"delay", delayBudget},
+		{"fleet", fleetLoads},
+		{"slow", slowFunctions},
+		{"failover", failover},
+		{"idle", idlePipelines},
+	} {
 		if !slices.Contains(o.parts, part.name) {
 			continue
 		}
