@@ -110,7 +110,7 @@ func (w *workload) inserts(firstID, total int) func(context.Context) error {
 	const insert = "insert into t1 select $1, 0, 1, clock_timestamp() at time zone 'UTC', " +
 		"set_config('synchronous_commit', 'local', true)"
 	return func(ctx context.Context) error {
-		err := arrivals(ctx, total, func(i int) error {
+		err := atRandomTimes(ctx, total, func(i int) error {
 			_, err := w.from.db.ExecContext(ctx, insert, firstID+i)
 			return err
 		})

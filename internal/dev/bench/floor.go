@@ -16,8 +16,8 @@ import (
 // floorBytes is about the size of one of the workload's changes in Canal JSON.
 const floorBytes = 500
 
-// arrivals calls a function at random times, latencyRate times a second on average.
-func arrivals(ctx context.Context, total int, arrive func(i int) error) error {
+// atRandomTimes calls a function at random times, latencyRate times a second on average.
+func atRandomTimes(ctx context.Context, total int, arrive func(i int) error) error {
 	rnd, due := rand.New(rand.NewPCG(1, 1)), time.Now()
 	for i := range total {
 		due = due.Add(time.Duration(rnd.ExpFloat64() * float64(time.Second) / latencyRate))
@@ -60,7 +60,7 @@ func floorDelays(ctx context.Context, e *env, seconds int) (delays []float64, er
 	g, run := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		defer close(queue)
-		return arrivals(run, total, func(int) error {
+		return atRandomTimes(run, total, func(int) error {
 			value := make([]byte, floorBytes)
 			binary.PutVarint(value, int64(time.Since(began)))
 			queue <- kafka.Message{Topic: topic, Value: value}
