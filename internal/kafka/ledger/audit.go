@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -238,7 +239,12 @@ func (a *Auditor) readLedger(ctx context.Context, admin *kafka.Admin, ends func(
 			from[tp] = max(at, a.next[tp])
 		}
 	}
-	err = kafka.ReadRange(ctx, a.o.Kafka, kafka.ConsumerOptions{}, from, end, func(m kafka.Fetched) error {
+	name, _ := json.Marshal(a.o.Connector) // as in the keys
+	err = kafka.ReadRange(ctx, a.o.Kafka, kafka.ConsumerOptions{Batches: true}, from, end, func(m kafka.Fetched) error {
+		// A task's producer also writes its entries. So idle connectors need not parse those of busy ones.
+		if a.known[m.Batch.Producer] && !bytes.Contains(m.Key, name) {
+			return nil
+		}
 		e, err := parse(m)
 		if err != nil {
 			return err
