@@ -16,8 +16,7 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 	defer p.rest()
 	rows, err := p.conn.Query(
 		ctx,
-		// These base types of a domain need their own form of values. The subquery around the
-		// parameter lets the server use one plan for all tables.
+		// These base types of a domain need their own form of values.
 		`SELECT a.attname, coalesce((SELECT format_type(typbasetype, typtypmod) FROM pg_type WHERE oid = a.atttypid
 			AND typtype = 'd' AND format_type(typbasetype, NULL) ~ '^(bytea|bit|bit varying|.*hstore|.*\[\])$'),
 			format_type(a.atttypid, a.atttypmod)), coalesce(a.attnum = ANY (i.indkey), false),
@@ -26,12 +25,11 @@ func (p *pgDatabase) Columns(ctx context.Context, table string) ([]sqldb.Column,
 		CASE WHEN a.attnotnull THEN ' NOT NULL' ELSE '' END,
 		(SELECT CASE WHEN y.typtype = 'd' OR (SELECT typtype FROM pg_type WHERE oid = y.typelem) = 'd' THEN ''
 			ELSE format_type(y.oid, -1) END FROM pg_type y WHERE y.oid = a.atttypid),
-		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = c.oid AND (indisunique OR indisexclusion)),
+		(SELECT count(*) > 1 FROM pg_index WHERE indrelid = to_regclass($1) AND (indisunique OR indisexclusion)),
 		a.attnotnull AND NOT a.atthasdef AND a.attidentity = ''
 		FROM pg_attribute a JOIN pg_class c ON c.oid = a.attrelid
 		LEFT JOIN pg_index i ON i.indrelid = a.attrelid AND i.indisprimary
-		WHERE a.attrelid = (SELECT to_regclass($1)) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`,
-		dialect{}.Quote(table))
+		WHERE a.attrelid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, dialect{}.Quote(table))
 	if err != nil {
 		return nil, err
 	}
