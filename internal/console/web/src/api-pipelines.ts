@@ -150,6 +150,7 @@ export interface PipelineTable {
   changes: number
   lag_ms: number
   proof?: TableProof
+  recent_check?: { as_of_unix_ms?: number; left_to_sweep?: string }
 }
 
 export interface Incident {

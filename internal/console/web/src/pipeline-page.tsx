@@ -19,7 +19,7 @@ import { Ago, Answered, attempt, duration, number, question, Table, useAnswer, u
 import { Checks, startCheck } from './pipeline-check.tsx'
 import { systemOf, targetName } from './pipeline-draft.ts'
 import { Parked } from './pipeline-parked.tsx'
-import { lagText, Leftovers, Problems, refreshMS, StateBadge, Verified } from './pipeline-parts.tsx'
+import { lagText, Leftovers, Problems, refreshMS, StateBadge, TableChecks } from './pipeline-parts.tsx'
 import { Charts, Route } from './pipeline-route.tsx'
 import { refine, route, to } from './route.ts'
 import { texts } from './texts.ts'
@@ -252,7 +252,7 @@ function Tables({ name, spec, status, changed }: View & { changed: () => void })
           { name: t.loaded, number: true, show: ({ way }) => way && number(way.rows_loaded) },
           { name: t.changes, number: true, show: ({ way }) => way && number(way.changes) },
           { name: t.lag, number: true, show: ({ way }) => way && lagText(way.lag_ms) },
-          { name: t.verified, wide: true, show: ({ way }) => way && <Verified proof={way.proof} /> },
+          { name: t.verified, wide: true, show: ({ way }) => way && <TableChecks table={way} /> },
           ...(me.value.role === 'admin' ? [{ name: '', number: true, show: buttons }] : []),
         ]}
       />

@@ -1,7 +1,7 @@
 // Small pieces that the pages for pipelines share.
 
 import type { JSX } from 'preact'
-import type { Leftover, PipelineProblem, StepSpec, TableProof, TargetSpec } from './api-pipelines.ts'
+import type { Leftover, PipelineProblem, PipelineTable, StepSpec, TableProof, TargetSpec } from './api-pipelines.ts'
 import { Ago, Badge, duration } from './parts.tsx'
 import { texts } from './texts.ts'
 
@@ -55,6 +55,28 @@ export const kindOf = (step: StepSpec): string =>
 
 export const stepText = (step: StepSpec): string =>
   step.mapping ?? step.function ?? JSON.stringify(step.join ?? step.sum ?? step.config)
+
+export function TableChecks({ table }: { table: PipelineTable }): JSX.Element {
+  const t = texts.value.pipeline
+  const check = table.recent_check
+  return (
+    <>
+      <Verified proof={table.proof} />
+      {check?.as_of_unix_ms && (
+        <p class="soft fine">
+          {t.changesChecked}
+          <Ago at={check.as_of_unix_ms} />
+        </p>
+      )}
+      {check?.left_to_sweep && (
+        <p class="soft fine">
+          {t.leftToSweep}
+          <span lang="en">{check.left_to_sweep}</span>
+        </p>
+      )}
+    </>
+  )
+}
 
 export function Verified({ proof }: { proof?: TableProof }): JSX.Element {
   const t = texts.value.pipeline

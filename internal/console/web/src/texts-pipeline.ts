@@ -161,6 +161,8 @@ export const pipelineEn = {
   lag: 'Lag',
   verified: 'Last verified',
   notYet: 'not yet',
+  changesChecked: 'Changes checked: ',
+  leftToSweep: 'Changes left to the sweep: ',
   repaired: 'equal after a repair',
   unchecked: 'not checked: ',
   results: {
@@ -385,6 +387,8 @@ export const pipelineZh: typeof pipelineEn = {
   lag: '延迟',
   verified: '最近校验',
   notYet: '尚未校验',
+  changesChecked: '增量校验：',
+  leftToSweep: '留待全量校验的变更：',
   repaired: '修复后一致',
   unchecked: '未校验的列：',
   results: { equal: '一致', different: '不一致', partial: '已比较的部分一致', unknown: '未能比较' },
