@@ -156,6 +156,9 @@ func (c *Comparison) compareBuckets(ctx context.Context, chosen map[uint32]bool)
 
 // scan passes each row of a table, with its values.
 func (c *Comparison) scan(ctx context.Context, s *side, each func(*row, []sql.RawBytes)) error {
+	if s.Derived != nil && c.predictor != nil {
+		return c.scanPredicted(ctx, each)
+	}
 	if s.Derived != nil {
 		return s.readDerived(ctx, "", false, each)
 	}

@@ -29,6 +29,8 @@ type Derived struct {
 	DropsDeletes bool
 	// Lookup returns the results of the rows with some keys. It may be set for a source without a DB.
 	Lookup func(contract.Keys) *Derived
+	// Shortcut may be set with ByKey.
+	Shortcut *Shortcut
 	// Read passes the results of the source's rows that meet a condition, and returns the number of
 	// rows that it has read. where is empty unless ByKey is set. Read limits its own speed.
 	// The steps get the rows as the format writes them.

@@ -11,7 +11,8 @@
 // format.go adds the changes that the source's format makes.
 // neutral.go does the same for copies that a connector reads, by key (reader.go) or as a whole
 // (scanner.go). buckets.go compares the tables that cannot be read by key. In derived.go, the results
-// of a pipeline's steps stand for the source; package derive computes them.
+// of a pipeline's steps stand for the source; package derive computes them. shortcut.go predicts the
+// results of masks and filters, so that checksums work behind them.
 //
 // Package pairing finds the copy of each table, for connectorcheck (millrace verify table) and
 // pipelinecheck (millrace pipeline verify). All of them know connectors only through package

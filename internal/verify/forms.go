@@ -345,6 +345,8 @@ func (c *column) summed(p pair, source bool) string {
 			return "coalesce(upper(encode(" + v + ",'hex')),'~')"
 		case p.kind.tight():
 			return "coalesce(" + v + ",'~')"
+		case c.fixedLength > 0: // the server computes the value only once
+			return fmt.Sprintf("coalesce('%d:'||%s,'~')", c.fixedLength, v)
 		}
 		return "coalesce(length(" + v + ")||':'||" + v + ",'~')"
 	}
@@ -353,6 +355,8 @@ func (c *column) summed(p pair, source bool) string {
 		return "COALESCE(HEX(" + v + "),'~')"
 	case p.kind.tight():
 		return "COALESCE(" + v + ",'~')"
+	case c.fixedLength > 0:
+		return fmt.Sprintf("COALESCE(CONCAT('%d:',%s),'~')", c.fixedLength, v)
 	}
 	return "COALESCE(CONCAT(CHAR_LENGTH(" + v + "),':'," + v + "),'~')"
 }

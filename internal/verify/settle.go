@@ -256,7 +256,7 @@ func (c *Comparison) sample(ctx context.Context, list []*suspect, rows [2]map[st
 		if err := backoff.Sleep(ctx, rand.N(pause)); err != nil {
 			return err
 		}
-		now, err := c.fetch(ctx, c.sides[0], keys)
+		now, err := c.fetchStates(ctx, keys)
 		if err != nil {
 			return err
 		}

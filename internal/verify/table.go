@@ -82,6 +82,8 @@ type column struct {
 	sql             contract.Expression
 	// derived marks a column of Place.Derived.
 	derived bool
+	// fixedLength is the number of characters in each value of an expression, or 0.
+	fixedLength int
 	// roundsJSON marks a copy's JSON column whose server reads doubles inexactly.
 	roundsJSON bool
 	// cutsSeconds marks a column whose server drops surplus digits of a second without rounding.
@@ -259,7 +261,6 @@ func (c *Comparison) match(ctx context.Context) error {
 	}
 	c.types = [2]map[string]string{typesByName(all[0]), typesByName(all[1])}
 	all[1] = c.o.Copy.withAbsent(all)
-	c.sums = c.sums && c.o.Source.Derived == nil
 	c.sums = c.sums && described == nil // a Reader's SQL cannot write all values in the source's form
 	if described != nil && described.Replicated && c.o.Marks <= 1 {
 		c.o.Mark = nil // the sink's progress says nothing about the replica that answers

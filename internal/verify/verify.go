@@ -99,6 +99,8 @@ type Comparison struct {
 	o      Options
 	sides  [2]*side
 	report *Report
+	// predictor is set while the source is read through its Shortcut.
+	predictor *predictor
 	// types has the types of each side's columns at the start.
 	types [2]map[string]string
 	// sums: the databases' sums are used; wasted counts chunks in a row whose sums differed and whose rows did not.
@@ -202,9 +204,12 @@ func (c *Comparison) walk(ctx context.Context) error {
 	}
 	if c.needsScans() {
 		c.start.after = nil
-		return c.scans(ctx)
+		return c.scansWithShortcut(ctx)
 	}
 	if done, err := c.recheck(ctx); done || err != nil {
+		return err
+	}
+	if err := c.openShortcut(ctx); err != nil {
 		return err
 	}
 	if c.ordered() {
@@ -242,7 +247,7 @@ func (c *Comparison) spans(ctx context.Context) error {
 		if err := c.patiently(ctx, func() (err error) { hi, err = c.span(ctx, c.start.after); return err }); err != nil {
 			return err
 		}
-		read := int(c.rows.Load() - c.start.rows)
+		read := int(c.rows.Load()-c.start.rows) + c.predictor.droppedRows()
 		if hi == nil {
 			return c.pace(ctx, read)
 		}
@@ -281,9 +286,12 @@ func (c *Comparison) span(ctx context.Context, lo []string) ([]string, error) {
 	}
 	var rows [2]map[string]*row
 	if err := c.both(ctx, func(ctx context.Context, s *side) (err error) {
-		rows[s.at], err = s.rows(ctx, s.span(lo, hi), false)
+		rows[s.at], err = c.readChunk(ctx, s, s.span(lo, hi))
 		return err
 	}); err != nil {
+		return nil, err
+	}
+	if err := c.confirm(ctx, a.span(lo, hi), rows[0], rows[1]); err != nil {
 		return nil, err
 	}
 	if err := c.markExpired(ctx, rows[0], rows[1]); err != nil {
@@ -304,7 +312,7 @@ func (c *Comparison) span(ctx context.Context, lo []string) ([]string, error) {
 func (c *Comparison) sameTotals(ctx context.Context, lo, hi []string) (same bool, rows int64, err error) {
 	var totals [2]total
 	err = c.both(ctx, func(ctx context.Context, s *side) (err error) {
-		totals[s.at], err = s.total(ctx, s.span(lo, hi))
+		totals[s.at], err = c.predictor.total(ctx, s, s.span(lo, hi))
 		return err
 	})
 	if err != nil {
@@ -376,12 +384,15 @@ func (c *Comparison) lookup(ctx context.Context, s *side, lo []string) ([]*row, 
 	other := c.sides[1-s.at]
 	if source {
 		if s.Derived != nil { // a row that a step drops is then extra in the copy
-			if here, err = s.rows(ctx, s.among(keys), false); err != nil {
+			if here, err = c.readChunk(ctx, s, s.among(keys)); err != nil {
 				return nil, err
 			}
 		}
 		there, err := other.rows(ctx, other.among(keys), false)
 		if err != nil {
+			return nil, err
+		}
+		if err := c.confirm(ctx, s.among(keys), here, there); err != nil {
 			return nil, err
 		}
 		if err := c.markExpired(ctx, here, there); err != nil {

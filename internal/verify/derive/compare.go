@@ -239,6 +239,7 @@ func (c *comparison) describe(ctx context.Context, name string) (*verify.Derived
 	}
 	if d.ByKey = c.keepsKeys(name) && len(own) > 0 && r.source.DB != nil && !c.joinsLargePart(); d.ByKey {
 		d.Key = own // in the order of the index
+		d.Shortcut = r.shortcut(c.from, d.Columns)
 	}
 	version := x.version
 	if _, ok := r.source.Task.(contract.KeyScanner); ok && c.keepsKeys(name) && len(r.Inputs(name)) == 1 {

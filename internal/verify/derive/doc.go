@@ -10,5 +10,8 @@
 // So a comparison starts with the cheapest assumption: each result has its source row's table and
 // key. It starts again when a row proves otherwise (compare.go).
 //
+// Behind row mappings that name their columns (footprint.go), most rows need no messages: shortcut.go
+// lets the comparison predict their results from the source's table.
+//
 // An Engine and its routes belong to one goroutine at a time.
 package derive
