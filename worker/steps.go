@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/function/workload"
 	"github.com/millrace/millrace/internal/kafka"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
@@ -203,6 +204,7 @@ func ApplyStep(ctx context.Context, f pipe.Function, messages []api.NodeMessage)
 	in := make([]kafka.Fetched, len(messages))
 	for i := range messages {
 		in[i] = fetched(&messages[i])
+		in[i].Unwrapped = tableevent.Has(in[i].Headers, tableevent.StreamHeader) // a group of rows stays one
 	}
 	results, err := f.Apply(ctx, in)
 	if err != nil {

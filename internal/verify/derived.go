@@ -33,7 +33,7 @@ type Derived struct {
 	Shortcut *Shortcut
 	// Read passes the results of the source's rows that meet a condition, and returns the number of
 	// rows that it has read. where is empty unless ByKey is set. Read limits its own speed.
-	// The steps get the rows as the format writes them.
+	// The steps get the rows as the format writes them. A row is valid only during its call of each.
 	Read func(ctx context.Context, where string, f Format, each func(DerivedRow)) (read int, err error)
 }
 

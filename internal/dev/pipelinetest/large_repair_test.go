@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -24,6 +26,8 @@ func TestRepairMovesLittle(t *testing.T) {
 		{"postgres", "postgres", "", "s"},
 		{"mysql", "mysql", "", "s"},
 		{"mask", "postgres", `steps: [{mapping: 'row.change("s", "***")'}]`, "'***'"},
+		{"hash", "postgres", `steps: [{mapping: 'row.change("s", sha256(row.s))'}]`, "repeat('x', 64)"},
+		{"partial", "postgres", `steps: [{mapping: 'row.change("s", row.s.substring(0, 2) + "*")'}]`, "'ro*'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			source := sourceServer(t, c.kind)(t)
@@ -49,7 +53,7 @@ func TestRepairMovesLittle(t *testing.T) {
 			stop := keepInserting(t, source, "t", time.Second)
 			repair := r.measure("repair", func() {
 				r.start()
-				r.command("wait", "copy", "--timeout", "30m") // behind a step, all rows pass through it again
+				r.command("wait", "copy", "--timeout", "30m")
 			})
 			stop()
 			r.wait("copy")
@@ -83,14 +87,28 @@ func (r tableRun) effort() (e effort) {
 	return e
 }
 
+// processorSinceStart returns the node's processor seconds, or 0 outside Linux.
+func (r tableRun) processorSinceStart() (seconds float64) {
+	const user, system, ticksPerSecond = 13, 14, 100
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", r.PID()))
+	for i, field := range strings.Fields(string(stat)) {
+		if ticks, err := strconv.ParseFloat(field, 64); err == nil && (i == user || i == system) {
+			seconds += ticks / ticksPerSecond
+		}
+	}
+	return seconds
+}
+
 func (r tableRun) measure(what string, work func()) effort {
 	before, began := r.effort(), time.Now()
 	work()
 	took := time.Since(began)
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", r.PID())) // only Linux has it
-	time.Sleep(11 * time.Second)                                      // PostgreSQL delays its statistics
+	computed := r.processorSinceStart()
+	time.Sleep(11 * time.Second) // PostgreSQL delays its statistics
 	after := r.effort()
 	e := effort{after.bytes - before.bytes, after.writes - before.writes}
-	r.t.Logf("%s: %.0f s, %+v, %s", what, took.Seconds(), e, regexp.MustCompile(`VmHWM.*`).Find(status))
+	r.t.Logf("%s: %.1f s, node's processor %.1f s, %+v, %s", what, took.Seconds(), computed, e,
+		regexp.MustCompile(`VmHWM.*`).Find(status))
 	return e
 }

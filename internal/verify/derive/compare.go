@@ -1,6 +1,7 @@
 package derive
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -302,36 +303,56 @@ func (c *comparison) read(ctx context.Context, p *pass, t *table, sel selection,
 	r := c.route
 	key := r.keyOf(t.Table)
 	checkKeys := t.sum == nil && !r.keeps(ctx, t, len(r.steps), key)
+	if own := r.results[t.name]; own != nil && own.rekeyed {
+		checkKeys = false
+	}
+	typed := r.takesGroups(ctx, t) // such steps give a row with another key another message key
+	p.groups = typed && !checkKeys
+	var rows []verify.DerivedRow
+	var x *result // of the last row
+	add := func(it *item, made *change.Change) {
+		if it.failed != nil {
+			rows = append(rows, verify.DerivedRow{Row: made.Row.Only(key), Failed: true})
+			return
+		}
+		if x == nil || x.last != made.Table {
+			x = r.resultOf(nameOf(made.Table), t)
+		}
+		r.learn(x, made.Table)
+		isKnown := !checkKeys || x.rekeyed || typed && it.hasMessageKeyOfOrigin()
+		if !isKnown && !p.hasKeyOf(made, it, key) {
+			x.rekeyed, x.version = true, x.version+1
+		}
+		if x == c.result {
+			rows = append(rows, verify.DerivedRow{Row: made.Row, Basis: it.basis})
+		}
+	}
 	_, err := p.run(ctx, t, len(r.steps), sel, func(batch []item) error {
-		var rows []verify.DerivedRow
+		rows = rows[:0]
 		for i := range batch {
 			it := &batch[i]
 			m := &it.NodeMessage
 			if it.failed != nil {
 				c.Failing, m = it.failed.Label, cmp.Or(it.origin, m)
 			}
-			made, err := p.decode(m)
-			switch {
-			case err != nil:
+			made, err := p.decodeAll(m)
+			if err != nil {
 				return err
-			case made == nil:
-			case it.failed != nil:
-				rows = append(rows, verify.DerivedRow{Row: made.Row.Only(key), Failed: true})
-			case len(r.results) > len(r.tables)+createdMax:
+			}
+			if len(r.results) > len(r.tables)+createdMax {
 				return fmt.Errorf("the steps write to more than %d further tables", createdMax)
-			default:
-				x := r.resultOf(nameOf(made.Table), t)
-				if r.learn(x, made.Table); checkKeys && !x.rekeyed && !p.hasKeyOf(made, it, key) {
-					x.rekeyed, x.version = true, x.version+1
-				}
-				if x == c.result {
-					rows = append(rows, verify.DerivedRow{Row: made.Row, Basis: it.basis})
-				}
+			}
+			for n := range made {
+				add(it, &made[n])
 			}
 		}
 		return each(rows)
 	})
 	return err
+}
+
+func (it *item) hasMessageKeyOfOrigin() bool {
+	return it.Key != nil && bytes.Equal(it.Key, it.origin.Key)
 }
 
 // hasKeyOf reports whether a result has the same key as the source's row of an item.

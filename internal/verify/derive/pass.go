@@ -57,6 +57,8 @@ type pass struct {
 	stores       map[*part]*keyed.Store
 	// withDeletes has each batch of the source's rows followed by their deletes.
 	withDeletes bool
+	// groups means that an item has several rows.
+	groups bool
 	// replacesZeroDates is as in verify.Format.
 	replacesZeroDates bool
 	// read counts the rows from the source.
@@ -121,27 +123,13 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 	from.Keys = sel.keys
 	number, hasKey := 0, len(p.keyOf(t.Table)) > 0
 	err = p.reader.ReadRows(ctx, from, func(records []record.Record) error {
-		batch := make([]item, len(records))
-		for i := range records {
-			if p.replacesZeroDates {
-				replaceZeroDates(&records[i])
-			}
-			m, err := p.encode(t.Topic, &records[i])
-			if err != nil {
-				return err
-			}
-			number++
-			batch[i] = item{NodeMessage: m, origin: &m, number: number}
+		for i := 0; p.replacesZeroDates && i < len(records); i++ {
+			replaceZeroDates(&records[i])
 		}
-		p.read += len(batch)
-		p.engine.charge(len(batch))
-		if p.withDeletes {
-			var err error
-			if batch, err = p.appendDeletes(batch, records); err != nil {
-				return err
-			}
-		}
-		switch err := out(batch); {
+		p.read += len(records)
+		p.engine.charge(len(records))
+		err := p.passRecords(t, records, number, out)
+		switch number += len(records); {
 		case err != nil:
 			return err
 		case sel.limit > 0 && number >= sel.limit:
@@ -155,6 +143,30 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 		return false, err
 	}
 	return cut, p.engine.rest(ctx)
+}
+
+// passRecords passes a batch of the source's rows on. before counts the earlier ones.
+func (p *pass) passRecords(t *table, records []record.Record, before int, out emit) (err error) {
+	if p.groups {
+		if err := p.passGroups(t, records, out); !errors.Is(err, errGroupFailed) {
+			return err
+		}
+		p.groups = false
+	}
+	batch := make([]item, len(records))
+	for i := range records {
+		m, err := p.encode(t.Topic, &records[i])
+		if err != nil {
+			return err
+		}
+		batch[i] = item{NodeMessage: m, origin: &m, number: before + i + 1}
+	}
+	if p.withDeletes {
+		if batch, err = p.appendDeletes(batch, records); err != nil {
+			return err
+		}
+	}
+	return out(batch)
 }
 
 // charge counts rows against RowsPerSecond. Earlier idle time permits no burst.
@@ -225,7 +237,7 @@ func (p *pass) apply(ctx context.Context, s *step, batch []item, out emit) error
 	if p.prepare(ctx, s); s.skipped != nil {
 		return out(batch)
 	}
-	var in []api.NodeMessage
+	in := make([]api.NodeMessage, 0, len(batch))
 	for i := range batch {
 		if batch[i].failed == nil {
 			in = append(in, batch[i].NodeMessage)
@@ -243,6 +255,9 @@ func (p *pass) apply(ctx context.Context, s *step, batch []item, out emit) error
 		o := api.NodeOutcome{Action: "keep"}
 		if it.failed == nil {
 			o, outcomes = outcomes[0], outcomes[1:]
+		}
+		if o.Action == "fail" && p.groups {
+			return errGroupFailed
 		}
 		if o.Action == "fail" {
 			it.failed, it.reason = s, o.Reason

@@ -135,6 +135,8 @@ type step struct {
 	known   bool
 	// keepsKeys means that the worker refuses a result with another key or table.
 	keepsKeys bool
+	// onRows means that the step gets typed rows. In a preview, a function may get messages instead.
+	onRows bool
 }
 
 func nameOf(t *record.Table) string { return t.Database + "." + t.Name }
@@ -257,6 +259,7 @@ func (r *Route) prepare(ctx context.Context, s *step) {
 			return
 		}
 	}
+	s.onRows = onRows
 	switch {
 	case !r.source.ReadsRows():
 		s.skipped = errors.New("cannot get the rows of this source")

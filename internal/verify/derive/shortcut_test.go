@@ -60,7 +60,8 @@ func newDatabase(t testing.TB, kind string) *url.URL {
 	}
 	server := map[string]func(testing.TB) testkit.Server{"mysql": testkit.MySQL, "mariadb": testkit.MariaDB}[kind](t)
 	_, name := testkit.Database(t, server)
-	return &url.URL{Scheme: "mysql", User: url.UserPassword(server.User, server.Password), Host: server.Addr, Path: "/" + name}
+	user := url.UserPassword(server.User, server.Password)
+	return &url.URL{Scheme: "mysql", User: user, Host: server.Addr, Path: "/" + name}
 }
 
 // copies has a source with the table people, and a database for its copies.
