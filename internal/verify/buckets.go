@@ -8,7 +8,6 @@ import (
 	"hash/maphash"
 	"maps"
 	"slices"
-	"strconv"
 )
 
 // A table that cannot be read by key is compared in passes over all its rows. The first pass adds up the rows' sums in
@@ -41,6 +40,9 @@ func (c *Comparison) needsScans() bool { return c.sides[0].scanOnly() || c.sides
 
 // scans compares the tables through buckets.
 func (c *Comparison) scans(ctx context.Context) error {
+	if err := c.beginWalk(ctx, byLimit); err != nil {
+		return err
+	}
 	buckets, err := c.fillBuckets(ctx)
 	if err != nil {
 		return err
@@ -116,6 +118,7 @@ func (c *Comparison) fillBuckets(ctx context.Context) (map[uint32]*bucket, error
 			missing.add(ctx, r)
 		}
 	})
+	c.endWalk()
 	if err = cmp.Or(err, missing.flush(ctx)); err != nil {
 		return nil, err
 	}
@@ -162,12 +165,12 @@ func (c *Comparison) scan(ctx context.Context, s *side, each func(*row, []sql.Ra
 	if s.Derived != nil {
 		return s.readDerived(ctx, "", false, each)
 	}
-	var last *row
+	var after []string
 	read := 0
 	visit := func(values []sql.RawBytes) {
-		last = s.row(values, false)
-		read++
-		each(last, values)
+		r := s.row(values, false)
+		after, read = r.position(), read+1
+		each(r, values)
 	}
 	if s.Scan != nil {
 		return s.scanRows(ctx, func(values []sql.RawBytes) error {
@@ -178,17 +181,19 @@ func (c *Comparison) scan(ctx context.Context, s *side, each func(*row, []sql.Ra
 		})
 	}
 	// The pause follows the statement, because an open statement would block the table's DDL.
-	for after := []string(nil); ; after, read = last.position(), 0 {
-		q := s.selects(len(s.columns), s.span(after, nil))
-		if s.keys > 0 {
-			q += " ORDER BY " + s.order() + " LIMIT " + strconv.Itoa(c.o.ChunkRows)
-		}
-		if err := s.query(ctx, q, visit); err != nil {
+	for {
+		chunk, isLast, err := c.nextChunk(ctx, s, after, c.o.ChunkRows)
+		if err != nil {
 			return err
 		}
-		if err := c.pace(ctx, read); err != nil || s.keys == 0 || read < c.o.ChunkRows {
+		read, chunk.expressions, chunk.each = 0, s.reads(len(s.columns)), visit
+		if err := s.read(ctx, chunk); err != nil {
 			return err
 		}
+		if err := c.pace(ctx, read); err != nil || isLast(read) {
+			return err
+		}
+		s.share.Advance(c.o.ChunkRows)
 	}
 }
 

@@ -14,6 +14,8 @@
 // of a pipeline's steps stand for the source; package derive computes them. shortcut.go predicts the
 // results of masks and filters, so that checksums work behind them.
 //
+// The comparisons of several copies share their reads of the source (shared.go, package lockstep).
+//
 // Package pairing finds the copy of each table, for connectorcheck (millrace verify table) and
 // pipelinecheck (millrace pipeline verify). All of them know connectors only through package
 // contract and the registry.

@@ -22,8 +22,8 @@ type predictor struct {
 	steps, table *side
 	// outputs are the indexes of the columns that Evaluate computes.
 	outputs []int
-	// inputs has a comma and an expression for each of Inputs.
-	inputs string
+	// inputs has an expression for each of Inputs.
+	inputs []string
 	// dropped counts the rows that the last read has filtered out.
 	dropped int
 }
@@ -57,9 +57,9 @@ func (c *Comparison) newPredictor(ctx context.Context) (*predictor, error) {
 		case own == nil:
 			return nil, nil
 		case in.Opaque:
-			p.inputs += ", " + own.unlessNull("'1'")
+			p.inputs = append(p.inputs, own.unlessNull("'1'"))
 		default:
-			p.inputs += ", " + own.asInput()
+			p.inputs = append(p.inputs, own.asInput())
 		}
 	}
 	return p, nil
@@ -111,17 +111,18 @@ func (c *column) asInput() string {
 	return c.read(form, true)
 }
 
-// read passes each selected row of the table. tail follows the condition.
-func (p *predictor) read(ctx context.Context, where, tail string, each func(*row, []sql.RawBytes, Prediction)) error {
+// read passes each selected row of the table.
+func (p *predictor) read(ctx context.Context, rows selection, each func(*row, []sql.RawBytes, Prediction)) error {
 	n := len(p.table.columns)
 	values := make([]sql.RawBytes, n)
-	q := "SELECT " + p.table.reads(n) + p.inputs + " FROM " + p.table.from(where) + tail
+	rows.expressions = append(p.table.reads(n), p.inputs...)
 	p.dropped = 0
-	return p.table.query(ctx, q, func(selected []sql.RawBytes) {
+	rows.each = func(selected []sql.RawBytes) {
 		copy(values, selected)
 		fate := p.evaluate(ctx, selected[n:], values)
 		each(p.table.row(values, false), values, fate)
-	})
+	}
+	return p.table.read(ctx, rows)
 }
 
 // evaluate sets the outputs among a row's values.
@@ -141,7 +142,7 @@ func (p *predictor) evaluate(ctx context.Context, inputs, values []sql.RawBytes)
 // rows returns the predictions for the rows that meet a condition. The unsure ones have failed.
 func (p *predictor) rows(ctx context.Context, where string) (map[string]*row, error) {
 	out := map[string]*row{}
-	return out, p.read(ctx, where, "", func(r *row, _ []sql.RawBytes, fate Prediction) {
+	return out, p.read(ctx, selection{where: where}, func(r *row, _ []sql.RawBytes, fate Prediction) {
 		r.failed = fate == Unsure
 		if fate != Dropped {
 			p.steps.collect(out, r)
@@ -201,9 +202,9 @@ func (p *predictor) evaluatedTotal(ctx context.Context, where string) (total, er
 	var all, one big.Int
 	var text []byte
 	values, rows, sure := make([]sql.RawBytes, len(p.table.columns)), 0, true
-	q := "SELECT " + p.digest(p.table) + p.inputs + " FROM " + p.table.from(where)
+	chunk := selection{where: where, expressions: append([]string{p.digest(p.table)}, p.inputs...)}
 	p.dropped = 0
-	err := p.table.query(ctx, q, func(selected []sql.RawBytes) {
+	chunk.each = func(selected []sql.RawBytes) {
 		fate := p.evaluate(ctx, selected[1:], values)
 		if fate == Dropped {
 			return
@@ -216,7 +217,8 @@ func (p *predictor) evaluatedTotal(ctx context.Context, where string) (total, er
 		hash := sha256.Sum256(text)
 		all.Add(&all, one.SetUint64(binary.BigEndian.Uint64(hash[:])>>4))
 		rows++
-	})
+	}
+	err := p.table.read(ctx, chunk)
 	if !sure {
 		return total{rows: strconv.Itoa(rows)}, err
 	}

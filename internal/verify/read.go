@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"database/sql"
@@ -54,15 +55,12 @@ func id(key []string) string {
 }
 
 // reads lists what is selected of the first n columns.
-func (s *side) reads(n int) string {
-	if n == 0 {
-		return "1"
-	}
+func (s *side) reads(n int) []string {
 	out := make([]string, n)
 	for i := range out {
 		out[i] = s.columns[i].read(s.pairs[i], s.at == 0)
 	}
-	return strings.Join(out, ", ")
+	return out
 }
 
 // order lists the key's columns, with their table: "id" alone is to PostgreSQL what is selected by that name, which is text, and 10 comes before 9 there.
@@ -78,7 +76,7 @@ func (s *side) order() string {
 
 // selects is the statement that reads the first n columns of the rows that meet a condition.
 func (s *side) selects(n int, where string) string {
-	return "SELECT " + s.reads(n) + " FROM " + s.from(where)
+	return "SELECT " + cmp.Or(strings.Join(s.reads(n), ", "), "1") + " FROM " + s.from(where)
 }
 
 // from returns the table and the WHERE clause for its current rows that meet a condition.
@@ -147,28 +145,44 @@ func (s *side) among(keys [][]string) string {
 }
 
 // bound returns the key of the nth row that meets the condition, nil where there are fewer.
-func (s *side) bound(ctx context.Context, where string, n int) (key []string, err error) {
-	q := fmt.Sprintf("%s ORDER BY %s LIMIT 1 OFFSET %d", s.selects(s.keys, where), s.order(), n-1)
-	err = s.query(ctx, q, func(v []sql.RawBytes) { key = s.row(v, false).key })
-	return key, err
+func (s *side) bound(ctx context.Context, where string, n int) ([]string, error) {
+	r, err := s.nth(ctx, where, n)
+	if r == nil {
+		return nil, err
+	}
+	return r.key, err
+}
+
+// nth returns the row of bound, with only its key.
+func (s *side) nth(ctx context.Context, where string, n int) (r *row, err error) {
+	err = s.read(ctx, selection{
+		where: where, order: " ORDER BY " + s.order(), limit: fmt.Sprintf(" LIMIT 1 OFFSET %d", n-1),
+		expressions: s.reads(s.keys), each: func(v []sql.RawBytes) { r = s.row(v, false) },
+	})
+	return r, err
 }
 
 // total is the number of rows that meet a condition, and the sum of the sums that the database makes of them.
 type total struct{ rows, sum string }
 
-// total has the database compute it. A row's sum is 60 bits of the SHA-256 of all of its values.
+// total has the database compute it.
 func (s *side) total(ctx context.Context, where string) (t total, err error) {
+	err = s.read(ctx, selection{where: where, expressions: []string{s.rowHash()}, total: &t})
+	return t, err
+}
+
+// rowHash returns the expression for 60 bits of the SHA-256 of a row's values.
+func (s *side) rowHash() string {
 	parts := make([]string, len(s.columns))
 	for i, c := range s.columns {
 		parts[i] = c.summed(s.pairs[i], s.at == 0)
 	}
-	// Text that is larger than max_allowed_packet is NULL to MySQL: then the sum is one that no other has, and the rows are compared here.
-	q := "SELECT COUNT(*), COALESCE(SUM(COALESCE(CAST(CONV(LEFT(SHA2(CONCAT(" + strings.Join(parts, ",'|',") + "),256),15),16,10) AS UNSIGNED),UUID_SHORT())),0) FROM "
 	if s.Postgres {
-		q = "SELECT count(*), coalesce(sum(('x'||left(encode(sha256(convert_to(" + strings.Join(parts, "||'|'||") + ",'UTF8')),'hex'),15))::bit(60)::bigint),0) FROM "
+		return "('x'||left(" + s.hash(strings.Join(parts, "||'|'||")) + ",15))::bit(60)::bigint"
 	}
-	err = s.query(ctx, q+s.from(where), func(v []sql.RawBytes) { t = total{string(v[0]), string(v[1])} })
-	return t, err
+	// Text above max_allowed_packet is NULL in MySQL. The sum then equals no other, and the rows are compared here.
+	hash := s.hash("CONCAT(" + strings.Join(parts, ",'|',") + ")")
+	return "COALESCE(CAST(CONV(LEFT(" + hash + ",15),16,10) AS UNSIGNED),UUID_SHORT())"
 }
 
 // rows reads what meets the condition, with values for people if they are to be kept.
@@ -177,11 +191,9 @@ func (s *side) rows(ctx context.Context, where string, keep bool) (map[string]*r
 	if s.Derived != nil {
 		return out, s.readDerived(ctx, where, keep, func(r *row, _ []sql.RawBytes) { s.collect(out, r) })
 	}
-	err := s.query(ctx, s.selects(len(s.columns), where), func(v []sql.RawBytes) {
-		r := s.row(v, keep)
-		s.collect(out, r)
+	return out, s.read(ctx, selection{
+		where: where, expressions: s.reads(len(s.columns)), each: func(v []sql.RawBytes) { s.collect(out, s.row(v, keep)) },
 	})
-	return out, err
 }
 
 // collect adds a row to a result, and counts rows with the same key where no unique index prevents them. The
@@ -199,13 +211,9 @@ func (s *side) collect(rows map[string]*row, r *row) {
 	rows[id(r.key)] = r
 }
 
-// first reads the first n rows that meet the condition, in the order of the key; keysOnly: and nothing but their keys.
-func (s *side) first(ctx context.Context, where string, n int, keysOnly bool) (out []*row, err error) {
-	columns := len(s.columns)
-	if keysOnly {
-		columns = s.keys
-	}
-	q := fmt.Sprintf("%s ORDER BY %s LIMIT %d", s.selects(columns, where), s.order(), n)
+// firstKeys reads the keys of the first n rows that meet the condition, in their order.
+func (s *side) firstKeys(ctx context.Context, where string, n int) (out []*row, err error) {
+	q := fmt.Sprintf("%s ORDER BY %s LIMIT %d", s.selects(s.keys, where), s.order(), n)
 	err = s.query(ctx, q, func(v []sql.RawBytes) {
 		out = append(out, s.row(v, false))
 	})

@@ -91,7 +91,7 @@ func (s *side) scanRows(ctx context.Context, each func([]sql.RawBytes) error) er
 		names = append(names, c.Name)
 	}
 	places, selected := make([]int, len(names)), make([]sql.RawBytes, len(s.columns))
-	err := s.Scan(ctx, func(columns []connectors.ScannedColumn) error {
+	err := s.scanShared(ctx, func(columns []connectors.ScannedColumn) error {
 		for i, name := range names {
 			places[i] = slices.IndexFunc(columns, func(c connectors.ScannedColumn) bool { return c.Name == name })
 			if places[i] < 0 && !s.Schemaless {

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/millrace/millrace/internal/format/change"
 )
@@ -191,11 +190,14 @@ func (c *Comparison) scansWithShortcut(ctx context.Context) error {
 // scanPredicted is scan for the source. Only the unsure rows pass through the steps.
 func (c *Comparison) scanPredicted(ctx context.Context, each func(*row, []sql.RawBytes)) error {
 	p := c.predictor
-	tail := " ORDER BY " + p.table.order() + " LIMIT " + strconv.Itoa(c.o.ChunkRows)
-	for after, read := []string(nil), c.o.ChunkRows; read == c.o.ChunkRows; {
+	for after := []string(nil); ; p.table.share.Advance(c.o.ChunkRows) {
+		chunk, isLast, err := c.nextChunk(ctx, p.table, after, c.o.ChunkRows)
+		if err != nil {
+			return err
+		}
 		var unsure [][]string
-		read = 0
-		err := p.read(ctx, p.table.span(after, nil), tail, func(r *row, values []sql.RawBytes, fate Prediction) {
+		read := 0
+		err = p.read(ctx, chunk, func(r *row, values []sql.RawBytes, fate Prediction) {
 			if after, read = r.position(), read+1; fate == Written {
 				each(r, values)
 			} else if fate == Unsure {
@@ -210,9 +212,8 @@ func (c *Comparison) scanPredicted(ctx context.Context, each func(*row, []sql.Ra
 				return err
 			}
 		}
-		if err := c.pace(ctx, read); err != nil {
+		if err := c.pace(ctx, read); err != nil || isLast(read) {
 			return err
 		}
 	}
-	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/lockstep"
 )
 
 // Place is a table in a database.
@@ -80,6 +81,8 @@ type column struct {
 	neutral, opaque bool
 	in              func(contract.Form) contract.Expression
 	sql             contract.Expression
+	// ofPlainTable marks a column of a PostgreSQL table with rows of its own, unlike a partitioned one.
+	ofPlainTable bool
 	// derived marks a column of Place.Derived.
 	derived bool
 	// fixedLength is the number of characters in each value of an expression, or 0.
@@ -91,7 +94,7 @@ type column struct {
 }
 
 // LIMIT keeps the subquery apart. In a join, MariaDB would open every table of the server.
-const mysqlColumns = `SELECT c.column_name, c.column_type, COALESCE(c.collation_name,''), COALESCE(s.seq_in_index,0)
+const mysqlColumns = `SELECT c.column_name, c.column_type, COALESCE(c.collation_name,''), COALESCE(s.seq_in_index,0), 0
 FROM information_schema.columns c LEFT JOIN (SELECT column_name, seq_in_index FROM information_schema.statistics
   WHERE table_schema=COALESCE(NULLIF(?,''),DATABASE()) AND table_name=? AND index_name='PRIMARY' LIMIT 64) s
   ON s.column_name=c.column_name
@@ -104,7 +107,8 @@ const pgColumns = `SELECT a.attname,
       SELECT d.typbasetype, d.typtypmod, depth+1 FROM base JOIN pg_type d ON d.oid=id AND d.typtype='d')
       SELECT format_type(id, mod) FROM base ORDER BY depth DESC LIMIT 1)
     ELSE format_type(a.atttypid, a.atttypmod) END,
-  coalesce(c.collname::text,''), coalesce(array_position(i.indkey::int2[], a.attnum)+1, 0)
+  coalesce(c.collname::text,''), coalesce(array_position(i.indkey::int2[], a.attnum)+1, 0),
+  (SELECT relkind='r' FROM pg_class WHERE oid=a.attrelid)
 FROM pg_attribute a JOIN pg_type t ON t.oid=a.atttypid LEFT JOIN pg_collation c ON c.oid=a.attcollation
   LEFT JOIN pg_index i ON i.indrelid=a.attrelid AND i.indisprimary
 WHERE a.attrelid=to_regclass($1) AND a.attnum>0 AND NOT a.attisdropped ORDER BY a.attnum`
@@ -130,14 +134,15 @@ func (p Place) columns(ctx context.Context) ([]*column, error) {
 	for rows.Next() {
 		var name, decl, collation string
 		var place int
-		if err := rows.Scan(&name, &decl, &collation, &place); err != nil {
+		var isPlain bool
+		if err := rows.Scan(&name, &decl, &collation, &place, &isPlain); err != nil {
 			return nil, fmt.Errorf("%s: %w", p.Server, err)
 		}
 		c := &column{Column: record.ParseMySQLType(decl), pg: p.Postgres, collation: collation, place: place, quoted: p.quote(name)}
 		if p.Postgres {
 			c.Column = record.ParsePostgresType(decl)
 		}
-		c.Name = name
+		c.Name, c.ofPlainTable = name, isPlain
 		out = append(out, c)
 	}
 	if err := rows.Err(); err != nil {
@@ -237,15 +242,8 @@ type side struct {
 	lastRead int
 	// expiry is set for the source if rows of the copy expire.
 	expiry *expiry
-}
-
-// excludeHeirs sets only, except for a partitioned table, which has no rows of its own.
-func (s *side) excludeHeirs(ctx context.Context) error {
-	if !s.Postgres || s.Derived != nil && !s.Derived.ByKey {
-		return nil
-	}
-	const query = "SELECT relkind='r' FROM pg_class WHERE oid=$1::regclass"
-	return s.DB.QueryRowContext(ctx, query, s.Quoted()).Scan(&s.only)
+	// share is Options.Share for the source, and nil for the copy.
+	share *lockstep.Member
 }
 
 // match finds the columns that both have, the key's first, and names the others.
@@ -288,8 +286,11 @@ func (c *Comparison) match(ctx context.Context) error {
 		return err
 	}
 	c.sides = [2]*side{
-		{Place: c.o.Source, format: c.o.Format, keys: len(key)},
+		{Place: c.o.Source, format: c.o.Format, keys: len(key), share: c.o.Share},
 		{Place: c.o.Copy, described: described, filtered: filtered, keys: len(key), at: 1},
+	}
+	for at, s := range c.sides {
+		s.only = c.o.OwnRows && slices.ContainsFunc(all[at], func(x *column) bool { return x.ofPlainTable })
 	}
 	for _, name := range key {
 		a, b := find(all[0], name), find(all[1], name)

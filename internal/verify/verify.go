@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/format/change"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/verify/lockstep"
 )
 
 // Options say what to compare, and how gently.
@@ -47,6 +48,12 @@ type Options struct {
 	RowsPerSecond int
 	// Pace replaces RowsPerSecond. It takes the rows of a read, and returns when the next may begin. Optional.
 	Pace func(ctx context.Context, rows int) error
+	// Share joins the reads of the source with those for other copies of the table. RowsBefore counts the
+	// rows up to After, so that the comparison which is behind can catch up. Both are optional.
+	Share      *lockstep.Member
+	RowsBefore int64
+	// Small means that the table probably has fewer rows than a chunk.
+	Small bool
 	// Exact has every row compared here, not by sums that the databases compute.
 	Exact bool
 	// After is the key to go on behind, as Report.UpTo had it.
@@ -110,6 +117,7 @@ type Comparison struct {
 	differing int
 	suspects  map[string]*suspect
 	kept      keptRows
+	style     walkStyle
 	// start is that of the present chunk.
 	start chunkStart
 	// settled is the end of the last look at the suspects.
@@ -162,9 +170,6 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 		Source: c.o.Source.String(), Copy: c.o.Copy.String(), NotCompared: []string{}, Differences: []Difference{},
 	}
 	err := c.match(ctx)
-	if err == nil && c.o.OwnRows {
-		err = c.both(ctx, func(ctx context.Context, s *side) error { return s.excludeHeirs(ctx) })
-	}
 	if err == nil && len(c.o.After) > 0 && len(c.o.After) != c.sides[0].keys {
 		err = fault.New(fault.Invalid, "the key in --after has %d values, but the table's key has %d columns",
 			len(c.o.After), c.sides[0].keys)
@@ -172,6 +177,7 @@ func (c *Comparison) Run(ctx context.Context) (*Report, error) {
 	if err == nil {
 		err = c.walk(ctx)
 	}
+	c.endWalk()
 	if err == nil {
 		err = c.settle(ctx, 0)
 	}
@@ -242,6 +248,16 @@ func (c *Comparison) ordered() bool {
 
 // spans compares the same ranges of the key on both sides.
 func (c *Comparison) spans(ctx context.Context) error {
+	style := byRange
+	if isPlain := c.sums && c.predictor == nil; isPlain && c.o.Small && c.start.after == nil {
+		style = asWhole
+	}
+	if err := c.beginWalk(ctx, style); err != nil {
+		return err
+	}
+	if c.style == asWhole && c.isEqualAtOnce(ctx) {
+		return c.pace(ctx, int(c.rows.Load()))
+	}
 	for {
 		var hi []string
 		if err := c.patiently(ctx, func() (err error) { hi, err = c.span(ctx, c.start.after); return err }); err != nil {
@@ -338,84 +354,10 @@ func (c *Comparison) both(ctx context.Context, do func(context.Context, *side) e
 // lookupRows bounds how many keys one statement names.
 const lookupRows = 500
 
-// lookups walks each side in its own order, and looks its rows up by key on the other: first the source with whole rows, then the copy, for
-// rows that only it has.
-func (c *Comparison) lookups(ctx context.Context) error {
-	for at, s := range c.sides {
-		var lo []string
-		if at == 0 {
-			lo = c.start.after
-		}
-		for {
-			var list []*row
-			if err := c.patiently(ctx, func() (err error) { list, err = c.lookup(ctx, s, lo); return err }); err != nil {
-				return err
-			}
-			if len(list) == 0 {
-				break
-			}
-			lo = list[len(list)-1].position()
-			upTo, kept := lo, c.kept
-			if at == 1 { // a later comparison repeats the whole walk through the copy
-				upTo, kept = c.start.after, c.start.kept
-			}
-			if err := c.between(ctx, upTo, kept, len(list)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (c *Comparison) lookup(ctx context.Context, s *side, lo []string) ([]*row, error) {
-	source := s.at == 0
-	list, err := s.first(ctx, s.span(lo, nil), min(c.o.ChunkRows, lookupRows), !source || s.Derived != nil)
-	if err != nil || len(list) == 0 {
-		return nil, err
-	}
-	here, keys := make(map[string]*row, len(list)), make([][]string, len(list))
-	for i, r := range list {
-		if keys[i] = r.key; r.stored == nil {
-			here[id(r.key)] = r
-		} else {
-			s.collect(here, r)
-		}
-	}
-	other := c.sides[1-s.at]
-	if source {
-		if s.Derived != nil { // a row that a step drops is then extra in the copy
-			if here, err = c.readChunk(ctx, s, s.among(keys)); err != nil {
-				return nil, err
-			}
-		}
-		there, err := other.rows(ctx, other.among(keys), false)
-		if err != nil {
-			return nil, err
-		}
-		if err := c.confirm(ctx, s.among(keys), here, there); err != nil {
-			return nil, err
-		}
-		if err := c.markExpired(ctx, here, there); err != nil {
-			return nil, err
-		}
-		c.compare(here, there)
-		c.rows.Add(int64(len(list)))
-		return list, nil
-	}
-	there, err := other.first(ctx, other.among(keys), len(keys)+1, true)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range there {
-		delete(here, id(r.key))
-	}
-	c.compare(nil, here)
-	return list, nil
-}
-
 // between ends a chunk: it looks at the suspects, and rests. A look waits for the copy, so it serves
 // the suspects of many chunks.
 func (c *Comparison) between(ctx context.Context, upTo []string, kept keptRows, read int) error {
+	defer c.o.Share.Advance(c.o.ChunkRows)
 	c.start = chunkStart{c.start.number + 1, upTo, c.rows.Load(), kept}
 	if len(c.suspects) > suspectsMax || time.Since(c.settled) >= lookLast {
 		if err := c.settle(ctx, suspectsMax/2); err != nil {

@@ -126,7 +126,7 @@ func (p *Pipeline) noteInput(id ID, in Input) {
 	if in.Doubted.After(p.copies[id].Compared) {
 		p.doubted[id] = true
 	}
-	if in.Outcome == nil {
+	if o := in.Outcome; o == nil || o.Order != 0 && o.Order != p.copies[id].Order.ID {
 		return
 	}
 	delete(p.doubted, id)

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/verify/contract"
+	"github.com/millrace/millrace/internal/verify/lockstep"
 )
 
 // batchRows and batchBytes bound the rows that pass a step together.
@@ -122,7 +123,11 @@ func (p *pass) readSource(ctx context.Context, t *table, sel selection, out emit
 	from := contract.Selection{Schema: t.Table.Database, Table: t.Table.Name, Where: sel.where, BatchRows: rows}
 	from.Keys = sel.keys
 	number, hasKey := 0, len(p.keyOf(t.Table)) > 0
-	err = p.reader.ReadRows(ctx, from, func(records []record.Record) error {
+	read := func(ctx context.Context, each func([]record.Record) error) error {
+		return p.reader.ReadRows(ctx, from, each)
+	}
+	key := fmt.Sprint("records ", from, p.replacesZeroDates) // the replacement changes the shared records
+	err = lockstep.Stream(ctx, p.engine.Share, key, read, func(records []record.Record) error {
 		for i := 0; p.replacesZeroDates && i < len(records); i++ {
 			replaceZeroDates(&records[i])
 		}

@@ -44,6 +44,7 @@ func (s *session) keepCheckpoints(a *attempt, o *verify.Options) {
 	if a.from != nil {
 		first = *a.from
 	}
+	o.RowsBefore = first.Rows
 	for _, value := range first.After {
 		o.After = append(o.After, string(value))
 	}

@@ -26,6 +26,8 @@ const (
 	keysShown   = 10
 	// keylessRowsMax is the largest table that the background comparison reads in one statement.
 	keylessRowsMax = 1_000_000
+	// smallRows is the estimated size up to which one checksum is tried for a whole table.
+	smallRows = 1000
 	// A row is reported if it differs at marksNeeded consecutive marks. Fewer marks raise false alarms for rows that
 	// alternate between two states. After looksMax reads, a row counts as changing too often to be compared.
 	marksNeeded = 4
@@ -297,7 +299,8 @@ func (s *session) run(ctx context.Context, a *attempt, p *pairing.Pair, plan col
 		o.SkipMoving = s.changes != nil && !s.quiet && !s.keysOnly
 		s.keepCheckpoints(a, &o)
 	}
-	o.ChunkRows, o.Pace = s.chunkRows(), s.pace
+	o.ChunkRows, o.Pace, o.Share = s.chunkRows(), s.pace, s.share
+	o.Small = p.Table.Rows >= 0 && p.Table.Rows <= smallRows
 	o.Mark = func(context.Context) (func(context.Context) (bool, error), error) {
 		reached := s.mark(a.pair.id)
 		return func(ctx context.Context) (bool, error) {

@@ -14,9 +14,16 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
+// claimAttempts bounds the wait for another job that creates indexes.
+const claimAttempts = 10
+
 // createIndexes gives copies the plain indexes of their tables, once for each change of these.
 func (s *Service) createIndexes(ctx context.Context, open *session, pairs []*pair) {
+	// The lanes of a sweep begin together, and the next comparison of a large table can be days away.
 	release := s.claimTargets(open.pipeline.Spec.Name)
+	for n := 0; release == nil && n < claimAttempts && backoff.Sleep(ctx, pollEvery) == nil; n++ {
+		release = s.claimTargets(open.pipeline.Spec.Name)
+	}
 	if release == nil {
 		return
 	}
