@@ -71,6 +71,7 @@ func (s *stream) adopt(ctx context.Context, v *survey) error {
 	}); err != nil || !news {
 		return err
 	}
+	defer signal(s.doubt) // surveys continue until one has no news
 	c, err := s.set.dial(ctx)
 	if err != nil {
 		return err

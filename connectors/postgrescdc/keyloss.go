@@ -104,45 +104,90 @@ func (c *conn) keyLossNotes(ctx context.Context, pub *publication) ([]connectors
 		}}, nil
 	}
 	return []connectors.Finding{{
-		Code:    connectors.CodeNoKey,
-		Message: risk + "in that transaction, and until the running source has noticed it",
-		Fix:     fix + "; or have a superuser create the event trigger in docs/guides/whole-databases.md once",
+		Code: connectors.CodeNoKey,
+		Message: risk + "in that transaction, and until the running source has noticed it. " +
+			"For that, the source polls the catalog up to four times a second",
+		Fix: fix + "; or have a superuser create the event trigger in docs/guides/whole-databases.md once",
 	}}, nil
 }
 
 // watchKeys unpublishes tables without replica identity until ctx ends. Unlike a survey, it never waits for the stream,
 // so it also works while the connector is paused or Kafka is down.
 func (s *stream) watchKeys(ctx context.Context) error {
-	for {
-		if err := s.unpublishKeyless(ctx); ctx.Err() == nil { // surveys report a table that stays published
-			s.log.Debug("cannot check the published tables for lost keys", "err", err)
+	own := s.set.keptConn() // a survey must not delay the search
+	defer own.Close()
+	var reasons keyLossReasons
+	// The fastest run gives the query's cost, without the waits of a busy machine.
+	for fastest := watchTablesEvery / watchShare; ; {
+		probed, keepAlives := s.probes.recent(), s.probes.keepAlives.Load()
+		guarded, answered := probed != nil && probed.guarded, keepAlives != reasons.keepAlives
+		var err error
+		if reasons.take(probed, lsn(s.probes.position.Load()), keepAlives) {
+			err = own.Use(ctx, func(c *conn) error {
+				began := time.Now()
+				defer func() { fastest = min(fastest, time.Since(began)) }()
+				return s.unpublishKeyless(ctx, c)
+			})
+		} else if guarded {
+			own.Release()
 		}
-		if err := backoff.Sleep(ctx, probeEvery); err != nil {
+		pause := max(keyLossEvery, watchShare*fastest)
+		switch {
+		case err != nil: // surveys report a table that stays published
+			s.log.Debug("cannot check the published tables for lost keys", "err", err)
+			reasons, pause = keyLossReasons{}, probeEvery
+		case guarded:
+			pause = backoff.Align(probeEvery)
+		case answered:
+			s.probes.receiver.Load().tell(true)
+		}
+		if err := backoff.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
 }
 
-// unpublishKeyless does the work of watchKeys on one connection, until an error occurs.
-func (s *stream) unpublishKeyless(ctx context.Context) error {
-	c, err := s.set.dial(ctx)
-	if err != nil {
-		return err
+// keyLossReasons decides whether a table can have lost its key since the last search.
+type keyLossReasons struct {
+	catalog    string
+	position   lsn
+	keepAlives uint64
+	// owed counts the searches to come. A commit is in the log a moment before it is visible.
+	owed int
+}
+
+// take reports whether a search is due. probed may be nil. Without the guard, only one proof saves
+// a search: the stream is at the end of the log, and a new keep-alive has the same position.
+func (k *keyLossReasons) take(probed *reading, position lsn, keepAlives uint64) bool {
+	const searchesAfterMove = 3
+	answered := keepAlives != k.keepAlives
+	if position != k.position {
+		k.owed = searchesAfterMove
 	}
-	defer c.close()
-	query := unpublishSQL("pubname = " + quoteText(s.set.publication))
-	// The fastest run gives the query's cost, without the waits of a busy machine.
-	for fastest := watchTablesEvery / watchShare; ; {
-		began := time.Now()
-		row, err := c.one(ctx, query)
-		fastest = min(fastest, time.Since(began))
-		if err == nil && row != nil {
-			err = c.exec(ctx, row[0])
-			signal(s.wake)
-		} else if err == nil {
-			err = backoff.Sleep(ctx, max(keyLossEvery, watchShare*fastest))
+	moved := k.owed > 0
+	k.position, k.keepAlives, k.owed = position, keepAlives, max(0, k.owed-1)
+	switch {
+	case probed == nil:
+		return true
+	case probed.catalog != k.catalog: // also with the guard, whose errors are only warnings
+		k.catalog = probed.catalog
+		return true
+	case probed.guarded:
+		return false
+	}
+	isCurrent := answered && !probed.delayed && position >= probed.end
+	return moved || !isCurrent
+}
+
+// unpublishKeyless removes all tables without replica identity from the publication.
+func (s *stream) unpublishKeyless(ctx context.Context, c *conn) error {
+	for {
+		row, err := c.one(ctx, unpublishSQL("pubname = "+quoteText(s.set.publication)))
+		if err != nil || row == nil {
+			return err
 		}
-		if err != nil {
+		err = c.exec(ctx, row[0])
+		if signal(s.wake); err != nil {
 			return err
 		}
 	}

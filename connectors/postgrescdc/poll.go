@@ -14,18 +14,13 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
-	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // PostgreSQL rejects UPDATE and DELETE on a published table without replica identity. With table events, such a table
 // stays out of the publication. The connector polls it, and reloads it when it has changed.
 
-const (
-	// probeEvery is the pause between two probes of the catalog and the statistics.
-	probeEvery = time.Second
-	// pollAllEvery is the interval of polls without a hint from the statistics, which can be off or lose counts.
-	pollAllEvery = 5 * time.Minute
-)
+// pollAllEvery is the interval of polls without a hint from the statistics, which can be off or lose counts.
+const pollAllEvery = 5 * time.Minute
 
 // polls reports whether the connector polls the tables that it cannot publish.
 func (s *settings) polls() bool { return s.TableEvents && s.ReadsNew() && s.autocreate != "all_tables" }
@@ -153,111 +148,6 @@ func (s *stream) poll(ctx context.Context, c *conn, t *surveyed) error {
 		s.polls.contents.CompareAndDelete(t.OID, read)
 	}
 	return s.snap.Do(ctx, func() { s.snap.Repeat(t.id(), "has changed, and cannot be published") })
-}
-
-// prober notices changes sooner than surveys do, at a small part of their cost.
-type prober struct {
-	*stream
-	c *conn
-	// transactions, catalog and counts are the last results of the probes.
-	transactions, catalog string
-	counts                map[uint32]int64
-	// nextCatalog and nextAll are the earliest times of the next probe of the catalog and the next poll of all tables.
-	nextCatalog, nextAll time.Time
-}
-
-// probe wakes the watcher when the catalog has changed, and polls the tables whose statistics have. It ends with ctx.
-func (s *stream) probe(ctx context.Context) error {
-	p := &prober{stream: s}
-	defer func() { p.c.close() }()
-	for failures := 0; ; {
-		if err := backoff.Sleep(ctx, probeEvery); err != nil {
-			return err
-		}
-		err := p.once(ctx)
-		if err == nil {
-			failures = 0
-			s.findings(checkPolls)
-			continue
-		}
-		p.c.close()
-		p.c = nil
-		if failures++; failures == watchFailures && len(s.polls.tables()) > 0 {
-			s.findings(checkPolls, connectors.Finding{
-				Code:    connectors.CodeCheckFailed,
-				Message: fmt.Sprintf("The connector cannot check its tables without replica identity for changes: %v", err),
-				Fix:     "remove the cause; the connector keeps trying",
-			})
-		}
-	}
-}
-
-func (p *prober) once(ctx context.Context) (err error) {
-	if p.c == nil {
-		if p.c, err = p.set.dial(ctx); err != nil {
-			return err
-		}
-	}
-	if err := p.probeCatalog(ctx); err != nil {
-		return err
-	}
-	return p.probeCounts(ctx)
-}
-
-func (p *prober) probeCatalog(ctx context.Context) error {
-	if time.Now().Before(p.nextCatalog) {
-		return nil
-	}
-	now, err := p.c.one(ctx, "SELECT txid_current_snapshot()")
-	if err != nil || now[0] == p.transactions {
-		return err
-	}
-	began := time.Now()
-	row, err := p.c.one(ctx, "SELECT sum(d.sum + c.xmin::text::int8) FROM ("+declarationsSQL+
-		") d JOIN pg_class c ON c.oid=d.oid WHERE c.relkind IN ('r','p') AND c.relpersistence<>'t'")
-	if err != nil {
-		return err
-	}
-	if row[0] != p.catalog {
-		signal(p.wake)
-	}
-	p.transactions, p.catalog, p.nextCatalog = now[0], row[0], began.Add(watchShare*time.Since(began))
-	return nil
-}
-
-func (p *prober) probeCounts(ctx context.Context) error {
-	tables, roots := p.polls.tables(), map[uint32]uint32{}
-	if len(tables) == 0 {
-		return nil
-	}
-	for oid, t := range tables {
-		roots[oid] = oid
-		for part := range t.Parts {
-			roots[part] = oid
-		}
-	}
-	rows, err := p.c.query(ctx, "SELECT o, pg_stat_get_tuples_inserted(o) + pg_stat_get_tuples_updated(o) + "+
-		"pg_stat_get_tuples_deleted(o) + coalesce(pg_relation_filenode(o)::int8, 0) FROM unnest("+
-		oidArray(maps.Keys(roots))+") o")
-	if err != nil {
-		return err
-	}
-	counts := map[uint32]int64{}
-	for _, r := range rows {
-		counts[roots[oidOf(r[0])]] += atoi(r[1])
-	}
-	if time.Now().After(p.nextAll) {
-		p.counts, p.nextAll = nil, time.Now().Add(pollAllEvery)
-	}
-	for oid, t := range tables {
-		if last, ok := p.counts[oid]; !ok || last != counts[oid] {
-			if err := p.poll(ctx, p.c, t); err != nil {
-				return err
-			}
-		}
-	}
-	p.counts = counts
-	return nil
 }
 
 // publishEach is publishing for a connector that polls. Each table has its own transaction: a statement that locks

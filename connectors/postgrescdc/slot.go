@@ -149,12 +149,11 @@ const watchEvery = time.Minute
 func (s *stream) watchSlot(ctx context.Context) error {
 	told := false
 	for {
-		c, err := s.set.slotServer().dial(ctx)
 		var slot *slotInfo
-		if err == nil {
+		err := s.probes.slotServer.Use(ctx, func(c *conn) (err error) {
 			slot, err = c.slot(ctx, s.set.slot)
-			c.close()
-		}
+			return err
+		})
 		if err == nil && slot != nil { // otherwise the stream has more to say about it
 			s.retained.Store(slot.retained)
 			// The stream reports nothing while nobody takes its batches.

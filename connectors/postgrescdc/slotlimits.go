@@ -8,13 +8,15 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
+const absentStandbysSQL = `SELECT string_agg(name, ', ')
+FROM regexp_split_to_table(lower(current_setting('synchronized_standby_slots', true)), '[\s,"]+') name
+WHERE name<>'' AND NOT pg_is_in_recovery()
+  AND name NOT IN (SELECT slot_name FROM pg_replication_slots WHERE active AND slot_type='physical')`
+
 // absentStandbys returns the names in synchronized_standby_slots that are no active physical slots.
 // A primary sends no change to a failover slot before all of them have confirmed it.
 func (c *conn) absentStandbys(ctx context.Context) (string, error) {
-	row, err := c.one(ctx, `SELECT string_agg(name, ', ')
-FROM regexp_split_to_table(lower(current_setting('synchronized_standby_slots', true)), '[\s,"]+') name
-WHERE name<>'' AND NOT pg_is_in_recovery()
-  AND name NOT IN (SELECT slot_name FROM pg_replication_slots WHERE active AND slot_type='physical')`)
+	row, err := c.one(ctx, absentStandbysSQL)
 	if err != nil {
 		return "", err
 	}

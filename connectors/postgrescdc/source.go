@@ -195,8 +195,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		set: s, log: tc.Logger, report: tc.Report, changed: tc.SchemaChanged, out: cdc.NewOutbox(),
 		batch: cdc.NewBatch(), epochs: map[tableID]uint64{},
 		server: now, ends: cdc.Ends{Whole: tc.Whole}, published: map[tableID]bool{}, findings: tc.SetFindings,
-		wake: make(chan struct{}, 1), surveys: make(chan *survey, 1),
+		wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1), surveys: make(chan *survey, 1),
 	}
+	st.probes.open(s)
 	t.stream = st
 	st.stored.Store(&offset)
 	st.schema = &schema{set: s, envelope: s.EnvelopeOf(s.Envelope.Connector, tc.Task), lookup: st.lookup}
@@ -277,15 +278,12 @@ func (t *source) start(
 	case news:
 		signal(st.wake)
 	}
-	run := []func(context.Context) error{st.run, read, st.watchSlot, st.watchTables, st.adoptSurveys}
-	if s.TableEvents && s.SnapshotMode != cdc.InitialOnly {
-		run = append(run, st.probe)
-		if s.unpublishes(v.info.pub) {
-			if err := c.setGuard(ctx); err != nil {
-				tc.Logger.Warn("cannot set up the event trigger millrace_guard", "err", err)
-			}
-			run = append(run, st.watchKeys)
+	run := []func(context.Context) error{st.run, read, st.watchSlot, st.watchTables, st.adoptSurveys, st.probe}
+	if s.followsTables() && s.unpublishes(v.info.pub) {
+		if err := c.setGuard(ctx); err != nil {
+			tc.Logger.Warn("cannot set up the event trigger millrace_guard", "err", err)
 		}
+		run = append(run, st.watchKeys)
 	}
 	t.Start(t.Outlive(ctx), st.out.C, run...)
 	return nil
@@ -409,15 +407,6 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 		}); err != nil {
 			return 0, err
 		}
-		c, err := t.stream.set.dial(ctx)
-		if err != nil {
-			return 0, err
-		}
-		defer c.close()
-		row, err := c.one(ctx, "SELECT pg_current_wal_flush_lsn()")
-		if err != nil {
-			return 0, err
-		}
-		return parseLSN(row[0])
+		return t.stream.probes.end.Get(ctx, t.stream.probes.readEnd)
 	})
 }

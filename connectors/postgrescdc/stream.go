@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/network/idle"
 )
 
 const (
@@ -61,6 +62,11 @@ type stream struct {
 	// wake asks for a survey, and surveys holds the latest one that is not adopted. Both have room for one.
 	wake    chan struct{}
 	surveys chan *survey
+	// doubt asks for a survey after the usual pause. It has room for one.
+	doubt  chan struct{}
+	probes probes
+	// reported has the findings of the last survey. checking guards it.
+	reported []connectors.Finding
 	// checking lets one goroutine at a time take a survey and change the publication.
 	checking  sync.Mutex
 	polls     polls
@@ -198,6 +204,7 @@ func (s *stream) follow(ctx context.Context) error {
 	}
 	defer wait()
 	s.recv, s.shapes, s.outdated = r, map[uint32]*shape{}, map[uint32]bool{}
+	s.probes.receiver.Store(r)
 	return s.consume(ctx, r)
 }
 
@@ -233,8 +240,8 @@ func (s *stream) consume(ctx context.Context, r *receiver) error {
 			}
 			return err
 		}
-		if idle := s.hurry && !s.inTxn; idle || s.ends.Due(s.inTxn, len(s.batch.Records)) {
-			s.hurry = s.hurry && !idle
+		if urged := s.hurry && !s.inTxn; urged || s.ends.Due(s.inTxn, len(s.batch.Records)) {
+			s.hurry = s.hurry && !urged
 			lastFlush = time.Now()
 			return s.Flush(ctx, true)
 		}
@@ -303,11 +310,11 @@ func (s *stream) beat(ctx context.Context) error {
 }
 
 // flush hands the batch on. Without records it does so only when asked to and when the position is new.
-func (s *stream) Flush(ctx context.Context, idle bool) error {
+func (s *stream) Flush(ctx context.Context, evenEmpty bool) error {
 	if err := s.fill(ctx); err != nil {
 		return err
 	}
-	if len(s.batch.Records) == 0 && !idle {
+	if len(s.batch.Records) == 0 && !evenEmpty {
 		return nil
 	}
 	p := s.position()
@@ -371,6 +378,8 @@ func (s *stream) message(ctx context.Context, msg []byte) error {
 		if s.inTxn {
 			return nil
 		}
+		s.probes.position.Store(uint64(end))
+		s.probes.keepAlives.Add(1)
 		if err := s.snap.HoldFor(ctx, end); err != nil {
 			return err
 		}
@@ -471,6 +480,10 @@ func (s *stream) commit(ctx context.Context, m commitMsg) error {
 	if s.partial() || s.skip.foreign {
 		s.skipping, s.skip, s.takenOver = false, position{}, false
 	}
+	if s.count > 0 {
+		s.probes.changed.Store(true)
+	}
+	s.probes.position.Store(uint64(m.end))
 	s.counts.End(s.batch, s.txn.timeUS/1000)
 	s.inTxn, s.delivered = false, false
 	s.at, s.last, s.timeUS, s.xid = m.end, m.end, s.txn.timeUS, s.txn.xid
@@ -599,6 +612,9 @@ func (s *stream) status() map[string]string {
 	out := map[string]string{"phase": "streaming", "lsn": s.at.String(), "confirmed_lsn": lsn(s.durable.Load()).String(), "slot": s.set.slot, "slot_retained_bytes": strconv.FormatInt(s.retained.Load(), 10)}
 	if s.timeUS > 0 {
 		out["source_time"] = time.UnixMicro(s.timeUS).UTC().Format(time.RFC3339)
+	}
+	if r := s.probes.recent(); r != nil {
+		out[idle.CatalogDetail] = r.catalog
 	}
 	s.snap.Report(out)
 	s.polls.report(out, s.snap.Mark)

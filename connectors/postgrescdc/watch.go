@@ -10,13 +10,14 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
+	"github.com/millrace/millrace/internal/network/idle"
 )
 
 // PostgreSQL logs no DDL, so two goroutines watch the catalog. watchTables takes surveys, reports their findings and
 // keeps the publication up to date. adoptSurveys applies the latest survey when the stream has reached it.
 
 const (
-	// watchTablesEvery is the pause between two surveys.
+	// watchTablesEvery is the pause between two surveys, while there are reasons for them.
 	watchTablesEvery = 10 * time.Second
 	// watchShare lengthens the pause for large catalogs: surveys take at most one part in so many of the time.
 	watchShare = 50
@@ -29,17 +30,62 @@ type publishError struct{ error }
 
 func (e publishError) Unwrap() error { return e.error }
 
-// watchTables takes surveys until ctx ends. s.wake shortens the pause.
-func (s *stream) watchTables(ctx context.Context) error {
-	var took time.Duration
-	for failures := 0; ; {
+// surveyTimer decides when the watcher takes its next survey.
+type surveyTimer struct {
+	*stream
+	gate     idle.Gate
+	loggedIn time.Time
+}
+
+// await returns when a survey is due: at s.wake, or after the pause if there is a reason. Meanwhile
+// it tests the login, and returns the error of that.
+func (t *surveyTimer) await(ctx context.Context, pause time.Duration) error {
+	var doubt <-chan struct{}
+	for isDue := false; !isDue; doubt, pause = t.doubt, watchTablesEvery {
 		select {
-		case <-time.After(max(watchTablesEvery, watchShare*took)):
-		case <-s.wake:
+		case <-time.After(pause):
+			isDue = len(t.doubt) > 0 || t.gate.Needs(time.Now(), fmt.Sprint(t.described()))
+		case <-doubt:
+			isDue = true
+		case <-t.wake:
+			isDue = true
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		v, err := s.checkTables(ctx, s.set.SnapshotMode != cdc.InitialOnly)
+		if t.probes.loginDoubted.Swap(false) || time.Since(t.loggedIn) >= idle.LoginEvery {
+			t.loggedIn = time.Time{} // a refused login is repeated
+			if err := t.probes.renew(ctx); err != nil {
+				return err
+			}
+			t.loggedIn = time.Now()
+		}
+	}
+	select {
+	case <-t.doubt: // this survey answers it
+	default:
+	}
+	t.gate.Pass(time.Now(), fmt.Sprint(t.described()))
+	return nil
+}
+
+// described returns a number that grows with each description of a table.
+func (s *stream) described() uint64 {
+	if !s.set.TableEvents {
+		return 0
+	}
+	return s.snap.Version()
+}
+
+// watchTables takes surveys until ctx ends.
+func (s *stream) watchTables(ctx context.Context) error {
+	var took time.Duration
+	timer := surveyTimer{stream: s, loggedIn: time.Now()}
+	for failures := 0; ; {
+		var v *survey
+		err := timer.await(ctx, max(watchTablesEvery, watchShare*took))
+		if err == nil {
+			v, err = s.checkTables(ctx, s.set.SnapshotMode != cdc.InitialOnly)
+		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -47,6 +93,7 @@ func (s *stream) watchTables(ctx context.Context) error {
 			return err
 		case err != nil:
 			s.log.Warn("the connector cannot check its tables", "err", err)
+			signal(s.doubt)
 			if failures++; failures == watchFailures {
 				s.findings(checkWatcher, connectors.Finding{
 					Code:    connectors.CodeCheckFailed,
@@ -97,14 +144,17 @@ func (s *stream) catchUp(ctx context.Context) error {
 
 // checkTables takes a survey and reports its findings. With publish, it first adds new tables to a publication that the
 // connector maintains.
-func (s *stream) checkTables(ctx context.Context, publish bool) (*survey, error) {
+func (s *stream) checkTables(ctx context.Context, publish bool) (v *survey, err error) {
 	s.checking.Lock()
 	defer s.checking.Unlock()
-	c, err := s.set.dial(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer c.close()
+	err = s.probes.primary.Use(ctx, func(c *conn) (err error) {
+		v, err = s.checkTablesOn(ctx, c, publish)
+		return err
+	})
+	return v, err
+}
+
+func (s *stream) checkTablesOn(ctx context.Context, c *conn, publish bool) (*survey, error) {
 	v, err := s.takeSurvey(ctx, c)
 	if err != nil || !publish || s.set.autocreate != "filtered" || len(v.problems) > 0 {
 		return v, err
@@ -145,10 +195,7 @@ func (s *stream) takeSurvey(ctx context.Context, c *conn) (*survey, error) {
 	if last := s.partitions.Load(); last != nil {
 		known = *last
 	}
-	var described uint64
-	if s.set.TableEvents {
-		described = s.snap.Version()
-	}
+	described := s.described()
 	v, err := s.set.survey(ctx, c, known)
 	if err != nil {
 		return nil, err
@@ -156,7 +203,12 @@ func (s *stream) takeSurvey(ctx context.Context, c *conn) (*survey, error) {
 	v.number, v.took, v.described = number, time.Since(began), described
 	s.polls.update(v)
 	// The stream takes no calls while nobody takes its batches, so the findings come first.
-	s.findings(checkCapture, s.set.findings(v)...)
+	found := s.set.findings(v)
+	if !slices.Equal(found, s.reported) { // the cause may come and go between two probes
+		s.reported = slices.Clone(found)
+		signal(s.doubt)
+	}
+	s.findings(checkCapture, found...)
 	return v, s.snap.Do(ctx, func() { v.expected = s.snap.Expected() })
 }
 
