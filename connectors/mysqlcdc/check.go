@@ -44,6 +44,16 @@ func (k *checker) forget(id tableID) {
 	k.tables[id].current = false
 }
 
+// isCurrent reports whether each table has a current result.
+func (k *checker) isCurrent() bool {
+	for _, t := range k.tables {
+		if !t.current {
+			return false
+		}
+	}
+	return true
+}
+
 // run checks the server, and the tables without a current result.
 func (k *checker) run(ctx context.Context, c *conn) (*checkResult, error) {
 	// A check must not wait for a long ALTER TABLE. The next run checks that table.
@@ -209,10 +219,7 @@ func excludingOption(db, only, ignored string, lower bool) string {
 // unloggedReplication returns the name of the setting that keeps replicated changes out of the binlog. It returns ""
 // if the server logs them, or if it is no replica.
 func (c *conn) unloggedReplication(ctx context.Context, info *serverInfo) (string, error) {
-	v, err := c.variables(ctx, "log_replica_updates", "log_slave_updates", "wsrep_on")
-	if err != nil {
-		return "", err
-	}
+	v := info.variables
 	setting, status := "log_replica_updates", "SHOW REPLICA STATUS"
 	if v[setting] == "" {
 		setting, status = "log_slave_updates", "SHOW SLAVE STATUS"

@@ -26,7 +26,11 @@ import (
 )
 
 // conn is one connection for queries. A context given to a call ends the connection when it ends.
-type conn struct{ c *client.Conn }
+type conn struct {
+	c *client.Conn
+	// hasOldSyntax means that the server lacks SHOW BINARY LOG STATUS.
+	hasOldSyntax bool
+}
 
 // sessionSetup also lifts the server's limit on how long a statement may take. Either server reads its own comment only.
 const sessionSetup = "SET SESSION time_zone='+00:00', sql_mode='', lock_wait_timeout=10, net_write_timeout=3600, net_read_timeout=600, wait_timeout=86400" +
@@ -46,7 +50,7 @@ func (s *settings) dial(ctx context.Context) (*conn, error) {
 	if err != nil {
 		return nil, s.explain("connect to "+s.addr(), err)
 	}
-	out := &conn{c}
+	out := &conn{c: c}
 	if err := out.exec(ctx, sessionSetup); err != nil {
 		out.close()
 		return nil, err

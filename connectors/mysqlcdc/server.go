@@ -1,6 +1,7 @@
 package mysqlcdc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -24,26 +25,25 @@ type serverInfo struct {
 	rowImage              string // empty: FULL
 	rowEvent              uint64 // binlog_row_event_max_size; 0: not known
 	zeroPositions         bool   // MariaDB 11.4 and later log events without their position
+	// variables and grants are the answers of the server.
+	variables map[string]string
+	grants    [][]string
 }
 
 // inspect checks that the server can be captured from. Problems are for the user; err is for a server that does not answer.
 func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, cdc.Refusals, error) {
-	info := &serverInfo{flavor: mysql.MySQLFlavor, version: c.c.GetServerVersion()}
-	row, err := c.one(ctx, "SELECT VERSION()")
+	v, err := c.variables(ctx, "version", "innodb_native_foreign_keys", "log_bin", "binlog_format", "binlog_row_image",
+		"binlog_row_value_options", "binlog_row_metadata", "server_uuid", "server_uid", "server_id", "gtid_mode",
+		"binlog_row_event_max_size", "lower_case_table_names", "log_replica_updates", "log_slave_updates", "wsrep_on")
 	if err != nil {
 		return nil, nil, err
 	}
-	info.version = row[0]
+	info := &serverInfo{flavor: mysql.MySQLFlavor, version: cmp.Or(v["version"], c.c.GetServerVersion()), variables: v}
 	var major, minor int
 	_, _ = fmt.Sscanf(info.version, "%d.%d", &major, &minor)
 	if strings.Contains(strings.ToLower(info.version), "mariadb") {
 		info.flavor = mysql.MariaDBFlavor
 		info.zeroPositions = major > 11 || major == 11 && minor >= 4
-	}
-	v, err := c.variables(ctx, "innodb_native_foreign_keys", "log_bin", "binlog_format", "binlog_row_image", "binlog_row_value_options", "binlog_row_metadata",
-		"server_uuid", "server_uid", "server_id", "gtid_mode", "binlog_row_event_max_size", "lower_case_table_names")
-	if err != nil {
-		return nil, nil, err
 	}
 	info.logsCascades = info.flavor == mysql.MySQLFlavor && (major > 9 || major == 9 && minor >= 6) && v["innodb_native_foreign_keys"] != "ON"
 	if info.uuid = v["server_uuid"]; info.uuid == "" {
@@ -82,6 +82,7 @@ func (s *settings) inspect(ctx context.Context, c *conn) (*serverInfo, cdc.Refus
 	if err != nil {
 		return nil, nil, err
 	}
+	info.grants = grants
 	if missing := missingPrivileges(grants); len(missing) > 0 {
 		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
 			"User %q lacks the privilege %s", s.user, strings.Join(missing, ", ")).Advise("run %s", s.grant())
@@ -124,9 +125,12 @@ func missingPrivileges(grants [][]string) []string {
 
 // logStatus returns the binlog's file and position, binlog_do_db, binlog_ignore_db and, on MySQL, the executed GTIDs.
 func (c *conn) logStatus(ctx context.Context) ([]string, error) {
-	row, err := c.one(ctx, "SHOW BINARY LOG STATUS")
-	if err == nil || connectors.IsRetriable(err) || isRefusal(err) || ctx.Err() != nil {
-		return row, err
+	if !c.hasOldSyntax {
+		row, err := c.one(ctx, "SHOW BINARY LOG STATUS")
+		if err == nil || connectors.IsRetriable(err) || isRefusal(err) || ctx.Err() != nil {
+			return row, err
+		}
+		c.hasOldSyntax = errorCode(err) == mysql.ER_PARSE_ERROR
 	}
 	return c.one(ctx, "SHOW MASTER STATUS")
 }

@@ -363,13 +363,5 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 	if t.Complete() || t.stream == nil {
 		return false, nil
 	}
-	return cdc.StandsStill(ctx, t.stream.place, func(ctx context.Context) (logPos, error) {
-		c, err := t.stream.set.dial(ctx)
-		if err != nil {
-			return logPos{}, err
-		}
-		defer c.close()
-		end, _, err := c.logEnd(ctx)
-		return end, err
-	})
+	return cdc.StandsStill(ctx, t.stream.place, t.stream.watch.prober.recentEnd)
 }

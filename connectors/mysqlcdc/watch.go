@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/network/idle"
 )
 
 const (
-	// checkEvery is the interval of the checks. SET GLOBAL, for example, leaves no event in the binlog.
+	// checkEvery is the interval of the probes. SET GLOBAL, for example, leaves no event in the binlog.
 	checkEvery = 15 * time.Second
 	// checkAllEvery is the interval after which readable tables are checked again without a logged statement.
 	checkAllEvery = 10 * time.Minute
@@ -20,9 +21,12 @@ const (
 
 // watcher runs the checks beside the stream, and reports their findings. The stream tells it about statements.
 type watcher struct {
-	stream  *stream
-	checker *checker
-	wake    chan struct{}
+	stream   *stream
+	checker  *checker
+	prober   *prober
+	gate     idle.Gate
+	loggedIn time.Time
+	wake     chan struct{}
 	// appeared has the end of the binlog when the checks first saw a table that the stream does not know.
 	appeared map[tableID]logPos
 
@@ -35,7 +39,7 @@ type watcher struct {
 func newWatcher(s *stream) *watcher {
 	return &watcher{
 		stream: s, checker: newChecker(s.set), wake: make(chan struct{}, 1), touched: map[tableID]bool{},
-		appeared: map[tableID]logPos{},
+		appeared: map[tableID]logPos{}, prober: newProber(s.set),
 	}
 }
 
@@ -58,13 +62,10 @@ func (w *watcher) touch(id tableID, exists bool) {
 func (w *watcher) run(ctx context.Context) error {
 	all := time.NewTicker(checkAllEvery)
 	defer all.Stop()
+	defer w.prober.conn.Close()
 	for {
 		began := time.Now()
-		if result := w.check(ctx); result != nil {
-			if err := w.readMissed(ctx, result); err != nil && ctx.Err() == nil {
-				w.stream.log.Debug("cannot look for tables that were not read", "err", err)
-			}
-		}
+		w.checkIfNeeded(ctx)
 		// With very many tables, the checks use at most a fifth of the time.
 		select {
 		case <-time.After(min(max(checkPause, 4*time.Since(began)), checkEvery)):
@@ -86,11 +87,37 @@ func (w *watcher) run(ctx context.Context) error {
 	}
 }
 
+// checkIfNeeded runs the checks if the binlog, a probe or a refused login gives a reason.
+func (w *watcher) checkIfNeeded(ctx context.Context) {
+	isPending := w.takeTouched() || len(w.appeared) > 0 || !w.checker.isCurrent()
+	if time.Since(w.loggedIn) >= idle.LoginEvery {
+		w.loggedIn = time.Now()
+		isPending = w.prober.conn.Renew(ctx) != nil || isPending
+	}
+	probe, err := w.prober.probe(ctx)
+	if err == nil && !isPending && !w.gate.Needs(time.Now(), probe) {
+		return
+	}
+	w.gate = idle.Gate{}
+	result := w.check(ctx)
+	if result == nil {
+		return
+	}
+	if err := w.readMissed(ctx, result); err != nil {
+		w.stream.log.Debug("cannot look for tables that were not read", "err", err)
+		return
+	}
+	// The checks see a later state than the probe. A setting may return before the next probe.
+	if after, err := w.prober.probe(ctx); err == nil && after == probe {
+		w.gate.Pass(time.Now(), probe)
+	}
+}
+
 // check runs the checks once and reports the findings. It returns nil if they failed; earlier findings then stay.
 func (w *watcher) check(ctx context.Context) *checkResult {
 	w.takeTouched()
 	var result *checkResult
-	c, err := w.stream.set.dial(ctx)
+	c, err := w.stream.set.dial(ctx) // a session keeps the global privileges of its login
 	if err == nil {
 		defer c.close()
 		result, err = w.checker.run(ctx, c)
@@ -109,7 +136,8 @@ func (w *watcher) check(ctx context.Context) *checkResult {
 	return result
 }
 
-func (w *watcher) takeTouched() {
+// takeTouched passes the requests to the checker, and reports whether there were any.
+func (w *watcher) takeTouched() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {
@@ -128,8 +156,10 @@ func (w *watcher) takeTouched() {
 			delete(w.checker.tables, id)
 		}
 	}
+	found := w.all || len(w.touched) > 0
 	w.all = false
 	clear(w.touched)
+	return found
 }
 
 // readMissed reads the tables whose rows no snapshot and no event has delivered. These tables have become readable by
