@@ -18,6 +18,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/mongoclient"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/network/idle"
 )
 
 // With table events, all collections have the same two columns, and their names identify them.
@@ -211,6 +212,7 @@ func (s *stream) emit(ctx context.Context, f func() []record.Record) (err error)
 // catchUp waits until the stream has passed the server's present time.
 func (n *snapshot) catchUp(ctx context.Context) error {
 	end, err := n.now(ctx)
+	n.s.listener.hurry(end)
 	for err == nil && place(n.s.reached.Load()) < end {
 		err = backoff.Sleep(ctx, 10*time.Millisecond)
 	}
@@ -218,7 +220,10 @@ func (n *snapshot) catchUp(ctx context.Context) error {
 }
 
 // describeAll catches up, and describes the collections that have had no event yet.
-func (n *snapshot) describeAll(ctx context.Context) error {
+func (n *snapshot) describeAll(ctx context.Context) error { return n.describe(ctx, n.set.designs) }
+
+// describe is describeAll. The designs cost a command for each collection.
+func (n *snapshot) describe(ctx context.Context, withDesigns bool) error {
 	s := n.s
 	for current := false; !current; {
 		var commands int
@@ -232,7 +237,7 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 			present, err = identify(ctx, n.client, list)
 		}
 		var designed designs
-		if err == nil && n.set.designs {
+		if err == nil && withDesigns {
 			designed, err = readDesigns(ctx, n.client, list)
 		}
 		if err != nil {
@@ -247,7 +252,7 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 			}
 			changed := s.inPipeline && s.compareIdentities(known, present)
 			var records []record.Record
-			if n.set.designs {
+			if withDesigns {
 				records = s.announceDesigns(records, list, designed)
 			}
 			for _, c := range list {
@@ -270,10 +275,20 @@ func (n *snapshot) describeAll(ctx context.Context) error {
 // announce describes new empty collections, and answers syncs, until ctx ends.
 func (n *snapshot) announce(ctx context.Context) error {
 	s := n.s
-	for {
+	var designed idle.Gate
+	for listed := (time.Time{}); ; {
 		token, began := s.syncs.Take(), time.Now()
-		if err := n.describeAll(ctx); err != nil {
-			return err
+		epoch := strconv.FormatUint(s.listener.epoch.Load(), 10)
+		isWatched := s.listener.listening.Load() && s.listener.seesDesigns.Load()
+		isDue := token != 0 || !isWatched || designed.Needs(began, epoch)
+		if isDue || began.Sub(listed) >= checkEvery {
+			if err := n.describe(ctx, isDue && n.set.designs); err != nil {
+				return err
+			}
+			listed = began
+		}
+		if isDue {
+			designed.Pass(began, epoch)
 		}
 		interval := checkEvery
 		if n.set.designs {
@@ -294,6 +309,7 @@ func (n *snapshot) announce(ctx context.Context) error {
 		select {
 		case <-s.syncs.Ready:
 		case <-s.told.undesigned:
+			designed = idle.Gate{}
 		case <-time.After(interval):
 		case <-ctx.Done():
 			return ctx.Err()

@@ -3,11 +3,14 @@ package mongocdc
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/network/idle"
 )
 
 // checkEvery is the interval of the checks. The first change of a collection starts them earlier.
@@ -15,6 +18,14 @@ const checkEvery = time.Minute
 
 // check finds the reasons why copies may lack documents. Tasks run it repeatedly, and doctor runs it once.
 func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Finding, error) {
+	return s.checkExcept(ctx, c, map[collection]bool{})
+}
+
+// checkExcept is check without reads of the collections whose ids are known to be of one kind. It
+// adds such collections to uniform.
+func (s *settings) checkExcept(
+	ctx context.Context, c *mongo.Client, uniform map[collection]bool,
+) ([]connectors.Finding, error) {
 	colls, series, err := s.collections(ctx, c)
 	if err != nil {
 		return nil, err
@@ -40,7 +51,15 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 		})
 	}
 	for _, id := range colls {
-		switch collide, err := idsMayCollide(ctx, c.Database(id.db).Collection(id.name)); {
+		coll := c.Database(id.db).Collection(id.name)
+		if !uniform[id] {
+			types, err := idTypesOf(ctx, coll)
+			uniform[id] = err == nil && !types.mixed()
+		}
+		if uniform[id] {
+			continue
+		}
+		switch collide, err := idsMayCollide(ctx, coll); {
 		case err != nil:
 			return nil, fmt.Errorf("cannot read collection %s: %w", id, err)
 		case collide:
@@ -58,9 +77,16 @@ func (s *settings) check(ctx context.Context, c *mongo.Client) ([]connectors.Fin
 
 // watch repeats the checks until ctx ends. A failed check never fails the task.
 func (s *stream) watch(ctx context.Context) error {
+	var gate idle.Gate
+	uniform := map[collection]bool{}
 	for {
 		began := time.Now()
-		switch found, err := s.set.check(ctx, s.client); {
+		if granted, err := readPrivileges(ctx, s.client); err != nil || gate.Needs(began, granted) {
+			clear(uniform)
+			s.listener.epoch.Add(1) // the designs depend on the privileges too
+			gate.Pass(began, granted)
+		}
+		switch found, err := s.set.checkExcept(ctx, s.client, uniform); {
 		case err == nil:
 			s.setFindings("capture", found...)
 		case ctx.Err() == nil && !connectors.IsRetriable(err):
@@ -74,11 +100,25 @@ func (s *stream) watch(ctx context.Context) error {
 		pause(ctx, max(time.Second, min(9*time.Since(began), 10*checkEvery)))
 		select {
 		case <-s.recheck:
+			clear(uniform)
 		case <-time.After(checkEvery):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+}
+
+// readPrivileges returns a text that changes with the user's privileges.
+func readPrivileges(ctx context.Context, c *mongo.Client) (string, error) {
+	var status struct {
+		Info struct {
+			Privileges []bson.Raw `bson:"authenticatedUserPrivileges"`
+		} `bson:"authInfo"`
+	}
+	command := bson.D{{Key: "connectionStatus", Value: 1}, {Key: "showPrivileges", Value: true}}
+	err := c.Database("admin").RunCommand(ctx, command).Decode(&status)
+	slices.SortFunc(status.Info.Privileges, slices.Compare)
+	return fmt.Sprint(status.Info.Privileges), err
 }
 
 // wake leaves a signal in a channel with room for one. It never blocks.

@@ -239,17 +239,19 @@ func checkTogether(v configdef.Values) []configdef.Problem {
 
 // settings is the connector's config, parsed.
 type settings struct {
-	client             clientSettings
-	prefix             string
-	topics             cdc.Topics
-	filter             filter
-	databases          []string // of database.include.list, as given
-	included           []string // of collection.include.list, as given
-	excludedFields     []string
-	skipped            []record.Op
-	oplog              bool
-	full, before       string
-	await              time.Duration
+	client         clientSettings
+	prefix         string
+	topics         cdc.Topics
+	filter         filter
+	databases      []string // of database.include.list, as given
+	included       []string // of collection.include.list, as given
+	excludedFields []string
+	skipped        []record.Op
+	oplog          bool
+	full, before   string
+	await          time.Duration
+	// rests means that an idle feed may read less often than await says.
+	rests              bool
 	snapshotMode       string
 	threads, chunkDocs int
 	whole, canonical   bool // document.format=document, json.serialization.mode=extended
@@ -276,6 +278,7 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 			tls: v.Bool(keyTLS), selection: v.Duration(keySelection), dial: v.Duration(keyDial),
 		},
 		prefix: v.String(keyPrefix), oplog: v.String(keyCapture) == "oplog", await: v.Duration(keyAwait), snapshotMode: v.String(keySnapshotMode),
+		rests:   v.Duration(keyAwait) == defaultAwait && v.String(keyCapture) != "oplog",
 		threads: int(v.Int(keyThreads)), chunkDocs: int(v.Int(keyChunkDocs)), whole: v.String(keyFormat) == "document", canonical: v.String(keyJSON) == "extended",
 		tombstones: v.Bool(keyTombstones), ddl: v.Bool(keyDDL), heartbeat: v.Duration(keyHeartbeat), batch: int(v.Int(keyBatch)), full: fullDefault, before: beforeOff,
 		databases: v.List(keyDBInclude), included: v.List(keyCollInclude), excludedFields: v.List(keyFields),

@@ -16,8 +16,8 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// designsEvery is the interval at which the source reads the designs. Change streams report them
-// only since MongoDB 6.
+// designsEvery is the interval at which the source reads the designs, unless the listener shows that
+// they have not changed.
 const designsEvery = 10 * time.Second
 
 // designs has the options, indexes and views of the captured collections.

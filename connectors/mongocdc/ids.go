@@ -158,6 +158,7 @@ func (f *twinFeed) wanted(ctx context.Context, changes []change) (map[collection
 		}
 		if c.id.Type == 0 { // DDL can bring other documents under any name
 			clear(f.seen)
+			wake(f.recheck)
 			seen = f.seenIn(c.coll)
 			continue
 		}

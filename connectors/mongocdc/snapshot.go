@@ -286,6 +286,7 @@ func (n *snapshot) span(ctx context.Context, coll *mongo.Collection, c collectio
 		if k.at, err = n.now(ctx); err != nil {
 			return err
 		}
+		n.s.listener.hurry(k.at)
 		if err := n.s.do(ctx, func() { n.s.snap.ready = append(n.s.snap.ready, k) }); err != nil {
 			return err
 		}

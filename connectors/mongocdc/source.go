@@ -100,6 +100,7 @@ func (s *settings) inspect(ctx context.Context, c *mongo.Client) error {
 // source is a task: a feed, a stream and perhaps a snapshot, on goroutines that end with Close.
 type source struct {
 	cdc.Task
+	end    cdc.LogEnd[place]
 	stream *stream
 	client *mongo.Client
 	close  sync.Once
@@ -166,6 +167,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if s.stream && !s.oplog { // the stored offset may be within a transaction
 		f, st.within = &wholeFeed{feed: f, open: p.ts}, true
 	}
+	st.listener = &listener{set: s, client: t.client, wake: make(chan struct{}, 1)}
+	st.listener.reached.Store(uint64(p.ts))
+	f = &restingFeed{feed: f, listener: st.listener}
 	if p.done == 0 && p.token == nil && s.oplog {
 		st.reached.Store(uint64(p.ts))
 	}
@@ -192,6 +196,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	follow := func(ctx context.Context) error { return st.read(ctx, f) }
 	run := []func(context.Context) error{st.run, st.watch, read, follow}
+	if s.rests {
+		run = append(run, st.listener.run)
+	}
 	if s.events {
 		run = append(run, n.announce)
 	}
@@ -351,10 +358,11 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	n := &snapshot{set: t.stream.set, client: t.client}
-	end, err := n.now(ctx)
+	end, err := t.end.Get(ctx, n.now)
 	if err != nil {
 		return false, err
 	}
+	t.stream.listener.hurry(end)
 	for deadline := time.Now().Add(settleFor); ; pause(ctx, 50*time.Millisecond) {
 		if place(t.stream.reached.Load()) >= end {
 			return false, nil

@@ -116,7 +116,8 @@ type stream struct {
 	// recheck starts the checks, and requests the reader of requested collections. Each has room for one.
 	recheck, requests chan struct{}
 	// reached is the place that everything before and at was handed on.
-	reached atomic.Uint64
+	reached  atomic.Uint64
+	listener *listener
 }
 
 // run works until ctx ends.
