@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
 )
@@ -54,7 +55,17 @@ func (t *task) WriteMark(ctx context.Context, mark int64) error {
 // server has created for a write after a deletion has none.
 func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
 	marks := map[string]int64{}
+	for rest := names; len(rest) > 0; {
+		path := pathOf(rest[0])
+		for rest = rest[1:]; len(rest) > 0 && len(path) < pathBytesMax; rest = rest[1:] {
+			path += "," + url.PathEscape(rest[0])
+		}
+		t.readMarksAt(ctx, path, marks)
+	}
 	for _, name := range names {
+		if _, isRead := marks[name]; isRead {
+			continue
+		}
 		x, err := t.readIndex(ctx, name)
 		if err != nil {
 			return nil, err
@@ -64,4 +75,32 @@ func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]i
 		}
 	}
 	return marks, nil
+}
+
+// pathBytesMax leaves room for one more name in the server's request line of 4 kB.
+const pathBytesMax = 3000
+
+// readMarksAt adds the marks of several indexes, and of their aliases. After an error it adds none,
+// and the requests for single indexes report the cause.
+func (t *task) readMarksAt(ctx context.Context, path string, marks map[string]int64) {
+	var got map[string]struct {
+		Aliases  object
+		Mappings struct {
+			Meta object `json:"_meta"`
+		}
+	}
+	const query = "?ignore_unavailable=true&filter_path=**.aliases,**.mappings._meta"
+	if t.request(ctx, http.MethodGet, path+query, nil, &got) != nil {
+		return
+	}
+	for name, x := range got {
+		var mark int64
+		if x.Mappings.Meta["millrace"] != nil {
+			mark = 1
+		}
+		marks[name] = mark
+		for alias := range x.Aliases {
+			marks[alias] = max(marks[alias], mark)
+		}
+	}
 }

@@ -17,7 +17,7 @@ type TypeReader interface {
 }
 
 // typesPerRead bounds the tables of one ReadTypes.
-const typesPerRead = 100
+const typesPerRead = 250
 
 // CheckTypes compares the columns of tables with their states. A copy gets a flaw if a user has
 // narrowed or dropped a column. The sink calls it before and after it widens a column for a row.

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/network/idle"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -51,6 +52,8 @@ func (w upkeep) unblockTables(ctx context.Context) {
 	defer w.cluster.ReportSchema(name, nil)
 	var seen map[string][]string
 	var due time.Time
+	var kept keptSurvey
+	defer kept.close()
 	installations := installationWatch{settled: w.pipeline.Returns}
 	for pause := schemaPause; backoff.Sleep(ctx, time.Second) == nil && !w.cutOver(name); {
 		suspended := w.cluster.suspendedTables(w.pipeline)
@@ -60,7 +63,7 @@ func (w upkeep) unblockTables(ctx context.Context) {
 			continue
 		}
 		began := time.Now()
-		w.cluster.ReportSchema(name, append(w.unblock(ctx, suspended), installations.check(ctx, w)...))
+		w.cluster.ReportSchema(name, append(w.unblock(ctx, &kept, suspended), installations.check(ctx, w)...))
 		if len(suspended) == 0 {
 			pause = grantsEvery
 		}
@@ -68,15 +71,45 @@ func (w upkeep) unblockTables(ctx context.Context) {
 	}
 }
 
+// keptSurvey is a session with its mirrors, for the checks of an idle pipeline.
+type keptSurvey struct {
+	session *session
+	groups  map[[2]*end][]*pair
+	gate    idle.Gate
+}
+
+// refresh surveys again, unless the pipeline has been idle since the last survey.
+func (k *keptSurvey) refresh(ctx context.Context, w upkeep) {
+	activity := w.cluster.activity(w.pipeline)
+	if !k.gate.Needs(time.Now(), activity) {
+		return
+	}
+	k.close()
+	k.session = w.cluster.open(ctx, w.pipeline)
+	groups, err := k.session.mirrorGroups(ctx)
+	k.groups = groups
+	if err == nil && activity != "" {
+		k.gate.Pass(time.Now(), activity)
+	}
+}
+
+func (k *keptSurvey) close() {
+	if k.session != nil {
+		k.session.close()
+	}
+	*k = keptSurvey{}
+}
+
 // unblock returns the refused changes, and the privileges that a pipeline back lacks.
-func (w upkeep) unblock(ctx context.Context, suspended map[string][]string) (problems []api.PipelineProblem) {
+func (w upkeep) unblock(
+	ctx context.Context, kept *keptSurvey, suspended map[string][]string,
+) (problems []api.PipelineProblem) {
 	if len(suspended) == 0 && !w.pipeline.FollowsMigrations() {
 		return nil
 	}
-	s := w.cluster.open(ctx, w.pipeline)
-	defer s.close()
-	groups, _ := s.mirrorGroups(ctx)
-	for ends, pairs := range groups {
+	kept.refresh(ctx, w)
+	s, keeps := kept.session, len(suspended) == 0
+	for ends, pairs := range kept.groups {
 		target, severity := ends[1], api.SeverityNote
 		sink, ok := target.Task.(contract.MigrationFollower)
 		if !ok {
@@ -95,10 +128,13 @@ func (w upkeep) unblock(ctx context.Context, suspended map[string][]string) (pro
 			found, severity = refused, api.SeverityWarning
 		}
 		if w.pipeline.FollowsMigrations() {
-			_, missing, _ := sink.CheckMigrations(ctx, copiesOf(pairs)) // the connectors report a server that is away
-			found = append(found, missing...)
+			_, missing, err := sink.CheckMigrations(ctx, copiesOf(pairs)) // the connectors report a server that is away
+			found, keeps = append(found, missing...), keeps && err == nil
 		}
 		problems = append(problems, problemsOf(found, severity, target.Part)...)
+	}
+	if !keeps {
+		kept.close()
 	}
 	return problems
 }

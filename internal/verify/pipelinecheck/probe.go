@@ -3,6 +3,8 @@ package pipelinecheck
 import (
 	"context"
 	"database/sql"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -17,7 +19,7 @@ import (
 // its comparisons, and moves the comparison forward if the rows may be gone.
 
 const (
-	// probesEvery separates two passes over all copies, and probePause two copies.
+	// probesEvery separates two passes over all copies, and probePause two probes of single copies.
 	probesEvery = 30 * time.Second
 	probePause  = 50 * time.Millisecond
 	// probeTimeout bounds a login or a probe. The server ends a wait for a lock much earlier.
@@ -85,32 +87,76 @@ func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair) {
 	}
 }
 
-// probeCopies probes the streaming copies once.
+// probeCopies probes the streaming copies until the pipeline changes. It keeps a connection to each
+// target that has such copies.
 func (w upkeep) probeCopies(ctx context.Context) {
+	var targets []*end
 	for _, target := range w.pipeline.With(api.RoleTarget) {
-		if wanted(target) && w.pipeline.Verify().Every != "off" {
-			w.probeTarget(ctx, target)
+		targets = append(targets, &end{Member: target})
+	}
+	defer func() {
+		for _, e := range targets {
+			e.Close()
+		}
+	}()
+	for {
+		p, err := w.cluster.Pipeline(w.pipeline.Spec.Name)
+		if err != nil || p.Verify().Every == "off" || !slices.EqualFunc(targets, p.With(api.RoleTarget), (*end).isFor) {
+			return
+		}
+		w.pipeline = p
+		for _, e := range targets {
+			if wanted(e.Member) && !w.probeTarget(ctx, e) {
+				e.Close()
+				e.End = nil // the next login reads the secrets again
+			}
+		}
+		if backoff.Sleep(ctx, probesEvery) != nil {
+			return
 		}
 	}
 }
 
-func (w upkeep) probeTarget(ctx context.Context, target pipeline.Member) {
-	known := map[tableID]*probe{}
+func (e *end) isFor(m pipeline.Member) bool {
+	return e.Name == m.Name && wanted(e.Member) == wanted(m) && maps.Equal(e.Config, m.Config)
+}
+
+// probeTarget screens a target's copies, and reports whether its connection is worth keeping.
+func (w upkeep) probeTarget(ctx context.Context, e *end) bool {
+	var ids []tableID
+	var known []*probe
 	for id, t := range w.cluster.tables(w.pipeline) {
-		if p := w.entry(id).Probe; p != nil && id.sink == target.Name && t.State == api.TableStreaming {
-			known[id] = p
+		if p := w.entry(id).Probe; p != nil && id.sink == e.Name && t.State == api.TableStreaming {
+			ids, known = append(ids, id), append(known, p)
 		}
 	}
 	if len(known) == 0 {
-		return
+		return false
 	}
 	login, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	e := &end{Member: target}
-	defer func() { e.Close() }()
-	if e.connect(login) != nil || e.DB == nil || e.DB.SQL == nil {
-		return // the sink reports a target that it cannot reach
+	isKept := e.End != nil
+	if !isKept && (e.connect(login) != nil || e.DB == nil || e.DB.SQL == nil) {
+		return false // the sink reports a target that it cannot reach
 	}
+	screened, err := screenCopies(ctx, e.DB, known)
+	if err != nil && isKept {
+		e.Close()
+		e.End = nil
+		return w.probeTarget(ctx, e)
+	}
+	suspects := map[tableID]*probe{}
+	for i, now := range screened {
+		if now == nil || now.replaces(known[i]) {
+			suspects[ids[i]] = known[i]
+		}
+	}
+	w.probeEach(ctx, e, suspects)
+	return err == nil
+}
+
+// probeEach probes copies one by one, so that a locked table does not hide the others.
+func (w upkeep) probeEach(ctx context.Context, e *end, known map[tableID]*probe) {
 	for id, before := range known {
 		if backoff.Sleep(ctx, probePause) != nil {
 			return

@@ -3,12 +3,15 @@ package pipelinecheck
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
+	"github.com/millrace/millrace/internal/network/idle"
+	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
@@ -18,8 +21,10 @@ const (
 	schemaPause    = 2 * time.Second
 	schemaPauseMax = 10 * time.Second
 	schemaShare    = 20
-	// schemaSurveyAge is how long one list of tables, and its connections, are used.
+	// schemaSurveyAge is how long one list of tables, and its connections, are used after a change.
 	schemaSurveyAge = 5 * time.Minute
+	// idleSchemaPause separates two looks in an idle pipeline, where only a target can have changed.
+	idleSchemaPause = time.Minute
 )
 
 // followSchemas applies the schema changes that the sources' logs lack to the targets for
@@ -29,6 +34,7 @@ func (w upkeep) followSchemas(ctx context.Context) {
 	if w.pipeline.CutOver || !slices.ContainsFunc(w.pipeline.Spec.Targets, isForApplication) {
 		return
 	}
+	surveyed := w.cluster.activity(w.pipeline)
 	s := w.cluster.open(ctx, w.pipeline)
 	defer s.close()
 	age := schemaSurveyAge
@@ -36,18 +42,55 @@ func (w upkeep) followSchemas(ctx context.Context) {
 	if err != nil { // the status has the cause
 		age = schemaPauseMax
 	}
-	reported := ""
-	for until := time.Now().Add(age); time.Now().Before(until) && !w.cutOver(w.pipeline.Spec.Name); {
-		began := time.Now()
-		if err := w.followGroups(ctx, groups); err != nil && ctx.Err() == nil && err.Error() != reported {
+	reported, seen, schedule := "", "", idle.Schedule{Every: idleSchemaPause}
+	isOutdated := err != nil
+	for until := time.Now().Add(age); !w.cutOver(w.pipeline.Spec.Name); {
+		began, activity := time.Now(), w.cluster.activity(w.pipeline)
+		if activity == "" || activity != seen {
+			seen, isOutdated = activity, isOutdated || activity == "" || activity != surveyed
+			schedule.NoteActivity(began)
+		}
+		var err error
+		if schedule.Take(began) {
+			err = w.followGroups(ctx, groups)
+		}
+		if err != nil {
+			seen, isOutdated = "", true
+		}
+		if err != nil && ctx.Err() == nil && err.Error() != reported {
 			reported = err.Error()
 			w.cluster.Log.Warn("cannot apply a schema change to a target; trying again",
 				"pipeline", w.pipeline.Spec.Name, "err", s.explain(err))
+		}
+		if isOutdated && began.After(until) {
+			return
 		}
 		if backoff.Sleep(ctx, min(schemaPauseMax, max(schemaPause, schemaShare*time.Since(began)))) != nil {
 			return
 		}
 	}
+}
+
+// activity returns a text that changes with the catalogs of a pipeline's sources, and with the writes
+// of its sinks. It is empty while a table loads or is held, and if a source does not report.
+func (c *Cluster) activity(p *pipeline.Pipeline) string {
+	var catalogs []string
+	for _, source := range p.With(api.RoleSource) {
+		tasks := c.tasks(source.Name)
+		if len(tasks) == 0 {
+			return ""
+		}
+		catalogs = append(catalogs, tasks[0].Detail[idle.CatalogDetail])
+	}
+	var rows int64
+	tables := c.tables(p)
+	for _, t := range tables {
+		if t.State != api.TableStreaming && t.State != api.TablePaused {
+			return ""
+		}
+		rows += t.RowsLoaded + t.Changes
+	}
+	return fmt.Sprint(catalogs, len(tables), rows)
 }
 
 func (w upkeep) followGroups(ctx context.Context, groups map[[2]*end][]*pair) (failures error) {

@@ -262,7 +262,7 @@ func (m mysqlConnector) Connect(ctx context.Context) (sqldb.Database, error) {
 	if err != nil {
 		return nil, err
 	}
-	pool.SetConnMaxIdleTime(30 * time.Second) // before the server ends them
+	pool.SetConnMaxIdleTime(50 * time.Second) // before the server ends them, but after an idle sink's next check
 	if m.stream {
 		pool.SetMaxOpenConns(3) // a transaction, the session for DDL, and catalog queries
 	}
