@@ -155,7 +155,7 @@ func idleCostOfMySQL(t *testing.T, kind, httpKind string) {
 			check(t, err)
 			counts := map[string]int{}
 			for _, row := range found.rows {
-				counts[fmt.Sprint(row["request"])]++
+				counts[fmt.Sprintf("%s", row["request"])]++
 			}
 			return counts
 		}
@@ -215,7 +215,8 @@ func idleCostOfMongoDB(t *testing.T) {
 		counts := map[string]int{}
 		for _, c := range commands {
 			totals, ok := c.Value().DocumentOK()
-			if ok && !slices.Contains([]string{"hello", "insert", "serverStatus"}, c.Key()) {
+			isInternal := strings.HasPrefix(c.Key(), "_")
+			if ok && !isInternal && !slices.Contains([]string{"hello", "insert", "serverStatus"}, c.Key()) {
 				n, _ := totals.Lookup("total").AsInt64OK()
 				counts[c.Key()] = int(n)
 			}

@@ -1,6 +1,7 @@
 package pipelinecheck
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"maps"
@@ -125,8 +126,10 @@ func (e *end) isFor(m pipeline.Member) bool {
 func (w upkeep) probeTarget(ctx context.Context, e *end) bool {
 	var ids []tableID
 	var known []*probe
-	for id, t := range w.cluster.tables(w.pipeline) {
-		if p := w.entry(id).Probe; p != nil && id.sink == e.Name && t.State == api.TableStreaming {
+	// A stable order gives stable statements, of which the server keeps statistics.
+	tables, byKey := w.cluster.tables(w.pipeline), func(a, b tableID) int { return cmp.Compare(a.key(), b.key()) }
+	for _, id := range slices.SortedFunc(maps.Keys(tables), byKey) {
+		if p := w.entry(id).Probe; p != nil && id.sink == e.Name && tables[id].State == api.TableStreaming {
 			ids, known = append(ids, id), append(known, p)
 		}
 	}
