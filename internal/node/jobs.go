@@ -73,7 +73,7 @@ func (j jobWorkers) describe(s *state.State, plugins workerplugins.Announced, no
 		if !assign.Allowed(node.Labels, reconcile.NeededLabels(s, &state.Connector{Config: c.Config})) {
 			w.HasLabels, w.HasSourceLabels = false, w.HasSourceLabels && !c.IsSource
 		}
-		w.HasLabels = w.HasLabels && plugins.Has(node.Id, plugins.Needed(c.Config)...)
+		w.HasLabels = w.HasLabels && !plugins.Lacks(node.Id, plugins.Needed(c.Config)...)
 		if first, _ := s.Assignment(state.UnitID{Connector: c.Name}); first.Worker == node.Id {
 			w.RunsTask = true
 		}
