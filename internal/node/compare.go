@@ -191,7 +191,7 @@ func (c *tableComparison) open(ctx context.Context, in api.CompareTables) (unrea
 	})
 	orderCompareTables.Handle(c.link, c.run)
 	if c.failure != nil {
-		return []string{"connector " + in.Source + " or " + in.Sink}
+		return []string{"cannot open the tables of " + in.Source + " or " + in.Sink}
 	}
 	c.link.Cleanup(c.work.Close)
 	return nil

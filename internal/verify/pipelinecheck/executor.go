@@ -76,7 +76,7 @@ func (x *executor) open(ctx context.Context, r openRequest) (unreached []string,
 	}
 	for _, e := range x.session.ends {
 		if e.err != nil && !errors.Is(e.err, errIncomparable) && (r.IsPreview || e.hasTables()) {
-			unreached = append(unreached, fmt.Sprintf("%s %s: %s", e.Role, e.Part, x.session.explain(e.err)))
+			unreached = append(unreached, x.session.explain(e.err))
 		}
 	}
 	slices.Sort(unreached)

@@ -153,7 +153,7 @@ func (d *Dispatcher) place(ctx context.Context, r Request, ranked []string) (*Jo
 	}
 	fallback := fmt.Sprintf("worker %s cannot take it: %v", first.node, err)
 	if err == nil {
-		fallback = fmt.Sprintf("worker %s cannot use %s", first.node, best.unreached[0])
+		fallback = fmt.Sprintf("worker %s lacks access: %s", first.node, best.unreached[0])
 	}
 	for _, job := range d.startOthers(ctx, r, alternatives(ranked, first.node, d.Self), fallback) {
 		if best == nil || len(job.unreached) < len(best.unreached) {
