@@ -106,6 +106,10 @@ type Coordinator struct {
 	ready    chan struct{}
 	leading  atomic.Bool                    // leads, and has applied all that earlier leaders stored
 	loop     atomic.Pointer[reconcile.Loop] // of the newest leadership
+	// term is the Raft term of the newest leadership.
+	term  atomic.Uint64
+	pin   leasePin
+	bound leaseBound
 	// raftRuns is set before ready is closed, because peers call Info while this node enters the cluster.
 	raftRuns atomic.Bool
 	// restoring: the state is being replaced, and no session may begin.
@@ -154,6 +158,8 @@ func New(o Options) (*Coordinator, error) {
 	c.peers = clusterclient.New(nil, o.Dial)
 	c.fsm = fsm.New(c.changed)
 	c.sessions = session.New(o.Timing, c.wakeLoop)
+	c.pin.c = c
+	c.bound = leaseBound{c: c, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	return c, nil
 }
 
@@ -251,6 +257,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 		}
 	})
 	err = g.Wait()
+	c.pin.suspend()
 
 	// Leadership moves first, so that the sessions find the new leader while their leases run.
 	shut := c.raft.Shutdown(context.WithoutCancel(ctx))
@@ -304,6 +311,7 @@ func (c *Coordinator) lead(ctx context.Context) error {
 					Observe: c.rounds.observe, Logger: c.opts.Logger.With("part", "reconcile"),
 				}
 				c.loop.Store(l)
+				loop.Go(func() { c.bound.run(run) })
 				_ = l.Run(run)
 			})
 		}
@@ -324,6 +332,7 @@ func (c *Coordinator) finishMoves() {
 func (c *Coordinator) begin(ctx context.Context) error {
 	wait, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+	term := c.raft.Term()
 	if err := c.raft.Barrier(wait); err != nil {
 		return err
 	}
@@ -351,7 +360,9 @@ func (c *Coordinator) begin(ctx context.Context) error {
 			return err
 		}
 	}
+	c.bound.load()
 	c.sessions.Lead()
+	c.term.Store(term)
 	c.leading.Store(true)
 	c.opts.Logger.Info("this node is now the leader", "term", c.raft.Term())
 	c.changed()

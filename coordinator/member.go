@@ -163,11 +163,6 @@ func (c *Coordinator) registerOnce(ctx context.Context, client *clusterclient.Cl
 	c.fsm.View(func(s *state.State) { have, _ = s.Node(me.Id) })
 	m, member := c.raft.Member(me.Id)
 	voter := member && m.Voter
-	if len(c.raft.Members()) > 1 {
-		if err := c.raft.Grown(); err != nil {
-			return err
-		}
-	}
 	_, leader := c.raft.Leader()
 	c.remember()
 	if have == nil && !voter {
@@ -379,6 +374,10 @@ func (c *Coordinator) twin(ctx context.Context, n *clusterv1.NodeInfo) string {
 
 // enrol gives a coordinator its place in the Raft group.
 func (c *Coordinator) enrol(ctx context.Context, n *clusterv1.NodeInfo, learner, listed bool) error {
+	if n.Id != c.opts.NodeID {
+		c.pin.suspend()
+		defer c.pin.resume()
+	}
 	m, member := c.raft.Member(n.Id)
 	switch {
 	case n.Id == c.opts.NodeID && m.Addr == n.ClusterAddr:
@@ -521,6 +520,8 @@ func (c *Coordinator) Image(ctx context.Context) (*commandv1.Image, error) {
 
 // Restore puts the connectors of an image in the place of the cluster's own. On the leader.
 func (c *Coordinator) Restore(ctx context.Context, img *commandv1.Image) error {
+	c.bound.turn <- struct{}{}
+	defer func() { <-c.bound.turn }()
 	now, err := c.Image(ctx)
 	if err != nil {
 		return err

@@ -115,16 +115,22 @@ func (s server) Session(stream clusterv1.Cluster_SessionServer) error {
 	if _, old := s.c.NodeKey(); old {
 		hello.Death = nil // the log can't hold it yet
 	}
+	term := s.c.term.Load()
 	if !s.c.sessions.Hello(hello) {
 		return status.Errorf(codes.AlreadyExists, "another process with the node id %q is alive", hello.Node.Id)
 	}
 	id, boot := hello.Node.Id, hello.BootId
 	defer s.c.sessions.Closed(id, boot)
+	granted := s.c.grantLease(id, boot, hello.WantedLeaseMs)
+	if s.c.raft.Confirm(ctx, term) != nil {
+		return s.notLeader()
+	}
 	s.c.opts.Logger.Info("a worker has connected", "worker", id, "running", len(hello.Running))
 
-	acks := make(chan uint64, 1)
+	pending, acks := make(chan *clusterv1.HeartbeatAck, 1), make(chan *clusterv1.HeartbeatAck)
 	g, run := errgroup.WithContext(ctx)
-	g.Go(func() error { return s.send(run, stream, hello, acks) })
+	g.Go(func() error { return s.send(run, stream, hello, granted, acks) })
+	g.Go(func() error { return s.confirm(run, term, pending, acks) })
 	g.Go(func() error {
 		for {
 			m, err := stream.Recv()
@@ -138,7 +144,7 @@ func (s server) Session(stream clusterv1.Cluster_SessionServer) error {
 			if h == nil {
 				return status.Error(codes.InvalidArgument, "only heartbeats may follow the hello")
 			}
-			if !s.c.leading.Load() || !s.c.sessions.Heartbeat(id, boot, h) {
+			if run.Err() != nil || !s.c.leading.Load() || !s.c.sessions.Heartbeat(id, boot, h) {
 				return s.notLeader()
 			}
 			if h.Leaving {
@@ -146,16 +152,37 @@ func (s server) Session(stream clusterv1.Cluster_SessionServer) error {
 			}
 			// Only the newest heartbeat needs an answer.
 			select {
-			case <-acks:
+			case <-pending:
 			default:
 			}
-			acks <- h.Seq
+			pending <- &clusterv1.HeartbeatAck{Seq: h.Seq, GrantedLeaseMs: s.c.grantLease(id, boot, h.WantedLeaseMs)}
 		}
 	})
 	if err := g.Wait(); !errors.Is(err, errEnded) {
 		return err
 	}
 	return nil
+}
+
+// confirm passes each ack on when the leadership is proven. I1: any later leader then starts its
+// wait after the heartbeat.
+func (s server) confirm(
+	ctx context.Context, term uint64, pending <-chan *clusterv1.HeartbeatAck, acks chan<- *clusterv1.HeartbeatAck,
+) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case ack := <-pending:
+			if s.c.raft.Confirm(ctx, term) != nil {
+				return s.notLeader()
+			}
+			select {
+			case <-ctx.Done():
+			case acks <- ack:
+			}
+		}
+	}
 }
 
 var errEnded = errors.New("session ended")
@@ -177,7 +204,10 @@ func (c *Coordinator) admitWorker(ctx context.Context, n *clusterv1.NodeInfo) er
 }
 
 // send is the sending half: welcome, then answers to heartbeats, and what the worker is to run whenever that differs from what was sent last.
-func (s server) send(ctx context.Context, stream clusterv1.Cluster_SessionServer, hello *clusterv1.Hello, acks <-chan uint64) error {
+func (s server) send(
+	ctx context.Context, stream clusterv1.Cluster_SessionServer, hello *clusterv1.Hello, grantedMS int64,
+	acks <-chan *clusterv1.HeartbeatAck,
+) error {
 	worker, boot := hello.Node.Id, hello.BootId
 	t, signals := s.c.opts.Timing, s.c.sessions.Signals(worker, boot)
 	changed, stop := s.c.watch()
@@ -187,6 +217,7 @@ func (s server) send(ctx context.Context, stream clusterv1.Cluster_SessionServer
 		key, _ = s.c.NodeKey()
 		return stream.Send(&clusterv1.LeaderMessage{Kind: &clusterv1.LeaderMessage_Welcome{Welcome: &clusterv1.Welcome{
 			LeaseMs:             t.Lease.Milliseconds(),
+			GrantedLeaseMs:      grantedMS,
 			HeartbeatIntervalMs: t.Heartbeat.Milliseconds(),
 			Info:                s.c.Info(),
 			Protocol:            clusterv1.Protocol,
@@ -249,8 +280,8 @@ func (s server) send(ctx context.Context, stream clusterv1.Cluster_SessionServer
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case seq := <-acks:
-			if err := stream.Send(&clusterv1.LeaderMessage{Kind: &clusterv1.LeaderMessage_Ack{Ack: &clusterv1.HeartbeatAck{Seq: seq}}}); err != nil {
+		case ack := <-acks:
+			if err := stream.Send(&clusterv1.LeaderMessage{Kind: &clusterv1.LeaderMessage_Ack{Ack: ack}}); err != nil {
 				return err
 			}
 			// Nobody is in a hurry, and when news come in their answers do, too.

@@ -36,6 +36,7 @@ func newHost(w *Worker) *hosting.Host {
 func newOwner(w *Worker, a *clusterv1.Assignment, d runner.Deps) *hosting.Owner {
 	o := &hosting.Owner{
 		Unit: a.Unit, Epoch: a.Epoch, Machine: w.host.Machine, Lease: d.Lease.Left, Dial: w.opts.Dial, Logger: d.Logger,
+		Pinned:  w.lease.Pinned,
 		Hosts:   func() []*clusterv1.FunctionHost { return d.Progress.Deployed.Now().GetHosts() },
 		NodeKey: func() []byte { key, _ := w.NodeKey(); return key },
 	}

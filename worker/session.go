@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -11,6 +12,18 @@ import (
 	"github.com/millrace/millrace/internal/network/clusterclient"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
+
+// BootID returns the id of this start of the process.
+func (w *Worker) BootID() string { return w.opts.BootID }
+
+// PinLease keeps the lease from expiring. Only the coordinator in the same process may call it.
+func (w *Worker) PinLease(usual time.Duration) { w.lease.Pin(usual) }
+
+// UnpinLease leaves a pinned worker and its functions one usual lease from now.
+func (w *Worker) UnpinLease() {
+	w.lease.Unpin()
+	w.host.Machine.UpdateDeadlines()
+}
 
 // sessions keeps a session with whoever leads until ctx ends.
 func (w *Worker) sessions(ctx context.Context) {
@@ -45,7 +58,7 @@ func (w *Worker) session(ctx context.Context, c clusterv1.ClusterClient) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Connecting must not hang on a host that is gone.
-	connect := time.AfterFunc(2*time.Second, cancel)
+	connect := time.AfterFunc(max(2*time.Second, w.delays.wanted()/2), cancel)
 	defer connect.Stop()
 	stream, err := c.Session(ctx)
 	if err != nil {
@@ -60,6 +73,7 @@ func (w *Worker) session(ctx context.Context, c clusterv1.ClusterClient) error {
 		UpMs:           time.Since(w.born).Milliseconds(),
 		OldestProtocol: clusterv1.OldestProtocol,
 		Death:          w.death.Load(),
+		WantedLeaseMs:  w.delays.wanted().Milliseconds(),
 		Plugins:        w.pluginNames(),
 	}
 	if l := w.opts.Instances; l != nil {
@@ -88,10 +102,11 @@ func (w *Worker) session(ctx context.Context, c clusterv1.ClusterClient) error {
 		w: w, stream: stream, hello: sent, term: term, lease: time.Duration(welcome.LeaseMs) * time.Millisecond,
 		interval: time.Duration(welcome.HeartbeatIntervalMs) * time.Millisecond, beats: make(chan beat, 64), answered: make(chan struct{}, 1), cancel: cancel,
 	}
+	w.delays.setUsual(s.lease)
 	w.watched.sessions.Add(1)
 	defer w.watched.synced.Store(false)
 	// I1: the lease is counted from when the hello was sent, not from when it was answered.
-	if !w.lease.Extend(term, sent, s.lease) {
+	if !s.extend(sent, welcome.GrantedLeaseMs) {
 		return errLapsed
 	}
 	w.opts.Logger.Info("connected to the leader", "leader", welcome.Info.GetLeaderId(), "lease", s.lease)
@@ -125,10 +140,24 @@ type live struct {
 	hello    time.Time
 	term     int64 // of the lease
 	lease    time.Duration
+	granted  atomic.Int64 // the length of the last lease
 	interval time.Duration
 	beats    chan beat     // sent and not yet answered
 	answered chan struct{} // some were, since it was looked at
 	cancel   context.CancelFunc
+}
+
+// extend renews the lease with the response to a message. It reports false if the lease has expired.
+func (s *live) extend(sent time.Time, grantedMS int64) bool {
+	lease := max(s.lease, time.Duration(grantedMS)*time.Millisecond)
+	s.granted.Store(int64(lease))
+	return s.w.lease.Extend(s.term, sent, lease)
+}
+
+// isSilent reports whether the leader has not answered for most of a lease. It may be gone although
+// its connection is open. A worker that was too slow to send heartbeats does not blame the leader.
+func (s *live) isSilent() bool {
+	return len(s.beats) > 1 && s.w.lease.Left() < time.Duration(s.granted.Load())/4
 }
 
 func (s *live) receive(ctx context.Context) error {
@@ -138,16 +167,20 @@ func (s *live) receive(ctx context.Context) error {
 	for {
 		m, err := s.stream.Recv()
 		if err != nil {
+			if _, deposed := clusterclient.NotLeader(err); deposed && len(s.beats) > 0 {
+				s.w.delays.observe(time.Since((<-s.beats).sent)) // a slow leader answers in this way
+			}
 			return err
 		}
 		switch k := m.Kind.(type) {
 		case *clusterv1.LeaderMessage_Ack:
 			for k.Ack.Seq > 0 {
 				b := <-s.beats
+				s.w.delays.observe(time.Since(b.sent))
 				if b.seq < k.Ack.Seq {
 					continue // answered by a later one
 				}
-				if !s.w.lease.Extend(s.term, b.sent, s.lease) {
+				if !s.extend(b.sent, k.Ack.GrantedLeaseMs) {
 					return errLapsed
 				}
 				s.w.status.confirm(b.version)
@@ -187,7 +220,7 @@ func (s *live) beat(ctx context.Context, plugins int) error {
 	for {
 		h, version := s.w.status.heartbeat(progress)
 		seq++
-		h.Seq = seq
+		h.Seq, h.WantedLeaseMs = seq, s.w.delays.wanted().Milliseconds()
 		if seq%16 == 0 { // a slow program is registered after the start
 			if names := s.w.pluginNames(); len(names) > plugins {
 				h.Plugins, plugins = names, len(names)
@@ -210,8 +243,7 @@ func (s *live) beat(ctx context.Context, plugins int) error {
 		if at := s.w.lapsed.Load(); at != nil && at.After(s.hello) {
 			return errLapsed
 		}
-		// A leader that has not answered for most of a lease may be gone without its connection having noticed.
-		if s.w.lease.Left() < s.lease/4 {
+		if s.isSilent() {
 			return clusterclient.ErrSilent
 		}
 		var err error

@@ -74,6 +74,7 @@ type Worker struct {
 	client  *clusterclient.Client
 	code    *code.Cache
 	lease   *runner.Lease
+	delays  delayMeter
 	status  *statuses
 	watched watched
 	journal *journal
@@ -233,10 +234,12 @@ func (w *Worker) watchLease(ctx context.Context) {
 		if left := w.lease.Left(); left > 0 {
 			wait = min(left+time.Millisecond, 100*time.Millisecond)
 		}
+		due := time.Now().Add(wait)
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
+			w.delays.observe(time.Since(due))
 		}
 	}
 }

@@ -50,6 +50,12 @@ func (n *Node) Member(id string) (Member, bool) {
 	return Member{}, false
 }
 
+// Alone reports whether this node is the only member, so that no other node can lead.
+func (n *Node) Alone() bool {
+	members := n.Members()
+	return len(members) == 1 && members[0].ID == n.opts.ID
+}
+
 // Voters counts those that vote.
 func (n *Node) Voters() int {
 	count := 0
@@ -67,16 +73,14 @@ func (n *Node) Bootstrap(members ...Member) error {
 	for _, m := range members {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(m.ID), Address: raft.ServerAddress(m.Addr)})
 	}
-	if len(members) > 1 {
-		if err := n.Grown(); err != nil {
-			return err
-		}
-	}
 	err := n.raft.BootstrapCluster(c).Error()
 	if errors.Is(err, raft.ErrCantBootstrap) {
 		return nil // another one that made the same cluster was faster
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return n.electIfAlone()
 }
 
 // AddLearner adds a coordinator that follows and does not vote yet. On the leader only.
@@ -86,11 +90,6 @@ func (n *Node) AddLearner(ctx context.Context, id, addr string) error {
 
 // AddVoter adds a coordinator, makes a learner a voter, or corrects an address. On the leader only.
 func (n *Node) AddVoter(ctx context.Context, id, addr string) error {
-	if id != n.opts.ID {
-		if err := n.Grown(); err != nil {
-			return err
-		}
-	}
 	return n.wait(ctx, n.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, bound(ctx)))
 }
 

@@ -100,19 +100,12 @@ func DefaultCompaction() Compaction {
 	return Compaction{Entries: 8192, Interval: 30 * time.Second, Trailing: 4096}
 }
 
-// alone is the timeout while there is nobody to lose a leader to: how long a single node takes to lead after its start.
-// leaderLease must not be above it.
-const (
-	alone       = 250 * time.Millisecond
-	leaderLease = 250 * time.Millisecond
-)
-
 // Node is a member of the Raft group.
 type Node struct {
 	opts   Options
 	raft   *raft.Raft
 	store  io.Closer
-	trans  *raft.NetworkTransport
+	trans  *contactTransport
 	snaps  raft.SnapshotStore
 	leader chan bool
 	fresh  bool
@@ -142,7 +135,7 @@ func New(o Options) (*Node, error) {
 	n.store, n.snaps = store, snaps
 	// One request in flight turns pipelines off: one whose follower refuses an entry (a disk that is full for a moment is enough) can lock up for good
 	// (hashicorp/raft issue 612). That follower then gets heartbeats and no entries, and Shutdown does not return.
-	n.trans = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	n.trans = newContactTransport(&raft.NetworkTransportConfig{
 		Stream: o.Mux.Raft(), MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 5 * time.Second, Logger: hlog,
 	})
 	has, err := raft.HasExistingState(store, store, snaps)
@@ -154,7 +147,9 @@ func New(o Options) (*Node, error) {
 	cfg.LocalID = raft.ServerID(o.ID)
 	cfg.Logger = hlog
 	cfg.NotifyCh = n.leader
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = alone, alone, leaderLease
+	cfg.HeartbeatTimeout, cfg.ElectionTimeout = o.ElectionTimeout, o.ElectionTimeout
+	// This is the most that Raft allows. The workers' leases do not depend on it: see Confirm.
+	cfg.LeaderLeaseTimeout = o.ElectionTimeout
 	// How often a leader with nothing to say tells followers how far it has committed. Each answer renews its own lease too, so a longer wait would spare
 	// processor time, and cost a busy machine its leader.
 	cfg.CommitTimeout = 20 * time.Millisecond
@@ -164,25 +159,27 @@ func New(o Options) (*Node, error) {
 		return nil, n.abandon(fmt.Errorf("cannot start raft: %w", err))
 	}
 	n.peers = watchPeers(n.raft)
-	if len(n.Members()) > 1 {
-		if err := n.setTimeouts(o.ElectionTimeout); err != nil {
-			n.peers.stop()
-			return nil, errors.Join(err, n.raft.Shutdown().Error(), n.store.Close())
-		}
+	if err := n.electIfAlone(); err != nil {
+		n.peers.stop()
+		return nil, errors.Join(err, n.raft.Shutdown().Error(), n.store.Close())
 	}
 	return n, nil
 }
 
 func (n *Node) abandon(err error) error { return errors.Join(err, n.trans.Close(), n.store.Close()) }
 
-func (n *Node) setTimeouts(d time.Duration) error {
-	c := n.raft.ReloadableConfig()
-	if c.HeartbeatTimeout == d {
+// electIfAlone spares the only member of a group the wait for another leader. Raft checks its
+// election timer at once when the timeout is lowered.
+func (n *Node) electIfAlone() error {
+	if !n.Alone() {
 		return nil
 	}
-	c.HeartbeatTimeout, c.ElectionTimeout = d, d
-	if err := n.raft.ReloadConfig(c); err != nil {
-		return fmt.Errorf("cannot set election timeout %v: %w", d, err)
+	usual := n.raft.ReloadableConfig()
+	raised := usual
+	raised.HeartbeatTimeout++
+	raised.ElectionTimeout++
+	if err := errors.Join(n.raft.ReloadConfig(raised), n.raft.ReloadConfig(usual)); err != nil {
+		return fmt.Errorf("cannot start an election: %w", err)
 	}
 	return nil
 }
@@ -190,8 +187,10 @@ func (n *Node) setTimeouts(d time.Duration) error {
 // Fresh reports whether the data directory held nothing when the node was made.
 func (n *Node) Fresh() bool { return n.fresh }
 
-// Grown must be called on every node when the group has more than one member: from then on elections take their time.
-func (n *Node) Grown() error { return n.setTimeouts(n.opts.ElectionTimeout) }
+// Grown does nothing.
+//
+// Deprecated: the timeouts no longer depend on the size of the group.
+func (n *Node) Grown() error { return nil }
 
 // Propose stores a command and returns what it came to on this node.
 func (n *Node) Propose(ctx context.Context, c *commandv1.Command) (state.Result, error) {

@@ -44,6 +44,7 @@ type Registry struct {
 	mu      sync.Mutex // guards: the rest
 	since   time.Time  // when this leadership began
 	leading bool
+	leases  leases
 	workers map[string]*worker
 	left    map[string]bool // said that they end
 	// status by unit, of whichever worker reported the highest epoch.
@@ -74,6 +75,7 @@ type worker struct {
 	node  *clusterv1.NodeInfo
 	boot  string
 	seen  time.Time
+	long  longLease
 	stale int // sessions opened and not yet closed
 	// holds: units that the worker runs or may still run, with their epochs.
 	holds map[state.UnitID]uint64
@@ -129,6 +131,7 @@ func (r *Registry) Lead() {
 	defer r.mu.Unlock()
 	r.reset()
 	r.leading, r.since = true, time.Now()
+	r.leases.inherited = newGrant(r.since, r.leases.stored)
 }
 
 // Step ends a leadership.
@@ -151,7 +154,7 @@ func (r *Registry) taken(h *clusterv1.Hello) bool {
 	if old == nil || old.boot == h.BootId {
 		return false
 	}
-	if old.node.RestAddr != h.Node.RestAddr {
+	if old.node.RestAddr != h.Node.RestAddr || r.isPinned(old) {
 		// I1: it is no restart. The first process may run its units for as long as its lease lasts, whatever has become of its session.
 		return r.alive(id)
 	}
@@ -168,14 +171,16 @@ func (r *Registry) Hello(h *clusterv1.Hello) bool {
 	id := h.GetNode().GetId()
 	old := r.workers[id]
 	w := &worker{node: h.Node, boot: h.BootId, seen: time.Now(), stale: 1, holds: map[state.UnitID]uint64{}, out: make(chan *clusterv1.Signal, 16)}
+	w.long.grant = r.leases.inherited
 	if old != nil && old.boot == h.BootId {
-		w.stale = old.stale + 1
+		w.stale, w.long = old.stale+1, old.long
 	}
 	w.young = w.seen.Add(joinTime - time.Duration(h.UpMs)*time.Millisecond)
 	if old != nil && old.boot == h.BootId {
 		w.draining = old.draining
 		// One whose lease was over has lost its units, and gets its share again as a new one does.
-		if w.young = old.young; w.seen.Sub(old.seen) >= r.timing.Lease+r.timing.Margin {
+		w.young = old.young
+		if !r.alive(id) {
 			w.young = w.seen.Add(joinTime)
 		}
 	}
@@ -216,7 +221,7 @@ func (r *Registry) Heartbeat(id, boot string, h *clusterv1.Heartbeat) bool {
 		return false
 	}
 	now := time.Now()
-	if now.Sub(w.seen) >= r.timing.Lease+r.timing.Margin {
+	if !r.alive(id) {
 		w.young = now.Add(joinTime) // as in Hello
 	}
 	w.seen = now
@@ -486,7 +491,7 @@ func (r *Registry) Alive(id string) bool {
 func (r *Registry) alive(id string) bool {
 	limit := r.timing.Lease + r.timing.Margin
 	if w := r.workers[id]; w != nil {
-		return time.Since(w.seen) < limit
+		return time.Since(w.seen) < limit || w.long.grant.runs() || r.isPinned(w)
 	}
 	return false
 }
@@ -495,6 +500,9 @@ func (r *Registry) alive(id string) bool {
 func (r *Registry) Settled() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.leases.inherited.runs() || r.awaitsPinned() {
+		return false
+	}
 	return r.leading && time.Since(r.since) >= r.timing.Lease+r.timing.Margin
 }
 

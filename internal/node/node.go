@@ -397,6 +397,9 @@ func (n *node) runWorker(ctx context.Context, isCoordinator bool) error {
 	}
 	n.steps.Store(worker.NewSteps(w))
 	n.worker.Store(w)
+	if isCoordinator {
+		n.coord.SetLocalWorker(w)
+	}
 	return w.Run(ctx)
 }
 

@@ -18,9 +18,11 @@ type Lease struct {
 	clock  time.Time
 	faults Faults
 
-	mu    sync.Mutex   // for writing: both below
+	mu    sync.Mutex   // for writing: the rest
 	term  atomic.Int64 // moves on before until does
 	until atomic.Int64 // 0: not granted
+	// pinned is the length of a usual lease while this one cannot expire, and otherwise 0.
+	pinned atomic.Int64
 }
 
 // Faults are for internal/dev/sim only: a clock that runs wrong, and parts that are broken on
@@ -35,6 +37,8 @@ type Faults struct {
 	StaleEpoch bool
 	// OffsetFirst: the source offset is committed before its records.
 	OffsetFirst bool
+	// StaysPinned: the lease stays pinned when a second coordinator joins.
+	StaysPinned bool
 }
 
 // NewLease returns a lease that does not run yet.
@@ -61,8 +65,40 @@ func (l *Lease) Extend(term int64, sent time.Time, d time.Duration) bool {
 }
 
 func (l *Lease) over() bool {
+	return l.until.Load() != 0 && !l.Valid()
+}
+
+// Pin keeps the lease from expiring until Unpin. It does not revive an expired lease.
+func (l *Lease) Pin(usual time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.over() {
+		l.pinned.Store(int64(usual))
+	}
+}
+
+// Unpin lets a pinned lease expire after the usual time.
+func (l *Lease) Unpin() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.faults.StaysPinned {
+		return
+	}
+	l.until.Store(l.end(l.now()))
+	l.pinned.Store(0)
+}
+
+// Pinned reports whether the lease cannot expire at present.
+func (l *Lease) Pinned() bool { return l.pinned.Load() != 0 }
+
+// end returns the time until which the lease runs at least.
+func (l *Lease) end(now int64) int64 {
+	usual := l.pinned.Load() // first, because Unpin clears it last
 	until := l.until.Load()
-	return until != 0 && l.now() >= until && !l.faults.Lawless
+	if usual == 0 || until == 0 {
+		return until
+	}
+	return max(until, now+usual)
 }
 
 // Lapsed reports, once for each term, that its lease has run out, and begins the next term.
@@ -78,10 +114,13 @@ func (l *Lease) Lapsed() bool {
 }
 
 // Valid reports whether the worker may act now.
-func (l *Lease) Valid() bool { return l.faults.Lawless || l.now() < l.until.Load() }
+func (l *Lease) Valid() bool { return l.faults.Lawless || l.Left() > 0 }
 
-// Left is how long the lease still runs; negative when it is over.
-func (l *Lease) Left() time.Duration { return time.Duration(l.until.Load() - l.now()) }
+// Left is how long the lease still runs at least; negative when it is over.
+func (l *Lease) Left() time.Duration {
+	now := l.now()
+	return time.Duration(l.end(now) - now)
+}
 
 // Hold returns the lease of the present term, for a unit that begins.
 func (l *Lease) Hold() *Held { return &Held{l, l.Term()} }

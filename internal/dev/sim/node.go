@@ -25,6 +25,8 @@ type node struct {
 	disk      *disk
 	clockRate float64
 	boots     int
+	// electionTimeout is 0 for the default.
+	electionTimeout time.Duration
 
 	mu      sync.Mutex // guards: process
 	process *process   // changed by the injector only; nil: it is down
@@ -63,10 +65,17 @@ func (n *node) start() {
 	if n.coord {
 		var storage *raftnode.Storage
 		p.file, storage = n.disk.open()
+		join, expect := n.run.others(n.name), coordinators
+		if n.run.grows {
+			expect = 0
+			if n == n.run.nodes[0] {
+				join = nil
+			}
+		}
 		c, err := coordinator.New(coordinator.Options{
-			NodeID: n.name, DataDir: n.run.opts.Dir + "/" + n.name, ListenAddr: n.addr(), RESTAddr: n.name + ":8083", Worker: true, Join: n.run.others(n.name),
-			BootstrapExpect: coordinators, Brokers: []string{brokerAddr}, Compaction: n.run.compaction, Logger: p.log,
-			Listen: p.host.listen, Dial: p.host.dial, Storage: storage,
+			NodeID: n.name, DataDir: n.run.opts.Dir + "/" + n.name, ListenAddr: n.addr(), RESTAddr: n.name + ":8083", Worker: true, Join: join,
+			BootstrapExpect: expect, Brokers: []string{brokerAddr}, Compaction: n.run.compaction, Logger: p.log,
+			Listen: p.host.listen, Dial: p.host.dial, Storage: storage, ElectionTimeout: n.electionTimeout,
 		})
 		if err != nil {
 			panic(err) // the options are wrong
@@ -110,6 +119,9 @@ func (p *process) work(ctx context.Context) error {
 		Grace: 2 * time.Second, DrainTime: time.Second, Logger: p.log, Dial: p.host.dial, Faults: faults,
 	})
 	if err == nil {
+		if n.coord {
+			p.coord.SetLocalWorker(w)
+		}
 		err = w.Run(ctx)
 	}
 	if err != nil && !p.dead() {

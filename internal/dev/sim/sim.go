@@ -40,6 +40,9 @@ type Options struct {
 	Faults runner.Faults
 	// Log gets what the nodes log.
 	Log slog.Handler
+
+	// script, if set, replaces the random faults and the user's changes. It starts the nodes.
+	script func(context.Context, *run)
 }
 
 // Report is what a Run came to.
@@ -64,6 +67,8 @@ type run struct {
 	upstream   *upstream
 	nodes      []*node
 	compaction raftnode.Compaction
+	// grows means that the first node creates the cluster alone, and the others join it.
+	grows bool
 
 	mu        sync.Mutex // guards: committed
 	committed map[unit]int
@@ -88,7 +93,12 @@ func Run(ctx context.Context, o Options) *Report {
 		report.Violations = append(report.Violations, err.Error())
 		return report
 	}
-	r.live(ctx, report)
+	if o.script != nil {
+		o.script(ctx, r)
+	} else {
+		r.live(ctx, report)
+	}
+	r.finish(ctx, report)
 	for _, n := range r.nodes {
 		p := n.process
 		n.kill(false)
@@ -103,7 +113,7 @@ func Run(ctx context.Context, o Options) *Report {
 	return report
 }
 
-// live starts the cluster, breaks it, mends it and looks at what it did.
+// live starts the cluster, breaks it and mends it.
 func (r *run) live(ctx context.Context, report *Report) {
 	for _, n := range r.nodes {
 		n.start() //nolint:contextcheck // a process ends when it is stopped or killed, not with the run's context
@@ -115,6 +125,10 @@ func (r *run) live(ctx context.Context, report *Report) {
 	report.Faults = r.inject(ctx)
 	stop()
 	watching.Wait()
+}
+
+// finish waits until the cluster has recovered, and checks its topics.
+func (r *run) finish(ctx context.Context, report *Report) {
 	mended := time.Now()
 	r.history.note("all is mended")
 	r.upstream.close()

@@ -18,6 +18,28 @@ type Machine struct {
 	room fleet.Room
 	// displaced has a channel for each slot, which is closed when another task takes the slot.
 	displaced map[*fleet.Slot]chan struct{}
+	// guards has a *guard as a key for each running instance.
+	guards sync.Map
+}
+
+// guard passes the end of a lease to a watchdog.
+type guard struct {
+	mu    sync.Mutex // keeps the deadlines in order
+	dog   *watchdog.Watchdog
+	lease Lease
+}
+
+func (g *guard) update() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.dog.Extend(g.lease.end())
+}
+
+// UpdateDeadlines tells all watchdogs at once that their leases have become shorter.
+func (m *Machine) UpdateDeadlines() {
+	for g := range m.guards.Range {
+		g.(*guard).update()
+	}
 }
 
 // NewMachine returns a machine without instances.
@@ -68,8 +90,12 @@ func (m *Machine) Start(ctx context.Context, unit *clusterv1.Unit, spec Spec, le
 		return nil, err
 	}
 	l := &Local{Process: process, displaced: displaced, done: make(chan struct{})}
+	g := &guard{dog: dog, lease: lease}
+	m.guards.Store(g, nil)
+	g.update()  // the lease may have become shorter meanwhile
 	go func() { // ends with the process
-		l.expired = followLease(process, dog, lease)
+		l.expired = g.followLease(process)
+		m.guards.Delete(g)
 		dog.Close()
 		process.Stop(0)
 		m.free(slot)
@@ -100,13 +126,13 @@ func (m *Machine) free(slot *fleet.Slot) {
 }
 
 // followLease extends the watchdog until the process or the lease ends.
-func followLease(process Process, dog *watchdog.Watchdog, lease Lease) (expired bool) {
-	for lease() > 0 {
-		dog.Extend(lease.end())
+func (g *guard) followLease(process Process) (expired bool) {
+	for g.lease() > 0 {
+		g.update()
 		select {
 		case <-process.Done():
-			return dog.Fired()
-		case <-time.After(min(2*reportEvery, lease()/4+time.Millisecond)):
+			return g.dog.Fired()
+		case <-time.After(min(2*reportEvery, g.lease()/4+time.Millisecond)):
 		}
 	}
 	return true

@@ -22,6 +22,9 @@ type Owner struct {
 	// Machine and Lease are those of the task's worker.
 	Machine *Machine
 	Lease   Lease
+	// Pinned, if set, reports whether the lease cannot expire at present. Local instances then
+	// survive a suspension of the worker. Machine.UpdateDeadlines must follow the end of a pin.
+	Pinned func() bool
 	// Hosts returns the workers that the leader offers at present.
 	Hosts   func() []*clusterv1.FunctionHost
 	NodeKey func() []byte
@@ -37,7 +40,16 @@ type Owner struct {
 
 // StartLocal starts an instance on the task's worker, or returns ErrNoRoom.
 func (o *Owner) StartLocal(ctx context.Context, spec Spec) (*Local, error) {
-	return o.Machine.Start(ctx, o.Unit, spec, o.Lease)
+	return o.Machine.Start(ctx, o.Unit, spec, o.localLease)
+}
+
+func (o *Owner) localLease() time.Duration {
+	const pinnedLease = 365 * 24 * time.Hour
+	left := o.Lease()
+	if left > 0 && o.Pinned != nil && o.Pinned() {
+		return pinnedLease
+	}
+	return left
 }
 
 // StartRemote starts an instance on another worker. spec.Version is the digest of a deployed

@@ -18,7 +18,7 @@ import (
 // helperName is the name under which this program runs as the helper.
 const helperName = "millrace-watchdog"
 
-// Watchdog guards one process group. It belongs to one goroutine.
+// Watchdog guards one process group. It belongs to one goroutine, but others may call Extend.
 type Watchdog struct {
 	helper    *exec.Cmd
 	deadlines io.Writer
