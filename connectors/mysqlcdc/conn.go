@@ -55,6 +55,7 @@ func (s *settings) dial(ctx context.Context) (*conn, error) {
 		out.close()
 		return nil, err
 	}
+	s.owner.MarkMySQL(ctx, out.exec)
 	return out, nil
 }
 

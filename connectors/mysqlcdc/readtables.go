@@ -118,6 +118,7 @@ func (t *source) help(ctx context.Context, tc connectors.SourceContext, s *setti
 	if err != nil {
 		return err
 	}
+	s.owner.EndOlderMySQL(ctx, c.query)
 	c.close()
 	s.Shape.WarnTo(tc.Logger)
 	st := &stream{set: s, server: info, log: tc.Logger, schema: &schema{envelope: s.EnvelopeOf(info.flavor, 0)}}

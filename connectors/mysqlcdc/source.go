@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/snapshot"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 )
 
 // version is what events say of their writer.
@@ -111,6 +112,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := configdef.AsError(problems); err != nil {
 		return err
 	}
+	s.owner = takeover.OwnerOf(tc.TaskContext)
 	if tc.Task > 0 {
 		return t.help(ctx, tc, s)
 	}
@@ -127,6 +129,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	defer c.close()
+	s.owner.EndOlderMySQL(ctx, c.query)
 	p, first, err := t.place(ctx, tc, s, c, info)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
@@ -192,6 +193,7 @@ type settings struct {
 	host, user, password string
 	port                 int
 	serverID             uint32
+	owner                takeover.Owner
 	sslMode, sslCA       string
 	sslCert, sslKey      string
 	access               connectors.DatabaseAccess

@@ -102,6 +102,7 @@ type source struct {
 	silent bool             // the stored offset does not say what it is of
 
 	consumer  jetstream.Consumer
+	created   time.Time // of the consumer
 	batch     jetstream.MessageBatch
 	next      uint64 // number of the message that comes next, or a later one
 	delivered uint64 // as the consumer counts
@@ -231,6 +232,7 @@ func (s *source) consume(ctx context.Context, connector string) error {
 	if s.consumer, err = s.stream.CreateConsumer(ctx, c); err != nil {
 		return fmt.Errorf("cannot create a consumer of stream %s: %w", s.v.String(Stream), explain(err))
 	}
+	s.created = s.consumer.CachedInfo().Created
 	return nil
 }
 
@@ -439,7 +441,10 @@ func (s *source) Close() error {
 	if s.conn != nil {
 		if s.consumer != nil && !s.conn.IsClosed() { // else the server forgets it after a minute. An acknowledgement that it has not seen yet is lost: the stored offset knows
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			_ = s.stream.DeleteConsumer(ctx, s.consumer.CachedInfo().Name)
+			// After a freeze, the name may belong to the consumer of the task's next owner.
+			if now, err := s.consumer.Info(ctx); err == nil && now.Created.Equal(s.created) {
+				_ = s.stream.DeleteConsumer(ctx, now.Name)
+			}
 			cancel()
 		}
 		s.conn.Close()

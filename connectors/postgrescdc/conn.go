@@ -89,6 +89,7 @@ func (s *settings) connect(ctx context.Context, params map[string]string) (*conn
 		out.close()
 		return nil, err
 	}
+	s.owner.MarkPostgres(ctx, out.query, c.PID())
 	return out, nil
 }
 

@@ -118,7 +118,9 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if err := configdef.AsError(problems); err != nil {
 		return err
 	}
+	s.setOwner(tc.TaskContext)
 	if tc.Task > 0 {
+		s.endOlderSessions(ctx)
 		return t.help(ctx, tc, s)
 	}
 	if err := s.Shape.Prepare(ctx, &t.Task, tc, s.Partition()); err != nil {
@@ -146,6 +148,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	defer c.close()
+	s.endOlderSessionsWith(ctx, c)
 	info, general, err := s.inspect(ctx, c)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 	"github.com/millrace/millrace/internal/network/dbaccess"
 )
 
@@ -260,6 +261,8 @@ type settings struct {
 	contextPrefix            string
 	// standby has the same settings with the standby's address, or is nil.
 	standby *settings
+	// owner marks the sessions of a task.
+	owner takeover.Owner
 }
 
 func parseSettings(connector string, config map[string]string) (*settings, []configdef.Problem) {

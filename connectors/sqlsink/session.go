@@ -9,6 +9,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
@@ -29,7 +30,7 @@ type session struct {
 	migrates bool
 }
 
-// newSession reads the config and logs in.
+// newSession reads the config, logs in, and ends the sessions of the task's former owners.
 func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error) {
 	tc.Config = withoutDDL(tc.Config)
 	v, problems := parseConfig(tc.Config)
@@ -40,13 +41,24 @@ func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error
 	if err != nil {
 		return nil, err
 	}
+	owner := takeover.OwnerOf(tc)
+	c = c.ForOwner(owner)
 	t := &session{
 		tc: tc, v: v, policy: policyOf(v), following: tables.FollowingOf(tc.Config), mode: actions[v.String(InsertMode)],
 		dialect: d, traits: d.Traits(), sql: sqlText{d, v.String(ZeroDates) == "null"}, connector: c,
 		choices: choicesOf(tc.Config, isPostgres(d)),
 	}
 	t.db, err = c.Connect(ctx)
-	return t, err
+	if err != nil {
+		return t, err
+	}
+	query := func(ctx context.Context, statement string) ([][]string, error) { return t.db.Texts(ctx, statement) }
+	if isPostgres(d) {
+		owner.EndOlderPostgres(ctx, query)
+	} else {
+		owner.EndOlderMySQL(ctx, query)
+	}
+	return t, nil
 }
 
 // inspect returns a session that changes nothing by itself.

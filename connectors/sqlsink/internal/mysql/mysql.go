@@ -20,6 +20,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/internal/clienttls"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/network/dbaccess"
@@ -214,9 +215,10 @@ type silent struct{}
 func (silent) Print(...any) {}
 
 type mysqlConnector struct {
-	conf *mysql.Config
-	keys sqldb.Settings
-	host string
+	conf  *mysql.Config
+	keys  sqldb.Settings
+	host  string
+	owner takeover.Owner
 	// stream is set by forStream.
 	stream bool
 }
@@ -247,18 +249,25 @@ func (m mysqlConnector) pool(of func(driver.Connector) driver.Connector) (*sql.D
 }
 
 // brief makes sessions that the server ends when they are silent for a minute: when the sink's machine vanishes, its locks must not outlive it by hours.
-type brief struct{ driver.Connector }
+type brief struct {
+	driver.Connector
+	owner takeover.Owner
+}
 
 func (b brief) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := b.Connector.Connect(ctx)
 	if e, ok := conn.(driver.ExecerContext); ok && err == nil {
 		_, _ = e.ExecContext(ctx, "SET wait_timeout=60", nil) // a server that does not know it does without
+		b.owner.MarkMySQL(ctx, func(ctx context.Context, statement string) error {
+			_, err := e.ExecContext(ctx, statement, nil)
+			return err
+		})
 	}
 	return conn, err
 }
 
 func (m mysqlConnector) Connect(ctx context.Context) (sqldb.Database, error) {
-	pool, err := m.pool(func(c driver.Connector) driver.Connector { return brief{c} })
+	pool, err := m.pool(func(c driver.Connector) driver.Connector { return brief{c, m.owner} })
 	if err != nil {
 		return nil, err
 	}
@@ -284,6 +293,11 @@ func (m *mysqlDatabase) ForStream(ctx context.Context) (sqldb.Database, error) {
 		_ = m.Close()
 	}
 	return db, err
+}
+
+func (m mysqlConnector) ForOwner(owner takeover.Owner) sqldb.Connector {
+	m.owner = owner
+	return m
 }
 
 func (m mysqlConnector) ForSweep() sqldb.Connector {

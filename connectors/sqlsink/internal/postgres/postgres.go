@@ -24,6 +24,7 @@ import (
 
 	"github.com/millrace/millrace/connectors/internal/postgres"
 	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 	"github.com/millrace/millrace/internal/network/dbaccess"
@@ -169,6 +170,7 @@ func (dialect) Parse(u *url.URL, k sqldb.Settings) (sqldb.Connector, error) {
 type pgConnector struct {
 	url, at, database string
 	keys              sqldb.Settings
+	owner             takeover.Owner
 	// probed is set when checkOwnSession has passed.
 	probed *atomic.Bool
 }
@@ -242,6 +244,8 @@ type pgDatabase struct {
 	role     replicaRole
 	// begin is the statement that opens a transaction, or empty for the usual one.
 	begin string
+	// markTransaction follows it behind a pooler, where the session has no mark of its owner.
+	markTransaction string
 	// open is set while a transaction is open, and altered if define has run in it.
 	open, altered bool
 }
@@ -269,6 +273,7 @@ func (p *pgDatabase) ensure(ctx context.Context) error {
 	// When the sink's machine vanishes, its locks must not outlive it by hours. As SET, since PgBouncer refuses what it does not know at the start; a server that lacks one does without.
 	_, _ = conn.Exec(ctx, `SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES ('idle_in_transaction_session_timeout', '60s'),
 		('tcp_keepalives_idle', '15'), ('tcp_keepalives_interval', '5'), ('tcp_keepalives_count', '6')) v (name, value) USING (name)`)
+	p.markSession(ctx, conn)
 	p.conn, p.born, p.stages, p.order = conn, time.Now(), map[string]string{}, nil
 	p.prepared, p.role = map[string]string{}, min(p.role, roleWanted)
 	return p.askForRole(ctx)
@@ -338,7 +343,7 @@ func (p *pgDatabase) Begin(ctx context.Context) (sqldb.Transaction, error) {
 	if err := p.ensure(ctx); err != nil {
 		return nil, err
 	}
-	tx, err := p.conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted, BeginQuery: p.begin})
+	tx, err := p.conn.BeginTx(ctx, pgx.TxOptions{IsoLevel: pgx.ReadCommitted, BeginQuery: p.beginQuery()})
 	if err != nil {
 		return nil, err
 	}

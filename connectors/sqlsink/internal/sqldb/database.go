@@ -5,11 +5,14 @@ import (
 	"database/sql"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/takeover"
 )
 
 // Connector makes connections; it holds the password.
 type Connector interface {
 	Connect(ctx context.Context) (Database, error)
+	// ForOwner returns a connector whose sessions a later owner of the task can end.
+	ForOwner(owner takeover.Owner) Connector
 	// ForSweep returns a connector for one slow statement, or nil if the usual sessions wait for it.
 	ForSweep() Connector
 	// Open returns a pool for readers, whose values have one form whatever the server's settings are.
