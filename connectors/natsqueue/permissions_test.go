@@ -92,3 +92,19 @@ func TestMissingPermissionIsNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestFormerOwnerLeavesTheConsumer(t *testing.T) {
+	config := restrictedSource(t, jetstream.WorkQueuePolicy, "")
+	former, err := open(t, config, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	next, err := open(t, config, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = former.Close()
+	if _, err := next.consumer.Info(t.Context()); err != nil {
+		t.Errorf("the consumer of the next owner: %v", err)
+	}
+}
