@@ -16,6 +16,9 @@
 //
 // The part idle measures the processor time and memory of three nodes with -pipelines idle pipelines.
 //
+// The part busy counts restarts beside processes that occupy the whole machine. The part frozen
+// measures how long a suspended node stops a copy.
+//
 // A round measures Debezium once and Millrace twice; the two runs of Millrace tell how much of a difference is noise. For each system and
 // table it measures
 //

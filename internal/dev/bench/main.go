@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 type options struct {
@@ -25,6 +26,8 @@ type options struct {
 	routes, systems, sizes, timed      string
 	pipelines                          int
 	cases                              string
+	busyProcesses                      int
+	busyFor, frozenFor                 time.Duration
 	slowSeconds, transactions          int
 }
 
@@ -39,7 +42,7 @@ func main() {
 	flag.StringVar(&targets, "targets", "postgres,mariadb,mysql", "sink: databases to load")
 	flag.StringVar(&parts, "parts", "copy,delay,fleet,slow,rates,latency,sink,decoder",
 		"what to measure: copy, delay, fleet, slow, rates, latency, sink, decoder, iceberg, failover, function, call, "+
-			"service, counting, join, keys, idle; "+
+			"service, counting, join, keys, busy, frozen, idle; "+
 			"plugin: Debezium in Kafka Connect and in Millrace")
 	flag.StringVar(&langs, "functions", "none,go,python", "function, call: ways to pass records on; none is a transform without a process")
 	flag.IntVar(&o.kills, "kills", 4, "failover: how often a leading worker is killed; others are killed 4 times as often, or half as often where it takes minutes")
@@ -55,6 +58,9 @@ func main() {
 		"step or target; even, tail, update, uncapped, hang, compute (only go) or memory")
 	flag.IntVar(&o.slowSeconds, "slow-seconds", 4, "slow: how long each rate is measured, after its warm-up")
 	flag.IntVar(&o.pipelines, "pipelines", 200, "idle: number of pipelines, at most 500")
+	flag.IntVar(&o.busyProcesses, "busy-processes", 40, "busy: number of processes that only compute")
+	flag.DurationVar(&o.busyFor, "busy-for", 5*time.Minute, "busy: how long they run beside one node, and beside three")
+	flag.DurationVar(&o.frozenFor, "frozen-for", 10*time.Second, "frozen: least time for which a node is suspended")
 	flag.BoolVar(&o.alone, "alone", false, "measure Millrace only")
 	flag.StringVar(&o.against, "against", "", "copy, rates, latency, sink: another millrace binary to compare with")
 	flag.StringVar(&o.format, "format", "canal-json", "what Millrace writes: canal-json, its default, or debezium-json as Debezium does")
@@ -102,6 +108,8 @@ func run(ctx context.Context, o options) (err error) {
 		{"slow", slowFunctions},
 		{"failover", failover},
 		{"idle", idlePipelines},
+		{"busy", busyMachine},
+		{"frozen", frozenWorkers},
 	} {
 		if !slices.Contains(o.parts, part.name) {
 			continue
