@@ -9,7 +9,6 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/config"
-	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/pipeline/supervisor"
 )
 
@@ -44,7 +43,7 @@ func (w *watcher) chores() []supervisor.Chore {
 		{Pause: choreEvery, Run: w.finishChange},
 		observed(func(_ context.Context, sup *supervisor.Supervisor, o observation) {
 			w.noteProblems(o)
-			sup.Read(func(copies *control.Pipeline) { w.board.setOverdue(copies.Overdue(time.Now())) })
+			w.board.setOverdue(sup.Overdue())
 		}),
 		observed(func(ctx context.Context, _ *supervisor.Supervisor, o observation) {
 			if err := w.service.removeSpareTasks(ctx, o); err != nil {

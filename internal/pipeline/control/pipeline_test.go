@@ -58,7 +58,7 @@ func TestPauseDoesNotMakeAComparisonOverdue(t *testing.T) {
 	}{{TableStreaming, 0}, {TableStreaming, 0}, {TableStreaming, 1}, {TablePaused, 0}, {TableStreaming, 0}} {
 		now := time.Unix(int64(hour)*3600, 0)
 		p.Advance(viewOf(map[string]TableFacts{"a": {State: step.state, Rows: 5e6}}), now)
-		if got := p.Overdue(now); len(got) != step.overdue {
+		if got := p.Overdue(now, nil); len(got) != step.overdue {
 			t.Errorf("after %d hours: %v", hour, got)
 		}
 	}

@@ -131,10 +131,13 @@ func (p *Pipeline) rateOf(lane Lane) int {
 	return p.view.RowsPerSecond
 }
 
-// Overdue returns the copies whose comparison was ordered too long ago.
-func (p *Pipeline) Overdue(now time.Time) []Task {
+// Overdue returns the copies whose comparison was ordered too long ago. stuck has the time since
+// which some comparisons have made no progress. The size of the sweep does not excuse that.
+func (p *Pipeline) Overdue(now time.Time, stuck map[ID]time.Time) []Task {
 	limit := delayMax.Seconds() + delayPasses*(float64(len(p.copies))+p.SweepTime().Seconds())
-	return p.tasks(func(_ ID, c Copy) bool {
-		return c.Order.Action == Compare && now.Sub(c.Order.Issued).Seconds() > limit
+	return p.tasks(func(id ID, c Copy) bool {
+		since, isStuck := stuck[id]
+		isLate := now.Sub(c.Order.Issued).Seconds() > limit || isStuck && now.Sub(since) > delayMax
+		return c.Order.Action == Compare && isLate
 	})
 }

@@ -155,7 +155,8 @@ func TestOverdueFollowsTheShareOfTheServer(t *testing.T) {
 	for i := range 50 {
 		p.Declare(b, fmt.Sprint(i))
 	}
-	if p.SweepTime() != 50_000*time.Second || p.Overdue(time.Unix(1e5, 0)) != nil || p.Overdue(time.Unix(3e5, 0)) == nil {
+	early, late := p.Overdue(time.Unix(1e5, 0), nil), p.Overdue(time.Unix(3e5, 0), nil)
+	if p.SweepTime() != 50_000*time.Second || early != nil || late == nil {
 		t.Error("the limit does not fit a sweep of", p.SweepTime())
 	}
 }

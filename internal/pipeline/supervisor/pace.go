@@ -118,6 +118,19 @@ func (l *lanes) setAsideStuck() {
 	}
 }
 
+// Overdue returns the copies whose comparison takes too long.
+func (s *Supervisor) Overdue() []control.Task {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stuck := map[control.ID]time.Time{}
+	for _, job := range s.lanes.busy {
+		for _, id := range job.current {
+			stuck[id] = job.stuckAt
+		}
+	}
+	return s.copies.Overdue(time.Now(), stuck)
+}
+
 // stuckTargets returns the targets of the jobs that are set aside, and still make no progress.
 func (l *lanes) stuckTargets() (targets []string) {
 	for lane, job := range l.busy {

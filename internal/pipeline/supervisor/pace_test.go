@@ -37,12 +37,17 @@ func TestLockedTableHoldsUpNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := lockedWorld{newWorld(), make(chan struct{}), map[string]int{}}
-		w.stream.Tables["users"] = control.TableFacts{State: control.TableStreaming}
+		w.stream.Tables["users"] = control.TableFacts{State: control.TableStreaming, Rows: 1e9}
+		w.stream.Tables["orders"] = w.stream.Tables["users"]
 		c := w.config()
 		c.Pipeline = w
-		t.Cleanup(Start(t.Context(), c).Wait)
+		s := Start(t.Context(), c)
+		t.Cleanup(s.Wait)
 		w.expect(t, time.Minute, control.Streaming, 1, 0, 0)
 		w.expect(t, 10*time.Minute, control.Streaming, 2, 0, 0)
+		if late := s.Overdue(); len(late) != 1 || late[0].ID != orders {
+			t.Error("overdue:", late)
+		}
 		close(w.unlocked)
 		w.expect(t, time.Minute, control.Streaming, 3, 0, 0)
 		if w.begun["orders"] != 1 || w.begun["users"] != 2 {

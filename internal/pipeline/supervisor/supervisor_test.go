@@ -235,7 +235,7 @@ func TestJobsThatHangOrPanicAreRepeated(t *testing.T) {
 		w.locked(func() { w.hangs = true })
 		w.expect(t, time.Hour, control.Streaming, 1, 0, 0)
 		s.Read(func(p *control.Pipeline) {
-			if len(p.Overdue(time.Now())) != 1 {
+			if len(p.Overdue(time.Now(), nil)) != 1 {
 				t.Error("the comparison is not overdue")
 			}
 		})
