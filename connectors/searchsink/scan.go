@@ -95,20 +95,37 @@ func (t *task) queryOfKeys(keys contract.Keys) (object, error) {
 	if t.v.Bool(keyIgnore) {
 		return nil, contract.NoLookupError("the ids of the documents do not follow from the table's key")
 	}
-	table, row := &record.Table{Columns: keys.Columns}, make(record.Row, len(keys.Columns))
-	for i := range keys.Columns {
-		table.Key = append(table.Key, i)
+	const columnsMax = 4
+	if len(keys.Columns) > columnsMax {
+		return nil, contract.NoLookupError("the key has too many columns for a lookup")
 	}
-	ids := []string{}
+	table, row := &record.Table{Columns: keys.Columns}, make(record.Row, len(keys.Columns))
+	// The order of an id's parts depends on the source and the steps, so the query has all orders.
+	ids, orders := []string{}, permutations(len(keys.Columns))
 	for _, key := range keys.Values {
 		for i, text := range key {
 			row[i] = keyDatum(&keys.Columns[i], text)
 		}
-		if id, err := idOf(table, table.Key, row); err == nil { // otherwise no document can have the key
-			ids = append(ids, id)
+		for _, order := range orders {
+			if id, err := idOf(table, order, row); err == nil { // otherwise no document can have the key
+				ids = append(ids, id)
+			}
 		}
 	}
 	return object{"ids": object{"values": ids}}, nil
+}
+
+// permutations returns all orders of the numbers below n.
+func permutations(n int) (orders [][]int) {
+	if n == 0 {
+		return [][]int{nil}
+	}
+	for _, shorter := range permutations(n - 1) {
+		for at := range n {
+			orders = append(orders, slices.Insert(slices.Clone(shorter), at, n-1))
+		}
+	}
+	return orders
 }
 
 // keyDatum returns an integer or a text.
