@@ -92,11 +92,11 @@ func (c *Comparison) lookUpOnce(ctx context.Context, s *side, keys [][]string) (
 	return rows, err
 }
 
-// CountCopy counts the rows of a copy with a key, up to a limit. It must follow a successful Run.
+// CountCopy counts the rows of the copy, up to a limit. It must follow a successful Run.
 func (c *Comparison) CountCopy(ctx context.Context, limit int64) (n int64, err error) {
 	s := c.sides[1]
 	if s.Scan == nil {
-		q := fmt.Sprintf("%s ORDER BY %s LIMIT %d", s.selects(0, "1=1"), s.order(), limit)
+		q := fmt.Sprintf("%s LIMIT %d", s.selects(0, "1=1"), limit)
 		err = s.query(ctx, q, func([]sql.RawBytes) { n++ })
 		return n, err
 	}

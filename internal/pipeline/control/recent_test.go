@@ -30,6 +30,7 @@ func TestChecksOfChangedKeys(t *testing.T) {
 	earlier := func(s *story) { s.facts.Outcome.Began = s.now.Add(-time.Second) }
 	lags := func(s *story) { s.facts.Yields = true }
 	misses := both(large, func(s *story) { s.facts.MissedDeletes++ })
+	trails := func(s *story) { s.facts.Outcome.Check.Trails = true }
 	right, wrong, later := keysDiffer(0), keysDiffer(90), after(checkDelay)
 	twoRepairs := slices.Repeat(round(wrong, right), 2)
 	const asks = "needs-confirmation deletes-much compare"
@@ -48,6 +49,7 @@ func TestChecksOfChangedKeys(t *testing.T) {
 		"beside a sweep":       {[]act{due, changed, later}, "streaming compare check"},
 		"ignored delete":       {[]act{misses, changed, later, wrong, right}, "streaming"},
 		"delete of a lost row": {[]act{misses, changed, later, right}, "streaming compare"},
+		"backlog":              {round(both(right, trails)), "streaming check"},
 		"busy":                 {round(ends(Busy), later), "streaming check"},
 		"lasting error":        {round(ends(Failed), later, ends(Failed), later, ends(Failed), later), "streaming"},
 		"no key":               {round(ends(Omitted), changed, recheck), "streaming"},

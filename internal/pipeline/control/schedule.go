@@ -59,7 +59,9 @@ type Batch struct {
 
 // IsRoutine reports whether the batch has only periodic comparisons, which can wait.
 func (b Batch) IsRoutine() bool {
-	return !slices.ContainsFunc(b.Tasks, func(t Task) bool { return t.Cause != "" })
+	return !slices.ContainsFunc(b.Tasks, func(t Task) bool {
+		return t.Cause != "" || t.Order.Action == Check && t.Recent.Trails
+	})
 }
 
 func (p *Pipeline) tasks(condition func(ID, Copy) bool) (tasks []Task) {

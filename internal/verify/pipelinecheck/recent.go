@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	// A round checks as many keys of a source as the rate allows in keySeconds.
-	keySeconds = 4
+	// A round checks as many of a source's newest keys as the rate allows in keySeconds.
+	keySeconds, newKeysMax = 4, 100_000
+	// keyDifferencesMax ends a check. So many wrong rows are worth a sweep.
+	keyDifferencesMax = 5000
 	// roundTime is the time after which a round starts no further table. These come first in the next.
 	roundTime = 20 * time.Second
 	// stepTimeout keeps a locked table or a target that hangs from holding up the others.
@@ -31,7 +33,7 @@ type keyRound struct {
 	run    *jobRun
 	source pipeline.Member
 	tasks  map[tableID]control.Task
-	reader *recentReader
+	reader recentReader
 	// outcomes waits for the release of the cursor, because the job ends with its last report.
 	outcomes map[tableID]control.Outcome
 }
@@ -55,7 +57,7 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 	}
 	r := &jobRun{session: open, service: s, job: open.controller()}
 	r.background, r.rowsPerSecond = true, b.RowsPerSecond
-	r.keysOnly, r.engine.KeysOnly, r.differencesMax = true, true, roundDifferences
+	r.keysOnly, r.engine.KeysOnly, r.differencesMax = true, true, keyDifferencesMax
 	pairs := r.survey(ctx)
 	for _, source := range r.pipeline.With(api.RoleSource) {
 		k := keyRound{run: r, source: source, tasks: map[tableID]control.Task{}, outcomes: map[tableID]control.Outcome{}}
@@ -78,7 +80,16 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 
 // leave notes that a copy has got no result.
 func (k *keyRound) leave(id tableID, verdict control.Verdict, reason string) {
-	k.outcomes[id] = control.Outcome{Verdict: verdict, Check: &control.KeyCheck{LeftToSweep: reason}}
+	check := &control.KeyCheck{LeftToSweep: reason, Trails: verdict == control.Unknown && k.backlogOf(id).exists()}
+	k.outcomes[id] = control.Outcome{Verdict: verdict, Check: check}
+}
+
+// backlogOf returns the changes of a copy that remain after the round.
+func (k *keyRound) backlogOf(id tableID) backlog {
+	if t := k.reader.tables[id.table]; t != nil && k.outcomes[id].Verdict != control.Omitted {
+		return t.backlog
+	}
+	return backlog{}
 }
 
 // choose returns the ordered pairs that keys can serve. The table with the oldest change comes first.
@@ -146,7 +157,9 @@ func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []p
 	if err := k.readKeys(ctx, chosen, targets, first, end); err != nil {
 		return err
 	}
-	k.checkAll(ctx, chosen)
+	isShort := func(p *pair) bool { return !k.backlogOf(p.id).exists() }
+	k.checkAll(ctx, where(chosen, isShort))
+	k.checkAll(ctx, slices.DeleteFunc(chosen, isShort))
 	return nil
 }
 
@@ -154,10 +167,14 @@ func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []p
 func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipeline.Member, first, end int64) error {
 	r, id := k.run, cursorID(k.source.Name)
 	position := cmp.Or(r.service.entry(id).Cursor, &cursor{})
-	k.reader = newRecentReader(*position, chosen, min(keySeconds*r.rowsPerSecond, roundDifferences/2))
+	k.reader = recentReader{
+		brokers: r.cluster.Kafka(), topic: k.source.Topic(), first: first, end: end, position: *position,
+		keysMax: int64(min(keySeconds*r.rowsPerSecond, newKeysMax)),
+	}
+	counted := func(id tableID) int64 { return k.tasks[id].Recent.Changes() }
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := k.reader.read(ctx, r.cluster.Kafka(), k.source.Topic(), first, end); err != nil {
+	if err := k.reader.read(ctx, chosen, counted, r.cluster.now()); err != nil {
 		return err
 	}
 	var sinks, tables []string
@@ -178,8 +195,9 @@ func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipel
 func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
 	r := k.run
 	began, reads := time.Now(), map[string]verify.SourceReads{}
-	for _, p := range chosen {
-		if time.Since(began) > roundTime || backoff.Sleep(ctx, tablePause) != nil {
+	for i, p := range chosen {
+		isLate := i > 0 && p.id.table != chosen[i-1].id.table && time.Since(began) > roundTime
+		if isLate || backoff.Sleep(ctx, tablePause) != nil {
 			return
 		}
 		way := p.id.table
@@ -196,7 +214,7 @@ func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
 // check compares the changed keys of one copy.
 func (k *keyRound) check(ctx context.Context, p *pair, reads verify.SourceReads) {
 	task, keys := k.tasks[p.id], k.reader.tables[p.id.table]
-	reason := k.reader.leftOut(p.id.table, task.Recent.Changes())
+	reason := cmp.Or(keys.whole, keys.lacks)
 	if len(p.sources) > 1 {
 		reason = cmp.Or(reason, "the check does not follow the changes of joined tables")
 	}
@@ -225,7 +243,7 @@ func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceRead
 	defer cancel()
 	r.changes, r.sourceReads = map[tableID]*changes{p.id: &keys.changes}, reads
 	r.prove(ctx, []*pair{p}, time.Time{}, func(x result) { found = x })
-	o.Check = &control.KeyCheck{Keys: int64(len(keys.keys))}
+	o.Check = &control.KeyCheck{Keys: int64(len(keys.keys)), Trails: keys.backlog.exists()}
 	if found.Result == "" {
 		o.Verdict, o.Check.LeftToSweep = control.Failed, "the check has not ended in time"
 		return found, o
@@ -248,7 +266,7 @@ func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceRead
 // completeDifference counts as many rows of the copy as the limits of I10 need. An estimate could
 // be outdated, and a full count would be a scan.
 func (k *keyRound) completeDifference(ctx context.Context, found *result, d *control.Difference) {
-	d.Truncated = true
+	d.ByKeys, d.Truncated = d.ByKeys && !d.Truncated, true
 	if d.Total() > 0 {
 		found.Reason += " among the recently changed rows"
 		d.Summary = found.Reason
@@ -313,7 +331,11 @@ func (k *keyRound) finish(ctx context.Context) {
 }
 
 func (k *keyRound) release(ids []tableID) {
+	rest := map[tableID]backlog{}
+	for _, id := range ids {
+		rest[id] = k.backlogOf(id)
+	}
 	k.run.service.update(k.run.pipeline.Spec.Name, cursorID(k.source.Name), func(e *entry) {
-		e.Cursor, e.Visited = cmp.Or(e.Cursor, &cursor{}).release(ids), k.run.cluster.now()
+		e.Cursor, e.Visited = cmp.Or(e.Cursor, &cursor{}).release(rest), k.run.cluster.now()
 	})
 }

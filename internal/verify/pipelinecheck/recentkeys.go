@@ -1,10 +1,10 @@
 package pipelinecheck
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/format/change"
@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// The read goes back from the topic's end in growing windows of offsets. So it prefers the newest
-	// changes, and stops early in the rows of a first load.
+	// The read goes back from the topic's end in growing windows of offsets, so it prefers the newest
+	// changes.
 	windowFirst, windowGrowth = 64, 8
 	// topicBytesMax bounds the messages of one read. Each counts as messageOverhead more than its value.
 	topicBytesMax, messageOverhead = 64 << 20, 100
@@ -23,7 +23,7 @@ const (
 	// keysMin is the number of keys that each table gets, however many tables have changed.
 	keysMin = 20
 
-	reasonTooMany   = "more rows have changed than one check reads"
+	reasonTooMany   = "more rows have changed than verify.rows_per_second allows to check"
 	reasonTrimmed   = "Kafka no longer has the changes; see the pipeline's retention"
 	reasonScattered = "a step writes rows to other tables"
 	reasonInLoad    = "rows have changed during the first load"
@@ -37,6 +37,8 @@ type cursor struct {
 	Offset int64 `json:"offset"`
 	// Behind has the offset of the first unchecked change before Offset, by cursorKey.
 	Behind map[string]int64 `json:"behind,omitempty"`
+	// Backlogs has older unchecked changes, by cursorKey.
+	Backlogs map[string]backlog `json:"backlogs,omitempty"`
 }
 
 func cursorID(source string) tableID { return tableID{source: source, sink: source} }
@@ -51,89 +53,128 @@ func (c cursor) start(id tableID) int64 {
 	return c.Offset
 }
 
-// release returns the cursor after the checks of some copies.
-func (c cursor) release(ids []tableID) *cursor {
-	c.Behind = maps.Clone(c.Behind)
-	for _, id := range ids {
-		delete(c.Behind, cursorKey(id))
+// release returns the cursor after the checks of some copies, with their remaining backlogs.
+func (c cursor) release(checked map[tableID]backlog) *cursor {
+	next := &cursor{Offset: c.Offset, Behind: maps.Clone(c.Behind), Backlogs: map[string]backlog{}}
+	maps.Copy(next.Backlogs, c.Backlogs)
+	for id, rest := range checked {
+		delete(next.Behind, cursorKey(id))
+		next.Backlogs[cursorKey(id)] = rest
 	}
-	return &c
+	maps.DeleteFunc(next.Backlogs, func(_ string, b backlog) bool { return !b.exists() })
+	return next
 }
 
 // recentKeys has the changed keys of a table, for all its copies.
 type recentKeys struct {
 	changes
-	// lacks says why some of the read changes have no key here.
+	// counted is the number of new changes that a sink has reported.
+	counted int64
+	// skippedTo follows the last of the new changes that have exceeded the limit, or is 0.
+	skippedTo int64
+	backlog   backlog
+	// lacks says why some changes are neither among the keys nor in the backlog.
 	lacks string
 }
 
 // recentReader collects keys from a source's topic within fixed limits. It decodes only the messages
 // whose keys it keeps.
 type recentReader struct {
-	position cursor
-	tables   map[string]*recentKeys
-	codec    *change.Codec
-	// Each table may decode ownKeys changes, and then takes from sharedKeys.
-	ownKeys, sharedKeys int
-	bytes               int
-	sawLoad             bool
+	brokers kafka.Config
+	topic   string
+	// first and end are the topic's bounds.
+	first, end int64
+	position   cursor
+	// keysMax limits the newest changes. Half of it is divided among the tables, and they share the rest.
+	keysMax int64
 
-	// The read has covered the offsets from reached to end. stopped says why it has gone no further back.
-	reached, end int64
-	stopped      string
+	tables map[string]*recentKeys
+	codec  *change.Codec
+	// sharedKeys and bytes are the amounts that the newest changes have used.
+	sharedKeys int64
+	bytes      int
 	// firstNew has each table's first change from the position's Offset on.
 	firstNew map[string]int64
+	// isCut means that the read has not gone back to that offset.
+	isCut bool
 }
 
-// newRecentReader returns a reader of about keysMax keys for some copies.
-func newRecentReader(position cursor, pairs []*pair, keysMax int) *recentReader {
-	r := &recentReader{position: position, tables: map[string]*recentKeys{}, firstNew: map[string]int64{}}
-	for _, p := range pairs {
-		since := preparation{Offset: position.start(p.id)}
-		if known := r.tables[p.id.table]; known == nil || since.Offset < known.since.Offset {
-			r.tables[p.id.table] = &recentKeys{changes: changes{pair: p, since: since, keys: map[string]bool{}}}
-		}
-	}
-	r.ownKeys, r.sharedKeys = max(keysMin, keysMax/2/max(1, len(r.tables))), keysMax/2
-	return r
-}
-
-// read takes the results of topicBounds.
-func (r *recentReader) read(ctx context.Context, brokers kafka.Config, topic string, first, end int64) (err error) {
-	if r.codec, err = change.NewCodec(convert.Config{}); err != nil {
+// read collects the keys of some copies. counted returns a copy's number of new changes.
+func (r *recentReader) read(ctx context.Context, pairs []*pair, counted func(tableID) int64, now time.Time) error {
+	codec, err := change.NewCodec(convert.Config{})
+	if err != nil {
 		return err
 	}
-	if r.position.Offset > end { // Kafka has lost the topic's end
-		r.position = cursor{}
-	}
-	from := r.position.Offset
-	for _, t := range r.tables {
-		t.since.Offset = min(t.since.Offset, r.position.Offset)
-		from = min(from, t.since.Offset)
-	}
-	r.reached, r.end, r.stopped = end, end, reasonTrimmed
-	at := func(offset int64) map[kafka.TopicPartition]int64 {
-		return map[kafka.TopicPartition]int64{{Topic: topic}: offset}
-	}
-	for size := int64(windowFirst); r.reached > max(from, first); size *= windowGrowth {
-		start := max(from, first, r.reached-size)
-		err := kafka.ReadRange(ctx, brokers, kafka.ConsumerOptions{MaxBytes: fetchBytes}, at(start), at(r.reached), r.take)
-		switch {
-		case errors.Is(err, errReadEnough):
-			r.stopped = reasonTooMany
-			return nil
-		case errors.Is(err, kafka.ErrOutOfRange):
-			return nil
-		case err != nil:
+	r.codec, r.tables, r.firstNew = codec, map[string]*recentKeys{}, map[string]int64{}
+	isFirst := r.position.Offset == 0 || r.position.Offset > r.end // Kafka can lose a topic's end
+	if isFirst {
+		loadEnd, err := r.findLoadEnd(ctx)
+		if err != nil {
 			return err
 		}
-		r.reached = start
-		if r.sawLoad && r.position.Offset == 0 {
-			r.stopped = reasonInLoad
-			return nil
+		r.position = cursor{Offset: loadEnd}
+	}
+	from := r.position.Offset
+	for _, p := range pairs {
+		t := r.tables[p.id.table]
+		if t == nil {
+			t = &recentKeys{changes: changes{pair: p, since: preparation{Offset: r.end}, keys: map[string]bool{}}}
+			r.tables[p.id.table] = t
+		}
+		t.since.Offset, t.counted = min(t.since.Offset, r.position.start(p.id)), max(t.counted, counted(p.id))
+		t.backlog, from = t.backlog.union(r.position.Backlogs[cursorKey(p.id)]), min(from, t.since.Offset)
+	}
+	reached, err := r.readNewest(ctx, max(from, r.first))
+	if err != nil {
+		return err
+	}
+	for _, t := range r.tables {
+		rest := backlog{From: max(t.since.Offset, r.first), To: max(reached, t.skippedTo), Since: now}
+		switch {
+		case t.count >= t.counted && (isFirst || t.skippedTo == 0): // the older records are of no interest
+		case rest.exists():
+			t.backlog = t.backlog.union(rest)
+		case t.since.Offset < r.first:
+			t.lacks = reasonTrimmed
+		case isFirst && r.position.Offset > 0:
+			t.lacks = reasonInLoad
 		}
 	}
-	return nil
+	return r.readBacklogs(ctx, now)
+}
+
+func (r *recentReader) scan(ctx context.Context, from, to int64, each func(kafka.Fetched) error) error {
+	at := func(offset int64) map[kafka.TopicPartition]int64 {
+		return map[kafka.TopicPartition]int64{{Topic: r.topic}: offset}
+	}
+	return kafka.ReadRange(ctx, r.brokers, kafka.ConsumerOptions{MaxBytes: fetchBytes}, at(from), at(to), each)
+}
+
+// readNewest goes back from the topic's end, and returns the offset from which it has seen all records.
+func (r *recentReader) readNewest(ctx context.Context, from int64) (reached int64, err error) {
+	reached = r.end
+	for size := int64(windowFirst); reached > from && err == nil; size *= windowGrowth {
+		start := max(from, reached-size)
+		if err = r.scan(ctx, start, reached, r.take); err == nil {
+			reached = start
+		}
+	}
+	r.isCut = reached > max(r.first, r.position.Offset)
+	if errors.Is(err, errReadEnough) {
+		return reached, nil
+	}
+	return reached, err
+}
+
+// changedTable returns the table of a change from the log. It returns "" for an event, a tombstone,
+// a repair or a load.
+func changedTable(m *kafka.Fetched) string {
+	isRepair := tableevent.Has(m.Headers, connectors.ForHeader)
+	if m.Value == nil || isRepair || tableevent.OriginOf(m.Headers) != tableevent.OriginLog {
+		return ""
+	}
+	label, _ := tableevent.StreamOf(m)
+	return label.Table
 }
 
 func (r *recentReader) take(m kafka.Fetched) error {
@@ -141,65 +182,55 @@ func (r *recentReader) take(m kafka.Fetched) error {
 		return errReadEnough
 	}
 	r.bytes += len(m.Value) + messageOverhead
-	if m.Value == nil || tableevent.Has(m.Headers, connectors.ForHeader) { // an event, a tombstone or a repair
-		return nil
+	table := changedTable(&m)
+	if known, ok := r.firstNew[table]; m.Offset >= r.position.Offset && (!ok || m.Offset < known) {
+		r.firstNew[table] = m.Offset
 	}
-	if origin := tableevent.OriginOf(m.Headers); origin != tableevent.OriginLog {
-		r.sawLoad = r.sawLoad || origin == tableevent.OriginLoad
-		return nil
-	}
-	label, _ := tableevent.StreamOf(&m)
-	if known, ok := r.firstNew[label.Table]; m.Offset >= r.position.Offset && (!ok || m.Offset < known) {
-		r.firstNew[label.Table] = m.Offset
-	}
-	switch t := r.tables[label.Table]; {
+	switch t := r.tables[table]; {
 	case t == nil || m.Offset < t.since.Offset:
-	case t.count >= int64(r.ownKeys) && r.sharedKeys <= 0:
-		t.lacks = reasonTooMany
+	case t.count < max(keysMin, r.keysMax/2/int64(len(r.tables))):
+		r.takeRows(t, m)
+	case r.sharedKeys < r.keysMax/2:
+		r.sharedKeys += r.takeRows(t, m)
 	default:
-		r.takeRows(t, tableevent.Unwrap(m))
+		t.skippedTo = max(t.skippedTo, m.Offset+1)
 	}
 	return nil
 }
 
-func (r *recentReader) takeRows(t *recentKeys, m kafka.Fetched) {
+// takeRows adds the keys of a message, and returns their number.
+func (r *recentReader) takeRows(t *recentKeys, m kafka.Fetched) int64 {
 	defer r.codec.Recycle()
-	decoded, err := r.codec.Decode(&m)
+	decoded, err := r.codec.Decode(new(tableevent.Unwrap(m)))
 	if err != nil {
 		t.lacks = "a message is no change of rows"
 	}
-	key, own := t.pair.Key(), t.pair.Table.Table
+	key := t.pair.Key()
 	for i := range decoded.Changes {
-		one := &decoded.Changes[i]
-		if one.Table.Name != own.Name {
-			t.lacks = reasonScattered
-			continue
-		}
-		if t.add(one, key); t.count > int64(r.ownKeys) {
-			r.sharedKeys--
+		if one := &decoded.Changes[i]; one.Table.Name == t.pair.Table.Table.Name {
+			t.add(one, key)
+		} else {
+			t.count, t.lacks = t.count+1, reasonScattered
 		}
 	}
-}
-
-// leftOut says why the keys of a table do not cover the changes that its sink has counted, or returns "".
-func (r *recentReader) leftOut(table string, counted int64) string {
-	t := r.tables[table]
-	if r.reached > t.since.Offset && t.count < counted {
-		return cmp.Or(t.whole, t.lacks, r.stopped)
-	}
-	return cmp.Or(t.whole, t.lacks)
+	return int64(len(decoded.Changes))
 }
 
 // nextCursor returns the position after the read. The copies of each changed table stay behind until
 // their release. It drops the copies of other sinks and tables.
 func (r *recentReader) nextCursor(sinks, tables []string) *cursor {
-	next := &cursor{Offset: r.end, Behind: map[string]int64{}}
+	next := &cursor{Offset: r.end, Behind: map[string]int64{}, Backlogs: map[string]backlog{}}
 	for _, table := range tables {
 		for _, sink := range sinks {
 			key := cursorKey(tableID{sink: sink, table: table})
+			if b := r.position.Backlogs[key]; b.exists() {
+				next.Backlogs[key] = b
+			}
 			if offset, isBehind := r.position.Behind[key]; isBehind {
 				next.Behind[key] = offset
-			} else if offset, hasChanged := r.firstNew[table]; hasChanged {
+			} else if offset, hasChanged := r.firstNew[table]; r.isCut && (hasChanged || r.tables[table] != nil) {
+				next.Behind[key] = r.position.Offset
+			} else if hasChanged {
 				next.Behind[key] = offset
 			}
 		}

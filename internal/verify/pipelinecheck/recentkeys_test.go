@@ -2,7 +2,9 @@ package pipelinecheck
 
 import (
 	"fmt"
+	"maps"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/format/tableevent"
@@ -40,34 +42,48 @@ func TestRecentKeysFollowTheCursor(t *testing.T) {
 		}
 		must(producer.Commit(ctx))
 	}
-	var position cursor
+	position, now, seen := cursor{}, time.Now(), map[string]bool{}
 	expect := func(sink, table string, counted int64, keys int, reason string) *recentReader {
 		t.Helper()
 		p := &pair{id: tableID{sink: sink, table: table}, Pair: &pairing.Pair{From: &pairing.End{}, To: &pairing.End{}}}
 		p.Table.Table = &record.Table{Name: table, Columns: []record.Column{{Name: "id"}}, Key: []int{0}}
-		r := newRecentReader(position, []*pair{p}, 100)
-		first, last, err := topicBounds(ctx, brokers, "stream")
+		r := &recentReader{brokers: brokers, topic: "stream", position: position, keysMax: 100}
+		r.first, r.end, err = topicBounds(ctx, brokers, "stream")
 		must(err)
-		must(r.read(ctx, brokers, "stream", first, last))
-		if got := len(r.tables[table].keys); got != keys || r.leftOut(table, counted) != reason {
-			t.Errorf("got %d keys and %q, want %d and %q", got, r.leftOut(table, counted), keys, reason)
+		must(r.read(ctx, []*pair{p}, func(tableID) int64 { return counted }, now))
+		got := r.tables[table]
+		if len(got.keys) != keys || got.lacks != reason {
+			t.Errorf("got %d keys and %q, want %d and %q", len(got.keys), got.lacks, keys, reason)
 		}
-		position = *r.nextCursor([]string{"fast", "slow"}, []string{"a", "b"}).release([]tableID{p.id})
+		maps.Copy(seen, got.keys)
+		next := r.nextCursor([]string{"fast", "slow"}, []string{"a", "b"})
+		position = *next.release(map[tableID]backlog{p.id: got.backlog})
 		return r
 	}
 
 	write("a", 1000, kafka.Header{Key: tableevent.SnapshotHeader, Value: []byte("true")})
 	write("a", 3)
 	write("b", 2)
-	if r := expect("fast", "a", 3, 3, ""); r.reached != end-windowFirst {
-		t.Errorf("the read has gone back to offset %d of the load", r.reached)
+	if r := expect("fast", "a", 3, 3, ""); r.position.Offset != 1000 {
+		t.Errorf("the read has gone back to offset %d of the load", r.position.Offset)
 	}
 	write("a", 1)
 	expect("fast", "a", 1, 1, "")
 	expect("slow", "a", 4, 4, "")
 	expect("fast", "b", 2, 2, "")
-	write("a", 300)
-	expect("fast", "a", 300, 100, reasonTooMany)
+
+	clear(seen)
+	write("a", 500)
+	expect("fast", "a", 500, 264, "")
+	write("a", 1)
+	expect("fast", "a", 1, 201, "")
+	if expect("fast", "a", 0, 36, ""); len(seen) != 501 || len(position.Backlogs) > 0 {
+		t.Errorf("%d keys of a large update, and then %+v", len(seen), position)
+	}
+	write("a", 500)
+	expect("fast", "a", 500, 264, "")
+	now = now.Add(2 * backlogTime)
+	expect("fast", "a", 0, 0, reasonTooMany)
 
 	write("a", 2)
 	write("b", 1)
