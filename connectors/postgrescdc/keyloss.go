@@ -137,11 +137,11 @@ func (s *stream) watchKeys(ctx context.Context) error {
 			s.log.Debug("cannot check the published tables for lost keys", "err", err)
 			reasons, pause = keyLossReasons{}, probeEvery
 		case guarded:
-			pause = backoff.Align(probeEvery)
+			pause = probeEvery
 		case answered:
 			s.probes.receiver.Load().tell(true)
 		}
-		if err := backoff.Sleep(ctx, pause); err != nil {
+		if err := backoff.Sleep(ctx, backoff.Align(pause)); err != nil {
 			return err
 		}
 	}

@@ -538,17 +538,25 @@ func (h *Herder) nowhere(c *state.Connector) string {
 
 // Progress returns how far a connector's tasks are.
 func (h *Herder) Progress(name string) (*api.Progress, error) {
+	out, err := h.BriefProgress(name)
+	if err == nil {
+		out.Notices = h.noted(name)
+	}
+	return out, err
+}
+
+// BriefProgress is Progress without the connector's notices, which take most of its time.
+func (h *Herder) BriefProgress(name string) (*api.Progress, error) {
 	c, err := h.connector(name)
 	if err != nil {
 		return nil, err
 	}
 	units := h.units(c)
 	out := &api.Progress{
-		Name:    name,
-		Type:    typeOf(c),
-		State:   units[state.PlanningHalf].state,
-		Tasks:   h.taskProgress(c, units),
-		Notices: h.noted(name),
+		Name:  name,
+		Type:  typeOf(c),
+		State: units[state.PlanningHalf].state,
+		Tasks: h.taskProgress(c, units),
 	}
 	if p, ok := connectors.Lookup(c.Config[config.ConnectorClass]); ok {
 		out.Type = string(p.Kind)

@@ -90,6 +90,12 @@ func (c pipelineCluster) Load(name string) (list []*pipeline.Pipeline) {
 	return list
 }
 
+// Index returns the Raft index of the last command.
+func (c pipelineCluster) Index() (index uint64) {
+	c.h.c.View(func(s *state.State) { index = s.Index() })
+	return index
+}
+
 // pipelinesOf returns the pipeline with a name, or all pipelines if the name is empty.
 func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
 	var selected []*commandv1.Pipeline

@@ -22,7 +22,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 		Self: n.id, Cluster: jobWorkers{n.coord, n.version}, Leader: n.setUpLeaderEnd, Worker: n.setUpWorkerEnd, Log: log,
 	}
 	s := pipelinecheck.New(pipelinecheck.Cluster{
-		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.Progress, Signal: h.Signal,
+		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.BriefProgress, Signal: h.Signal,
 		Node: n.id, Workers: n.jobs, Status: pipelines.Status,
 		MarkCutover: pipelines.MarkCutover, Store: results.Put, Log: log, Draft: pipelines.Draft,
 		Kafka: pipelines.Kafka, StopConnector: pipelines.StopConnector, SetState: h.SetTarget,

@@ -32,15 +32,22 @@ func (w *watcher) chores() []supervisor.Chore {
 	var topics trimmer
 	var padded paddingWatch
 	var oldRows oldRowUpgrade
+	var changed cachedPipeline
 	observed := func(run func(context.Context, *supervisor.Supervisor, observation)) supervisor.Chore {
+		var cached cachedPipeline
 		return supervisor.Chore{Pause: choreEvery, Run: func(ctx context.Context, sup *supervisor.Supervisor) {
-			if p, err := w.service.Get(w.name); err == nil {
+			if p, err := cached.get(w.service, w.name); err == nil {
 				run(ctx, sup, w.service.observe(p))
 			}
 		}}
 	}
 	return []supervisor.Chore{
-		{Pause: choreEvery, Run: w.finishChange},
+		{Pause: choreEvery, Run: func(ctx context.Context, sup *supervisor.Supervisor) {
+			p, err := changed.get(w.service, w.name)
+			if err != nil || p.Changing() || len(w.board.warningsOf(changeChore)) > 0 {
+				w.finishChange(ctx, sup)
+			}
+		}},
 		observed(func(_ context.Context, sup *supervisor.Supervisor, o observation) {
 			w.noteProblems(o)
 			w.board.setOverdue(sup.Overdue())
@@ -55,9 +62,7 @@ func (w *watcher) chores() []supervisor.Chore {
 			if err := w.service.endReplays(ctx, o.Pipeline); err != nil {
 				w.log.Debug("cannot check the progress of a replay", "err", err)
 			}
-			// The lock keeps the records that a request has just chosen for a replay.
-			trim := func() error { return topics.trim(ctx, w.service.cluster, o, time.Now()) }
-			if err := w.service.ifUnchanged(ctx, o.Pipeline, trim); err != nil && ctx.Err() == nil {
+			if err := topics.trimIfDue(ctx, w.service, o); err != nil && ctx.Err() == nil {
 				w.log.Warn("cannot delete the records that all readers have passed", "err", err)
 			}
 			w.board.setWarnings(trimChore, topics.problems())

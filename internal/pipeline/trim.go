@@ -65,14 +65,19 @@ type mark struct {
 	passed map[string]int64
 }
 
-func (t *trimmer) trim(ctx context.Context, c Cluster, o observation, now time.Time) error {
-	retention := o.retention()
+func (t *trimmer) trimIfDue(ctx context.Context, s *Service, o observation) error {
+	retention, now := o.retention(), time.Now()
 	if retention == 0 {
 		t.refusal = nil
 	}
 	if retention == 0 || now.Sub(t.last) < retention/marksPerRetention || !o.needsNoEarlierRecords() {
 		return nil
 	}
+	// The lock keeps the records that a request has just chosen for a replay.
+	return s.ifUnchanged(ctx, o.Pipeline, func() error { return t.trim(ctx, s.cluster, o, now) })
+}
+
+func (t *trimmer) trim(ctx context.Context, c Cluster, o observation, now time.Time) error {
 	t.last = now
 	ctx, cancel := context.WithTimeout(ctx, cleanTime)
 	defer cancel()
@@ -86,7 +91,7 @@ func (t *trimmer) trim(ctx context.Context, c Cluster, o observation, now time.T
 		return err
 	}
 	maps.DeleteFunc(passed, func(topic string, _ int64) bool { return len(c.Readers(topic)) > 0 })
-	due := t.due(mark{now, passed}, retention)
+	due := t.due(mark{now, passed}, o.retention())
 	for _, topic := range slices.Sorted(maps.Keys(due)) {
 		err = cmp.Or(err, admin.DeleteRecords(ctx, topic, map[int32]int64{0: due[topic]}))
 	}

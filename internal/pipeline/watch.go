@@ -26,14 +26,15 @@ type watcher struct {
 	checks  Checks
 	log     *slog.Logger
 	board   *board
-	// rules, limits and the latest observation belong to the supervisor's lock.
+	// The fields below belong to the supervisor's lock.
 	rules  *rulebook
 	limits sweepLimits
 	latest observation
+	cached cachedPipeline
 }
 
 func (w *watcher) Observe() (view control.View, revision string, exists bool) {
-	p, err := w.service.Get(w.name)
+	p, err := w.cached.get(w.service, w.name)
 	if err != nil {
 		return view, "", false
 	}

@@ -122,13 +122,13 @@ func (s *Supervisor) loop(ctx context.Context) {
 	for ctx.Err() == nil {
 		pause, least := idlePause, time.Duration(0)
 		s.guard(func() { pause, least = s.round(ctx) })
-		due := backoff.Tick(pause)
-		_ = backoff.Sleep(ctx, least) // the loop checks ctx
+		earliest := time.Now().Add(least)
 		select {
 		case <-s.wake:
-		case <-due:
+		case <-backoff.Tick(pause):
 		case <-ctx.Done():
 		}
+		_ = backoff.Sleep(ctx, time.Until(earliest)) // the loop checks ctx
 	}
 }
 

@@ -55,7 +55,7 @@ func (w upkeep) unblockTables(ctx context.Context) {
 	var kept keptSurvey
 	defer kept.close()
 	installations := installationWatch{settled: w.pipeline.Returns}
-	for pause := schemaPause; backoff.Sleep(ctx, time.Second) == nil && !w.cutOver(name); {
+	for pause := schemaPause; backoff.Sleep(ctx, backoff.Align(time.Second)) == nil && !w.cutOver(name); {
 		suspended := w.cluster.suspendedTables(w.pipeline)
 		if !maps.EqualFunc(seen, suspended, slices.Equal) {
 			seen, pause = suspended, schemaPause

@@ -32,6 +32,7 @@ const (
 // may be waiting for a table that needs such a change.
 func (w upkeep) followSchemas(ctx context.Context) {
 	if w.pipeline.CutOver || !slices.ContainsFunc(w.pipeline.Spec.Targets, isForApplication) {
+		<-ctx.Done() // until the pipeline changes
 		return
 	}
 	surveyed := w.cluster.activity(w.pipeline)
@@ -65,7 +66,8 @@ func (w upkeep) followSchemas(ctx context.Context) {
 		if isOutdated && began.After(until) {
 			return
 		}
-		if backoff.Sleep(ctx, min(schemaPauseMax, max(schemaPause, schemaShare*time.Since(began)))) != nil {
+		pause := min(schemaPauseMax, max(schemaPause, schemaShare*time.Since(began)))
+		if backoff.Sleep(ctx, backoff.Align(pause)) != nil {
 			return
 		}
 	}
