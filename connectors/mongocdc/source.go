@@ -358,7 +358,11 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	n := &snapshot{set: t.stream.set, client: t.client}
-	end, err := t.end.Get(ctx, n.now)
+	read := n.now
+	if t.stream.listener.listening.Load() { // each new end costs the resting feed a read
+		read = func(ctx context.Context) (place, error) { return t.end.Get(ctx, n.now) }
+	}
+	end, err := read(ctx)
 	if err != nil {
 		return false, err
 	}

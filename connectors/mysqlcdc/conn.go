@@ -50,7 +50,7 @@ func (s *settings) dial(ctx context.Context) (*conn, error) {
 	if err != nil {
 		return nil, s.explain("connect to "+s.addr(), err)
 	}
-	out := &conn{c: c}
+	out := &conn{c: c, hasOldSyntax: strings.Contains(c.GetServerVersion(), "MariaDB")}
 	if err := out.exec(ctx, sessionSetup); err != nil {
 		out.close()
 		return nil, err

@@ -15,7 +15,8 @@ import (
 type prober struct {
 	set  *settings
 	conn *idle.Conn[*conn]
-	end  cdc.LogEnd[logPos]
+	// status is the last result of logStatus.
+	status cdc.LogEnd[[]string]
 }
 
 func newProber(s *settings) *prober {
@@ -36,12 +37,11 @@ func (p *prober) probe(ctx context.Context) (result string, err error) {
 		if err != nil {
 			return err
 		}
-		status, err := c.logStatus(ctx)
+		status, err := p.status.Get(ctx, c.logStatus)
 		if err != nil {
 			return err
 		}
 		if len(status) >= 4 {
-			p.end.Note(logPos{status[0], atoi(status[1])})
 			status = status[2:4]
 		}
 		tables, err := p.listTables(ctx, c)
@@ -68,13 +68,15 @@ func (p *prober) listTables(ctx context.Context, c *conn) ([][]string, error) {
 	return rows, err
 }
 
-// recentEnd returns an end of the binlog from the last seconds.
-func (p *prober) recentEnd(ctx context.Context) (logPos, error) {
-	return p.end.Get(ctx, func(ctx context.Context) (end logPos, err error) {
-		err = p.conn.Use(ctx, func(c *conn) (err error) {
-			end, _, err = c.logEnd(ctx)
-			return err
-		})
-		return end, err
+// readEnd returns the end of the binlog.
+func (p *prober) readEnd(ctx context.Context) (end logPos, err error) {
+	err = p.conn.Ask(ctx, func(ctx context.Context, c *conn) error {
+		status, err := c.logStatus(ctx)
+		if err == nil {
+			p.status.Note(status)
+			end, _, err = parseLogStatus(status)
+		}
+		return err
 	})
+	return end, err
 }

@@ -141,6 +141,10 @@ func (c *conn) logEnd(ctx context.Context) (logPos, string, error) {
 	if err != nil {
 		return logPos{}, "", err
 	}
+	return parseLogStatus(row)
+}
+
+func parseLogStatus(row []string) (logPos, string, error) {
 	if len(row) < 2 {
 		return logPos{}, "", fmt.Errorf("the server reports no binlog position; check that log_bin is on")
 	}

@@ -366,5 +366,5 @@ func (t *source) Backlog(ctx context.Context) (bool, error) {
 	if t.Complete() || t.stream == nil {
 		return false, nil
 	}
-	return cdc.StandsStill(ctx, t.stream.place, t.stream.watch.prober.recentEnd)
+	return cdc.StandsStill(ctx, t.stream.place, t.stream.watch.prober.readEnd)
 }

@@ -82,7 +82,7 @@ func (p *probes) renew(ctx context.Context) error {
 }
 
 func (p *probes) readEnd(ctx context.Context) (end lsn, err error) {
-	err = p.primary.Use(ctx, func(c *conn) error {
+	err = p.primary.Ask(ctx, func(ctx context.Context, c *conn) error {
 		row, err := c.one(ctx, "SELECT pg_current_wal_flush_lsn()")
 		if err == nil {
 			end, err = parseLSN(row[0])

@@ -150,7 +150,7 @@ func (s *stream) watchSlot(ctx context.Context) error {
 	told := false
 	for {
 		var slot *slotInfo
-		err := s.probes.slotServer.Use(ctx, func(c *conn) (err error) {
+		err := s.probes.slotServer.Ask(ctx, func(ctx context.Context, c *conn) (err error) {
 			slot, err = c.slot(ctx, s.set.slot)
 			return err
 		})

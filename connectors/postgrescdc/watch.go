@@ -147,6 +147,10 @@ func (s *stream) catchUp(ctx context.Context) error {
 func (s *stream) checkTables(ctx context.Context, publish bool) (v *survey, err error) {
 	s.checking.Lock()
 	defer s.checking.Unlock()
+	ping := func(ctx context.Context, c *conn) error { return c.exec(ctx, "SELECT 1") }
+	if err := s.probes.primary.Ask(ctx, ping); err != nil { // a survey has no time limit
+		return nil, err
+	}
 	err = s.probes.primary.Use(ctx, func(c *conn) (err error) {
 		v, err = s.checkTablesOn(ctx, c, publish)
 		return err

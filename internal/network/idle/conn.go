@@ -13,6 +13,8 @@ const (
 	LoginEvery = 65 * time.Second
 	// patience is how long a caller waits for a connection in use, before it opens another one.
 	patience = time.Second
+	// answerWithin is how long Ask trusts a silent connection.
+	answerWithin = 2 * time.Second
 )
 
 // Conn keeps one connection between checks. It is safe for concurrent use.
@@ -47,6 +49,23 @@ func (k *Conn[C]) Use(ctx context.Context, f func(C) error) error {
 		_, err = k.run(ctx, c, f)
 	}
 	return err
+}
+
+// Ask is Use for a statement that takes no time. It also replaces a connection that has gone silent,
+// as behind a firewall that has forgotten it.
+func (k *Conn[C]) Ask(ctx context.Context, f func(context.Context, C) error) error {
+	isSilent := false
+	err := k.Use(ctx, func(c C) error {
+		brief, cancel := context.WithTimeout(ctx, answerWithin)
+		defer cancel()
+		err := f(brief, c)
+		isSilent = err != nil && brief.Err() != nil
+		return err
+	})
+	if !isSilent || ctx.Err() != nil {
+		return err
+	}
+	return k.Use(ctx, func(c C) error { return f(ctx, c) })
 }
 
 func (k *Conn[C]) run(ctx context.Context, c C, f func(C) error) (lost bool, err error) {

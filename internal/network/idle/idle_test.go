@@ -80,6 +80,15 @@ func TestConn(t *testing.T) {
 			t.Error("Renew hides a refused login")
 		}
 		use("after a refused login", query, 3, 1)
-		use("closed during a use", func(int) error { k.Close(); return nil }, 3, 0)
+		refusal = nil
+		if err := k.Ask(t.Context(), func(ctx context.Context, c int) error {
+			if c <= 3 {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}); err != nil {
+			t.Errorf("a silent connection is not replaced: %v", err)
+		}
+		use("closed during a use", func(int) error { k.Close(); return nil }, 4, 0)
 	})
 }

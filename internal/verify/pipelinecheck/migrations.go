@@ -128,7 +128,9 @@ func (w upkeep) unblock(
 			found, severity = refused, api.SeverityWarning
 		}
 		if w.pipeline.FollowsMigrations() {
-			_, missing, err := sink.CheckMigrations(ctx, copiesOf(pairs)) // the connectors report a server that is away
+			bounded, cancel := context.WithTimeout(ctx, probeTimeout)
+			_, missing, err := sink.CheckMigrations(bounded, copiesOf(pairs)) // the connectors report a server that is away
+			cancel()
 			found, keeps = append(found, missing...), keeps && err == nil
 		}
 		problems = append(problems, problemsOf(found, severity, target.Part)...)
