@@ -40,12 +40,17 @@ func (c *Comparison) newPredictor(ctx context.Context) (*predictor, error) {
 	for i := steps.keys; i < len(steps.columns); i++ {
 		name, form := steps.columns[i].Name, steps.pairs[i]
 		own := find(stored, name)
-		switch mask, isMasked := p.Masks[name]; {
-		case slices.Contains(p.Outputs, name):
+		if slices.Contains(p.Outputs, name) {
 			p.table.columns[i], p.outputs = p.table.expression("NULL"), append(p.outputs, i)
-		case own != nil && isMasked && form.kind == asText:
+			continue
+		}
+		// Messages have only the text of some types, such as money. Any column can be read in that form.
+		switch mask, isMasked := p.Masks[name]; {
+		case own == nil, isMasked && form.kind != asText:
+			return nil, nil
+		case isMasked:
 			p.table.columns[i] = p.table.masked(own, mask)
-		case own != nil && !isMasked && c.pair(own, new(*c.sides[1].columns[i])).kind == form.kind:
+		case form.kind == asText, c.pair(own, new(*c.sides[1].columns[i])).kind == form.kind:
 			p.table.columns[i] = own
 		default:
 			return nil, nil

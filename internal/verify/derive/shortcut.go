@@ -42,7 +42,7 @@ func (r *Route) shortcut(t *table, results []record.Column) *verify.Shortcut {
 	var inputs []verify.Input
 	for _, c := range t.Table.Columns {
 		read, written := slices.Contains(e.reads, c.Name), slices.Contains(e.writes, c.Name)
-		kept, legible := hasColumn(results, c.Name), slices.Contains(inputFamilies, c.Family)
+		kept, legible := hasColumn(results, c.Name), isLegible(&c)
 		switch added := slices.Contains(r.source.Source.Added, c.Name); {
 		case added && !read && !written:
 		case added || !r.source.Captures(t.Table, c.Name): // the table lacks the steps' input
@@ -62,6 +62,12 @@ func (r *Route) shortcut(t *table, results []record.Column) *verify.Shortcut {
 	}
 	e.inputs = inputs
 	return &verify.Shortcut{Inputs: inputs, Outputs: e.writes, Evaluate: e.evaluate}
+}
+
+// isLegible reports whether inputValue gives a column's values as a message does.
+func isLegible(c *record.Column) bool {
+	inMessage := change.Column(c.Name, c.Type)
+	return slices.Contains(inputFamilies, c.Family) && change.TypeOf(&inMessage) == change.TypeOf(c)
 }
 
 // hidesNull reports whether a mapping can get null for a value that is not NULL in the table.
