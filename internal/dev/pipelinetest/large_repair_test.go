@@ -28,6 +28,8 @@ func TestRepairMovesLittle(t *testing.T) {
 		{"mask", "postgres", `steps: [{mapping: 'row.change("s", "***")'}]`, "'***'"},
 		{"hash", "postgres", `steps: [{mapping: 'row.change("s", sha256(row.s))'}]`, "repeat('x', 64)"},
 		{"partial", "postgres", `steps: [{mapping: 'row.change("s", row.s.substring(0, 2) + "*")'}]`, "'ro*'"},
+		// With key, all rows pass through the step, as behind a function.
+		{"unpredicted", "postgres", `steps: [{mapping: 'row.change("s", key.id > 0 ? "***" : "")'}]`, "'***'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			source := sourceServer(t, c.kind)(t)
