@@ -61,7 +61,8 @@ func TestRank(t *testing.T) {
 func TestNewWorkerTakesOnlyItsShare(t *testing.T) {
 	workers, moved := []Worker{usable("a"), usable("b"), usable("c")}, 0
 	for i := range 300 {
-		before, after := rank(workers[:2], strconv.Itoa(i), leader, nil)[0], rank(workers, strconv.Itoa(i), leader, nil)[0]
+		key := strconv.Itoa(i)
+		before, after := rank(workers[:2], key, leader, nil)[0], rank(workers, key, leader, nil)[0]
 		if after == "c" {
 			moved++
 		} else if before != after {
@@ -193,7 +194,8 @@ func TestBackgroundJobWaitsForWorker(t *testing.T) {
 		w.left.Store("a", nil)
 		time.AfterFunc(10*time.Minute, w.left.Clear)
 		var node string
-		if err := w.Run(t.Context(), request, func(j *Job) error { node = j.Node; return nil }); err != nil || node != "a" {
+		err := w.Run(t.Context(), request, func(j *Job) error { node = j.Node; return nil })
+		if err != nil || node != "a" {
 			t.Errorf("the job has run on %s: %v", node, err)
 		}
 	})
@@ -251,7 +253,9 @@ func TestCallResults(t *testing.T) {
 		if _, err := testWork.Ask(l, None{}); err == nil {
 			t.Error("a panic has given no error")
 		}
-		w.work = func(context.Context, *Link, string) (string, error) { return "part", fault.New(fault.NotFound, "gone") }
+		w.work = func(context.Context, *Link, string) (string, error) {
+			return "part", fault.New(fault.NotFound, "gone")
+		}
 		if out, err := testWork.Ask(l, None{}); out != "part" || fault.KindOf(err) != fault.NotFound {
 			t.Errorf("a failed call has returned %q, %v", out, err)
 		}
