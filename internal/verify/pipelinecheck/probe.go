@@ -166,7 +166,7 @@ func (w upkeep) probeEach(ctx context.Context, e *end, known map[tableID]*probe)
 		}
 		now := probeCopy(ctx, e.DB, before.Schema, before.Table)
 		// A comparison may have replaced the entry's probe, or removed the entry.
-		if !now.replaces(before) || w.entry(id).Probe != before {
+		if stored := w.entry(id).Probe; !now.replaces(before) || stored == nil || *stored != *before {
 			continue
 		}
 		w.update(w.pipeline.Spec.Name, id, func(e *entry) { e.Probe = now })
