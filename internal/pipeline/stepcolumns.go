@@ -22,7 +22,11 @@ func (d *definition) withStepColumns(members []Member) (_ []Member, changed bool
 		if m.Role != api.RoleSource || !m.AsSource().Records || m.Config[config.StepColumns] != "" {
 			continue
 		}
-		if uses := d.columnUses(); len(uses) > 0 {
+		uses := d.columnUses()
+		if m.Config[config.TableComplete] != "" {
+			uses = append(uses, d.subsetUses(members)...)
+		}
+		if len(uses) > 0 {
 			text, _ := json.Marshal(uses) // it has only JSON's types
 			members[i].Config = maps.Clone(m.Config)
 			members[i].Config[config.StepColumns], changed = string(text), true
@@ -35,17 +39,12 @@ func (d *definition) withStepColumns(members []Member) (_ []Member, changed bool
 func (d *definition) columnUses() []tabular.Use {
 	var shared useFinder
 	uses := shared.follow(stepsOf(anySource, "", d.spec.Steps))
-	needsDeletes := false
 	for _, t := range d.targets {
 		own := shared
 		own.tables = t.Tables
 		uses = append(uses, own.follow(t.allSteps(anySource))...)
-		needsDeletes = needsDeletes || own.needsDeletes || t.endpoint.Target.Events || t.endpoint.Target.Log
 	}
-	for i := range uses {
-		uses[i].Filters = uses[i].Filters && !needsDeletes
-	}
-	return slices.DeleteFunc(uses, func(u tabular.Use) bool { return !u.All && !u.Filters && len(u.Columns) == 0 })
+	return slices.DeleteFunc(uses, func(u tabular.Use) bool { return !u.All && len(u.Columns) == 0 })
 }
 
 // useFinder follows the columns of sources through a chain of steps.
@@ -57,8 +56,6 @@ type useFinder struct {
 	opaque bool
 	// joined is true if earlier steps have copied columns between tables.
 	joined bool
-	// needsDeletes is true after a function, join or sum. A reload is too costly to replace their deletes.
-	needsDeletes bool
 }
 
 func (f *useFinder) follow(steps []Step) (uses []tabular.Use) {
@@ -71,12 +68,11 @@ func (f *useFinder) follow(steps []Step) (uses []tabular.Use) {
 		switch expression := step.Keys[keyMapping] + step.Keys[selectPrefix+"when"]; {
 		case step.Keys[keyJoinTable] != "" || step.Keys[keySumTable] != "":
 			uses = append(uses, operatorUses(step)...)
-			f.needsDeletes = true
 		case expression != "":
 			uses = append(uses, f.expressionUse(tables, expression))
 		case runsFunction(step.Keys):
 			uses = append(uses, tabular.Use{Tables: tables, All: true})
-			f.opaque, f.needsDeletes = true, true
+			f.opaque = true
 		}
 		if f.joined && len(uses) > count { // the columns may come from any table
 			uses = append(uses, tabular.Use{All: uses[count].All, Columns: uses[count].Columns})
@@ -130,9 +126,7 @@ func (f *useFinder) expressionUse(tables, expression string) tabular.Use {
 			use.Compared[name] = typ
 		}
 	}
-	m, err := mapping.Compile(expression, sampleCostMax)
-	use.Filters = err == nil && m.IsFilter()
-	if err == nil && !m.IsFilter() {
+	if m, err := mapping.Compile(expression, sampleCostMax); err == nil && !m.IsFilter() {
 		f.edited, f.opaque = slices.Concat(f.edited, names), f.opaque || all
 		// A mask has its own check of renames.
 		use.Required = slices.DeleteFunc(use.Required, func(name string) bool {

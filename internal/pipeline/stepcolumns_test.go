@@ -40,26 +40,28 @@ func TestColumnUses(t *testing.T) {
 	}
 }
 
-func TestSourceKnowsOfFilteredCopies(t *testing.T) {
+func TestSubsetsOfCopies(t *testing.T) {
 	t.Parallel()
-	const filter, mirror = "{mapping: 'row.a == 5'}", "{url: 'postgres://u@db/copy'}"
-	for _, c := range []struct {
-		steps, targets string
-		want           bool
-	}{
-		{filter, mirror, true},
-		{"", "{url: 'postgres://u@db/copy', steps: [" + filter + "]}", true},
-		{`{mapping: 'row.change("a", row.b)'}`, mirror, false},
-		{filter + ", {function: f}", mirror, false},
-		{filter, "{url: 'https://hook/a'}", false},
+	const filter, mask = "{mapping: 'row.a == 5'}", `{mapping: 'row.change("a", null)'}`
+	for steps, want := range map[string]string{
+		mask:                                  "",
+		mask + "," + filter:                   "2 false;",
+		filter + ", {function: f}":            "1 false;",
+		"{function: f}," + filter:             "1 true;",
+		"{mapping: 'row.active'}":             "1 false;",
+		"{mapping: 'row.a > 1 ? row : drop'}": "1 false;",
 	} {
-		d, err := define(mustParse(t, fmt.Sprintf("{pipeline: p, sources: [{url: 'file:///in/t.csv'}], steps: [%s], "+
-			"targets: [%s]}", c.steps, c.targets)))
+		d, err := define(mustParse(t, "{pipeline: p, sources: [{url: 'file:///in/t.csv'}], steps: ["+steps+"], "+
+			"targets: [{name: a, url: 'postgres://u@db/copy'}, {name: b, url: 'https://hook/a'}]}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := d.columnUses()[0].Filters; got != c.want {
-			t.Errorf("%s %s: got %t", c.steps, c.targets, got)
+		var got strings.Builder
+		for _, u := range d.subsetUses(d.expand(newLayout("", ""))) {
+			fmt.Fprint(&got, len(u.Subset.Mappings), u.Subset.Estimated, ";")
+		}
+		if got.String() != want {
+			t.Errorf("%s: got %q, want %q", steps, &got, want)
 		}
 	}
 }

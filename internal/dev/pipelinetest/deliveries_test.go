@@ -259,3 +259,84 @@ func TestShortDeliveryAsks(t *testing.T) {
 		s.requireIn(second, all)
 	}
 }
+
+func TestFilteredCopiesOfDeliveriesAsk(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	n, dir, lake := startNode(t), t.TempDir(), t.TempDir()
+	whole, part, joined := postgresDatabase(t, ""), postgresDatabase(t, ""), postgresDatabase(t, "")
+	deliver := func(rows int) {
+		lines := []string{"id,g\n"}
+		for id := range rows {
+			lines = append(lines, fmt.Sprintf("%d,%d\n", id, id/170))
+		}
+		check(t, os.WriteFile(dir+"/next", []byte(strings.Join(lines, "")), 0o600))
+		check(t, os.Rename(dir+"/next", dir+"/t.csv"))
+	}
+	expectRows := func(inWhole, inPart, inJoined string) {
+		t.Helper()
+		whole.expect(t, "SELECT count(*) FROM t", inWhole)
+		part.expect(t, "SELECT count(*) FROM t", inPart)
+		part.expect(t, "SELECT coalesce(sum(row_count), 0) FROM totals", inPart)
+		joined.expect(t, "SELECT count(*) FROM t", inJoined)
+	}
+	awaitQuestions := func(inWhole string) {
+		t.Helper()
+		n.awaitStatus("p", ".t --target part", ".totals --target part", "--target joined")
+		testkit.Eventually(t, time.Minute, "the deletes reach the whole copy", func() error {
+			return whole.db.QueryRow("SELECT 1 FROM t HAVING count(*)=" + inWhole).Scan(new(int))
+		})
+	}
+	service := n.deployPaid("paid")
+	deliver(200)
+	n.apply(fmt.Sprintf(`{pipeline: p,
+		sources: [{url: "file://%s/*.csv?file.minimum.age.ms=100", table: t, key: [id], complete: all}],
+		targets: [{name: whole, url: %q}, {name: log, url: "kafka:///${table}"}, {name: lake, url: "file://%s?format=jsonl"},
+			{name: part, url: %q, steps: [{mapping: 'row.with("h", row.g + 1)'}, {mapping: "row.h == 2 && row.id > 0"},
+				{function: paid}, {sum: {table: t, by: [g]}}]},
+			{name: joined, url: %q, steps: [{join: {table: t, with: {up: {table: t, on: g=id, as: object}}}},
+				{mapping: "row.g == 1"}]}]}`, dir, whole.url(), lake, part.url(), joined.url()))
+	n.wait("p")
+	service.calls.Store(0)
+	deliver(197)
+	n.wait("p")
+	expectRows("197", "27", "27")
+	if calls := service.calls.Load(); calls > 0 {
+		t.Errorf("three deletes have caused %d calls", calls)
+	}
+
+	deliver(170)
+	awaitQuestions("170")
+	expectRows("170", "27", "27")
+	n.Kill()
+	deliver(197)
+	n.start()
+	n.wait("p")
+	expectRows("197", "27", "27")
+
+	deliver(175)
+	awaitQuestions("175")
+	expectRows("175", "27", "27")
+	output(t, n.pipeline("confirm", "p", "--target", "part"))
+	output(t, n.pipeline("keep", "p", "--target", "joined"))
+	n.wait("p")
+	expectRows("175", "5", "27")
+
+	const changes = 200 + 3 + 27 + 27 + 22
+	if got := len(n.topicChanges("t")); got != changes {
+		t.Errorf("the topic has %d changes, want %d", got, changes)
+	}
+	files, err := filepath.Glob(lake + "/*/*/*.jsonl")
+	check(t, err)
+	written := 0
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		check(t, err)
+		for _, op := range "rcud" {
+			written += strings.Count(string(text), fmt.Sprintf(`"__op":"%c"`, op))
+		}
+	}
+	if written != changes {
+		t.Errorf("the files have %d changes, want %d", written, changes)
+	}
+}

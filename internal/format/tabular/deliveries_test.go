@@ -144,7 +144,7 @@ func TestRowsWithoutKeyAcrossCrashes(t *testing.T) {
 		written += len(b.State)
 	}
 	f.restart(keys...)
-	f.expectCounts("create:20 delete:30")
+	f.expectCounts("create:20 reload:32 reload-begun:1 reload-ended:1")
 }
 
 // pagedAPI serves two items a page, in all modes.

@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/format/versioned"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -27,6 +29,10 @@ type delivered struct {
 	Spared int64 `json:"spared,omitempty"`
 	// Withholding is true during such a sweep. After a crash, its remaining rows could seem few.
 	Withholding bool `json:"withholding,omitempty"`
+	// Excepted lists the sinks that skip the deletes of the running sweep, for the same reason.
+	Excepted string `json:"excepted,omitempty"`
+	// Subsets is the subsets.version of all entries, or 0 if their versions may differ.
+	Subsets uint32 `json:"subsets,omitempty"`
 }
 
 type phase int
@@ -46,6 +52,7 @@ type differ struct {
 	t       *task
 	fetcher fetcher
 	ledger  ledger
+	subsets subsets
 	phase   phase
 	// due is the time of the next round, and earliest that of an urgent one.
 	due, earliest time.Time
@@ -85,6 +92,7 @@ func openDiffer(ctx context.Context, t *task, source versioned.Source) (*differ,
 	}
 	return &differ{
 		t: t, ledger: ledger{store: store}, fetcher: fetcher{reader: reader, results: make(chan fetched)},
+		subsets: newSubsets(t.uses, t.onlyTable(), t.newRowTest),
 	}, nil
 }
 
@@ -174,6 +182,9 @@ func (d *differ) begin(ctx context.Context, b *connectors.Batch, listed []versio
 	if last.Version != "" {
 		last.Version, t.unsaved = "", true
 	}
+	if last.Subsets != d.subsets.version {
+		last.Subsets, t.unsaved = 0, true
+	}
 	n := len(d.applied)
 	hasMore := n > 0 && n < len(parts) && slices.Equal(parts[:n], d.applied)
 	d.continues, d.applied = hasMore && d.load == nil && !d.flawed, nil
@@ -227,7 +238,7 @@ func (d *differ) wasRefused(r record.Record) bool {
 	}
 	d.flawed = true
 	sum := xxh3.Hash128(bad.Text)
-	return !d.ledger.observe(fmt.Sprint(refusedPrefix, sum), sum, "").changed
+	return !d.ledger.observe(fmt.Sprint(refusedPrefix, sum), sum, "", 0).changed
 }
 
 // addRow writes a changed row. A reload also gets all rows, which the other sinks skip.
@@ -246,12 +257,15 @@ func (d *differ) addRow(b *connectors.Batch, table *table, e *record.ChangeEvent
 	if t.complete != "" {
 		key = encodeKey(table.shape, e.After)
 	}
-	v := d.ledger.observe(id, sum, key)
+	v := d.ledger.observe(id, sum, key, d.subsets.membershipsOf(table.shape, e.After))
 	if v.first {
 		d.found++
 	}
-	if v.returned { // only a reload ends a sink's question
-		d.askLimitedReload()
+	switch { // only a reload ends a sink's question
+	case v.wasDeleted:
+		d.askLimitedReload(d.subsets.sinks(func(int) bool { return true }))
+	case v.returned:
+		d.askLimitedReload("")
 	}
 	reloaded := *e
 	if v.changed {
@@ -266,8 +280,9 @@ func (d *differ) addRow(b *connectors.Batch, table *table, e *record.ChangeEvent
 	}
 }
 
-func (d *differ) askLimitedReload() {
-	d.t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{Removal: connectors.RemoveFew}})
+// askLimitedReload takes a list as in connectors.TableEvent.For.
+func (d *differ) askLimitedReload(sinks string) {
+	d.t.askReload(waitingReload{ReloadRequest: connectors.ReloadRequest{For: sinks, Removal: connectors.RemoveFew}})
 }
 
 func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
@@ -278,6 +293,10 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 	deletes, done := s.step()
 	for _, row := range deletes {
 		t.addEvent(b, table, &record.ChangeEvent{Table: table.shape, Op: record.OpDelete, Before: row})
+		if s.removal == deleteElsewhere {
+			except := record.TextHeader(connectors.ForHeader, tableevent.ExceptPrefix+t.state.Delivered.Excepted)
+			b.Records[len(b.Records)-1].Headers = []record.Header{except}
+		}
 	}
 	if len(deletes) > 0 {
 		b.Notes = append(b.Notes, note(numberNote, t.number))
@@ -300,9 +319,19 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 	}
 	if s.removal == withholdRows {
 		t.state.Delivered.Withholding, t.unsaved = true, true
-		d.askLimitedReload()
+		d.askLimitedReload("")
+	}
+	if s.removal == deleteElsewhere {
+		t.state.Delivered.Excepted, t.unsaved = d.exceptedSinks(), true
+		d.askLimitedReload(t.state.Delivered.Excepted)
 	}
 	return nil
+}
+
+// exceptedSinks returns the sinks that must count the missing rows themselves.
+func (d *differ) exceptedSinks() string {
+	last := d.t.state.Delivered
+	return cmp.Or(last.Excepted, d.subsets.endangered(d.sweep.census, last.Subsets))
 }
 
 // chooseRemoval returns countRows if all entries stay.
@@ -320,8 +349,10 @@ func (d *differ) chooseRemoval(keyed bool) removal {
 		return countRows
 	case t.complete == "":
 		return forgetRows
-	case last.Withholding || d.sweep.needsReload(last.Rows, d.found, keyed, t.usesOf(t.onlyTable()).Filters):
+	case last.Withholding || d.sweep.needsReload(last.Rows, d.found, keyed):
 		return withholdRows
+	case d.exceptedSinks() != "":
+		return deleteElsewhere
 	}
 	return deleteRows
 }
@@ -330,8 +361,10 @@ func (d *differ) chooseRemoval(keyed bool) removal {
 func (d *differ) finish(b *connectors.Batch) error {
 	t, old := d.t, d.t.state.Delivered
 	next := delivered{Version: versioned.Version(d.parts), Last: d.parts[len(d.parts)-1].Name, Rows: d.found}
+	next.Subsets = d.subsets.version
 	if d.sweep.removal == countRows && d.sweep.missing+d.sweep.doubtful > 0 {
 		next.Rows, next.Withholding = max(old.Rows, d.found), old.Withholding
+		next.Excepted, next.Subsets = old.Excepted, old.Subsets
 	}
 	if d.flawed && t.complete != "" {
 		next.Spared = d.sweep.missing

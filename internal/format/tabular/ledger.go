@@ -36,6 +36,9 @@ type entry struct {
 	versions uint64
 	// withheld means that a delivery has lacked the row, and that each sink decides about its removal.
 	withheld bool
+	// deleted means that only filtered copies can still have the withheld row.
+	deleted bool
+	in      memberships
 	// key is from encodeKey. It is empty if the row is never deleted.
 	key string
 	sighting
@@ -49,9 +52,12 @@ type sighting struct {
 	skipped bool
 }
 
+// flagBits is the number of an entry's flags before its memberships.
+const flagBits = 4
+
 func (e entry) encode() []byte {
-	var flags uint64
-	for i, flag := range []bool{e.withheld, e.skipped} {
+	flags := uint64(e.in) << flagBits
+	for i, flag := range []bool{e.withheld, e.skipped, e.deleted} {
 		if flag {
 			flags |= 1 << i
 		}
@@ -68,6 +74,7 @@ func decodeEntry(b []byte) (e entry) {
 	var flags uint64
 	b = readNumbers(b, &flags, &e.sum.Hi, &e.sum.Lo, &e.versions, &e.pass, &e.seen)
 	e.withheld, e.skipped, e.key = flags&1 != 0, flags&2 != 0, string(b)
+	e.deleted, e.in = flags&4 != 0, memberships(flags>>flagBits)
 	return e
 }
 
@@ -107,20 +114,24 @@ type verdict struct {
 	// changed means that the copies need the record, first that no earlier record of the pass had its
 	// key, and returned that its row was withheld.
 	changed, first, returned bool
+	// wasDeleted is the former value of entry.deleted.
+	wasDeleted bool
 }
 
 // observe notes a record of the row with an ID.
-func (l *ledger) observe(id string, sum xxh3.Uint128, key string) verdict {
+func (l *ledger) observe(id string, sum xxh3.Uint128, key string, in memberships) verdict {
 	old := l.get(id)
 	e := old
 	e.seen++
 	isLast := e.seen >= e.versions || e.withheld
 	if isLast {
-		e.sum, e.versions = sum, e.seen
+		e.sum, e.versions, e.in = sum, e.seen, in
 	}
-	e.key, e.withheld, e.skipped = key, false, e.sum != sum
+	e.key, e.withheld, e.deleted, e.skipped = key, false, false, e.sum != sum
 	l.put(id, old, e)
-	return verdict{changed: e.sum != old.sum || old.withheld, first: e.seen == 1, returned: old.withheld}
+	return verdict{
+		changed: e.sum != old.sum || old.withheld, first: e.seen == 1, returned: old.withheld, wasDeleted: old.deleted,
+	}
 }
 
 // identify gives a record without a key a number that depends only on its content, so that reloads and

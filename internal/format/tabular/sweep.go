@@ -20,6 +20,8 @@ const (
 	forgetRows
 	// deleteRows writes a delete for each row.
 	deleteRows
+	// deleteElsewhere is withholdRows for some filtered copies, and deleteRows for all other sinks.
+	deleteElsewhere
 	// withholdRows leaves the rows to a limited reload, at whose end each sink asks the user (I10).
 	withholdRows
 	// deleteWithheld also deletes the rows that were withheld before.
@@ -30,6 +32,8 @@ const (
 type census struct {
 	// missing rows have left the source. doubtful rows may only have been skipped.
 	missing, doubtful int64
+	// missingIn and presentIn count the missing and the delivered rows of each subset.
+	missingIn, presentIn subsetCounts
 	// withheld rows were missing before.
 	withheld int64
 	// rekeyed means that no delete can name some missing rows, because the key has changed.
@@ -40,14 +44,10 @@ type census struct {
 
 // needsReload reports whether the source must not delete the missing rows itself. The previous
 // delivery had some rows, and this one has found some. Without a key, a corrected row is a missing
-// and a new one, so only the loss counts. Any loss can be most of a filtered copy.
-func (c census) needsReload(had, found int64, keyed, filtered bool) bool {
-	lost := c.missing
-	if !keyed {
-		lost = min(lost, had-found)
-	}
-	mayBeMuch := guard.DeletesMuch(lost, had) || filtered && lost > 0
-	return c.rekeyed || mayBeMuch || found == 0 && c.missing > 0
+// and a new one, so a table of a few rows may replace them all.
+func (c census) needsReload(had, found int64, keyed bool) bool {
+	isMuch := guard.Exceeds(c.missing, had) || keyed && guard.DeletesMuch(c.missing, had)
+	return c.rekeyed || isMuch || found == 0 && c.missing > 0
 }
 
 // sweep visits all entries of a ledger after a pass.
@@ -76,22 +76,32 @@ func (s *sweep) step() (deletes []record.Row, done bool) {
 func (s *sweep) visit(id string, old entry) (deleted record.Row) {
 	switch e := old; {
 	case e.pass == s.pass:
+		s.presentIn.add(e.in)
 		if e.seen < e.versions {
 			e.versions, s.outdated = e.seen, s.outdated || e.skipped
 			s.put(id, old, e)
 		}
 	case strings.HasPrefix(id, refusedPrefix):
 		s.forget(id)
+	case e.deleted:
+		if s.removal == deleteWithheld {
+			s.forget(id)
+		}
 	case e.withheld && s.removal != deleteWithheld:
 		s.withheld++
 	case e.pass >= s.since && !e.withheld:
 		s.doubtful++
 	case s.removal == countRows:
 		s.missing++
+		s.missingIn.add(e.in)
 		s.rekeyed = s.rekeyed || decodeKey(s.shape, e.key) == nil
 	case s.removal == withholdRows:
 		e.withheld = true
 		s.put(id, old, e)
+	case s.removal == deleteElsewhere:
+		e.withheld, e.deleted = true, true
+		s.put(id, old, e)
+		return decodeKey(s.shape, e.key)
 	case s.removal == forgetRows:
 		s.forget(id)
 	default:

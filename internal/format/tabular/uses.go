@@ -25,8 +25,8 @@ type Use struct {
 	// Compared has the ConstantType of the constants with which the step compares a column. A new column
 	// starts with that type.
 	Compared map[string]string `json:"compared,omitempty"`
-	// Filters is true if a copy has only some rows, so that its sink must count the removals (I10).
-	Filters bool `json:"filters,omitempty"`
+	// Subset is set if the step filters the rows of a copy.
+	Subset *Subset `json:"subset,omitempty"`
 
 	tables *regexp.Regexp
 }
@@ -75,7 +75,6 @@ func (o *options) usesOf(id string) Use {
 		if matches(u.tables, id) {
 			sum.All, sum.Columns = sum.All || u.All, append(sum.Columns, u.Columns...)
 			sum.Required = append(sum.Required, u.Required...)
-			sum.Filters = sum.Filters || u.Filters
 			maps.Copy(sum.Compared, u.Compared)
 		}
 	}
