@@ -146,6 +146,11 @@ func (*source) Clean(ctx context.Context, config map[string]string) error {
 	if err != nil || s.shared || s.autocreate == "disabled" {
 		return err
 	}
+	foreign, err := c.query(ctx, "SELECT 1 FROM pg_publication WHERE NOT pg_has_role(pubowner, 'USAGE') AND pubname="+
+		quoteText(s.publication))
+	if err != nil || len(foreign) > 0 { // only its owner can drop it
+		return err
+	}
 	if err := c.exec(ctx, "DROP PUBLICATION IF EXISTS "+quoteName(s.publication)); err != nil {
 		return err
 	}

@@ -415,8 +415,8 @@ func (s *settings) inspectPublication(
 		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
 			"User %q may not create publication %s", s.user, s.publication).
 			Advise("run GRANT CREATE ON DATABASE %s TO %s, or ask an owner of the tables to run CREATE PUBLICATION %s FOR "+
-				"TABLE %s and set %s=disabled", quoteName(s.db), quoteName(s.user), quoteName(s.publication),
-				cmp.Or(some(missing), "…"), keyAutocreate)
+				"TABLE %s", quoteName(s.db), quoteName(s.user), quoteName(s.publication),
+				cmp.Or(some(missing), "…"))
 	}
 	return problems, nil
 }
@@ -492,7 +492,7 @@ func (s *settings) refusals(info *serverInfo, tables []found) (problems cdc.Refu
 	if len(unowned) > 0 {
 		problems.Add(connectors.CodeMissingPrivilege, keyUser, s.user,
 			"User %q does not own %s, and only owners can add tables to a publication", s.user, some(unowned)).
-			Advise("ask an owner to run %s, and set %s=disabled", publicationSQL(s, pub, missing), keyAutocreate)
+			Advise("ask an owner to run %s", publicationSQL(s, pub, missing))
 	}
 	if len(missed) > 0 {
 		way := fmt.Sprintf("set %s=true", keyViaRoot)
