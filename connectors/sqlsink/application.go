@@ -1,6 +1,7 @@
 package sqlsink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -189,10 +190,19 @@ func (*task) CreateSchema(ctx context.Context, c contract.Copies) error {
 func recordInherited(ctx context.Context, c contract.Copies) { _ = cutoverOf(c).RecordInherited(ctx) }
 
 // FollowSchema implements contract.ApplicationTarget.
-func (*task) FollowSchema(ctx context.Context, c contract.Copies) ([]string, error) {
+func (t *task) FollowSchema(ctx context.Context, c contract.Copies) ([]string, error) {
 	c, err := ownCopies(ctx, c, false)
 	if err != nil || len(c.Tables) == 0 {
 		return nil, err
 	}
-	return cutoverOf(c).Follow(ctx)
+	var unrecorded error
+	if !t.hasInherited {
+		unrecorded = cutoverOf(c).EnsureInherited(ctx)
+		t.hasInherited = unrecorded == nil
+	}
+	done, err := cutoverOf(c).Follow(ctx)
+	if len(done) > 0 {
+		recordInherited(ctx, c)
+	}
+	return done, cmp.Or(err, unrecorded)
 }

@@ -107,5 +107,9 @@ func (*task) Unblock(ctx context.Context, c contract.Copies, suspended []string,
 	if err != nil || len(c.Tables) == 0 {
 		return nil, nil, err
 	}
-	return cutoverOf(c).Unblock(ctx, suspended)
+	done, refused, err := cutoverOf(c).Unblock(ctx, suspended)
+	if len(done) > 0 {
+		recordInherited(ctx, c)
+	}
+	return done, refused, err
 }

@@ -20,6 +20,8 @@ type task struct {
 	// hasStates means that the table of states exists.
 	hasStates bool
 	help      loadHelp
+	// hasInherited means that FollowSchema has found or stored the record of the inherited objects.
+	hasInherited bool
 }
 
 var (

@@ -139,6 +139,29 @@ func TestUnpreparedApplicationKeepsAddedChecks(t *testing.T) {
 	}
 }
 
+func TestApplicationKeepsAddedObjects(t *testing.T) {
+	w := newWayBack(t, "postgres", "postgres")
+	execute(t, w.source.db, `CREATE DOMAIN "Size" AS int CONSTRAINT "Small" CHECK (VALUE < 10);
+CREATE DOMAIN label AS text NOT NULL; CREATE TABLE u (id int PRIMARY KEY CONSTRAINT positive CHECK (id > 0));
+CREATE TABLE t (id int PRIMARY KEY, n "Size", l label) PARTITION BY RANGE (id);
+CREATE TABLE t1 PARTITION OF t FOR VALUES FROM (0) TO (10);
+CREATE TABLE t2 PARTITION OF t FOR VALUES FROM (10) TO (20)`)
+	w.create()
+	w.wait()
+	execute(t, w.target.db, `ALTER DOMAIN "Size" ADD CONSTRAINT mine CHECK (VALUE > 0); ALTER DOMAIN "Size" SET NOT NULL;
+ALTER TABLE t ADD CONSTRAINT positive CHECK (id > 0); CREATE TABLE t9 PARTITION OF t FOR VALUES FROM (90) TO (99)`)
+	execute(t, w.source.db, `ALTER DOMAIN "Size" DROP CONSTRAINT "Small"; ALTER DOMAIN label DROP NOT NULL; DROP TABLE t2;
+ALTER TABLE t DETACH PARTITION t1; ALTER TABLE t ATTACH PARTITION t1 FOR VALUES FROM (0) TO (30);
+INSERT INTO t VALUES (25, 50, NULL)`)
+	w.wait()
+	w.expectSame("SELECT * FROM t1")
+	w.target.expect(t, "SELECT count(*) FROM pg_type WHERE typname='Size' AND typnotnull", "1")
+	w.target.expect(t, "SELECT count(*) FROM pg_constraint WHERE conname='mine' OR "+
+		"conname='positive' AND conrelid='t9'::regclass", "2")
+	notes, _ := w.pipeline("cutover", "app", "--accept", "*").CombinedOutput() // the texts tell the outcome
+	expectTexts(t, string(notes), "CREATE TABLE public.t9", "ADD CONSTRAINT positive", "ADD CONSTRAINT mine")
+}
+
 func migrateBlog(t *testing.T, d *database, version string) string {
 	cmd := d.command("python3", "testdata/return/manage.py", d.kind, "migrate", "blog", version)
 	cmd.Env = append(cmd.Env, "PYTHONPATH="+unpack(t, "django")+"/lib")

@@ -135,7 +135,7 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	if err := r.readSource(ctx); err != nil {
 		return r.objects, err
 	}
-	if err := r.moveSchema(ctx); err != nil {
+	if err := r.namingLosses(ctx, r.moveSchema); err != nil {
 		return r.objects, err
 	}
 	if err := r.noteGenerated(ctx); err != nil {

@@ -82,6 +82,7 @@ func (c Cutover) Follow(ctx context.Context) (done []string, err error) {
 
 func (c Cutover) pendingChanges(ctx context.Context) (statements []string, err error) {
 	var rows [2][][]string
+	var pending [][]string
 	has := [2]map[[2]string]bool{{}, {}}
 	for side, d := range []*Pool{c.Source, c.Target} {
 		rows[side], err = d.tryScript(ctx, nil, pgParts)
@@ -108,9 +109,9 @@ func (c Cutover) pendingChanges(ctx context.Context) (statements []string, err e
 			}
 			isPending := v[4] == adds && copied[v[0]] && isAlone
 			if isPending && !slices.ContainsFunc(rows[1-side], isRespelled) {
-				statements = append(statements, v[3])
+				pending = append(pending, v)
 			}
 		}
 	}
-	return c.sparingAddedChecks(ctx, statements)
+	return c.sparingAddedChecks(ctx, pending, rows[1])
 }

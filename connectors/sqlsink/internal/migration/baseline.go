@@ -64,14 +64,12 @@ func NewBaseline(source, target Schema) *Baseline {
 }
 
 // Mirror returns the baseline of a target that has got its schema from the source. Outside the
-// tables, only the objects that the source still has count as such. A constraint that the source
-// lacks must be in the record of Inherit.
+// tables, only the objects that the source still has count as such. A constraint or partition that
+// the source lacks must be in the record of Inherit.
 func Mirror(source, target Schema, record *Baseline) *Baseline {
 	b := NewBaseline(target, target)
-	for _, p := range target.of(constraintKinds...) {
-		if p.definition != "" && !source.defines(p.Key) && !record.inherits(p.Key, target) {
-			b.advance(p.Key, source, target)
-		}
+	for _, p := range Added(record, source, target) {
+		b.advance(p.Key, source, target)
 	}
 	for _, p := range target.byTable[""] {
 		if source.byKey[p.Key] == nil && source.byKey[Key{Kind: kindType, Name: p.object}] == nil {

@@ -82,6 +82,26 @@ func TestMirrorKeepsAddedConstraints(t *testing.T) {
 	}
 }
 
+func TestMirrorKeepsAddedPartitions(t *testing.T) {
+	partitioned := func(names string) Schema {
+		lines := []string{declaration()}
+		for _, name := range names {
+			lines = append(lines, "PARTITION `"+string(name)+"` VALUES IN (1)")
+		}
+		return NewSchema(parseTable(Name{"db", "t"}, strings.Join(lines, "\n")), func(*Part) bool { return true })
+	}
+	for _, c := range []struct {
+		was, source, target string
+		steps               int
+	}{{"", "", "x", 0}, {"a", "a", "ax", 0}, {"a", "ab", "a", 1}, {"ab", "bc", "ab", 1}, {"a", "", "a", 1}} {
+		source, target := partitioned(c.source), partitioned(c.target)
+		m := &Merge{Base: Mirror(source, target, Inherit(nil, partitioned(c.was), target)), Source: source, Target: target}
+		if got := len(relaxer{m, []string{"db.t"}}.values()); got != c.steps {
+			t.Errorf("%+v: %d steps", c, got)
+		}
+	}
+}
+
 func TestRelocate(t *testing.T) {
 	places := Places{{"copy", ""}: {"public", ""}, {"copy", "rates"}: {"public", "Prices"}}
 	const want = `ON public."Prices", public."order", other.rates`
