@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -263,6 +264,15 @@ func TestShortDeliveryAsks(t *testing.T) {
 func TestFilteredCopiesOfDeliveriesAsk(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
+	for name, shared := range map[string]string{"exact": "", "estimated": "{mapping: 'row.id >= 0'}, {function: paid}"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			runShortDeliveries(t, shared)
+		})
+	}
+}
+
+func runShortDeliveries(t *testing.T, sharedSteps string) {
 	n, dir, lake := startNode(t), t.TempDir(), t.TempDir()
 	whole, part, joined := postgresDatabase(t, ""), postgresDatabase(t, ""), postgresDatabase(t, "")
 	deliver := func(rows int) {
@@ -289,13 +299,13 @@ func TestFilteredCopiesOfDeliveriesAsk(t *testing.T) {
 	}
 	service := n.deployPaid("paid")
 	deliver(200)
-	n.apply(fmt.Sprintf(`{pipeline: p,
+	n.apply(fmt.Sprintf(`{pipeline: p, steps: [%s],
 		sources: [{url: "file://%s/*.csv?file.minimum.age.ms=100", table: t, key: [id], complete: all}],
 		targets: [{name: whole, url: %q}, {name: log, url: "kafka:///${table}"}, {name: lake, url: "file://%s?format=jsonl"},
-			{name: part, url: %q, steps: [{mapping: 'row.with("h", row.g + 1)'}, {mapping: "row.h == 2 && row.id > 0"},
+			{name: part, url: %q, steps: [{mapping: 'row.change("g", row.g + 1)'}, {mapping: "row.g == 2"},
 				{function: paid}, {sum: {table: t, by: [g]}}]},
 			{name: joined, url: %q, steps: [{join: {table: t, with: {up: {table: t, on: g=id, as: object}}}},
-				{mapping: "row.g == 1"}]}]}`, dir, whole.url(), lake, part.url(), joined.url()))
+				{mapping: "row.g == 1"}]}]}`, sharedSteps, dir, whole.url(), lake, part.url(), joined.url()))
 	n.wait("p")
 	service.calls.Store(0)
 	deliver(197)
@@ -326,17 +336,8 @@ func TestFilteredCopiesOfDeliveriesAsk(t *testing.T) {
 	if got := len(n.topicChanges("t")); got != changes {
 		t.Errorf("the topic has %d changes, want %d", got, changes)
 	}
-	files, err := filepath.Glob(lake + "/*/*/*.jsonl")
-	check(t, err)
-	written := 0
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		check(t, err)
-		for _, op := range "rcud" {
-			written += strings.Count(string(text), fmt.Sprintf(`"__op":"%c"`, op))
-		}
-	}
-	if written != changes {
-		t.Errorf("the files have %d changes, want %d", written, changes)
+	written := output(t, exec.CommandContext(t.Context(), "grep", "-rh", `"__op": *"[rcud]"`, lake))
+	if got := strings.Count(string(written), "\n"); got != changes {
+		t.Errorf("the files have %d changes, want %d", got, changes)
 	}
 }
