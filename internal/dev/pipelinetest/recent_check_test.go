@@ -85,6 +85,9 @@ func TestRecentChangesAreChecked(t *testing.T) {
 			source, spoiled := sourceServer(t, kind)(t), newTarget(t, "postgres", nil)
 			n := startNode(t)
 			execute(t, source.db, recentTables)
+			if source.isPostgres() { // otherwise the source follows the table by reloads
+				execute(t, source.db, "ALTER TABLE keyless REPLICA IDENTITY FULL")
+			}
 			n.startChecked(source.url(), recentSteps, append(targets, spoiled)...)
 			spoilOnce(t, spoiled, "plain", "AFTER DELETE")
 			spoilOnce(t, spoiled, "masked", "BEFORE UPDATE")
