@@ -264,7 +264,7 @@ func TestShortDeliveryAsks(t *testing.T) {
 func TestFilteredCopiesOfDeliveriesAsk(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
-	for name, shared := range map[string]string{"exact": "", "estimated": "{mapping: 'row.id >= 0'}, {function: paid}"} {
+	for name, shared := range map[string]string{"exact": "", "estimated": "{mapping: 'row.g >= 0'}, {function: paid}"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			runShortDeliveries(t, shared)
