@@ -113,9 +113,9 @@ func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, repo
 			}
 		}
 		pairs = nil
-		for _, ofTarget := range groupBy(open, func(p *pair) *end { return p.sink }) {
-			s.sweep.workOn(ofTarget)
-			pairs = append(pairs, s.confirm(ctx, ofTarget, doubts, earlier, n == attemptsMax, report)...)
+		for _, group := range groupBy(open, s.confirmationOf) {
+			s.sweep.workOn(group)
+			pairs = append(pairs, s.confirm(ctx, group, doubts, earlier, n == attemptsMax, report)...)
 			s.sweep.workOn(nil)
 		}
 		earlier = doubts
@@ -123,14 +123,14 @@ func (s *session) prove(ctx context.Context, pairs []*pair, stop time.Time, repo
 }
 
 // confirm reports the doubtful results that DDL does not explain, and returns the pairs to compare again.
-// The open pairs have one target.
+// The open pairs have the same confirmationOf.
 func (s *session) confirm(ctx context.Context, open []*pair, doubts, earlier map[tableID]attempt, last bool,
 	report func(result),
 ) (again []*pair) {
 	behind := s.wait(ctx, open)
 	for _, p := range s.survey(ctx) {
 		a, ok := doubts[p.id]
-		if !ok || p.sink != open[0].sink || ctx.Err() != nil {
+		if !ok || s.confirmationOf(p) != s.confirmationOf(open[0]) || ctx.Err() != nil {
 			continue
 		}
 		before := earlier[p.id]

@@ -32,6 +32,15 @@ func (s *session) readOf(p *pair) tableID {
 	return tableID{source: p.id.source, table: p.id.table}
 }
 
+// confirmationOf is equal for the pairs whose doubts share a wait and a survey. A sweep keeps the
+// targets apart, so that a stuck one hides no difference in another.
+func (s *session) confirmationOf(p *pair) string {
+	if s.sweep == nil {
+		return ""
+	}
+	return p.id.sink
+}
+
 // engineOf returns the engine for a target's copies. An engine serves one comparison at a time.
 func (s *session) engineOf(sink *end) *derive.Engine {
 	if sink.engine == nil {
