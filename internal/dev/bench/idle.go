@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit/fleet"
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -36,10 +38,13 @@ func idlePipelines(ctx context.Context, e *env, o options) error {
 		return err
 	}
 	client, began := api.NewClient(f.Nodes[0].REST), time.Now()
+	creations, creating := errgroup.WithContext(ctx)
+	creations.SetLimit(4)
 	for _, spec := range specs {
-		if _, err := client.CreatePipeline(ctx, spec); err != nil {
-			return fmt.Errorf("create pipeline %s: %w", spec.Name, err)
-		}
+		creations.Go(func() error { return putWithRetries(creating, client, spec) })
+	}
+	if err := creations.Wait(); err != nil {
+		return err
 	}
 	states, err := awaitStreaming(ctx, client, idleStartLimit)
 	if err != nil {
@@ -60,6 +65,17 @@ func idlePipelines(ctx context.Context, e *env, o options) error {
 		"|---|---|---|---|---|\n"
 	return show(o, "idle", heading(ctx)+head+fmt.Sprintf("| %d | %d | %.0f | %.3f | %d |\n",
 		len(specs), states[api.PipelineStreaming], start.Seconds(), cores, peak>>20))
+}
+
+// putWithRetries creates a pipeline, also across an election. It prints each failure.
+func putWithRetries(ctx context.Context, client *api.Client, spec api.PipelineSpec) error {
+	for attempt := 1; ; attempt++ {
+		_, err := client.PutPipeline(ctx, spec)
+		if err == nil || attempt == 5 || backoff.Sleep(ctx, 2*time.Second) != nil {
+			return err
+		}
+		fmt.Fprintf(os.Stdout, "creating %s again: %v\n", spec.Name, err)
+	}
 }
 
 // prepareIdleTables creates tables of 100 rows, and returns a pipeline for each.
