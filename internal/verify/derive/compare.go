@@ -212,7 +212,8 @@ func (c *comparison) mayFeed(t *table) bool { return t == c.from || !c.route.sou
 // explore reads a table only to learn about its results. With a limit, it reads little of all
 // tables.
 func (c *comparison) explore(ctx context.Context, t *table, sel selection) error {
-	if c.route.engine.KeysOnly {
+	isSample := c.route.engine.KeysOnly && sel.limit == 0
+	if isSample {
 		sel.limit = probeRows
 	}
 	p, err := c.route.newPass(sel.limit > 0)
@@ -220,7 +221,11 @@ func (c *comparison) explore(ctx context.Context, t *table, sel selection) error
 		return err
 	}
 	defer p.close()
-	return c.read(ctx, p, t, sel, func([]verify.DerivedRow) error { return nil })
+	err = c.read(ctx, p, t, sel, func([]verify.DerivedRow) error { return nil })
+	if isSample && p.read >= sel.limit { // I10: an extra row can be the result of any unread row
+		c.Doubt = cmp.Or(c.Doubt, "a step may have given other rows these keys")
+	}
+	return err
 }
 
 // describe returns the results as far as they are known.
