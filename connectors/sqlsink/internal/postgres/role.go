@@ -41,9 +41,11 @@ func (p *pgDatabase) ForeignKeyFix() string {
 		"; -- before PostgreSQL 15, the user must be a superuser"
 }
 
+// streamLockTimeout keeps a locked table from stopping the others.
+const streamLockTimeout = "SET LOCAL lock_timeout='10s'"
+
 func (p *pgDatabase) ForStream(context.Context) (sqldb.Database, error) {
 	p.role = max(p.role, roleWanted)
-	// A locked table must not stop the others.
-	p.begin = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL lock_timeout='10s'"
+	p.begin = "BEGIN ISOLATION LEVEL READ COMMITTED; " + streamLockTimeout
 	return p, nil
 }

@@ -23,7 +23,7 @@ func (p *pgDatabase) CommitSmall(ctx context.Context, batch sqldb.SmallBatch) (b
 	}
 	defer p.rest()
 	if p.writeSmall(ctx, batch) {
-		_, err := p.conn.Exec(ctx, "commit")
+		_, err := p.conn.Exec(ctx, p.smallCommitQuery())
 		return err == nil, err
 	}
 	if p.conn.PgConn().TxStatus() == 'I' {
@@ -33,6 +33,15 @@ func (p *pgDatabase) CommitSmall(ctx context.Context, batch sqldb.SmallBatch) (b
 		_ = p.conn.Close(ctx) // the general way must not continue this transaction
 	}
 	return false, nil
+}
+
+// smallCommitQuery gives deferred foreign keys the usual time for their locks, because a failed
+// commit restarts the task.
+func (p *pgDatabase) smallCommitQuery() string {
+	if p.ChecksForeignKeys() {
+		return streamLockTimeout + "; commit"
+	}
+	return "commit"
 }
 
 // isConnected is ensure without a new attempt after a lost connection, which Begin makes and explains.
@@ -48,6 +57,9 @@ func (p *pgDatabase) writeSmall(ctx context.Context, batch sqldb.SmallBatch) boo
 		if b.addStatement(ctx, statement, nil, nil) != nil {
 			return false
 		}
+	}
+	if p.markTransaction != "" && b.addStatement(ctx, p.markTransaction, nil, nil) != nil {
+		return false
 	}
 	claim := batch.Claim
 	arguments := [][]byte{
