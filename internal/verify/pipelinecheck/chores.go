@@ -2,6 +2,7 @@ package pipelinecheck
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/pipeline"
@@ -35,6 +36,11 @@ func (s *Service) Chores(name string) []supervisor.Chore {
 
 // forgetOnEachChange deletes the results of replaced connectors, and waits for the pipeline's next change.
 func (w upkeep) forgetOnEachChange(ctx context.Context) {
-	w.forgetReplaced()
+	isReplaced := func(connector string) bool {
+		return !slices.ContainsFunc(w.pipeline.Members, func(m pipeline.Member) bool { return m.Name == connector })
+	}
+	w.forget(func(e entry) bool {
+		return e.Pipeline == w.pipeline.Spec.Name && (isReplaced(e.Proof.Sink) || isReplaced(e.Proof.Source))
+	})
 	<-ctx.Done()
 }
