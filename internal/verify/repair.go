@@ -90,13 +90,26 @@ func (s *side) deleteRows(ctx context.Context, keys [][]string, permit func(cont
 // deleteIfPermitted asks for the permit while it holds the locks of the rows. So a process that
 // freezes at any point cannot delete a row that was written after the end of its permit (I10).
 func (s *side) deleteIfPermitted(ctx context.Context, where string, permit func(context.Context) error) error {
-	tx, err := s.DB.BeginTx(ctx, nil)
+	conn, err := s.DB.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	// The server ends the session of a frozen process, whose locks would stop the sink.
+	limitIdleTime := "SET LOCAL idle_in_transaction_session_timeout = '8s'"
+	if !s.Postgres {
+		limitIdleTime = "SET SESSION wait_timeout = 8"
+		defer func() { _, _ = conn.ExecContext(ctx, "SET SESSION wait_timeout = DEFAULT") }()
+	}
+	tx, err := conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
-	if _, err := tx.ExecContext(ctx, "DELETE FROM "+s.Quoted()+" WHERE "+where); err != nil {
-		return err
+	for _, statement := range []string{limitIdleTime, "DELETE FROM " + s.Quoted() + " WHERE " + where} {
+		if _, err := tx.ExecContext(ctx, statement); err != nil {
+			return err
+		}
 	}
 	if err := permit(ctx); err != nil {
 		return err
