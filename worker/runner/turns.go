@@ -10,7 +10,10 @@ import (
 
 // Turns has tasks connect a few at a time. A thousand that start together would keep the process from its heartbeats, and the brokers busy with all of them
 // while none is up; one after the other they are up as soon, and the first ones at once. Safe for concurrent use; nil: all at a time.
-type Turns struct{ sem *semaphore.Weighted }
+type Turns struct {
+	sem     *semaphore.Weighted
+	servers *serverTurns
+}
 
 const (
 	// turnsMax are enough to keep the processors busy while each waits for a broker.
@@ -20,7 +23,7 @@ const (
 )
 
 // NewTurns makes one.
-func NewTurns() *Turns { return &Turns{semaphore.NewWeighted(turnsMax)} }
+func NewTurns() *Turns { return &Turns{semaphore.NewWeighted(turnsMax), &serverTurns{}} }
 
 // Connect waits for the task's turn to connect to the brokers; what it returns ends it. Status says meanwhile what the task waits for.
 func (d Deps) Connect(ctx context.Context) (connected func(), err error) {

@@ -99,6 +99,11 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	}
 	kept := newState(d.Settings.ParkSecret)
 	defer kept.close()
+	opened, err := d.AwaitServer(ctx)
+	if err != nil {
+		return err
+	}
+	defer opened()
 	defer d.Live.Close(task)
 	d.Progress.NoteSource("", d.Connector)
 	var lost *lostLog
@@ -114,6 +119,7 @@ func Run(ctx context.Context, d runner.Deps, task connectors.SourceTask, enc, de
 	}); err != nil {
 		return err
 	}
+	opened()
 	d.Live.Started()
 	d.Signals.Set(parking.Signals(task))
 	defer d.Signals.Set(nil)
