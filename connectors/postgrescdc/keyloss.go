@@ -70,7 +70,13 @@ func (c *conn) setGuard(ctx context.Context) error {
 	if err != nil || row[0] == "t" || !c.set.guard || !c.isSuperuser() {
 		return err
 	}
-	return c.exec(ctx, createGuardSQL)
+	err = c.exec(ctx, createGuardSQL)
+	if err != nil {
+		if row, errAgain := c.one(ctx, "SELECT "+guardedSQL); errAgain == nil && row[0] == "t" {
+			return nil // another source has created it at the same time
+		}
+	}
+	return err
 }
 
 // dropGuard removes the guard if no publication needs it, and the connector could have created it.
