@@ -100,6 +100,9 @@ func DefaultCompaction() Compaction {
 	return Compaction{Entries: 8192, Interval: 30 * time.Second, Trailing: 4096}
 }
 
+// cachedEntries is the number of recent log entries that stay in memory.
+const cachedEntries = 8
+
 // Node is a member of the Raft group.
 type Node struct {
 	opts   Options
@@ -154,7 +157,9 @@ func New(o Options) (*Node, error) {
 	// processor time, and cost a busy machine its leader.
 	cfg.CommitTimeout = 20 * time.Millisecond
 	cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = o.Compaction.Interval, o.Compaction.Entries, o.Compaction.Trailing
-	n.raft, err = raft.NewRaft(cfg, o.FSM, store, store, snaps, n.trans)
+	// Each of these messages needs the last entry.
+	logs, _ := raft.NewLogCache(cachedEntries, store) // it fails only without a capacity
+	n.raft, err = raft.NewRaft(cfg, o.FSM, logs, store, snaps, n.trans)
 	if err != nil {
 		return nil, n.abandon(fmt.Errorf("cannot start raft: %w", err))
 	}
