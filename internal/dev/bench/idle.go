@@ -41,7 +41,7 @@ func idlePipelines(ctx context.Context, e *env, o options) error {
 	creations, creating := errgroup.WithContext(ctx)
 	creations.SetLimit(4)
 	for _, spec := range specs {
-		creations.Go(func() error { return putWithRetries(creating, client, spec) })
+		creations.Go(func() error { return createAndLoad(creating, client, spec) })
 	}
 	if err := creations.Wait(); err != nil {
 		return err
@@ -67,11 +67,30 @@ func idlePipelines(ctx context.Context, e *env, o options) error {
 		len(specs), states[api.PipelineStreaming], start.Seconds(), cores, peak>>20))
 }
 
+// createAndLoad creates a pipeline, and waits until it streams. All share one database server on the
+// nodes' machine, which hundreds of simultaneous first loads would overload.
+func createAndLoad(ctx context.Context, client *api.Client, spec api.PipelineSpec) error {
+	ctx, cancel := context.WithTimeout(ctx, idleStartLimit)
+	defer cancel()
+	if err := putWithRetries(ctx, client, spec); err != nil {
+		return err
+	}
+	for {
+		status, err := client.PipelineStatus(ctx, spec.Name)
+		if err == nil && status.State == api.PipelineStreaming {
+			return nil
+		}
+		if ended := backoff.Sleep(ctx, 250*time.Millisecond); ended != nil {
+			return fmt.Errorf("pipeline %s does not stream: %w", spec.Name, errors.Join(err, ended))
+		}
+	}
+}
+
 // putWithRetries creates a pipeline, also across an election. It prints each failure.
 func putWithRetries(ctx context.Context, client *api.Client, spec api.PipelineSpec) error {
-	for attempt := 1; ; attempt++ {
+	for {
 		_, err := client.PutPipeline(ctx, spec)
-		if err == nil || attempt == 5 || backoff.Sleep(ctx, 2*time.Second) != nil {
+		if err == nil || backoff.Sleep(ctx, 2*time.Second) != nil {
 			return err
 		}
 		fmt.Fprintf(os.Stdout, "creating %s again: %v\n", spec.Name, err)
