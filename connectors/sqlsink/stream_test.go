@@ -23,6 +23,7 @@ func TestStream(t *testing.T) {
 			"limits": streamLimits, "adoption": streamAdoption, "lost column": streamLostColumn,
 			"swap": streamSwap, "designed": streamDesigned, "earlier journal": streamEarlierJournal,
 			"locked": streamLocked, "shared load": streamSharedLoad, "narrowed column": streamNarrowedColumn,
+			"padded keys": streamPaddedKeys,
 		} {
 			t.Run(name, func(t *testing.T) { run(t, s) })
 		}
@@ -376,4 +377,14 @@ func streamLocked(t *testing.T, s server) {
 	f.write(a.insert(2, 2))
 	f.want("SELECT id FROM reported WHERE v=2", "2")
 	f.wantFindings(0)
+}
+
+// PostgreSQL sends char(n) with its padding. In a varchar, trailing blanks belong to the key.
+func streamPaddedKeys(t *testing.T, s server) {
+	f, a := newFeed(t, s), declare("a", "padded", "1 *c character(3)", "2 *v varchar(3)", "3 n int")
+	f.load(a, a.insert("a  ", "x", 1), a.insert("a  ", "x ", 2), a.insert("b  ", "x", 3),
+		a.insert("   ", "x", 4), a.insert("c  ", "x", 5))
+	f.write(a.delete("a  ", "x ", 2), a.delete("   ", "x", 4), a.update("b  ", "x", 3, "d  ", "x", 6))
+	f.write(a.update("c  ", "x", 5, "e  ", "x", unchanged))
+	f.want("SELECT RTRIM(c), n FROM padded", "a:1 d:6 e:5")
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
+	"github.com/millrace/millrace/internal/format/padding"
 )
 
 // mysqlArgument turns a value into what the driver sends.
@@ -115,6 +116,9 @@ func mysqlText(f sqldb.Field, b []byte) (any, error) {
 	switch {
 	case f.To.Times == sqldb.Moments:
 		return mysqlMoment(f, b)
+	case f.To.Type.Base == "char":
+		// The column drops trailing blanks, so a padded key matches no row in a NO PAD collation.
+		b = padding.TrimText(b)
 	case f.To.Type.Base == "tinyint":
 		switch string(b) { // PostgreSQL's boolean
 		case "t", "true":
