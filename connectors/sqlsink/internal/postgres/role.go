@@ -22,16 +22,30 @@ func (p *pgDatabase) askForRole(ctx context.Context) error {
 	if p.role != roleWanted {
 		return nil
 	}
-	_, err := p.conn.Exec(ctx, "SET session_replication_role=replica")
+	granted, err := p.setRole(ctx)
 	switch {
-	case err == nil:
+	case granted:
 		p.role = roleGranted
-	case p.Judge(err) == sqldb.Passing:
+	case err != nil && p.Judge(err) == sqldb.Passing:
 		return err
 	default:
 		p.role = roleDenied
 	}
 	return nil
+}
+
+// setRole catches a refusal in the server, which would otherwise log an error for each attempt.
+func (p *pgDatabase) setRole(ctx context.Context) (granted bool, err error) {
+	const set = "SET session_replication_role=replica"
+	_, err = p.conn.Exec(ctx, "DO $$BEGIN "+set+"; EXCEPTION WHEN insufficient_privilege THEN NULL; END$$")
+	if err != nil && p.Judge(err) != sqldb.Passing { // the user may lack PL/pgSQL
+		_, err = p.conn.Exec(ctx, set)
+	}
+	if err != nil {
+		return false, err
+	}
+	err = p.conn.QueryRow(ctx, "SELECT current_setting('session_replication_role')='replica'").Scan(&granted)
+	return granted, err
 }
 
 func (p *pgDatabase) ChecksForeignKeys() bool { return p.role != roleGranted }
