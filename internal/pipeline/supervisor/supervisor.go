@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -212,7 +213,7 @@ func (s *Supervisor) sendMessages(ctx context.Context) {
 }
 
 func (s *Supervisor) repeat(ctx context.Context, chore Chore) {
-	for backoff.Sleep(ctx, backoff.Align(chore.Pause)) == nil {
+	for pause := firstPause(chore.Pause); backoff.Sleep(ctx, backoff.Align(pause)) == nil; pause = chore.Pause {
 		if !chore.EndsWithRevision {
 			s.guard(func() { chore.Run(ctx, s) })
 			continue
@@ -224,6 +225,15 @@ func (s *Supervisor) repeat(ctx context.Context, chore Chore) {
 		s.guard(func() { chore.Run(run, s) })
 		cancel()
 	}
+}
+
+// firstPause shortens a long pause at random. A new leader starts all supervisors together, whose
+// chores would otherwise log in to their databases in the same second.
+func firstPause(pause time.Duration) time.Duration {
+	if pause < 10*idlePause {
+		return pause
+	}
+	return pause - rand.N(pause*3/4)
 }
 
 // until returns a context that also ends when a channel is closed. The channel may be nil.

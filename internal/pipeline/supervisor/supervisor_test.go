@@ -267,11 +267,33 @@ func TestFleetFollowsThePipelines(t *testing.T) {
 		if fleet.Remove("shop"); first == nil || fleet.Get("shop") == first {
 			t.Fatal("a new pipeline has no supervisor of its own")
 		}
-		time.Sleep(150 * time.Second)
+		time.Sleep(125 * time.Second)
 		exists.Store(false)
 		time.Sleep(time.Hour)
 		if fleet.Get("shop") != nil || runs.Load() != 2 || forgotten.Load() != 2 {
 			t.Errorf("%d runs of the chore, %d pipelines forgotten", runs.Load(), forgotten.Load())
+		}
+	})
+}
+
+func TestChoresOfPipelinesAreSpread(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const pipelines = 100
+		var runs atomic.Int32
+		for range pipelines {
+			c := newWorld().config()
+			c.Chores = []Chore{{Run: func(context.Context, *Supervisor) { runs.Add(1) }, Pause: 30 * time.Second}}
+			Start(t.Context(), c)
+		}
+		var total, most int32
+		for range 31 {
+			time.Sleep(time.Second)
+			n := runs.Swap(0)
+			total, most = total+n, max(most, n)
+		}
+		if total != pipelines || most > pipelines/2 {
+			t.Errorf("%d chores have run, %d of them in one second", total, most)
 		}
 	})
 }
