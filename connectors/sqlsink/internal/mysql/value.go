@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -13,7 +14,6 @@ import (
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
-	"github.com/millrace/millrace/internal/format/padding"
 )
 
 // mysqlArgument turns a value into what the driver sends.
@@ -118,7 +118,7 @@ func mysqlText(f sqldb.Field, b []byte) (any, error) {
 		return mysqlMoment(f, b)
 	case f.To.Type.Base == "char":
 		// The column drops trailing blanks, so a padded key matches no row in a NO PAD collation.
-		b = padding.TrimText(b)
+		b = b[:len(bytes.TrimRight(b, " "))] // TrimRight can return nil, which means NULL
 	case f.To.Type.Base == "tinyint":
 		switch string(b) { // PostgreSQL's boolean
 		case "t", "true":
