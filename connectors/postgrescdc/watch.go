@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -44,7 +45,7 @@ func (t *surveyTimer) await(ctx context.Context, pause time.Duration) error {
 	for isDue := false; !isDue; doubt, pause = t.doubt, watchTablesEvery {
 		select {
 		case <-time.After(pause):
-			isDue = len(t.doubt) > 0 || t.gate.Needs(time.Now(), fmt.Sprint(t.described()))
+			isDue = len(t.doubt) > 0 || t.gate.Needs(time.Now(), strconv.FormatUint(t.described(), 10))
 		case <-doubt:
 			isDue = true
 		case <-t.wake:
@@ -64,7 +65,7 @@ func (t *surveyTimer) await(ctx context.Context, pause time.Duration) error {
 	case <-t.doubt: // this survey answers it
 	default:
 	}
-	t.gate.Pass(time.Now(), fmt.Sprint(t.described()))
+	t.gate.Pass(time.Now(), strconv.FormatUint(t.described(), 10))
 	return nil
 }
 

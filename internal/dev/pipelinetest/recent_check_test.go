@@ -124,8 +124,11 @@ func TestRecentDocumentsAreChecked(t *testing.T) {
 	decimal, err := bson.ParseDecimal128("123456.25")
 	check(t, err)
 	ids := []any{
-		bson.NewObjectID(), "text", `{"$gt":1}`, 7, int64(1<<62 + 1), 0.1, true, time.Now(), []byte{0, 255}, decimal,
-		bson.M{"a": 1}, bson.Binary{Subtype: bson.TypeBinaryUUID, Data: make([]byte, 16)},
+		bson.NewObjectID(), "text", `{"$gt":1}`, 7, int64(1<<62 + 1), 0.1, true, time.Now(),
+		[]byte{0, 255},
+		decimal,
+		bson.M{"a": 1},
+		bson.Binary{Subtype: bson.TypeBinaryUUID, Data: make([]byte, 16)},
 	}
 	began := time.Now().UnixMilli()
 	spoilOnce(t, spoiled, "mapped", "BEFORE INSERT")

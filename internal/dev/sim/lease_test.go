@@ -34,7 +34,7 @@ func checkScript(t *testing.T, script func(context.Context, *run)) {
 // startNodes returns when the nodes run the connectors.
 func startNodes(ctx context.Context, r *run, nodes ...*node) {
 	for _, n := range nodes {
-		n.start() //nolint:contextcheck // a process outlives the context
+		n.start() //nolint:contextcheck,nolintlint // a process outlives the context
 	}
 	for l := r.leader(); l == nil || r.reinstate(ctx, l) != ""; l = r.leader() {
 		time.Sleep(100 * time.Millisecond)

@@ -73,7 +73,8 @@ func (n *node) start() {
 			}
 		}
 		c, err := coordinator.New(coordinator.Options{
-			NodeID: n.name, DataDir: n.run.opts.Dir + "/" + n.name, ListenAddr: n.addr(), RESTAddr: n.name + ":8083", Worker: true, Join: join,
+			NodeID: n.name, DataDir: n.run.opts.Dir + "/" + n.name, ListenAddr: n.addr(), RESTAddr: n.name + ":8083",
+			Worker: true, Join: join,
 			BootstrapExpect: expect, Brokers: []string{brokerAddr}, Compaction: n.run.compaction, Logger: p.log,
 			Listen: p.host.listen, Dial: p.host.dial, Storage: storage, ElectionTimeout: n.electionTimeout,
 		})

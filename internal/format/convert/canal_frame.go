@@ -81,7 +81,8 @@ func (d *Decoder) readFramed(m *canalRead, topic string, message []byte) bool {
 		s.at += gap.at - compared
 		compared = gap.at
 		s.space()
-		from, ok := s.at, false
+		from := s.at
+		var ok bool
 		if gap.member == memberData {
 			m.rows, ok = d.fastRows(m.table, &s)
 		} else {

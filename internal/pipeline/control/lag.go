@@ -11,7 +11,7 @@ const (
 	loadRows, loadTime = 1000, 5 * time.Second
 	// Background work waits for View.Every, within these bounds. An open scan of a search index
 	// expires after five minutes.
-	patienceMin, patienceMax = time.Minute, 4 * time.Minute
+	shortestPatience, longestPatience = time.Minute, 4 * time.Minute
 )
 
 // streamLag decides whether background work waits for a stream.
@@ -29,7 +29,7 @@ type streamLag struct {
 }
 
 func (l streamLag) next(s Stream, every time.Duration, now time.Time) streamLag {
-	l.patience = min(max(every, patienceMin), patienceMax)
+	l.patience = min(max(every, shortestPatience), longestPatience)
 	if elapsed := min(now.Sub(l.updated), l.patience); l.lags {
 		l.waited = min(l.waited+elapsed, l.patience)
 	} else {

@@ -130,11 +130,12 @@ func Read[T any](ctx context.Context, m *Member, key string, value T, serve func
 	values := make([]T, len(served))
 	for i, other := range served {
 		values[i] = other.pending.value.(T)
-		defer other.pending.onCancel(func() {
+		stop := other.pending.onCancel(func() {
 			if cancelled.Add(1) == int64(len(served)) {
 				cancel()
 			}
-		})()
+		})
+		context.AfterFunc(shared, func() { stop() })
 	}
 	serve(shared, values)
 	return nil

@@ -200,10 +200,11 @@ func (k *keyRound) checkAll(ctx context.Context, chosen []*pair) {
 		if isLate || backoff.Sleep(ctx, tablePause) != nil {
 			return
 		}
-		way := p.id.table
+		var steps []map[string]string
 		for _, step := range r.pipeline.Route(p.source.Part, p.sink.Part) {
-			way += fmt.Sprintf(" %q", step.Keys)
+			steps = append(steps, step.Keys)
 		}
+		way := fmt.Sprintf("%s %q", p.id.table, steps)
 		if reads[way] == nil {
 			reads[way] = verify.SourceReads{}
 		}
