@@ -202,6 +202,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	if s.events {
 		run = append(run, n.announce)
 	}
+	t.BatchRows = st.set.batch
 	t.Start(t.Outlive(ctx), st.out.C, run...)
 	return nil
 }

@@ -216,6 +216,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		st.watch.check(ctx)
 	}
 	st.snap.ServeRequests()
+	t.BatchRows = st.set.BatchRows
 	t.Start(run, st.out.C, st.run, st.snap.Run, st.watch.run)
 	return nil
 }

@@ -101,6 +101,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	} else if m.pos, err = begin(ctx, s, t.db); err != nil {
 		return err
 	}
+	t.BatchRows = m.set.batchRows
 	t.Start(t.Outlive(ctx), m.out, func(ctx context.Context) error {
 		err := m.run(ctx)
 		if !lost(err) || s.snapshotMode != "when_needed" {

@@ -288,6 +288,7 @@ func (t *source) start(
 		}
 		run = append(run, st.watchKeys)
 	}
+	t.BatchRows = s.BatchRows
 	t.Start(t.Outlive(ctx), st.out.C, run...)
 	return nil
 }

@@ -15,10 +15,10 @@ const mergeRecordsMax, mergeBytesMax = 64, 64 << 10
 
 // mergeWaiting adds the small batches that are ready in a channel to a small batch. It returns the
 // first batch that it has received but could not add, or nil.
-func mergeWaiting(b *connectors.Batch, waiting <-chan *connectors.Batch) (rest *connectors.Batch) {
+func mergeWaiting(b *connectors.Batch, waiting <-chan *connectors.Batch, rowsMax int) (rest *connectors.Batch) {
 	for len(waiting) > 0 && isMergeable(b) {
 		next := <-waiting
-		if !isMergeable(next) {
+		if !isMergeable(next) || len(b.Records)+len(next.Records) > rowsMax {
 			return next
 		}
 		b.Records, b.Offset = slices.Concat(b.Records, next.Records), next.Offset

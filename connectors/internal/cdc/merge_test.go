@@ -20,8 +20,8 @@ func TestPollMergesSmallBatches(t *testing.T) {
 		"loaded row":       func(b *connectors.Batch) { changeOf(b).Source.Snapshot = true },
 		"large row":        func(b *connectors.Batch) { changeOf(b).After[0].B = make([]byte, mergeBytesMax) },
 	} {
-		out, released := make(chan *connectors.Batch, 5), 0
-		for _, id := range []string{"a", "b", "c", "d", "e"} {
+		out, released := make(chan *connectors.Batch, 7), 0
+		for _, id := range []string{"a", "b", "c", "d", "e", "f", "g"} {
 			b := &connectors.Batch{
 				Records: []record.Record{{Topic: id, Value: &record.ChangeEvent{After: make(record.Row, 1)}}},
 				Offset:  connectors.Offset{Partition: map[string]any{}, Position: map[string]any{"at": id}},
@@ -35,7 +35,7 @@ func TestPollMergesSmallBatches(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		var got []string
-		task := &Task{out: out}
+		task := &Task{out: out, BatchRows: 3}
 		for b, err := task.Poll(ended); err == nil; b, err = task.Poll(ended) {
 			for _, r := range b.Records {
 				got = append(got, r.Topic)
@@ -43,8 +43,8 @@ func TestPollMergesSmallBatches(t *testing.T) {
 			got = append(got, fmt.Sprint("@", b.Offset.Position["at"]))
 			b.Release()
 		}
-		if want := "[a b @b c @c d e @e]"; fmt.Sprint(got) != want || released != 5 {
-			t.Errorf("%s: polled %v and released %d batches, want %s and 5", name, got, released, want)
+		if want := "[a b @b c @c d e f @f g @g]"; fmt.Sprint(got) != want || released != 7 {
+			t.Errorf("%s: polled %v and released %d batches, want %s and 7", name, got, released, want)
 		}
 	}
 }

@@ -31,6 +31,8 @@ var ErrComplete = errors.New("the initial snapshot is complete, and snapshot.mod
 
 // Task is a source's goroutines, and the batches that they make.
 type Task struct {
+	// BatchRows is the largest batch that Poll may make by merging. With 0, it merges none.
+	BatchRows int
 	// Rest, if set, runs when the task is complete and its other goroutines have ended.
 	Rest     func(context.Context) error
 	report   func(map[string]string)
@@ -127,7 +129,7 @@ func AllRead(offset map[string]any) bool {
 func (t *Task) Poll(ctx context.Context) (*connectors.Batch, error) {
 	b, err := t.next(ctx)
 	if b != nil {
-		t.ahead = mergeWaiting(b, t.out)
+		t.ahead = mergeWaiting(b, t.out, t.BatchRows)
 	}
 	if b != nil && t.first != nil {
 		b.Notes, t.first = append(b.Notes, t.first...), nil
