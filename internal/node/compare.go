@@ -73,7 +73,7 @@ func (n *node) compare(ctx context.Context, in api.CompareTables, tell herder.Co
 
 var errNewLeader = errors.New("the leader has changed; start the comparison again")
 
-// eventRelay passes a worker's events on. It drops those that a lost worker has already sent.
+// eventRelay passes a worker's events on. It drops the events that a lost worker has already sent.
 type eventRelay struct {
 	tell herder.ComparisonEvents
 	rows atomic.Int64

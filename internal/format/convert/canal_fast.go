@@ -38,7 +38,8 @@ func (d *Decoder) canalKnown(dst []record.Record, r record.Record, value []byte)
 	}
 	if m[memberES] != nil {
 		var err error
-		if src.TimeMS, err = strconv.ParseInt(string(m[memberES]), 10, 64); err != nil {
+		src.TimeMS, err = strconv.ParseInt(string(m[memberES]), 10, 64)
+		if err != nil {
 			return dst, false
 		}
 	}

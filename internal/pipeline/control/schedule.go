@@ -99,7 +99,7 @@ func (p *Pipeline) laneOf(t Task) Lane {
 }
 
 // Schedule sorts the open jobs into batches. Work on wrong copies comes first, and then the tables
-// that have waited longest. It leaves out the orders that isTaken selects, and those that yield.
+// that have waited longest. It leaves out the orders that isTaken selects, and yielding orders.
 // Stuck targets get lanes of their own.
 func (p *Pipeline) Schedule(isTaken func(ID, Order) bool, stuck ...string) (batches []Batch) {
 	tasks := p.tasks(func(id ID, c Copy) bool { return c.Order.IsJob() && !isTaken(id, c.Order) && !p.isDeferred(id, c) })

@@ -17,7 +17,7 @@ type KeyScanner interface {
 
 // Keys names rows of a table.
 type Keys struct {
-	// Columns are those of the source's key.
+	// Columns are the source's key columns.
 	Columns []record.Column
 	// Values has a text for each column of each key, in the form of connectors.TableScanner.
 	Values [][]string

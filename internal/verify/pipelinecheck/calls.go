@@ -16,7 +16,7 @@ import (
 	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
-// A job's calls for the leader's facts and results. controller.go has those for its decisions.
+// A job's calls for the leader's facts and results. The calls for decisions are in controller.go.
 const (
 	callProgress = remote.Method[string, *api.Progress]("progress")
 	callTable    = remote.Method[tableRequest, *api.Progress]("table")

@@ -54,7 +54,7 @@ type Link struct {
 	mu       sync.Mutex // guards: all below
 	handlers map[string]handler
 	lastID   uint64
-	// waiting has this side's open calls, and serving those of the other side.
+	// waiting has this side's open calls, and serving has the other side's.
 	waiting  map[uint64]chan message
 	serving  map[uint64]context.CancelFunc
 	silence  int
