@@ -56,7 +56,8 @@ func TestCopiesShareOneReadOfTheSource(t *testing.T) {
 							Source: source.place("t"), Copy: copies[i].place("t"), Share: share, Settle: time.Millisecond,
 							ChunkRows: 200 + rows*b2i(c.small), Exact: c.exact && i == 1, Small: c.small,
 						}).Run(t.Context())
-						if differences[i] = r.Missing + r.Extra + r.Changed; err != nil || r.Rows != rows {
+						differences[i] = r.Missing + r.Extra + r.Changed
+						if err != nil || r.Rows != rows {
 							t.Errorf("copy %d: %d rows, %v", i, r.Rows, err)
 						}
 					})

@@ -25,7 +25,7 @@ import (
 const KeyPrefix = "table/"
 
 // Cluster gives access to the leader's pipelines and connectors. On a worker, it has only the
-// fields that Serve needs, and those that through sets.
+// fields for Serve, and the fields set by the method through.
 type Cluster struct {
 	// Node is the ID of this node.
 	Node        string
