@@ -60,11 +60,10 @@ func (r copyReader) DescribeTable(ctx context.Context, schema, name string) (*co
 	if err := r.Query(ctx, q, func(v [][]byte) { engine = string(v[0]) }); err != nil {
 		return nil, err
 	}
+	deletes := &deletePlanner{db: r.Database, table: quoted}
 	t := &contract.Table{
-		From: quoted,
-		// This removes all versions. A version that only marks the delete could hide the sink's later
-		// ones.
-		Delete: func(where string) string { return "ALTER TABLE " + quoted + " DELETE WHERE " + where },
+		From:       quoted,
+		PlanDelete: deletes.plan,
 		Replicated: slices.ContainsFunc([]string{"Replicated", "Shared", "Distributed"}, func(word string) bool {
 			return strings.HasPrefix(engine, word)
 		}),
@@ -75,6 +74,7 @@ func (r copyReader) DescribeTable(ctx context.Context, schema, name string) (*co
 	err := r.Query(ctx, q, func(v [][]byte) {
 		switch name := string(v[0]); name {
 		case r.VersionColumn:
+			deletes.version = quote(name)
 			final = final || engine == "Distributed"
 		case r.DeletedColumn:
 			t.Alive = quote(name) + "=0"

@@ -1,6 +1,7 @@
 package clickhousesink
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -152,5 +153,40 @@ func TestVerify(t *testing.T) {
 		if got := differences(t, source, copied, own); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
+	})
+}
+
+// A worker freezes after its permit, and the sink meanwhile writes one of the extra rows again.
+func TestLateDeleteLeavesNewerRows(t *testing.T) {
+	pg := testkit.PostgreSQL(t)
+	_, name := pg.Database(t)
+	db, err := sqlsink.Open(t.Context(), connectors.Database{URL: pg.WithDatabase(name)})
+	must(t, err)
+	t.Cleanup(func() { _ = db.Close() })
+	_, err = db.ExecContext(t.Context(), "CREATE TABLE late (id text PRIMARY KEY)")
+	must(t, err)
+	id := record.ParsePostgresType("text")
+	id.Name = "id"
+	tab := &record.Table{Database: "public", Name: "late", Key: []int{0}, Columns: []record.Column{id}}
+	insert := func(key string) *record.ChangeEvent { return event(tab, record.OpCreate, text(key)) }
+	kitchens(t, func(t *testing.T, k kitchen) {
+		copied, s := copyIn(t, k), k.sink(t, connectors.TaskContext{})
+		copied.Table = tab.Name
+		must(t, put(t, s, 0, 0, insert("extra"), insert("right")))
+		must(t, put(t, s, 0, 2, insert("extra")))
+		c := verify.New(verify.Options{
+			Source: verify.Place{DB: db.DB, Postgres: true, Table: tab.Name}, Copy: copied, Settle: time.Millisecond,
+			Permit: func(context.Context) error { return put(t, s, 0, 3, insert("right")) },
+		})
+		_, err := c.Run(t.Context())
+		must(t, err)
+		must(t, c.DeleteExtra(t.Context()))
+		testkit.Eventually(t, time.Minute, "the mutation leaves only the newer row", func() error {
+			open := k.rows(t, "SELECT table FROM system.mutations WHERE database=currentDatabase() AND NOT is_done")
+			if left := k.rows(t, "SELECT id FROM late"); len(open) > 0 || fmt.Sprint(left) != "[right]" {
+				return fmt.Errorf("the table has %v, with %d open mutations", left, len(open))
+			}
+			return nil
+		})
 	})
 }

@@ -74,15 +74,33 @@ func (c *Comparison) permit(ctx context.Context) error {
 
 // deleteRows deletes rows by their keys. A Reader may do that in the background.
 func (s *side) deleteRows(ctx context.Context, keys [][]string, permit func(context.Context) error) error {
+	where := s.among(keys) + s.filtered
+	if s.Reader != nil {
+		return s.deleteVersions(ctx, where, permit)
+	}
 	if err := permit(ctx); err != nil {
 		return err
 	}
-	where := s.among(keys) + s.filtered
-	if s.Reader != nil {
-		return s.readerError(s.Reader.Query(ctx, s.described.Delete(where), nil))
-	}
 	if err := s.deleteIfPermitted(ctx, where, permit); err != nil {
 		return fmt.Errorf("%s: %w", s.Place, err)
+	}
+	return nil
+}
+
+// deleteVersions is deleteIfPermitted without transactions. It chooses the versions of the rows
+// before it asks for the permit, so a late statement cannot delete a newer one (I10).
+func (s *side) deleteVersions(ctx context.Context, where string, permit func(context.Context) error) error {
+	statements, err := s.described.PlanDelete(ctx, where)
+	if err != nil {
+		return s.readerError(err)
+	}
+	if err := permit(ctx); err != nil {
+		return err
+	}
+	for _, statement := range statements {
+		if err := s.Reader.Query(ctx, statement, nil); err != nil {
+			return s.readerError(err)
+		}
 	}
 	return nil
 }

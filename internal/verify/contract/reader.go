@@ -22,8 +22,9 @@ type Table struct {
 	Columns []Column
 	// From follows FROM. Alive is the condition that leaves out deleted rows, or empty.
 	From, Alive string
-	// Delete returns the statement that removes rows. It may take effect later.
-	Delete func(where string) string
+	// PlanDelete returns the statements that remove the present versions of some rows. They may take
+	// effect later, and leave the versions that a sink writes after the call.
+	PlanDelete func(ctx context.Context, where string) (statements []string, err error)
 	// Replicated means that a server may answer before it has the newest rows.
 	Replicated bool
 }
