@@ -67,7 +67,8 @@ func (p *planner) checkOrderOfDeletes(part string, columns []string, index int) 
 // tablesThrough returns the indexes of the tables that pass a step and reach its targets.
 func (p *planner) tablesThrough(step Step) (indexes []int) {
 	for i, t := range p.out.Tables {
-		if step.Applies(t.Table) && (step.owner == "" || p.next.delivers(step.owner, t.Table)) {
+		isDelivered := step.owner == "" || p.next.delivers(step.owner, t.Table)
+		if step.Applies(t.Table) && isDelivered && p.existsAt(step, i) {
 			indexes = append(indexes, i)
 		}
 	}

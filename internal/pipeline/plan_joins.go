@@ -63,6 +63,24 @@ func (p *planner) addSums() {
 	}
 }
 
+// existsAt reports whether a step can get the table with an index. The table of a sum exists only
+// behind that sum.
+func (p *planner) existsAt(step Step, table int) bool {
+	owner, isSum := p.owners[table]
+	if !isSum {
+		return true
+	}
+	for _, earlier := range (&Pipeline{Spec: p.spec}).Route("", step.owner) {
+		if earlier.Label == step.Label {
+			break
+		}
+		if earlier.owner == owner && earlier.sumTable() == p.surveyed[table].Table.Name {
+			return true
+		}
+	}
+	return false
+}
+
 // tryOperator checks the tables and columns of a join or sum, and adds a join's columns to its rows.
 func (p *planner) tryOperator(step Step, rows [][]mapping.Column) (problems []string) {
 	need := func(table string, columns ...string) []int {

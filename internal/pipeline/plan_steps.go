@@ -53,7 +53,7 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 		case step.Keys[keyJoinTable] != "" || step.Keys[keySumTable] != "":
 			problems = p.tryOperator(step, rows)
 		case err == nil && m.OnRows() && step.Keys[keyMapping+".deletes"] == "":
-			problems = p.tryMapping(ctx, step.PipelineStep, m, rows)
+			problems = p.tryMapping(ctx, step, m, rows)
 		default:
 			for i, t := range p.out.Tables {
 				if step.Applies(t.Table) {
@@ -81,11 +81,11 @@ func sameEffect(a, b Step) bool {
 }
 
 // tryMapping replaces the rows by a step's results, and returns the step's problems.
-func (p *planner) tryMapping(ctx context.Context, step api.PipelineStep, m *mapping.Mapping, rows [][]mapping.Column,
+func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping, rows [][]mapping.Column,
 ) (problems []string) {
 	applies, failed, unused := matcher(step.Tables...), map[string][]string{}, slices.Clone(m.MaskedColumns())
 	for i, t := range p.out.Tables {
-		if len(step.Tables) > 0 && !applies(t.Table) {
+		if len(step.Tables) > 0 && !applies(t.Table) || !p.existsAt(step, i) {
 			continue
 		}
 		unused = slices.DeleteFunc(unused, func(name string) bool { return rows[i] == nil || hasColumn(rows[i], name) })
@@ -96,7 +96,7 @@ func (p *planner) tryMapping(ctx context.Context, step api.PipelineStep, m *mapp
 		action, row, err := m.ApplyRow(ctx, &mapping.Change{Op: "insert", Table: table.Name, Row: rows[i]})
 		cause := certainFailure(err)
 		if action == mapping.Replace {
-			cause = maskFailure(step, m, table, rows[i], row)
+			cause = maskFailure(step.PipelineStep, m, table, rows[i], row)
 		}
 		if cause != "" {
 			failed[cause] = append(failed[cause], t.Table)

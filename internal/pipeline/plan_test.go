@@ -105,6 +105,10 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		when:        "names the column c_name",
 		when + join: "[]", // the join has the old rows
 
+		"steps: [{mapping: 'row.id > 0'}, {sum: {table: orders, by: [total]}}]":      "[]",
+		"steps: [{sum: {table: orders, by: [total]}}, {mapping: 'row.id > 0'}]":      "shop.totals: there is no column id",
+		"steps: [{mapping: 'row.without(\"x\")'}, {sum: {table: orders, by: [id]}}]": "no table has such a column",
+
 		chat + "{{row.totl}}'}":               "text names the column totl, which none",
 		chat + "a&subject={{after.totl}}'}":   "subject names the column totl",
 		chat + "{{row.id}} {{transaction}}'}": "[]",
