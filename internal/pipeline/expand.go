@@ -34,6 +34,7 @@ func (d *definition) expand(l *layout) []Member {
 		x.addTarget(t, streams)
 	}
 	x.addTransactionKeys()
+	placeOnUpgradedWorkers(x.members)
 	members, _ := d.withOldRows(x.members)
 	members, _ = d.withStepColumns(members)
 	return members

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
@@ -39,5 +40,18 @@ func (p *planner) checkKeysRelease(isUpgraded func() bool) {
 				})
 			}
 		}
+	}
+}
+
+// placeOnUpgradedWorkers keeps a pipeline with complete deliveries away from earlier releases, which
+// would apply the deletes that a sink must skip (I10). The plan sees only the live nodes, and an
+// older worker can return later.
+func placeOnUpgradedWorkers(members []Member) {
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.Config[config.TableComplete] != "" }) {
+		return
+	}
+	for _, m := range members {
+		labels := append(splitList(m.Config[config.PlacementLabels]), config.DeliveriesLabel+"=true")
+		m.Config[config.PlacementLabels] = strings.Join(labels, ",")
 	}
 }

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/millrace/millrace/internal/api"
@@ -30,6 +31,25 @@ func TestNewKeysAwaitTheUpgrade(t *testing.T) {
 			if refused := Refusal(p.out) != nil; refused != (c.gated && !upgraded) {
 				t.Errorf("%s, upgraded %t: %v", c.after, upgraded, p.out.Problems)
 			}
+		}
+	}
+}
+
+func TestDeliveriesRunOnUpgradedWorkers(t *testing.T) {
+	t.Parallel()
+	const label = "feature.deliveries=true"
+	for source, want := range map[string][]string{
+		"":              {"", "", "zone=a"},
+		"complete: all": {label, label, "zone=a," + label},
+	} {
+		d := defined(t, mustParse(t, "{pipeline: p, sources: [{url: 'file:///in/t.csv', "+source+"}], "+
+			"steps: [{sum: {table: t, by: [a]}}], targets: [{url: 'postgres://u@db/b', config: {placement.labels: zone=a}}]}"))
+		var got []string
+		for _, m := range d.expand(newLayout("", "")) {
+			got = append(got, m.Config["placement.labels"])
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%q: the connectors need the labels %q, want %q", source, got, want)
 		}
 	}
 }

@@ -1,0 +1,4 @@
+package config
+
+// DeliveriesLabel is a label with the value true of each worker that knows complete deliveries.
+const DeliveriesLabel = "feature.deliveries"
