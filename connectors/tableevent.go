@@ -54,6 +54,9 @@ type TableEvent struct {
 	Confirmed string `json:"confirmed,omitempty"`
 	// Exempt lists the sinks to which Limited does not apply.
 	Exempt string `json:"exempt,omitempty"`
+	// Shortfall, of a TableDescribed, announces the deletes up to the table's next event. It is nil
+	// unless a complete delivery lacks rows.
+	Shortfall *Shortfall `json:"shortfall,omitempty"`
 	// New marks the first event of a table that has appeared after the source's start. With
 	// TableDescribed, the log has all its rows.
 	New bool `json:"new,omitempty"`
@@ -90,6 +93,12 @@ type TableEvent struct {
 	// Within is set if a Stager has staged records. It applies the event in that transaction, which Flush commits.
 	// If the target cannot do that, it commits the staged records with the event.
 	Within bool `json:"-"`
+}
+
+// Shortfall describes deletes that come from no log, and whose share of a copy only its sink can judge.
+type Shortfall struct {
+	// RowsMax has, by the sink's name, the most rows that the deletes can remove from its copy.
+	RowsMax map[string]int64 `json:"rows_max"`
 }
 
 // RemovalFor returns how a sink must end the event's reload, and whether a user has asked for that.

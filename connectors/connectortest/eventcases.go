@@ -159,6 +159,7 @@ var eventCases = []struct {
 	{"shards_renamed_rows", shardsRenamedRowsCase},
 	{"guard", guardCase},
 	{"guard_kept", guardKeptCase},
+	{"guard_shortfall", guardShortfallCase},
 	{"guard_restored", guardRestoredCase},
 	{"guard_shards", guardShardsCase},
 	{"guard_soft_delete", func(r *eventRun) { r.guardShape("soft-delete") }},

@@ -70,6 +70,35 @@ func guardKeptCase(r *eventRun) {
 	r.expect("t", "val")
 }
 
+// lack removes the rows that a complete delivery lacks.
+func (s *sourceTable) lack(keys ...int) {
+	s.r.t.Helper()
+	shortfall := &connectors.Shortfall{RowsMax: map[string]int64{s.r.connector: int64(len(keys))}}
+	s.under(func(e *connectors.TableEvent) { e.Shortfall = shortfall }, func() { s.event(connectors.TableDescribed) })
+	s.r.stop()
+	for _, key := range keys {
+		s.remove(key)
+	}
+	s.event(connectors.TableDescribed)
+}
+
+func guardShortfallCase(r *eventRun) {
+	t := r.create("t", twoColumns, cells(1, 1), cells(2, 2), cells(3, 3))
+	t.lack(3)
+	r.expectQuestion()
+	t.lack(1, 2)
+	r.expect("t", "val", "1", "2")
+	r.expectQuestion("up to 2 of the 2 rows")
+	t.put(4, 4)
+	t.remove(4)
+	r.expect("t", "val", "1", "2")
+	t.loadAs(confirmed, cells(2, 2))
+	r.expect("t", "val", "2")
+	t.lack(2)
+	t.loadAs(keeping)
+	r.expect("t", "val", "2")
+}
+
 // guardRestoredCase has a table that vanishes, returns empty with other columns, and is restored.
 func guardRestoredCase(r *eventRun) {
 	r.config["drop.enabled"] = "true"

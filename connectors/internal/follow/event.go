@@ -75,7 +75,7 @@ func (e *event) apply(ctx context.Context) error {
 		reloads := reloader{e}
 		steps = []step{
 			e.locate, e.begin, placer{e}.place, e.define, placer{e}.moveRows, sharder{e}.retireDropped,
-			guardian{e}.update, reloads.beginWithSide, reloads.end, e.findOwner, e.noteTypes,
+			guardian{e}.judgeShortfall, guardian{e}.update, reloads.beginWithSide, reloads.end, e.findOwner, e.noteTypes,
 		}
 	}
 	if err := runSteps(ctx, steps...); err != nil {

@@ -18,6 +18,10 @@ type Guard struct {
 	Had int64 `json:"had,omitempty"`
 	// Spared is the number of rows that the last reload has not found, and has not removed.
 	Spared int64 `json:"spared,omitempty"`
+	// Estimated means that Spared is an upper bound from a connectors.Shortfall. SkipsDeletes is true
+	// while the deletes of these rows arrive.
+	Estimated    bool `json:"estimated,omitempty"`
+	SkipsDeletes bool `json:"skips_deletes,omitempty"`
 	// Examples lists some of their keys.
 	Examples string `json:"examples,omitempty"`
 	// Kept means that a user has chosen to keep these rows.
@@ -127,6 +131,7 @@ func (e guardian) spareStale(ctx context.Context, stamp int64) (spared bool, err
 		return false, nil
 	}
 	removal, _ := e.removal()
+	s.Guard.Estimated = false
 	s.Guard.Kept = s.Guard.Kept || removal == connectors.RemoveNone
 	if e.isNumbered() && e.Kind == connectors.TableReloadEnded {
 		return e.spareNumbered(ctx, stale.Rows)
@@ -224,6 +229,10 @@ func (s *State) Question() []connectors.Finding {
 	}
 	message := fmt.Sprintf("A reload of table %s lacks %d of the %d rows of its copy %s",
 		s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
+	if g.Estimated {
+		message = fmt.Sprintf("A delivery of table %s lacks up to %d of the %d rows of its copy %s",
+			s.Name, g.Spared, max(g.Had, g.Spared), s.Target)
+	}
 	if g.Examples != "" {
 		message += " (example keys: " + g.Examples + ")"
 	}

@@ -341,3 +341,56 @@ func runShortDeliveries(t *testing.T, sharedSteps string) {
 		t.Errorf("the files have %d changes, want %d", got, changes)
 	}
 }
+
+// The last 30 of 200 rows are all that a function keeps, and most groups of a sum.
+func TestCopiesBehindFunctionsAndSumsAsk(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	n, dir := startNode(t), t.TempDir()
+	kept, both, summed := postgresDatabase(t, ""), postgresDatabase(t, ""), postgresDatabase(t, "")
+	deliver := func(rows int) {
+		lines := []string{"id,flag,g\n"}
+		for id := range rows {
+			lines = append(lines, fmt.Sprintf("%d,%d,%d\n", id, id/170*7, id/170*id))
+		}
+		check(t, os.WriteFile(dir+"/next", []byte(strings.Join(lines, "")), 0o600))
+		check(t, os.Rename(dir+"/next", dir+"/t.csv"))
+	}
+	expectRows := func(want string) {
+		t.Helper()
+		kept.expect(t, "SELECT count(*) FROM t", want)
+		both.expect(t, "SELECT count(*) FROM totals", want)
+		summed.expect(t, "SELECT count(*) FROM totals WHERE g > 0", want)
+	}
+	here, err := filepath.Abs(".")
+	check(t, err)
+	for _, name := range []string{"rows", "samples"} {
+		output(t, n.command("function", "deploy", name, "--start-timeout", "2m",
+			"--command", testkit.PythonWith(t, "grpc")+" -B "+here+"/testdata/keep_flagged.py "+name,
+			"--env", "PYTHONPATH="+here+"/../../../sdk/python/src"))
+	}
+	deliver(200)
+	n.apply(fmt.Sprintf(`{pipeline: p,
+		sources: [{url: "file://%s/*.csv?file.minimum.age.ms=100", table: t, key: [id], complete: all}],
+		targets: [{name: kept, url: %q, steps: [{function: rows}]},
+			{name: both, url: %q, steps: [{function: samples}, {sum: {table: t, by: [g]}}]},
+			{name: summed, url: %q, steps: [{mapping: "row.id > 0"}, {sum: {table: t, by: [g]}}]}]}`,
+		dir, kept.url(), both.url(), summed.url()))
+	n.wait("p")
+	deliver(197)
+	n.wait("p")
+	expectRows("27")
+
+	for _, c := range []struct{ rows, before, after int }{{173, 27, 3}, {170, 3, 0}} {
+		deliver(c.rows)
+		n.awaitStatus("p", ".t --target kept", ".t --target both", ".totals --target both")
+		if c.after > 0 {
+			n.awaitStatus("p", ".totals --target summed")
+			expectRows(fmt.Sprint(c.before))
+		}
+		kept.expect(t, "SELECT count(*) FROM t", fmt.Sprint(c.before))
+		output(t, n.pipeline("confirm", "p"))
+		n.wait("p")
+		expectRows(fmt.Sprint(c.after))
+	}
+}

@@ -76,6 +76,8 @@ type round struct {
 	// continues is true if the round only adds parts, and repeated during its second pass.
 	continues, repeated bool
 	sweep               sweep
+	// announced is true if a connectors.Shortfall has preceded the sweep's deletes.
+	announced bool
 }
 
 func openDiffer(ctx context.Context, t *task, source versioned.Source) (*differ, error) {
@@ -307,6 +309,9 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 	case !done:
 		return nil
 	case s.removal != countRows:
+		if d.announced {
+			t.announce(b, table, d.load, false)
+		}
 		return d.finish(b)
 	case !d.repeated && (s.outdated || hasDoubts):
 		d.repeated = true
@@ -325,7 +330,20 @@ func (d *differ) stepSweep(ctx context.Context, b *connectors.Batch) error {
 		t.state.Delivered.Excepted, t.unsaved = d.exceptedSinks(), true
 		d.askLimitedReload(t.state.Delivered.Excepted)
 	}
+	if s.removal == deleteRows || s.removal == deleteElsewhere {
+		d.announceShortfall(b, table)
+	}
 	return nil
+}
+
+// announceShortfall tells the sinks behind functions how many deletes follow.
+func (d *differ) announceShortfall(b *connectors.Batch, table *table) {
+	last := d.t.state.Delivered
+	if shortfall := d.subsets.shortfall(d.sweep.census, last.Subsets, last.Excepted); shortfall != nil {
+		e := descriptionOf(table, d.load)
+		e.Shortfall, d.announced = shortfall, true
+		b.Records = append(b.Records, table.event(e))
+	}
 }
 
 // exceptedSinks returns the sinks that must count the missing rows themselves.

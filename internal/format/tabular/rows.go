@@ -44,12 +44,9 @@ func (l *load) covers(t *table) bool {
 // announce describes and stores a version of a table. With begins, it begins the table's load, if
 // there is one.
 func (t *task) announce(b *connectors.Batch, table *table, l *load, begins bool) {
-	e := connectors.TableEvent{Kind: connectors.TableDescribed}
-	if l != nil && l.covers(table) {
-		if e.Reload, e.For = l.id, l.sinks; begins {
-			e.Kind = connectors.TableReloadBegun
-		}
-		l.terms.Apply(&e)
+	e := descriptionOf(table, l)
+	if begins && l != nil && l.covers(table) {
+		e.Kind = connectors.TableReloadBegun
 	}
 	description := table.event(e)
 	description.Headers = t.renames.of(table.id()).takeHeaders(table)
@@ -61,6 +58,16 @@ func (t *task) announce(b *connectors.Batch, table *table, l *load, begins bool)
 		held = append(held, heldFinding(table))
 	}
 	t.tc.SetFindings("held columns "+table.id(), held...)
+}
+
+// descriptionOf returns the event that describes a table, and continues its load. l may be nil.
+func descriptionOf(table *table, l *load) connectors.TableEvent {
+	e := connectors.TableEvent{Kind: connectors.TableDescribed}
+	if l != nil && l.covers(table) {
+		e.Reload, e.For = l.id, l.sinks
+		l.terms.Apply(&e)
+	}
+	return e
 }
 
 func heldFinding(t *table) connectors.Finding {

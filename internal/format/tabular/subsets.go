@@ -2,18 +2,21 @@ package tabular
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 // A small part of a delivery can be most of a filtered copy (I10). So the ledger notes the filters
 // that each row passes. If a copy may lose many rows, its sink skips the deletes, and counts the rows
-// in a limited reload. All other sinks get the deletes, and skip that reload.
+// in a limited reload. All other sinks get the deletes, and skip that reload. The source cannot
+// repeat a function, so the sinks behind one get the number of the deletes first, and judge it.
 
 // Subset describes the rows that pass a filter on their way to a copy.
 type Subset struct {
@@ -22,7 +25,21 @@ type Subset struct {
 	Mappings []Mapping `json:"mappings"`
 	// Estimated means that the source cannot repeat some of these steps, such as a function.
 	Estimated bool `json:"estimated,omitempty"`
+	// Judge says who decides whether the copy loses too many rows.
+	Judge Judge `json:"judge,omitempty"`
 }
+
+// Judge is the way in which the loss of a Subset is found.
+type Judge string
+
+const (
+	// JudgeBySource counts the rows that pass the mappings.
+	JudgeBySource Judge = ""
+	// JudgeBySink announces that count as a connectors.Shortfall, because the copy may have fewer rows.
+	JudgeBySink Judge = "sink"
+	// JudgeByReload reloads the copy for any missing row, because one delete can remove many results.
+	JudgeByReload Judge = "reload"
+)
 
 // Mapping is the expression of a step. Tables is as in Use.
 type Mapping struct {
@@ -94,7 +111,7 @@ func (s subsets) membershipsOf(t *record.Table, row record.Row) (in memberships)
 // rows' memberships.
 func (s subsets) endangered(c census, version uint32) string {
 	return s.sinks(func(i int) bool {
-		if i >= len(s.tests) || version != s.version {
+		if i >= len(s.tests) || version != s.version || s.list[i].Judge == JudgeByReload {
 			return true
 		}
 		// No row passes a filter that reads a function's new column.
@@ -103,11 +120,32 @@ func (s subsets) endangered(c census, version uint32) string {
 	})
 }
 
-// sinks returns the sinks of the selected subsets, separated by commas.
+// shortfall returns the announcement for the sinks that judge their loss, or nil. It leaves out the
+// excepted sinks, which get a reload. version is as for endangered.
+func (s subsets) shortfall(c census, version uint32, excepted string) *connectors.Shortfall {
+	rows := map[string]int64{}
+	for _, subset := range s.list {
+		if subset.Judge == JudgeBySink && !slices.Contains(strings.Split(excepted, ","), subset.Sink) {
+			rows[subset.Sink] = c.missing
+		}
+	}
+	for i, subset := range s.list[:len(s.tests)] {
+		if !subset.Estimated && version == s.version {
+			rows[subset.Sink] = min(rows[subset.Sink], c.missingIn[i])
+		}
+	}
+	maps.DeleteFunc(rows, func(_ string, n int64) bool { return n == 0 })
+	if len(rows) == 0 {
+		return nil
+	}
+	return &connectors.Shortfall{RowsMax: rows}
+}
+
+// sinks returns the sinks of the selected subsets that may cause a reload, separated by commas.
 func (s subsets) sinks(selects func(index int) bool) string {
 	var names []string
 	for i, subset := range s.list {
-		if selects(i) && !slices.Contains(names, subset.Sink) {
+		if subset.Judge != JudgeBySink && selects(i) && !slices.Contains(names, subset.Sink) {
 			names = append(names, subset.Sink)
 		}
 	}

@@ -57,3 +57,17 @@ func TestOnlyFilteredCopyIsReloaded(t *testing.T) {
 		}
 	}
 }
+
+func TestSinkBehindFunctionGetsShortfall(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("1.csv", exportOf(50, "x"))
+	f.restart("table.key=id", "table.complete=newest", `table.step.columns=[{"subset":{"sink":"a","judge":"sink"}}]`)
+	f.sync()
+	f.events = nil
+	f.write("2.csv", exportOf(45, "x"))
+	f.expectCounts("delete:5")
+	if len(f.events) < 2 || f.events[0].Shortfall.RowsMax["a"] != 5 || f.events[1].Shortfall != nil {
+		t.Errorf("got %+v, want a shortfall of 5 rows, and its end", f.events)
+	}
+}

@@ -66,6 +66,7 @@ func (r reloader) noteEvent(in *input, e *tableevent.Event) {
 		return
 	}
 	l.Event = new(*e)
+	l.Event.Shortfall = nil // later reloads repeat the event
 	if e.Kind == connectors.TableDropped {
 		l.Event = nil
 	}
