@@ -157,6 +157,7 @@ var eventCases = []struct {
 	{"shards_spelling", shardsSpellingCase},
 	{"shards_key", shardsKeyCase},
 	{"shards_renamed_rows", shardsRenamedRowsCase},
+	{"padded_keys", paddedKeysCase},
 	{"guard", guardCase},
 	{"guard_kept", guardKeptCase},
 	{"guard_shortfall", guardShortfallCase},

@@ -82,6 +82,47 @@ func TestTrimmedCopies(t *testing.T) {
 	}
 }
 
+// Updates, deletes and key changes find their rows by a padded key, whichever form the copy has.
+func TestPaddedKeys(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	const mask = `{mapping: 'row.change("l_comment", "x")'}`
+	for name, steps := range map[string]string{"plain": "", "steps": mask + ", {function: mask-comments}"} {
+		t.Run(name, func(t *testing.T) {
+			source, n := postgresDatabase(t, "REPLICATION"), startNode(t)
+			execute(t, source.db, `CREATE TABLE line (id char(4) PRIMARY KEY, n int, l_comment text);
+				INSERT INTO line VALUES ('a', 1, ''), ('b', 2, ''), ('c', 3, ''), (' e', 4, ''), ('full', 5, '')`)
+			if steps != "" {
+				n.deployCommentMask()
+			}
+			targets, list := map[string]target{}, ""
+			for setting, kinds := range map[string]string{
+				"":                                    "postgres mysql chdb mongodb opensearch iceberg files",
+				"for: analytics":                      "chdb opensearch iceberg files",
+				"for: application":                    "postgres mysql mongodb",
+				"config: {char.trim.enabled: 'true'}": "postgres mysql mongodb",
+			} {
+				for kind := range strings.FieldsSeq(kinds) {
+					tg := newTarget(t, kind, source)
+					list += fmt.Sprintf("{name: %s%d, url: %q, %s},", kind, len(targets), tg.url, setting)
+					targets[kind+" "+setting] = tg
+				}
+			}
+			n.applyFile(writeShopFile(t, "sources: [{url: %q}], steps: [%s], verify: {every: 'off', repair: false}, "+
+				"targets: [%s]", source.url(), steps, list))
+			n.awaitShop()
+			execute(t, source.db, `UPDATE line SET n = 6 WHERE id = 'a'; DELETE FROM line WHERE id IN ('b', ' e');
+				UPDATE line SET id = 'd', n = 7 WHERE id = 'c'`)
+			n.awaitShop()
+			for what, tg := range targets {
+				if got := tg.read([]string{"line"})["line"].texts("n"); strings.Join(got, " ") != "5 6 7" {
+					t.Errorf("%s has the rows %q, want 5, 6 and 7", what, got)
+				}
+			}
+		})
+	}
+}
+
 func requireTrimmed(t *testing.T, tg target) {
 	if tg.kind == "postgres" { // its own char(n) pads the values again
 		requireResult(t, tg.sql, "SELECT id::text FROM line WHERE mode = 'MAIL' AND 'AIR' = ANY(modes)", "a")

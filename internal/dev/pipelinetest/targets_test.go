@@ -56,6 +56,8 @@ func newTarget(t *testing.T, kind string, source *database) target {
 		tg.read = func(names []string) map[string]content {
 			return readLake(t, filepath.Join(dir, source.schema()), names)
 		}
+	case "mongodb":
+		return newMongoTarget(t)
 	case "files":
 		dir := t.TempDir()
 		tg.url = "file://" + dir
