@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,7 @@ func (n *node) setUpComparisons() func(context.Context) {
 	pipelines, results := h.Pipelines(), h.Results()
 	n.jobs = &remote.Dispatcher{
 		Self: n.id, Cluster: jobWorkers{n.coord, n.version}, Leader: n.setUpLeaderEnd, Worker: n.setUpWorkerEnd, Log: log,
+		IsWorker: slices.Contains(n.v.List(config.NodeRoles), "worker"),
 	}
 	s := pipelinecheck.New(pipelinecheck.Cluster{
 		Pipelines: pipelines.All, Pause: pipelines.Pause, Progress: h.BriefProgress, Signal: h.Signal,

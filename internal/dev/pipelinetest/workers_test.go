@@ -17,6 +17,7 @@ import (
 type splitCluster struct {
 	tableRun
 	workers map[string]*fleet.Node
+	fleet   *fleet.Fleet
 }
 
 func startSplitCluster(t *testing.T, rows int, workers ...string) splitCluster {
@@ -25,8 +26,9 @@ func startSplitCluster(t *testing.T, rows int, workers ...string) splitCluster {
 		Bin: bin, Dir: t.TempDir(), Args: []string{"--lease-ms", "5000", "--roles", "coordinator"},
 		Env: []string{"MILLRACE_CLUSTER_SECRET=the-secret-of-this-test-cluster"},
 	}
-	source := postgresDatabase(t, "REPLICATION")
-	c := splitCluster{tableRun{startNodeOf(t, f), source, newTarget(t, "postgres", source)}, map[string]*fleet.Node{}}
+	source, tg := postgresDatabase(t, "REPLICATION"), newTarget(t, "postgres", nil)
+	f.Env = append(f.Env, "TARGET_PORT="+tg.sql.port)
+	c := splitCluster{tableRun{startNodeOf(t, f), source, tg}, map[string]*fleet.Node{}, f}
 	f.Args = []string{"--roles", "worker"}
 	for _, id := range workers {
 		worker, err := f.Add(id, "--labels", "name="+id)
@@ -82,6 +84,26 @@ func TestWorkerWithLabelsCompares(t *testing.T) {
 		}
 	}
 	output(t, c.pipeline("delete", "copy", "--clean"))
+}
+
+func TestWorkerProbesWithoutTheLeadersAccess(t *testing.T) {
+	testkit.Slow(t)
+	t.Parallel()
+	c := startSplitCluster(t, 100, "a")
+	c.tg.url = strings.Replace(c.tg.url, ":"+c.tg.sql.port+"/", ":${env:TARGET_PORT}/", 1)
+	c.startCopy("", "")
+	c.Kill()
+	c.fleet.Env = slices.DeleteFunc(c.fleet.Env, func(v string) bool { return strings.HasPrefix(v, "TARGET_PORT=") })
+	c.start()
+	c.wait("copy")
+	c.awaitStatus("copy", "equal as of")
+	execute(t, c.tg.sql.db, "TRUNCATE t")
+	awaitRows(t, c.tg.sql, "SELECT count(*) FROM t", "100")
+
+	c.workers["a"].Kill()
+	if out, _ := c.pipeline("verify", "copy").CombinedOutput(); !strings.Contains(string(out), "no worker can read") {
+		t.Errorf("verify without a worker:\n%s", out)
+	}
 }
 
 // The test damages the first and the last row. A sweep that began again would find both at once.

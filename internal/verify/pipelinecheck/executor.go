@@ -44,6 +44,7 @@ func Serve(l *remote.Link, own Cluster) {
 	execute(x, orderChanges, x.findChanges)
 	execute(x, orderCompare, x.compare)
 	execute(x, orderPreview, x.preview)
+	serveProbes(l)
 }
 
 // execute sets the handler of an order. It removes this node's secrets from the errors.

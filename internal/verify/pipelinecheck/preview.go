@@ -56,6 +56,8 @@ func (s *Service) Preview(ctx context.Context, in api.PreviewRequest) (out *api.
 		return nil, fault.New(fault.Unavailable, "The preview has not ended within %v: name a table", previewTime)
 	} else if errors.Is(err, remote.ErrLost) {
 		return nil, fault.New(fault.Unavailable, "The preview has lost its worker; repeat the request")
+	} else if errors.Is(err, remote.ErrNoWorker) {
+		return nil, err
 	} else if err != nil {
 		return nil, fault.New(fault.Invalid, "%v", err)
 	}

@@ -10,14 +10,13 @@ import (
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/network/backoff"
-	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/pipeline/control"
 	"github.com/millrace/millrace/internal/verify"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// A SQL sink does not notice that a user has emptied or dropped a copy. So the leader probes each copy between
-// its comparisons, and moves the comparison forward if the rows may be gone.
+// A SQL sink does not notice that a user has emptied or dropped a copy. So a worker probes each copy
+// between its comparisons, and the leader moves the comparison forward if the rows may be gone.
 
 const (
 	// probesEvery separates two passes over all copies, and probePause two probes of single copies.
@@ -88,28 +87,27 @@ func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair) {
 	}
 }
 
-// probeCopies probes the streaming copies until the pipeline changes. It keeps a connection to each
-// target that has such copies.
+// probeCopies probes the streaming copies until the pipeline changes. A worker keeps a connection
+// to each target that has such copies.
 func (w upkeep) probeCopies(ctx context.Context) {
-	var targets []*end
+	var targets []*prober
 	for _, target := range w.pipeline.With(api.RoleTarget) {
-		targets = append(targets, &end{Member: target})
+		targets = append(targets, &prober{target: target})
 	}
 	defer func() {
 		for _, e := range targets {
-			e.Close()
+			e.close()
 		}
 	}()
 	for {
 		p, err := w.cluster.Pipeline(w.pipeline.Spec.Name)
-		if err != nil || p.Verify().Every == "off" || !slices.EqualFunc(targets, p.With(api.RoleTarget), (*end).isFor) {
+		if err != nil || p.Verify().Every == "off" || !slices.EqualFunc(targets, p.With(api.RoleTarget), (*prober).isFor) {
 			return
 		}
 		w.pipeline = p
 		for _, e := range targets {
-			if wanted(e.Member) && !w.probeTarget(ctx, e) {
-				e.Close()
-				e.End = nil // the next login reads the secrets again
+			if wanted(e.target) && !w.probeTarget(ctx, e) {
+				e.close()
 			}
 		}
 		if backoff.Sleep(ctx, probesEvery) != nil {
@@ -118,34 +116,27 @@ func (w upkeep) probeCopies(ctx context.Context) {
 	}
 }
 
-func (e *end) isFor(m pipeline.Member) bool {
-	return e.Name == m.Name && wanted(e.Member) == wanted(m) && maps.Equal(e.Config, m.Config)
-}
-
 // probeTarget screens a target's copies, and reports whether its connection is worth keeping.
-func (w upkeep) probeTarget(ctx context.Context, e *end) bool {
+func (w upkeep) probeTarget(ctx context.Context, e *prober) bool {
 	var ids []tableID
 	var known []*probe
 	// A stable order gives stable statements, of which the server keeps statistics.
 	tables, byKey := w.cluster.tables(w.pipeline), func(a, b tableID) int { return cmp.Compare(a.key(), b.key()) }
 	for _, id := range slices.SortedFunc(maps.Keys(tables), byKey) {
-		if p := w.entry(id).Probe; p != nil && id.sink == e.Name && tables[id].State == api.TableStreaming {
+		if p := w.entry(id).Probe; p != nil && id.sink == e.target.Name && tables[id].State == api.TableStreaming {
 			ids, known = append(ids, id), append(known, p)
 		}
 	}
 	if len(known) == 0 {
 		return false
 	}
-	login, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	isKept := e.End != nil
-	if !isKept && (e.connect(login) != nil || e.DB == nil || e.DB.SQL == nil) {
-		return false // the sink reports a target that it cannot reach
+	isKept := e.job != nil
+	if !isKept && e.open(ctx, w.cluster.Workers) != nil {
+		return false
 	}
-	screened, err := screenCopies(ctx, e.DB, known)
+	screened, err := e.screen(ctx, known) // the sink reports a target that it cannot reach
 	if err != nil && isKept {
-		e.Close()
-		e.End = nil
+		e.close()
 		return w.probeTarget(ctx, e)
 	}
 	suspects := map[tableID]*probe{}
@@ -155,16 +146,16 @@ func (w upkeep) probeTarget(ctx context.Context, e *end) bool {
 		}
 	}
 	w.probeEach(ctx, e, suspects)
-	return err == nil
+	return err == nil && e.job.Fallback == "" // a worker may be able to take the next pass
 }
 
 // probeEach probes copies one by one, so that a locked table does not hide the others.
-func (w upkeep) probeEach(ctx context.Context, e *end, known map[tableID]*probe) {
+func (w upkeep) probeEach(ctx context.Context, e *prober, known map[tableID]*probe) {
 	for id, before := range known {
 		if backoff.Sleep(ctx, probePause) != nil {
 			return
 		}
-		now := probeCopy(ctx, e.DB, before.Schema, before.Table)
+		now := e.probeCopy(ctx, before)
 		// A comparison may have replaced the entry's probe, or removed the entry.
 		if stored := w.entry(id).Probe; !now.replaces(before) || stored == nil || *stored != *before {
 			continue

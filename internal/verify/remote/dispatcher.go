@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
@@ -27,6 +28,10 @@ const (
 
 // UserPatience is the Request.Patience of a user's comparison. It outlasts the restart of a worker.
 const UserPatience = 15 * time.Second
+
+// ErrNoWorker means that a request's Patience has ended, and that the leader has no worker role.
+var ErrNoWorker = fault.New(fault.Unavailable, "no worker can read the rows; start a worker that has the "+
+	"source's placement.labels, or end its drain (see millrace cluster status)")
 
 // Cluster is the leader's view of the workers.
 type Cluster interface {
@@ -50,8 +55,12 @@ type Request struct {
 	// Key is the same for the jobs that should run on one worker.
 	Key        string
 	Connectors []Connector
-	// Patience is the wait for a usable worker, after which the leader runs the job. 0 means no limit.
+	// Patience is the wait for a usable worker. A leader with the worker role then runs the job
+	// itself. 0 means no limit.
 	Patience time.Duration
+	// IsIdle marks a long job with rare calls, which writes nothing. It does not count as a worker's
+	// load, and its link takes longer to notice a lost node.
+	IsIdle bool
 	// Prepare has a node connect to the job's databases, and returns a message for each failure. It
 	// may run for several nodes at the same time, and must change nothing.
 	Prepare func(context.Context, *Link) (unreached []string, err error)
@@ -78,8 +87,11 @@ type Job struct {
 // Dispatcher places the leader's jobs. It is safe for concurrent use.
 type Dispatcher struct {
 	// Self is the ID of this node.
-	Self    string
-	Cluster Cluster
+	Self string
+	// IsWorker means that this node has the worker role. Without it, the node runs a job only while
+	// all allowed workers have another release.
+	IsWorker bool
+	Cluster  Cluster
 	// Leader sets up the leader's end of each link, and Worker the other end of a link in memory.
 	Leader, Worker Setup
 	Log            *slog.Logger
@@ -131,10 +143,12 @@ func (d *Dispatcher) Open(ctx context.Context, r Request) (*Job, error) {
 			if job, err := d.place(ctx, r, ranked); !errors.Is(err, ErrLost) || attempts == attemptsMax {
 				return job, err
 			}
-		case isComplete && len(allowed(workers)) > 0:
+		case (isComplete || isOverdue) && len(allowed(workers)) > 0:
 			return d.start(ctx, r, d.Self, "the workers run another release")
-		case isOverdue:
+		case isOverdue && d.IsWorker:
 			return d.start(ctx, r, d.Self, "no worker may run the source")
+		case isOverdue && isComplete:
+			return nil, ErrNoWorker
 		}
 		if err := backoff.Sleep(ctx, watchEvery); err != nil {
 			return nil, err
@@ -155,7 +169,7 @@ func (d *Dispatcher) place(ctx context.Context, r Request, ranked []string) (*Jo
 	if err == nil {
 		fallback = fmt.Sprintf("worker %s lacks access: %s", first.node, best.unreached[0])
 	}
-	for _, job := range d.startOthers(ctx, r, alternatives(ranked, first.node, d.Self), fallback) {
+	for _, job := range d.startOthers(ctx, r, d.alternatives(ranked, first.node), fallback) {
 		if best == nil || len(job.unreached) < len(best.unreached) {
 			best, job = job, best
 		}
@@ -174,13 +188,13 @@ func (d *Dispatcher) place(ctx context.Context, r Request, ranked []string) (*Jo
 }
 
 // alternatives returns the nodes to try after the first one. The leader is the last.
-func alternatives(ranked []string, first, leader string) []string {
-	others := slices.DeleteFunc(slices.Clone(ranked), func(id string) bool { return id == first || id == leader })
+func (d *Dispatcher) alternatives(ranked []string, first string) []string {
+	others := slices.DeleteFunc(slices.Clone(ranked), func(id string) bool { return id == first || id == d.Self })
 	others = others[:min(len(others), othersTried)]
-	if first == leader {
+	if first == d.Self || !d.IsWorker {
 		return others
 	}
-	return append(others, leader)
+	return append(others, d.Self)
 }
 
 func (d *Dispatcher) firstChoice(key string, ranked []string) detour {
@@ -223,17 +237,25 @@ func (d *Dispatcher) startOthers(ctx context.Context, r Request, nodes []string,
 
 // start prepares a job on one node. fallback applies if that is the leader.
 func (d *Dispatcher) start(ctx context.Context, r Request, node, fallback string) (*Job, error) {
-	d.count(node, 1)
+	load := 1
+	if r.IsIdle {
+		load = 0
+	}
+	d.count(node, load)
 	l, err := d.connect(ctx, node)
 	if err != nil {
-		d.count(node, -1)
+		d.count(node, -load)
 		return nil, err
 	}
-	l.Cleanup(func() { d.count(node, -1) })
+	l.Cleanup(func() { d.count(node, -load) })
 	unreached, err := r.Prepare(ctx, l)
 	if err != nil {
 		l.Close()
 		return nil, err
+	}
+	if r.IsIdle {
+		l.slowTimers()
+		l.send(message{Idle: true})
 	}
 	job := &Job{Link: l, Node: node, unreached: unreached}
 	if node == d.Self {

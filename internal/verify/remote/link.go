@@ -23,6 +23,8 @@ const (
 	silentTicks = 15
 	// cancelGrace is the time in which a cancelled call may end its work, and still respond.
 	cancelGrace = 5 * time.Second
+	// idleSlowdown stretches the timers of an idle job's link. A cluster has one for each target.
+	idleSlowdown = 20
 )
 
 // ErrLost matches the errors of a link that has ended. The job can start again.
@@ -33,6 +35,7 @@ type message struct {
 	ID     uint64          `json:",omitempty"`
 	Method string          `json:",omitempty"`
 	Cancel bool            `json:",omitempty"`
+	Idle   bool            `json:",omitempty"`
 	Body   json.RawMessage `json:",omitempty"`
 	Error  *fault.Error    `json:",omitempty"`
 }
@@ -50,6 +53,9 @@ type Link struct {
 	failing sync.Once
 	running sync.WaitGroup
 	sending sync.Mutex
+	// slowTimers closes idle.
+	idle       chan struct{}
+	slowTimers func()
 
 	mu       sync.Mutex // guards: all below
 	handlers map[string]handler
@@ -70,8 +76,9 @@ func newLink(ctx context.Context, conn net.Conn, log *slog.Logger, setup Setup) 
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Link{
 		conn: conn, log: log, cancel: cancel, done: make(chan struct{}), handlers: map[string]handler{},
-		waiting: map[uint64]chan message{}, serving: map[uint64]context.CancelFunc{},
+		waiting: map[uint64]chan message{}, serving: map[uint64]context.CancelFunc{}, idle: make(chan struct{}),
 	}
+	l.slowTimers = sync.OnceFunc(func() { close(l.idle) })
 	setup(ctx, l)
 	l.running.Go(func() { l.fail(l.receive(ctx)) })
 	l.Every(pingEvery, func() { l.send(message{}) })
@@ -99,14 +106,17 @@ func (l *Link) Cleanup(cleanup func()) {
 	l.cleanups = append(l.cleanups, cleanup)
 }
 
-// Every repeats a function in the background until the link ends.
+// Every repeats a function in the background until the link ends. Idle jobs have longer pauses.
 func (l *Link) Every(pause time.Duration, run func()) {
 	l.running.Go(func() {
-		for tick := time.Tick(pause); ; run() {
+		for tick, idle := time.Tick(pause), l.idle; ; {
 			select {
 			case <-l.done:
 				return
+			case <-idle:
+				tick, idle = time.Tick(idleSlowdown*pause), nil
 			case <-tick:
+				run()
 			}
 		}
 	})
@@ -164,6 +174,8 @@ func (l *Link) route(ctx context.Context, m message) {
 			defer cancel()
 			l.respond(ctx, m, handle)
 		})
+	case m.Idle:
+		l.slowTimers()
 	case m.Cancel:
 		if cancel := l.serving[m.ID]; cancel != nil {
 			cancel()

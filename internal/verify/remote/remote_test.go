@@ -173,7 +173,7 @@ func TestPlacement(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, c.workers...)
-			w.blind, w.deaf = c.blind, c.deaf
+			w.blind, w.deaf, w.IsWorker = c.blind, c.deaf, true
 			for range 2 {
 				w.opened.Clear()
 				if job := w.open(); job.Node != c.want || (job.Fallback != "") != c.isFallback {
@@ -185,6 +185,39 @@ func TestPlacement(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLeaderWithoutWorkerRoleReadsNoRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, usable("a"))
+		w.blind = []string{"a"}
+		w.open()
+		w.left.Store("a", nil)
+		err := w.Run(t.Context(), testRequest, func(*Job) error { return nil })
+		if opened := keys(&w.opened); !errors.Is(err, ErrNoWorker) || slices.Contains(opened, leader) {
+			t.Errorf("%v have logged in: %v", opened, err)
+		}
+		if job := newWorld(t, outdated("a")).open(); job.Node != leader {
+			t.Errorf("in a rolling upgrade, the job runs on %s", job.Node)
+		}
+	})
+}
+
+func TestIdleJobLastsUntilItsWorkerLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, request := newWorld(t, usable("a")), testRequest
+		request.IsIdle = true
+		job, err := w.Open(t.Context(), request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer job.Close()
+		time.AfterFunc(time.Hour, func() { w.left.Store("a", nil) })
+		<-job.done
+		if !errors.Is(job.err, errLeft) || len(w.jobs) > 0 {
+			t.Errorf("the link has ended with %v, and the load is %v", job.err, w.jobs)
+		}
+	})
 }
 
 func TestBackgroundJobWaitsForWorker(t *testing.T) {
