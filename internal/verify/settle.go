@@ -252,7 +252,12 @@ func (c *Comparison) sample(ctx context.Context, list []*suspect, rows [2]map[st
 	if c.o.KeysOnly {
 		rounds = max(1, min(samples, samples*sampledKeysMax/len(keys)))
 	}
+	isEqual := func(key []string) bool { return rows[0][id(key)].state() == rows[1][id(key)].state() }
 	for range rounds {
+		keys = slices.DeleteFunc(keys, isEqual)
+		if len(keys) == 0 {
+			break
+		}
 		if err := backoff.Sleep(ctx, rand.N(pause)); err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -174,8 +175,7 @@ func (e haltedError) Unwrap() error { return e.error }
 func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 	marker, _ := s.cluster.synced(id)
 	barrier := control.Barrier{Token: s.cluster.NewToken(marker.Passed), Level: control.TablesWritten}
-	var sent time.Time
-	healthy := time.Now()
+	var sent, healthy time.Time
 	return func(ctx context.Context) (bool, error) {
 		marker, table := s.cluster.synced(id)
 		trouble := cmp.Or(held(table), s.halted(s.cluster, id))
@@ -198,7 +198,7 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 			_, err := s.cluster.trouble(m.Name)
 			trouble = cmp.Or(err, trouble)
 		}
-		if trouble == nil {
+		if trouble == nil || healthy.IsZero() {
 			healthy = time.Now()
 		} else if time.Since(healthy) > troubleMax {
 			return false, haltedError{trouble}
@@ -210,15 +210,23 @@ func (s *session) mark(id tableID) func(context.Context) (bool, error) {
 // wait returns when the targets of some pairs have the changes that their sources have committed by now. It skips
 // halted connectors, and returns the first reason why another target stays behind.
 func (s *session) wait(ctx context.Context, pairs []*pair) (first error) {
-	done := map[tableID]bool{}
-	for _, p := range pairs {
-		stream := tableID{source: p.id.source, sink: p.id.sink}
-		if done[stream] || p.err != nil {
+	streamOf := func(p *pair) tableID { return tableID{source: p.id.source, sink: p.id.sink} }
+	groups := groupBy(where(pairs, func(p *pair) bool { return p.err == nil }), streamOf)
+	// The first stream gets the highest token, so that one marker serves all targets of its source.
+	marks := make([]func(context.Context) (bool, error), len(groups))
+	for i, group := range slices.Backward(groups) {
+		marks[i] = s.mark(streamOf(group[0]))
+	}
+	for i, group := range groups {
+		stream := streamOf(group[0])
+		if s.halted(s.cluster, stream) != nil {
 			continue
 		}
-		if done[stream] = true; s.halted(s.cluster, stream) == nil {
-			first = cmp.Or(first, s.awaitStream(ctx, stream, pairs))
+		err := poll(ctx, marks[i])
+		if err == nil {
+			err = s.awaitQueues(ctx, stream, pairs)
 		}
+		first = cmp.Or(first, err)
 	}
 	return first
 }

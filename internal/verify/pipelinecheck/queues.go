@@ -69,12 +69,12 @@ func (s *session) isQueued(p *pair) bool {
 	return slices.ContainsFunc(s.queuesOf(s.recent, p.id), func(q api.WaitingTable) bool { return p.dependsOn(q.Table) })
 }
 
-// awaitStream returns when a sink has the changes that its source has committed by now. A marker
-// overtakes the queue of a slow step, so another marker follows when those changes have left it.
+// awaitQueues continues a wait whose marker has just passed. A marker overtakes the queue of a slow
+// step, so another marker follows when those changes have left it.
 // Background work does not wait for queues, because it would hold up the other tables.
-func (s *session) awaitStream(ctx context.Context, stream tableID, pairs []*pair) error {
-	if err := poll(ctx, s.mark(stream)); err != nil || s.background {
-		return err
+func (s *session) awaitQueues(ctx context.Context, stream tableID, pairs []*pair) error {
+	if s.background {
+		return nil
 	}
 	passed := time.Now()
 	hasEarlierChanges := func(q api.WaitingTable) bool {
