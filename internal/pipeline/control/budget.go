@@ -14,14 +14,17 @@ type Server struct {
 	RowsPerSecond int
 }
 
-// Budget shares the rate of each server among the sweeps of all pipelines. The leader has one. It is
-// not safe for concurrent use.
+// Budget shares the rate of each server among the sweeps and checks of all pipelines. The leader has
+// one. It is not safe for concurrent use.
 type Budget struct {
 	queues map[queueID]*queue
 	// identities joins the names of one server.
 	identities map[Server]string
 	// demands has the rows that one sweep of each pipeline reads from each server.
 	demands map[string]map[Server]int64
+	// checks has the checks of changed keys on each server, and turns each pipeline's next round.
+	checks map[queueID]*checkLoad
+	turns  map[string]checkTurn
 }
 
 // queueID names a server, or a pipeline with a rate of its own.
@@ -40,12 +43,13 @@ type reader struct {
 func NewBudget() *Budget {
 	return &Budget{
 		queues: map[queueID]*queue{}, identities: map[Server]string{}, demands: map[string]map[Server]int64{},
+		checks: map[queueID]*checkLoad{}, turns: map[string]checkTurn{},
 	}
 }
 
 // Declare notes the rows that a pipeline's sweep reads from each server. It returns how long that
 // takes while all other pipelines sweep too.
-func (b *Budget) Declare(pipeline string, demand map[Server]int64) (longest time.Duration) {
+func (b *Budget) Declare(pipeline string, demand map[Server]int64, now time.Time) (longest time.Duration) {
 	b.demands[pipeline] = demand
 	for server, own := range demand {
 		var rows int64
@@ -57,7 +61,7 @@ func (b *Budget) Declare(pipeline string, demand map[Server]int64) (longest time
 				}
 			}
 		}
-		longest = max(longest, timeFor(float64(rows), b.rateOf(server)))
+		longest = max(longest, timeFor(float64(rows), b.sweepRateOf(server, now)))
 	}
 	return longest
 }
@@ -65,6 +69,7 @@ func (b *Budget) Declare(pipeline string, demand map[Server]int64) (longest time
 // Forget removes a pipeline.
 func (b *Budget) Forget(pipeline string) {
 	delete(b.demands, pipeline)
+	delete(b.turns, pipeline)
 	maps.DeleteFunc(b.queues, func(id queueID, _ *queue) bool { return id.pipeline == pipeline })
 }
 

@@ -41,6 +41,8 @@ type Transition struct {
 	Before, After Copy
 	// Repaired counts the rows that a job has repaired in this transition.
 	Repaired Counts
+	// Corrected counts the rows of all repairs of a recovery, when a comparison shows their success.
+	Corrected int64
 	// Reloaded means that an ordered reload has ended.
 	Reloaded bool
 }
@@ -54,11 +56,12 @@ type Pipeline struct {
 	doubted, failed map[ID]bool
 
 	// The remaining fields come from the last View.
-	view    View
-	streams map[ID]*Stream // by IDs without a table
-	groups  groups
-	loads   loadWatch
-	lags    map[ID]streamLag // by IDs without a table
+	view     View
+	advanced time.Time
+	streams  map[ID]*Stream // by IDs without a table
+	groups   groups
+	loads    loadWatch
+	lags     map[ID]streamLag // by IDs without a table
 	// demand has the rows of a sweep. It takes timeAlone at the full rate, and timeShared beside other pipelines.
 	demand                map[Server]int64
 	timeAlone, timeShared time.Duration
@@ -95,7 +98,7 @@ func (p *Pipeline) IsStalled(target string) bool { return p.loads.stalled[target
 
 // Advance steps all copies with new facts.
 func (p *Pipeline) Advance(v View, now time.Time) (changes []Transition) {
-	p.view, p.streams = v, map[ID]*Stream{}
+	p.view, p.advanced, p.streams = v, now, map[ID]*Stream{}
 	ids := slices.Collect(maps.Keys(p.copies))
 	add := func(id ID) {
 		if _, known := p.copies[id]; !known {
@@ -168,6 +171,9 @@ func (p *Pipeline) step(changes []Transition, id ID, facts Facts, now time.Time)
 	t := Transition{ID: id, Before: before, After: after}
 	if o := facts.Outcome; o != nil && o.Order == before.Order.ID {
 		t.Repaired = o.Repaired
+		if o.Verdict == Equal && before.Found.Exists() && !before.Reloaded {
+			t.Corrected = before.Repaired.Total() + o.Repaired.Total()
+		}
 	}
 	t.Reloaded = before.Order.Action == Reload && facts.Served >= before.Order.ID && after.Order.ID != before.Order.ID
 	return append(changes, t)

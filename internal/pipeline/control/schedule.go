@@ -55,6 +55,8 @@ type Batch struct {
 	Tasks []Task
 	// RowsPerSecond is the highest rate that Grant allows.
 	RowsPerSecond int
+	// KeysMax limits the changes of each source in a round of checks. Admit sets it.
+	KeysMax int
 }
 
 // IsRoutine reports whether the batch has only periodic comparisons, which can wait.

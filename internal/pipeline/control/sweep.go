@@ -57,9 +57,9 @@ func (p *Pipeline) Grant(b *Budget, name string, r Reading, now time.Time) Grant
 		request(queueID{pipeline: name}, p.view.RowsPerSecond, r.Sharers)
 	} else {
 		source, target := p.view.Servers[r.Copy.Source], p.view.Servers[r.Copy.Target]
-		request(b.queueOf(target), b.rateOf(target), 1)
+		request(b.queueOf(target), b.sweepRateOf(target, now), 1)
 		if b.queueOf(source) != b.queueOf(target) {
-			request(b.queueOf(source), b.rateOf(source), r.Sharers)
+			request(b.queueOf(source), b.sweepRateOf(source, now), r.Sharers)
 		}
 	}
 	switch {
@@ -148,7 +148,9 @@ func (p *Pipeline) LargePause() time.Duration {
 func (p *Pipeline) SweepTime() time.Duration { return max(p.timeAlone, p.timeShared) }
 
 // Declare tells the budget the size of the pipeline's sweep, and updates SweepTime.
-func (p *Pipeline) Declare(b *Budget, name string) { p.timeShared = b.Declare(name, p.demand) }
+func (p *Pipeline) Declare(b *Budget, name string) {
+	p.timeShared = b.Declare(name, p.demand, p.advanced)
+}
 
 // measureSweep counts the rows of a sweep. A row and its copy on the same server count once.
 func (p *Pipeline) measureSweep() {

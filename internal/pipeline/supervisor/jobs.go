@@ -70,7 +70,7 @@ func (s *Supervisor) startJobs(ctx context.Context) {
 		if batch.IsRoutine() {
 			earliest = s.lanes.routineAt[batch.Lane]
 		}
-		if s.lanes.busy[batch.Lane] == nil && !time.Now().Before(earliest) {
+		if s.lanes.busy[batch.Lane] == nil && !time.Now().Before(earliest) && s.account.admit(s.copies, &batch) {
 			s.startJob(ctx, batch)
 		}
 	}

@@ -56,6 +56,12 @@ func (a *Account) grant(copies *control.Pipeline, r control.Reading) control.Gra
 	return copies.Grant(a.Budget.servers, a.Pipeline, r, time.Now())
 }
 
+func (a *Account) admit(copies *control.Pipeline, batch *control.Batch) bool {
+	a.Budget.mu.Lock()
+	defer a.Budget.mu.Unlock()
+	return copies.Admit(a.Budget.servers, a.Pipeline, batch, time.Now())
+}
+
 // Pace must precede each read of a routine job. It does not block.
 func (j *Job) Pace(r control.Reading) (grant control.Grant) {
 	j.s.mu.Lock()

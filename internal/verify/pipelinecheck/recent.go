@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// A round checks as many of a source's newest keys as the rate allows in keySeconds.
-	keySeconds, newKeysMax = 4, 100_000
+	// newKeysMax bounds the newest keys of a round, which stay in memory.
+	newKeysMax = 100_000
 	// keyDifferencesMax ends a check. So many wrong rows are worth a sweep.
 	keyDifferencesMax = 5000
 	// roundTime is the time after which a round starts no further table. These come first in the next.
@@ -34,6 +34,8 @@ type keyRound struct {
 	source pipeline.Member
 	tasks  map[tableID]control.Task
 	reader recentReader
+	// keysMax is that of control.Batch.
+	keysMax int
 	// outcomes waits for the release of the cursor, because the job ends with its last report.
 	outcomes map[tableID]control.Outcome
 }
@@ -61,6 +63,7 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 	pairs := r.survey(ctx)
 	for _, source := range r.pipeline.With(api.RoleSource) {
 		k := keyRound{run: r, source: source, tasks: map[tableID]control.Task{}, outcomes: map[tableID]control.Outcome{}}
+		k.keysMax = b.KeysMax
 		for _, task := range b.Tasks {
 			if task.ID.Source == source.Part {
 				id := tableID{task.Connectors.Source, task.Connectors.Sink, task.ID.Table}
@@ -169,7 +172,7 @@ func (k *keyRound) readKeys(ctx context.Context, chosen []*pair, targets []pipel
 	position := cmp.Or(r.service.entry(id).Cursor, &cursor{})
 	k.reader = recentReader{
 		brokers: r.cluster.Kafka(), topic: k.source.Topic(), first: first, end: end, position: *position,
-		keysMax: int64(min(keySeconds*r.rowsPerSecond, newKeysMax)),
+		keysMax: int64(min(max(1, k.keysMax/(1+backlogShare)), newKeysMax)),
 	}
 	counted := func(id tableID) int64 { return k.tasks[id].Recent.Changes() }
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

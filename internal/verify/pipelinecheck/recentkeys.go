@@ -23,7 +23,7 @@ const (
 	// keysMin is the number of keys that each table gets, however many tables have changed.
 	keysMin = 20
 
-	reasonTooMany   = "more rows have changed than verify.rows_per_second allows to check"
+	reasonTooMany   = "more rows have changed than sweep-rows-per-second or verify.rows_per_second allows to check"
 	reasonTrimmed   = "Kafka no longer has the changes; see the pipeline's retention"
 	reasonScattered = "a step writes rows to other tables"
 	reasonInLoad    = "rows have changed during the first load"
