@@ -141,6 +141,8 @@ type Recovery struct {
 	Repaired   Counts `json:"repaired,omitzero"`
 	LastRepair int64  `json:"last_repair,omitempty"`
 	Unrepaired bool   `json:"unrepaired,omitempty"`
+	// Retry spaces the further repairs of an Unrepaired copy.
+	Retry Backoff `json:"retry,omitzero"`
 	// Hindered means that kept rows, also those of a connected table, have stood in the way of a reload.
 	Hindered bool `json:"hindered,omitempty"`
 	// Attempts counts the consecutive jobs without a result, and Failures those of them with an error.

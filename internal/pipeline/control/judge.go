@@ -178,6 +178,8 @@ func (j judge) treatDifference() {
 	switch {
 	case sumsKeptRows:
 		c.Phase, c.Kept = Suspect, Kept{Extra: true, Changed: true}
+	case j.isRetryDue():
+		j.retryRepair()
 	case c.Damage != Withheld && (!j.mayWrite() || c.Unrepaired):
 		c.Phase = Differing
 	case j.outcome.Preliminary && asksAlready:
@@ -194,6 +196,29 @@ func (j judge) treatDifference() {
 		j.reload()
 	default:
 		c.Phase, c.Excused = Repairing, false
+		j.order(Repair)
+	}
+}
+
+// isRetryDue reports whether a repair that has had no effect gets another attempt. A user may have
+// removed the cause, such as a trigger in the target.
+func (j judge) isRetryDue() bool {
+	c := j.c
+	isPossible := c.Found.ByKeys && !c.Hindered && c.Damage != Withheld
+	isDue := j.outcome.Repaired == Counts{} && !j.now.Before(c.Retry.Until)
+	return c.Unrepaired && j.mayWrite() && isPossible && isDue
+}
+
+// retryRepair repairs the keys again within the limits of I10. It neither reloads nor asks.
+func (j judge) retryRepair() {
+	c := &j.c
+	if j.outcome.Preliminary {
+		c.Phase = Suspect
+		return
+	}
+	c.Phase, c.Retry, c.Repaired = Differing, c.Retry.next(j.now), Counts{}
+	if !c.Found.Truncated && j.question(true) == "" {
+		c.Phase = Repairing
 		j.order(Repair)
 	}
 }
@@ -252,6 +277,7 @@ func (j judge) reload() {
 func (j judge) giveUp() {
 	c := &j.c
 	c.Recovery = Recovery{Cause: Differs, Found: c.Found, LastRepair: c.Found.Total(), Unrepaired: true}
+	c.Retry = Backoff{Until: j.now.Add(recheckEvery), Pause: recheckEvery}
 	c.Hindered = c.Kept.Changed || j.facts.GroupKept != Kept{}
 	c.Phase, c.Backoff = Differing, c.Backoff.next(j.now)
 }

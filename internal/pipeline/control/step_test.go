@@ -106,6 +106,26 @@ func TestSinkWithdrawsItsQuestion(t *testing.T) {
 	}
 }
 
+func TestRepairWithoutEffectIsRetried(t *testing.T) {
+	t.Parallel()
+	s, wrong, repairs := newStory(), finds(0, 0, 3), 0
+	s.play(due, wrong, wrong, served, wrong)
+	for range 24 * 60 {
+		s.play(recheck, wrong)
+		if s.Order.Action == Repair {
+			repairs++
+			s.play(wrong)
+		}
+		if s.String() != "differing" {
+			t.Fatalf("after %d repairs: %s", repairs, s)
+		}
+	}
+	s.play(after(backoffMax), wrong, equal)
+	if repairs < 24 || repairs > 30 || s.IsWrong() {
+		t.Errorf("%d repairs in a day, and then %s", repairs, s)
+	}
+}
+
 func TestStep(t *testing.T) {
 	t.Parallel()
 	const (
@@ -142,7 +162,8 @@ func TestStep(t *testing.T) {
 		"no effect":           {[]act{due, finds(1, 0, 0), finds(1, 0, 0)}, limited},
 		"no effect, large":    {[]act{large, due, finds(1, 0, 0), finds(1, 0, 0)}, "differing"},
 		"reload is compared":  {[]act{due, finds(1, 0, 0), finds(1, 0, 0), served}, compare},
-		"given up":            {[]act{due, finds(0, 1, 0), finds(0, 1, 0), recheck, finds(0, 1, 0)}, "differing"},
+		"given up":            {[]act{due, finds(0, 1, 0), finds(0, 1, 0)}, "differing"},
+		"tried again":         {[]act{due, finds(0, 1, 0), finds(0, 1, 0), recheck, finds(0, 1, 0)}, repair},
 		"further damage":      {[]act{due, finds(0, 1, 0), finds(0, 1, 0), recheck, finds(0, 1, 1)}, repair},
 		"repairs off":         {[]act{repairsOff, due, finds(1, 0, 0)}, "differing"},
 		"turned off":          {[]act{due, finds(1, 0, 0), repairsOff, finds(1, 0, 0)}, "differing"},
