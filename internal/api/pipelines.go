@@ -280,7 +280,8 @@ type RunningComparison struct {
 
 // Incident is a problem of a pipeline, or an action of Millrace. Repeats within ten minutes are one incident.
 type Incident struct {
-	// Code is that of the problem, or else failure, reload, repair, skip or target-reload.
+	// Code is that of the problem, or else failure, reload, repair, repair-attempt, skip or
+	// target-reload.
 	Code string `json:"code"`
 	Part string `json:"part"`
 	// Message is that of the first occurrence. Tables has the first ten tables.
@@ -290,15 +291,18 @@ type Incident struct {
 	BeganUnixMS int64    `json:"began_unix_ms"`
 	// EndedUnixMS is 0 while the problem lasts.
 	EndedUnixMS int64 `json:"ended_unix_ms,omitempty"`
+	// QuietMS sums up the times between the occurrences. They have lasted for the rest of the time.
+	QuietMS int64 `json:"quiet_ms,omitempty"`
 }
 
 // The codes of incidents, beside those of findings.
 const (
-	IncidentFailure      = "failure"
-	IncidentReload       = "reload"
-	IncidentRepair       = "repair"
-	IncidentSkip         = "skip"
-	IncidentTargetReload = "target-reload"
+	IncidentFailure       = "failure"
+	IncidentReload        = "reload"
+	IncidentRepair        = "repair"
+	IncidentRepairAttempt = "repair-attempt"
+	IncidentSkip          = "skip"
+	IncidentTargetReload  = "target-reload"
 )
 
 // TableDegraded is the state of a pipeline's table that has a finding, or that differs from its source.

@@ -215,11 +215,15 @@ func showIncidents(w io.Writer, incidents []api.Incident) {
 			say(w, "earlier incidents:\n")
 		}
 		when := time.UnixMilli(x.BeganUnixMS).Format(time.DateTime)
-		if lasted := time.Duration(x.EndedUnixMS-x.BeganUnixMS) * time.Millisecond; lasted >= time.Second {
-			when += ", for " + lasted.Round(time.Second).String()
-		}
+		lasted := time.Duration(x.EndedUnixMS-x.BeganUnixMS-x.QuietMS) * time.Millisecond
 		if x.Count > 1 {
-			when += saying(", %d times", x.Count)
+			when += saying(", %d times until %s", x.Count, time.UnixMilli(x.EndedUnixMS).Format(time.DateTime))
+		}
+		if lasted >= time.Second {
+			when += ", for " + lasted.Round(time.Second).String()
+			if x.Count > 1 {
+				when += " in total"
+			}
 		}
 		if first, _, _ := strings.Cut(x.Message, "\n"); len(x.Tables) > 1 {
 			say(w, "  %s: %s: %s Tables: %s\n", when, x.Part, first, strings.Join(x.Tables, ", "))

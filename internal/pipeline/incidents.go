@@ -142,9 +142,12 @@ func (h *history) addTransition(p *Pipeline, t control.Transition, now time.Time
 		h.addLostLog(p, id, after.Gap, now)
 	}
 	rows := t.Repaired
-	if rows.Total() > 0 {
+	if t.Corrected > 0 {
 		h.note(api.IncidentRepair, id.Target, id.Table,
-			fmt.Sprintf("Millrace has repaired table %s (rows: %d).", id.Table, rows.Total()), now)
+			fmt.Sprintf("Millrace has repaired table %s (rows: %d).", id.Table, t.Corrected), now)
+	} else if rows.Total() > 0 {
+		h.note(api.IncidentRepairAttempt, id.Target, id.Table, fmt.Sprintf("Millrace has tried to repair table %s "+
+			"(rows: %d), but the next comparison has not found it equal.", id.Table, rows.Total()), now)
 	}
 	if t.Reloaded && after.Damage != control.Withheld {
 		rows = before.Found.Counts
@@ -217,6 +220,9 @@ func (h *history) add(x api.Incident, table string, now time.Time) (begins bool)
 		at, h.Incidents = len(h.Incidents), append(h.Incidents, x)
 	}
 	stored := &h.Incidents[at]
+	if stored.EndedUnixMS > 0 {
+		stored.QuietMS += max(0, now.UnixMilli()-stored.EndedUnixMS)
+	}
 	stored.EndedUnixMS = x.EndedUnixMS
 	if begins {
 		stored.Count++

@@ -51,6 +51,9 @@ func TestIncidents(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
+	if problem, notes := h.Incidents[0].QuietMS, h.Incidents[1].QuietMS; problem != 1000 || notes != 4000 {
+		t.Errorf("the times between the occurrences are %d and %d ms", problem, notes)
+	}
 }
 
 func TestTrimmerKeepsWhatReadersMayNeed(t *testing.T) {

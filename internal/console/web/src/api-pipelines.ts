@@ -161,6 +161,7 @@ export interface Incident {
   count: number
   began_unix_ms: number
   ended_unix_ms?: number
+  quiet_ms?: number
 }
 
 export interface PipelineStatus {

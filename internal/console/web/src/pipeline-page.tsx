@@ -266,8 +266,8 @@ function Tables({ name, spec, status, changed }: View & { changed: () => void })
 /** Incidents lists the newest first. */
 function Incidents({ list }: { list: Incident[] }): JSX.Element {
   const t = texts.value.pipeline.incidents
-  const lasted = ({ began_unix_ms: began, ended_unix_ms: ended }: Incident): string =>
-    !ended ? t.lasts : ended > began ? duration(ended - began) : ''
+  const lasted = ({ began_unix_ms: began, ended_unix_ms: ended, quiet_ms: quiet = 0 }: Incident): string =>
+    !ended ? t.lasts : ended > began + quiet ? duration(ended - began - quiet) : ''
   const describe = (x: Incident): JSX.Element => (
     <span lang="en">
       {x.part}: {x.message} {x.tables && x.tables.length > 1 && `(${x.tables.join(', ')})`}
