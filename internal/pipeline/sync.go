@@ -49,14 +49,18 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 			}
 			return out, nil
 		}
-		if !signalled && o.allRun() { // a task with an older config would not wait for an added table
+		// A repair can take hours, and each repeated token is a transaction in Kafka.
+		awaitsOnlyRepair := arrival.Pending == control.WrongCopies &&
+			control.Barrier{Token: token}.Check(o.streams(), nil).Passed()
+		// A task with an older config would not wait for an added table.
+		if !signalled && !awaitsOnlyRepair && o.allRun() {
 			signalled, signalErr = true, s.signalSync(ctx, p, token)
 		}
 		for _, sink := range arrival.Unchecked {
 			_ = s.cluster.Signal(ctx, sink, api.Signal{Type: connectors.SyncSignal}) // the next poll repeats it
 		}
-		if err := backoff.Sleep(ctx, syncPoll); err != nil {
-			return nil, err
+		if err := backoff.Sleep(ctx, syncPoll); err != nil { // the client has left, which is no fault of the node
+			return nil, fault.New(fault.Unavailable, "The wait was interrupted: %v", err)
 		}
 	}
 }

@@ -50,8 +50,8 @@ func TestRepairMovesLittle(t *testing.T) {
 			r.Kill()
 			r.write("UPDATE t SET v = -1 WHERE id % 2000 = 1", "DELETE FROM t WHERE id % 2000 = 2")
 			r.dropLog(source.db)
-			// Each insert costs Kafka over a kilobyte, and counts against the repair. More of them would
-			// make the share depend on the machine's speed.
+			// Each insert counts against the repair. More of them would make the share depend on the
+			// machine's speed.
 			stop := keepInserting(t, source, "t", time.Second)
 			repair := r.measure("repair", func() {
 				r.start()
@@ -61,25 +61,26 @@ func TestRepairMovesLittle(t *testing.T) {
 			r.wait("copy")
 			const sums = "SELECT count(*) n, sum(v * (id %% 100)) v, sum(length(%s)) s FROM t WHERE id >= 1000"
 			requireTexts(t, "copy", r.tg.sql.texts(t, fmt.Sprintf(sums, "s")), source.texts(t, fmt.Sprintf(sums, c.text))...)
-			if 50*repair.bytes > load.bytes || 50*repair.writes > load.writes {
+			if load.bytes == 0 || 50*repair.bytes > load.bytes || 50*repair.writes > load.writes {
 				t.Errorf("the repair took %+v, more than 2 %% of the load's %+v", repair, load)
 			}
 		})
 	}
 }
 
-// effort has the bytes in the broker's folder, and the rows that the target has written.
+// effort has the bytes of the pipeline's topics, and the rows that the target has written. It leaves
+// out the offsets and the ledger, which grow with the time and not with the rows.
 type effort struct {
 	bytes, writes int64
 }
 
 func (r tableRun) effort() (e effort) {
 	folder := filepath.Join(filepath.Dir(r.LogPath()), r.ID, "kafka")
-	check(r.t, filepath.WalkDir(folder, func(_ string, d fs.DirEntry, err error) error {
+	check(r.t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if info, err := d.Info(); err == nil && !d.IsDir() {
+		if info, err := d.Info(); err == nil && !d.IsDir() && strings.Contains(path, "millrace.copy.") {
 			e.bytes += info.Size()
 		}
 		return nil
