@@ -14,16 +14,46 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// claimAttempts bounds the wait for another job that creates indexes.
-const claimAttempts = 10
+// claimPatience bounds the wait for other DDL in the targets, if the caller tries again soon.
+const claimPatience = 2 * time.Second
+
+// outdatedIndexes returns the checksum of a table's indexes, and whether its copy needs an update.
+func (s *Service) outdatedIndexes(p *pair) (checksum uint32, isOutdated bool) {
+	if p.err != nil || p.From.DB == nil || p.Table.Definition == nil {
+		return 0, false
+	}
+	if _, ok := p.To.Task.(contract.SchemaMover); !ok {
+		return 0, false
+	}
+	e, indexes := s.entry(p.id), p.Table.Definition.Indexes
+	checksum = crc32.ChecksumIEEE(fmt.Append(nil, p.Table.Definition.ID, indexes))
+	plain := slices.ContainsFunc(indexes, func(x connectors.Index) bool { return !x.Primary && !x.Unique })
+	return checksum, (plain || e.Indexed) && e.Indexes != checksum
+}
+
+// claimForIndexes reserves the targets if a pair has outdated indexes, and otherwise returns nil.
+// Without mustWait, it gives up after claimPatience.
+func (s *Service) claimForIndexes(ctx context.Context, pipeline string, pairs []*pair, mustWait bool) (release func()) {
+	hasWork := slices.ContainsFunc(pairs, func(p *pair) bool {
+		_, isOutdated := s.outdatedIndexes(p)
+		return isOutdated
+	})
+	if !hasWork {
+		return nil
+	}
+	for began := time.Now(); mustWait || time.Since(began) < claimPatience; {
+		release = s.claimTargets(pipeline)
+		if release != nil || backoff.Sleep(ctx, pollEvery) != nil {
+			break
+		}
+	}
+	return release
+}
 
 // createIndexes gives copies the plain indexes of their tables, once for each change of these.
-func (s *Service) createIndexes(ctx context.Context, open *session, pairs []*pair) {
-	// The lanes of a sweep begin together, and the next comparison of a large table can be days away.
-	release := s.claimTargets(open.pipeline.Spec.Name)
-	for n := 0; release == nil && n < claimAttempts && backoff.Sleep(ctx, pollEvery) == nil; n++ {
-		release = s.claimTargets(open.pipeline.Spec.Name)
-	}
+// With mustWait, it waits for other DDL in the targets without a time limit.
+func (s *Service) createIndexes(ctx context.Context, open *session, pairs []*pair, mustWait bool) {
+	release := s.claimForIndexes(ctx, open.pipeline.Spec.Name, pairs, mustWait)
 	if release == nil {
 		return
 	}
@@ -32,21 +62,11 @@ func (s *Service) createIndexes(ctx context.Context, open *session, pairs []*pai
 		return
 	}
 	for _, p := range pairs {
-		e := s.entry(p.id)
-		if p.err != nil || p.From.DB == nil || p.Table.Definition == nil {
+		checksum, isOutdated := s.outdatedIndexes(p)
+		if !isOutdated || backoff.Sleep(ctx, tablePause) != nil {
 			continue
 		}
-		mover, ok := p.To.Task.(contract.SchemaMover)
-		if !ok {
-			continue
-		}
-		indexes := p.Table.Definition.Indexes
-		checksum := crc32.ChecksumIEEE(fmt.Append(nil, p.Table.Definition.ID, indexes))
-		plain := slices.ContainsFunc(indexes, func(x connectors.Index) bool { return !x.Primary && !x.Unique })
-		if !plain && !e.Indexed || e.Indexes == checksum || backoff.Sleep(ctx, tablePause) != nil {
-			continue
-		}
-		objects, err := mover.CreateIndexes(ctx, copiesOf([]*pair{p}))
+		objects, err := p.To.Task.(contract.SchemaMover).CreateIndexes(ctx, copiesOf([]*pair{p}))
 		if at := slices.IndexFunc(objects, func(o contract.SchemaObject) bool { return o.Failed }); at >= 0 {
 			err = fmt.Errorf("index %s: %s", objects[at].Name, objects[at].Reason)
 		}
@@ -71,7 +91,7 @@ func (w upkeep) releaseSuspended(ctx context.Context) {
 		return
 	}
 	open := w.cluster.open(ctx, w.pipeline)
-	w.createIndexes(ctx, open, where(open.survey(ctx), func(p *pair) bool { return suspended[p.id].State != "" }))
+	w.createIndexes(ctx, open, where(open.survey(ctx), func(p *pair) bool { return suspended[p.id].State != "" }), false)
 	open.close()
 	_ = backoff.Sleep(ctx, min(w.pipeline.CompareEvery(), time.Minute)) // the chore checks ctx
 }

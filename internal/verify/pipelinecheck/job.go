@@ -55,7 +55,7 @@ func (s *Service) work(ctx context.Context, open *session, batch control.Batch) 
 		return
 	}
 	r.rowsPerSecond, r.sweep = batch.RowsPerSecond, &sweep{pipeline: p, pace: r.job.Pace}
-	r.compareRoutinely(ctx, batch.Tasks)
+	r.compareRoutinely(ctx, batch)
 }
 
 // withTargets returns a pipeline with only the targets of some tasks.
@@ -96,9 +96,12 @@ func (r *jobRun) findPairs(ctx context.Context, list []control.Task) (pairs []*p
 }
 
 // compareRoutinely compares many tables with few surveys, and then repairs them.
-func (r *jobRun) compareRoutinely(ctx context.Context, list []control.Task) {
-	pairs, tasks := r.findPairs(ctx, list)
-	r.service.createIndexes(ctx, r.session, pairs)
+func (r *jobRun) compareRoutinely(ctx context.Context, batch control.Batch) {
+	pairs, tasks := r.findPairs(ctx, batch.Tasks)
+	// The sweep of a large table delays its next attempt by up to days. Other work must not wait for
+	// an index build or a cut-over.
+	mustWait := batch.Lane.Class == control.LargeTables && !batch.Lane.Pressing
+	r.service.createIndexes(ctx, r.session, pairs, mustWait)
 	var compared []*pair
 	for _, p := range pairs {
 		switch task := tasks[p.id]; {
