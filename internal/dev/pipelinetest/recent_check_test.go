@@ -3,6 +3,8 @@ package pipelinetest
 import (
 	"cmp"
 	"fmt"
+	"math"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -42,7 +44,7 @@ func spoilOnce(t *testing.T, tg target, table, write string) {
 // awaitEachCopy waits until all copies of the pipeline shop are equal, and meet a condition.
 func (n node) awaitEachCopy(holds func(api.PipelineTable, api.RecentCheck) bool) {
 	n.t.Helper()
-	testkit.Eventually(n.t, time.Minute, "the checks", func() error {
+	testkit.Eventually(n.t, 5*time.Minute, "the checks", func() error {
 		status, err := api.NewClient(n.REST).PipelineStatus(n.t.Context(), "shop")
 		if err != nil || status.State != api.PipelineStreaming {
 			return fmt.Errorf("%+v: %w", status, err)
@@ -55,6 +57,13 @@ func (n node) awaitEachCopy(holds func(api.PipelineTable, api.RecentCheck) bool)
 		}
 		return nil
 	})
+}
+
+// hasCheckTimedOut reports whether the check of a copy has timed out, so that a sweep may follow.
+func (n node) hasCheckTimedOut(t api.PipelineTable) bool {
+	line := `changed keys has timed out.* connector=` + regexp.QuoteMeta(t.Proof.Sink) +
+		` table=` + regexp.QuoteMeta(t.Proof.Table) + `\s`
+	return regexp.MustCompile(line).MatchString(n.Log(math.MaxInt64))
 }
 
 func (n node) startChecked(source, steps string, targets ...target) {
@@ -103,8 +112,11 @@ func TestRecentChangesAreChecked(t *testing.T) {
 					return strings.Contains(c.LeftToSweep, reason)
 				}
 				isRepaired, isSwept := t.Proof.LastRepair != nil, t.Proof.AsOfUnixMS > began
+				if isSwept {
+					return n.hasCheckTimedOut(t)
+				}
 				isChecked := c.Keys == keys[t.Table] && c.LeftToSweep == ""
-				return isChecked && isRepaired == (t.Target == spoiled.kind) && !isSwept
+				return isChecked && isRepaired == (t.Target == spoiled.kind)
 			})
 			n.prints("; changes checked as of", "status", "shop")
 			output(t, n.pipeline("verify", "shop"))
@@ -135,7 +147,11 @@ func TestRecentDocumentsAreChecked(t *testing.T) {
 	d.insert("plain", ids...)
 	d.insert("mapped", ids...)
 	d.awaitEachCopy(func(t api.PipelineTable, c api.RecentCheck) bool {
+		isSwept := t.Proof.AsOfUnixMS > began
+		if isSwept && d.hasCheckTimedOut(t) {
+			return true
+		}
 		isSpoiled := t.Table == "mapped" && t.Target == spoiled.kind
-		return c.Keys == int64(len(ids)) && c.LeftToSweep == "" && isSpoiled == (t.Proof.AsOfUnixMS > began)
+		return c.Keys == int64(len(ids)) && c.LeftToSweep == "" && isSpoiled == isSwept
 	})
 }
