@@ -24,8 +24,8 @@ type Schedule struct {
 
 	next, activeUntil time.Time
 	hinted            bool
-	// repaid is when the hints have their whole budget again.
-	repaid time.Time
+	// hintsRefilledAt is when the hints have their whole budget again.
+	hintsRefilledAt time.Time
 }
 
 // NoteActivity makes all probes due for a while, because one change often precedes others.
@@ -37,11 +37,11 @@ func (s *Schedule) NoteHint() { s.hinted = true }
 
 // Take reports whether a probe is due, and then counts it as done.
 func (s *Schedule) Take(now time.Time) bool {
-	debt := max(0, s.repaid.Sub(now))
+	debt := max(0, s.hintsRefilledAt.Sub(now))
 	switch {
 	case now.Before(s.activeUntil), !now.Before(s.next):
 	case s.hinted && debt <= (hintBurst-1)*hintEvery:
-		s.repaid = now.Add(debt + hintEvery)
+		s.hintsRefilledAt = now.Add(debt + hintEvery)
 	default:
 		return false
 	}

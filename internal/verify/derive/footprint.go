@@ -35,8 +35,8 @@ var conditions = []string{
 	"has", "contains", "startsWith", "endsWith", "matches",
 }
 
-// add extends the footprint by a later row mapping. It returns false for any expression that it does
-// not understand, and the footprint is then useless. So do the other methods.
+// add extends the footprint by a later row mapping. All add methods return false for an unsupported
+// expression, and the caller must then discard the footprint.
 func (f *footprint) add(text string) bool {
 	p, err := parser.NewParser(parser.EnableOptionalSyntax(true)) // without macros, has stays a call
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace/millrace/connectors/sqlsink/internal/sqldb"
 )
 
-// beginSmall opens the transaction of a small batch. It hardly waits for a lock, because the
-// general way will wait for it again, and can name the table.
+// beginSmall opens the transaction of a small batch. Its lock timeout is short, because the sink
+// retries a failed batch in a regular transaction, which waits longer and reports the locked table.
 var beginSmall = []string{"BEGIN ISOLATION LEVEL READ COMMITTED", "SET LOCAL lock_timeout='50ms'"}
 
 // CommitSmall implements sqldb.SmallCommitter with two round trips instead of four.
