@@ -102,6 +102,15 @@ type Copy struct {
 	// Skipped means that this comparison could not read the table, so the next one comes sooner.
 	Skipped bool    `json:"skipped,omitempty"`
 	Backoff Backoff `json:"backoff,omitzero"`
+	// SkipsRest means that the latest comparison has failed or omitted the table, or that a reload
+	// has followed it. A large table then gets the pause of a small one.
+	SkipsRest bool `json:"skips_rest,omitempty"`
+	// Doubted is the time of the latest doubt, or zero. Only a comparison that begins later clears it.
+	Doubted time.Time `json:"doubted,omitzero"`
+	// Surveyed is the start of the latest survey between two sweeps.
+	Surveyed time.Time `json:"surveyed,omitzero"`
+	// SweptVersion identifies the functions at the start of the latest routine comparison.
+	SweptVersion string `json:"swept_version,omitempty"`
 	// Version identifies the functions that are known to give the copy's rows. LoadVersion is the one
 	// with which a running load has begun.
 	Version     string `json:"version,omitempty"`

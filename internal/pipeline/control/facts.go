@@ -131,6 +131,8 @@ type Facts struct {
 	RoundBegins bool
 	// ChecksBegin means the same for checks of changed keys. Yields is Pipeline.Yields.
 	ChecksBegin, Yields bool
+	// Rest replaces Policy.Every as the pause between two comparisons, unless it is 0.
+	Rest time.Duration
 	// Copies is the number of the pipeline's copies.
 	Copies int
 	// GroupUndecided means that a reload would reach another copy that may need a confirmation: one of
@@ -147,7 +149,8 @@ type Facts struct {
 type Input struct {
 	Outcome *Outcome
 	Request Request
-	// Doubted brings the next comparison forward, unless one has ended since this time.
+	// Doubted asks for a comparison that begins after this time. A copy that awaits a user needs none
+	// if one has ended since.
 	Doubted time.Time
 }
 
@@ -191,8 +194,9 @@ const (
 
 // Outcome is the report of a job.
 type Outcome struct {
-	// Order is the ID of the job's order, or 0 for a comparison that a user has run from Began on.
-	Order   uint64
+	// Order is the ID of the job's order, or 0 for a comparison that a user has run.
+	Order uint64
+	// Began is the start of the comparison, including the parts before an interruption. It may be zero.
 	Began   time.Time
 	Verdict Verdict
 	Found   Difference

@@ -49,6 +49,12 @@ func (j judge) takeUsersComparison() {
 func (j judge) takeJob() {
 	c, o := &j.c, j.outcome
 	wasSurvey := c.Order.Action == Survey
+	if wasSurvey && j.policy.Compares && o.Verdict != Dropped { // it must not postpone the sweep
+		c.Order = Order{}
+		return
+	}
+	j.clearDoubts()
+	c.SkipsRest = o.Verdict == Failed || o.Verdict == Omitted
 	c.Order, c.Compared, c.Skipped = Order{}, j.now, o.Verdict == Busy
 	if rows := o.Repaired.Total(); rows > 0 {
 		c.Repaired, c.LastRepair = c.Repaired.plus(o.Repaired), rows
@@ -89,6 +95,24 @@ func (j judge) takeJob() {
 		j.retry()
 	default:
 		j.treatUncompared()
+	}
+}
+
+// clearDoubts clears the doubts from before the start of a comparison. For a later one, it may
+// have passed the damaged rows already. A repair only continues an earlier comparison.
+func (j judge) clearDoubts() {
+	c, o := &j.c, j.outcome
+	if o.Verdict == Busy || o.Verdict == Failed || c.Order.Action == Repair {
+		return
+	}
+	began := o.Began
+	if began.IsZero() {
+		began = c.Order.Issued
+	}
+	for _, doubt := range []*time.Time{&c.Doubted, &c.Recent.Abandoned} {
+		if doubt.UnixMilli() <= began.UnixMilli() { // jobs report milliseconds
+			*doubt = time.Time{}
+		}
 	}
 }
 

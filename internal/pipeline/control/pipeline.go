@@ -52,8 +52,6 @@ type Pipeline struct {
 	copies map[ID]Copy
 	nextID func(last uint64, now time.Time) uint64
 	lastID uint64
-	// doubted has the copies with a doubt since their last comparison, and failed those whose last one failed.
-	doubted, failed map[ID]bool
 
 	// The remaining fields come from the last View.
 	view     View
@@ -69,7 +67,7 @@ type Pipeline struct {
 
 // NewPipeline continues from stored states, which may be nil. The first call must be Advance.
 func NewPipeline(stored map[ID]Copy) *Pipeline {
-	p := &Pipeline{copies: map[ID]Copy{}, nextID: NextID, doubted: map[ID]bool{}, failed: map[ID]bool{}}
+	p := &Pipeline{copies: map[ID]Copy{}, nextID: NextID}
 	for id, c := range stored {
 		p.copies[id], p.lastID = c, max(p.lastID, c.Order.ID, c.Recent.Order.ID)
 	}
@@ -142,7 +140,6 @@ func (p *Pipeline) Apply(in Input, now time.Time, ids ...ID) (changes []Transiti
 		if in.Request != ReloadTable {
 			facts.NextID = p.nextID(p.lastID, now)
 		}
-		p.noteInput(id, in)
 		changes = p.step(changes, id, facts, now)
 	}
 	return changes
@@ -165,8 +162,6 @@ func (p *Pipeline) step(changes []Transition, id ID, facts Facts, now time.Time)
 	p.copies[id] = after
 	if after.Phase == Gone {
 		delete(p.copies, id)
-		delete(p.doubted, id)
-		delete(p.failed, id)
 	}
 	t := Transition{ID: id, Before: before, After: after}
 	if o := facts.Outcome; o != nil && o.Order == before.Order.ID {
@@ -190,7 +185,7 @@ func (p *Pipeline) complete(id ID, f *Facts) (policy Policy, exists bool) {
 	}
 	f.TableFacts = s.Tables[id.Table]
 	policy, f.Version, exists = p.view.Describe(id)
-	policy.Every = p.pauseOf(id, policy, f.RoundBegins)
+	f.Rest = p.pauseOf(id, policy, f)
 	f.Connectors, f.Running, f.Gap, f.Served = s.Connectors, s.Running, s.Gap, s.Marker.Order
 	// A sink that has just started has not reported its tables and their damage yet.
 	f.Running = f.Running && (len(s.Tables) > 0 || s.Marker.Passed > 0)

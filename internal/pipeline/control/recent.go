@@ -14,8 +14,6 @@ const (
 	checkDelay, checkDelayPerCopy = 15 * time.Second, 10 * time.Millisecond
 	// uncheckablePause separates two attempts for a table that cannot be checked by keys.
 	uncheckablePause = 10 * time.Minute
-	// quickSweepRows is the size up to which a sweep ends about as soon as the next check.
-	quickSweepRows = 100_000
 	// repairMemory is the time without a difference after which earlier repairs no longer add up.
 	repairMemory = 24 * time.Hour
 )
@@ -30,8 +28,6 @@ type Recent struct {
 	// value when the open check was issued.
 	Covered int64 `json:"covered,omitempty"`
 	Ordered int64 `json:"ordered,omitempty"`
-	// MissedDeletes is the value of that fact when the latest check was issued.
-	MissedDeletes int64 `json:"missed_deletes,omitempty"`
 	// Waiting is the arrival of the oldest change that needs a check, or zero. Version identifies the
 	// functions that have run before that time.
 	Waiting time.Time `json:"waiting,omitzero"`
@@ -41,6 +37,9 @@ type Recent struct {
 	// Ended is the end of the latest check. Failures counts the consecutive errors.
 	Ended    time.Time `json:"ended,omitzero"`
 	Failures int       `json:"failures,omitempty"`
+	// Abandoned is the time of the last attempt of a failing check, which may have seen a difference.
+	// It calls for a routine sweep that begins later, and that sweep clears it.
+	Abandoned time.Time `json:"abandoned,omitzero"`
 	// Checked is the start of the latest check with a result, and Keys the number of its keys.
 	Checked time.Time `json:"checked,omitzero"`
 	Keys    int64     `json:"keys,omitempty"`
@@ -109,17 +108,11 @@ func (k checker) follow() {
 			r.Covered, r.Left = f.Changes, k.now
 		}
 	case !r.Waiting.IsZero():
-	case f.Changes == r.Covered && !k.hasNewMisses():
+	case f.Changes == r.Covered:
 		r.Version = f.Version
 	default:
 		r.Waiting = k.now
 	}
-}
-
-// hasNewMisses reports missed deletes without a check. The sink reports them before their count.
-func (k checker) hasNewMisses() bool {
-	missed := k.facts.MissedDeletes
-	return missed != 0 && missed != k.c.MissedDeletes && missed != k.c.Recent.MissedDeletes
 }
 
 // canRun is false for a wrong copy, because only a sweep can show that it is right again.
@@ -140,17 +133,7 @@ func (k checker) issue() Order {
 		return Order{}
 	}
 	r.Order, r.Ordered = Order{ID: f.NextID, Action: Check, Issued: k.now, Version: f.Version}, f.Changes
-	r.MissedDeletes = f.MissedDeletes
 	return r.Order
-}
-
-// mayExplainMisses reports whether the sweep that missed deletes call for waits for their check. A
-// target that has ignored a delete then needs no scan.
-func (k checker) mayExplainMisses() bool {
-	c, r := k.c, k.c.Recent
-	isComing := !r.Waiting.IsZero() && k.now.Sub(r.Waiting) < recheckEvery
-	isUnchecked := r.MissedDeletes == c.MissedDeletes || r.Order.IsOpen()
-	return k.facts.Rows > quickSweepRows && k.canRun() && isComing && isUnchecked
 }
 
 // take ends a check, or the repair that has followed it.
@@ -173,6 +156,9 @@ func (k checker) takeCheck(o Outcome) {
 			r.Failures++
 		}
 		return
+	}
+	if o.Verdict == Failed {
+		r.Abandoned = k.now
 	}
 	check := cmp.Or(o.Check, &KeyCheck{})
 	r.Covered, r.Failures, r.Uncheckable = r.Ordered, 0, o.Verdict == Omitted
@@ -216,18 +202,15 @@ func (k checker) treatDifference(o Outcome) {
 // takeRepair ends the recovery if the keys are equal now. They were its only known difference.
 func (k checker) takeRepair(o Outcome) {
 	c, sweep := &k.c, k.c.Interrupted
+	c.Recent.Repairs = c.Recent.Repairs.plus(o.Repaired)
 	switch o.Verdict {
 	case Equal:
 		k.settle()
-		c.Order, c.Recent.Repairs = sweep, c.Recent.Repairs.plus(o.Repaired)
-		if o.Repaired.Extra > 0 {
-			c.MissedDeletes = c.Recent.MissedDeletes
-		}
+		c.Order, c.Excused = sweep, false
 	case Different:
 		c.Phase, c.Recovery = Differing, Recovery{Cause: Differs, Found: o.Found}
 		c.Order, c.Compared = Order{}, k.now
 	default:
-		c.Recent.Repairs = c.Recent.Repairs.plus(o.Repaired)
 		k.restart()
 	}
 }

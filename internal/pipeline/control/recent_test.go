@@ -33,7 +33,8 @@ func TestChecksOfChangedKeys(t *testing.T) {
 	trails := func(s *story) { s.facts.Outcome.Check.Trails = true }
 	right, wrong, later := keysDiffer(0), keysDiffer(90), after(checkDelay)
 	twoRepairs := slices.Repeat(round(wrong, right), 2)
-	const asks = "needs-confirmation deletes-much compare"
+	fails := round(ends(Failed), later, ends(Failed), recheck, ends(Failed))
+	const asks, overwrites = "needs-confirmation deletes-much compare", "needs-confirmation overwrites-much"
 	for name, c := range map[string]struct {
 		acts []act
 		want string
@@ -47,11 +48,15 @@ func TestChecksOfChangedKeys(t *testing.T) {
 		"lag":                  {[]act{lags, changed, later}, "streaming"},
 		"paused":               {round(table(TablePaused)), "held"},
 		"beside a sweep":       {[]act{due, changed, later}, "streaming compare check"},
-		"ignored delete":       {[]act{misses, changed, later, wrong, right}, "streaming"},
+		"ignored delete":       {[]act{misses, changed, later, wrong, right}, "streaming compare"},
+		"next missed delete":   {[]act{misses, changed, later, wrong, right, equal, misses}, "streaming compare"},
 		"delete of a lost row": {[]act{misses, changed, later, right}, "streaming compare"},
 		"backlog":              {round(both(right, trails)), "streaming check"},
 		"busy":                 {round(ends(Busy), later), "streaming check"},
-		"lasting error":        {round(ends(Failed), later, ends(Failed), later, ends(Failed), later), "streaming"},
+		"lasting error":        {fails, "streaming compare"},
+		"error, then swept":    {slices.Concat(fails, []act{recheck, equal, recheck}), "streaming"},
+		"error in a sweep":     {slices.Concat([]act{due}, fails, []act{both(equal, earlier), recheck}), "streaming compare"},
+		"partial repair":       {round(keysDiffer(150), keysDiffer(1), recheck, finds(0, 0, 150)), overwrites},
 		"no key":               {round(ends(Omitted), changed, recheck), "streaming"},
 		"difference":           {round(wrong), "repairing repair"},
 		"repaired":             {round(wrong, right), "streaming"},

@@ -28,6 +28,8 @@ type Lane struct {
 	Target string
 	// Pressing lanes have the copies that may be wrong, which must not wait behind a sweep that yields.
 	Pressing bool
+	// HasSurveys marks the lane that updates the indexes of large tables beside their long sweeps.
+	HasSurveys bool
 	// Aside numbers the stuck jobs that have left the lane, from 1.
 	Aside int
 }
@@ -94,6 +96,8 @@ func (p *Pipeline) laneOf(t Task) Lane {
 		return Lane{Class: Replacements}
 	case isUrgent && !t.AwaitsUser():
 		return Lane{Class: Urgent, Target: t.ID.Target}
+	case p.isLarge(t.ID, t.Copy) && t.Order.Action == Survey:
+		return Lane{Class: LargeTables, HasSurveys: true}
 	case p.isLarge(t.ID, t.Copy):
 		return Lane{Class: LargeTables, Pressing: !p.canWait(t.ID, t.Copy)}
 	}

@@ -99,8 +99,9 @@ func (s *step) followSink() {
 	default:
 		c.LoadVersion = ""
 	}
-	if s.facts.Doubted.After(c.Compared) {
-		c.Compared = time.Time{}
+	isAnswered := c.AwaitsUser() && !f.Doubted.After(c.Compared)
+	if f.Doubted.After(c.Doubted) && !isAnswered {
+		c.Compared, c.Doubted = time.Time{}, f.Doubted
 	}
 }
 
@@ -177,7 +178,7 @@ func (s *step) finishOrder() {
 func (s *step) finishReload() {
 	c := &s.c
 	c.Version, c.Order = c.Order.Version, Order{}
-	c.NeedsReload, c.Reloaded = false, true
+	c.NeedsReload, c.Reloaded, c.SkipsRest = false, true, true
 	if c.Cause == TargetDamaged {
 		c.Backoff = c.Backoff.next(s.now)
 	}
@@ -325,31 +326,48 @@ func (s *step) issueReload() {
 	}
 }
 
-// issueRoutine orders the periodic comparison.
+// issueRoutine orders the periodic comparison, or a survey for the indexes of a resting table.
 func (s *step) issueRoutine() {
 	c, f := &s.c, s.facts
-	if s.policy.Kind == EventFeed {
+	if s.policy.Kind == EventFeed || f.LoadAdvances || f.State == TableSuspended {
 		return
-	}
-	pause := s.policy.Every
-	if c.Cause != "" || c.Skipped {
-		pause = min(pause, recheckEvery)
-	}
-	if f.RoundBegins {
-		pause -= pause / 4
 	}
 	hasMissed := f.MissedDeletes != 0 && f.MissedDeletes != c.MissedDeletes && !c.Excused
-	hasMissed = hasMissed && !checker{s}.mayExplainMisses()
-	isDue := s.now.Sub(c.Compared) >= pause || hasMissed && s.policy.Compares
-	if !isDue || f.LoadAdvances || f.State == TableSuspended {
-		return
-	}
-	c.MissedDeletes, c.Excused = f.MissedDeletes, hasMissed
-	if s.policy.Compares || c.Cause != "" && c.Compared.IsZero() {
-		s.order(Compare)
-	} else {
+	switch {
+	case s.isDue(c.Compared, s.routinePause()) || hasMissed && s.policy.Compares:
+		c.MissedDeletes, c.Excused, c.SweptVersion = f.MissedDeletes, hasMissed, f.Version
+		if s.policy.Compares || c.Cause != "" && c.Compared.IsZero() {
+			s.order(Compare)
+		} else {
+			s.order(Survey)
+		}
+	case s.isDue(c.Compared, s.policy.Every) && s.isDue(c.Surveyed, s.policy.Every):
+		c.Surveyed = s.now
 		s.order(Survey)
 	}
+}
+
+// routinePause returns the time between the latest comparison and the next.
+func (s *step) routinePause() time.Duration {
+	c, pause := s.c, cmp.Or(s.facts.Rest, s.policy.Every)
+	switch {
+	case c.Cause != "" || c.Skipped:
+		return min(pause, recheckEvery)
+	case c.SkipsRest: // a doubt must not repeat a failing comparison without a pause
+	case !c.Doubted.IsZero():
+		return 0
+	case !c.Recent.Abandoned.IsZero():
+		return min(pause, recheckEvery)
+	}
+	return pause
+}
+
+// isDue reports whether a pause has ended. It ends a quarter earlier to join a round.
+func (s *step) isDue(since time.Time, pause time.Duration) bool {
+	if s.facts.RoundBegins {
+		pause -= pause / 4
+	}
+	return s.now.Sub(since) >= pause
 }
 
 // showTableState derives the phase of a copy without a cause from the sink's report.

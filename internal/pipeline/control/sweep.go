@@ -52,7 +52,7 @@ func (p *Pipeline) Grant(b *Budget, name string, r Reading, now time.Time) Grant
 	request := func(id queueID, rate, sharers int) {
 		wait = max(wait, b.request(id, max(1, rate), who, r.Rows, sharers, now))
 	}
-	isRecovery := c.Cause != "" && !c.AwaitsUser() || p.doubted[r.Copy]
+	isRecovery := c.Cause != "" && !c.AwaitsUser() || p.IsDoubted(r.Copy)
 	if p.view.Servers == nil || isRecovery { // other pipelines must not delay a repair
 		request(queueID{pipeline: name}, p.view.RowsPerSecond, r.Sharers)
 	} else {
@@ -73,10 +73,12 @@ func (p *Pipeline) Grant(b *Budget, name string, r Reading, now time.Time) Grant
 }
 
 // canWait reports whether nothing suggests that a copy is wrong.
-func (p *Pipeline) canWait(id ID, c Copy) bool { return c.Cause == "" && !c.Excused && !p.doubted[id] }
+func (p *Pipeline) canWait(id ID, c Copy) bool {
+	return c.Cause == "" && !c.Excused && !p.IsDoubted(id)
+}
 
 // IsDoubted reports whether a doubt waits for a copy's next comparison.
-func (p *Pipeline) IsDoubted(id ID) bool { return p.doubted[id] }
+func (p *Pipeline) IsDoubted(id ID) bool { return !p.copies[id].Doubted.IsZero() }
 
 // isDeferred reports whether a copy's routine comparison must not begin yet.
 func (p *Pipeline) isDeferred(id ID, c Copy) bool {
@@ -105,9 +107,9 @@ func (p *Pipeline) isSwept(id ID) bool {
 
 // pauseOf returns the pause between two routine comparisons of a copy. A copy joins the comparison of
 // a sibling after half of its pause. At any offset, one of two copies has waited that long.
-func (p *Pipeline) pauseOf(id ID, policy Policy, roundBegins bool) time.Duration {
+func (p *Pipeline) pauseOf(id ID, policy Policy, f *Facts) time.Duration {
 	pause, c := policy.Every, p.copies[id]
-	if policy.Compares && !p.failed[id] && p.LargePause() > p.view.Every && p.isLarge(id, c) {
+	if policy.Compares && c.mayRest(f.Version) && p.LargePause() > p.view.Every && p.isLarge(id, c) {
 		pause = p.LargePause()
 	}
 	hasBegun := func(other ID) bool {
@@ -115,25 +117,17 @@ func (p *Pipeline) pauseOf(id ID, policy Policy, roundBegins bool) time.Duration
 		isRoutine := o.Order.Action == Compare && o.Cause == "" && !o.Skipped
 		return isRoutine && o.Order.Issued.Equal(p.lagOf(id).updated)
 	}
-	if roundBegins && slices.ContainsFunc(p.siblings(id), hasBegun) {
+	if f.RoundBegins && slices.ContainsFunc(p.siblings(id), hasBegun) {
 		return pause * 2 / 3 // the round takes off another quarter
 	}
 	return pause
 }
 
-// noteInput remembers the inputs that bring a copy's next comparison forward.
-func (p *Pipeline) noteInput(id ID, in Input) {
-	if in.Doubted.After(p.copies[id].Compared) {
-		p.doubted[id] = true
-	}
-	if o := in.Outcome; o == nil || o.Order != 0 && o.Order != p.copies[id].Order.ID {
-		return
-	}
-	delete(p.doubted, id)
-	delete(p.failed, id)
-	if in.Outcome.Verdict == Failed {
-		p.failed[id] = true
-	}
+// mayRest reports whether the latest comparison justifies a long pause. version is that of the
+// present functions.
+func (c Copy) mayRest(version string) bool {
+	hasUnsweptFunction := version != c.Version && version != c.SweptVersion
+	return !c.SkipsRest && !c.IsWrong() && !hasUnsweptFunction
 }
 
 // LargePause returns the pause between two routine comparisons of a large table.

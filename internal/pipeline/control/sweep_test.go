@@ -137,13 +137,111 @@ func TestOnlyLargeDatabasesRestLonger(t *testing.T) {
 		adapts  bool
 		verdict Verdict
 		pause   int64
-	}{{1e6, true, Equal, 600}, {1e8, true, Equal, 60000}, {1e8, false, Equal, 600}, {1e8, true, Failed, 600}} {
+	}{
+		{1e6, true, Equal, 600},
+		{1e8, true, Equal, 60000},
+		{1e8, false, Equal, 600},
+		{1e8, true, Failed, 600},
+		{1e8, true, Omitted, 600},
+	} {
 		p, v := NewPipeline(nil), sweptView(c.rows, "t")
 		v.AdaptsPause = c.adapts
 		scheduled(p, v, 0)
 		finishComparison(p, sweptCopy, c.verdict, 0)
-		if scheduled(p, v, c.pause-1) != "" || scheduled(p, v, c.pause) == "" {
-			t.Errorf("%+v: the pause is wrong", c)
+		p = NewPipeline(p.copies)
+		if got, _ := awaitSweep(p, v, 0); got != c.pause {
+			t.Errorf("%+v: the pause is %d s", c, got)
+		}
+	}
+}
+
+// awaitSweep returns the second of the next comparison, and the number of surveys before it.
+func awaitSweep(p *Pipeline, v View, from int64) (second int64, surveys int) {
+	for second = from; second < 1e6; second += 60 {
+		scheduled(p, v, second)
+		switch p.Copy(sweptCopy).Order.Action {
+		case Compare:
+			return second, surveys
+		case Survey:
+			surveys++
+			finishComparison(p, sweptCopy, Omitted, second)
+		default:
+		}
+	}
+	return second, surveys
+}
+
+// beginLargeSweep orders the comparison of a table that then rests for 60,000 seconds.
+func beginLargeSweep() (*Pipeline, View) {
+	p, v := NewPipeline(nil), sweptView(1e8, "t")
+	v.AdaptsPause = true
+	scheduled(p, v, 0)
+	return p, v
+}
+
+func TestEarlierSweepDoesNotSettleADoubt(t *testing.T) {
+	t.Parallel()
+	p, v := beginLargeSweep()
+	p.Apply(Input{Doubted: time.Unix(10, 0)}, time.Unix(10, 0), sweptCopy)
+	p = NewPipeline(p.copies)
+	scheduled(p, v, 11)
+	for _, step := range []struct {
+		name             string
+		verdict          Verdict
+		began, end, next int64
+	}{
+		{"earlier sweep", Equal, 1, 20, 20},
+		{"earlier checkpoint", Equal, 1, 30, 30},
+		{"busy", Busy, 30, 40, 100},
+		{"failure", Failed, 100, 110, 710},
+		{"later sweep", Equal, 710, 720, 60720},
+	} {
+		o := Outcome{Order: p.Copy(sweptCopy).Order.ID, Verdict: step.verdict, Began: time.Unix(step.began, 0)}
+		p.Apply(Input{Outcome: &o}, time.Unix(step.end, 0), sweptCopy)
+		if next, _ := awaitSweep(p, v, step.end); next != step.next {
+			t.Fatalf("%s: the next sweep begins at %d, want %d", step.name, next, step.next)
+		}
+	}
+}
+
+func TestIndexesDoNotWaitForTheSweep(t *testing.T) {
+	t.Parallel()
+	p, v := beginLargeSweep()
+	finishComparison(p, sweptCopy, Equal, 0)
+	v.Streams[0].Tables["b"] = TableFacts{State: TableStreaming, Rows: 1e6}
+	if got := scheduled(p, v, 600); got != "b 5000;a 5000;" {
+		t.Errorf("the survey has no lane of its own: %q", got)
+	}
+	if second, surveys := awaitSweep(p, v, 600); second != 60600 || surveys != 100 {
+		t.Errorf("%d surveys, and a sweep after %d s", surveys, second)
+	}
+}
+
+func TestOutdatedResultEndsTheRest(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change    func(*Pipeline, *View)
+		nextPause int64
+	}{
+		"flaw": {func(_ *Pipeline, v *View) {
+			v.Streams[0].Tables["a"] = TableFacts{State: TableStreaming, Rows: 1e8, Damage: Flawed}
+		}, 600},
+		"new function": {func(_ *Pipeline, v *View) {
+			policy, _, _ := v.Describe(sweptCopy)
+			v.Describe = func(ID) (Policy, string, bool) { return policy, "2", true }
+		}, 60000},
+		"reload": {func(p *Pipeline, v *View) {
+			p.Apply(Input{Request: ReloadTable}, time.Unix(0, 0), sweptCopy)
+			v.Streams[0].Marker.Order = p.Copy(sweptCopy).Order.ID
+		}, 60000},
+	} {
+		p, v := beginLargeSweep()
+		finishComparison(p, sweptCopy, Equal, 0)
+		c.change(p, &v)
+		first, _ := awaitSweep(p, v, 0)
+		finishComparison(p, sweptCopy, Unknown, first)
+		if next, _ := awaitSweep(p, v, first); first != 600 || next-first != c.nextPause {
+			t.Errorf("%s: sweeps after %d and %d s", name, first, next)
 		}
 	}
 }
