@@ -209,7 +209,7 @@ func (r *jobRun) report(ctx context.Context, task control.Task, found result, o 
 	}
 	o.Narrowed = r.narrowed
 	r.describe(ctx, found, &o)
-	r.service.probeCompared(ctx, r.pipeline.Spec.Name, found.pair)
+	r.service.probeCompared(ctx, r.pipeline.Spec.Name, found.pair, task.Cause == "" && o.Verdict != control.Different)
 	r.keep(found)
 	return r.job.Report(task, o)
 }

@@ -77,12 +77,18 @@ func (p *probe) replaces(before *probe) bool {
 	return p != nil && (before == nil || p.showsLoss(before) || p.Rows > before.Rows+before.Rows/4)
 }
 
-// probeCompared stores the probe of a copy that has just been compared.
-func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair) {
+// probeCompared stores the probe of a copy that has just been compared. A routine sweep may have
+// passed the rows before their loss, so with isRoutine it leaves a loss for probeEach to report.
+func (s *Service) probeCompared(ctx context.Context, pipeline string, p *pair, isRoutine bool) {
 	if p == nil || p.err != nil || p.Copy.DB == nil {
 		return
 	}
-	if now := probeCopy(ctx, p.To.DB, p.Copy.Schema, p.Copy.Table); now.replaces(s.entry(p.id).Probe) {
+	before, now := s.entry(p.id).Probe, probeCopy(ctx, p.To.DB, p.Copy.Schema, p.Copy.Table)
+	if !now.replaces(before) {
+		return
+	}
+	isSameTable := before != nil && before.Schema == now.Schema && before.Table == now.Table
+	if !isRoutine || !isSameTable || !now.showsLoss(before) {
 		s.update(pipeline, p.id, func(e *entry) { e.Probe = now })
 	}
 }

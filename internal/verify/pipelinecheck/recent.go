@@ -3,6 +3,7 @@ package pipelinecheck
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -26,6 +27,8 @@ const (
 	stepTimeout = 30 * time.Second
 	// readsPerKeyMax estimates how often a comparison reads a differing row.
 	readsPerKeyMax = 25
+	// barriersMax counts the barriers for a differing row: one for each look, and one to confirm it.
+	barriersMax = looksMax + 1
 )
 
 // keyRound checks the recently changed keys of one source in all its targets.
@@ -36,6 +39,8 @@ type keyRound struct {
 	reader recentReader
 	// keysMax is that of control.Batch.
 	keysMax int
+	// barrierTime has the duration of the round's first barrier, by sink.
+	barrierTime map[string]time.Duration
 	// outcomes waits for the release of the cursor, because the job ends with its last report.
 	outcomes map[tableID]control.Outcome
 }
@@ -147,10 +152,13 @@ func (k *keyRound) readAndCheck(ctx context.Context, chosen []*pair, targets []p
 		return err
 	}
 	hasArrived := map[string]bool{}
+	k.barrierTime = map[string]time.Duration{}
 	for _, p := range chosen {
 		if _, known := hasArrived[p.id.sink]; !known {
+			began := time.Now()
 			bounded, cancel := context.WithTimeout(ctx, stepTimeout)
 			hasArrived[p.id.sink] = k.run.wait(bounded, []*pair{p}) == nil
+			k.barrierTime[p.id.sink] = time.Since(began)
 			cancel()
 		}
 	}
@@ -231,6 +239,11 @@ func (k *keyRound) check(ctx context.Context, p *pair, reads verify.SourceReads)
 	switch {
 	case o.Verdict != control.Different:
 		k.outcomes[p.id] = o
+		// An interrupted attempt may have stored a difference that no longer exists.
+		isEqual := o.Verdict == control.Equal && !keys.backlog.exists()
+		if isEqual && k.run.service.entry(p.id).Swept != nil && k.run.job.IsOpen(task) {
+			k.restoreSweep(p.id, nil)
+		}
 	case task.Recent.SpansVersions():
 		k.leave(p.id, control.Unknown, "a former version of a function may have written the rows")
 	case k.run.job.IsOpen(task):
@@ -243,12 +256,15 @@ func (k *keyRound) check(ctx context.Context, p *pair, reads verify.SourceReads)
 func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceReads) (found result, o control.Outcome) {
 	r, keys := k.run, k.reader.tables[p.id.table]
 	readTime := time.Duration(readsPerKeyMax*len(keys.keys)) * time.Second / time.Duration(r.rowsPerSecond)
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout+readTime)
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout+readTime+barriersMax*k.barrierTime[p.id.sink])
 	defer cancel()
 	r.changes, r.sourceReads = map[tableID]*changes{p.id: &keys.changes}, reads
 	r.prove(ctx, []*pair{p}, time.Time{}, func(x result) { found = x })
 	o.Check = &control.KeyCheck{Keys: int64(len(keys.keys)), Trails: keys.backlog.exists()}
 	if found.Result == "" {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			r.cluster.Log.Warn("a check of changed keys has timed out", "connector", p.id.sink, "table", p.id.table)
+		}
 		o.Verdict, o.Check.LeftToSweep = control.Failed, "the check has not ended in time"
 		return found, o
 	}
@@ -287,11 +303,9 @@ func (k *keyRound) completeDifference(ctx context.Context, found *result, d *con
 // orders one. The result of the latest sweep returns when the keys are equal.
 func (k *keyRound) reportDifference(ctx context.Context, found result, o control.Outcome) {
 	r, id, name := k.run, found.id(), k.run.pipeline.Spec.Name
-	var swept api.TableProof
 	r.service.update(name, id, func(e *entry) {
-		swept, e.Proof, e.Visited = e.Proof, found.TableProof, r.cluster.now()
-		e.Proof.Rows, e.Proof.EqualUnixMS, e.Proof.LastRepair = swept.Rows, swept.EqualUnixMS, swept.LastRepair
-		e.Proof.OnlyChanges, e.Proof.WholeBecause = true, ""
+		e.showKeyDifference(found.TableProof)
+		e.Visited = r.cluster.now()
 	})
 	task, follows := r.job.Report(k.tasks[id], o)
 	if !follows || !r.job.Clear(ctx, task) {
@@ -305,16 +319,18 @@ func (k *keyRound) reportDifference(ctx context.Context, found result, o control
 	}
 	after, o := k.compare(ctx, found.pair, nil)
 	if o.Verdict == control.Equal && r.job.IsOpen(task) {
-		swept.LastRepair = &api.TableRepair{AsOfUnixMS: after.AsOfUnixMS, Rows: done.Total()}
-		r.service.update(name, id, func(e *entry) {
-			if e.Proof.AsOfUnixMS == found.AsOfUnixMS {
-				e.Proof, e.Visited = swept, r.cluster.now()
-			}
-		})
+		k.restoreSweep(id, &api.TableRepair{AsOfUnixMS: after.AsOfUnixMS, Rows: done.Total()})
 		k.release([]tableID{id})
 	}
 	o.Repaired = done
 	r.job.Report(task, o)
+}
+
+func (k *keyRound) restoreSweep(id tableID, repair *api.TableRepair) {
+	k.run.service.update(k.run.pipeline.Spec.Name, id, func(e *entry) {
+		e.restoreSweep(repair)
+		e.Visited = k.run.cluster.now()
+	})
 }
 
 // finish reports the remaining outcomes.

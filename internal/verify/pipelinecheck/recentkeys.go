@@ -131,9 +131,11 @@ func (r *recentReader) read(ctx context.Context, pairs []*pair, counted func(tab
 	for _, t := range r.tables {
 		rest := backlog{From: max(t.since.Offset, r.first), To: max(reached, t.skippedTo), Since: now}
 		switch {
-		case t.count >= t.counted && (isFirst || t.skippedTo == 0): // the older records are of no interest
-		case rest.exists():
+		// The sink counts after its filters, so the counts cannot prove that the rest has no changes.
+		// Only the first read relies on them, because it has no position to go back to.
+		case rest.exists() && (!isFirst || t.count < t.counted):
 			t.backlog = t.backlog.union(rest)
+		case t.count >= t.counted:
 		case t.since.Offset < r.first:
 			t.lacks = reasonTrimmed
 		case isFirst && r.position.Offset > 0:

@@ -85,6 +85,17 @@ func TestRecentKeysFollowTheCursor(t *testing.T) {
 	now = now.Add(2 * backlogTime)
 	expect("fast", "a", 0, 0, reasonTooMany)
 
+	// A filter hides the first change from the sink, and the read ends at its limit of bytes.
+	write("a", 1)
+	write("c", windowFirst*windowGrowth)
+	for range 2 * windowFirst {
+		end++
+		must(producer.Send(ctx, []kafka.Message{{Topic: "stream", Value: make([]byte, topicBytesMax/100)}}))
+	}
+	write("c", windowFirst)
+	write("a", 1)
+	expect("fast", "a", 1, 2, "")
+
 	write("a", 2)
 	write("b", 1)
 	must(admin.DeleteRecords(ctx, "stream", map[int32]int64{0: end - 1}))

@@ -125,6 +125,8 @@ type entry struct {
 	Pipeline string `json:"pipeline"`
 	// Proof has no Result before the first comparison.
 	Proof api.TableProof `json:"proof"`
+	// Swept has the result of the latest sweep while Proof shows a difference among changed keys.
+	Swept *api.TableProof `json:"swept,omitempty"`
 	// Visited is the end of the latest work on the table.
 	Visited time.Time `json:"visited"`
 	// Indexed is set if the copy may have got indexes. Indexes is the checksum of the source's when it got them all.
@@ -194,7 +196,7 @@ func (s *Service) record(pipeline string, p result) {
 			return
 		}
 		p.EqualUnixMS = max(p.EqualUnixMS, e.Proof.EqualUnixMS)
-		e.Proof = p.TableProof
+		e.Proof, e.Swept = p.TableProof, nil
 	})
 }
 
