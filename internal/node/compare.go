@@ -65,7 +65,7 @@ func (n *node) compare(ctx context.Context, in api.CompareTables, tell herder.Co
 	relay := &eventRelay{tell: tell, told: map[string]bool{}}
 	return n.jobs.Run(ctx, request, func(job *remote.Job) error {
 		callEvent.Answer(job.Link, relay.pass)
-		job.Every(countRowsEvery, func() { relay.rows.Store(orderCountRows.Must(job.Link, remote.None{})) })
+		job.Every(countRowsEvery, func() { relay.rows.Store(orderCountRows.AskOrClose(job.Link, remote.None{})) })
 		_, err := orderCompareTables.Call(ctx, job.Link, remote.None{})
 		return err
 	})
@@ -198,7 +198,7 @@ func (c *tableComparison) open(ctx context.Context, in api.CompareTables) (unrea
 }
 
 func (c *tableComparison) run(ctx context.Context, _ remote.None) (remote.None, error) {
-	c.cluster.Remark = func(text string) { callEvent.Must(c.link, comparisonEvent{Remark: text}) }
+	c.cluster.Remark = func(text string) { callEvent.AskOrClose(c.link, comparisonEvent{Remark: text}) }
 	for _, text := range c.remarks {
 		c.cluster.Remark(text)
 	}
@@ -208,9 +208,9 @@ func (c *tableComparison) run(ctx context.Context, _ remote.None) (remote.None, 
 	return remote.None{}, errors.Join(c.work.Run(ctx, connectorcheck.Events{
 		At: func(table string, rows func() int64) {
 			c.rows.Store(&rows)
-			callEvent.Must(c.link, comparisonEvent{At: table})
+			callEvent.AskOrClose(c.link, comparisonEvent{At: table})
 		},
-		Report: func(r *verify.Report) { callEvent.Must(c.link, comparisonEvent{Report: new(reportOf(r))}) },
+		Report: func(r *verify.Report) { callEvent.AskOrClose(c.link, comparisonEvent{Report: new(reportOf(r))}) },
 	}))
 }
 

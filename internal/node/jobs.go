@@ -106,7 +106,7 @@ func (n *node) setUpWorkerEnd(ctx context.Context, l *remote.Link) {
 	brokers := func() kafka.Config {
 		k := n.clients()
 		if len(k.Brokers) == 0 {
-			k.Brokers = callBrokers.Must(l, remote.None{})
+			k.Brokers = callBrokers.AskOrClose(l, remote.None{})
 		}
 		return k
 	}

@@ -204,7 +204,7 @@ func (f *remoteFunction) ask(ctx context.Context, in worker.StepRequest) (worker
 		usage.Purpose = api.PurposeComparisons
 	}
 	if usage.Used.Invocations > 0 {
-		callStepUsage.Must(f.runtime.leader, usage)
+		callStepUsage.AskOrClose(f.runtime.leader, usage)
 	}
 	return out, err
 }

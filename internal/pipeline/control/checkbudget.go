@@ -166,7 +166,7 @@ func (p *Pipeline) measureChecks(b *Budget, tasks []Task) (keys float64, reads m
 	for _, t := range tasks {
 		stream := ID{Source: t.ID.Source, Target: t.ID.Target}
 		changes[stream] += float64(t.Recent.Changes())
-		if t.Recent.Trails {
+		if t.Recent.HasBacklog {
 			changes[stream] = unlimited
 		}
 		keys = max(keys, changes[stream])

@@ -39,7 +39,7 @@ func (p *busyPipeline) play(b *Budget, rate int, second int64) {
 		keys := min(p.unchecked, batch.KeysMax)
 		p.unchecked, p.checked, p.rounds, p.lastRound = p.unchecked-keys, p.checked+keys, p.rounds+1, second
 		p.left = max(p.left, p.unchecked)
-		o := Outcome{Order: batch.Tasks[0].Order.ID, Verdict: Equal, Check: &KeyCheck{Trails: p.unchecked > 0}}
+		o := Outcome{Order: batch.Tasks[0].Order.ID, Verdict: Equal, Check: &KeyCheck{HasBacklog: p.unchecked > 0}}
 		p.Apply(Input{Outcome: &o}, now, sweptCopy)
 	}
 }

@@ -32,8 +32,8 @@ type Recent struct {
 	// functions that have run before that time.
 	Waiting time.Time `json:"waiting,omitzero"`
 	Version string    `json:"version,omitempty"`
-	// Trails is that of the latest KeyCheck. The next check then follows at once.
-	Trails bool `json:"trails,omitempty"`
+	// HasBacklog is that of the latest KeyCheck. The next check then follows at once.
+	HasBacklog bool `json:"has_backlog,omitempty"`
 	// Ended is the end of the latest check. Failures counts the consecutive errors.
 	Ended    time.Time `json:"ended,omitzero"`
 	Failures int       `json:"failures,omitempty"`
@@ -58,8 +58,8 @@ type Recent struct {
 // table can never be checked in that way.
 type KeyCheck struct {
 	Keys int64
-	// Trails means that further checks must continue with older changes.
-	Trails bool
+	// HasBacklog means that further checks must continue with older changes.
+	HasBacklog bool
 	// LeftToSweep tells users why the check has left out changes, or is empty.
 	LeftToSweep string
 }
@@ -127,7 +127,7 @@ func (k checker) issue() Order {
 		return Order{}
 	}
 	delay := max(checkDelay, time.Duration(f.Copies)*checkDelayPerCopy)
-	isDue := f.ChecksBegin || r.Trails || min(k.now.Sub(r.Waiting), k.now.Sub(r.Ended)) >= delay
+	isDue := f.ChecksBegin || r.HasBacklog || min(k.now.Sub(r.Waiting), k.now.Sub(r.Ended)) >= delay
 	yields := f.Yields || f.LoadAdvances
 	if !isDue || yields {
 		return Order{}
@@ -150,7 +150,7 @@ func (k checker) take(o Outcome) {
 func (k checker) takeCheck(o Outcome) {
 	r := &k.c.Recent
 	order := r.Order
-	r.Order, r.Ended, r.Trails = Order{}, k.now, false
+	r.Order, r.Ended, r.HasBacklog = Order{}, k.now, false
 	if r.Retries(o.Verdict) {
 		if o.Verdict == Failed {
 			r.Failures++
@@ -163,10 +163,10 @@ func (k checker) takeCheck(o Outcome) {
 	check := cmp.Or(o.Check, &KeyCheck{})
 	r.Covered, r.Failures, r.Uncheckable = r.Ordered, 0, o.Verdict == Omitted
 	switch {
-	case r.Uncheckable, !check.Trails && k.facts.Changes == r.Covered:
+	case r.Uncheckable, !check.HasBacklog && k.facts.Changes == r.Covered:
 		r.Version, r.Waiting = order.Version, time.Time{}
-	case check.Trails:
-		r.Trails = true
+	case check.HasBacklog:
+		r.HasBacklog = true
 	default:
 		r.Version, r.Waiting = order.Version, order.Issued
 	}

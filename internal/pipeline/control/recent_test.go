@@ -30,10 +30,11 @@ func TestChecksOfChangedKeys(t *testing.T) {
 	earlier := func(s *story) { s.facts.Outcome.Began = s.now.Add(-time.Second) }
 	lags := func(s *story) { s.facts.Yields = true }
 	misses := both(large, func(s *story) { s.facts.MissedDeletes++ })
-	trails := func(s *story) { s.facts.Outcome.Check.Trails = true }
+	hasBacklog := func(s *story) { s.facts.Outcome.Check.HasBacklog = true }
 	right, wrong, later := keysDiffer(0), keysDiffer(90), after(checkDelay)
 	twoRepairs := slices.Repeat(round(wrong, right), 2)
 	fails := round(ends(Failed), later, ends(Failed), recheck, ends(Failed))
+	earlierSweep := []act{both(equal, earlier), recheck}
 	const asks, overwrites = "needs-confirmation deletes-much compare", "needs-confirmation overwrites-much"
 	for name, c := range map[string]struct {
 		acts []act
@@ -51,11 +52,11 @@ func TestChecksOfChangedKeys(t *testing.T) {
 		"ignored delete":       {[]act{misses, changed, later, wrong, right}, "streaming compare"},
 		"next missed delete":   {[]act{misses, changed, later, wrong, right, equal, misses}, "streaming compare"},
 		"delete of a lost row": {[]act{misses, changed, later, right}, "streaming compare"},
-		"backlog":              {round(both(right, trails)), "streaming check"},
+		"backlog":              {round(both(right, hasBacklog)), "streaming check"},
 		"busy":                 {round(ends(Busy), later), "streaming check"},
 		"lasting error":        {fails, "streaming compare"},
 		"error, then swept":    {slices.Concat(fails, []act{recheck, equal, recheck}), "streaming"},
-		"error in a sweep":     {slices.Concat([]act{due}, fails, []act{both(equal, earlier), recheck}), "streaming compare"},
+		"error in a sweep":     {slices.Concat([]act{due}, fails, earlierSweep), "streaming compare"},
 		"partial repair":       {round(keysDiffer(150), keysDiffer(1), recheck, finds(0, 0, 150)), overwrites},
 		"no key":               {round(ends(Omitted), changed, recheck), "streaming"},
 		"difference":           {round(wrong), "repairing repair"},

@@ -26,8 +26,8 @@ type Lane struct {
 	// Target is set for Urgent, so that a target which hangs does not delay the recovery of another.
 	// Other lanes have one while a job for that target is stuck.
 	Target string
-	// Pressing lanes have the copies that may be wrong, which must not wait behind a sweep that yields.
-	Pressing bool
+	// HasSuspects marks a lane of copies that may be wrong. They must not wait behind a yielding sweep.
+	HasSuspects bool
 	// HasSurveys marks the lane that updates the indexes of large tables beside their long sweeps.
 	HasSurveys bool
 	// Aside numbers the stuck jobs that have left the lane, from 1.
@@ -64,7 +64,7 @@ type Batch struct {
 // IsRoutine reports whether the batch has only periodic comparisons, which can wait.
 func (b Batch) IsRoutine() bool {
 	return !slices.ContainsFunc(b.Tasks, func(t Task) bool {
-		return t.Cause != "" || t.Order.Action == Check && t.Recent.Trails
+		return t.Cause != "" || t.Order.Action == Check && t.Recent.HasBacklog
 	})
 }
 
@@ -99,9 +99,9 @@ func (p *Pipeline) laneOf(t Task) Lane {
 	case p.isLarge(t.ID, t.Copy) && t.Order.Action == Survey:
 		return Lane{Class: LargeTables, HasSurveys: true}
 	case p.isLarge(t.ID, t.Copy):
-		return Lane{Class: LargeTables, Pressing: !p.canWait(t.ID, t.Copy)}
+		return Lane{Class: LargeTables, HasSuspects: !p.canWait(t.ID, t.Copy)}
 	}
-	return Lane{Class: SmallTables, Pressing: !p.canWait(t.ID, t.Copy)}
+	return Lane{Class: SmallTables, HasSuspects: !p.canWait(t.ID, t.Copy)}
 }
 
 // Schedule sorts the open jobs into batches. Work on wrong copies comes first, and then the tables

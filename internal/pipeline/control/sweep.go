@@ -33,8 +33,8 @@ type Reading struct {
 type Grant struct {
 	// Wait is the time after which the job asks again. 0 allows the read.
 	Wait time.Duration
-	// Alone means that the copy yields while other streams need not. Nothing should wait for it.
-	Alone bool
+	// OthersContinue means that the copy yields while other streams do not. They must not wait for it.
+	OthersContinue bool
 	// Withdrawn means that the job no longer has an order for the copy.
 	Withdrawn bool
 }
@@ -65,7 +65,7 @@ func (p *Pipeline) Grant(b *Budget, name string, r Reading, now time.Time) Grant
 	switch {
 	case !p.canWait(r.Copy, c):
 	case p.Yields(r.Copy):
-		return Grant{Wait: yieldPause, Alone: !p.allYield()}
+		return Grant{Wait: yieldPause, OthersContinue: !p.allYield()}
 	case p.Lags(r.Copy):
 		request(queueID{pipeline: name, isSlowed: true}, p.view.RowsPerSecond/slowdown, r.Sharers)
 	}

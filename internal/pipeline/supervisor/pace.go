@@ -73,10 +73,10 @@ func (j *Job) Pace(r control.Reading) (grant control.Grant) {
 		grant = j.s.account.grant(j.s.copies, r)
 	}
 	j.current = r.Current
-	if grant.Wait > 0 && !j.lane.Pressing {
+	if grant.Wait > 0 && !j.lane.HasSuspects {
 		j.releaseDoubted()
 	}
-	if !grant.Alone {
+	if !grant.OthersContinue {
 		j.stuckAt = time.Now().Add(grant.Wait + stuckTime)
 	}
 	return grant

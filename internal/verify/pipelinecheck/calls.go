@@ -86,13 +86,13 @@ func (s sentPipeline) unpack() *pipeline.Pipeline {
 	return s.Pipeline
 }
 
-// through returns a worker's view of the cluster. c has only the worker's own parts.
-func (c Cluster) through(l *remote.Link) Cluster {
+// withLeaderLink returns a worker's view of the cluster. c has only the worker's own parts.
+func (c Cluster) withLeaderLink(l *remote.Link) Cluster {
 	c.leader = l
 	c.Progress = func(connector string) (*api.Progress, error) { return callProgress.Ask(l, connector) }
 	c.tableProgress = func(r tableRequest) (*api.Progress, error) { return callTable.Ask(l, r) }
 	c.Status = func(name string) (*api.PipelineStatus, error) { return callStatus.Ask(l, name) }
-	c.NewToken = func(passed int64) int64 { return callToken.Must(l, passed) }
+	c.NewToken = func(passed int64) int64 { return callToken.AskOrClose(l, passed) }
 	c.Pipeline = func(name string) (*pipeline.Pipeline, error) {
 		sent, err := callPipeline.Ask(l, name)
 		return sent.unpack(), err
@@ -201,7 +201,7 @@ func (s *Service) swap(name string, r swapRequest) (isSwapped bool, _ error) {
 
 // fetchEntry returns an entry of the leader, and its JSON. That is nil after the end of the link.
 func fetchEntry(l *remote.Link, id tableID) (e entry, encoded []byte) {
-	encoded = callEntry.Must(l, id)
+	encoded = callEntry.AskOrClose(l, id)
 	_ = json.Unmarshal(encoded, &e) // the same release has encoded it
 	return e, encoded
 }
@@ -213,15 +213,15 @@ func updateOnLeader(l *remote.Link, id tableID, change func(*entry)) {
 			return
 		}
 		change(&e)
-		if callSwap.Must(l, swapRequest{ID: id, Old: old, New: e}) {
+		if callSwap.AskOrClose(l, swapRequest{ID: id, Old: old, New: e}) {
 			return
 		}
 	}
 }
 
 func claimOnLeader(l *remote.Link) (release func()) {
-	if !callClaim.Must(l, none{}) {
+	if !callClaim.AskOrClose(l, none{}) {
 		return nil
 	}
-	return func() { callRelease.Must(l, none{}) }
+	return func() { callRelease.AskOrClose(l, none{}) }
 }

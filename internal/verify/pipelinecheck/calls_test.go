@@ -26,7 +26,7 @@ func linkWorker(t *testing.T, leader *Service) (*Service, *remote.Link) {
 	workers := make(chan *Service, 1)
 	d := &remote.Dispatcher{Cluster: loneNode{}, Log: slog.New(slog.DiscardHandler)}
 	d.Leader = func(_ context.Context, l *remote.Link) { leader.cluster.serveFacts(l); leader.serveResults(l, "p") }
-	d.Worker = func(_ context.Context, l *remote.Link) { workers <- New(Cluster{}.through(l)) }
+	d.Worker = func(_ context.Context, l *remote.Link) { workers <- New(Cluster{}.withLeaderLink(l)) }
 	prepare := func(context.Context, *remote.Link) ([]string, error) { return nil, nil }
 	job, err := d.Open(t.Context(), remote.Request{Prepare: prepare})
 	if err != nil {

@@ -178,7 +178,7 @@ func (p *pair) named(name string) bool {
 
 func (r *checkRun) verify(ctx context.Context) error {
 	pairs := r.survey(ctx)
-	callSurveyed.Must(r.cluster.leader, idsOf(pairs))
+	callSurveyed.AskOrClose(r.cluster.leader, idsOf(pairs))
 	for _, name := range r.in.Tables {
 		if !slices.ContainsFunc(pairs, func(p *pair) bool { return p.named(name) }) {
 			return fmt.Errorf("the pipeline has no table %s", name)

@@ -41,12 +41,12 @@ type reportRequest struct {
 type controller struct{ leader *remote.Link }
 
 func (c controller) Tell(id control.ID, in control.Input) {
-	callTell.Must(c.leader, tellRequest{id, in})
+	callTell.AskOrClose(c.leader, tellRequest{id, in})
 }
 
-func (c controller) IsOpen(task control.Task) bool { return callIsOpen.Must(c.leader, task) }
+func (c controller) IsOpen(task control.Task) bool { return callIsOpen.AskOrClose(c.leader, task) }
 
-func (c controller) Pace(r control.Reading) control.Grant { return callPace.Must(c.leader, r) }
+func (c controller) Pace(r control.Reading) control.Grant { return callPace.AskOrClose(c.leader, r) }
 
 func (c controller) Clear(ctx context.Context, task control.Task) bool {
 	stands, err := callClear.Call(ctx, c.leader, task)
@@ -54,7 +54,7 @@ func (c controller) Clear(ctx context.Context, task control.Task) bool {
 }
 
 func (c controller) Report(task control.Task, o control.Outcome) (repair control.Task, follows bool) {
-	if next := callReport.Must(c.leader, reportRequest{task, o}); next != nil {
+	if next := callReport.AskOrClose(c.leader, reportRequest{task, o}); next != nil {
 		return *next, true
 	}
 	return repair, false

@@ -31,7 +31,7 @@ type executor struct {
 // Serve makes a worker carry out the leader's orders on a link. own needs only the fields Node, Log,
 // Steps and Kafka.
 func Serve(l *remote.Link, own Cluster) {
-	x := &executor{link: l, service: New(own.through(l))}
+	x := &executor{link: l, service: New(own.withLeaderLink(l))}
 	orderStep.Answer(l, func(none) (string, error) {
 		if step := x.step.Load(); step != nil {
 			return (*step)(), nil

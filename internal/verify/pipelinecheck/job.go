@@ -100,7 +100,7 @@ func (r *jobRun) compareRoutinely(ctx context.Context, batch control.Batch) {
 	pairs, tasks := r.findPairs(ctx, batch.Tasks)
 	// The sweep of a large table delays its next attempt by up to days. Other work must not wait for
 	// an index build or a cut-over.
-	mustWait := batch.Lane.Class == control.LargeTables && !batch.Lane.Pressing
+	mustWait := batch.Lane.Class == control.LargeTables && !batch.Lane.HasSuspects
 	r.service.createIndexes(ctx, r.session, pairs, mustWait)
 	var compared []*pair
 	for _, p := range pairs {

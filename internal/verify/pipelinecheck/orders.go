@@ -118,7 +118,7 @@ func (s *Service) track(pipeline string, job *remote.Job) *runningJob {
 	running := &runningJob{Job: job, pipeline: pipeline}
 	s.running.Store(running, nil)
 	job.Cleanup(func() { s.running.Delete(running) })
-	job.Every(stepEvery, func() { running.step.Store(orderStep.Must(job.Link, none{})) })
+	job.Every(stepEvery, func() { running.step.Store(orderStep.AskOrClose(job.Link, none{})) })
 	return running
 }
 

@@ -101,7 +101,7 @@ func (s *session) control(id tableID) (state control.Copy, isStalled bool) {
 	name := copyOf(s.pipeline, id)
 	found := readCopy(s.supervisor, name)
 	if l := s.cluster.leader; l != nil {
-		found = callCopy.Must(l, name)
+		found = callCopy.AskOrClose(l, name)
 	}
 	return found.Copy, found.IsStalled
 }

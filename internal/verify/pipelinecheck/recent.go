@@ -73,22 +73,22 @@ func (s *Service) checkChangedKeys(ctx context.Context, open *session, b control
 			if task.ID.Source == source.Part {
 				id := tableID{task.Connectors.Source, task.Connectors.Sink, task.ID.Table}
 				k.tasks[id] = task
-				k.leave(id, control.Failed, "the source does not list the table")
+				k.recordUnchecked(id, control.Failed, "the source does not list the table")
 			}
 		}
 		chosen := k.choose(pairs)
 		if err := k.readAndCheck(ctx, chosen, p.With(api.RoleTarget)); err != nil {
 			for _, p := range chosen {
-				k.leave(p.id, control.Failed, "cannot read the changes: "+r.explain(err))
+				k.recordUnchecked(p.id, control.Failed, "cannot read the changes: "+r.explain(err))
 			}
 		}
 		k.finish(ctx)
 	}
 }
 
-// leave notes that a copy has got no result.
-func (k *keyRound) leave(id tableID, verdict control.Verdict, reason string) {
-	check := &control.KeyCheck{LeftToSweep: reason, Trails: verdict == control.Unknown && k.backlogOf(id).exists()}
+// recordUnchecked notes that a copy has got no result.
+func (k *keyRound) recordUnchecked(id tableID, verdict control.Verdict, reason string) {
+	check := &control.KeyCheck{LeftToSweep: reason, HasBacklog: verdict == control.Unknown && k.backlogOf(id).exists()}
 	k.outcomes[id] = control.Outcome{Verdict: verdict, Check: check}
 }
 
@@ -109,11 +109,11 @@ func (k *keyRound) choose(pairs []*pair) (chosen []*pair) {
 			continue
 		}
 		if why, err := k.run.obstacle(p); err != nil {
-			k.leave(p.id, verdicts[why], k.run.explain(err))
+			k.recordUnchecked(p.id, verdicts[why], k.run.explain(err))
 		} else if reason := whyUncheckable(p); reason != "" {
-			k.leave(p.id, control.Omitted, reason)
+			k.recordUnchecked(p.id, control.Omitted, reason)
 		} else {
-			k.leave(p.id, control.Busy, "")
+			k.recordUnchecked(p.id, control.Busy, "")
 			chosen = append(chosen, p)
 			if known, ok := oldest[p.id.table]; !ok || task.Recent.Waiting.Before(known) {
 				oldest[p.id.table] = task.Recent.Waiting
@@ -231,7 +231,7 @@ func (k *keyRound) check(ctx context.Context, p *pair, reads verify.SourceReads)
 		reason = cmp.Or(reason, "the check does not follow the changes of joined tables")
 	}
 	if len(keys.keys) == 0 {
-		k.leave(p.id, control.Unknown, reason)
+		k.recordUnchecked(p.id, control.Unknown, reason)
 		return
 	}
 	found, o := k.compare(ctx, p, reads)
@@ -245,7 +245,7 @@ func (k *keyRound) check(ctx context.Context, p *pair, reads verify.SourceReads)
 			k.restoreSweep(p.id, nil)
 		}
 	case task.Recent.SpansVersions():
-		k.leave(p.id, control.Unknown, "a former version of a function may have written the rows")
+		k.recordUnchecked(p.id, control.Unknown, "a former version of a function may have written the rows")
 	case k.run.job.IsOpen(task):
 		delete(k.outcomes, p.id)
 		k.reportDifference(ctx, found, o)
@@ -260,7 +260,7 @@ func (k *keyRound) compare(ctx context.Context, p *pair, reads verify.SourceRead
 	defer cancel()
 	r.changes, r.sourceReads = map[tableID]*changes{p.id: &keys.changes}, reads
 	r.prove(ctx, []*pair{p}, time.Time{}, func(x result) { found = x })
-	o.Check = &control.KeyCheck{Keys: int64(len(keys.keys)), Trails: keys.backlog.exists()}
+	o.Check = &control.KeyCheck{Keys: int64(len(keys.keys)), HasBacklog: keys.backlog.exists()}
 	if found.Result == "" {
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			r.cluster.Log.Warn("a check of changed keys has timed out", "connector", p.id.sink, "table", p.id.table)

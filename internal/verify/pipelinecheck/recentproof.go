@@ -12,7 +12,7 @@ func (e *entry) showKeyDifference(found api.TableProof) {
 	e.Proof = found
 }
 
-// restoreSweep undoes showKeyDifference, unless a later sweep has stored its result. repair may be nil.
+// restoreSweep undoes showKeyDifference, unless a sweep has ended since. repair may be nil.
 func (e *entry) restoreSweep(repair *api.TableRepair) {
 	if e.Swept != nil {
 		e.Proof, e.Swept = *e.Swept, nil

@@ -25,7 +25,7 @@ import (
 const KeyPrefix = "table/"
 
 // Cluster gives access to the leader's pipelines and connectors. On a worker, it has only the
-// fields for Serve, and the fields set by the method through.
+// fields for Serve, and the fields set by the method withLeaderLink.
 type Cluster struct {
 	// Node is the ID of this node.
 	Node        string
@@ -203,7 +203,7 @@ func (s *Service) record(pipeline string, p result) {
 // remove removes one entry.
 func (s *Service) remove(id tableID) {
 	if l := s.cluster.leader; l != nil {
-		callRemove.Must(l, id)
+		callRemove.AskOrClose(l, id)
 		return
 	}
 	s.mu.Lock()

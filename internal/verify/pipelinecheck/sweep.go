@@ -108,7 +108,7 @@ func (m *meter) await(ctx context.Context) error {
 			return context.Canceled
 		case grant.Wait == 0:
 			return nil
-		case grant.Alone:
+		case grant.OthersContinue:
 			_ = backoff.Sleep(ctx, grant.Wait) // the loop checks ctx
 		default:
 			end := m.share.Rest()

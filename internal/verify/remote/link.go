@@ -278,9 +278,9 @@ func (m Method[In, Out]) Call(ctx context.Context, l *Link, in In) (out Out, err
 // Ask is Call for a handler that does not block.
 func (m Method[In, Out]) Ask(l *Link, in In) (Out, error) { return m.call(nil, l, in) }
 
-// Must is Ask for a handler that cannot fail. An error ends the link and cancels the job before
-// Must returns the zero value, so that value has no effect.
-func (m Method[In, Out]) Must(l *Link, in In) Out {
+// AskOrClose is Ask for a handler that cannot fail. An error ends the link and cancels the job
+// before AskOrClose returns the zero value, so that value has no effect.
+func (m Method[In, Out]) AskOrClose(l *Link, in In) Out {
 	out, err := m.Ask(l, in)
 	if err != nil && !errors.Is(err, ErrLost) {
 		l.log.Error("a call of a job has failed", "method", string(m), "err", err)
