@@ -1,12 +1,15 @@
 package sqlsink
 
 import (
+	"errors"
 	"log/slog"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
 // A partition may be any number of records ahead of another. The result must be the same for each lead, also if the
@@ -75,6 +78,39 @@ func TestReloadWithAPartitionAhead(t *testing.T) {
 			if sum := s.value(t, "SELECT SUM(id) FROM reloaded"); sum != "330" {
 				t.Errorf("with a lead of %d, the keys add up to %s, want 330", lead, sum)
 			}
+		}
+	})
+}
+
+// The task of another partition may drop the table while this one waits for the lock on the offsets.
+func TestEventAfterAnotherTaskDropsTheTable(t *testing.T) {
+	servers(t, func(t *testing.T, s server) {
+		k := s.sink(t, 1, TruncateEnabled, "true")
+		s.exec(t, "CREATE TABLE again (id int PRIMARY KEY)")
+		other, err := s.db.BeginTx(t.Context(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := other.ExecContext(t.Context(), "UPDATE millrace_offsets SET epoch = epoch"); err != nil {
+			t.Fatal(err)
+		}
+		followed := make(chan error, 1)
+		go func() {
+			row := event(record.OpCreate, tableOf("again", "id", "int", "w", "int"), record.Int(1), record.Int(0))
+			e := connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: "r", Name: "d.again", Partitions: 2}
+			_, err := k.FollowTable(t.Context(), e, &record.Record{Topic: "t", Value: row})
+			followed <- err
+		}()
+		testkit.Eventually(t, time.Minute, "the task adds the column", func() error {
+			_, err := s.db.ExecContext(t.Context(), "SELECT w FROM again")
+			return err
+		})
+		s.exec(t, "DROP TABLE again")
+		if err := errors.Join(other.Commit(), <-followed); err != nil {
+			t.Fatal(err)
+		}
+		if rows := s.value(t, "SELECT COUNT(w) FROM again"); rows != "0" {
+			t.Errorf("the new table has %s rows, want none", rows)
 		}
 	})
 }

@@ -169,6 +169,9 @@ func (t *schema) columns(ctx context.Context, tgt *sqldb.Table) error {
 		return t.failure("read columns of "+tgt.Name, err)
 	}
 	tgt.Seen = time.Now()
+	if len(list) == 0 { // the table does not exist, so its next use must look for it again
+		tgt.Seen = time.Time{}
+	}
 	if tgt.Shapes != nil && slices.EqualFunc(list, tgt.Columns, sqldb.Column.Same) {
 		return nil
 	}

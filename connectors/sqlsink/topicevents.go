@@ -37,6 +37,7 @@ func (t *topicEvents) follow(
 	target.tableEditor = &tableEditor{session: t.session, schema: t.schema, run: target}
 	// New tables and columns come first: other tasks may be adding them too, outside the lock.
 	if name, c, err := target.Locate(ctx, sample); err == nil {
+		target.name = name
 		delete(t.schema.tables, name) // another task may have dropped the table or a column
 		if err := target.Ensure(ctx, name, c); err != nil && !isLasting(ctx, err) {
 			return nil, err
@@ -70,6 +71,7 @@ func (t *topicEvents) apply(
 	if target.claimed, err = t.lockOffsets(ctx, tx, tp, sample.Offset+1); err != nil {
 		return nil, err
 	}
+	delete(t.schema.tables, target.name) // the lock's previous holder may have dropped the table or a column
 	store := &positionStore{
 		session: t.session, tx: tx, topic: tp.Topic, source: sqldb.ShortHash(e.Origin, e.Name), origin: e.Origin,
 		stored: map[string]string{}, states: map[string]*follow.State{},
@@ -176,6 +178,8 @@ type topicTarget struct {
 	event  *connectors.TableEvent
 	tp     connectors.TopicPartition
 	store  *positionStore
+	// name is the table in the target.
+	name string
 	// claimed is the number of the topic's partitions that the connector reads.
 	claimed int
 }
