@@ -280,7 +280,9 @@ func Endpoints() []*Endpoint {
 
 // EndpointOf returns an endpoint of a class, or nil.
 func EndpointOf(class string) *Endpoint {
-	for _, e := range Endpoints() {
+	endpoints.mu.RLock()
+	defer endpoints.mu.RUnlock()
+	for _, e := range endpoints.list {
 		if e.Class == class {
 			return e
 		}

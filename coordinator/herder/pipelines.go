@@ -96,6 +96,16 @@ func (c pipelineCluster) Index() (index uint64) {
 	return index
 }
 
+// Names lists the pipelines.
+func (c pipelineCluster) Names() (names []string) {
+	c.h.c.View(func(s *state.State) {
+		for _, p := range s.Pipelines() {
+			names = append(names, p.Name)
+		}
+	})
+	return names
+}
+
 // pipelinesOf returns the pipeline with a name, or all pipelines if the name is empty.
 func pipelinesOf(s *state.State, name string) (list []*pipeline.Pipeline) {
 	var selected []*commandv1.Pipeline

@@ -4,6 +4,8 @@ package pipeline
 type indexedCluster interface {
 	// Index returns the Raft index of the last command.
 	Index() uint64
+	// Names lists the pipelines without decoding them.
+	Names() []string
 }
 
 // cachedPipeline spares a periodic job the decoding of an unchanged pipeline. It is not safe for

@@ -75,6 +75,9 @@ func (s *Service) Lead(ctx context.Context, memory Memory, checks Checks, log *s
 }
 
 func (s *Service) names() (names []string) {
+	if cluster, ok := s.cluster.(indexedCluster); ok {
+		return cluster.Names()
+	}
 	for _, p := range s.All() {
 		names = append(names, p.Spec.Name)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -21,6 +22,8 @@ type Term struct {
 // Fleet has a supervisor for each pipeline while the node leads. Its zero value is ready, and it is
 // safe for concurrent use.
 type Fleet struct {
+	size atomic.Int64
+
 	mu sync.Mutex // guards: all below
 	// start is nil while the node does not lead.
 	start  func(name string)
@@ -33,7 +36,9 @@ func (f *Fleet) Lead(ctx context.Context, term Term) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	f.begin(term, func(name string) {
-		s := Start(ctx, term.Configure(name))
+		config := term.Configure(name)
+		config.fleetSize = f.size.Load
+		s := Start(ctx, config)
 		f.byName[name] = s
 		running.Go(s.Wait)
 	})
@@ -53,6 +58,7 @@ func (f *Fleet) begin(term Term, start func(name string)) {
 
 func (f *Fleet) reconcile() {
 	names := slices.Sorted(slices.Values(f.term.Names()))
+	f.size.Store(int64(len(names)))
 	for name := range f.byName {
 		if _, exists := slices.BinarySearch(names, name); !exists {
 			f.remove(name)

@@ -82,6 +82,9 @@ func (s *Supervisor) Request(
 // awaitStep releases the lock until the copies have been stepped again.
 func (s *Supervisor) awaitStep(ctx context.Context) error {
 	stepped := s.stepped
+	s.waiters++
+	defer func() { s.waiters-- }()
+	s.endRest()
 	s.mu.Unlock()
 	defer s.mu.Lock()
 	select {

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace/millrace/internal/network/backoff"
@@ -37,7 +38,7 @@ type Pipeline interface {
 // Chore is periodic work for a pipeline that changes no rows.
 type Chore struct {
 	Run func(ctx context.Context, s *Supervisor)
-	// Pause precedes each run. backoff.Align shortens it.
+	// Pause precedes each run; see Supervisor.Sleep.
 	Pause time.Duration
 	// EndsWithRevision means that a change of the pipeline cancels a run.
 	EndsWithRevision bool
@@ -55,6 +56,8 @@ type Config struct {
 	// NewToken is that of control.Outbox.
 	NewToken func(passed int64) int64
 	Log      *slog.Logger
+	// fleetSize returns the number of pipelines. The Fleet sets it.
+	fleetSize func() int64
 }
 
 // Supervisor looks after one pipeline. It is safe for concurrent use.
@@ -66,6 +69,9 @@ type Supervisor struct {
 	// stopped is closed when the loop must end. running counts the loop and all that it has started.
 	stopped <-chan struct{}
 	running sync.WaitGroup
+	// resting is the last result of mayRest.
+	resting   atomic.Bool
+	fleetSize func() int64
 
 	mu       sync.Mutex // guards: all below
 	copies   *control.Pipeline
@@ -79,6 +85,8 @@ type Supervisor struct {
 	outbox           control.Outbox
 	// sending has the sources to which a message is on its way.
 	sending map[string]bool
+	// waiters counts the goroutines in awaitStep.
+	waiters int
 }
 
 // Start starts a supervisor. It runs until ctx ends, or until Stop.
@@ -88,11 +96,11 @@ func Start(ctx context.Context, c Config) *Supervisor {
 		pipeline: c.Pipeline, log: c.Log, wake: make(chan struct{}, 1), stop: stop, stopped: ctx.Done(),
 		copies: control.NewPipeline(c.Copies), revised: make(chan struct{}), stepped: make(chan struct{}),
 		journal: journal{states: c.States, changed: map[control.ID]time.Time{}}, lanes: newLanes(),
-		sending: map[string]bool{},
+		sending: map[string]bool{}, fleetSize: c.fleetSize,
 	}
 	s.account = cmp.Or(c.Account, Account{Budget: NewBudget()})
 	s.outbox = control.Outbox{IsStored: s.journal.isStored, NewToken: c.NewToken}
-	s.guard(func() { s.advance() })
+	s.guard(func() { s.resting.Store(s.advance() && s.mayRest()) })
 	s.running.Go(func() { s.loop(ctx) })
 	for _, chore := range c.Chores {
 		s.running.Go(func() { s.repeat(ctx, chore) })
@@ -126,7 +134,7 @@ func (s *Supervisor) loop(ctx context.Context) {
 		earliest := time.Now().Add(least)
 		select {
 		case <-s.wake:
-		case <-backoff.Tick(pause):
+		case <-backoff.Tick(s.stretch(pause)):
 		case <-ctx.Done():
 		}
 		_ = backoff.Sleep(ctx, time.Until(earliest)) // the loop checks ctx
@@ -142,6 +150,7 @@ func (s *Supervisor) round(ctx context.Context) (pause, least time.Duration) {
 	}
 	s.startJobs(ctx)
 	s.sendMessages(ctx)
+	s.resting.Store(s.mayRest())
 	least = time.Duration(s.copies.Len()) * pausePerCopy
 	isWriting := func(id control.ID, c control.Copy) bool { return c.Order.Writes() && !s.copies.IsHalted(id) }
 	if len(s.copies.Select(isWriting)) > 0 {
@@ -177,6 +186,8 @@ func (s *Supervisor) commit(changes []control.Transition) {
 		s.journal.write(t)
 		if t.Before.Cause != "" || t.After.Cause != "" {
 			s.wakeLoop()
+		} else if t.After.Order.ID != 0 {
+			s.endRest()
 		}
 	}
 	s.pipeline.Record(changes)
@@ -213,7 +224,7 @@ func (s *Supervisor) sendMessages(ctx context.Context) {
 }
 
 func (s *Supervisor) repeat(ctx context.Context, chore Chore) {
-	for pause := firstPause(chore.Pause); backoff.Sleep(ctx, backoff.Align(pause)) == nil; pause = chore.Pause {
+	for pause := firstPause(chore.Pause); s.Sleep(ctx, pause) == nil; pause = chore.Pause {
 		if !chore.EndsWithRevision {
 			s.guard(func() { chore.Run(ctx, s) })
 			continue

@@ -297,3 +297,27 @@ func TestChoresOfPipelinesAreSpread(t *testing.T) {
 		}
 	})
 }
+
+func TestSupervisorOfALargeFleetRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		var runs atomic.Int64
+		config := w.config()
+		config.fleetSize = func() int64 { return 1000 }
+		config.Chores = []Chore{{Pause: time.Second, Run: func(context.Context, *Supervisor) { runs.Add(1) }}}
+		s := Start(t.Context(), config)
+		t.Cleanup(s.Wait)
+		w.expect(t, time.Minute, control.Streaming, 1, 0, 0)
+		if n := runs.Load(); n < 7 || n > 21 {
+			t.Errorf("the chore ran %d times in an idle minute, want 7 to 21", n)
+		}
+
+		w.loseLog(control.Counts{Missing: 1})
+		w.expect(t, restMax+time.Second, control.Streaming, 3, 1, 0)
+
+		time.Sleep(time.Minute)
+		w.loseLog(control.Counts{Missing: 1})
+		s.Refresh() // a status request ends the rest
+		w.expect(t, 2*time.Second, control.Streaming, 5, 2, 0)
+	})
+}

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/network/idle"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -55,7 +54,7 @@ func (w upkeep) unblockTables(ctx context.Context) {
 	var kept keptSurvey
 	defer kept.close()
 	installations := installationWatch{settled: w.pipeline.Returns}
-	for pause := schemaPause; backoff.Sleep(ctx, backoff.Align(time.Second)) == nil && !w.cutOver(name); {
+	for pause := schemaPause; w.supervisor.Sleep(ctx, time.Second) == nil && !w.cutOver(name); {
 		suspended := w.cluster.suspendedTables(w.pipeline)
 		if !maps.EqualFunc(seen, suspended, slices.Equal) {
 			seen, pause = suspended, schemaPause

@@ -9,7 +9,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
-	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/network/idle"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -67,7 +66,7 @@ func (w upkeep) followSchemas(ctx context.Context) {
 			return
 		}
 		pause := min(schemaPauseMax, max(schemaPause, schemaShare*time.Since(began)))
-		if backoff.Sleep(ctx, backoff.Align(pause)) != nil {
+		if w.supervisor.Sleep(ctx, pause) != nil {
 			return
 		}
 	}
