@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/millrace/millrace/internal/kafka"
 	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/internal/pipeline"
+	commandv1 "github.com/millrace/millrace/proto/command/v1"
 )
 
 const (
@@ -30,6 +32,8 @@ type fingerprints struct {
 	term  time.Time
 	index uint64
 	sent  map[string]string
+	// revisions has the result of revisionOf for each pipeline, from the last update.
+	revisions map[string]string
 }
 
 // run follows changes of the leader and of functions until ctx ends.
@@ -48,7 +52,7 @@ func (f *fingerprints) update() {
 		return
 	}
 	if !term.Equal(f.term) {
-		f.term, f.index, f.sent = term, 0, map[string]string{}
+		f.term, f.index, f.sent, f.revisions = term, 0, map[string]string{}, nil
 	}
 	latest := map[string]pipeline.Fingerprint{}
 	f.h.c.View(func(s *state.State) {
@@ -56,7 +60,7 @@ func (f *fingerprints) update() {
 			return
 		}
 		f.index = s.Index()
-		for _, p := range pipelinesOf(s, "") {
+		for _, p := range f.changedPipelines(s) {
 			// An outdated definition has not run.
 			if fingerprint := fingerprintOf(s, p); p.Outdated == nil || fingerprint.Deleted {
 				latest[fingerprintKey+p.Spec.Name] = fingerprint
@@ -69,6 +73,32 @@ func (f *fingerprints) update() {
 			f.h.Results().Put(key, value)
 		}
 	}
+}
+
+// changedPipelines returns the pipelines that may have another fingerprint than at the last call.
+func (f *fingerprints) changedPipelines(s *state.State) (changed []*pipeline.Pipeline) {
+	revisions := map[string]string{}
+	for _, p := range s.Pipelines() {
+		revisions[p.Name] = revisionOf(s, p)
+		if revisions[p.Name] != f.revisions[p.Name] {
+			changed = append(changed, pipelinesOf(s, p.Name)...)
+		}
+	}
+	f.revisions = revisions
+	return changed
+}
+
+// revisionOf returns a text that changes with each input of a fingerprint, and costs far less.
+func revisionOf(s *state.State, p *commandv1.Pipeline) string {
+	inputs := []any{p.Index, p.Spec} // a restore edits the spec, and keeps the index
+	for _, m := range p.Members {
+		if c, ok := s.Connector(m.Connector); ok {
+			name, _ := state.FunctionOf(c.Config)
+			function, _ := s.Function(name)
+			inputs = append(inputs, c.ConfigIndex, runningVersion(function))
+		}
+	}
+	return fmt.Sprintln(inputs...)
 }
 
 // await waits a moment until Kafka has a pipeline's fingerprint.
