@@ -153,11 +153,8 @@ func New(o Options) (*Node, error) {
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout = o.ElectionTimeout, o.ElectionTimeout
 	// This is the most that Raft allows. The workers' leases do not depend on it: see Confirm.
 	cfg.LeaderLeaseTimeout = o.ElectionTimeout
-	// How often a leader with nothing to say tells followers how far it has committed. Each answer renews its own lease too, so a longer wait would spare
-	// processor time, and cost a busy machine its leader.
-	cfg.CommitTimeout = 20 * time.Millisecond
 	cfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = o.Compaction.Interval, o.Compaction.Entries, o.Compaction.Trailing
-	// Each of these messages needs the last entry.
+	// An idle leader reads the last entry for each notice of its commit index.
 	logs, _ := raft.NewLogCache(cachedEntries, store) // it fails only without a capacity
 	n.raft, err = raft.NewRaft(cfg, o.FSM, logs, store, snaps, n.trans)
 	if err != nil {
