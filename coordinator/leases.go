@@ -128,7 +128,7 @@ func (b leaseBound) update(ctx context.Context, unsure bool) error {
 		if err := b.c.setCluster(ctx, cluster); err != nil {
 			return err
 		}
-		b.c.opts.Logger.Info("the leases follow the load of the machines", "longest", max(bound, b.c.opts.Timing.Lease))
+		b.c.opts.Logger.Info("changed the maximum lease duration", "longest", max(bound, b.c.opts.Timing.Lease))
 	}
 	b.load()
 	return nil

@@ -168,7 +168,7 @@ func (s *live) receive(ctx context.Context) error {
 		m, err := s.stream.Recv()
 		if err != nil {
 			if _, deposed := clusterclient.NotLeader(err); deposed && len(s.beats) > 0 {
-				s.w.delays.observe(time.Since((<-s.beats).sent)) // a slow leader answers in this way
+				s.w.delays.observe(time.Since((<-s.beats).sent)) // an overloaded leader steps down without an ack
 			}
 			return err
 		}

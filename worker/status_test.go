@@ -1,7 +1,10 @@
 package worker
 
 import (
+	"strconv"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 	"github.com/millrace/millrace/worker/runner"
@@ -29,4 +32,36 @@ func TestHeartbeatSaysWhatIsNew(t *testing.T) {
 	says("progress", true, 1, 0)
 	s.resend()
 	says("a new leader", true, 1, 1)
+}
+
+func TestQuietTasksOfALargeWorkerReportLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStatuses()
+		var p *runner.Progress
+		for i := range 2 * looks {
+			k := unitKey{strconv.Itoa(i), 0}
+			p = runner.NewProgress()
+			s.set(&clusterv1.UnitStatus{Unit: k.unit(), Epoch: 7, State: clusterv1.State_STATE_RUNNING})
+			s.track(k, p)
+		}
+		expectReports := func(when string, want int) {
+			t.Helper()
+			got := 0
+			for range 5 {
+				h, version := s.heartbeat(true)
+				got += len(h.Statuses)
+				s.confirm(version)
+			}
+			if got != want {
+				t.Errorf("%s: %d reports, want %d", when, got, want)
+			}
+		}
+		expectReports("at the start", 2*looks)
+		p.Report(map[string]string{"lsn": "0/1"})
+		expectReports("after a new detail", 0)
+		time.Sleep(quietPause)
+		expectReports("after the pause", 1)
+		p.In(1)
+		expectReports("after a record", 1)
+	})
 }

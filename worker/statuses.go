@@ -44,7 +44,13 @@ type answer struct {
 type report struct {
 	progress *clusterv1.Progress
 	at       time.Time
+	// activity was read before progress. It is zero after a change of the task's state.
+	activity runner.Activity
 }
+
+// quietPause separates the reports of a task without activity, if its worker has more tasks than
+// one heartbeat covers.
+const quietPause = 5 * time.Second
 
 // A task's progress lists all its tables. While these stay the same, it waits for a time that grows with their number.
 const (
@@ -224,15 +230,19 @@ func (s *statuses) further(h *clusterv1.Heartbeat) {
 		if _, said := s.unsaid[k]; said || s.byUnit[k].s == nil {
 			continue
 		}
-		now, last := s.progress[k].Message(), s.said[k]
+		activity, last := s.progress[k].Activity(), s.said[k]
+		if len(s.turns) > looks && activity == last.activity && time.Since(last.at) < quietPause {
+			continue
+		}
+		now := s.progress[k].Message()
 		pause := min(time.Duration(len(now.GetStreams().GetTables()))*reportPerTable, reportPauseMax)
-		switch {
-		case now.GetStreams() == last.progress.GetStreams() && time.Since(last.at) < pause:
-		case proto.Equal(now, last.progress):
-			s.said[k] = report{now, time.Now()}
-		default:
+		if now.GetStreams() == last.progress.GetStreams() && time.Since(last.at) < pause {
+			continue
+		}
+		if !proto.Equal(now, last.progress) {
 			s.say(h, k, now)
 		}
+		s.said[k] = report{progress: now, at: time.Now(), activity: activity}
 	}
 }
 
@@ -240,7 +250,7 @@ func (s *statuses) further(h *clusterv1.Heartbeat) {
 func (s *statuses) say(h *clusterv1.Heartbeat, k unitKey, now *clusterv1.Progress) {
 	st := proto.CloneOf(s.byUnit[k].s)
 	if now != nil { // else it is the last word of one that has ended
-		s.said[k], st.Progress = report{now, time.Now()}, now
+		s.said[k], st.Progress = report{progress: now, at: time.Now()}, now
 	}
 	h.Statuses = append(h.Statuses, st)
 }

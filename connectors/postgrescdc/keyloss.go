@@ -162,8 +162,8 @@ type keyLossReasons struct {
 	owed int
 }
 
-// take reports whether a search is due. probed may be nil. Without the guard, only one proof saves
-// a search: the stream is at the end of the log, and a new keep-alive has the same position.
+// take reports whether a search is due. probed may be nil. Without the event trigger, it skips a
+// search only if the stream is at the end of the log, and a new keep-alive has the same position.
 func (k *keyLossReasons) take(probed *reading, position lsn, keepAlives uint64) bool {
 	const searchesAfterMove = 3
 	answered := keepAlives != k.keepAlives

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 // receiver is one replication connection. What it reads waits in a mailbox, which is bounded by bytes (I8); what the server hears of the
@@ -238,13 +239,13 @@ func (r *receiver) tell(ask bool) {
 
 // report writes status until ctx ends. An error is the reader's to find: the connection is closed.
 func (r *receiver) report(ctx context.Context, every time.Duration) {
-	tick := time.NewTicker(every)
-	defer tick.Stop()
+	tick := backoff.Tick(every)
 	for {
 		var ask bool
 		select {
 		case ask = <-r.kick:
-		case <-tick.C:
+		case <-tick:
+			tick = backoff.Tick(every)
 			ask = true // a server that answers is alive
 		case <-ctx.Done():
 			return

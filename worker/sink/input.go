@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace/millrace/internal/format/tableevent"
 	"github.com/millrace/millrace/internal/kafka"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -54,6 +55,21 @@ func (l *loop) next(ctx context.Context) (*input, error) {
 		l.ahead = nil
 		return in, in.err
 	}
+}
+
+// After restTimeouts empty polls, a task without other work wakes only once in restPause.
+const (
+	restTimeouts = 100
+	restPause    = time.Second
+)
+
+// poll waits for messages until the task's other work is due.
+func (l *loop) poll(ctx context.Context) ([]kafka.Fetched, error) {
+	hasWork := len(l.held) > 0 || len(l.tables.holding) > 0 || len(l.tables.syncs) > 0
+	if hasWork || l.reader.timeouts < restTimeouts {
+		return l.reader.poll(ctx, commitEvery)
+	}
+	return l.reader.pollFor(ctx, backoff.Align(restPause))
 }
 
 // lookAhead reads and decodes the next input while the target works on in. Then both cores are busy, and the target

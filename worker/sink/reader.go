@@ -149,7 +149,12 @@ func (r *reader) poll(ctx context.Context, most time.Duration) ([]kafka.Fetched,
 	if most >= commitEvery && r.timeouts >= idleTimeouts {
 		most = backoff.Align(commitEvery)
 	}
-	wait, cancel := context.WithTimeout(ctx, min(most, commitEvery))
+	return r.pollFor(ctx, min(most, commitEvery))
+}
+
+// pollFor returns no messages if none arrive within the limit.
+func (r *reader) pollFor(ctx context.Context, limit time.Duration) ([]kafka.Fetched, error) {
+	wait, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	msgs, err := r.consumer.Poll(wait)
 	switch {

@@ -448,7 +448,7 @@ func (l *loop) end(ctx context.Context) error {
 // gather waits for messages, and then for as long as linger.ms says for more to go with them, within what may go together (I8).
 func (l *loop) gather(ctx context.Context) ([]kafka.Fetched, error) {
 	leave := l.Live.Enter(runner.WaitInput)
-	msgs, err := l.reader.poll(ctx, commitEvery)
+	msgs, err := l.poll(ctx)
 	leave()
 	if err != nil || len(msgs) == 0 || l.Settings.Linger == 0 {
 		return msgs, err

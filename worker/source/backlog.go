@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/network/backoff"
 	"github.com/millrace/millrace/worker/runner"
 )
 
@@ -25,7 +26,7 @@ func (l *loop) watchBacklog(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(wait):
+		case <-backoff.Tick(wait):
 		}
 		polls, gives, more := l.polls.Load(), l.gave.Load(), false
 		switch {

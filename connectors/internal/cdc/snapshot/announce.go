@@ -161,6 +161,7 @@ func (n *Snapshot[K, P, T]) keepAnnouncing(ctx context.Context) error {
 // announceOwed tries once to emit each owed description. It returns an error only if ctx has ended.
 func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 	var ids []K
+	var isListed bool
 	if err := n.Do(ctx, func() {
 		n.abandonReloads()
 		n.reportGap()
@@ -169,9 +170,12 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 		if n.announcer.staleChanged {
 			n.publishStale()
 		}
-		ids = n.owedTables()
+		ids, isListed = n.owedTables(), n.at.Events.listed
 	}); err != nil {
 		return err
+	}
+	if isListed && len(ids) == 0 {
+		return nil
 	}
 	for group := range slices.Chunk(ids, lookupTables) {
 		if err := n.announce(ctx, group); err != nil {
