@@ -29,7 +29,7 @@ type delivered struct {
 	Spared int64 `json:"spared,omitempty"`
 	// Withholding is true during such a sweep. After a crash, its remaining rows could seem few.
 	Withholding bool `json:"withholding,omitempty"`
-	// Excepted lists the sinks that skip the deletes of the running sweep, for the same reason.
+	// Excepted lists the sinks that skip the deletes of the running sweep. It must outlast a crash too.
 	Excepted string `json:"excepted,omitempty"`
 	// Subsets is the subsets.version of all entries, or 0 if their versions may differ.
 	Subsets uint32 `json:"subsets,omitempty"`

@@ -20,7 +20,7 @@ const (
 	forgetRows
 	// deleteRows writes a delete for each row.
 	deleteRows
-	// deleteElsewhere is withholdRows for some filtered copies, and deleteRows for all other sinks.
+	// deleteElsewhere writes deletes that some filtered copies skip, because they would lose too much.
 	deleteElsewhere
 	// withholdRows leaves the rows to a limited reload, at whose end each sink asks the user (I10).
 	withholdRows
@@ -36,6 +36,8 @@ type census struct {
 	missingIn, presentIn subsetCounts
 	// withheld rows were missing before.
 	withheld int64
+	// present rows are in the delivery. deleted rows remain only in filtered copies.
+	present, deleted int64
 	// rekeyed means that no delete can name some missing rows, because the key has changed.
 	rekeyed bool
 	// outdated means that the last record of a key has vanished, so the row needs an earlier one.
@@ -76,6 +78,9 @@ func (s *sweep) step() (deletes []record.Row, done bool) {
 func (s *sweep) visit(id string, old entry) (deleted record.Row) {
 	switch e := old; {
 	case e.pass == s.pass:
+		if s.removal == countRows {
+			s.present++
+		}
 		s.presentIn.add(e.in)
 		if e.seen < e.versions {
 			e.versions, s.outdated = e.seen, s.outdated || e.skipped
@@ -83,8 +88,12 @@ func (s *sweep) visit(id string, old entry) (deleted record.Row) {
 		}
 	case strings.HasPrefix(id, refusedPrefix):
 		s.forget(id)
+	case e.deleted && s.removal == countRows:
+		s.deleted++
 	case e.deleted:
-		if s.removal == deleteWithheld {
+		// The entry only ends a sink's question if its row returns. A rolling export must not collect
+		// all its former keys for that (I8).
+		if s.removal == deleteWithheld || s.deleted > s.present {
 			s.forget(id)
 		}
 	case e.withheld && s.removal != deleteWithheld:

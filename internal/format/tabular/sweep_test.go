@@ -1,6 +1,7 @@
 package tabular
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/millrace/millrace/connectors/record"
@@ -69,5 +70,20 @@ func TestSinkBehindFunctionGetsShortfall(t *testing.T) {
 	f.expectCounts("delete:5")
 	if len(f.events) < 2 || f.events[0].Shortfall.RowsMax["a"] != 5 || f.events[1].Shortfall != nil {
 		t.Errorf("got %+v, want a shortfall of 5 rows, and its end", f.events)
+	}
+}
+
+func TestLedgerOfFilteredCopyForgetsDeletedRows(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	f.write("000.csv", exportOf(200, "x"))
+	f.restart("table.key=id", "table.complete=newest", `table.step.columns=[{"subset":{"sink":"a"}}]`)
+	f.sync()
+	for rows := 180; rows > 40; rows -= rows / 10 {
+		f.write(fmt.Sprintf("%03d.csv", 200-rows), exportOf(rows, "x"))
+		f.sync()
+		if entries := len(f.state.Scan("", rowPrefix, 1000)); entries < rows || entries > 3*rows {
+			t.Fatalf("the ledger has %d entries for %d rows", entries, rows)
+		}
 	}
 }
