@@ -85,7 +85,7 @@ func TestReloadWithAPartitionAhead(t *testing.T) {
 // The task of another partition may drop the table while this one waits for the lock on the offsets.
 func TestEventAfterAnotherTaskDropsTheTable(t *testing.T) {
 	servers(t, func(t *testing.T, s server) {
-		k := s.sink(t, 1, TruncateEnabled, "true")
+		k := s.sink(t, 1, TruncateEnabled, "true", Evolution, "evolve")
 		s.exec(t, "CREATE TABLE again (id int PRIMARY KEY)")
 		other, err := s.db.BeginTx(t.Context(), nil)
 		if err != nil {
