@@ -278,7 +278,7 @@ func parseSettings(config map[string]string) (*settings, []configdef.Problem) {
 			tls: v.Bool(keyTLS), selection: v.Duration(keySelection), dial: v.Duration(keyDial),
 		},
 		prefix: v.String(keyPrefix), oplog: v.String(keyCapture) == "oplog", await: v.Duration(keyAwait), snapshotMode: v.String(keySnapshotMode),
-		rests:   v.Duration(keyAwait) == defaultAwait && v.String(keyCapture) != "oplog",
+		rests:   v.Duration(keyAwait) == defaultAwait,
 		threads: int(v.Int(keyThreads)), chunkDocs: int(v.Int(keyChunkDocs)), whole: v.String(keyFormat) == "document", canonical: v.String(keyJSON) == "extended",
 		tombstones: v.Bool(keyTombstones), ddl: v.Bool(keyDDL), heartbeat: v.Duration(keyHeartbeat), batch: int(v.Int(keyBatch)), full: fullDefault, before: beforeOff,
 		databases: v.List(keyDBInclude), included: v.List(keyCollInclude), excludedFields: v.List(keyFields),

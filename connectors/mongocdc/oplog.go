@@ -404,6 +404,9 @@ func (f *oplogFeed) next(ctx context.Context) (fed, error) {
 		f.close(ctx)
 		f.at, f.pending = from, nil
 	}
+	if f.cursor != nil && len(got.changes) == 0 { // a new cursor answers soon, because Open may wait for it
+		f.cursor.SetMaxAwaitTime(f.set.quietAwait())
+	}
 	return got, err
 }
 
@@ -483,11 +486,11 @@ func (f *oplogFeed) read(ctx context.Context) (fed, error) {
 		return f.rest(ctx)
 	}
 	out := fed{mark: f.at, reached: f.at.ts}
-	began := time.Now()
+	from, began := f.at.ts, time.Now()
 	bytes := 0
 	for len(out.changes) < f.limit() && bytes < feedBytes {
-		if len(out.changes) > 0 && f.cursor.RemainingBatchLength() == 0 {
-			break // what there is, rather than wait
+		if f.at.ts > from && f.cursor.RemainingBatchLength() == 0 {
+			break // also without changes: a barrier may wait for this place
 		}
 		if !f.cursor.TryNext(ctx) {
 			if err := f.cursor.Err(); err != nil {

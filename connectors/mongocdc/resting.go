@@ -3,6 +3,7 @@ package mongocdc
 import (
 	"context"
 	"errors"
+	"regexp"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,10 @@ import (
 // barrier. The driver cannot change the wait of an open stream. So an idle feed rests, while a second
 // stream with a long wait listens for the next event. No data comes from that stream: if it fails
 // silently, changes are late by restMax at most.
+//
+// Two feeds never rest, and their listener only saves the reads of designs. The oplog's cursor can
+// wait longer by itself. A mongos holds an event until each shard's wait has ended, so a second
+// stream would delay it twice.
 
 const (
 	// defaultAwait is the default of keyAwait. With another value, the feed never rests.
@@ -27,6 +32,17 @@ const (
 	listenFor = 30 * time.Second
 )
 
+// timeoutOption finds a connection string's timeout. The driver rejects waits that exceed it.
+var timeoutOption = regexp.MustCompile(`(?i)[?&;]timeoutMS=`)
+
+// quietAwait returns the server's wait for the next oplog entry after a read without changes.
+func (s *settings) quietAwait() time.Duration {
+	if !s.rests || timeoutOption.MatchString(s.client.uri) {
+		return s.await
+	}
+	return restMax
+}
+
 // listener tells whether the source is idle. It is safe for concurrent use.
 type listener struct {
 	set    *settings
@@ -35,6 +51,8 @@ type listener struct {
 	epoch atomic.Uint64
 	// listening means that the second stream is open, and seesDesigns that it also reports indexes.
 	listening, seesDesigns atomic.Bool
+	// allowsRest means that the feed may rest while the second stream is open.
+	allowsRest atomic.Bool
 	// reached is the feed's place, and wanted the latest place for which a goroutine waits.
 	reached, wanted atomic.Uint64
 	// wake ends the feed's rest. It has room for one.
@@ -61,9 +79,10 @@ func (l *listener) run(ctx context.Context) error {
 		}
 		switch h, err := ask(ctx, l.client); {
 		case err != nil: // the feed reports it
-		case h.mongos(): // it delays events until each shard's wait has ended
+		case h.mongos() && !l.set.designs:
 			<-ctx.Done()
 		default:
+			l.allowsRest.Store(l.set.rests && !l.set.oplog && !h.mongos())
 			l.listen(ctx, from)
 			pause(ctx, 2*l.set.await) // the feed passes the event
 		}
@@ -105,7 +124,8 @@ type restingFeed struct {
 
 func (f *restingFeed) next(ctx context.Context) (fed, error) {
 	l := f.listener
-	if f.isDrained && l.listening.Load() && l.reached.Load() >= l.wanted.Load() {
+	isWatched := l.listening.Load() && l.allowsRest.Load()
+	if f.isDrained && isWatched && l.reached.Load() >= l.wanted.Load() {
 		select {
 		case <-l.wake:
 		case <-time.After(restMax):

@@ -196,7 +196,7 @@ func (t *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 	}
 	follow := func(ctx context.Context) error { return st.read(ctx, f) }
 	run := []func(context.Context) error{st.run, st.watch, read, follow}
-	if s.rests {
+	if s.rests && !s.oplog || s.designs {
 		run = append(run, st.listener.run)
 	}
 	if s.events {
