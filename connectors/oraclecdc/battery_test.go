@@ -113,6 +113,14 @@ func (r *recorded) read(at int64, f func(l *line) error) error {
 	}
 }
 
+func (r *recorded) redoCounters(context.Context) string {
+	info, err := r.file.Stat()
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprint(info.Size())
+}
+
 func (r *recorded) now(context.Context) (scn uint64, err error) {
 	return scn, r.read(0, func(l *line) error {
 		if l.code == codeCommit {

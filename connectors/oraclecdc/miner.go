@@ -20,6 +20,8 @@ import (
 type database interface {
 	// now returns the current SCN.
 	now(ctx context.Context) (uint64, error)
+	// redoCounters returns a text that changes when the server makes or writes redo, or "" if unknown.
+	redoCounters(ctx context.Context) string
 	// oldest returns the SCN at which the oldest transaction that is open began; 0: none is.
 	oldest(ctx context.Context) (uint64, error)
 	// tables returns the tables that the settings capture.
@@ -116,10 +118,15 @@ func (m *miner) run(ctx context.Context) error {
 	}
 	m.last = m.pos.scn
 	defer m.buf.close()
+	var gate redoGate
 	for draining := false; ; {
 		draining = m.drainAsked.Swap(false) || draining
-		err := m.look(ctx)
+		var err error
+		if gate.admit(time.Now(), m.db.redoCounters(ctx)) || draining {
+			err = m.look(ctx)
+		}
 		if errors.Is(err, errReload) { // the rest of the log is read anew, with the new tables
+			gate = redoGate{}
 			if err = m.load(ctx); err == nil {
 				continue
 			}

@@ -29,6 +29,7 @@ type script struct {
 
 func (s *script) now(context.Context) (uint64, error)    { return s.snapshotSCN, nil }
 func (s *script) oldest(context.Context) (uint64, error) { return s.open, nil }
+func (s *script) redoCounters(context.Context) string    { return "" }
 func (s *script) close()                                 {}
 func (s *script) tables(context.Context) ([]*catalogTable, error) {
 	return s.catalog, nil

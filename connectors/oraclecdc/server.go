@@ -26,6 +26,8 @@ type oracle struct {
 	allLogged bool
 	// zone is of the server's clock, which LogMiner's times are by. It changes with summer time.
 	zone time.Duration
+	// lacksCounters means that the user may not read V$SYSSTAT.
+	lacksCounters bool
 }
 
 // formats are those that values are read by, from the log and from tables.
@@ -183,6 +185,18 @@ func (o *oracle) now(ctx context.Context) (n uint64, err error) {
 		return err
 	})
 	return n, err
+}
+
+// redoCounters leaves errors to the session of LogMiner that follows an empty result.
+func (o *oracle) redoCounters(ctx context.Context) string {
+	if o.lacksCounters {
+		return ""
+	}
+	const q = "SELECT TO_CHAR(SUM(VALUE)) FROM V$SYSSTAT WHERE NAME IN ('redo size','redo blocks written')"
+	var sum sql.NullString
+	err := o.log.QueryRowContext(ctx, q).Scan(&sum)
+	o.lacksCounters = code(err) == 942 || code(err) == 1031
+	return sum.String
 }
 
 // oldest asks both sessions: the root does not show all transactions of a pluggable database, which
