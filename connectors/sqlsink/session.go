@@ -55,8 +55,8 @@ func newSession(ctx context.Context, tc connectors.TaskContext) (*session, error
 	query := func(ctx context.Context, statement string) ([][]string, error) { return t.db.Texts(ctx, statement) }
 	if isPostgres(d) {
 		owner.EndOlderPostgres(ctx, query)
-	} else {
-		owner.EndOlderMySQL(ctx, query)
+	} else if err := owner.EndOlderMySQLAfterDDL(ctx, query); err != nil {
+		return nil, errors.Join(err, t.db.Close())
 	}
 	return t, nil
 }

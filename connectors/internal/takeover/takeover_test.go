@@ -15,7 +15,7 @@ import (
 	"github.com/millrace/millrace/internal/dev/testkit"
 )
 
-// connect opens one session. Its queries return the first column.
+// connect opens one session. Its queries return up to two columns.
 func connect(t *testing.T, driver, address string) Query {
 	t.Helper()
 	db, err := sql.Open(driver, address)
@@ -35,11 +35,11 @@ func connect(t *testing.T, driver, address string) Query {
 		defer rows.Close()
 		columns, _ := rows.Columns()
 		for rows.Next() {
-			var first string
-			if err := rows.Scan([]any{&first, new(any)}[:len(columns)]...); err != nil {
+			var first, second string
+			if err := rows.Scan([]any{&first, &second}[:len(columns)]...); err != nil {
 				return nil, err
 			}
-			out = append(out, []string{first})
+			out = append(out, []string{first, second})
 		}
 		return out, rows.Err()
 	}
