@@ -63,6 +63,16 @@ func (t *offsetTable) takeOver(ctx context.Context, tp connectors.TopicPartition
 	return next, nil
 }
 
+// holds reports whether a partition has the task's epoch and at least this offset. Unlike takeOver,
+// it does not wait for a commit in flight. A read-only server proves nothing: after a failover, the
+// session may still be on the former primary.
+func (t *offsetTable) holds(ctx context.Context, tp connectors.TopicPartition, next int64) bool {
+	rows, err := t.db.Texts(ctx, "SELECT '' FROM "+t.dialect.Quote(t.v.String(OffsetsTable))+
+		" WHERE connector=? AND topic=? AND kpartition=? AND epoch=? AND greatest(next_offset,0)>=? AND "+
+		t.traits.IsWritable, t.tc.Connector, tp.Topic, tp.Partition, int64(t.tc.Epoch), next)
+	return err == nil && len(rows) > 0
+}
+
 // settle finds out what became of a commit whose answer was lost: inserts must not be done twice.
 func (t *offsetTable) settle(ctx context.Context, records []record.Record) error {
 	if !t.unsure {

@@ -53,16 +53,32 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 	return s.failed("cannot create table "+table, schema.defineInSchema(ctx, table, offsets.offsetsSQL()))
 }
 
+// resetStream discards a stream's uncommitted changes and cached routes.
+func (t *task) resetStream() {
+	if t.stream != nil {
+		t.stream.discard()
+		t.stream.changes.batch = nil
+		clear(t.stream.offsets.behind)
+	}
+}
+
+// HoldsOffsets lets the worker check the target for a restore without a write.
+func (t *task) HoldsOffsets(ctx context.Context, committed map[connectors.TopicPartition]int64) bool {
+	t.resetStream()
+	for tp, next := range committed {
+		if !t.topics.offsets.holds(ctx, tp, next) {
+			return false
+		}
+	}
+	return true
+}
+
 // Offsets implements connectors.Durable. It also takes the partitions over: from now on a task with
 // an older epoch can't commit (I1).
 func (t *task) Offsets(
 	ctx context.Context, partitions []connectors.TopicPartition,
 ) (map[connectors.TopicPartition]int64, error) {
-	if t.stream != nil {
-		t.stream.discard() // the worker reads again from the committed offsets
-		t.stream.changes.batch = nil
-		clear(t.stream.offsets.behind)
-	}
+	t.resetStream() // the worker reads again from the committed offsets
 	out := map[connectors.TopicPartition]int64{}
 	for _, tp := range partitions {
 		var void uint64

@@ -21,6 +21,14 @@ type confirmer interface {
 	ConfirmTarget(ctx context.Context, now bool) error
 }
 
+// offsetHolder is a Durable sink whose Offsets writes to the target, which an idle sink must avoid.
+type offsetHolder interface {
+	// HoldsOffsets reports whether the task still owns the partitions in the target, with at least
+	// these offsets. It is called while all records are flushed, and only reads. In doubt it returns
+	// false, and Offsets decides.
+	HoldsOffsets(ctx context.Context, committed map[connectors.TopicPartition]int64) bool
+}
+
 // confirmTarget ends a pipeline's sink whose target has lost commits, for example by a restore.
 // Without new records, nothing else would show that. It runs before the first record, and before
 // each answer to a sync event.
@@ -56,10 +64,23 @@ func (l *loop) askTarget(ctx context.Context, now bool) error {
 		defer l.Live.Call(runner.WaitFlush)()
 		return task.ConfirmTarget(ctx, now)
 	}
-	if !now || l.own == nil {
+	if !now || l.own == nil || l.holdsOffsets(ctx) {
 		return nil
 	}
 	return l.confirmOffsets(ctx)
+}
+
+func (l *loop) holdsOffsets(ctx context.Context) bool {
+	task, ok := l.task.(offsetHolder)
+	if !ok || len(l.done) == 0 {
+		return false
+	}
+	committed := map[connectors.TopicPartition]int64{}
+	for tp := range l.done {
+		committed[connectors.TopicPartition(tp)] = l.own[tp]
+	}
+	defer l.Live.Call(runner.WaitFlush)()
+	return task.HoldsOffsets(ctx, committed)
 }
 
 // confirmOffsets restarts a sink whose target has lower offsets than it has committed. A Gatherer's

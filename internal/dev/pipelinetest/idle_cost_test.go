@@ -40,7 +40,12 @@ func TestIdleCost(t *testing.T) {
 		"unguarded": func(t *testing.T) { idleCostOfPostgres(t, false) },
 		"mysql":     func(t *testing.T) { idleCostOfMySQL(t, "mysql", "chdb") },
 		"mariadb":   func(t *testing.T) { idleCostOfMySQL(t, "mariadb", "opensearch") },
-		"mongodb":   idleCostOfMongoDB,
+		"mongodb":   func(t *testing.T) { idleCostOfMongoDB(t, testkit.MongoInstance(t), false, 30) },
+		"oplog": func(t *testing.T) { // with the server's default interval, because each entry ends a wait
+			idleCostOfMongoDB(t, testkit.MongoInstance(t, "setParameter=periodicNoopIntervalSecs=10"), true, 30)
+		},
+		// A mongos gets two reads a second in addition.
+		"sharded": func(t *testing.T) { idleCostOfMongoDB(t, testkit.MongoCluster(t), false, 120+30) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -194,8 +199,8 @@ func countHTTPRequests(t *testing.T, address string) (string, requestCounts) {
 }
 
 // idleCostOfMongoDB counts source and target together, without the driver's heartbeats.
-func idleCostOfMongoDB(t *testing.T) {
-	server, ctx := testkit.MongoInstance(t), t.Context()
+func idleCostOfMongoDB(t *testing.T, server testkit.Mongo, readsOplog bool, statementsMax int) {
+	ctx := t.Context()
 	source, one, busy := server.Database(t), server.Database(t), server.Database(t)
 	insert := func(c *mongo.Collection) {
 		_, err := c.InsertOne(ctx, bson.M{})
@@ -204,10 +209,14 @@ func idleCostOfMongoDB(t *testing.T) {
 	for i := range *idleCostTables {
 		insert(source.Collection(fmt.Sprint("t", i)))
 	}
+	keys, neighbour := "", func() { insert(busy.Collection("busy")) }
+	if readsOplog { // it has the entries of all databases
+		keys, neighbour = ", config: {capture.mode: oplog}", func() {}
+	}
 	r := tableRun{node: startNode(t)}
-	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [{url: %q, for: application}]}",
-		mongoURL(t, server, source), mongoURL(t, server, one)))
-	r.requireIdleMinute(30, map[string]requestCounts{"server": func() map[string]int {
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q%s}], targets: [{url: %q, for: application}]}",
+		mongoURL(t, server, source), keys, mongoURL(t, server, one)))
+	r.requireIdleMinute(statementsMax, map[string]requestCounts{"server": func() map[string]int {
 		status, err := busy.RunCommand(ctx, bson.M{"serverStatus": 1}).Raw()
 		check(t, err)
 		commands, err := status.Lookup("metrics", "commands").Document().Elements()
@@ -222,12 +231,29 @@ func idleCostOfMongoDB(t *testing.T) {
 			}
 		}
 		return counts
-	}}, func() { insert(busy.Collection("busy")) })
+	}}, neighbour)
 
 	_, err := source.Collection("t0").Indexes().CreateOne(ctx, mongo.IndexModel{Keys: bson.M{"v": 1}})
 	check(t, err)
 	r.await("the index", func() bool {
 		indexes, _ := one.Collection("t0").Indexes().ListSpecifications(ctx)
 		return len(indexes) == 2
+	})
+}
+
+// Each wait includes the check that an idle sink repeats. Any write or row lock changes xmin or xmax.
+func TestCheckOfTargetWritesNothing(t *testing.T) {
+	testkit.Integration(t, "PostgreSQL")
+	t.Parallel()
+	source := postgresDatabase(t, "REPLICATION")
+	r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
+	r.write("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [{url: %q}]}", source.url(), r.tg.url))
+	var last string
+	r.await("a check without a write", func() bool {
+		before := last
+		r.wait("copy")
+		check(t, r.tg.sql.db.QueryRow("SELECT string_agg(xmin||'/'||xmax, ',') FROM millrace_offsets").Scan(&last))
+		return last == before
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 var mysqlTraits = &sqldb.Traits{
 	Name: "mysql", FoldsCase: true, CommitsAtDDL: true, Ladder: mysqlLadder, Document: "mediumtext",
+	IsWritable: "CONCAT(@@read_only) IN ('0','OFF') AND @@innodb_read_only=0",
 	BytesMax: map[string]int{
 		"tinytext": 1<<8 - 1, "text": 1<<16 - 1, "mediumtext": 1<<24 - 1,
 		"tinyblob": 1<<8 - 1, "blob": 1<<16 - 1, "mediumblob": 1<<24 - 1,

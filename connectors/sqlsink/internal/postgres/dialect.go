@@ -13,7 +13,8 @@ import (
 
 var pgTraits = &sqldb.Traits{
 	Name: "postgres", StrictValues: true, Ladder: pgLadder, Fraction: 6, Document: "text",
-	Double: "double precision", AnyNumber: "numeric", DateTime: "timestamp(6)", Instant: "timestamptz(6)",
+	IsWritable: "current_setting('transaction_read_only')='off'",
+	Double:     "double precision", AnyNumber: "numeric", DateTime: "timestamp(6)", Instant: "timestamptz(6)",
 	Timestamp: "timestamptz ", Tick: "INTERVAL '1 microsecond'", Overriding: " OVERRIDING SYSTEM VALUE", AsText: "::text",
 }
 

@@ -27,6 +27,8 @@ type Traits struct {
 	CommitsAtDDL bool
 	// StrictValues is true if the server has no zero dates, NUL bytes in text, or times beyond a day.
 	StrictValues bool
+	// IsWritable is a condition that is false on a read-only server.
+	IsWritable string
 
 	// Ladder orders the types that can be widened. BytesMax has the sizes of the small text and blob types.
 	Ladder   map[string]Rung
