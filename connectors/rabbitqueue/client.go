@@ -34,6 +34,15 @@ var server = queue.Server{
 	Doc: " The path of the URL is the virtual host. Without a path: /.",
 }
 
+// heartbeat also decides how long a frozen worker keeps its queue: two or three intervals. A shorter
+// one would end the connections of busy machines, and so repeat messages without ids.
+const heartbeat = 10 * time.Second
+
+// errOtherConsumer is the reason why a source waits. AMQP has no way to end another consumer.
+var errOtherConsumer = errors.New("another consumer reads the queue, so the source waits to keep the messages in " +
+	"order. The server drops a frozen worker within about 30 seconds, or at once if you end it with kill -9. " +
+	"Stop any other consumer that rabbitmqctl list_consumers shows")
+
 // link is a connection with one channel.
 type link struct {
 	conn    *amqp.Connection
@@ -61,7 +70,8 @@ func dial(ctx context.Context, v configdef.Values) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	l.conn, err = amqp.DialConfig(u.String(), amqp.Config{
-		TLSClientConfig: a.TLS, Heartbeat: 10 * time.Second, Properties: amqp.Table{"connection_name": "millrace", "product": "millrace"},
+		TLSClientConfig: a.TLS, Heartbeat: heartbeat,
+		Properties: amqp.Table{"connection_name": "millrace", "product": "millrace"},
 		Dial: func(network, addr string) (net.Conn, error) {
 			if l.raw, err = (&net.Dialer{}).DialContext(ctx, network, addr); err != nil {
 				return nil, err
@@ -155,7 +165,7 @@ func explain(err error) error {
 	switch said.Code {
 	case amqp.AccessRefused:
 		if strings.Contains(said.Reason, "exclusive") {
-			return connectors.Retriable(fmt.Errorf("another consumer reads the queue: %w", err))
+			return connectors.Retriable(fmt.Errorf("%w: %w", errOtherConsumer, err))
 		}
 		if errors.Is(err, amqp.ErrCredentials) || strings.Contains(said.Reason, "Login was refused") || strings.Contains(said.Reason, "username or password") {
 			return fmt.Errorf("%w: %w", queue.ErrLogin, err)

@@ -152,7 +152,7 @@ func (s *source) alone() error {
 	case err != nil:
 		return fmt.Errorf("%s %s: %w", Queue, s.name, explain(err))
 	case q.Consumers > 0:
-		return connectors.Retriable(fmt.Errorf("another consumer reads queue %s: the connector waits until it is the only one, so that messages keep their order", s.name))
+		return connectors.Retriable(fmt.Errorf("%s %s: %w", Queue, s.name, errOtherConsumer))
 	}
 	return nil
 }
