@@ -102,9 +102,8 @@ func openPostgres(u *url.URL, params url.Values) (*sql.DB, error) {
 	}
 	config.Password, config.ConnectTimeout = cmp.Or(params.Get("password"), config.Password), connectTimeout
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec // the library puts the values into its statements
-	// A suspended task must not keep the table's row locked.
 	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		return conn.Exec(ctx, "SET idle_in_transaction_session_timeout = '30s'").Close()
+		return conn.Exec(ctx, "SET idle_in_transaction_session_timeout = '"+lockSeconds+"s'").Close()
 	}
 	return stdlib.OpenDB(*config), nil
 }
@@ -114,8 +113,7 @@ func openMySQL(u *url.URL, params url.Values) (*sql.DB, error) {
 	config.Net, config.Addr = "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306"))
 	config.User, config.Passwd, config.DBName = params.Get("user"), params.Get("password"), strings.Trim(u.Path, "/")
 	config.Timeout, config.Logger = connectTimeout, &mysql.NopLogger{}
-	// A suspended task must not keep the table's row locked. The pool replaces closed connections.
-	config.Params = map[string]string{"wait_timeout": "30"}
+	config.Params = map[string]string{"wait_timeout": idleSeconds} // the pool replaces closed connections
 	mode := "PREFERRED"
 	switch {
 	case params.Has("sslMode"):
@@ -142,7 +140,7 @@ func openMySQL(u *url.URL, params url.Values) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sql.OpenDB(connector), nil
+	return sql.OpenDB(timeoutConnector{connector}), nil
 }
 
 // createOwnTables creates the catalog's two tables with Java's column sizes. In MySQL, the library's
