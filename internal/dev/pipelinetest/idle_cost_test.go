@@ -242,13 +242,15 @@ func idleCostOfMongoDB(t *testing.T, server testkit.Mongo, readsOplog bool, stat
 }
 
 // Each wait includes the check that an idle sink repeats. Any write or row lock changes xmin or xmax.
-func TestCheckOfTargetWritesNothing(t *testing.T) {
+// The check must still notice a restore.
+func TestCheckOfTargetOnlyReads(t *testing.T) {
 	testkit.Integration(t, "PostgreSQL")
 	t.Parallel()
 	source := postgresDatabase(t, "REPLICATION")
 	r := tableRun{startNode(t), source, newTarget(t, "postgres", source)}
 	r.write("CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
-	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [{url: %q}]}", source.url(), r.tg.url))
+	r.apply(fmt.Sprintf("{pipeline: copy, sources: [{url: %q}], targets: [{url: %q}], verify: {every: 'off'}}",
+		source.url(), r.tg.url))
 	var last string
 	r.await("a check without a write", func() bool {
 		before := last
@@ -256,4 +258,11 @@ func TestCheckOfTargetWritesNothing(t *testing.T) {
 		check(t, r.tg.sql.db.QueryRow("SELECT string_agg(xmin||'/'||xmax, ',') FROM millrace_offsets").Scan(&last))
 		return last == before
 	})
+
+	execute(t, r.tg.sql.db, "CREATE TABLE backup AS TABLE millrace_offsets")
+	r.write("INSERT INTO t VALUES (2)")
+	r.wait("copy")
+	execute(t, r.tg.sql.db, "DELETE FROM t WHERE id=2; DELETE FROM millrace_offsets; "+
+		"INSERT INTO millrace_offsets TABLE backup; DROP TABLE backup")
+	r.requireEqual("copy", source, r.tg)
 }
