@@ -171,7 +171,10 @@ func Node() *configdef.Spec {
 			HasMin:  true,
 			Min:     500,
 			Group:   "Timing",
-			Doc:     "Lease: how long a worker may run tasks without contact to the leader, in milliseconds. The tasks of a dead worker move after this time plus one eighth. Use the same value on all coordinators.",
+			Doc: "Lease: how long a worker may run tasks without contact to the leader, in milliseconds. " +
+				"The tasks of a dead worker move after this time plus one eighth. " +
+				"On a busy machine, a lease below 6 s grows up to four times, and to at most 6 s. " +
+				"A single node keeps its tasks however slow it is. Use the same value on all coordinators.",
 		},
 		{
 			Name:    NodeHeartbeat,
