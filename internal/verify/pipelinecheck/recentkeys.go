@@ -230,9 +230,9 @@ func (r *recentReader) nextCursor(sinks, tables []string) *cursor {
 			}
 			if offset, isBehind := r.position.Behind[key]; isBehind {
 				next.Behind[key] = offset
-			} else if offset, hasChanged := r.firstNew[table]; r.isCut && (hasChanged || r.tables[table] != nil) {
+			} else if r.isCut { // any table may have changed in the unread part
 				next.Behind[key] = r.position.Offset
-			} else if hasChanged {
+			} else if offset, hasChanged := r.firstNew[table]; hasChanged {
 				next.Behind[key] = offset
 			}
 		}

@@ -102,3 +102,13 @@ func TestRecentKeysFollowTheCursor(t *testing.T) {
 	expect("fast", "b", 1, 1, "")
 	expect("slow", "b", 3, 1, reasonTrimmed)
 }
+
+func TestCutReadLeavesUnseenTablesBehind(t *testing.T) {
+	for isCut, want := range map[bool]int64{false: 900, true: 100} {
+		r := recentReader{position: cursor{Offset: 100}, end: 900, isCut: isCut}
+		next := r.nextCursor([]string{"copy"}, []string{"unseen"})
+		if got := next.start(tableID{sink: "copy", table: "unseen"}); got != want {
+			t.Errorf("cut %v: the table's next check starts at offset %d, want %d", isCut, got, want)
+		}
+	}
+}
