@@ -62,7 +62,8 @@ func (t *task) resetStream() {
 	}
 }
 
-// HoldsOffsets lets the worker check the target for a restore without a write.
+// HoldsOffsets lets the worker check the target for a restore. It writes only if a reported trigger
+// is gone.
 func (t *task) HoldsOffsets(ctx context.Context, committed map[connectors.TopicPartition]int64) bool {
 	t.resetStream()
 	for tp, next := range committed {
@@ -70,7 +71,7 @@ func (t *task) HoldsOffsets(ctx context.Context, committed map[connectors.TopicP
 			return false
 		}
 	}
-	return true
+	return t.stream == nil || t.stream.recheckTriggers(ctx) == nil
 }
 
 // Offsets implements connectors.Durable. It also takes the partitions over: from now on a task with

@@ -24,8 +24,8 @@ type confirmer interface {
 // offsetHolder is a Durable sink whose Offsets writes to the target, which an idle sink must avoid.
 type offsetHolder interface {
 	// HoldsOffsets reports whether the task still owns the partitions in the target, with at least
-	// these offsets. It is called while all records are flushed, and only reads. In doubt it returns
-	// false, and Offsets decides.
+	// these offsets. It is called while all records are flushed, and only reads unless it finds a
+	// change. In doubt it returns false, and Offsets decides.
 	HoldsOffsets(ctx context.Context, committed map[connectors.TopicPartition]int64) bool
 }
 
