@@ -25,6 +25,9 @@ const (
 	probeTimeout   = 30 * time.Second
 )
 
+// probeTurns is shared by all tasks of the process.
+var probeTurns idle.Turns
+
 // probes is the state that the prober shares with the other goroutines of a task.
 type probes struct {
 	// primary and slotServer are the connections of the checks. They differ only with a standby.
@@ -199,12 +202,15 @@ func (p *prober) once(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var now *reading
+	endTurn := probeTurns.Await(ctx, p.set.addr())
 	tables := p.polls.tables()
 	err := p.probes.primary.Use(bounded, func(c *conn) (err error) {
 		now, err = p.read(bounded, c, tables)
 		return err
 	})
-	if p.probes.latest.Store(now); err != nil {
+	endTurn()
+	p.probes.latest.Store(now)
+	if err != nil {
 		return err
 	}
 	p.probes.end.Note(now.end)
