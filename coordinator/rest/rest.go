@@ -278,7 +278,8 @@ func (s *Server) failed(w http.ResponseWriter, r *http.Request, err error) {
 		fail(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("The request body is larger than %d bytes", large.Limit))
 		return
 	}
-	if fault.KindOf(err) == fault.Internal {
+	hasClientLeft := errors.Is(err, context.Canceled) && r.Context().Err() != nil
+	if fault.KindOf(err) == fault.Internal && !hasClientLeft {
 		s.opts.Logger.Error("REST request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
 	out := api.Error{Code: fault.Status(err), Message: err.Error()}

@@ -59,8 +59,8 @@ func (s *Service) Sync(ctx context.Context, name string, token int64) (*api.Pipe
 		for _, sink := range arrival.Unchecked {
 			_ = s.cluster.Signal(ctx, sink, api.Signal{Type: connectors.SyncSignal}) // the next poll repeats it
 		}
-		if err := backoff.Sleep(ctx, syncPoll); err != nil { // the client has left, which is no fault of the node
-			return nil, fault.New(fault.Unavailable, "The wait was interrupted: %v", err)
+		if err := backoff.Sleep(ctx, syncPoll); err != nil {
+			return nil, err
 		}
 	}
 }
