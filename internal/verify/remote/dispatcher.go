@@ -88,8 +88,8 @@ type Job struct {
 type Dispatcher struct {
 	// Self is the ID of this node.
 	Self string
-	// IsWorker means that this node has the worker role. Without it, the node runs a job only while
-	// all allowed workers have another release.
+	// IsWorker means that this node has the worker role. Without it, the node runs a job only if
+	// the allowed workers have another release, or lack access to its databases.
 	IsWorker bool
 	Cluster  Cluster
 	// Leader sets up the leader's end of each link, and Worker the other end of a link in memory.
@@ -191,7 +191,7 @@ func (d *Dispatcher) place(ctx context.Context, r Request, ranked []string) (*Jo
 func (d *Dispatcher) alternatives(ranked []string, first string) []string {
 	others := slices.DeleteFunc(slices.Clone(ranked), func(id string) bool { return id == first || id == d.Self })
 	others = others[:min(len(others), othersTried)]
-	if first == d.Self || !d.IsWorker {
+	if first == d.Self {
 		return others
 	}
 	return append(others, d.Self)

@@ -187,10 +187,9 @@ func TestPlacement(t *testing.T) {
 	}
 }
 
-func TestLeaderWithoutWorkerRoleReadsNoRows(t *testing.T) {
+func TestLeaderWithoutWorkerRoleIsTheLastResort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, usable("a"))
-		w.blind = []string{"a"}
 		w.open()
 		w.left.Store("a", nil)
 		err := w.Run(t.Context(), testRequest, func(*Job) error { return nil })
@@ -199,6 +198,11 @@ func TestLeaderWithoutWorkerRoleReadsNoRows(t *testing.T) {
 		}
 		if job := newWorld(t, outdated("a")).open(); job.Node != leader {
 			t.Errorf("in a rolling upgrade, the job runs on %s", job.Node)
+		}
+		w = newWorld(t, usable("a"))
+		w.blind = []string{"a"}
+		if job := w.open(); job.Node != leader {
+			t.Errorf("only the leader has access, but the job runs on %s", job.Node)
 		}
 	})
 }
