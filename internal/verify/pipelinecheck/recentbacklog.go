@@ -22,6 +22,8 @@ type backlog struct {
 	From  int64     `json:"from"`
 	To    int64     `json:"to"`
 	Since time.Time `json:"since"`
+	// Presumed means that no read has reached these offsets, so the table may have no change there.
+	Presumed bool `json:"presumed,omitempty"`
 }
 
 func (b backlog) exists() bool { return b.From < b.To }
@@ -37,6 +39,17 @@ func (b backlog) union(other backlog) backlog {
 		b.Since = other.Since
 	}
 	b.From, b.To = min(b.From, other.From), max(b.To, other.To)
+	b.Presumed = b.Presumed && other.Presumed
+	return b
+}
+
+// storedBacklog returns a copy's backlog from earlier rounds. A presumed one expires without a note,
+// because a change in it would have caused a check by then.
+func (r *recentReader) storedBacklog(key string) backlog {
+	b := r.position.Backlogs[key]
+	if b.Presumed && r.now.Sub(b.Since) > backlogTime {
+		return backlog{}
+	}
 	return b
 }
 
@@ -44,6 +57,7 @@ func (b backlog) union(other backlog) backlog {
 func (r *recentReader) readBacklogs(ctx context.Context, now time.Time) error {
 	var all backlog
 	for _, t := range r.tables {
+		t.backlog.Presumed = false // the table has changed
 		switch b := &t.backlog; {
 		case !b.exists():
 		case now.Sub(b.Since) > backlogTime:

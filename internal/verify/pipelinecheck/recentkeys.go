@@ -95,8 +95,9 @@ type recentReader struct {
 	bytes      int
 	// firstNew has each table's first change from the position's Offset on.
 	firstNew map[string]int64
-	// isCut means that the read has not gone back to that offset.
-	isCut bool
+	// unread has the offsets from there on that the read has not reached.
+	unread backlog
+	now    time.Time
 }
 
 // read collects the keys of some copies. counted returns a copy's number of new changes.
@@ -106,6 +107,7 @@ func (r *recentReader) read(ctx context.Context, pairs []*pair, counted func(tab
 		return err
 	}
 	r.codec, r.tables, r.firstNew = codec, map[string]*recentKeys{}, map[string]int64{}
+	r.now = now
 	isFirst := r.position.Offset == 0 || r.position.Offset > r.end // Kafka can lose a topic's end
 	if isFirst {
 		loadEnd, err := r.findLoadEnd(ctx)
@@ -122,7 +124,7 @@ func (r *recentReader) read(ctx context.Context, pairs []*pair, counted func(tab
 			r.tables[p.id.table] = t
 		}
 		t.since.Offset, t.counted = min(t.since.Offset, r.position.start(p.id)), max(t.counted, counted(p.id))
-		t.backlog, from = t.backlog.union(r.position.Backlogs[cursorKey(p.id)]), min(from, t.since.Offset)
+		t.backlog, from = t.backlog.union(r.storedBacklog(cursorKey(p.id))), min(from, t.since.Offset)
 	}
 	reached, err := r.readNewest(ctx, max(from, r.first))
 	if err != nil {
@@ -161,7 +163,7 @@ func (r *recentReader) readNewest(ctx context.Context, from int64) (reached int6
 			reached = start
 		}
 	}
-	r.isCut = reached > max(r.first, r.position.Offset)
+	r.unread = backlog{From: max(r.first, r.position.Offset), To: reached, Since: r.now, Presumed: true}
 	if errors.Is(err, errReadEnough) {
 		return reached, nil
 	}
@@ -225,15 +227,21 @@ func (r *recentReader) nextCursor(sinks, tables []string) *cursor {
 	for _, table := range tables {
 		for _, sink := range sinks {
 			key := cursorKey(tableID{sink: sink, table: table})
-			if b := r.position.Backlogs[key]; b.exists() {
-				next.Backlogs[key] = b
-			}
-			if offset, isBehind := r.position.Behind[key]; isBehind {
-				next.Behind[key] = offset
-			} else if r.isCut { // any table may have changed in the unread part
+			older := r.storedBacklog(key)
+			behind, isBehind := r.position.Behind[key]
+			firstChange, hasChanged := r.firstNew[table]
+			switch {
+			case isBehind:
+				next.Behind[key] = behind
+			case r.unread.exists() && (hasChanged || r.tables[table] != nil):
 				next.Behind[key] = r.position.Offset
-			} else if offset, hasChanged := r.firstNew[table]; hasChanged {
-				next.Behind[key] = offset
+			case hasChanged:
+				next.Behind[key] = firstChange
+			default:
+				older = older.union(r.unread)
+			}
+			if older.exists() {
+				next.Backlogs[key] = older
 			}
 		}
 	}

@@ -103,12 +103,15 @@ func TestRecentKeysFollowTheCursor(t *testing.T) {
 	expect("slow", "b", 3, 1, reasonTrimmed)
 }
 
-func TestCutReadLeavesUnseenTablesBehind(t *testing.T) {
-	for isCut, want := range map[bool]int64{false: 900, true: 100} {
-		r := recentReader{position: cursor{Offset: 100}, end: 900, isCut: isCut}
-		next := r.nextCursor([]string{"copy"}, []string{"unseen"})
-		if got := next.start(tableID{sink: "copy", table: "unseen"}); got != want {
-			t.Errorf("cut %v: the table's next check starts at offset %d, want %d", isCut, got, want)
+func TestUnseenTableGetsTheUnreadOffsetsForAWhile(t *testing.T) {
+	now, id := time.Now(), tableID{sink: "copy", table: "unseen"}
+	unread := backlog{From: 100, To: 400, Since: now, Presumed: true}
+	cut := recentReader{position: cursor{Offset: 100}, end: 900, unread: unread, now: now}
+	next := cut.nextCursor([]string{id.sink}, []string{id.table})
+	for after, want := range map[time.Duration]backlog{time.Minute: unread, 2 * backlogTime: {}} {
+		later := recentReader{position: *next, now: now.Add(after)}
+		if got := later.storedBacklog(cursorKey(id)); got != want || next.start(id) != 900 {
+			t.Errorf("after %v: backlog %+v and start %d, want %+v and 900", after, got, next.start(id), want)
 		}
 	}
 }
