@@ -98,8 +98,8 @@ func (j judge) takeJob() {
 	}
 }
 
-// clearDoubts clears the doubts from before the start of a comparison. For a later one, it may
-// have passed the damaged rows already. A repair only continues an earlier comparison.
+// clearDoubts clears the doubts that were raised before the comparison began. Later doubts stay,
+// because it may have read those rows before the damage. A repair continues an earlier comparison.
 func (j judge) clearDoubts() {
 	c, o := &j.c, j.outcome
 	if o.Verdict == Busy || o.Verdict == Failed || c.Order.Action == Repair {

@@ -99,9 +99,22 @@ func (s *step) followSink() {
 	default:
 		c.LoadVersion = ""
 	}
-	isAnswered := c.AwaitsUser() && !f.Doubted.After(c.Compared)
-	if f.Doubted.After(c.Doubted) && !isAnswered {
-		c.Compared, c.Doubted = time.Time{}, f.Doubted
+	s.noteDoubt()
+}
+
+// noteDoubt makes a comparison due after a new doubt.
+func (s *step) noteDoubt() {
+	c, doubted := &s.c, s.facts.Doubted
+	isAnswered := c.AwaitsUser() && !doubted.After(c.Compared)
+	if !doubted.After(c.Doubted) || isAnswered {
+		return
+	}
+	if doubted.After(s.now) { // a wait's token can be ahead of this clock
+		doubted = s.now
+	}
+	c.Compared, c.Doubted = time.Time{}, doubted
+	if c.Order.Action == Survey && s.policy.Compares { // it may build an index for hours
+		c.Order = Order{}
 	}
 }
 

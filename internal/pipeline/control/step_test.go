@@ -258,3 +258,15 @@ func TestWorstTableOfACopyCounts(t *testing.T) {
 		t.Error("the shares of the tables do not decide")
 	}
 }
+
+func TestDoubtEndsASurveyAndIsNeverInTheFuture(t *testing.T) {
+	now := time.Now()
+	s := step{
+		c: Copy{Phase: Streaming, Compared: now, Order: Order{ID: 1, Action: Survey}}, now: now,
+		policy: Policy{Compares: true}, facts: Facts{Input: Input{Doubted: now.Add(time.Hour)}},
+	}
+	s.noteDoubt()
+	if want := (Copy{Phase: Streaming, Doubted: now}); s.c != want {
+		t.Errorf("got %+v, want %+v", s.c, want)
+	}
+}
