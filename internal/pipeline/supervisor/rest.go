@@ -32,9 +32,11 @@ func (s *Supervisor) stretch(pause time.Duration) time.Duration {
 	return max(pause, rest-rand.N(rest/2+1))
 }
 
-// mayRest needs the lock.
+func hasOrder(c control.Copy) bool { return c.Order.IsOpen() || c.Recent.Order.IsOpen() }
+
+// mayRest reports whether no copy, gap or caller needs a prompt step. It needs the lock.
 func (s *Supervisor) mayRest() bool {
-	hasWork := func(_ control.ID, c control.Copy) bool { return c.Phase != control.Streaming || c.Order.ID != 0 }
+	hasWork := func(_ control.ID, c control.Copy) bool { return c.Phase != control.Streaming || hasOrder(c) }
 	hasGap := func(stream control.Stream) bool { return stream.Gap.ID != "" }
 	if s.waiters > 0 || slices.ContainsFunc(s.view.Streams, hasGap) {
 		return false

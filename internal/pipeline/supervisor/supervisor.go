@@ -186,7 +186,7 @@ func (s *Supervisor) commit(changes []control.Transition) {
 		s.journal.write(t)
 		if t.Before.Cause != "" || t.After.Cause != "" {
 			s.wakeLoop()
-		} else if t.After.Order.ID != 0 {
+		} else if hasOrder(t.After) {
 			s.endRest()
 		}
 	}
