@@ -145,7 +145,7 @@ func (h *history) addTransition(p *Pipeline, t control.Transition, now time.Time
 	if t.Corrected > 0 {
 		h.note(api.IncidentRepair, id.Target, id.Table,
 			fmt.Sprintf("Millrace has repaired table %s (rows: %d).", id.Table, t.Corrected), now)
-	} else if rows.Total() > 0 {
+	} else if rows.Total() > 0 && after.Phase != control.Repairing {
 		h.note(api.IncidentRepairAttempt, id.Target, id.Table, fmt.Sprintf("Millrace has tried to repair table %s "+
 			"(rows: %d), but the next comparison has not found it equal.", id.Table, rows.Total()), now)
 	}
