@@ -21,8 +21,8 @@ func (s *State) Skips(c *record.ChangeEvent) bool {
 // withShortfall returns the guard of a copy with some rows, of which the next deletes remove up to lost.
 func (g Guard) withShortfall(lost, rows int64) Guard {
 	g.SkipsDeletes = rows > 0 && (g.Estimated || guard.DeletesMuch(lost, rows-g.Spared))
-	if g.SkipsDeletes && !g.Kept {
-		g.Had, g.Spared, g.Estimated = rows, min(g.Spared+lost, rows), true
+	if g.SkipsDeletes {
+		g.Had, g.Spared, g.Estimated = rows, min(g.Spared+lost, rows), !g.Kept
 	}
 	return g
 }
@@ -53,8 +53,10 @@ func (e guardian) takeAnswerWithoutReload() {
 	if !e.s.Guard.Estimated || !byUser || e.Reload != "" {
 		return
 	}
-	e.s.Guard = Guard{}
+	e.s.Guard.Estimated, e.s.Guard.Kept = false, true
 	if removal == connectors.RemoveAll {
 		e.s.Differ("it has kept the rows that a delivery lacks, and reloads do not pass a function with state")
+		e.s.Flaw.Action = ""
+		e.s.Flaw.Fix = "delete the pipeline, and create it again with replace: true; the function then starts without state"
 	}
 }
