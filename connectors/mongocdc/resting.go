@@ -19,9 +19,9 @@ import (
 // stream with a long wait listens for the next event. No data comes from that stream: if it fails
 // silently, changes are late by restMax at most.
 //
-// Two feeds never rest, and their listener only saves the reads of designs. The oplog's cursor can
-// wait longer by itself. A mongos holds an event until each shard's wait has ended, so a second
-// stream would delay it twice.
+// The feeds of the oplog and of a mongos never rest. Their listener only avoids polling the
+// collections' definitions. The oplog's cursor can wait longer by itself. A mongos holds an event
+// until each shard's wait has ended, so a second stream would delay it twice.
 
 const (
 	// defaultAwait is the default of keyAwait. With another value, the feed never rests.

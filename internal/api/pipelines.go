@@ -291,7 +291,7 @@ type Incident struct {
 	BeganUnixMS int64    `json:"began_unix_ms"`
 	// EndedUnixMS is 0 while the problem lasts.
 	EndedUnixMS int64 `json:"ended_unix_ms,omitempty"`
-	// QuietMS sums up the times between the occurrences. They have lasted for the rest of the time.
+	// QuietMS is the total time between occurrences. It does not count towards their duration.
 	QuietMS int64 `json:"quiet_ms,omitempty"`
 }
 

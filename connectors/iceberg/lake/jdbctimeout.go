@@ -55,7 +55,8 @@ func (c timeoutConn) BeginTx(ctx context.Context, options driver.TxOptions) (dri
 	return timeoutTx{tx, c}, nil
 }
 
-// timeoutTx restores the timeout after a commit. Otherwise the session merely ends early.
+// timeoutTx restores the timeout after a commit. After a rollback, the session expires early, and
+// the pool replaces it.
 type timeoutTx struct {
 	driver.Tx
 	conn driver.ExecerContext

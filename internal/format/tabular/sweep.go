@@ -91,8 +91,8 @@ func (s *sweep) visit(id string, old entry) (deleted record.Row) {
 	case e.deleted && s.removal == countRows:
 		s.deleted++
 	case e.deleted:
-		// The entry only ends a sink's question if its row returns. A rolling export must not collect
-		// all its former keys for that (I8).
+		// A deleted key is kept only to detect the row's return. Forget these keys when they outnumber
+		// the present rows (I8).
 		if s.removal == deleteWithheld || s.deleted > s.present {
 			s.forget(id)
 		}

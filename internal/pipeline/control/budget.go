@@ -22,7 +22,7 @@ type Budget struct {
 	identities map[Server]string
 	// demands has the rows that one sweep of each pipeline reads from each server.
 	demands map[string]map[Server]int64
-	// checks has the checks of changed keys on each server, and turns each pipeline's next round.
+	// checks holds each server's load of key checks. turns holds each pipeline's next start.
 	checks map[queueID]*checkLoad
 	turns  map[string]checkTurn
 }

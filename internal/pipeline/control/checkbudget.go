@@ -153,7 +153,7 @@ func (p *Pipeline) Admit(b *Budget, name string, batch *Batch, now time.Time) bo
 	}
 	keys, reads := p.measureChecks(b, batch.Tasks)
 	batch.KeysMax = b.admitRound(name, keys, reads, now)
-	for i, t := range batch.Tasks { // the round also meets the changes that arrived while it waited
+	for i, t := range batch.Tasks { // include the changes that arrived while the round waited
 		batch.Tasks[i].Recent.Ordered = max(t.Recent.Ordered, p.streamOf(t.ID).Tables[t.ID.Table].Changes)
 	}
 	return batch.KeysMax > 0

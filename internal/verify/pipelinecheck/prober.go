@@ -63,7 +63,7 @@ func (p *prober) screen(ctx context.Context, before []*probe) ([]*probe, error) 
 	return orderScreen.Call(ctx, p.job.Link, before)
 }
 
-// probeCopy has the worker run the function of that name.
+// probeCopy asks the worker for a copy's current state. It returns nil after a failure.
 func (p *prober) probeCopy(ctx context.Context, before *probe) *probe {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
