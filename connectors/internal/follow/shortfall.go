@@ -57,6 +57,6 @@ func (e guardian) takeAnswerWithoutReload() {
 	if removal == connectors.RemoveAll {
 		e.s.Differ("it has kept the rows that a delivery lacks, and reloads do not pass a function with state")
 		e.s.Flaw.Action = ""
-		e.s.Flaw.Fix = "delete the pipeline, and create it again with replace: true; the function then starts without state"
+		e.s.Flaw.Fix = "delete the pipeline, and create it again with on_existing: replace; the function loses its state"
 	}
 }
