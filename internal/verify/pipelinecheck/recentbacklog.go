@@ -57,6 +57,9 @@ func (r *recentReader) storedBacklog(key string) backlog {
 func (r *recentReader) readBacklogs(ctx context.Context, now time.Time) error {
 	var all backlog
 	for _, t := range r.tables {
+		if t.backlog.Presumed && t.count >= t.counted { // nothing suggests a change in its trimmed part
+			t.backlog.From = max(t.backlog.From, r.first)
+		}
 		t.backlog.Presumed = false // the table has changed
 		switch b := &t.backlog; {
 		case !b.exists():
