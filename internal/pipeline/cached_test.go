@@ -11,6 +11,8 @@ type countedLoads struct {
 
 func (c *countedLoads) Index() uint64 { return c.index }
 
+func (*countedLoads) Names() []string { return nil }
+
 func (c *countedLoads) Load(string) []*Pipeline {
 	c.loads++
 	return c.stored

@@ -74,6 +74,12 @@ func (f *filler) fill(v reflect.Value) {
 		if c, ok := reflect.TypeAssert[*record.Column](v.Addr()); ok && !c.HasDefault {
 			c.Default = ""
 		}
+	case reflect.Map:
+		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		f.fill(key)
+		f.fill(value)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(key, value)
 	default:
 		f.t.Fatalf("the test cannot fill a %s", v.Type())
 	}
