@@ -353,6 +353,8 @@ type PipelineProblem struct {
 	Fix     string `json:"fix,omitempty"`
 	// Keys describes the first rows that differ. Only users who may see records get it.
 	Keys string `json:"keys,omitempty"`
+	// Routine marks a plan's note that every such pipeline gets, and that needs no decision.
+	Routine bool `json:"routine,omitempty"`
 }
 
 // The actions of a plan. PlanReload replaces all connectors, which then load all tables again.
