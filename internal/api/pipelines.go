@@ -267,6 +267,8 @@ type PipelineStatus struct {
 	Replays []Replay `json:"replays,omitempty"`
 	// Comparisons are the running comparisons and repairs.
 	Comparisons []RunningComparison `json:"comparisons,omitempty"`
+	// Actions is nil if the leader runs an earlier release.
+	Actions *PipelineActions `json:"actions,omitempty"`
 }
 
 // RunningComparison says where a comparison or a repair runs.
