@@ -22,6 +22,10 @@ endif
 # Without its tracing pages gRPC brings no templates, which would keep every method of the program in the binary.
 # Without debugging information, the many programs that tests build link faster.
 export GOFLAGS += -tags=grpcnotrace -trimpath -ldflags=-w
+# Two libraries take an eighth of a cold build: Redis's client with its thousands of methods, and the generated parser
+# of MySQL's DDL. Less optimization saves about half of that. Releases are fully optimized.
+QUICK_BUILD := -gcflags=github.com/redis/go-redis/v9=-l -gcflags=github.com/pingcap/tidb/pkg/parser=-N
+export GOFLAGS += $(QUICK_BUILD)
 # One way to build for all targets: what vet has compiled is there for the program, that of the system tests, and the soak. Only the race detector wants cgo.
 export CGO_ENABLED := 0
 TOOLS   := $(ROOT)/bin/tools
@@ -106,8 +110,8 @@ test-all: ## lint and all tests, plus the race detector, live Debezium, Canal an
 	[ -z "$${failed:-}" ] || { echo 'make test-all: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
 # Fewer garbage collections save a sixth of the compiler's processor time, and a third of golangci-lint's.
-vet lint prepare: export GOGC := 400
-vet lint prepare: export GOMEMLIMIT := 4GiB
+build build-millrace build-demo vet lint prepare: export GOGC := 400
+build build-millrace build-demo vet lint prepare: export GOMEMLIMIT := 4GiB
 
 # lint and prepare may run side by side, and both wait for this. Two "npm ci" in one folder delete each other's files.
 .PHONY: npm-packages

@@ -29,6 +29,8 @@ release: ## build all that a release has into dist/: archives, deb, rpm, the cha
 
 .PHONY: release-programs $(TARGETS:%=release-program-%)
 release-programs: $(TARGETS:%=release-program-%)
+release-program-%: export GOFLAGS := $(filter-out $(QUICK_BUILD),$(GOFLAGS))
+release-program-%: export GOGC := 400
 $(TARGETS:%=release-program-%): release-program-%:
 	set -e; for p in $(PROGRAMS); do \
 	  (cd $${p#*=} && GOOS=$(firstword $(subst -, ,$*)) GOARCH=$(lastword $(subst -, ,$*)) go build -buildvcs=false \
