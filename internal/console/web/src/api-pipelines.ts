@@ -17,6 +17,11 @@ export interface SourceSpec {
   name?: string
   url?: string
   config?: Config
+  /** table, key, columns and complete describe the table of a source of records. */
+  table?: string
+  key?: string[]
+  columns?: Record<string, string>
+  complete?: string
 }
 
 export interface TargetSpec extends SourceSpec {
@@ -25,6 +30,7 @@ export interface TargetSpec extends SourceSpec {
   tables?: string[]
   steps?: StepSpec[]
   when?: string
+  origins?: string[]
   for?: string
   shape?: string
   on_drop?: string
@@ -84,6 +90,9 @@ export interface Systems {
 
 export interface PipelineProblem {
   severity: 'error' | 'warning' | 'note'
+  code?: string
+  /** routine marks a plan's note that needs no decision. */
+  routine?: boolean
   part: string
   message: string
   fix?: string
@@ -123,8 +132,16 @@ export interface PreviewRow {
   reason?: string
 }
 
+export interface PreviewedTable {
+  source: string
+  table: string
+  /** columns are set for a source of records. */
+  columns?: { name: string; type: string }[]
+  stages: { step: string; rows: PreviewRow[] | null }[]
+}
+
 export interface PipelinePreview {
-  tables: { source: string; table: string; stages: { step: string; rows: PreviewRow[] | null }[] }[] | null
+  tables: PreviewedTable[] | null
   remarks?: string[]
 }
 
