@@ -71,19 +71,19 @@ SUITES := test-operator test-iceberg test-python test-typescript test-java
 # make test lists the tests that passed in this file, and make test-integration skips them. The name changes with the
 # working tree.
 PASSED = $(CACHE)/passed-$(shell { git rev-parse HEAD; git status --porcelain; git diff HEAD; } 2>/dev/null | cksum | cut -d ' ' -f 1)
-# The race detector needs a C compiler.
-CAN_RACE = $(shell printf '\043include <stdlib.h>\n' | $$(go env CC) -E - >/dev/null 2>&1 && echo yes)
+# Go reuses the results of unchanged packages. With CACHED= all tests run, in a random order.
+CACHED ?= yes
 
 .PHONY: test
 test: ## unit tests, simulation, and the system tests of the main job; needs only Go
 	@mkdir -p $(CACHE) && rm -f $(CACHE)/passed-*
 	@echo 'make test: compiling and running the tests; the first run takes some minutes longer'
 	@go build -o $(CACHE)/report ./internal/dev/testkit/report
-	@MILLRACE_REQUIRE_SERVERS= RACED='$(if $(CAN_RACE),$(RACED))' TIMEOUT=$(TIMEOUT) \
+	@MILLRACE_REQUIRE_SERVERS= CACHED=$(CACHED) TIMEOUT=$(TIMEOUT) \
 	  SYSTEM='$(if $(filter Linux,$(shell uname -s)),$(SERVERS) try)' \
 	  internal/dev/testkit/lanes ./... | $(CACHE)/report -times $(TIMES) -passed $(PASSED) -slowest 5
-	@echo 'Passed: the unit tests$(if $(CAN_RACE), (some with the race detector)), the simulation, and the system tests of the main job.'
-	@echo 'Left out: the skipped tests above, the other system tests, Iceberg, the operator, and the SDKs of other languages.'
+	@echo 'Passed: the unit tests, the simulation, and the system tests of the main job.'
+	@echo 'Left out: the skipped tests above, the other system tests, the race detector, Iceberg, the operator and other SDKs.'
 	@echo 'To run those: make install-test-tools test-integration'
 
 .PHONY: install-test-tools
@@ -91,7 +91,7 @@ install-test-tools: ## installs the programs for lint and test-integration, as r
 	.ci/install $(EXTRA)
 
 .PHONY: test-integration
-test-integration: prepare ## all tests that make test has not passed on this working tree; a missing server fails
+test-integration: prepare ## the race detector, and all tests that make test has not passed on this working tree; a missing server fails
 	PASSED=$(PASSED) $(SERVERS) run $(MAKE) --no-print-directory test-go WITH='$(SUITES)'
 
 # With the race detector, the system tests alone need more than half an hour, and the simulation ten times its time.
@@ -143,7 +143,7 @@ test-go test-iceberg test-operator: export MILLRACE_REQUIRE_SERVERS := 1
 test-go: ## Go tests, and a list of the slowest; PKG=./connectors/sqlsink RUN=Snapshot selects some, RACE=1 adds the race detector
 	@mkdir -p $(CACHE)
 	@go build -o $(CACHE)/report ./internal/dev/testkit/report
-	RACED='$(RACED)' RUN='$(RUN)' TIMEOUT=$(TIMEOUT) FIRST='$(if $(WITH),$(MAKE) --no-print-directory -k -j 2 $(WITH))' \
+	CACHED= RACED='$(RACED)' RUN='$(RUN)' TIMEOUT=$(TIMEOUT) FIRST='$(if $(WITH),$(MAKE) --no-print-directory -k -j 2 $(WITH))' \
 	  internal/dev/testkit/lanes $(PKG) | $(CACHE)/report -times $(TIMES)
 
 # Go's cache of results knows nothing of the programs and servers that a test starts.

@@ -17,6 +17,9 @@ func (s *suite) passed() string {
 		if p.failed {
 			continue // A failure outside the tests must show again.
 		}
+		if p.cached {
+			continue // Go's cache misses changes of the programs that a test starts, such as the Python SDK.
+		}
 		open := map[*test]bool{} // tests that did not pass, and their ancestors
 		for _, t := range p.tests {
 			for at := t; at != nil && t.result != "pass"; at = at.parent {

@@ -156,3 +156,18 @@ func TestListForSecondRun(t *testing.T) {
 		t.Errorf("skipped tests: %q", got)
 	}
 }
+
+func TestSecondRunRepeatsCachedPackages(t *testing.T) {
+	var printed strings.Builder
+	s := newSuite(&printed)
+	s.read(`{"Action":"run","Package":"a","Test":"TestA"}`)
+	s.read(`{"Action":"pass","Package":"a","Test":"TestA"}`)
+	s.read(`{"Action":"output","Package":"a","Output":"ok  \ta\t(cached)\n"}`)
+	s.read(`{"Action":"pass","Package":"a"}`)
+	if got := s.passed(); got != "" {
+		t.Errorf("the second run skips %q", got)
+	}
+	if !strings.Contains(printed.String(), "(cached)") {
+		t.Errorf("the output does not say that the result is cached: %q", &printed)
+	}
+}

@@ -41,6 +41,7 @@ type pkg struct {
 	tests  []*test       // in the order in which they began
 	byName map[string]*test
 	failed bool
+	cached bool // go test repeated an earlier result
 }
 
 type test struct {
@@ -86,6 +87,7 @@ func (s *suite) add(e event) {
 	switch e.Action {
 	case "output":
 		p.output = append(p.output, e.Output)
+		p.cached = p.cached || e.Output == p.cachedLine()
 	case "pass", "fail", "skip":
 		if !p.began.IsZero() {
 			p.took = e.Time.Sub(p.began)
@@ -128,6 +130,9 @@ func (p *pkg) add(e event) {
 	}
 }
 
+// cachedLine is go test's summary of a package whose result came from the cache. Its events have no field for that.
+func (p *pkg) cachedLine() string { return "ok  \t" + p.name + "\t(cached)\n" }
+
 // parentOf returns the test that runs a subtest, or nil. The subtest's own name may contain slashes.
 func (p *pkg) parentOf(name string) *test {
 	for i := strings.LastIndexByte(name, '/'); i >= 0; i = strings.LastIndexByte(name[:i], '/') {
@@ -159,7 +164,9 @@ func (s *suite) end(p *pkg) {
 	delete(s.running, p.name)
 	s.ended = append(s.ended, p)
 	if !p.failed {
-		if len(p.tests) > 0 { // go test's own line counts the wait for the package's turn
+		if p.cached {
+			fmt.Fprint(s.out, p.cachedLine())
+		} else if len(p.tests) > 0 { // go test's own line counts the wait for the package's turn
 			fmt.Fprintf(s.out, "ok  \t%s\t%.3fs\n", p.name, p.took.Seconds())
 		}
 		return
