@@ -157,14 +157,15 @@ func (r *cutoverRun) listChangedDefiners(ctx context.Context, schema string) err
 		switch {
 		case v[1] == user || !slices.ContainsFunc(present, runsAsUser):
 		case dynamicSQL.MatchString(v[2]):
-			r.leave(SchemaObject{Kind: "definer", Name: schema + "." + v[0]}, fmt.Sprintf("it builds statements, and runs "+
-				"them as %s instead of %s; create it with another definer, or with SQL SECURITY INVOKER", user, v[1]))
+			r.report.leave(SchemaObject{Kind: "definer", Name: schema + "." + v[0]}, fmt.Sprintf(
+				"it builds statements, and runs "+
+					"them as %s instead of %s; create it with another definer, or with SQL SECURITY INVOKER", user, v[1]))
 		default:
 			names = append(names, v[0])
 		}
 	}
 	if len(names) > 0 {
-		r.remark(SchemaObject{Kind: "definer", Name: user}, "its privileges now apply within "+firstOf(names))
+		r.report.remark(SchemaObject{Kind: "definer", Name: user}, "its privileges now apply within "+firstOf(names))
 	}
 	return err
 }

@@ -23,7 +23,7 @@ const (
 // Check returns a plan's warnings: why the target cannot get its own schema or parts of it, and the
 // columns whose values do not fit their chosen type. It changes nothing.
 func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err error) {
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	if err := r.openSession(ctx); err != nil {
 		return nil, err
@@ -167,7 +167,8 @@ func (r *cutoverRun) checkValues(ctx context.Context, t CopiedTable, c *record.C
 		values, err = r.sample(ctx, t, c)
 	}
 	for i := 0; refusal == nil && i < len(values); i += 10 { // MySQL limits the size of a statement
-		refusal = r.runScript(ctx, "INSERT INTO "+probe+" VALUES ("+strings.Join(values[i:min(i+10, len(values))], "),(")+")")
+		refusal = r.runScript(ctx,
+			"INSERT INTO "+probe+" VALUES ("+strings.Join(values[i:min(i+10, len(values))], "),(")+")")
 	}
 	if drop := r.runScript(ctx, "DROP TABLE "+probe); err != nil || drop != nil || refusal == nil {
 		return nil, cmp.Or(err, drop)

@@ -57,7 +57,7 @@ func (r *cutoverRun) moveCollations(ctx context.Context) error {
 	m.setDefault(ctx, r.schemas()[0], "DATABASE "+r.Target.identifier(r.home), have[[2]string{r.home}], first)
 	for _, schema := range r.schemas() {
 		if own := want[[2]string{schema}]; own != first {
-			r.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
+			r.report.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
 				first+" in the target, which has the tables of several databases")
 		}
 	}
@@ -69,7 +69,7 @@ func (r *cutoverRun) moveCollations(ctx context.Context) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.substitutes)) {
-		r.leave(SchemaObject{Kind: "collation", Name: name}, "the target lacks it, and has got "+m.substitutes[name]+
+		r.report.leave(SchemaObject{Kind: "collation", Name: name}, "the target lacks it, and has got "+m.substitutes[name]+
 			", which may compare some letters or trailing spaces differently")
 	}
 	return ctx.Err()
@@ -93,9 +93,9 @@ func (m collationMover) setDefault(ctx context.Context, name, object, have, want
 	o := SchemaObject{Kind: "default collation", Name: name}
 	statement := "ALTER " + object + " DEFAULT COLLATE " + m.Target.identifier(want)
 	if err := m.exec(ctx, statement); err != nil {
-		m.leave(o, fmt.Sprintf("the target has refused it (%v); have an administrator run %s;", err, statement))
+		m.report.leave(o, fmt.Sprintf("the target has refused it (%v); have an administrator run %s;", err, statement))
 	} else {
-		m.note(o, nil)
+		m.report.note(o, nil)
 	}
 }
 
@@ -132,9 +132,9 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 	for _, pair := range slices.SortedFunc(maps.Keys(places), byNames) {
 		o, reason := SchemaObject{Kind: "collation", Name: pair[0]}, "the target has "+pair[1]+" in "+firstOf(places[pair])
 		if strings.HasSuffix(pair[0], "_ci") == strings.HasSuffix(pair[1], "_ci") {
-			r.remark(o, reason+", which may compare some letters or trailing spaces differently")
+			r.report.remark(o, reason+", which may compare some letters or trailing spaces differently")
 		} else {
-			r.leave(o, reason+", which treats letter case differently; change it with ALTER DATABASE and ALTER TABLE")
+			r.report.leave(o, reason+", which treats letter case differently; change it with ALTER DATABASE and ALTER TABLE")
 		}
 	}
 	return nil

@@ -38,10 +38,11 @@ func (r *cutoverRun) moveColumns(ctx context.Context, t *cutoverTable) (err erro
 		from, to := t.source.find(d.Name), t.target.find(d.Name)
 		switch {
 		case from == nil || to == nil:
-			r.leave(t.object("column", d.Name), "the pipeline does not copy it")
+			r.report.leave(t.object("column", d.Name), "the pipeline does not copy it")
 		case to.generated:
 		case from.generated:
-			r.leave(t.object("generation", d.Name), "the copy has the values, but new rows get NULL in place of "+d.Generated)
+			r.report.leave(t.object("generation", d.Name),
+				"the copy has the values, but new rows get NULL in place of "+d.Generated)
 		default:
 			if !r.Source.Postgres && from.collation != "" {
 				d.Default = r.exactDefault(ctx, t, d)
@@ -53,7 +54,7 @@ func (r *cutoverRun) moveColumns(ctx context.Context, t *cutoverTable) (err erro
 			missing := columnCompletion{column: to}
 			for _, a := range attributes {
 				if present[[2]string{to.name, a.forms[0]}] {
-					r.note(a.SchemaObject, nil)
+					r.report.note(a.SchemaObject, nil)
 				} else {
 					missing.attributes = append(missing.attributes, a)
 				}
@@ -110,7 +111,7 @@ func (r *cutoverRun) columnAttributes(ctx context.Context, t *cutoverTable, d co
 	nulls, err := r.replacesZeroDates(ctx, t, d, to)
 	switch {
 	case d.NotNull && nulls && !to.notNull:
-		r.leave(t.object("not null", d.Name), "the copy has NULL in place of zero dates")
+		r.report.leave(t.object("not null", d.Name), "the copy has NULL in place of zero dates")
 	case d.NotNull:
 		add("not null", "NOT NULL")
 	}
@@ -126,12 +127,12 @@ func (r *cutoverRun) columnAttributes(ctx context.Context, t *cutoverTable, d co
 			return nil, err // MODIFY would remove the default
 		}
 	case len(forms) == 0:
-		r.leave(t.object("default", d.Name), "the expression has no translation: "+d.Default)
+		r.report.leave(t.object("default", d.Name), "the expression has no translation: "+d.Default)
 	default:
 		add("default", forms...)
 	}
 	if clause := onUpdateSQL.FindString(from.extra); clause != "" && r.Target.Postgres {
-		r.leave(t.object("on update", d.Name), "PostgreSQL needs a trigger for ON UPDATE CURRENT_TIMESTAMP")
+		r.report.leave(t.object("on update", d.Name), "PostgreSQL needs a trigger for ON UPDATE CURRENT_TIMESTAMP")
 	} else if clause != "" {
 		add("on update", clause)
 	}
@@ -154,7 +155,7 @@ func (r *cutoverRun) exactDefault(ctx context.Context, t *cutoverTable, d connec
 		}
 	}
 	if constant {
-		r.leave(t.object("characters of default", d.Name), "a question mark may stand for an emoji in "+d.Default)
+		r.report.leave(t.object("characters of default", d.Name), "a question mark may stand for an emoji in "+d.Default)
 	}
 	return d.Default
 }
@@ -198,11 +199,11 @@ func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
 			if to.notNull && !to.hasDefault && to.extra == "" {
 				reason = "each insert must give it a value; drop it, or set a default"
 			}
-			r.leave(t.object("added column", to.name), reason)
+			r.report.leave(t.object("added column", to.name), reason)
 			continue
 		}
 		if r.losesType(from, &to) && !r.isOverridden(t.CopiedTable, from.name) {
-			r.leave(t.object("type", to.name), r.typeDifference(t, from, &to))
+			r.report.leave(t.object("type", to.name), r.typeDifference(t, from, &to))
 		}
 		if r.Source.Postgres && from.collation != "" && from.collation != to.collation {
 			collated = append(collated, to.name)
@@ -211,7 +212,7 @@ func (r *cutoverRun) listColumnDifferences(t *cutoverTable) {
 		}
 	}
 	if len(collated) > 0 {
-		r.leave(SchemaObject{Kind: "collation", Name: t.sourceName()},
+		r.report.leave(SchemaObject{Kind: "collation", Name: t.sourceName()},
 			"the target compares text by other rules, such as case, in "+strings.Join(collated, ", "))
 	}
 }
@@ -242,7 +243,7 @@ func (r *cutoverRun) alterColumns(ctx context.Context, t *cutoverTable, list []c
 					accepted = tried
 				}
 			}
-			r.note(a.SchemaObject, err)
+			r.report.note(a.SchemaObject, err)
 		}
 	}
 }

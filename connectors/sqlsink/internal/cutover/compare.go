@@ -45,7 +45,7 @@ func (r *cutoverRun) readSource(ctx context.Context) (err error) {
 	for _, e := range r.wanted {
 		if _, known := r.places[e.schema]; !known && e.kind == "table" && !strings.HasPrefix(e.name, ownPrefix) {
 			r.places[e.schema] = nil
-			r.remark(SchemaObject{Kind: "schema", Name: e.schema},
+			r.report.remark(SchemaObject{Kind: "schema", Name: e.schema},
 				"the pipeline copies none of its tables, so the cut-over has not compared it")
 		}
 	}
@@ -130,7 +130,7 @@ func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 	}
 	for _, schema := range r.schemas() {
 		if !r.Source.Postgres && !r.Source.seesPrograms(ctx, schema) {
-			r.remark(SchemaObject{Kind: contract.HiddenObjects, Name: schema},
+			r.report.remark(SchemaObject{Kind: contract.HiddenObjects, Name: schema},
 				"this list has triggers, routines and events only if the source's user has TRIGGER, EXECUTE and EVENT")
 		}
 	}
@@ -144,7 +144,7 @@ func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 // unmatched.
 func (r *cutoverRun) listMissing(ctx context.Context, unmatched map[catalogEntry]catalogEntry) {
 	present, listed := maps.Clone(unmatched), map[string]bool{}
-	for _, o := range r.objects {
+	for _, o := range r.report.objects {
 		listed[o.Name] = listed[o.Name] || o.Reason != "" && !o.Note
 	}
 	copied, mirrors, views := map[string]bool{}, map[string]*cutoverTable{}, map[string]bool{}
@@ -173,16 +173,16 @@ func (r *cutoverRun) listMissing(ctx context.Context, unmatched map[catalogEntry
 		switch {
 		case e.kind == "table":
 			if !copied[o.Name] && !strings.HasPrefix(e.name, ownPrefix) {
-				r.leave(o, "the pipeline does not copy it")
+				r.report.leave(o, "the pipeline does not copy it")
 			}
 		case !r.compares(e) || listed[o.Name] && e.table != "" && e.name != "":
 		case other.kind == "":
-			r.leave(o, "create it in the target if the application needs it")
+			r.report.leave(o, "create it in the target if the application needs it")
 		case r.sameDialect() && r.returns && (e.isHidden() || other.isHidden()): // a privilege must not bar the way back
-			r.remark(SchemaObject{Kind: contract.HiddenObjects, Name: o.Name}, hiddenDefinition)
+			r.report.remark(SchemaObject{Kind: contract.HiddenObjects, Name: o.Name}, hiddenDefinition)
 		case r.sameDialect():
 			if reason := r.whyDifferent(ctx, e, other); reason != "" {
-				r.leave(o, reason)
+				r.report.leave(o, reason)
 			}
 		}
 	}
@@ -202,7 +202,7 @@ func (r *cutoverRun) whyDifferent(ctx context.Context, want, have catalogEntry) 
 	case r.Target.Postgres:
 		same = pgPrinter{r.Target, r.targetPath}.same(ctx, r.scopeOf(have), r.withCopiedParent(want), have.definition)
 	case !slices.Contains(programKinds, want.kind):
-	case slices.Contains(r.objects, want.object()): // this run has created it from the source's statement
+	case slices.Contains(r.report.objects, want.object()): // this run has created it from the source's statement
 		return ""
 	case want.isHidden() || have.isHidden():
 		return hiddenDefinition
@@ -279,20 +279,20 @@ func (r *cutoverRun) listExtra(e catalogEntry, dropped map[string]bool) {
 	}
 	switch {
 	case e.kind == "table" && (dropped[e.name] || dropped[o.Name] || strings.Contains(e.name, "__old_")):
-		r.leave(o, "it is the copy of a table that the source no longer has; drop it")
+		r.report.leave(o, "it is the copy of a table that the source no longer has; drop it")
 	case e.kind == "row security" && r.Live && r.wantsOwnSchema(): // see guardRows; the switch compares it
 	case strings.HasPrefix(e.name, ownPrefix):
-		r.remark(o, "Millrace has created it for itself; drop it when no pipeline writes to the target")
+		r.report.remark(o, "Millrace has created it for itself; drop it when no pipeline writes to the target")
 	case e.kind == "routine" && slices.ContainsFunc(r.wanted, isOverload):
-		r.leave(o, "the source has no such routine for ("+e.signature+"), so calls may reach the wrong one; drop it")
+		r.report.leave(o, "the source has no such routine for ("+e.signature+"), so calls may reach the wrong one; drop it")
 	case slices.Contains(bindingKinds, e.kind):
 		advice := "drop it unless the application expects it"
 		if isSpareName(e.table, e.name) {
 			advice = "keep it if the cut-over has created it in place of another listed object"
 		}
-		r.leave(o, "the source's table does not have it; "+advice)
+		r.report.leave(o, "the source's table does not have it; "+advice)
 	default:
-		r.remark(o, "the source does not have it")
+		r.report.remark(o, "the source does not have it")
 	}
 }
 

@@ -38,13 +38,13 @@ func (r *cutoverRun) moveConstraints(ctx context.Context, t *cutoverTable) error
 		name, definition, o := v[0], v[1], t.object(v[2], v[0])
 		switch {
 		case o.Kind == "deferral" && !slices.ContainsFunc(existing, func(e []string) bool { return e[1] == definition }):
-			r.leave(o, "the copy's primary key is not deferrable")
+			r.report.leave(o, "the copy's primary key is not deferrable")
 		case slices.ContainsFunc(existing, func(e []string) bool { return e[0] == name || e[1] == definition }):
-			r.note(o, nil)
+			r.report.note(o, nil)
 		case r.Target.Postgres:
-			r.note(o, r.addConstraint(ctx, t, name, definition))
+			r.report.note(o, r.addConstraint(ctx, t, name, definition))
 		case o.Kind != "unique constraint" || strings.Contains(definition, " DEFERRABLE"):
-			r.leave(o, "the declaration has no translation: "+definition)
+			r.report.leave(o, "the declaration has no translation: "+definition)
 		}
 	}
 	return nil
@@ -87,17 +87,17 @@ func (r *cutoverRun) listMySQLChecks(ctx context.Context, t *cutoverTable) error
 		case isJSON && r.isOverridden(t.CopiedTable, name):
 		case isJSON && r.Application && r.Target.Postgres:
 			if err := r.convertColumn(ctx, t, to, "jsonb"); err != nil {
-				r.leave(t.object("type", name), "the copy has text in place of JSON: "+err.Error())
+				r.report.leave(t.object("type", name), "the copy has text in place of JSON: "+err.Error())
 			} else {
 				to.declared, to.hasDefault = "jsonb", false
-				r.note(t.object("type", name), nil)
+				r.report.note(t.object("type", name), nil)
 			}
 		case isJSON && !r.Target.Postgres && r.addConstraint(ctx, t, name, m[2]) == nil:
-			r.note(o, nil)
+			r.report.note(o, nil)
 		case translated != "" && r.addConstraint(ctx, t, name, translated) == nil:
-			r.note(o, nil)
+			r.report.note(o, nil)
 		default:
-			r.leave(o, "write it for the target, and add it under this name: "+m[2])
+			r.report.leave(o, "write it for the target, and add it under this name: "+m[2])
 		}
 	}
 	return err
@@ -113,7 +113,7 @@ func (r *cutoverRun) renameKey(ctx context.Context, t *cutoverTable) error {
 	const query = "SELECT conname FROM pg_constraint WHERE conrelid=to_regclass($1) AND contype='p'"
 	rows, err := r.Target.texts(ctx, query, t.quoted)
 	if name := t.Definition.Indexes[at].Name; len(rows) > 0 && rows[0][0] != name {
-		r.note(t.object("key name", name), r.exec(ctx, "ALTER TABLE "+t.quoted+" RENAME CONSTRAINT "+
+		r.report.note(t.object("key name", name), r.exec(ctx, "ALTER TABLE "+t.quoted+" RENAME CONSTRAINT "+
 			r.Target.identifier(rows[0][0])+" TO "+r.Target.identifier(name)))
 	}
 	return err
@@ -186,7 +186,7 @@ func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error
 	for _, k := range t.Definition.ForeignKeys {
 		o, parent := t.object("foreign key", k.Name), r.copyOf(k.Parent)
 		if parent == nil {
-			r.leave(o, "the target has no mirror of "+k.Parent)
+			r.report.leave(o, "the target has no mirror of "+k.Parent)
 			continue
 		}
 		options, err := r.foreignKeyOptions(ctx, t, k)
@@ -196,19 +196,19 @@ func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error
 		case err != nil:
 			return err
 		case from == nil || to == nil:
-			r.leave(o, "the copy lacks one of its columns")
+			r.report.leave(o, "the copy lacks one of its columns")
 		case slices.ContainsFunc(existing, func(e []string) bool { return slices.Equal(e, wanted) }):
-			r.note(o, nil)
+			r.report.note(o, nil)
 		case !r.Target.Postgres && strings.Contains(options, "SET DEFAULT"):
-			r.leave(o, "MySQL has no action SET DEFAULT")
+			r.report.leave(o, "MySQL has no action SET DEFAULT")
 		case !r.Target.Postgres && r.Source.Postgres && (exceedsMySQLKey(t, from) || exceedsMySQLKey(parent, to)):
-			r.leave(o, "its columns are too long for an index of MySQL")
+			r.report.leave(o, "its columns are too long for an index of MySQL")
 		default:
-			r.note(o, r.addConstraint(ctx, t, k.Name, "FOREIGN KEY ("+r.Target.identifiers(from)+") REFERENCES "+
+			r.report.note(o, r.addConstraint(ctx, t, k.Name, "FOREIGN KEY ("+r.Target.identifiers(from)+") REFERENCES "+
 				parent.quoted+" ("+r.Target.identifiers(to)+")"+options))
 		}
 		if k.Deferred && !r.Target.Postgres {
-			r.leave(t.object("deferral", k.Name), "MySQL checks a foreign key at each row, not at the commit")
+			r.report.leave(t.object("deferral", k.Name), "MySQL checks a foreign key at each row, not at the commit")
 		}
 	}
 	return nil
@@ -231,7 +231,8 @@ func exceedsMySQLKey(t *cutoverTable, columns []string) bool {
 	return size > keyBytes
 }
 
-func (r *cutoverRun) foreignKeyOptions(ctx context.Context, t *cutoverTable, k connectors.ForeignKey) (string, error) {
+func (r *cutoverRun) foreignKeyOptions(ctx context.Context, t *cutoverTable, k connectors.ForeignKey,
+) (string, error) {
 	if r.Source.Postgres && r.Target.Postgres {
 		const query = "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid=to_regclass($1) AND conname=$2"
 		var definition string

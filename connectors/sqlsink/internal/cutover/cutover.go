@@ -57,34 +57,6 @@ type (
 	SchemaObject = contract.SchemaObject
 )
 
-// cutoverRun is one call of a Cutover method.
-type cutoverRun struct {
-	Cutover
-	// conn is a session of the target with the settings for DDL.
-	conn      *sql.Conn
-	copies    []*cutoverTable
-	sequences sequenceList
-	objects   []SchemaObject
-	// rejected are the parts of an own schema that the target lacks.
-	rejected []SchemaObject
-	// postponed has the tables and views that only the switch completes, as "schema.name.".
-	postponed []string
-	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
-	caseless int
-	// renamed counts the indexes that have a spare name in the target.
-	renamed int
-	// home is the target's default schema.
-	home string
-	// wanted is the source's catalog. places has the target's schemas for each of the source's, and
-	// nil for a schema whose tables the pipeline leaves out.
-	wanted []catalogEntry
-	places map[string][]string
-	// returns is true if the target is the application's former database.
-	returns bool
-	// sourcePath and targetPath are the search paths under which PostgreSQL prints definitions.
-	sourcePath, targetPath []string
-}
-
 // cutoverTable is a copied table with the catalogs of both sides.
 type cutoverTable struct {
 	CopiedTable
@@ -105,58 +77,58 @@ func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
 	if c.Installed {
 		return nil, nil
 	}
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	if err := r.open(ctx); err != nil {
 		return nil, err
 	}
 	for _, t := range r.copies {
 		if err := r.moveIndexes(ctx, t, true); err != nil {
-			return r.objects, err
+			return r.report.objects, err
 		}
 	}
-	return r.objects, ctx.Err()
+	return r.report.objects, ctx.Err()
 }
 
 // Complete creates enums, indexes, NOT NULL, defaults, sequences, foreign keys and large objects.
 // Then it lists the differences of both catalogs. Writes to the source must have stopped.
 func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	if err := r.open(ctx); err != nil {
 		return nil, err
 	}
 	r.copies = slices.DeleteFunc(r.copies, func(t *cutoverTable) bool {
 		if t.Reshaped != "" {
-			r.leave(SchemaObject{Kind: "constraints", Name: t.sourceName()}, t.Reshaped)
+			r.report.leave(SchemaObject{Kind: "constraints", Name: t.sourceName()}, t.Reshaped)
 		}
 		return t.Reshaped != ""
 	})
 	if err := r.readSource(ctx); err != nil {
-		return r.objects, err
+		return r.report.objects, err
 	}
 	if err := r.namingLosses(ctx, r.moveSchema); err != nil {
-		return r.objects, err
+		return r.report.objects, err
 	}
 	if err := r.noteGenerated(ctx); err != nil {
-		return r.objects, err
+		return r.report.objects, err
 	}
 	if r.caseless > 0 {
-		r.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.caseless)},
+		r.report.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.caseless)},
 			"comparisons and unique indexes ignore case at the source, but not in the target")
 	}
 	if r.renamed > 0 {
-		r.remark(SchemaObject{Kind: "index names", Name: fmt.Sprintf("%d indexes", r.renamed)},
+		r.report.remark(SchemaObject{Kind: "index names", Name: fmt.Sprintf("%d indexes", r.renamed)},
 			"they are named TABLE_NAME_HASH, because PostgreSQL needs names that are unique in a schema")
 	}
 	r.compareLargeObjects(ctx)
 	err := r.compareCatalogs(ctx)
-	r.listRejected()
+	r.report.listRejected()
 	r.recommendPurpose()
 	if err == nil {
 		err = r.listWiderAccess(ctx)
 	}
-	return r.objects, cmp.Or(err, ctx.Err())
+	return r.report.objects, cmp.Or(err, ctx.Err())
 }
 
 // translateSchema completes the copies by statements that it derives from the source's catalog.
@@ -256,39 +228,18 @@ func (r *cutoverRun) exec(ctx context.Context, alternatives ...string) (first er
 	return first
 }
 
-// note records the outcome of an object's statement.
-func (r *cutoverRun) note(o SchemaObject, err error) {
-	if err != nil {
-		// Without its counters, the application's first insert would collide. Its deletes may rely on cascades.
-		essential := slices.Contains([]string{"counter", "sequence", "auto-increment", "foreign key"}, o.Kind)
-		o.Reason, o.Failed = err.Error(), essential || !unsupportedDDL(err)
-		if e, ok := errors.AsType[*mysql.MySQLError](err); ok && e.Number == 1062 {
-			o.Reason = "the target's collation makes two rows equal" // the server's text quotes their values
-		}
-	}
-	r.objects = append(r.objects, o)
-}
-
-func (r *cutoverRun) leave(o SchemaObject, reason string) {
-	o.Reason = reason
-	r.objects = append(r.objects, o)
-}
-
-// remark records a difference that cannot make the application's queries fail or change.
-func (r *cutoverRun) remark(o SchemaObject, reason string) {
-	o.Note = true
-	r.leave(o, reason)
-}
-
-// unsupportedDDL reports whether the target lacks a function, type or feature, so that a repetition cannot help.
+// unsupportedDDL reports whether the target lacks a function, type or feature, so that a
+// repetition cannot help.
 func unsupportedDDL(err error) bool {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		// Class 22 is a bad literal, and class 42 an unknown or mismatched object, except for a missing privilege.
+		// Class 22 is a bad literal, and class 42 an unknown or mismatched object, except for a
+		// missing privilege.
 		return strings.HasPrefix(e.Code, "22") || strings.HasPrefix(e.Code, "42") && e.Code != "42501" ||
 			e.Code == "0A000" || e.Code == "3F000"
 	}
 	e, ok := errors.AsType[*mysql.MySQLError](err)
-	// Syntax, a key that is too long, an unknown collation, and types or values that defaults and keys cannot have.
+	// Syntax, a key that is too long, an unknown collation, and types or values that defaults
+	// and keys cannot have.
 	return ok && slices.Contains([]uint16{1064, 1067, 1071, 1101, 1170, 1252, 1273, 1901, 3152, 3770}, e.Number)
 }
 

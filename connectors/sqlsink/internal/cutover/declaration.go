@@ -84,7 +84,7 @@ func (r *cutoverRun) compareClauses(ctx context.Context) error {
 		return err
 	}
 	c := clauseComparer{r, map[clauseKey]bool{}, sameEngine}
-	for _, o := range r.objects {
+	for _, o := range r.report.objects {
 		if o.Reason != "" && !o.Note {
 			c.settled[clauseKey{name: o.Name}] = true
 		} else if o.Kind == "default" {
@@ -116,7 +116,7 @@ func (c clauseComparer) compare(ctx context.Context, t *cutoverTable) error {
 				c.same(ctx, t, want, have)
 		}
 		if !slices.Contains(present, want) && !slices.ContainsFunc(present, matches) {
-			c.leave(o, "the target lacks it, or has another one"+briefly("; the source has ", want.text))
+			c.report.leave(o, "the target lacks it, or has another one"+briefly("; the source has ", want.text))
 		}
 	}
 	return nil

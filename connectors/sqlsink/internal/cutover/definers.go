@@ -18,7 +18,7 @@ func (a accessAudit) auditAddedDefiners(ctx context.Context) error {
 		return nil
 	}
 	added := map[string]bool{}
-	for _, o := range a.objects {
+	for _, o := range a.report.objects {
 		if o.Note && strings.HasPrefix(o.Kind, "added ") {
 			added[strings.ReplaceAll(o.Name, `"`, "")] = true
 		}

@@ -63,7 +63,7 @@ func (c Cutover) ChangesEngine(ctx context.Context) (bool, error) {
 
 // ExistingCopies describes the copies that the target has. It changes nothing.
 func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err error) {
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	if err := r.openSession(ctx); err != nil {
 		return nil, err

@@ -65,7 +65,7 @@ func (c Cutover) Follow(ctx context.Context) (done []string, err error) {
 	if err != nil || len(statements) == 0 {
 		return nil, err
 	}
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	if err := r.openSession(ctx); err != nil {
 		return nil, err

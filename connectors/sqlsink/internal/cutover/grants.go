@@ -65,10 +65,11 @@ func (r *cutoverRun) listRoles(fixes, noted map[string][]string) {
 		if len(fixes[role]) > shown {
 			advice += " The next run lists more"
 		}
-		r.leave(SchemaObject{Kind: "role", Name: role}, "it has more access than at the source; to end that, run "+advice)
+		r.report.leave(SchemaObject{Kind: "role", Name: role},
+			"it has more access than at the source; to end that, run "+advice)
 	}
 	for _, role := range slices.Sorted(maps.Keys(noted)) {
-		r.remark(SchemaObject{Kind: "role", Name: role},
+		r.report.remark(SchemaObject{Kind: "role", Name: role},
 			"the target grants it more than the source does on "+firstOf(noted[role]))
 	}
 }
@@ -150,13 +151,13 @@ func (a accessAudit) auditObjects(ctx context.Context) error {
 		wider, closed, err = a.compareGrants(ctx)
 	}
 	if len(closed) > 0 && a.wantsOwnSchema() {
-		a.remark(SchemaObject{Kind: "privileges", Name: "routines"}, "PUBLIC gets no more access than at the source, "+
+		a.report.remark(SchemaObject{Kind: "privileges", Name: "routines"}, "PUBLIC gets no more access than at the source, "+
 			"so grant EXECUTE to the roles that need "+firstOf(closed))
 	}
 	for _, e := range wider {
 		switch name, _, _ := strings.Cut(e.name, "("); {
 		case e.builtIn && e.closesRoutine():
-			a.leave(SchemaObject{Kind: "privileges", Name: name},
+			a.report.leave(SchemaObject{Kind: "privileges", Name: name},
 				"it gives all roles more access than at the source; have its owner run "+e.revocation(a.Target))
 		case a.isTolerable(e):
 			a.noted[e.role] = append(a.noted[e.role], strings.ToLower(e.kind)+" "+e.name)
@@ -272,7 +273,7 @@ func (a accessAudit) auditOwner(ctx context.Context) error {
 	for _, v := range wanted {
 		isExempt := func(p []string) bool { return p[0] == inTarget("TABLE", v[0]) && p[1] == "0" }
 		if v[1] == "1" && slices.ContainsFunc(present, isExempt) {
-			a.leave(SchemaObject{Kind: "owner", Name: v[0]}, "its policies bind "+user+" at the source, but not as the "+
+			a.report.leave(SchemaObject{Kind: "owner", Name: v[0]}, "its policies bind "+user+" at the source, but not as the "+
 				"copy's owner; accept it, and give the table another owner before the application connects as "+user)
 		}
 	}

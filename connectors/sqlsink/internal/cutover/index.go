@@ -134,7 +134,7 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 		}
 		if x.Primary {
 			names = names[1:]
-			r.leave(t.object("primary key", x.Name), "the copy has another primary key, and a unique index in its place")
+			r.report.leave(t.object("primary key", x.Name), "the copy has another primary key, and a unique index in its place")
 		}
 		if x.Unique {
 			o.Kind = "unique index"
@@ -148,13 +148,13 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 		}
 		switch statements := r.indexStatements(t, x, names, online); {
 		case present || err != nil:
-			r.note(o, err)
+			r.report.note(o, err)
 		case len(statements) > 0:
-			r.note(o, r.createIndex(ctx, statements))
+			r.report.note(o, r.createIndex(ctx, statements))
 		case indexParts(x) != nil:
-			r.leave(o, "the copy lacks one of its columns")
+			r.report.leave(o, "the copy lacks one of its columns")
 		default:
-			r.leave(o, "the declaration has no translation: "+x.SQL)
+			r.report.leave(o, "the declaration has no translation: "+x.SQL)
 		}
 	}
 	return nil
@@ -198,7 +198,7 @@ func (r *cutoverRun) dropOutdated(ctx context.Context, t *cutoverTable, existing
 		}
 		err := r.dropIndex(ctx, t, name)
 		if err != nil {
-			r.note(t.object("outdated index", name), err)
+			r.report.note(t.object("outdated index", name), err)
 		}
 		return err == nil
 	})

@@ -88,7 +88,7 @@ func (r *cutoverRun) namingLosses(ctx context.Context, step func(context.Context
 	return r.withMigrator(ctx, func(m *migrator) error {
 		for _, p := range added {
 			if statement := m.runner.Target.Restoration(p); statement != "" {
-				r.remark(SchemaObject{Kind: "removed " + string(p.Kind), Name: p.Label()},
+				r.report.remark(SchemaObject{Kind: "removed " + string(p.Kind), Name: p.Label()},
 					"only the target had it, and now has the source's definition; after the switch, restore it with "+statement)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 type installedSchema struct{ *cutoverRun }
 
 func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) {
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
 	for _, step := range []func(context.Context) error{
@@ -23,23 +23,23 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 		r.listWiderAccess,
 	} {
 		if err := step(ctx); err != nil {
-			return r.objects, err
+			return r.report.objects, err
 		}
 	}
 	err := r.eachCopy(ctx, r.copies, s.listColumns, r.moveLargeObjects)
 	r.compareLargeObjects(ctx)
-	r.remark(SchemaObject{Kind: "schema", Name: "installed"},
+	r.report.remark(SchemaObject{Kind: "schema", Name: "installed"},
 		"it is the application's own, so only rows and counters move")
-	return r.objects, cmp.Or(err, ctx.Err())
+	return r.report.objects, cmp.Or(err, ctx.Err())
 }
 
 // leaveData lists a table or column that stays behind. It is only a note if the source has no rows
 // for the clause from.
 func (s installedSchema) leaveData(ctx context.Context, o SchemaObject, from string) {
 	if rows, err := s.Source.texts(ctx, "SELECT 1 FROM "+from+" LIMIT 1"); err == nil && len(rows) == 0 {
-		s.remark(o, "the pipeline does not copy it, and it is empty")
+		s.report.remark(o, "the pipeline does not copy it, and it is empty")
 	} else {
-		s.leave(o, "the pipeline does not copy it, so its data stays behind")
+		s.report.leave(o, "the pipeline does not copy it, so its data stays behind")
 	}
 }
 
@@ -60,7 +60,7 @@ func (s installedSchema) listObjects(ctx context.Context) error {
 		case e.kind == "table" && s.copyOf(o.Name) == nil:
 			s.leaveData(ctx, o, s.Source.identifier(e.schema, e.name))
 		case slices.Contains(programs, e.kind) && !names[strings.ToLower(e.name)]:
-			s.remark(o, "the installed schema has none of this name; create it if the application needs it")
+			s.report.remark(o, "the installed schema has none of this name; create it if the application needs it")
 		}
 	}
 	return nil
@@ -71,7 +71,7 @@ func (s installedSchema) listColumns(ctx context.Context, t *cutoverTable) error
 		switch o := t.object("column", d.Name); {
 		case t.target.find(d.Name) != nil:
 		case s.isRedundant(t.CopiedTable, d):
-			s.remark(o, "the installed table does not need it")
+			s.report.remark(o, "the installed table does not need it")
 		default:
 			table := s.Source.identifier(t.Table.Database, t.Table.Name)
 			s.leaveData(ctx, o, table+" WHERE "+s.Source.identifier(d.Name)+" IS NOT NULL")
@@ -79,8 +79,9 @@ func (s installedSchema) listColumns(ctx context.Context, t *cutoverTable) error
 	}
 	for _, to := range t.target.list {
 		if t.source.find(to.name) == nil && !to.generated {
-			s.remark(t.object("added column", to.name), "the source lacks it, so the moved rows have its default; fill it "+
-				"if a trigger or the application derives its values")
+			s.report.remark(t.object("added column", to.name),
+				"the source lacks it, so the moved rows have its default; fill it "+
+					"if a trigger or the application derives its values")
 		}
 	}
 	return nil
@@ -144,9 +145,9 @@ func (s installedSchema) checkForeignKey(ctx context.Context, schema string, key
 		strings.Join(filled, " AND "), quote(first[3], first[4]), strings.Join(equal, " AND ")))
 	switch o := (SchemaObject{Kind: "orphans", Name: schema + "." + first[0] + "." + first[1]}); {
 	case err != nil:
-		s.leave(o, "cannot check the foreign key: "+err.Error())
+		s.report.leave(o, "cannot check the foreign key: "+err.Error())
 	case rows[0][0] != "0":
-		s.leave(o, rows[0][0]+" rows refer to no row of "+first[4]+", although the installed foreign key demands one")
+		s.report.leave(o, rows[0][0]+" rows refer to no row of "+first[4]+", although the installed foreign key demands one")
 	}
 }
 
@@ -170,14 +171,15 @@ func (r *cutoverRun) noteGenerated(ctx context.Context) error {
 	if other, err := r.ChangesEngine(ctx); !other || err != nil || r.ChosenType == nil {
 		return err
 	}
-	r.remark(SchemaObject{Kind: "schema", Name: "generated"}, "the application's migrations may expect other types, "+
-		"defaults and names. If it supports this engine, install its own schema in an empty database, and move there "+
-		"with --for application. If it had installed this one, install it again, and set schema.installed: true in "+
-		"the target's config")
+	r.report.remark(SchemaObject{Kind: "schema", Name: "generated"},
+		"the application's migrations may expect other types, "+
+			"defaults and names. If it supports this engine, install its own schema in an empty database, and move there "+
+			"with --for application. If it had installed this one, install it again, and set schema.installed: true in "+
+			"the target's config")
 	for _, t := range r.copies {
 		for _, from := range t.source.list {
 			if to := t.target.find(from.name); to != nil && !r.losesType(&from, to) && isDashedUUID(&from, to) {
-				r.remark(t.object("uuid", to.name), r.typeDifference(t, &from, to))
+				r.report.remark(t.object("uuid", to.name), r.typeDifference(t, &from, to))
 			}
 		}
 	}

@@ -69,10 +69,10 @@ func (c *installedCounters) moveTable(ctx context.Context, t *cutoverTable) erro
 		}
 		switch o, automatic := t.object("counter", d.Name), strings.Contains(to.extra, "auto_increment"); {
 		case automatic && counts:
-			c.note(o, c.moveMySQLCounter(ctx, t, source))
+			c.report.note(o, c.moveMySQLCounter(ctx, t, source))
 		case own != nil:
 			c.paired[own] = true
-			c.note(o, c.advance(ctx, t, d, source, c.Target.identifier(own.schema, own.name)))
+			c.report.note(o, c.advance(ctx, t, d, source, c.Target.identifier(own.schema, own.name)))
 		case counts:
 			c.unplaced = append(c.unplaced, o)
 		}
@@ -115,11 +115,11 @@ func (c *installedCounters) moveNamesakes(ctx context.Context) {
 		o := SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}
 		if own := c.own.find(c.places[s.schema][0], s.name); own != nil {
 			c.paired[own] = true
-			c.note(o, c.copyPosition(ctx, s, c.Target.identifier(own.schema, own.name)))
+			c.report.note(o, c.copyPosition(ctx, s, c.Target.identifier(own.schema, own.name)))
 		} else if value, used, err := c.sequencePosition(ctx, s); err != nil {
-			c.note(o, err)
+			c.report.note(o, err)
 		} else if used || value != 1 {
-			c.leave(o, fmt.Sprintf("the installed schema has none of this name; set its counterpart beyond %d", value))
+			c.report.leave(o, fmt.Sprintf("the installed schema has none of this name; set its counterpart beyond %d", value))
 		}
 	}
 }
@@ -132,14 +132,14 @@ func (c *installedCounters) listUnpaired() {
 	for _, s := range c.own {
 		if name := s.schema + "." + s.name; !c.paired[s] && s.owner == "" && slices.Contains(schemas, s.schema) {
 			spare = append(spare, name)
-			c.remark(SchemaObject{Kind: "added sequence", Name: name}, "it has no counterpart, and keeps its position")
+			c.report.remark(SchemaObject{Kind: "added sequence", Name: name}, "it has no counterpart, and keeps its position")
 		}
 	}
 	for _, o := range c.unplaced {
 		if reason := "the installed column has no counter"; len(spare) == 0 {
-			c.remark(o, reason)
+			c.report.remark(o, reason)
 		} else {
-			c.leave(o, reason+"; if its numbers come from "+strings.Join(spare, " or ")+", advance that sequence")
+			c.report.leave(o, reason+"; if its numbers come from "+strings.Join(spare, " or ")+", advance that sequence")
 		}
 	}
 }

@@ -37,9 +37,9 @@ func (r *cutoverRun) moveLargeObjects(ctx context.Context, t *cutoverTable) erro
 			continue
 		}
 		if o, err := t.object("large objects", from.name), r.copyLargeObjects(ctx, t, to); err != nil {
-			r.leave(o, err.Error())
+			r.report.leave(o, err.Error())
 		} else {
-			r.note(o, nil)
+			r.report.note(o, nil)
 		}
 	}
 	return ctx.Err()
@@ -122,7 +122,7 @@ func (r *cutoverRun) compareLargeObjects(ctx context.Context) {
 			equal, err = r.equalLargeObjects(ctx, ids)
 		}
 		if err != nil {
-			r.leave(o, "cannot compare them: "+err.Error())
+			r.report.leave(o, "cannot compare them: "+err.Error())
 			return
 		}
 		if len(ids) == 0 {
@@ -135,7 +135,7 @@ func (r *cutoverRun) compareLargeObjects(ctx context.Context) {
 		}
 	}
 	if count > 0 {
-		r.leave(o, fmt.Sprintf("%d are missing or differ in the target, such as number %s; the cut-over copies only "+
+		r.report.leave(o, fmt.Sprintf("%d are missing or differ in the target, such as number %s; the cut-over copies only "+
 			"missing ones to which a column of the type oid or lo refers, and only to PostgreSQL", count, example))
 	}
 }

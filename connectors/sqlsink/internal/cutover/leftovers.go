@@ -36,10 +36,10 @@ func (l leftovers) reviewColumns(ctx context.Context, t *cutoverTable) error {
 		}
 		inKey := slices.ContainsFunc(t.Table.RecordKey(), func(at int) bool { return t.Table.Columns[at].Name == d.Name })
 		if has("not null") && !d.NotNull && !inKey {
-			l.leave(t.object("added not null", d.Name), dropAdvice)
+			l.report.leave(t.object("added not null", d.Name), dropAdvice)
 		}
 		if has("generation") {
-			l.leave(t.object("added generation", d.Name), dropAdvice)
+			l.report.leave(t.object("added generation", d.Name), dropAdvice)
 		}
 		if !has("default") || d.Default != "" || from.special && !to.special { // a domain may have a default
 			continue
@@ -48,7 +48,7 @@ func (l leftovers) reviewColumns(ctx context.Context, t *cutoverTable) error {
 		if !l.Target.Postgres && !has("not null") { // without a default, MySQL demands a value
 			change = " SET DEFAULT NULL"
 		}
-		l.note(t.object("default", d.Name),
+		l.report.note(t.object("default", d.Name),
 			l.exec(ctx, "ALTER TABLE "+t.quoted+" ALTER "+l.Target.identifier(to.name)+change))
 	}
 	return err
@@ -80,7 +80,7 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 		}
 		isForColumn := jsonCheckSQL.MatchString(text) || t.source.find(name) != nil && strings.Contains(text, "json")
 		if strings.HasPrefix(text, "CHECK ") && !isForColumn && !slices.ContainsFunc(wanted, explains) {
-			l.leave(t.object("added check", name), dropAdvice)
+			l.report.leave(t.object("added check", name), dropAdvice)
 		}
 	}
 	return err
@@ -106,7 +106,7 @@ func (l leftovers) reviewUniqueIndexes(ctx context.Context, t *cutoverTable) err
 			return x.Unique && (isNamed && x.SQL != "" || strings.Join(t.target.spell(x.Columns), "\n") == columns)
 		}
 		if isUnique && columns != "" && !slices.ContainsFunc(t.Definition.Indexes, explains) {
-			l.leave(t.object("added unique index", name), dropAdvice)
+			l.report.leave(t.object("added unique index", name), dropAdvice)
 		}
 	}
 	return err
@@ -151,7 +151,7 @@ func (l leftovers) reviewForeignKeys(ctx context.Context, t *cutoverTable) error
 				actionsOf(outline(v[1], quoted)) == actionsOf("ON DELETE "+k.OnDelete+" ON UPDATE "+k.OnUpdate)
 		}
 		if !slices.ContainsFunc(t.Definition.ForeignKeys, explains) {
-			l.leave(t.object("added foreign key", v[0]), dropAdvice)
+			l.report.leave(t.object("added foreign key", v[0]), dropAdvice)
 		}
 	}
 	return err

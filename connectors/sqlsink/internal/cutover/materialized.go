@@ -62,15 +62,15 @@ func (f viewFiller) fillView(ctx context.Context, o SchemaObject, from, to strin
 	}
 	switch err := f.refresh(ctx, to); {
 	case err != nil:
-		f.leave(o, "cannot refresh it: "+err.Error())
+		f.report.leave(o, "cannot refresh it: "+err.Error())
 	case unread != nil:
-		f.leave(o, "cannot compare its rows; the source's user needs SELECT on it: "+unread.Error())
+		f.report.leave(o, "cannot compare its rows; the source's user needs SELECT on it: "+unread.Error())
 	case isEqual():
 	case f.HasSteps:
-		f.leave(o, "its rows differ after a refresh; accept it if the pipeline's steps change its tables, or else "+
+		f.report.leave(o, "its rows differ after a refresh; accept it if the pipeline's steps change its tables, or else "+
 			"refresh it at the source")
 	default:
-		f.leave(o, "its rows differ after a refresh; run REFRESH MATERIALIZED VIEW "+from+" at the source, or accept "+
+		f.report.leave(o, "its rows differ after a refresh; run REFRESH MATERIALIZED VIEW "+from+" at the source, or accept "+
 			"the target's newer rows")
 	}
 }
@@ -115,7 +115,7 @@ func (r *cutoverRun) refreshOwnViews(ctx context.Context) error {
 	}
 	for _, v := range views {
 		if err := (viewFiller{r, settings}).refresh(ctx, r.Target.identifier(v[0], v[1])); err != nil {
-			r.leave(SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]},
+			r.report.leave(SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]},
 				"have its owner refresh it, and accept it: "+err.Error())
 		}
 	}

@@ -42,7 +42,7 @@ type migrator struct {
 
 // withMigrator calls f when both schemas and the stored baseline are read.
 func (c Cutover) withMigrator(ctx context.Context, f func(*migrator) error) (err error) {
-	m := &migrator{run: &cutoverRun{Cutover: c}, places: migration.Places{}, copied: map[string]bool{}}
+	m := &migrator{run: newRun(c), places: migration.Places{}, copied: map[string]bool{}}
 	m.runner.DB, m.runner.Postgres = m, c.Target.Postgres
 	defer m.run.close()
 	if err := m.run.openSession(ctx); err != nil {
@@ -271,7 +271,7 @@ func (r *cutoverRun) mergeMigrations(ctx context.Context) error {
 	}
 	return r.withMigrator(ctx, func(m *migrator) error {
 		if m.runner.Base == nil {
-			r.leave(SchemaObject{Kind: "schema", Name: "baseline"}, "the old database lacks the record of the cut-over, "+
+			r.report.leave(SchemaObject{Kind: "schema", Name: "baseline"}, "the old database lacks the record of the cut-over, "+
 				"so only tables and columns have followed migrations; compare the schema dumps")
 			return nil
 		}
@@ -280,7 +280,7 @@ func (r *cutoverRun) mergeMigrations(ctx context.Context) error {
 		}
 		postponed, err := m.runner.Complete(ctx, r.Live)
 		for _, key := range postponed {
-			r.postponed = append(r.postponed, m.sourceLabel(key)+".")
+			r.report.postponed = append(r.report.postponed, m.sourceLabel(key)+".")
 		}
 		m.report(ctx, r)
 		return cmp.Or(err, m.giveToOwner(ctx))
@@ -305,28 +305,28 @@ func (m *migrator) report(ctx context.Context, to *cutoverRun) {
 	for _, o := range m.runner.Outcomes {
 		object := SchemaObject{Kind: string(o.Kind), Name: m.sourceLabel(o.Key)}
 		if o.Err == nil {
-			to.note(object, nil)
+			to.report.note(object, nil)
 		} else {
-			to.reject(object, "the old database has refused its migration: "+o.Err.Error()+briefly("; it needs ", o.Statement))
+			to.report.reject(object, "the old database has refused its migration: "+o.Err.Error()+briefly("; it needs ", o.Statement))
 		}
 	}
-	if len(to.rejected) > 0 {
+	if len(to.report.rejected) > 0 {
 		_, missing, _ := to.CheckMigrations(ctx) // the refusals are listed in any case
 		for _, f := range missing {
-			to.remark(SchemaObject{Kind: "privileges", Name: "migrations"}, f.Message+" Fix: "+f.Fix)
+			to.report.remark(SchemaObject{Kind: "privileges", Name: "migrations"}, f.Message+" Fix: "+f.Fix)
 		}
 	}
 	for _, table := range m.uncopied(m.sourceTables) {
 		if m.foreign[m.sourceTables[table]] && !slices.Contains(m.runner.Base.Uncopied, table) {
-			to.leave(SchemaObject{Kind: "table", Name: table}, "it is new, and the pipeline does not copy its schema")
+			to.report.leave(SchemaObject{Kind: "table", Name: table}, "it is new, and the pipeline does not copy its schema")
 		}
 	}
 	for _, key := range m.runner.Leftovers() {
-		to.leave(SchemaObject{Kind: "added column", Name: m.sourceLabel(key)}, "a migration has left it behind; drop it")
+		to.report.leave(SchemaObject{Kind: "added column", Name: m.sourceLabel(key)}, "a migration has left it behind; drop it")
 	}
 	for _, c := range m.records {
 		if c.Created && !c.Dropped && to.Target.Postgres {
-			to.remark(SchemaObject{Kind: "grants", Name: c.Table}, "a migration has created the table; repeat its grants")
+			to.report.remark(SchemaObject{Kind: "grants", Name: c.Table}, "a migration has created the table; repeat its grants")
 		}
 	}
 }

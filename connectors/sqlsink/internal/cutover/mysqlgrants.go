@@ -73,7 +73,7 @@ func (r *cutoverRun) listWiderMySQLGrants(ctx context.Context) error {
 			return err
 		}
 		if wanted == nil || present == nil {
-			r.remark(SchemaObject{Kind: "grants", Name: schema},
+			r.report.remark(SchemaObject{Kind: "grants", Name: schema},
 				"the cut-over compares them only if both users have SELECT ON mysql.*")
 			continue
 		}

@@ -94,13 +94,13 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 	case err != nil:
 		return err
 	case why != "":
-		r.remark(SchemaObject{Kind: "schema", Name: "translated"}, "the target cannot get the source's own: "+why)
+		r.report.remark(SchemaObject{Kind: "schema", Name: "translated"}, "the target cannot get the source's own: "+why)
 		return r.translateAndReview(ctx)
 	}
 	if r.Live {
 		for _, e := range r.wanted {
 			if e.kind == "inheritance" || e.kind == "materialized view" {
-				r.postponed = append(r.postponed, e.object().Name+".")
+				r.report.postponed = append(r.report.postponed, e.object().Name+".")
 			}
 		}
 		r.wanted = slices.DeleteFunc(r.wanted, func(e catalogEntry) bool { return slices.Contains(lastKinds, e.kind) })
@@ -128,38 +128,13 @@ func (r *cutoverRun) hasSourceColumns(t *cutoverTable) bool {
 	return slices.Equal(names(t.source), names(t.target))
 }
 
-// reject notes why the target lacks an object of its own schema. listRejected reports it.
-func (r *cutoverRun) reject(o SchemaObject, reason string) {
-	o.Reason = reason
-	r.rejected = append(r.rejected, o)
-}
-
-// listRejected adds a cause to each difference between the catalogs, and adds the differences that
-// only the dumps show. It omits the postponed tables and views.
-func (r *cutoverRun) listRejected() {
-	for _, o := range r.rejected {
-		at := slices.IndexFunc(r.objects, func(listed SchemaObject) bool {
-			return listed.Name == o.Name && listed.Reason != "" && !listed.Note && !listed.Failed
-		})
-		if at >= 0 {
-			r.objects[at].Reason = o.Reason
-		} else {
-			r.objects = append(r.objects, o)
-		}
-	}
-	r.objects = slices.DeleteFunc(r.objects, func(o SchemaObject) bool {
-		isPart := func(of string) bool { return strings.HasPrefix(o.Name+".", of) }
-		return o.Reason != "" && slices.ContainsFunc(r.postponed, isPart)
-	})
-}
-
 // recommendPurpose names the setting that would have moved some of the remaining differences.
 func (r *cutoverRun) recommendPurpose() {
 	helps := func(o SchemaObject) bool {
 		return o.Reason != "" && !o.Note && !o.Failed && (r.sameDialect() || o.Kind == "type" && r.Target.Postgres)
 	}
-	if r.ChosenType != nil && !r.Application && slices.ContainsFunc(r.objects, helps) {
-		r.remark(SchemaObject{Kind: "purpose", Name: "application"},
+	if r.ChosenType != nil && !r.Application && slices.ContainsFunc(r.report.objects, helps) {
+		r.report.remark(SchemaObject{Kind: "purpose", Name: "application"},
 			"a pipeline with --for application moves more of the source's types and objects")
 	}
 }

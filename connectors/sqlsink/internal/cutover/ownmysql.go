@@ -105,7 +105,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 		return err
 	}
 	for _, s := range r.sequences {
-		r.note(SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}, r.restoreSequence(ctx, s))
+		r.report.note(SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}, r.restoreSequence(ctx, s))
 	}
 	var restored, translated []*cutoverTable
 	// The rows are those of the source, so a check of the foreign keys would only take time.
@@ -156,13 +156,13 @@ func (r *cutoverRun) restoreTable(ctx context.Context, t *cutoverTable) (bool, e
 		return true, nil
 	}
 	if err := r.exec(ctx, "ALTER TABLE "+t.quoted+" "+changes); err != nil {
-		r.reject(o, "the target has refused its declaration: "+err.Error())
+		r.report.reject(o, "the target has refused its declaration: "+err.Error())
 		return false, ctx.Err()
 	}
 	if have, want, err = r.declarations(ctx, t); err == nil && have.changes(want, t) != "" {
-		r.reject(o, "its definition differs; compare the outputs of SHOW CREATE TABLE")
+		r.report.reject(o, "its definition differs; compare the outputs of SHOW CREATE TABLE")
 	} else {
-		r.note(o, nil)
+		r.report.note(o, nil)
 	}
 	return true, err
 }
@@ -174,7 +174,7 @@ func (r *cutoverRun) restoreForeignKeys(ctx context.Context, t *cutoverTable) er
 	}
 	for _, k := range t.Definition.ForeignKeys {
 		if r.copyOf(k.Parent) == nil {
-			r.leave(t.object("foreign key", k.Name), "the target has no mirror of "+k.Parent)
+			r.report.leave(t.object("foreign key", k.Name), "the target has no mirror of "+k.Parent)
 			want.foreignKeys = slices.DeleteFunc(want.foreignKeys, func(line string) bool {
 				return firstIdentifier.FindString(line) == r.Source.identifier(k.Name)
 			})
@@ -183,7 +183,7 @@ func (r *cutoverRun) restoreForeignKeys(ctx context.Context, t *cutoverTable) er
 	drops, adds := replaceLines(have.foreignKeys, want.foreignKeys, "DROP FOREIGN KEY")
 	for _, clauses := range [][]string{drops, adds} { // one statement cannot do both for one name
 		if len(clauses) > 0 {
-			r.note(SchemaObject{Kind: "foreign key", Name: t.sourceName() + ".*"},
+			r.report.note(SchemaObject{Kind: "foreign key", Name: t.sourceName() + ".*"},
 				r.exec(ctx, "ALTER TABLE "+t.quoted+" "+strings.Join(clauses, ", ")))
 		}
 	}
@@ -224,13 +224,13 @@ func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 		left = len(todo)
 		todo = slices.DeleteFunc(todo, func(e catalogEntry) bool {
 			if causes[e] = r.restoreProgram(ctx, source, e); causes[e] == nil {
-				r.note(e.object(), nil)
+				r.report.note(e.object(), nil)
 			}
 			return causes[e] == nil
 		})
 	}
 	for _, e := range todo {
-		r.reject(e.object(), causes[e].Error())
+		r.report.reject(e.object(), causes[e].Error())
 	}
 	return r.listChangedDefiners(ctx, schema)
 }

@@ -192,7 +192,7 @@ func (c Cutover) CreateTables(ctx context.Context) error {
 	if !c.wantsOwnSchema() || !c.Target.Postgres {
 		return nil
 	}
-	r := &cutoverRun{Cutover: c}
+	r := newRun(c)
 	defer r.close()
 	if err := r.openSession(ctx); err != nil {
 		return err
@@ -312,7 +312,7 @@ func (s *restorer) createMissing(ctx context.Context) error {
 			return err
 		}
 		if s.causes[e.entryKey] == nil {
-			s.note(e.object(), nil)
+			s.report.note(e.object(), nil)
 		}
 	}
 	return nil
@@ -323,11 +323,11 @@ func (s *restorer) listDifferences(ctx context.Context) error {
 		switch present, cause := s.target.byKey[e.entryKey], s.causes[e.root().entryKey]; {
 		case s.isSame(ctx, e, present) && (!e.isReplaceable() || cause == nil):
 		case cause != nil && present == nil:
-			s.reject(e.object(), "the target has refused it: "+cause.Error())
+			s.report.reject(e.object(), "the target has refused it: "+cause.Error())
 		case cause != nil:
-			s.reject(e.object(), "its definition differs, and cannot be replaced: "+cause.Error())
+			s.report.reject(e.object(), "its definition differs, and cannot be replaced: "+cause.Error())
 		default:
-			s.reject(e.object(), "its definition differs; compare the outputs of pg_dump --schema-only")
+			s.report.reject(e.object(), "its definition differs; compare the outputs of pg_dump --schema-only")
 		}
 	}
 	return nil
@@ -340,7 +340,7 @@ func (s *restorer) copyPositions(ctx context.Context) error {
 	}
 	for _, q := range s.sequences {
 		if key := (entryKey{kind: "SEQUENCE", schema: q.schema, tag: q.name}); s.has[key] && s.source.byKey[key] != nil {
-			s.note(SchemaObject{Kind: "counter", Name: q.schema + "." + q.name},
+			s.report.note(SchemaObject{Kind: "counter", Name: q.schema + "." + q.name},
 				s.copyPosition(ctx, q, s.Target.identifier(q.schema, q.name)))
 		}
 	}
@@ -361,7 +361,7 @@ func (s *restorer) moveAllLargeObjects(ctx context.Context) error {
 		return s.eachCopy(ctx, s.copies, s.moveLargeObjects)
 	}
 	if err := s.copyOtherLargeObjects(ctx); err != nil {
-		s.reject(SchemaObject{Kind: "large objects", Name: "pg_largeobject"}, err.Error())
+		s.report.reject(SchemaObject{Kind: "large objects", Name: "pg_largeobject"}, err.Error())
 	}
 	return ctx.Err()
 }

@@ -50,7 +50,7 @@ func (s *restorer) redefineView(ctx context.Context, e *dumpEntry) bool {
 		return false
 	}
 	s.changed = true
-	s.note(e.object(), nil)
+	s.report.note(e.object(), nil)
 	return true
 }
 
@@ -158,7 +158,7 @@ func (s *restorer) replace(ctx context.Context, root *dumpEntry, affected []*dum
 	}
 	for _, e := range created {
 		s.has[e.entryKey] = true
-		s.note(e.object(), nil)
+		s.report.note(e.object(), nil)
 	}
 	return nil
 }

@@ -179,7 +179,7 @@ func (r *cutoverRun) moveLoneSequences(ctx context.Context) {
 			_ = r.exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+r.Target.identifier(places[0]))
 		}
 		r.moveSequence(ctx, s, r.Target.identifier(places[0], s.name))
-		r.objects[len(r.objects)-1].Failed = false
+		r.report.objects[len(r.report.objects)-1].Failed = false
 	}
 }
 
@@ -194,9 +194,9 @@ func (r *cutoverRun) moveSequence(ctx context.Context, s *sourceSequence, name s
 		s.copy, err = name, r.copyPosition(ctx, s, name)
 	}
 	if !r.Target.Postgres && unsupportedDDL(err) {
-		r.leave(o, "MySQL has no sequences")
+		r.report.leave(o, "MySQL has no sequences")
 	} else {
-		r.note(o, err)
+		r.report.note(o, err)
 	}
 }
 
@@ -241,17 +241,18 @@ func (r *cutoverRun) moveCounters(ctx context.Context, t *cutoverTable) error {
 		s := cmp.Or(r.sequences.usedBy(d.Default), r.sequences.named(from.sequence))
 		switch o := t.object("counter", d.Name); {
 		case s == nil && r.Source.Postgres:
-			r.note(o, fmt.Errorf("cannot find the sequence of %s; name it with its schema in the default", d.Default))
+			r.report.note(o, fmt.Errorf("cannot find the sequence of %s; name it with its schema in the default", d.Default))
 		case r.Target.Postgres:
-			r.note(o, r.movePostgresCounter(ctx, t, s, from, to))
+			r.report.note(o, r.movePostgresCounter(ctx, t, s, from, to))
 		default:
-			r.note(o, r.moveMySQLCounter(ctx, t, s))
+			r.report.note(o, r.moveMySQLCounter(ctx, t, s))
 		}
 		if from.extra == "a" && to.extra != "a" { // the sink could no longer write the column
-			r.remark(t.object("generated always", d.Name), "the copy generates values by default, but accepts given ones")
+			r.report.remark(t.object("generated always", d.Name), "the copy generates values by default, but accepts given ones")
 		}
 		if s != nil && !r.Target.Postgres && (s.owner == "" || !strings.HasPrefix(s.options, "INCREMENT BY 1 ")) {
-			r.leave(t.object("use of sequence", d.Name), "the column has its own counter with steps of 1 in place of "+s.name)
+			r.report.leave(t.object("use of sequence", d.Name),
+				"the column has its own counter with steps of 1 in place of "+s.name)
 		}
 	}
 	return nil

@@ -184,7 +184,8 @@ func (r *cutoverRun) compareEnvironment(ctx context.Context) error {
 		return err
 	}
 	if difference != "" {
-		r.leave(SchemaObject{Kind: "locale", Name: source.database}, difference+"; only a new database can get another one")
+		r.report.leave(SchemaObject{Kind: "locale", Name: source.database},
+			difference+"; only a new database can get another one")
 	}
 	for _, k := range differingSettings(source, target) {
 		if err := (settingsMover{r, source, target}).move(ctx, k); err != nil {
@@ -211,20 +212,20 @@ func (m settingsMover) move(ctx context.Context, k settingKey) error {
 	hasMovedSchemas := k.name == "search_path" && len(m.targetPath) > 0
 	switch {
 	case !k.changesAnswers():
-		m.remark(o, "only the source has this value; set it if the application needs it")
+		m.report.remark(o, "only the source has this value; set it if the application needs it")
 	case !m.target.roles[k.role]:
-		m.leave(o, "the target lacks the role; create it, and "+advice)
+		m.report.leave(o, "the target lacks the role; create it, and "+advice)
 	case hasMovedSchemas && m.target.own[k] != "": // the user has adapted it
 	case hasMovedSchemas:
-		m.leave(o, "the source has "+value+"; set it with the target's names of these schemas")
+		m.report.leave(o, "the source has "+value+"; set it with the target's names of these schemas")
 	case !m.Application || m.target.own[k] != "" || value == "":
-		m.leave(o, "it differs, and can change the results of queries; "+advice)
+		m.report.leave(o, "it differs, and can change the results of queries; "+advice)
 	default:
 		_, err := m.Target.tryScript(ctx, nil, statement+" SELECT")
 		if err != nil {
-			m.leave(o, "the target has refused it; "+advice)
+			m.report.leave(o, "the target has refused it; "+advice)
 		} else if !m.Live {
-			m.note(o, m.runScript(ctx, statement))
+			m.report.note(o, m.runScript(ctx, statement))
 		}
 	}
 	return ctx.Err()
@@ -290,9 +291,9 @@ func (r *cutoverRun) compareMySQLSettings(ctx context.Context) error {
 	}
 	names := []string{"time_zone", "div_precision_increment", "default_week_format", "lc_time_names", "sql_mode"}
 	for i, name := range names {
-		k, list := settingKey{name: name}, r.leave
+		k, list := settingKey{name: name}, r.report.leave
 		if name == "sql_mode" { // each version has another default, and most frameworks set their own
-			list = r.remark
+			list = r.report.remark
 		}
 		if !k.sameValue(want[0][i], have[0][i]) {
 			list(k.object(), fmt.Sprintf("the source's server has '%s', and the target's '%s'; set it there, or in the "+

@@ -22,11 +22,12 @@ func (c Cutover) Run(ctx context.Context, live, original bool) ([]SchemaObject, 
 // moveBack lets the counters of the application's former database continue after those of the
 // source, and compares both catalogs. The tables keep their definitions, apart from migrations.
 func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
-	r := &cutoverRun{Cutover: c, returns: true}
+	r := newRun(c)
+	r.returns = true
 	defer r.close()
 	for _, step := range []func(context.Context) error{r.mergeMigrations, r.open, r.readSource, r.moveSequences} {
 		if err := step(ctx); err != nil {
-			return r.objects, err
+			return r.report.objects, err
 		}
 	}
 	for _, t := range r.copies {
@@ -34,14 +35,14 @@ func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
 			r.moveUsedSequences, r.moveCounters, r.moveLargeObjects,
 		} {
 			if err := step(ctx, t); err != nil {
-				return r.objects, fmt.Errorf("table %s: %w", t.sourceName(), err)
+				return r.report.objects, fmt.Errorf("table %s: %w", t.sourceName(), err)
 			}
 		}
 	}
 	r.compareLargeObjects(ctx)
 	err := r.compareCatalogs(ctx)
-	r.listRejected()
-	return r.objects, cmp.Or(err, ctx.Err())
+	r.report.listRejected()
+	return r.report.objects, cmp.Or(err, ctx.Err())
 }
 
 // pgUsedSequences returns the columns of a table whose defaults use a sequence, with that sequence.
@@ -66,7 +67,7 @@ func (r *cutoverRun) moveUsedSequences(ctx context.Context, t *cutoverTable) err
 		to.sequence = rows[at][1] // otherwise moveCounters would create one
 		if s := r.sequences.usedBy(d.Default); s != nil {
 			if err := r.copyPosition(ctx, s, to.sequence); err != nil {
-				r.note(t.object("counter", d.Name), err)
+				r.report.note(t.object("counter", d.Name), err)
 			}
 		}
 	}

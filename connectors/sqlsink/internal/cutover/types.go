@@ -46,7 +46,7 @@ func (r *cutoverRun) restoreTypes(ctx context.Context, t *cutoverTable) error {
 		}
 		if to.unconverted = err; err == nil {
 			to.declared, to.collation, to.hasDefault = from.declared, from.collation, false
-			r.note(t.object("type", from.name), nil)
+			r.report.note(t.object("type", from.name), nil)
 		}
 	}
 	return nil
