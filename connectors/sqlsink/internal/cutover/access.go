@@ -143,10 +143,10 @@ var dynamicSQL = regexp.MustCompile(`(?i)\bPREPARE\s+\S+\s+FROM\b|\bEXECUTE\s+IM
 // grants there. But if it builds statements, only its definer's privileges limit its later callers.
 func (r *cutoverRun) listChangedDefiners(ctx context.Context, schema string) error {
 	var user string
-	if err := r.conn.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
+	if err := r.session.conn.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
 		return err
 	}
-	present, err := r.Target.texts(ctx, mysqlDefiners, r.home, r.home)
+	present, err := r.Target.texts(ctx, mysqlDefiners, r.session.home, r.session.home)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (d *Pool) identifiers(names []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// literal quotes a text for the session of a cutoverRun.
+// literal quotes a text for a ddlSession.
 func (d *Pool) literal(text string) string {
 	quoted := "'" + strings.NewReplacer(`'`, `''`, `\`, `\\`).Replace(text) + "'"
 	if d.Postgres {

@@ -24,8 +24,8 @@ const (
 // columns whose values do not fit their chosen type. It changes nothing.
 func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err error) {
 	r := newRun(c)
-	defer r.close()
-	if err := r.openSession(ctx); err != nil {
+	defer r.session.close()
+	if err := r.session.open(ctx); err != nil {
 		return nil, err
 	}
 	if c.Installed {
@@ -102,8 +102,8 @@ func (r *cutoverRun) checkPostgres(ctx context.Context) (found []connectors.Find
 		if e.kind != "EXTENSION" && e.kind != "SCHEMA" || s.has[e.entryKey] {
 			continue
 		}
-		refusal := r.runScript(ctx, "BEGIN; "+scriptOf(s.lacking(nil, e)))
-		if err := r.runScript(ctx, "ROLLBACK"); err != nil {
+		refusal := r.session.runScript(ctx, "BEGIN; "+scriptOf(s.lacking(nil, e)))
+		if err := r.session.runScript(ctx, "ROLLBACK"); err != nil {
 			return found, err
 		}
 		if refusal != nil {
@@ -131,7 +131,7 @@ func (r *cutoverRun) checkPostgres(ctx context.Context) (found []connectors.Find
 // entries.
 func (r *cutoverRun) grantFor(ctx context.Context, e *dumpEntry) string {
 	var user string
-	if e.kind != "SCHEMA" || r.conn.QueryRowContext(ctx, "SELECT current_user").Scan(&user) != nil {
+	if e.kind != "SCHEMA" || r.session.conn.QueryRowContext(ctx, "SELECT current_user").Scan(&user) != nil {
 		return ""
 	}
 	return " ALTER SCHEMA " + r.Target.identifier(e.tag) + " OWNER TO " + r.Target.identifier(user) + ";"
@@ -156,7 +156,7 @@ func (r *cutoverRun) checkValues(ctx context.Context, t CopiedTable, c *record.C
 	f := connectors.Finding{Code: connectors.CodeTableNotWritable, Table: table}
 	column, choose := table+"."+c.Name, "Choose another type with --type or types."
 	const probe = probeName
-	if err := r.runScript(ctx, "CREATE TEMPORARY TABLE "+probe+" (v "+typ+")"); err != nil {
+	if err := r.session.runScript(ctx, "CREATE TEMPORARY TABLE "+probe+" (v "+typ+")"); err != nil {
 		f.Message = fmt.Sprintf("The target has no type %s for %s: %v.", typ, column, err)
 		f.Fix = choose + " Or create the type in the target."
 		return []connectors.Finding{f}, ctx.Err()
@@ -167,10 +167,10 @@ func (r *cutoverRun) checkValues(ctx context.Context, t CopiedTable, c *record.C
 		values, err = r.sample(ctx, t, c)
 	}
 	for i := 0; refusal == nil && i < len(values); i += 10 { // MySQL limits the size of a statement
-		refusal = r.runScript(ctx,
+		refusal = r.session.runScript(ctx,
 			"INSERT INTO "+probe+" VALUES ("+strings.Join(values[i:min(i+10, len(values))], "),(")+")")
 	}
-	if drop := r.runScript(ctx, "DROP TABLE "+probe); err != nil || drop != nil || refusal == nil {
+	if drop := r.session.runScript(ctx, "DROP TABLE "+probe); err != nil || drop != nil || refusal == nil {
 		return nil, cmp.Or(err, drop)
 	}
 	f.Message = fmt.Sprintf("Some values of %s do not fit %s.", column, strings.TrimPrefix(typ, "pg_catalog."))

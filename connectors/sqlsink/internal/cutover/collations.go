@@ -48,13 +48,13 @@ func (r *cutoverRun) moveCollations(ctx context.Context) error {
 	}
 	rows, errKnown := r.Target.texts(ctx, collation.Query)
 	want, errSource := r.Source.defaultCollations(ctx, r.schemas()...)
-	have, err := r.Target.defaultCollations(ctx, r.home)
+	have, err := r.Target.defaultCollations(ctx, r.session.home)
 	if err = cmp.Or(errKnown, errSource, err); err != nil {
 		return err
 	}
 	m := collationMover{r, collation.SetOf(rows), map[string]string{}}
 	first := want[[2]string{r.schemas()[0]}]
-	m.setDefault(ctx, r.schemas()[0], "DATABASE "+r.Target.identifier(r.home), have[[2]string{r.home}], first)
+	m.setDefault(ctx, r.schemas()[0], "DATABASE "+r.Target.identifier(r.session.home), have[[2]string{r.session.home}], first)
 	for _, schema := range r.schemas() {
 		if own := want[[2]string{schema}]; own != first {
 			r.report.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
@@ -92,7 +92,7 @@ func (m collationMover) setDefault(ctx context.Context, name, object, have, want
 	}
 	o := SchemaObject{Kind: "default collation", Name: name}
 	statement := "ALTER " + object + " DEFAULT COLLATE " + m.Target.identifier(want)
-	if err := m.exec(ctx, statement); err != nil {
+	if err := m.session.exec(ctx, statement); err != nil {
 		m.report.leave(o, fmt.Sprintf("the target has refused it (%v); have an administrator run %s;", err, statement))
 	} else {
 		m.report.note(o, nil)
@@ -107,7 +107,7 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 		return nil
 	}
 	want, errSource := r.Source.defaultCollations(ctx, r.schemas()...)
-	have, err := r.Target.defaultCollations(ctx, r.home)
+	have, err := r.Target.defaultCollations(ctx, r.session.home)
 	if err = cmp.Or(errSource, err); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 		}
 	}
 	for _, schema := range r.schemas() {
-		add("the database", want[[2]string{schema}], have[[2]string{r.home}])
+		add("the database", want[[2]string{schema}], have[[2]string{r.session.home}])
 	}
 	for _, t := range r.copies {
 		add(t.Name, want[[2]string{t.Table.Database, t.Table.Name}], have[[2]string{t.Schema, t.Name}])

@@ -70,10 +70,10 @@ func (r *cutoverRun) moveColumns(ctx context.Context, t *cutoverTable) (err erro
 		return nil
 	}
 	// MySQL refuses to modify a column of a foreign key, which a repeated cut-over does.
-	if err = r.exec(ctx, "SET foreign_key_checks=0"); err == nil {
+	if err = r.session.exec(ctx, "SET foreign_key_checks=0"); err == nil {
 		r.alterColumns(ctx, t, list)
 	}
-	return errors.Join(err, r.exec(ctx, "SET foreign_key_checks=1"))
+	return errors.Join(err, r.session.exec(ctx, "SET foreign_key_checks=1"))
 }
 
 // pgAttributes returns the columns of a table with their clauses. It spells the next value of a
@@ -226,12 +226,12 @@ func (r *cutoverRun) alterColumns(ctx context.Context, t *cutoverTable, list []c
 		for _, a := range c.attributes {
 			forms = append(forms, a.forms[0])
 		}
-		clauses = append(clauses, r.alterClause(c.column, forms))
+		clauses = append(clauses, r.session.alterClause(c.column, forms))
 	}
 	alter := "ALTER TABLE " + t.quoted + " "
 	var together error
 	if len(list) > 0 {
-		together = r.exec(ctx, alter+strings.Join(clauses, ", "))
+		together = r.session.exec(ctx, alter+strings.Join(clauses, ", "))
 	}
 	for _, c := range list {
 		var accepted []string
@@ -239,34 +239,11 @@ func (r *cutoverRun) alterColumns(ctx context.Context, t *cutoverTable, list []c
 			err := together
 			for i := 0; err != nil && !lockedDDL(together) && i < len(a.forms); i++ {
 				tried := append(slices.Clone(accepted), a.forms[i])
-				if err = r.exec(ctx, alter+r.alterClause(c.column, tried)); err == nil {
+				if err = r.session.exec(ctx, alter+r.session.alterClause(c.column, tried)); err == nil {
 					accepted = tried
 				}
 			}
 			r.report.note(a.SchemaObject, err)
 		}
 	}
-}
-
-// alterClause returns the part of ALTER TABLE that gives a column some attributes.
-func (r *cutoverRun) alterClause(c *catalogColumn, forms []string) string {
-	name := r.Target.identifier(c.name)
-	if r.Target.Postgres {
-		set := "ALTER COLUMN " + name + " SET "
-		return set + strings.Join(forms, ", "+set)
-	}
-	// MODIFY resets every attribute that it does not repeat.
-	clause := "MODIFY " + name + " " + c.declared
-	if c.collation != "" && (len(forms) == 0 || !strings.HasPrefix(forms[0], "COLLATE ")) {
-		clause += " COLLATE " + r.Target.identifier(c.collation)
-	}
-	clause += " " + strings.Join(forms, " ")
-	switch {
-	case slices.Contains(forms, "NOT NULL"):
-	case c.notNull:
-		clause += " NOT NULL"
-	default:
-		clause += " NULL"
-	}
-	return clause + " COMMENT " + r.Target.literal(c.comment)
 }

@@ -38,7 +38,7 @@ func (r *cutoverRun) readSource(ctx context.Context) (err error) {
 	r.wanted = slices.DeleteFunc(r.wanted, catalogEntry.isOwn)
 	r.places = map[string][]string{"": {""}}
 	for _, t := range r.Tables {
-		if from, to := t.Table.Database, cmp.Or(t.Schema, r.home); !slices.Contains(r.places[from], to) {
+		if from, to := t.Table.Database, cmp.Or(t.Schema, r.session.home); !slices.Contains(r.places[from], to) {
 			r.places[from] = append(r.places[from], to)
 		}
 	}
@@ -53,7 +53,7 @@ func (r *cutoverRun) readSource(ctx context.Context) (err error) {
 		if _, known := r.places[e.schema]; !known && r.Target.Postgres {
 			r.places[e.schema] = []string{e.schema}
 		} else if !known {
-			r.places[e.schema] = []string{r.home}
+			r.places[e.schema] = []string{r.session.home}
 		}
 	}
 	return nil
@@ -72,7 +72,7 @@ func (r *cutoverRun) chooseSearchPaths(ctx context.Context) error {
 		}
 	}
 	for _, t := range r.Tables {
-		add(t.Table.Database, cmp.Or(t.Schema, r.home))
+		add(t.Table.Database, cmp.Or(t.Schema, r.session.home))
 	}
 	const query = "SELECT extname, nspname FROM pg_extension JOIN pg_namespace n ON n.oid=extnamespace ORDER BY 1"
 	wanted, errSource := r.Source.texts(ctx, query)
@@ -150,7 +150,7 @@ func (r *cutoverRun) listMissing(ctx context.Context, unmatched map[catalogEntry
 	copied, mirrors, views := map[string]bool{}, map[string]*cutoverTable{}, map[string]bool{}
 	for _, t := range r.Tables {
 		copied[t.Table.Database+"."+t.Table.Name] = true
-		delete(unmatched, catalogEntry{kind: "table", schema: cmp.Or(t.Schema, r.home), name: t.Name})
+		delete(unmatched, catalogEntry{kind: "table", schema: cmp.Or(t.Schema, r.session.home), name: t.Name})
 	}
 	for _, t := range r.copies {
 		mirrors[t.sourceName()] = t
@@ -257,7 +257,7 @@ func (r *cutoverRun) compareMySQLViews(ctx context.Context, want, have catalogEn
 	case query == present:
 		return equivalent
 	}
-	return mysqlPrinter{r.conn}.compareQueries(ctx, query, present)
+	return mysqlPrinter{r.session.conn}.compareQueries(ctx, query, present)
 }
 
 // briefly returns a definition after a prefix, or nothing if it does not fit into a line.

@@ -86,7 +86,7 @@ func (r *cutoverRun) listMySQLChecks(ctx context.Context, t *cutoverTable) error
 		case isJSON && strings.HasPrefix(to.declared, "json") || slices.ContainsFunc(existing, same):
 		case isJSON && r.isOverridden(t.CopiedTable, name):
 		case isJSON && r.Application && r.Target.Postgres:
-			if err := r.convertColumn(ctx, t, to, "jsonb"); err != nil {
+			if err := r.session.convertColumn(ctx, t, to, "jsonb"); err != nil {
 				r.report.leave(t.object("type", name), "the copy has text in place of JSON: "+err.Error())
 			} else {
 				to.declared, to.hasDefault = "jsonb", false
@@ -113,7 +113,7 @@ func (r *cutoverRun) renameKey(ctx context.Context, t *cutoverTable) error {
 	const query = "SELECT conname FROM pg_constraint WHERE conrelid=to_regclass($1) AND contype='p'"
 	rows, err := r.Target.texts(ctx, query, t.quoted)
 	if name := t.Definition.Indexes[at].Name; len(rows) > 0 && rows[0][0] != name {
-		r.report.note(t.object("key name", name), r.exec(ctx, "ALTER TABLE "+t.quoted+" RENAME CONSTRAINT "+
+		r.report.note(t.object("key name", name), r.session.exec(ctx, "ALTER TABLE "+t.quoted+" RENAME CONSTRAINT "+
 			r.Target.identifier(rows[0][0])+" TO "+r.Target.identifier(name)))
 	}
 	return err
@@ -121,7 +121,7 @@ func (r *cutoverRun) renameKey(ctx context.Context, t *cutoverTable) error {
 
 func (r *cutoverRun) addConstraint(ctx context.Context, t *cutoverTable, name, definition string) error {
 	add := "ALTER TABLE " + t.quoted + " ADD CONSTRAINT "
-	return r.exec(ctx, add+r.Target.identifier(name)+" "+definition,
+	return r.session.exec(ctx, add+r.Target.identifier(name)+" "+definition,
 		add+r.Target.identifier(spareName(t, name, definition))+" "+definition)
 }
 
@@ -146,7 +146,7 @@ func (r *cutoverRun) widenKeys(ctx context.Context) error {
 	}
 	for t, column, wider := r.narrowKey(); t != nil; t, column, wider = r.narrowKey() {
 		column.declared = wider
-		if err := r.exec(ctx, "ALTER TABLE "+t.quoted+" "+r.alterClause(column, nil)); err != nil {
+		if err := r.session.exec(ctx, "ALTER TABLE "+t.quoted+" "+r.session.alterClause(column, nil)); err != nil {
 			return fmt.Errorf("cannot change column %s of %s for its foreign key: %w", column.name, t.quoted, err)
 		}
 	}

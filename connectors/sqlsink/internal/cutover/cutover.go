@@ -6,14 +6,8 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/go-sql-driver/mysql"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -78,7 +72,7 @@ func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
 		return nil, nil
 	}
 	r := newRun(c)
-	defer r.close()
+	defer r.session.close()
 	if err := r.open(ctx); err != nil {
 		return nil, err
 	}
@@ -94,7 +88,7 @@ func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
 // Then it lists the differences of both catalogs. Writes to the source must have stopped.
 func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
-	defer r.close()
+	defer r.session.close()
 	if err := r.open(ctx); err != nil {
 		return nil, err
 	}
@@ -163,35 +157,14 @@ func (*cutoverRun) eachCopy(ctx context.Context, list []*cutoverTable,
 	return nil
 }
 
-// Without these modes, ALTER TABLE would replace NULL by a default, and renumber a row with the id
-// 0.
-const mysqlMode = "STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES"
-
-// openSession opens the target's session for DDL.
-func (r *cutoverRun) openSession(ctx context.Context) (err error) {
-	if r.conn, err = r.Target.Conn(ctx); err != nil {
-		return err
-	}
-	settings := "SET lock_wait_timeout=30, sql_mode='" + mysqlMode + "'"
-	query, home := "SELECT DATABASE()", sql.NullString{}
-	if r.Target.Postgres {
-		settings, query = "SET lock_timeout='30s'; SET statement_timeout=0", "SELECT current_schema()"
-	}
-	if err := errors.Join(r.exec(ctx, settings), r.conn.QueryRowContext(ctx, query).Scan(&home)); err != nil {
-		return err
-	}
-	r.home = home.String
-	return nil
-}
-
 // open opens the session, and reads the columns of all tables and their copies.
 func (r *cutoverRun) open(ctx context.Context) (err error) {
-	if err := r.openSession(ctx); err != nil {
+	if err := r.session.open(ctx); err != nil {
 		return err
 	}
 	for _, given := range r.Tables {
 		t := &cutoverTable{CopiedTable: given}
-		t.Schema = cmp.Or(t.Schema, r.home)
+		t.Schema = cmp.Or(t.Schema, r.session.home)
 		t.quoted = r.Target.identifier(t.Schema, t.Name)
 		if t.source, err = r.catalogColumns(ctx, r.Source, t.Table.Database, t.Table.Name); err != nil {
 			return err
@@ -207,47 +180,4 @@ func (r *cutoverRun) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// close discards the session, so that its settings do not return to the pool.
-func (r *cutoverRun) close() {
-	if r.conn != nil {
-		_ = r.conn.Raw(func(any) error { return driver.ErrBadConn })
-	}
-}
-
 func (r *cutoverRun) sameDialect() bool { return r.Source.Postgres == r.Target.Postgres }
-
-// exec runs statements until one succeeds, and otherwise returns the first error.
-func (r *cutoverRun) exec(ctx context.Context, alternatives ...string) (first error) {
-	for _, statement := range alternatives {
-		_, err := r.conn.ExecContext(ctx, statement)
-		if err == nil {
-			return nil
-		}
-		first = cmp.Or(first, err)
-	}
-	return first
-}
-
-// unsupportedDDL reports whether the target lacks a function, type or feature, so that a
-// repetition cannot help.
-func unsupportedDDL(err error) bool {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		// Class 22 is a bad literal, and class 42 an unknown or mismatched object, except for a
-		// missing privilege.
-		return strings.HasPrefix(e.Code, "22") || strings.HasPrefix(e.Code, "42") && e.Code != "42501" ||
-			e.Code == "0A000" || e.Code == "3F000"
-	}
-	e, ok := errors.AsType[*mysql.MySQLError](err)
-	// Syntax, a key that is too long, an unknown collation, and types or values that defaults
-	// and keys cannot have.
-	return ok && slices.Contains([]uint16{1064, 1067, 1071, 1101, 1170, 1252, 1273, 1901, 3152, 3770}, e.Number)
-}
-
-// lockedDDL reports whether a statement has waited too long for its table.
-func lockedDDL(err error) bool {
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return e.Code == "55P03"
-	}
-	e, ok := errors.AsType[*mysql.MySQLError](err)
-	return ok && e.Number == 1205
-}

@@ -133,7 +133,7 @@ func (c clauseComparer) same(ctx context.Context, t *cutoverTable, want, have cl
 	if c.Target.Postgres {
 		return pgPrinter{c.Target, c.targetPath}.same(ctx, t.quoted, a, b)
 	}
-	return mysqlPrinter{c.conn}.same(ctx, t.quoted, a, b)
+	return mysqlPrinter{c.session.conn}.same(ctx, t.quoted, a, b)
 }
 
 // sameAcrossEngines reports whether a default of MySQL and one of MariaDB are the same constant, or

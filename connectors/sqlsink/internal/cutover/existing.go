@@ -64,8 +64,8 @@ func (c Cutover) ChangesEngine(ctx context.Context) (bool, error) {
 // ExistingCopies describes the copies that the target has. It changes nothing.
 func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err error) {
 	r := newRun(c)
-	defer r.close()
-	if err := r.openSession(ctx); err != nil {
+	defer r.session.close()
+	if err := r.session.open(ctx); err != nil {
 		return nil, err
 	}
 	columns, spellings := map[[2]string][][]string{}, map[[2]string]string{}
@@ -80,7 +80,7 @@ func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err e
 		}
 	}
 	for _, t := range c.Tables {
-		id := [2]string{cmp.Or(t.Schema, r.home), t.Name}
+		id := [2]string{cmp.Or(t.Schema, r.session.home), t.Name}
 		if columns[id] == nil {
 			id[1] = spellings[[2]string{id[0], strings.ToLower(t.Name)}]
 		}
@@ -94,7 +94,7 @@ func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err e
 // targetSchemas returns the target's schemas that have a copy.
 func (r *cutoverRun) targetSchemas() (list []string) {
 	for _, t := range r.Tables {
-		list = append(list, cmp.Or(t.Schema, r.home))
+		list = append(list, cmp.Or(t.Schema, r.session.home))
 	}
 	slices.Sort(list)
 	return slices.Compact(list)

@@ -65,13 +65,13 @@ func (c Cutover) Follow(ctx context.Context) (done []string, err error) {
 	if err != nil || len(statements) == 0 {
 		return nil, err
 	}
-	r := newRun(c)
-	defer r.close()
-	if err := r.openSession(ctx); err != nil {
+	session := &ddlSession{target: c.Target}
+	defer session.close()
+	if err := session.open(ctx); err != nil {
 		return nil, err
 	}
 	for _, statement := range statements {
-		if failure := r.runScript(ctx, statement); failure != nil {
+		if failure := session.runScript(ctx, statement); failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s: %w", statement, failure))
 		} else {
 			done = append(done, statement)

@@ -78,7 +78,7 @@ func (r *cutoverRun) listRoles(fixes, noted map[string][]string) {
 func (r *cutoverRun) namesInTarget() func(kind, name string) string {
 	copies := map[string]string{}
 	for _, t := range r.Tables {
-		copies[t.Table.Database+"."+t.Table.Name] = cmp.Or(t.Schema, r.home) + "." + t.Name
+		copies[t.Table.Database+"."+t.Table.Name] = cmp.Or(t.Schema, r.session.home) + "." + t.Name
 	}
 	return func(kind, name string) string {
 		name = strings.ReplaceAll(name, `"`, "")
@@ -145,7 +145,7 @@ func (a accessAudit) auditObjects(ctx context.Context) error {
 	if err == nil && a.wantsOwnSchema() && slices.ContainsFunc(wider, isUngranted) {
 		for _, e := range wider {
 			if isUngranted(e) {
-				_ = a.runScript(ctx, e.revocation(a.Target)) // the second comparison finds each failure
+				_ = a.session.runScript(ctx, e.revocation(a.Target)) // the second comparison finds each failure
 			}
 		}
 		wider, closed, err = a.compareGrants(ctx)
@@ -264,7 +264,7 @@ WHERE rolname=$1 AND relrowsecurity AND has_any_column_privilege(r.oid, c.oid, '
 // auditOwner lists the tables whose policies bind the target's user only at the source.
 func (a accessAudit) auditOwner(ctx context.Context) error {
 	var user string
-	if err := a.conn.QueryRowContext(ctx, "SELECT current_user").Scan(&user); err != nil {
+	if err := a.session.conn.QueryRowContext(ctx, "SELECT current_user").Scan(&user); err != nil {
 		return err
 	}
 	wanted, errSource := a.Source.texts(ctx, pgPoliciesBind, user)

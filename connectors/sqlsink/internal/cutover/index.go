@@ -206,9 +206,9 @@ func (r *cutoverRun) dropOutdated(ctx context.Context, t *cutoverTable, existing
 
 func (r *cutoverRun) dropIndex(ctx context.Context, t *cutoverTable, name string) error {
 	if r.Target.Postgres {
-		return r.exec(ctx, "DROP INDEX CONCURRENTLY "+r.Target.identifier(t.Schema, name))
+		return r.session.exec(ctx, "DROP INDEX CONCURRENTLY "+r.Target.identifier(t.Schema, name))
 	}
-	return r.exec(ctx, "ALTER TABLE "+t.quoted+" DROP INDEX "+r.Target.identifier(name))
+	return r.session.exec(ctx, "ALTER TABLE "+t.quoted+" DROP INDEX "+r.Target.identifier(name))
 }
 
 // indexStatement creates an index. PostgreSQL needs a second statement for its comment.
@@ -218,8 +218,8 @@ type indexStatement struct{ create, comment string }
 // may have kept an invalid index.
 func (r *cutoverRun) createIndex(ctx context.Context, statements []indexStatement) (err error) {
 	for _, statement := range statements {
-		if err = r.exec(ctx, statement.create); err == nil && statement.comment != "" {
-			return r.exec(ctx, statement.comment)
+		if err = r.session.exec(ctx, statement.create); err == nil && statement.comment != "" {
+			return r.session.exec(ctx, statement.comment)
 		}
 		if err == nil || r.Target.Postgres && !unsupportedDDL(err) {
 			break

@@ -16,7 +16,7 @@ type installedSchema struct{ *cutoverRun }
 
 func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
-	defer r.close()
+	defer r.session.close()
 	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
 	for _, step := range []func(context.Context) error{
 		r.open, r.readSource, counters.move, s.listObjects, s.listOrphans, r.compareCollations, r.compareEnvironment,

@@ -63,14 +63,15 @@ func (s installedSchema) hasOtherMigrations(ctx context.Context, t CopiedTable) 
 		slices.SortFunc(rows, slices.Compare)
 		return rows
 	}
-	from, to := read(s.Source, t.Table.Database, t.Table.Name), read(s.Target, cmp.Or(t.Schema, s.home), t.Name)
+	from, to := read(s.Source, t.Table.Database, t.Table.Name), read(s.Target, cmp.Or(t.Schema, s.session.home), t.Name)
 	return len(from) > 0 && len(to) > 0 && !slices.EqualFunc(from, to, slices.Equal)
 }
 
 // checkHiddenTriggers warns if MySQL hides the triggers that would run for the copied rows.
 func (s installedSchema) checkHiddenTriggers(ctx context.Context) []connectors.Finding {
 	rows, _ := s.Target.texts(ctx, `SELECT 1 FROM information_schema.user_privileges WHERE privilege_type='TRIGGER' UNION
-SELECT 1 FROM information_schema.schema_privileges WHERE privilege_type='TRIGGER' AND ? LIKE table_schema`, s.home)
+SELECT 1 FROM information_schema.schema_privileges WHERE privilege_type='TRIGGER' AND ? LIKE table_schema`,
+		s.session.home)
 	if len(rows) > 0 {
 		return nil
 	}

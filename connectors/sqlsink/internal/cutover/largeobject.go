@@ -89,7 +89,7 @@ func (r *cutoverRun) copyOtherLargeObjects(ctx context.Context) error {
 
 // copyLargeObject uses a transaction, so that an interrupted cut-over leaves no partial object.
 func (r *cutoverRun) copyLargeObject(ctx context.Context, id int64) error {
-	tx, err := r.conn.BeginTx(ctx, nil)
+	tx, err := r.session.conn.BeginTx(ctx, nil)
 	if err != nil {
 		return err
 	}

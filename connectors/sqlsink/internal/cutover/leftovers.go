@@ -49,7 +49,7 @@ func (l leftovers) reviewColumns(ctx context.Context, t *cutoverTable) error {
 			change = " SET DEFAULT NULL"
 		}
 		l.report.note(t.object("default", d.Name),
-			l.exec(ctx, "ALTER TABLE "+t.quoted+" ALTER "+l.Target.identifier(to.name)+change))
+			l.session.exec(ctx, "ALTER TABLE "+t.quoted+" ALTER "+l.Target.identifier(to.name)+change))
 	}
 	return err
 }
@@ -71,7 +71,7 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 				return false
 			}
 			if !l.Target.Postgres { // compareClauses compares the checks of one name
-				return want.name == name || mysqlPrinter{l.conn}.same(ctx, t.quoted, want.text, text)
+				return want.name == name || mysqlPrinter{l.session.conn}.same(ctx, t.quoted, want.text, text)
 			}
 			if translated := l.translateCheck(t, want.text); translated != "" && l.Application {
 				return pgPrinter{server: l.Target}.same(ctx, t.quoted, translated, text)
@@ -91,7 +91,7 @@ func (r *cutoverRun) sameCheck(ctx context.Context, t *cutoverTable, want, have 
 	if r.Target.Postgres {
 		return pgPrinter{server: r.Target}.same(ctx, t.quoted, r.translateCheck(t, want), have)
 	}
-	return mysqlPrinter{r.conn}.same(ctx, t.quoted, want, have)
+	return mysqlPrinter{r.session.conn}.same(ctx, t.quoted, want, have)
 }
 
 func (l leftovers) reviewUniqueIndexes(ctx context.Context, t *cutoverTable) error {

@@ -93,7 +93,7 @@ func (f viewFiller) refresh(ctx context.Context, quoted string) error {
 				"WHERE " + name + " NOT IN (SELECT name FROM pg_settings WHERE context<>'user'); ")
 		}
 	}
-	return f.runScript(ctx, script.String()+"REFRESH MATERIALIZED VIEW "+quoted)
+	return f.session.runScript(ctx, script.String()+"REFRESH MATERIALIZED VIEW "+quoted)
 }
 
 // refreshOwnViews refreshes the materialized views that read the copies of another engine's tables.

@@ -44,8 +44,8 @@ type migrator struct {
 func (c Cutover) withMigrator(ctx context.Context, f func(*migrator) error) (err error) {
 	m := &migrator{run: newRun(c), places: migration.Places{}, copied: map[string]bool{}}
 	m.runner.DB, m.runner.Postgres = m, c.Target.Postgres
-	defer m.run.close()
-	if err := m.run.openSession(ctx); err != nil {
+	defer m.run.session.close()
+	if err := m.run.session.open(ctx); err != nil {
 		return err
 	}
 	m.source, err = c.Source.Conn(ctx)
@@ -71,13 +71,13 @@ func (m *migrator) setSessions(ctx context.Context) error {
 	}
 	_, err := m.source.ExecContext(ctx, source)
 	if r.Target.Postgres { // rows that change their partition fire the same triggers as the sink's
-		m.runner.ChecksForeignKeys = r.exec(ctx, "SET session_replication_role=replica") != nil
+		m.runner.ChecksForeignKeys = r.session.exec(ctx, "SET session_replication_role=replica") != nil
 	}
-	return cmp.Or(err, r.exec(ctx, target))
+	return cmp.Or(err, r.session.exec(ctx, target))
 }
 
 func (m *migrator) nameOf(t CopiedTable) migration.Name {
-	return migration.Name{Schema: cmp.Or(t.Schema, m.run.home), Table: t.Name}
+	return migration.Name{Schema: cmp.Or(t.Schema, m.run.session.home), Table: t.Name}
 }
 
 func (m *migrator) findTables(ctx context.Context) (err error) {
@@ -145,7 +145,7 @@ func (m *migrator) isInScope(p *migration.Part) bool {
 
 // ReadTarget implements migration.Database.
 func (m *migrator) ReadTarget(ctx context.Context) (migration.Schema, error) {
-	parts, err := m.read(ctx, m.run.conn, m.run.home, nil)
+	parts, err := m.read(ctx, m.run.session.conn, m.run.session.home, nil)
 	m.targetTables = migration.Tables(parts)
 	return migration.NewSchema(parts, m.isInScope), err
 }
@@ -154,7 +154,7 @@ func (m *migrator) ReadTarget(ctx context.Context) (migration.Schema, error) {
 func (m *migrator) Exec(ctx context.Context, statements []string) (err error) {
 	r := m.run
 	if r.Target.Postgres { // the bodies of functions may have unqualified names
-		return r.runScript(ctx, "SET LOCAL search_path TO DEFAULT;\n"+strings.Join(statements, ";\n"))
+		return r.session.runScript(ctx, "SET LOCAL search_path TO DEFAULT;\n"+strings.Join(statements, ";\n"))
 	}
 	for i := 0; err == nil && i < len(statements); i++ {
 		if program, ok := strings.CutPrefix(statements[i], migration.ProgramPrefix); ok {
@@ -162,7 +162,7 @@ func (m *migrator) Exec(ctx context.Context, statements []string) (err error) {
 			e := catalogEntry{kind: strings.ToLower(kind), schema: r.Tables[0].Table.Database, name: name}
 			err = r.restoreProgram(ctx, m.source, e)
 		} else {
-			err = r.exec(ctx, statements[i])
+			err = r.session.exec(ctx, statements[i])
 		}
 	}
 	return err
@@ -295,7 +295,7 @@ func (m *migrator) sourceLabel(key migration.Key) string {
 			return key.Label()
 		}
 	}
-	if name, ok := strings.CutPrefix(key.Label(), m.run.home+"."); ok && !m.run.Target.Postgres {
+	if name, ok := strings.CutPrefix(key.Label(), m.run.session.home+"."); ok && !m.run.Target.Postgres {
 		return m.run.Tables[0].Table.Database + "." + name
 	}
 	return key.Label()
@@ -343,7 +343,7 @@ func (m *migrator) giveToOwner(ctx context.Context) error {
 	if !m.run.Target.Postgres || !m.runner.Base.Migrated {
 		return nil
 	}
-	rows, err := scanTexts(m.run.conn.QueryContext(ctx, pgOwners))
+	rows, err := scanTexts(m.run.session.conn.QueryContext(ctx, pgOwners))
 	objects, owners := m.runner.Created, map[string]bool{}
 	for _, v := range rows {
 		isNew := slices.ContainsFunc(m.records, func(c migration.Copy) bool { return c.Created && c.Table == v[2] })
@@ -355,7 +355,7 @@ func (m *migrator) giveToOwner(ctx context.Context) error {
 	}
 	for owner, isOther := range owners {
 		for i := 0; isOther && len(owners) == 1 && i < len(objects); i++ {
-			_ = m.run.exec(ctx, "ALTER "+objects[i]+" OWNER TO "+owner) // a column's sequence follows its table
+			_ = m.run.session.exec(ctx, "ALTER "+objects[i]+" OWNER TO "+owner) // a column's sequence follows its table
 		}
 	}
 	return err

@@ -65,7 +65,7 @@ func (d *Pool) grantsByUser(ctx context.Context, schema string, withOwn bool) (m
 
 // listWiderMySQLGrants compares the direct grants of users and roles.
 func (r *cutoverRun) listWiderMySQLGrants(ctx context.Context) error {
-	present, err := r.Target.grantsByUser(ctx, r.home, false)
+	present, err := r.Target.grantsByUser(ctx, r.session.home, false)
 	fixes, noted := map[string][]string{}, map[string][]string{}
 	for _, schema := range r.schemas() {
 		wanted, errSource := r.Source.grantsByUser(ctx, schema, true)

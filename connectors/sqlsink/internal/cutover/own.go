@@ -35,7 +35,7 @@ func (r *cutoverRun) whyNotVerbatim() string {
 	for _, t := range r.Tables {
 		name, moved := t.Table.Database+"."+t.Table.Name, t.Table.Database != r.Tables[0].Table.Database
 		if r.Target.Postgres {
-			moved = t.Schema != t.Table.Database && (t.Schema != "" || r.home != t.Table.Database)
+			moved = t.Schema != t.Table.Database && (t.Schema != "" || r.session.home != t.Table.Database)
 		}
 		switch {
 		case t.Reshaped != "":
@@ -72,7 +72,7 @@ func (r *cutoverRun) hasOneEngine(ctx context.Context) (bool, error) {
 func (r *cutoverRun) translateAndReview(ctx context.Context) error {
 	if len(r.targetPath) > 0 { // the source's expressions omit the schema of their types
 		const set = "SELECT set_config('search_path', concat_ws(', ', $1, nullif(current_setting('search_path'), '')), false)"
-		if _, err := r.conn.ExecContext(ctx, set, r.Target.identifiers(r.targetPath)); err != nil {
+		if _, err := r.session.conn.ExecContext(ctx, set, r.Target.identifiers(r.targetPath)); err != nil {
 			return err
 		}
 	}

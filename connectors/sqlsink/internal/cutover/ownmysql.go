@@ -92,7 +92,7 @@ func (have mysqlTable) changes(want mysqlTable, t *cutoverTable) string {
 func (r *cutoverRun) declarations(ctx context.Context, t *cutoverTable) (have, want mysqlTable, err error) {
 	var present string
 	wanted, errSource := r.showCreate(ctx, t)
-	err = r.conn.QueryRowContext(ctx, "SHOW CREATE TABLE "+t.quoted).Scan(new(string), &present)
+	err = r.session.conn.QueryRowContext(ctx, "SHOW CREATE TABLE "+t.quoted).Scan(new(string), &present)
 	sequence := func(schema string) string { return "nextval(" + r.Target.identifier(schema) + "." }
 	wanted = strings.ReplaceAll(wanted, sequence(t.Table.Database), sequence(t.Schema))
 	return parseMySQLTable(present), parseMySQLTable(wanted), cmp.Or(errSource, err)
@@ -109,7 +109,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 	}
 	var restored, translated []*cutoverTable
 	// The rows are those of the source, so a check of the foreign keys would only take time.
-	err := r.exec(ctx, "SET foreign_key_checks=0")
+	err := r.session.exec(ctx, "SET foreign_key_checks=0")
 	for i := 0; err == nil && i < len(r.copies); i++ {
 		var done bool
 		if done, err = r.restoreTable(ctx, r.copies[i]); done {
@@ -122,7 +122,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 	if err == nil {
 		err = r.eachCopy(ctx, restored, r.restoreForeignKeys, r.moveCounters)
 	}
-	if err = cmp.Or(err, r.exec(ctx, "SET foreign_key_checks=1")); err != nil {
+	if err = cmp.Or(err, r.session.exec(ctx, "SET foreign_key_checks=1")); err != nil {
 		return err
 	}
 	if err := r.translateTables(ctx, translated); err != nil {
@@ -137,10 +137,10 @@ func (r *cutoverRun) restoreSequence(ctx context.Context, s *sourceSequence) err
 	if err := r.Source.QueryRowContext(ctx, query).Scan(new(string), &declaration); err != nil {
 		return err
 	}
-	if err := r.exec(ctx, strings.Replace(declaration, "SEQUENCE ", "SEQUENCE IF NOT EXISTS ", 1)); err != nil {
+	if err := r.session.exec(ctx, strings.Replace(declaration, "SEQUENCE ", "SEQUENCE IF NOT EXISTS ", 1)); err != nil {
 		return err
 	}
-	s.copy = r.Target.identifier(r.home, s.name)
+	s.copy = r.Target.identifier(r.session.home, s.name)
 	return r.copyPosition(ctx, s, s.copy)
 }
 
@@ -155,7 +155,7 @@ func (r *cutoverRun) restoreTable(ctx context.Context, t *cutoverTable) (bool, e
 	if changes == "" {
 		return true, nil
 	}
-	if err := r.exec(ctx, "ALTER TABLE "+t.quoted+" "+changes); err != nil {
+	if err := r.session.exec(ctx, "ALTER TABLE "+t.quoted+" "+changes); err != nil {
 		r.report.reject(o, "the target has refused its declaration: "+err.Error())
 		return false, ctx.Err()
 	}
@@ -184,7 +184,7 @@ func (r *cutoverRun) restoreForeignKeys(ctx context.Context, t *cutoverTable) er
 	for _, clauses := range [][]string{drops, adds} { // one statement cannot do both for one name
 		if len(clauses) > 0 {
 			r.report.note(SchemaObject{Kind: "foreign key", Name: t.sourceName() + ".*"},
-				r.exec(ctx, "ALTER TABLE "+t.quoted+" "+strings.Join(clauses, ", ")))
+				r.session.exec(ctx, "ALTER TABLE "+t.quoted+" "+strings.Join(clauses, ", ")))
 		}
 	}
 	return nil
@@ -198,7 +198,7 @@ var programKinds = []string{"function", "procedure", "package", "package body", 
 // version.
 func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	schema := r.Tables[0].Table.Database
-	present, err := r.Target.objects(ctx, []string{r.home}, nil)
+	present, err := r.Target.objects(ctx, []string{r.session.home}, nil)
 	if err != nil {
 		return err
 	}
@@ -265,10 +265,11 @@ func (r *cutoverRun) restoreProgram(ctx context.Context, source *sql.Conn, e cat
 		charset = "utf8mb4"
 	}
 	const set = "SET sql_mode=?, time_zone=?, character_set_client=?, collation_connection=?"
-	if _, err = r.conn.ExecContext(ctx, set, mode, zone, charset, collation); err == nil {
-		err = r.exec(ctx, statement)
+	if _, err = r.session.conn.ExecContext(ctx, set, mode, zone, charset, collation); err == nil {
+		err = r.session.exec(ctx, statement)
 	}
-	if _, reset := r.conn.ExecContext(ctx, set, mysqlMode, "+00:00", "utf8mb4", "utf8mb4_bin"); cmp.Or(err, reset) != nil {
+	_, reset := r.session.conn.ExecContext(ctx, set, mysqlMode, "+00:00", "utf8mb4", "utf8mb4_bin")
+	if cmp.Or(err, reset) != nil {
 		return fmt.Errorf("the target has refused it: %w", cmp.Or(err, reset))
 	}
 	return nil
@@ -280,7 +281,7 @@ func (r *cutoverRun) relocate(e catalogEntry, statement string) string {
 	from := r.Source.identifier(e.schema) + "."
 	switch e.kind {
 	case "view":
-		statement = renameDatabase(statement, r.Source.identifier(e.schema), r.Target.identifier(r.home))
+		statement = renameDatabase(statement, r.Source.identifier(e.schema), r.Target.identifier(r.session.home))
 		return strings.Replace(statement, "CREATE ", "CREATE OR REPLACE ", 1)
 	case "trigger":
 		if head := triggerHead.FindString(statement); head != "" {

@@ -39,7 +39,7 @@ func (r *cutoverRun) newRestorer(ctx context.Context) (s *restorer, err error) {
 		return nil, err
 	}
 	// A function may come before the tables that it reads.
-	if err := r.exec(ctx, "SET check_function_bodies=off; SET xmloption=content"); err != nil {
+	if err := r.session.exec(ctx, "SET check_function_bodies=off; SET xmloption=content"); err != nil {
 		return nil, err
 	}
 	return s, s.readTarget(ctx)
@@ -152,7 +152,7 @@ func scriptOf(list []*dumpEntry) string {
 // apply runs a script that creates entries. It keeps the server's refusal as the cause of an
 // object, and returns only other errors.
 func (s *restorer) apply(ctx context.Context, of entryKey, script string, created []*dumpEntry) error {
-	err := s.runScript(ctx, script)
+	err := s.session.runScript(ctx, script)
 	if _, refused := errors.AsType[*pgconn.PgError](err); refused {
 		s.causes[of] = err
 		return ctx.Err()
@@ -193,8 +193,8 @@ func (c Cutover) CreateTables(ctx context.Context) error {
 		return nil
 	}
 	r := newRun(c)
-	defer r.close()
-	if err := r.openSession(ctx); err != nil {
+	defer r.session.close()
+	if err := r.session.open(ctx); err != nil {
 		return err
 	}
 	if why, err := r.whyTranslated(ctx); why != "" || err != nil {

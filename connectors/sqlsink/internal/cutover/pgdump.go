@@ -174,12 +174,3 @@ func relaySession(client net.Conn, session *pgconn.HijackedConn) {
 	requests.Go(func() { _, _ = io.Copy(session.Conn, client) })
 	_, _ = io.Copy(client, session.Conn)
 }
-
-// runScript runs statements as they are, without looking for parameters. PostgreSQL runs them in
-// one transaction.
-func (r *cutoverRun) runScript(ctx context.Context, script string) error {
-	if !r.Target.Postgres {
-		return r.exec(ctx, script)
-	}
-	return r.conn.Raw(func(raw any) error { return raw.(*stdlib.Conn).Conn().PgConn().Exec(ctx, script).Close() })
-}

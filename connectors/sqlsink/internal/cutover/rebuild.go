@@ -46,7 +46,7 @@ func (s *restorer) redefineView(ctx context.Context, e *dumpEntry) bool {
 	if e.kind != "VIEW" || !s.has[e.entryKey] || slices.ContainsFunc(wanted.users, (*dumpEntry).isViewQuery) {
 		return false
 	}
-	if s.runScript(ctx, "CREATE OR REPLACE "+strings.TrimPrefix(wanted.create, "CREATE ")) != nil {
+	if s.session.runScript(ctx, "CREATE OR REPLACE "+strings.TrimPrefix(wanted.create, "CREATE ")) != nil {
 		return false
 	}
 	s.changed = true

@@ -1,20 +1,14 @@
 package cutover
 
-import "database/sql"
-
 // cutoverRun is one call of a Cutover method.
 type cutoverRun struct {
 	Cutover
-	// conn is a session of the target with the settings for DDL.
-	conn      *sql.Conn
 	copies    []*cutoverTable
 	sequences sequenceList
 	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
 	caseless int
 	// renamed counts the indexes that have a spare name in the target.
 	renamed int
-	// home is the target's default schema.
-	home string
 	// wanted is the source's catalog. places has the target's schemas for each of the source's, and
 	// nil for a schema whose tables the pipeline leaves out.
 	wanted []catalogEntry
@@ -24,8 +18,9 @@ type cutoverRun struct {
 	// sourcePath and targetPath are the search paths under which PostgreSQL prints definitions.
 	sourcePath, targetPath []string
 	report                 *report
+	session                *ddlSession
 }
 
 func newRun(c Cutover) *cutoverRun {
-	return &cutoverRun{Cutover: c, report: &report{}}
+	return &cutoverRun{Cutover: c, report: &report{}, session: &ddlSession{target: c.Target}}
 }

@@ -176,7 +176,7 @@ func (r *cutoverRun) moveLoneSequences(ctx context.Context) {
 			continue
 		}
 		if r.Target.Postgres { // moveSequence reports a schema that is still missing
-			_ = r.exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+r.Target.identifier(places[0]))
+			_ = r.session.exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+r.Target.identifier(places[0]))
 		}
 		r.moveSequence(ctx, s, r.Target.identifier(places[0], s.name))
 		r.report.objects[len(r.report.objects)-1].Failed = false
@@ -189,7 +189,7 @@ func (r *cutoverRun) moveSequence(ctx context.Context, s *sourceSequence, name s
 	if r.Target.Postgres {
 		create += " AS " + s.declared
 	}
-	err := r.exec(ctx, create)
+	err := r.session.exec(ctx, create)
 	if err == nil {
 		s.copy, err = name, r.copyPosition(ctx, s, name)
 	}
@@ -223,9 +223,9 @@ func (r *cutoverRun) copyPosition(ctx context.Context, s *sourceSequence, name s
 // advanceSequence sets a sequence of the target to the value of an expression, but never moves it back.
 func (r *cutoverRun) advanceSequence(ctx context.Context, name, value string, used bool) error {
 	if !r.Target.Postgres {
-		return r.exec(ctx, fmt.Sprintf("DO SETVAL(%s, %s, %t)", name, value, used))
+		return r.session.exec(ctx, fmt.Sprintf("DO SETVAL(%s, %s, %t)", name, value, used))
 	}
-	return r.exec(ctx, fmt.Sprintf(`SELECT setval(seqrelid, v::bigint, %[4]t)
+	return r.session.exec(ctx, fmt.Sprintf(`SELECT setval(seqrelid, v::bigint, %[4]t)
 FROM %[1]s s, pg_sequence, LATERAL (SELECT (%[3]s)::numeric) wanted(v)
 WHERE seqrelid=%[2]s::regclass AND v BETWEEN seqmin AND seqmax
   AND ((v-last_value)*seqincrement>0 OR v=last_value AND NOT is_called)`, name, r.Target.literal(name), value, used))
@@ -275,7 +275,7 @@ func (r *cutoverRun) moveMySQLCounter(ctx context.Context, t *cutoverTable, s *s
 		if err != nil {
 			return err
 		}
-		return r.exec(ctx, set+next)
+		return r.session.exec(ctx, set+next)
 	}
 	next, used, err := r.sequencePosition(ctx, s)
 	if err != nil {
@@ -284,7 +284,7 @@ func (r *cutoverRun) moveMySQLCounter(ctx context.Context, t *cutoverTable, s *s
 	if used {
 		next++
 	}
-	return r.exec(ctx, set+strconv.FormatInt(max(next, 1), 10))
+	return r.session.exec(ctx, set+strconv.FormatInt(max(next, 1), 10))
 }
 
 // movePostgresCounter gives a column its sequence, and sets it. s is nil for a MySQL source.
@@ -302,11 +302,11 @@ func (r *cutoverRun) movePostgresCounter(ctx context.Context, t *cutoverTable, s
 		}
 	}
 	if name == "" {
-		if err := r.exec(ctx, r.counterStatements(t, s, to)...); err != nil {
+		if err := r.session.exec(ctx, r.counterStatements(t, s, to)...); err != nil {
 			return err
 		}
 		const query = "SELECT pg_get_serial_sequence($1, $2)"
-		if err := r.conn.QueryRowContext(ctx, query, t.quoted, to.name).Scan(&name); err != nil {
+		if err := r.session.conn.QueryRowContext(ctx, query, t.quoted, to.name).Scan(&name); err != nil {
 			return err
 		}
 	}

@@ -225,7 +225,7 @@ func (m settingsMover) move(ctx context.Context, k settingKey) error {
 		if err != nil {
 			m.report.leave(o, "the target has refused it; "+advice)
 		} else if !m.Live {
-			m.report.note(o, m.runScript(ctx, statement))
+			m.report.note(o, m.session.runScript(ctx, statement))
 		}
 	}
 	return ctx.Err()
@@ -252,11 +252,11 @@ func (m settingsMover) statement(k settingKey, value string) string {
 // anchorHome lets the sink find its tables after a change of the search path.
 func (m settingsMover) anchorHome(ctx context.Context) error {
 	const query = "SELECT 1 FROM pg_tables WHERE schemaname=$1 AND tablename=$2 AND pg_has_role(tableowner, 'USAGE')"
-	if rows, err := m.Target.texts(ctx, query, m.home, ownPrefix+"tables"); len(rows) == 0 {
+	if rows, err := m.Target.texts(ctx, query, m.session.home, ownPrefix+"tables"); len(rows) == 0 {
 		return err
 	}
-	table := m.Target.identifier(m.home, ownPrefix+"tables")
-	return m.exec(ctx, "COMMENT ON TABLE "+table+" IS "+m.Target.literal(sqldb.HomeComment))
+	table := m.Target.identifier(m.session.home, ownPrefix+"tables")
+	return m.session.exec(ctx, "COMMENT ON TABLE "+table+" IS "+m.Target.literal(sqldb.HomeComment))
 }
 
 // pgLocale returns the options of CREATE DATABASE that decide how texts sort and change their case.

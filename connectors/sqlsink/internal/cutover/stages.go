@@ -24,7 +24,7 @@ func (c Cutover) Run(ctx context.Context, live, original bool) ([]SchemaObject, 
 func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
 	r.returns = true
-	defer r.close()
+	defer r.session.close()
 	for _, step := range []func(context.Context) error{r.mergeMigrations, r.open, r.readSource, r.moveSequences} {
 		if err := step(ctx); err != nil {
 			return r.report.objects, err

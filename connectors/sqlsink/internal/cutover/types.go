@@ -42,7 +42,7 @@ func (r *cutoverRun) restoreTypes(ctx context.Context, t *cutoverTable) error {
 		}
 		name, err := r.targetType(ctx, rows[0])
 		if err == nil {
-			err = r.convertColumn(ctx, t, to, name+typeSuffix.FindString(from.declared))
+			err = r.session.convertColumn(ctx, t, to, name+typeSuffix.FindString(from.declared))
 		}
 		if to.unconverted = err; err == nil {
 			to.declared, to.collation, to.hasDefault = from.declared, from.collation, false
@@ -72,28 +72,7 @@ func (r *cutoverRun) targetType(ctx context.Context, row []string) (string, erro
 		return "", errNoType
 	}
 	quoted := r.Target.identifier(places[0], name)
-	return quoted, r.createIn(ctx, places[0], "CREATE TYPE "+quoted+" AS ENUM ("+labels+")")
-}
-
-// createIn runs a statement of PostgreSQL, and creates its schema if that is missing.
-func (r *cutoverRun) createIn(ctx context.Context, schema, statement string) error {
-	err := r.exec(ctx, statement)
-	if hasState(err, "3F000") {
-		return r.exec(ctx, "CREATE SCHEMA "+r.Target.identifier(schema)+"; "+statement)
-	}
-	return err
-}
-
-// convertColumn prefers an assignment, because a cast would cut a text that is too long. It drops
-// the default, which moveColumns sets again.
-func (r *cutoverRun) convertColumn(ctx context.Context, t *cutoverTable, c *catalogColumn, declared string) error {
-	column := r.Target.identifier(c.name)
-	alter := "ALTER TABLE " + t.quoted + " ALTER " + column + " DROP DEFAULT, ALTER " + column + " TYPE " + declared
-	err := r.exec(ctx, alter)
-	if hasState(err, "42804") {
-		return r.exec(ctx, alter+" USING "+column+"::"+declared)
-	}
-	return err
+	return quoted, r.session.createIn(ctx, places[0], "CREATE TYPE "+quoted+" AS ENUM ("+labels+")")
 }
 
 func hasState(err error, code string) bool {
