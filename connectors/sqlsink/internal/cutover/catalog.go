@@ -171,8 +171,8 @@ func (r *cutoverRun) copyOf(name string) *cutoverTable {
 
 // showCreate returns MySQL's declaration of a source table. information_schema hides parts of it from a user who may
 // only read, and has outdated counters.
-func (r *cutoverRun) showCreate(ctx context.Context, t *cutoverTable) (declaration string, err error) {
-	query := "SHOW CREATE TABLE " + r.Source.identifier(t.Table.Database, t.Table.Name)
-	err = r.Source.QueryRowContext(ctx, query).Scan(new(string), &declaration)
+func (c Databases) showCreate(ctx context.Context, t *cutoverTable) (declaration string, err error) {
+	query := "SHOW CREATE TABLE " + c.Source.identifier(t.Table.Database, t.Table.Name)
+	err = c.Source.QueryRowContext(ctx, query).Scan(new(string), &declaration)
 	return declaration, err
 }

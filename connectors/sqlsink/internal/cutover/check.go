@@ -52,7 +52,7 @@ func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err err
 }
 
 // checkLocale warns before the load, because a database cannot change its locale.
-func (c Cutover) checkLocale(ctx context.Context) []connectors.Finding {
+func (c Databases) checkLocale(ctx context.Context) []connectors.Finding {
 	if !c.Source.Postgres || !c.Target.Postgres {
 		return nil
 	}

@@ -12,7 +12,7 @@ var conditionTokenSQL = regexp.MustCompile(`^ *(?:(` + mysqlIdentifier + `)|(?:_
 
 // translateCheck returns a check of MySQL for PostgreSQL, or "" if it has no certain translation.
 // It knows the comparisons and lists that frameworks declare for enums, booleans and signs.
-func (c Cutover) translateCheck(t *cutoverTable, check string) string {
+func (c Databases) translateCheck(t *cutoverTable, check string) string {
 	rest, tokens := strings.TrimPrefix(check, "CHECK "), []string{"CHECK"}
 	var hasText, hasOrder bool
 	for rest != "" {

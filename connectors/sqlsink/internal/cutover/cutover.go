@@ -16,8 +16,8 @@ import (
 // Cutover gives copies the parts of the source's schema that the sink does not create. It only reads the source. It
 // keeps no state and looks at the target's catalog first, so its methods can be repeated after any failure.
 type Cutover struct {
-	Source, Target *Pool
-	Tables         []CopiedTable
+	Databases
+	Tables []CopiedTable
 	// ColumnName returns the name that the sink gives a column.
 	ColumnName func(postgres bool, name string) string
 	// ChosenType returns the type that the sink's config gives a column, or "". It is nil outside a
@@ -179,5 +179,3 @@ func (r *cutoverRun) open(ctx context.Context) (err error) {
 	}
 	return nil
 }
-
-func (r *cutoverRun) sameDialect() bool { return r.Source.Postgres == r.Target.Postgres }

@@ -17,7 +17,7 @@ func FuzzCutoverDeclarations(f *testing.F) {
 	my, pg := &Pool{}, &Pool{Postgres: true}
 	f.Fuzz(func(t *testing.T, text string) {
 		indexParts(connectors.Index{SQL: text})
-		Cutover{Source: my, Target: pg}.translateDefault(text, "text")
+		Databases{Source: my, Target: pg}.translateDefault(text, "text")
 		if text == "" || !utf8.ValidString(text) {
 			return
 		}
@@ -65,7 +65,7 @@ func TestTranslateCheck(t *testing.T) {
 
 func translatedCheck(check string) string {
 	same := func(_ bool, name string) string { return name }
-	return Cutover{Target: &Pool{Postgres: true}}.translateCheck(&cutoverTable{
+	return Databases{Target: &Pool{Postgres: true}}.translateCheck(&cutoverTable{
 		source: catalogColumns{[]catalogColumn{{name: "On"}, {name: "n"}, {name: "s", collation: "utf8mb4_bin"}}, same},
 		target: catalogColumns{[]catalogColumn{{name: "on", declared: "boolean"}, {name: "n"}, {name: "s"}}, same},
 	}, check)

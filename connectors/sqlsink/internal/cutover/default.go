@@ -41,7 +41,7 @@ func constantDefault(expression string, postgres bool) (value string, ok bool) {
 }
 
 // translateDefault returns a default in the target's dialect for a column of a type, or "" if it has no translation.
-func (c Cutover) translateDefault(expression, declared string) string {
+func (c Databases) translateDefault(expression, declared string) string {
 	if value, ok := constantDefault(expression, c.Source.Postgres); ok {
 		return c.translateConstant(value, declared)
 	}
@@ -68,7 +68,7 @@ func (c Cutover) translateDefault(expression, declared string) string {
 	return forms[0]
 }
 
-func (c Cutover) translateConstant(value, declared string) string {
+func (c Databases) translateConstant(value, declared string) string {
 	binary := strings.HasSuffix(declared, "blob") || strings.Contains(declared, "binary(")
 	switch {
 	case declared == "bytea" && !c.Source.Postgres:

@@ -47,20 +47,6 @@ func (d *Pool) askSchema(ctx context.Context, q tableQuery, schema string) ([][]
 	return d.texts(ctx, q.mysql, schema)
 }
 
-// ChangesEngine reports whether source and target differ in engine. MySQL and MariaDB count as two.
-func (c Cutover) ChangesEngine(ctx context.Context) (bool, error) {
-	if c.Source.Postgres || c.Target.Postgres {
-		return c.Source.Postgres != c.Target.Postgres, nil
-	}
-	var mariaDB [2]bool
-	for i, d := range []*Pool{c.Source, c.Target} {
-		if err := d.QueryRowContext(ctx, "SELECT VERSION() LIKE '%MariaDB%'").Scan(&mariaDB[i]); err != nil {
-			return false, err
-		}
-	}
-	return mariaDB[0] != mariaDB[1], nil
-}
-
 // ExistingCopies describes the copies that the target has. It changes nothing.
 func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err error) {
 	r := newRun(c)

@@ -63,12 +63,6 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 	return "MySQL and MariaDB declare their tables differently", nil
 }
 
-// hasOneEngine is sameDialect, but also tells MariaDB from MySQL.
-func (r *cutoverRun) hasOneEngine(ctx context.Context) (bool, error) {
-	other, err := r.ChangesEngine(ctx)
-	return !other && err == nil, err
-}
-
 func (r *cutoverRun) translateAndReview(ctx context.Context) error {
 	if len(r.targetPath) > 0 { // the source's expressions omit the schema of their types
 		const set = "SELECT set_config('search_path', concat_ws(', ', $1, nullif(current_setting('search_path'), '')), false)"

@@ -36,7 +36,7 @@ func pgDumpCommand(ctx context.Context, host string, args ...string) *exec.Cmd {
 }
 
 // whyNoPgDump returns why this node cannot dump both databases, or "".
-func (c Cutover) whyNoPgDump(ctx context.Context) (string, error) {
+func (c Databases) whyNoPgDump(ctx context.Context) (string, error) {
 	needed := pgDumpOldest
 	for _, d := range []*Pool{c.Source, c.Target} {
 		var major int

@@ -270,7 +270,7 @@ FROM pg_database d, to_json(d) j WHERE datname=current_database()`
 var localeSpelling = strings.NewReplacer("utf-8", "utf8", "'posix'", "'c'")
 
 // localeDifference describes how the default collations of two PostgreSQL databases differ, or returns "".
-func (c Cutover) localeDifference(ctx context.Context) (string, error) {
+func (c Databases) localeDifference(ctx context.Context) (string, error) {
 	var want, have string
 	err := cmp.Or(c.Source.QueryRowContext(ctx, pgLocale).Scan(&want),
 		c.Target.QueryRowContext(ctx, pgLocale).Scan(&have))

@@ -81,11 +81,11 @@ func hasState(err error, code string) bool {
 }
 
 // losesType reports whether a copy's column has lost the values, checks or operators of its type.
-func (r *cutoverRun) losesType(from, to *catalogColumn) bool {
+func (c Databases) losesType(from, to *catalogColumn) bool {
 	switch {
-	case r.sameDialect():
-		return r.plainType(from.declared) != r.plainType(to.declared)
-	case r.Source.Postgres:
+	case c.sameDialect():
+		return c.plainType(from.declared) != c.plainType(to.declared)
+	case c.Source.Postgres:
 		return from.special
 	case from.declared == "tinyint(1)": // MySQL's BOOLEAN
 		return to.declared != "boolean"
@@ -94,11 +94,11 @@ func (r *cutoverRun) losesType(from, to *catalogColumn) bool {
 }
 
 // plainType returns one spelling for the types of a dialect that an application cannot tell apart.
-func (r *cutoverRun) plainType(declared string) string {
+func (c Databases) plainType(declared string) string {
 	switch {
-	case declared == "json" && !r.Target.Postgres:
+	case declared == "json" && !c.Target.Postgres:
 		return "longtext" // as MariaDB calls it
-	case !r.Target.Postgres:
+	case !c.Target.Postgres:
 		return displayWidth.ReplaceAllString(declared, "$1")
 	case strings.TrimSuffix(declared, "[]") == "character varying":
 		return strings.Replace(declared, "character varying", "text", 1)
@@ -107,15 +107,15 @@ func (r *cutoverRun) plainType(declared string) string {
 }
 
 // typeDifference explains why losesType is true.
-func (r *cutoverRun) typeDifference(t *cutoverTable, from, to *catalogColumn) string {
+func (c Databases) typeDifference(t *cutoverTable, from, to *catalogColumn) string {
 	reason := "the copy has " + to.declared + " in place of " + from.declared
-	switch column := r.Target.identifier(to.name); {
+	switch column := c.Target.identifier(to.name); {
 	case to.unconverted != nil:
 		return reason + ": " + to.unconverted.Error()
 	case isDashedUUID(from, to):
 		return reason + ", with dashes. An application that expects 32 digits, as Django does, finds no row by this " +
 			"column; install its own schema, or create the pipeline with --type 'uuid=char(32)'"
-	case from.declared == "tinyint(1)" && r.Target.Postgres:
+	case from.declared == "tinyint(1)" && c.Target.Postgres:
 		return reason + "; for a boolean, run ALTER TABLE " + t.quoted + " ALTER " + column + " DROP DEFAULT, ALTER " +
 			column + " TYPE boolean USING " + column + "<>0, and this command again"
 	}
