@@ -84,7 +84,7 @@ func (c Cutover) readDenials(ctx context.Context, roles []string) (list []denial
 		text, _ := json.Marshal(append([]string{}, names...)) // text always encodes
 		return string(text)
 	}
-	tables := slices.Collect(maps.Keys(c.copiedNames()))
+	tables := slices.Collect(maps.Keys(c.Tables.copiedNames()))
 	rows, err := c.Source.texts(ctx, pgDenials, asJSON(roles), asJSON(tables), superuser)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the source's privileges: %w", err)

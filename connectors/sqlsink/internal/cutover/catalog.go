@@ -152,23 +152,6 @@ func (c Cutover) catalogColumns(ctx context.Context, d *Pool, schema, table stri
 	return catalogColumns{list, c.ColumnName}, err
 }
 
-// schemas returns the source's schemas that have a copied table.
-func (r *cutoverRun) schemas() (list []string) {
-	for _, t := range r.Tables {
-		list = append(list, t.Table.Database)
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
-}
-
-// copyOf finds a mirrored table by its name at the source. It returns nil if there is none.
-func (r *cutoverRun) copyOf(name string) *cutoverTable {
-	if at := slices.IndexFunc(r.copies, func(t *cutoverTable) bool { return t.sourceName() == name }); at >= 0 {
-		return r.copies[at]
-	}
-	return nil
-}
-
 // showCreate returns MySQL's declaration of a source table. information_schema hides parts of it from a user who may
 // only read, and has outdated counters.
 func (c Databases) showCreate(ctx context.Context, t *cutoverTable) (declaration string, err error) {

@@ -115,7 +115,7 @@ func (r *cutoverRun) checkPostgres(ctx context.Context) (found []connectors.Find
 		}
 	}
 	rows, err := r.Source.texts(ctx, pgTables)
-	copied := r.copiedNames()
+	copied := r.Tables.copiedNames()
 	for _, v := range rows {
 		if name := v[0] + "." + v[1]; v[3] == "1" && copied[name] {
 			found = append(found, connectors.Finding{

@@ -47,15 +47,15 @@ func (r *cutoverRun) moveCollations(ctx context.Context) error {
 		return nil
 	}
 	rows, errKnown := r.Target.texts(ctx, collation.Query)
-	want, errSource := r.Source.defaultCollations(ctx, r.schemas()...)
+	want, errSource := r.Source.defaultCollations(ctx, r.Tables.schemas()...)
 	have, err := r.Target.defaultCollations(ctx, r.session.home)
 	if err = cmp.Or(errKnown, errSource, err); err != nil {
 		return err
 	}
 	m := collationMover{r, collation.SetOf(rows), map[string]string{}}
-	first := want[[2]string{r.schemas()[0]}]
-	m.setDefault(ctx, r.schemas()[0], "DATABASE "+r.Target.identifier(r.session.home), have[[2]string{r.session.home}], first)
-	for _, schema := range r.schemas() {
+	first := want[[2]string{r.Tables.schemas()[0]}]
+	m.setDefault(ctx, r.Tables.schemas()[0], "DATABASE "+r.Target.identifier(r.session.home), have[[2]string{r.session.home}], first)
+	for _, schema := range r.Tables.schemas() {
 		if own := want[[2]string{schema}]; own != first {
 			r.report.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
 				first+" in the target, which has the tables of several databases")
@@ -106,7 +106,7 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 	if r.Source.Postgres || r.Target.Postgres {
 		return nil
 	}
-	want, errSource := r.Source.defaultCollations(ctx, r.schemas()...)
+	want, errSource := r.Source.defaultCollations(ctx, r.Tables.schemas()...)
 	have, err := r.Target.defaultCollations(ctx, r.session.home)
 	if err = cmp.Or(errSource, err); err != nil {
 		return err
@@ -117,7 +117,7 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 			places[[2]string{want, have}] = append(places[[2]string{want, have}], name)
 		}
 	}
-	for _, schema := range r.schemas() {
+	for _, schema := range r.Tables.schemas() {
 		add("the database", want[[2]string{schema}], have[[2]string{r.session.home}])
 	}
 	for _, t := range r.copies {

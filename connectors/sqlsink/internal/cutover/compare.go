@@ -31,7 +31,7 @@ func (r *cutoverRun) readSource(ctx context.Context) (err error) {
 	if err := r.chooseSearchPaths(ctx); err != nil {
 		return err
 	}
-	r.wanted, err = r.Source.objects(ctx, r.schemas(), r.sourcePath)
+	r.wanted, err = r.Source.objects(ctx, r.Tables.schemas(), r.sourcePath)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
 			r.listExtra(e, dropped)
 		}
 	}
-	for _, schema := range r.schemas() {
+	for _, schema := range r.Tables.schemas() {
 		if !r.Source.Postgres && !r.Source.seesPrograms(ctx, schema) {
 			r.report.remark(SchemaObject{Kind: contract.HiddenObjects, Name: schema},
 				"this list has triggers, routines and events only if the source's user has TRIGGER, EXECUTE and EVENT")
@@ -238,7 +238,7 @@ func (r *cutoverRun) scopeOf(e catalogEntry) string {
 func (r *cutoverRun) withCopiedParent(e catalogEntry) string {
 	head, rest, _ := strings.Cut(e.definition, " REFERENCES ")
 	if parent, tail, ok := strings.Cut(rest, " ("); ok && strings.HasPrefix(head, "FOREIGN KEY ") {
-		if t := r.copyOf(parent); t != nil {
+		if t := r.copies.find(parent); t != nil {
 			return head + " REFERENCES " + t.Schema + "." + t.Name + " (" + tail
 		}
 	}
@@ -248,7 +248,7 @@ func (r *cutoverRun) withCopiedParent(e catalogEntry) string {
 func (r *cutoverRun) compareMySQLViews(ctx context.Context, want, have catalogEntry) verdict {
 	wantOptions, query, _ := strings.Cut(want.definition, "\n")
 	haveOptions, present, _ := strings.Cut(have.definition, "\n")
-	for _, schema := range r.schemas() {
+	for _, schema := range r.Tables.schemas() {
 		query = renameDatabase(query, r.Source.identifier(schema), r.Target.identifier(have.schema))
 	}
 	switch {

@@ -160,7 +160,7 @@ func (r *cutoverRun) narrowKey() (t *cutoverTable, column *catalogColumn, wider 
 	}
 	for _, child := range r.copies {
 		for _, k := range child.Definition.ForeignKeys {
-			parent := r.copyOf(k.Parent)
+			parent := r.copies.find(k.Parent)
 			for i := 0; parent != nil && i < len(k.Columns); i++ {
 				switch from, to := child.target.find(k.Columns[i]), parent.target.find(k.ParentColumns[i]); {
 				case from == nil || to == nil:
@@ -184,7 +184,7 @@ func (r *cutoverRun) moveForeignKeys(ctx context.Context, t *cutoverTable) error
 		return err
 	}
 	for _, k := range t.Definition.ForeignKeys {
-		o, parent := t.object("foreign key", k.Name), r.copyOf(k.Parent)
+		o, parent := t.object("foreign key", k.Name), r.copies.find(k.Parent)
 		if parent == nil {
 			r.report.leave(o, "the target has no mirror of "+k.Parent)
 			continue

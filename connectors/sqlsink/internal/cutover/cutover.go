@@ -17,7 +17,7 @@ import (
 // keeps no state and looks at the target's catalog first, so its methods can be repeated after any failure.
 type Cutover struct {
 	Databases
-	Tables []CopiedTable
+	Tables tableList
 	// ColumnName returns the name that the sink gives a column.
 	ColumnName func(postgres bool, name string) string
 	// ChosenType returns the type that the sink's config gives a column, or "". It is nil outside a
@@ -50,21 +50,6 @@ type (
 	// SchemaObject is a part of the source's schema.
 	SchemaObject = contract.SchemaObject
 )
-
-// cutoverTable is a copied table with the catalogs of both sides.
-type cutoverTable struct {
-	CopiedTable
-	quoted         string
-	source, target catalogColumns
-	// restored is true if the copy was compared with the source's own declaration.
-	restored bool
-}
-
-func (t *cutoverTable) sourceName() string { return t.Table.Database + "." + t.Table.Name }
-
-func (t *cutoverTable) object(kind, name string) SchemaObject {
-	return SchemaObject{Kind: kind, Name: t.sourceName() + "." + name}
-}
 
 // CreateIndexes creates plain indexes without blocking the sink's writes, and drops them after the source has.
 func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
@@ -136,25 +121,11 @@ func (r *cutoverRun) translateSchema(ctx context.Context) error {
 	return r.translateTables(ctx, r.copies)
 }
 
-func (r *cutoverRun) translateTables(ctx context.Context, list []*cutoverTable) error {
+func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
 	indexes := func(ctx context.Context, t *cutoverTable) error { return r.moveIndexes(ctx, t, false) }
-	return r.eachCopy(ctx, list, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.moveColumns,
+	return list.each(ctx, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.moveColumns,
 		r.moveCounters, r.moveForeignKeys, r.moveLargeObjects)
-}
-
-// eachCopy runs each step for all tables before the next step.
-func (*cutoverRun) eachCopy(ctx context.Context, list []*cutoverTable,
-	steps ...func(context.Context, *cutoverTable) error,
-) error {
-	for _, step := range steps {
-		for _, t := range list {
-			if err := step(ctx, t); err != nil {
-				return fmt.Errorf("table %s: %w", t.sourceName(), err)
-			}
-		}
-	}
-	return nil
 }
 
 // open opens the session, and reads the columns of all tables and their copies.

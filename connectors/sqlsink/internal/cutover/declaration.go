@@ -91,7 +91,7 @@ func (r *cutoverRun) compareClauses(ctx context.Context) error {
 			c.settled[clauseKey{o.Kind, o.Name}] = true
 		}
 	}
-	return r.eachCopy(ctx, r.copies, c.compare)
+	return r.copies.each(ctx, c.compare)
 }
 
 func (c clauseComparer) compare(ctx context.Context, t *cutoverTable) error {

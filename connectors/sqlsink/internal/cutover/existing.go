@@ -49,13 +49,13 @@ func (d *Pool) askSchema(ctx context.Context, q tableQuery, schema string) ([][]
 
 // ExistingCopies describes the copies that the target has. It changes nothing.
 func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err error) {
-	r := newRun(c)
-	defer r.session.close()
-	if err := r.session.open(ctx); err != nil {
+	session := &ddlSession{target: c.Target}
+	defer session.close()
+	if err := session.open(ctx); err != nil {
 		return nil, err
 	}
 	columns, spellings := map[[2]string][][]string{}, map[[2]string]string{}
-	for _, schema := range r.targetSchemas() {
+	for _, schema := range c.Tables.targetSchemas(session.home) {
 		rows, err := c.Target.askSchema(ctx, schemaColumns, schema)
 		if err != nil {
 			return nil, err
@@ -66,7 +66,7 @@ func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err e
 		}
 	}
 	for _, t := range c.Tables {
-		id := [2]string{cmp.Or(t.Schema, r.session.home), t.Name}
+		id := [2]string{cmp.Or(t.Schema, session.home), t.Name}
 		if columns[id] == nil {
 			id[1] = spellings[[2]string{id[0], strings.ToLower(t.Name)}]
 		}
@@ -75,15 +75,6 @@ func (c Cutover) ExistingCopies(ctx context.Context) (list []ExistingCopy, err e
 		}
 	}
 	return list, nil
-}
-
-// targetSchemas returns the target's schemas that have a copy.
-func (r *cutoverRun) targetSchemas() (list []string) {
-	for _, t := range r.Tables {
-		list = append(list, cmp.Or(t.Schema, r.session.home))
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
 }
 
 // describeExisting takes a table's rows of schemaColumns.

@@ -233,7 +233,7 @@ const pgOwningRoles = `SELECT rolname FROM pg_roles r WHERE NOT EXISTS (SELECT F
 // they count also if they are its members at the source.
 func (a accessAudit) auditRoles(ctx context.Context) error {
 	wanted, errSource := a.Source.texts(ctx, pgPowers, true)
-	owners, errOwners := a.Source.texts(ctx, pgOwningRoles, slices.Collect(maps.Keys(a.copiedNames())))
+	owners, errOwners := a.Source.texts(ctx, pgOwningRoles, slices.Collect(maps.Keys(a.Tables.copiedNames())))
 	present, err := a.Target.texts(ctx, pgPowers, false)
 	if err = cmp.Or(errSource, errOwners, err); err != nil {
 		return err

@@ -26,7 +26,7 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 			return r.report.objects, err
 		}
 	}
-	err := r.eachCopy(ctx, r.copies, s.listColumns, r.moveLargeObjects)
+	err := r.copies.each(ctx, s.listColumns, r.moveLargeObjects)
 	r.compareLargeObjects(ctx)
 	r.report.remark(SchemaObject{Kind: "schema", Name: "installed"},
 		"it is the application's own, so only rows and counters move")
@@ -45,7 +45,7 @@ func (s installedSchema) leaveData(ctx context.Context, o SchemaObject, from str
 
 // listObjects lists the tables that stay behind, and notes the programs without a namesake.
 func (s installedSchema) listObjects(ctx context.Context) error {
-	present, err := s.Target.objects(ctx, s.targetSchemas(), nil)
+	present, err := s.Target.objects(ctx, s.Tables.targetSchemas(s.session.home), nil)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (s installedSchema) listObjects(ctx context.Context) error {
 	for _, e := range s.wanted {
 		switch o := e.object(); {
 		case len(s.places[e.schema]) == 0 || strings.HasPrefix(e.name, ownPrefix):
-		case e.kind == "table" && s.copyOf(o.Name) == nil:
+		case e.kind == "table" && s.copies.find(o.Name) == nil:
 			s.leaveData(ctx, o, s.Source.identifier(e.schema, e.name))
 		case slices.Contains(programs, e.kind) && !names[strings.ToLower(e.name)]:
 			s.report.remark(o, "the installed schema has none of this name; create it if the application needs it")
@@ -104,7 +104,7 @@ WHERE contype='f' AND convalidated AND conparentid=0 AND n.nspname=$1 ORDER BY 1
 // listOrphans lists the foreign keys that the rows violate, because the sink writes without their
 // checks.
 func (s installedSchema) listOrphans(ctx context.Context) error {
-	for _, schema := range s.targetSchemas() {
+	for _, schema := range s.Tables.targetSchemas(s.session.home) {
 		rows, err := s.Target.askSchema(ctx, schemaForeignKeys, schema)
 		if err != nil {
 			return err

@@ -41,7 +41,7 @@ func (s installedSchema) check(ctx context.Context) (found []connectors.Finding,
 	codes := map[string]connectors.Code{
 		"sequence": connectors.CodeMissingPrivilege, "trigger": connectors.CodeTargetTrigger,
 	}
-	for _, schema := range s.targetSchemas() {
+	for _, schema := range s.Tables.targetSchemas(s.session.home) {
 		rows, err := s.Target.texts(ctx, pgObstacles, schema)
 		if err != nil {
 			return found, err

@@ -37,11 +37,11 @@ func (c *installedCounters) move(ctx context.Context) (err error) {
 	if err := c.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
-	c.own, err = c.Target.sequences(ctx, c.targetSchemas())
+	c.own, err = c.Target.sequences(ctx, c.Tables.targetSchemas(c.session.home))
 	if err != nil {
 		return fmt.Errorf("cannot read the target's sequences: %w", err)
 	}
-	if err := c.eachCopy(ctx, c.copies, c.moveTable); err != nil {
+	if err := c.copies.each(ctx, c.moveTable); err != nil {
 		return err
 	}
 	c.moveNamesakes(ctx)
@@ -109,7 +109,7 @@ func (c *installedCounters) advance(ctx context.Context, t *cutoverTable, d conn
 // moveNamesakes moves the positions of the sequences that no column of the source uses.
 func (c *installedCounters) moveNamesakes(ctx context.Context) {
 	for _, s := range c.sequences {
-		if c.paired[s] || len(c.places[s.schema]) == 0 || s.owner != "" && c.copyOf(s.owner) == nil {
+		if c.paired[s] || len(c.places[s.schema]) == 0 || s.owner != "" && c.copies.find(s.owner) == nil {
 			continue
 		}
 		o := SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}
@@ -128,7 +128,7 @@ func (c *installedCounters) moveNamesakes(ctx context.Context) {
 // together, and the application's first insert would collide.
 func (c *installedCounters) listUnpaired() {
 	var spare []string
-	schemas := c.targetSchemas()
+	schemas := c.Tables.targetSchemas(c.session.home)
 	for _, s := range c.own {
 		if name := s.schema + "." + s.name; !c.paired[s] && s.owner == "" && slices.Contains(schemas, s.schema) {
 			spare = append(spare, name)

@@ -18,9 +18,9 @@ const dropAdvice = "the source's table does not have it in this form; drop it un
 
 func (l leftovers) review(ctx context.Context) error {
 	if l.Source.Postgres && l.Target.Postgres {
-		return l.eachCopy(ctx, l.copies, l.reviewColumns)
+		return l.copies.each(ctx, l.reviewColumns)
 	}
-	return l.eachCopy(ctx, l.copies, l.reviewColumns, l.reviewChecks, l.reviewUniqueIndexes, l.reviewForeignKeys)
+	return l.copies.each(ctx, l.reviewColumns, l.reviewChecks, l.reviewUniqueIndexes, l.reviewForeignKeys)
 }
 
 // reviewColumns drops the defaults that the source's columns lack, and lists their other additions.

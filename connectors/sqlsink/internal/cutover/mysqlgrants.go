@@ -67,7 +67,7 @@ func (d *Pool) grantsByUser(ctx context.Context, schema string, withOwn bool) (m
 func (r *cutoverRun) listWiderMySQLGrants(ctx context.Context) error {
 	present, err := r.Target.grantsByUser(ctx, r.session.home, false)
 	fixes, noted := map[string][]string{}, map[string][]string{}
-	for _, schema := range r.schemas() {
+	for _, schema := range r.Tables.schemas() {
 		wanted, errSource := r.Source.grantsByUser(ctx, schema, true)
 		if err = cmp.Or(err, errSource); err != nil {
 			return err

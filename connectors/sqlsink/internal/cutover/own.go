@@ -3,7 +3,6 @@ package cutover
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors/record"
 )
@@ -107,20 +106,6 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 
 // lastKinds are the objects of an own schema that the target gets only when the sink has ended.
 var lastKinds = []string{"trigger", "rule", "event", "event trigger", "inheritance", "row security"}
-
-// hasSourceColumns reports whether a copy has the columns of its source, and no others. The sink's
-// own columns count only while it runs.
-func (r *cutoverRun) hasSourceColumns(t *cutoverTable) bool {
-	names := func(columns catalogColumns) (list []string) {
-		for _, c := range columns.list {
-			if r.Live || !strings.HasPrefix(c.name, "_"+ownPrefix) {
-				list = append(list, c.name)
-			}
-		}
-		return slices.Sorted(slices.Values(list))
-	}
-	return slices.Equal(names(t.source), names(t.target))
-}
 
 // recommendPurpose names the setting that would have moved some of the remaining differences.
 func (r *cutoverRun) recommendPurpose() {

@@ -107,7 +107,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 	for _, s := range r.sequences {
 		r.report.note(SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}, r.restoreSequence(ctx, s))
 	}
-	var restored, translated []*cutoverTable
+	var restored, translated copyList
 	// The rows are those of the source, so a check of the foreign keys would only take time.
 	err := r.session.exec(ctx, "SET foreign_key_checks=0")
 	for i := 0; err == nil && i < len(r.copies); i++ {
@@ -120,7 +120,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 		r.copies[i].restored = done || r.Live // the switch completes the others
 	}
 	if err == nil {
-		err = r.eachCopy(ctx, restored, r.restoreForeignKeys, r.moveCounters)
+		err = restored.each(ctx, r.restoreForeignKeys, r.moveCounters)
 	}
 	if err = cmp.Or(err, r.session.exec(ctx, "SET foreign_key_checks=1")); err != nil {
 		return err
@@ -148,7 +148,7 @@ func (r *cutoverRun) restoreSequence(ctx context.Context, s *sourceSequence) err
 func (r *cutoverRun) restoreTable(ctx context.Context, t *cutoverTable) (bool, error) {
 	have, want, err := r.declarations(ctx, t)
 	transactional := strings.HasPrefix(want.options, " ENGINE=InnoDB")
-	if err != nil || !r.hasSourceColumns(t) || len(t.source.list) != len(t.target.list) || r.Live && !transactional {
+	if err != nil || !t.hasSourceColumns(r.Live) || len(t.source.list) != len(t.target.list) || r.Live && !transactional {
 		return false, err
 	}
 	o, changes := SchemaObject{Kind: "table", Name: t.sourceName()}, have.changes(want, t)
@@ -173,7 +173,7 @@ func (r *cutoverRun) restoreForeignKeys(ctx context.Context, t *cutoverTable) er
 		return err
 	}
 	for _, k := range t.Definition.ForeignKeys {
-		if r.copyOf(k.Parent) == nil {
+		if r.copies.find(k.Parent) == nil {
 			r.report.leave(t.object("foreign key", k.Name), "the target has no mirror of "+k.Parent)
 			want.foreignKeys = slices.DeleteFunc(want.foreignKeys, func(line string) bool {
 				return firstIdentifier.FindString(line) == r.Source.identifier(k.Name)
@@ -205,7 +205,7 @@ func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	todo := slices.DeleteFunc(slices.Clone(r.wanted), func(e catalogEntry) bool {
 		same := func(o catalogEntry) bool { return o.kind == e.kind && o.name == e.name }
 		return !slices.Contains(programKinds, e.kind) || e.kind != "view" && slices.ContainsFunc(present, same) ||
-			e.kind == "trigger" && r.copyOf(schema+"."+e.table) == nil
+			e.kind == "trigger" && r.copies.find(schema+"."+e.table) == nil
 	})
 	slices.SortStableFunc(todo, func(a, b catalogEntry) int {
 		return slices.Index(programKinds, a.kind) - slices.Index(programKinds, b.kind)

@@ -353,12 +353,12 @@ func (s *restorer) moveAllLargeObjects(ctx context.Context) error {
 	if s.Live {
 		return nil
 	}
-	copied := s.copiedNames()
+	copied := s.Tables.copiedNames()
 	leftOut := func(e catalogEntry) bool {
 		return e.kind == "table" && !copied[e.schema+"."+e.name] && !strings.HasPrefix(e.name, ownPrefix)
 	}
 	if s.HasSteps || slices.ContainsFunc(s.wanted, leftOut) {
-		return s.eachCopy(ctx, s.copies, s.moveLargeObjects)
+		return s.copies.each(ctx, s.moveLargeObjects)
 	}
 	if err := s.copyOtherLargeObjects(ctx); err != nil {
 		s.report.reject(SchemaObject{Kind: "large objects", Name: "pg_largeobject"}, err.Error())

@@ -68,15 +68,6 @@ FROM tree JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid=c.relnamespac
   JOIN pg_class r ON r.oid=root JOIN pg_namespace m ON m.oid=r.relnamespace
 WHERE m.nspname !~ '^pg_' AND m.nspname<>'information_schema'`
 
-// copiedNames returns the source's names of the copied tables.
-func (c Cutover) copiedNames() map[string]bool {
-	names := map[string]bool{}
-	for _, t := range c.Tables {
-		names[t.Table.Database+"."+t.Table.Name] = true
-	}
-	return names
-}
-
 // dump runs pg_dump. It leaves out the tables that the pipeline does not copy, which the user may
 // not be allowed to lock.
 func (c Cutover) dump(ctx context.Context, d *Pool) (*schemaDump, error) {
@@ -89,7 +80,7 @@ func (c Cutover) dump(ctx context.Context, d *Pool) (*schemaDump, error) {
 	if err != nil {
 		return nil, err
 	}
-	copied := c.copiedNames()
+	copied := c.Tables.copiedNames()
 	for _, v := range rows {
 		if !copied[v[2]] && !copied[v[0]+"."+v[1]] {
 			args = append(args, "--exclude-table="+d.identifier(v[0], v[1]))

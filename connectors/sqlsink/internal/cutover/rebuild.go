@@ -107,14 +107,14 @@ var tableParts = []string{
 // the target has.
 func (s *restorer) checkReplaceable(affected []*dumpEntry) error {
 	for _, e := range affected {
-		o, t := e.object(), s.copyOf(e.schema+"."+e.tag)
+		o, t := e.object(), s.copies.find(e.schema+"."+e.tag)
 		switch {
 		case e.kind == "TABLE" && e.parent != nil && !slices.Contains(affected, e.root()):
 			return fmt.Errorf("partition %s depends on it", o.Name)
 		case e.parent != nil || slices.Contains(tableParts, e.kind):
 		case s.source.byKey[e.entryKey] == nil || e.kind == "TABLE" && t == nil:
 			return fmt.Errorf("only the target has %s %s, which depends on it; drop that", o.Kind, o.Name)
-		case e.kind == "TABLE" && !s.hasSourceColumns(t):
+		case e.kind == "TABLE" && !t.hasSourceColumns(s.Live):
 			return errors.New("the copy of " + o.Name + " has other columns than its source")
 		}
 	}
@@ -173,7 +173,7 @@ FROM pg_class WHERE oid=to_regclass($1)`
 // carryRows returns the statements to save a table's rows in a temporary table, and to restore
 // them in the new table. Values travel as text if their type changes, or may be dropped.
 func (s *restorer) carryRows(ctx context.Context, table *dumpEntry, stage string) (before, after string, err error) {
-	t := s.copyOf(table.schema + "." + table.tag)
+	t := s.copies.find(table.schema + "." + table.tag)
 	present, errColumns := s.catalogColumns(ctx, s.Target, t.Schema, t.Name) // it may have been replaced before
 	access, err := s.Target.texts(ctx, pgAccess, t.quoted)
 	if err = cmp.Or(errColumns, err); err != nil || len(access) == 0 {

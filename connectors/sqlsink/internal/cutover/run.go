@@ -3,7 +3,7 @@ package cutover
 // cutoverRun is one call of a Cutover method.
 type cutoverRun struct {
 	Cutover
-	copies    []*cutoverTable
+	copies    copyList
 	sequences sequenceList
 	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
 	caseless int

@@ -46,7 +46,7 @@ var (
 )
 
 func (r *cutoverRun) readSequences(ctx context.Context) (err error) {
-	r.sequences, err = r.Source.sequences(ctx, r.schemas())
+	r.sequences, err = r.Source.sequences(ctx, r.Tables.schemas())
 	return err
 }
 
@@ -147,7 +147,7 @@ func (r *cutoverRun) moveSequences(ctx context.Context) error {
 	}
 	taken := map[string]bool{}
 	for _, s := range r.sequences {
-		beside := r.copyOf(s.owner)
+		beside := r.copies.find(s.owner)
 		if s.owner == "" {
 			beside = neighbours[s.schema]
 		}
@@ -168,7 +168,7 @@ func (r *cutoverRun) moveSequences(ctx context.Context) error {
 // moveLoneSequences creates the sequences of the schemas without tables. The application may not
 // need them, so the user can accept a failure.
 func (r *cutoverRun) moveLoneSequences(ctx context.Context) {
-	schemas := r.schemas()
+	schemas := r.Tables.schemas()
 	for _, s := range r.sequences {
 		places := r.places[s.schema]
 		if s.copy != "" || s.owner != "" || len(places) == 0 || slices.Contains(schemas, s.schema) ||
