@@ -26,66 +26,6 @@ var (
 	}
 )
 
-// readSource reads the source's catalog, and decides where the target must have its objects.
-func (r *cutoverRun) readSource(ctx context.Context) (err error) {
-	if err := r.chooseSearchPaths(ctx); err != nil {
-		return err
-	}
-	r.wanted, err = r.Source.objects(ctx, r.Tables.schemas(), r.sourcePath)
-	if err != nil {
-		return err
-	}
-	r.wanted = slices.DeleteFunc(r.wanted, catalogEntry.isOwn)
-	r.places = map[string][]string{"": {""}}
-	for _, t := range r.Tables {
-		if from, to := t.Table.Database, cmp.Or(t.Schema, r.session.home); !slices.Contains(r.places[from], to) {
-			r.places[from] = append(r.places[from], to)
-		}
-	}
-	for _, e := range r.wanted {
-		if _, known := r.places[e.schema]; !known && e.kind == "table" && !strings.HasPrefix(e.name, ownPrefix) {
-			r.places[e.schema] = nil
-			r.report.remark(SchemaObject{Kind: "schema", Name: e.schema},
-				"the pipeline copies none of its tables, so the cut-over has not compared it")
-		}
-	}
-	for _, e := range r.wanted {
-		if _, known := r.places[e.schema]; !known && r.Target.Postgres {
-			r.places[e.schema] = []string{e.schema}
-		} else if !known {
-			r.places[e.schema] = []string{r.session.home}
-		}
-	}
-	return nil
-}
-
-// chooseSearchPaths lets PostgreSQL omit the schemas of the tables and extensions that are in
-// another schema in the target. The definitions of both sides then have the same names.
-func (r *cutoverRun) chooseSearchPaths(ctx context.Context) error {
-	if !r.Source.Postgres || !r.Target.Postgres {
-		return nil
-	}
-	var from, to []string
-	add := func(source, target string) {
-		if source != target && (!slices.Contains(from, source) || !slices.Contains(to, target)) {
-			from, to = append(from, source), append(to, target)
-		}
-	}
-	for _, t := range r.Tables {
-		add(t.Table.Database, cmp.Or(t.Schema, r.session.home))
-	}
-	const query = "SELECT extname, nspname FROM pg_extension JOIN pg_namespace n ON n.oid=extnamespace ORDER BY 1"
-	wanted, errSource := r.Source.texts(ctx, query)
-	present, err := r.Target.texts(ctx, query)
-	for _, v := range wanted {
-		if at := slices.IndexFunc(present, func(p []string) bool { return p[0] == v[0] }); at >= 0 {
-			add(v[1], present[at][1])
-		}
-	}
-	r.sourcePath, r.targetPath = slices.Concat(from, to), slices.Concat(to, from)
-	return cmp.Or(errSource, err)
-}
-
 // identity returns the fields by which an entry of the source finds one of the target.
 func (r *cutoverRun) identity(e catalogEntry) catalogEntry {
 	if e.kind == "function" || e.kind == "procedure" {
@@ -107,8 +47,9 @@ func (r *cutoverRun) compares(e catalogEntry) bool {
 
 // compareCatalogs lists the objects that only one side has, and those whose definitions differ.
 func (r *cutoverRun) compareCatalogs(ctx context.Context) error {
-	schemas := slices.Compact(slices.Sorted(slices.Values(slices.Concat(slices.Collect(maps.Values(r.places))...))))
-	present, err := r.Target.objects(ctx, schemas, r.targetPath)
+	places := slices.Concat(slices.Collect(maps.Values(r.catalog.places))...)
+	schemas := slices.Compact(slices.Sorted(slices.Values(places)))
+	present, err := r.Target.objects(ctx, schemas, r.catalog.targetPath)
 	if err != nil {
 		return err
 	}
@@ -155,11 +96,11 @@ func (r *cutoverRun) listMissing(ctx context.Context, unmatched map[catalogEntry
 	for _, t := range r.copies {
 		mirrors[t.sourceName()] = t
 	}
-	for _, e := range r.wanted {
+	for _, e := range r.catalog.wanted {
 		views[e.schema+"."+e.name] = views[e.schema+"."+e.name] || strings.HasSuffix(e.kind, "view")
 	}
-	for _, e := range r.wanted {
-		o, id, places := e.object(), r.identity(e), r.places[e.schema]
+	for _, e := range r.catalog.wanted {
+		o, id, places := e.object(), r.identity(e), r.catalog.places[e.schema]
 		if t := mirrors[e.schema+"."+e.table]; t != nil {
 			id.table, places = t.Name, []string{t.Schema}
 		} else if len(places) == 0 || e.table != "" && !views[e.schema+"."+e.table] {
@@ -200,7 +141,7 @@ func (r *cutoverRun) whyDifferent(ctx context.Context, want, have catalogEntry) 
 	same, advice := want.definition == have.definition, ""
 	switch {
 	case r.Target.Postgres:
-		same = pgPrinter{r.Target, r.targetPath}.same(ctx, r.scopeOf(have), r.withCopiedParent(want), have.definition)
+		same = pgPrinter{r.Target, r.catalog.targetPath}.same(ctx, r.scopeOf(have), r.withCopiedParent(want), have.definition)
 	case !slices.Contains(programKinds, want.kind):
 	case slices.Contains(r.report.objects, want.object()): // this run has created it from the source's statement
 		return ""
@@ -275,7 +216,7 @@ func (r *cutoverRun) listExtra(e catalogEntry, dropped map[string]bool) {
 	o := e.object()
 	o.Kind = "added " + o.Kind
 	isOverload := func(w catalogEntry) bool {
-		return w.kind == e.kind && w.name == e.name && slices.Contains(r.places[w.schema], e.schema)
+		return w.kind == e.kind && w.name == e.name && slices.Contains(r.catalog.places[w.schema], e.schema)
 	}
 	switch {
 	case e.kind == "table" && (dropped[e.name] || dropped[o.Name] || strings.Contains(e.name, "__old_")):
@@ -283,7 +224,7 @@ func (r *cutoverRun) listExtra(e catalogEntry, dropped map[string]bool) {
 	case e.kind == "row security" && r.Live && r.wantsOwnSchema(): // see guardRows; the switch compares it
 	case strings.HasPrefix(e.name, ownPrefix):
 		r.report.remark(o, "Millrace has created it for itself; drop it when no pipeline writes to the target")
-	case e.kind == "routine" && slices.ContainsFunc(r.wanted, isOverload):
+	case e.kind == "routine" && slices.ContainsFunc(r.catalog.wanted, isOverload):
 		r.report.leave(o, "the source has no such routine for ("+e.signature+"), so calls may reach the wrong one; drop it")
 	case slices.Contains(bindingKinds, e.kind):
 		advice := "drop it unless the application expects it"

@@ -127,26 +127,3 @@ func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	return list.each(ctx, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.moveColumns,
 		r.moveCounters, r.moveForeignKeys, r.moveLargeObjects)
 }
-
-// open opens the session, and reads the columns of all tables and their copies.
-func (r *cutoverRun) open(ctx context.Context) (err error) {
-	if err := r.session.open(ctx); err != nil {
-		return err
-	}
-	for _, given := range r.Tables {
-		t := &cutoverTable{CopiedTable: given}
-		t.Schema = cmp.Or(t.Schema, r.session.home)
-		t.quoted = r.Target.identifier(t.Schema, t.Name)
-		if t.source, err = r.catalogColumns(ctx, r.Source, t.Table.Database, t.Table.Name); err != nil {
-			return err
-		}
-		if t.target, err = r.catalogColumns(ctx, r.Target, t.Schema, t.Name); err != nil {
-			return err
-		}
-		if t.Definition == nil || len(t.target.list) == 0 {
-			return fmt.Errorf("table %s has no definition, or its copy %s does not exist", t.sourceName(), t.quoted)
-		}
-		r.copies = append(r.copies, t)
-	}
-	return nil
-}

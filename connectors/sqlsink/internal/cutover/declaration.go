@@ -98,8 +98,8 @@ func (c clauseComparer) compare(ctx context.Context, t *cutoverTable) error {
 	if t.restored {
 		return nil
 	}
-	wanted, errSource := c.Source.clauses(ctx, c.sourcePath, t.Table.Database, t.Table.Name)
-	present, err := c.Target.clauses(ctx, c.targetPath, t.Schema, t.Name)
+	wanted, errSource := c.Source.clauses(ctx, c.catalog.sourcePath, t.Table.Database, t.Table.Name)
+	present, err := c.Target.clauses(ctx, c.catalog.targetPath, t.Schema, t.Name)
 	if err = cmp.Or(errSource, err); err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func (c clauseComparer) same(ctx context.Context, t *cutoverTable, want, have cl
 		a, b = "("+a+")", "("+b+")"
 	}
 	if c.Target.Postgres {
-		return pgPrinter{c.Target, c.targetPath}.same(ctx, t.quoted, a, b)
+		return pgPrinter{c.Target, c.catalog.targetPath}.same(ctx, t.quoted, a, b)
 	}
 	return mysqlPrinter{c.session.conn}.same(ctx, t.quoted, a, b)
 }

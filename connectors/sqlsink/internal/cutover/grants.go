@@ -85,8 +85,8 @@ func (r *cutoverRun) namesInTarget() func(kind, name string) string {
 		if copied := copies[name]; copied != "" && kind == "TABLE" {
 			return copied
 		}
-		if schema, _, _ := strings.Cut(name, "."); len(r.places[schema]) > 0 {
-			return r.places[schema][0] + name[len(schema):]
+		if schema, _, _ := strings.Cut(name, "."); len(r.catalog.places[schema]) > 0 {
+			return r.catalog.places[schema][0] + name[len(schema):]
 		}
 		return name
 	}
@@ -190,7 +190,7 @@ const pgLacksPrivilege = `SELECT 1 FROM pg_class c JOIN pg_namespace n ON n.oid=
 func (a accessAudit) auditColumns(ctx context.Context) error {
 	grants, err := a.Target.texts(ctx, pgFineGrants)
 	originals, inTarget := map[string]catalogEntry{}, a.namesInTarget()
-	for _, e := range a.wanted {
+	for _, e := range a.catalog.wanted {
 		if strings.HasSuffix(e.kind, "table") || strings.HasSuffix(e.kind, "view") {
 			originals[inTarget("TABLE", e.schema+"."+e.name)] = e
 		}

@@ -17,14 +17,13 @@ type installedSchema struct{ *cutoverRun }
 func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
 	defer r.session.close()
+	if err := runSteps(ctx, r.open, r.readSource); err != nil {
+		return r.report.objects, err
+	}
 	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
-	for _, step := range []func(context.Context) error{
-		r.open, r.readSource, counters.move, s.listObjects, s.listOrphans, r.compareCollations, r.compareEnvironment,
-		r.listWiderAccess,
-	} {
-		if err := step(ctx); err != nil {
-			return r.report.objects, err
-		}
+	if err := runSteps(ctx, counters.move, s.listObjects, s.listOrphans, r.compareCollations,
+		r.compareEnvironment, r.listWiderAccess); err != nil {
+		return r.report.objects, err
 	}
 	err := r.copies.each(ctx, s.listColumns, r.moveLargeObjects)
 	r.compareLargeObjects(ctx)
@@ -54,9 +53,9 @@ func (s installedSchema) listObjects(ctx context.Context) error {
 		names[strings.ToLower(e.name)] = true
 	}
 	programs := []string{"view", "materialized view", "trigger", "function", "procedure", "event"}
-	for _, e := range s.wanted {
+	for _, e := range s.catalog.wanted {
 		switch o := e.object(); {
-		case len(s.places[e.schema]) == 0 || strings.HasPrefix(e.name, ownPrefix):
+		case len(s.catalog.places[e.schema]) == 0 || strings.HasPrefix(e.name, ownPrefix):
 		case e.kind == "table" && s.copies.find(o.Name) == nil:
 			s.leaveData(ctx, o, s.Source.identifier(e.schema, e.name))
 		case slices.Contains(programs, e.kind) && !names[strings.ToLower(e.name)]:

@@ -109,11 +109,11 @@ func (c *installedCounters) advance(ctx context.Context, t *cutoverTable, d conn
 // moveNamesakes moves the positions of the sequences that no column of the source uses.
 func (c *installedCounters) moveNamesakes(ctx context.Context) {
 	for _, s := range c.sequences {
-		if c.paired[s] || len(c.places[s.schema]) == 0 || s.owner != "" && c.copies.find(s.owner) == nil {
+		if c.paired[s] || len(c.catalog.places[s.schema]) == 0 || s.owner != "" && c.copies.find(s.owner) == nil {
 			continue
 		}
 		o := SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}
-		if own := c.own.find(c.places[s.schema][0], s.name); own != nil {
+		if own := c.own.find(c.catalog.places[s.schema][0], s.name); own != nil {
 			c.paired[own] = true
 			c.report.note(o, c.copyPosition(ctx, s, c.Target.identifier(own.schema, own.name)))
 		} else if value, used, err := c.sequencePosition(ctx, s); err != nil {

@@ -37,7 +37,7 @@ func (f viewFiller) fill(ctx context.Context) error {
 	present, err := f.Target.texts(ctx, "SELECT schemaname, matviewname FROM pg_matviews")
 	for _, v := range wanted {
 		for _, p := range present {
-			if p[1] == v[1] && slices.Contains(f.places[v[0]], p[0]) {
+			if p[1] == v[1] && slices.Contains(f.catalog.places[v[0]], p[0]) {
 				o := SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]}
 				f.fillView(ctx, o, f.Source.identifier(v[0], v[1]), f.Target.identifier(p...))
 			}
@@ -87,7 +87,7 @@ func (f viewFiller) refresh(ctx context.Context, quoted string) error {
 	var script strings.Builder
 	for _, name := range names {
 		value := f.settings.value(settingKey{name: name})
-		if value != "" && (name != "search_path" || len(f.targetPath) == 0) {
+		if value != "" && (name != "search_path" || len(f.catalog.targetPath) == 0) {
 			name = f.Target.literal(name)
 			script.WriteString("SELECT set_config(" + name + ", " + f.Target.literal(value) + ", true) " +
 				"WHERE " + name + " NOT IN (SELECT name FROM pg_settings WHERE context<>'user'); ")

@@ -103,7 +103,7 @@ func (r *cutoverRun) listWiderMySQLGrants(ctx context.Context) error {
 // name stands for all.
 func (r *cutoverRun) originalNames(schema string) map[string]string {
 	names := map[string]string{"": ""}
-	for _, e := range r.wanted {
+	for _, e := range r.catalog.wanted {
 		if e.kind == "view" && e.schema == schema {
 			names[e.name] = e.name
 		}

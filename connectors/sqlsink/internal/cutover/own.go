@@ -63,9 +63,9 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 }
 
 func (r *cutoverRun) translateAndReview(ctx context.Context) error {
-	if len(r.targetPath) > 0 { // the source's expressions omit the schema of their types
+	if len(r.catalog.targetPath) > 0 { // the source's expressions omit the schema of their types
 		const set = "SELECT set_config('search_path', concat_ws(', ', $1, nullif(current_setting('search_path'), '')), false)"
-		if _, err := r.session.conn.ExecContext(ctx, set, r.Target.identifiers(r.targetPath)); err != nil {
+		if _, err := r.session.conn.ExecContext(ctx, set, r.Target.identifiers(r.catalog.targetPath)); err != nil {
 			return err
 		}
 	}
@@ -91,12 +91,13 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 		return r.translateAndReview(ctx)
 	}
 	if r.Live {
-		for _, e := range r.wanted {
+		for _, e := range r.catalog.wanted {
 			if e.kind == "inheritance" || e.kind == "materialized view" {
 				r.report.postponed = append(r.report.postponed, e.object().Name+".")
 			}
 		}
-		r.wanted = slices.DeleteFunc(r.wanted, func(e catalogEntry) bool { return slices.Contains(lastKinds, e.kind) })
+		isLast := func(e catalogEntry) bool { return slices.Contains(lastKinds, e.kind) }
+		r.catalog.wanted = slices.DeleteFunc(r.catalog.wanted, isLast)
 	}
 	if r.Target.Postgres {
 		return r.restorePostgres(ctx)

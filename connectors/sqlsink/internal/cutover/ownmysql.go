@@ -202,7 +202,7 @@ func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	todo := slices.DeleteFunc(slices.Clone(r.wanted), func(e catalogEntry) bool {
+	todo := slices.DeleteFunc(slices.Clone(r.catalog.wanted), func(e catalogEntry) bool {
 		same := func(o catalogEntry) bool { return o.kind == e.kind && o.name == e.name }
 		return !slices.Contains(programKinds, e.kind) || e.kind != "view" && slices.ContainsFunc(present, same) ||
 			e.kind == "trigger" && r.copies.find(schema+"."+e.table) == nil

@@ -243,7 +243,7 @@ func (s *restorer) wantedEntries() []*dumpEntry {
 		} else if e.kind == "COMMENT" && schema == "" && len(e.needs) > 0 && e.needs[0].kind == "SCHEMA" {
 			schema = e.needs[0].tag
 		}
-		if places, known := s.places[schema]; !known || len(places) > 0 {
+		if places, known := s.catalog.places[schema]; !known || len(places) > 0 {
 			wanted.reach(func(e *dumpEntry) []*dumpEntry { return e.needs }, e)
 		}
 	}
@@ -357,7 +357,7 @@ func (s *restorer) moveAllLargeObjects(ctx context.Context) error {
 	leftOut := func(e catalogEntry) bool {
 		return e.kind == "table" && !copied[e.schema+"."+e.name] && !strings.HasPrefix(e.name, ownPrefix)
 	}
-	if s.HasSteps || slices.ContainsFunc(s.wanted, leftOut) {
+	if s.HasSteps || slices.ContainsFunc(s.catalog.wanted, leftOut) {
 		return s.copies.each(ctx, s.moveLargeObjects)
 	}
 	if err := s.copyOtherLargeObjects(ctx); err != nil {

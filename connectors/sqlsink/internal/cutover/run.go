@@ -1,5 +1,11 @@
 package cutover
 
+import (
+	"cmp"
+	"context"
+	"fmt"
+)
+
 // cutoverRun is one call of a Cutover method.
 type cutoverRun struct {
 	Cutover
@@ -9,18 +15,53 @@ type cutoverRun struct {
 	caseless int
 	// renamed counts the indexes that have a spare name in the target.
 	renamed int
-	// wanted is the source's catalog. places has the target's schemas for each of the source's, and
-	// nil for a schema whose tables the pipeline leaves out.
-	wanted []catalogEntry
-	places map[string][]string
 	// returns is true if the target is the application's former database.
 	returns bool
-	// sourcePath and targetPath are the search paths under which PostgreSQL prints definitions.
-	sourcePath, targetPath []string
-	report                 *report
-	session                *ddlSession
+	report  *report
+	session *ddlSession
+	catalog *sourceCatalog
 }
 
 func newRun(c Cutover) *cutoverRun {
-	return &cutoverRun{Cutover: c, report: &report{}, session: &ddlSession{target: c.Target}}
+	return &cutoverRun{Cutover: c, report: &report{}, session: &ddlSession{target: c.Target}, catalog: &sourceCatalog{}}
+}
+
+// open opens the session, and reads the columns of all tables and their copies.
+func (r *cutoverRun) open(ctx context.Context) (err error) {
+	if err := r.session.open(ctx); err != nil {
+		return err
+	}
+	for _, given := range r.Tables {
+		t := &cutoverTable{CopiedTable: given}
+		t.Schema = cmp.Or(t.Schema, r.session.home)
+		t.quoted = r.Target.identifier(t.Schema, t.Name)
+		t.source, err = r.catalogColumns(ctx, r.Source, t.Table.Database, t.Table.Name)
+		if err != nil {
+			return err
+		}
+		t.target, err = r.catalogColumns(ctx, r.Target, t.Schema, t.Name)
+		if err != nil {
+			return err
+		}
+		if t.Definition == nil || len(t.target.list) == 0 {
+			return fmt.Errorf("table %s has no definition, or its copy %s does not exist", t.sourceName(), t.quoted)
+		}
+		r.copies = append(r.copies, t)
+	}
+	return nil
+}
+
+// readSource reads the source's catalog. The list of copies must be final.
+func (r *cutoverRun) readSource(ctx context.Context) error {
+	return r.catalog.read(ctx, r.Databases, r.Tables, r.session.home, r.report)
+}
+
+// runSteps runs steps in their order, and stops at the first error.
+func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }

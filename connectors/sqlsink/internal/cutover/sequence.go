@@ -170,9 +170,9 @@ func (r *cutoverRun) moveSequences(ctx context.Context) error {
 func (r *cutoverRun) moveLoneSequences(ctx context.Context) {
 	schemas := r.Tables.schemas()
 	for _, s := range r.sequences {
-		places := r.places[s.schema]
+		places := r.catalog.places[s.schema]
 		if s.copy != "" || s.owner != "" || len(places) == 0 || slices.Contains(schemas, s.schema) ||
-			!slices.Contains(r.wanted, catalogEntry{kind: "sequence", schema: s.schema, name: s.name}) {
+			!slices.Contains(r.catalog.wanted, catalogEntry{kind: "sequence", schema: s.schema, name: s.name}) {
 			continue
 		}
 		if r.Target.Postgres { // moveSequence reports a schema that is still missing

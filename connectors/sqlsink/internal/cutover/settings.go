@@ -209,7 +209,7 @@ func (m settingsMover) move(ctx context.Context, k settingKey) error {
 			return fmt.Errorf("cannot mark the schema of Millrace's tables: %w", err)
 		}
 	}
-	hasMovedSchemas := k.name == "search_path" && len(m.targetPath) > 0
+	hasMovedSchemas := k.name == "search_path" && len(m.catalog.targetPath) > 0
 	switch {
 	case !k.changesAnswers():
 		m.report.remark(o, "only the source has this value; set it if the application needs it")

@@ -25,10 +25,11 @@ func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
 	r.returns = true
 	defer r.session.close()
-	for _, step := range []func(context.Context) error{r.mergeMigrations, r.open, r.readSource, r.moveSequences} {
-		if err := step(ctx); err != nil {
-			return r.report.objects, err
-		}
+	if err := runSteps(ctx, r.mergeMigrations, r.open, r.readSource); err != nil {
+		return r.report.objects, err
+	}
+	if err := r.moveSequences(ctx); err != nil {
+		return r.report.objects, err
 	}
 	for _, t := range r.copies {
 		for _, step := range []func(context.Context, *cutoverTable) error{

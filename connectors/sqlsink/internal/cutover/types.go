@@ -57,7 +57,7 @@ var errNoType = errors.New("create the type or its extension in the target, and 
 // targetType returns the target's quoted name for a row of pgColumnType.
 func (r *cutoverRun) targetType(ctx context.Context, row []string) (string, error) {
 	schema, name, enum, labels := row[0], row[1], row[2] == "e", row[3]
-	places := slices.Clone(r.places[schema])
+	places := slices.Clone(r.catalog.places[schema])
 	if !enum || len(places) == 0 { // routes do not move an extension's types
 		places = append(places, schema)
 	}
