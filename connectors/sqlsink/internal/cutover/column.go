@@ -176,7 +176,7 @@ func (r *cutoverRun) replacesZeroDates(ctx context.Context, t *cutoverTable, d c
 
 // defaultForms returns the source's own expression if the target may know it, and then its translation.
 func (r *cutoverRun) defaultForms(d connectors.ColumnDefinition, to *catalogColumn) (forms []string) {
-	expression, known := r.renameSequences(d.Default)
+	expression, known := r.sequences.renameSequences(d.Default)
 	if !known || d.Default == "" {
 		return nil
 	}

@@ -112,7 +112,7 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 
 // translateSchema completes the copies by statements that it derives from the source's catalog.
 func (r *cutoverRun) translateSchema(ctx context.Context) error {
-	if err := r.moveSequences(ctx); err != nil {
+	if err := r.sequences.moveSequences(ctx); err != nil {
 		return err
 	}
 	if err := r.widenKeys(ctx); err != nil {
@@ -125,5 +125,5 @@ func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
 	indexes := func(ctx context.Context, t *cutoverTable) error { return r.moveIndexes(ctx, t, false) }
 	return list.each(ctx, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.moveColumns,
-		r.moveCounters, r.moveForeignKeys, r.moveLargeObjects)
+		r.sequences.moveCounters, r.moveForeignKeys, r.moveLargeObjects)
 }

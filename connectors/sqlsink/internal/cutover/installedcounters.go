@@ -34,7 +34,7 @@ var wholeNumber = regexp.MustCompile(`^-?\d+$`)
 
 func (c *installedCounters) move(ctx context.Context) (err error) {
 	c.paired = map[*sourceSequence]bool{}
-	if err := c.readSequences(ctx); err != nil {
+	if err := c.sequences.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
 	c.own, err = c.Target.sequences(ctx, c.Tables.targetSchemas(c.session.home))
@@ -56,7 +56,7 @@ func (c *installedCounters) moveTable(ctx context.Context, t *cutoverTable) erro
 		if from == nil {
 			continue
 		}
-		source := cmp.Or(c.sequences.usedBy(d.Default), c.sequences.named(from.sequence))
+		source := cmp.Or(c.sequences.list.usedBy(d.Default), c.sequences.list.named(from.sequence))
 		c.paired[source] = true
 		at := slices.IndexFunc(defaults, func(v []string) bool { return to != nil && v[0] == to.name })
 		if at < 0 {
@@ -69,7 +69,7 @@ func (c *installedCounters) moveTable(ctx context.Context, t *cutoverTable) erro
 		}
 		switch o, automatic := t.object("counter", d.Name), strings.Contains(to.extra, "auto_increment"); {
 		case automatic && counts:
-			c.report.note(o, c.moveMySQLCounter(ctx, t, source))
+			c.report.note(o, c.sequences.moveMySQLCounter(ctx, t, source))
 		case own != nil:
 			c.paired[own] = true
 			c.report.note(o, c.advance(ctx, t, d, source, c.Target.identifier(own.schema, own.name)))
@@ -88,35 +88,35 @@ func (c *installedCounters) advance(ctx context.Context, t *cutoverTable, d conn
 	ends, err := c.Target.texts(ctx, "SELECT min("+column+"), max("+column+") FROM "+t.quoted) // a sequence may descend
 	for _, value := range slices.Concat(ends...) {
 		if err == nil && wholeNumber.MatchString(value) {
-			err = c.advanceSequence(ctx, sequence, value, true)
+			err = c.sequences.advanceSequence(ctx, sequence, value, true)
 		}
 	}
 	switch {
 	case err != nil:
 		return err
 	case source != nil:
-		return c.copyPosition(ctx, source, sequence)
+		return c.sequences.copyPosition(ctx, source, sequence)
 	case !d.AutoIncrement || c.Source.Postgres:
 		return nil
 	}
-	next, err := c.nextAutoIncrement(ctx, t)
+	next, err := c.sequences.nextAutoIncrement(ctx, t)
 	if err != nil {
 		return err
 	}
-	return c.advanceSequence(ctx, sequence, next, false)
+	return c.sequences.advanceSequence(ctx, sequence, next, false)
 }
 
 // moveNamesakes moves the positions of the sequences that no column of the source uses.
 func (c *installedCounters) moveNamesakes(ctx context.Context) {
-	for _, s := range c.sequences {
+	for _, s := range c.sequences.list {
 		if c.paired[s] || len(c.catalog.places[s.schema]) == 0 || s.owner != "" && c.copies.find(s.owner) == nil {
 			continue
 		}
 		o := SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}
 		if own := c.own.find(c.catalog.places[s.schema][0], s.name); own != nil {
 			c.paired[own] = true
-			c.report.note(o, c.copyPosition(ctx, s, c.Target.identifier(own.schema, own.name)))
-		} else if value, used, err := c.sequencePosition(ctx, s); err != nil {
+			c.report.note(o, c.sequences.copyPosition(ctx, s, c.Target.identifier(own.schema, own.name)))
+		} else if value, used, err := c.sequences.sequencePosition(ctx, s); err != nil {
 			c.report.note(o, err)
 		} else if used || value != 1 {
 			c.report.leave(o, fmt.Sprintf("the installed schema has none of this name; set its counterpart beyond %d", value))

@@ -101,10 +101,10 @@ func (r *cutoverRun) declarations(ctx context.Context, t *cutoverTable) (have, w
 // restoreMySQL gives the copies the declarations of their sources, and creates the source's other
 // objects. A table that does not take its declaration gets the translation.
 func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
-	if err := r.readSequences(ctx); err != nil {
+	if err := r.sequences.readSequences(ctx); err != nil {
 		return err
 	}
-	for _, s := range r.sequences {
+	for _, s := range r.sequences.list {
 		r.report.note(SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}, r.restoreSequence(ctx, s))
 	}
 	var restored, translated copyList
@@ -120,7 +120,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 		r.copies[i].restored = done || r.Live // the switch completes the others
 	}
 	if err == nil {
-		err = restored.each(ctx, r.restoreForeignKeys, r.moveCounters)
+		err = restored.each(ctx, r.restoreForeignKeys, r.sequences.moveCounters)
 	}
 	if err = cmp.Or(err, r.session.exec(ctx, "SET foreign_key_checks=1")); err != nil {
 		return err
@@ -141,7 +141,7 @@ func (r *cutoverRun) restoreSequence(ctx context.Context, s *sourceSequence) err
 		return err
 	}
 	s.copy = r.Target.identifier(r.session.home, s.name)
-	return r.copyPosition(ctx, s, s.copy)
+	return r.sequences.copyPosition(ctx, s, s.copy)
 }
 
 // restoreTable reports whether the copy has got the declaration of its source.

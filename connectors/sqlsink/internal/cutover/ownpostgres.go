@@ -335,13 +335,13 @@ func (s *restorer) listDifferences(ctx context.Context) error {
 
 // copyPositions lets the target's sequences continue after the source's.
 func (s *restorer) copyPositions(ctx context.Context) error {
-	if err := s.readSequences(ctx); err != nil {
+	if err := s.sequences.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
-	for _, q := range s.sequences {
+	for _, q := range s.sequences.list {
 		if key := (entryKey{kind: "SEQUENCE", schema: q.schema, tag: q.name}); s.has[key] && s.source.byKey[key] != nil {
 			s.report.note(SchemaObject{Kind: "counter", Name: q.schema + "." + q.name},
-				s.copyPosition(ctx, q, s.Target.identifier(q.schema, q.name)))
+				s.sequences.copyPosition(ctx, q, s.Target.identifier(q.schema, q.name)))
 		}
 	}
 	return nil

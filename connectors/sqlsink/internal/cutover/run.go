@@ -9,8 +9,7 @@ import (
 // cutoverRun is one call of a Cutover method.
 type cutoverRun struct {
 	Cutover
-	copies    copyList
-	sequences sequenceList
+	copies copyList
 	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
 	caseless int
 	// renamed counts the indexes that have a spare name in the target.
@@ -20,6 +19,8 @@ type cutoverRun struct {
 	report  *report
 	session *ddlSession
 	catalog *sourceCatalog
+	// The parts below keep state between steps. readSource creates them.
+	sequences *sequenceMover
 }
 
 func newRun(c Cutover) *cutoverRun {
@@ -53,6 +54,7 @@ func (r *cutoverRun) open(ctx context.Context) (err error) {
 
 // readSource reads the source's catalog. The list of copies must be final.
 func (r *cutoverRun) readSource(ctx context.Context) error {
+	r.sequences = r.newSequenceMover()
 	return r.catalog.read(ctx, r.Databases, r.Tables, r.session.home, r.report)
 }
 

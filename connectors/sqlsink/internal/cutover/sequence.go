@@ -45,8 +45,21 @@ var (
 	autoIncrementSQL = regexp.MustCompile(`\n\)[^'\n]* AUTO_INCREMENT=(\d+)`)
 )
 
-func (r *cutoverRun) readSequences(ctx context.Context) (err error) {
-	r.sequences, err = r.Source.sequences(ctx, r.Tables.schemas())
+// sequenceMover creates the target's sequences and counters, and advances them beyond the source's.
+type sequenceMover struct {
+	Databases
+	session     *ddlSession
+	report      *report
+	tables      tableList
+	copies      copyList
+	catalog     *sourceCatalog
+	application bool
+	// list has the source's sequences after readSequences.
+	list sequenceList
+}
+
+func (m *sequenceMover) readSequences(ctx context.Context) (err error) {
+	m.list, err = m.Source.sequences(ctx, m.tables.schemas())
 	return err
 }
 
@@ -117,15 +130,15 @@ func (list sequenceList) find(schema string, names ...string) *sourceSequence {
 }
 
 // renameSequences makes an expression use the target's sequences. known is false if the target lacks one.
-func (r *cutoverRun) renameSequences(expression string) (renamed string, known bool) {
+func (m *sequenceMover) renameSequences(expression string) (renamed string, known bool) {
 	known = true
 	renamed = nextValueSQL.ReplaceAllStringFunc(expression, func(call string) string {
-		switch s := r.sequences.usedBy(call); {
+		switch s := m.list.usedBy(call); {
 		case s == nil || s.copy == "":
 			known = false
 			return call
-		case r.Target.Postgres:
-			return "nextval(" + r.Target.literal(s.copy) + ")"
+		case m.Target.Postgres:
+			return "nextval(" + m.Target.literal(s.copy) + ")"
 		default:
 			return "nextval(" + s.copy + ")"
 		}
@@ -134,124 +147,124 @@ func (r *cutoverRun) renameSequences(expression string) (renamed string, known b
 }
 
 // moveSequences creates the sequences that copied tables use, and those without an owner in the tables' schemas.
-func (r *cutoverRun) moveSequences(ctx context.Context) error {
-	if err := r.readSequences(ctx); err != nil {
+func (m *sequenceMover) moveSequences(ctx context.Context) error {
+	if err := m.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
 	users, neighbours := map[*sourceSequence]*cutoverTable{}, map[string]*cutoverTable{}
-	for _, t := range slices.Backward(r.copies) {
+	for _, t := range slices.Backward(m.copies) {
 		neighbours[t.Table.Database] = t
 		for _, d := range t.Definition.Columns {
-			users[r.sequences.usedBy(d.Default)] = t
+			users[m.list.usedBy(d.Default)] = t
 		}
 	}
 	taken := map[string]bool{}
-	for _, s := range r.sequences {
-		beside := r.copies.find(s.owner)
+	for _, s := range m.list {
+		beside := m.copies.find(s.owner)
 		if s.owner == "" {
 			beside = neighbours[s.schema]
 		}
-		if beside = cmp.Or(beside, users[s]); beside == nil || s.identity || s.owner != "" && !r.Target.Postgres {
+		if beside = cmp.Or(beside, users[s]); beside == nil || s.identity || s.owner != "" && !m.Target.Postgres {
 			continue // it is not needed, or moveCounters makes it a part of its column
 		}
-		name := r.Target.identifier(beside.Schema, s.name)
+		name := m.Target.identifier(beside.Schema, s.name)
 		if taken[name] { // routes have put two schemas into one
-			name = r.Target.identifier(beside.Schema, spareName(beside, s.name, s.schema))
+			name = m.Target.identifier(beside.Schema, spareName(beside, s.name, s.schema))
 		}
 		taken[name] = true
-		r.moveSequence(ctx, s, name)
+		m.moveSequence(ctx, s, name)
 	}
-	r.moveLoneSequences(ctx)
+	m.moveLoneSequences(ctx)
 	return nil
 }
 
 // moveLoneSequences creates the sequences of the schemas without tables. The application may not
 // need them, so the user can accept a failure.
-func (r *cutoverRun) moveLoneSequences(ctx context.Context) {
-	schemas := r.Tables.schemas()
-	for _, s := range r.sequences {
-		places := r.catalog.places[s.schema]
+func (m *sequenceMover) moveLoneSequences(ctx context.Context) {
+	schemas := m.tables.schemas()
+	for _, s := range m.list {
+		places := m.catalog.places[s.schema]
 		if s.copy != "" || s.owner != "" || len(places) == 0 || slices.Contains(schemas, s.schema) ||
-			!slices.Contains(r.catalog.wanted, catalogEntry{kind: "sequence", schema: s.schema, name: s.name}) {
+			!slices.Contains(m.catalog.wanted, catalogEntry{kind: "sequence", schema: s.schema, name: s.name}) {
 			continue
 		}
-		if r.Target.Postgres { // moveSequence reports a schema that is still missing
-			_ = r.session.exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+r.Target.identifier(places[0]))
+		if m.Target.Postgres { // moveSequence reports a schema that is still missing
+			_ = m.session.exec(ctx, "CREATE SCHEMA IF NOT EXISTS "+m.Target.identifier(places[0]))
 		}
-		r.moveSequence(ctx, s, r.Target.identifier(places[0], s.name))
-		r.report.objects[len(r.report.objects)-1].Failed = false
+		m.moveSequence(ctx, s, m.Target.identifier(places[0], s.name))
+		m.report.objects[len(m.report.objects)-1].Failed = false
 	}
 }
 
-func (r *cutoverRun) moveSequence(ctx context.Context, s *sourceSequence, name string) {
+func (m *sequenceMover) moveSequence(ctx context.Context, s *sourceSequence, name string) {
 	o := SchemaObject{Kind: "sequence", Name: s.schema + "." + s.name}
 	create := "CREATE SEQUENCE IF NOT EXISTS " + name + " " + s.options
-	if r.Target.Postgres {
+	if m.Target.Postgres {
 		create += " AS " + s.declared
 	}
-	err := r.session.exec(ctx, create)
+	err := m.session.exec(ctx, create)
 	if err == nil {
-		s.copy, err = name, r.copyPosition(ctx, s, name)
+		s.copy, err = name, m.copyPosition(ctx, s, name)
 	}
-	if !r.Target.Postgres && unsupportedDDL(err) {
-		r.report.leave(o, "MySQL has no sequences")
+	if !m.Target.Postgres && unsupportedDDL(err) {
+		m.report.leave(o, "MySQL has no sequences")
 	} else {
-		r.report.note(o, err)
+		m.report.note(o, err)
 	}
 }
 
 // sequencePosition returns a sequence's latest value. used is false if that value is still to be given out.
-func (r *cutoverRun) sequencePosition(ctx context.Context, s *sourceSequence) (value int64, used bool, err error) {
-	query, name := "SELECT next_not_cached_value, 0 FROM ", r.Source.identifier(s.schema, s.name)
-	if r.Source.Postgres {
+func (m *sequenceMover) sequencePosition(ctx context.Context, s *sourceSequence) (value int64, used bool, err error) {
+	query, name := "SELECT next_not_cached_value, 0 FROM ", m.Source.identifier(s.schema, s.name)
+	if m.Source.Postgres {
 		query = "SELECT last_value, is_called FROM "
 	}
-	if err := r.Source.QueryRowContext(ctx, query+name).Scan(&value, &used); err != nil {
+	if err := m.Source.QueryRowContext(ctx, query+name).Scan(&value, &used); err != nil {
 		return 0, false, fmt.Errorf("cannot read the sequence: %w; grant the source's user SELECT ON %s", err, name)
 	}
 	return value, used, nil
 }
 
-func (r *cutoverRun) copyPosition(ctx context.Context, s *sourceSequence, name string) error {
-	value, used, err := r.sequencePosition(ctx, s)
+func (m *sequenceMover) copyPosition(ctx context.Context, s *sourceSequence, name string) error {
+	value, used, err := m.sequencePosition(ctx, s)
 	if err != nil {
 		return err
 	}
-	return r.advanceSequence(ctx, name, strconv.FormatInt(value, 10), used)
+	return m.advanceSequence(ctx, name, strconv.FormatInt(value, 10), used)
 }
 
 // advanceSequence sets a sequence of the target to the value of an expression, but never moves it back.
-func (r *cutoverRun) advanceSequence(ctx context.Context, name, value string, used bool) error {
-	if !r.Target.Postgres {
-		return r.session.exec(ctx, fmt.Sprintf("DO SETVAL(%s, %s, %t)", name, value, used))
+func (m *sequenceMover) advanceSequence(ctx context.Context, name, value string, used bool) error {
+	if !m.Target.Postgres {
+		return m.session.exec(ctx, fmt.Sprintf("DO SETVAL(%s, %s, %t)", name, value, used))
 	}
-	return r.session.exec(ctx, fmt.Sprintf(`SELECT setval(seqrelid, v::bigint, %[4]t)
+	return m.session.exec(ctx, fmt.Sprintf(`SELECT setval(seqrelid, v::bigint, %[4]t)
 FROM %[1]s s, pg_sequence, LATERAL (SELECT (%[3]s)::numeric) wanted(v)
 WHERE seqrelid=%[2]s::regclass AND v BETWEEN seqmin AND seqmax
-  AND ((v-last_value)*seqincrement>0 OR v=last_value AND NOT is_called)`, name, r.Target.literal(name), value, used))
+  AND ((v-last_value)*seqincrement>0 OR v=last_value AND NOT is_called)`, name, m.Target.literal(name), value, used))
 }
 
 // moveCounters lets auto-increment, serial and identity columns continue after the source's latest value.
-func (r *cutoverRun) moveCounters(ctx context.Context, t *cutoverTable) error {
+func (m *sequenceMover) moveCounters(ctx context.Context, t *cutoverTable) error {
 	for _, d := range t.Definition.Columns {
 		from, to := t.source.find(d.Name), t.target.find(d.Name)
 		if !d.AutoIncrement || from == nil || to == nil {
 			continue
 		}
-		s := cmp.Or(r.sequences.usedBy(d.Default), r.sequences.named(from.sequence))
+		s := cmp.Or(m.list.usedBy(d.Default), m.list.named(from.sequence))
 		switch o := t.object("counter", d.Name); {
-		case s == nil && r.Source.Postgres:
-			r.report.note(o, fmt.Errorf("cannot find the sequence of %s; name it with its schema in the default", d.Default))
-		case r.Target.Postgres:
-			r.report.note(o, r.movePostgresCounter(ctx, t, s, from, to))
+		case s == nil && m.Source.Postgres:
+			m.report.note(o, fmt.Errorf("cannot find the sequence of %s; name it with its schema in the default", d.Default))
+		case m.Target.Postgres:
+			m.report.note(o, m.movePostgresCounter(ctx, t, s, from, to))
 		default:
-			r.report.note(o, r.moveMySQLCounter(ctx, t, s))
+			m.report.note(o, m.moveMySQLCounter(ctx, t, s))
 		}
 		if from.extra == "a" && to.extra != "a" { // the sink could no longer write the column
-			r.report.remark(t.object("generated always", d.Name), "the copy generates values by default, but accepts given ones")
+			m.report.remark(t.object("generated always", d.Name), "the copy generates values by default, but accepts given ones")
 		}
-		if s != nil && !r.Target.Postgres && (s.owner == "" || !strings.HasPrefix(s.options, "INCREMENT BY 1 ")) {
-			r.report.leave(t.object("use of sequence", d.Name),
+		if s != nil && !m.Target.Postgres && (s.owner == "" || !strings.HasPrefix(s.options, "INCREMENT BY 1 ")) {
+			m.report.leave(t.object("use of sequence", d.Name),
 				"the column has its own counter with steps of 1 in place of "+s.name)
 		}
 	}
@@ -259,100 +272,129 @@ func (r *cutoverRun) moveCounters(ctx context.Context, t *cutoverTable) error {
 }
 
 // nextAutoIncrement returns the counter of a MySQL table.
-func (r *cutoverRun) nextAutoIncrement(ctx context.Context, t *cutoverTable) (string, error) {
-	declaration, err := r.showCreate(ctx, t)
-	if m := autoIncrementSQL.FindStringSubmatch(declaration); m != nil {
-		return m[1], nil
+func (m *sequenceMover) nextAutoIncrement(ctx context.Context, t *cutoverTable) (string, error) {
+	declaration, err := m.showCreate(ctx, t)
+	if match := autoIncrementSQL.FindStringSubmatch(declaration); match != nil {
+		return match[1], nil
 	}
 	return "1", err
 }
 
 // moveMySQLCounter sets AUTO_INCREMENT, which the server keeps above the largest value. s is nil for a MySQL source.
-func (r *cutoverRun) moveMySQLCounter(ctx context.Context, t *cutoverTable, s *sourceSequence) error {
+func (m *sequenceMover) moveMySQLCounter(ctx context.Context, t *cutoverTable, s *sourceSequence) error {
 	set := "ALTER TABLE " + t.quoted + " AUTO_INCREMENT="
 	if s == nil {
-		next, err := r.nextAutoIncrement(ctx, t)
+		next, err := m.nextAutoIncrement(ctx, t)
 		if err != nil {
 			return err
 		}
-		return r.session.exec(ctx, set+next)
+		return m.session.exec(ctx, set+next)
 	}
-	next, used, err := r.sequencePosition(ctx, s)
+	next, used, err := m.sequencePosition(ctx, s)
 	if err != nil {
 		return err
 	}
 	if used {
 		next++
 	}
-	return r.session.exec(ctx, set+strconv.FormatInt(max(next, 1), 10))
+	return m.session.exec(ctx, set+strconv.FormatInt(max(next, 1), 10))
 }
 
 // movePostgresCounter gives a column its sequence, and sets it. s is nil for a MySQL source.
-func (r *cutoverRun) movePostgresCounter(ctx context.Context, t *cutoverTable, s *sourceSequence,
+func (m *sequenceMover) movePostgresCounter(ctx context.Context, t *cutoverTable, s *sourceSequence,
 	from, to *catalogColumn,
 ) error {
 	if s != nil && !s.identity && (from.sequence == "" || s.copy == "") {
 		return nil // moveSequences has set or reported it
 	}
-	column, name := r.Target.identifier(to.name), to.sequence
+	column, name := m.Target.identifier(to.name), to.sequence
 	if name == "" && s == nil && to.hasDefault {
 		var err error
-		if name, err = r.defaultSequence(ctx, t, to); err != nil {
+		if name, err = m.defaultSequence(ctx, t, to); err != nil {
 			return err
 		}
 	}
 	if name == "" {
-		if err := r.session.exec(ctx, r.counterStatements(t, s, to)...); err != nil {
+		if err := m.session.exec(ctx, m.counterStatements(t, s, to)...); err != nil {
 			return err
 		}
 		const query = "SELECT pg_get_serial_sequence($1, $2)"
-		if err := r.session.conn.QueryRowContext(ctx, query, t.quoted, to.name).Scan(&name); err != nil {
+		if err := m.session.conn.QueryRowContext(ctx, query, t.quoted, to.name).Scan(&name); err != nil {
 			return err
 		}
 	}
 	if s != nil {
-		return r.copyPosition(ctx, s, name)
+		return m.copyPosition(ctx, s, name)
 	}
-	next, err := r.nextAutoIncrement(ctx, t)
+	next, err := m.nextAutoIncrement(ctx, t)
 	if err != nil {
 		return err
 	}
-	return r.advanceSequence(ctx, name, "SELECT greatest("+next+"-1, max("+column+")) FROM "+t.quoted, true)
+	return m.advanceSequence(ctx, name, "SELECT greatest("+next+"-1, max("+column+")) FROM "+t.quoted, true)
 }
 
 // defaultSequence returns the quoted name of the sequence that a user has given to a column of
 // PostgreSQL as its default, or "".
-func (r *cutoverRun) defaultSequence(ctx context.Context, t *cutoverTable, to *catalogColumn) (string, error) {
-	own, err := r.Target.sequences(ctx, nil)
+func (m *sequenceMover) defaultSequence(ctx context.Context, t *cutoverTable, to *catalogColumn) (string, error) {
+	own, err := m.Target.sequences(ctx, nil)
 	if err != nil {
 		return "", err
 	}
-	defaults, err := r.Target.askCatalog(ctx, columnDefaults, t.Schema, t.Name)
+	defaults, err := m.Target.askCatalog(ctx, columnDefaults, t.Schema, t.Name)
 	for _, v := range defaults {
 		if s := own.usedBy(v[1]); s != nil && v[0] == to.name {
-			return r.Target.identifier(s.schema, s.name), nil
+			return m.Target.identifier(s.schema, s.name), nil
 		}
 	}
 	return "", err
 }
 
 // counterStatements returns the ways to make a column of PostgreSQL own a sequence.
-func (r *cutoverRun) counterStatements(t *cutoverTable, s *sourceSequence, to *catalogColumn) (list []string) {
-	column := r.Target.identifier(to.name)
+func (m *sequenceMover) counterStatements(t *cutoverTable, s *sourceSequence, to *catalogColumn) (list []string) {
+	column := m.Target.identifier(to.name)
 	alter, owned := "ALTER TABLE "+t.quoted+" ALTER COLUMN "+column, " OWNED BY "+t.quoted+"."+column
 	switch {
 	case s == nil: // an identity cannot have the type numeric, which bigint unsigned becomes
 		names := []string{t.Name + "_" + to.name + "_seq", spareName(t, to.name+"_seq", nil)}
-		if !r.Application { // applications expect the name that serial gives
+		if !m.application { // applications expect the name that serial gives
 			names = names[1:]
 		}
 		for _, name := range names {
-			name = r.Target.identifier(t.Schema, name)
-			list = append(list, "CREATE SEQUENCE "+name+owned+"; "+alter+" SET DEFAULT nextval("+r.Target.literal(name)+")")
+			name = m.Target.identifier(t.Schema, name)
+			list = append(list, "CREATE SEQUENCE "+name+owned+"; "+alter+" SET DEFAULT nextval("+m.Target.literal(name)+")")
 		}
 		return list
 	case s.identity:
 		return []string{alter + " ADD GENERATED BY DEFAULT AS IDENTITY (" + s.options + ")"}
 	}
 	return []string{"ALTER SEQUENCE " + s.copy + owned}
+}
+
+// pgUsedSequences returns the columns of a table whose defaults use a sequence, with that sequence.
+const pgUsedSequences = `SELECT attname, format('%I.%I', nspname, relname) FROM pg_attrdef d
+  JOIN pg_attribute ON attrelid=adrelid AND attnum=adnum
+  JOIN pg_depend ON classid='pg_attrdef'::regclass AND objid=d.oid AND refclassid='pg_class'::regclass
+  JOIN pg_class s ON s.oid=refobjid AND relkind='S' JOIN pg_namespace n ON n.oid=relnamespace
+WHERE adrelid=to_regclass($1)`
+
+// moveUsedSequences advances the sequences that the target's defaults use, whatever their names.
+func (m *sequenceMover) moveUsedSequences(ctx context.Context, t *cutoverTable) error {
+	if !m.Target.Postgres {
+		return nil
+	}
+	rows, err := m.Target.texts(ctx, pgUsedSequences, t.quoted)
+	for _, d := range t.Definition.Columns {
+		to := t.target.find(d.Name)
+		at := slices.IndexFunc(rows, func(v []string) bool { return to != nil && v[0] == to.name })
+		if at < 0 {
+			continue
+		}
+		to.sequence = rows[at][1] // otherwise moveCounters would create one
+		if s := m.list.usedBy(d.Default); s != nil {
+			if err := m.copyPosition(ctx, s, to.sequence); err != nil {
+				m.report.note(t.object("counter", d.Name), err)
+			}
+		}
+	}
+	return err
 }

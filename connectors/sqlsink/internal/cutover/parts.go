@@ -1,0 +1,11 @@
+package cutover
+
+// These methods give each part of a run the few things that it needs. No part refers to the run.
+// A part keeps the list of copies that the run has when it creates the part.
+
+func (r *cutoverRun) newSequenceMover() *sequenceMover {
+	return &sequenceMover{
+		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
+		catalog: r.catalog, application: r.Application,
+	}
+}
