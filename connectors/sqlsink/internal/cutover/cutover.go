@@ -61,8 +61,9 @@ func (c Cutover) CreateIndexes(ctx context.Context) ([]SchemaObject, error) {
 	if err := r.open(ctx); err != nil {
 		return nil, err
 	}
+	indexes := r.newIndexMover()
 	for _, t := range r.copies {
-		if err := r.moveIndexes(ctx, t, true); err != nil {
+		if err := indexes.moveIndexes(ctx, t, true); err != nil {
 			return r.report.objects, err
 		}
 	}
@@ -96,8 +97,8 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 		r.report.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.caseless)},
 			"comparisons and unique indexes ignore case at the source, but not in the target")
 	}
-	if r.renamed > 0 {
-		r.report.remark(SchemaObject{Kind: "index names", Name: fmt.Sprintf("%d indexes", r.renamed)},
+	if r.indexes.renamed > 0 {
+		r.report.remark(SchemaObject{Kind: "index names", Name: fmt.Sprintf("%d indexes", r.indexes.renamed)},
 			"they are named TABLE_NAME_HASH, because PostgreSQL needs names that are unique in a schema")
 	}
 	r.compareLargeObjects(ctx)
@@ -123,7 +124,7 @@ func (r *cutoverRun) translateSchema(ctx context.Context) error {
 
 func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
-	indexes := func(ctx context.Context, t *cutoverTable) error { return r.moveIndexes(ctx, t, false) }
+	indexes := func(ctx context.Context, t *cutoverTable) error { return r.indexes.moveIndexes(ctx, t, false) }
 	return list.each(ctx, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.moveColumns,
 		r.sequences.moveCounters, r.moveForeignKeys, r.moveLargeObjects)
 }

@@ -108,15 +108,25 @@ func isSpareName(table, name string) bool {
 	return stem != name && (strings.HasPrefix(stem, table+"_") || strings.HasPrefix(table, stem))
 }
 
+// indexMover gives the copies the indexes of their sources.
+type indexMover struct {
+	Databases
+	session     *ddlSession
+	report      *report
+	application bool
+	// renamed counts the indexes that have a spare name in the target.
+	renamed int
+}
+
 // moveIndexes creates a table's indexes. With online, it creates only plain ones, and does not block writes.
-func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bool) error {
-	existing, err := r.Target.askCatalog(ctx, catalogIndexesQuery, t.Schema, t.Name)
+func (m *indexMover) moveIndexes(ctx context.Context, t *cutoverTable, online bool) error {
+	existing, err := m.Target.askCatalog(ctx, catalogIndexesQuery, t.Schema, t.Name)
 	if err != nil {
 		return err
 	}
-	existing = r.dropOutdated(ctx, t, existing)
+	existing = m.dropOutdated(ctx, t, existing)
 	candidates := existing
-	if !online && r.sameDialect() { // the application may use an index by its name, so the sink's own do not replace it
+	if !online && m.sameDialect() { // the application may use an index by its name, so the sink's own do not replace it
 		candidates = slices.DeleteFunc(slices.Clone(existing), func(v []string) bool {
 			named := slices.ContainsFunc(t.Definition.Indexes, func(x connectors.Index) bool { return x.Name == v[0] })
 			return !named && (v[5] == "1" || strings.HasPrefix(v[0], ownPrefix))
@@ -134,27 +144,27 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 		}
 		if x.Primary {
 			names = names[1:]
-			r.report.leave(t.object("primary key", x.Name), "the copy has another primary key, and a unique index in its place")
+			m.report.leave(t.object("primary key", x.Name), "the copy has another primary key, and a unique index in its place")
 		}
 		if x.Unique {
 			o.Kind = "unique index"
 		}
-		present, err := r.hasIndex(ctx, t, x, names, candidates)
-		if r.Target.Postgres && !r.Source.Postgres && !r.keepsName(ctx, t, x) {
+		present, err := m.hasIndex(ctx, t, x, names, candidates)
+		if m.Target.Postgres && !m.Source.Postgres && !m.keepsName(ctx, t, x) {
 			if !slices.ContainsFunc(existing, func(v []string) bool { return v[0] == x.Name }) {
-				r.renamed++
+				m.renamed++
 			}
 			names = names[len(names)-1:] // MySQL's name is unique only in its table, and could take the name of a later table
 		}
-		switch statements := r.indexStatements(t, x, names, online); {
+		switch statements := m.indexStatements(t, x, names, online); {
 		case present || err != nil:
-			r.report.note(o, err)
+			m.report.note(o, err)
 		case len(statements) > 0:
-			r.report.note(o, r.createIndex(ctx, statements))
+			m.report.note(o, m.createIndex(ctx, statements))
 		case indexParts(x) != nil:
-			r.report.leave(o, "the copy lacks one of its columns")
+			m.report.leave(o, "the copy lacks one of its columns")
 		default:
-			r.report.leave(o, "the declaration has no translation: "+x.SQL)
+			m.report.leave(o, "the declaration has no translation: "+x.SQL)
 		}
 	}
 	return nil
@@ -162,13 +172,13 @@ func (r *cutoverRun) moveIndexes(ctx context.Context, t *cutoverTable, online bo
 
 // keepsName reports whether an index of MySQL tries its own name in PostgreSQL, by which an
 // application's migrations drop it. MySQL derives the name of an unnamed index from a column.
-func (r *cutoverRun) keepsName(ctx context.Context, t *cutoverTable, x connectors.Index) bool {
+func (m *indexMover) keepsName(ctx context.Context, t *cutoverTable, x connectors.Index) bool {
 	const nameBytes = 63
-	if !r.Application || len(x.Name) > nameBytes || t.source.find(x.Name) != nil {
+	if !m.application || len(x.Name) > nameBytes || t.source.find(x.Name) != nil {
 		return false
 	}
 	const query = "SELECT 1 FROM information_schema.tables WHERE table_schema=? AND LOWER(table_name)=LOWER(?)"
-	tables, err := r.Source.texts(ctx, query, t.Table.Database, x.Name)
+	tables, err := m.Source.texts(ctx, query, t.Table.Database, x.Name)
 	return err == nil && len(tables) == 0
 }
 
@@ -187,7 +197,7 @@ func indexComment(x connectors.Index) string {
 
 // dropOutdated drops the indexes that an earlier run has created, and that the source no longer has. They could reject
 // long values that the source now accepts. It returns the remaining indexes.
-func (r *cutoverRun) dropOutdated(ctx context.Context, t *cutoverTable, existing [][]string) [][]string {
+func (m *indexMover) dropOutdated(ctx context.Context, t *cutoverTable, existing [][]string) [][]string {
 	return slices.DeleteFunc(existing, func(v []string) bool {
 		name, comment := v[0], v[4]
 		wanted := slices.ContainsFunc(t.Definition.Indexes, func(x connectors.Index) bool {
@@ -196,19 +206,19 @@ func (r *cutoverRun) dropOutdated(ctx context.Context, t *cutoverTable, existing
 		if wanted || !ownIndexComment.MatchString(comment) || t.Reshaped != "" { // another shard may still have it
 			return false
 		}
-		err := r.dropIndex(ctx, t, name)
+		err := m.dropIndex(ctx, t, name)
 		if err != nil {
-			r.report.note(t.object("outdated index", name), err)
+			m.report.note(t.object("outdated index", name), err)
 		}
 		return err == nil
 	})
 }
 
-func (r *cutoverRun) dropIndex(ctx context.Context, t *cutoverTable, name string) error {
-	if r.Target.Postgres {
-		return r.session.exec(ctx, "DROP INDEX CONCURRENTLY "+r.Target.identifier(t.Schema, name))
+func (m *indexMover) dropIndex(ctx context.Context, t *cutoverTable, name string) error {
+	if m.Target.Postgres {
+		return m.session.exec(ctx, "DROP INDEX CONCURRENTLY "+m.Target.identifier(t.Schema, name))
 	}
-	return r.session.exec(ctx, "ALTER TABLE "+t.quoted+" DROP INDEX "+r.Target.identifier(name))
+	return m.session.exec(ctx, "ALTER TABLE "+t.quoted+" DROP INDEX "+m.Target.identifier(name))
 }
 
 // indexStatement creates an index. PostgreSQL needs a second statement for its comment.
@@ -216,12 +226,12 @@ type indexStatement struct{ create, comment string }
 
 // createIndex tries the next form only if the target cannot use the previous one. After any other error, PostgreSQL
 // may have kept an invalid index.
-func (r *cutoverRun) createIndex(ctx context.Context, statements []indexStatement) (err error) {
+func (m *indexMover) createIndex(ctx context.Context, statements []indexStatement) (err error) {
 	for _, statement := range statements {
-		if err = r.session.exec(ctx, statement.create); err == nil && statement.comment != "" {
-			return r.session.exec(ctx, statement.comment)
+		if err = m.session.exec(ctx, statement.create); err == nil && statement.comment != "" {
+			return m.session.exec(ctx, statement.comment)
 		}
-		if err == nil || r.Target.Postgres && !unsupportedDDL(err) {
+		if err == nil || m.Target.Postgres && !unsupportedDDL(err) {
 			break
 		}
 	}
@@ -229,7 +239,7 @@ func (r *cutoverRun) createIndex(ctx context.Context, statements []indexStatemen
 }
 
 // hasIndex reports whether the copy has an index. It drops the invalid rest of an interrupted attempt.
-func (r *cutoverRun) hasIndex(ctx context.Context, t *cutoverTable, x connectors.Index, names []string,
+func (m *indexMover) hasIndex(ctx context.Context, t *cutoverTable, x connectors.Index, names []string,
 	existing [][]string,
 ) (bool, error) {
 	for _, v := range existing {
@@ -239,7 +249,7 @@ func (r *cutoverRun) hasIndex(ctx context.Context, t *cutoverTable, x connectors
 		case valid && unique == x.Unique && (same || named && (x.SQL != "" || columns == "")):
 			return true, nil
 		case named && !valid:
-			if err := r.dropIndex(ctx, t, v[0]); err != nil {
+			if err := m.dropIndex(ctx, t, v[0]); err != nil {
 				return false, err
 			}
 		}
@@ -248,26 +258,26 @@ func (r *cutoverRun) hasIndex(ctx context.Context, t *cutoverTable, x connectors
 }
 
 // indexStatements returns the ways to create an index, the most faithful first.
-func (r *cutoverRun) indexStatements(t *cutoverTable, x connectors.Index, names []string, online bool,
+func (m *indexMover) indexStatements(t *cutoverTable, x connectors.Index, names []string, online bool,
 ) (list []indexStatement) {
 	keyword, body := splitIndex(x)
 	var bodies []string
-	if r.sameDialect() && body != "" {
+	if m.sameDialect() && body != "" {
 		bodies = append(bodies, body)
 	}
 	create := "CREATE " + keyword + "INDEX "
 	if online {
 		create += "CONCURRENTLY "
 	}
-	for _, body := range slices.Compact(append(bodies, r.indexBodies(t, x)...)) {
+	for _, body := range slices.Compact(append(bodies, m.indexBodies(t, x)...)) {
 		for _, name := range names {
-			statement := create + r.Target.identifier(name) + " ON " + t.quoted
-			if !r.Target.Postgres { // CREATE INDEX would need a further privilege
-				statement = "ALTER TABLE " + t.quoted + " ADD " + keyword + "INDEX " + r.Target.identifier(name)
+			statement := create + m.Target.identifier(name) + " ON " + t.quoted
+			if !m.Target.Postgres { // CREATE INDEX would need a further privilege
+				statement = "ALTER TABLE " + t.quoted + " ADD " + keyword + "INDEX " + m.Target.identifier(name)
 			}
-			s, comment := indexStatement{create: statement + " " + body}, r.Target.literal(indexComment(x))
-			if online && r.Target.Postgres {
-				s.comment = "COMMENT ON INDEX " + r.Target.identifier(t.Schema, name) + " IS " + comment
+			s, comment := indexStatement{create: statement + " " + body}, m.Target.literal(indexComment(x))
+			if online && m.Target.Postgres {
+				s.comment = "COMMENT ON INDEX " + m.Target.identifier(t.Schema, name) + " IS " + comment
 			} else if online {
 				s.create += " COMMENT " + comment
 			}
@@ -278,7 +288,7 @@ func (r *cutoverRun) indexStatements(t *cutoverTable, x connectors.Index, names 
 }
 
 // indexBodies translates the columns of an index. The second form is for MySQL, which cannot index long values.
-func (r *cutoverRun) indexBodies(t *cutoverTable, x connectors.Index) []string {
+func (m *indexMover) indexBodies(t *cutoverTable, x connectors.Index) []string {
 	const keyCharacters = 700 // InnoDB's keys have 3,072 bytes
 	var whole, short []string
 	parts := indexParts(x)
@@ -287,14 +297,14 @@ func (r *cutoverRun) indexBodies(t *cutoverTable, x connectors.Index) []string {
 		if c == nil {
 			return nil
 		}
-		part := r.Target.identifier(c.name)
+		part := m.Target.identifier(c.name)
 		// Queries cannot use PostgreSQL's index on a prefix, so a short column is indexed whole.
-		if r.Target.Postgres && p.prefix != "" && (x.Unique || !shortTextType.MatchString(c.declared)) {
+		if m.Target.Postgres && p.prefix != "" && (x.Unique || !shortTextType.MatchString(c.declared)) {
 			part = "substr(" + part + ", 1, " + p.prefix + ")"
 		}
 		whole = append(whole, part+p.direction)
 		switch {
-		case r.Target.Postgres || !longMySQLType.MatchString(c.declared):
+		case m.Target.Postgres || !longMySQLType.MatchString(c.declared):
 		case x.Unique:
 			part = "(SHA2(" + part + ", 256))" // a unique prefix would reject values that the source accepts
 		default:

@@ -9,3 +9,7 @@ func (r *cutoverRun) newSequenceMover() *sequenceMover {
 		catalog: r.catalog, application: r.Application,
 	}
 }
+
+func (r *cutoverRun) newIndexMover() *indexMover {
+	return &indexMover{Databases: r.Databases, session: r.session, report: r.report, application: r.Application}
+}

@@ -12,8 +12,6 @@ type cutoverRun struct {
 	copies copyList
 	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
 	caseless int
-	// renamed counts the indexes that have a spare name in the target.
-	renamed int
 	// returns is true if the target is the application's former database.
 	returns bool
 	report  *report
@@ -21,6 +19,7 @@ type cutoverRun struct {
 	catalog *sourceCatalog
 	// The parts below keep state between steps. readSource creates them.
 	sequences *sequenceMover
+	indexes   *indexMover
 }
 
 func newRun(c Cutover) *cutoverRun {
@@ -55,6 +54,7 @@ func (r *cutoverRun) open(ctx context.Context) (err error) {
 // readSource reads the source's catalog. The list of copies must be final.
 func (r *cutoverRun) readSource(ctx context.Context) error {
 	r.sequences = r.newSequenceMover()
+	r.indexes = r.newIndexMover()
 	return r.catalog.read(ctx, r.Databases, r.Tables, r.session.home, r.report)
 }
 
