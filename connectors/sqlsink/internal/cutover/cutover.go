@@ -93,8 +93,8 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	if err := r.noteGenerated(ctx); err != nil {
 		return r.report.objects, err
 	}
-	if r.caseless > 0 {
-		r.report.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.caseless)},
+	if r.columns.caseless > 0 {
+		r.report.leave(SchemaObject{Kind: "collation", Name: fmt.Sprintf("%d columns", r.columns.caseless)},
 			"comparisons and unique indexes ignore case at the source, but not in the target")
 	}
 	if r.indexes.renamed > 0 {
@@ -125,6 +125,6 @@ func (r *cutoverRun) translateSchema(ctx context.Context) error {
 func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
 	indexes := func(ctx context.Context, t *cutoverTable) error { return r.indexes.moveIndexes(ctx, t, false) }
-	return list.each(ctx, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.moveColumns,
+	return list.each(ctx, r.restoreTypes, r.renameKey, r.moveConstraints, indexes, r.columns.moveColumns,
 		r.sequences.moveCounters, r.moveForeignKeys, r.moveLargeObjects)
 }

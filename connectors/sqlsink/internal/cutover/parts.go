@@ -13,3 +13,10 @@ func (r *cutoverRun) newSequenceMover() *sequenceMover {
 func (r *cutoverRun) newIndexMover() *indexMover {
 	return &indexMover{Databases: r.Databases, session: r.session, report: r.report, application: r.Application}
 }
+
+func (r *cutoverRun) newColumnMover() *columnMover {
+	return &columnMover{
+		Databases: r.Databases, session: r.session, report: r.report, sequences: r.sequences,
+		isOverridden: r.isOverridden,
+	}
+}

@@ -10,8 +10,6 @@ import (
 type cutoverRun struct {
 	Cutover
 	copies copyList
-	// caseless counts the columns that ignore case in MySQL, but not in their PostgreSQL copy.
-	caseless int
 	// returns is true if the target is the application's former database.
 	returns bool
 	report  *report
@@ -20,6 +18,7 @@ type cutoverRun struct {
 	// The parts below keep state between steps. readSource creates them.
 	sequences *sequenceMover
 	indexes   *indexMover
+	columns   *columnMover
 }
 
 func newRun(c Cutover) *cutoverRun {
@@ -55,6 +54,7 @@ func (r *cutoverRun) open(ctx context.Context) (err error) {
 func (r *cutoverRun) readSource(ctx context.Context) error {
 	r.sequences = r.newSequenceMover()
 	r.indexes = r.newIndexMover()
+	r.columns = r.newColumnMover()
 	return r.catalog.read(ctx, r.Databases, r.Tables, r.session.home, r.report)
 }
 
