@@ -59,7 +59,7 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 	if l.Source.Postgres {
 		return nil
 	}
-	present, err := l.targetConstraints(ctx, t)
+	present, err := l.newConstraintMover().targetConstraints(ctx, t)
 	if err != nil || len(present) == 0 {
 		return err
 	}
@@ -76,7 +76,7 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 			if translated := l.translateCheck(t, want.text); translated != "" && l.Application {
 				return pgPrinter{server: l.Target}.same(ctx, t.quoted, translated, text)
 			}
-			return want.name == name || l.sameCheck(ctx, t, want.text, text)
+			return want.name == name || l.newConstraintMover().sameCheck(ctx, t, want.text, text)
 		}
 		isForColumn := jsonCheckSQL.MatchString(text) || t.source.find(name) != nil && strings.Contains(text, "json")
 		if strings.HasPrefix(text, "CHECK ") && !isForColumn && !slices.ContainsFunc(wanted, explains) {
@@ -84,14 +84,6 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 		}
 	}
 	return err
-}
-
-// sameCheck reports whether a check of a MySQL source means the same as one of the target.
-func (r *cutoverRun) sameCheck(ctx context.Context, t *cutoverTable, want, have string) bool {
-	if r.Target.Postgres {
-		return pgPrinter{server: r.Target}.same(ctx, t.quoted, r.translateCheck(t, want), have)
-	}
-	return mysqlPrinter{r.session.conn}.same(ctx, t.quoted, want, have)
 }
 
 func (l leftovers) reviewUniqueIndexes(ctx context.Context, t *cutoverTable) error {

@@ -20,3 +20,10 @@ func (r *cutoverRun) newColumnMover() *columnMover {
 		isOverridden: r.isOverridden,
 	}
 }
+
+func (r *cutoverRun) newConstraintMover() constraintMover {
+	return constraintMover{
+		Databases: r.Databases, session: r.session, report: r.report, copies: r.copies, isOverridden: r.isOverridden,
+		application: r.Application,
+	}
+}
