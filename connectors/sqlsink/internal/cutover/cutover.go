@@ -125,6 +125,6 @@ func (r *cutoverRun) translateSchema(ctx context.Context) error {
 func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
 	indexes := func(ctx context.Context, t *cutoverTable) error { return r.indexes.moveIndexes(ctx, t, false) }
-	return list.each(ctx, r.restoreTypes, r.newConstraintMover().renameKey, r.newConstraintMover().moveConstraints, indexes, r.columns.moveColumns,
+	return list.each(ctx, r.newTypeMover().restoreTypes, r.newConstraintMover().renameKey, r.newConstraintMover().moveConstraints, indexes, r.columns.moveColumns,
 		r.sequences.moveCounters, r.newConstraintMover().moveForeignKeys, r.moveLargeObjects)
 }

@@ -27,3 +27,10 @@ func (r *cutoverRun) newConstraintMover() constraintMover {
 		application: r.Application,
 	}
 }
+
+func (r *cutoverRun) newTypeMover() typeMover {
+	return typeMover{
+		Databases: r.Databases, session: r.session, report: r.report, catalog: r.catalog,
+		isOverridden: r.isOverridden,
+	}
+}

@@ -24,29 +24,38 @@ var (
 	displayWidth  = regexp.MustCompile(`(int|year)\(\d+\)`)
 )
 
+// typeMover gives the columns of copies within PostgreSQL their enums, domains and other types.
+type typeMover struct {
+	Databases
+	session      *ddlSession
+	report       *report
+	catalog      *sourceCatalog
+	isOverridden func(t CopiedTable, column string) bool
+}
+
 // restoreTypes gives the columns of a copy within PostgreSQL the types that the sink has replaced
 // by text or by a domain's base type. It creates enums. Other types must exist in the target.
-func (r *cutoverRun) restoreTypes(ctx context.Context, t *cutoverTable) error {
+func (m typeMover) restoreTypes(ctx context.Context, t *cutoverTable) error {
 	for _, from := range t.source.list {
 		to := t.target.find(from.name)
-		if !r.Source.Postgres || !r.Target.Postgres || to == nil || !r.losesType(&from, to) ||
-			r.isOverridden(t.CopiedTable, from.name) {
+		if !m.Source.Postgres || !m.Target.Postgres || to == nil || !m.losesType(&from, to) ||
+			m.isOverridden(t.CopiedTable, from.name) {
 			continue
 		}
-		rows, err := r.Source.texts(ctx, pgColumnType, r.Source.identifier(t.Table.Database, t.Table.Name), from.name)
+		rows, err := m.Source.texts(ctx, pgColumnType, m.Source.identifier(t.Table.Database, t.Table.Name), from.name)
 		if err != nil || len(rows) == 0 {
 			return err
 		}
 		if rows[0][2] != "d" && strings.TrimSuffix(to.declared, "[]") != "text" {
 			continue
 		}
-		name, err := r.targetType(ctx, rows[0])
+		name, err := m.targetType(ctx, rows[0])
 		if err == nil {
-			err = r.session.convertColumn(ctx, t, to, name+typeSuffix.FindString(from.declared))
+			err = m.session.convertColumn(ctx, t, to, name+typeSuffix.FindString(from.declared))
 		}
 		if to.unconverted = err; err == nil {
 			to.declared, to.collation, to.hasDefault = from.declared, from.collation, false
-			r.report.note(t.object("type", from.name), nil)
+			m.report.note(t.object("type", from.name), nil)
 		}
 	}
 	return nil
@@ -55,15 +64,15 @@ func (r *cutoverRun) restoreTypes(ctx context.Context, t *cutoverTable) error {
 var errNoType = errors.New("create the type or its extension in the target, and run the command again")
 
 // targetType returns the target's quoted name for a row of pgColumnType.
-func (r *cutoverRun) targetType(ctx context.Context, row []string) (string, error) {
+func (m typeMover) targetType(ctx context.Context, row []string) (string, error) {
 	schema, name, enum, labels := row[0], row[1], row[2] == "e", row[3]
-	places := slices.Clone(r.catalog.places[schema])
+	places := slices.Clone(m.catalog.places[schema])
 	if !enum || len(places) == 0 { // routes do not move an extension's types
 		places = append(places, schema)
 	}
 	for _, place := range places {
-		quoted := r.Target.identifier(place, name)
-		rows, err := r.Target.texts(ctx, "SELECT 1 WHERE to_regtype($1) IS NOT NULL", quoted)
+		quoted := m.Target.identifier(place, name)
+		rows, err := m.Target.texts(ctx, "SELECT 1 WHERE to_regtype($1) IS NOT NULL", quoted)
 		if err != nil || len(rows) > 0 {
 			return quoted, err
 		}
@@ -71,8 +80,8 @@ func (r *cutoverRun) targetType(ctx context.Context, row []string) (string, erro
 	if !enum {
 		return "", errNoType
 	}
-	quoted := r.Target.identifier(places[0], name)
-	return quoted, r.session.createIn(ctx, places[0], "CREATE TYPE "+quoted+" AS ENUM ("+labels+")")
+	quoted := m.Target.identifier(places[0], name)
+	return quoted, m.session.createIn(ctx, places[0], "CREATE TYPE "+quoted+" AS ENUM ("+labels+")")
 }
 
 func hasState(err error, code string) bool {
