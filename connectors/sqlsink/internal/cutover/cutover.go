@@ -101,7 +101,7 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 		r.report.remark(SchemaObject{Kind: "index names", Name: fmt.Sprintf("%d indexes", r.indexes.renamed)},
 			"they are named TABLE_NAME_HASH, because PostgreSQL needs names that are unique in a schema")
 	}
-	r.compareLargeObjects(ctx)
+	r.newLargeObjectMover().compareLargeObjects(ctx)
 	err := r.compareCatalogs(ctx)
 	r.report.listRejected()
 	r.recommendPurpose()
@@ -126,5 +126,5 @@ func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
 	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
 	indexes := func(ctx context.Context, t *cutoverTable) error { return r.indexes.moveIndexes(ctx, t, false) }
 	return list.each(ctx, r.newTypeMover().restoreTypes, r.newConstraintMover().renameKey, r.newConstraintMover().moveConstraints, indexes, r.columns.moveColumns,
-		r.sequences.moveCounters, r.newConstraintMover().moveForeignKeys, r.moveLargeObjects)
+		r.sequences.moveCounters, r.newConstraintMover().moveForeignKeys, r.newLargeObjectMover().moveLargeObjects)
 }

@@ -25,8 +25,8 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 		r.compareEnvironment, r.listWiderAccess); err != nil {
 		return r.report.objects, err
 	}
-	err := r.copies.each(ctx, s.listColumns, r.moveLargeObjects)
-	r.compareLargeObjects(ctx)
+	err := r.copies.each(ctx, s.listColumns, r.newLargeObjectMover().moveLargeObjects)
+	r.newLargeObjectMover().compareLargeObjects(ctx)
 	r.report.remark(SchemaObject{Kind: "schema", Name: "installed"},
 		"it is the application's own, so only rows and counters move")
 	return r.report.objects, cmp.Or(err, ctx.Err())

@@ -223,7 +223,7 @@ func (r *cutoverRun) restorePostgres(ctx context.Context) error {
 	}
 	for _, step := range []func(context.Context) error{
 		s.replaceOutdated, s.readTarget, s.createMissing, s.readTarget, s.listDifferences, s.copyPositions,
-		s.moveAllLargeObjects,
+		r.newLargeObjectMover().moveAllLargeObjects,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -345,23 +345,4 @@ func (s *restorer) copyPositions(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// moveAllLargeObjects also copies the objects to which no column of the type oid refers, if the
-// pipeline copies all rows. The log lacks changes of large objects, so they wait for its end.
-func (s *restorer) moveAllLargeObjects(ctx context.Context) error {
-	if s.Live {
-		return nil
-	}
-	copied := s.Tables.copiedNames()
-	leftOut := func(e catalogEntry) bool {
-		return e.kind == "table" && !copied[e.schema+"."+e.name] && !strings.HasPrefix(e.name, ownPrefix)
-	}
-	if s.HasSteps || slices.ContainsFunc(s.catalog.wanted, leftOut) {
-		return s.copies.each(ctx, s.moveLargeObjects)
-	}
-	if err := s.copyOtherLargeObjects(ctx); err != nil {
-		s.report.reject(SchemaObject{Kind: "large objects", Name: "pg_largeobject"}, err.Error())
-	}
-	return ctx.Err()
 }

@@ -34,3 +34,10 @@ func (r *cutoverRun) newTypeMover() typeMover {
 		isOverridden: r.isOverridden,
 	}
 }
+
+func (r *cutoverRun) newLargeObjectMover() largeObjectMover {
+	return largeObjectMover{
+		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
+		catalog: r.catalog, live: r.Live, hasSteps: r.HasSteps,
+	}
+}

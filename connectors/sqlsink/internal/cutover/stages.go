@@ -32,14 +32,14 @@ func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
 	}
 	for _, t := range r.copies {
 		for _, step := range []func(context.Context, *cutoverTable) error{
-			r.sequences.moveUsedSequences, r.sequences.moveCounters, r.moveLargeObjects,
+			r.sequences.moveUsedSequences, r.sequences.moveCounters, r.newLargeObjectMover().moveLargeObjects,
 		} {
 			if err := step(ctx, t); err != nil {
 				return r.report.objects, fmt.Errorf("table %s: %w", t.sourceName(), err)
 			}
 		}
 	}
-	r.compareLargeObjects(ctx)
+	r.newLargeObjectMover().compareLargeObjects(ctx)
 	err := r.compareCatalogs(ctx)
 	r.report.listRejected()
 	return r.report.objects, cmp.Or(err, ctx.Err())
