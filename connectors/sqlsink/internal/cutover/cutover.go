@@ -110,21 +110,3 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	}
 	return r.report.objects, cmp.Or(err, ctx.Err())
 }
-
-// translateSchema completes the copies by statements that it derives from the source's catalog.
-func (r *cutoverRun) translateSchema(ctx context.Context) error {
-	if err := r.sequences.moveSequences(ctx); err != nil {
-		return err
-	}
-	if err := r.newConstraintMover().widenKeys(ctx); err != nil {
-		return err
-	}
-	return r.translateTables(ctx, r.copies)
-}
-
-func (r *cutoverRun) translateTables(ctx context.Context, list copyList) error {
-	// AUTO_INCREMENT needs its index, and a foreign key needs the indexes and columns of both tables.
-	indexes := func(ctx context.Context, t *cutoverTable) error { return r.indexes.moveIndexes(ctx, t, false) }
-	return list.each(ctx, r.newTypeMover().restoreTypes, r.newConstraintMover().renameKey, r.newConstraintMover().moveConstraints, indexes, r.columns.moveColumns,
-		r.sequences.moveCounters, r.newConstraintMover().moveForeignKeys, r.newLargeObjectMover().moveLargeObjects)
-}

@@ -11,7 +11,14 @@ import (
 
 // leftovers finds the parts of a translated schema that the source has dropped or changed after an
 // earlier run. Within PostgreSQL, compareCatalogs finds the constraints among them.
-type leftovers struct{ *cutoverRun }
+type leftovers struct {
+	Databases
+	session     *ddlSession
+	report      *report
+	copies      copyList
+	constraints constraintMover
+	application bool
+}
 
 const dropAdvice = "the source's table does not have it in this form; drop it unless the application expects it, " +
 	"and run the command again"
@@ -59,7 +66,7 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 	if l.Source.Postgres {
 		return nil
 	}
-	present, err := l.newConstraintMover().targetConstraints(ctx, t)
+	present, err := l.constraints.targetConstraints(ctx, t)
 	if err != nil || len(present) == 0 {
 		return err
 	}
@@ -73,10 +80,10 @@ func (l leftovers) reviewChecks(ctx context.Context, t *cutoverTable) error {
 			if !l.Target.Postgres { // compareClauses compares the checks of one name
 				return want.name == name || mysqlPrinter{l.session.conn}.same(ctx, t.quoted, want.text, text)
 			}
-			if translated := l.translateCheck(t, want.text); translated != "" && l.Application {
+			if translated := l.translateCheck(t, want.text); translated != "" && l.application {
 				return pgPrinter{server: l.Target}.same(ctx, t.quoted, translated, text)
 			}
-			return want.name == name || l.newConstraintMover().sameCheck(ctx, t, want.text, text)
+			return want.name == name || l.constraints.sameCheck(ctx, t, want.text, text)
 		}
 		isForColumn := jsonCheckSQL.MatchString(text) || t.source.find(name) != nil && strings.Contains(text, "json")
 		if strings.HasPrefix(text, "CHECK ") && !isForColumn && !slices.ContainsFunc(wanted, explains) {

@@ -62,33 +62,20 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 	return "MySQL and MariaDB declare their tables differently", nil
 }
 
-func (r *cutoverRun) translateAndReview(ctx context.Context) error {
-	if len(r.catalog.targetPath) > 0 { // the source's expressions omit the schema of their types
-		const set = "SELECT set_config('search_path', concat_ws(', ', $1, nullif(current_setting('search_path'), '')), false)"
-		if _, err := r.session.conn.ExecContext(ctx, set, r.Target.identifiers(r.catalog.targetPath)); err != nil {
-			return err
-		}
-	}
-	if err := r.translateSchema(ctx); err != nil {
-		return err
-	}
-	return leftovers{r}.review(ctx)
-}
-
 // moveSchema gives the target the source's own schema if it can, and otherwise a translation.
 func (r *cutoverRun) moveSchema(ctx context.Context) error {
 	if err := r.moveCollations(ctx); err != nil {
 		return err
 	}
 	if !r.wantsOwnSchema() {
-		return r.translateAndReview(ctx)
+		return r.newTranslator().translateAndReview(ctx)
 	}
 	switch why, err := r.whyTranslated(ctx); {
 	case err != nil:
 		return err
 	case why != "":
 		r.report.remark(SchemaObject{Kind: "schema", Name: "translated"}, "the target cannot get the source's own: "+why)
-		return r.translateAndReview(ctx)
+		return r.newTranslator().translateAndReview(ctx)
 	}
 	if r.Live {
 		for _, e := range r.catalog.wanted {

@@ -125,7 +125,7 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 	if err = cmp.Or(err, r.session.exec(ctx, "SET foreign_key_checks=1")); err != nil {
 		return err
 	}
-	if err := r.translateTables(ctx, translated); err != nil {
+	if err := r.newTranslator().translateTables(ctx, translated); err != nil {
 		return err
 	}
 	return r.restorePrograms(ctx)

@@ -41,3 +41,18 @@ func (r *cutoverRun) newLargeObjectMover() largeObjectMover {
 		catalog: r.catalog, live: r.Live, hasSteps: r.HasSteps,
 	}
 }
+
+func (r *cutoverRun) newLeftovers() leftovers {
+	return leftovers{
+		Databases: r.Databases, session: r.session, report: r.report, copies: r.copies,
+		constraints: r.newConstraintMover(), application: r.Application,
+	}
+}
+
+func (r *cutoverRun) newTranslator() translator {
+	return translator{
+		Databases: r.Databases, session: r.session, copies: r.copies, catalog: r.catalog, sequences: r.sequences,
+		indexes: r.indexes, columns: r.columns, types: r.newTypeMover(), constraints: r.newConstraintMover(),
+		largeObjects: r.newLargeObjectMover(), leftovers: r.newLeftovers(),
+	}
+}
