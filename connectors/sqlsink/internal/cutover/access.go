@@ -141,7 +141,7 @@ var dynamicSQL = regexp.MustCompile(`(?i)\bPREPARE\s+\S+\s+FROM\b|\bEXECUTE\s+IM
 
 // listChangedDefiners lists MySQL's programs that now run as the target's user. A new program has no
 // grants there. But if it builds statements, only its definer's privileges limit its later callers.
-func (r *cutoverRun) listChangedDefiners(ctx context.Context, schema string) error {
+func (r mysqlRestorer) listChangedDefiners(ctx context.Context, schema string) error {
 	var user string
 	if err := r.session.conn.QueryRowContext(ctx, "SELECT CURRENT_USER()").Scan(&user); err != nil {
 		return err

@@ -160,7 +160,7 @@ func (m *migrator) Exec(ctx context.Context, statements []string) (err error) {
 		if program, ok := strings.CutPrefix(statements[i], migration.ProgramPrefix); ok {
 			kind, name, _ := strings.Cut(program, " ")
 			e := catalogEntry{kind: strings.ToLower(kind), schema: r.Tables[0].Table.Database, name: name}
-			err = r.restoreProgram(ctx, m.source, e)
+			err = programCreator{r.Databases, r.session}.restoreProgram(ctx, m.source, e)
 		} else {
 			err = r.session.exec(ctx, statements[i])
 		}

@@ -89,7 +89,7 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 	if r.Target.Postgres {
 		return r.restorePostgres(ctx)
 	}
-	return r.restoreMySQL(ctx)
+	return r.newMySQLRestorer().restoreMySQL(ctx)
 }
 
 // lastKinds are the objects of an own schema that the target gets only when the sink has ended.

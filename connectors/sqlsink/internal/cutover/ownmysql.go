@@ -3,10 +3,7 @@ package cutover
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"database/sql/driver"
-	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -88,8 +85,21 @@ func (have mysqlTable) changes(want mysqlTable, t *cutoverTable) string {
 	return strings.Join(clauses, ", ")
 }
 
+// mysqlRestorer gives a target in MySQL or MariaDB the source's own schema.
+type mysqlRestorer struct {
+	Databases
+	session    *ddlSession
+	report     *report
+	tables     tableList
+	copies     copyList
+	catalog    *sourceCatalog
+	sequences  *sequenceMover
+	translator translator
+	live       bool
+}
+
 // declarations returns a table and its copy.
-func (r *cutoverRun) declarations(ctx context.Context, t *cutoverTable) (have, want mysqlTable, err error) {
+func (r mysqlRestorer) declarations(ctx context.Context, t *cutoverTable) (have, want mysqlTable, err error) {
 	var present string
 	wanted, errSource := r.showCreate(ctx, t)
 	err = r.session.conn.QueryRowContext(ctx, "SHOW CREATE TABLE "+t.quoted).Scan(new(string), &present)
@@ -100,7 +110,7 @@ func (r *cutoverRun) declarations(ctx context.Context, t *cutoverTable) (have, w
 
 // restoreMySQL gives the copies the declarations of their sources, and creates the source's other
 // objects. A table that does not take its declaration gets the translation.
-func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
+func (r mysqlRestorer) restoreMySQL(ctx context.Context) error {
 	if err := r.sequences.readSequences(ctx); err != nil {
 		return err
 	}
@@ -114,10 +124,10 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 		var done bool
 		if done, err = r.restoreTable(ctx, r.copies[i]); done {
 			restored = append(restored, r.copies[i])
-		} else if !r.Live {
+		} else if !r.live {
 			translated = append(translated, r.copies[i])
 		}
-		r.copies[i].restored = done || r.Live // the switch completes the others
+		r.copies[i].restored = done || r.live // the switch completes the others
 	}
 	if err == nil {
 		err = restored.each(ctx, r.restoreForeignKeys, r.sequences.moveCounters)
@@ -125,13 +135,13 @@ func (r *cutoverRun) restoreMySQL(ctx context.Context) error {
 	if err = cmp.Or(err, r.session.exec(ctx, "SET foreign_key_checks=1")); err != nil {
 		return err
 	}
-	if err := r.newTranslator().translateTables(ctx, translated); err != nil {
+	if err := r.translator.translateTables(ctx, translated); err != nil {
 		return err
 	}
 	return r.restorePrograms(ctx)
 }
 
-func (r *cutoverRun) restoreSequence(ctx context.Context, s *sourceSequence) error {
+func (r mysqlRestorer) restoreSequence(ctx context.Context, s *sourceSequence) error {
 	var declaration string
 	query := "SHOW CREATE SEQUENCE " + r.Source.identifier(s.schema, s.name)
 	if err := r.Source.QueryRowContext(ctx, query).Scan(new(string), &declaration); err != nil {
@@ -145,10 +155,10 @@ func (r *cutoverRun) restoreSequence(ctx context.Context, s *sourceSequence) err
 }
 
 // restoreTable reports whether the copy has got the declaration of its source.
-func (r *cutoverRun) restoreTable(ctx context.Context, t *cutoverTable) (bool, error) {
+func (r mysqlRestorer) restoreTable(ctx context.Context, t *cutoverTable) (bool, error) {
 	have, want, err := r.declarations(ctx, t)
 	transactional := strings.HasPrefix(want.options, " ENGINE=InnoDB")
-	if err != nil || !t.hasSourceColumns(r.Live) || len(t.source.list) != len(t.target.list) || r.Live && !transactional {
+	if err != nil || !t.hasSourceColumns(r.live) || len(t.source.list) != len(t.target.list) || r.live && !transactional {
 		return false, err
 	}
 	o, changes := SchemaObject{Kind: "table", Name: t.sourceName()}, have.changes(want, t)
@@ -167,7 +177,7 @@ func (r *cutoverRun) restoreTable(ctx context.Context, t *cutoverTable) (bool, e
 	return true, err
 }
 
-func (r *cutoverRun) restoreForeignKeys(ctx context.Context, t *cutoverTable) error {
+func (r mysqlRestorer) restoreForeignKeys(ctx context.Context, t *cutoverTable) error {
 	have, want, err := r.declarations(ctx, t)
 	if err != nil {
 		return err
@@ -196,8 +206,8 @@ var programKinds = []string{"function", "procedure", "package", "package body", 
 // restorePrograms creates the routines, views, triggers and events that the target lacks. It
 // replaces only views, because a failed replacement of the others would lose the user's own
 // version.
-func (r *cutoverRun) restorePrograms(ctx context.Context) error {
-	schema := r.Tables[0].Table.Database
+func (r mysqlRestorer) restorePrograms(ctx context.Context) error {
+	schema := r.tables[0].Table.Database
 	present, err := r.Target.objects(ctx, []string{r.session.home}, nil)
 	if err != nil {
 		return err
@@ -223,7 +233,8 @@ func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	for left := len(todo) + 1; len(todo) < left; { // a view may read a later one
 		left = len(todo)
 		todo = slices.DeleteFunc(todo, func(e catalogEntry) bool {
-			if causes[e] = r.restoreProgram(ctx, source, e); causes[e] == nil {
+			causes[e] = programCreator{r.Databases, r.session}.restoreProgram(ctx, source, e)
+			if causes[e] == nil {
 				r.report.note(e.object(), nil)
 			}
 			return causes[e] == nil
@@ -234,61 +245,3 @@ func (r *cutoverRun) restorePrograms(ctx context.Context) error {
 	}
 	return r.listChangedDefiners(ctx, schema)
 }
-
-// definerSQL matches the beginning of a statement up to its definer, which becomes the target's
-// user.
-var definerSQL = regexp.MustCompile(`^(CREATE(?: ALGORITHM=\w+)?) DEFINER=(?:` + mysqlIdentifier +
-	`|"[^"]*"|\w+)(?:@(?:` + "`[^`]*`" + `|"[^"]*"))?`)
-
-// restoreProgram creates an object with the session settings that the source has stored for it.
-func (r *cutoverRun) restoreProgram(ctx context.Context, source *sql.Conn, e catalogEntry) error {
-	query := "SHOW CREATE " + strings.ToUpper(e.kind) + " " + r.Source.identifier(e.name)
-	rows, err := scanTexts(source.QueryContext(ctx, query))
-	if err != nil || len(rows) == 0 {
-		return fmt.Errorf("cannot read it; the source's user needs SHOW VIEW, TRIGGER and EVENT: %w",
-			cmp.Or(err, sql.ErrNoRows))
-	}
-	mode, zone, v := "", "+00:00", rows[0][1:]
-	if e.kind != "view" {
-		mode, v = v[0], v[1:]
-	}
-	if e.kind == "event" {
-		zone, v = v[0], v[1:]
-	}
-	statement, collation := r.relocate(e, definerSQL.ReplaceAllString(v[0], "$1")), v[2]
-	if statement == "" {
-		return errors.New("the source's user may not read its body; grant it SELECT ON *.*")
-	}
-	// Under its stored character set, the server would misread any other character than ASCII.
-	charset := v[1]
-	if strings.ContainsFunc(statement, func(c rune) bool { return c >= 0x80 }) && !strings.HasPrefix(charset, "utf8") {
-		charset = "utf8mb4"
-	}
-	const set = "SET sql_mode=?, time_zone=?, character_set_client=?, collation_connection=?"
-	if _, err = r.session.conn.ExecContext(ctx, set, mode, zone, charset, collation); err == nil {
-		err = r.session.exec(ctx, statement)
-	}
-	_, reset := r.session.conn.ExecContext(ctx, set, mysqlMode, "+00:00", "utf8mb4", "utf8mb4_bin")
-	if cmp.Or(err, reset) != nil {
-		return fmt.Errorf("the target has refused it: %w", cmp.Or(err, reset))
-	}
-	return nil
-}
-
-// relocate makes the statement of a view or trigger refer to the target's database. On the source's
-// own server, it would otherwise read or change the source.
-func (r *cutoverRun) relocate(e catalogEntry, statement string) string {
-	from := r.Source.identifier(e.schema) + "."
-	switch e.kind {
-	case "view":
-		statement = renameDatabase(statement, r.Source.identifier(e.schema), r.Target.identifier(r.session.home))
-		return strings.Replace(statement, "CREATE ", "CREATE OR REPLACE ", 1)
-	case "trigger":
-		if head := triggerHead.FindString(statement); head != "" {
-			return strings.NewReplacer(from, "", " "+e.schema+".", " ").Replace(head) + statement[len(head):]
-		}
-	}
-	return statement
-}
-
-var triggerHead = regexp.MustCompile(`(?is)^.*?\sFOR\s+EACH\s+ROW`)

@@ -56,3 +56,10 @@ func (r *cutoverRun) newTranslator() translator {
 		largeObjects: r.newLargeObjectMover(), leftovers: r.newLeftovers(),
 	}
 }
+
+func (r *cutoverRun) newMySQLRestorer() mysqlRestorer {
+	return mysqlRestorer{
+		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
+		catalog: r.catalog, sequences: r.sequences, translator: r.newTranslator(), live: r.Live,
+	}
+}
