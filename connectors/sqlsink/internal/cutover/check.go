@@ -94,8 +94,8 @@ func (r *cutoverRun) checkPostgres(ctx context.Context) (found []connectors.Find
 	if err := r.readSource(ctx); err != nil {
 		return nil, err
 	}
-	s, err := r.newRestorer(ctx)
-	if err != nil {
+	s := r.newRestorer()
+	if err := s.readDumps(ctx); err != nil {
 		return nil, err
 	}
 	for _, e := range s.wantedEntries() {

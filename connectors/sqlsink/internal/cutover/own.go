@@ -87,7 +87,7 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 		r.catalog.wanted = slices.DeleteFunc(r.catalog.wanted, isLast)
 	}
 	if r.Target.Postgres {
-		return r.restorePostgres(ctx)
+		return r.newRestorer().restorePostgres(ctx)
 	}
 	return r.newMySQLRestorer().restoreMySQL(ctx)
 }

@@ -16,7 +16,13 @@ import (
 
 // restorer runs the statements of the source's dump that the target's dump lacks.
 type restorer struct {
-	*cutoverRun
+	Cutover
+	session        *ddlSession
+	report         *report
+	copies         copyList
+	catalog        *sourceCatalog
+	sequences      *sequenceMover
+	largeObjects   largeObjectMover
 	source, target *schemaDump
 	// has lists the target's objects as of the last statement. changed is true if target is older.
 	has     map[entryKey]bool
@@ -27,22 +33,24 @@ type restorer struct {
 	causes map[entryKey]error
 }
 
-func (r *cutoverRun) newRestorer(ctx context.Context) (s *restorer, err error) {
-	s = &restorer{cutoverRun: r, changed: true, tables: map[entryKey]CopiedTable{}, causes: map[entryKey]error{}}
-	for _, t := range r.Tables {
+// readDumps dumps both schemas. All other methods need it first.
+func (s *restorer) readDumps(ctx context.Context) (err error) {
+	s.changed, s.tables, s.causes = true, map[entryKey]CopiedTable{}, map[entryKey]error{}
+	for _, t := range s.Tables {
 		s.tables[entryKey{kind: "TABLE", schema: t.Table.Database, tag: t.Table.Name}] = t
 	}
-	if s.source, err = r.dump(ctx, r.Source); err != nil {
-		return nil, err
+	s.source, err = s.dump(ctx, s.Source)
+	if err != nil {
+		return err
 	}
-	if err := r.addRevocations(ctx, s.source); err != nil {
-		return nil, err
+	if err := s.addRevocations(ctx, s.source); err != nil {
+		return err
 	}
 	// A function may come before the tables that it reads.
-	if err := r.session.exec(ctx, "SET check_function_bodies=off; SET xmloption=content"); err != nil {
-		return nil, err
+	if err := s.session.exec(ctx, "SET check_function_bodies=off; SET xmloption=content"); err != nil {
+		return err
 	}
-	return s, s.readTarget(ctx)
+	return s.readTarget(ctx)
 }
 
 func (s *restorer) readTarget(ctx context.Context) (err error) {
@@ -200,8 +208,8 @@ func (c Cutover) CreateTables(ctx context.Context) error {
 	if why, err := r.whyTranslated(ctx); why != "" || err != nil {
 		return err
 	}
-	s, err := r.newRestorer(ctx)
-	if err != nil {
+	s := r.newRestorer()
+	if err := s.readDumps(ctx); err != nil {
 		return err
 	}
 	tables, err := s.firstTables(ctx)
@@ -213,17 +221,16 @@ func (c Cutover) CreateTables(ctx context.Context) error {
 }
 
 // restorePostgres makes the target's dump equal to the source's.
-func (r *cutoverRun) restorePostgres(ctx context.Context) error {
-	s, err := r.newRestorer(ctx)
-	if err != nil {
+func (s *restorer) restorePostgres(ctx context.Context) error {
+	if err := s.readDumps(ctx); err != nil {
 		return err
 	}
-	for _, t := range r.copies {
+	for _, t := range s.copies {
 		t.restored = true
 	}
 	for _, step := range []func(context.Context) error{
 		s.replaceOutdated, s.readTarget, s.createMissing, s.readTarget, s.listDifferences, s.copyPositions,
-		r.newLargeObjectMover().moveAllLargeObjects,
+		s.largeObjects.moveAllLargeObjects,
 	} {
 		if err := step(ctx); err != nil {
 			return err

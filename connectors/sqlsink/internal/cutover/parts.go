@@ -63,3 +63,10 @@ func (r *cutoverRun) newMySQLRestorer() mysqlRestorer {
 		catalog: r.catalog, sequences: r.sequences, translator: r.newTranslator(), live: r.Live,
 	}
 }
+
+func (r *cutoverRun) newRestorer() *restorer {
+	return &restorer{
+		Cutover: r.Cutover, session: r.session, report: r.report, copies: r.copies, catalog: r.catalog,
+		sequences: r.sequences, largeObjects: r.newLargeObjectMover(),
+	}
+}
