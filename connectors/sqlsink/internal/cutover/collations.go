@@ -34,34 +34,39 @@ func (d *Pool) defaultCollations(ctx context.Context, schemas ...string) (map[[2
 // collationMover sets the default collations of a database and its tables in MySQL or MariaDB. The
 // application's next migration gives them to each column that it adds or modifies.
 type collationMover struct {
-	*cutoverRun
-	known collation.Set
+	Databases
+	session *ddlSession
+	report  *report
+	tables  tableList
+	copies  copyList
+	known   collation.Set
 	// substitutes has the target's replacements for the collations that it lacks.
 	substitutes map[string]string
 }
 
 // moveCollations moves the defaults, and gives the source's columns the target's names for their
 // collations, which moveColumns sets.
-func (r *cutoverRun) moveCollations(ctx context.Context) error {
-	if r.Source.Postgres || r.Target.Postgres || len(r.copies) == 0 {
+func (m *collationMover) moveCollations(ctx context.Context) error {
+	if m.Source.Postgres || m.Target.Postgres || len(m.copies) == 0 {
 		return nil
 	}
-	rows, errKnown := r.Target.texts(ctx, collation.Query)
-	want, errSource := r.Source.defaultCollations(ctx, r.Tables.schemas()...)
-	have, err := r.Target.defaultCollations(ctx, r.session.home)
+	rows, errKnown := m.Target.texts(ctx, collation.Query)
+	want, errSource := m.Source.defaultCollations(ctx, m.tables.schemas()...)
+	have, err := m.Target.defaultCollations(ctx, m.session.home)
 	if err = cmp.Or(errKnown, errSource, err); err != nil {
 		return err
 	}
-	m := collationMover{r, collation.SetOf(rows), map[string]string{}}
-	first := want[[2]string{r.Tables.schemas()[0]}]
-	m.setDefault(ctx, r.Tables.schemas()[0], "DATABASE "+r.Target.identifier(r.session.home), have[[2]string{r.session.home}], first)
-	for _, schema := range r.Tables.schemas() {
+	m.known, m.substitutes = collation.SetOf(rows), map[string]string{}
+	first := want[[2]string{m.tables.schemas()[0]}]
+	m.setDefault(ctx, m.tables.schemas()[0], "DATABASE "+m.Target.identifier(m.session.home),
+		have[[2]string{m.session.home}], first)
+	for _, schema := range m.tables.schemas() {
 		if own := want[[2]string{schema}]; own != first {
-			r.report.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
+			m.report.leave(SchemaObject{Kind: "default collation", Name: schema}, "new tables get "+own+" at the source, but "+
 				first+" in the target, which has the tables of several databases")
 		}
 	}
-	for _, t := range r.copies {
+	for _, t := range m.copies {
 		m.setDefault(ctx, t.sourceName(), "TABLE "+t.quoted, have[[2]string{t.Schema, t.Name}],
 			want[[2]string{t.Table.Database, t.Table.Name}])
 		for i := range t.source.list {
@@ -69,13 +74,13 @@ func (r *cutoverRun) moveCollations(ctx context.Context) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.substitutes)) {
-		r.report.leave(SchemaObject{Kind: "collation", Name: name}, "the target lacks it, and has got "+m.substitutes[name]+
+		m.report.leave(SchemaObject{Kind: "collation", Name: name}, "the target lacks it, and has got "+m.substitutes[name]+
 			", which may compare some letters or trailing spaces differently")
 	}
 	return ctx.Err()
 }
 
-func (m collationMover) translate(name string) string {
+func (m *collationMover) translate(name string) string {
 	if name == "" {
 		return ""
 	}
@@ -86,7 +91,7 @@ func (m collationMover) translate(name string) string {
 	return nearest
 }
 
-func (m collationMover) setDefault(ctx context.Context, name, object, have, want string) {
+func (m *collationMover) setDefault(ctx context.Context, name, object, have, want string) {
 	if want = m.translate(want); want == "" || want == have {
 		return
 	}
@@ -102,12 +107,12 @@ func (m collationMover) setDefault(ctx context.Context, name, object, have, want
 // compareCollations lists the collations that differ in a schema that must stay as it is. Its
 // installer has often taken the default of the target's database. Each engine has another one, so
 // only another treatment of letter case blocks the cut-over.
-func (r *cutoverRun) compareCollations(ctx context.Context) error {
-	if r.Source.Postgres || r.Target.Postgres {
+func (m *collationMover) compareCollations(ctx context.Context) error {
+	if m.Source.Postgres || m.Target.Postgres {
 		return nil
 	}
-	want, errSource := r.Source.defaultCollations(ctx, r.Tables.schemas()...)
-	have, err := r.Target.defaultCollations(ctx, r.session.home)
+	want, errSource := m.Source.defaultCollations(ctx, m.tables.schemas()...)
+	have, err := m.Target.defaultCollations(ctx, m.session.home)
 	if err = cmp.Or(errSource, err); err != nil {
 		return err
 	}
@@ -117,10 +122,10 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 			places[[2]string{want, have}] = append(places[[2]string{want, have}], name)
 		}
 	}
-	for _, schema := range r.Tables.schemas() {
-		add("the database", want[[2]string{schema}], have[[2]string{r.session.home}])
+	for _, schema := range m.tables.schemas() {
+		add("the database", want[[2]string{schema}], have[[2]string{m.session.home}])
 	}
-	for _, t := range r.copies {
+	for _, t := range m.copies {
 		add(t.Name, want[[2]string{t.Table.Database, t.Table.Name}], have[[2]string{t.Schema, t.Name}])
 		for _, from := range t.source.list {
 			if to := t.target.find(from.name); to != nil {
@@ -132,9 +137,9 @@ func (r *cutoverRun) compareCollations(ctx context.Context) error {
 	for _, pair := range slices.SortedFunc(maps.Keys(places), byNames) {
 		o, reason := SchemaObject{Kind: "collation", Name: pair[0]}, "the target has "+pair[1]+" in "+firstOf(places[pair])
 		if strings.HasSuffix(pair[0], "_ci") == strings.HasSuffix(pair[1], "_ci") {
-			r.report.remark(o, reason+", which may compare some letters or trailing spaces differently")
+			m.report.remark(o, reason+", which may compare some letters or trailing spaces differently")
 		} else {
-			r.report.leave(o, reason+", which treats letter case differently; change it with ALTER DATABASE and ALTER TABLE")
+			m.report.leave(o, reason+", which treats letter case differently; change it with ALTER DATABASE and ALTER TABLE")
 		}
 	}
 	return nil

@@ -21,7 +21,7 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 		return r.report.objects, err
 	}
 	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
-	if err := runSteps(ctx, counters.move, s.listObjects, s.listOrphans, r.compareCollations,
+	if err := runSteps(ctx, counters.move, s.listObjects, s.listOrphans, r.newCollationMover().compareCollations,
 		r.compareEnvironment, r.listWiderAccess); err != nil {
 		return r.report.objects, err
 	}

@@ -64,7 +64,7 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 
 // moveSchema gives the target the source's own schema if it can, and otherwise a translation.
 func (r *cutoverRun) moveSchema(ctx context.Context) error {
-	if err := r.moveCollations(ctx); err != nil {
+	if err := r.newCollationMover().moveCollations(ctx); err != nil {
 		return err
 	}
 	if !r.wantsOwnSchema() {

@@ -70,3 +70,9 @@ func (r *cutoverRun) newRestorer() *restorer {
 		sequences: r.sequences, largeObjects: r.newLargeObjectMover(),
 	}
 }
+
+func (r *cutoverRun) newCollationMover() *collationMover {
+	return &collationMover{
+		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
+	}
+}
