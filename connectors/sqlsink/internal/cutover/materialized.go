@@ -24,13 +24,18 @@ const pgRowsDigest = `SELECT concat(count(*), ' ',
 
 // viewFiller gives the materialized views of a PostgreSQL target the rows that the source's have.
 type viewFiller struct {
-	*cutoverRun
-	settings *pgSettings
+	Databases
+	session  *ddlSession
+	report   *report
+	copies   copyList
+	catalog  *sourceCatalog
+	live     bool
+	hasSteps bool
 }
 
 // fill waits for the switch, because earlier rows would be stale.
-func (f viewFiller) fill(ctx context.Context) error {
-	if f.Live {
+func (f viewFiller) fill(ctx context.Context, settings *pgSettings) error {
+	if f.live {
 		return nil
 	}
 	wanted, errSource := f.Source.texts(ctx, pgMaterializedViews, "{}")
@@ -39,7 +44,7 @@ func (f viewFiller) fill(ctx context.Context) error {
 		for _, p := range present {
 			if p[1] == v[1] && slices.Contains(f.catalog.places[v[0]], p[0]) {
 				o := SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]}
-				f.fillView(ctx, o, f.Source.identifier(v[0], v[1]), f.Target.identifier(p...))
+				f.fillView(ctx, settings, o, f.Source.identifier(v[0], v[1]), f.Target.identifier(p...))
 			}
 		}
 	}
@@ -51,7 +56,7 @@ func (d *Pool) digestRows(ctx context.Context, quoted string) (digest string, er
 	return digest, err
 }
 
-func (f viewFiller) fillView(ctx context.Context, o SchemaObject, from, to string) {
+func (f viewFiller) fillView(ctx context.Context, settings *pgSettings, o SchemaObject, from, to string) {
 	want, unread := f.Source.digestRows(ctx, from)
 	isEqual := func() bool {
 		have, err := f.Target.digestRows(ctx, to) // an unfilled view gives an error
@@ -60,13 +65,13 @@ func (f viewFiller) fillView(ctx context.Context, o SchemaObject, from, to strin
 	if isEqual() {
 		return
 	}
-	switch err := f.refresh(ctx, to); {
+	switch err := f.refresh(ctx, settings, to); {
 	case err != nil:
 		f.report.leave(o, "cannot refresh it: "+err.Error())
 	case unread != nil:
 		f.report.leave(o, "cannot compare its rows; the source's user needs SELECT on it: "+unread.Error())
 	case isEqual():
-	case f.HasSteps:
+	case f.hasSteps:
 		f.report.leave(o, "its rows differ after a refresh; accept it if the pipeline's steps change its tables, or else "+
 			"refresh it at the source")
 	default:
@@ -77,16 +82,16 @@ func (f viewFiller) fillView(ctx context.Context, o SchemaObject, from, to strin
 
 // refresh uses the application's settings. In Millrace's own time zone, a view would group its rows
 // by other days.
-func (f viewFiller) refresh(ctx context.Context, quoted string) error {
+func (f viewFiller) refresh(ctx context.Context, settings *pgSettings, quoted string) error {
 	names := slices.Clone(answerSettings)
-	for k := range f.settings.own {
+	for k := range settings.own {
 		if k.role == "" && k.isCustom() {
 			names = append(names, k.name)
 		}
 	}
 	var script strings.Builder
 	for _, name := range names {
-		value := f.settings.value(settingKey{name: name})
+		value := settings.value(settingKey{name: name})
 		if value != "" && (name != "search_path" || len(f.catalog.targetPath) == 0) {
 			name = f.Target.literal(name)
 			script.WriteString("SELECT set_config(" + name + ", " + f.Target.literal(value) + ", true) " +
@@ -97,25 +102,25 @@ func (f viewFiller) refresh(ctx context.Context, quoted string) error {
 }
 
 // refreshOwnViews refreshes the materialized views that read the copies of another engine's tables.
-func (r *cutoverRun) refreshOwnViews(ctx context.Context) error {
-	if r.Live || !r.Target.Postgres {
+func (f viewFiller) refreshOwnViews(ctx context.Context) error {
+	if f.live || !f.Target.Postgres {
 		return nil
 	}
 	var copies []string
-	for _, t := range r.copies {
+	for _, t := range f.copies {
 		copies = append(copies, t.quoted)
 	}
-	views, err := r.Target.texts(ctx, pgMaterializedViews, copies)
+	views, err := f.Target.texts(ctx, pgMaterializedViews, copies)
 	if views = slices.DeleteFunc(views, func(v []string) bool { return v[2] != "1" }); len(views) == 0 {
 		return err
 	}
-	settings, err := r.Target.readSettings(ctx)
+	settings, err := f.Target.readSettings(ctx)
 	if err != nil {
 		return err
 	}
 	for _, v := range views {
-		if err := (viewFiller{r, settings}).refresh(ctx, r.Target.identifier(v[0], v[1])); err != nil {
-			r.report.leave(SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]},
+		if err := f.refresh(ctx, settings, f.Target.identifier(v[0], v[1])); err != nil {
+			f.report.leave(SchemaObject{Kind: "materialized view", Name: v[0] + "." + v[1]},
 				"have its owner refresh it, and accept it: "+err.Error())
 		}
 	}

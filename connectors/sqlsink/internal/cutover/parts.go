@@ -76,3 +76,17 @@ func (r *cutoverRun) newCollationMover() *collationMover {
 		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
 	}
 }
+
+func (r *cutoverRun) newViewFiller() viewFiller {
+	return viewFiller{
+		Databases: r.Databases, session: r.session, report: r.report, copies: r.copies, catalog: r.catalog,
+		live: r.Live, hasSteps: r.HasSteps,
+	}
+}
+
+func (r *cutoverRun) newSettingsMover(source, target *pgSettings) settingsMover {
+	return settingsMover{
+		Databases: r.Databases, session: r.session, report: r.report, catalog: r.catalog, application: r.Application,
+		live: r.Live, source: source, target: target,
+	}
+}

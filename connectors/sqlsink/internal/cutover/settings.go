@@ -164,7 +164,12 @@ func differingSettings(source, target *pgSettings) (list []settingKey) {
 
 // settingsMover gives a PostgreSQL target the settings of its source, or lists them.
 type settingsMover struct {
-	*cutoverRun
+	Databases
+	session        *ddlSession
+	report         *report
+	catalog        *sourceCatalog
+	application    bool
+	live           bool
 	source, target *pgSettings
 }
 
@@ -172,10 +177,10 @@ type settingsMover struct {
 // the database's locale, and the rows of materialized views.
 func (r *cutoverRun) compareEnvironment(ctx context.Context) error {
 	if !r.sameDialect() {
-		return r.refreshOwnViews(ctx)
+		return r.newViewFiller().refreshOwnViews(ctx)
 	}
 	if !r.Target.Postgres {
-		return r.compareMySQLSettings(ctx)
+		return r.compareMySQLSettings(ctx, r.report)
 	}
 	source, errSource := r.Source.readSettings(ctx)
 	target, errTarget := r.Target.readSettings(ctx)
@@ -188,11 +193,11 @@ func (r *cutoverRun) compareEnvironment(ctx context.Context) error {
 			difference+"; only a new database can get another one")
 	}
 	for _, k := range differingSettings(source, target) {
-		if err := (settingsMover{r, source, target}).move(ctx, k); err != nil {
+		if err := r.newSettingsMover(source, target).move(ctx, k); err != nil {
 			return err
 		}
 	}
-	return viewFiller{r, source}.fill(ctx)
+	return r.newViewFiller().fill(ctx, source)
 }
 
 // move changes no value that the target's database has of its own. A preparation only tries the
@@ -218,13 +223,13 @@ func (m settingsMover) move(ctx context.Context, k settingKey) error {
 	case hasMovedSchemas && m.target.own[k] != "": // the user has adapted it
 	case hasMovedSchemas:
 		m.report.leave(o, "the source has "+value+"; set it with the target's names of these schemas")
-	case !m.Application || m.target.own[k] != "" || value == "":
+	case !m.application || m.target.own[k] != "" || value == "":
 		m.report.leave(o, "it differs, and can change the results of queries; "+advice)
 	default:
 		_, err := m.Target.tryScript(ctx, nil, statement+" SELECT")
 		if err != nil {
 			m.report.leave(o, "the target has refused it; "+advice)
-		} else if !m.Live {
+		} else if !m.live {
 			m.report.note(o, m.session.runScript(ctx, statement))
 		}
 	}
@@ -281,19 +286,19 @@ func (c Databases) localeDifference(ctx context.Context) (string, error) {
 }
 
 // compareMySQLSettings only lists differences, because MySQL's settings apply to the whole server.
-func (r *cutoverRun) compareMySQLSettings(ctx context.Context) error {
+func (c Databases) compareMySQLSettings(ctx context.Context, report *report) error {
 	const query = `SELECT IF(@@global.time_zone='SYSTEM', @@system_time_zone, @@global.time_zone),
   @@global.div_precision_increment, @@global.default_week_format, @@global.lc_time_names, @@global.sql_mode`
-	want, errSource := r.Source.texts(ctx, query)
-	have, err := r.Target.texts(ctx, query)
+	want, errSource := c.Source.texts(ctx, query)
+	have, err := c.Target.texts(ctx, query)
 	if err = cmp.Or(errSource, err); err != nil {
 		return err
 	}
 	names := []string{"time_zone", "div_precision_increment", "default_week_format", "lc_time_names", "sql_mode"}
 	for i, name := range names {
-		k, list := settingKey{name: name}, r.report.leave
+		k, list := settingKey{name: name}, report.leave
 		if name == "sql_mode" { // each version has another default, and most frameworks set their own
-			list = r.report.remark
+			list = report.remark
 		}
 		if !k.sameValue(want[0][i], have[0][i]) {
 			list(k.object(), fmt.Sprintf("the source's server has '%s', and the target's '%s'; set it there, or in the "+
