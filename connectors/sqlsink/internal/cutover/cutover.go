@@ -102,7 +102,7 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 			"they are named TABLE_NAME_HASH, because PostgreSQL needs names that are unique in a schema")
 	}
 	r.newLargeObjectMover().compareLargeObjects(ctx)
-	err := r.compareCatalogs(ctx)
+	err := r.compareCatalogs(ctx, false)
 	r.report.listRejected()
 	r.recommendPurpose()
 	if err == nil {

@@ -68,33 +68,37 @@ func (d *Pool) clauses(ctx context.Context, path []string, schema, table string)
 
 // clauseComparer compares the declarations of tables within a dialect.
 type clauseComparer struct {
-	*cutoverRun
+	Databases
+	session *ddlSession
+	report  *report
+	copies  copyList
+	catalog *sourceCatalog
 	// settled has the objects that this run has set, and under an empty kind the listed names.
 	settled    map[clauseKey]bool
 	sameEngine bool
 }
 
 // compareClauses lists the source's defaults, checks and other clauses that the copies lack.
-func (r *cutoverRun) compareClauses(ctx context.Context) error {
-	if !r.sameDialect() {
+func (c *clauseComparer) compareClauses(ctx context.Context) error {
+	if !c.sameDialect() {
 		return nil
 	}
-	sameEngine, err := r.hasOneEngine(ctx)
+	sameEngine, err := c.hasOneEngine(ctx)
 	if err != nil {
 		return err
 	}
-	c := clauseComparer{r, map[clauseKey]bool{}, sameEngine}
-	for _, o := range r.report.objects {
+	c.settled, c.sameEngine = map[clauseKey]bool{}, sameEngine
+	for _, o := range c.report.objects {
 		if o.Reason != "" && !o.Note {
 			c.settled[clauseKey{name: o.Name}] = true
 		} else if o.Kind == "default" {
 			c.settled[clauseKey{o.Kind, o.Name}] = true
 		}
 	}
-	return r.copies.each(ctx, c.compare)
+	return c.copies.each(ctx, c.compare)
 }
 
-func (c clauseComparer) compare(ctx context.Context, t *cutoverTable) error {
+func (c *clauseComparer) compare(ctx context.Context, t *cutoverTable) error {
 	if t.restored {
 		return nil
 	}
@@ -122,7 +126,7 @@ func (c clauseComparer) compare(ctx context.Context, t *cutoverTable) error {
 	return nil
 }
 
-func (c clauseComparer) same(ctx context.Context, t *cutoverTable, want, have clause) bool {
+func (c *clauseComparer) same(ctx context.Context, t *cutoverTable, want, have clause) bool {
 	a, b := want.text, have.text
 	if want.kind == "default" && !c.sameEngine && sameAcrossEngines(a, b) {
 		return true

@@ -62,36 +62,6 @@ func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
 	return "MySQL and MariaDB declare their tables differently", nil
 }
 
-// moveSchema gives the target the source's own schema if it can, and otherwise a translation.
-func (r *cutoverRun) moveSchema(ctx context.Context) error {
-	if err := r.newCollationMover().moveCollations(ctx); err != nil {
-		return err
-	}
-	if !r.wantsOwnSchema() {
-		return r.newTranslator().translateAndReview(ctx)
-	}
-	switch why, err := r.whyTranslated(ctx); {
-	case err != nil:
-		return err
-	case why != "":
-		r.report.remark(SchemaObject{Kind: "schema", Name: "translated"}, "the target cannot get the source's own: "+why)
-		return r.newTranslator().translateAndReview(ctx)
-	}
-	if r.Live {
-		for _, e := range r.catalog.wanted {
-			if e.kind == "inheritance" || e.kind == "materialized view" {
-				r.report.postponed = append(r.report.postponed, e.object().Name+".")
-			}
-		}
-		isLast := func(e catalogEntry) bool { return slices.Contains(lastKinds, e.kind) }
-		r.catalog.wanted = slices.DeleteFunc(r.catalog.wanted, isLast)
-	}
-	if r.Target.Postgres {
-		return r.newRestorer().restorePostgres(ctx)
-	}
-	return r.newMySQLRestorer().restoreMySQL(ctx)
-}
-
 // lastKinds are the objects of an own schema that the target gets only when the sink has ended.
 var lastKinds = []string{"trigger", "rule", "event", "event trigger", "inheritance", "row security"}
 

@@ -90,3 +90,16 @@ func (r *cutoverRun) newSettingsMover(source, target *pgSettings) settingsMover 
 		live: r.Live, source: source, target: target,
 	}
 }
+
+func (r *cutoverRun) newClauseComparer() *clauseComparer {
+	return &clauseComparer{
+		Databases: r.Databases, session: r.session, report: r.report, copies: r.copies, catalog: r.catalog,
+	}
+}
+
+func (r *cutoverRun) newCatalogComparer(returns bool) catalogComparer {
+	return catalogComparer{
+		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
+		catalog: r.catalog, live: r.Live, ownSchema: r.wantsOwnSchema(), returns: returns,
+	}
+}

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 )
 
 // cutoverRun is one call of a Cutover method.
 type cutoverRun struct {
 	Cutover
-	copies copyList
-	// returns is true if the target is the application's former database.
-	returns bool
+	copies  copyList
 	report  *report
 	session *ddlSession
 	catalog *sourceCatalog
@@ -66,4 +65,68 @@ func runSteps(ctx context.Context, steps ...func(context.Context) error) error {
 		}
 	}
 	return nil
+}
+
+// moveSchema gives the target the source's own schema if it can, and otherwise a translation.
+func (r *cutoverRun) moveSchema(ctx context.Context) error {
+	if err := r.newCollationMover().moveCollations(ctx); err != nil {
+		return err
+	}
+	if !r.wantsOwnSchema() {
+		return r.newTranslator().translateAndReview(ctx)
+	}
+	switch why, err := r.whyTranslated(ctx); {
+	case err != nil:
+		return err
+	case why != "":
+		r.report.remark(SchemaObject{Kind: "schema", Name: "translated"}, "the target cannot get the source's own: "+why)
+		return r.newTranslator().translateAndReview(ctx)
+	}
+	if r.Live {
+		for _, e := range r.catalog.wanted {
+			if e.kind == "inheritance" || e.kind == "materialized view" {
+				r.report.postponed = append(r.report.postponed, e.object().Name+".")
+			}
+		}
+		isLast := func(e catalogEntry) bool { return slices.Contains(lastKinds, e.kind) }
+		r.catalog.wanted = slices.DeleteFunc(r.catalog.wanted, isLast)
+	}
+	if r.Target.Postgres {
+		return r.newRestorer().restorePostgres(ctx)
+	}
+	return r.newMySQLRestorer().restoreMySQL(ctx)
+}
+
+// compareCatalogs lists the differences that remain between both databases. returns is true if the
+// target is the application's former database.
+func (r *cutoverRun) compareCatalogs(ctx context.Context, returns bool) error {
+	return runSteps(ctx, r.newCatalogComparer(returns).compareObjects, r.newClauseComparer().compareClauses,
+		r.compareEnvironment)
+}
+
+// compareEnvironment handles the state outside the definitions that decides the answers: settings,
+// the database's locale, and the rows of materialized views.
+func (r *cutoverRun) compareEnvironment(ctx context.Context) error {
+	if !r.sameDialect() {
+		return r.newViewFiller().refreshOwnViews(ctx)
+	}
+	if !r.Target.Postgres {
+		return r.compareMySQLSettings(ctx, r.report)
+	}
+	source, errSource := r.Source.readSettings(ctx)
+	target, errTarget := r.Target.readSettings(ctx)
+	difference, err := r.localeDifference(ctx)
+	if err = cmp.Or(errSource, errTarget, err); err != nil {
+		return err
+	}
+	if difference != "" {
+		r.report.leave(SchemaObject{Kind: "locale", Name: source.database},
+			difference+"; only a new database can get another one")
+	}
+	for _, k := range differingSettings(source, target) {
+		if err := r.newSettingsMover(source, target).move(ctx, k); err != nil {
+			return err
+		}
+	}
+	return r.newViewFiller().fill(ctx, source)
 }

@@ -173,33 +173,6 @@ type settingsMover struct {
 	source, target *pgSettings
 }
 
-// compareEnvironment handles the state outside the definitions that decides the answers: settings,
-// the database's locale, and the rows of materialized views.
-func (r *cutoverRun) compareEnvironment(ctx context.Context) error {
-	if !r.sameDialect() {
-		return r.newViewFiller().refreshOwnViews(ctx)
-	}
-	if !r.Target.Postgres {
-		return r.compareMySQLSettings(ctx, r.report)
-	}
-	source, errSource := r.Source.readSettings(ctx)
-	target, errTarget := r.Target.readSettings(ctx)
-	difference, err := r.localeDifference(ctx)
-	if err = cmp.Or(errSource, errTarget, err); err != nil {
-		return err
-	}
-	if difference != "" {
-		r.report.leave(SchemaObject{Kind: "locale", Name: source.database},
-			difference+"; only a new database can get another one")
-	}
-	for _, k := range differingSettings(source, target) {
-		if err := r.newSettingsMover(source, target).move(ctx, k); err != nil {
-			return err
-		}
-	}
-	return r.newViewFiller().fill(ctx, source)
-}
-
 // move changes no value that the target's database has of its own. A preparation only tries the
 // statement, because the sink's sessions would get the value too.
 func (m settingsMover) move(ctx context.Context, k settingKey) error {

@@ -22,7 +22,6 @@ func (c Cutover) Run(ctx context.Context, live, original bool) ([]SchemaObject, 
 // source, and compares both catalogs. The tables keep their definitions, apart from migrations.
 func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
-	r.returns = true
 	defer r.session.close()
 	if err := runSteps(ctx, r.mergeMigrations, r.open, r.readSource); err != nil {
 		return r.report.objects, err
@@ -40,7 +39,7 @@ func (c Cutover) moveBack(ctx context.Context) ([]SchemaObject, error) {
 		}
 	}
 	r.newLargeObjectMover().compareLargeObjects(ctx)
-	err := r.compareCatalogs(ctx)
+	err := r.compareCatalogs(ctx, true)
 	r.report.listRejected()
 	return r.report.objects, cmp.Or(err, ctx.Err())
 }
