@@ -106,7 +106,7 @@ func (c Cutover) Complete(ctx context.Context) ([]SchemaObject, error) {
 	r.report.listRejected()
 	r.recommendPurpose()
 	if err == nil {
-		err = r.listWiderAccess(ctx)
+		err = r.newAccessAudit().listWiderAccess(ctx)
 	}
 	return r.report.objects, cmp.Or(err, ctx.Err())
 }

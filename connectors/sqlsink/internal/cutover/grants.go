@@ -24,9 +24,12 @@ type excess struct {
 	builtIn, byDefault bool
 }
 
-// accessAudit finds the access that roles have only in a PostgreSQL target.
+// accessAudit finds the access that roles have only in the target.
 type accessAudit struct {
-	*cutoverRun
+	Cutover
+	session *ddlSession
+	report  *report
+	catalog *sourceCatalog
 	// known has the source's roles.
 	known map[string]bool
 	// fixes has the statements that end a role's wider access, and noted the access that may stay.
@@ -35,15 +38,14 @@ type accessAudit struct {
 
 // listWiderAccess lists the access that roles have only in the target. For an application, it first
 // revokes the privileges that nobody has granted.
-func (r *cutoverRun) listWiderAccess(ctx context.Context) error {
+func (a accessAudit) listWiderAccess(ctx context.Context) error {
 	switch {
-	case !r.sameDialect():
+	case !a.sameDialect():
 		return nil
-	case !r.Target.Postgres:
-		return r.listWiderMySQLGrants(ctx)
+	case !a.Target.Postgres:
+		return a.listWiderMySQLGrants(ctx)
 	}
-	a := accessAudit{r, map[string]bool{"public": true}, map[string][]string{}, map[string][]string{}}
-	roles, err := r.Source.texts(ctx, "SELECT rolname FROM pg_roles")
+	roles, err := a.Source.texts(ctx, "SELECT rolname FROM pg_roles")
 	for _, v := range roles {
 		a.known[v[0]] = true
 	}
@@ -54,39 +56,39 @@ func (r *cutoverRun) listWiderAccess(ctx context.Context) error {
 			err = step(ctx)
 		}
 	}
-	r.listRoles(a.fixes, a.noted)
+	a.listRoles(a.fixes, a.noted)
 	return err
 }
 
-func (r *cutoverRun) listRoles(fixes, noted map[string][]string) {
+func (a accessAudit) listRoles(fixes, noted map[string][]string) {
 	const shown = 20
 	for _, role := range slices.Sorted(maps.Keys(fixes)) {
 		advice := strings.Join(fixes[role][:min(len(fixes[role]), shown)], " ")
 		if len(fixes[role]) > shown {
 			advice += " The next run lists more"
 		}
-		r.report.leave(SchemaObject{Kind: "role", Name: role},
+		a.report.leave(SchemaObject{Kind: "role", Name: role},
 			"it has more access than at the source; to end that, run "+advice)
 	}
 	for _, role := range slices.Sorted(maps.Keys(noted)) {
-		r.report.remark(SchemaObject{Kind: "role", Name: role},
+		a.report.remark(SchemaObject{Kind: "role", Name: role},
 			"the target grants it more than the source does on "+firstOf(noted[role]))
 	}
 }
 
 // namesInTarget returns a function that translates the name of a source's object. It removes quotes.
-func (r *cutoverRun) namesInTarget() func(kind, name string) string {
+func (a accessAudit) namesInTarget() func(kind, name string) string {
 	copies := map[string]string{}
-	for _, t := range r.Tables {
-		copies[t.Table.Database+"."+t.Table.Name] = cmp.Or(t.Schema, r.session.home) + "." + t.Name
+	for _, t := range a.Tables {
+		copies[t.Table.Database+"."+t.Table.Name] = cmp.Or(t.Schema, a.session.home) + "." + t.Name
 	}
 	return func(kind, name string) string {
 		name = strings.ReplaceAll(name, `"`, "")
 		if copied := copies[name]; copied != "" && kind == "TABLE" {
 			return copied
 		}
-		if schema, _, _ := strings.Cut(name, "."); len(r.catalog.places[schema]) > 0 {
-			return r.catalog.places[schema][0] + name[len(schema):]
+		if schema, _, _ := strings.Cut(name, "."); len(a.catalog.places[schema]) > 0 {
+			return a.catalog.places[schema][0] + name[len(schema):]
 		}
 		return name
 	}

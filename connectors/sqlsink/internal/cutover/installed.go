@@ -22,7 +22,7 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 	}
 	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
 	if err := runSteps(ctx, counters.move, s.listObjects, s.listOrphans, r.newCollationMover().compareCollations,
-		r.compareEnvironment, r.listWiderAccess); err != nil {
+		r.compareEnvironment, r.newAccessAudit().listWiderAccess); err != nil {
 		return r.report.objects, err
 	}
 	err := r.copies.each(ctx, s.listColumns, r.newLargeObjectMover().moveLargeObjects)

@@ -64,20 +64,20 @@ func (d *Pool) grantsByUser(ctx context.Context, schema string, withOwn bool) (m
 }
 
 // listWiderMySQLGrants compares the direct grants of users and roles.
-func (r *cutoverRun) listWiderMySQLGrants(ctx context.Context) error {
-	present, err := r.Target.grantsByUser(ctx, r.session.home, false)
+func (a accessAudit) listWiderMySQLGrants(ctx context.Context) error {
+	present, err := a.Target.grantsByUser(ctx, a.session.home, false)
 	fixes, noted := map[string][]string{}, map[string][]string{}
-	for _, schema := range r.Tables.schemas() {
-		wanted, errSource := r.Source.grantsByUser(ctx, schema, true)
+	for _, schema := range a.Tables.schemas() {
+		wanted, errSource := a.Source.grantsByUser(ctx, schema, true)
 		if err = cmp.Or(err, errSource); err != nil {
 			return err
 		}
 		if wanted == nil || present == nil {
-			r.report.remark(SchemaObject{Kind: "grants", Name: schema},
+			a.report.remark(SchemaObject{Kind: "grants", Name: schema},
 				"the cut-over compares them only if both users have SELECT ON mysql.*")
 			continue
 		}
-		originals := r.originalNames(schema)
+		originals := a.originalNames(schema)
 		for user, grants := range present {
 			for _, g := range grants {
 				original, isCopy := originals[g.table]
@@ -88,27 +88,27 @@ func (r *cutoverRun) listWiderMySQLGrants(ctx context.Context) error {
 				case !isCopy, !slices.Contains(rowPrivileges, g.privilege), slices.ContainsFunc(wanted[user], covers):
 				case wanted[user] != nil || user == "" || user == "PUBLIC":
 					name := cmp.Or(user, "anonymous")
-					fixes[name] = append(fixes[name], g.revocation(r.Target))
+					fixes[name] = append(fixes[name], g.revocation(a.Target))
 				case g.database != "": // each server has administrators of its own
 					noted[user] = slices.Compact(append(noted[user], g.database+"."+cmp.Or(g.table, "*")))
 				}
 			}
 		}
 	}
-	r.listRoles(fixes, noted)
+	a.listRoles(fixes, noted)
 	return err
 }
 
 // originalNames maps the target's names of a schema's tables and views to the source's. The empty
 // name stands for all.
-func (r *cutoverRun) originalNames(schema string) map[string]string {
+func (a accessAudit) originalNames(schema string) map[string]string {
 	names := map[string]string{"": ""}
-	for _, e := range r.catalog.wanted {
+	for _, e := range a.catalog.wanted {
 		if e.kind == "view" && e.schema == schema {
 			names[e.name] = e.name
 		}
 	}
-	for _, t := range r.Tables {
+	for _, t := range a.Tables {
 		if t.Table.Database == schema {
 			names[t.Name] = t.Table.Name
 		}

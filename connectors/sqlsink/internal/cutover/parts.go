@@ -103,3 +103,10 @@ func (r *cutoverRun) newCatalogComparer(returns bool) catalogComparer {
 		catalog: r.catalog, live: r.Live, ownSchema: r.wantsOwnSchema(), returns: returns,
 	}
 }
+
+func (r *cutoverRun) newAccessAudit() accessAudit {
+	return accessAudit{
+		Cutover: r.Cutover, session: r.session, report: r.report, catalog: r.catalog,
+		known: map[string]bool{"public": true}, fixes: map[string][]string{}, noted: map[string][]string{},
+	}
+}
