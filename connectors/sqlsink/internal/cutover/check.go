@@ -29,7 +29,7 @@ func (c Cutover) Check(ctx context.Context) (found []connectors.Finding, err err
 		return nil, err
 	}
 	if c.Installed {
-		return installedSchema{r}.check(ctx)
+		return r.newInstalledSchema().check(ctx)
 	}
 	if c.wantsOwnSchema() {
 		if found, err = r.checkOwnSchema(ctx); err != nil {

@@ -12,7 +12,13 @@ import (
 
 // installedSchema is a schema that the application has installed in the target. A cut-over advances
 // its counters, and lists the data that it lacks. Its definitions are right by assumption.
-type installedSchema struct{ *cutoverRun }
+type installedSchema struct {
+	Cutover
+	session *ddlSession
+	report  *report
+	copies  copyList
+	catalog *sourceCatalog
+}
 
 func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) {
 	r := newRun(c)
@@ -20,7 +26,7 @@ func (c Cutover) completeInstalled(ctx context.Context) ([]SchemaObject, error) 
 	if err := runSteps(ctx, r.open, r.readSource); err != nil {
 		return r.report.objects, err
 	}
-	s, counters := installedSchema{r}, &installedCounters{cutoverRun: r}
+	s, counters := r.newInstalledSchema(), r.newInstalledCounters()
 	if err := runSteps(ctx, counters.move, s.listObjects, s.listOrphans, r.newCollationMover().compareCollations,
 		r.compareEnvironment, r.newAccessAudit().listWiderAccess); err != nil {
 		return r.report.objects, err

@@ -14,7 +14,13 @@ import (
 // installedCounters advances the sequences and AUTO_INCREMENT counters of an installed schema beyond
 // the moved rows, and beyond the numbers that the source has given out.
 type installedCounters struct {
-	*cutoverRun
+	Databases
+	session   *ddlSession
+	report    *report
+	tables    tableList
+	copies    copyList
+	catalog   *sourceCatalog
+	sequences *sequenceMover
 	// own has the target's sequences.
 	own sequenceList
 	// paired has the sequences of both sides that have found a counterpart or a column.
@@ -37,7 +43,7 @@ func (c *installedCounters) move(ctx context.Context) (err error) {
 	if err := c.sequences.readSequences(ctx); err != nil {
 		return fmt.Errorf("cannot read the source's sequences: %w", err)
 	}
-	c.own, err = c.Target.sequences(ctx, c.Tables.targetSchemas(c.session.home))
+	c.own, err = c.Target.sequences(ctx, c.tables.targetSchemas(c.session.home))
 	if err != nil {
 		return fmt.Errorf("cannot read the target's sequences: %w", err)
 	}
@@ -128,7 +134,7 @@ func (c *installedCounters) moveNamesakes(ctx context.Context) {
 // together, and the application's first insert would collide.
 func (c *installedCounters) listUnpaired() {
 	var spare []string
-	schemas := c.Tables.targetSchemas(c.session.home)
+	schemas := c.tables.targetSchemas(c.session.home)
 	for _, s := range c.own {
 		if name := s.schema + "." + s.name; !c.paired[s] && s.owner == "" && slices.Contains(schemas, s.schema) {
 			spare = append(spare, name)

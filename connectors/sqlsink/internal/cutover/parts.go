@@ -110,3 +110,16 @@ func (r *cutoverRun) newAccessAudit() accessAudit {
 		known: map[string]bool{"public": true}, fixes: map[string][]string{}, noted: map[string][]string{},
 	}
 }
+
+func (r *cutoverRun) newInstalledSchema() installedSchema {
+	return installedSchema{
+		Cutover: r.Cutover, session: r.session, report: r.report, copies: r.copies, catalog: r.catalog,
+	}
+}
+
+func (r *cutoverRun) newInstalledCounters() *installedCounters {
+	return &installedCounters{
+		Databases: r.Databases, session: r.session, report: r.report, tables: r.Tables, copies: r.copies,
+		catalog: r.catalog, sequences: r.sequences,
+	}
+}
