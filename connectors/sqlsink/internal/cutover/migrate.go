@@ -26,9 +26,10 @@ type BaselineStore interface {
 
 // migrator connects the package migration to both databases. It implements migration.Database.
 type migrator struct {
-	run    *cutoverRun
-	source *sql.Conn
-	runner migration.Runner
+	Cutover
+	session *ddlSession
+	source  *sql.Conn
+	runner  migration.Runner
 	// records are the sink's tables. places has only the names that differ in the target.
 	records []migration.Copy
 	places  migration.Places
@@ -42,10 +43,12 @@ type migrator struct {
 
 // withMigrator calls f when both schemas and the stored baseline are read.
 func (c Cutover) withMigrator(ctx context.Context, f func(*migrator) error) (err error) {
-	m := &migrator{run: newRun(c), places: migration.Places{}, copied: map[string]bool{}}
+	m := &migrator{
+		Cutover: c, session: &ddlSession{target: c.Target}, places: migration.Places{}, copied: map[string]bool{},
+	}
 	m.runner.DB, m.runner.Postgres = m, c.Target.Postgres
-	defer m.run.session.close()
-	if err := m.run.session.open(ctx); err != nil {
+	defer m.session.close()
+	if err := m.session.open(ctx); err != nil {
 		return err
 	}
 	m.source, err = c.Source.Conn(ctx)
@@ -62,26 +65,25 @@ func (c Cutover) withMigrator(ctx context.Context, f func(*migrator) error) (err
 }
 
 func (m *migrator) setSessions(ctx context.Context) error {
-	r := m.run
-	source, target := "USE "+r.Source.identifier(r.Tables[0].Table.Database), "SET foreign_key_checks=0"
-	if r.Target.Postgres {
+	source, target := "USE "+m.Source.identifier(m.Tables[0].Table.Database), "SET foreign_key_checks=0"
+	if m.Target.Postgres {
 		source, target = migration.PostgresSession, migration.PostgresSession
 	} else if _, err := m.source.ExecContext(ctx, "SET sql_mode='"+mysqlMode+"'"); err != nil {
 		return err
 	}
 	_, err := m.source.ExecContext(ctx, source)
-	if r.Target.Postgres { // rows that change their partition fire the same triggers as the sink's
-		m.runner.ChecksForeignKeys = r.session.exec(ctx, "SET session_replication_role=replica") != nil
+	if m.Target.Postgres { // rows that change their partition fire the same triggers as the sink's
+		m.runner.ChecksForeignKeys = m.session.exec(ctx, "SET session_replication_role=replica") != nil
 	}
-	return cmp.Or(err, r.session.exec(ctx, target))
+	return cmp.Or(err, m.session.exec(ctx, target))
 }
 
 func (m *migrator) nameOf(t CopiedTable) migration.Name {
-	return migration.Name{Schema: cmp.Or(t.Schema, m.run.session.home), Table: t.Name}
+	return migration.Name{Schema: cmp.Or(t.Schema, m.session.home), Table: t.Name}
 }
 
 func (m *migrator) findTables(ctx context.Context) (err error) {
-	for _, t := range m.run.Tables {
+	for _, t := range m.Tables {
 		from, to := migration.Name{Schema: t.Table.Database, Table: t.Table.Name}, m.nameOf(t)
 		m.places[from], m.copied[to.String()] = to, true
 		if home := (migration.Name{Schema: from.Schema}); m.places[home] != home {
@@ -89,10 +91,10 @@ func (m *migrator) findTables(ctx context.Context) (err error) {
 		}
 	}
 	maps.DeleteFunc(m.places, func(from, to migration.Name) bool { return from == to })
-	if m.run.Baseline == nil {
+	if m.Baseline == nil {
 		return nil
 	}
-	m.runner.Base, m.records, err = m.run.Baseline.Load(ctx)
+	m.runner.Base, m.records, err = m.Baseline.Load(ctx)
 	if base := m.runner.Base; base != nil {
 		base.Follow(m.records)
 		for _, table := range base.Others {
@@ -113,7 +115,7 @@ func (m *migrator) read(ctx context.Context, conn *sql.Conn, database string, pl
 	query := func(ctx context.Context, statement string, args ...any) ([][]string, error) {
 		return scanTexts(conn.QueryContext(ctx, statement, args...))
 	}
-	if m.run.Target.Postgres {
+	if m.Target.Postgres {
 		return migration.ReadPostgres(ctx, query, places)
 	}
 	return migration.MySQLReader{
@@ -123,7 +125,7 @@ func (m *migrator) read(ctx context.Context, conn *sql.Conn, database string, pl
 }
 
 func (m *migrator) readSchemas(ctx context.Context) error {
-	parts, err := m.read(ctx, m.source, m.run.Tables[0].Table.Database, m.places)
+	parts, err := m.read(ctx, m.source, m.Tables[0].Table.Database, m.places)
 	if err != nil {
 		return err
 	}
@@ -131,7 +133,7 @@ func (m *migrator) readSchemas(ctx context.Context) error {
 	for _, schema := range m.sourceTables {
 		m.foreign[schema] = true
 	}
-	for _, t := range m.run.Tables {
+	for _, t := range m.Tables {
 		delete(m.foreign, m.nameOf(t).Schema)
 	}
 	m.runner.Source = migration.NewSchema(parts, m.isInScope)
@@ -145,24 +147,23 @@ func (m *migrator) isInScope(p *migration.Part) bool {
 
 // ReadTarget implements migration.Database.
 func (m *migrator) ReadTarget(ctx context.Context) (migration.Schema, error) {
-	parts, err := m.read(ctx, m.run.session.conn, m.run.session.home, nil)
+	parts, err := m.read(ctx, m.session.conn, m.session.home, nil)
 	m.targetTables = migration.Tables(parts)
 	return migration.NewSchema(parts, m.isInScope), err
 }
 
 // Exec implements migration.Database.
 func (m *migrator) Exec(ctx context.Context, statements []string) (err error) {
-	r := m.run
-	if r.Target.Postgres { // the bodies of functions may have unqualified names
-		return r.session.runScript(ctx, "SET LOCAL search_path TO DEFAULT;\n"+strings.Join(statements, ";\n"))
+	if m.Target.Postgres { // the bodies of functions may have unqualified names
+		return m.session.runScript(ctx, "SET LOCAL search_path TO DEFAULT;\n"+strings.Join(statements, ";\n"))
 	}
 	for i := 0; err == nil && i < len(statements); i++ {
 		if program, ok := strings.CutPrefix(statements[i], migration.ProgramPrefix); ok {
 			kind, name, _ := strings.Cut(program, " ")
-			e := catalogEntry{kind: strings.ToLower(kind), schema: r.Tables[0].Table.Database, name: name}
-			err = programCreator{r.Databases, r.session}.restoreProgram(ctx, m.source, e)
+			e := catalogEntry{kind: strings.ToLower(kind), schema: m.Tables[0].Table.Database, name: name}
+			err = programCreator{m.Databases, m.session}.restoreProgram(ctx, m.source, e)
 		} else {
-			err = r.session.exec(ctx, statements[i])
+			err = m.session.exec(ctx, statements[i])
 		}
 	}
 	return err
@@ -170,16 +171,16 @@ func (m *migrator) Exec(ctx context.Context, statements []string) (err error) {
 
 // Save implements migration.Database.
 func (m *migrator) Save(ctx context.Context, base *migration.Baseline) error {
-	if m.run.Baseline == nil {
+	if m.Baseline == nil {
 		return nil
 	}
-	return m.run.Baseline.Save(ctx, base)
+	return m.Baseline.Save(ctx, base)
 }
 
 // readRevocations keeps the roles that the source denies an object away from its new copy.
 func (m *migrator) readRevocations(ctx context.Context) error {
-	if !m.run.Target.Postgres {
-		m.runner.KeepsPrograms = !m.run.Source.seesPrograms(ctx, m.run.Tables[0].Table.Database)
+	if !m.Target.Postgres {
+		m.runner.KeepsPrograms = !m.Source.seesPrograms(ctx, m.Tables[0].Table.Database)
 		return nil
 	}
 	dump := &schemaDump{}
@@ -189,7 +190,7 @@ func (m *migrator) readRevocations(ctx context.Context) error {
 	if len(dump.entries) == 0 {
 		return nil
 	}
-	err := m.run.addRevocations(ctx, dump)
+	err := m.addRevocations(ctx, dump)
 	m.runner.Revocations = map[string]string{}
 	for _, e := range dump.entries {
 		m.runner.Revocations[e.catalogID] = m.places.Relocate(e.revoke)
@@ -251,7 +252,7 @@ func (c Cutover) Unblock(ctx context.Context, suspended []string,
 
 // targetNames returns the copies of some source tables, and all copies that wait for a rename.
 func (m *migrator) targetNames(tables []string) (names []string) {
-	for _, t := range m.run.Tables {
+	for _, t := range m.Tables {
 		if t.Reshaped == "" && slices.Contains(tables, t.Table.Database+"."+t.Table.Name) {
 			names = append(names, m.nameOf(t).String())
 		}
@@ -282,51 +283,51 @@ func (r *cutoverRun) mergeMigrations(ctx context.Context) error {
 		for _, key := range postponed {
 			r.report.postponed = append(r.report.postponed, m.sourceLabel(key)+".")
 		}
-		m.report(ctx, r)
+		m.report(ctx, r.report)
 		return cmp.Or(err, m.giveToOwner(ctx))
 	})
 }
 
 // sourceLabel returns the name that the comparison of the catalogs has for a part.
 func (m *migrator) sourceLabel(key migration.Key) string {
-	for _, t := range m.run.Tables {
+	for _, t := range m.Tables {
 		if m.nameOf(t).String() == key.Table {
 			key.Table = t.Table.Database + "." + t.Table.Name
 			return key.Label()
 		}
 	}
-	if name, ok := strings.CutPrefix(key.Label(), m.run.session.home+"."); ok && !m.run.Target.Postgres {
-		return m.run.Tables[0].Table.Database + "." + name
+	if name, ok := strings.CutPrefix(key.Label(), m.session.home+"."); ok && !m.Target.Postgres {
+		return m.Tables[0].Table.Database + "." + name
 	}
 	return key.Label()
 }
 
-func (m *migrator) report(ctx context.Context, to *cutoverRun) {
+func (m *migrator) report(ctx context.Context, to *report) {
 	for _, o := range m.runner.Outcomes {
 		object := SchemaObject{Kind: string(o.Kind), Name: m.sourceLabel(o.Key)}
 		if o.Err == nil {
-			to.report.note(object, nil)
+			to.note(object, nil)
 		} else {
-			to.report.reject(object, "the old database has refused its migration: "+o.Err.Error()+briefly("; it needs ", o.Statement))
+			to.reject(object, "the old database has refused its migration: "+o.Err.Error()+briefly("; it needs ", o.Statement))
 		}
 	}
-	if len(to.report.rejected) > 0 {
-		_, missing, _ := to.CheckMigrations(ctx) // the refusals are listed in any case
+	if len(to.rejected) > 0 {
+		_, missing, _ := m.CheckMigrations(ctx) // the refusals are listed in any case
 		for _, f := range missing {
-			to.report.remark(SchemaObject{Kind: "privileges", Name: "migrations"}, f.Message+" Fix: "+f.Fix)
+			to.remark(SchemaObject{Kind: "privileges", Name: "migrations"}, f.Message+" Fix: "+f.Fix)
 		}
 	}
 	for _, table := range m.uncopied(m.sourceTables) {
 		if m.foreign[m.sourceTables[table]] && !slices.Contains(m.runner.Base.Uncopied, table) {
-			to.report.leave(SchemaObject{Kind: "table", Name: table}, "it is new, and the pipeline does not copy its schema")
+			to.leave(SchemaObject{Kind: "table", Name: table}, "it is new, and the pipeline does not copy its schema")
 		}
 	}
 	for _, key := range m.runner.Leftovers() {
-		to.report.leave(SchemaObject{Kind: "added column", Name: m.sourceLabel(key)}, "a migration has left it behind; drop it")
+		to.leave(SchemaObject{Kind: "added column", Name: m.sourceLabel(key)}, "a migration has left it behind; drop it")
 	}
 	for _, c := range m.records {
-		if c.Created && !c.Dropped && to.Target.Postgres {
-			to.report.remark(SchemaObject{Kind: "grants", Name: c.Table}, "a migration has created the table; repeat its grants")
+		if c.Created && !c.Dropped && m.Target.Postgres {
+			to.remark(SchemaObject{Kind: "grants", Name: c.Table}, "a migration has created the table; repeat its grants")
 		}
 	}
 }
@@ -340,10 +341,10 @@ FROM pg_class c JOIN pg_class r ON r.oid=coalesce(pg_partition_root(c.oid), c.oi
 // giveToOwner gives the new objects to the role that owns all original tables, if there is one. The
 // application's next migration must be able to change them.
 func (m *migrator) giveToOwner(ctx context.Context) error {
-	if !m.run.Target.Postgres || !m.runner.Base.Migrated {
+	if !m.Target.Postgres || !m.runner.Base.Migrated {
 		return nil
 	}
-	rows, err := scanTexts(m.run.session.conn.QueryContext(ctx, pgOwners))
+	rows, err := scanTexts(m.session.conn.QueryContext(ctx, pgOwners))
 	objects, owners := m.runner.Created, map[string]bool{}
 	for _, v := range rows {
 		isNew := slices.ContainsFunc(m.records, func(c migration.Copy) bool { return c.Created && c.Table == v[2] })
@@ -355,7 +356,7 @@ func (m *migrator) giveToOwner(ctx context.Context) error {
 	}
 	for owner, isOther := range owners {
 		for i := 0; isOther && len(owners) == 1 && i < len(objects); i++ {
-			_ = m.run.session.exec(ctx, "ALTER "+objects[i]+" OWNER TO "+owner) // a column's sequence follows its table
+			_ = m.session.exec(ctx, "ALTER "+objects[i]+" OWNER TO "+owner) // a column's sequence follows its table
 		}
 	}
 	return err
