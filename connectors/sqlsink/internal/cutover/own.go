@@ -30,18 +30,18 @@ func (c Cutover) wantsOwnSchema() bool {
 }
 
 // whyNotVerbatim returns why the source's statements do not suit the copies, or "".
-func (r *cutoverRun) whyNotVerbatim() string {
-	for _, t := range r.Tables {
-		name, moved := t.Table.Database+"."+t.Table.Name, t.Table.Database != r.Tables[0].Table.Database
-		if r.Target.Postgres {
-			moved = t.Schema != t.Table.Database && (t.Schema != "" || r.session.home != t.Table.Database)
+func (c Cutover) whyNotVerbatim(home string) string {
+	for _, t := range c.Tables {
+		name, moved := t.Table.Database+"."+t.Table.Name, t.Table.Database != c.Tables[0].Table.Database
+		if c.Target.Postgres {
+			moved = t.Schema != t.Table.Database && (t.Schema != "" || home != t.Table.Database)
 		}
 		switch {
 		case t.Reshaped != "":
 			return t.Reshaped
 		case moved || t.Name != t.Table.Name:
 			return "table " + name + " has another name or schema in the target"
-		case slices.ContainsFunc(t.Table.Columns, func(c record.Column) bool { return r.isOverridden(t, c.Name) }):
+		case slices.ContainsFunc(t.Table.Columns, func(col record.Column) bool { return c.isOverridden(t, col.Name) }):
 			return "the setting types changes table " + name
 		}
 	}
@@ -49,14 +49,14 @@ func (r *cutoverRun) whyNotVerbatim() string {
 }
 
 // whyTranslated returns why a target that wants its own schema cannot get it, or "".
-func (r *cutoverRun) whyTranslated(ctx context.Context) (string, error) {
-	if why := r.whyNotVerbatim(); why != "" {
+func (c Cutover) whyTranslated(ctx context.Context, home string) (string, error) {
+	if why := c.whyNotVerbatim(home); why != "" {
 		return why, nil
 	}
-	if r.Target.Postgres {
-		return r.whyNoPgDump(ctx)
+	if c.Target.Postgres {
+		return c.whyNoPgDump(ctx)
 	}
-	if same, err := r.hasOneEngine(ctx); same || err != nil {
+	if same, err := c.hasOneEngine(ctx); same || err != nil {
 		return "", err
 	}
 	return "MySQL and MariaDB declare their tables differently", nil

@@ -205,7 +205,7 @@ func (c Cutover) CreateTables(ctx context.Context) error {
 	if err := r.session.open(ctx); err != nil {
 		return err
 	}
-	if why, err := r.whyTranslated(ctx); why != "" || err != nil {
+	if why, err := r.whyTranslated(ctx, r.session.home); why != "" || err != nil {
 		return err
 	}
 	s := r.newRestorer()

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// cutoverRun is one call of a Cutover method.
+// cutoverRun is one call of a Cutover method. It decides the order of the steps, and its parts
+// carry them out. The calling goroutine owns the run and all parts, so they have no locks.
 type cutoverRun struct {
 	Cutover
 	copies  copyList
@@ -75,7 +76,7 @@ func (r *cutoverRun) moveSchema(ctx context.Context) error {
 	if !r.wantsOwnSchema() {
 		return r.newTranslator().translateAndReview(ctx)
 	}
-	switch why, err := r.whyTranslated(ctx); {
+	switch why, err := r.whyTranslated(ctx, r.session.home); {
 	case err != nil:
 		return err
 	case why != "":
