@@ -64,7 +64,8 @@ func (s valueSampler) checkValues(ctx context.Context, t CopiedTable, c *record.
 		return nil, cmp.Or(err, drop)
 	}
 	f.Message = fmt.Sprintf("Some values of %s do not fit %s.", column, strings.TrimPrefix(typ, "pg_catalog."))
-	if f.Fix = choose; !byUser {
+	f.Fix = choose
+	if !byUser {
 		f.Code, f.Fix = connectors.CodeCopyDiffers, "The sink widens the column. Correct the values at the source if "+
 			"the application needs this type."
 	}
