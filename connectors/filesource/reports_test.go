@@ -10,7 +10,7 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// Files from the tests and bug reports of other connectors; docs/reference/peer-cases.md names the reports. The task
+// Files from the tests and bug reports of other connectors; internal/dev/peer-cases.md names the reports. The task
 // restarts after each record.
 func TestReportedFiles(t *testing.T) {
 	t.Parallel()

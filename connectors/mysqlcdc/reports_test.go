@@ -11,7 +11,7 @@ import (
 
 const taggedGTIDs = "tagged GTIDs" // only MySQL 8.3 and later has them
 
-// reports are statements that have broken other connectors; docs/reference/peer-cases.md names the reports. Each case
+// reports are statements that have broken other connectors; internal/dev/peer-cases.md names the reports. Each case
 // leaves rows in the table t. A title that begins with "mysql:" or "mariadb:" is only for that server.
 var reports = map[string][]string{
 	"synonyms of unsigned types": {
