@@ -348,6 +348,9 @@ type PipelineProblem struct {
 	Code string `json:"code,omitempty"`
 	// Action is the part of Fix that a command of Millrace does.
 	Action string `json:"action,omitempty"`
+	// Field is the place in the spec that a plan's problem concerns, as in targets[0].url. The spec may
+	// lack its last parts.
+	Field string `json:"field,omitempty"`
 	// Part is the name of the source or target in the spec.
 	Part    string `json:"part"`
 	Table   string `json:"table,omitempty"`

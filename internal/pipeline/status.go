@@ -37,6 +37,9 @@ func (s *Service) observe(p *Pipeline) observation {
 	for _, m := range p.Members {
 		o.reports[m.Name] = s.cluster.Report(m.Name)
 	}
+	for _, proof := range o.proofs {
+		proof.Reason = o.rewriteReason(*proof)
+	}
 	return o
 }
 
@@ -67,7 +70,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 		}
 	}
 	b.showRecentChecks(status.Tables)
-	showWarnings(status, b.allWarnings())
+	showWarnings(status, o.rewriteWarnings(b.allWarnings()))
 	status.Incidents = b.incidents()
 	for _, f := range s.heldBack(p) {
 		status.Notes = append(status.Notes, f.Message+" "+f.Fix)
@@ -138,7 +141,7 @@ func (o observation) tables() []api.PipelineTable {
 				whole := t.State == api.TableStreaming && m.AsTarget().Transactions &&
 					!o.isReloaded(t) && !o.member(t.Source).readsLaterVersions() && !o.member(t.Source).AsSource().Records
 				tables = append(tables, api.PipelineTable{
-					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
+					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: o.causeOf(t, m),
 					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: lag, Queued: queued,
 					Proof:             o.proofOf(t, m),
 					WholeTransactions: whole && queued == 0, ReloadedUnixMS: t.ReloadedUnixMS,
@@ -299,13 +302,12 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 		p.Fix = o.resumeCommand()
 	}
 	if m.Role == api.RoleStep {
-		label := o.stepLabel(m, "")
-		p.Message = strings.ToUpper(label[:1]) + label[1:] + ": " + p.Message
+		p.Message = o.nameStep(m, p.Message)
 	}
-	return api.PipelineProblem{
+	return o.wordingOf(m).rewriteProblem(api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
 		Message: p.Message, Fix: limitToTarget(p.Fix, o.targetOf(m)), Keys: strings.Join(o.exampleKeys(m, p), "; "),
-	}
+	})
 }
 
 func (o observation) problems() []api.PipelineProblem {

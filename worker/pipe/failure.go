@@ -31,9 +31,14 @@ func (o *Outcome) Cause() error {
 // describeFailure words a step's failure. step is the name of a transform, or empty.
 func describeFailure(step, table, key, reason string) string {
 	who := "The step"
-	if number, ok := strings.CutPrefix(step, "step"); ok {
+	switch number, isNumbered := strings.CutPrefix(step, "step"); {
+	case isNumbered:
 		who = "Step " + number
-	} else if step != "" {
+	case step == "function": // the pipeline adds this transform and the next for a target's fields
+		who = "The function"
+	case step == "select":
+		who = "The condition in when"
+	case step != "":
 		who += " " + strconv.Quote(step)
 	}
 	if key == "" {

@@ -283,7 +283,7 @@ func (r adviceRun) applyForTarget(params string) {
 
 var (
 	advisedStatement = regexp.MustCompile(
-		`\b(ALTER PUBLICATION .*\)|(?:(?:ALTER|GRANT) [A-Z]+ [^O ]|GRANT SELECT ON "|SELECT pg_).*?)(?:[,;]| \(|$)`)
+		`(?m)\b(ALTER PUBLICATION .*\)|(?:(?:ALTER|GRANT) [A-Z]+ [^O ]|GRANT SELECT ON "|SELECT pg_).*?)(?:[,;]| \(|$)`)
 	advisedCommand = regexp.MustCompile(`millrace pipeline ((?:resume|reload) copy|table reload copy [\w.]+)`)
 )
 

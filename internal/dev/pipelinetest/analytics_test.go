@@ -135,6 +135,7 @@ func (n node) awaitShop() { output(n.t, n.pipeline("wait", "shop", "--timeout", 
 
 func (n node) planOf(file string) (plan api.PipelinePlan) {
 	check(n.t, json.Unmarshal(output(n.t, n.pipeline("plan", "-f", file, "--json")), &plan))
+	checkWording(n.t, plan)
 	return plan
 }
 

@@ -455,5 +455,6 @@ func (r *lifeRun) currentStatus() *api.PipelineStatus {
 	if err != nil {
 		return &api.PipelineStatus{Problems: []api.PipelineProblem{{Message: err.Error()}}}
 	}
+	checkWording(r.t, status)
 	return status
 }

@@ -25,6 +25,7 @@ func startCopy(t *testing.T, source *database, params string, statements ...stri
 func (r tableRun) parsedStatus() (status api.PipelineStatus) {
 	out, _ := r.pipeline("status", "copy", "--json").Output() // An unhealthy pipeline gives an exit code.
 	check(r.t, json.Unmarshal(out, &status))
+	checkWording(r.t, status)
 	return status
 }
 

@@ -1,0 +1,87 @@
+package pipeline
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/millrace/millrace/internal/api"
+)
+
+var topLevelFields, _ = fieldsOf(reflect.TypeFor[api.PipelineSpec]())
+
+func isTopLevel(field string) bool { return slices.Contains(topLevelFields, field) }
+
+// fieldsOfParts returns the field for each value that a problem's Part can have.
+func fieldsOfParts(spec api.PipelineSpec) map[string]string {
+	fields := map[string]string{}
+	for _, name := range topLevelFields {
+		fields[name] = name
+	}
+	for i, step := range stepsOf(anySource, "", spec.Steps) {
+		fields[step.Label] = item("steps", i)
+	}
+	for i, s := range spec.Sources {
+		fields[cmp.Or(s.Name, api.RoleSource)] = item("sources", i)
+	}
+	for i, t := range spec.Targets {
+		fields[nameOf(t)] = item("targets", i)
+		for j, step := range stepsOf(anySource, nameOf(t), t.Steps) {
+			fields[step.Label] = item(item("targets", i)+".steps", j)
+		}
+	}
+	return fields
+}
+
+// connectorOf returns the source or sink with a name in the spec, or the zero Member.
+func (p *Pipeline) connectorOf(part string) Member {
+	for _, m := range p.Members {
+		if m.Part == part && m.Role != api.RoleStep {
+			return m
+		}
+	}
+	return Member{}
+}
+
+func (p *planner) wordingOf(m Member) wording {
+	return newWording(p.spec, m, func(name string) bool {
+		return slices.Contains(p.spec.Tables, name) || slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool {
+			return t.Table == name || slices.ContainsFunc(t.Copies, func(c api.PlannedCopy) bool { return c.Name == name })
+		})
+	})
+}
+
+// rewriteProblems puts the problems that have no field yet into the file's words. Errors get the field
+// of their part.
+func (p *planner) rewriteProblems() {
+	fields := fieldsOfParts(p.spec)
+	for i, problem := range p.out.Problems {
+		if problem.Field != "" {
+			continue
+		}
+		if m := p.next.connectorOf(problem.Part); m.Name != "" {
+			problem = p.wordingOf(m).rewriteProblem(problem)
+		}
+		if problem.Severity == api.SeverityError {
+			problem.Field = fields[problem.Part]
+		}
+		p.out.Problems[i] = problem
+	}
+}
+
+// AddLines begins the message of each problem that has a field with its line in the pipeline's file.
+// Only a client can do so, because the cluster gets the spec without its text. Without a valid file it
+// does nothing.
+func AddLines(plan *api.PipelinePlan, file []byte) {
+	root, err := parseDocument(file)
+	w := walker{lines: map[string]int{}, visited: map[visit]bool{}}
+	if err != nil || w.check(root, reflect.TypeFor[api.PipelineSpec](), "") != nil {
+		return
+	}
+	for i, p := range plan.Problems {
+		if line := w.lineOf(p.Field); line > 0 {
+			plan.Problems[i].Message = fmt.Sprintf("line %d: %s", line, p.Message)
+		}
+	}
+}

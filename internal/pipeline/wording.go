@@ -1,0 +1,201 @@
+package pipeline
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api"
+)
+
+// wording rewrites the messages of one member for the user of a pipeline's file. Connectors do not
+// know that file, and name their own keys.
+type wording struct {
+	// vocabulary is built on demand, because most messages name no key.
+	vocabulary func() *vocabulary
+	// isTable reports whether a name is one of the user's tables, which must stay as it is.
+	isTable func(name string) bool
+}
+
+func newWording(spec api.PipelineSpec, m Member, isTable func(string) bool) wording {
+	return wording{sync.OnceValue(func() *vocabulary { return newVocabulary(spec, m) }), isTable}
+}
+
+// rephrasings has pairs of a connector's advice and a pipeline's, where another name for the key would
+// not make the advice right.
+var rephrasings = []string{
+	"exclude the tables in table.include.list", "add the tables to the pipeline's key exclude",
+	"schema.include.list and table.include.list; their expressions match schema.table",
+	"the pipeline's keys tables and exclude; their patterns are table or schema.table",
+	"table.exclude.list, or in a pipeline with exclude", "the pipeline's key exclude",
+	"table.replace.enabled=true (in a pipeline, on_existing: replace)", "on_existing: replace",
+	"shard.column and table.merge.enabled=true", "shard_column",
+	"with a route or with ${database}", "with a route",
+	"in a transform (ReplaceField for columns, table.name.format for tables)",
+	"with a mapping for a column and a route for a table",
+	"set index.name.format, or add a route", "add a route",
+	"set index.name.format to the name of an index", "add a route to an index",
+	"set table.name.format so that", "add routes so that",
+	"another table (table.name.format)", "another table with a route",
+	"use table.partition.by, or a pipeline's layout", "use the target's layout",
+	"capture them with separate connectors, each with its own topic.prefix", "copy them with separate pipelines",
+	"another audit.path or audit.table", "another directory or table in the URL",
+	"check database.include.list, collection.include.list", "check the URL's database, the pipeline's key tables",
+	"shard.column needs table.events.enabled=true, and", "shard_column needs",
+	"the same shard.column in the source", "shard_column",
+	"this file.format needs", "this format needs",
+	"a pipeline's URL, or set smtp.security=none in a connector", "the URL",
+	"remove this key or stream.topic", "remove this key",
+	"in the other cluster, or set consumer.override.group.id", "in the other cluster",
+	"set consumer.override.group.id", "give the pipeline another name",
+	"rabbitmq.queue ", "queue ",
+}
+
+var (
+	rephraser = strings.NewReplacer(rephrasings...)
+	// polisher corrects the phrases that result from replaced keys.
+	polisher = strings.NewReplacer(
+		"the URL's user and the URL's password", "the URL's user and password",
+		"the URL's user, the URL's password", "the URL's user and password",
+		"${database} to the pipeline's key routes", "a route with ${schema}",
+		"${database} or ${topic} in the pipeline's key routes", "a route",
+	)
+)
+
+// The forms in which Kafka Connect, and so each connector, refuses a key.
+var (
+	invalidValue = regexp.MustCompile(`(?s)Invalid value (.*?) ?for configuration ([^\s:]+): `)
+	missingKey   = regexp.MustCompile(`Missing required configuration "([^"]+)" which has no default value\.`)
+	unknownKey   = regexp.MustCompile(`Unknown configuration key "([^"]+)"\.(?: Did you mean "([^"]+)"\?)?`)
+)
+
+// rewrite returns a text with the file's names for the member's keys.
+func (w wording) rewrite(text string) string {
+	if at := invalidValue.FindStringSubmatchIndex(text); at != nil {
+		return w.rewrite(text[:at[0]]) + w.describeInvalid(text[at[4]:at[5]], text[at[2]:at[3]]) + w.rewrite(text[at[1]:])
+	}
+	if found := missingKey.FindStringSubmatch(text); found != nil {
+		before, after, _ := strings.Cut(text, found[0])
+		return w.rewrite(before) + "A value is missing for " + w.nameKey(found[1]) + "." + w.rewrite(after)
+	}
+	text = rephraser.Replace(text)
+	for _, m := range slices.Backward(findMentions(text)) {
+		if t := w.vocabulary().lookUp(m.key); t.replaces(m.key) && !w.isTable(m.key) {
+			text = text[:m.start] + t.describe(m.value) + text[m.end:]
+		}
+	}
+	return polisher.Replace(text)
+}
+
+func (w wording) nameKey(key string) string {
+	return cmp.Or(w.vocabulary().lookUp(key).describe(""), key)
+}
+
+// describeInvalid begins the message about a key's value. It leaves out a value that the user has not
+// written in this form, such as the regular expression for a pattern.
+func (w wording) describeInvalid(key, value string) string {
+	switch t := w.vocabulary().lookUp(key); {
+	case t.kind == termInternal, t.kind == termURL:
+		return ""
+	case t.kind == termField && !strings.HasSuffix(key, keyFunction):
+		return t.field + ": "
+	}
+	return strings.TrimSpace("Invalid value "+value) + " for " + w.nameKey(key) + ": "
+}
+
+// replaces reports whether the file has another name for a key.
+func (t term) replaces(key string) bool {
+	switch t.kind {
+	case termField, termSwitch, termURL, termParam:
+		return !strings.HasSuffix(t.field, "]."+key) && t.detail != key
+	default:
+		return false
+	}
+}
+
+// describe names a term in a sentence. value is empty, or the value that the sentence gives the key.
+func (t term) describe(value string) string {
+	name := t.field[strings.LastIndexByte(t.field, '.')+1:]
+	switch {
+	case t.kind == termParam:
+		return strings.TrimSuffix("the URL's parameter "+t.detail+"="+value, "=")
+	case t.kind == termURL && t.detail == "":
+		return strings.TrimSpace("the URL " + value)
+	case t.kind == termURL:
+		return strings.TrimSpace("the URL's " + t.detail + " " + value)
+	case t.kind == termSwitch && value == "true":
+		return name + ": " + t.detail
+	case t.kind == termField && value != "" && !isTopLevel(t.field):
+		return name + ": " + value
+	case isTopLevel(t.field):
+		return "the pipeline's key " + t.field
+	}
+	return t.field
+}
+
+// placeKeys says where the file takes the keys that a text names, and that have no field. It returns
+// "" if there are none.
+func (w wording) placeKeys(text string) string {
+	var sentences []string
+	keys := map[string][]string{}
+	for _, m := range findMentions(text) {
+		if t := w.vocabulary().lookUp(m.key); t.kind == termConfig && !w.isTable(m.key) {
+			parent := strings.TrimSuffix(t.field, "."+m.key)
+			keys[parent] = append(keys[parent], m.key)
+		}
+	}
+	for parent, names := range keys {
+		sentences = append(sentences, fmt.Sprintf("The pipeline's file takes %s under %s.", enumerate(names), parent))
+	}
+	slices.Sort(sentences)
+	return strings.Join(sentences, " ")
+}
+
+// quotesUser reports whether the messages with a code end with the words of the user's own function
+// or service.
+func quotesUser(code connectors.Code) bool {
+	return code == connectors.CodeStepFails || code == connectors.CodeRowsParked || code == connectors.CodeRowRejected
+}
+
+// rewriteProblem rewrites the message and the fix of a problem.
+func (w wording) rewriteProblem(p api.PipelineProblem) api.PipelineProblem {
+	isTable := w.isTable
+	w.isTable = func(name string) bool { return name == p.Table || isTable(name) }
+	p.Fix = w.rewrite(p.Fix)
+	advice := p.Fix
+	if !quotesUser(connectors.Code(p.Code)) {
+		p.Message = w.rewrite(p.Message)
+		advice += "\n" + p.Message
+	}
+	if places := w.placeKeys(advice); places != "" {
+		p.Fix = strings.TrimPrefix(p.Fix+"\n"+places, "\n")
+	}
+	return p
+}
+
+// describeRefusal returns the plan's error for a problem of the member's config.
+func (w wording) describeRefusal(problem configdef.Problem) api.PipelineProblem {
+	v := w.vocabulary()
+	out := api.PipelineProblem{
+		Severity: api.SeverityError, Code: string(connectors.CodeInvalidConfig), Part: v.member.Part,
+		Field: cmp.Or(v.lookUp(problem.Key).field, v.path), Message: problem.Message,
+	}
+	found := unknownKey.FindStringSubmatch(problem.Message)
+	if found == nil {
+		return w.rewriteProblem(out)
+	}
+	out.Message = "Unknown key: " + w.nameKey(problem.Key) + "."
+	switch near := v.lookUp(found[2]); {
+	case near.replaces(found[2]):
+		out.Message += " Did you mean " + near.describe("") + "?"
+	case near.kind == termConfig:
+		_, key, _ := strings.Cut(near.field, ".config.")
+		out.Message += " Did you mean " + key + "?"
+	}
+	return out
+}

@@ -1,0 +1,211 @@
+package pipeline
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"reflect"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/dev/testkit"
+	"github.com/millrace/millrace/internal/dev/testkit/messages"
+)
+
+const fileWithSteps = `pipeline: p
+sources:
+  - url: postgres://u@db/shop?sslmode=require
+    config:
+      database.password: secret
+steps:
+  - mapping: row
+  - join: {table: a, with: {c: {table: b, on: b_id=id, as: object}}}
+  - sum: {table: a, by: [x]}
+targets:
+  - name: copy
+    url: mysql://u@dw/shop
+    steps:
+      - function: f
+        config: {function.timout.ms: "1"}
+  - name: billing
+    function: bil
+`
+
+func noTables(string) bool { return false }
+
+// allWordings returns the wordings of all kinds of sources, steps and targets, by their packages.
+func allWordings(t *testing.T) map[string][]wording {
+	all := map[string][]wording{}
+	for _, e := range connectors.Endpoints() {
+		spec, part := mustParse(t, fileWithSteps), "copy"
+		var expand any
+		spec.Sources[0].Config = nil
+		if e.Source != nil {
+			spec.Sources[0].URL, part, expand = e.Example, "source", e.Source.Config
+		} else {
+			spec.Targets[0].URL, expand = e.Example, e.Target.Config
+		}
+		dir, _, _ := strings.Cut(path.Base(runtime.FuncForPC(reflect.ValueOf(expand).Pointer()).Name()), ".")
+		dir = strings.TrimSuffix(dir, "endpoint")
+		all[dir] = append(all[dir], newWording(spec, expanded(t, spec).connectorOf(part), noTables))
+	}
+	spec := mustParse(t, fileWithSteps)
+	for _, m := range expanded(t, spec).With(api.RoleStep) {
+		all["transform"] = append(all["transform"], newWording(spec, m, noTables))
+	}
+	return all
+}
+
+// outsidePipelines has parts of the messages that name a key, and that no pipeline gets.
+var outsidePipelines = []string{
+	// A pipeline always sets these keys, and sets them right.
+	"needs table.events.enabled=true.", "the signal orders needs", "the signal sync needs",
+	"table.events.enabled=true there",
+	"table.events.enabled=true in ", "(with table.events.enabled=true", "has table.events.enabled=true",
+	"table.events.enabled=true needs", "set connector.class", "topics.regex", "reload.requests: ", "paused.tables",
+	"topic.regex", "stream.topic keeps the order", "Set either audit.path", "with state runs as one task",
+	"the URL contains a login", "must not contain the login", "put the login into", "(tasks.max)",
+	// These are about requests and plugins that only plain connectors have.
+	"the partition must be", "Connectors use function", "the plugin uses its consumer group",
+	"database.include.list, table.include.list",
+	// These are help texts.
+	"connectors/internal/tables/following.go", "What to do when the stream", "determines the database type",
+}
+
+// usersOfSharedCode limits the connectors that get the messages of a path. Otherwise all get them.
+var usersOfSharedCode = map[string][]string{
+	"connectors/internal/cdc/":   {"mysqlcdc", "postgrescdc", "mongocdc"},
+	"connectors/internal/queue/": {"mqttqueue", "natsqueue", "rabbitqueue", "redisqueue"},
+	"worker/pipe/parking.go":     {"postgrescdc"}, // only a source can have several tasks
+}
+
+// dottedName includes the ? of a URL's parameter, which is no key then.
+var dottedName = regexp.MustCompile(`[?\w\[\]-]+(\.[\w\[\]-]+)+`)
+
+// foreignKeys returns the keys in a text that a file refuses, or has another name for.
+func foreignKeys(w wording, text string) []string {
+	return slices.DeleteFunc(dottedName.FindAllString(text, -1), func(key string) bool {
+		found := w.vocabulary().lookUp(key)
+		return found.kind != termInternal && !found.replaces(key)
+	})
+}
+
+// The golden file shows each rewritten message. Read a new one, and check that its advice works.
+func TestMessagesUseKeysOfFile(t *testing.T) {
+	t.Parallel()
+	found, err := messages.Scan("../..", "connectors", "worker", "coordinator/herder", "internal/config",
+		"internal/format", "internal/function", "internal/kafka", "internal/network", "internal/pipeline",
+		"internal/telemetry", "internal/verify")
+	if err != nil {
+		t.Fatal(err)
+	}
+	found = slices.DeleteFunc(found, func(m messages.Message) bool {
+		return !dottedName.MatchString(m.Text) || m.File == "internal/pipeline/wording.go"
+	})
+	byPackage, rewritten := allWordings(t), map[string]bool{}
+	all := slices.Concat(slices.Collect(maps.Values(byPackage))...)
+	for _, m := range found {
+		if slices.ContainsFunc(outsidePipelines, func(part string) bool { return strings.Contains(m.File+m.Text, part) }) {
+			continue
+		}
+		wordings := byPackage[strings.Split(m.File, "/")[1]]
+		for dir, users := range usersOfSharedCode {
+			for _, user := range users {
+				if strings.HasPrefix(m.File, dir) {
+					wordings = append(wordings, byPackage[user]...)
+				}
+			}
+		}
+		if wordings == nil {
+			wordings = all
+		}
+		for _, w := range wordings {
+			if len(foreignKeys(w, m.Text)) == 0 {
+				continue
+			}
+			text := w.rewrite(m.Text)
+			if keys := foreignKeys(w, text); len(keys) > 0 {
+				t.Errorf("%s:%d names %v to a pipeline: %s", m.File, m.Line, keys, text)
+				break
+			}
+			rewritten[fmt.Sprintf("%q\n", text)] = true
+		}
+	}
+	parts := slices.Clone(outsidePipelines)
+	for pair := range slices.Chunk(rephrasings, 2) {
+		parts = append(parts, pair[0])
+	}
+	for _, part := range parts {
+		if !slices.ContainsFunc(found, func(m messages.Message) bool { return strings.Contains(m.File+m.Text, part) }) {
+			t.Errorf("no message has %q any more", part)
+		}
+	}
+	testkit.Golden(t, "testdata/messages.txt", strings.Join(slices.Sorted(maps.Keys(rewritten)), ""))
+}
+
+// The scan cannot see a key that a check takes from a variable, so this test refuses each key.
+func TestEachExpandedKeyHasField(t *testing.T) {
+	t.Parallel()
+	for dir, wordings := range allWordings(t) {
+		for _, w := range wordings {
+			for key := range w.vocabulary().member.Config {
+				got := w.describeRefusal(configdef.Invalid(key, "1", "it is wrong"))
+				if got.Field == "" || len(foreignKeys(w, got.Message)) > 0 || strings.Contains(got.Message, "transforms.") {
+					t.Errorf("%s: %s gives %+v", dir, key, got)
+				}
+			}
+		}
+	}
+}
+
+func TestRefusalsNameFieldAndLine(t *testing.T) {
+	t.Parallel()
+	spec := mustParse(t, fileWithSteps)
+	members := expanded(t, spec).Members
+	for _, c := range []struct {
+		member    int
+		key, want string
+	}{
+		{0, "database.hostname", "line 3: no"},
+		{0, "database.sslmode", "line 3: Invalid value v for the URL's parameter sslmode: no"},
+		{0, "database.password", "line 5: Invalid value v for sources[0].config.database.password: no"},
+		{0, "transforms.step1.expression", "line 7: steps[0].mapping: no"},
+		{1, "join.c.on", "line 8: steps[1].join.with.c.on: no"},
+		{2, "aggregate.sum", "line 9: steps[2].sum.columns: no"},
+		{3, "transforms.step1.function.name", "line 14: Invalid value v for targets[0].steps[0].function: no"},
+		{4, "transforms.function.function.name", "line 17: Invalid value v for targets[1].function: no"},
+	} {
+		problem := newWording(spec, members[c.member], noTables).describeRefusal(configdef.Invalid(c.key, "v", "no"))
+		plan := &api.PipelinePlan{Problems: []api.PipelineProblem{problem}}
+		AddLines(plan, []byte(fileWithSteps))
+		if got := plan.Problems[0].Message; got != c.want {
+			t.Errorf("%s: %q, want %q", c.key, got, c.want)
+		}
+	}
+}
+
+func TestWordingKeepsTextOfUsers(t *testing.T) {
+	t.Parallel()
+	spec := mustParse(t, fileWithSteps)
+	w := newWording(spec, expanded(t, spec).Members[0], func(name string) bool { return name == "database.port" })
+	for _, p := range []api.PipelineProblem{
+		{Message: "Table database.user has no key."},
+		{Message: "The copy of database.port differs."},
+		{Message: "The copy of database.user differs.", Table: "database.user"},
+		{Message: `the table's value 'set database.user' or "in topic.prefix" is too long`},
+		{Message: "Key (name)=(database.user) exists. Failing row contains (database.user, in topic.prefix)."},
+		{Message: "cannot read in /etc/database.user or my.database.user or database.username"},
+		{Message: "Step 1 fails on table t: check database.user", Code: string(connectors.CodeStepFails)},
+		{Fix: "check database.password"}, // the file has this key
+	} {
+		if got := w.rewriteProblem(p); got != p {
+			t.Errorf("%+v became %+v", p, got)
+		}
+	}
+}
