@@ -149,6 +149,9 @@ func deletePipeline(s *Server, r *http.Request) (int, any, error) {
 
 func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
 	out, err := s.opts.Herder.Pipelines().Status(seg(r, 3))
+	if err == nil {
+		out.Actions, err = s.pipelineActions(out.Name)
+	}
 	if err == nil && !s.seesRecords(r) {
 		for _, t := range out.Tables {
 			if t.Proof != nil {
@@ -160,6 +163,25 @@ func pipelineStatus(s *Server, r *http.Request) (int, any, error) {
 		}
 	}
 	return http.StatusOK, out, err
+}
+
+// cutoverChecker is the part of a prover that knows which pipelines support a cut-over.
+type cutoverChecker interface {
+	CanCutOver(p *pipeline.Pipeline) bool
+}
+
+// pipelineActions returns the actions that apply to a pipeline.
+func (s *Server) pipelineActions(name string) (*api.PipelineActions, error) {
+	pipelines := s.opts.Herder.Pipelines()
+	p, err := pipelines.Get(name)
+	if err != nil {
+		return nil, err
+	}
+	actions := pipelines.Actions(p)
+	if checker, ok := s.opts.Herder.Prover().(cutoverChecker); ok {
+		actions.Cutover = checker.CanCutOver(p)
+	}
+	return actions, nil
 }
 
 func pausePipeline(s *Server, r *http.Request) (int, any, error) {
