@@ -1,10 +1,13 @@
 // The present work of functions, and the form that scales one.
 
-import type { JSX } from 'preact'
+import type { ComponentChildren, JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { FunctionLoad, FunctionScale } from './api.ts'
-import { number, question, Table } from './parts.tsx'
+import { ask, get, own, type Fn, type FunctionLoad, type FunctionScale } from './api.ts'
+import { may, me } from './live.ts'
+import { number, Problem, question, Table, useAnswer, useEvery } from './parts.tsx'
 import { Input } from './pipeline-inputs.tsx'
+import { distinct } from './problem-groups.ts'
+import { Advice } from './problem-line.tsx'
 import { to } from './route.ts'
 import { texts } from './texts.ts'
 
@@ -14,7 +17,61 @@ interface Row {
   load: FunctionLoad
 }
 
-export function Loads({ title, rows }: { title: string; rows: Row[] }): JSX.Element {
+/** scaleRefreshMS is long, because only users change a scale. */
+const scaleRefreshMS = 10_000
+
+const functionPath = (name: string): string => `${own}/functions/${encodeURIComponent(name)}`
+
+function scaleText({ auto, max = 1, max_calls: calls, max_rate: rate }: FunctionScale): string {
+  const t = texts.value.pipeline.load
+  return [auto ? t.auto : t.upTo(max), calls && t.callsCap(number(calls)), rate && t.rateCap(number(rate))]
+    .filter(Boolean)
+    .join(texts.value.comma)
+}
+
+/** PipelineFunctions shows the work and the scale of a pipeline's functions, and lets an admin change the scale. */
+export function PipelineFunctions({ rows }: { rows: Row[] }): JSX.Element {
+  const t = texts.value.pipeline.load
+  const names = may('configs') ? distinct(rows.map((x) => x.function)) : []
+  const deployed = useAnswer(
+    (signal) => Promise.all(names.map((name) => get<Fn>(functionPath(name), signal))),
+    JSON.stringify(names),
+  )
+  useEvery(scaleRefreshMS, deployed.again)
+  const [edited, setEdited] = useState<Fn>()
+  const scaleOf = (row: Row): ComponentChildren => {
+    const f = deployed.answer?.find((x) => x.name === row.function)
+    if (!f) return '–'
+    const open = edited?.name === f.name
+    return (
+      <div class="actions">
+        <span>{scaleText(f.scale)}</span>
+        {me.value.role === 'admin' && (
+          <button class="small" aria-expanded={open} onClick={() => setEdited(open ? undefined : f)}>
+            {open ? texts.value.cancel : t.change}
+          </button>
+        )}
+      </div>
+    )
+  }
+  const save = async (name: string, scale: FunctionScale): Promise<void> => {
+    await ask('PUT', `${functionPath(name)}/scale`, scale)
+    setEdited(undefined)
+    deployed.again()
+  }
+  return (
+    <>
+      <Loads title={texts.value.functions} rows={rows} scaleOf={names.length > 0 ? scaleOf : undefined} />
+      {deployed.error && <Problem text={deployed.error.message} />}
+      {edited && (
+        <ScaleForm key={edited.name} name={edited.name} scale={edited.scale} save={(x) => save(edited.name, x)} />
+      )}
+    </>
+  )
+}
+
+export function Loads(p: { title: string; rows: Row[]; scaleOf?: (row: Row) => ComponentChildren }): JSX.Element {
+  const { title, rows, scaleOf } = p
   const t = texts.value.pipeline.load
   const label = (x: Row): string => [x.function, x.step].filter(Boolean).join(' · ')
   const instances = ({ load }: Row): string =>
@@ -36,20 +93,28 @@ export function Loads({ title, rows }: { title: string; rows: Row[] }): JSX.Elem
           { name: t.backlog, number: true, show: (x) => number(x.load.backlog) },
           { name: t.inFlight, number: true, show: (x) => number(x.load.calls_in_flight) },
           { name: texts.value.instances, wide: true, show: instances },
+          ...(scaleOf ? [{ name: t.scale, wide: true, show: scaleOf }] : []),
         ]}
       />
       {rows
         .filter((x) => x.load.cause)
         .map((x) => (
-          <p key={label(x)} class="notice" lang="en">
-            <strong>{label(x)}:</strong> {x.load.cause} {x.load.fix}
-          </p>
+          <div key={label(x)} class="notice">
+            <span lang="en">
+              <strong>{label(x)}:</strong> {x.load.cause}
+            </span>
+            <Advice of={[x.load]} />
+          </div>
         ))}
     </section>
   )
 }
 
-export function ScaleForm(p: { scale: FunctionScale; save: (scale: FunctionScale) => Promise<void> }): JSX.Element {
+export function ScaleForm(p: {
+  name?: string
+  scale: FunctionScale
+  save: (scale: FunctionScale) => Promise<void>
+}): JSX.Element {
   const t = texts.value.pipeline.load
   const [max, setMax] = useState(p.scale.auto ? 'auto' : String(p.scale.max))
   const [calls, setCalls] = useState(String(p.scale.max_calls || ''))
@@ -60,6 +125,7 @@ export function ScaleForm(p: { scale: FunctionScale; save: (scale: FunctionScale
     question.value = {
       title: t.scale,
       text: max === 'auto' ? t.autoText : t.fixedText,
+      detail: <p>{t.sharedText}</p>,
       action: t.save,
       run: () => p.save({ ...instances, max_calls: Number(calls), max_rate: Number(rate) }),
     }
@@ -67,7 +133,7 @@ export function ScaleForm(p: { scale: FunctionScale; save: (scale: FunctionScale
   const cap = { type: 'number', min: 0, placeholder: t.noCap } as const
   return (
     <section>
-      <h2>{t.scale}</h2>
+      <h2>{p.name ? t.scaleOf(p.name) : t.scale}</h2>
       <form class="scale" onSubmit={submit}>
         <div class="pairs">
           <Input

@@ -1,32 +1,26 @@
 // Comparisons, repairs and cut-overs that a user starts. The address has the id of the one that is shown.
 
 import type { JSX } from 'preact'
-import { pipelinePath, type Check, type SchemaObject, type StartCheck } from './api-pipelines.ts'
+import { pipelinePath, type Check, type SchemaObject, type StartCheck, type TableProof } from './api-pipelines.ts'
+import type { Status } from './api-status.ts'
 import { ask, get } from './api.ts'
 import { me } from './live.ts'
 import { Answered, attempt, number, Problem, question, Table, useAnswer, useEvery } from './parts.tsx'
 import { Verified } from './pipeline-parts.tsx'
+import { repairQuestion, startCheck } from './pipeline-remedies.tsx'
+import { TableGrid } from './pipeline-tables.tsx'
 import { partOf } from './pipelines.ts'
 import { route, to } from './route.ts'
+import { gridOf, resultRank } from './table-grid.ts'
 import { texts } from './texts.ts'
 
-/** startCheck starts a check, and shows it. */
-export async function startCheck(name: string, request: StartCheck): Promise<void> {
-  const { id } = await ask<Check>('POST', pipelinePath(name, '/checks'), request)
-  const kind = request.prepare ? 'prepare' : request.cutover ? 'cutover' : ''
-  location.hash = to(['pipelines', name, 'proof'], { check: id, kind })
-}
+/** offersCutover is also true if a leader of an earlier release does not say. That leader refuses by itself. */
+export const offersCutover = (status: Status): boolean => status.actions?.cutover ?? true
 
-export function Checks({ name }: { name: string }): JSX.Element {
+export function Checks({ status }: { status: Status }): JSX.Element {
   const t = texts.value.pipeline.checks
   const id = route.value.query.get('check')
-  const repair = (): void =>
-    void (question.value = {
-      title: texts.value.repairTitle,
-      text: t.repairText,
-      action: texts.value.repair,
-      run: () => startCheck(name, { repair: true }),
-    })
+  const { name } = status
   return (
     <>
       <p>{t.text}</p>
@@ -35,9 +29,13 @@ export function Checks({ name }: { name: string }): JSX.Element {
           <button class="primary" onClick={() => void attempt(() => startCheck(name, {}))}>
             {texts.value.compare}
           </button>
-          <button onClick={repair}>{texts.value.repair}</button>
-          <button onClick={() => confirmCutover(name, true)}>{t.prepare}</button>
-          <button onClick={() => confirmCutover(name, false)}>{t.cutover}</button>
+          <button onClick={() => (question.value = repairQuestion(status))}>{texts.value.repair}</button>
+          {offersCutover(status) && (
+            <>
+              <button onClick={() => confirmCutover(name, true)}>{t.prepare}</button>
+              <button onClick={() => confirmCutover(name, false)}>{t.cutover}</button>
+            </>
+          )}
         </div>
       )}
       {id && <One key={id} name={name} id={id} />}
@@ -97,23 +95,22 @@ function One({ name, id }: { name: string; id: string }): JSX.Element {
           {error && <Problem text={error} />}
           {reverse && <a href={to(['pipelines', reverse])}>{t.title(reverse)}</a>}
           {objects && <Objects list={objects} />}
-          {tables?.[0] && (
-            <Table
-              label={t.verified}
-              rows={[...tables].sort((a, b) => Number(a.result === 'equal') - Number(b.result === 'equal'))}
-              id={(x) => `${x.source} ${x.table} ${x.sink}`}
-              columns={[
-                { name: t.table, long: true, show: (x) => x.table },
-                { name: t.target, show: (x) => partOf(x.sink) },
-                { name: t.checks.rows, number: true, show: (x) => number(x.rows) },
-                { name: t.checks.result, wide: true, show: (x) => <Verified proof={x} /> },
-              ]}
-            />
-          )}
+          {tables?.[0] && <Results proofs={tables} />}
         </>
       )}
     </Answered>
   )
+}
+
+function Results({ proofs }: { proofs: TableProof[] }): JSX.Element {
+  const cells = proofs.map((x) => ({ ...x, source: partOf(x.source), target: partOf(x.sink) }))
+  const cell = (x: TableProof): JSX.Element => (
+    <>
+      <Verified proof={x} />
+      {x.result !== 'unknown' && <span class="soft fine">{texts.value.pipeline.checks.rowCount(number(x.rows))}</span>}
+    </>
+  )
+  return <TableGrid grid={gridOf(cells, (x) => resultRank(x.result))} cell={cell} />
 }
 
 /** Objects lists the parts of the schema, beginning with those that keep the target from being ready. */

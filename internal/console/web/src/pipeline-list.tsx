@@ -9,6 +9,7 @@ import { overview } from './live.ts'
 import { Ago, Answered, number, Table, useAnswer, useEvery } from './parts.tsx'
 import { endText, lagText, refreshMS, StateBadge } from './pipeline-parts.tsx'
 import { refine, route, to } from './route.ts'
+import { resultRank } from './table-grid.ts'
 import { texts } from './texts.ts'
 
 /** endsOf describes the sources or targets. A user who may not see configs gets only their names. */
@@ -87,8 +88,10 @@ function List({ all }: { all: PipelineSummary[] }): JSX.Element {
 function Proofs({ digest }: Pick<PipelineSummary, 'digest'>): JSX.Element {
   const t = texts.value.pipeline
   if (!digest?.proofs) return <span class="soft">{digest?.unproven ? t.notYet : '–'}</span>
-  const counts = Object.entries(digest.proofs).map(([result, n]) => `${t.results[result] ?? result} (${number(n)})`)
-  if (digest.unproven) counts.push(`${t.notYet} (${number(digest.unproven)})`)
+  const counts = Object.entries(digest.proofs)
+    .sort(([a], [b]) => resultRank(a) - resultRank(b))
+    .map(([result, n]) => `${t.results[result] ?? result} (${t.copyCount(number(n))})`)
+  if (digest.unproven) counts.push(`${t.notYet} (${t.copyCount(number(digest.unproven))})`)
   return (
     <>
       <span class={digest.proofs['different'] ? 'cause' : ''}>{counts.join(texts.value.comma)}</span>

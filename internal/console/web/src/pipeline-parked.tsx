@@ -2,72 +2,77 @@
 
 import type { JSX } from 'preact'
 import { pipelinePath, type ParkedRow } from './api-pipelines.ts'
-import { ask, Failure, get } from './api.ts'
+import { ask } from './api.ts'
 import { me } from './live.ts'
-import { Ago, attempt, number, Problem, question, Table, useAnswer, useChange } from './parts.tsx'
+import { Paged } from './paged.tsx'
+import { Ago, attempt, number, question, Table } from './parts.tsx'
+import { sharedSteps, tablesOf, type ParkedGroup } from './problem-groups.ts'
+import { Advice, ProblemLine } from './problem-line.tsx'
 import { texts } from './texts.ts'
 
-/** shownMax keeps the page quick when a step fails on all rows. */
-const shownMax = 100
-
-/** Parked asks again when news changes, because each request reads a topic. */
-export function Parked({ name, news }: { name: string; news: string }): JSX.Element | null {
+export function Parked(p: { name: string; group: ParkedGroup; changed: () => void }): JSX.Element {
   const t = texts.value.pipeline.parked
-  const parked = useAnswer((signal) => get<{ rows: ParkedRow[] }>(pipelinePath(name, '/parked'), signal), name)
-  useChange(news, parked.again)
-  const rows = parked.answer?.rows.filter((row) => !row.slow) ?? []
-  // The role records can be limited to other pipelines.
-  if (parked.error instanceof Failure && parked.error.status === 403) return null
-  if (parked.error) return <Problem text={parked.error.message} />
-  if (rows.length === 0) return null
+  const { target, rows, problems } = p.group
   const send = (action: string, row?: ParkedRow): Promise<void> =>
-    ask('POST', pipelinePath(name, '/parked'), {
+    ask('POST', pipelinePath(p.name, '/parked'), {
       action,
-      target: row?.target,
+      target,
       table: row?.table,
       key: row?.whole_table ? undefined : row?.key,
-    }).then(parked.again)
+    }).then(p.changed)
+  const confirmSkip = (row?: ParkedRow): void => {
+    question.value = {
+      title: row ? `${t.skip} ${row.table} ${row.key}` : t.skipAll,
+      text: t.skipText,
+      detail: <Rows label={t.skip} rows={row ? [row] : rows} />,
+      action: t.skip,
+      danger: true,
+      run: () => send('skip', row),
+    }
+  }
   const buttons = (row?: ParkedRow): JSX.Element => (
-    <div class="actions">
+    <>
       <button class="small" onClick={() => void attempt(() => send('retry', row))}>
         {row ? t.retry : t.retryAll}
-      </button>
-      <button
-        class="small"
-        onClick={() =>
-          (question.value = {
-            title: row ? `${t.skip} ${row.table} ${row.key}` : t.skipAll,
-            text: t.skipText,
-            action: t.skip,
-            danger: true,
-            run: () => send('skip', row),
-          })
-        }
-      >
+      </button>{' '}
+      <button class="small" onClick={() => confirmSkip(row)}>
         {row ? t.skip : t.skipAll}
       </button>
-    </div>
+    </>
   )
   const admin = me.value.role === 'admin'
+  const only = rows.length === 1 ? rows[0] : undefined
+  const tables = texts.value.pipeline.tableCount(number(tablesOf(rows).length))
+  const title = [`${t.title} (${number(rows.length)})`, tables, target !== sharedSteps && target]
+    .filter(Boolean)
+    .join(' · ')
   return (
-    <section>
-      <header class="title">
-        <h2>{`${t.title} (${number(rows.length)})`}</h2>
-        {admin && rows.length > 1 && buttons()}
-      </header>
-      <Table
-        label={t.title}
-        rows={rows.slice(0, shownMax)}
-        id={(row) => JSON.stringify([row.step, row.table, row.key])}
-        columns={[
-          { name: texts.value.pipeline.table, long: true, show: (row) => row.table },
-          { name: texts.value.key, wide: true, show: (row) => <code>{row.key}</code> },
-          { name: t.cause, wide: true, show: (row) => <span lang="en">{`${row.step}: ${row.cause}`}</span> },
-          { name: t.waiting, number: true, show: (row) => (row.whole_table ? t.wholeTable : number(row.waiting)) },
-          { name: t.since, show: (row) => row.since_unix_ms > 0 && <Ago at={row.since_unix_ms} /> },
-          ...(admin ? [{ name: '', show: buttons }] : []),
-        ]}
-      />
-    </section>
+    <ProblemLine title={title} example={`${rows[0].step}: ${rows[0].cause}`} buttons={admin && buttons(only)}>
+      <Rows label={title} rows={rows} buttons={admin && !only ? buttons : undefined} />
+      <Advice of={problems} />
+    </ProblemLine>
+  )
+}
+
+function Rows(p: { label: string; rows: ParkedRow[]; buttons?: (row: ParkedRow) => JSX.Element }): JSX.Element {
+  const t = texts.value.pipeline.parked
+  return (
+    <Paged list={p.rows} first={10}>
+      {(shown) => (
+        <Table
+          label={p.label}
+          rows={shown}
+          id={(row) => JSON.stringify([row.step, row.table, row.key])}
+          columns={[
+            { name: texts.value.pipeline.table, wide: true, show: (row) => row.table },
+            { name: texts.value.key, wide: true, show: (row) => <code>{row.key}</code> },
+            { name: t.cause, wide: true, show: (row) => <span lang="en">{`${row.step}: ${row.cause}`}</span> },
+            { name: t.waiting, number: true, show: (row) => (row.whole_table ? t.wholeTable : number(row.waiting)) },
+            { name: t.since, show: (row) => row.since_unix_ms > 0 && <Ago at={row.since_unix_ms} /> },
+            ...(p.buttons ? [{ name: '', show: p.buttons }] : []),
+          ]}
+        />
+      )}
+    </Paged>
   )
 }

@@ -61,7 +61,7 @@ export function TableChecks({ table }: { table: PipelineTable }): JSX.Element {
   const check = table.recent_check
   return (
     <>
-      <Verified proof={table.proof} />
+      <Verified proof={table.proof && { ...table.proof, keys: undefined }} />
       {check?.as_of_unix_ms && (
         <p class="soft fine">
           {t.changesChecked}
@@ -87,14 +87,15 @@ export function Verified({ proof }: { proof?: TableProof }): JSX.Element {
         {proof.repaired ? t.repaired : t.results[proof.result]}
       </span>
       {proof.result !== 'unknown' && (
-        <>
-          {texts.value.comma}
+        <span class="soft fine">
           <Ago at={proof.as_of_unix_ms} />
-        </>
+        </span>
       )}
-      <p class="soft fine" lang="en">
-        {proof.keys?.join('; ') ?? proof.reason}
-      </p>
+      {(proof.reason || proof.keys) && (
+        <p class="soft fine" lang="en">
+          {[proof.reason, proof.keys?.join('; ')].filter(Boolean).join(': ')}
+        </p>
+      )}
       {proof.excluded && <p class="soft fine">{t.unchecked + proof.excluded.join(', ')}</p>}
     </>
   )

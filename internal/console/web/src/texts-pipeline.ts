@@ -1,6 +1,9 @@
 // The texts of the pages for pipelines, in English and Chinese.
 
+import { actionsEn, actionsZh } from './texts-actions.ts'
+
 export const pipelineEn = {
+  ...actionsEn,
   create: 'New pipeline',
   title: (name: string) => `Pipeline ${name}`,
   list: 'Pipelines',
@@ -98,6 +101,13 @@ export const pipelineEn = {
     maxCalls: 'Most calls in flight',
     maxRate: 'Most calls a second',
     noCap: 'no cap',
+    change: 'Change',
+    scaleOf: (name: string) => `Scale of ${name}`,
+    auto: 'follows the backlog',
+    upTo: (n: number) => `up to ${n} ${n === 1 ? 'instance' : 'instances'}`,
+    callsCap: (n: string) => `at most ${n} in flight`,
+    rateCap: (n: string) => `at most ${n} a second`,
+    sharedText: 'The scale applies wherever the function runs, unless a step’s config sets its own limits.',
     autoText: 'Instances follow the backlog. A slow table queues in Kafka, and leaves whole transactions meanwhile.',
     fixedText: 'Each task runs at most this number of instances, on its own worker.',
     purposes: {
@@ -156,11 +166,12 @@ export const pipelineEn = {
     suspended: 'suspended',
     failed: 'failed',
   } as Record<string, string>,
-  loaded: 'Rows loaded',
-  changes: 'Changes',
+  loaded: (n: string) => `${n} loaded`,
+  changes: (n: string) => `${n} ${n === '1' ? 'change' : 'changes'}`,
+  lags: (time: string) => `lag ${time}`,
   lag: 'Lag',
   verified: 'Last verified',
-  notYet: 'not yet',
+  notYet: 'not compared yet',
   changesChecked: 'Changes checked: ',
   leftToSweep: 'Changes left to the sweep: ',
   repaired: 'equal after a repair',
@@ -183,6 +194,8 @@ export const pipelineEn = {
     overview: 'Overview',
     incidents: 'Incidents',
     proof: 'Compare and cut over',
+    compare: 'Compare',
+    replay: 'Replay',
     definition: 'Definition',
   } as Record<string, string>,
   incidents: {
@@ -207,7 +220,7 @@ export const pipelineEn = {
   },
   checks: {
     text: 'A comparison checks each copy against its source, while both keep running.',
-    repairText: 'Millrace compares all tables, writes the rows that differ, and compares them again.',
+    repairText: 'Millrace compares the tables, writes or deletes the rows that differ, and compares them again.',
     prepare: 'Prepare the cut-over',
     prepareText:
       'The application keeps running. Millrace builds the target’s schema and compares all tables, ' +
@@ -224,6 +237,7 @@ export const pipelineEn = {
     equal: 'All compared tables are equal.',
     ready: 'The target is ready. Start the application on it, and then delete the pipeline.',
     rows: 'Rows',
+    rowCount: (n: string) => `${n} ${n === '1' ? 'row' : 'rows'}`,
     result: 'Result',
     object: 'Object of the schema',
     outcomes: {
@@ -243,6 +257,7 @@ export const pipelineEn = {
 }
 
 export const pipelineZh: typeof pipelineEn = {
+  ...actionsZh,
   create: '新建管道',
   title: (name) => `管道 ${name}`,
   list: '管道',
@@ -335,6 +350,13 @@ export const pipelineZh: typeof pipelineEn = {
     maxCalls: '并发调用上限',
     maxRate: '每秒调用上限',
     noCap: '不限',
+    change: '修改',
+    scaleOf: (name) => `${name} 的扩缩`,
+    auto: '随积压扩缩',
+    upTo: (n) => `最多 ${n} 个实例`,
+    callsCap: (n) => `最多 ${n} 个并发调用`,
+    rateCap: (n) => `每秒最多 ${n} 次`,
+    sharedText: '此设置对该函数的所有使用位置生效，除非步骤的配置另设了上限。',
     autoText: '实例数随积压变化。较慢的表在 Kafka 中排队，期间不保证事务完整。',
     fixedText: '每个任务在自己的工作节点上最多运行这么多实例。',
     purposes: { comparisons: '比对处理的记录', previews: '预览处理的记录', trials: '试运行处理的记录' },
@@ -382,8 +404,9 @@ export const pipelineZh: typeof pipelineEn = {
     suspended: '已挂起',
     failed: '失败',
   },
-  loaded: '已加载行数',
-  changes: '变更数',
+  loaded: (n) => `已加载 ${n} 行`,
+  changes: (n) => `${n} 个变更`,
+  lags: (time) => `延迟 ${time}`,
   lag: '延迟',
   verified: '最近校验',
   notYet: '尚未校验',
@@ -398,7 +421,7 @@ export const pipelineZh: typeof pipelineEn = {
   reloadText: '源将重新读取所有行，这些行会再次经过所有步骤。在此期间，读取方看到的表仍然完整。',
   removeText: '副本会保留，但不再同步。',
   removeEverywhere: '所有目标都不再收到此表的变更，副本会保留。若只想从一个目标中移除，请编辑该目标的表。',
-  tabs: { overview: '概览', incidents: '事件', proof: '比较与切换', definition: '定义' },
+  tabs: { overview: '概览', incidents: '事件', proof: '比较与切换', compare: '比较', replay: '重放', definition: '定义' },
   incidents: {
     none: '此管道没有发生过事件。',
     began: '开始',
@@ -421,7 +444,7 @@ export const pipelineZh: typeof pipelineEn = {
   },
   checks: {
     text: '比较会在两端持续运行时，逐一核对副本与源。',
-    repairText: 'Millrace 比较所有表，写入不一致的行，然后再次比较。',
+    repairText: 'Millrace 比较各表，写入或删除不一致的行，然后再次比较。',
     prepare: '准备切换',
     prepareText: '应用保持运行。Millrace 先建好目标的表结构并比较所有表，以缩短切换时间。',
     prepared: '切换已准备好。请停止对源的所有写入，然后切换。',
@@ -434,6 +457,7 @@ export const pipelineZh: typeof pipelineEn = {
     equal: '所有已比较的表都一致。',
     ready: '目标已就绪。请在目标上启动应用，然后删除管道。',
     rows: '行数',
+    rowCount: (n) => `${n} 行`,
     result: '结果',
     object: '结构对象',
     outcomes: {

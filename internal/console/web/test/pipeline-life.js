@@ -24,7 +24,9 @@ test('a function step, a notification and a function target need no connector ke
     await ask('PUT', `/millrace/v1/functions/${name}`, { settings: { 'function.command': MASK } })
   }
   const page = await visit(t, admin, { viewport, view: 'new-pipeline' })
-  const { click, follow, group, row, fillServer, inspect } = userOf(page)
+  const { click, follow, group, fillServer, inspect } = userOf(page)
+  const customers = page.getByRole('row').filter({ hasText: 'customers' })
+  const copyIn = (state) => customers.locator('[data-label=target]').getByText(state, { exact: true })
   await page.getByLabel('Name of the pipeline').fill('shop')
   await fillServer(MYSQL)
   await click('Next')
@@ -61,21 +63,21 @@ test('a function step, a notification and a function target need no connector ke
   await page.getByText('1. Run a function').waitFor()
   await inspect('planned')
   await click('Start the pipeline')
-  await row('customers → target', 'streaming').waitFor()
+  await copyIn('streaming').waitFor()
   await synced()
   await sql('source', "INSERT INTO customers VALUES (2, 'bob@example.com', NULL)")
   await arrives("SELECT count(*) FROM customers WHERE email NOT LIKE 'bob@%'", '2')
   await until('a notification', async () => messages.join().includes('Welcome, 2'))
   assert.doesNotMatch(await page.content(), /hunter2/)
 
-  // The buttons concern the whole table, so no target's row has any.
+  // The buttons concern the whole table, which has one row.
   await click(`Pause copies ${database}.customers`)
-  await row('customers → target', 'paused').waitFor()
+  await copyIn('paused').waitFor()
   await page.getByText(/^notification: A table's pause stops only its copies/).waitFor()
-  assert.equal(await page.getByRole('row').filter({ hasText: '→' }).getByRole('button').count(), 0)
+  assert.equal(await customers.count(), 1)
   await inspect('paused')
   await click(`Resume copies ${database}.customers`)
-  await row('customers → target', 'streaming').waitFor()
+  await copyIn('streaming').waitFor()
 
   // Only the pipeline can change its connectors, and the lab offers the topic of the function's own pipeline.
   await follow('source')
@@ -214,7 +216,7 @@ test('compare, repair and cut over', async (t) => {
   await page.getByRole('columnheader', { name: 'What happened' }).waitFor()
   await inspect('incidents')
   await follow('Pipelines')
-  await row('shop', 'equal (3)').waitFor()
+  await row('shop', 'equal (3 copies)').waitFor()
   await inspect('proven')
 
   await follow('shop')

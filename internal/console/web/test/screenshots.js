@@ -25,17 +25,20 @@ const webp = (png) =>
     return [...new Uint8Array(await blob.arrayBuffer())]
   }, png.toString('base64'))
 
-async function save(name, ready, height) {
+/** save takes the page from its top to the end of an element. */
+async function save(name, last) {
   await page.bringToFront()
-  await page.setViewportSize({ width: 1344, height })
-  await page.waitForSelector(ready, { timeout: 120_000 })
+  await page.setViewportSize({ width: 1344, height: 860 })
   // The name of the other language needs a font that many machines lack.
   await page.addStyleTag({ content: '.top .plain { visibility: hidden }' })
+  const { y, height } = await page.locator(last).boundingBox()
+  await page.setViewportSize({ width: 1344, height: Math.ceil(y + height) + 24 })
   writeFileSync(new URL(`${name}.webp`, folder), Uint8Array.from(await webp(await page.screenshot())))
 }
 
 mkdirSync(folder, { recursive: true })
 await page.goto(`${url}#/pipelines`)
 await page.locator('tbody a').first().click()
-await save('console-pipeline', '.curve canvas', 860)
+for (const ready of ['.copy :text("equal")', '.curve canvas']) await page.waitForSelector(ready, { timeout: 120_000 })
+await save('console-pipeline', '.table-grid')
 await browser.close()

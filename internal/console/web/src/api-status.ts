@@ -1,0 +1,37 @@
+// The parts of a pipeline's status that say what a user can do.
+
+import type { PipelineProblem, PipelineStatus } from './api-pipelines.ts'
+
+export interface StatusProblem extends PipelineProblem {
+  code?: string
+  action?: string
+  table?: string
+  keys?: string
+}
+
+export interface WaitingRepair {
+  source: string
+  target: string
+  /** table is empty if the repair concerns all tables of the target. */
+  table: string
+  deletes: number
+  overwrites: number
+  inserts: number
+  at_least?: boolean
+}
+
+export interface Replay {
+  target: string
+  since_unix_ms: number
+  gap?: string
+  records: number
+  notes?: string[]
+}
+
+export interface Status extends PipelineStatus {
+  name: string
+  problems: StatusProblem[]
+  replays?: Replay[]
+  /** actions is missing while the leader runs an earlier release. */
+  actions?: { copies?: string[]; replay?: string[]; cutover: boolean; confirm?: WaitingRepair[] }
+}
