@@ -64,7 +64,7 @@ function Rows(p: { label: string; rows: ParkedRow[]; buttons?: (row: ParkedRow) 
           rows={shown}
           id={(row) => JSON.stringify([row.step, row.table, row.key])}
           columns={[
-            { name: texts.value.pipeline.table, wide: true, show: (row) => row.table },
+            { name: texts.value.pipeline.table, long: true, show: (row) => row.table },
             { name: texts.value.key, wide: true, show: (row) => <code>{row.key}</code> },
             { name: t.cause, wide: true, show: (row) => <span lang="en">{`${row.step}: ${row.cause}`}</span> },
             { name: t.waiting, number: true, show: (row) => (row.whole_table ? t.wholeTable : number(row.waiting)) },

@@ -6,7 +6,7 @@ import type { Status, StatusProblem, WaitingRepair } from './api-status.ts'
 import { ask } from './api.ts'
 import { Paged } from './paged.tsx'
 import { attempt, number, question, Table, type Question } from './parts.tsx'
-import { answerScopes, isCounted, repairsIn, tablesOf, type Remedy } from './problem-groups.ts'
+import { answerScopes, concerns, isCounted, repairsIn, tablesOf, type Remedy } from './problem-groups.ts'
 import { Advice } from './problem-line.tsx'
 import { to } from './route.ts'
 import { texts } from './texts.ts'
@@ -71,14 +71,19 @@ function answerQuestion(action: 'confirm' | 'keep', status: Status, problems: St
 }
 
 /** repairQuestion asks before a repair of some tables, or of all. */
-export const repairQuestion = (status: Status, tables?: string[]): Question => ({
-  title: texts.value.repairTitle,
-  text: texts.value.pipeline.checks.repairText,
-  detail: <Effects status={status} tables={tables} problems={[]} />,
-  action: texts.value.repair,
-  danger: true,
-  run: () => startCheck(status.name, { repair: true, tables }),
-})
+export function repairQuestion(status: Status, tables?: string[]): Question {
+  const differences = status.problems.filter(
+    (p) => ['comparison-differs', 'repair-unconfirmed'].includes(p.code ?? '') && concerns(tables, p.table),
+  )
+  return {
+    title: texts.value.repairTitle,
+    text: texts.value.pipeline.checks.repairText,
+    detail: <Effects status={status} tables={tables} problems={differences} />,
+    action: texts.value.repair,
+    danger: true,
+    run: () => startCheck(status.name, { repair: true, tables }),
+  }
+}
 
 /** tableQuestion asks before a reload or removal, which concerns all targets of the tables. */
 export function tableQuestion(
@@ -124,7 +129,7 @@ function Losses({ repairs }: { repairs: WaitingRepair[] }): JSX.Element | null {
     return list.some((x) => x.at_least || !isCounted(x)) ? `≥ ${sum}` : sum
   }
   const columns = [
-    { name: t.table, wide: true, show: (x: WaitingRepair) => x.table || t.all },
+    { name: t.table, long: true, show: (x: WaitingRepair) => x.table || t.all },
     { name: t.target, show: (x: WaitingRepair) => x.target },
     ...(['deletes', 'overwrites', 'inserts'] as const).map((kind) => ({
       name: t.answers[kind],

@@ -28,7 +28,7 @@ export function TableGrid<T>(p: {
     return cell ? <div class="copy">{p.cell(cell)}</div> : <span class="soft">–</span>
   }
   const columns = [
-    { name: t.table, wide: true, show: (row: GridRow<T>) => <strong>{row.title}</strong> },
+    { name: t.table, long: true, show: (row: GridRow<T>) => <strong>{row.title}</strong> },
     ...p.grid.targets.map((target) => ({ name: target, wide: true, show: cellOf(target) })),
     ...(p.buttons ? [{ name: '', number: true, show: p.buttons }] : []),
   ]

@@ -92,10 +92,13 @@ export const answerScopes = (problems: StatusProblem[]): AnswerScope[] =>
     tables: own.every((p) => p.code === 'repair-unconfirmed') ? tablesOf(own) : undefined,
   }))
 
+/** concerns reports whether a request for some tables covers a table. Without a list, it covers all. */
+export const concerns = (tables?: string[], table = ''): boolean => tables?.includes(table) ?? true
+
 /** repairsIn returns the waiting repairs that an answer covers, the most destructive first. */
 export const repairsIn = (scopes: Partial<AnswerScope>[], status: Status): WaitingRepair[] =>
   (status.actions?.confirm ?? [])
-    .filter((x) => scopes.some((s) => (s.target ?? x.target) === x.target && (s.tables?.includes(x.table) ?? true)))
+    .filter((x) => scopes.some((s) => (s.target ?? x.target) === x.target && concerns(s.tables, x.table)))
     .sort((a, b) => b.deletes + b.overwrites - a.deletes - a.overwrites)
 
 export const isCounted = (x: WaitingRepair): boolean => x.deletes + x.overwrites + x.inserts > 0

@@ -185,7 +185,9 @@ export const pipelineEn = {
   actions: { compare: 'Compare', pause: 'Pause', resume: 'Resume', reload: 'Reload', remove: 'Remove' },
   ofCopies: { pause: 'Pause copies', resume: 'Resume copies' },
   chooseTables: 'Choose tables',
-  reloadText: 'The source reads all rows again, and they pass all steps. Readers see a complete table meanwhile.',
+  reloadText:
+    'The source reads all rows again, and they pass all steps. Rows that only a copy has are deleted. ' +
+    'Readers see a complete table meanwhile.',
   removeText: 'The copy stays, but no longer follows the source.',
   removeEverywhere:
     'No target gets this table’s changes any more, and its copies stay. ' +
@@ -418,7 +420,7 @@ export const pipelineZh: typeof pipelineEn = {
   actions: { compare: '比较', pause: '暂停', resume: '恢复', reload: '重新加载', remove: '移除' },
   ofCopies: { pause: '暂停副本', resume: '恢复副本' },
   chooseTables: '选择表',
-  reloadText: '源将重新读取所有行，这些行会再次经过所有步骤。在此期间，读取方看到的表仍然完整。',
+  reloadText: '源将重新读取所有行，这些行会再次经过所有步骤。只存在于副本中的行将被删除。在此期间，读取方看到的表仍然完整。',
   removeText: '副本会保留，但不再同步。',
   removeEverywhere: '所有目标都不再收到此表的变更，副本会保留。若只想从一个目标中移除，请编辑该目标的表。',
   tabs: { overview: '概览', incidents: '事件', proof: '比较与切换', compare: '比较', replay: '重放', definition: '定义' },
