@@ -35,11 +35,20 @@ type PreviewedTable struct {
 	// Table is the name at the source, as schema.name.
 	Table   string   `json:"table"`
 	Targets []string `json:"targets"`
+	// Columns are the inferred and declared columns of a source of records, before any step.
+	Columns []PreviewColumn `json:"columns,omitempty"`
 	// Stages has the source's rows, and then the results of each step that gets some of them.
 	Stages []PreviewStage `json:"stages"`
 	// Messages are the rows after the last stage, as the next step would get them. They are only set
 	// with PreviewRequest.Until.
 	Messages []NodeMessage `json:"messages,omitempty"`
+}
+
+// PreviewColumn is a column of a source of records.
+type PreviewColumn struct {
+	Name string `json:"name"`
+	// Type is spelled as in PipelineSource.Columns.
+	Type string `json:"type"`
 }
 
 // PreviewStage has the rows of the source, or the results of a step.

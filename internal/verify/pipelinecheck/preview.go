@@ -9,8 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
+	"github.com/millrace/millrace/internal/format/tabular"
 	"github.com/millrace/millrace/internal/pipeline"
 	"github.com/millrace/millrace/internal/verify/derive"
 	"github.com/millrace/millrace/internal/verify/remote"
@@ -95,7 +97,8 @@ func (s *session) preview(ctx context.Context, in api.PreviewRequest) (*api.Pipe
 		if err != nil {
 			return nil, fmt.Errorf("cannot preview table %s: %w", t.Table, err)
 		}
-		if shown.Source, shown.Targets = t.Source, t.Targets; in.Until == "" {
+		shown.Source, shown.Targets, shown.Columns = t.Source, t.Targets, t.Columns
+		if in.Until == "" {
 			shown.Messages = nil
 		}
 		out.Tables, out.Remarks = append(out.Tables, shown), append(out.Remarks, remarks...)
@@ -135,6 +138,7 @@ func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (lis
 					next := &previewed{PreviewedTable: api.PreviewedTable{Source: from.Part, Table: name}, route: route}
 					next.until, next.reached = route.Until(name, in.Until)
 					next.labels = route.Labels(name, next.until)
+					next.Columns = recordColumns(from, tables, name)
 					list = addPreviewed(list, next, to.Part)
 				}
 			}
@@ -145,6 +149,20 @@ func (s *session) listPreviewed(ctx context.Context, in api.PreviewRequest) (lis
 	}
 	slices.SortStableFunc(list, func(a, b *previewed) int { return cmp.Compare(a.Table, b.Table) })
 	return list, nil
+}
+
+// recordColumns returns the columns of a schema.table. It returns nil for a database and for a sum.
+func recordColumns(source pipeline.Member, tables []connectors.SurveyedTable, table string) []api.PreviewColumn {
+	if !source.AsSource().Records {
+		return nil
+	}
+	var columns []api.PreviewColumn
+	if i := slices.IndexFunc(tables, func(t connectors.SurveyedTable) bool { return nameOf(t) == table }); i >= 0 {
+		for name, typ := range tabular.DeclarableColumns(tables[i]) {
+			columns = append(columns, api.PreviewColumn{Name: name, Type: typ})
+		}
+	}
+	return columns
 }
 
 // addPreviewed adds a table for a target, or only the target if another one has the same steps.
