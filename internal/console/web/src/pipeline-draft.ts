@@ -1,9 +1,25 @@
 // The answers of the form for a pipeline, and the spec that follows from them. Nothing here touches the page.
 
-import type { PipelineProblem, PipelineSpec, StepSpec, System, Systems, TargetSpec } from './api-pipelines.ts'
-
-/** hidden stands for a secret in a stored spec. The node puts the secret back if its value is unchanged. */
-export const hidden = '[hidden]'
+import type {
+  PipelineProblem,
+  PipelineSpec,
+  PreviewedTable,
+  SourceSpec,
+  StepSpec,
+  System,
+  Systems,
+  TargetSpec,
+} from './api-pipelines.ts'
+import {
+  emptyAddress,
+  formatAddress,
+  hidden,
+  isFiles,
+  liftSettings,
+  parseAddress,
+  reference,
+  type Address,
+} from './pipeline-address.ts'
 
 export type Login = Record<'host' | 'port' | 'database' | 'user' | 'password' | 'options', string>
 
@@ -24,6 +40,8 @@ export interface Part {
   system?: System
   /** login is set if the form shows the URL as several fields. */
   login?: Login
+  /** address takes the place of login for files and mail. */
+  address?: Address
   steps: Step[]
 }
 
@@ -35,7 +53,6 @@ export interface Draft {
   targets: Part[]
 }
 
-const reference = /\$\{[a-zA-Z]\w*:[^}]*\}/g
 const isKept = (text: string): boolean => text === hidden || text.match(reference)?.[0] === text
 const escape = (text: string): string => (isKept(text) ? text : encodeURIComponent(text))
 
@@ -68,18 +85,67 @@ export function loginOf(url: string): Login | undefined {
 
 export const isFunction = (system?: System): boolean => system?.scheme === 'function'
 
+/** purposesOf returns the purposes that a target can have. Only Parquet files have types for analytics. */
+export function purposesOf({ system, address }: Pick<Part, 'system' | 'address'>): string[] {
+  return (address?.params['format'] || 'parquet') === 'parquet' ? (system?.purposes ?? []) : []
+}
+
+/** usualPurpose is never application, because such a copy also drops the tables that its source drops. */
+const usualPurpose = (part: Pick<Part, 'system' | 'address'>): string | undefined =>
+  purposesOf(part).find((purpose) => purpose === 'analytics')
+
 /** newPart returns an empty source or target. It keeps the name and the login of the part that it replaces. */
 export function newPart(system: System, old?: Partial<Part>): Part {
   const blank = { host: '', port: '', database: '', user: '', password: '', options: '' }
   const login = system.whole_url ? undefined : (old?.login ?? blank)
-  const address = isFunction(system) ? { function: '' } : { url: login ? urlOf(system.scheme, login) : '' }
+  const scheme = { s3: 'file', smtp: 'smtp' }[system.scheme]
+  const address = scheme ? emptyAddress(scheme) : undefined
+  const url = address ? formatAddress(address) : login ? urlOf(system.scheme, login) : ''
+  const place = isFunction(system) ? { function: '' } : { url }
   return {
     system,
     login,
-    spec: { name: old?.spec?.name, tables: old?.spec?.tables, ...address },
+    address,
+    spec: { name: old?.spec?.name, tables: old?.spec?.tables, for: usualPurpose({ system }), ...place },
     steps: old?.steps ?? [],
   }
 }
+
+/** withAddress changes the address of files or mail. An unchanged one keeps its spelling, and so its secret. */
+export function withAddress(part: Part, address: Address): Part {
+  const [url, stored] = [formatAddress(address), parseAddress(part.stored?.url)]
+  const spec = { ...part.spec, url: stored && formatAddress(stored) === url ? part.stored?.url : url }
+  const next = { ...part, address, spec }
+  const usual = usualPurpose(next)
+  if (usual !== usualPurpose(part)) spec.for = usual && (part.stored ? part.stored.for : usual)
+  return next
+}
+
+/** settingsOf returns the spec of a file source, with the settings of its URL as fields. */
+export const settingsOf = (part: Part): SourceSpec => liftSettings(part.spec, part.address?.options ?? '').spec
+
+/** withSettings changes fields of the result of settingsOf. */
+export function withSettings(part: Part, more: SourceSpec): Part {
+  const { spec, options } = liftSettings(part.spec, part.address?.options ?? '')
+  const next = { ...part, spec: { ...spec, ...more } }
+  return part.address ? withAddress(next, { ...part.address, options }) : next
+}
+
+/** columnsOf lists the columns that were read, and then those that only the spec names. */
+export function columnsOf(
+  spec: SourceSpec,
+  table?: PreviewedTable,
+): { name: string; declared: string; inferred?: string }[] {
+  const read = new Map(table?.columns?.map((c) => [c.name, c.type]))
+  const declared = new Map(Object.entries(spec.columns ?? {}))
+  return [...new Set([...read.keys(), ...(spec.key ?? []), ...declared.keys()])].map((name) => ({
+    name,
+    declared: declared.get(name) ?? '',
+    inferred: declared.has(name) ? undefined : read.get(name),
+  }))
+}
+
+export const readsOnlyFiles = (draft: Draft): boolean => draft.sources.every((part) => isFiles(part.address))
 
 export const emptyDraft = ({ sources, targets }: Systems): Draft => ({
   spec: { pipeline: '' },
@@ -109,6 +175,7 @@ export function draftOf({ sources, steps, targets, ...spec }: PipelineSpec, syst
     spec: stored,
     stored,
     system: systemOf(stored, known),
+    address: parseAddress(stored.url),
     // A rotated password needs its own field, also where a new part has only a URL.
     login:
       stored.url?.includes(`:${hidden}@`) || !systemOf(stored, known)?.whole_url
@@ -181,6 +248,26 @@ export function locator(spec: PipelineSpec): (part: string) => string {
     labels.find(([label]) => `${part} `.startsWith(`${label} `))?.[1] ?? part.replace(/^source\./, 'sources[0].')
 }
 
+/** placeIssue moves an issue about the content of files to the source's table, where the user can resolve it. */
+export function placeIssue(issue: Issue, draft: Draft): Issue {
+  const [, index, field] = /^sources\[(\d+)\](?:$|\.(table|key|columns|complete)\b)/.exec(issue.path) ?? []
+  const isContent = field || issue.code === 'types-inferred' || issue.code === 'record-unfit'
+  return isContent && isFiles(draft.sources[Number(index)]?.address) ? { ...issue, path: `files[${index}]` } : issue
+}
+
+/** sortFindings groups a plan's findings by their urgency. Only a note can be routine. */
+export function sortFindings(
+  all: PipelineProblem[],
+): Record<'errors' | 'warnings' | 'notes' | 'routine', PipelineProblem[]> {
+  const of = (severity: string): PipelineProblem[] => all.filter((p) => p.severity === severity)
+  return {
+    errors: of('error'),
+    warnings: of('warning'),
+    notes: of('note').filter((p) => !p.routine),
+    routine: of('note').filter((p) => p.routine),
+  }
+}
+
 export const stages = ['source', 'tables', 'target', 'steps', 'plan'] as const
 export type Stage = (typeof stages)[number]
 
@@ -188,6 +275,6 @@ export type Stage = (typeof stages)[number]
 export function stageOf(path: string): Stage {
   if (/^(targets\[\d+\]\.)?steps\b/.test(path)) return 'steps'
   if (/^(pipeline|sources)\b/.test(path)) return 'source'
-  if (/^(tables|exclude)\b/.test(path)) return 'tables'
+  if (/^(tables|exclude|files)\b/.test(path)) return 'tables'
   return /^targets\b/.test(path) ? 'target' : 'plan'
 }

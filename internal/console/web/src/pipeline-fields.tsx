@@ -5,11 +5,14 @@ import { useState } from 'preact/hooks'
 import type { PlannedTable, System, Systems, TargetSpec } from './api-pipelines.ts'
 import { number } from './parts.tsx'
 import { literal, select, selector, type Selection } from './patterns.ts'
+import { FileFields, MailFields, Password, ReadingFields, type PartProps } from './pipeline-address-fields.tsx'
+import { hidden, isFiles, isMail, readingKeys, withEntry } from './pipeline-address.ts'
 import {
-  hidden,
   isFunction,
   newPart,
   notifies,
+  purposesOf,
+  readsOnlyFiles,
   schemeOf,
   sourceName,
   targetName,
@@ -20,8 +23,11 @@ import {
   type Login,
   type Part,
 } from './pipeline-draft.ts'
-import { choices, Code, ConfigFields, Input, issuesUnder, Picker, Secret, TablesPicker } from './pipeline-inputs.tsx'
+import { FunctionPicker } from './pipeline-function-picker.tsx'
+import { InferredTable } from './pipeline-inferred.tsx'
+import { Code, ConfigFields, Input, issuesUnder, Picker, TablesPicker } from './pipeline-inputs.tsx'
 import { Problems } from './pipeline-parts.tsx'
+import { formTexts } from './texts-form.ts'
 import { texts } from './texts.ts'
 
 /** Form is what each stage of the form gets. */
@@ -30,9 +36,10 @@ export interface Form {
   change: (part: Partial<Draft>) => void
   issues: Issue[]
   systems: Systems
-  functions: string[]
   /** tables are all that the sources have. */
   tables: PlannedTable[]
+  /** survey checks the sources as they are now. */
+  survey: () => Promise<Issue[]>
 }
 
 export const selectedTables = ({ draft, tables }: Form): string[] =>
@@ -40,26 +47,23 @@ export const selectedTables = ({ draft, tables }: Form): string[] =>
 
 export const replaced = <T,>(list: T[], at: number, entry: T): T[] => list.map((old, i) => (i === at ? entry : old))
 
-interface PartProps {
-  part: Part
-  set: (part: Part) => void
-}
-
 function SystemPicker({ part, set, systems }: PartProps & { systems: System[] }): JSX.Element | null {
   if (part.stored) return null // another system is another source or target
   return (
     <Picker
       label={texts.value.pipeline.server.system}
       value={part.system?.scheme ?? ''}
-      options={systems.map((s) => [s.scheme, s.label])}
+      options={systems.map((s) => [s.scheme, formTexts.value.systems[s.scheme] ?? s.label])}
       set={(chosen) => systems.filter((s) => s.scheme === chosen).forEach((s) => set(newPart(s, part)))}
     />
   )
 }
 
-function AddressFields({ part, set }: PartProps): JSX.Element | null {
+function AddressFields({ part, set, role }: PartProps & { role: 'source' | 'target' }): JSX.Element | null {
   const t = texts.value.pipeline
-  const { spec, login, system, stored } = part
+  const { spec, login, address, system, stored } = part
+  if (address && isMail(address)) return <MailFields part={part} set={set} address={address} />
+  if (address) return <FileFields part={part} set={set} address={address} role={role} />
   if (spec.url === undefined) return null
   if (!login) {
     return (
@@ -82,8 +86,6 @@ function AddressFields({ part, set }: PartProps): JSX.Element | null {
       set({ ...part, login: next, spec: { ...spec, url: url === `${stored?.url}/` ? stored?.url : url } })
     },
   })
-  // The node never sends a stored password to another address.
-  const again = login.password === hidden && spec.url !== stored?.url
   const helpAt = /\bport\b/.test(system?.help ?? '') ? 'port' : 'options'
   const help = (key: keyof Login) => (key === helpAt ? system?.help : undefined)
   return (
@@ -91,12 +93,7 @@ function AddressFields({ part, set }: PartProps): JSX.Element | null {
       <Input {...field('host')} attributes={{ required: !stored, placeholder: 'db.example.com' }} />
       <Input {...field('port')} help={help('port')} attributes={{ placeholder: system?.port, inputMode: 'numeric' }} />
       <Input {...field('user')} />
-      <Secret
-        {...field('password')}
-        hint={again ? t.passwordAgain : t.passwordHint}
-        stored={stored?.url?.includes(`:${hidden}@`) ?? false}
-        required={again}
-      />
+      <Password {...field('password')} part={part} />
       <Input {...field('database')} attributes={{ required: !stored }} />
       <Input {...field('options')} help={help('options')} />
     </div>
@@ -122,15 +119,22 @@ export function SourceFields({ draft, change, issues, systems }: Form): JSX.Elem
       )}
       {draft.sources.map((part, i) => {
         const set = (next: Part): void => change({ sources: replaced(draft.sources, i, next) })
+        // A choice of tables does not fit another system.
+        const replace = (next: Part): void =>
+          change({ sources: [next], spec: { ...draft.spec, tables: undefined, exclude: undefined } })
+        const { rest } = issuesUnder(issues, `sources[${i}]`, [])
+        const files = isFiles(part.address)
         return (
           <fieldset key={i}>
             <legend>{part.stored ? `${sourceName(part.spec)} · ${part.system?.label ?? ''}` : t.stages.source}</legend>
-            <Problems list={issuesUnder(issues, `sources[${i}]`, []).rest} placed />
-            <SystemPicker part={part} set={set} systems={systems.sources} />
-            <AddressFields part={part} set={set} />
+            <Problems list={rest} placed />
+            <SystemPicker part={part} set={replace} systems={systems.sources} />
+            <AddressFields part={part} set={set} role="source" />
+            {files && <ReadingFields part={part} set={set} open={rest.length > 0} />}
             <ConfigFields
               config={part.spec.config}
               stored={part.stored?.config}
+              except={files ? readingKeys : undefined}
               set={(config) => set({ ...part, spec: { ...part.spec, config } })}
             />
           </fieldset>
@@ -140,9 +144,35 @@ export function SourceFields({ draft, change, issues, systems }: Form): JSX.Elem
   )
 }
 
+const isOfSource = ({ path }: Issue, index: number): boolean =>
+  path === `files[${index}]` || path.startsWith(`sources[${index}]`)
+
 export function TableFields(form: Form): JSX.Element {
-  const t = texts.value.pipeline
   const { draft, change, issues } = form
+  return (
+    <>
+      <Problems list={issues.filter((issue) => !issue.path.startsWith('files'))} placed />
+      {draft.sources.map(
+        (part, i) =>
+          isFiles(part.address) && (
+            <InferredTable
+              key={i}
+              pipeline={draft.spec.pipeline}
+              part={part}
+              set={(next) => change({ sources: replaced(draft.sources, i, next) })}
+              issues={issues.filter((issue) => issue.path === `files[${i}]`)}
+              survey={async () => (await form.survey()).filter((issue) => isOfSource(issue, i))}
+            />
+          ),
+      )}
+      {(!readsOnlyFiles(draft) || draft.spec.tables || draft.spec.exclude) && <TableChoice {...form} />}
+    </>
+  )
+}
+
+function TableChoice(form: Form): JSX.Element {
+  const t = texts.value.pipeline
+  const { draft, change } = form
   const [words, setWords] = useState('')
   const rows = new Map(form.tables.map((x) => [x.table, x.rows]))
   const shown = [...rows.keys()].filter((name) => name.toLowerCase().includes(words.toLowerCase()))
@@ -161,7 +191,6 @@ export function TableFields(form: Form): JSX.Element {
     )
   return (
     <>
-      <Problems list={issues} placed />
       <div class="actions">
         <input
           type="search"
@@ -246,6 +275,7 @@ export function TargetFields(form: Form): JSX.Element {
   const kinds = [
     ['copy', systems.targets[0]],
     ['notification', systems.targets.find((s) => s.scheme === 'slack')],
+    ['mail', systems.targets.find((s) => s.scheme === 'smtp')],
     ['function', systems.targets.find(isFunction)],
   ] as const
   return (
@@ -259,11 +289,28 @@ export function TargetFields(form: Form): JSX.Element {
           ([kind, system]) =>
             system && (
               <button key={kind} type="button" onClick={() => add(system, kind)}>
-                {t.addTarget[kind]}
+                {kind === 'mail' ? formTexts.value.mail.add : t.addTarget[kind]}
               </button>
             ),
         )}
       </div>
+    </>
+  )
+}
+
+function FunctionFields({ spec, edit }: { spec: TargetSpec; edit: (more: TargetSpec) => void }): JSX.Element {
+  const origins = spec.origins ?? ['log']
+  const setLoad = (on: boolean): void => {
+    const next = on ? [...origins, 'load'] : origins.filter((origin) => origin !== 'load')
+    edit({ origins: next.some((origin) => origin !== 'log') ? next : undefined })
+  }
+  return (
+    <>
+      <FunctionPicker value={spec.function ?? ''} set={(name) => edit({ function: name })} />
+      <label>
+        <input type="checkbox" checked={origins.includes('load')} onChange={(e) => setLoad(e.currentTarget.checked)} />{' '}
+        {formTexts.value.existingRows}
+      </label>
     </>
   )
 }
@@ -276,20 +323,17 @@ function Target({ form, part, index }: { form: Form; part: Part; index: number }
   const edit = (more: TargetSpec): void => set({ ...part, spec: { ...spec, ...more } })
   const named = !stored && draft.targets.length > 1
   const events = system?.events ?? !!spec.class
-  const fields = [named && 'name', events && 'when', system?.purposes && 'for'].filter((x) => typeof x === 'string')
+  const purposes = purposesOf(part)
+  const fields = [named && 'name', events && 'when', purposes.length && 'for'].filter((x) => typeof x === 'string')
   const { at, rest } = issuesUnder(form.issues, `targets[${index}]`, fields)
-  const field = (key: 'name' | 'function' | 'when' | 'for' | 'shape' | 'on_drop' | 'on_existing', fallback = '') => ({
+  const field = (key: 'name' | 'when' | 'for' | 'shape' | 'on_drop' | 'on_existing', fallback = '') => ({
     label: t.targetFields[key],
     value: spec[key] ?? fallback,
-    set: (value: string) => edit({ [key]: key === 'function' ? value : value || undefined }),
+    set: (value: string) => edit({ [key]: value || undefined }),
     issues: fields.includes(key) ? at(key) : [],
   })
-  const setText = (text: string): void => {
-    const config = { ...spec.config }
-    if (text) config[textKey] = text
-    else delete config[textKey]
-    edit({ config: Object.keys(config).length ? config : undefined })
-  }
+  const setText = (text: string): void => edit({ config: withEntry(spec.config, textKey, text) })
+  const dropPolicy = spec.for === 'application' ? 'drop' : 'keep'
   const offered = (labels: Record<string, string>, values: string[] = []): [string, string][] =>
     values.map((value) => [value, labels[value] ?? value])
   return (
@@ -300,21 +344,14 @@ function Target({ form, part, index }: { form: Form; part: Part; index: number }
         <SystemPicker part={part} set={set} systems={form.systems.targets} />
         {named && <Input {...field('name')} attributes={{ placeholder: targetName() }} />}
       </div>
-      <AddressFields part={part} set={set} />
+      <AddressFields part={part} set={set} role="target" />
+      {spec.function !== undefined && <FunctionFields spec={spec} edit={edit} />}
       <div class="pairs">
-        {spec.function !== undefined && (
-          <Picker
-            {...field('function')}
-            required
-            options={choices(t.choose, form.functions)}
-            hint={form.functions.length ? undefined : t.deployFirst}
-          />
-        )}
-        {system?.purposes && <Picker {...field('for')} options={offered(t.purposes, ['', ...system.purposes])} />}
+        {purposes.length > 0 && <Picker {...field('for')} options={offered(t.purposes, ['', ...purposes])} />}
         {system?.shapes && (
           <>
             <Picker {...field('shape', 'mirror')} options={offered(t.shapes, system.shapes)} />
-            <Picker {...field('on_drop', 'keep')} options={Object.entries(t.dropPolicies)} />
+            <Picker {...field('on_drop', dropPolicy)} options={Object.entries(t.dropPolicies)} />
             <Picker {...field('on_existing', 'refuse')} options={Object.entries(t.existingPolicies)} />
           </>
         )}
@@ -324,7 +361,7 @@ function Target({ form, part, index }: { form: Form; part: Part; index: number }
       <ConfigFields
         config={spec.config}
         stored={stored?.config}
-        except={notifies(system) ? textKey : undefined}
+        except={notifies(system) ? [textKey] : undefined}
         set={(config) => edit({ config })}
       />
       <TablesPicker names={selectedTables(form)} value={spec.tables} set={(tables) => edit({ tables })} />

@@ -5,20 +5,24 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import {
   pipelinePath,
   type Leftover,
+  type PipelineProblem,
   type PipelineSpec,
   type Plan,
   type PlannedTable,
   type StoredPipeline,
   type Systems,
 } from './api-pipelines.ts'
-import { ask, Failure, get, own, type Fn } from './api.ts'
+import { ask, Failure, get, own } from './api.ts'
 import { me } from './live.ts'
 import { Answered, attempt, useAnswer, useChange } from './parts.tsx'
+import { isFiles } from './pipeline-address.ts'
 import {
   draftOf,
   emptyDraft,
   locator,
   otherSystem,
+  placeIssue,
+  readsOnlyFiles,
   specOf,
   stageOf,
   stages,
@@ -28,16 +32,17 @@ import {
   type Stage,
 } from './pipeline-draft.ts'
 import { SourceFields, TableFields, TargetFields } from './pipeline-fields.tsx'
-import { Leftovers, Problems } from './pipeline-parts.tsx'
+import './pipeline-form.css'
+import { Leftovers } from './pipeline-parts.tsx'
 import { PlanView } from './pipeline-plan.tsx'
 import { Route } from './pipeline-route.tsx'
 import { StepFields } from './pipeline-steps.tsx'
 import { go, route, to } from './route.ts'
+import { formTexts } from './texts-form.ts'
 import { texts } from './texts.ts'
 
 interface Known {
   systems: Systems
-  functions: string[]
   /** stored is missing for a new pipeline. */
   stored?: PipelineSpec
 }
@@ -50,7 +55,6 @@ export function PipelineForm({ name }: { name?: string }): JSX.Element {
         ? null
         : {
             systems: await get(`${own}/pipeline-systems`, signal),
-            functions: (await get<Fn[]>(`${own}/functions`, signal)).map((f) => f.name),
             stored: name ? (await get<StoredPipeline>(pipelinePath(name), signal)).spec : undefined,
           },
     `form ${name}`,
@@ -66,16 +70,17 @@ function surveyOf(spec: PipelineSpec, stored?: PipelineSpec): Promise<Plan> {
   return ask('POST', `${own}/pipeline-plans`, whole)
 }
 
-/** issuesOf runs a request, and returns the problems that it finds in the spec. */
-async function issuesOf(spec: PipelineSpec, request: () => Promise<Plan>): Promise<{ plan?: Plan; issues: Issue[] }> {
-  const locate = locator(spec)
+/** issuesOf runs a request, and returns the problems that it finds in the draft. */
+async function issuesOf(draft: Draft, request: () => Promise<Plan>): Promise<{ plan?: Plan; issues: Issue[] }> {
+  const locate = locator(specOf(draft))
+  const place = (p: PipelineProblem): Issue => placeIssue({ ...p, path: locate(p.part) }, draft)
   try {
     const plan = await request()
-    return { plan, issues: plan.problems.map((p) => ({ ...p, path: locate(p.part) })) }
+    return { plan, issues: plan.problems.map(place) }
   } catch (error) {
     if (!(error instanceof Failure) || !error.field) throw error
     const message = error.message.replace(`${error.field}: `, '')
-    return { issues: [{ severity: 'error', part: error.field, path: locate(error.field), message }] }
+    return { issues: [place({ severity: 'error', part: error.field, message })] }
   }
 }
 
@@ -93,7 +98,7 @@ const strayAddresses = (draft: Draft, systems: Systems): Issue[] =>
 const isError = (issue: Issue): boolean => issue.severity === 'error'
 const position = (stage: Stage): number => stages.indexOf(stage)
 
-function Form({ systems, functions, stored }: Known): JSX.Element {
+function Form({ systems, stored }: Known): JSX.Element {
   const t = texts.value.pipeline
   const [draft, setDraft] = useState(() => (stored ? draftOf(stored, systems) : emptyDraft(systems)))
   const [stage, setStage] = useState<Stage>('source')
@@ -122,17 +127,19 @@ function Form({ systems, functions, stored }: Known): JSX.Element {
     const stray = strayAddresses(draft, systems).filter((issue) => position(stageOf(issue.path)) < position(next))
     if (stray[0]) return show(stageOf(stray[0].path), stray)
     const of = JSON.stringify([spec.pipeline, spec.sources])
-    if (next !== 'source' && survey?.of !== of && !(stored && next === 'plan')) {
-      const found = await issuesOf(spec, () => surveyOf(spec, stored))
-      const errors = found.issues.filter((issue) => isError(issue) && stageOf(issue.path) === 'source')
+    // A file can have arrived since the survey.
+    const outdated = survey?.of !== of || (stage === 'tables' && draft.sources.some((part) => isFiles(part.address)))
+    if (next !== 'source' && outdated && !(stored && next === 'plan')) {
+      const found = await issuesOf(draft, () => surveyOf(spec, stored))
+      const errors = found.issues.filter((issue) => isError(issue) && /^(pipeline|sources|files)\b/.test(issue.path))
       // A stored target can be corrected while the source is away.
-      if (errors.length && !(stored && next === 'target')) return show('source', errors)
+      if (errors[0] && !(stored && next === 'target')) return show(stageOf(errors[0].path), errors)
       if (!errors.length) setSurvey({ of, tables: found.plan?.tables ?? [] })
     }
     if (next !== 'plan' && (stored || position(next) <= Math.max(position(stage), position('target'))))
       return show(next, [])
     const planned = next === 'plan' ? spec : withoutSteps(spec)
-    const found = await issuesOf(planned, () => ask('POST', `${own}/pipeline-plans`, planned))
+    const found = await issuesOf(draft, () => ask('POST', `${own}/pipeline-plans`, planned))
     const first = stages.find((s) => found.issues.some((issue) => isError(issue) && stageOf(issue.path) === s))
     setPlan(found.plan)
     if (first && position(first) < position(next)) return show(first, found.issues)
@@ -172,17 +179,20 @@ function Form({ systems, functions, stored }: Known): JSX.Element {
   const form = {
     draft,
     systems,
-    functions,
     tables: survey?.tables ?? [],
+    survey: async () => (await issuesOf(draft, () => surveyOf(spec, stored))).issues,
     issues: issues.filter((issue) => stageOf(issue.path) === stage),
     change: (part: Partial<Draft>): void => {
       const next = { ...draft, ...part }
       const sizes = (d: Draft): string =>
         [d.steps, d.targets, ...d.targets.map((x) => x.steps)].map((x) => x.length).join()
       if (sizes(next) !== sizes(draft)) setIssues([]) // their paths have moved
+      if (stage === 'tables' && part.sources) setIssues([]) // the preview checks the new settings
       setDraft(next)
     },
   }
+  const questions = { ...t.questions, source: formTexts.value.sourceQuestion }
+  if (readsOnlyFiles(draft)) questions.tables = formTexts.value.tableQuestion
   const blocked = stage === 'plan' && (!plan || plan.action === 'unchanged' || issues.some(isError))
   return (
     <form ref={element} class="editor wizard" onSubmit={submit}>
@@ -200,15 +210,17 @@ function Form({ systems, functions, stored }: Known): JSX.Element {
           </li>
         ))}
       </ol>
-      <h2 tabIndex={-1}>{t.questions[stage]}</h2>
+      <h2 tabIndex={-1}>{questions[stage]}</h2>
       <fieldset disabled={busy}>
         {stage === 'source' && <SourceFields {...form} />}
         {stage === 'tables' && <TableFields {...form} />}
         {stage === 'target' && <TargetFields {...form} />}
         {stage === 'steps' && <StepFields {...form} />}
-        {stage === 'plan' && <Problems list={issues} />}
-        {stage === 'plan' && <Route name={spec.pipeline} spec={spec} connectors={[]} planned={systems} />}
-        {stage === 'plan' && plan && <PlanView plan={plan} />}
+        {stage === 'plan' && (
+          <PlanView plan={plan} findings={issues}>
+            <Route name={spec.pipeline} spec={spec} connectors={[]} planned={systems} />
+          </PlanView>
+        )}
       </fieldset>
       <div class="bar actions">
         <button class="primary" disabled={busy || blocked}>

@@ -4,7 +4,8 @@ import type { ComponentChildren, InputHTMLAttributes, JSX } from 'preact'
 import { useId } from 'preact/hooks'
 import type { Config } from './api.ts'
 import { literal } from './patterns.ts'
-import { hidden, type Issue } from './pipeline-draft.ts'
+import { hidden } from './pipeline-address.ts'
+import type { Issue } from './pipeline-draft.ts'
 import { Problems } from './pipeline-parts.tsx'
 import { texts } from './texts.ts'
 
@@ -162,12 +163,12 @@ export function TablesPicker(p: { names: string[]; value?: string[]; set: (value
 export function ConfigFields(p: {
   config?: Config
   stored?: Config
-  /** except is a key that has its own field. */
-  except?: string
+  /** except has the keys with fields of their own. */
+  except?: readonly string[]
   set: (config: Config) => void
 }): JSX.Element | null {
   const { config } = p
-  const entries = Object.entries(config ?? {}).filter(([key]) => key !== p.except)
+  const entries = Object.entries(config ?? {}).filter(([key]) => !p.except?.includes(key))
   if (!entries.length) return null
   return (
     <div class="pairs">

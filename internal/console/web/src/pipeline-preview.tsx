@@ -92,7 +92,7 @@ function Result({ preview, label }: { preview: PipelinePreview; label: string })
   )
 }
 
-function cellOf(row: PreviewRow, column: string): Cell | undefined {
+export function cellOf(row: PreviewRow, column: string): Cell | undefined {
   if (!row.row || !Object.hasOwn(row.row, column)) return undefined
   const value = row.row[column]
   return { text: typeof value === 'string' ? value : JSON.stringify(value), null: value === null }

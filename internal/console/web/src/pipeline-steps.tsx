@@ -5,6 +5,7 @@ import type { StepSpec } from './api-pipelines.ts'
 import { literal } from './patterns.ts'
 import { specOf, targetName, type Step } from './pipeline-draft.ts'
 import { replaced, selectedTables, type Form } from './pipeline-fields.tsx'
+import { FunctionPicker } from './pipeline-function-picker.tsx'
 import { choices, Code, ConfigFields, issuesUnder, Picker, TablesPicker } from './pipeline-inputs.tsx'
 import { kindOf, Problems, stepText } from './pipeline-parts.tsx'
 import { StepPreview } from './pipeline-preview.tsx'
@@ -51,6 +52,9 @@ interface ListProps {
 }
 
 function Steps(p: ListProps): JSX.Element {
+  const names = selectedTables(p.form)
+  const add = (step: Step): void =>
+    p.set([...p.list, step.action && names.length === 1 ? { ...step, spec: { tables: names.map(literal) } } : step])
   return (
     <>
       {p.list.map((step, i) => (
@@ -58,7 +62,7 @@ function Steps(p: ListProps): JSX.Element {
       ))}
       <div class="actions">
         {Object.entries(blanks).map(([kind, blank]) => (
-          <button key={kind} type="button" onClick={() => p.set([...p.list, blank])}>
+          <button key={kind} type="button" onClick={() => add(blank)}>
             {texts.value.pipeline.stepKinds[kind]}
           </button>
         ))}
@@ -93,6 +97,7 @@ function OneStep({ form, target, list, set, step, index }: ListProps & { step: S
         />
       )}
       {(spec.join ?? spec.sum) && <code>{stepText(spec)}</code>}
+      {kind === 'function' && <FunctionPicker value={spec.function ?? ''} set={(name) => edit({ function: name })} />}
       <div class="pairs">
         {action && (
           <>
@@ -111,16 +116,6 @@ function OneStep({ form, target, list, set, step, index }: ListProps & { step: S
               required
             />
           </>
-        )}
-        {kind === 'function' && (
-          <Picker
-            label={t.targetFields.function}
-            hint={form.functions.length ? undefined : t.deployFirst}
-            value={spec.function ?? ''}
-            options={choices(t.choose, form.functions)}
-            set={(name) => edit({ function: name })}
-            required
-          />
         )}
         {(kind === 'mapping' || kind === 'function') && (
           <Picker

@@ -1,15 +1,19 @@
 // An edit of a pipeline changes only what the user has changed. Needs no browser and no node.
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { transformSync } from 'esbuild'
+import { fileURLToPath } from 'node:url'
+import { buildSync } from 'esbuild'
 
 function load(file) {
-  const { code } = transformSync(readFileSync(new URL(`../src/${file}`, import.meta.url), 'utf8'), { loader: 'ts' })
+  const entryPoints = [fileURLToPath(new URL(`../src/${file}`, import.meta.url))]
+  const code = buildSync({ entryPoints, bundle: true, format: 'esm', write: false }).outputFiles[0].text
   return import(`data:text/javascript;base64,${Buffer.from(code).toString('base64')}`)
 }
 const { actionOf, draftOf, locator, loginOf, otherSystem, specOf, urlOf } = await load('pipeline-draft.ts')
+const { columnsOf, newPart, placeIssue, settingsOf, sortFindings, stageOf, withAddress, withSettings } =
+  await load('pipeline-draft.ts')
+const { emptyAddress, formatAddress, parseAddress } = await load('pipeline-address.ts')
 const { covers, matcher, select, selector } = await load('patterns.ts')
 
 const spec = {
@@ -77,4 +81,89 @@ test('a choice of tables keeps the patterns', () => {
   assert.deepEqual(chosen(select(fewer, names, true)), ['s.a', 's.a*', 's.ab', 's.(x)'])
   assert.deepEqual(names.filter(matcher([])), [])
   assert.deepEqual(['shop', 'shop.source.1', 'shopping'].map(covers.bind(null, ['shop'])), [true, true, false])
+})
+
+const plain = (value) => JSON.parse(JSON.stringify(value))
+const storedDraft = (...sources) => draftOf({ sources, targets: [] }, { sources: [], targets: [] })
+
+test('the fields of files and mail survive their URL', () => {
+  const pieces = ['a', '@', ':', '/', '?', '&', '=', '#', '+', '%41', '%', ' ', '订', '*', '${file:/a@b:c}', '{{row.id}}']
+  for (const text of pieces.flatMap((a) => pieces.map((b) => `x${a}${b}x`))) {
+    const login = { host: 'h', user: text, password: text }
+    for (const address of [
+      { ...emptyAddress('file'), path: `/${text}`, options: 'a.b=%20' },
+      { ...emptyAddress('s3'), ...login, path: text, params: { 'store.url': text } },
+      { ...emptyAddress('smtps'), ...login, port: '1', params: { to: text, subject: text } },
+    ]) {
+      assert.deepEqual(parseAddress(formatAddress(address)), address)
+    }
+  }
+  assert.equal(parseAddress('mysql://db/shop'), undefined)
+})
+
+test('a directory gets no login of a bucket', () => {
+  const address = parseAddress('s3://key:secret@bucket/in/*.csv?region=eu&format=csv')
+  assert.equal(formatAddress({ ...address, scheme: 'file' }), 'file:///in/*.csv?format=csv')
+})
+
+test('a stored address keeps its spelling until it changes', () => {
+  const url = 's3://key:[hidden]@bucket/in/%2A.csv?batch.size=5&region=eu'
+  const [part] = storedDraft({ url }).sources
+  const moved = withAddress(part, { ...part.address, host: 'other' })
+  assert.equal(moved.spec.url, 's3://key:[hidden]@other/in/*.csv?region=eu&batch.size=5')
+  assert.equal(withAddress(moved, part.address).spec.url, url)
+  assert.deepEqual(withSettings(part, { key: ['id'] }).spec, { url, key: ['id'] })
+})
+
+test('settings in the URL or the config do not override the form', () => {
+  const url = 'file:///in?table.key=a,b&table.columns.n=int&csv.separator=%3B&batch.size=5'
+  const [part] = storedDraft({ url, config: { 'table.name': 't' } }).sources
+  assert.deepEqual(settingsOf(part).key, ['a', 'b'])
+  assert.deepEqual(plain(withSettings(part, { key: undefined }).spec), {
+    url: 'file:///in?batch.size=5',
+    table: 't',
+    columns: { n: 'int' },
+    config: { 'csv.separator': ';' },
+  })
+})
+
+test('the purpose follows the kind of a new target', () => {
+  const clickhouse = newPart({ scheme: 'clickhouse', purposes: ['analytics'] })
+  assert.equal(clickhouse.spec.for, 'analytics')
+  assert.equal(newPart({ scheme: 'postgres', purposes: ['application'] }, clickhouse).spec.for, undefined)
+  const system = { scheme: 's3', whole_url: true, purposes: ['analytics'] }
+  const as = (part, format) => withAddress(part, { ...part.address, params: { format } })
+  const csv = as(newPart(system), 'csv')
+  assert.deepEqual([csv.spec.for, as(csv, 'parquet').spec.for], [undefined, 'analytics'])
+  const [stored] = draftOf({ sources: [], targets: [{ url: 's3://lake' }] }, { targets: [system] }).targets
+  assert.deepEqual(plain(as(as(stored, 'csv'), '').spec), { url: 's3://lake' })
+})
+
+test('a column that the files lack stays editable', () => {
+  const table = { columns: [{ name: 'constructor', type: 'text' }] }
+  assert.deepEqual(plain(columnsOf({ key: ['id'], columns: { n: 'int' } }, table)), [
+    { name: 'constructor', declared: '', inferred: 'text' },
+    { name: 'id', declared: '' },
+    { name: 'n', declared: 'int' },
+  ])
+})
+
+test('problems with the content of files appear at their table', () => {
+  const draft = storedDraft({ url: 'file:///in' }, { url: 'kafka:///in' })
+  const stage = (path, code) => stageOf(placeIssue({ path, code }, draft).path)
+  assert.equal(stage('sources[0]', 'record-unfit'), 'tables')
+  assert.equal(stage('sources[0].key[0]'), 'tables')
+  assert.equal(stage('sources[0]', 'check-failed'), 'source')
+  assert.equal(stage('sources[1]', 'record-unfit'), 'source')
+})
+
+test('a plan folds only routine notes', () => {
+  const [routine, note] = [{ severity: 'note', routine: true }, { severity: 'note' }]
+  const [warning, error] = [{ severity: 'warning', routine: true }, { severity: 'error' }]
+  assert.deepEqual(sortFindings([routine, note, warning, error]), {
+    errors: [error],
+    warnings: [warning],
+    notes: [note],
+    routine: [routine],
+  })
 })
