@@ -23,13 +23,13 @@ var analyticArray = regexp.MustCompile(`^Array\(Nullable\((` +
 
 // typeOf returns the type of a new column. A key has the same type for all purposes.
 func (t *task) typeOf(src *record.Table, c *record.Column, inKey bool) (string, error) {
-	if typ := t.follower.Choices.TypeOf(src, c); typ != "" {
+	if typ := t.cfg.choices.TypeOf(src, c); typ != "" {
 		return parseChoice(typ, inKey)
 	}
-	if t.mode.analytics && !inKey {
-		return analyticTypeOf(c, t.serverVersion)
+	if t.cfg.mode.analytics && !inKey {
+		return analyticTypeOf(c, t.cfg.serverVersion)
 	}
-	return typeOf(c, inKey, t.serverVersion)
+	return typeOf(c, inKey, t.cfg.serverVersion)
 }
 
 func analyticTypeOf(c *record.Column, version int) (string, error) {
@@ -83,18 +83,18 @@ func (t *task) roundNumerics(tgt *target, s *shape, row record.Row) record.Row {
 // queryLosses returns a plan's remarks on queries of a column that gets the type typ.
 func (t *task) queryLosses(c *record.Column, typ string, inKey bool) (losses []string) {
 	to, advice := parseType(typ), ""
-	if better, _ := analyticTypeOf(c, t.serverVersion); !t.mode.analytics && !inKey && t.serverVersion >= tokens {
+	if better, _ := analyticTypeOf(c, t.cfg.serverVersion); !t.cfg.mode.analytics && !inKey && t.cfg.serverVersion >= tokens {
 		if b := parseType(better); b.kind != kindString && !b.overflows() {
 			advice = tables.UseAnalytics
 		}
 	}
-	if t.mode.analytics && !inKey && tables.IsNumeric(c) && to.scalar().kind == kindDecimal {
+	if t.cfg.mode.analytics && !inKey && tables.IsNumeric(c) && to.scalar().kind == kindDecimal {
 		losses = append(losses, tables.NumericLoss(to.scalar().scale))
 	}
 	if to.kind == kindDecimal && to.scale < numericScale {
 		losses = append(losses, "a quotient of decimals is cut to the dividend's fraction digits, so write toFloat64(a) / b")
 	}
-	if inKey && !t.mode.analytics && t.serverVersion >= tokens {
+	if inKey && !t.cfg.mode.analytics && t.cfg.serverVersion >= tokens {
 		losses = append(losses, "outer joins give 0 or empty text for null, unless they set join_use_nulls=1")
 	}
 	switch {

@@ -88,7 +88,7 @@ func (t *task) blueprintOf(ctx context.Context, tgt *target) (*blueprint, error)
 			b.key = append(b.key, b.column(string(name)))
 		}
 	}
-	if strings.HasSuffix(b.comments[t.version], arrangedComment) {
+	if strings.HasSuffix(b.comments[t.cfg.version], arrangedComment) {
 		b.readArrangement(rows[0][3])
 	}
 	b.designed = !t.isOwn(b) || b.partition == nil && rows[0][3] != ""
@@ -133,10 +133,10 @@ func (t *task) isOwn(b *blueprint) bool {
 			return false
 		}
 	}
-	if comment := b.comments[t.version]; strings.HasPrefix(comment, ownCommentPrefix) {
+	if comment := b.comments[t.cfg.version]; strings.HasPrefix(comment, ownCommentPrefix) {
 		return comment == b.ownComment()
 	}
-	return t.serverVersion < tokens || strings.Contains(b.settings+",", ownSetting+",")
+	return t.cfg.serverVersion < tokens || strings.Contains(b.settings+",", ownSetting+",")
 }
 
 // declaration has those parts of a CREATE TABLE statement that system.columns lacks.

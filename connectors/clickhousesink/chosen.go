@@ -62,11 +62,11 @@ func checkChoice(text string) error {
 
 // isOverridden reports whether the user has chosen the type of a column.
 func (t *task) isOverridden(src *record.Table, c *record.Column) bool {
-	return t.follower.Choices.TypeOf(src, c) != ""
+	return t.cfg.choices.TypeOf(src, c) != ""
 }
 
 func (t *task) isOwnType(typ string) bool {
-	return ownType.MatchString(typ) || t.mode.analytics && analyticArray.MatchString(typ)
+	return ownType.MatchString(typ) || t.cfg.mode.analytics && analyticArray.MatchString(typ)
 }
 
 // partitionFunctions has the server's function for each of the config's.
@@ -151,7 +151,7 @@ func (b *blueprint) readArrangement(partitionKey string) {
 
 // arrangementOf returns the user's arrangement for the columns that a blueprint has.
 func (t *task) arrangementOf(b *blueprint, src *record.Table) tables.Arrangement {
-	return t.follower.Choices.ArrangementOf(src, func(name string) bool { return b.column(name) != nil })
+	return t.cfg.choices.ArrangementOf(src, func(name string) bool { return b.column(name) != nil })
 }
 
 // Arrange implements follow.Arranger.
@@ -178,7 +178,7 @@ func (t *task) checkChoices(ctx context.Context, src *record.Table, columns []co
 	b := &blueprint{}
 	for i, c := range columns {
 		b.columns = append(b.columns, &plannedColumn{name: c.Name, typ: c.TargetType})
-		if !t.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || t.serverVersion < tokens {
+		if !t.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || t.cfg.serverVersion < tokens {
 			continue
 		}
 		if _, err := t.server.query(ctx, "SELECT toTypeName(defaultValueOfTypeName("+literal(c.TargetType)+"))"); err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
-	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
 )
@@ -39,29 +38,15 @@ func (c *column) nullableSQL() string {
 	return "toNullable(" + quote(c.name) + ") AS " + quote(c.name)
 }
 
-func (t *task) keepsCurrent() bool { return t.mode.analytics && !t.mode.insert }
-
-// currentRows returns a FROM clause for the rows that the source has now.
-func (t *task) currentRows(tgt *target) string {
-	switch from := t.liveRows(tgt); t.follower.Shape {
-	case tables.SoftDelete:
-		return from + " AND isNull(" + tables.DeletedAt + ")"
-	case tables.History:
-		return from + " AND " + tables.ValidTo + " = " + literal(timeText(endOfTime))
-	default:
-		return from
-	}
-}
-
 // firstQuery returns a plan's query for the current rows of a table.
 func (t *task) firstQuery(table string) string {
 	switch {
-	case t.mode.insert:
+	case t.cfg.mode.insert:
 		return ""
-	case t.keepsCurrent():
+	case t.cfg.keepsCurrent():
 		return "SELECT * FROM " + quote(table+currentSuffix) + " LIMIT 10"
 	}
-	return "SELECT * FROM " + t.currentRows(&target{name: table}) + " LIMIT 10"
+	return "SELECT * FROM " + t.cfg.currentRows(&target{name: table}) + " LIMIT 10"
 }
 
 // readCurrent returns the comment of a table's view, or "" if the name is free. ours is false if
@@ -86,7 +71,7 @@ func (t *task) checkCurrent(ctx context.Context, table string) (string, error) {
 
 // updateCurrent creates or replaces the view of a table, unless it fits the table's columns.
 func (t *task) updateCurrent(ctx context.Context, table string) error {
-	if !t.keepsCurrent() {
+	if !t.cfg.keepsCurrent() {
 		return nil
 	}
 	tgt := &target{name: table}
@@ -101,7 +86,7 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 			nullables = append(nullables, c.nullableSQL())
 		}
 	}
-	for _, c := range t.follower.Shape.Table(&record.Table{}).Columns {
+	for _, c := range t.cfg.following.Shape.Table(&record.Table{}).Columns {
 		if tgt.find(c.Name) < 0 {
 			return nil // the table is about to get its shape
 		}
@@ -118,7 +103,7 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 		comment, selected = currentComment, names
 		t.formerViews.gone = false
 	}
-	query := "SELECT " + strings.Join(selected, ", ") + " FROM " + t.currentRows(tgt)
+	query := "SELECT " + strings.Join(selected, ", ") + " FROM " + t.cfg.currentRows(tgt)
 	want := fmt.Sprintf("%s%016x", comment, xxhash.Sum64String(query+strings.Join(types, ",")))
 	if have == want {
 		return nil
@@ -132,7 +117,7 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 
 // dropCurrent drops the view of a table that loses its name.
 func (t *task) dropCurrent(ctx context.Context, table string) error {
-	if !t.keepsCurrent() {
+	if !t.cfg.keepsCurrent() {
 		return nil
 	}
 	if comment, ours, err := t.readCurrent(ctx, table); comment == "" || !ours {

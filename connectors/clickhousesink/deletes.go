@@ -24,7 +24,7 @@ func (t *task) readPlacing(ctx context.Context, tgt *target) error {
 		return nil
 	}
 	var read []string
-	if t.serverVersion >= firstTTL {
+	if t.cfg.serverVersion >= firstTTL {
 		rows, err := t.server.query(ctx, "SELECT engine_full"+fromTables(tgt.name))
 		if err != nil {
 			return fmt.Errorf("cannot read the TTL of %s: %w", tgt.name, err)
@@ -92,7 +92,7 @@ func (t *task) placeDelete(tgt *target, r *row, before record.Row) {
 // mayComplete reports whether a delete may be written as a partial row. Such a row loses against a
 // stored one of the same version, so no other kind of change may precede it in its message.
 func (t *task) mayComplete(tgt *target, r *row) bool {
-	if t.follower.Shape != tables.Mirror {
+	if t.cfg.following.Shape != tables.Mirror {
 		return false
 	}
 	p := t.pending[tgt.name]
@@ -104,6 +104,6 @@ func (t *task) mayComplete(tgt *target, r *row) bool {
 }
 
 func (t *task) isStorable(c *column, from *record.Column, d record.Datum) bool {
-	_, err := c.written(nil, t.options, from, d)
+	_, err := c.written(nil, t.cfg.options, from, d)
 	return d.Kind > record.KindNull && err == nil
 }

@@ -34,18 +34,8 @@ func (t *task) fit(ctx context.Context, tgt *target, src *record.Table) (*shape,
 	return s, nil
 }
 
-func (t *task) checkNames(src *record.Table) error {
-	for i := range src.Columns {
-		if name := src.Columns[i].Name; name == t.version || name == t.deleted {
-			return fmt.Errorf("the source also has a column %s: give the sink's own column another name (%s, %s)",
-				name, keyVersion, keyDeleted)
-		}
-	}
-	return nil
-}
-
 func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error {
-	if err := t.checkNames(src); err != nil {
+	if err := t.cfg.checkNames(src); err != nil {
 		return err
 	}
 	steps := t.plan(tgt, src)
@@ -71,7 +61,7 @@ func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error
 		if err == nil {
 			continue
 		}
-		if !t.policy.LeaveOut || passes(err) {
+		if !t.cfg.policy.LeaveOut || passes(err) {
 			return err
 		}
 		t.left.Out(tgt.name, s.Column.Name, err.Error())
@@ -80,7 +70,7 @@ func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error
 }
 
 func (t *task) plan(tgt *target, src *record.Table) tables.Steps[string] {
-	if t.mode.insert { // appended rows need no key, so the policy may leave its columns out
+	if t.cfg.mode.insert { // appended rows need no key, so the policy may leave its columns out
 		keyless := *src
 		keyless.Key, src = nil, &keyless
 	}
@@ -98,7 +88,7 @@ func (t *task) plan(tgt *target, src *record.Table) tables.Steps[string] {
 			}
 			return tables.Fits, "" // the sink checks each value
 		},
-	}, t.policy)
+	}, t.cfg.policy)
 }
 
 // defaultOf returns the expression for the value that older rows have got in an added column, or "".
@@ -111,7 +101,7 @@ func (t *task) defaultOf(c *record.Column, typ string) (string, error) {
 		return arrayDefault(c, typ)
 	case !tables.FilledWithZeroDate(c) || !strings.Contains(typ, "Date"):
 		return literal(c.Default), nil
-	case !t.options.zeroNull:
+	case !t.cfg.options.zeroNull:
 		return "", errZeroDate
 	}
 	return "", nil
@@ -131,7 +121,7 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 		typ += " DEFAULT " + value
 	}
 	verb := "ADD COLUMN IF NOT EXISTS"
-	if t.serverVersion < 1901 {
+	if t.cfg.serverVersion < 1901 {
 		verb = "ADD COLUMN"
 	}
 	err := t.alter(ctx, tgt, verb, c.Name, typ+comment)
@@ -216,19 +206,19 @@ func (t *task) checkValues(tgt *target, s *shape, row record.Row) (*column, erro
 
 // inKey reports whether a column gets a part of the key by which rows replace each other.
 func (t *task) inKey(tgt *target, s *shape, c *column) bool {
-	return !t.mode.insert && slices.Contains(s.key, s.at[tgt.find(c.name)])
+	return !t.cfg.mode.insert && slices.Contains(s.key, s.at[tgt.find(c.name)])
 }
 
 // widerFor returns the type that a column needs for a value that has failed with lost, or "" if it must stay.
 func (t *task) widerFor(to *column, lost error) (wide string) {
 	switch p := to.precision; {
-	case !t.policy.Evolve || to.fixed:
+	case !t.cfg.policy.Evolve || to.fixed:
 		return ""
 	case errors.Is(lost, tables.ErrOtherKind):
 		wide = "String"
 	case p.Form == tables.Float32:
 		wide = "Float64"
-	case (p.Form == tables.Day || p.Form == tables.Moment && p.Digits < 6) && t.serverVersion >= 2003:
+	case (p.Form == tables.Day || p.Form == tables.Moment && p.Digits < 6) && t.cfg.serverVersion >= 2003:
 		wide = dateTime64(6, to.text)
 	default:
 		return ""

@@ -21,18 +21,6 @@ var (
 	_ follow.Mover             = (*task)(nil)
 )
 
-func (t *task) newFollower() *follow.Follower {
-	o := follow.Options{Format: t.mode.format, Evolves: t.policy.Evolve, FillsItself: true, EndOfTime: endOfTime}
-	if t.mode.insert || !t.mode.deletes {
-		o.Keeps = "the sink has " + keyMode + "=insert or " + keyDeletes + "=false"
-	}
-	for _, table := range t.byTopic {
-		o.Fixed = append(o.Fixed, table)
-	}
-	o.Rounder = t.rounder
-	return follow.New(t.tc, t, o)
-}
-
 // FollowTable implements connectors.TableFollower.
 func (t *task) FollowTable(
 	ctx context.Context, e connectors.TableEvent, sample *record.Record,
@@ -50,7 +38,7 @@ func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *reco
 	if err != nil {
 		return "", nil, err
 	}
-	if !t.mode.insert {
+	if !t.cfg.mode.insert {
 		if c = t.keys.Event(sample, c); !c.Table.HasKey() {
 			return "", nil, follow.ErrNoKey
 		}
@@ -115,7 +103,7 @@ func (t *task) RenameColumn(ctx context.Context, table, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if at := tgt.find(from); at < 0 || t.serverVersion >= 2004 && !tgt.columns[at].fixed {
+	if at := tgt.find(from); at < 0 || t.cfg.serverVersion >= 2004 && !tgt.columns[at].fixed {
 		return t.run(ctx, "ALTER TABLE "+quote(table)+" RENAME COLUMN "+quote(from)+" TO "+quote(to))
 	}
 	b, err := t.blueprintOf(ctx, tgt)
@@ -171,8 +159,8 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 			names = append(names, quote(c.name))
 		}
 	}
-	from := t.staleRows(tgt, rows)
-	switch t.follower.Shape {
+	from := t.cfg.staleRows(tgt, rows)
+	switch t.cfg.following.Shape {
 	case tables.SoftDelete:
 		return t.retire(ctx, tgt, from, tables.DeletedAt, rows.TimeUS)
 	case tables.History:
@@ -181,8 +169,8 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 		}
 	case tables.Mirror:
 	}
-	values := append(slices.Clone(names), quote(t.version)+" + 1", "1")
-	return t.insertFrom(ctx, table, append(names, quote(t.version), quote(t.deleted)), values, tgt, from)
+	values := append(slices.Clone(names), quote(t.cfg.version)+" + 1", "1")
+	return t.insertFrom(ctx, table, append(names, quote(t.cfg.version), quote(t.cfg.deleted)), values, tgt, from)
 }
 
 // insertFrom inserts the rows of a FROM clause on the table src. The clause ends in a condition.
@@ -193,7 +181,7 @@ func (t *task) insertFrom(ctx context.Context, table string, names, values []str
 	}
 	q := "INSERT INTO " + quote(table) + " (" + strings.Join(names, ", ") + ") SELECT " + strings.Join(values, ", ") +
 		" FROM " + from + guard
-	if t.serverVersion >= tokens { // otherwise the server drops the rows if it has had them before a Clear
+	if t.cfg.serverVersion >= tokens { // otherwise the server drops the rows if it has had them before a Clear
 		if guard == sequential {
 			q += ","
 		} else {

@@ -28,7 +28,7 @@ func isFormerView(comment string) bool {
 // check reports the former views, and creates the missing ones.
 func (f *formerViews) check(ctx context.Context, t *task, now bool) error {
 	isDue := now || time.Since(f.checked) >= formerViewsEvery
-	if f.gone || !t.keepsCurrent() || !isDue {
+	if f.gone || !t.cfg.keepsCurrent() || !isDue {
 		return nil
 	}
 	f.checked = time.Now()

@@ -104,7 +104,7 @@ func (b *bench) expectFindings(want ...connectors.Code) {
 // A user's view, index, comment and setting survive each kind of rebuild, and Clear.
 func TestRebuildKeepsIdentity(t *testing.T) {
 	bothServers(t, func(t *testing.T, b *bench) {
-		ctx, current := t.Context(), b.serverVersion >= tokens
+		ctx, current := t.Context(), b.cfg.serverVersion >= tokens
 		b.add(shop("t", "id int", "val int", "x int"), 1, 10, 0)
 		b.addView()
 		if current {
@@ -206,7 +206,7 @@ func TestMoveRows(t *testing.T) {
 
 		b.add(src, 1<<40, 1)
 		code, _ := connectors.CodeOf(b.MoveRows(ctx, "t", "next"))
-		if code != connectors.CodeTableUnsuitable && b.serverVersion >= tokens {
+		if code != connectors.CodeTableUnsuitable && b.cfg.serverVersion >= tokens {
 			t.Errorf("a key that does not fit gives the code %q", code)
 		}
 	})

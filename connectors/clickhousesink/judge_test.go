@@ -181,7 +181,7 @@ func TestZeroDateAsDefault(t *testing.T) {
 		own := *e.Table
 		own.Columns = append(slices.Clip(own.Columns), added)
 		e.Table, e.After = &own, append(e.After, text("2024-06-01"))
-		if typ, _ := typeOf(&added, false, s.serverVersion); !strings.Contains(typ, "Date") {
+		if typ, _ := typeOf(&added, false, s.cfg.serverVersion); !strings.Contains(typ, "Date") {
 			return // old servers get dates as text
 		}
 		if err := put(t, s, 0, 1, e); !errors.Is(err, errZeroDate) {

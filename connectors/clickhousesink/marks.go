@@ -31,13 +31,13 @@ func (t *task) isMark() string { return "connector=" + literal(t.tc.Connector) +
 
 // ReadMark implements follow.Marker.
 func (t *task) ReadMark(ctx context.Context) (int64, error) {
-	rows, err := t.readAll(ctx, t.versions, "SELECT toString(max(base)) FROM "+quote(t.versions)+" WHERE "+t.isMark(), 1)
+	rows, err := t.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+t.isMark(), 1)
 	const unknownTable = 60
 	switch {
 	case hasCode(err, unknownTable), err == nil && len(rows) == 0:
 		return 0, nil
 	case err != nil:
-		return 0, fmt.Errorf("cannot read table %s: %w", t.versions, err)
+		return 0, fmt.Errorf("cannot read table %s: %w", t.versionsName, err)
 	}
 	return strconv.ParseInt(rows[0][0], 10, 64)
 }
@@ -50,16 +50,16 @@ func (t *task) WriteMark(ctx context.Context, mark int64) error {
 		}
 	}
 	_, err := t.server.query(ctx, fmt.Sprintf("INSERT INTO %s (connector,topic,kpartition,void,epoch,base) "+
-		"VALUES (%s,'',-1,0,%d,%d)", quote(t.versions), literal(t.tc.Connector), t.tc.Epoch, mark))
+		"VALUES (%s,'',-1,0,%d,%d)", quote(t.versionsName), literal(t.tc.Connector), t.tc.Epoch, mark))
 	if err != nil {
-		return fmt.Errorf("cannot write to table %s: %w", t.versions, err)
+		return fmt.Errorf("cannot write to table %s: %w", t.versionsName, err)
 	}
 	if mark%marksKept != 0 {
 		return nil
 	}
-	trim := fmt.Sprintf("ALTER TABLE %s DELETE WHERE %s AND base<%d", quote(t.versions), t.isMark(), mark)
+	trim := fmt.Sprintf("ALTER TABLE %s DELETE WHERE %s AND base<%d", quote(t.versionsName), t.isMark(), mark)
 	if _, err := t.server.query(ctx, trim); err != nil {
-		t.tc.Logger.Warn("cannot delete old marks; the sink tries again later", "table", t.versions, "err", err)
+		t.tc.Logger.Warn("cannot delete old marks; the sink tries again later", "table", t.versionsName, "err", err)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (t *task) WriteMark(ctx context.Context, mark int64) error {
 // delete only adds a version. With a TTL, replicas or another engine, it is enough that it exists.
 func (t *task) ReadTableMarks(ctx context.Context, _ []string) (map[string]int64, error) {
 	q := "SELECT name FROM system.tables WHERE database=currentDatabase()"
-	if t.serverVersion >= tokens { // older servers may lack total_rows
+	if t.cfg.serverVersion >= tokens { // older servers may lack total_rows
 		q += " AND (ifNull(total_rows, 1)>0 OR engine!='ReplacingMergeTree' OR engine_full LIKE '% TTL %')"
 	}
 	rows, err := t.server.query(ctx, q)

@@ -22,7 +22,7 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 	if err != nil {
 		return err
 	}
-	rows := t.liveRows(tgt)
+	rows := t.cfg.liveRows(tgt)
 	if !b.replaces() {
 		rows, b.key, b.order = quote(from)+" WHERE 1", nil, nil
 	}
@@ -30,7 +30,8 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 		rows += " AND " + quote(shard.Column) + " = " + literal(shard.Value)
 	}
 	if b.designed {
-		if b.settings = ""; t.serverVersion >= tokens {
+		b.settings = ""
+		if t.cfg.serverVersion >= tokens {
 			b.settings = " SETTINGS " + ownSetting + ", " + nullableKey
 		}
 	}
@@ -58,7 +59,7 @@ func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	maps.DeleteFunc(b.comments, func(column, text string) bool { return column == t.version || text == typeComment })
+	maps.DeleteFunc(b.comments, func(column, text string) bool { return column == t.cfg.version || text == typeComment })
 	views, err := t.viewsOf(ctx, table)
 	return b.designed || len(b.indexes)+len(b.comments)+len(views) > 0 || !defaultSettings.MatchString(b.settings), err
 }
@@ -81,7 +82,7 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 			continue
 		}
 		value, err := t.movedValue(ctx, src, c, &dst.columns[at])
-		if i == src.version && t.event != nil && !t.mode.insert {
+		if i == src.version && t.event != nil && !t.cfg.mode.insert {
 			p := t.partitionOf(connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
 			err = t.base(ctx)
 			value = strconv.FormatUint(p.version(t.event.Offset), 10)
@@ -91,7 +92,7 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 		}
 		names, values = append(names, quote(dst.columns[at].name)), append(values, value)
 	}
-	return t.insertFrom(ctx, to, names, values, src, t.liveRows(src))
+	return t.insertFrom(ctx, to, names, values, src, t.cfg.liveRows(src))
 }
 
 // movedValue returns the expression for a column of another type. It fails if a value does not fit,
@@ -105,10 +106,10 @@ func (t *task) movedValue(ctx context.Context, src *target, from, to *column) (s
 		value = t.conversion(value, from.text, to.text)
 	}
 	unfit := "isNull(" + value + ")"
-	if to.typ.nullable || t.options.nullDefault {
+	if to.typ.nullable || t.cfg.options.nullDefault {
 		unfit += " AND isNotNull(" + quote(from.name) + ")"
 	}
-	rows, err := t.readAll(ctx, src.name, "SELECT '' FROM "+t.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
+	rows, err := t.readAll(ctx, src.name, "SELECT '' FROM "+t.cfg.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
 	if len(rows) > 0 || cannotConvert(err) {
 		return "", unsuitable(fmt.Errorf("values of column %s in table %s do not fit type %s: give the column type %s",
 			from.name, src.name, to.text, from.text))

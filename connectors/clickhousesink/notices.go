@@ -146,7 +146,7 @@ func (t *task) watchViews(ctx context.Context, table, stuck string, rename func(
 
 // storesViews reports whether the config requires access to the notes.
 func (t *task) storesViews() bool {
-	return t.tc.Notes != nil && (t.follower.Rename || t.follower.Retype)
+	return t.tc.Notes != nil && (t.cfg.following.Rename || t.cfg.following.Retype)
 }
 
 // loadViews continues to watch the views that earlier tasks have noted. Without access to the

@@ -62,7 +62,7 @@ func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilt
 		var tuples []string
 		keys := map[string]int{}
 		for _, r := range rows {
-			key, tuple, err := r.key(tgt, t.options)
+			key, tuple, err := r.key(tgt, t.cfg.options)
 			if err != nil {
 				guilty = append(guilty, &connectors.RecordError{
 					Index: r.index,
@@ -180,7 +180,9 @@ func (c *column) read(text string) (record.Datum, error) {
 }
 
 // complete gives rows the values that they lack. It returns the last of each key, unless the table has something newer, and blame for those whose row is not there.
-func (t *task) complete(ctx context.Context, tgt *target, rows []row, of []int, keys map[string]int, tuples []string) (whole []row, guilty []error, err error) {
+func (t *task) complete(
+	ctx context.Context, tgt *target, rows []row, of []int, keys map[string]int, tuples []string,
+) (whole []row, guilty []error, err error) {
 	var missing []int
 	for to := range tgt.columns {
 		if slices.ContainsFunc(rows, func(r row) bool { return r.shape.at[to] >= 0 && r.data[r.shape.at[to]].Kind == record.KindAbsent }) {
@@ -223,19 +225,6 @@ func (t *task) complete(ctx context.Context, tgt *target, rows []row, of []int, 
 	return whole, guilty, nil
 }
 
-// storedValues returns the expressions for columns of a stored row, in the form that fill takes.
-func (t *task) storedValues(tgt *target, columns []int) []string {
-	read := []string{"toString(" + quote(t.version) + ")", "'0'"}
-	if tgt.deleted >= 0 {
-		read[1] = "toString(" + quote(t.deleted) + ")"
-	}
-	for _, to := range columns {
-		c := &tgt.columns[to]
-		read = append(read, "toString(isNull("+quote(c.name)+"))", "ifNull("+c.shown()+",'')")
-	}
-	return read
-}
-
 // newest reads columns of the newest version of keys, in the form that fill takes.
 func (t *task) newest(
 	ctx context.Context, tgt *target, identity, columns []int, tuples []string,
@@ -246,11 +235,11 @@ func (t *task) newest(
 		read = append(read, tgt.columns[to].shown())
 	}
 	version := quote(tgt.columns[tgt.version].name)
-	read, order := append(read, t.storedValues(tgt, columns)...), version+" DESC"
+	read, order := append(read, t.cfg.storedValues(tgt, columns)...), version+" DESC"
 	if len(tgt.arranged) > 0 {
 		// A row that has moved has the version of its delete. A crash can leave one without the other,
 		// so the change of the newest version is written again.
-		read[len(names)], order = "toString("+version+" - 1)", order+", "+quote(t.deleted)
+		read[len(names)], order = "toString("+version+" - 1)", order+", "+quote(t.cfg.deleted)
 	}
 	q := fmt.Sprintf(
 		"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s LIMIT 1 BY %[3]s", strings.Join(read, ","),
@@ -267,7 +256,7 @@ func (t *task) newest(
 			c := &tgt.columns[to]
 			v, err := c.read(a[i])
 			if err == nil {
-				key, err = c.written(key, t.options, &record.Column{}, v)
+				key, err = c.written(key, t.cfg.options, &record.Column{}, v)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("cannot read stored rows of %s: column %s: %w", tgt.name, c.name, err)

@@ -78,7 +78,7 @@ func (t *task) checkKey(tgt *target, src *record.Table, partialOldRows bool) err
 	for to, c := range tgt.columns {
 		switch at := s.at[to]; {
 		case !c.sorting || slices.Contains(src.Key, at):
-		case at < 0 && t.mode.deletes:
+		case at < 0 && t.cfg.mode.deletes:
 			return unsuitable(fmt.Errorf("ORDER BY of table %s has column %q, which the source's deletes lack: "+
 				"create the table again without that column in ORDER BY", tgt.name, c.name))
 		case at >= 0 && partialOldRows:
@@ -110,11 +110,11 @@ func (t *task) planTarget(
 		if err != nil {
 			return err
 		}
-		converts = t.follower.Retype && t.mayAdopt(b, hasRows)
+		converts = t.cfg.following.Retype && t.mayAdopt(b, hasRows)
 	}
 	steps := t.plan(tgt, src)
 	for i, s := range steps {
-		p.Columns = append(p.Columns, t.planColumn(tgt, src, s, !t.mode.insert && slices.Contains(src.Key, i), converts))
+		p.Columns = append(p.Columns, t.planColumn(tgt, src, s, !t.cfg.mode.insert && slices.Contains(src.Key, i), converts))
 	}
 	if !b.designed {
 		if err := t.checkChoices(ctx, src, p.Columns); err != nil {
@@ -124,19 +124,19 @@ func (t *task) planTarget(
 		p.Findings = append(p.Findings, *kept)
 	}
 	switch {
-	case !t.mode.insert && !src.HasKey():
+	case !t.cfg.mode.insert && !src.HasKey():
 		return follow.ErrNoKey
-	case !p.Exists && !t.policy.Create:
+	case !p.Exists && !t.cfg.policy.Create:
 		return follow.ErrNoTable
 	}
 	_, err = t.target(ctx, p.Name, src, false)
-	if err == nil && p.Exists && !converts && !t.mode.insert {
+	if err == nil && p.Exists && !converts && !t.cfg.mode.insert {
 		err = cmp.Or(t.checkEngine(b), t.checkKey(tgt, src, partialOldRows))
 	}
-	if err == nil && t.keepsCurrent() {
+	if err == nil && t.cfg.keepsCurrent() {
 		_, err = t.checkCurrent(ctx, p.Name)
 	}
-	return cmp.Or(err, t.checkNames(src), steps.Err())
+	return cmp.Or(err, t.cfg.checkNames(src), steps.Err())
 }
 
 // planColumn returns the type that a column has after the load. converts says that the sink gives
@@ -163,7 +163,7 @@ func (t *task) planColumn(
 	}
 	losses := []string{t.lossOf(c.TargetType, inKey)}
 	if s.Column.Nullable && !inKey && c.TargetType != "" && c.TargetType != nullable(c.TargetType) {
-		if losses = append(losses, "null is an error"); t.options.nullDefault {
+		if losses = append(losses, "null is an error"); t.cfg.options.nullDefault {
 			losses[1] = "null becomes the type's default"
 		}
 	}
@@ -177,10 +177,10 @@ func (t *task) checkEngine(b *blueprint) error {
 	switch {
 	case strings.HasSuffix(b.engine, "MergeTree") && !b.replaces():
 		return unsuitable(fmt.Errorf("table %s has the engine %s, which keeps all versions of a row: create it again "+
-			"with ReplacingMergeTree(%s)", b.tgt.name, b.engine, t.version))
-	case b.tgt.deleted < 0 && t.mode.deletes:
+			"with ReplacingMergeTree(%s)", b.tgt.name, b.engine, t.cfg.version))
+	case b.tgt.deleted < 0 && t.cfg.mode.deletes:
 		return unsuitable(fmt.Errorf("table %s lacks the column that marks deletes: run ALTER TABLE %s ADD COLUMN %s UInt8",
-			b.tgt.name, quote(b.tgt.name), quote(t.deleted)))
+			b.tgt.name, quote(b.tgt.name), quote(t.cfg.deleted)))
 	}
 	return nil
 }
@@ -198,12 +198,12 @@ func (t *task) IsForeign(ctx context.Context, table string) (bool, error) {
 // stored base and the present time in µs; a day allows for clocks that differ.
 func (t *task) isForeign(ctx context.Context, tgt *target) (bool, error) {
 	q := "SELECT '' FROM " + quote(tgt.name)
-	first, err := t.server.query(ctx, "SELECT toString(base) FROM "+quote(t.versions)+" ORDER BY base LIMIT 1")
+	first, err := t.server.query(ctx, "SELECT toString(base) FROM "+quote(t.versionsName)+" ORDER BY base LIMIT 1")
 	if err != nil && !hasCode(err, 60) {
 		return false, err
 	}
 	if tgt.version >= 0 && len(first) > 0 {
-		q += fmt.Sprintf(" WHERE %s < %s OR %[1]s > %[3]d", quote(t.version), first[0][0],
+		q += fmt.Sprintf(" WHERE %s < %s OR %[1]s > %[3]d", quote(t.cfg.version), first[0][0],
 			time.Now().Add(24*time.Hour).UnixMicro())
 	}
 	rows, err := t.server.query(ctx, q+" LIMIT 1")
@@ -214,14 +214,14 @@ func (t *task) isForeign(ctx context.Context, tgt *target) (bool, error) {
 func (t *task) lossOf(typ string, inKey bool) string {
 	outside := "dates before 1900 or after 2299 are errors"
 	switch to := parseType(typ); {
-	case !t.options.farTimes:
+	case !t.cfg.options.farTimes:
 	case to.scalar().kind == kindDateTime64 && to.scalar().scale <= 6:
 		outside = "dates outside the years 1 to 9999 are errors"
-	case to.kind == kindDate && to.signed && !inKey && t.policy.Evolve:
+	case to.kind == kindDate && to.signed && !inKey && t.cfg.policy.Evolve:
 		outside = "a date before 1900 or after 2299 makes the column DateTime64"
 	}
 	switch {
-	case strings.Contains(typ, "Nullable(Date") && t.options.zeroNull:
+	case strings.Contains(typ, "Nullable(Date") && t.cfg.options.zeroNull:
 		return "zero dates become null; " + outside
 	case strings.Contains(typ, "Date"):
 		return "zero dates are errors; " + outside

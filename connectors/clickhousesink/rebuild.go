@@ -18,7 +18,7 @@ import (
 // mayAdopt reports whether a new connector may convert an existing table. On old servers, a user's
 // table can look exactly like the sink's. It is then told by being empty.
 func (t *task) mayAdopt(b *blueprint, hasRows bool) bool {
-	return !b.designed && (hasRows || t.serverVersion >= tokens)
+	return !b.designed && (hasRows || t.cfg.serverVersion >= tokens)
 }
 
 // Convert implements follow.Target.
@@ -39,7 +39,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 		return false, t.keepDesign(b, change)
 	}
 	oldKey, oldLayout := b.key, b.layoutSQL()
-	if change.Rekey && !t.mode.insert {
+	if change.Rekey && !t.cfg.mode.insert {
 		if lost, err = t.rekey(b, change.Table); err != nil {
 			return false, err
 		}
@@ -79,10 +79,10 @@ func (t *task) keepsType(typ string, src *record.Table, from *record.Column) boo
 	if t.isOverridden(src, from) {
 		return false
 	}
-	if from.Family == record.FamilyDate && t.options.farTimes && parseType(typ).kind == kindDateTime64 {
+	if from.Family == record.FamilyDate && t.cfg.options.farTimes && parseType(typ).kind == kindDateTime64 {
 		return true
 	}
-	return isChosen(typ) && !(t.mode.analytics && (tables.ArrayItem(from) != nil || from.Type == "money"))
+	return isChosen(typ) && !(t.cfg.mode.analytics && (tables.ArrayItem(from) != nil || from.Type == "money"))
 }
 
 // keepDesign is Convert for a user's table. Its types stay, and the sink checks each value.
@@ -99,7 +99,7 @@ func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
 		if c == nil || err != nil || isChosen(c.typ) || parseType(c.typ).kind == parseType(want).kind {
 			continue
 		}
-		if _, widens := wider(c.typ, want); widens && !slices.Contains(b.key, c) && t.policy.Evolve {
+		if _, widens := wider(c.typ, want); widens && !slices.Contains(b.key, c) && t.cfg.policy.Evolve {
 			continue
 		}
 		lasts := "SELECT '' FROM system.columns WHERE database=currentDatabase() AND table=" + literal(table) +
@@ -111,7 +111,7 @@ func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
 			Fix: "give the column a suitable type, such as " + want,
 		})
 	}
-	if change.Rekey && !t.mode.insert {
+	if change.Rekey && !t.cfg.mode.insert {
 		return t.checkKey(b.tgt, change.Table, false)
 	}
 	return nil
@@ -155,7 +155,7 @@ func (t *task) retype(
 	inKey := slices.Contains(b.key, c)
 	want, err := t.typeOf(src, from, inKey)
 	// Older servers refuse to alter an indexed column.
-	alters := !inKey && !slices.Contains(b.order, c) && t.policy.Evolve && len(b.indexesOn(c.name)) == 0
+	alters := !inKey && !slices.Contains(b.order, c) && t.cfg.policy.Evolve && len(b.indexesOn(c.name)) == 0
 	if wide, _ := wider(c.typ, want); err != nil || want == c.typ || wide == want && alters {
 		return false, err // an ALTER widens it
 	}
@@ -164,7 +164,7 @@ func (t *task) retype(
 	// The length makes the server convert each value.
 	rows, err := t.readAll(ctx, b.tgt.name, fmt.Sprintf(
 		"SELECT toString(countIf(isNotNull(%s) AND isNull(%s))), toString(sum(length(toString(%[2]s)))) FROM %s",
-		old, c.value, t.liveRows(b.tgt),
+		old, c.value, t.cfg.liveRows(b.tgt),
 	), 2)
 	if cannotConvert(err) {
 		c.value = ""
@@ -190,9 +190,9 @@ func (t *task) conversion(value, from, to string) string {
 	switch text := "toString(" + value + ")"; {
 	case want.kind == kindString:
 		return text
-	case want.kind == kindArray && have.kind == kindArray && t.serverVersion >= tokens:
+	case want.kind == kindArray && have.kind == kindArray && t.cfg.serverVersion >= tokens:
 		return "accurateCast(" + value + ", " + literal(to) + ")"
-	case t.serverVersion >= 2101:
+	case t.cfg.serverVersion >= 2101:
 		return "accurateCastOrNull(" + text + ", " + literal(plain) + ")"
 	case want.kind == kindInt || want.kind == kindFloat:
 		return "to" + plain + "OrNull(" + text + ")"
@@ -200,17 +200,9 @@ func (t *task) conversion(value, from, to string) string {
 	return "CAST(" + value + " AS " + nullable(plain) + ")"
 }
 
-// liveRows returns a FROM clause that ends in a condition.
-func (t *task) liveRows(tgt *target) string {
-	if t.mode.insert || tgt.deleted < 0 {
-		return quote(tgt.name) + " FINAL WHERE 1"
-	}
-	return quote(tgt.name) + " FINAL WHERE NOT " + quote(t.deleted)
-}
-
 // rebuild replaces one of the sink's own tables. It leaves out rows without a value for the key.
 func (t *task) rebuild(ctx context.Context, b *blueprint) error {
-	table, from := b.tgt.name, []string{t.liveRows(b.tgt)}
+	table, from := b.tgt.name, []string{t.cfg.liveRows(b.tgt)}
 	for _, c := range b.key {
 		if c.value == "" {
 			from = append(from, "0")

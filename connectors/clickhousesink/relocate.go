@@ -24,7 +24,8 @@ import (
 // they are Nullable. The sink then treats them like the columns of a partition.
 func (t *task) markArranged(ctx context.Context, tgt *target) error {
 	added := func(c column) bool { return c.sorting && c.typ.nullable }
-	if tgt.arranged = nil; t.serverVersion < tokens || !slices.ContainsFunc(tgt.columns, added) {
+	tgt.arranged = nil
+	if t.cfg.serverVersion < tokens || !slices.ContainsFunc(tgt.columns, added) {
 		return nil
 	}
 	rows, err := t.server.query(ctx, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+
@@ -50,7 +51,7 @@ func (t *task) positionOf(tgt *target, r *row) (string, error) {
 			from, d = &r.shape.src.Columns[at], r.data[at]
 		}
 		var err error
-		if position, err = tgt.columns[to].written(position, t.options, from, d); err != nil {
+		if position, err = tgt.columns[to].written(position, t.cfg.options, from, d); err != nil {
 			return "", err
 		}
 	}
@@ -69,11 +70,11 @@ type liveRow struct {
 func (t *task) relocate(ctx context.Context, tgt *target, rows []row) ([]row, error) {
 	// A first load finds no stored rows, and a mirror's reload ends with the removal of older ones.
 	loads := slices.ContainsFunc(t.follower.StatesOf(tgt.name), func(s *follow.State) bool {
-		return s.Loading() && s.Begun.Keeps == "" && (s.Begun.Stamp == 0 || t.follower.Shape == tables.Mirror)
+		return s.Loading() && s.Begun.Keeps == "" && (s.Begun.Stamp == 0 || t.cfg.following.Shape == tables.Mirror)
 	})
 	keys, tuples := make([]string, len(rows)), map[string]string{}
 	for i := range rows {
-		key, tuple, err := rows[i].key(tgt, t.options)
+		key, tuple, err := rows[i].key(tgt, t.cfg.options)
 		if keys[i] = key; err == nil && !(loads && rows[i].read) {
 			tuples[key] = tuple
 		}
@@ -137,13 +138,13 @@ func (t *task) readLive(ctx context.Context, tgt *target, tuples []string) (map[
 		return nil, err
 	}
 	// FINAL would not use the index on the key. A delete and a row of one version count as the row.
-	selected, live := t.storedValues(tgt, columns), map[string][]liveRow{}
+	selected, live := t.cfg.storedValues(tgt, columns), map[string][]liveRow{}
 	for n := together; len(tuples) > 0; {
 		n = min(n, len(tuples))
 		answer, err := t.readAll(ctx, tgt.name, fmt.Sprintf(
 			"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s DESC, %s LIMIT 1 BY %s",
 			strings.Join(selected, ","), quote(tgt.name), strings.Join(key, ","), strings.Join(tuples[:n], ","),
-			quote(t.version), quote(t.deleted), strings.Join(order, ","),
+			quote(t.cfg.version), quote(t.cfg.deleted), strings.Join(order, ","),
 		), len(selected))
 		if errors.Is(err, errLarge) && n > 1 {
 			n /= 2
@@ -177,7 +178,7 @@ func (t *task) addLive(tgt *target, live map[string][]liveRow, s *shape, columns
 	if r.position, err = t.positionOf(tgt, &r.row); err != nil {
 		return err
 	}
-	key, _, err := r.key(tgt, t.options)
+	key, _, err := r.key(tgt, t.cfg.options)
 	live[key] = append(live[key], r)
 	return err
 }

@@ -64,7 +64,7 @@ func (s shapedRows) Equal(stored, r row) bool {
 // writeShaped is write for the shapes that keep past rows. It writes those first. So a record whose key has a stored
 // version at least as new is complete, and is skipped when it comes again.
 func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
-	shape, keys := t.follower.Shape, make([]string, len(rows))
+	shape, keys := t.cfg.following.Shape, make([]string, len(rows))
 	for _, c := range shape.Table(&record.Table{}).Columns {
 		if at := tgt.find(c.Name); at < 0 || tgt.columns[at].generated {
 			return nil, tables.Errorf(tgt.name, "table %s lacks column %s: set schema.evolution=evolve", tgt.name, c.Name)
@@ -78,7 +78,7 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 	tuples := map[string]string{}
 	for i := range rows {
 		var tuple string
-		if keys[i], tuple, err = rows[i].key(tgt, t.options); err != nil {
+		if keys[i], tuple, err = rows[i].key(tgt, t.cfg.options); err != nil {
 			//nolint:nilerr // The first result holds the errors of records.
 			return []error{&connectors.RecordError{Index: rows[i].index, Err: err}}, nil
 		}
@@ -96,7 +96,7 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 			continue
 		}
 		c := follow.Change[string, row]{Key: keys[i], Row: r, Deleted: r.deleted, TimeUS: r.timeUS, Offset: r.offset}
-		retired, write := tgt.versions.Apply(shape, shapedRows{tgt, t.options}, current, &c)
+		retired, write := tgt.versions.Apply(shape, shapedRows{tgt, t.cfg.options}, current, &c)
 		if retired != nil { // nth gives its insert another deduplication token
 			r.shape, r.data, r.deleted, r.nth = retired.shape, retired.data, false, ^r.nth
 			past = append(past, r)

@@ -58,7 +58,7 @@ func (t *task) updateShard(
 	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
 		return err
 	}
-	if t.serverVersion < syncMutations {
+	if t.cfg.serverVersion < syncMutations {
 		value = "materialize(" + value + ")" // these servers fail on a nullable constant
 	}
 	return t.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
@@ -67,7 +67,7 @@ func (t *task) updateShard(
 // mutate runs a mutation, and waits for its end.
 func (t *task) mutate(ctx context.Context, table, change string) error {
 	statement := "ALTER TABLE " + quote(table) + " " + change
-	if t.serverVersion >= syncMutations {
+	if t.cfg.serverVersion >= syncMutations {
 		return t.run(ctx, statement+" SETTINGS mutations_sync = 2")
 	}
 	if err := t.run(ctx, statement); err != nil {

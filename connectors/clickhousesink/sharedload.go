@@ -56,6 +56,13 @@ type sharedLoad struct {
 	read    time.Time
 }
 
+func newSharedLoad(s server, cfg *taskConfig, connector string) sharedLoad {
+	if c, ok := s.(*client); ok && cfg.serverVersion >= tokens && !cfg.mode.insert {
+		return sharedLoad{client: c, table: scratchPrefix("load", connector)}
+	}
+	return sharedLoad{}
+}
+
 // encodedBlock is the result of a helper.
 type encodedBlock struct {
 	// From is the offset of its first record, and Base the version of offset 0.
@@ -275,7 +282,7 @@ func (t *task) encodeBlock(
 	ctx context.Context, tp connectors.TopicPartition, records []record.Record,
 ) (*encodedBlock, error) {
 	defer t.reset()
-	t.counts = follow.Counts{}
+	*t.counts = follow.Counts{}
 	from := t.partitionOf(tp, records[0].Offset)
 	if err := t.base(ctx); err != nil {
 		return nil, err
@@ -313,6 +320,6 @@ func (t *task) encodeBlock(
 			Native: appendBlock(nil, names, columns, len(rows)),
 		})
 	}
-	b.Counts = t.counts
+	b.Counts = *t.counts
 	return b, nil
 }

@@ -7,27 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
-	"github.com/millrace/millrace/connectors/internal/tables"
 )
-
-// staleRows returns the FROM clause of the stale rows that the shape has not retired yet.
-func (t *task) staleRows(tgt *target, rows follow.Stale) string {
-	from := t.liveRows(tgt)
-	if rows.Stamp > 0 {
-		from += fmt.Sprintf(" AND ifNull(%s, 0) < %d", follow.StampColumn, rows.Stamp)
-	}
-	if rows.Column != "" {
-		from += " AND " + quote(rows.Column) + " = " + literal(rows.Value)
-	}
-	switch t.follower.Shape {
-	case tables.SoftDelete:
-		from += " AND isNull(" + tables.DeletedAt + ")"
-	case tables.History:
-		from += " AND " + tables.ValidTo + " = " + literal(timeText(endOfTime))
-	case tables.Mirror:
-	}
-	return from
-}
 
 // Count implements follow.Target.
 func (t *task) Count(
@@ -37,7 +17,7 @@ func (t *task) Count(
 	if err != nil {
 		return found, err
 	}
-	from := t.staleRows(tgt, rows)
+	from := t.cfg.staleRows(tgt, rows)
 	counted, err := t.readAll(ctx, table, "SELECT toString(count()) FROM "+from, 1)
 	if err != nil || len(counted) == 0 { // a server may return no row for an empty set
 		return found, err

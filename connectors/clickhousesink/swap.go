@@ -29,7 +29,7 @@ var errExchangedTwice = connectors.Retriable(errors.New("the server has run EXCH
 
 // uuidOf returns a table's UUID, or "" if its database has none and so cannot exchange tables.
 func (t *task) uuidOf(ctx context.Context, table string) (string, error) {
-	if t.serverVersion < 2010 {
+	if t.cfg.serverVersion < 2010 {
 		return "", nil
 	}
 	rows, err := t.server.query(ctx, "SELECT toString(uuid)"+fromTables(table))
@@ -104,7 +104,7 @@ func (t *task) dropCopy(ctx context.Context, table string) error {
 	const tooLarge = 359
 	drop := "DROP TABLE IF EXISTS " + quote(table)
 	err := t.run(ctx, drop)
-	if hasCode(err, tooLarge) && t.serverVersion >= guardedDrops {
+	if hasCode(err, tooLarge) && t.cfg.serverVersion >= guardedDrops {
 		return t.run(ctx, drop+" SETTINGS max_table_size_to_drop = 0")
 	}
 	return err
@@ -128,7 +128,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if len(views) > 0 && id != "" && t.serverVersion >= guardedDrops {
+	if len(views) > 0 && id != "" && t.cfg.serverVersion >= guardedDrops {
 		err := t.watchViews(ctx, from, "", func() error { return t.renameByExchange(ctx, from, to) })
 		if !cannotExchange(err) {
 			return err

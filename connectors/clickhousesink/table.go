@@ -120,8 +120,8 @@ func (t *task) read(ctx context.Context, tgt *target) error {
 	own := func(name string) int {
 		return slices.IndexFunc(tgt.columns, func(c column) bool { return c.name == name })
 	}
-	tgt.version, tgt.deleted, tgt.topic, tgt.partition, tgt.row = own(t.version), own(t.deleted), -1, -1, -1
-	if t.mode.insert {
+	tgt.version, tgt.deleted, tgt.topic, tgt.partition, tgt.row = own(t.cfg.version), own(t.cfg.deleted), -1, -1, -1
+	if t.cfg.mode.insert {
 		tgt.topic, tgt.partition, tgt.row = own(topicColumn), own(partitionColumn), own(rowColumn)
 	}
 	tgt.placingSeen = time.Time{}
@@ -145,7 +145,7 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 		if !create {
 			return nil, nil
 		}
-		if !t.policy.Create {
+		if !t.cfg.policy.Create {
 			return nil, fmt.Errorf("table %s does not exist: create it, or set schema.evolution=evolve", name)
 		}
 		if err := t.follower.CheckAddition(name, ""); err != nil {
@@ -163,8 +163,8 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 			return nil, err
 		}
 	}
-	if !t.mode.insert && tgt.version < 0 {
-		return nil, fmt.Errorf("table %s lacks the version column %s: make it a ReplacingMergeTree(%[2]s) with %[2]s UInt64, set %s to the name of its version column, or append all changes with %s=insert", name, t.version, keyVersion, keyMode)
+	if !t.cfg.mode.insert && tgt.version < 0 {
+		return nil, fmt.Errorf("table %s lacks the version column %s: make it a ReplacingMergeTree(%[2]s) with %[2]s UInt64, set %s to the name of its version column, or append all changes with %s=insert", name, t.cfg.version, keyVersion, keyMode)
 	}
 	t.targets[name] = tgt
 	return tgt, nil
@@ -172,14 +172,14 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 
 // createSQL makes the statement for a table with the source's columns.
 func (t *task) createSQL(name string, src *record.Table) (string, error) {
-	if err := t.checkNames(src); err != nil {
+	if err := t.cfg.checkNames(src); err != nil {
 		return "", err
 	}
 	b := &blueprint{}
 	add := func(name, typ string) { b.columns = append(b.columns, &plannedColumn{name: name, typ: typ}) }
 	for i := range src.Columns {
 		c := &src.Columns[i]
-		inKey := !t.mode.insert && slices.Contains(src.Key, i)
+		inKey := !t.cfg.mode.insert && slices.Contains(src.Key, i)
 		if c.Untyped && !inKey {
 			continue // it is added with its first value
 		}
@@ -189,20 +189,20 @@ func (t *task) createSQL(name string, src *record.Table) (string, error) {
 		}
 		add(c.Name, typ)
 	}
-	if t.mode.insert {
+	if t.cfg.mode.insert {
 		add(topicColumn, "String")
 		add(partitionColumn, "Int32")
-		add(t.version, "UInt64")
+		add(t.cfg.version, "UInt64")
 		add(rowColumn, "UInt32")
 		b.key = b.columns[len(b.columns)-4:]
 	} else {
-		add(t.version, "UInt64")
-		add(t.deleted, "UInt8")
+		add(t.cfg.version, "UInt64")
+		add(t.cfg.deleted, "UInt8")
 		for _, at := range src.Key {
 			b.key = append(b.key, b.column(src.Columns[at].Name))
 		}
 	}
-	if t.serverVersion >= tokens {
+	if t.cfg.serverVersion >= tokens {
 		b.settings = " SETTINGS " + ownSetting
 	}
 	t.arrange(b, src)
@@ -219,7 +219,7 @@ func (t *task) tableSQL(name string, b *blueprint) string {
 			column += " DEFAULT " + c.defaultSQL
 		}
 		switch {
-		case c.name == t.version && t.serverVersion >= tokens:
+		case c.name == t.cfg.version && t.cfg.serverVersion >= tokens:
 			comment = b.ownComment()
 		case !b.designed && !t.isOwnType(c.typ):
 			comment = typeComment
@@ -238,12 +238,12 @@ func (t *task) tableSQL(name string, b *blueprint) string {
 	if len(b.order) > 0 && !slices.Contains(b.key, b.order[0]) {
 		columns = append(columns, "INDEX "+keyIndex+" ("+strings.Join(quoteAll(b.key), ", ")+") TYPE minmax GRANULARITY 1")
 	}
-	engine := "ReplacingMergeTree(" + quote(t.version)
-	if !t.mode.insert && t.serverVersion >= 2302 && b.column(t.deleted) != nil {
-		engine += ", " + quote(t.deleted)
+	engine := "ReplacingMergeTree(" + quote(t.cfg.version)
+	if !t.cfg.mode.insert && t.cfg.serverVersion >= 2302 && b.column(t.cfg.deleted) != nil {
+		engine += ", " + quote(t.cfg.deleted)
 	}
 	engine += ")" + b.partitionSQL() + " ORDER BY (" + strings.Join(b.keySQL(), ", ") + ")"
-	if len(b.key) == 0 || b.column(t.version) == nil {
+	if len(b.key) == 0 || b.column(t.cfg.version) == nil {
 		engine = "MergeTree ORDER BY tuple()"
 	}
 	return "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") +
@@ -281,20 +281,20 @@ func (t *task) locate(tgt *target, src *record.Table, key []int) (*shape, error)
 		}
 		s.at[to], has[to] = i, 'x'
 		// The encoder rejects a time that would lose digits in the key.
-		exact := !t.mode.insert && slices.Contains(key, i) && tgt.columns[to].precision.Form == tables.Moment
+		exact := !t.cfg.mode.insert && slices.Contains(key, i) && tgt.columns[to].precision.Form == tables.Moment
 		if !exact && tgt.columns[to].precision.MayChange(&src.Columns[i]) {
 			s.checked = append(s.checked, to)
 		}
 		switch c := &tgt.columns[to]; {
 		case c.fixed && !slices.Contains(tgt.arranged, to) || slices.Contains(key, i):
-		case t.mode.analytics && c.typ.scalar().kind == kindDecimal && tables.IsNumeric(&src.Columns[i]):
+		case t.cfg.mode.analytics && c.typ.scalar().kind == kindDecimal && tables.IsNumeric(&src.Columns[i]):
 			s.numerics = append(s.numerics, to)
-		case !c.fixed && t.options.farTimes && t.policy.Evolve && c.typ.kind == kindDate && c.typ.signed:
+		case !c.fixed && t.cfg.options.farTimes && t.cfg.policy.Evolve && c.typ.kind == kindDate && c.typ.signed:
 			s.days = append(s.days, to)
 		}
 	}
 	s.has = string(has)
-	if t.mode.insert {
+	if t.cfg.mode.insert {
 		return s, nil
 	}
 	// Rows replace each other where all columns of ORDER BY are equal, so these must tell rows apart as the source's key does.

@@ -17,42 +17,47 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// task passes the worker's calls to the parts that assemble connects. The worker makes one call at
+// a time, so neither the task nor a part has a lock.
 type task struct {
-	tc               connectors.TaskContext
-	mode             mode
-	policy           tables.Policy
-	options          options
-	version, deleted string // names of the columns
-	versions         string // name of the table
-	server           server
-	serverVersion    int
-	events           tables.Reader
-	formerViews      formerViews
-	keys             tables.Keys
-	owners           *tables.Owners
-	event            *record.Record // the sample of the table event that is being applied
-	follower         *follow.Follower
-	rounder          *tables.Rounder
-	namer            tables.Namer
-	byTopic          map[string]string
-	targets          map[string]*target
-	engines          map[string]string // of tables, by name
-	partitions       map[connectors.TopicPartition]*partition
-	pending          map[string]*pending
-	order            []string
-	written          written
-	noted            noted // nil where every row can be written again, or nothing can be noted
-	// stops: a refused record ends the task, and whoever starts it again gets those behind it once more. They must not
-	// be in a table that keeps every row. trying has insert look for refused values only.
-	stops, trying bool
-	// Memory of the last insert, for the next: about what is flushed at once.
-	buffers []*buffer
-	block   []byte
+	tc       connectors.TaskContext
+	cfg      *taskConfig
+	follower *follow.Follower
+	rounder  *tables.Rounder
+	left     *tables.Left
+	counts   *follow.Counts
+	load     sharedLoad
 
-	left    tables.Left
-	counts  follow.Counts
+	server server
+	// engines caches the engine of each table.
+	engines      map[string]string
+	versionsName string
+	partitions   map[connectors.TopicPartition]*partition
+	targets      map[string]*target
+	formerViews  formerViews
+	events       tables.Reader
+	keys         tables.Keys
+	byTopic      map[string]string
+	namer        tables.Namer
+	owners       *tables.Owners
+	// event is the sample of the table event that is being applied.
+	event   *record.Record
+	pending map[string]*pending
+	// order lists the tables that have rows, in the order of their first rows.
+	order []string
+	// buffers are reused, so the result of encode is valid only until its next call.
+	buffers []*buffer
+	written written
+	// noted is nil where every row can be written again, or nothing can be noted.
+	noted noted
+	// stops means that a refused record ends the task. The next task gets the later records again, so
+	// they must not be in a table that keeps every row.
+	stops bool
+	// trying makes insert only look for refused values.
+	trying bool
+	// block is the memory of the last insert, for the next.
+	block   []byte
 	notices notices
-	load    sharedLoad
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -92,32 +97,21 @@ func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
 
 func (t *task) open(ctx context.Context, tc connectors.TaskContext, v configdef.Values, s server,
 	version int,
-) (err error) {
-	t.tc, t.mode, t.server, t.serverVersion = tc, modeOf(v), s, version
-	if t.mode.analytics && version < tokens {
+) error {
+	byTopic, err := parseMap(v.String(keyTableMap))
+	t.assemble(tc, v, s, version, byTopic) // also after an error, because Close needs the server
+	if t.cfg.mode.analytics && version < tokens {
 		return connectors.WithCode(errors.New("tables for analytics need ClickHouse 22.2 or later: upgrade the server, "+
 			"or remove the purpose"), connectors.CodeServerSetting, "")
 	}
-	t.policy, _ = tables.PolicyOf(t.mode.evolution)
-	t.stops = t.mode.insert && tc.Config["errors.tolerance"] != "all"
-	t.options = options{nullDefault: v.Bool(keyNulls), zeroNull: v.String(keyZeroDates) == "null"}
-	t.options.farTimes = version >= farTimes
-	t.version, t.deleted, t.versions = v.String(keyVersion), v.String(keyDeleted), v.String(keyVersions)
-	t.owners, t.rounder = tables.NewOwners(tc, keyTableFormat, t.mode.format), tables.NewRounder(tc, v)
-	t.events, t.namer = tables.Reader{Sink: "clickhouse"}, tables.Namer{Format: t.mode.format, Routes: tables.RoutesOf(v)}
-	t.targets, t.pending, t.partitions, t.left = map[string]*target{}, map[string]*pending{}, map[connectors.TopicPartition]*partition{}, tables.Left{Logger: tc.Logger}
-	t.byTopic, err = parseMap(v.String(keyTableMap))
-	if t.follower = t.newFollower(); err != nil {
+	if err != nil {
 		return err
 	}
-	if t.follower.Choices.Arranges() && (version < tokens || t.mode.insert) {
+	if t.cfg.choices.Arranges() && (version < tokens || t.cfg.mode.insert) {
 		return connectors.WithCode(errors.New("an order or partitions in the config need ClickHouse 22.2 or later, and "+
 			keyMode+"=upsert"), connectors.CodeInvalidConfig, "")
 	}
-	if c, ok := s.(*client); ok && version >= tokens && !t.mode.insert {
-		t.load = sharedLoad{client: c, table: scratchPrefix("load", tc.Connector)}
-	}
-	if t.loadViews(ctx); !t.mode.insert {
+	if t.loadViews(ctx); !t.cfg.mode.insert {
 		return nil
 	}
 	t.noted, err = loadNoted(ctx, tc)
@@ -166,11 +160,11 @@ func (t *task) reset() {
 
 func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	c, err := t.events.Read(r)
-	if c == nil || err != nil || c.Op == record.OpDelete && !t.mode.deletes {
+	if c == nil || err != nil || c.Op == record.OpDelete && !t.cfg.mode.deletes {
 		return err
 	}
 	part := c
-	if !t.mode.insert {
+	if !t.cfg.mode.insert {
 		c = t.keys.Event(r, c)
 	}
 	name, err := t.targetName(ctx, r, c.Table)
@@ -189,9 +183,9 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	switch {
 	case c.Op == record.OpTruncate:
 		return fmt.Errorf("table %s.%s was truncated at the source, but the clickhouse sink applies truncations only as table events: truncate %s yourself and skip the record", c.Table.Database, c.Table.Name, name)
-	case t.mode.insert && c.Op == record.OpDelete:
+	case t.cfg.mode.insert && c.Op == record.OpDelete:
 		return tables.Errorf(name, "the sink cannot append a delete to %s: set %s=false to ignore deletes, or %s=upsert", name, keyDeletes, keyMode)
-	case !t.mode.insert && len(key) == 0:
+	case !t.cfg.mode.insert && len(key) == 0:
 		return tables.NoKey(name, c.Table, fmt.Errorf("table %s.%s has no primary key, which this mode needs to replace rows (%s=insert appends rows without a key)", c.Table.Database, c.Table.Name, keyMode))
 	}
 	tgt, err := t.target(ctx, name, c.Table, !tombstone)
@@ -220,7 +214,8 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 		return err
 	}
 	one.data = t.roundNumerics(tgt, one.shape, c.After)
-	if one.partial, err = one.lacks(tgt, c.Op == record.OpUpdate && !t.mode.insert); err != nil {
+	one.partial, err = one.lacks(tgt, c.Op == record.OpUpdate && !t.cfg.mode.insert)
+	if err != nil {
 		return err
 	}
 	for _, at := range one.shape.lost {
@@ -228,7 +223,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 			t.counts.LeftOut++
 		}
 	}
-	if c.Op == record.OpUpdate && !t.mode.insert {
+	if c.Op == record.OpUpdate && !t.cfg.mode.insert {
 		if err := t.moved(ctx, tgt, c, one); err != nil {
 			return err
 		}
@@ -291,7 +286,7 @@ func (t *task) remove(ctx context.Context, tgt *target, c *record.ChangeEvent, k
 		return errors.New("the delete has no key")
 	}
 	if tgt.deleted < 0 {
-		return tables.Errorf(tgt.name, "table %s lacks the column %s that marks deletes: add it as UInt8, set %s to the name of an existing one, or set %s=false", tgt.name, t.deleted, keyDeleted, keyDeletes)
+		return tables.Errorf(tgt.name, "table %s lacks the column %s that marks deletes: add it as UInt8, set %s to the name of an existing one, or set %s=false", tgt.name, t.cfg.deleted, keyDeleted, keyDeletes)
 	}
 	if one.shape == nil {
 		if one.shape, err = t.place(tgt, c.Table, key); err != nil {
@@ -360,7 +355,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 			}
 		}
 		write := t.write
-		if t.follower.Shape != tables.Mirror {
+		if t.cfg.following.Shape != tables.Mirror {
 			write = t.writeShaped
 		}
 		found, err := write(ctx, p.t, whole)
@@ -455,7 +450,7 @@ func (t *task) renew(tgt *target, rows []row) (err error) {
 
 // write inserts a table's rows: at once, or by the columns that they have. Deletes go with the others. It returns blame for rows that can't be written.
 func (t *task) write(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
-	if t.mode.insert {
+	if t.cfg.mode.insert {
 		rows = slices.DeleteFunc(rows, func(r row) bool { return t.written.has(tgt.name, &r) || t.noted.has(tgt.name, &r) })
 	}
 	if len(rows) == 0 {
@@ -518,7 +513,7 @@ func (t *task) insert(ctx context.Context, tgt *target, has string, rows []row) 
 		for _, c := range columns {
 			t.counts.ZeroDates += c.zeroDates
 		}
-		if t.mode.insert {
+		if t.cfg.mode.insert {
 			t.written.add(tgt.name, rows)
 		}
 		return nil, nil
@@ -585,7 +580,7 @@ func (t *task) encode(tgt *target, has string, rows []row) (names []string, colu
 			t.buffers = append(t.buffers, &buffer{})
 		}
 		p.b = t.buffers[len(places)]
-		p.b.reset(c.typ, t.options)
+		p.b.reset(c.typ, t.cfg.options)
 		p.b.exact = p.key && slices.Contains(rows[0].shape.key, rows[0].shape.at[to])
 		places, names, columns = append(places, p), append(names, c.name), append(columns, p.b)
 	}

@@ -38,11 +38,11 @@ type viewQuery struct{ database, name, query string }
 
 // viewsNaming returns the visible views whose query contains a table's name.
 func (t *task) viewsNaming(ctx context.Context, table string) (views []viewQuery, err error) {
-	if t.serverVersion < tokens { // it does not show the queries
+	if t.cfg.serverVersion < tokens { // it does not show the queries
 		return nil, nil
 	}
 	others := ""
-	if t.keepsCurrent() {
+	if t.cfg.keepsCurrent() {
 		others = " AND NOT startsWith(comment, " + literal(currentComment) + ")"
 	}
 	rows, err := t.server.query(ctx, "SELECT database, name, as_select FROM system.tables WHERE engine IN "+

@@ -1,0 +1,46 @@
+package clickhousesink
+
+import (
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
+	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+)
+
+// assemble creates the task's parts, each after those that it uses. It runs no statements.
+func (t *task) assemble(
+	tc connectors.TaskContext, v configdef.Values, s server, version int, byTopic map[string]string,
+) {
+	t.tc = tc
+	t.cfg = newTaskConfig(v, tc.Config, version)
+	t.rounder = tables.NewRounder(tc, v)
+	t.left = &tables.Left{Logger: tc.Logger}
+	t.counts = &follow.Counts{}
+	t.load = newSharedLoad(s, t.cfg, tc.Connector)
+	t.follower = newFollower(tc, t.cfg, byTopic, t.rounder, t)
+
+	t.server = s
+	t.versionsName = v.String(keyVersions)
+	t.partitions = map[connectors.TopicPartition]*partition{}
+	t.targets = map[string]*target{}
+	t.events = tables.Reader{Sink: "clickhouse"}
+	t.byTopic = byTopic
+	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}
+	t.owners = tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format)
+	t.pending = map[string]*pending{}
+	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
+}
+
+func newFollower(
+	tc connectors.TaskContext, cfg *taskConfig, byTopic map[string]string, rounder *tables.Rounder, to follow.Target,
+) *follow.Follower {
+	o := follow.Options{Format: cfg.mode.format, Evolves: cfg.policy.Evolve, FillsItself: true, EndOfTime: endOfTime}
+	if cfg.mode.insert || !cfg.mode.deletes {
+		o.Keeps = "the sink has " + keyMode + "=insert or " + keyDeletes + "=false"
+	}
+	for _, table := range byTopic {
+		o.Fixed = append(o.Fixed, table)
+	}
+	o.Rounder = rounder
+	return follow.New(tc, to, o)
+}
