@@ -19,7 +19,7 @@ func (t *task) assemble(
 	t.load = newSharedLoad(s, t.cfg, tc.Connector)
 	t.follower = newFollower(tc, t.cfg, byTopic, t.rounder, t)
 
-	t.server = s
+	t.db = &session{tc: tc, cfg: t.cfg, server: s}
 	t.versionsName = v.String(keyVersions)
 	t.partitions = map[connectors.TopicPartition]*partition{}
 	t.targets = map[string]*target{}

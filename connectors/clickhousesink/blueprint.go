@@ -66,7 +66,7 @@ func (b *blueprint) replaces() bool {
 
 // blueprintOf returns the blueprint of an unchanged copy.
 func (t *task) blueprintOf(ctx context.Context, tgt *target) (*blueprint, error) {
-	rows, err := t.server.query(ctx, "SELECT create_table_query, sorting_key, engine, partition_key"+fromTables(tgt.name))
+	rows, err := t.db.query(ctx, "SELECT create_table_query, sorting_key, engine, partition_key"+fromTables(tgt.name))
 	if err != nil {
 		return nil, err
 	}

@@ -181,7 +181,7 @@ func (t *task) checkChoices(ctx context.Context, src *record.Table, columns []co
 		if !t.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || t.cfg.serverVersion < tokens {
 			continue
 		}
-		if _, err := t.server.query(ctx, "SELECT toTypeName(defaultValueOfTypeName("+literal(c.TargetType)+"))"); err != nil {
+		if _, err := t.db.query(ctx, "SELECT toTypeName(defaultValueOfTypeName("+literal(c.TargetType)+"))"); err != nil {
 			return fmt.Errorf("the server does not accept type %s for column %s: %w", c.TargetType, c.Name, err)
 		}
 	}

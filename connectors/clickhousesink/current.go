@@ -52,7 +52,7 @@ func (t *task) firstQuery(table string) string {
 // readCurrent returns the comment of a table's view, or "" if the name is free. ours is false if
 // a user's table or view has the name.
 func (t *task) readCurrent(ctx context.Context, table string) (comment string, ours bool, err error) {
-	rows, err := t.server.query(ctx, "SELECT comment"+fromTables(table+currentSuffix))
+	rows, err := t.db.query(ctx, "SELECT comment"+fromTables(table+currentSuffix))
 	if len(rows) == 0 {
 		return "", true, err
 	}
@@ -109,7 +109,7 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 		return nil
 	}
 	view := table + currentSuffix
-	if err := t.run(ctx, "CREATE OR REPLACE VIEW "+quote(view)+" AS ("+query+") COMMENT "+literal(want)); err != nil {
+	if err := t.db.run(ctx, "CREATE OR REPLACE VIEW "+quote(view)+" AS ("+query+") COMMENT "+literal(want)); err != nil {
 		return fmt.Errorf("cannot create view %s: %w", view, err)
 	}
 	return nil
@@ -123,5 +123,5 @@ func (t *task) dropCurrent(ctx context.Context, table string) error {
 	if comment, ours, err := t.readCurrent(ctx, table); comment == "" || !ours {
 		return err
 	}
-	return t.run(ctx, "DROP VIEW IF EXISTS "+quote(table+currentSuffix))
+	return t.db.run(ctx, "DROP VIEW IF EXISTS "+quote(table+currentSuffix))
 }

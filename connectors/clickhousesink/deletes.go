@@ -25,7 +25,7 @@ func (t *task) readPlacing(ctx context.Context, tgt *target) error {
 	}
 	var read []string
 	if t.cfg.serverVersion >= firstTTL {
-		rows, err := t.server.query(ctx, "SELECT engine_full"+fromTables(tgt.name))
+		rows, err := t.db.query(ctx, "SELECT engine_full"+fromTables(tgt.name))
 		if err != nil {
 			return fmt.Errorf("cannot read the TTL of %s: %w", tgt.name, err)
 		}

@@ -144,7 +144,7 @@ func (t *task) widen(ctx context.Context, tgt *target, column, typ string) error
 
 // alter changes a column, and reads the table again.
 func (t *task) alter(ctx context.Context, tgt *target, verb, column, typ string) error {
-	if _, err := t.server.query(ctx, "ALTER TABLE "+quote(tgt.name)+" "+verb+" "+quote(column)+" "+typ); err != nil {
+	if _, err := t.db.query(ctx, "ALTER TABLE "+quote(tgt.name)+" "+verb+" "+quote(column)+" "+typ); err != nil {
 		return fmt.Errorf("cannot change column %s of table %s to %s: %w", column, tgt.name, typ, err)
 	}
 	t.tc.Logger.Info("changed a table", "table", tgt.name, "column", column, "type", typ)

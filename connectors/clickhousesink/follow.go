@@ -2,7 +2,6 @@ package clickhousesink
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/network/backoff"
 )
 
 var (
@@ -50,7 +48,7 @@ func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *reco
 // reread forgets a table, and returns its present columns.
 func (t *task) reread(ctx context.Context, table string) (*target, error) {
 	delete(t.targets, table)
-	delete(t.engines, table)
+	t.db.forgetEngine(table)
 	tgt := &target{name: table}
 	if err := t.read(ctx, tgt); err != nil {
 		return tgt, err
@@ -71,13 +69,8 @@ func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 	if err != nil {
 		return follow.Copy{}, err
 	}
-	hasRows, err := t.hasRows(ctx, table)
+	hasRows, err := t.db.hasRows(ctx, table)
 	return follow.Copy{Exists: true, HasRows: hasRows, Columns: tgt.names, Designed: b.designed}, err
-}
-
-func (t *task) hasRows(ctx context.Context, table string) (bool, error) {
-	rows, err := t.readAll(ctx, table, "SELECT '' FROM "+quote(table)+" LIMIT 1", 1)
-	return len(rows) > 0, err
 }
 
 // Ensure implements follow.Target.
@@ -94,7 +87,7 @@ func (t *task) DropTable(ctx context.Context, table string) error {
 	if err := t.dropCurrent(ctx, table); err != nil {
 		return err
 	}
-	return t.run(ctx, "DROP TABLE IF EXISTS "+quote(table))
+	return t.db.run(ctx, "DROP TABLE IF EXISTS "+quote(table))
 }
 
 // RenameColumn implements follow.Target.
@@ -104,7 +97,7 @@ func (t *task) RenameColumn(ctx context.Context, table, from, to string) error {
 		return err
 	}
 	if at := tgt.find(from); at < 0 || t.cfg.serverVersion >= 2004 && !tgt.columns[at].fixed {
-		return t.run(ctx, "ALTER TABLE "+quote(table)+" RENAME COLUMN "+quote(from)+" TO "+quote(to))
+		return t.db.run(ctx, "ALTER TABLE "+quote(table)+" RENAME COLUMN "+quote(from)+" TO "+quote(to))
 	}
 	b, err := t.blueprintOf(ctx, tgt)
 	if err != nil {
@@ -136,7 +129,7 @@ func (t *task) DropColumn(ctx context.Context, table, column string) error {
 		drops = append(drops, "DROP INDEX "+x.name)
 	}
 	drops = append(drops, "DROP COLUMN "+quote(column))
-	if err := t.run(ctx, "ALTER TABLE "+quote(table)+" "+strings.Join(drops, ", ")); err != nil {
+	if err := t.db.run(ctx, "ALTER TABLE "+quote(table)+" "+strings.Join(drops, ", ")); err != nil {
 		return err
 	}
 	return t.updateCurrent(ctx, table)
@@ -170,48 +163,5 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 	case tables.Mirror:
 	}
 	values := append(slices.Clone(names), quote(t.cfg.version)+" + 1", "1")
-	return t.insertFrom(ctx, table, append(names, quote(t.cfg.version), quote(t.cfg.deleted)), values, tgt, from)
-}
-
-// insertFrom inserts the rows of a FROM clause on the table src. The clause ends in a condition.
-func (t *task) insertFrom(ctx context.Context, table string, names, values []string, src *target, from string) error {
-	guard, err := t.staleGuard(ctx, src.name)
-	if err != nil {
-		return err
-	}
-	q := "INSERT INTO " + quote(table) + " (" + strings.Join(names, ", ") + ") SELECT " + strings.Join(values, ", ") +
-		" FROM " + from + guard
-	if t.cfg.serverVersion >= tokens { // otherwise the server drops the rows if it has had them before a Clear
-		if guard == sequential {
-			q += ","
-		} else {
-			q += " SETTINGS"
-		}
-		q += " insert_deduplication_token=" + literal(rand.Text())
-	}
-	if err = t.run(ctx, q); tooManyPartitions(err) && t.server.anyPartitions() {
-		err = t.run(ctx, q)
-	}
-	if guard != "" && hasCode(err, thrown) {
-		return errBehind(src.name)
-	}
-	return err
-}
-
-// run executes statements that can take as long as a scan of a table. The task does not count as hanging meanwhile:
-// TCP's keep-alive finds a dead server.
-func (t *task) run(ctx context.Context, statements ...string) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	go func() { // ends with ctx
-		for t.tc.Moved != nil && backoff.Sleep(ctx, time.Second) == nil {
-			t.tc.Moved()
-		}
-	}()
-	for _, q := range statements {
-		if _, err := t.server.query(ctx, q); err != nil {
-			return err
-		}
-	}
-	return nil
+	return t.db.insertFrom(ctx, table, append(names, quote(t.cfg.version), quote(t.cfg.deleted)), values, tgt, from)
 }

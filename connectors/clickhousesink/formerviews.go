@@ -32,7 +32,7 @@ func (f *formerViews) check(ctx context.Context, t *task, now bool) error {
 		return nil
 	}
 	f.checked = time.Now()
-	rows, err := t.server.query(ctx, "SELECT name, comment FROM system.tables WHERE database=currentDatabase() AND "+
+	rows, err := t.db.query(ctx, "SELECT name, comment FROM system.tables WHERE database=currentDatabase() AND "+
 		"endsWith(name, "+literal(currentSuffix)+")")
 	if err != nil {
 		return err

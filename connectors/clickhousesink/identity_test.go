@@ -231,7 +231,7 @@ func TestUnsteadyExchange(t *testing.T) {
 	b := newBench(t, false)
 	b.add(shop("t", "id int", "val int"), 1, 10)
 	b.addView()
-	steady, key, table := b.server, "id", "t"
+	steady, key, table := b.db.server, "id", "t"
 	for i, fault := range []struct {
 		statement string
 		times     int
@@ -247,7 +247,7 @@ func TestUnsteadyExchange(t *testing.T) {
 			},
 			{func() error { return b.RenameTable(t.Context(), table, "u") }, func() bool { return !b.inspect("t").Exists }},
 		} {
-			b.server = unsteady{steady, func(q string) int {
+			b.db.server = unsteady{steady, func(q string) int {
 				if strings.HasPrefix(q, fault.statement) {
 					return fault.times
 				}
@@ -256,7 +256,7 @@ func TestUnsteadyExchange(t *testing.T) {
 			if err := step.do(); !connectors.IsRetriable(err) {
 				t.Fatalf("%+v: got %v", fault, err)
 			}
-			if b.server = steady; !step.done() {
+			if b.db.server = steady; !step.done() {
 				must(t, step.do())
 			}
 		}
@@ -354,13 +354,13 @@ func TestPlanOfExistingTable(t *testing.T) {
 func TestReplicatedTable(t *testing.T) {
 	b := newBench(t, false)
 	b.add(shop("t", "id int"), 1)
-	b.engines["t"] = "ReplicatedReplacingMergeTree"
-	if _, err := b.hasRows(t.Context(), "t"); err == nil || !strings.Contains(err.Error(), "ON system.replicas TO") {
+	b.db.engines["t"] = "ReplicatedReplacingMergeTree"
+	if _, err := b.db.hasRows(t.Context(), "t"); err == nil || !strings.Contains(err.Error(), "ON system.replicas TO") {
 		t.Errorf("without the privilege: %v", err)
 	}
 	for _, engine := range []string{"ReplicatedReplacingMergeTree", "SharedReplacingMergeTree"} {
-		b.engines["t"] = engine
-		guard, err := b.staleGuard(t.Context(), "t")
+		b.db.engines["t"] = engine
+		guard, err := b.db.staleGuard(t.Context(), "t")
 		must(t, err)
 		b.expect("SELECT id FROM t FINAL WHERE 1"+guard, "1")
 	}

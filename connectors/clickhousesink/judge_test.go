@@ -144,7 +144,7 @@ func plainRow(t testing.TB, f *convert.Folder, topic, row string) *record.Change
 func TestEvolveByValues(t *testing.T) {
 	kitchens(t, func(t *testing.T, k kitchen) {
 		s, f := k.sink(t, connectors.TaskContext{}), &convert.Folder{Rows: true}
-		if _, err := s.server.query(t.Context(), "SELECT toString(CAST(toInt64(5) AS Decimal(38, 18)))"); err != nil {
+		if _, err := s.db.server.query(t.Context(), "SELECT toString(CAST(toInt64(5) AS Decimal(38, 18)))"); err != nil {
 			t.Skip("SKIP: this build of ClickHouse, unlike its servers, makes no large decimals of numbers: ", err)
 		}
 		for i, row := range []string{

@@ -31,7 +31,7 @@ func (t *task) isMark() string { return "connector=" + literal(t.tc.Connector) +
 
 // ReadMark implements follow.Marker.
 func (t *task) ReadMark(ctx context.Context) (int64, error) {
-	rows, err := t.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+t.isMark(), 1)
+	rows, err := t.db.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+t.isMark(), 1)
 	const unknownTable = 60
 	switch {
 	case hasCode(err, unknownTable), err == nil && len(rows) == 0:
@@ -49,7 +49,7 @@ func (t *task) WriteMark(ctx context.Context, mark int64) error {
 			return err
 		}
 	}
-	_, err := t.server.query(ctx, fmt.Sprintf("INSERT INTO %s (connector,topic,kpartition,void,epoch,base) "+
+	_, err := t.db.query(ctx, fmt.Sprintf("INSERT INTO %s (connector,topic,kpartition,void,epoch,base) "+
 		"VALUES (%s,'',-1,0,%d,%d)", quote(t.versionsName), literal(t.tc.Connector), t.tc.Epoch, mark))
 	if err != nil {
 		return fmt.Errorf("cannot write to table %s: %w", t.versionsName, err)
@@ -58,7 +58,7 @@ func (t *task) WriteMark(ctx context.Context, mark int64) error {
 		return nil
 	}
 	trim := fmt.Sprintf("ALTER TABLE %s DELETE WHERE %s AND base<%d", quote(t.versionsName), t.isMark(), mark)
-	if _, err := t.server.query(ctx, trim); err != nil {
+	if _, err := t.db.query(ctx, trim); err != nil {
 		t.tc.Logger.Warn("cannot delete old marks; the sink tries again later", "table", t.versionsName, "err", err)
 	}
 	return nil
@@ -71,7 +71,7 @@ func (t *task) ReadTableMarks(ctx context.Context, _ []string) (map[string]int64
 	if t.cfg.serverVersion >= tokens { // older servers may lack total_rows
 		q += " AND (ifNull(total_rows, 1)>0 OR engine!='ReplacingMergeTree' OR engine_full LIKE '% TTL %')"
 	}
-	rows, err := t.server.query(ctx, q)
+	rows, err := t.db.query(ctx, q)
 	marks := make(map[string]int64, len(rows))
 	for _, r := range rows {
 		marks[r[0]] = 1

@@ -35,10 +35,10 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 			b.settings = " SETTINGS " + ownSetting + ", " + nullableKey
 		}
 	}
-	if err := t.dropCopy(ctx, to); err != nil {
+	if err := t.db.dropCopy(ctx, to); err != nil {
 		return err
 	}
-	if err := t.run(ctx, t.tableSQL(to, b)); err != nil {
+	if err := t.db.run(ctx, t.tableSQL(to, b)); err != nil {
 		return err
 	}
 	return t.copyInto(ctx, to, b, rows)
@@ -46,7 +46,7 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 
 // Clear implements follow.Target. TRUNCATE would need another privilege.
 func (t *task) Clear(ctx context.Context, table string) error {
-	return t.mutate(ctx, table, "DELETE WHERE 1")
+	return t.db.mutate(ctx, table, "DELETE WHERE 1")
 }
 
 // HasDependents implements follow.Mover. A design of the user counts too.
@@ -92,7 +92,7 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 		}
 		names, values = append(names, quote(dst.columns[at].name)), append(values, value)
 	}
-	return t.insertFrom(ctx, to, names, values, src, t.cfg.liveRows(src))
+	return t.db.insertFrom(ctx, to, names, values, src, t.cfg.liveRows(src))
 }
 
 // movedValue returns the expression for a column of another type. It fails if a value does not fit,
@@ -109,7 +109,7 @@ func (t *task) movedValue(ctx context.Context, src *target, from, to *column) (s
 	if to.typ.nullable || t.cfg.options.nullDefault {
 		unfit += " AND isNotNull(" + quote(from.name) + ")"
 	}
-	rows, err := t.readAll(ctx, src.name, "SELECT '' FROM "+t.cfg.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
+	rows, err := t.db.readAll(ctx, src.name, "SELECT '' FROM "+t.cfg.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
 	if len(rows) > 0 || cannotConvert(err) {
 		return "", unsuitable(fmt.Errorf("values of column %s in table %s do not fit type %s: give the column type %s",
 			from.name, src.name, to.text, from.text))

@@ -38,7 +38,7 @@ func (t *task) checkNotices(ctx context.Context) {
 	}
 	t.notices.checked = time.Now()
 	for name, n := range t.notices.open {
-		if rows, err := t.server.query(ctx, n.lasts); err != nil || len(rows) > 0 {
+		if rows, err := t.db.query(ctx, n.lasts); err != nil || len(rows) > 0 {
 			t.tc.SetFindings(name, n.Finding)
 			continue
 		}
@@ -73,7 +73,7 @@ const fromViews = " FROM system.tables ARRAY JOIN dependencies_database AS d, de
 
 // viewsOf returns the materialized views that read a table.
 func (t *task) viewsOf(ctx context.Context, table string) (views []view, err error) {
-	rows, err := t.server.query(ctx, "SELECT d, v"+fromViews+" AND name="+literal(table))
+	rows, err := t.db.query(ctx, "SELECT d, v"+fromViews+" AND name="+literal(table))
 	for _, r := range rows {
 		views = append(views, view{Database: r[0], Name: r[1], Table: table})
 	}
@@ -116,7 +116,7 @@ func (t *task) watchView(v view) {
 
 // noteView watches a view until a user has changed it, also after a restart.
 func (t *task) noteView(ctx context.Context, v view) error {
-	changed, err := t.server.query(ctx, v.changedSQL())
+	changed, err := t.db.query(ctx, v.changedSQL())
 	if err != nil || len(changed) == 0 {
 		return fmt.Errorf("cannot read the definition of view %s: %w", v.Name, err)
 	}

@@ -30,7 +30,7 @@ func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard
 	if len(names) == 1 { // a long list would exceed the size of a query
 		q += " AND connector=" + literal(ownerPrefix+names[0])
 	}
-	rows, err := t.readAll(ctx, t.versionsName, q+" GROUP BY connector", 2)
+	rows, err := t.db.readAll(ctx, t.versionsName, q+" GROUP BY connector", 2)
 	const unknownTable = 60
 	if err != nil && !hasCode(err, unknownTable) {
 		return nil, err
@@ -56,7 +56,7 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 	if err := t.readBases(ctx, nil); err != nil { // it creates the table
 		return err
 	}
-	rows, err := t.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+isOwnerRow, 1)
+	rows, err := t.db.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+isOwnerRow, 1)
 	if err != nil {
 		return err
 	}
@@ -70,14 +70,14 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 		text, _ := json.Marshal(o) // it has only text and booleans
 		values = append(values, fmt.Sprintf("(%s,%s,-2,0,0,%d)", literal(ownerPrefix+table), literal(string(text)), base))
 	}
-	_, err = t.server.query(ctx, "INSERT INTO "+quote(t.versionsName)+" (connector,topic,kpartition,void,epoch,base) VALUES "+
+	_, err = t.db.query(ctx, "INSERT INTO "+quote(t.versionsName)+" (connector,topic,kpartition,void,epoch,base) VALUES "+
 		strings.Join(values, ","))
 	return err
 }
 
 // HasTable implements follow.Ledger.
 func (t *task) HasTable(ctx context.Context, table string) (bool, error) {
-	rows, err := t.server.query(ctx, "SELECT engine"+fromTables(table))
+	rows, err := t.db.query(ctx, "SELECT engine"+fromTables(table))
 	return len(rows) > 0, err
 }
 

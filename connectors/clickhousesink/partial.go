@@ -245,7 +245,7 @@ func (t *task) newest(
 		"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s LIMIT 1 BY %[3]s", strings.Join(read, ","),
 		quote(tgt.name), strings.Join(names, ","), strings.Join(tuples, ","), order,
 	)
-	answer, err := t.readAll(ctx, tgt.name, q, len(read))
+	answer, err := t.db.readAll(ctx, tgt.name, q, len(read))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read stored rows of %s: %w", tgt.name, err)
 	}

@@ -55,16 +55,14 @@ func (*task) PlanTargets(
 // nothing: the server checks privileges first.
 func (t *task) checkCreate(ctx context.Context, table string) error {
 	const readOnly, accessDenied, noDDL = 164, 497, 392
-	_, err := t.server.query(ctx, "CREATE TABLE "+quote(table)+" (probe MillraceProbe) ENGINE = Memory")
+	_, err := t.db.query(ctx, "CREATE TABLE "+quote(table)+" (probe MillraceProbe) ENGINE = Memory")
 	if !hasCode(err, readOnly, accessDenied, noDDL) {
 		return nil
 	}
 	return connectors.WithCode(errors.New("the target's user may not create tables: run GRANT SELECT, INSERT, "+
-		"CREATE TABLE, DROP TABLE, ALTER ON "+quote(cmp.Or(t.tc.Config[keyDatabase], "default"))+".* TO "+t.quotedUser()+
+		"CREATE TABLE, DROP TABLE, ALTER ON "+quote(cmp.Or(t.tc.Config[keyDatabase], "default"))+".* TO "+t.db.quotedUser()+
 		", and give the user readonly=0 and allow_ddl=1"), connectors.CodeMissingPrivilege, "")
 }
-
-func (t *task) quotedUser() string { return quote(cmp.Or(t.tc.Config[keyUser], "default")) }
 
 func unsuitable(err error) error { return connectors.WithCode(err, connectors.CodeTableUnsuitable, "") }
 
@@ -106,7 +104,7 @@ func (t *task) planTarget(
 		if b, err = t.blueprintOf(ctx, tgt); err != nil {
 			return err
 		}
-		hasRows, err := t.hasRows(ctx, p.Name)
+		hasRows, err := t.db.hasRows(ctx, p.Name)
 		if err != nil {
 			return err
 		}
@@ -198,7 +196,7 @@ func (t *task) IsForeign(ctx context.Context, table string) (bool, error) {
 // stored base and the present time in µs; a day allows for clocks that differ.
 func (t *task) isForeign(ctx context.Context, tgt *target) (bool, error) {
 	q := "SELECT '' FROM " + quote(tgt.name)
-	first, err := t.server.query(ctx, "SELECT toString(base) FROM "+quote(t.versionsName)+" ORDER BY base LIMIT 1")
+	first, err := t.db.query(ctx, "SELECT toString(base) FROM "+quote(t.versionsName)+" ORDER BY base LIMIT 1")
 	if err != nil && !hasCode(err, 60) {
 		return false, err
 	}
@@ -206,7 +204,7 @@ func (t *task) isForeign(ctx context.Context, tgt *target) (bool, error) {
 		q += fmt.Sprintf(" WHERE %s < %s OR %[1]s > %[3]d", quote(t.cfg.version), first[0][0],
 			time.Now().Add(24*time.Hour).UnixMicro())
 	}
-	rows, err := t.server.query(ctx, q+" LIMIT 1")
+	rows, err := t.db.query(ctx, q+" LIMIT 1")
 	return len(rows) > 0, err
 }
 

@@ -31,7 +31,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	if err != nil {
 		return false, err
 	}
-	hasRows, err := t.hasRows(ctx, table)
+	hasRows, err := t.db.hasRows(ctx, table)
 	switch {
 	case err != nil || change.Adopted && !t.mayAdopt(b, hasRows):
 		return false, err
@@ -162,7 +162,7 @@ func (t *task) retype(
 	old := c.value
 	c.value, c.typ, c.defaultSQL, c.changed = t.conversion(old, c.typ, want), want, "", true
 	// The length makes the server convert each value.
-	rows, err := t.readAll(ctx, b.tgt.name, fmt.Sprintf(
+	rows, err := t.db.readAll(ctx, b.tgt.name, fmt.Sprintf(
 		"SELECT toString(countIf(isNotNull(%s) AND isNull(%s))), toString(sum(length(toString(%[2]s)))) FROM %s",
 		old, c.value, t.cfg.liveRows(b.tgt),
 	), 2)
@@ -214,7 +214,7 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 		return err
 	}
 	next := scratchName(table)
-	if err := t.run(ctx, t.tableSQL(next, b)); err != nil {
+	if err := t.db.run(ctx, t.tableSQL(next, b)); err != nil {
 		return err
 	}
 	for _, x := range b.indexes {
@@ -231,7 +231,7 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 // addIndex gives the next version of a table a user's index. A finding names an index that does not
 // suit the new types.
 func (t *task) addIndex(ctx context.Context, table, next string, x skipIndex) error {
-	err := t.run(ctx, "ALTER TABLE "+next+" ADD INDEX "+x.String())
+	err := t.db.run(ctx, "ALTER TABLE "+next+" ADD INDEX "+x.String())
 	if err == nil || connectors.IsRetriable(err) || hasCode(err, accessDenied) || ctx.Err() != nil {
 		return err
 	}
@@ -251,5 +251,5 @@ func (t *task) copyInto(ctx context.Context, table string, b *blueprint, from st
 			names, values = append(names, quote(c.name)), append(values, c.value)
 		}
 	}
-	return t.insertFrom(ctx, table, names, values, b.tgt, from)
+	return t.db.insertFrom(ctx, table, names, values, b.tgt, from)
 }

@@ -28,7 +28,7 @@ func (t *task) markArranged(ctx context.Context, tgt *target) error {
 	if t.cfg.serverVersion < tokens || !slices.ContainsFunc(tgt.columns, added) {
 		return nil
 	}
-	rows, err := t.server.query(ctx, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+
+	rows, err := t.db.query(ctx, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+
 		literal(tgt.name)+" AND endsWith(comment, "+literal(arrangedComment)+")")
 	if err != nil {
 		tgt.told = nil // the next read starts again
@@ -141,7 +141,7 @@ func (t *task) readLive(ctx context.Context, tgt *target, tuples []string) (map[
 	selected, live := t.cfg.storedValues(tgt, columns), map[string][]liveRow{}
 	for n := together; len(tuples) > 0; {
 		n = min(n, len(tuples))
-		answer, err := t.readAll(ctx, tgt.name, fmt.Sprintf(
+		answer, err := t.db.readAll(ctx, tgt.name, fmt.Sprintf(
 			"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s DESC, %s LIMIT 1 BY %s",
 			strings.Join(selected, ","), quote(tgt.name), strings.Join(key, ","), strings.Join(tuples[:n], ","),
 			quote(t.cfg.version), quote(t.cfg.deleted), strings.Join(order, ","),

@@ -31,8 +31,8 @@ const thrown = 395
 
 // staleGuard returns an end for the condition of an INSERT SELECT, with which it reads all rows of
 // a table or fails. A separate check could reach another replica.
-func (t *task) staleGuard(ctx context.Context, table string) (string, error) {
-	switch engine, err := t.engine(ctx, table); {
+func (db *session) staleGuard(ctx context.Context, table string) (string, error) {
+	switch engine, err := db.engine(ctx, table); {
 	case strings.HasPrefix(engine, "Shared"):
 		return sequential, nil
 	case strings.HasPrefix(engine, "Replicated"):
@@ -53,15 +53,15 @@ var replicaWait, replicaPause = 5 * time.Second, 50 * time.Millisecond
 
 // readAll runs a SELECT of so many columns of text, which sees all that was written to the table
 // before.
-func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]string, error) {
-	engine, err := t.engine(ctx, table)
+func (db *session) readAll(ctx context.Context, table, q string, columns int) ([][]string, error) {
+	engine, err := db.engine(ctx, table)
 	switch {
 	case err != nil:
 		return nil, err
 	case strings.HasPrefix(engine, "Shared"): // ClickHouse Cloud's
-		return t.server.query(ctx, q+sequential)
+		return db.query(ctx, q+sequential)
 	case !strings.HasPrefix(engine, "Replicated"):
-		return t.server.query(ctx, q)
+		return db.query(ctx, q)
 	}
 	// Nobody writes what is looked for while this runs, so a replica that has it once has it.
 	q = "SELECT ''," + strings.TrimPrefix(q, "SELECT ") + " UNION ALL SELECT hostName()" + strings.Repeat(",''", columns)
@@ -69,10 +69,10 @@ func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]s
 	begun := time.Now()
 	for round := 1; ; round++ {
 		for range round { // ever more, or a balancer that takes turns would have the same ones answer each time
-			state, err := t.server.query(ctx, fmt.Sprintf(caughtUp, literal(table)))
+			state, err := db.query(ctx, fmt.Sprintf(caughtUp, literal(table)))
 			if se, ok := errors.AsType[*serverError](err); ok && se.code == accessDenied {
 				return nil, connectors.WithCode(fmt.Errorf("table %s is replicated, so the sink must check its replicas: "+
-					"run GRANT SELECT ON system.replicas TO %s: %w", table, t.quotedUser(), se), connectors.CodeMissingPrivilege, "")
+					"run GRANT SELECT ON system.replicas TO %s: %w", table, db.quotedUser(), se), connectors.CodeMissingPrivilege, "")
 			} else if err != nil {
 				return nil, err
 			}
@@ -81,7 +81,7 @@ func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]s
 			}
 			whole[state[0][0]] = state[0][1] == "0"
 		}
-		rows, host, err := t.readFrom(ctx, q)
+		rows, host, err := db.readFrom(ctx, q)
 		if err != nil || whole[host] {
 			return rows, err
 		}
@@ -98,8 +98,8 @@ func (t *task) readAll(ctx context.Context, table, q string, columns int) ([][]s
 
 // readFrom runs a query whose rows begin with an empty text, but for the one that names the
 // replica.
-func (t *task) readFrom(ctx context.Context, q string) (rows [][]string, host string, err error) {
-	answer, err := t.server.query(ctx, q)
+func (db *session) readFrom(ctx context.Context, q string) (rows [][]string, host string, err error) {
+	answer, err := db.query(ctx, q)
 	for _, r := range answer {
 		if r[0] != "" {
 			host = r[0]
@@ -122,8 +122,8 @@ func (t *task) checkBalancer(ctx context.Context, plans []connectors.TargetPlan)
 	}
 	servers, database := map[string]bool{}, ""
 	for range balancerProbes {
-		t.server.close() // a balancer may keep a connection with its server
-		rows, err := t.server.query(ctx, "SELECT "+identity+", engine FROM system.databases WHERE name=currentDatabase()")
+		t.db.close() // a balancer may keep a connection with its server
+		rows, err := t.db.query(ctx, "SELECT "+identity+", engine FROM system.databases WHERE name=currentDatabase()")
 		if err != nil || len(rows) == 0 {
 			return err
 		}
@@ -133,7 +133,7 @@ func (t *task) checkBalancer(ctx context.Context, plans []connectors.TargetPlan)
 		return nil
 	}
 	for _, p := range append(slices.Clone(plans), connectors.TargetPlan{Name: t.versionsName}) {
-		engine, err := t.engine(ctx, p.Name)
+		engine, err := t.db.engine(ctx, p.Name)
 		if err != nil {
 			return err
 		}
@@ -151,17 +151,17 @@ func (t *task) checkBalancer(ctx context.Context, plans []connectors.TargetPlan)
 var sharedEngine = regexp.MustCompile(`^(Replicated|Shared|Distributed)`)
 
 // engine is that of a table; empty: there is none.
-func (t *task) engine(ctx context.Context, table string) (string, error) {
-	if e, ok := t.engines[table]; ok {
+func (db *session) engine(ctx context.Context, table string) (string, error) {
+	if e, ok := db.engines[table]; ok {
 		return e, nil
 	}
-	rows, err := t.server.query(ctx, "SELECT engine"+fromTables(table))
+	rows, err := db.query(ctx, "SELECT engine"+fromTables(table))
 	if err != nil || len(rows) == 0 {
 		return "", err
 	}
-	if t.engines == nil {
-		t.engines = map[string]string{}
+	if db.engines == nil {
+		db.engines = map[string]string{}
 	}
-	t.engines[table] = rows[0][0]
+	db.engines[table] = rows[0][0]
 	return rows[0][0], nil
 }

@@ -70,8 +70,8 @@ func TestReplicasBehind(t *testing.T) {
 		tab := shop("notes", "id bigint", "v int", "big text")
 		s := k.sink(t, connectors.TaskContext{})
 		must(t, put(t, s, 0, 0, event(tab, record.OpCreate, record.Int(1), record.Int(1), text("old"))))
-		b := &balanced{server: s.server, k: k, t: t, table: "notes"}
-		s.server, s.engines = b, nil
+		b := &balanced{server: s.db.server, k: k, t: t, table: "notes"}
+		s.db.server, s.db.engines = b, nil
 		for i := range 6 {
 			big := fmt.Sprint("new", i)
 			b.behind = i
@@ -89,7 +89,7 @@ func TestReplicasBehind(t *testing.T) {
 		replicaWait = 0
 		b.behind, b.turn = 1<<30, 0
 		alone := &oneBehind{b}
-		s.server = alone
+		s.db.server = alone
 		if err := put(
 			t, s, 0, 100, event(tab, record.OpUpdate, record.Int(1), record.Int(4), record.Datum{}),
 		); !connectors.IsRetriable(err) {

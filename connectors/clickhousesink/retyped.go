@@ -18,7 +18,7 @@ func (t *task) ReadTypes(ctx context.Context, tables []string) (map[string]map[s
 	for i, table := range tables {
 		names[i] = literal(table)
 	}
-	rows, err := t.server.query(ctx, "SELECT table, name, type FROM system.columns "+
+	rows, err := t.db.query(ctx, "SELECT table, name, type FROM system.columns "+
 		"WHERE database=currentDatabase() AND table IN ("+strings.Join(names, ",")+")")
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the types of the columns: %w", err)

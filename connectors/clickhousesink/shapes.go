@@ -164,12 +164,12 @@ func (t *task) retire(ctx context.Context, tgt *target, from, column string, us 
 			names, values = append(names, quote(c.name)), append(values, value)
 		}
 	}
-	return t.insertFrom(ctx, tgt.name, names, values, tgt, from)
+	return t.db.insertFrom(ctx, tgt.name, names, values, tgt, from)
 }
 
 // closeVersions ends the versions of a FROM clause at a time, but after the latest of them has begun.
 func (t *task) closeVersions(ctx context.Context, tgt *target, from string, us int64) error {
-	latest, err := t.readAll(ctx, tgt.name, fmt.Sprintf("SELECT toString(%s) FROM %s ORDER BY %[1]s DESC LIMIT 1",
+	latest, err := t.db.readAll(ctx, tgt.name, fmt.Sprintf("SELECT toString(%s) FROM %s ORDER BY %[1]s DESC LIMIT 1",
 		tables.ValidFrom, from), 1)
 	if len(latest) == 0 || err != nil {
 		return err

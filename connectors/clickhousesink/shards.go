@@ -4,15 +4,10 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
-	"github.com/millrace/millrace/internal/network/backoff"
 )
-
-// syncMutations is a version that has the setting mutations_sync.
-const syncMutations = 2003
 
 // Fill implements follow.Target. An added column needs it only in merged shards; other tables
 // get a DEFAULT.
@@ -52,7 +47,7 @@ func (t *task) updateShard(
 		inShard = quote(shard.Column) + " = " + literal(shard.Value)
 	}
 	// The count also finds a value that does not fit. The server would retry such a mutation forever.
-	differing, err := t.readAll(ctx, table, fmt.Sprintf(
+	differing, err := t.db.readAll(ctx, table, fmt.Sprintf(
 		"SELECT toString(count()) FROM %s WHERE %s AND ifNull(%s != %s, isNull(%[3]s) != isNull(%[4]s))",
 		quote(table), inShard, name, value), 1)
 	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
@@ -61,26 +56,5 @@ func (t *task) updateShard(
 	if t.cfg.serverVersion < syncMutations {
 		value = "materialize(" + value + ")" // these servers fail on a nullable constant
 	}
-	return t.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
-}
-
-// mutate runs a mutation, and waits for its end.
-func (t *task) mutate(ctx context.Context, table, change string) error {
-	statement := "ALTER TABLE " + quote(table) + " " + change
-	if t.cfg.serverVersion >= syncMutations {
-		return t.run(ctx, statement+" SETTINGS mutations_sync = 2")
-	}
-	if err := t.run(ctx, statement); err != nil {
-		return err
-	}
-	for {
-		running, err := t.server.query(ctx,
-			"SELECT '' FROM system.mutations WHERE database=currentDatabase() AND NOT is_done AND table="+literal(table))
-		if err != nil || len(running) == 0 {
-			return err
-		}
-		if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return err
-		}
-	}
+	return t.db.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
 }

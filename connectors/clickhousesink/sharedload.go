@@ -150,7 +150,7 @@ func (t *task) WithdrawLoad(ctx context.Context, _ connectors.TopicPartition) er
 	}
 	exists, err := t.load.exists(ctx)
 	if exists {
-		err = t.dropCopy(ctx, t.load.table)
+		err = t.db.dropCopy(ctx, t.load.table)
 	}
 	if err != nil {
 		t.tc.Logger.Info("cannot drop the table of the shared load", "table", t.load.table, "err", err)
@@ -231,16 +231,6 @@ func (t *task) OfferedLoad(ctx context.Context, _ connectors.TopicPartition) (in
 	return strconv.ParseInt(rows[0][1], 10, 64)
 }
 
-// selectsOnly is a helper's server.
-type selectsOnly struct{ server }
-
-func (s selectsOnly) query(ctx context.Context, q string) ([][]string, error) {
-	if !strings.HasPrefix(q, "SELECT") {
-		return nil, connectors.Retriable(errors.New("only the first task changes tables"))
-	}
-	return s.server.query(ctx, q)
-}
-
 // WriteBlock stores the loaded rows of a block as a helper, and reports whether it has. rows gets
 // the present offer, and returns nil if that does not cover the block. version changes with each
 // table event.
@@ -258,9 +248,9 @@ func (t *task) WriteBlock(
 	}
 	l := &t.load
 	if l.version != version || time.Since(l.read) > lookAge { // task 0 also widens columns without an event
-		l.version, l.read, t.server = version, time.Now(), selectsOnly{l.client}
+		l.version, l.read = version, time.Now()
+		t.db.restrictToSelects(l.client)
 		clear(t.targets)
-		clear(t.engines)
 	}
 	b, err := t.encodeBlock(ctx, tp, records)
 	if err != nil {
@@ -293,7 +283,7 @@ func (t *task) encodeBlock(
 	b := &encodedBlock{From: records[0].Offset, Base: from.base}
 	for _, table := range t.order {
 		tgt, rows := t.pending[table].t, t.pending[table].rows
-		engine, err := t.engine(ctx, table)
+		engine, err := t.db.engine(ctx, table)
 		if err == nil {
 			err = t.renew(tgt, rows)
 		}

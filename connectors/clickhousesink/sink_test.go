@@ -261,8 +261,8 @@ func TestLeftOutOfTwoShapes(t *testing.T) {
 		s := k.sink(t, connectors.TaskContext{}, "schema.evolution", "ignore")
 		k.rows(t, "CREATE TABLE orders (id Int64, v Int32, _version UInt64, _deleted UInt8) ENGINE = ReplacingMergeTree(_version) ORDER BY id")
 		a, b := shop("orders", "id bigint", "v int", "x int"), shop("orders", "id bigint", "v int", "y int")
-		asked := &asking{server: s.server}
-		s.server = asked
+		asked := &asking{server: s.db.server}
+		s.db.server = asked
 		var events []*record.ChangeEvent
 		for id := range int64(20) {
 			events = append(events, event([]*record.Table{a, b}[id%2], record.OpCreate, record.Int(id), record.Int(1), record.Int(1)))
@@ -360,8 +360,8 @@ func TestPartialOfOneRow(t *testing.T) {
 		moved := 0
 		s := k.sink(t, connectors.TaskContext{Moved: func() { moved++ }})
 		must(t, put(t, s, 0, 0, event(tab, record.OpCreate, record.Int(1), record.Int(0), record.Int(0), text("big")), event(tab, record.OpCreate, record.Int(2), record.Int(0), record.Int(0), text("too"))))
-		asked := &asking{server: s.server}
-		s.server = asked
+		asked := &asking{server: s.db.server}
+		s.db.server = asked
 		var events []*record.ChangeEvent
 		for i := range int64(500) {
 			e := event(tab, record.OpUpdate, record.Int(1), record.Int(i), record.Datum{}, record.Datum{})

@@ -18,7 +18,7 @@ func (t *task) Count(
 		return found, err
 	}
 	from := t.cfg.staleRows(tgt, rows)
-	counted, err := t.readAll(ctx, table, "SELECT toString(count()) FROM "+from, 1)
+	counted, err := t.db.readAll(ctx, table, "SELECT toString(count()) FROM "+from, 1)
 	if err != nil || len(counted) == 0 { // a server may return no row for an empty set
 		return found, err
 	}
@@ -31,6 +31,6 @@ func (t *task) Count(
 		texts = append(texts, "ifNull(toString("+quote(name)+"), '')")
 	}
 	q := fmt.Sprintf("SELECT %s FROM %s LIMIT %d", strings.Join(texts, ", "), from, follow.ExampleKeys)
-	found.Keys, err = t.readAll(ctx, table, q, len(key))
+	found.Keys, err = t.db.readAll(ctx, table, q, len(key))
 	return found, err
 }

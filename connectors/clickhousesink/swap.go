@@ -27,18 +27,6 @@ const (
 
 var errExchangedTwice = connectors.Retriable(errors.New("the server has run EXCHANGE TABLES twice, which undoes it"))
 
-// uuidOf returns a table's UUID, or "" if its database has none and so cannot exchange tables.
-func (t *task) uuidOf(ctx context.Context, table string) (string, error) {
-	if t.cfg.serverVersion < 2010 {
-		return "", nil
-	}
-	rows, err := t.server.query(ctx, "SELECT toString(uuid)"+fromTables(table))
-	if len(rows) == 0 || strings.Trim(rows[0][0], "0-") == "" {
-		return "", err
-	}
-	return rows[0][0], nil
-}
-
 // cannotExchange reports the error of a server whose file system cannot exchange names.
 func cannotExchange(err error) bool { return hasCode(err, 1, 48) }
 
@@ -54,17 +42,17 @@ func scratchPrefix(role, table string) string {
 
 // swap gives a complete new version of a table its name, and drops the old version.
 func (t *task) swap(ctx context.Context, table, next string) error {
-	old, err := t.uuidOf(ctx, table)
+	old, err := t.db.uuidOf(ctx, table)
 	if err != nil {
 		return err
 	}
 	if old != "" {
-		err = t.run(ctx, "EXCHANGE TABLES "+quote(table)+" AND "+next)
+		err = t.db.run(ctx, "EXCHANGE TABLES "+quote(table)+" AND "+next)
 	}
 	if old == "" || cannotExchange(err) {
 		aside := scratchPrefix("old", table)
 		err = t.watchViews(ctx, table, aside, func() error {
-			return t.run(ctx, fmt.Sprintf("RENAME TABLE %s TO %s, %s TO %[1]s", quote(table), aside, next))
+			return t.db.run(ctx, fmt.Sprintf("RENAME TABLE %s TO %s, %s TO %[1]s", quote(table), aside, next))
 		})
 	}
 	if err == nil {
@@ -73,7 +61,7 @@ func (t *task) swap(ctx context.Context, table, next string) error {
 	if err != nil || old == "" {
 		return err
 	}
-	now, err := t.uuidOf(ctx, table)
+	now, err := t.db.uuidOf(ctx, table)
 	if now == old {
 		return errExchangedTwice
 	}
@@ -82,11 +70,11 @@ func (t *task) swap(ctx context.Context, table, next string) error {
 
 // dropScratch drops the working copies of an existing table. A finding names those that stay.
 func (t *task) dropScratch(ctx context.Context, table string) error {
-	rows, err := t.server.query(ctx, "SELECT name FROM system.tables WHERE database=currentDatabase() AND "+
+	rows, err := t.db.query(ctx, "SELECT name FROM system.tables WHERE database=currentDatabase() AND "+
 		"match(name, "+literal("^"+scratchPrefix("(next|old)", table)+"(_[a-z0-9]+)?$")+")")
 	for _, r := range rows {
 		name := r[0]
-		if err := t.dropCopy(ctx, name); connectors.IsRetriable(err) || ctx.Err() != nil {
+		if err := t.db.dropCopy(ctx, name); connectors.IsRetriable(err) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
 			t.notices.add(name, "SELECT ''"+fromTables(name), connectors.Finding{
@@ -95,17 +83,6 @@ func (t *task) dropScratch(ctx context.Context, table string) error {
 				Message: fmt.Sprintf("The sink cannot drop %s, its working copy of table %s: %v", name, table, err),
 			})
 		}
-	}
-	return err
-}
-
-// dropCopy drops a table whose rows another table has, whatever its size.
-func (t *task) dropCopy(ctx context.Context, table string) error {
-	const tooLarge = 359
-	drop := "DROP TABLE IF EXISTS " + quote(table)
-	err := t.run(ctx, drop)
-	if hasCode(err, tooLarge) && t.cfg.serverVersion >= guardedDrops {
-		return t.run(ctx, drop+" SETTINGS max_table_size_to_drop = 0")
 	}
 	return err
 }
@@ -124,7 +101,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	id, err := t.uuidOf(ctx, from)
+	id, err := t.db.uuidOf(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -137,11 +114,11 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 			return err
 		}
 	}
-	return t.watchViews(ctx, from, to, func() error { return t.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to)) })
+	return t.watchViews(ctx, from, to, func() error { return t.db.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to)) })
 }
 
 func (t *task) renameByExchange(ctx context.Context, from, to string) error {
-	if err := t.run(ctx, "CREATE TABLE "+quote(to)+" ("+placeholder+" UInt8) ENGINE = MergeTree ORDER BY tuple()",
+	if err := t.db.run(ctx, "CREATE TABLE "+quote(to)+" ("+placeholder+" UInt8) ENGINE = MergeTree ORDER BY tuple()",
 		"EXCHANGE TABLES "+quote(from)+" AND "+quote(to)); err != nil {
 		return err
 	}
@@ -157,7 +134,7 @@ func (t *task) dropPlaceholder(ctx context.Context, tgt *target) error {
 	if !slices.Equal(tgt.names, []string{placeholder}) {
 		return nil
 	}
-	if err := t.run(ctx, "DROP TABLE IF EMPTY "+quote(tgt.name)); err != nil {
+	if err := t.db.run(ctx, "DROP TABLE IF EMPTY "+quote(tgt.name)); err != nil {
 		return err
 	}
 	return t.read(ctx, tgt)

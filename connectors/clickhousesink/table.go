@@ -95,7 +95,7 @@ func (tgt *target) find(name string) int {
 
 // read reads the table's columns; none: there is no such table. What is known of them stays when they are as they were.
 func (t *task) read(ctx context.Context, tgt *target) error {
-	rows, err := t.server.query(ctx, "SELECT name, type, default_kind, toString(is_in_sorting_key), toString(is_in_sorting_key OR is_in_partition_key OR is_in_sampling_key), default_expression FROM system.columns WHERE database=currentDatabase() AND table="+literal(tgt.name))
+	rows, err := t.db.query(ctx, "SELECT name, type, default_kind, toString(is_in_sorting_key), toString(is_in_sorting_key OR is_in_partition_key OR is_in_sampling_key), default_expression FROM system.columns WHERE database=currentDatabase() AND table="+literal(tgt.name))
 	if err != nil {
 		return fmt.Errorf("cannot read the columns of %s: %w", tgt.name, err)
 	}
@@ -155,7 +155,7 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 		if err != nil {
 			return nil, err
 		}
-		if _, err := t.server.query(ctx, q); err != nil {
+		if _, err := t.db.query(ctx, q); err != nil {
 			return nil, fmt.Errorf("cannot create table %s: %w", name, err)
 		}
 		t.tc.Logger.Info("created table", "table", name)

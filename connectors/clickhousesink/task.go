@@ -22,15 +22,13 @@ import (
 type task struct {
 	tc       connectors.TaskContext
 	cfg      *taskConfig
+	db       *session
 	follower *follow.Follower
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
 
-	server server
-	// engines caches the engine of each table.
-	engines      map[string]string
 	versionsName string
 	partitions   map[connectors.TopicPartition]*partition
 	targets      map[string]*target
@@ -120,8 +118,8 @@ func (t *task) open(ctx context.Context, tc connectors.TaskContext, v configdef.
 
 // Close implements connectors.SinkTask.
 func (t *task) Close() error {
-	if t.server != nil {
-		t.server.close()
+	if t.db != nil {
+		t.db.close()
 	}
 	return nil
 }
@@ -505,7 +503,7 @@ func (t *task) insert(ctx context.Context, tgt *target, has string, rows []row) 
 		return guilty, nil
 	}
 	t.block = appendBlock(t.block[:0], names, columns, len(rows))
-	if err = t.server.insert(ctx, insertSQL(tgt.name, names), t.token(tgt.name, rows), t.block); err != nil {
+	if err = t.db.insert(ctx, insertSQL(tgt.name, names), t.token(tgt.name, rows), t.block); err != nil {
 		t.block = nil // a request that was given up may still read it
 	}
 	switch {
@@ -518,7 +516,7 @@ func (t *task) insert(ctx context.Context, tgt *target, has string, rows []row) 
 		}
 		return nil, nil
 	case tooManyPartitions(err):
-		if t.server.anyPartitions() {
+		if t.db.anyPartitions() {
 			return t.insert(ctx, tgt, has, rows)
 		}
 		return nil, fmt.Errorf(

@@ -61,7 +61,7 @@ func (t *task) base(ctx context.Context) error {
 	for i, p := range missing {
 		values[i] = fmt.Sprintf("(%s,%s,%d,%d,%d,%d)", literal(t.tc.Connector), literal(p.tp.Topic), p.tp.Partition, p.void, t.tc.Epoch, max(now-p.first, 1))
 	}
-	if _, err := t.server.query(ctx, "INSERT INTO "+quote(t.versionsName)+" (connector,topic,kpartition,void,epoch,base) VALUES "+strings.Join(values, ",")); err != nil {
+	if _, err := t.db.query(ctx, "INSERT INTO "+quote(t.versionsName)+" (connector,topic,kpartition,void,epoch,base) VALUES "+strings.Join(values, ",")); err != nil {
 		return fmt.Errorf("cannot write to table %s: %w", t.versionsName, err)
 	}
 	// What counts is what is there, of the newest owner.
@@ -86,9 +86,9 @@ func (t *task) withoutBase() (out []*partition) {
 func (t *task) readBases(ctx context.Context, of []*partition) error {
 	// Of the newest owner. It may have written twice, where the answer to the first time was lost: all must agree on which one counts.
 	q := "SELECT topic, toString(kpartition), toString(void), toString(max(base)) FROM " + quote(t.versionsName) + " WHERE connector=" + literal(t.tc.Connector) + " GROUP BY topic, kpartition, void, epoch ORDER BY epoch"
-	rows, err := t.readAll(ctx, t.versionsName, q, 4)
+	rows, err := t.db.readAll(ctx, t.versionsName, q, 4)
 	if hasCode(err, 60) {
-		_, err = t.server.query(ctx, "CREATE TABLE IF NOT EXISTS "+quote(t.versionsName)+
+		_, err = t.db.query(ctx, "CREATE TABLE IF NOT EXISTS "+quote(t.versionsName)+
 			" (connector String, topic String, kpartition Int32, void UInt64, epoch UInt64, base UInt64) ENGINE = MergeTree ORDER BY (connector, topic, kpartition)")
 	}
 	if err != nil {

@@ -45,7 +45,7 @@ func (t *task) viewsNaming(ctx context.Context, table string) (views []viewQuery
 	if t.cfg.keepsCurrent() {
 		others = " AND NOT startsWith(comment, " + literal(currentComment) + ")"
 	}
-	rows, err := t.server.query(ctx, "SELECT database, name, as_select FROM system.tables WHERE engine IN "+
+	rows, err := t.db.query(ctx, "SELECT database, name, as_select FROM system.tables WHERE engine IN "+
 		"('View', 'MaterializedView') AND lower(database) NOT IN ('system', 'information_schema') AND "+
 		"position(as_select, "+literal(table)+")>0"+others)
 	for _, r := range rows {
@@ -56,7 +56,7 @@ func (t *task) viewsNaming(ctx context.Context, table string) (views []viewQuery
 
 // typesOf returns the types of a query's columns, or nil if the sink's user cannot run it.
 func (t *task) typesOf(ctx context.Context, query string) (types []string) {
-	rows, _ := t.server.query(ctx, "DESCRIBE ("+query+")")
+	rows, _ := t.db.query(ctx, "DESCRIBE ("+query+")")
 	for _, r := range rows {
 		types = append(types, r[1])
 	}
