@@ -21,17 +21,6 @@ const numericScale = 20
 var analyticArray = regexp.MustCompile(`^Array\(Nullable\((` +
 	`Int\d+|Float\d+|Decimal\(\d+, \d+\)|String|Date32|DateTime64\(\d, 'UTC'\)|Bool|UUID)\)\)$`)
 
-// typeOf returns the type of a new column. A key has the same type for all purposes.
-func (t *task) typeOf(src *record.Table, c *record.Column, inKey bool) (string, error) {
-	if typ := t.cfg.choices.TypeOf(src, c); typ != "" {
-		return parseChoice(typ, inKey)
-	}
-	if t.cfg.mode.analytics && !inKey {
-		return analyticTypeOf(c, t.cfg.serverVersion)
-	}
-	return typeOf(c, inKey, t.cfg.serverVersion)
-}
-
 func analyticTypeOf(c *record.Column, version int) (string, error) {
 	if item := tables.ArrayItem(c); item != nil {
 		typ, err := analyticTypeOf(item, version)

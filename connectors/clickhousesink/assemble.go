@@ -20,6 +20,7 @@ func (t *task) assemble(
 	t.follower = newFollower(tc, t.cfg, byTopic, t.rounder, t)
 
 	t.db = &session{tc: tc, cfg: t.cfg, server: s}
+	t.designer = &tableDesigner{logger: tc.Logger, cfg: t.cfg}
 	t.versionsName = v.String(keyVersions)
 	t.partitions = map[connectors.TopicPartition]*partition{}
 	t.targets = map[string]*target{}

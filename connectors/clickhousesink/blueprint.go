@@ -91,7 +91,7 @@ func (t *task) blueprintOf(ctx context.Context, tgt *target) (*blueprint, error)
 	if strings.HasSuffix(b.comments[t.cfg.version], arrangedComment) {
 		b.readArrangement(rows[0][3])
 	}
-	b.designed = !t.isOwn(b) || b.partition == nil && rows[0][3] != ""
+	b.designed = !t.designer.isOwn(b) || b.partition == nil && rows[0][3] != ""
 	return b, nil
 }
 
@@ -119,25 +119,6 @@ var ownType = regexp.MustCompile(`^(LowCardinality\(Nullable\(String\)\)|LowCard
 // defaultSettings matches the settings of a table as the sink has created it.
 var defaultSettings = regexp.MustCompile(
 	`^ SETTINGS (` + nullableKey + `, )?(` + ownSetting + `, )?index_granularity = \d+$`)
-
-// isOwn reports whether a table is as the sink creates tables, apart from skip indexes, comments
-// and settings. Tables of earlier releases lack ownComment, but have ownSetting.
-func (t *task) isOwn(b *blueprint) bool {
-	if !b.plain || b.tgt.version < 0 || len(b.key) == 0 || slices.Contains(b.key, nil) {
-		return false
-	}
-	for i, c := range b.columns {
-		required := slices.Contains(b.key, c) || i == b.tgt.version || i == b.tgt.deleted
-		own := t.isOwnType(c.typ) || c.comment == typeComment
-		if !own || !required && c.typ != nullable(c.typ) {
-			return false
-		}
-	}
-	if comment := b.comments[t.cfg.version]; strings.HasPrefix(comment, ownCommentPrefix) {
-		return comment == b.ownComment()
-	}
-	return t.cfg.serverVersion < tokens || strings.Contains(b.settings+",", ownSetting+",")
-}
 
 // declaration has those parts of a CREATE TABLE statement that system.columns lacks.
 type declaration struct {

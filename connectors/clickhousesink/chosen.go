@@ -60,15 +60,6 @@ func checkChoice(text string) error {
 	return err
 }
 
-// isOverridden reports whether the user has chosen the type of a column.
-func (t *task) isOverridden(src *record.Table, c *record.Column) bool {
-	return t.cfg.choices.TypeOf(src, c) != ""
-}
-
-func (t *task) isOwnType(typ string) bool {
-	return ownType.MatchString(typ) || t.cfg.mode.analytics && analyticArray.MatchString(typ)
-}
-
 // partitionFunctions has the server's function for each of the config's.
 var partitionFunctions = map[string]string{"year": "toYear", "month": "toYYYYMM", "day": "toYYYYMMDD"}
 
@@ -149,28 +140,10 @@ func (b *blueprint) readArrangement(partitionKey string) {
 	b.indexes = slices.DeleteFunc(b.indexes, func(x skipIndex) bool { return x.name == keyIndex })
 }
 
-// arrangementOf returns the user's arrangement for the columns that a blueprint has.
-func (t *task) arrangementOf(b *blueprint, src *record.Table) tables.Arrangement {
-	return t.cfg.choices.ArrangementOf(src, func(name string) bool { return b.column(name) != nil })
-}
-
 // Arrange implements follow.Arranger.
 func (t *task) Arrange(ctx context.Context, table string, src *record.Table, _, _ tables.Arrangement) error {
 	_, err := t.Convert(ctx, table, follow.Conversion{Table: src})
 	return err
-}
-
-// keptLayout returns the finding of a user's table that lacks the config's arrangement, or nil.
-func (t *task) keptLayout(b *blueprint, src *record.Table) *connectors.Finding {
-	a, next := t.arrangementOf(b, src), *b
-	if a.IsZero() || len(b.order) > 0 && next.arrange(a) == nil && next.layoutSQL() == b.layoutSQL() {
-		return nil
-	}
-	return &connectors.Finding{
-		Code: connectors.CodeNoEffect, Table: b.tgt.name,
-		Message: "Table " + b.tgt.name + " keeps its order and partitions, because the sink has not designed it",
-		Fix:     "remove its layout; to apply one, first remove your own features from the table, such as a TTL",
-	}
 }
 
 // checkChoices returns an error for a plan if the user's choices do not suit a table.
@@ -178,19 +151,12 @@ func (t *task) checkChoices(ctx context.Context, src *record.Table, columns []co
 	b := &blueprint{}
 	for i, c := range columns {
 		b.columns = append(b.columns, &plannedColumn{name: c.Name, typ: c.TargetType})
-		if !t.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || t.cfg.serverVersion < tokens {
+		if !t.designer.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || t.cfg.serverVersion < tokens {
 			continue
 		}
 		if _, err := t.db.query(ctx, "SELECT toTypeName(defaultValueOfTypeName("+literal(c.TargetType)+"))"); err != nil {
 			return fmt.Errorf("the server does not accept type %s for column %s: %w", c.TargetType, c.Name, err)
 		}
 	}
-	return b.arrange(t.arrangementOf(b, src))
-}
-
-// arrange gives a blueprint the user's arrangement. A type may have changed since the plan.
-func (t *task) arrange(b *blueprint, src *record.Table) {
-	if err := b.arrange(t.arrangementOf(b, src)); err != nil {
-		t.tc.Logger.Warn("a table does not get its order or its partitions", "table", src.Name, "err", err)
-	}
+	return b.arrange(t.designer.arrangementOf(b, src))
 }

@@ -2,10 +2,8 @@ package clickhousesink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -38,12 +36,12 @@ func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error
 	if err := t.cfg.checkNames(src); err != nil {
 		return err
 	}
-	steps := t.plan(tgt, src)
+	steps := t.designer.plan(tgt, src)
 	if slices.ContainsFunc(steps, func(s tables.Step[string]) bool { return s.Action != tables.Keep }) {
 		if err := t.read(ctx, tgt); err != nil { // somebody may have changed the table meanwhile
 			return err
 		}
-		steps = t.plan(tgt, src)
+		steps = t.designer.plan(tgt, src)
 	}
 	if err := steps.Err(); err != nil {
 		return err
@@ -69,53 +67,15 @@ func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error
 	return nil
 }
 
-func (t *task) plan(tgt *target, src *record.Table) tables.Steps[string] {
-	if t.cfg.mode.insert { // appended rows need no key, so the policy may leave its columns out
-		keyless := *src
-		keyless.Key, src = nil, &keyless
-	}
-	return tables.Plan(src, tables.Target[string]{
-		Name: tgt.name, Columns: tgt.names,
-		TypeOf: func(c *record.Column, inKey bool) (string, error) {
-			typ, err := t.typeOf(src, c, inKey)
-			return nullable(typ), err
-		},
-		Compare: func(at int, _ *record.Column, want string) (tables.Verdict, string) {
-			// The server refuses another type for a column of a key. For floats its error is better than rounded keys.
-			to := &tgt.columns[at]
-			if wide, grow := wider(to.text, want); grow && (!to.fixed || to.typ.kind == kindFloat) {
-				return tables.Widens, wide
-			}
-			return tables.Fits, "" // the sink checks each value
-		},
-	}, t.cfg.policy)
-}
-
-// defaultOf returns the expression for the value that older rows have got in an added column, or "".
-func (t *task) defaultOf(c *record.Column, typ string) (string, error) {
-	switch {
-	case !c.Added || !c.HasDefault:
-	case parseType(typ).kind == kindUUID: // old servers cannot cast text to Nullable(UUID)
-		return "toUUID(" + literal(c.Default) + ")", nil
-	case parseType(typ).kind == kindArray && tables.ArrayItem(c) != nil:
-		return arrayDefault(c, typ)
-	case !tables.FilledWithZeroDate(c) || !strings.Contains(typ, "Date"):
-		return literal(c.Default), nil
-	case !t.cfg.options.zeroNull:
-		return "", errZeroDate
-	}
-	return "", nil
-}
-
 func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ string) error {
 	if err := t.follower.CheckAddition(tgt.name, c.Name); err != nil {
 		return err
 	}
 	comment := ""
-	if !t.isOwnType(typ) {
+	if !t.designer.isOwnType(typ) {
 		comment = " COMMENT " + literal(typeComment)
 	}
-	if value, err := t.defaultOf(c, typ); err != nil {
+	if value, err := t.designer.defaultOf(c, typ); err != nil {
 		return fmt.Errorf("cannot add column %s to %s with the default %s: %w", c.Name, tgt.name, c.Default, err)
 	} else if value != "" {
 		typ += " DEFAULT " + value
@@ -163,8 +123,8 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 		if lost == nil {
 			return s, nil
 		}
-		wide := t.widerFor(to, lost)
-		if t.isOverridden(src, &src.Columns[s.at[tgt.find(to.name)]]) {
+		wide := t.designer.widerFor(to, lost)
+		if t.designer.isOverridden(src, &src.Columns[s.at[tgt.find(to.name)]]) {
 			wide = ""
 		}
 		switch {
@@ -207,24 +167,4 @@ func (t *task) checkValues(tgt *target, s *shape, row record.Row) (*column, erro
 // inKey reports whether a column gets a part of the key by which rows replace each other.
 func (t *task) inKey(tgt *target, s *shape, c *column) bool {
 	return !t.cfg.mode.insert && slices.Contains(s.key, s.at[tgt.find(c.name)])
-}
-
-// widerFor returns the type that a column needs for a value that has failed with lost, or "" if it must stay.
-func (t *task) widerFor(to *column, lost error) (wide string) {
-	switch p := to.precision; {
-	case !t.cfg.policy.Evolve || to.fixed:
-		return ""
-	case errors.Is(lost, tables.ErrOtherKind):
-		wide = "String"
-	case p.Form == tables.Float32:
-		wide = "Float64"
-	case (p.Form == tables.Day || p.Form == tables.Moment && p.Digits < 6) && t.cfg.serverVersion >= 2003:
-		wide = dateTime64(6, to.text)
-	default:
-		return ""
-	}
-	if to.typ.nullable {
-		return "Nullable(" + wide + ")"
-	}
-	return wide
 }

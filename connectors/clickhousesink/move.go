@@ -38,7 +38,7 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 	if err := t.db.dropCopy(ctx, to); err != nil {
 		return err
 	}
-	if err := t.db.run(ctx, t.tableSQL(to, b)); err != nil {
+	if err := t.db.run(ctx, t.designer.tableSQL(to, b)); err != nil {
 		return err
 	}
 	return t.copyInto(ctx, to, b, rows)
@@ -103,7 +103,7 @@ func (t *task) movedValue(ctx context.Context, src *target, from, to *column) (s
 		return value, nil
 	}
 	if nullable(from.text) != nullable(to.text) {
-		value = t.conversion(value, from.text, to.text)
+		value = t.designer.conversion(value, from.text, to.text)
 	}
 	unfit := "isNull(" + value + ")"
 	if to.typ.nullable || t.cfg.options.nullDefault {

@@ -108,9 +108,9 @@ func (t *task) planTarget(
 		if err != nil {
 			return err
 		}
-		converts = t.cfg.following.Retype && t.mayAdopt(b, hasRows)
+		converts = t.cfg.following.Retype && t.designer.mayAdopt(b, hasRows)
 	}
-	steps := t.plan(tgt, src)
+	steps := t.designer.plan(tgt, src)
 	for i, s := range steps {
 		p.Columns = append(p.Columns, t.planColumn(tgt, src, s, !t.cfg.mode.insert && slices.Contains(src.Key, i), converts))
 	}
@@ -118,7 +118,7 @@ func (t *task) planTarget(
 		if err := t.checkChoices(ctx, src, p.Columns); err != nil {
 			return connectors.WithCode(err, connectors.CodeInvalidConfig, "")
 		}
-	} else if kept := t.keptLayout(b, src); kept != nil {
+	} else if kept := t.designer.keptLayout(b, src); kept != nil {
 		p.Findings = append(p.Findings, *kept)
 	}
 	switch {
@@ -143,13 +143,13 @@ func (t *task) planColumn(
 	tgt *target, src *record.Table, s tables.Step[string], inKey, converts bool,
 ) connectors.ColumnPlan {
 	c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
-	own, err := t.typeOf(src, s.Column, inKey)
+	own, err := t.designer.typeOf(src, s.Column, inKey)
 	switch s.Action {
 	case tables.Add:
 		c.TargetType = own
 	case tables.Keep, tables.Widen:
 		have := &tgt.columns[s.At]
-		if converts && err == nil && (!t.keepsType(have.text, src, s.Column) || have.sorting != inKey) {
+		if converts && err == nil && (!t.designer.keepsType(have.text, src, s.Column) || have.sorting != inKey) {
 			c.TargetType = own
 		} else if s.Action == tables.Keep {
 			c.TargetType = have.text

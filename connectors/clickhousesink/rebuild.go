@@ -8,18 +8,11 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
-	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
 // ClickHouse cannot change a table's key, and an ALTER that cannot convert one value leaves a broken column. So the
 // sink copies the rows into a new table, and swaps the two.
-
-// mayAdopt reports whether a new connector may convert an existing table. On old servers, a user's
-// table can look exactly like the sink's. It is then told by being empty.
-func (t *task) mayAdopt(b *blueprint, hasRows bool) bool {
-	return !b.designed && (hasRows || t.cfg.serverVersion >= tokens)
-}
 
 // Convert implements follow.Target.
 func (t *task) Convert(ctx context.Context, table string, change follow.Conversion) (lost bool, err error) {
@@ -33,14 +26,14 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	}
 	hasRows, err := t.db.hasRows(ctx, table)
 	switch {
-	case err != nil || change.Adopted && !t.mayAdopt(b, hasRows):
+	case err != nil || change.Adopted && !t.designer.mayAdopt(b, hasRows):
 		return false, err
 	case b.designed:
 		return false, t.keepDesign(b, change)
 	}
 	oldKey, oldLayout := b.key, b.layoutSQL()
 	if change.Rekey && !t.cfg.mode.insert {
-		if lost, err = t.rekey(b, change.Table); err != nil {
+		if lost, err = t.designer.rekey(b, change.Table); err != nil {
 			return false, err
 		}
 	}
@@ -50,7 +43,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 		if c == nil {
 			continue
 		}
-		if slices.Contains(change.Columns, i) && !(change.Adopted && t.keepsType(c.typ, change.Table, from)) ||
+		if slices.Contains(change.Columns, i) && !(change.Adopted && t.designer.keepsType(c.typ, change.Table, from)) ||
 			slices.Contains(b.key, c) != slices.Contains(oldKey, c) {
 			loses, err := t.retype(ctx, b, c, change.Table, from)
 			if err != nil {
@@ -59,7 +52,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 			lost = lost || loses
 		}
 	}
-	t.arrange(b, change.Table)
+	t.designer.arrange(b, change.Table)
 	if oldLayout == b.layoutSQL() && slices.Equal(oldKey, b.key) &&
 		!slices.ContainsFunc(b.columns, func(c *plannedColumn) bool { return c.changed }) {
 		return false, nil
@@ -70,32 +63,17 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	return lost && hasRows, t.watchTypes(ctx, table, func() error { return t.rebuild(ctx, b) })
 }
 
-// isChosen reports whether a user may have given a column its type, for dates out of range.
-func isChosen(typ string) bool { return parseType(typ).kind == kindString }
-
-// keepsType reports whether a column of an adopted table keeps a type that holds more values than
-// the sink's own. For analytics, text does not stay for arrays and money.
-func (t *task) keepsType(typ string, src *record.Table, from *record.Column) bool {
-	if t.isOverridden(src, from) {
-		return false
-	}
-	if from.Family == record.FamilyDate && t.cfg.options.farTimes && parseType(typ).kind == kindDateTime64 {
-		return true
-	}
-	return isChosen(typ) && !(t.cfg.mode.analytics && (tables.ArrayItem(from) != nil || from.Type == "money"))
-}
-
 // keepDesign is Convert for a user's table. Its types stay, and the sink checks each value.
 func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
 	table := b.tgt.name
-	if kept := t.keptLayout(b, change.Table); kept != nil {
+	if kept := t.designer.keptLayout(b, change.Table); kept != nil {
 		kept.Code = connectors.CodeEventNotApplied
 		t.notices.add("layout of "+table, "SELECT ''"+fromTables(table)+" AND sorting_key="+literal(b.sortingKey), *kept)
 	}
 	for _, i := range change.Columns {
 		from := &change.Table.Columns[i]
 		c := b.column(from.Name)
-		want, err := t.typeOf(change.Table, from, false)
+		want, err := t.designer.typeOf(change.Table, from, false)
 		if c == nil || err != nil || isChosen(c.typ) || parseType(c.typ).kind == parseType(want).kind {
 			continue
 		}
@@ -117,50 +95,19 @@ func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
 	return nil
 }
 
-// rekey gives the blueprint the source's key. It reports whether the old rows lack a part of that key.
-func (t *task) rekey(b *blueprint, src *record.Table) (lost bool, err error) {
-	var key []*plannedColumn
-	for _, at := range src.Key {
-		from := &src.Columns[at]
-		c := b.column(from.Name)
-		if c == nil {
-			c = &plannedColumn{name: from.Name, changed: true}
-			if c.typ, err = t.typeOf(src, from, true); err != nil {
-				return false, err
-			}
-			if from.Added && from.HasDefault {
-				c.value = "CAST(" + literal(from.Default) + " AS " + c.typ + ")"
-			}
-			b.columns, lost = append(b.columns, c), lost || c.value == ""
-		}
-		key = append(key, c)
-	}
-	isNew := func(c *plannedColumn) bool { return !slices.Contains(b.key, c) }
-	if len(key) == len(b.key) && !slices.ContainsFunc(key, isNew) {
-		return false, nil // the order does not change which rows are equal
-	}
-	for _, c := range b.key {
-		if c != nil && !slices.Contains(key, c) {
-			c.typ = nullable(c.typ)
-		}
-	}
-	b.key = key
-	return lost, nil
-}
-
 // retype gives a column the type for the source's column. It reports whether some values become null.
 func (t *task) retype(
 	ctx context.Context, b *blueprint, c *plannedColumn, src *record.Table, from *record.Column,
 ) (lost bool, err error) {
 	inKey := slices.Contains(b.key, c)
-	want, err := t.typeOf(src, from, inKey)
+	want, err := t.designer.typeOf(src, from, inKey)
 	// Older servers refuse to alter an indexed column.
 	alters := !inKey && !slices.Contains(b.order, c) && t.cfg.policy.Evolve && len(b.indexesOn(c.name)) == 0
 	if wide, _ := wider(c.typ, want); err != nil || want == c.typ || wide == want && alters {
 		return false, err // an ALTER widens it
 	}
 	old := c.value
-	c.value, c.typ, c.defaultSQL, c.changed = t.conversion(old, c.typ, want), want, "", true
+	c.value, c.typ, c.defaultSQL, c.changed = t.designer.conversion(old, c.typ, want), want, "", true
 	// The length makes the server convert each value.
 	rows, err := t.db.readAll(ctx, b.tgt.name, fmt.Sprintf(
 		"SELECT toString(countIf(isNotNull(%s) AND isNull(%s))), toString(sum(length(toString(%[2]s)))) FROM %s",
@@ -177,29 +124,6 @@ func cannotConvert(err error) bool {
 	return hasCode(err, refused...) || hasCode(err, 32, 43, 48, 53, 349)
 }
 
-// conversion returns an expression that converts a value. It gives null or an exception if the value does not fit.
-func (t *task) conversion(value, from, to string) string {
-	have, want := parseType(from), parseType(to)
-	plain := want.wire
-	if want.nullable {
-		plain = strings.TrimSuffix(strings.TrimPrefix(plain, "Nullable("), ")")
-	}
-	if have.kind == kindBool && want.kind != kindString {
-		value = "toUInt8(" + value + ")"
-	}
-	switch text := "toString(" + value + ")"; {
-	case want.kind == kindString:
-		return text
-	case want.kind == kindArray && have.kind == kindArray && t.cfg.serverVersion >= tokens:
-		return "accurateCast(" + value + ", " + literal(to) + ")"
-	case t.cfg.serverVersion >= 2101:
-		return "accurateCastOrNull(" + text + ", " + literal(plain) + ")"
-	case want.kind == kindInt || want.kind == kindFloat:
-		return "to" + plain + "OrNull(" + text + ")"
-	}
-	return "CAST(" + value + " AS " + nullable(plain) + ")"
-}
-
 // rebuild replaces one of the sink's own tables. It leaves out rows without a value for the key.
 func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 	table, from := b.tgt.name, []string{t.cfg.liveRows(b.tgt)}
@@ -214,7 +138,7 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 		return err
 	}
 	next := scratchName(table)
-	if err := t.db.run(ctx, t.tableSQL(next, b)); err != nil {
+	if err := t.db.run(ctx, t.designer.tableSQL(next, b)); err != nil {
 		return err
 	}
 	for _, x := range b.indexes {

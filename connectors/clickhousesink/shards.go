@@ -13,7 +13,7 @@ import (
 // get a DEFAULT.
 func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
 	return t.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
-		value, err := t.defaultOf(c, typ)
+		value, err := t.designer.defaultOf(c, typ)
 		if value == "" && strings.Contains(typ, "Nullable(") && !strings.HasPrefix(typ, "Array(") {
 			value = "NULL"
 		} else if value == "" {

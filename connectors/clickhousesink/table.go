@@ -151,7 +151,7 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 		if err := t.follower.CheckAddition(name, ""); err != nil {
 			return nil, err
 		}
-		q, err := t.createSQL(name, src)
+		q, err := t.designer.createSQL(name, src)
 		if err != nil {
 			return nil, err
 		}
@@ -168,86 +168,6 @@ func (t *task) target(ctx context.Context, name string, src *record.Table, creat
 	}
 	t.targets[name] = tgt
 	return tgt, nil
-}
-
-// createSQL makes the statement for a table with the source's columns.
-func (t *task) createSQL(name string, src *record.Table) (string, error) {
-	if err := t.cfg.checkNames(src); err != nil {
-		return "", err
-	}
-	b := &blueprint{}
-	add := func(name, typ string) { b.columns = append(b.columns, &plannedColumn{name: name, typ: typ}) }
-	for i := range src.Columns {
-		c := &src.Columns[i]
-		inKey := !t.cfg.mode.insert && slices.Contains(src.Key, i)
-		if c.Untyped && !inKey {
-			continue // it is added with its first value
-		}
-		typ, err := t.typeOf(src, c, inKey)
-		if err != nil {
-			return "", err
-		}
-		add(c.Name, typ)
-	}
-	if t.cfg.mode.insert {
-		add(topicColumn, "String")
-		add(partitionColumn, "Int32")
-		add(t.cfg.version, "UInt64")
-		add(rowColumn, "UInt32")
-		b.key = b.columns[len(b.columns)-4:]
-	} else {
-		add(t.cfg.version, "UInt64")
-		add(t.cfg.deleted, "UInt8")
-		for _, at := range src.Key {
-			b.key = append(b.key, b.column(src.Columns[at].Name))
-		}
-	}
-	if t.cfg.serverVersion >= tokens {
-		b.settings = " SETTINGS " + ownSetting
-	}
-	t.arrange(b, src)
-	return t.tableSQL(name, b), nil
-}
-
-// tableSQL returns the statement that creates a table with the sink's engine. Without a key or a
-// version column, the table keeps all rows.
-func (t *task) tableSQL(name string, b *blueprint) string {
-	var columns []string
-	for _, c := range b.columns {
-		column, comment := quote(c.name)+" "+c.typ, c.comment
-		if c.defaultSQL != "" {
-			column += " DEFAULT " + c.defaultSQL
-		}
-		switch {
-		case c.name == t.cfg.version && t.cfg.serverVersion >= tokens:
-			comment = b.ownComment()
-		case !b.designed && !t.isOwnType(c.typ):
-			comment = typeComment
-		case comment == typeComment:
-			comment = ""
-		}
-		if comment != "" {
-			column += " COMMENT " + literal(comment)
-		}
-		columns = append(columns, column)
-	}
-	settings := b.settings
-	if len(b.order) > 0 && !strings.Contains(settings, nullableKey) {
-		settings = " SETTINGS " + nullableKey + strings.Replace(settings, " SETTINGS ", ", ", 1)
-	}
-	if len(b.order) > 0 && !slices.Contains(b.key, b.order[0]) {
-		columns = append(columns, "INDEX "+keyIndex+" ("+strings.Join(quoteAll(b.key), ", ")+") TYPE minmax GRANULARITY 1")
-	}
-	engine := "ReplacingMergeTree(" + quote(t.cfg.version)
-	if !t.cfg.mode.insert && t.cfg.serverVersion >= 2302 && b.column(t.cfg.deleted) != nil {
-		engine += ", " + quote(t.cfg.deleted)
-	}
-	engine += ")" + b.partitionSQL() + " ORDER BY (" + strings.Join(b.keySQL(), ", ") + ")"
-	if len(b.key) == 0 || b.column(t.cfg.version) == nil {
-		engine = "MergeTree ORDER BY tuple()"
-	}
-	return "CREATE TABLE IF NOT EXISTS " + quote(name) + " (\n  " + strings.Join(columns, ",\n  ") +
-		"\n) ENGINE = " + engine + settings
 }
 
 // place finds the places of the source's columns and changes nothing.

@@ -24,6 +24,7 @@ type task struct {
 	cfg      *taskConfig
 	db       *session
 	follower *follow.Follower
+	designer *tableDesigner
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
