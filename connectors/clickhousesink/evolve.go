@@ -18,7 +18,7 @@ func (t *task) fit(ctx context.Context, tgt *target, src *record.Table) (*shape,
 	if err := t.evolve(ctx, tgt, src); err != nil {
 		return nil, tables.OfTable(tgt.name, err)
 	}
-	s, err := t.locate(tgt, src, src.Key)
+	s, err := t.matcher.locate(tgt, src, src.Key)
 	if err == nil {
 		err = t.updateCurrent(ctx, tgt.name)
 	}
@@ -130,7 +130,7 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 		switch {
 		case attempt == 0: // somebody may have widened the column meanwhile
 			err = t.read(ctx, tgt)
-		case wide == "" && t.rounder.Allows(lost) && !t.inKey(tgt, s, to):
+		case wide == "" && t.rounder.Allows(lost) && !t.matcher.inKey(tgt, s, to):
 			t.rounder.Report(tgt.name, to.name, to.text)
 			to.rounds = true
 		case wide == "" || attempt > 3*len(row):
@@ -157,14 +157,9 @@ func (t *task) checkValues(tgt *target, s *shape, row record.Row) (*column, erro
 		if lost == nil {
 			continue
 		}
-		if accepted := t.rounder.Ignores(lost) || c.rounds && t.rounder.Allows(lost); !accepted || t.inKey(tgt, s, c) {
+		if accepted := t.rounder.Ignores(lost) || c.rounds && t.rounder.Allows(lost); !accepted || t.matcher.inKey(tgt, s, c) {
 			return c, lost
 		}
 	}
 	return nil, nil
-}
-
-// inKey reports whether a column gets a part of the key by which rows replace each other.
-func (t *task) inKey(tgt *target, s *shape, c *column) bool {
-	return !t.cfg.mode.insert && slices.Contains(s.key, s.at[tgt.find(c.name)])
 }

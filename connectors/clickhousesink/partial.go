@@ -52,7 +52,7 @@ const together = 1000
 // writePartial completes and writes rows, in rounds. A later row of a key builds on the one before: in memory where both have the same columns, and nothing refuses a value, which
 // must be blamed on the row that has brought it; else in a round of its own.
 func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
-	if err := t.renew(tgt, rows); err != nil {
+	if err := t.matcher.renew(tgt, rows); err != nil {
 		return nil, err
 	}
 	n, single := together, slices.ContainsFunc(rows, func(r row) bool { return r.shape.src != rows[0].shape.src })

@@ -66,28 +66,6 @@ func (t *task) checkCreate(ctx context.Context, table string) error {
 
 func unsuitable(err error) error { return connectors.WithCode(err, connectors.CodeTableUnsuitable, "") }
 
-// checkKey returns an error if ORDER BY of a table does not identify the source's rows.
-// partialOldRows says that updates and deletes have only the key of the old row.
-func (t *task) checkKey(tgt *target, src *record.Table, partialOldRows bool) error {
-	s, err := t.locate(tgt, src, src.Key)
-	if err != nil {
-		return unsuitable(err)
-	}
-	for to, c := range tgt.columns {
-		switch at := s.at[to]; {
-		case !c.sorting || slices.Contains(src.Key, at):
-		case at < 0 && t.cfg.mode.deletes:
-			return unsuitable(fmt.Errorf("ORDER BY of table %s has column %q, which the source's deletes lack: "+
-				"create the table again without that column in ORDER BY", tgt.name, c.name))
-		case at >= 0 && partialOldRows:
-			return unsuitable(fmt.Errorf("ORDER BY of table %s has column %q, whose old value the source's updates and "+
-				"deletes lack: order the table by the primary key only, or let the source log whole rows "+
-				"(REPLICA IDENTITY FULL in PostgreSQL)", tgt.name, c.name))
-		}
-	}
-	return nil
-}
-
 func (t *task) planTarget(
 	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, partialOldRows bool,
 ) (err error) {
@@ -129,7 +107,7 @@ func (t *task) planTarget(
 	}
 	_, err = t.target(ctx, p.Name, src, false)
 	if err == nil && p.Exists && !converts && !t.cfg.mode.insert {
-		err = cmp.Or(t.checkEngine(b), t.checkKey(tgt, src, partialOldRows))
+		err = cmp.Or(t.checkEngine(b), t.matcher.checkKey(tgt, src, partialOldRows))
 	}
 	if err == nil && t.cfg.keepsCurrent() {
 		_, err = t.checkCurrent(ctx, p.Name)

@@ -90,7 +90,7 @@ func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
 		})
 	}
 	if change.Rekey && !t.cfg.mode.insert {
-		return t.checkKey(b.tgt, change.Table, false)
+		return t.matcher.checkKey(b.tgt, change.Table, false)
 	}
 	return nil
 }

@@ -133,7 +133,7 @@ func (t *task) readLive(ctx context.Context, tgt *target, tuples []string) (map[
 		}
 		src.Columns, columns = append(src.Columns, record.Column{Name: c.name}), append(columns, to)
 	}
-	shape, err := t.locate(tgt, src, nil)
+	shape, err := t.matcher.locate(tgt, src, nil)
 	if err != nil {
 		return nil, err
 	}

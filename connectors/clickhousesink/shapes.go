@@ -121,7 +121,7 @@ func (t *task) storedRows(
 			src.Columns, all = append(src.Columns, record.Column{Name: c.name}), append(all, to)
 		}
 	}
-	shape, err := t.locate(tgt, src, nil)
+	shape, err := t.matcher.locate(tgt, src, nil)
 	if err != nil || !tgt.sorted {
 		return nil, nil, tables.Errorf(tgt.name, "table %s needs ORDER BY for %s", tgt.name, tables.TableShape)
 	}

@@ -285,7 +285,7 @@ func (t *task) encodeBlock(
 		tgt, rows := t.pending[table].t, t.pending[table].rows
 		engine, err := t.db.engine(ctx, table)
 		if err == nil {
-			err = t.renew(tgt, rows)
+			err = t.matcher.renew(tgt, rows)
 		}
 		if err != nil {
 			return nil, err

@@ -25,6 +25,7 @@ type task struct {
 	db       *session
 	follower *follow.Follower
 	designer *tableDesigner
+	matcher  *columnMatcher
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
@@ -288,7 +289,8 @@ func (t *task) remove(ctx context.Context, tgt *target, c *record.ChangeEvent, k
 		return tables.Errorf(tgt.name, "table %s lacks the column %s that marks deletes: add it as UInt8, set %s to the name of an existing one, or set %s=false", tgt.name, t.cfg.deleted, keyDeleted, keyDeletes)
 	}
 	if one.shape == nil {
-		if one.shape, err = t.place(tgt, c.Table, key); err != nil {
+		one.shape, err = t.matcher.place(tgt, c.Table, key)
+		if err != nil {
 			return err
 		}
 	}
@@ -435,18 +437,6 @@ func blame(guilty []error) error {
 	})...)
 }
 
-// renew finds the places of rows' columns anew where the table's columns have changed since.
-func (t *task) renew(tgt *target, rows []row) (err error) {
-	for i := range rows {
-		if s := rows[i].shape; s.read != tgt.reads {
-			if rows[i].shape, err = t.place(tgt, s.src, s.key); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // write inserts a table's rows: at once, or by the columns that they have. Deletes go with the others. It returns blame for rows that can't be written.
 func (t *task) write(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
 	if t.cfg.mode.insert {
@@ -455,7 +445,7 @@ func (t *task) write(ctx context.Context, tgt *target, rows []row) (guilty []err
 	if len(rows) == 0 {
 		return nil, nil
 	}
-	if err := t.renew(tgt, rows); err != nil {
+	if err := t.matcher.renew(tgt, rows); err != nil {
 		return nil, err
 	}
 	if len(tgt.arranged) > 0 && !t.trying {
