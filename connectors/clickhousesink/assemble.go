@@ -22,8 +22,10 @@ func (t *task) assemble(
 	t.db = &session{tc: tc, cfg: t.cfg, server: s}
 	t.designer = &tableDesigner{logger: tc.Logger, cfg: t.cfg}
 	t.matcher = &columnMatcher{cfg: t.cfg}
-	t.versionsName = v.String(keyVersions)
-	t.partitions = map[connectors.TopicPartition]*partition{}
+	t.versions = &versionTable{
+		tc: tc, cfg: t.cfg, db: t.db, name: v.String(keyVersions),
+		partitions: map[connectors.TopicPartition]*partition{},
+	}
 	t.targets = map[string]*target{}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic

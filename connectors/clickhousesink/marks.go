@@ -31,13 +31,13 @@ func (t *task) isMark() string { return "connector=" + literal(t.tc.Connector) +
 
 // ReadMark implements follow.Marker.
 func (t *task) ReadMark(ctx context.Context) (int64, error) {
-	rows, err := t.db.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+t.isMark(), 1)
+	rows, err := t.db.readAll(ctx, t.versions.name, "SELECT toString(max(base)) FROM "+quote(t.versions.name)+" WHERE "+t.isMark(), 1)
 	const unknownTable = 60
 	switch {
 	case hasCode(err, unknownTable), err == nil && len(rows) == 0:
 		return 0, nil
 	case err != nil:
-		return 0, fmt.Errorf("cannot read table %s: %w", t.versionsName, err)
+		return 0, fmt.Errorf("cannot read table %s: %w", t.versions.name, err)
 	}
 	return strconv.ParseInt(rows[0][0], 10, 64)
 }
@@ -45,21 +45,21 @@ func (t *task) ReadMark(ctx context.Context) (int64, error) {
 // WriteMark implements follow.Marker.
 func (t *task) WriteMark(ctx context.Context, mark int64) error {
 	if mark == 1 {
-		if err := t.readBases(ctx, nil); err != nil { // it creates the table
+		if err := t.versions.ensureTable(ctx); err != nil {
 			return err
 		}
 	}
 	_, err := t.db.query(ctx, fmt.Sprintf("INSERT INTO %s (connector,topic,kpartition,void,epoch,base) "+
-		"VALUES (%s,'',-1,0,%d,%d)", quote(t.versionsName), literal(t.tc.Connector), t.tc.Epoch, mark))
+		"VALUES (%s,'',-1,0,%d,%d)", quote(t.versions.name), literal(t.tc.Connector), t.tc.Epoch, mark))
 	if err != nil {
-		return fmt.Errorf("cannot write to table %s: %w", t.versionsName, err)
+		return fmt.Errorf("cannot write to table %s: %w", t.versions.name, err)
 	}
 	if mark%marksKept != 0 {
 		return nil
 	}
-	trim := fmt.Sprintf("ALTER TABLE %s DELETE WHERE %s AND base<%d", quote(t.versionsName), t.isMark(), mark)
+	trim := fmt.Sprintf("ALTER TABLE %s DELETE WHERE %s AND base<%d", quote(t.versions.name), t.isMark(), mark)
 	if _, err := t.db.query(ctx, trim); err != nil {
-		t.tc.Logger.Warn("cannot delete old marks; the sink tries again later", "table", t.versionsName, "err", err)
+		t.tc.Logger.Warn("cannot delete old marks; the sink tries again later", "table", t.versions.name, "err", err)
 	}
 	return nil
 }

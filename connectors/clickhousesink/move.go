@@ -83,8 +83,8 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 		}
 		value, err := t.movedValue(ctx, src, c, &dst.columns[at])
 		if i == src.version && t.event != nil && !t.cfg.mode.insert {
-			p := t.partitionOf(connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
-			err = t.base(ctx)
+			p := t.versions.partitionOf(connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
+			err = t.versions.base(ctx)
 			value = strconv.FormatUint(p.version(t.event.Offset), 10)
 		}
 		if err != nil {

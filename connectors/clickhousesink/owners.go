@@ -26,11 +26,11 @@ const (
 
 // ReadOwners implements follow.Ledger.
 func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
-	q := "SELECT connector, argMax(topic, base) FROM " + quote(t.versionsName) + " WHERE " + isOwnerRow
+	q := "SELECT connector, argMax(topic, base) FROM " + quote(t.versions.name) + " WHERE " + isOwnerRow
 	if len(names) == 1 { // a long list would exceed the size of a query
 		q += " AND connector=" + literal(ownerPrefix+names[0])
 	}
-	rows, err := t.db.readAll(ctx, t.versionsName, q+" GROUP BY connector", 2)
+	rows, err := t.db.readAll(ctx, t.versions.name, q+" GROUP BY connector", 2)
 	const unknownTable = 60
 	if err != nil && !hasCode(err, unknownTable) {
 		return nil, err
@@ -39,7 +39,7 @@ func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard
 	for _, row := range rows {
 		var o guard.Owner
 		if err := json.Unmarshal([]byte(row[1]), &o); err != nil {
-			return nil, fmt.Errorf("the row %s of table %s is damaged; delete it: %w", row[0], t.versionsName, err)
+			return nil, fmt.Errorf("the row %s of table %s is damaged; delete it: %w", row[0], t.versions.name, err)
 		}
 		owners[strings.TrimPrefix(row[0], ownerPrefix)] = o
 	}
@@ -53,10 +53,10 @@ func (t *task) ListOwners(ctx context.Context, _ string) (map[string]guard.Owner
 
 // WriteOwners implements follow.Ledger.
 func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
-	if err := t.readBases(ctx, nil); err != nil { // it creates the table
+	if err := t.versions.ensureTable(ctx); err != nil {
 		return err
 	}
-	rows, err := t.db.readAll(ctx, t.versionsName, "SELECT toString(max(base)) FROM "+quote(t.versionsName)+" WHERE "+isOwnerRow, 1)
+	rows, err := t.db.readAll(ctx, t.versions.name, "SELECT toString(max(base)) FROM "+quote(t.versions.name)+" WHERE "+isOwnerRow, 1)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 		text, _ := json.Marshal(o) // it has only text and booleans
 		values = append(values, fmt.Sprintf("(%s,%s,-2,0,0,%d)", literal(ownerPrefix+table), literal(string(text)), base))
 	}
-	_, err = t.db.query(ctx, "INSERT INTO "+quote(t.versionsName)+" (connector,topic,kpartition,void,epoch,base) VALUES "+
+	_, err = t.db.query(ctx, "INSERT INTO "+quote(t.versions.name)+" (connector,topic,kpartition,void,epoch,base) VALUES "+
 		strings.Join(values, ","))
 	return err
 }

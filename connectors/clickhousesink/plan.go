@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
@@ -76,7 +75,8 @@ func (t *task) planTarget(
 		return err
 	}
 	if p.Exists = len(tgt.names) > 0; p.Exists {
-		if p.Foreign, err = t.isForeign(ctx, tgt); err != nil {
+		p.Foreign, err = t.versions.isForeign(ctx, tgt)
+		if err != nil {
 			return err
 		}
 		if b, err = t.blueprintOf(ctx, tgt); err != nil {
@@ -167,23 +167,7 @@ func (t *task) IsForeign(ctx context.Context, table string) (bool, error) {
 	if err != nil || len(tgt.names) == 0 {
 		return false, err
 	}
-	return t.isForeign(ctx, tgt)
-}
-
-// isForeign reports whether a table has a row that no sink has written. The sinks' versions lie between the first
-// stored base and the present time in µs; a day allows for clocks that differ.
-func (t *task) isForeign(ctx context.Context, tgt *target) (bool, error) {
-	q := "SELECT '' FROM " + quote(tgt.name)
-	first, err := t.db.query(ctx, "SELECT toString(base) FROM "+quote(t.versionsName)+" ORDER BY base LIMIT 1")
-	if err != nil && !hasCode(err, 60) {
-		return false, err
-	}
-	if tgt.version >= 0 && len(first) > 0 {
-		q += fmt.Sprintf(" WHERE %s < %s OR %[1]s > %[3]d", quote(t.cfg.version), first[0][0],
-			time.Now().Add(24*time.Hour).UnixMicro())
-	}
-	rows, err := t.db.query(ctx, q+" LIMIT 1")
-	return len(rows) > 0, err
+	return t.versions.isForeign(ctx, tgt)
 }
 
 // lossOf names the values that a column cannot store.

@@ -132,7 +132,7 @@ func (t *task) checkBalancer(ctx context.Context, plans []connectors.TargetPlan)
 	if len(servers) == 1 {
 		return nil
 	}
-	for _, p := range append(slices.Clone(plans), connectors.TargetPlan{Name: t.versionsName}) {
+	for _, p := range append(slices.Clone(plans), connectors.TargetPlan{Name: t.versions.name}) {
 		engine, err := t.db.engine(ctx, p.Name)
 		if err != nil {
 			return err
@@ -141,7 +141,7 @@ func (t *task) checkBalancer(ctx context.Context, plans []connectors.TargetPlan)
 		if !sharedEngine.MatchString(cmp.Or(engine, database)) {
 			return connectors.WithCode(fmt.Errorf("several ClickHouse servers answer at this address, but table %s would "+
 				"have its rows on only one: use the address of one server, or create all tables and %s with Replicated "+
-				"engines on all servers", p.Name, t.versionsName), connectors.CodeServerSetting, "")
+				"engines on all servers", p.Name, t.versions.name), connectors.CodeServerSetting, "")
 		}
 	}
 	return nil

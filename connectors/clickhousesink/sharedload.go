@@ -186,8 +186,8 @@ func (t *task) forwardBlock(ctx context.Context, tp connectors.TopicPartition, b
 	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&b); err != nil {
 		return false, err
 	}
-	p := t.partitionOf(tp, b.From)
-	if err := t.base(ctx); err != nil || p.base != b.Base {
+	p := t.versions.partitionOf(tp, b.From)
+	if err := t.versions.base(ctx); err != nil || p.base != b.Base {
 		return false, err
 	}
 	for _, in := range b.Inserts {
@@ -273,8 +273,8 @@ func (t *task) encodeBlock(
 ) (*encodedBlock, error) {
 	defer t.reset()
 	*t.counts = follow.Counts{}
-	from := t.partitionOf(tp, records[0].Offset)
-	if err := t.base(ctx); err != nil {
+	from := t.versions.partitionOf(tp, records[0].Offset)
+	if err := t.versions.base(ctx); err != nil {
 		return nil, err
 	}
 	if err := t.Put(ctx, records); err != nil {

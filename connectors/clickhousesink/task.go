@@ -26,20 +26,19 @@ type task struct {
 	follower *follow.Follower
 	designer *tableDesigner
 	matcher  *columnMatcher
+	versions *versionTable
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
 
-	versionsName string
-	partitions   map[connectors.TopicPartition]*partition
-	targets      map[string]*target
-	formerViews  formerViews
-	events       tables.Reader
-	keys         tables.Keys
-	byTopic      map[string]string
-	namer        tables.Namer
-	owners       *tables.Owners
+	targets     map[string]*target
+	formerViews formerViews
+	events      tables.Reader
+	keys        tables.Keys
+	byTopic     map[string]string
+	namer       tables.Namer
+	owners      *tables.Owners
 	// event is the sample of the table event that is being applied.
 	event   *record.Record
 	pending map[string]*pending
@@ -201,7 +200,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 				c.Table.Database, c.Table.Name, name)
 		}
 	}
-	from := t.partitionOf(connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, r.Offset)
+	from := t.versions.partitionOf(connectors.TopicPartition{Topic: r.From(), Partition: r.Partition}, r.Offset)
 	one := row{from: from, offset: r.Offset, nth: r.Nth, index: index, timeUS: c.Source.TimeUS}
 	one.read = c.Op == record.OpRead
 	if c.Op == record.OpDelete {
@@ -339,7 +338,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 		}
 		p := t.pending[name]
 		if p.t.version >= 0 {
-			if err := t.base(ctx); err != nil {
+			if err := t.versions.base(ctx); err != nil {
 				return err
 			}
 		}

@@ -31,51 +31,63 @@ func (p *partition) id() string {
 	return fmt.Sprintf("%s\x00%d\x00%d", p.tp.Topic, p.tp.Partition, p.void)
 }
 
+// versionTable stores the base of each partition's versions in the table of versions.
+type versionTable struct {
+	tc  connectors.TaskContext
+	cfg *taskConfig
+	db  *session
+
+	name       string
+	partitions map[connectors.TopicPartition]*partition
+}
+
 // partitionOf returns the partition of a record, whose offset is the first of it if it is new.
-func (t *task) partitionOf(tp connectors.TopicPartition, offset int64) *partition {
-	if p := t.partitions[tp]; p != nil {
+func (vt *versionTable) partitionOf(tp connectors.TopicPartition, offset int64) *partition {
+	if p := vt.partitions[tp]; p != nil {
 		return p
 	}
 	p := &partition{tp: tp, first: offset}
-	if t.tc.VoidBelow != nil {
-		p.void = t.tc.VoidBelow(tp)
+	if vt.tc.VoidBelow != nil {
+		p.void = vt.tc.VoidBelow(tp)
 	}
-	t.partitions[tp] = p
+	vt.partitions[tp] = p
 	return p
 }
 
 // base finds the bases of all partitions that lack theirs.
-func (t *task) base(ctx context.Context) error {
-	missing := t.withoutBase()
+func (vt *versionTable) base(ctx context.Context) error {
+	missing := vt.withoutBase()
 	if len(missing) == 0 {
 		return nil
 	}
-	if err := t.readBases(ctx, missing); err != nil {
+	if err := vt.readBases(ctx, missing); err != nil {
 		return err
 	}
-	if missing = t.withoutBase(); len(missing) == 0 {
+	if missing = vt.withoutBase(); len(missing) == 0 {
 		return nil
 	}
 	now := time.Now().UnixMicro()
 	values := make([]string, len(missing))
 	for i, p := range missing {
-		values[i] = fmt.Sprintf("(%s,%s,%d,%d,%d,%d)", literal(t.tc.Connector), literal(p.tp.Topic), p.tp.Partition, p.void, t.tc.Epoch, max(now-p.first, 1))
+		values[i] = fmt.Sprintf("(%s,%s,%d,%d,%d,%d)", literal(vt.tc.Connector), literal(p.tp.Topic),
+			p.tp.Partition, p.void, vt.tc.Epoch, max(now-p.first, 1))
 	}
-	if _, err := t.db.query(ctx, "INSERT INTO "+quote(t.versionsName)+" (connector,topic,kpartition,void,epoch,base) VALUES "+strings.Join(values, ",")); err != nil {
-		return fmt.Errorf("cannot write to table %s: %w", t.versionsName, err)
+	if _, err := vt.db.query(ctx, "INSERT INTO "+quote(vt.name)+
+		" (connector,topic,kpartition,void,epoch,base) VALUES "+strings.Join(values, ",")); err != nil {
+		return fmt.Errorf("cannot write to table %s: %w", vt.name, err)
 	}
 	// What counts is what is there, of the newest owner.
-	if err := t.readBases(ctx, missing); err != nil {
+	if err := vt.readBases(ctx, missing); err != nil {
 		return err
 	}
-	if len(t.withoutBase()) > 0 {
-		return connectors.Retriable(fmt.Errorf("table %s does not return the row that the sink just wrote: if the server has replicas, create the table as a replicated table", t.versionsName))
+	if len(vt.withoutBase()) > 0 {
+		return connectors.Retriable(fmt.Errorf("table %s does not return the row that the sink just wrote: if the server has replicas, create the table as a replicated table", vt.name))
 	}
 	return nil
 }
 
-func (t *task) withoutBase() (out []*partition) {
-	for _, p := range t.partitions {
+func (vt *versionTable) withoutBase() (out []*partition) {
+	for _, p := range vt.partitions {
 		if p.base == 0 {
 			out = append(out, p)
 		}
@@ -83,16 +95,16 @@ func (t *task) withoutBase() (out []*partition) {
 	return out
 }
 
-func (t *task) readBases(ctx context.Context, of []*partition) error {
+func (vt *versionTable) readBases(ctx context.Context, of []*partition) error {
 	// Of the newest owner. It may have written twice, where the answer to the first time was lost: all must agree on which one counts.
-	q := "SELECT topic, toString(kpartition), toString(void), toString(max(base)) FROM " + quote(t.versionsName) + " WHERE connector=" + literal(t.tc.Connector) + " GROUP BY topic, kpartition, void, epoch ORDER BY epoch"
-	rows, err := t.db.readAll(ctx, t.versionsName, q, 4)
+	q := "SELECT topic, toString(kpartition), toString(void), toString(max(base)) FROM " + quote(vt.name) + " WHERE connector=" + literal(vt.tc.Connector) + " GROUP BY topic, kpartition, void, epoch ORDER BY epoch"
+	rows, err := vt.db.readAll(ctx, vt.name, q, 4)
 	if hasCode(err, 60) {
-		_, err = t.db.query(ctx, "CREATE TABLE IF NOT EXISTS "+quote(t.versionsName)+
+		_, err = vt.db.query(ctx, "CREATE TABLE IF NOT EXISTS "+quote(vt.name)+
 			" (connector String, topic String, kpartition Int32, void UInt64, epoch UInt64, base UInt64) ENGINE = MergeTree ORDER BY (connector, topic, kpartition)")
 	}
 	if err != nil {
-		return fmt.Errorf("cannot read table %s: %w", t.versionsName, err)
+		return fmt.Errorf("cannot read table %s: %w", vt.name, err)
 	}
 	found := map[string]uint64{}
 	for _, r := range rows {
@@ -110,3 +122,22 @@ func (t *task) readBases(ctx context.Context, of []*partition) error {
 	}
 	return nil
 }
+
+// isForeign reports whether a table has a row that no sink has written. The sinks' versions lie
+// between the first stored base and the present time in µs; a day allows for clocks that differ.
+func (vt *versionTable) isForeign(ctx context.Context, tgt *target) (bool, error) {
+	q := "SELECT '' FROM " + quote(tgt.name)
+	first, err := vt.db.query(ctx, "SELECT toString(base) FROM "+quote(vt.name)+" ORDER BY base LIMIT 1")
+	if err != nil && !hasCode(err, 60) {
+		return false, err
+	}
+	if tgt.version >= 0 && len(first) > 0 {
+		q += fmt.Sprintf(" WHERE %s < %s OR %[1]s > %[3]d", quote(vt.cfg.version), first[0][0],
+			time.Now().Add(24*time.Hour).UnixMicro())
+	}
+	rows, err := vt.db.query(ctx, q+" LIMIT 1")
+	return len(rows) > 0, err
+}
+
+// ensureTable creates the table of versions if it is missing.
+func (vt *versionTable) ensureTable(ctx context.Context) error { return vt.readBases(ctx, nil) }
