@@ -26,6 +26,7 @@ func (t *task) assemble(
 		tc: tc, cfg: t.cfg, db: t.db, name: v.String(keyVersions),
 		partitions: map[connectors.TopicPartition]*partition{},
 	}
+	t.marks = &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
 	t.targets = map[string]*target{}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic

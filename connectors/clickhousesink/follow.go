@@ -165,3 +165,18 @@ func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error
 	values := append(slices.Clone(names), quote(t.cfg.version)+" + 1", "1")
 	return t.db.insertFrom(ctx, table, append(names, quote(t.cfg.version), quote(t.cfg.deleted)), values, tgt, from)
 }
+
+// ReadMark implements follow.Marker.
+func (t *task) ReadMark(ctx context.Context) (int64, error) {
+	return t.marks.ReadMark(ctx)
+}
+
+// WriteMark implements follow.Marker.
+func (t *task) WriteMark(ctx context.Context, mark int64) error {
+	return t.marks.WriteMark(ctx, mark)
+}
+
+// ReadTableMarks implements follow.TableMarker.
+func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
+	return t.marks.ReadTableMarks(ctx, names)
+}

@@ -27,6 +27,7 @@ type task struct {
 	designer *tableDesigner
 	matcher  *columnMatcher
 	versions *versionTable
+	marks    *markStore
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
@@ -639,4 +640,13 @@ func (t *task) token(table string, rows []row) string {
 		_, _ = h.Write(b[:])
 	}
 	return fmt.Sprintf("millrace-%016x-%d", h.Sum64(), len(rows))
+}
+
+// ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
+func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
+	t.checkNotices(ctx) // an idle sink has no other occasion
+	if err := t.formerViews.check(ctx, t, now); err != nil {
+		t.tc.Logger.Debug("cannot check the views of current rows", "err", err)
+	}
+	return t.follower.ConfirmTarget(ctx, now)
 }
