@@ -27,6 +27,7 @@ func (t *task) assemble(
 		partitions: map[connectors.TopicPartition]*partition{},
 	}
 	t.marks = &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
+	t.ledger = &ownerLedger{db: t.db, versions: t.versions}
 	t.targets = map[string]*target{}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic

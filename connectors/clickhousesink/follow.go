@@ -11,6 +11,7 @@ import (
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/pipeline/guard"
 )
 
 var (
@@ -179,4 +180,19 @@ func (t *task) WriteMark(ctx context.Context, mark int64) error {
 // ReadTableMarks implements follow.TableMarker.
 func (t *task) ReadTableMarks(ctx context.Context, names []string) (map[string]int64, error) {
 	return t.marks.ReadTableMarks(ctx, names)
+}
+
+// ReadOwners implements follow.Ledger.
+func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+	return t.ledger.ReadOwners(ctx, names)
+}
+
+// WriteOwners implements follow.Ledger.
+func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+	return t.ledger.WriteOwners(ctx, owners)
+}
+
+// HasTable implements follow.Ledger.
+func (t *task) HasTable(ctx context.Context, table string) (bool, error) {
+	return t.ledger.HasTable(ctx, table)
 }

@@ -15,7 +15,10 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-var _ contract.TableReleaser = (*task)(nil)
+var (
+	_ contract.TableReleaser = (*task)(nil)
+	_ follow.ListingLedger   = (*ownerLedger)(nil)
+)
 
 // The records of owners are rows of the table of versions, as the marks are. The column connector
 // has ownerPrefix and the table's name, and topic has the record. The highest base counts.
@@ -24,13 +27,19 @@ const (
 	isOwnerRow  = "kpartition=-2"
 )
 
+// ownerLedger records which pipeline owns each table.
+type ownerLedger struct {
+	db       *session
+	versions *versionTable
+}
+
 // ReadOwners implements follow.Ledger.
-func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
-	q := "SELECT connector, argMax(topic, base) FROM " + quote(t.versions.name) + " WHERE " + isOwnerRow
+func (ol *ownerLedger) ReadOwners(ctx context.Context, names []string) (map[string]guard.Owner, error) {
+	q := "SELECT connector, argMax(topic, base) FROM " + quote(ol.versions.name) + " WHERE " + isOwnerRow
 	if len(names) == 1 { // a long list would exceed the size of a query
 		q += " AND connector=" + literal(ownerPrefix+names[0])
 	}
-	rows, err := t.db.readAll(ctx, t.versions.name, q+" GROUP BY connector", 2)
+	rows, err := ol.db.readAll(ctx, ol.versions.name, q+" GROUP BY connector", 2)
 	const unknownTable = 60
 	if err != nil && !hasCode(err, unknownTable) {
 		return nil, err
@@ -39,7 +48,7 @@ func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard
 	for _, row := range rows {
 		var o guard.Owner
 		if err := json.Unmarshal([]byte(row[1]), &o); err != nil {
-			return nil, fmt.Errorf("the row %s of table %s is damaged; delete it: %w", row[0], t.versions.name, err)
+			return nil, fmt.Errorf("the row %s of table %s is damaged; delete it: %w", row[0], ol.versions.name, err)
 		}
 		owners[strings.TrimPrefix(row[0], ownerPrefix)] = o
 	}
@@ -47,16 +56,17 @@ func (t *task) ReadOwners(ctx context.Context, names []string) (map[string]guard
 }
 
 // ListOwners implements follow.ListingLedger.
-func (t *task) ListOwners(ctx context.Context, _ string) (map[string]guard.Owner, error) {
-	return t.ReadOwners(ctx, nil)
+func (ol *ownerLedger) ListOwners(ctx context.Context, _ string) (map[string]guard.Owner, error) {
+	return ol.ReadOwners(ctx, nil)
 }
 
 // WriteOwners implements follow.Ledger.
-func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
-	if err := t.versions.ensureTable(ctx); err != nil {
+func (ol *ownerLedger) WriteOwners(ctx context.Context, owners map[string]guard.Owner) error {
+	if err := ol.versions.ensureTable(ctx); err != nil {
 		return err
 	}
-	rows, err := t.db.readAll(ctx, t.versions.name, "SELECT toString(max(base)) FROM "+quote(t.versions.name)+" WHERE "+isOwnerRow, 1)
+	rows, err := ol.db.readAll(ctx, ol.versions.name,
+		"SELECT toString(max(base)) FROM "+quote(ol.versions.name)+" WHERE "+isOwnerRow, 1)
 	if err != nil {
 		return err
 	}
@@ -70,14 +80,14 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 		text, _ := json.Marshal(o) // it has only text and booleans
 		values = append(values, fmt.Sprintf("(%s,%s,-2,0,0,%d)", literal(ownerPrefix+table), literal(string(text)), base))
 	}
-	_, err = t.db.query(ctx, "INSERT INTO "+quote(t.versions.name)+" (connector,topic,kpartition,void,epoch,base) VALUES "+
-		strings.Join(values, ","))
+	_, err = ol.db.query(ctx, "INSERT INTO "+quote(ol.versions.name)+
+		" (connector,topic,kpartition,void,epoch,base) VALUES "+strings.Join(values, ","))
 	return err
 }
 
 // HasTable implements follow.Ledger.
-func (t *task) HasTable(ctx context.Context, table string) (bool, error) {
-	rows, err := t.db.query(ctx, "SELECT engine"+fromTables(table))
+func (ol *ownerLedger) HasTable(ctx context.Context, table string) (bool, error) {
+	rows, err := ol.db.query(ctx, "SELECT engine"+fromTables(table))
 	return len(rows) > 0, err
 }
 
@@ -88,7 +98,7 @@ func (*task) ReleaseTables(ctx context.Context, config map[string]string) error 
 	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return err
 	}
-	return follow.ReleaseTables(ctx, t, config)
+	return follow.ReleaseTables(ctx, t.ledger, config)
 }
 
 // mayWrite reports whether the pipeline owns a table. If not, the table's rows report the cause.

@@ -40,7 +40,7 @@ func (*task) PlanTargets(
 		return err
 	}
 	plans, err := follow.PlanTargets(ctx, config, surveyed, plan)
-	follow.PlanOwners(ctx, t, config, plans)
+	follow.PlanOwners(ctx, t.ledger, config, plans)
 	if err == nil && !slices.ContainsFunc(plans, func(p connectors.TargetPlan) bool { return p.Exists }) {
 		err = denied
 	}

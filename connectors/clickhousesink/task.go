@@ -28,6 +28,7 @@ type task struct {
 	matcher  *columnMatcher
 	versions *versionTable
 	marks    *markStore
+	ledger   *ownerLedger
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
