@@ -28,7 +28,10 @@ func (t *task) assemble(
 	}
 	t.marks = &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
 	t.ledger = &ownerLedger{db: t.db, versions: t.versions}
-	t.targets = map[string]*target{}
+	t.catalog = &tableCatalog{
+		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer,
+		targets: map[string]*target{},
+	}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

@@ -1,13 +1,9 @@
 package clickhousesink
 
 import (
-	"context"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/millrace/millrace/connectors"
 )
 
 // blueprint describes a table, and then its next version.
@@ -62,37 +58,6 @@ func quoteAll(columns []*plannedColumn) (names []string) {
 // sink can tell.
 func (b *blueprint) replaces() bool {
 	return strings.HasSuffix(b.engine, "ReplacingMergeTree") || b.engine == "Distributed"
-}
-
-// blueprintOf returns the blueprint of an unchanged copy.
-func (t *task) blueprintOf(ctx context.Context, tgt *target) (*blueprint, error) {
-	rows, err := t.db.query(ctx, "SELECT create_table_query, sorting_key, engine, partition_key"+fromTables(tgt.name))
-	if err != nil {
-		return nil, err
-	}
-	if len(rows) != 1 || len(rows[0]) != 4 {
-		return nil, connectors.Retriable(fmt.Errorf("table %s has disappeared", tgt.name))
-	}
-	b := &blueprint{tgt: tgt, declaration: parseDeclaration(rows[0][0]), sortingKey: rows[0][1], engine: rows[0][2]}
-	for _, c := range tgt.columns {
-		b.columns = append(b.columns, &plannedColumn{
-			name: c.name, typ: c.text, defaultSQL: c.defaultSQL, comment: b.comments[c.name], value: quote(c.name),
-		})
-	}
-	key := b.sortingKey
-	if inner, ok := strings.CutPrefix(key, "("); ok && splitOutside([]byte(strings.TrimSuffix(inner, ")")), ',') != nil {
-		key = strings.TrimSuffix(inner, ")")
-	}
-	for _, part := range splitOutside([]byte(key), ',') {
-		if name, _ := unquote(part); len(part) > 0 {
-			b.key = append(b.key, b.column(string(name)))
-		}
-	}
-	if strings.HasSuffix(b.comments[t.cfg.version], arrangedComment) {
-		b.readArrangement(rows[0][3])
-	}
-	b.designed = !t.designer.isOwn(b) || b.partition == nil && rows[0][3] != ""
-	return b, nil
 }
 
 // fromTables returns the end of a query for a table's row in system.tables.

@@ -75,7 +75,7 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 		return nil
 	}
 	tgt := &target{name: table}
-	if err := t.read(ctx, tgt); err != nil || len(tgt.columns) == 0 {
+	if err := t.catalog.read(ctx, tgt); err != nil || len(tgt.columns) == 0 {
 		return err
 	}
 	var names, nullables, types []string

@@ -1,11 +1,8 @@
 package clickhousesink
 
 import (
-	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
@@ -13,39 +10,6 @@ import (
 
 // A delete is a row too. With empty values it would lie in the partition of 1970, and a TTL would
 // remove it before it has replaced its row. So it keeps the old values that place it.
-
-// firstTTL is the first version whose tables can have a TTL.
-const firstTTL = 1906
-
-// readPlacing finds the columns that the table's keys and TTL read, at most once in lookAge. A user
-// can add a TTL at any time.
-func (t *task) readPlacing(ctx context.Context, tgt *target) error {
-	if time.Since(tgt.placingSeen) < lookAge {
-		return nil
-	}
-	var read []string
-	if t.cfg.serverVersion >= firstTTL {
-		rows, err := t.db.query(ctx, "SELECT engine_full"+fromTables(tgt.name))
-		if err != nil {
-			return fmt.Errorf("cannot read the TTL of %s: %w", tgt.name, err)
-		}
-		if len(rows) > 0 {
-			read = namesIn(ttlOf(rows[0][0]))
-		}
-	}
-	for _, c := range tgt.columns {
-		if c.generated && (c.fixed || slices.Contains(read, c.name)) {
-			read = append(read, namesIn(c.defaultSQL)...)
-		}
-	}
-	tgt.placing, tgt.placingSeen = nil, time.Now()
-	for _, c := range tgt.columns {
-		if !c.sorting && !c.generated && (c.fixed || slices.Contains(read, c.name)) {
-			tgt.placing = append(tgt.placing, c.name)
-		}
-	}
-	return nil
-}
 
 // ttlOf returns the TTL clause of an engine as the server prints it, or "".
 func ttlOf(engine string) string {

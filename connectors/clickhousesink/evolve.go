@@ -38,7 +38,7 @@ func (t *task) evolve(ctx context.Context, tgt *target, src *record.Table) error
 	}
 	steps := t.designer.plan(tgt, src)
 	if slices.ContainsFunc(steps, func(s tables.Step[string]) bool { return s.Action != tables.Keep }) {
-		if err := t.read(ctx, tgt); err != nil { // somebody may have changed the table meanwhile
+		if err := t.catalog.read(ctx, tgt); err != nil { // somebody may have changed the table meanwhile
 			return err
 		}
 		steps = t.designer.plan(tgt, src)
@@ -86,7 +86,7 @@ func (t *task) addColumn(ctx context.Context, tgt *target, c *record.Column, typ
 	}
 	err := t.alter(ctx, tgt, verb, c.Name, typ+comment)
 	if hasCode(err, 15, 44) { // another task was faster
-		return t.read(ctx, tgt)
+		return t.catalog.read(ctx, tgt)
 	}
 	return err
 }
@@ -108,7 +108,7 @@ func (t *task) alter(ctx context.Context, tgt *target, verb, column, typ string)
 		return fmt.Errorf("cannot change column %s of table %s to %s: %w", column, tgt.name, typ, err)
 	}
 	t.tc.Logger.Info("changed a table", "table", tgt.name, "column", column, "type", typ)
-	return t.read(ctx, tgt)
+	return t.catalog.read(ctx, tgt)
 }
 
 // fitRow is fit for one row. It also widens a column that would change the row's value: a guessed type, or one of
@@ -129,7 +129,7 @@ func (t *task) fitRow(ctx context.Context, tgt *target, src *record.Table, row r
 		}
 		switch {
 		case attempt == 0: // somebody may have widened the column meanwhile
-			err = t.read(ctx, tgt)
+			err = t.catalog.read(ctx, tgt)
 		case wide == "" && t.rounder.Allows(lost) && !t.matcher.inKey(tgt, s, to):
 			t.rounder.Report(tgt.name, to.name, to.text)
 			to.rounds = true

@@ -46,24 +46,13 @@ func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *reco
 	return name, c, err
 }
 
-// reread forgets a table, and returns its present columns.
-func (t *task) reread(ctx context.Context, table string) (*target, error) {
-	delete(t.targets, table)
-	t.db.forgetEngine(table)
-	tgt := &target{name: table}
-	if err := t.read(ctx, tgt); err != nil {
-		return tgt, err
-	}
-	return tgt, t.dropPlaceholder(ctx, tgt)
-}
-
 // Inspect implements follow.Target. It also drops the working copies that a crash has left.
 func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil || len(tgt.names) == 0 {
 		return follow.Copy{}, err
 	}
-	b, err := t.blueprintOf(ctx, tgt)
+	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err == nil && !b.designed {
 		err = t.dropScratch(ctx, table)
 	}
@@ -76,7 +65,7 @@ func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 
 // Ensure implements follow.Target.
 func (t *task) Ensure(ctx context.Context, table string, c *record.ChangeEvent) error {
-	tgt, err := t.target(ctx, table, c.Table, true)
+	tgt, err := t.catalog.target(ctx, table, c.Table, true)
 	if err == nil {
 		_, err = t.fit(ctx, tgt, c.Table)
 	}
@@ -93,14 +82,14 @@ func (t *task) DropTable(ctx context.Context, table string) error {
 
 // RenameColumn implements follow.Target.
 func (t *task) RenameColumn(ctx context.Context, table, from, to string) error {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil {
 		return err
 	}
 	if at := tgt.find(from); at < 0 || t.cfg.serverVersion >= 2004 && !tgt.columns[at].fixed {
 		return t.db.run(ctx, "ALTER TABLE "+quote(table)+" RENAME COLUMN "+quote(from)+" TO "+quote(to))
 	}
-	b, err := t.blueprintOf(ctx, tgt)
+	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return err
 	}
@@ -117,11 +106,11 @@ func (t *task) RenameColumn(ctx context.Context, table, from, to string) error {
 
 // DropColumn implements follow.Target. It also drops the column's skip indexes, as PostgreSQL does.
 func (t *task) DropColumn(ctx context.Context, table, column string) error {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil || !slices.Contains(tgt.names, column) {
 		return err
 	}
-	b, err := t.blueprintOf(ctx, tgt)
+	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return err
 	}
@@ -139,9 +128,9 @@ func (t *task) DropColumn(ctx context.Context, table, column string) error {
 // Sweep implements follow.Target. It inserts a delete for each stale row, one version after the row. Any later record
 // of that key has a higher version, because the reload's events lie between them.
 func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err == nil {
-		err = t.readPlacing(ctx, tgt)
+		err = t.catalog.readPlacing(ctx, tgt)
 	}
 	if err != nil {
 		return err
@@ -195,4 +184,9 @@ func (t *task) WriteOwners(ctx context.Context, owners map[string]guard.Owner) e
 // HasTable implements follow.Ledger.
 func (t *task) HasTable(ctx context.Context, table string) (bool, error) {
 	return t.ledger.HasTable(ctx, table)
+}
+
+// ReadTypes implements follow.TypeReader.
+func (t *task) ReadTypes(ctx context.Context, names []string) (map[string]map[string]string, error) {
+	return t.catalog.readTypes(ctx, names)
 }

@@ -13,12 +13,12 @@ import (
 // CopyRows implements follow.Target. The copy of a user's table has the sink's engine, because a
 // replicated or distributed table would share its rows with the copy.
 func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	defer delete(t.targets, to)
-	tgt, err := t.reread(ctx, from)
+	defer t.catalog.forgetTable(to)
+	tgt, err := t.catalog.reread(ctx, from)
 	if err != nil {
 		return err
 	}
-	b, err := t.blueprintOf(ctx, tgt)
+	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return err
 	}
@@ -51,11 +51,11 @@ func (t *task) Clear(ctx context.Context, table string) error {
 
 // HasDependents implements follow.Mover. A design of the user counts too.
 func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil || len(tgt.names) == 0 {
 		return false, err
 	}
-	b, err := t.blueprintOf(ctx, tgt)
+	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return false, err
 	}
@@ -67,11 +67,11 @@ func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
 // MoveRows fills an empty table with the rows of another, by column name. They get the version of
 // the table event, because their own may come from another partition and exceed that of later rows.
 func (t *task) MoveRows(ctx context.Context, from, to string) error {
-	src, err := t.reread(ctx, from)
+	src, err := t.catalog.reread(ctx, from)
 	if err != nil {
 		return err
 	}
-	dst, err := t.reread(ctx, to)
+	dst, err := t.catalog.reread(ctx, to)
 	if err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func (t *task) planTarget(
 	p.Name = cmp.Or(t.byTopic[topic], t.namer.Name(src, topic))
 	p.Query = t.firstQuery(p.Name)
 	tgt, b, converts := &target{name: p.Name}, &blueprint{}, false
-	if err := t.read(ctx, tgt); err != nil {
+	if err := t.catalog.read(ctx, tgt); err != nil {
 		return err
 	}
 	if p.Exists = len(tgt.names) > 0; p.Exists {
@@ -79,7 +79,7 @@ func (t *task) planTarget(
 		if err != nil {
 			return err
 		}
-		if b, err = t.blueprintOf(ctx, tgt); err != nil {
+		if b, err = t.catalog.blueprintOf(ctx, tgt); err != nil {
 			return err
 		}
 		hasRows, err := t.db.hasRows(ctx, p.Name)
@@ -105,7 +105,7 @@ func (t *task) planTarget(
 	case !p.Exists && !t.cfg.policy.Create:
 		return follow.ErrNoTable
 	}
-	_, err = t.target(ctx, p.Name, src, false)
+	_, err = t.catalog.target(ctx, p.Name, src, false)
 	if err == nil && p.Exists && !converts && !t.cfg.mode.insert {
 		err = cmp.Or(t.checkEngine(b), t.matcher.checkKey(tgt, src, partialOldRows))
 	}
@@ -163,7 +163,7 @@ func (t *task) checkEngine(b *blueprint) error {
 
 // IsForeign implements follow.Target.
 func (t *task) IsForeign(ctx context.Context, table string) (bool, error) {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil || len(tgt.names) == 0 {
 		return false, err
 	}

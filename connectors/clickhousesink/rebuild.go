@@ -16,11 +16,11 @@ import (
 
 // Convert implements follow.Target.
 func (t *task) Convert(ctx context.Context, table string, change follow.Conversion) (lost bool, err error) {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil {
 		return false, err
 	}
-	b, err := t.blueprintOf(ctx, tgt)
+	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return false, err
 	}

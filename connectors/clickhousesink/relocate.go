@@ -20,28 +20,6 @@ import (
 // Sources often lack the old values, and a repair has none. So the sink reads the positions of a
 // key's live rows from the table, and deletes the row at its old position when a change moves it.
 
-// markArranged finds the columns that the config has added to ORDER BY. Unlike those of the key,
-// they are Nullable. The sink then treats them like the columns of a partition.
-func (t *task) markArranged(ctx context.Context, tgt *target) error {
-	added := func(c column) bool { return c.sorting && c.typ.nullable }
-	tgt.arranged = nil
-	if t.cfg.serverVersion < tokens || !slices.ContainsFunc(tgt.columns, added) {
-		return nil
-	}
-	rows, err := t.db.query(ctx, "SELECT name FROM system.columns WHERE database=currentDatabase() AND table="+
-		literal(tgt.name)+" AND endsWith(comment, "+literal(arrangedComment)+")")
-	if err != nil {
-		tgt.told = nil // the next read starts again
-		return fmt.Errorf("cannot read the columns of %s: %w", tgt.name, err)
-	}
-	for to := range tgt.columns {
-		if c := &tgt.columns[to]; len(rows) > 0 && added(*c) {
-			c.sorting, tgt.arranged = false, append(tgt.arranged, to)
-		}
-	}
-	return nil
-}
-
 // positionOf returns a row's values in the arranged columns, as they are written.
 func (t *task) positionOf(tgt *target, r *row) (string, error) {
 	var position []byte
@@ -116,7 +94,7 @@ func (t *task) relocate(ctx context.Context, tgt *target, rows []row) ([]row, er
 
 // readLive returns the live rows of keys, with the columns that a delete needs.
 func (t *task) readLive(ctx context.Context, tgt *target, tuples []string) (map[string][]liveRow, error) {
-	if err := t.readPlacing(ctx, tgt); err != nil {
+	if err := t.catalog.readPlacing(ctx, tgt); err != nil {
 		return nil, err
 	}
 	src := &record.Table{}

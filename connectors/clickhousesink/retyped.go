@@ -1,43 +1,13 @@
 package clickhousesink
 
 import (
-	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
 )
 
 var _ follow.TypeReader = (*task)(nil)
-
-// ReadTypes implements follow.TypeReader. The next row of a changed table reads its columns again.
-func (t *task) ReadTypes(ctx context.Context, tables []string) (map[string]map[string]string, error) {
-	names := make([]string, len(tables))
-	for i, table := range tables {
-		names[i] = literal(table)
-	}
-	rows, err := t.db.query(ctx, "SELECT table, name, type FROM system.columns "+
-		"WHERE database=currentDatabase() AND table IN ("+strings.Join(names, ",")+")")
-	if err != nil {
-		return nil, fmt.Errorf("cannot read the types of the columns: %w", err)
-	}
-	types := map[string]map[string]string{}
-	for _, r := range rows {
-		if types[r[0]] == nil {
-			types[r[0]] = map[string]string{}
-		}
-		types[r[0]][r[1]] = r[2]
-	}
-	for table, now := range types {
-		differs := func(c column) bool { return now[c.name] != c.text }
-		if tgt := t.targets[table]; tgt != nil && slices.ContainsFunc(tgt.columns, differs) {
-			delete(t.targets, table)
-		}
-	}
-	return types, nil
-}
 
 // Holds implements follow.TypeReader.
 func (*task) Holds(now, before string) bool { return holds(parseType(now), parseType(before)) }

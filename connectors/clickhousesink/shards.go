@@ -32,7 +32,7 @@ func (t *task) CopyColumn(ctx context.Context, table, from, to string, shard fol
 func (t *task) updateShard(
 	ctx context.Context, table, column string, shard follow.Shard, valueFor func(typ string) (string, error),
 ) error {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	at := tgt.find(column)
 	if err != nil || at < 0 { // the policy may have left the column out
 		return err

@@ -194,7 +194,7 @@ func (t *task) forwardBlock(ctx context.Context, tp connectors.TopicPartition, b
 		if !t.follower.AdmitLoaded(in.Table, in.Topic, b.From) || !t.mayWrite(ctx, in.Table) {
 			return false, nil
 		}
-		tgt, err := t.target(ctx, in.Table, nil, false)
+		tgt, err := t.catalog.target(ctx, in.Table, nil, false)
 		if tgt == nil || !slices.EqualFunc(tgt.told, in.Columns, slices.Equal) {
 			return false, err
 		}
@@ -250,7 +250,7 @@ func (t *task) WriteBlock(
 	if l.version != version || time.Since(l.read) > lookAge { // task 0 also widens columns without an event
 		l.version, l.read = version, time.Now()
 		t.db.restrictToSelects(l.client)
-		clear(t.targets)
+		t.catalog.forgetTables()
 	}
 	b, err := t.encodeBlock(ctx, tp, records)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 func (t *task) Count(
 	ctx context.Context, table string, rows follow.Stale, key []string,
 ) (found follow.Tally, err error) {
-	tgt, err := t.reread(ctx, table)
+	tgt, err := t.catalog.reread(ctx, table)
 	if err != nil {
 		return found, err
 	}

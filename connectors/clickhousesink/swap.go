@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -90,8 +89,8 @@ func (t *task) dropScratch(ctx context.Context, table string) error {
 // RenameTable implements follow.Target. Materialized views stay with the old name, so they get the
 // rows of the next table that has it.
 func (t *task) RenameTable(ctx context.Context, from, to string) error {
-	defer delete(t.targets, from)
-	if _, err := t.reread(ctx, to); err != nil { // it drops the placeholder of an earlier attempt
+	defer t.catalog.forgetTable(from)
+	if _, err := t.catalog.reread(ctx, to); err != nil { // it drops the placeholder of an earlier attempt
 		return err
 	}
 	if err := t.dropCurrent(ctx, from); err != nil {
@@ -110,7 +109,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 		if !cannotExchange(err) {
 			return err
 		}
-		if _, err := t.reread(ctx, to); err != nil {
+		if _, err := t.catalog.reread(ctx, to); err != nil {
 			return err
 		}
 	}
@@ -122,20 +121,9 @@ func (t *task) renameByExchange(ctx context.Context, from, to string) error {
 		"EXCHANGE TABLES "+quote(from)+" AND "+quote(to)); err != nil {
 		return err
 	}
-	left, err := t.reread(ctx, from)
+	left, err := t.catalog.reread(ctx, from)
 	if err == nil && len(left.names) > 0 {
 		return errExchangedTwice
 	}
 	return err
-}
-
-// dropPlaceholder drops a table that has been read, if it is a placeholder.
-func (t *task) dropPlaceholder(ctx context.Context, tgt *target) error {
-	if !slices.Equal(tgt.names, []string{placeholder}) {
-		return nil
-	}
-	if err := t.db.run(ctx, "DROP TABLE IF EMPTY "+quote(tgt.name)); err != nil {
-		return err
-	}
-	return t.read(ctx, tgt)
 }

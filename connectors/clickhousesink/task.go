@@ -29,12 +29,12 @@ type task struct {
 	versions *versionTable
 	marks    *markStore
 	ledger   *ownerLedger
+	catalog  *tableCatalog
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
 
-	targets     map[string]*target
 	formerViews formerViews
 	events      tables.Reader
 	keys        tables.Keys
@@ -139,7 +139,7 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		if err := t.take(ctx, &records[i], i); err != nil {
 			t.reset()
 			if table, ok := errors.AsType[*tables.TableError](err); ok {
-				delete(t.targets, table.Table) // the retry follows the user's fix
+				t.catalog.forgetTable(table.Table) // the retry follows the user's fix
 			} else if passes(err) {
 				return err
 			}
@@ -189,7 +189,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	case !t.cfg.mode.insert && len(key) == 0:
 		return tables.NoKey(name, c.Table, fmt.Errorf("table %s.%s has no primary key, which this mode needs to replace rows (%s=insert appends rows without a key)", c.Table.Database, c.Table.Name, keyMode))
 	}
-	tgt, err := t.target(ctx, name, c.Table, !tombstone)
+	tgt, err := t.catalog.target(ctx, name, c.Table, !tombstone)
 	if tgt == nil || err != nil {
 		return tables.OfTable(name, err) // a tombstone for what was never written
 	}
@@ -305,7 +305,7 @@ func (t *task) remove(ctx context.Context, tgt *target, c *record.ChangeEvent, k
 			return tables.Errorf(tgt.name, "the delete lacks column %q, which is in ORDER BY of table %s: order the table by the primary key only, or configure the source database to log whole rows", c.Table.Columns[at].Name, tgt.name)
 		}
 	}
-	if err := t.readPlacing(ctx, tgt); err != nil {
+	if err := t.catalog.readPlacing(ctx, tgt); err != nil {
 		return err
 	}
 	one.deleted = true
@@ -368,7 +368,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 		}
 		if err != nil {
 			if hasCode(err, 16, 60) {
-				delete(t.targets, name) // somebody has changed the table; the next put looks at it again
+				t.catalog.forgetTable(name) // somebody has changed the table; the next put looks at it again
 				return connectors.Retriable(err)
 			}
 			if hasCode(err, accessDenied) {
@@ -416,11 +416,11 @@ func (t *task) confirm(ctx context.Context, guilty []error) error {
 	for _, name := range t.order {
 		tgt := t.pending[name].t
 		known := tgt.reads
-		if err := t.read(ctx, tgt); err != nil {
+		if err := t.catalog.read(ctx, tgt); err != nil {
 			return err
 		}
 		if tgt.reads != known {
-			delete(t.targets, name)
+			t.catalog.forgetTable(name)
 			return connectors.Retriable(fmt.Errorf("table %s has changed: the sink writes the batch again", name))
 		}
 	}
