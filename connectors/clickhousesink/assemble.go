@@ -32,6 +32,8 @@ func (t *task) assemble(
 		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer,
 		targets: map[string]*target{},
 	}
+
+	t.notices = &noticeBoard{tc: tc, cfg: t.cfg, db: t.db}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
@@ -26,8 +25,8 @@ func (t *task) FollowTable(
 ) (*connectors.Finding, error) {
 	t.event = sample
 	defer func() { t.event = nil }()
-	defer t.checkNotices(ctx)
-	t.notices.checked = time.Time{} // the event may create the table for which a view waits
+	defer t.notices.check(ctx)
+	t.notices.checkSoon() // the event may create the table for which a view waits
 	return t.follower.FollowTable(ctx, e, sample)
 }
 

@@ -91,7 +91,7 @@ func (b *bench) inspect(table string) follow.Copy {
 func (b *bench) expectFindings(want ...connectors.Code) {
 	b.t.Helper()
 	b.notices.checked = b.notices.checked.AddDate(0, 0, -1)
-	b.checkNotices(b.t.Context())
+	b.notices.check(b.t.Context())
 	var got []connectors.Code
 	for _, f := range slices.Concat(slices.Collect(maps.Values(b.findings))...) {
 		got = append(got, f.Code)

@@ -10,9 +10,13 @@ import (
 	"github.com/millrace/millrace/connectors"
 )
 
-// notices are findings about objects that a user must repair in ClickHouse. The sink withdraws
+// noticeBoard has the findings about objects that a user must repair in ClickHouse. It withdraws
 // each when the server shows the repair.
-type notices struct {
+type noticeBoard struct {
+	tc  connectors.TaskContext
+	cfg *taskConfig
+	db  *session
+
 	open    map[string]notice
 	checked time.Time
 }
@@ -24,28 +28,28 @@ type notice struct {
 }
 
 // add notes a problem. The next check reports it.
-func (n *notices) add(name, lasts string, f connectors.Finding) {
-	if n.open == nil {
-		n.open = map[string]notice{}
+func (nb *noticeBoard) add(name, lasts string, f connectors.Finding) {
+	if nb.open == nil {
+		nb.open = map[string]notice{}
 	}
-	n.open[name], n.checked = notice{f, lasts}, time.Time{}
+	nb.open[name], nb.checked = notice{f, lasts}, time.Time{}
 }
 
-// checkNotices reports and withdraws notices, at most once in lookAge. A failed check is repeated.
-func (t *task) checkNotices(ctx context.Context) {
-	if len(t.notices.open) == 0 || time.Since(t.notices.checked) < lookAge {
+// check reports and withdraws notices, at most once in lookAge. A failed check is repeated.
+func (nb *noticeBoard) check(ctx context.Context) {
+	if len(nb.open) == 0 || time.Since(nb.checked) < lookAge {
 		return
 	}
-	t.notices.checked = time.Now()
-	for name, n := range t.notices.open {
-		if rows, err := t.db.query(ctx, n.lasts); err != nil || len(rows) > 0 {
-			t.tc.SetFindings(name, n.Finding)
+	nb.checked = time.Now()
+	for name, n := range nb.open {
+		if rows, err := nb.db.query(ctx, n.lasts); err != nil || len(rows) > 0 {
+			nb.tc.SetFindings(name, n.Finding)
 			continue
 		}
-		t.tc.SetFindings(name)
-		stored := t.storesViews() && strings.HasPrefix(name, viewNotes)
-		if !stored || t.tc.Notes.Save(ctx, connectors.Note{Name: name}) == nil {
-			delete(t.notices.open, name)
+		nb.tc.SetFindings(name)
+		stored := nb.storesViews() && strings.HasPrefix(name, viewNotes)
+		if !stored || nb.tc.Notes.Save(ctx, connectors.Note{Name: name}) == nil {
+			delete(nb.open, name)
 		}
 	}
 }
@@ -121,7 +125,7 @@ func (t *task) noteView(ctx context.Context, v view) error {
 		return fmt.Errorf("cannot read the definition of view %s: %w", v.Name, err)
 	}
 	v.Changed = changed[0][0]
-	if t.watchView(v); !t.storesViews() {
+	if t.watchView(v); !t.notices.storesViews() {
 		return nil
 	}
 	value, _ := json.Marshal(v) // it has only text
@@ -140,19 +144,19 @@ func (t *task) watchViews(ctx context.Context, table, stuck string, rename func(
 			return err
 		}
 	}
-	t.notices.checked = time.Time{} // the table may have the name for which a view waits
+	t.notices.checkSoon() // the table may have the name for which a view waits
 	return rename()
 }
 
 // storesViews reports whether the config requires access to the notes.
-func (t *task) storesViews() bool {
-	return t.tc.Notes != nil && (t.cfg.following.Rename || t.cfg.following.Retype)
+func (nb *noticeBoard) storesViews() bool {
+	return nb.tc.Notes != nil && (nb.cfg.following.Rename || nb.cfg.following.Retype)
 }
 
 // loadViews continues to watch the views that earlier tasks have noted. Without access to the
 // notes, it only loses these findings.
 func (t *task) loadViews(ctx context.Context) {
-	if !t.storesViews() {
+	if !t.notices.storesViews() {
 		return
 	}
 	notes, _ := t.tc.Notes.Load(ctx) // the follower reports the error
@@ -162,5 +166,8 @@ func (t *task) loadViews(ctx context.Context) {
 			t.watchView(v)
 		}
 	}
-	t.checkNotices(ctx)
+	t.notices.check(ctx)
 }
+
+// checkSoon makes the next check ask the server, however recent the last one is.
+func (nb *noticeBoard) checkSoon() { nb.checked = time.Time{} }

@@ -30,6 +30,7 @@ type task struct {
 	marks    *markStore
 	ledger   *ownerLedger
 	catalog  *tableCatalog
+	notices  *noticeBoard
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
@@ -57,8 +58,7 @@ type task struct {
 	// trying makes insert only look for refused values.
 	trying bool
 	// block is the memory of the last insert, for the next.
-	block   []byte
-	notices notices
+	block []byte
 }
 
 var _ connectors.SinkTask = (*task)(nil)
@@ -385,7 +385,7 @@ func (t *task) Flush(ctx context.Context) (err error) {
 		return t.confirm(ctx, guilty)
 	}
 	t.counts.Report(t.tc)
-	t.checkNotices(ctx)
+	t.notices.check(ctx)
 	return nil
 }
 
@@ -645,7 +645,7 @@ func (t *task) token(table string, rows []row) string {
 
 // ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
 func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
-	t.checkNotices(ctx) // an idle sink has no other occasion
+	t.notices.check(ctx) // an idle sink has no other occasion
 	if err := t.formerViews.check(ctx, t, now); err != nil {
 		t.tc.Logger.Debug("cannot check the views of current rows", "err", err)
 	}
