@@ -34,6 +34,7 @@ func (t *task) assemble(
 	}
 
 	t.notices = &noticeBoard{tc: tc, cfg: t.cfg, db: t.db}
+	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: t.catalog}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

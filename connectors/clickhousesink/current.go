@@ -9,6 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/verify/contract"
@@ -49,19 +50,30 @@ func (t *task) firstQuery(table string) string {
 	return "SELECT * FROM " + t.cfg.currentRows(&target{name: table}) + " LIMIT 10"
 }
 
-// readCurrent returns the comment of a table's view, or "" if the name is free. ours is false if
+// currentViews keeps the view of each table's current rows.
+type currentViews struct {
+	tc       connectors.TaskContext
+	cfg      *taskConfig
+	db       *session
+	follower *follow.Follower
+	catalog  *tableCatalog
+
+	former formerViews
+}
+
+// readComment returns the comment of a table's view, or "" if the name is free. ours is false if
 // a user's table or view has the name.
-func (t *task) readCurrent(ctx context.Context, table string) (comment string, ours bool, err error) {
-	rows, err := t.db.query(ctx, "SELECT comment"+fromTables(table+currentSuffix))
+func (cv *currentViews) readComment(ctx context.Context, table string) (comment string, ours bool, err error) {
+	rows, err := cv.db.query(ctx, "SELECT comment"+fromTables(table+currentSuffix))
 	if len(rows) == 0 {
 		return "", true, err
 	}
 	return rows[0][0], strings.HasPrefix(rows[0][0], currentComment), nil
 }
 
-// checkCurrent returns the comment of a table's view, or an error if its name is taken.
-func (t *task) checkCurrent(ctx context.Context, table string) (string, error) {
-	comment, ours, err := t.readCurrent(ctx, table)
+// checkName returns the comment of a table's view, or an error if its name is taken.
+func (cv *currentViews) checkName(ctx context.Context, table string) (string, error) {
+	comment, ours, err := cv.readComment(ctx, table)
 	if !ours {
 		return "", unsuitable(fmt.Errorf("the view of the current rows of %s needs the name %[1]s%s, which is taken: "+
 			"rename that object, or give the table another name with a route", table, currentSuffix))
@@ -69,13 +81,13 @@ func (t *task) checkCurrent(ctx context.Context, table string) (string, error) {
 	return comment, err
 }
 
-// updateCurrent creates or replaces the view of a table, unless it fits the table's columns.
-func (t *task) updateCurrent(ctx context.Context, table string) error {
-	if !t.cfg.keepsCurrent() {
+// update creates or replaces the view of a table, unless it fits the table's columns.
+func (cv *currentViews) update(ctx context.Context, table string) error {
+	if !cv.cfg.keepsCurrent() {
 		return nil
 	}
 	tgt := &target{name: table}
-	if err := t.catalog.read(ctx, tgt); err != nil || len(tgt.columns) == 0 {
+	if err := cv.catalog.read(ctx, tgt); err != nil || len(tgt.columns) == 0 {
 		return err
 	}
 	var names, nullables, types []string
@@ -86,42 +98,42 @@ func (t *task) updateCurrent(ctx context.Context, table string) error {
 			nullables = append(nullables, c.nullableSQL())
 		}
 	}
-	for _, c := range t.cfg.following.Shape.Table(&record.Table{}).Columns {
+	for _, c := range cv.cfg.following.Shape.Table(&record.Table{}).Columns {
 		if tgt.find(c.Name) < 0 {
 			return nil // the table is about to get its shape
 		}
 	}
 	if len(names) == 0 {
-		return t.dropCurrent(ctx, table)
+		return cv.drop(ctx, table)
 	}
-	have, err := t.checkCurrent(ctx, table)
+	have, err := cv.checkName(ctx, table)
 	if err != nil {
 		return err
 	}
 	comment, selected := nullableComment, nullables
 	if isFormerView(have) && !slices.Equal(names, nullables) {
 		comment, selected = currentComment, names
-		t.formerViews.gone = false
+		cv.former.gone = false
 	}
-	query := "SELECT " + strings.Join(selected, ", ") + " FROM " + t.cfg.currentRows(tgt)
+	query := "SELECT " + strings.Join(selected, ", ") + " FROM " + cv.cfg.currentRows(tgt)
 	want := fmt.Sprintf("%s%016x", comment, xxhash.Sum64String(query+strings.Join(types, ",")))
 	if have == want {
 		return nil
 	}
 	view := table + currentSuffix
-	if err := t.db.run(ctx, "CREATE OR REPLACE VIEW "+quote(view)+" AS ("+query+") COMMENT "+literal(want)); err != nil {
+	if err := cv.db.run(ctx, "CREATE OR REPLACE VIEW "+quote(view)+" AS ("+query+") COMMENT "+literal(want)); err != nil {
 		return fmt.Errorf("cannot create view %s: %w", view, err)
 	}
 	return nil
 }
 
-// dropCurrent drops the view of a table that loses its name.
-func (t *task) dropCurrent(ctx context.Context, table string) error {
-	if !t.cfg.keepsCurrent() {
+// drop drops the view of a table that loses its name.
+func (cv *currentViews) drop(ctx context.Context, table string) error {
+	if !cv.cfg.keepsCurrent() {
 		return nil
 	}
-	if comment, ours, err := t.readCurrent(ctx, table); comment == "" || !ours {
+	if comment, ours, err := cv.readComment(ctx, table); comment == "" || !ours {
 		return err
 	}
-	return t.db.run(ctx, "DROP VIEW IF EXISTS "+quote(table+currentSuffix))
+	return cv.db.run(ctx, "DROP VIEW IF EXISTS "+quote(table+currentSuffix))
 }

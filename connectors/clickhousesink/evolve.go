@@ -20,7 +20,7 @@ func (t *task) fit(ctx context.Context, tgt *target, src *record.Table) (*shape,
 	}
 	s, err := t.matcher.locate(tgt, src, src.Key)
 	if err == nil {
-		err = t.updateCurrent(ctx, tgt.name)
+		err = t.current.update(ctx, tgt.name)
 	}
 	if err != nil {
 		return nil, tables.OfTable(tgt.name, err)

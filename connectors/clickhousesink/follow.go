@@ -73,7 +73,7 @@ func (t *task) Ensure(ctx context.Context, table string, c *record.ChangeEvent) 
 
 // DropTable implements follow.Target.
 func (t *task) DropTable(ctx context.Context, table string) error {
-	if err := t.dropCurrent(ctx, table); err != nil {
+	if err := t.current.drop(ctx, table); err != nil {
 		return err
 	}
 	return t.db.run(ctx, "DROP TABLE IF EXISTS "+quote(table))
@@ -121,7 +121,7 @@ func (t *task) DropColumn(ctx context.Context, table, column string) error {
 	if err := t.db.run(ctx, "ALTER TABLE "+quote(table)+" "+strings.Join(drops, ", ")); err != nil {
 		return err
 	}
-	return t.updateCurrent(ctx, table)
+	return t.current.update(ctx, table)
 }
 
 // Sweep implements follow.Target. It inserts a delete for each stale row, one version after the row. Any later record

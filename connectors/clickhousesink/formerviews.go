@@ -25,14 +25,15 @@ func isFormerView(comment string) bool {
 	return strings.HasPrefix(comment, currentComment) && !strings.HasPrefix(comment, nullableComment)
 }
 
-// check reports the former views, and creates the missing ones.
-func (f *formerViews) check(ctx context.Context, t *task, now bool) error {
+// checkFormer reports the former views, and creates the missing ones.
+func (cv *currentViews) checkFormer(ctx context.Context, now bool) error {
+	f := &cv.former
 	isDue := now || time.Since(f.checked) >= formerViewsEvery
-	if f.gone || !t.cfg.keepsCurrent() || !isDue {
+	if f.gone || !cv.cfg.keepsCurrent() || !isDue {
 		return nil
 	}
 	f.checked = time.Now()
-	rows, err := t.db.query(ctx, "SELECT name, comment FROM system.tables WHERE database=currentDatabase() AND "+
+	rows, err := cv.db.query(ctx, "SELECT name, comment FROM system.tables WHERE database=currentDatabase() AND "+
 		"endsWith(name, "+literal(currentSuffix)+")")
 	if err != nil {
 		return err
@@ -41,23 +42,23 @@ func (f *formerViews) check(ctx context.Context, t *task, now bool) error {
 	for _, r := range rows {
 		comments[r[0]] = r[1]
 	}
-	if err := t.follower.Load(ctx); err != nil {
+	if err := cv.follower.Load(ctx); err != nil {
 		return err
 	}
 	var views []string
-	for _, s := range t.follower.States() {
+	for _, s := range cv.follower.States() {
 		switch comment, exists := comments[s.Target+currentSuffix]; {
 		case s.Target == "" || s.Dropped || s.Naming.Aside:
 		case isFormerView(comment):
 			views = append(views, quote(s.Target+currentSuffix))
 		case !exists:
-			if err := t.updateCurrent(ctx, s.Target); err != nil {
+			if err := cv.update(ctx, s.Target); err != nil {
 				return err
 			}
 		}
 	}
 	f.gone = len(views) == 0
-	t.tc.SetFindings("former views", formerViewFindings(views)...)
+	cv.tc.SetFindings("former views", formerViewFindings(views)...)
 	return nil
 }
 

@@ -110,7 +110,7 @@ func (t *task) planTarget(
 		err = cmp.Or(t.checkEngine(b), t.matcher.checkKey(tgt, src, partialOldRows))
 	}
 	if err == nil && t.cfg.keepsCurrent() {
-		_, err = t.checkCurrent(ctx, p.Name)
+		_, err = t.current.checkName(ctx, p.Name)
 	}
 	return cmp.Or(err, t.cfg.checkNames(src), steps.Err())
 }

@@ -93,7 +93,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	if _, err := t.catalog.reread(ctx, to); err != nil { // it drops the placeholder of an earlier attempt
 		return err
 	}
-	if err := t.dropCurrent(ctx, from); err != nil {
+	if err := t.current.drop(ctx, from); err != nil {
 		return err
 	}
 	views, err := t.viewsOf(ctx, from)

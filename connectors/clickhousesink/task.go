@@ -31,17 +31,17 @@ type task struct {
 	ledger   *ownerLedger
 	catalog  *tableCatalog
 	notices  *noticeBoard
+	current  *currentViews
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
 
-	formerViews formerViews
-	events      tables.Reader
-	keys        tables.Keys
-	byTopic     map[string]string
-	namer       tables.Namer
-	owners      *tables.Owners
+	events  tables.Reader
+	keys    tables.Keys
+	byTopic map[string]string
+	namer   tables.Namer
+	owners  *tables.Owners
 	// event is the sample of the table event that is being applied.
 	event   *record.Record
 	pending map[string]*pending
@@ -646,7 +646,7 @@ func (t *task) token(table string, rows []row) string {
 // ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
 func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
 	t.notices.check(ctx) // an idle sink has no other occasion
-	if err := t.formerViews.check(ctx, t, now); err != nil {
+	if err := t.current.checkFormer(ctx, now); err != nil {
 		t.tc.Logger.Debug("cannot check the views of current rows", "err", err)
 	}
 	return t.follower.ConfirmTarget(ctx, now)

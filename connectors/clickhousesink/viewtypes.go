@@ -21,7 +21,7 @@ func (t *task) watchTypes(ctx context.Context, table string, change func() error
 	if err := change(); err != nil {
 		return err
 	}
-	if err := t.updateCurrent(ctx, table); err != nil { // users' views can read it
+	if err := t.current.update(ctx, table); err != nil { // users' views can read it
 		return err
 	}
 	for i, v := range views {
