@@ -35,6 +35,7 @@ func (t *task) assemble(
 
 	t.notices = &noticeBoard{tc: tc, cfg: t.cfg, db: t.db}
 	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: t.catalog}
+	t.views = &viewWatcher{tc: tc, cfg: t.cfg, db: t.db, notices: t.notices, current: t.current}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

@@ -95,7 +95,7 @@ func (t *task) widen(ctx context.Context, tgt *target, column, typ string) error
 	if err := t.follower.CheckTypes(ctx, tgt.name); err != nil { // the change could hide a user's
 		return err
 	}
-	err := t.watchTypes(ctx, tgt.name, func() error { return t.alter(ctx, tgt, "MODIFY COLUMN", column, typ) })
+	err := t.views.watchTypes(ctx, tgt.name, func() error { return t.alter(ctx, tgt, "MODIFY COLUMN", column, typ) })
 	if err != nil {
 		return err
 	}

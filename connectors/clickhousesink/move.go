@@ -60,7 +60,7 @@ func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
 		return false, err
 	}
 	maps.DeleteFunc(b.comments, func(column, text string) bool { return column == t.cfg.version || text == typeComment })
-	views, err := t.viewsOf(ctx, table)
+	views, err := t.views.viewsOf(ctx, table)
 	return b.designed || len(b.indexes)+len(b.comments)+len(views) > 0 || !defaultSettings.MatchString(b.settings), err
 }
 

@@ -60,7 +60,7 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	if change.Lossless && hasRows && (lost || !slices.Equal(oldKey, b.key)) {
 		return true, nil
 	}
-	return lost && hasRows, t.watchTypes(ctx, table, func() error { return t.rebuild(ctx, b) })
+	return lost && hasRows, t.views.watchTypes(ctx, table, func() error { return t.rebuild(ctx, b) })
 }
 
 // keepDesign is Convert for a user's table. Its types stay, and the sink checks each value.

@@ -50,7 +50,7 @@ func (t *task) swap(ctx context.Context, table, next string) error {
 	}
 	if old == "" || cannotExchange(err) {
 		aside := scratchPrefix("old", table)
-		err = t.watchViews(ctx, table, aside, func() error {
+		err = t.views.watchViews(ctx, table, aside, func() error {
 			return t.db.run(ctx, fmt.Sprintf("RENAME TABLE %s TO %s, %s TO %[1]s", quote(table), aside, next))
 		})
 	}
@@ -96,7 +96,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	if err := t.current.drop(ctx, from); err != nil {
 		return err
 	}
-	views, err := t.viewsOf(ctx, from)
+	views, err := t.views.viewsOf(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 		return err
 	}
 	if len(views) > 0 && id != "" && t.cfg.serverVersion >= guardedDrops {
-		err := t.watchViews(ctx, from, "", func() error { return t.renameByExchange(ctx, from, to) })
+		err := t.views.watchViews(ctx, from, "", func() error { return t.renameByExchange(ctx, from, to) })
 		if !cannotExchange(err) {
 			return err
 		}
@@ -113,7 +113,7 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 			return err
 		}
 	}
-	return t.watchViews(ctx, from, to, func() error { return t.db.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to)) })
+	return t.views.watchViews(ctx, from, to, func() error { return t.db.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to)) })
 }
 
 func (t *task) renameByExchange(ctx context.Context, from, to string) error {

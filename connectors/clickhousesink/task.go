@@ -32,6 +32,7 @@ type task struct {
 	catalog  *tableCatalog
 	notices  *noticeBoard
 	current  *currentViews
+	views    *viewWatcher
 	rounder  *tables.Rounder
 	left     *tables.Left
 	counts   *follow.Counts
@@ -112,7 +113,7 @@ func (t *task) open(ctx context.Context, tc connectors.TaskContext, v configdef.
 		return connectors.WithCode(errors.New("an order or partitions in the config need ClickHouse 22.2 or later, and "+
 			keyMode+"=upsert"), connectors.CodeInvalidConfig, "")
 	}
-	if t.loadViews(ctx); !t.cfg.mode.insert {
+	if t.views.loadViews(ctx); !t.cfg.mode.insert {
 		return nil
 	}
 	t.noted, err = loadNoted(ctx, tc)

@@ -9,24 +9,24 @@ import (
 // table's types, the server casts the values to the old ones, and cuts them without an error.
 
 // watchTypes runs a change of a table's types, and reports the views that it outdates.
-func (t *task) watchTypes(ctx context.Context, table string, change func() error) error {
-	views, err := t.viewsNaming(ctx, table)
+func (vw *viewWatcher) watchTypes(ctx context.Context, table string, change func() error) error {
+	views, err := vw.viewsNaming(ctx, table)
 	if err != nil {
 		return err
 	}
 	before := make([][]string, len(views))
 	for i, v := range views {
-		before[i] = t.typesOf(ctx, v.query)
+		before[i] = vw.typesOf(ctx, v.query)
 	}
 	if err := change(); err != nil {
 		return err
 	}
-	if err := t.current.update(ctx, table); err != nil { // users' views can read it
+	if err := vw.current.update(ctx, table); err != nil { // users' views can read it
 		return err
 	}
 	for i, v := range views {
-		if now := t.typesOf(ctx, v.query); now != nil && before[i] != nil && !slices.Equal(now, before[i]) {
-			if err := t.noteView(ctx, view{Database: v.database, Name: v.name, Table: table, OldTypes: true}); err != nil {
+		if now := vw.typesOf(ctx, v.query); now != nil && before[i] != nil && !slices.Equal(now, before[i]) {
+			if err := vw.noteView(ctx, view{Database: v.database, Name: v.name, Table: table, OldTypes: true}); err != nil {
 				return err
 			}
 		}
@@ -37,15 +37,15 @@ func (t *task) watchTypes(ctx context.Context, table string, change func() error
 type viewQuery struct{ database, name, query string }
 
 // viewsNaming returns the visible views whose query contains a table's name.
-func (t *task) viewsNaming(ctx context.Context, table string) (views []viewQuery, err error) {
-	if t.cfg.serverVersion < tokens { // it does not show the queries
+func (vw *viewWatcher) viewsNaming(ctx context.Context, table string) (views []viewQuery, err error) {
+	if vw.cfg.serverVersion < tokens { // it does not show the queries
 		return nil, nil
 	}
 	others := ""
-	if t.cfg.keepsCurrent() {
+	if vw.cfg.keepsCurrent() {
 		others = " AND NOT startsWith(comment, " + literal(currentComment) + ")"
 	}
-	rows, err := t.db.query(ctx, "SELECT database, name, as_select FROM system.tables WHERE engine IN "+
+	rows, err := vw.db.query(ctx, "SELECT database, name, as_select FROM system.tables WHERE engine IN "+
 		"('View', 'MaterializedView') AND lower(database) NOT IN ('system', 'information_schema') AND "+
 		"position(as_select, "+literal(table)+")>0"+others)
 	for _, r := range rows {
@@ -55,8 +55,8 @@ func (t *task) viewsNaming(ctx context.Context, table string) (views []viewQuery
 }
 
 // typesOf returns the types of a query's columns, or nil if the sink's user cannot run it.
-func (t *task) typesOf(ctx context.Context, query string) (types []string) {
-	rows, _ := t.db.query(ctx, "DESCRIBE ("+query+")")
+func (vw *viewWatcher) typesOf(ctx context.Context, query string) (types []string) {
+	rows, _ := vw.db.query(ctx, "DESCRIBE ("+query+")")
 	for _, r := range rows {
 		types = append(types, r[1])
 	}
