@@ -3,7 +3,6 @@ package clickhousesink
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/tables"
@@ -54,19 +53,6 @@ func (t *coltype) overflows() bool {
 	const wholeDigitsMin = 16
 	room := maxDigits[t.size]
 	return t.kind == kindDecimal && t.size >= 16 && 2*t.digits > room && room-2*t.scale < wholeDigitsMin
-}
-
-// roundNumerics returns a row whose numbers without a precision fit their columns.
-func (t *task) roundNumerics(tgt *target, s *shape, row record.Row) record.Row {
-	for _, to := range s.numerics {
-		c, at := &tgt.columns[to], s.at[to]
-		if d, changed := t.rounder.FitNumeric(&s.src.Columns[at], row[at], c.typ.scalar().scale); changed {
-			row = slices.Clone(row)
-			row[at] = d
-			t.counts.Numerics++
-		}
-	}
-	return row
 }
 
 // queryLosses returns a plan's remarks on queries of a column that gets the type typ.

@@ -13,11 +13,11 @@ func (t *task) assemble(
 ) {
 	t.tc = tc
 	t.cfg = newTaskConfig(v, tc.Config, version)
-	t.rounder = tables.NewRounder(tc, v)
+	rounder := tables.NewRounder(tc, v)
 	t.left = &tables.Left{Logger: tc.Logger}
 	t.counts = &follow.Counts{}
 	t.load = newSharedLoad(s, t.cfg, tc.Connector)
-	t.follower = newFollower(tc, t.cfg, byTopic, t.rounder, t)
+	t.follower = newFollower(tc, t.cfg, byTopic, rounder, t)
 
 	t.db = &session{tc: tc, cfg: t.cfg, server: s}
 	t.designer = &tableDesigner{logger: tc.Logger, cfg: t.cfg}
@@ -36,6 +36,10 @@ func (t *task) assemble(
 	t.notices = &noticeBoard{tc: tc, cfg: t.cfg, db: t.db}
 	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: t.catalog}
 	t.views = &viewWatcher{tc: tc, cfg: t.cfg, db: t.db, notices: t.notices, current: t.current}
+	t.evolver = &tableEvolver{
+		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer, matcher: t.matcher,
+		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: t.left, counts: t.counts,
+	}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

@@ -66,7 +66,7 @@ func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 func (t *task) Ensure(ctx context.Context, table string, c *record.ChangeEvent) error {
 	tgt, err := t.catalog.target(ctx, table, c.Table, true)
 	if err == nil {
-		_, err = t.fit(ctx, tgt, c.Table)
+		_, err = t.evolver.fit(ctx, tgt, c.Table)
 	}
 	return err
 }

@@ -33,7 +33,7 @@ type task struct {
 	notices  *noticeBoard
 	current  *currentViews
 	views    *viewWatcher
-	rounder  *tables.Rounder
+	evolver  *tableEvolver
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
@@ -212,10 +212,11 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	if len(c.After) != len(c.Table.Columns) {
 		return fmt.Errorf("a row of table %s has %d values for %d columns", tgt.name, len(c.After), len(c.Table.Columns))
 	}
-	if one.shape, err = t.fitRow(ctx, tgt, c.Table, c.After); err != nil {
+	one.shape, err = t.evolver.fitRow(ctx, tgt, c.Table, c.After)
+	if err != nil {
 		return err
 	}
-	one.data = t.roundNumerics(tgt, one.shape, c.After)
+	one.data = t.evolver.roundNumerics(tgt, one.shape, c.After)
 	one.partial, err = one.lacks(tgt, c.Op == record.OpUpdate && !t.cfg.mode.insert)
 	if err != nil {
 		return err
