@@ -40,6 +40,9 @@ func (t *task) assemble(
 		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer, matcher: t.matcher,
 		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: t.left, counts: t.counts,
 	}
+	t.swapper = &tableSwapper{
+		cfg: t.cfg, db: t.db, catalog: t.catalog, notices: t.notices, current: t.current, views: t.views,
+	}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

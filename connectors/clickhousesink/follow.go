@@ -53,7 +53,7 @@ func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 	}
 	b, err := t.catalog.blueprintOf(ctx, tgt)
 	if err == nil && !b.designed {
-		err = t.dropScratch(ctx, table)
+		err = t.swapper.dropScratch(ctx, table)
 	}
 	if err != nil {
 		return follow.Copy{}, err
@@ -188,4 +188,9 @@ func (t *task) HasTable(ctx context.Context, table string) (bool, error) {
 // ReadTypes implements follow.TypeReader.
 func (t *task) ReadTypes(ctx context.Context, names []string) (map[string]map[string]string, error) {
 	return t.catalog.readTypes(ctx, names)
+}
+
+// RenameTable implements follow.Target.
+func (t *task) RenameTable(ctx context.Context, from, to string) error {
+	return t.swapper.renameTable(ctx, from, to)
 }

@@ -134,7 +134,7 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 			from = append(from, "isNotNull("+c.value+")")
 		}
 	}
-	if err := t.dropScratch(ctx, table); err != nil {
+	if err := t.swapper.dropScratch(ctx, table); err != nil {
 		return err
 	}
 	next := scratchName(table)
@@ -149,7 +149,7 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 	if err := t.copyInto(ctx, next, b, strings.Join(from, " AND ")); err != nil {
 		return err
 	}
-	return t.swap(ctx, table, next)
+	return t.swapper.swap(ctx, table, next)
 }
 
 // addIndex gives the next version of a table a user's index. A finding names an index that does not

@@ -20,7 +20,7 @@ import (
 const (
 	// guardedDrops is a version that has DROP TABLE IF EMPTY, and max_table_size_to_drop in a query.
 	guardedDrops = 2312
-	// placeholder is the only column of the table with which RenameTable exchanges a table.
+	// placeholder is the only column of the table with which renameTable exchanges a table.
 	placeholder = "millrace_placeholder"
 )
 
@@ -39,28 +39,38 @@ func scratchPrefix(role, table string) string {
 	return fmt.Sprintf("millrace_%s_%016x", role, xxhash.Sum64String(table))
 }
 
+// tableSwapper renames and exchanges tables, and drops their working copies.
+type tableSwapper struct {
+	cfg     *taskConfig
+	db      *session
+	catalog *tableCatalog
+	notices *noticeBoard
+	current *currentViews
+	views   *viewWatcher
+}
+
 // swap gives a complete new version of a table its name, and drops the old version.
-func (t *task) swap(ctx context.Context, table, next string) error {
-	old, err := t.db.uuidOf(ctx, table)
+func (ts *tableSwapper) swap(ctx context.Context, table, next string) error {
+	old, err := ts.db.uuidOf(ctx, table)
 	if err != nil {
 		return err
 	}
 	if old != "" {
-		err = t.db.run(ctx, "EXCHANGE TABLES "+quote(table)+" AND "+next)
+		err = ts.db.run(ctx, "EXCHANGE TABLES "+quote(table)+" AND "+next)
 	}
 	if old == "" || cannotExchange(err) {
 		aside := scratchPrefix("old", table)
-		err = t.views.watchViews(ctx, table, aside, func() error {
-			return t.db.run(ctx, fmt.Sprintf("RENAME TABLE %s TO %s, %s TO %[1]s", quote(table), aside, next))
+		err = ts.views.watchViews(ctx, table, aside, func() error {
+			return ts.db.run(ctx, fmt.Sprintf("RENAME TABLE %s TO %s, %s TO %[1]s", quote(table), aside, next))
 		})
 	}
 	if err == nil {
-		err = t.dropScratch(ctx, table)
+		err = ts.dropScratch(ctx, table)
 	}
 	if err != nil || old == "" {
 		return err
 	}
-	now, err := t.db.uuidOf(ctx, table)
+	now, err := ts.db.uuidOf(ctx, table)
 	if now == old {
 		return errExchangedTwice
 	}
@@ -68,15 +78,15 @@ func (t *task) swap(ctx context.Context, table, next string) error {
 }
 
 // dropScratch drops the working copies of an existing table. A finding names those that stay.
-func (t *task) dropScratch(ctx context.Context, table string) error {
-	rows, err := t.db.query(ctx, "SELECT name FROM system.tables WHERE database=currentDatabase() AND "+
+func (ts *tableSwapper) dropScratch(ctx context.Context, table string) error {
+	rows, err := ts.db.query(ctx, "SELECT name FROM system.tables WHERE database=currentDatabase() AND "+
 		"match(name, "+literal("^"+scratchPrefix("(next|old)", table)+"(_[a-z0-9]+)?$")+")")
 	for _, r := range rows {
 		name := r[0]
-		if err := t.db.dropCopy(ctx, name); connectors.IsRetriable(err) || ctx.Err() != nil {
+		if err := ts.db.dropCopy(ctx, name); connectors.IsRetriable(err) || ctx.Err() != nil {
 			return err
 		} else if err != nil {
-			t.notices.add(name, "SELECT ''"+fromTables(name), connectors.Finding{
+			ts.notices.add(name, "SELECT ''"+fromTables(name), connectors.Finding{
 				Code: connectors.CodeLeftover, Table: table,
 				Fix:     "remove the cause, and run DROP TABLE " + quote(name) + " in ClickHouse",
 				Message: fmt.Sprintf("The sink cannot drop %s, its working copy of table %s: %v", name, table, err),
@@ -86,42 +96,44 @@ func (t *task) dropScratch(ctx context.Context, table string) error {
 	return err
 }
 
-// RenameTable implements follow.Target. Materialized views stay with the old name, so they get the
+// renameTable renames a table. Materialized views stay with the old name, so they get the
 // rows of the next table that has it.
-func (t *task) RenameTable(ctx context.Context, from, to string) error {
-	defer t.catalog.forgetTable(from)
-	if _, err := t.catalog.reread(ctx, to); err != nil { // it drops the placeholder of an earlier attempt
+func (ts *tableSwapper) renameTable(ctx context.Context, from, to string) error {
+	defer ts.catalog.forgetTable(from)
+	if _, err := ts.catalog.reread(ctx, to); err != nil { // it drops the placeholder of an earlier attempt
 		return err
 	}
-	if err := t.current.drop(ctx, from); err != nil {
+	if err := ts.current.drop(ctx, from); err != nil {
 		return err
 	}
-	views, err := t.views.viewsOf(ctx, from)
+	views, err := ts.views.viewsOf(ctx, from)
 	if err != nil {
 		return err
 	}
-	id, err := t.db.uuidOf(ctx, from)
+	id, err := ts.db.uuidOf(ctx, from)
 	if err != nil {
 		return err
 	}
-	if len(views) > 0 && id != "" && t.cfg.serverVersion >= guardedDrops {
-		err := t.views.watchViews(ctx, from, "", func() error { return t.renameByExchange(ctx, from, to) })
+	if len(views) > 0 && id != "" && ts.cfg.serverVersion >= guardedDrops {
+		err := ts.views.watchViews(ctx, from, "", func() error { return ts.renameByExchange(ctx, from, to) })
 		if !cannotExchange(err) {
 			return err
 		}
-		if _, err := t.catalog.reread(ctx, to); err != nil {
+		if _, err := ts.catalog.reread(ctx, to); err != nil {
 			return err
 		}
 	}
-	return t.views.watchViews(ctx, from, to, func() error { return t.db.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to)) })
+	return ts.views.watchViews(ctx, from, to, func() error {
+		return ts.db.run(ctx, "RENAME TABLE "+quote(from)+" TO "+quote(to))
+	})
 }
 
-func (t *task) renameByExchange(ctx context.Context, from, to string) error {
-	if err := t.db.run(ctx, "CREATE TABLE "+quote(to)+" ("+placeholder+" UInt8) ENGINE = MergeTree ORDER BY tuple()",
+func (ts *tableSwapper) renameByExchange(ctx context.Context, from, to string) error {
+	if err := ts.db.run(ctx, "CREATE TABLE "+quote(to)+" ("+placeholder+" UInt8) ENGINE = MergeTree ORDER BY tuple()",
 		"EXCHANGE TABLES "+quote(from)+" AND "+quote(to)); err != nil {
 		return err
 	}
-	left, err := t.catalog.reread(ctx, from)
+	left, err := ts.catalog.reread(ctx, from)
 	if err == nil && len(left.names) > 0 {
 		return errExchangedTwice
 	}

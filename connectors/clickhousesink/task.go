@@ -34,6 +34,7 @@ type task struct {
 	current  *currentViews
 	views    *viewWatcher
 	evolver  *tableEvolver
+	swapper  *tableSwapper
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
