@@ -43,6 +43,10 @@ func (t *task) assemble(
 	t.swapper = &tableSwapper{
 		cfg: t.cfg, db: t.db, catalog: t.catalog, notices: t.notices, current: t.current, views: t.views,
 	}
+	t.rebuilder = &tableRebuilder{
+		cfg: t.cfg, db: t.db, designer: t.designer, matcher: t.matcher, catalog: t.catalog, notices: t.notices,
+		views: t.views, swapper: t.swapper,
+	}
 	t.events = tables.Reader{Sink: "clickhouse"}
 	t.byTopic = byTopic
 	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}

@@ -142,7 +142,7 @@ func (b *blueprint) readArrangement(partitionKey string) {
 
 // Arrange implements follow.Arranger.
 func (t *task) Arrange(ctx context.Context, table string, src *record.Table, _, _ tables.Arrangement) error {
-	_, err := t.Convert(ctx, table, follow.Conversion{Table: src})
+	_, err := t.rebuilder.convert(ctx, table, follow.Conversion{Table: src})
 	return err
 }
 

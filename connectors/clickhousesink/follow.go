@@ -100,7 +100,7 @@ func (t *task) RenameColumn(ctx context.Context, table, from, to string) error {
 	for i, x := range b.indexes {
 		b.indexes[i] = x.renamed(from, to)
 	}
-	return t.rebuild(ctx, b)
+	return t.rebuilder.rebuild(ctx, b)
 }
 
 // DropColumn implements follow.Target. It also drops the column's skip indexes, as PostgreSQL does.
@@ -193,4 +193,9 @@ func (t *task) ReadTypes(ctx context.Context, names []string) (map[string]map[st
 // RenameTable implements follow.Target.
 func (t *task) RenameTable(ctx context.Context, from, to string) error {
 	return t.swapper.renameTable(ctx, from, to)
+}
+
+// Convert implements follow.Target.
+func (t *task) Convert(ctx context.Context, table string, change follow.Conversion) (lost bool, err error) {
+	return t.rebuilder.convert(ctx, table, change)
 }

@@ -41,7 +41,7 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 	if err := t.db.run(ctx, t.designer.tableSQL(to, b)); err != nil {
 		return err
 	}
-	return t.copyInto(ctx, to, b, rows)
+	return t.rebuilder.copyInto(ctx, to, b, rows)
 }
 
 // Clear implements follow.Target. TRUNCATE would need another privilege.

@@ -14,26 +14,38 @@ import (
 // ClickHouse cannot change a table's key, and an ALTER that cannot convert one value leaves a broken column. So the
 // sink copies the rows into a new table, and swaps the two.
 
-// Convert implements follow.Target.
-func (t *task) Convert(ctx context.Context, table string, change follow.Conversion) (lost bool, err error) {
-	tgt, err := t.catalog.reread(ctx, table)
+// tableRebuilder gives a table another key, order or types.
+type tableRebuilder struct {
+	cfg      *taskConfig
+	db       *session
+	designer *tableDesigner
+	matcher  *columnMatcher
+	catalog  *tableCatalog
+	notices  *noticeBoard
+	views    *viewWatcher
+	swapper  *tableSwapper
+}
+
+// convert rebuilds a table if a change needs that. It reports whether stored values are lost.
+func (rb *tableRebuilder) convert(ctx context.Context, table string, change follow.Conversion) (lost bool, err error) {
+	tgt, err := rb.catalog.reread(ctx, table)
 	if err != nil {
 		return false, err
 	}
-	b, err := t.catalog.blueprintOf(ctx, tgt)
+	b, err := rb.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return false, err
 	}
-	hasRows, err := t.db.hasRows(ctx, table)
+	hasRows, err := rb.db.hasRows(ctx, table)
 	switch {
-	case err != nil || change.Adopted && !t.designer.mayAdopt(b, hasRows):
+	case err != nil || change.Adopted && !rb.designer.mayAdopt(b, hasRows):
 		return false, err
 	case b.designed:
-		return false, t.keepDesign(b, change)
+		return false, rb.keepDesign(b, change)
 	}
 	oldKey, oldLayout := b.key, b.layoutSQL()
-	if change.Rekey && !t.cfg.mode.insert {
-		if lost, err = t.designer.rekey(b, change.Table); err != nil {
+	if change.Rekey && !rb.cfg.mode.insert {
+		if lost, err = rb.designer.rekey(b, change.Table); err != nil {
 			return false, err
 		}
 	}
@@ -43,16 +55,16 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 		if c == nil {
 			continue
 		}
-		if slices.Contains(change.Columns, i) && !(change.Adopted && t.designer.keepsType(c.typ, change.Table, from)) ||
+		if slices.Contains(change.Columns, i) && !(change.Adopted && rb.designer.keepsType(c.typ, change.Table, from)) ||
 			slices.Contains(b.key, c) != slices.Contains(oldKey, c) {
-			loses, err := t.retype(ctx, b, c, change.Table, from)
+			loses, err := rb.retype(ctx, b, c, change.Table, from)
 			if err != nil {
 				return false, err
 			}
 			lost = lost || loses
 		}
 	}
-	t.designer.arrange(b, change.Table)
+	rb.designer.arrange(b, change.Table)
 	if oldLayout == b.layoutSQL() && slices.Equal(oldKey, b.key) &&
 		!slices.ContainsFunc(b.columns, func(c *plannedColumn) bool { return c.changed }) {
 		return false, nil
@@ -60,58 +72,58 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 	if change.Lossless && hasRows && (lost || !slices.Equal(oldKey, b.key)) {
 		return true, nil
 	}
-	return lost && hasRows, t.views.watchTypes(ctx, table, func() error { return t.rebuild(ctx, b) })
+	return lost && hasRows, rb.views.watchTypes(ctx, table, func() error { return rb.rebuild(ctx, b) })
 }
 
 // keepDesign is Convert for a user's table. Its types stay, and the sink checks each value.
-func (t *task) keepDesign(b *blueprint, change follow.Conversion) error {
+func (rb *tableRebuilder) keepDesign(b *blueprint, change follow.Conversion) error {
 	table := b.tgt.name
-	if kept := t.designer.keptLayout(b, change.Table); kept != nil {
+	if kept := rb.designer.keptLayout(b, change.Table); kept != nil {
 		kept.Code = connectors.CodeEventNotApplied
-		t.notices.add("layout of "+table, "SELECT ''"+fromTables(table)+" AND sorting_key="+literal(b.sortingKey), *kept)
+		rb.notices.add("layout of "+table, "SELECT ''"+fromTables(table)+" AND sorting_key="+literal(b.sortingKey), *kept)
 	}
 	for _, i := range change.Columns {
 		from := &change.Table.Columns[i]
 		c := b.column(from.Name)
-		want, err := t.designer.typeOf(change.Table, from, false)
+		want, err := rb.designer.typeOf(change.Table, from, false)
 		if c == nil || err != nil || isChosen(c.typ) || parseType(c.typ).kind == parseType(want).kind {
 			continue
 		}
-		if _, widens := wider(c.typ, want); widens && !slices.Contains(b.key, c) && t.cfg.policy.Evolve {
+		if _, widens := wider(c.typ, want); widens && !slices.Contains(b.key, c) && rb.cfg.policy.Evolve {
 			continue
 		}
 		lasts := "SELECT '' FROM system.columns WHERE database=currentDatabase() AND table=" + literal(table) +
 			" AND name=" + literal(c.name) + " AND type=" + literal(c.typ)
-		t.notices.add("type of "+table+"."+c.name, lasts, connectors.Finding{
+		rb.notices.add("type of "+table+"."+c.name, lasts, connectors.Finding{
 			Code: connectors.CodeEventNotApplied, Table: table,
 			Message: fmt.Sprintf("Column %s of table %s keeps type %s after the source has changed it to %s, because "+
 				"the sink has not designed the table. A value that does not fit is an error", c.name, table, c.typ, from.Type),
 			Fix: "give the column a suitable type, such as " + want,
 		})
 	}
-	if change.Rekey && !t.cfg.mode.insert {
-		return t.matcher.checkKey(b.tgt, change.Table, false)
+	if change.Rekey && !rb.cfg.mode.insert {
+		return rb.matcher.checkKey(b.tgt, change.Table, false)
 	}
 	return nil
 }
 
 // retype gives a column the type for the source's column. It reports whether some values become null.
-func (t *task) retype(
+func (rb *tableRebuilder) retype(
 	ctx context.Context, b *blueprint, c *plannedColumn, src *record.Table, from *record.Column,
 ) (lost bool, err error) {
 	inKey := slices.Contains(b.key, c)
-	want, err := t.designer.typeOf(src, from, inKey)
+	want, err := rb.designer.typeOf(src, from, inKey)
 	// Older servers refuse to alter an indexed column.
-	alters := !inKey && !slices.Contains(b.order, c) && t.cfg.policy.Evolve && len(b.indexesOn(c.name)) == 0
+	alters := !inKey && !slices.Contains(b.order, c) && rb.cfg.policy.Evolve && len(b.indexesOn(c.name)) == 0
 	if wide, _ := wider(c.typ, want); err != nil || want == c.typ || wide == want && alters {
 		return false, err // an ALTER widens it
 	}
 	old := c.value
-	c.value, c.typ, c.defaultSQL, c.changed = t.designer.conversion(old, c.typ, want), want, "", true
+	c.value, c.typ, c.defaultSQL, c.changed = rb.designer.conversion(old, c.typ, want), want, "", true
 	// The length makes the server convert each value.
-	rows, err := t.db.readAll(ctx, b.tgt.name, fmt.Sprintf(
+	rows, err := rb.db.readAll(ctx, b.tgt.name, fmt.Sprintf(
 		"SELECT toString(countIf(isNotNull(%s) AND isNull(%s))), toString(sum(length(toString(%[2]s)))) FROM %s",
-		old, c.value, t.cfg.liveRows(b.tgt),
+		old, c.value, rb.cfg.liveRows(b.tgt),
 	), 2)
 	if cannotConvert(err) {
 		c.value = ""
@@ -125,8 +137,8 @@ func cannotConvert(err error) bool {
 }
 
 // rebuild replaces one of the sink's own tables. It leaves out rows without a value for the key.
-func (t *task) rebuild(ctx context.Context, b *blueprint) error {
-	table, from := b.tgt.name, []string{t.cfg.liveRows(b.tgt)}
+func (rb *tableRebuilder) rebuild(ctx context.Context, b *blueprint) error {
+	table, from := b.tgt.name, []string{rb.cfg.liveRows(b.tgt)}
 	for _, c := range b.key {
 		if c.value == "" {
 			from = append(from, "0")
@@ -134,33 +146,33 @@ func (t *task) rebuild(ctx context.Context, b *blueprint) error {
 			from = append(from, "isNotNull("+c.value+")")
 		}
 	}
-	if err := t.swapper.dropScratch(ctx, table); err != nil {
+	if err := rb.swapper.dropScratch(ctx, table); err != nil {
 		return err
 	}
 	next := scratchName(table)
-	if err := t.db.run(ctx, t.designer.tableSQL(next, b)); err != nil {
+	if err := rb.db.run(ctx, rb.designer.tableSQL(next, b)); err != nil {
 		return err
 	}
 	for _, x := range b.indexes {
-		if err := t.addIndex(ctx, table, next, x); err != nil {
+		if err := rb.addIndex(ctx, table, next, x); err != nil {
 			return err
 		}
 	}
-	if err := t.copyInto(ctx, next, b, strings.Join(from, " AND ")); err != nil {
+	if err := rb.copyInto(ctx, next, b, strings.Join(from, " AND ")); err != nil {
 		return err
 	}
-	return t.swapper.swap(ctx, table, next)
+	return rb.swapper.swap(ctx, table, next)
 }
 
 // addIndex gives the next version of a table a user's index. A finding names an index that does not
 // suit the new types.
-func (t *task) addIndex(ctx context.Context, table, next string, x skipIndex) error {
-	err := t.db.run(ctx, "ALTER TABLE "+next+" ADD INDEX "+x.String())
+func (rb *tableRebuilder) addIndex(ctx context.Context, table, next string, x skipIndex) error {
+	err := rb.db.run(ctx, "ALTER TABLE "+next+" ADD INDEX "+x.String())
 	if err == nil || connectors.IsRetriable(err) || hasCode(err, accessDenied) || ctx.Err() != nil {
 		return err
 	}
 	lasts := "SELECT ''" + fromTables(table) + " AND position(create_table_query, " + literal("INDEX "+x.name+" ") + ")=0"
-	t.notices.add("index "+x.name+" of "+table, lasts, connectors.Finding{
+	rb.notices.add("index "+x.name+" of "+table, lasts, connectors.Finding{
 		Code: connectors.CodeViewDetached, Table: table, Fix: "add an index with that name that suits the new types",
 		Message: fmt.Sprintf("Table %s has lost its index %s, because the types have changed: %v", table, x, err),
 	})
@@ -168,12 +180,12 @@ func (t *task) addIndex(ctx context.Context, table, next string, x skipIndex) er
 }
 
 // copyInto inserts the rows of a FROM clause into a table that was created from the blueprint.
-func (t *task) copyInto(ctx context.Context, table string, b *blueprint, from string) error {
+func (rb *tableRebuilder) copyInto(ctx context.Context, table string, b *blueprint, from string) error {
 	var names, values []string
 	for _, c := range b.columns {
 		if c.value != "" {
 			names, values = append(names, quote(c.name)), append(values, c.value)
 		}
 	}
-	return t.db.insertFrom(ctx, table, names, values, b.tgt, from)
+	return rb.db.insertFrom(ctx, table, names, values, b.tgt, from)
 }

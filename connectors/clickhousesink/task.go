@@ -20,24 +20,25 @@ import (
 // task passes the worker's calls to the parts that assemble connects. The worker makes one call at
 // a time, so neither the task nor a part has a lock.
 type task struct {
-	tc       connectors.TaskContext
-	cfg      *taskConfig
-	db       *session
-	follower *follow.Follower
-	designer *tableDesigner
-	matcher  *columnMatcher
-	versions *versionTable
-	marks    *markStore
-	ledger   *ownerLedger
-	catalog  *tableCatalog
-	notices  *noticeBoard
-	current  *currentViews
-	views    *viewWatcher
-	evolver  *tableEvolver
-	swapper  *tableSwapper
-	left     *tables.Left
-	counts   *follow.Counts
-	load     sharedLoad
+	tc        connectors.TaskContext
+	cfg       *taskConfig
+	db        *session
+	follower  *follow.Follower
+	designer  *tableDesigner
+	matcher   *columnMatcher
+	versions  *versionTable
+	marks     *markStore
+	ledger    *ownerLedger
+	catalog   *tableCatalog
+	notices   *noticeBoard
+	current   *currentViews
+	views     *viewWatcher
+	evolver   *tableEvolver
+	swapper   *tableSwapper
+	rebuilder *tableRebuilder
+	left      *tables.Left
+	counts    *follow.Counts
+	load      sharedLoad
 
 	events  tables.Reader
 	keys    tables.Keys
