@@ -47,10 +47,11 @@ func (t *task) assemble(
 		cfg: t.cfg, db: t.db, designer: t.designer, matcher: t.matcher, catalog: t.catalog, notices: t.notices,
 		views: t.views, swapper: t.swapper,
 	}
-	t.events = tables.Reader{Sink: "clickhouse"}
-	t.byTopic = byTopic
-	t.namer = tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)}
-	t.owners = tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format)
+	t.router = &recordRouter{
+		cfg: t.cfg, events: tables.Reader{Sink: "clickhouse"}, byTopic: byTopic,
+		namer:  tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)},
+		owners: tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format),
+	}
 	t.pending = map[string]*pending{}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }

@@ -30,21 +30,6 @@ func (t *task) FollowTable(
 	return t.follower.FollowTable(ctx, e, sample)
 }
 
-// Locate implements follow.Target.
-func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
-	c, err := follow.ReadSample(&t.events, sample)
-	if err != nil {
-		return "", nil, err
-	}
-	if !t.cfg.mode.insert {
-		if c = t.keys.Event(sample, c); !c.Table.HasKey() {
-			return "", nil, follow.ErrNoKey
-		}
-	}
-	name, err := t.targetName(ctx, sample, c.Table)
-	return name, c, err
-}
-
 // Inspect implements follow.Target. It also drops the working copies that a crash has left.
 func (t *task) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 	tgt, err := t.catalog.reread(ctx, table)
@@ -198,4 +183,9 @@ func (t *task) RenameTable(ctx context.Context, from, to string) error {
 // Convert implements follow.Target.
 func (t *task) Convert(ctx context.Context, table string, change follow.Conversion) (lost bool, err error) {
 	return t.rebuilder.convert(ctx, table, change)
+}
+
+// Locate implements follow.Target.
+func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
+	return t.router.locateSample(ctx, sample)
 }

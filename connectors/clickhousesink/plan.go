@@ -68,7 +68,7 @@ func unsuitable(err error) error { return connectors.WithCode(err, connectors.Co
 func (t *task) planTarget(
 	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, partialOldRows bool,
 ) (err error) {
-	p.Name = cmp.Or(t.byTopic[topic], t.namer.Name(src, topic))
+	p.Name = t.router.plannedName(topic, src)
 	p.Query = t.firstQuery(p.Name)
 	tgt, b, converts := &target{name: p.Name}, &blueprint{}, false
 	if err := t.catalog.read(ctx, tgt); err != nil {

@@ -36,15 +36,11 @@ type task struct {
 	evolver   *tableEvolver
 	swapper   *tableSwapper
 	rebuilder *tableRebuilder
+	router    *recordRouter
 	left      *tables.Left
 	counts    *follow.Counts
 	load      sharedLoad
 
-	events  tables.Reader
-	keys    tables.Keys
-	byTopic map[string]string
-	namer   tables.Namer
-	owners  *tables.Owners
 	// event is the sample of the table event that is being applied.
 	event   *record.Record
 	pending map[string]*pending
@@ -163,15 +159,15 @@ func (t *task) reset() {
 }
 
 func (t *task) take(ctx context.Context, r *record.Record, index int) error {
-	c, err := t.events.Read(r)
+	c, err := t.router.events.Read(r)
 	if c == nil || err != nil || c.Op == record.OpDelete && !t.cfg.mode.deletes {
 		return err
 	}
 	part := c
 	if !t.cfg.mode.insert {
-		c = t.keys.Event(r, c)
+		c = t.router.keys.Event(r, c)
 	}
-	name, err := t.targetName(ctx, r, c.Table)
+	name, err := t.router.targetName(ctx, r, c.Table)
 	if err != nil {
 		return err
 	}
@@ -235,15 +231,6 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 	}
 	t.add(tgt, one)
 	return nil
-}
-
-// targetName returns the table for the rows of a record, unless it belongs to another topic.
-func (t *task) targetName(ctx context.Context, r *record.Record, src *record.Table) (string, error) {
-	if name, ok := t.byTopic[r.Topic]; ok {
-		return name, nil
-	}
-	name := t.namer.Name(src, r.Topic)
-	return name, t.owners.Claim(ctx, name, r, src)
 }
 
 // keeps reports whether a table tells rows apart by fields that only their records' keys have. One that somebody has ordered without them is written as it is.
