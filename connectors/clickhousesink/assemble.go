@@ -52,6 +52,7 @@ func (t *task) assemble(
 		namer:  tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)},
 		owners: tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format),
 	}
+	t.sweeper = &staleSweeper{cfg: t.cfg, db: t.db, catalog: t.catalog}
 	t.pending = map[string]*pending{}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }

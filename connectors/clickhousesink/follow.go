@@ -8,7 +8,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/follow"
-	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/pipeline/guard"
 )
@@ -109,37 +108,6 @@ func (t *task) DropColumn(ctx context.Context, table, column string) error {
 	return t.current.update(ctx, table)
 }
 
-// Sweep implements follow.Target. It inserts a delete for each stale row, one version after the row. Any later record
-// of that key has a higher version, because the reload's events lie between them.
-func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error {
-	tgt, err := t.catalog.reread(ctx, table)
-	if err == nil {
-		err = t.catalog.readPlacing(ctx, tgt)
-	}
-	if err != nil {
-		return err
-	}
-	var names []string
-	for i, c := range tgt.columns {
-		kept := c.fixed || !tgt.sorted || slices.Contains(tgt.placing, c.name)
-		if kept && !c.generated && i != tgt.version && i != tgt.deleted {
-			names = append(names, quote(c.name))
-		}
-	}
-	from := t.cfg.staleRows(tgt, rows)
-	switch t.cfg.following.Shape {
-	case tables.SoftDelete:
-		return t.retire(ctx, tgt, from, tables.DeletedAt, rows.TimeUS)
-	case tables.History:
-		if err := t.closeVersions(ctx, tgt, from, rows.TimeUS); err != nil {
-			return err
-		}
-	case tables.Mirror:
-	}
-	values := append(slices.Clone(names), quote(t.cfg.version)+" + 1", "1")
-	return t.db.insertFrom(ctx, table, append(names, quote(t.cfg.version), quote(t.cfg.deleted)), values, tgt, from)
-}
-
 // ReadMark implements follow.Marker.
 func (t *task) ReadMark(ctx context.Context) (int64, error) {
 	return t.marks.ReadMark(ctx)
@@ -188,4 +156,16 @@ func (t *task) Convert(ctx context.Context, table string, change follow.Conversi
 // Locate implements follow.Target.
 func (t *task) Locate(ctx context.Context, sample *record.Record) (string, *record.ChangeEvent, error) {
 	return t.router.locateSample(ctx, sample)
+}
+
+// Count implements follow.Target.
+func (t *task) Count(
+	ctx context.Context, table string, rows follow.Stale, key []string,
+) (found follow.Tally, err error) {
+	return t.sweeper.count(ctx, table, rows, key)
+}
+
+// Sweep implements follow.Target.
+func (t *task) Sweep(ctx context.Context, table string, rows follow.Stale) error {
+	return t.sweeper.sweep(ctx, table, rows)
 }

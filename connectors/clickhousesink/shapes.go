@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -148,34 +147,4 @@ func (t *task) storedRows(
 		todo = todo[n:]
 	}
 	return rows, versions, nil
-}
-
-// retire writes the rows of a FROM clause again, with a time in a column.
-func (t *task) retire(ctx context.Context, tgt *target, from, column string, us int64) error {
-	var names, values []string
-	for to, c := range tgt.columns {
-		value := quote(c.name)
-		if c.name == column {
-			value = literal(timeText(us))
-		} else if to == tgt.version {
-			value += " + 1"
-		}
-		if !c.generated {
-			names, values = append(names, quote(c.name)), append(values, value)
-		}
-	}
-	return t.db.insertFrom(ctx, tgt.name, names, values, tgt, from)
-}
-
-// closeVersions ends the versions of a FROM clause at a time, but after the latest of them has begun.
-func (t *task) closeVersions(ctx context.Context, tgt *target, from string, us int64) error {
-	latest, err := t.db.readAll(ctx, tgt.name, fmt.Sprintf("SELECT toString(%s) FROM %s ORDER BY %[1]s DESC LIMIT 1",
-		tables.ValidFrom, from), 1)
-	if len(latest) == 0 || err != nil {
-		return err
-	}
-	if since, err := record.ParsePostgresTime([]byte(latest[0][0])); err == nil {
-		us = max(us, since+1)
-	}
-	return t.retire(ctx, tgt, from, tables.ValidTo, us)
 }

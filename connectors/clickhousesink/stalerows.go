@@ -3,22 +3,32 @@ package clickhousesink
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/millrace/millrace/connectors/internal/follow"
+	"github.com/millrace/millrace/connectors/internal/tables"
+	"github.com/millrace/millrace/connectors/record"
 )
 
-// Count implements follow.Target.
-func (t *task) Count(
+// staleSweeper counts and retires the rows that a reload or a truncation has made stale.
+type staleSweeper struct {
+	cfg     *taskConfig
+	db      *session
+	catalog *tableCatalog
+}
+
+// count returns the number of stale rows, and some of their keys.
+func (sw *staleSweeper) count(
 	ctx context.Context, table string, rows follow.Stale, key []string,
 ) (found follow.Tally, err error) {
-	tgt, err := t.catalog.reread(ctx, table)
+	tgt, err := sw.catalog.reread(ctx, table)
 	if err != nil {
 		return found, err
 	}
-	from := t.cfg.staleRows(tgt, rows)
-	counted, err := t.db.readAll(ctx, table, "SELECT toString(count()) FROM "+from, 1)
+	from := sw.cfg.staleRows(tgt, rows)
+	counted, err := sw.db.readAll(ctx, table, "SELECT toString(count()) FROM "+from, 1)
 	if err != nil || len(counted) == 0 { // a server may return no row for an empty set
 		return found, err
 	}
@@ -31,6 +41,68 @@ func (t *task) Count(
 		texts = append(texts, "ifNull(toString("+quote(name)+"), '')")
 	}
 	q := fmt.Sprintf("SELECT %s FROM %s LIMIT %d", strings.Join(texts, ", "), from, follow.ExampleKeys)
-	found.Keys, err = t.db.readAll(ctx, table, q, len(key))
+	found.Keys, err = sw.db.readAll(ctx, table, q, len(key))
 	return found, err
+}
+
+// sweep retires the stale rows. It inserts a delete for each stale row, one version after the row.
+// Any later record of that key has a higher version, because the reload's events lie between them.
+func (sw *staleSweeper) sweep(ctx context.Context, table string, rows follow.Stale) error {
+	tgt, err := sw.catalog.reread(ctx, table)
+	if err == nil {
+		err = sw.catalog.readPlacing(ctx, tgt)
+	}
+	if err != nil {
+		return err
+	}
+	var names []string
+	for i, c := range tgt.columns {
+		kept := c.fixed || !tgt.sorted || slices.Contains(tgt.placing, c.name)
+		if kept && !c.generated && i != tgt.version && i != tgt.deleted {
+			names = append(names, quote(c.name))
+		}
+	}
+	from := sw.cfg.staleRows(tgt, rows)
+	switch sw.cfg.following.Shape {
+	case tables.SoftDelete:
+		return sw.retire(ctx, tgt, from, tables.DeletedAt, rows.TimeUS)
+	case tables.History:
+		if err := sw.closeVersions(ctx, tgt, from, rows.TimeUS); err != nil {
+			return err
+		}
+	case tables.Mirror:
+	}
+	values := append(slices.Clone(names), quote(sw.cfg.version)+" + 1", "1")
+	return sw.db.insertFrom(ctx, table, append(names, quote(sw.cfg.version), quote(sw.cfg.deleted)), values, tgt, from)
+}
+
+// retire writes the rows of a FROM clause again, with a time in a column.
+func (sw *staleSweeper) retire(ctx context.Context, tgt *target, from, column string, us int64) error {
+	var names, values []string
+	for to, c := range tgt.columns {
+		value := quote(c.name)
+		if c.name == column {
+			value = literal(timeText(us))
+		} else if to == tgt.version {
+			value += " + 1"
+		}
+		if !c.generated {
+			names, values = append(names, quote(c.name)), append(values, value)
+		}
+	}
+	return sw.db.insertFrom(ctx, tgt.name, names, values, tgt, from)
+}
+
+// closeVersions ends the versions of a FROM clause at a time, but after the latest of them has
+// begun.
+func (sw *staleSweeper) closeVersions(ctx context.Context, tgt *target, from string, us int64) error {
+	latest, err := sw.db.readAll(ctx, tgt.name, fmt.Sprintf("SELECT toString(%s) FROM %s ORDER BY %[1]s DESC LIMIT 1",
+		tables.ValidFrom, from), 1)
+	if len(latest) == 0 || err != nil {
+		return err
+	}
+	if since, err := record.ParsePostgresTime([]byte(latest[0][0])); err == nil {
+		us = max(us, since+1)
+	}
+	return sw.retire(ctx, tgt, from, tables.ValidTo, us)
 }

@@ -37,6 +37,7 @@ type task struct {
 	swapper   *tableSwapper
 	rebuilder *tableRebuilder
 	router    *recordRouter
+	sweeper   *staleSweeper
 	left      *tables.Left
 	counts    *follow.Counts
 	load      sharedLoad
