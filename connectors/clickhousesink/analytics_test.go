@@ -45,7 +45,7 @@ func TestDeleteKeepsItsPlace(t *testing.T) {
 		const left = "SELECT id FROM t FINAL ORDER BY id SETTINGS do_not_merge_across_partitions_select_final = 1"
 		k.rows(t, "OPTIMIZE TABLE t FINAL")
 		k.answers(t, left, "3", "4")
-		must(t, s.Sweep(t.Context(), "t", follow.Stale{}))
+		must(t, s.editor.Sweep(t.Context(), "t", follow.Stale{}))
 		k.rows(t, "OPTIMIZE TABLE t FINAL")
 		k.answers(t, left)
 	}
@@ -71,22 +71,22 @@ func TestCurrentView(t *testing.T) {
 
 		src = shop("t", "id int", "n bigint", "gone int")
 		must(t, put(t, s, 0, 5, row(record.OpUpdate, 1, 1<<40)))
-		must(t, s.DropColumn(ctx, "t", "gone"))
+		must(t, s.editor.DropColumn(ctx, "t", "gone"))
 		k.answers(t, "SELECT * FROM t__current", "1\t1099511627776")
 		if len(s.notices.open) > 0 {
 			t.Errorf("the sink reports its own view: %v", s.notices.open)
 		}
 
-		must(t, s.RenameTable(ctx, "t", "u"))
+		must(t, s.editor.RenameTable(ctx, "t", "u"))
 		k.rows(t, "CREATE VIEW u__current AS SELECT 1")
 		renamed := &record.ChangeEvent{Table: shape.Table(shop("u", "id int", "n bigint"))}
-		if err := s.Ensure(ctx, "u", renamed); err == nil || !strings.Contains(err.Error(), "is taken") {
+		if err := s.editor.Ensure(ctx, "u", renamed); err == nil || !strings.Contains(err.Error(), "is taken") {
 			t.Errorf("with a user's view of that name: %v", err)
 		}
 		k.rows(t, "DROP VIEW u__current")
-		must(t, s.Ensure(ctx, "u", renamed))
+		must(t, s.editor.Ensure(ctx, "u", renamed))
 		k.answers(t, "SELECT * FROM u__current", "1\t1099511627776")
-		must(t, s.DropTable(ctx, "u"))
+		must(t, s.editor.DropTable(ctx, "u"))
 		k.answers(t, "SHOW TABLES", "millrace_versions")
 	}
 }

@@ -17,7 +17,9 @@ func (t *task) assemble(
 	t.left = &tables.Left{Logger: tc.Logger}
 	t.counts = &follow.Counts{}
 	t.load = newSharedLoad(s, t.cfg, tc.Connector)
-	t.follower = newFollower(tc, t.cfg, byTopic, rounder, t)
+	// The follower calls the editor, whose parts ask the follower. So the editor is filled below.
+	t.editor = &tableEditor{}
+	t.follower = newFollower(tc, t.cfg, byTopic, rounder, t.editor)
 
 	t.db = &session{tc: tc, cfg: t.cfg, server: s}
 	t.designer = &tableDesigner{logger: tc.Logger, cfg: t.cfg}
@@ -26,7 +28,7 @@ func (t *task) assemble(
 		tc: tc, cfg: t.cfg, db: t.db, name: v.String(keyVersions),
 		partitions: map[connectors.TopicPartition]*partition{},
 	}
-	t.marks = &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
+	marks := &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
 	t.ledger = &ownerLedger{db: t.db, versions: t.versions}
 	t.catalog = &tableCatalog{
 		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer,
@@ -40,19 +42,24 @@ func (t *task) assemble(
 		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer, matcher: t.matcher,
 		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: t.left, counts: t.counts,
 	}
-	t.swapper = &tableSwapper{
+	swapper := &tableSwapper{
 		cfg: t.cfg, db: t.db, catalog: t.catalog, notices: t.notices, current: t.current, views: t.views,
 	}
-	t.rebuilder = &tableRebuilder{
+	rebuilder := &tableRebuilder{
 		cfg: t.cfg, db: t.db, designer: t.designer, matcher: t.matcher, catalog: t.catalog, notices: t.notices,
-		views: t.views, swapper: t.swapper,
+		views: t.views, swapper: swapper,
 	}
 	t.router = &recordRouter{
 		cfg: t.cfg, events: tables.Reader{Sink: "clickhouse"}, byTopic: byTopic,
 		namer:  tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)},
 		owners: tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format),
 	}
-	t.sweeper = &staleSweeper{cfg: t.cfg, db: t.db, catalog: t.catalog}
+	sweeper := &staleSweeper{cfg: t.cfg, db: t.db, catalog: t.catalog}
+	*t.editor = tableEditor{
+		cfg: t.cfg, db: t.db, designer: t.designer, versions: t.versions, marks: marks, ledger: t.ledger,
+		catalog: t.catalog, current: t.current, views: t.views, evolver: t.evolver, swapper: swapper,
+		rebuilder: rebuilder, router: t.router, sweeper: sweeper,
+	}
 	t.pending = map[string]*pending{}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }

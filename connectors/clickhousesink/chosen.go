@@ -8,14 +8,11 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/internal/follow"
 	"github.com/millrace/millrace/connectors/internal/tables"
 	"github.com/millrace/millrace/connectors/record"
 )
 
 // This file gives tables the types, the order and the partitions that a user has chosen.
-
-var _ follow.Arranger = (*task)(nil)
 
 const (
 	// typeComment marks a column whose type the sink would not choose by itself.
@@ -138,12 +135,6 @@ func (b *blueprint) readArrangement(partitionKey string) {
 	name, _ := unquote([]byte(partitionKey))
 	b.partition = b.column(string(name))
 	b.indexes = slices.DeleteFunc(b.indexes, func(x skipIndex) bool { return x.name == keyIndex })
-}
-
-// Arrange implements follow.Arranger.
-func (t *task) Arrange(ctx context.Context, table string, src *record.Table, _, _ tables.Arrangement) error {
-	_, err := t.rebuilder.convert(ctx, table, follow.Conversion{Table: src})
-	return err
 }
 
 // checkChoices returns an error for a plan if the user's choices do not suit a table.

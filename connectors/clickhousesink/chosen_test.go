@@ -60,7 +60,7 @@ func TestArrangedRowsMove(t *testing.T) {
 		k.answers(t, current, want...)
 		k.rows(t, "OPTIMIZE TABLE t FINAL")
 		k.answers(t, current+" SETTINGS do_not_merge_across_partitions_select_final = 1", want...)
-		must(t, s.Sweep(t.Context(), "t", follow.Stale{TimeUS: time.Now().UnixMicro()}))
+		must(t, s.editor.Sweep(t.Context(), "t", follow.Stale{TimeUS: time.Now().UnixMicro()}))
 		k.answers(t, current)
 	}
 }

@@ -75,7 +75,7 @@ func (b *bench) addView() {
 
 func (b *bench) convert(change follow.Conversion) {
 	b.t.Helper()
-	if lost, err := b.Convert(b.t.Context(), "t", change); lost || err != nil {
+	if lost, err := b.editor.Convert(b.t.Context(), "t", change); lost || err != nil {
 		b.t.Fatalf("lost %t, error %v", lost, err)
 	}
 	b.inspect("t")
@@ -83,7 +83,7 @@ func (b *bench) convert(change follow.Conversion) {
 
 func (b *bench) inspect(table string) follow.Copy {
 	b.t.Helper()
-	found, err := b.Inspect(b.t.Context(), table)
+	found, err := b.editor.Inspect(b.t.Context(), table)
 	must(b.t, err)
 	return found
 }
@@ -113,17 +113,17 @@ func TestRebuildKeepsIdentity(t *testing.T) {
 			b.sql("ALTER TABLE t MODIFY SETTING merge_with_ttl_timeout = 7")
 		}
 		b.convert(follow.Conversion{Table: shop("t", "id bigint", "val int"), Columns: []int{0}})
-		must(t, b.RenameColumn(ctx, "t", "id", "no"))
-		must(t, b.DropColumn(ctx, "t", "x"))
+		must(t, b.editor.RenameColumn(ctx, "t", "id", "no"))
+		must(t, b.editor.DropColumn(ctx, "t", "x"))
 		b.inspect("t")
 		src := shop("t", "no bigint", "val int")
 		b.add(src, 2, 20)
 
-		must(t, b.CopyRows(ctx, "t", "aside", follow.Shard{}))
-		must(t, b.Clear(ctx, "t"))
+		must(t, b.editor.CopyRows(ctx, "t", "aside", follow.Shard{}))
+		must(t, b.editor.Clear(ctx, "t"))
 		b.convert(follow.Conversion{Table: tables.History.Table(src), Rekey: true})
 		b.convert(follow.Conversion{Table: src, Rekey: true})
-		must(t, b.DropColumn(ctx, "t", tables.ValidTo))
+		must(t, b.editor.DropColumn(ctx, "t", tables.ValidTo))
 		if found := b.inspect("t"); found.HasRows || found.Designed || b.inspect("aside").Designed {
 			t.Errorf("the table after all changes: %+v", found)
 		}
@@ -168,9 +168,9 @@ func TestViewOfRenamedTable(t *testing.T) {
 		b.add(src, 1, 10)
 		b.add(shop("t_new", "id int", "val int"), 2, 20)
 		b.addView()
-		must(t, b.RenameTable(t.Context(), "t", "t_old"))
+		must(t, b.editor.RenameTable(t.Context(), "t", "t_old"))
 		b.expectFindings(connectors.CodeViewDetached)
-		must(t, b.RenameTable(t.Context(), "t_new", "t"))
+		must(t, b.editor.RenameTable(t.Context(), "t_new", "t"))
 		b.expectFindings()
 		b.add(src, 3, 30)
 		b.expect("SELECT v FROM seen", "30")
@@ -188,24 +188,24 @@ func TestMoveRows(t *testing.T) {
 			b.add(shop("next", "id int", "val int"), id, 20)
 		}
 		for _, want := range []bool{false, true} {
-			if has, err := b.HasDependents(ctx, "t"); has != want || err != nil {
+			if has, err := b.editor.HasDependents(ctx, "t"); has != want || err != nil {
 				t.Errorf("dependents: %t, %v", has, err)
 			} else if !want {
 				b.addView()
 			}
 		}
-		b.offset, b.event = 5, &record.Record{Topic: "t", Offset: 5}
+		b.offset, b.editor.event = 5, &record.Record{Topic: "t", Offset: 5}
 		for range 2 {
-			must(t, b.Clear(ctx, "t"))
-			must(t, b.MoveRows(ctx, "next", "t"))
+			must(t, b.editor.Clear(ctx, "t"))
+			must(t, b.editor.MoveRows(ctx, "next", "t"))
 		}
 		b.add(src, 1, 30)
 		b.expect("SELECT val FROM t FINAL ORDER BY id", "20 30")
-		must(t, b.Fill(ctx, "t", &record.Column{Name: "val"}, follow.Shard{}))
+		must(t, b.editor.Fill(ctx, "t", &record.Column{Name: "val"}, follow.Shard{}))
 		b.expect("SELECT count() FROM t WHERE isNotNull(val)", "0")
 
 		b.add(src, 1<<40, 1)
-		code, _ := connectors.CodeOf(b.MoveRows(ctx, "t", "next"))
+		code, _ := connectors.CodeOf(b.editor.MoveRows(ctx, "t", "next"))
 		if code != connectors.CodeTableUnsuitable && b.cfg.serverVersion >= tokens {
 			t.Errorf("a key that does not fit gives the code %q", code)
 		}
@@ -242,10 +242,13 @@ func TestUnsteadyExchange(t *testing.T) {
 			done func() bool
 		}{
 			{
-				func() error { return b.RenameColumn(t.Context(), "t", key, next) },
+				func() error { return b.editor.RenameColumn(t.Context(), "t", key, next) },
 				func() bool { return slices.Contains(b.inspect("t").Columns, next) },
 			},
-			{func() error { return b.RenameTable(t.Context(), table, "u") }, func() bool { return !b.inspect("t").Exists }},
+			{
+				func() error { return b.editor.RenameTable(t.Context(), table, "u") },
+				func() bool { return !b.inspect("t").Exists },
+			},
 		} {
 			b.db.server = unsteady{steady, func(q string) int {
 				if strings.HasPrefix(q, fault.statement) {
@@ -260,7 +263,7 @@ func TestUnsteadyExchange(t *testing.T) {
 				must(t, step.do())
 			}
 		}
-		must(t, b.RenameTable(t.Context(), "u", "t"))
+		must(t, b.editor.RenameTable(t.Context(), "u", "t"))
 		key = next
 		b.expect("SELECT "+key+", val FROM t", "1\t10")
 		b.expect("SELECT name FROM system.tables WHERE database=currentDatabase() AND engine LIKE '%Tree' AND "+
@@ -273,7 +276,7 @@ func TestRebuildOfLargeTable(t *testing.T) {
 	b := newBench(t, false)
 	b.task = b.admin.sink(t, b.tc, keySettings, "max_table_size_to_drop=1")
 	b.add(shop("t", "id int"), 1)
-	must(t, b.RenameColumn(t.Context(), "t", "id", "no"))
+	must(t, b.editor.RenameColumn(t.Context(), "t", "id", "no"))
 	b.expect("SHOW TABLES", "millrace_versions t")
 }
 
@@ -312,7 +315,7 @@ func TestWhoHasDesignedATable(t *testing.T) {
 		if b.inspect("t").Designed != designed || (b.sql("SHOW CREATE t") == before) != designed {
 			t.Errorf("%s: want designed = %t", statement, designed)
 		}
-		must(t, b.CopyRows(t.Context(), "t", "aside", follow.Shard{}))
+		must(t, b.editor.CopyRows(t.Context(), "t", "aside", follow.Shard{}))
 		b.sql("DROP TABLE t")
 	}
 }

@@ -6,12 +6,6 @@ import (
 	"strconv"
 
 	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/internal/follow"
-)
-
-var (
-	_ follow.Marker      = (*task)(nil)
-	_ follow.TableMarker = (*task)(nil)
 )
 
 // marksKept is the number of marks after which the sink deletes the older ones.

@@ -12,17 +12,17 @@ import (
 
 // CopyRows implements follow.Target. The copy of a user's table has the sink's engine, because a
 // replicated or distributed table would share its rows with the copy.
-func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
-	defer t.catalog.forgetTable(to)
-	tgt, err := t.catalog.reread(ctx, from)
+func (ed *tableEditor) CopyRows(ctx context.Context, from, to string, shard follow.Shard) error {
+	defer ed.catalog.forgetTable(to)
+	tgt, err := ed.catalog.reread(ctx, from)
 	if err != nil {
 		return err
 	}
-	b, err := t.catalog.blueprintOf(ctx, tgt)
+	b, err := ed.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return err
 	}
-	rows := t.cfg.liveRows(tgt)
+	rows := ed.cfg.liveRows(tgt)
 	if !b.replaces() {
 		rows, b.key, b.order = quote(from)+" WHERE 1", nil, nil
 	}
@@ -31,47 +31,47 @@ func (t *task) CopyRows(ctx context.Context, from, to string, shard follow.Shard
 	}
 	if b.designed {
 		b.settings = ""
-		if t.cfg.serverVersion >= tokens {
+		if ed.cfg.serverVersion >= tokens {
 			b.settings = " SETTINGS " + ownSetting + ", " + nullableKey
 		}
 	}
-	if err := t.db.dropCopy(ctx, to); err != nil {
+	if err := ed.db.dropCopy(ctx, to); err != nil {
 		return err
 	}
-	if err := t.db.run(ctx, t.designer.tableSQL(to, b)); err != nil {
+	if err := ed.db.run(ctx, ed.designer.tableSQL(to, b)); err != nil {
 		return err
 	}
-	return t.rebuilder.copyInto(ctx, to, b, rows)
+	return ed.rebuilder.copyInto(ctx, to, b, rows)
 }
 
 // Clear implements follow.Target. TRUNCATE would need another privilege.
-func (t *task) Clear(ctx context.Context, table string) error {
-	return t.db.mutate(ctx, table, "DELETE WHERE 1")
+func (ed *tableEditor) Clear(ctx context.Context, table string) error {
+	return ed.db.mutate(ctx, table, "DELETE WHERE 1")
 }
 
 // HasDependents implements follow.Mover. A design of the user counts too.
-func (t *task) HasDependents(ctx context.Context, table string) (bool, error) {
-	tgt, err := t.catalog.reread(ctx, table)
+func (ed *tableEditor) HasDependents(ctx context.Context, table string) (bool, error) {
+	tgt, err := ed.catalog.reread(ctx, table)
 	if err != nil || len(tgt.names) == 0 {
 		return false, err
 	}
-	b, err := t.catalog.blueprintOf(ctx, tgt)
+	b, err := ed.catalog.blueprintOf(ctx, tgt)
 	if err != nil {
 		return false, err
 	}
-	maps.DeleteFunc(b.comments, func(column, text string) bool { return column == t.cfg.version || text == typeComment })
-	views, err := t.views.viewsOf(ctx, table)
+	maps.DeleteFunc(b.comments, func(column, text string) bool { return column == ed.cfg.version || text == typeComment })
+	views, err := ed.views.viewsOf(ctx, table)
 	return b.designed || len(b.indexes)+len(b.comments)+len(views) > 0 || !defaultSettings.MatchString(b.settings), err
 }
 
 // MoveRows fills an empty table with the rows of another, by column name. They get the version of
 // the table event, because their own may come from another partition and exceed that of later rows.
-func (t *task) MoveRows(ctx context.Context, from, to string) error {
-	src, err := t.catalog.reread(ctx, from)
+func (ed *tableEditor) MoveRows(ctx context.Context, from, to string) error {
+	src, err := ed.catalog.reread(ctx, from)
 	if err != nil {
 		return err
 	}
-	dst, err := t.catalog.reread(ctx, to)
+	dst, err := ed.catalog.reread(ctx, to)
 	if err != nil {
 		return err
 	}
@@ -81,35 +81,36 @@ func (t *task) MoveRows(ctx context.Context, from, to string) error {
 		if at < 0 || dst.columns[at].generated {
 			continue
 		}
-		value, err := t.movedValue(ctx, src, c, &dst.columns[at])
-		if i == src.version && t.event != nil && !t.cfg.mode.insert {
-			p := t.versions.partitionOf(connectors.TopicPartition{Topic: t.event.From(), Partition: t.event.Partition}, t.event.Offset)
-			err = t.versions.base(ctx)
-			value = strconv.FormatUint(p.version(t.event.Offset), 10)
+		value, err := ed.movedValue(ctx, src, c, &dst.columns[at])
+		if i == src.version && ed.event != nil && !ed.cfg.mode.insert {
+			tp := connectors.TopicPartition{Topic: ed.event.From(), Partition: ed.event.Partition}
+			p := ed.versions.partitionOf(tp, ed.event.Offset)
+			err = ed.versions.base(ctx)
+			value = strconv.FormatUint(p.version(ed.event.Offset), 10)
 		}
 		if err != nil {
 			return err
 		}
 		names, values = append(names, quote(dst.columns[at].name)), append(values, value)
 	}
-	return t.db.insertFrom(ctx, to, names, values, src, t.cfg.liveRows(src))
+	return ed.db.insertFrom(ctx, to, names, values, src, ed.cfg.liveRows(src))
 }
 
 // movedValue returns the expression for a column of another type. It fails if a value does not fit,
 // because the server would change that value silently.
-func (t *task) movedValue(ctx context.Context, src *target, from, to *column) (string, error) {
+func (ed *tableEditor) movedValue(ctx context.Context, src *target, from, to *column) (string, error) {
 	value := quote(from.name)
 	if from.text == to.text {
 		return value, nil
 	}
 	if nullable(from.text) != nullable(to.text) {
-		value = t.designer.conversion(value, from.text, to.text)
+		value = ed.designer.conversion(value, from.text, to.text)
 	}
 	unfit := "isNull(" + value + ")"
-	if to.typ.nullable || t.cfg.options.nullDefault {
+	if to.typ.nullable || ed.cfg.options.nullDefault {
 		unfit += " AND isNotNull(" + quote(from.name) + ")"
 	}
-	rows, err := t.db.readAll(ctx, src.name, "SELECT '' FROM "+t.cfg.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
+	rows, err := ed.db.readAll(ctx, src.name, "SELECT '' FROM "+ed.cfg.liveRows(src)+" AND "+unfit+" LIMIT 1", 1)
 	if len(rows) > 0 || cannotConvert(err) {
 		return "", unsuitable(fmt.Errorf("values of column %s in table %s do not fit type %s: give the column type %s",
 			from.name, src.name, to.text, from.text))

@@ -161,15 +161,6 @@ func (t *task) checkEngine(b *blueprint) error {
 	return nil
 }
 
-// IsForeign implements follow.Target.
-func (t *task) IsForeign(ctx context.Context, table string) (bool, error) {
-	tgt, err := t.catalog.reread(ctx, table)
-	if err != nil || len(tgt.names) == 0 {
-		return false, err
-	}
-	return t.versions.isForeign(ctx, tgt)
-}
-
 // lossOf names the values that a column cannot store.
 func (t *task) lossOf(typ string, inKey bool) string {
 	outside := "dates before 1900 or after 2299 are errors"

@@ -3,14 +3,10 @@ package clickhousesink
 import (
 	"maps"
 	"slices"
-
-	"github.com/millrace/millrace/connectors/internal/follow"
 )
 
-var _ follow.TypeReader = (*task)(nil)
-
 // Holds implements follow.TypeReader.
-func (*task) Holds(now, before string) bool { return holds(parseType(now), parseType(before)) }
+func (*tableEditor) Holds(now, before string) bool { return holds(parseType(now), parseType(before)) }
 
 func holds(now, before coltype) bool {
 	switch {

@@ -11,9 +11,9 @@ import (
 
 // Fill implements follow.Target. An added column needs it only in merged shards; other tables
 // get a DEFAULT.
-func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
-	return t.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
-		value, err := t.designer.defaultOf(c, typ)
+func (ed *tableEditor) Fill(ctx context.Context, table string, c *record.Column, shard follow.Shard) error {
+	return ed.updateShard(ctx, table, c.Name, shard, func(typ string) (string, error) {
+		value, err := ed.designer.defaultOf(c, typ)
 		if value == "" && strings.Contains(typ, "Nullable(") && !strings.HasPrefix(typ, "Array(") {
 			value = "NULL"
 		} else if value == "" {
@@ -24,15 +24,15 @@ func (t *task) Fill(ctx context.Context, table string, c *record.Column, shard f
 }
 
 // CopyColumn implements follow.Target.
-func (t *task) CopyColumn(ctx context.Context, table, from, to string, shard follow.Shard) error {
-	return t.updateShard(ctx, table, to, shard, func(string) (string, error) { return quote(from), nil })
+func (ed *tableEditor) CopyColumn(ctx context.Context, table, from, to string, shard follow.Shard) error {
+	return ed.updateShard(ctx, table, to, shard, func(string) (string, error) { return quote(from), nil })
 }
 
 // updateShard sets a column in the rows of a shard. valueFor returns the expression for the column's type.
-func (t *task) updateShard(
+func (ed *tableEditor) updateShard(
 	ctx context.Context, table, column string, shard follow.Shard, valueFor func(typ string) (string, error),
 ) error {
-	tgt, err := t.catalog.reread(ctx, table)
+	tgt, err := ed.catalog.reread(ctx, table)
 	at := tgt.find(column)
 	if err != nil || at < 0 { // the policy may have left the column out
 		return err
@@ -47,14 +47,14 @@ func (t *task) updateShard(
 		inShard = quote(shard.Column) + " = " + literal(shard.Value)
 	}
 	// The count also finds a value that does not fit. The server would retry such a mutation forever.
-	differing, err := t.db.readAll(ctx, table, fmt.Sprintf(
+	differing, err := ed.db.readAll(ctx, table, fmt.Sprintf(
 		"SELECT toString(count()) FROM %s WHERE %s AND ifNull(%s != %s, isNull(%[3]s) != isNull(%[4]s))",
 		quote(table), inShard, name, value), 1)
 	if err != nil || len(differing) == 0 || differing[0][0] == "0" {
 		return err
 	}
-	if t.cfg.serverVersion < syncMutations {
+	if ed.cfg.serverVersion < syncMutations {
 		value = "materialize(" + value + ")" // these servers fail on a nullable constant
 	}
-	return t.db.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
+	return ed.db.mutate(ctx, table, "UPDATE "+name+" = "+value+" WHERE "+inShard)
 }

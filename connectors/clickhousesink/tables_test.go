@@ -94,7 +94,7 @@ func TestDesignedTable(t *testing.T) {
 	kitchens(t, func(t *testing.T, k kitchen) {
 		k.rows(t, "CREATE TABLE own (id Int64, _version UInt64, _deleted UInt8) ENGINE = ReplacingMergeTree(_version) "+
 			"PARTITION BY id % 2 ORDER BY id")
-		err := k.sink(t, connectors.TaskContext{}).RenameColumn(t.Context(), "own", "id", "no")
+		err := k.sink(t, connectors.TaskContext{}).editor.RenameColumn(t.Context(), "own", "id", "no")
 		if err == nil || !strings.Contains(err.Error(), "create the table again") {
 			t.Errorf("got %v", err)
 		}

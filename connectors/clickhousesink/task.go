@@ -20,30 +20,25 @@ import (
 // task passes the worker's calls to the parts that assemble connects. The worker makes one call at
 // a time, so neither the task nor a part has a lock.
 type task struct {
-	tc        connectors.TaskContext
-	cfg       *taskConfig
-	db        *session
-	follower  *follow.Follower
-	designer  *tableDesigner
-	matcher   *columnMatcher
-	versions  *versionTable
-	marks     *markStore
-	ledger    *ownerLedger
-	catalog   *tableCatalog
-	notices   *noticeBoard
-	current   *currentViews
-	views     *viewWatcher
-	evolver   *tableEvolver
-	swapper   *tableSwapper
-	rebuilder *tableRebuilder
-	router    *recordRouter
-	sweeper   *staleSweeper
-	left      *tables.Left
-	counts    *follow.Counts
-	load      sharedLoad
+	tc       connectors.TaskContext
+	cfg      *taskConfig
+	db       *session
+	follower *follow.Follower
+	designer *tableDesigner
+	matcher  *columnMatcher
+	versions *versionTable
+	ledger   *ownerLedger
+	catalog  *tableCatalog
+	notices  *noticeBoard
+	current  *currentViews
+	views    *viewWatcher
+	evolver  *tableEvolver
+	router   *recordRouter
+	editor   *tableEditor
+	left     *tables.Left
+	counts   *follow.Counts
+	load     sharedLoad
 
-	// event is the sample of the table event that is being applied.
-	event   *record.Record
 	pending map[string]*pending
 	// order lists the tables that have rows, in the order of their first rows.
 	order []string
@@ -61,7 +56,10 @@ type task struct {
 	block []byte
 }
 
-var _ connectors.SinkTask = (*task)(nil)
+var (
+	_ connectors.SinkTask      = (*task)(nil)
+	_ connectors.TableFollower = (*task)(nil)
+)
 
 // pending are the rows of a table since the last flush.
 type pending struct {
@@ -642,4 +640,15 @@ func (t *task) ConfirmTarget(ctx context.Context, now bool) error {
 		t.tc.Logger.Debug("cannot check the views of current rows", "err", err)
 	}
 	return t.follower.ConfirmTarget(ctx, now)
+}
+
+// FollowTable implements connectors.TableFollower.
+func (t *task) FollowTable(
+	ctx context.Context, e connectors.TableEvent, sample *record.Record,
+) (*connectors.Finding, error) {
+	t.editor.event = sample
+	defer func() { t.editor.event = nil }()
+	defer t.notices.check(ctx)
+	t.notices.checkSoon() // the event may create the table for which a view waits
+	return t.follower.FollowTable(ctx, e, sample)
 }
