@@ -60,7 +60,8 @@ func (t *task) assemble(
 		catalog: t.catalog, current: t.current, views: t.views, evolver: t.evolver, swapper: swapper,
 		rebuilder: rebuilder, router: t.router, sweeper: sweeper,
 	}
-	t.pending = map[string]*pending{}
+
+	t.batch = &rowBatch{pending: map[string]*pending{}}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }
 

@@ -59,7 +59,7 @@ func (t *task) mayComplete(tgt *target, r *row) bool {
 	if t.cfg.following.Shape != tables.Mirror {
 		return false
 	}
-	p := t.pending[tgt.name]
+	p := t.batch.pending[tgt.name]
 	if r.nth == 0 || p == nil || len(p.rows) == 0 {
 		return r.nth == 0
 	}

@@ -90,8 +90,8 @@ func (n noted) has(table string, r *row) bool {
 // note saves which rows of the failed flush are in their tables.
 func (t *task) note(ctx context.Context) error {
 	begins, changed := map[connectors.TopicPartition]int64{}, map[connectors.TopicPartition]bool{}
-	for _, table := range t.order {
-		for _, r := range t.pending[table].rows {
+	for _, table := range t.batch.order {
+		for _, r := range t.batch.pending[table].rows {
 			if r.from == nil {
 				continue
 			}
@@ -100,7 +100,7 @@ func (t *task) note(ctx context.Context) error {
 			}
 		}
 	}
-	for _, table := range t.order {
+	for _, table := range t.batch.order {
 		type stream struct {
 			tp  connectors.TopicPartition
 			nth int32
@@ -118,7 +118,7 @@ func (t *task) note(ctx context.Context) error {
 				delete(open, at)
 			}
 		}
-		rows := t.pending[table].rows
+		rows := t.batch.pending[table].rows
 		for i := range rows {
 			r := &rows[i]
 			if r.from == nil { // it was in the table before
@@ -162,8 +162,8 @@ func (t *task) forget(ctx context.Context) error {
 				last = max(last, s.To)
 			}
 		}
-		if slices.ContainsFunc(t.order, func(table string) bool {
-			return slices.ContainsFunc(t.pending[table].rows, func(r row) bool {
+		if slices.ContainsFunc(t.batch.order, func(table string) bool {
+			return slices.ContainsFunc(t.batch.pending[table].rows, func(r row) bool {
 				return r.from != nil && r.from.tp == tp && r.offset > last
 			})
 		}) {

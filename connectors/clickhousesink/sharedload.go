@@ -271,7 +271,7 @@ func (t *task) WriteBlock(
 func (t *task) encodeBlock(
 	ctx context.Context, tp connectors.TopicPartition, records []record.Record,
 ) (*encodedBlock, error) {
-	defer t.reset()
+	defer t.batch.reset()
 	*t.counts = follow.Counts{}
 	from := t.versions.partitionOf(tp, records[0].Offset)
 	if err := t.versions.base(ctx); err != nil {
@@ -281,8 +281,8 @@ func (t *task) encodeBlock(
 		return nil, err
 	}
 	b := &encodedBlock{From: records[0].Offset, Base: from.base}
-	for _, table := range t.order {
-		tgt, rows := t.pending[table].t, t.pending[table].rows
+	for _, table := range t.batch.order {
+		tgt, rows := t.batch.pending[table].t, t.batch.pending[table].rows
 		engine, err := t.db.engine(ctx, table)
 		if err == nil {
 			err = t.matcher.renew(tgt, rows)

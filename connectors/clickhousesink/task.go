@@ -35,13 +35,11 @@ type task struct {
 	evolver  *tableEvolver
 	router   *recordRouter
 	editor   *tableEditor
+	batch    *rowBatch
 	left     *tables.Left
 	counts   *follow.Counts
 	load     sharedLoad
 
-	pending map[string]*pending
-	// order lists the tables that have rows, in the order of their first rows.
-	order []string
 	// buffers are reused, so the result of encode is valid only until its next call.
 	buffers []*buffer
 	written written
@@ -60,26 +58,6 @@ var (
 	_ connectors.SinkTask      = (*task)(nil)
 	_ connectors.TableFollower = (*task)(nil)
 )
-
-// pending are the rows of a table since the last flush.
-type pending struct {
-	t    *target
-	rows []row
-}
-
-// row is a version of a row.
-type row struct {
-	shape   *shape
-	data    record.Row
-	deleted bool // only the columns of shape.identity and target.placing count
-	partial bool // it lacks values, which the table has
-	read    bool // a load or a repair has read it
-	from    *partition
-	offset  int64
-	timeUS  int64 // of the change, for shapes
-	nth     int32 // of those that its message holds
-	index   int   // of its record in the batch
-}
 
 // Open implements connectors.SinkTask.
 func (t *task) Open(ctx context.Context, tc connectors.TaskContext) error {
@@ -135,7 +113,7 @@ func passes(err error) bool {
 func (t *task) Put(ctx context.Context, records []record.Record) error {
 	for i := range records {
 		if err := t.take(ctx, &records[i], i); err != nil {
-			t.reset()
+			t.batch.reset()
 			if table, ok := errors.AsType[*tables.TableError](err); ok {
 				t.catalog.forgetTable(table.Table) // the retry follows the user's fix
 			} else if passes(err) {
@@ -145,16 +123,6 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 		}
 	}
 	return nil
-}
-
-// reset forgets what was put and not flushed: it comes again.
-func (t *task) reset() {
-	for _, name := range t.order {
-		p := t.pending[name]
-		clear(p.rows) // they hold records
-		p.rows = p.rows[:0]
-	}
-	t.order = t.order[:0]
 }
 
 func (t *task) take(ctx context.Context, r *record.Record, index int) error {
@@ -228,7 +196,7 @@ func (t *task) take(ctx context.Context, r *record.Record, index int) error {
 			return err
 		}
 	}
-	t.add(tgt, one)
+	t.batch.add(tgt, one)
 	return nil
 }
 
@@ -241,18 +209,6 @@ func (t *task) keeps(tgt *target, key *record.Table) bool {
 		}
 	}
 	return true
-}
-
-func (t *task) add(tgt *target, one row) {
-	p := t.pending[tgt.name]
-	if p == nil {
-		p = &pending{}
-		t.pending[tgt.name] = p
-	}
-	if p.t = tgt; len(p.rows) == 0 {
-		t.order = append(t.order, tgt.name)
-	}
-	p.rows = append(p.rows, one)
 }
 
 // moved removes the row that an update has left: one whose columns of ORDER BY were others.
@@ -300,13 +256,13 @@ func (t *task) remove(ctx context.Context, tgt *target, c *record.ChangeEvent, k
 	}
 	one.deleted = true
 	t.placeDelete(tgt, &one, c.Before)
-	t.add(tgt, one)
+	t.batch.add(tgt, one)
 	return nil
 }
 
 // Flush implements connectors.SinkTask: an INSERT for each table. What comes again after a failure changes nothing (versions.go).
 func (t *task) Flush(ctx context.Context) (err error) {
-	defer t.reset() // what fails is put again
+	defer t.batch.reset() // what fails is put again
 	defer func() {
 		if t.written.end(err != nil); t.noted == nil {
 			return
@@ -324,11 +280,11 @@ func (t *task) Flush(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	for _, name := range t.order {
+	for _, name := range t.batch.order {
 		if t.stops && len(guilty) > 0 {
 			break
 		}
-		p := t.pending[name]
+		p := t.batch.pending[name]
 		if p.t.version >= 0 {
 			if err := t.versions.base(ctx); err != nil {
 				return err
@@ -386,9 +342,9 @@ func (t *task) try(ctx context.Context) (guilty []error, err error) {
 	}
 	t.trying = true
 	defer func() { t.trying = false }()
-	for _, name := range t.order {
-		p := t.pending[name]
-		if len(t.order) == 1 && !slices.ContainsFunc(p.rows, func(r row) bool { return r.shape.has != p.rows[0].shape.has }) {
+	for _, name := range t.batch.order {
+		p := t.batch.pending[name]
+		if len(t.batch.order) == 1 && !slices.ContainsFunc(p.rows, func(r row) bool { return r.shape.has != p.rows[0].shape.has }) {
 			return nil, nil // one insert, which looks itself
 		}
 		found, err := t.write(ctx, p.t, slices.Clone(p.rows))
@@ -403,8 +359,8 @@ func (t *task) try(ctx context.Context) (guilty []error, err error) {
 // confirm blames records only if their tables still have the columns that the sink knew. Somebody
 // may have widened a column for just these values.
 func (t *task) confirm(ctx context.Context, guilty []error) error {
-	for _, name := range t.order {
-		tgt := t.pending[name].t
+	for _, name := range t.batch.order {
+		tgt := t.batch.pending[name].t
 		known := tgt.reads
 		if err := t.catalog.read(ctx, tgt); err != nil {
 			return err
