@@ -14,7 +14,7 @@ func (t *task) assemble(
 	t.tc = tc
 	t.cfg = newTaskConfig(v, tc.Config, version)
 	rounder := tables.NewRounder(tc, v)
-	t.left = &tables.Left{Logger: tc.Logger}
+	left := &tables.Left{Logger: tc.Logger}
 	t.counts = &follow.Counts{}
 	t.load = newSharedLoad(s, t.cfg, tc.Connector)
 	// The follower calls the editor, whose parts ask the follower. So the editor is filled below.
@@ -38,9 +38,9 @@ func (t *task) assemble(
 	t.notices = &noticeBoard{tc: tc, cfg: t.cfg, db: t.db}
 	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: t.catalog}
 	t.views = &viewWatcher{tc: tc, cfg: t.cfg, db: t.db, notices: t.notices, current: t.current}
-	t.evolver = &tableEvolver{
+	evolver := &tableEvolver{
 		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer, matcher: t.matcher,
-		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: t.left, counts: t.counts,
+		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: left, counts: t.counts,
 	}
 	swapper := &tableSwapper{
 		cfg: t.cfg, db: t.db, catalog: t.catalog, notices: t.notices, current: t.current, views: t.views,
@@ -57,11 +57,15 @@ func (t *task) assemble(
 	sweeper := &staleSweeper{cfg: t.cfg, db: t.db, catalog: t.catalog}
 	*t.editor = tableEditor{
 		cfg: t.cfg, db: t.db, designer: t.designer, versions: t.versions, marks: marks, ledger: t.ledger,
-		catalog: t.catalog, current: t.current, views: t.views, evolver: t.evolver, swapper: swapper,
+		catalog: t.catalog, current: t.current, views: t.views, evolver: evolver, swapper: swapper,
 		rebuilder: rebuilder, router: t.router, sweeper: sweeper,
 	}
 
 	t.batch = &rowBatch{pending: map[string]*pending{}}
+	t.collector = &rowCollector{
+		cfg: t.cfg, follower: t.follower, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
+		evolver: evolver, router: t.router, batch: t.batch, left: left, counts: t.counts,
+	}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }
 

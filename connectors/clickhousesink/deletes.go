@@ -34,7 +34,7 @@ func namesIn(expression string) (names []string) {
 
 // placeDelete gives a delete the old row's key and placing values. Placing values that the event
 // lacks stay absent, and make the row partial: the sink then reads them from the table.
-func (t *task) placeDelete(tgt *target, r *row, before record.Row) {
+func (rc *rowCollector) placeDelete(tgt *target, r *row, before record.Row) {
 	if r.data, r.partial = before, false; len(tgt.placing) == 0 || len(tgt.arranged) > 0 { // relocate places it
 		return
 	}
@@ -45,9 +45,9 @@ func (t *task) placeDelete(tgt *target, r *row, before record.Row) {
 		case slices.Contains(r.shape.identity, to):
 			r.data[at] = before[at]
 		case !slices.Contains(tgt.placing, c.name):
-		case t.isStorable(c, &r.shape.src.Columns[at], before[at]):
+		case rc.isStorable(c, &r.shape.src.Columns[at], before[at]):
 			r.data[at] = before[at]
-		case t.mayComplete(tgt, r) && !c.typ.nested() && c.typ.kind != kindOther:
+		case rc.mayComplete(tgt, r) && !c.typ.nested() && c.typ.kind != kindOther:
 			r.data[at], r.partial = record.Datum{Kind: record.KindAbsent}, true
 		}
 	}
@@ -55,11 +55,11 @@ func (t *task) placeDelete(tgt *target, r *row, before record.Row) {
 
 // mayComplete reports whether a delete may be written as a partial row. Such a row loses against a
 // stored one of the same version, so no other kind of change may precede it in its message.
-func (t *task) mayComplete(tgt *target, r *row) bool {
-	if t.cfg.following.Shape != tables.Mirror {
+func (rc *rowCollector) mayComplete(tgt *target, r *row) bool {
+	if rc.cfg.following.Shape != tables.Mirror {
 		return false
 	}
-	p := t.batch.pending[tgt.name]
+	p := rc.batch.pending[tgt.name]
 	if r.nth == 0 || p == nil || len(p.rows) == 0 {
 		return r.nth == 0
 	}
@@ -67,7 +67,7 @@ func (t *task) mayComplete(tgt *target, r *row) bool {
 	return last.deleted && last.partial && last.from == r.from && last.offset == r.offset
 }
 
-func (t *task) isStorable(c *column, from *record.Column, d record.Datum) bool {
-	_, err := c.written(nil, t.cfg.options, from, d)
+func (rc *rowCollector) isStorable(c *column, from *record.Column, d record.Datum) bool {
+	_, err := c.written(nil, rc.cfg.options, from, d)
 	return d.Kind > record.KindNull && err == nil
 }

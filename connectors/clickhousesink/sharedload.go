@@ -277,7 +277,7 @@ func (t *task) encodeBlock(
 	if err := t.versions.base(ctx); err != nil {
 		return nil, err
 	}
-	if err := t.Put(ctx, records); err != nil {
+	if err := t.collector.collect(ctx, records); err != nil {
 		return nil, err
 	}
 	b := &encodedBlock{From: records[0].Offset, Base: from.base}
