@@ -66,6 +66,7 @@ func (t *task) assemble(
 		cfg: t.cfg, follower: t.follower, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
 		evolver: evolver, router: t.router, batch: t.batch, left: left, counts: t.counts,
 	}
+	t.encoder = &blockEncoder{connector: tc.Connector, cfg: t.cfg}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }
 

@@ -116,7 +116,7 @@ func (t *task) storedRows(
 ) (rows map[string]row, versions map[string]uint64, err error) {
 	src, all := &record.Table{}, []int(nil)
 	for to, c := range tgt.columns {
-		if !c.generated && t.ownValue(tgt, to) == nil {
+		if !c.generated && tgt.ownValue(to) == nil {
 			src.Columns, all = append(src.Columns, record.Column{Name: c.name}), append(all, to)
 		}
 	}

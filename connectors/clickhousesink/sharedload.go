@@ -298,7 +298,7 @@ func (t *task) encodeBlock(
 			tgt.find(contract.RowColumn) >= 0 || slices.ContainsFunc(rows, differs) {
 			return nil, fmt.Errorf("table %s: %w", table, errNeedsOrder)
 		}
-		names, columns, guilty := t.encode(tgt, has, rows)
+		names, columns, guilty := t.encoder.encode(tgt, has, rows)
 		if len(guilty) > 0 {
 			return nil, guilty[0]
 		}
@@ -306,7 +306,7 @@ func (t *task) encodeBlock(
 			t.counts.ZeroDates += c.zeroDates
 		}
 		b.Inserts = append(b.Inserts, encodedInsert{
-			Table: table, Topic: topic, Token: t.token(table, rows), Columns: tgt.told, Names: names,
+			Table: table, Topic: topic, Token: t.encoder.token(table, rows), Columns: tgt.told, Names: names,
 			Native: appendBlock(nil, names, columns, len(rows)),
 		})
 	}

@@ -2,13 +2,9 @@ package clickhousesink
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/configdef"
@@ -36,11 +32,10 @@ type task struct {
 	editor    *tableEditor
 	batch     *rowBatch
 	collector *rowCollector
+	encoder   *blockEncoder
 	counts    *follow.Counts
 	load      sharedLoad
 
-	// buffers are reused, so the result of encode is valid only until its next call.
-	buffers []*buffer
 	written written
 	// noted is nil where every row can be written again, or nothing can be noted.
 	noted noted
@@ -278,12 +273,12 @@ var refused = []int{6, 26, 27, 38, 41, 69, 70, 72, 117, 128, 131, 321, 376, 395,
 // insert sends rows of the columns that has tells. When the server refuses values, the rows are halved until the
 // guilty are found: what gets through meanwhile comes again and changes nothing (see written).
 func (t *task) insert(ctx context.Context, tgt *target, has string, rows []row) (guilty []error, err error) {
-	names, columns, guilty := t.encode(tgt, has, rows)
+	names, columns, guilty := t.encoder.encode(tgt, has, rows)
 	if len(guilty) > 0 || t.trying {
 		return guilty, nil
 	}
 	t.block = appendBlock(t.block[:0], names, columns, len(rows))
-	if err = t.db.insert(ctx, insertSQL(tgt.name, names), t.token(tgt.name, rows), t.block); err != nil {
+	if err = t.db.insert(ctx, insertSQL(tgt.name, names), t.encoder.token(tgt.name, rows), t.block); err != nil {
 		t.block = nil // a request that was given up may still read it
 	}
 	switch {
@@ -321,114 +316,6 @@ func (t *task) insert(ctx context.Context, tgt *target, has string, rows []row) 
 		}
 	}
 	return guilty, nil
-}
-
-func insertSQL(table string, columns []string) string {
-	quoted := make([]string, len(columns))
-	for i, name := range columns {
-		quoted[i] = quote(name)
-	}
-	return "INSERT INTO " + quote(table) + " (" + strings.Join(quoted, ",") + ") FORMAT Native"
-}
-
-// own is the source's column of the sink's own values.
-var own = record.Column{Type: "bigint unsigned", Family: record.FamilyBigInt}
-
-// place is where a column of the target gets its values from.
-type place struct {
-	to   int
-	mine func(*row) record.Datum // of the sink's own columns
-	key  bool                    // deletes have it
-	// placing is true if deletes have it where they know it.
-	placing bool
-	b       *buffer
-}
-
-// encode writes the rows as columns.
-func (t *task) encode(tgt *target, has string, rows []row) (names []string, columns []*buffer, guilty []error) {
-	identity := rows[0].shape.identity
-	var places []place
-	for to, c := range tgt.columns {
-		p := place{to: to, mine: t.ownValue(tgt, to), key: slices.Contains(identity, to)}
-		p.placing = slices.Contains(tgt.placing, c.name) && rows[0].shape.at[to] >= 0
-		if p.mine == nil && (has != "" && has[to] != 'x' || has == "" && !p.key && !p.placing) {
-			continue
-		}
-		if len(t.buffers) == len(places) {
-			t.buffers = append(t.buffers, &buffer{})
-		}
-		p.b = t.buffers[len(places)]
-		p.b.reset(c.typ, t.cfg.options)
-		p.b.exact = p.key && slices.Contains(rows[0].shape.key, rows[0].shape.at[to])
-		places, names, columns = append(places, p), append(names, c.name), append(columns, p.b)
-	}
-	for i := range rows { // row by row, for each is in one place in memory
-		r := &rows[i]
-		for n := range places {
-			p := &places[n]
-			var err error
-			switch at := r.shape.at[p.to]; {
-			case p.mine != nil:
-				err = p.b.add(&own, p.mine(r))
-			case r.deleted && !p.key && (!p.placing || at < 0 || r.data[at].Kind <= record.KindNull):
-				p.b.none()
-			default:
-				err = p.b.add(&r.shape.src.Columns[at], r.data[at])
-			}
-			if err != nil {
-				guilty = append(guilty, &connectors.RecordError{
-					Index: r.index,
-					Err:   fmt.Errorf("cannot write to %s: column %s: %w", tgt.name, tgt.columns[p.to].name, err),
-				})
-				break
-			}
-		}
-	}
-	return names, columns, guilty
-}
-
-// ownValue is what fills a column of the sink's own; nil: it is the source's.
-func (t *task) ownValue(tgt *target, to int) func(*row) record.Datum {
-	switch to {
-	case tgt.version:
-		return func(r *row) record.Datum { return record.Uint(r.from.version(r.offset)) }
-	case tgt.deleted:
-		return func(r *row) record.Datum {
-			if r.deleted {
-				return record.Uint(1)
-			}
-			return record.Uint(0)
-		}
-	case tgt.topic:
-		return func(r *row) record.Datum { return record.Text([]byte(r.from.tp.Topic)) }
-	case tgt.partition:
-		return func(r *row) record.Datum { return record.Int(int64(r.from.tp.Partition)) }
-	case tgt.row:
-		return func(r *row) record.Datum { return record.Int(int64(r.nth)) }
-	}
-	return nil
-}
-
-// token names a batch by its records' places, not by their values: two batches of equal rows are two.
-func (t *task) token(table string, rows []row) string {
-	h := xxhash.New()
-	_, _ = h.WriteString(t.tc.Connector + "\x00" + table)
-	var last *partition
-	var b [13]byte
-	for i := range rows {
-		if rows[i].from != last {
-			last = rows[i].from
-			_, _ = fmt.Fprint(h, last.id(), last.base)
-		}
-		binary.LittleEndian.PutUint64(b[:], uint64(rows[i].offset))
-		binary.LittleEndian.PutUint32(b[9:], uint32(rows[i].nth))
-		b[8] = 0
-		if rows[i].deleted {
-			b[8] = 1
-		}
-		_, _ = h.Write(b[:])
-	}
-	return fmt.Sprintf("millrace-%016x-%d", h.Sum64(), len(rows))
 }
 
 // ConfirmTarget lets a pipeline's worker check that the target has lost no writes.
