@@ -67,6 +67,7 @@ func (t *task) assemble(
 		evolver: evolver, router: t.router, batch: t.batch, left: left, counts: t.counts,
 	}
 	t.encoder = &blockEncoder{connector: tc.Connector, cfg: t.cfg}
+	t.stored = &rowReader{cfg: t.cfg, db: t.db, matcher: t.matcher}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }
 

@@ -84,7 +84,7 @@ func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilt
 		if len(round) == 0 {
 			break
 		}
-		whole, found, err := t.complete(ctx, tgt, round, of, keys, tuples)
+		whole, found, err := t.stored.complete(ctx, tgt, round, of, keys, tuples)
 		if errors.Is(err, errLarge) && len(tuples) > 1 { // I8
 			n = len(tuples) / 2
 			continue
@@ -177,94 +177,6 @@ func (c *column) read(text string) (record.Datum, error) {
 	}
 	b, err := hex.DecodeString(text)
 	return record.Bytes(b), err
-}
-
-// complete gives rows the values that they lack. It returns the last of each key, unless the table has something newer, and blame for those whose row is not there.
-func (t *task) complete(
-	ctx context.Context, tgt *target, rows []row, of []int, keys map[string]int, tuples []string,
-) (whole []row, guilty []error, err error) {
-	var missing []int
-	for to := range tgt.columns {
-		if slices.ContainsFunc(rows, func(r row) bool { return r.shape.at[to] >= 0 && r.data[r.shape.at[to]].Kind == record.KindAbsent }) {
-			missing = append(missing, to)
-		}
-	}
-	found, err := t.newest(ctx, tgt, rows[0].shape.identity, missing, tuples)
-	if err != nil {
-		return nil, nil, err
-	}
-	newest, last := make([][]string, len(tuples)), make([]*row, len(tuples))
-	for key, at := range keys {
-		newest[at] = found[key]
-	}
-	for i, r := range rows {
-		if before := last[of[i]]; before != nil && before.deleted {
-			newest[of[i]] = nil // the delete has none of the row's values
-		} else if before != nil {
-			if r.from.version(r.offset) >= before.from.version(before.offset) { // equal: of one message
-				r.follow(before)
-				last[of[i]] = &r
-			}
-			continue
-		}
-		ok, err := r.fill(tgt, newest[of[i]], missing)
-		if err != nil {
-			guilty = append(guilty, &connectors.RecordError{
-				Index: r.index,
-				Err:   fmt.Errorf("cannot write to %s: %w", tgt.name, err),
-			})
-		} else if ok {
-			last[of[i]] = &r
-		}
-	}
-	for _, r := range last {
-		if r != nil {
-			whole = append(whole, *r)
-		}
-	}
-	return whole, guilty, nil
-}
-
-// newest reads columns of the newest version of keys, in the form that fill takes.
-func (t *task) newest(
-	ctx context.Context, tgt *target, identity, columns []int, tuples []string,
-) (map[string][]string, error) {
-	var names, read []string
-	for _, to := range identity {
-		names = append(names, quote(tgt.columns[to].name))
-		read = append(read, tgt.columns[to].shown())
-	}
-	version := quote(tgt.columns[tgt.version].name)
-	read, order := append(read, t.cfg.storedValues(tgt, columns)...), version+" DESC"
-	if len(tgt.arranged) > 0 {
-		// A row that has moved has the version of its delete. A crash can leave one without the other,
-		// so the change of the newest version is written again.
-		read[len(names)], order = "toString("+version+" - 1)", order+", "+quote(t.cfg.deleted)
-	}
-	q := fmt.Sprintf(
-		"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s LIMIT 1 BY %[3]s", strings.Join(read, ","),
-		quote(tgt.name), strings.Join(names, ","), strings.Join(tuples, ","), order,
-	)
-	answer, err := t.db.readAll(ctx, tgt.name, q, len(read))
-	if err != nil {
-		return nil, fmt.Errorf("cannot read stored rows of %s: %w", tgt.name, err)
-	}
-	found := map[string][]string{}
-	for _, a := range answer {
-		var key []byte
-		for i, to := range identity {
-			c := &tgt.columns[to]
-			v, err := c.read(a[i])
-			if err == nil {
-				key, err = c.written(key, t.cfg.options, &record.Column{}, v)
-			}
-			if err != nil {
-				return nil, fmt.Errorf("cannot read stored rows of %s: column %s: %w", tgt.name, c.name, err)
-			}
-		}
-		found[string(key)] = a[len(names):]
-	}
-	return found, nil
 }
 
 // follow takes values of the row before it, which has the same columns and lacks none.

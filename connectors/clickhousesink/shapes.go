@@ -3,11 +3,7 @@ package clickhousesink
 import (
 	"bytes"
 	"context"
-	"errors"
-	"maps"
-	"math"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -85,7 +81,7 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 			tuples[keys[i]] = tuple
 		}
 	}
-	current, versions, err := t.storedRows(ctx, tgt, tuples)
+	current, versions, err := t.stored.storedRows(ctx, tgt, tuples)
 	if err != nil {
 		return nil, err
 	}
@@ -108,43 +104,4 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 		return guilty, err
 	}
 	return t.write(ctx, tgt, present)
-}
-
-// storedRows reads the newest version of keys, and its row unless it is a delete.
-func (t *task) storedRows(
-	ctx context.Context, tgt *target, tuples map[string]string,
-) (rows map[string]row, versions map[string]uint64, err error) {
-	src, all := &record.Table{}, []int(nil)
-	for to, c := range tgt.columns {
-		if !c.generated && tgt.ownValue(to) == nil {
-			src.Columns, all = append(src.Columns, record.Column{Name: c.name}), append(all, to)
-		}
-	}
-	shape, err := t.matcher.locate(tgt, src, nil)
-	if err != nil || !tgt.sorted {
-		return nil, nil, tables.Errorf(tgt.name, "table %s needs ORDER BY for %s", tgt.name, tables.TableShape)
-	}
-	rows, versions = map[string]row{}, map[string]uint64{}
-	for todo, n := slices.Collect(maps.Values(tuples)), together; len(todo) > 0; {
-		n = min(n, len(todo))
-		found, err := t.newest(ctx, tgt, shape.identity, all, todo[:n])
-		if errors.Is(err, errLarge) && n > 1 {
-			n /= 2
-			continue
-		} else if err != nil {
-			return nil, nil, err
-		}
-		for key, values := range found {
-			if versions[key], err = strconv.ParseUint(values[0], 10, 64); err == nil && values[1] == "0" {
-				r := row{shape: shape, data: make(record.Row, len(all)), from: &partition{base: math.MaxUint64}}
-				_, err = r.fill(tgt, values, all)
-				rows[key] = r
-			}
-			if err != nil {
-				return nil, nil, err
-			}
-		}
-		todo = todo[n:]
-	}
-	return rows, versions, nil
 }

@@ -33,6 +33,7 @@ type task struct {
 	batch     *rowBatch
 	collector *rowCollector
 	encoder   *blockEncoder
+	stored    *rowReader
 	counts    *follow.Counts
 	load      sharedLoad
 
