@@ -68,6 +68,9 @@ func (t *task) assemble(
 	}
 	t.encoder = &blockEncoder{connector: tc.Connector, cfg: t.cfg}
 	t.stored = &rowReader{cfg: t.cfg, db: t.db, matcher: t.matcher}
+	t.relocator = &rowRelocator{
+		progress: tc.Moved, cfg: t.cfg, db: t.db, follower: t.follower, matcher: t.matcher, catalog: t.catalog,
+	}
 	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
 }
 

@@ -20,8 +20,18 @@ import (
 // Sources often lack the old values, and a repair has none. So the sink reads the positions of a
 // key's live rows from the table, and deletes the row at its old position when a change moves it.
 
+// rowRelocator adds the deletes for rows whose position changes.
+type rowRelocator struct {
+	progress func() // may be nil
+	cfg      *taskConfig
+	db       *session
+	follower *follow.Follower
+	matcher  *columnMatcher
+	catalog  *tableCatalog
+}
+
 // positionOf returns a row's values in the arranged columns, as they are written.
-func (t *task) positionOf(tgt *target, r *row) (string, error) {
+func (rl *rowRelocator) positionOf(tgt *target, r *row) (string, error) {
 	var position []byte
 	for _, to := range tgt.arranged {
 		from, d := &textItem, record.Null()
@@ -29,7 +39,7 @@ func (t *task) positionOf(tgt *target, r *row) (string, error) {
 			from, d = &r.shape.src.Columns[at], r.data[at]
 		}
 		var err error
-		if position, err = tgt.columns[to].written(position, t.cfg.options, from, d); err != nil {
+		if position, err = tgt.columns[to].written(position, rl.cfg.options, from, d); err != nil {
 			return "", err
 		}
 	}
@@ -45,14 +55,14 @@ type liveRow struct {
 
 // relocate replaces each delete by one for each live row of its key, and adds such deletes before
 // a row that moves. It leaves invalid rows to the encoder.
-func (t *task) relocate(ctx context.Context, tgt *target, rows []row) ([]row, error) {
+func (rl *rowRelocator) relocate(ctx context.Context, tgt *target, rows []row) ([]row, error) {
 	// A first load finds no stored rows, and a mirror's reload ends with the removal of older ones.
-	loads := slices.ContainsFunc(t.follower.StatesOf(tgt.name), func(s *follow.State) bool {
-		return s.Loading() && s.Begun.Keeps == "" && (s.Begun.Stamp == 0 || t.cfg.following.Shape == tables.Mirror)
+	loads := slices.ContainsFunc(rl.follower.StatesOf(tgt.name), func(s *follow.State) bool {
+		return s.Loading() && s.Begun.Keeps == "" && (s.Begun.Stamp == 0 || rl.cfg.following.Shape == tables.Mirror)
 	})
 	keys, tuples := make([]string, len(rows)), map[string]string{}
 	for i := range rows {
-		key, tuple, err := rows[i].key(tgt, t.cfg.options)
+		key, tuple, err := rows[i].key(tgt, rl.cfg.options)
 		if keys[i] = key; err == nil && !(loads && rows[i].read) {
 			tuples[key] = tuple
 		}
@@ -60,7 +70,7 @@ func (t *task) relocate(ctx context.Context, tgt *target, rows []row) ([]row, er
 	if len(tuples) == 0 {
 		return rows, nil
 	}
-	live, err := t.readLive(ctx, tgt, slices.Collect(maps.Values(tuples)))
+	live, err := rl.readLive(ctx, tgt, slices.Collect(maps.Values(tuples)))
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +78,7 @@ func (t *task) relocate(ctx context.Context, tgt *target, rows []row) ([]row, er
 	for i, r := range rows {
 		now := liveRow{row: r, version: r.from.version(r.offset)}
 		if !r.deleted {
-			now.position, err = t.positionOf(tgt, &r)
+			now.position, err = rl.positionOf(tgt, &r)
 		}
 		if keys[i] == "" || !r.deleted && err != nil {
 			out = append(out, r)
@@ -93,8 +103,8 @@ func (t *task) relocate(ctx context.Context, tgt *target, rows []row) ([]row, er
 }
 
 // readLive returns the live rows of keys, with the columns that a delete needs.
-func (t *task) readLive(ctx context.Context, tgt *target, tuples []string) (map[string][]liveRow, error) {
-	if err := t.catalog.readPlacing(ctx, tgt); err != nil {
+func (rl *rowRelocator) readLive(ctx context.Context, tgt *target, tuples []string) (map[string][]liveRow, error) {
+	if err := rl.catalog.readPlacing(ctx, tgt); err != nil {
 		return nil, err
 	}
 	src := &record.Table{}
@@ -111,38 +121,40 @@ func (t *task) readLive(ctx context.Context, tgt *target, tuples []string) (map[
 		}
 		src.Columns, columns = append(src.Columns, record.Column{Name: c.name}), append(columns, to)
 	}
-	shape, err := t.matcher.locate(tgt, src, nil)
+	shape, err := rl.matcher.locate(tgt, src, nil)
 	if err != nil {
 		return nil, err
 	}
 	// FINAL would not use the index on the key. A delete and a row of one version count as the row.
-	selected, live := t.cfg.storedValues(tgt, columns), map[string][]liveRow{}
+	selected, live := rl.cfg.storedValues(tgt, columns), map[string][]liveRow{}
 	for n := together; len(tuples) > 0; {
 		n = min(n, len(tuples))
-		answer, err := t.db.readAll(ctx, tgt.name, fmt.Sprintf(
+		answer, err := rl.db.readAll(ctx, tgt.name, fmt.Sprintf(
 			"SELECT %s FROM %s WHERE (%s) IN (%s) ORDER BY %s DESC, %s LIMIT 1 BY %s",
 			strings.Join(selected, ","), quote(tgt.name), strings.Join(key, ","), strings.Join(tuples[:n], ","),
-			quote(t.cfg.version), quote(t.cfg.deleted), strings.Join(order, ","),
+			quote(rl.cfg.version), quote(rl.cfg.deleted), strings.Join(order, ","),
 		), len(selected))
 		if errors.Is(err, errLarge) && n > 1 {
 			n /= 2
 			continue
 		}
 		for i := 0; i < len(answer) && err == nil; i++ {
-			err = t.addLive(tgt, live, shape, columns, answer[i])
+			err = rl.addLive(tgt, live, shape, columns, answer[i])
 		}
 		if err != nil {
 			return nil, fmt.Errorf("cannot read stored rows of %s: %w", tgt.name, err)
 		}
-		if tuples = tuples[n:]; t.tc.Moved != nil {
-			t.tc.Moved()
+		if tuples = tuples[n:]; rl.progress != nil {
+			rl.progress()
 		}
 	}
 	return live, nil
 }
 
 // addLive adds a row with storedValues to live, unless it is a delete.
-func (t *task) addLive(tgt *target, live map[string][]liveRow, s *shape, columns []int, values []string) (err error) {
+func (rl *rowRelocator) addLive(
+	tgt *target, live map[string][]liveRow, s *shape, columns []int, values []string,
+) (err error) {
 	if values[1] != "0" {
 		return nil
 	}
@@ -153,10 +165,11 @@ func (t *task) addLive(tgt *target, live map[string][]liveRow, s *shape, columns
 	if _, err = r.fill(tgt, values, columns); err != nil {
 		return err
 	}
-	if r.position, err = t.positionOf(tgt, &r.row); err != nil {
+	r.position, err = rl.positionOf(tgt, &r.row)
+	if err != nil {
 		return err
 	}
-	key, _, err := r.key(tgt, t.cfg.options)
+	key, _, err := r.key(tgt, rl.cfg.options)
 	live[key] = append(live[key], r)
 	return err
 }

@@ -34,6 +34,7 @@ type task struct {
 	collector *rowCollector
 	encoder   *blockEncoder
 	stored    *rowReader
+	relocator *rowRelocator
 	counts    *follow.Counts
 	load      sharedLoad
 
@@ -234,7 +235,7 @@ func (t *task) write(ctx context.Context, tgt *target, rows []row) (guilty []err
 		return nil, err
 	}
 	if len(tgt.arranged) > 0 && !t.trying {
-		if rows, err = t.relocate(ctx, tgt, rows); len(rows) == 0 || err != nil {
+		if rows, err = t.relocator.relocate(ctx, tgt, rows); len(rows) == 0 || err != nil {
 			return nil, err
 		}
 	}
