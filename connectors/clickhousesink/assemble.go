@@ -67,11 +67,15 @@ func (t *task) assemble(
 		evolver: evolver, router: t.router, batch: t.batch, left: left, counts: t.counts,
 	}
 	t.encoder = &blockEncoder{connector: tc.Connector, cfg: t.cfg}
-	t.stored = &rowReader{cfg: t.cfg, db: t.db, matcher: t.matcher}
-	t.relocator = &rowRelocator{
+	stored := &rowReader{cfg: t.cfg, db: t.db, matcher: t.matcher}
+	relocator := &rowRelocator{
 		progress: tc.Moved, cfg: t.cfg, db: t.db, follower: t.follower, matcher: t.matcher, catalog: t.catalog,
 	}
-	t.stops = t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all"
+	t.writer = &batchWriter{
+		tc: tc, cfg: t.cfg, db: t.db, matcher: t.matcher, versions: t.versions, catalog: t.catalog, notices: t.notices,
+		batch: t.batch, encoder: t.encoder, stored: stored, relocator: relocator, counts: t.counts,
+		stops: t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all",
+	}
 }
 
 func newFollower(

@@ -88,10 +88,10 @@ func (n noted) has(table string, r *row) bool {
 }
 
 // note saves which rows of the failed flush are in their tables.
-func (t *task) note(ctx context.Context) error {
+func (bw *batchWriter) note(ctx context.Context) error {
 	begins, changed := map[connectors.TopicPartition]int64{}, map[connectors.TopicPartition]bool{}
-	for _, table := range t.batch.order {
-		for _, r := range t.batch.pending[table].rows {
+	for _, table := range bw.batch.order {
+		for _, r := range bw.batch.pending[table].rows {
 			if r.from == nil {
 				continue
 			}
@@ -100,7 +100,7 @@ func (t *task) note(ctx context.Context) error {
 			}
 		}
 	}
-	for _, table := range t.batch.order {
+	for _, table := range bw.batch.order {
 		type stream struct {
 			tp  connectors.TopicPartition
 			nth int32
@@ -108,17 +108,17 @@ func (t *task) note(ctx context.Context) error {
 		open := map[stream]*span{}
 		end := func(at stream) {
 			if s := open[at]; s != nil {
-				l := t.noted[at.tp]
+				l := bw.noted[at.tp]
 				if l == nil {
 					l = &leftover{Tables: map[string][]span{}}
-					t.noted[at.tp] = l
+					bw.noted[at.tp] = l
 				}
-				l.Epoch, l.From, l.voided, changed[at.tp] = t.tc.Epoch, begins[at.tp], false, true
+				l.Epoch, l.From, l.voided, changed[at.tp] = bw.tc.Epoch, begins[at.tp], false, true
 				l.Tables[table] = append(l.Tables[table], *s)
 				delete(open, at)
 			}
 		}
-		rows := t.batch.pending[table].rows
+		rows := bw.batch.pending[table].rows
 		for i := range rows {
 			r := &rows[i]
 			if r.from == nil { // it was in the table before
@@ -126,7 +126,7 @@ func (t *task) note(ctx context.Context) error {
 			}
 			at := stream{r.from.tp, r.nth}
 			switch s := open[at]; {
-			case !t.written.has(table, r):
+			case !bw.written.has(table, r):
 				end(at)
 			case s == nil:
 				open[at] = &span{r.nth, r.offset, r.offset}
@@ -140,7 +140,7 @@ func (t *task) note(ctx context.Context) error {
 	}
 	var notes []connectors.Note
 	for tp := range changed {
-		b, err := json.Marshal(t.noted[tp])
+		b, err := json.Marshal(bw.noted[tp])
 		if err != nil {
 			return err
 		}
@@ -149,30 +149,30 @@ func (t *task) note(ctx context.Context) error {
 	if len(notes) == 0 {
 		return nil
 	}
-	return t.tc.Notes.Save(ctx, notes...)
+	return bw.tc.Notes.Save(ctx, notes...)
 }
 
 // forget removes the notes of partitions whose rows were flushed beyond them.
-func (t *task) forget(ctx context.Context) error {
+func (bw *batchWriter) forget(ctx context.Context) error {
 	var notes []connectors.Note
-	for tp, l := range t.noted {
+	for tp, l := range bw.noted {
 		last := int64(-1)
 		for _, spans := range l.Tables {
 			for _, s := range spans {
 				last = max(last, s.To)
 			}
 		}
-		if slices.ContainsFunc(t.batch.order, func(table string) bool {
-			return slices.ContainsFunc(t.batch.pending[table].rows, func(r row) bool {
+		if slices.ContainsFunc(bw.batch.order, func(table string) bool {
+			return slices.ContainsFunc(bw.batch.pending[table].rows, func(r row) bool {
 				return r.from != nil && r.from.tp == tp && r.offset > last
 			})
 		}) {
-			delete(t.noted, tp)
+			delete(bw.noted, tp)
 			notes = append(notes, connectors.Note{Name: noteName(tp)})
 		}
 	}
 	if len(notes) == 0 {
 		return nil
 	}
-	return t.tc.Notes.Save(ctx, notes...)
+	return bw.tc.Notes.Save(ctx, notes...)
 }

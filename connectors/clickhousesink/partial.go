@@ -51,8 +51,8 @@ const together = 1000
 
 // writePartial completes and writes rows, in rounds. A later row of a key builds on the one before: in memory where both have the same columns, and nothing refuses a value, which
 // must be blamed on the row that has brought it; else in a round of its own.
-func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
-	if err := t.matcher.renew(tgt, rows); err != nil {
+func (bw *batchWriter) writePartial(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
+	if err := bw.matcher.renew(tgt, rows); err != nil {
 		return nil, err
 	}
 	n, single := together, slices.ContainsFunc(rows, func(r row) bool { return r.shape.src != rows[0].shape.src })
@@ -62,7 +62,7 @@ func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilt
 		var tuples []string
 		keys := map[string]int{}
 		for _, r := range rows {
-			key, tuple, err := r.key(tgt, t.cfg.options)
+			key, tuple, err := r.key(tgt, bw.cfg.options)
 			if err != nil {
 				guilty = append(guilty, &connectors.RecordError{
 					Index: r.index,
@@ -84,14 +84,14 @@ func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilt
 		if len(round) == 0 {
 			break
 		}
-		whole, found, err := t.stored.complete(ctx, tgt, round, of, keys, tuples)
+		whole, found, err := bw.stored.complete(ctx, tgt, round, of, keys, tuples)
 		if errors.Is(err, errLarge) && len(tuples) > 1 { // I8
 			n = len(tuples) / 2
 			continue
 		}
 		if err == nil && len(whole) > 0 {
 			var refused []error
-			if refused, err = t.write(ctx, tgt, whole); len(refused) > 0 && len(round) > len(tuples) {
+			if refused, err = bw.write(ctx, tgt, whole); len(refused) > 0 && len(round) > len(tuples) {
 				single = true
 				continue
 			}
@@ -101,8 +101,8 @@ func (t *task) writePartial(ctx context.Context, tgt *target, rows []row) (guilt
 			return nil, err
 		}
 		guilty, rows = append(guilty, found...), rest
-		if t.tc.Moved != nil {
-			t.tc.Moved()
+		if bw.tc.Moved != nil {
+			bw.tc.Moved()
 		}
 	}
 	return guilty, nil

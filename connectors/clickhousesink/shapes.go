@@ -58,22 +58,23 @@ func (s shapedRows) Equal(stored, r row) bool {
 
 // writeShaped is write for the shapes that keep past rows. It writes those first. So a record whose key has a stored
 // version at least as new is complete, and is skipped when it comes again.
-func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
-	shape, keys := t.cfg.following.Shape, make([]string, len(rows))
+func (bw *batchWriter) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty []error, err error) {
+	shape, keys := bw.cfg.following.Shape, make([]string, len(rows))
 	for _, c := range shape.Table(&record.Table{}).Columns {
 		if at := tgt.find(c.Name); at < 0 || tgt.columns[at].generated {
 			return nil, tables.Errorf(tgt.name, "table %s lacks column %s: set schema.evolution=evolve", tgt.name, c.Name)
 		}
 	}
-	t.trying = true // a record that fails must not end a version
-	guilty, err = t.write(ctx, tgt, rows)
-	if t.trying = false; len(guilty) > 0 || err != nil {
+	bw.trying = true // a record that fails must not end a version
+	guilty, err = bw.write(ctx, tgt, rows)
+	bw.trying = false
+	if len(guilty) > 0 || err != nil {
 		return guilty, err
 	}
 	tuples := map[string]string{}
 	for i := range rows {
 		var tuple string
-		if keys[i], tuple, err = rows[i].key(tgt, t.cfg.options); err != nil {
+		if keys[i], tuple, err = rows[i].key(tgt, bw.cfg.options); err != nil {
 			//nolint:nilerr // The first result holds the errors of records.
 			return []error{&connectors.RecordError{Index: rows[i].index, Err: err}}, nil
 		}
@@ -81,7 +82,7 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 			tuples[keys[i]] = tuple
 		}
 	}
-	current, versions, err := t.stored.storedRows(ctx, tgt, tuples)
+	current, versions, err := bw.stored.storedRows(ctx, tgt, tuples)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +92,7 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 			continue
 		}
 		c := follow.Change[string, row]{Key: keys[i], Row: r, Deleted: r.deleted, TimeUS: r.timeUS, Offset: r.offset}
-		retired, write := tgt.versions.Apply(shape, shapedRows{tgt, t.cfg.options}, current, &c)
+		retired, write := tgt.versions.Apply(shape, shapedRows{tgt, bw.cfg.options}, current, &c)
 		if retired != nil { // nth gives its insert another deduplication token
 			r.shape, r.data, r.deleted, r.nth = retired.shape, retired.data, false, ^r.nth
 			past = append(past, r)
@@ -100,8 +101,8 @@ func (t *task) writeShaped(ctx context.Context, tgt *target, rows []row) (guilty
 			present = append(present, c.Row)
 		}
 	}
-	if guilty, err = t.write(ctx, tgt, past); len(guilty) > 0 || err != nil {
+	if guilty, err = bw.write(ctx, tgt, past); len(guilty) > 0 || err != nil {
 		return guilty, err
 	}
-	return t.write(ctx, tgt, present)
+	return bw.write(ctx, tgt, present)
 }
