@@ -55,35 +55,6 @@ func (t *coltype) overflows() bool {
 	return t.kind == kindDecimal && t.size >= 16 && 2*t.digits > room && room-2*t.scale < wholeDigitsMin
 }
 
-// queryLosses returns a plan's remarks on queries of a column that gets the type typ.
-func (t *task) queryLosses(c *record.Column, typ string, inKey bool) (losses []string) {
-	to, advice := parseType(typ), ""
-	if better, _ := analyticTypeOf(c, t.cfg.serverVersion); !t.cfg.mode.analytics && !inKey && t.cfg.serverVersion >= tokens {
-		if b := parseType(better); b.kind != kindString && !b.overflows() {
-			advice = tables.UseAnalytics
-		}
-	}
-	if t.cfg.mode.analytics && !inKey && tables.IsNumeric(c) && to.scalar().kind == kindDecimal {
-		losses = append(losses, tables.NumericLoss(to.scalar().scale))
-	}
-	if to.kind == kindDecimal && to.scale < numericScale {
-		losses = append(losses, "a quotient of decimals is cut to the dividend's fraction digits, so write toFloat64(a) / b")
-	}
-	if inKey && !t.cfg.mode.analytics && t.cfg.serverVersion >= tokens {
-		losses = append(losses, "outer joins give 0 or empty text for null, unless they set join_use_nulls=1")
-	}
-	switch {
-	case to.overflows():
-		losses = append(losses, "products can overflow without an error"+advice)
-	case to.kind == kindString && tables.TextLoss(c) != "":
-		losses = append(losses, tables.TextLoss(c)+advice)
-	case to.kind == kindArray && to.item.kind != kindArray && tables.ArrayItem(c) != nil:
-		losses = append(losses, "a null array becomes empty, and several dimensions are an error unless types "+
-			"makes the column Array(Array(…)) or String")
-	}
-	return losses
-}
-
 // arrayDefault returns the expression for the default of one of PostgreSQL's arrays.
 func arrayDefault(c *record.Column, typ string) (string, error) {
 	var items []string

@@ -22,7 +22,7 @@ func (t *task) assemble(
 	t.follower = newFollower(tc, t.cfg, byTopic, rounder, t.editor)
 
 	t.db = &session{tc: tc, cfg: t.cfg, server: s}
-	t.designer = &tableDesigner{logger: tc.Logger, cfg: t.cfg}
+	designer := &tableDesigner{logger: tc.Logger, cfg: t.cfg}
 	t.matcher = &columnMatcher{cfg: t.cfg}
 	t.versions = &versionTable{
 		tc: tc, cfg: t.cfg, db: t.db, name: v.String(keyVersions),
@@ -31,7 +31,7 @@ func (t *task) assemble(
 	marks := &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
 	t.ledger = &ownerLedger{db: t.db, versions: t.versions}
 	t.catalog = &tableCatalog{
-		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer,
+		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: designer,
 		targets: map[string]*target{},
 	}
 
@@ -39,32 +39,32 @@ func (t *task) assemble(
 	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: t.catalog}
 	t.views = &viewWatcher{tc: tc, cfg: t.cfg, db: t.db, notices: t.notices, current: t.current}
 	evolver := &tableEvolver{
-		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: t.designer, matcher: t.matcher,
+		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: designer, matcher: t.matcher,
 		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: left, counts: t.counts,
 	}
 	swapper := &tableSwapper{
 		cfg: t.cfg, db: t.db, catalog: t.catalog, notices: t.notices, current: t.current, views: t.views,
 	}
 	rebuilder := &tableRebuilder{
-		cfg: t.cfg, db: t.db, designer: t.designer, matcher: t.matcher, catalog: t.catalog, notices: t.notices,
+		cfg: t.cfg, db: t.db, designer: designer, matcher: t.matcher, catalog: t.catalog, notices: t.notices,
 		views: t.views, swapper: swapper,
 	}
-	t.router = &recordRouter{
+	router := &recordRouter{
 		cfg: t.cfg, events: tables.Reader{Sink: "clickhouse"}, byTopic: byTopic,
 		namer:  tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)},
 		owners: tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format),
 	}
 	sweeper := &staleSweeper{cfg: t.cfg, db: t.db, catalog: t.catalog}
 	*t.editor = tableEditor{
-		cfg: t.cfg, db: t.db, designer: t.designer, versions: t.versions, marks: marks, ledger: t.ledger,
+		cfg: t.cfg, db: t.db, designer: designer, versions: t.versions, marks: marks, ledger: t.ledger,
 		catalog: t.catalog, current: t.current, views: t.views, evolver: evolver, swapper: swapper,
-		rebuilder: rebuilder, router: t.router, sweeper: sweeper,
+		rebuilder: rebuilder, router: router, sweeper: sweeper,
 	}
 
 	t.batch = &rowBatch{pending: map[string]*pending{}}
 	t.collector = &rowCollector{
 		cfg: t.cfg, follower: t.follower, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
-		evolver: evolver, router: t.router, batch: t.batch, left: left, counts: t.counts,
+		evolver: evolver, router: router, batch: t.batch, left: left, counts: t.counts,
 	}
 	t.encoder = &blockEncoder{connector: tc.Connector, cfg: t.cfg}
 	stored := &rowReader{cfg: t.cfg, db: t.db, matcher: t.matcher}
@@ -75,6 +75,11 @@ func (t *task) assemble(
 		tc: tc, cfg: t.cfg, db: t.db, matcher: t.matcher, versions: t.versions, catalog: t.catalog, notices: t.notices,
 		batch: t.batch, encoder: t.encoder, stored: stored, relocator: relocator, counts: t.counts,
 		stops: t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all",
+	}
+
+	t.planner = &targetPlanner{
+		tc: tc, cfg: t.cfg, db: t.db, designer: designer, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
+		current: t.current, router: router,
 	}
 }
 

@@ -1,15 +1,12 @@
 package clickhousesink
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/tables"
-	"github.com/millrace/millrace/connectors/record"
 )
 
 // This file gives tables the types, the order and the partitions that a user has chosen.
@@ -135,19 +132,4 @@ func (b *blueprint) readArrangement(partitionKey string) {
 	name, _ := unquote([]byte(partitionKey))
 	b.partition = b.column(string(name))
 	b.indexes = slices.DeleteFunc(b.indexes, func(x skipIndex) bool { return x.name == keyIndex })
-}
-
-// checkChoices returns an error for a plan if the user's choices do not suit a table.
-func (t *task) checkChoices(ctx context.Context, src *record.Table, columns []connectors.ColumnPlan) error {
-	b := &blueprint{}
-	for i, c := range columns {
-		b.columns = append(b.columns, &plannedColumn{name: c.Name, typ: c.TargetType})
-		if !t.designer.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || t.cfg.serverVersion < tokens {
-			continue
-		}
-		if _, err := t.db.query(ctx, "SELECT toTypeName(defaultValueOfTypeName("+literal(c.TargetType)+"))"); err != nil {
-			return fmt.Errorf("the server does not accept type %s for column %s: %w", c.TargetType, c.Name, err)
-		}
-	}
-	return b.arrange(t.designer.arrangementOf(b, src))
 }

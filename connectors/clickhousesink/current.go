@@ -39,17 +39,6 @@ func (c *column) nullableSQL() string {
 	return "toNullable(" + quote(c.name) + ") AS " + quote(c.name)
 }
 
-// firstQuery returns a plan's query for the current rows of a table.
-func (t *task) firstQuery(table string) string {
-	switch {
-	case t.cfg.mode.insert:
-		return ""
-	case t.cfg.keepsCurrent():
-		return "SELECT * FROM " + quote(table+currentSuffix) + " LIMIT 10"
-	}
-	return "SELECT * FROM " + t.cfg.currentRows(&target{name: table}) + " LIMIT 10"
-}
-
 // currentViews keeps the view of each table's current rows.
 type currentViews struct {
 	tc       connectors.TaskContext

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,9 +33,9 @@ func (*task) PlanTargets(
 		partial[s.Topic] = s.PartialOldRows
 	}
 	plan := func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
-		err := t.planTarget(ctx, p, topic, src, partial[topic])
+		err := t.planner.planTarget(ctx, p, topic, src, partial[topic])
 		if err == nil && !p.Exists {
-			err = t.checkCreate(ctx, p.Name)
+			err = t.planner.checkCreate(ctx, p.Name)
 			denied = cmp.Or(denied, err)
 		}
 		return err
@@ -45,89 +46,103 @@ func (*task) PlanTargets(
 		err = denied
 	}
 	if err == nil {
-		err = t.checkBalancer(ctx, plans)
+		err = t.planner.checkBalancer(ctx, plans)
 	}
 	return plans, err
 }
 
+// targetPlanner predicts what the sink would do with the source's tables. It changes nothing.
+type targetPlanner struct {
+	tc       connectors.TaskContext
+	cfg      *taskConfig
+	db       *session
+	designer *tableDesigner
+	matcher  *columnMatcher
+	versions *versionTable
+	catalog  *tableCatalog
+	current  *currentViews
+	router   *recordRouter
+}
+
 // checkCreate returns an error if the user may not create a table. Its statement has an unknown type, and so creates
 // nothing: the server checks privileges first.
-func (t *task) checkCreate(ctx context.Context, table string) error {
+func (tp *targetPlanner) checkCreate(ctx context.Context, table string) error {
 	const readOnly, accessDenied, noDDL = 164, 497, 392
-	_, err := t.db.query(ctx, "CREATE TABLE "+quote(table)+" (probe MillraceProbe) ENGINE = Memory")
+	_, err := tp.db.query(ctx, "CREATE TABLE "+quote(table)+" (probe MillraceProbe) ENGINE = Memory")
 	if !hasCode(err, readOnly, accessDenied, noDDL) {
 		return nil
 	}
 	return connectors.WithCode(errors.New("the target's user may not create tables: run GRANT SELECT, INSERT, "+
-		"CREATE TABLE, DROP TABLE, ALTER ON "+quote(cmp.Or(t.tc.Config[keyDatabase], "default"))+".* TO "+t.db.quotedUser()+
+		"CREATE TABLE, DROP TABLE, ALTER ON "+quote(cmp.Or(tp.tc.Config[keyDatabase], "default"))+".* TO "+tp.db.quotedUser()+
 		", and give the user readonly=0 and allow_ddl=1"), connectors.CodeMissingPrivilege, "")
 }
 
 func unsuitable(err error) error { return connectors.WithCode(err, connectors.CodeTableUnsuitable, "") }
 
-func (t *task) planTarget(
+func (tp *targetPlanner) planTarget(
 	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, partialOldRows bool,
 ) (err error) {
-	p.Name = t.router.plannedName(topic, src)
-	p.Query = t.firstQuery(p.Name)
+	p.Name = tp.router.plannedName(topic, src)
+	p.Query = tp.firstQuery(p.Name)
 	tgt, b, converts := &target{name: p.Name}, &blueprint{}, false
-	if err := t.catalog.read(ctx, tgt); err != nil {
+	if err := tp.catalog.read(ctx, tgt); err != nil {
 		return err
 	}
 	if p.Exists = len(tgt.names) > 0; p.Exists {
-		p.Foreign, err = t.versions.isForeign(ctx, tgt)
+		p.Foreign, err = tp.versions.isForeign(ctx, tgt)
 		if err != nil {
 			return err
 		}
-		if b, err = t.catalog.blueprintOf(ctx, tgt); err != nil {
+		if b, err = tp.catalog.blueprintOf(ctx, tgt); err != nil {
 			return err
 		}
-		hasRows, err := t.db.hasRows(ctx, p.Name)
+		hasRows, err := tp.db.hasRows(ctx, p.Name)
 		if err != nil {
 			return err
 		}
-		converts = t.cfg.following.Retype && t.designer.mayAdopt(b, hasRows)
+		converts = tp.cfg.following.Retype && tp.designer.mayAdopt(b, hasRows)
 	}
-	steps := t.designer.plan(tgt, src)
+	steps := tp.designer.plan(tgt, src)
 	for i, s := range steps {
-		p.Columns = append(p.Columns, t.planColumn(tgt, src, s, !t.cfg.mode.insert && slices.Contains(src.Key, i), converts))
+		inKey := !tp.cfg.mode.insert && slices.Contains(src.Key, i)
+		p.Columns = append(p.Columns, tp.planColumn(tgt, src, s, inKey, converts))
 	}
 	if !b.designed {
-		if err := t.checkChoices(ctx, src, p.Columns); err != nil {
+		if err := tp.checkChoices(ctx, src, p.Columns); err != nil {
 			return connectors.WithCode(err, connectors.CodeInvalidConfig, "")
 		}
-	} else if kept := t.designer.keptLayout(b, src); kept != nil {
+	} else if kept := tp.designer.keptLayout(b, src); kept != nil {
 		p.Findings = append(p.Findings, *kept)
 	}
 	switch {
-	case !t.cfg.mode.insert && !src.HasKey():
+	case !tp.cfg.mode.insert && !src.HasKey():
 		return follow.ErrNoKey
-	case !p.Exists && !t.cfg.policy.Create:
+	case !p.Exists && !tp.cfg.policy.Create:
 		return follow.ErrNoTable
 	}
-	_, err = t.catalog.target(ctx, p.Name, src, false)
-	if err == nil && p.Exists && !converts && !t.cfg.mode.insert {
-		err = cmp.Or(t.checkEngine(b), t.matcher.checkKey(tgt, src, partialOldRows))
+	_, err = tp.catalog.target(ctx, p.Name, src, false)
+	if err == nil && p.Exists && !converts && !tp.cfg.mode.insert {
+		err = cmp.Or(tp.checkEngine(b), tp.matcher.checkKey(tgt, src, partialOldRows))
 	}
-	if err == nil && t.cfg.keepsCurrent() {
-		_, err = t.current.checkName(ctx, p.Name)
+	if err == nil && tp.cfg.keepsCurrent() {
+		_, err = tp.current.checkName(ctx, p.Name)
 	}
-	return cmp.Or(err, t.cfg.checkNames(src), steps.Err())
+	return cmp.Or(err, tp.cfg.checkNames(src), steps.Err())
 }
 
 // planColumn returns the type that a column has after the load. converts says that the sink gives
 // the existing table its own types.
-func (t *task) planColumn(
+func (tp *targetPlanner) planColumn(
 	tgt *target, src *record.Table, s tables.Step[string], inKey, converts bool,
 ) connectors.ColumnPlan {
 	c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
-	own, err := t.designer.typeOf(src, s.Column, inKey)
+	own, err := tp.designer.typeOf(src, s.Column, inKey)
 	switch s.Action {
 	case tables.Add:
 		c.TargetType = own
 	case tables.Keep, tables.Widen:
 		have := &tgt.columns[s.At]
-		if converts && err == nil && (!t.designer.keepsType(have.text, src, s.Column) || have.sorting != inKey) {
+		if converts && err == nil && (!tp.designer.keepsType(have.text, src, s.Column) || have.sorting != inKey) {
 			c.TargetType = own
 		} else if s.Action == tables.Keep {
 			c.TargetType = have.text
@@ -137,42 +152,42 @@ func (t *task) planColumn(
 		return c
 	case tables.Refuse:
 	}
-	losses := []string{t.lossOf(c.TargetType, inKey)}
+	losses := []string{tp.lossOf(c.TargetType, inKey)}
 	if s.Column.Nullable && !inKey && c.TargetType != "" && c.TargetType != nullable(c.TargetType) {
-		if losses = append(losses, "null is an error"); t.cfg.options.nullDefault {
+		if losses = append(losses, "null is an error"); tp.cfg.options.nullDefault {
 			losses[1] = "null becomes the type's default"
 		}
 	}
-	losses = append(losses, t.queryLosses(s.Column, c.TargetType, inKey)...)
+	losses = append(losses, tp.queryLosses(s.Column, c.TargetType, inKey)...)
 	c.Loss = strings.Trim(strings.Join(losses, "; "), "; ")
 	return c
 }
 
 // checkEngine returns an error if a table cannot replace and delete rows.
-func (t *task) checkEngine(b *blueprint) error {
+func (tp *targetPlanner) checkEngine(b *blueprint) error {
 	switch {
 	case strings.HasSuffix(b.engine, "MergeTree") && !b.replaces():
 		return unsuitable(fmt.Errorf("table %s has the engine %s, which keeps all versions of a row: create it again "+
-			"with ReplacingMergeTree(%s)", b.tgt.name, b.engine, t.cfg.version))
-	case b.tgt.deleted < 0 && t.cfg.mode.deletes:
+			"with ReplacingMergeTree(%s)", b.tgt.name, b.engine, tp.cfg.version))
+	case b.tgt.deleted < 0 && tp.cfg.mode.deletes:
 		return unsuitable(fmt.Errorf("table %s lacks the column that marks deletes: run ALTER TABLE %s ADD COLUMN %s UInt8",
-			b.tgt.name, quote(b.tgt.name), quote(t.cfg.deleted)))
+			b.tgt.name, quote(b.tgt.name), quote(tp.cfg.deleted)))
 	}
 	return nil
 }
 
 // lossOf names the values that a column cannot store.
-func (t *task) lossOf(typ string, inKey bool) string {
+func (tp *targetPlanner) lossOf(typ string, inKey bool) string {
 	outside := "dates before 1900 or after 2299 are errors"
 	switch to := parseType(typ); {
-	case !t.cfg.options.farTimes:
+	case !tp.cfg.options.farTimes:
 	case to.scalar().kind == kindDateTime64 && to.scalar().scale <= 6:
 		outside = "dates outside the years 1 to 9999 are errors"
-	case to.kind == kindDate && to.signed && !inKey && t.cfg.policy.Evolve:
+	case to.kind == kindDate && to.signed && !inKey && tp.cfg.policy.Evolve:
 		outside = "a date before 1900 or after 2299 makes the column DateTime64"
 	}
 	switch {
-	case strings.Contains(typ, "Nullable(Date") && t.cfg.options.zeroNull:
+	case strings.Contains(typ, "Nullable(Date") && tp.cfg.options.zeroNull:
 		return "zero dates become null; " + outside
 	case strings.Contains(typ, "Date"):
 		return "zero dates are errors; " + outside
@@ -181,3 +196,99 @@ func (t *task) lossOf(typ string, inKey bool) string {
 	}
 	return ""
 }
+
+// queryLosses returns a plan's remarks on queries of a column that gets the type typ.
+func (tp *targetPlanner) queryLosses(c *record.Column, typ string, inKey bool) (losses []string) {
+	to, advice := parseType(typ), ""
+	better, _ := analyticTypeOf(c, tp.cfg.serverVersion)
+	if !tp.cfg.mode.analytics && !inKey && tp.cfg.serverVersion >= tokens {
+		if b := parseType(better); b.kind != kindString && !b.overflows() {
+			advice = tables.UseAnalytics
+		}
+	}
+	if tp.cfg.mode.analytics && !inKey && tables.IsNumeric(c) && to.scalar().kind == kindDecimal {
+		losses = append(losses, tables.NumericLoss(to.scalar().scale))
+	}
+	if to.kind == kindDecimal && to.scale < numericScale {
+		losses = append(losses, "a quotient of decimals is cut to the dividend's fraction digits, so write toFloat64(a) / b")
+	}
+	if inKey && !tp.cfg.mode.analytics && tp.cfg.serverVersion >= tokens {
+		losses = append(losses, "outer joins give 0 or empty text for null, unless they set join_use_nulls=1")
+	}
+	switch {
+	case to.overflows():
+		losses = append(losses, "products can overflow without an error"+advice)
+	case to.kind == kindString && tables.TextLoss(c) != "":
+		losses = append(losses, tables.TextLoss(c)+advice)
+	case to.kind == kindArray && to.item.kind != kindArray && tables.ArrayItem(c) != nil:
+		losses = append(losses, "a null array becomes empty, and several dimensions are an error unless types "+
+			"makes the column Array(Array(…)) or String")
+	}
+	return losses
+}
+
+// firstQuery returns a plan's query for the current rows of a table.
+func (tp *targetPlanner) firstQuery(table string) string {
+	switch {
+	case tp.cfg.mode.insert:
+		return ""
+	case tp.cfg.keepsCurrent():
+		return "SELECT * FROM " + quote(table+currentSuffix) + " LIMIT 10"
+	}
+	return "SELECT * FROM " + tp.cfg.currentRows(&target{name: table}) + " LIMIT 10"
+}
+
+// checkChoices returns an error for a plan if the user's choices do not suit a table.
+func (tp *targetPlanner) checkChoices(ctx context.Context, src *record.Table, columns []connectors.ColumnPlan) error {
+	b := &blueprint{}
+	for i, c := range columns {
+		b.columns = append(b.columns, &plannedColumn{name: c.Name, typ: c.TargetType})
+		if !tp.designer.isOverridden(src, &src.Columns[i]) || c.TargetType == "" || tp.cfg.serverVersion < tokens {
+			continue
+		}
+		if _, err := tp.db.query(ctx, "SELECT toTypeName(defaultValueOfTypeName("+literal(c.TargetType)+"))"); err != nil {
+			return fmt.Errorf("the server does not accept type %s for column %s: %w", c.TargetType, c.Name, err)
+		}
+	}
+	return b.arrange(tp.designer.arrangementOf(b, src))
+}
+
+// checkBalancer returns an error if several servers answer, and a table would be on only one of
+// them.
+func (tp *targetPlanner) checkBalancer(ctx context.Context, plans []connectors.TargetPlan) error {
+	identity := "hostName()"
+	if tp.cfg.serverVersion >= tokens {
+		identity = "concat(hostName(), toString(serverUUID()), toString(uuid))"
+	}
+	servers, database := map[string]bool{}, ""
+	for range balancerProbes {
+		tp.db.close() // a balancer may keep a connection with its server
+		rows, err := tp.db.query(ctx, "SELECT "+identity+", engine FROM system.databases WHERE name=currentDatabase()")
+		if err != nil || len(rows) == 0 {
+			return err
+		}
+		servers[rows[0][0]], database = true, rows[0][1]
+	}
+	if len(servers) == 1 {
+		return nil
+	}
+	for _, p := range append(slices.Clone(plans), connectors.TargetPlan{Name: tp.versions.name}) {
+		engine, err := tp.db.engine(ctx, p.Name)
+		if err != nil {
+			return err
+		}
+		// In such databases, managed services replace the engine of a new table.
+		if !sharedEngine.MatchString(cmp.Or(engine, database)) {
+			return connectors.WithCode(fmt.Errorf("several ClickHouse servers answer at this address, but table %s would "+
+				"have its rows on only one: use the address of one server, or create all tables and %s with Replicated "+
+				"engines on all servers", p.Name, tp.versions.name), connectors.CodeServerSetting, "")
+		}
+	}
+	return nil
+}
+
+// balancerProbes is the number of connections with which a plan looks for further servers.
+const balancerProbes = 10
+
+// sharedEngine matches the engines of tables and databases that several servers have in common.
+var sharedEngine = regexp.MustCompile(`^(Replicated|Shared|Distributed)`)

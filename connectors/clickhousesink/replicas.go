@@ -1,12 +1,9 @@
 package clickhousesink
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -109,46 +106,6 @@ func (db *session) readFrom(ctx context.Context, q string) (rows [][]string, hos
 	}
 	return rows, host, err
 }
-
-// balancerProbes is the number of connections with which a plan looks for further servers.
-const balancerProbes = 10
-
-// checkBalancer returns an error if several servers answer, and a table would be on only one of
-// them.
-func (t *task) checkBalancer(ctx context.Context, plans []connectors.TargetPlan) error {
-	identity := "hostName()"
-	if t.cfg.serverVersion >= tokens {
-		identity = "concat(hostName(), toString(serverUUID()), toString(uuid))"
-	}
-	servers, database := map[string]bool{}, ""
-	for range balancerProbes {
-		t.db.close() // a balancer may keep a connection with its server
-		rows, err := t.db.query(ctx, "SELECT "+identity+", engine FROM system.databases WHERE name=currentDatabase()")
-		if err != nil || len(rows) == 0 {
-			return err
-		}
-		servers[rows[0][0]], database = true, rows[0][1]
-	}
-	if len(servers) == 1 {
-		return nil
-	}
-	for _, p := range append(slices.Clone(plans), connectors.TargetPlan{Name: t.versions.name}) {
-		engine, err := t.db.engine(ctx, p.Name)
-		if err != nil {
-			return err
-		}
-		// In such databases, managed services replace the engine of a new table.
-		if !sharedEngine.MatchString(cmp.Or(engine, database)) {
-			return connectors.WithCode(fmt.Errorf("several ClickHouse servers answer at this address, but table %s would "+
-				"have its rows on only one: use the address of one server, or create all tables and %s with Replicated "+
-				"engines on all servers", p.Name, t.versions.name), connectors.CodeServerSetting, "")
-		}
-	}
-	return nil
-}
-
-// sharedEngine matches the engines of tables and databases that several servers have in common.
-var sharedEngine = regexp.MustCompile(`^(Replicated|Shared|Distributed)`)
 
 // engine is that of a table; empty: there is none.
 func (db *session) engine(ctx context.Context, table string) (string, error) {

@@ -17,7 +17,6 @@ type task struct {
 	cfg       *taskConfig
 	db        *session
 	follower  *follow.Follower
-	designer  *tableDesigner
 	matcher   *columnMatcher
 	versions  *versionTable
 	ledger    *ownerLedger
@@ -25,12 +24,12 @@ type task struct {
 	notices   *noticeBoard
 	current   *currentViews
 	views     *viewWatcher
-	router    *recordRouter
 	editor    *tableEditor
 	batch     *rowBatch
 	collector *rowCollector
 	encoder   *blockEncoder
 	writer    *batchWriter
+	planner   *targetPlanner
 	counts    *follow.Counts
 	load      sharedLoad
 }
