@@ -81,6 +81,10 @@ func (t *task) assemble(
 		tc: tc, cfg: t.cfg, db: t.db, designer: designer, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
 		current: t.current, router: router,
 	}
+	t.loadOwner = &loadOwner{
+		tc: tc, db: t.db, follower: t.follower, versions: t.versions, catalog: t.catalog, counts: t.counts,
+		load: t.load,
+	}
 }
 
 func newFollower(

@@ -100,8 +100,3 @@ func (*task) ReleaseTables(ctx context.Context, config map[string]string) error 
 	}
 	return follow.ReleaseTables(ctx, t.ledger, config)
 }
-
-// mayWrite reports whether the pipeline owns a table. If not, the table's rows report the cause.
-func (t *task) mayWrite(ctx context.Context, table string) bool {
-	return t.follower.CheckOwner(ctx, table) == nil
-}

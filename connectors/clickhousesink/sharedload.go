@@ -7,7 +7,6 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,20 +32,11 @@ const (
 
 var errNeedsOrder = errors.New("the rows need the table's earlier changes")
 
-// sharedLoad is the state of task 0, or of a helper.
+// sharedLoad is the working table of a shared load.
 type sharedLoad struct {
 	// client is nil if the sink cannot share a load.
 	client *client
 	table  string
-
-	// offering means that task 0 has stored an offer in block offered.
-	offering bool
-	offered  int32
-	// taken is the block after the last one that task 0 has taken, and helped the answer for that one.
-	taken  int32
-	helped bool
-	// blocks counts the taken blocks, and forwarded those of them that helpers have encoded.
-	blocks, forwarded int
 
 	// epoch is that of the last offer that the helper has read, if found is true.
 	epoch uint64
@@ -89,32 +79,6 @@ func (*task) BlockOffsets(hasSteps bool) int64 {
 	return 384
 }
 
-// OfferLoad lets helpers encode the blocks from an offset on, and drops blocks before first.
-func (t *task) OfferLoad(ctx context.Context, _ connectors.TopicPartition, from int64, first int32) error {
-	l := &t.load
-	if l.client == nil || l.offering && l.offered == first || !t.follower.HasPlainLoad(from) {
-		return nil
-	}
-	var err error
-	tends := !l.offering || first/blocksPerPartition != l.offered/blocksPerPartition
-	if tends { // a failed attempt is repeated with the next partition
-		_, err = l.client.query(ctx, fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (epoch UInt64, block Int32, offer Int64, "+
-			"data String) ENGINE = MergeTree PARTITION BY intDiv(block, %d) ORDER BY block "+
-			"SETTINGS max_bytes_to_merge_at_max_space_in_pool = 0, old_parts_lifetime = 0 COMMENT %s",
-			l.table, blocksPerPartition, literal("Millrace uses this table during the first load of "+t.tc.Connector)))
-	}
-	if err == nil {
-		err = l.store(ctx, t.tc.Epoch, first, from, nil)
-	}
-	if err == nil && tends {
-		err = l.dropBefore(ctx, first)
-	}
-	if l.offering, l.offered = true, first; err != nil && tends {
-		t.tc.Logger.Info("cannot share the load with helpers", "err", err)
-	}
-	return ctx.Err()
-}
-
 // store inserts an offer or a block.
 func (l *sharedLoad) store(ctx context.Context, epoch uint64, block int32, offer int64, data []byte) error {
 	row := binary.LittleEndian.AppendUint64(nil, epoch)
@@ -140,73 +104,6 @@ func (l *sharedLoad) exists(ctx context.Context) (bool, error) {
 	}
 	rows, err := l.client.query(ctx, "SELECT ''"+fromTables(l.table))
 	return len(rows) > 0, err
-}
-
-// WithdrawLoad drops the working table.
-func (t *task) WithdrawLoad(ctx context.Context, _ connectors.TopicPartition) error {
-	if l := &t.load; l.offering {
-		t.tc.Logger.Info("the shared load has ended", "blocks", l.blocks, "of_helpers", l.forwarded)
-		l.offering, l.blocks, l.forwarded = false, 0, 0
-	}
-	exists, err := t.load.exists(ctx)
-	if exists {
-		err = t.db.dropCopy(ctx, t.load.table)
-	}
-	if err != nil {
-		t.tc.Logger.Info("cannot drop the table of the shared load", "table", t.load.table, "err", err)
-	}
-	return ctx.Err()
-}
-
-// TakeBlock inserts the rows of a block if a helper has encoded them, and reports whether it has.
-func (t *task) TakeBlock(ctx context.Context, tp connectors.TopicPartition, block int32) (written bool, err error) {
-	l := &t.load
-	if l.taken != block+1 { // a block can span several batches
-		if l.taken, l.helped = block+1, false; l.offering {
-			l.blocks++
-			l.helped, err = t.forwardBlock(ctx, tp, block)
-		}
-	}
-	if err != nil {
-		t.tc.Logger.Debug("task 0 writes a helper's block itself", "err", err)
-	}
-	return l.helped, ctx.Err()
-}
-
-func (t *task) forwardBlock(ctx context.Context, tp connectors.TopicPartition, block int32) (bool, error) {
-	c := t.load.client
-	params := maps.Clone(c.settings)
-	params.Set("enable_http_compression", "0") // gzip would take much of the saved time
-	data, err := c.send(ctx, params, fmt.Appendf(nil, "SELECT data FROM %s WHERE epoch=%d AND block=%d AND offer=%d "+
-		"LIMIT 1 FORMAT RawBLOB", t.load.table, t.tc.Epoch, block, noOffer))
-	if err != nil || len(data) == 0 {
-		return false, err
-	}
-	var b encodedBlock
-	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&b); err != nil {
-		return false, err
-	}
-	p := t.versions.partitionOf(tp, b.From)
-	if err := t.versions.base(ctx); err != nil || p.base != b.Base {
-		return false, err
-	}
-	for _, in := range b.Inserts {
-		if !t.follower.AdmitLoaded(in.Table, in.Topic, b.From) || !t.mayWrite(ctx, in.Table) {
-			return false, nil
-		}
-		tgt, err := t.catalog.target(ctx, in.Table, nil, false)
-		if tgt == nil || !slices.EqualFunc(tgt.told, in.Columns, slices.Equal) {
-			return false, err
-		}
-	}
-	for _, in := range b.Inserts {
-		if err := c.insert(ctx, insertSQL(in.Table, in.Names), in.Token, in.Native); err != nil {
-			return false, err
-		}
-	}
-	t.counts.Add(b.Counts)
-	t.load.forwarded++
-	return true, nil
 }
 
 // OfferedLoad returns the offset from which helpers may encode blocks, or -1.

@@ -30,6 +30,7 @@ type task struct {
 	encoder   *blockEncoder
 	writer    *batchWriter
 	planner   *targetPlanner
+	loadOwner *loadOwner
 	counts    *follow.Counts
 	load      sharedLoad
 }
@@ -110,3 +111,18 @@ func (t *task) Put(ctx context.Context, records []record.Record) error {
 
 // Flush implements connectors.SinkTask.
 func (t *task) Flush(ctx context.Context) error { return t.writer.flush(ctx) }
+
+// OfferLoad lets helpers encode blocks.
+func (t *task) OfferLoad(ctx context.Context, _ connectors.TopicPartition, from int64, first int32) error {
+	return t.loadOwner.offer(ctx, from, first)
+}
+
+// WithdrawLoad ends the shared load.
+func (t *task) WithdrawLoad(ctx context.Context, _ connectors.TopicPartition) error {
+	return t.loadOwner.withdraw(ctx)
+}
+
+// TakeBlock inserts a helper's block, and reports whether there was one.
+func (t *task) TakeBlock(ctx context.Context, tp connectors.TopicPartition, block int32) (written bool, err error) {
+	return t.loadOwner.takeBlock(ctx, tp, block)
+}
