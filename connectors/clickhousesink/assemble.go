@@ -15,38 +15,38 @@ func (t *task) assemble(
 	t.cfg = newTaskConfig(v, tc.Config, version)
 	rounder := tables.NewRounder(tc, v)
 	left := &tables.Left{Logger: tc.Logger}
-	t.counts = &follow.Counts{}
-	t.load = newSharedLoad(s, t.cfg, tc.Connector)
+	counts := &follow.Counts{}
+	load := newSharedLoad(s, t.cfg, tc.Connector)
 	// The follower calls the editor, whose parts ask the follower. So the editor is filled below.
 	t.editor = &tableEditor{}
 	t.follower = newFollower(tc, t.cfg, byTopic, rounder, t.editor)
 
 	t.db = &session{tc: tc, cfg: t.cfg, server: s}
 	designer := &tableDesigner{logger: tc.Logger, cfg: t.cfg}
-	t.matcher = &columnMatcher{cfg: t.cfg}
-	t.versions = &versionTable{
+	matcher := &columnMatcher{cfg: t.cfg}
+	versions := &versionTable{
 		tc: tc, cfg: t.cfg, db: t.db, name: v.String(keyVersions),
 		partitions: map[connectors.TopicPartition]*partition{},
 	}
-	marks := &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: t.versions}
-	t.ledger = &ownerLedger{db: t.db, versions: t.versions}
-	t.catalog = &tableCatalog{
+	marks := &markStore{tc: tc, cfg: t.cfg, db: t.db, versions: versions}
+	t.ledger = &ownerLedger{db: t.db, versions: versions}
+	catalog := &tableCatalog{
 		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: designer,
 		targets: map[string]*target{},
 	}
 
 	t.notices = &noticeBoard{tc: tc, cfg: t.cfg, db: t.db}
-	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: t.catalog}
+	t.current = &currentViews{tc: tc, cfg: t.cfg, db: t.db, follower: t.follower, catalog: catalog}
 	t.views = &viewWatcher{tc: tc, cfg: t.cfg, db: t.db, notices: t.notices, current: t.current}
 	evolver := &tableEvolver{
-		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: designer, matcher: t.matcher,
-		catalog: t.catalog, current: t.current, views: t.views, rounder: rounder, left: left, counts: t.counts,
+		logger: tc.Logger, cfg: t.cfg, db: t.db, follower: t.follower, designer: designer, matcher: matcher,
+		catalog: catalog, current: t.current, views: t.views, rounder: rounder, left: left, counts: counts,
 	}
 	swapper := &tableSwapper{
-		cfg: t.cfg, db: t.db, catalog: t.catalog, notices: t.notices, current: t.current, views: t.views,
+		cfg: t.cfg, db: t.db, catalog: catalog, notices: t.notices, current: t.current, views: t.views,
 	}
 	rebuilder := &tableRebuilder{
-		cfg: t.cfg, db: t.db, designer: designer, matcher: t.matcher, catalog: t.catalog, notices: t.notices,
+		cfg: t.cfg, db: t.db, designer: designer, matcher: matcher, catalog: catalog, notices: t.notices,
 		views: t.views, swapper: swapper,
 	}
 	router := &recordRouter{
@@ -54,36 +54,39 @@ func (t *task) assemble(
 		namer:  tables.Namer{Format: t.cfg.mode.format, Routes: tables.RoutesOf(v)},
 		owners: tables.NewOwners(tc, keyTableFormat, t.cfg.mode.format),
 	}
-	sweeper := &staleSweeper{cfg: t.cfg, db: t.db, catalog: t.catalog}
+	sweeper := &staleSweeper{cfg: t.cfg, db: t.db, catalog: catalog}
 	*t.editor = tableEditor{
-		cfg: t.cfg, db: t.db, designer: designer, versions: t.versions, marks: marks, ledger: t.ledger,
-		catalog: t.catalog, current: t.current, views: t.views, evolver: evolver, swapper: swapper,
-		rebuilder: rebuilder, router: router, sweeper: sweeper,
+		cfg: t.cfg, db: t.db, designer: designer, versions: versions, marks: marks, ledger: t.ledger, catalog: catalog,
+		current: t.current, views: t.views, evolver: evolver, swapper: swapper, rebuilder: rebuilder, router: router,
+		sweeper: sweeper,
 	}
 
-	t.batch = &rowBatch{pending: map[string]*pending{}}
+	batch := &rowBatch{pending: map[string]*pending{}}
 	t.collector = &rowCollector{
-		cfg: t.cfg, follower: t.follower, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
-		evolver: evolver, router: router, batch: t.batch, left: left, counts: t.counts,
+		cfg: t.cfg, follower: t.follower, matcher: matcher, versions: versions, catalog: catalog, evolver: evolver,
+		router: router, batch: batch, left: left, counts: counts,
 	}
-	t.encoder = &blockEncoder{connector: tc.Connector, cfg: t.cfg}
-	stored := &rowReader{cfg: t.cfg, db: t.db, matcher: t.matcher}
+	encoder := &blockEncoder{connector: tc.Connector, cfg: t.cfg}
+	stored := &rowReader{cfg: t.cfg, db: t.db, matcher: matcher}
 	relocator := &rowRelocator{
-		progress: tc.Moved, cfg: t.cfg, db: t.db, follower: t.follower, matcher: t.matcher, catalog: t.catalog,
+		progress: tc.Moved, cfg: t.cfg, db: t.db, follower: t.follower, matcher: matcher, catalog: catalog,
 	}
 	t.writer = &batchWriter{
-		tc: tc, cfg: t.cfg, db: t.db, matcher: t.matcher, versions: t.versions, catalog: t.catalog, notices: t.notices,
-		batch: t.batch, encoder: t.encoder, stored: stored, relocator: relocator, counts: t.counts,
+		tc: tc, cfg: t.cfg, db: t.db, matcher: matcher, versions: versions, catalog: catalog, notices: t.notices,
+		batch: batch, encoder: encoder, stored: stored, relocator: relocator, counts: counts,
 		stops: t.cfg.mode.insert && tc.Config["errors.tolerance"] != "all",
 	}
 
 	t.planner = &targetPlanner{
-		tc: tc, cfg: t.cfg, db: t.db, designer: designer, matcher: t.matcher, versions: t.versions, catalog: t.catalog,
+		tc: tc, cfg: t.cfg, db: t.db, designer: designer, matcher: matcher, versions: versions, catalog: catalog,
 		current: t.current, router: router,
 	}
 	t.loadOwner = &loadOwner{
-		tc: tc, db: t.db, follower: t.follower, versions: t.versions, catalog: t.catalog, counts: t.counts,
-		load: t.load,
+		tc: tc, db: t.db, follower: t.follower, versions: versions, catalog: catalog, counts: counts, load: load,
+	}
+	t.loadHelper = &loadHelper{
+		db: t.db, matcher: matcher, versions: versions, catalog: catalog, batch: batch, collector: t.collector,
+		encoder: encoder, counts: counts, load: load,
 	}
 }
 

@@ -10,6 +10,15 @@
 // HTTP and not the TCP protocol: the bytes of a block are the same, every version of the server speaks it (ch-go, the official client of the TCP
 // protocol, leaves out settings, and with them the token, before version 20), and so do proxies, load balancers and ClickHouse Cloud.
 //
-// types.go reads the server's types, block.go and nested.go write values as such,
-// table.go finds and changes tables, client.go is the wire.
+// A task consists of parts, which assemble.go connects. Each part uses only earlier ones, and some
+// ask the follower:
+//
+//	base          taskConfig, session; client.go is the wire
+//	pure          tableDesigner, columnMatcher; types.go reads the server's types
+//	stored state  versionTable, markStore, ownerLedger, tableCatalog
+//	views         noticeBoard, currentViews, viewWatcher
+//	table events  tableEvolver, tableSwapper, tableRebuilder, recordRouter, staleSweeper, tableEditor
+//	Put           rowBatch, rowCollector
+//	Flush         blockEncoder, rowReader, rowRelocator, batchWriter; block.go writes the values
+//	plan, load    targetPlanner, loadOwner, loadHelper
 package clickhousesink

@@ -295,7 +295,7 @@ func TestUnsuitableIndex(t *testing.T) {
 func TestWhoHasDesignedATable(t *testing.T) {
 	b := newBench(t, false)
 	src := shop("t", "id int", "tenant int", "val int")
-	own, err := b.catalog.designer.createSQL("t", src)
+	own, err := b.editor.designer.createSQL("t", src)
 	must(t, err)
 	// This is the statement of the earlier releases.
 	const released = "CREATE TABLE t (id Int32, tenant Nullable(Int32), val Nullable(Int32), _version UInt64, " +

@@ -242,7 +242,7 @@ func TestPeerTables(t *testing.T) {
 				for i, step := range c.steps {
 					if step == "" || step[0] == '{' {
 						must(t, deliver(t, s, f, c.name, i, step))
-						s.catalog.targets[c.name].seen = time.Time{} // time passes
+						s.current.catalog.targets[c.name].seen = time.Time{} // time passes
 					} else {
 						got = k.rows(t, strings.ReplaceAll(step, "@", quote(c.name)))
 					}

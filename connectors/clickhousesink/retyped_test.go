@@ -35,7 +35,7 @@ func TestUserChangesColumn(t *testing.T) {
 	}{
 		{"check", narrow, confirm},
 		{"restart", narrow, b.startStream},
-		{"row", narrow, func() { clear(b.catalog.targets); write() }},
+		{"row", narrow, func() { clear(b.current.catalog.targets); write() }},
 		{"end of a reload", narrow, func() { b.follow(connectors.TableReloadEnded, "other", src) }},
 		{"drop", "DROP COLUMN v", confirm},
 	} {

@@ -90,7 +90,7 @@ func TestSharedLoad(t *testing.T) {
 	take(5, false) // it precedes an event, as after a restart
 
 	offer(blocksPerPartition)
-	b.expect("SELECT block FROM "+b.load.table, fmt.Sprint(blocksPerPartition))
+	b.expect("SELECT block FROM "+b.loadOwner.load.table, fmt.Sprint(blocksPerPartition))
 	must(t, help(20, wide, func() {
 		b.startStream()
 		must(t, b.WithdrawLoad(ctx, streamPartition))

@@ -13,26 +13,20 @@ import (
 // task passes the worker's calls to the parts that assemble connects. The worker makes one call at
 // a time, so neither the task nor a part has a lock.
 type task struct {
-	tc        connectors.TaskContext
-	cfg       *taskConfig
-	db        *session
-	follower  *follow.Follower
-	matcher   *columnMatcher
-	versions  *versionTable
-	ledger    *ownerLedger
-	catalog   *tableCatalog
-	notices   *noticeBoard
-	current   *currentViews
-	views     *viewWatcher
-	editor    *tableEditor
-	batch     *rowBatch
-	collector *rowCollector
-	encoder   *blockEncoder
-	writer    *batchWriter
-	planner   *targetPlanner
-	loadOwner *loadOwner
-	counts    *follow.Counts
-	load      sharedLoad
+	tc         connectors.TaskContext
+	cfg        *taskConfig
+	db         *session
+	follower   *follow.Follower
+	ledger     *ownerLedger
+	notices    *noticeBoard
+	current    *currentViews
+	views      *viewWatcher
+	editor     *tableEditor
+	collector  *rowCollector
+	writer     *batchWriter
+	planner    *targetPlanner
+	loadOwner  *loadOwner
+	loadHelper *loadHelper
 }
 
 var (
@@ -125,4 +119,17 @@ func (t *task) WithdrawLoad(ctx context.Context, _ connectors.TopicPartition) er
 // TakeBlock inserts a helper's block, and reports whether there was one.
 func (t *task) TakeBlock(ctx context.Context, tp connectors.TopicPartition, block int32) (written bool, err error) {
 	return t.loadOwner.takeBlock(ctx, tp, block)
+}
+
+// OfferedLoad returns the offset from which helpers may encode blocks, or -1.
+func (t *task) OfferedLoad(ctx context.Context, _ connectors.TopicPartition) (int64, error) {
+	return t.loadHelper.readOffer(ctx)
+}
+
+// WriteBlock stores a block as a helper, and reports whether it has.
+func (t *task) WriteBlock(
+	ctx context.Context, tp connectors.TopicPartition, block int32, version int64,
+	rows func(offered int64) ([]record.Record, error),
+) (written bool, err error) {
+	return t.loadHelper.writeBlock(ctx, tp, block, version, rows)
 }
