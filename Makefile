@@ -10,7 +10,7 @@ COMMIT  ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null || echo unknown)
 MODULE  := github.com/millrace/millrace
 MAIN    := ./millrace/cmd/millrace
 # make splits paths at spaces. In a folder with a space, only the targets that can use relative paths work.
-ANYWHERE := help build build-millrace build-demo demo test clean
+ANYWHERE := help build build-millrace build-demo build-demo-programs demo test clean
 ROOT     := $(if $(word 2,$(CURDIR)),.,$(CURDIR))
 CACHE    ?= $(or $(MILLRACE_CACHE),$(ROOT)/.cache)
 $(if $(word 2,$(CACHE)),$(error MILLRACE_CACHE must not contain a space))
@@ -110,8 +110,8 @@ test-all: ## lint and all tests, plus the race detector, live Debezium, Canal an
 	[ -z "$${failed:-}" ] || { echo 'make test-all: something failed; look for "lint: failed", "FAILED" and "***" above' >&2; exit 1; }
 
 # Fewer garbage collections save a sixth of the compiler's processor time, and a third of golangci-lint's.
-build build-millrace build-demo vet lint prepare: export GOGC := 400
-build build-millrace build-demo vet lint prepare: export GOMEMLIMIT := 4GiB
+build build-millrace build-demo-programs vet lint prepare: export GOGC := 400
+build build-millrace build-demo-programs vet lint prepare: export GOMEMLIMIT := 4GiB
 
 # lint and prepare may run side by side, and both wait for this. Two "npm ci" in one folder delete each other's files.
 .PHONY: npm-packages
@@ -292,10 +292,11 @@ fuzz: ## runs each fuzz target for FUZZTIME; inputs that fail are stored in test
 	go test -list '^Fuzz' $(PKG) | awk '/^Fuzz/{f[n++]=$$1} /^ok/{for(i=0;i<n;i++)print $$2, f[i]; n=0}' | while read -r p f; do \
 	  echo "$$p $$f"; go test -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZTIME) "$$p"; done
 
-.PHONY: demo build-demo
-build-demo: build-millrace
-	go build -o bin/ ./deploy/demo ./sdk/go/examples/maskorders ./sdk/go/examples/maskemails
-demo: ## a complete pipeline; kills a node, then compares all rows
+.PHONY: demo build-demo build-demo-programs
+build-demo: build-demo-programs build-millrace
+build-demo-programs:
+	go build -o bin/ ./deploy/demo ./deploy/demo/ship
+demo: ## one pipeline with a masked copy, a function and an audit log; kills a node, then compares all three
 	@deploy/demo/demo.sh
 
 # --- Python -----------------------------------------------------------------------------------------------------------

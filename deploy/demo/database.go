@@ -4,59 +4,108 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strconv"
 
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
 )
 
-// databaseShop keeps the orders in a table. Its connectors also load them into a second database.
-type databaseShop struct {
-	*shop.Shop
-	server *server
-	db     *sql.DB
-	from   uint64 // every later change must be in the topic
+var createCustomers = []string{
+	"CREATE TABLE customers (id int PRIMARY KEY, name varchar(40), email varchar(40) NOT NULL, phone varchar(32))",
+	`INSERT INTO customers SELECT customer_id, CONCAT('Customer ', customer_id), MIN(email), MIN(phone)
+		FROM orders GROUP BY customer_id`,
 }
 
-func newDatabaseShop(ctx context.Context, o options, server *server, lat *latency) (*databaseShop, error) {
+var migration = []string{
+	"ALTER TABLE orders ADD currency char(3) NOT NULL DEFAULT 'EUR'",
+	"ALTER TABLE customers CHANGE name full_name varchar(80)",
+}
+
+// databaseShop has the tables orders and customers. Its copy is another database of the server.
+type databaseShop struct {
+	*shop.Shop
+	port int
+	db   *sql.DB
+}
+
+func newDatabaseShop(ctx context.Context, server *server) (*databaseShop, error) {
 	db, err := server.open("shop")
 	if err != nil {
 		return nil, err
 	}
-	s, err := shop.Create(ctx, db, o.rows)
+	orders, err := shop.Create(ctx, db, initialOrders)
 	if err != nil {
-		db.Close()
 		return nil, err
 	}
-	s.Committed = lat.committed
-	return &databaseShop{Shop: s, server: server, db: db}, nil
+	for _, statement := range createCustomers {
+		if _, err := db.ExecContext(ctx, statement); err != nil {
+			return nil, fmt.Errorf("create the customers: %w", err)
+		}
+	}
+	return &databaseShop{orders, server.port, db}, nil
 }
 
-func (s *databaseShop) connectors(outputs string) (connector, []connector) {
-	port := strconv.Itoa(s.server.port)
-	first := connector{"shop", s.server.product + " binlog → topic " + ordersTopic, map[string]string{
-		"connector.class": "mysql", "topic.prefix": "shop", "database.include.list": "shop",
-		"table.include.list": "shop.orders", "database.hostname": "127.0.0.1", "database.port": port,
-		"database.user": user, "database.password": "${env:DEMO_DB_PASSWORD}",
-	}}
-	return first, []connector{{"warehouse", "topics → table warehouse.orders", map[string]string{
-		"connector.class": "sql", "tasks.max": "2", "topics": outputs, "table.name.format": "${table}",
-		"connection.url": "mysql://" + user + ":${env:DEMO_DB_PASSWORD}@127.0.0.1:" + port + "/warehouse",
-	}}}
+func (s *databaseShop) endpoints() (from, to string) {
+	server := fmt.Sprintf("mysql://%s:${env:DB_PASSWORD}@127.0.0.1:%d", user, s.port)
+	return server + "/shop", server + "/shop_copy"
 }
 
-func (s *databaseShop) streaming() { s.from = s.Seq() }
-
-func (s *databaseShop) orders(ctx context.Context) (map[string]row, error) {
-	return read(ctx, s.db, "SELECT "+columns+" FROM shop.orders")
+func (s *databaseShop) changeSchema(ctx context.Context) error {
+	for _, statement := range migration {
+		say("%s", statement)
+		if _, err := s.db.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (s *databaseShop) check(ctx context.Context, want map[string]row, brokers []string) error {
-	err := awaitEqual(ctx, "the warehouse", want, func() (map[string]row, error) {
-		return read(ctx, s.db, "SELECT "+columns+", total FROM warehouse.orders")
-	})
+func (s *databaseShop) readRows(ctx context.Context) (want, got rows, err error) {
+	want, got = rows{}, rows{}
+	for _, table := range []string{"orders", "customers"} {
+		// The server computes the expected hash, which replaces the first column named email.
+		err := s.query(ctx, "SELECT *, SHA2(email, 256) AS email FROM shop."+table, func(row map[string]string) {
+			delete(row, "phone")
+			want[table+" "+row["id"]] = fmt.Sprintf("%q", row)
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		err = s.query(ctx, "SELECT * FROM shop_copy."+table, func(row map[string]string) {
+			got[table+" "+row["id"]] = fmt.Sprintf("%q", row)
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	return want, got, nil
+}
+
+// query calls visit with each row, as text by column. NULL is \N.
+func (s *databaseShop) query(ctx context.Context, statement string, visit func(row map[string]string)) error {
+	result, err := s.db.QueryContext(ctx, statement)
+	if err != nil {
+		return fmt.Errorf("%s: %w", statement, err)
+	}
+	defer result.Close()
+	names, err := result.Columns()
 	if err != nil {
 		return err
 	}
-	fmt.Printf("  table  warehouse.orders  %d rows, each equal to its row of shop.orders after the functions\n", len(want))
-	return checkTopic(ctx, s.History(), s.from, brokers)
+	values, pointers := make([]sql.NullString, len(names)), make([]any, len(names))
+	for i := range values {
+		pointers[i] = &values[i]
+	}
+	for result.Next() {
+		if err := result.Scan(pointers...); err != nil {
+			return err
+		}
+		row := map[string]string{}
+		for i, value := range values {
+			row[names[i]] = `\N`
+			if value.Valid {
+				row[names[i]] = value.String
+			}
+		}
+		visit(row)
+	}
+	return result.Err()
 }

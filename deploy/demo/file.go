@@ -3,92 +3,82 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/millrace/millrace/internal/dev/testkit/shop"
 )
 
-// fileShop appends new orders to a file, as lines of Canal JSON.
+// fileShop appends new orders to a file, as lines of JSON. Its copy is a directory of such files.
 type fileShop struct {
-	path    string
-	initial int
-	lat     *latency
+	path, copyDir string
 
-	mu      sync.Mutex // guards rows and history
-	rows    map[string]row
-	history map[uint64][]shop.Made
+	mu       sync.Mutex // guards all below
+	orders   []fileOrder
+	currency string
 }
 
-func newFileShop(o options, lat *latency) (*fileShop, error) {
-	s := &fileShop{
-		path: filepath.Join(o.dir, "incoming", "orders.jsonl"), initial: o.rows, lat: lat,
-		rows: map[string]row{}, history: map[uint64][]shop.Made{},
-	}
+type fileOrder struct {
+	ID       uint64 `json:"id"`
+	Seq      uint64 `json:"seq"`
+	Email    string `json:"email"`
+	Phone    string `json:"phone"`
+	Quantity int    `json:"quantity"`
+	Currency string `json:"currency,omitempty"`
+}
+
+func newFileShop(dir string) (*fileShop, error) {
+	s := &fileShop{path: filepath.Join(dir, "shop", "orders.jsonl"), copyDir: filepath.Join(dir, "copy")}
 	if err := os.MkdirAll(filepath.Dir(s.path), 0o700); err != nil {
 		return nil, err
 	}
-	_, err := s.add(o.rows)
-	return s, err
+	return s, s.appendOrders(initialOrders)
 }
 
-// add appends n orders to the file.
-func (s *fileShop) add(n int) ([]shop.Made, error) {
+func (s *fileShop) appendOrders(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var lines bytes.Buffer
-	var made []shop.Made
 	for range n {
-		number := uint64(len(s.rows) + 1)
-		id := strconv.FormatUint(number, 10)
-		order := row{
-			"id": &id, "seq": &id,
-			"customer_id": new(strconv.Itoa(rand.IntN(5000))),
-			"email":       new(fmt.Sprintf("user%d@example.com", rand.IntN(1e6))),
-			"phone":       new(fmt.Sprintf("+49 170 %07d", rand.IntN(1e7))),
-			"quantity":    new(strconv.Itoa(1 + rand.IntN(9))),
-			"unit_price":  new(fmt.Sprintf("%d.%02d", rand.IntN(900), rand.IntN(100))),
+		id := uint64(len(s.orders) + 1)
+		order := fileOrder{
+			ID: id, Seq: id, Quantity: 1 + rand.IntN(9), Currency: s.currency,
+			Email: fmt.Sprintf("user%d@example.com", rand.IntN(1e6)),
+			Phone: fmt.Sprintf("+49 170 %07d", rand.IntN(1e7)),
 		}
-		message := map[string]any{
-			"database": "shop", "table": "orders", "pkNames": []string{"id"}, "isDdl": false, "type": "INSERT",
-			"data": []row{order},
+		if err := json.NewEncoder(&lines).Encode(order); err != nil {
+			return err
 		}
-		if err := json.NewEncoder(&lines).Encode(message); err != nil {
-			return nil, err
-		}
-		change := shop.Made{Change: shop.Change{ID: number, Op: shop.Insert, Seq: number}, At: number}
-		s.rows[id], s.history[number] = order, []shop.Made{change}
-		made = append(made, change)
+		s.orders = append(s.orders, order)
 	}
 	f, err := os.OpenFile(s.path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	_, err = lines.WriteTo(f)
-	return made, errors.Join(err, f.Close())
+	return errors.Join(err, f.Close())
 }
 
 // Write appends about rate orders a second until ctx ends.
 func (s *fileShop) Write(ctx context.Context, rate int) error {
 	const batchesPerSecond = 10
+	ticks := time.Tick(time.Second / batchesPerSecond)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(time.Second / batchesPerSecond):
+		case <-ticks:
 		}
-		made, err := s.add(max(1, rate/batchesPerSecond))
-		if err != nil {
+		if err := s.appendOrders(rate / batchesPerSecond); err != nil {
 			return err
 		}
-		s.lat.committed(made)
 	}
 }
 
@@ -96,21 +86,47 @@ func (s *fileShop) Write(ctx context.Context, rate int) error {
 func (s *fileShop) Changes() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.rows) - s.initial
+	return len(s.orders) - initialOrders
 }
 
-func (s *fileShop) connectors(string) (connector, []connector) {
-	return connector{"shop", "file → topic " + ordersTopic, map[string]string{
-		"connector.class": "file-source", "file.path": filepath.Dir(s.path), "topic": ordersTopic,
-		"empty.poll.wait.ms": "100",
-	}}, nil
+// History returns an insert for each order.
+func (s *fileShop) History() map[uint64][]shop.Made {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	history := map[uint64][]shop.Made{}
+	for _, o := range s.orders {
+		history[o.ID] = []shop.Made{{Change: shop.Change{ID: o.ID, Op: shop.Insert, Seq: o.Seq}, At: o.Seq}}
+	}
+	return history
 }
 
-func (s *fileShop) streaming() {}
+func (s *fileShop) endpoints() (from, to string) {
+	return pathURL("file", s.path) + "\n    key: [id]", pathURL("file", s.copyDir) + "?format=jsonl"
+}
 
-// orders and check run after Write has ended.
-func (s *fileShop) orders(context.Context) (map[string]row, error) { return s.rows, nil }
+func (s *fileShop) changeSchema(context.Context) error {
+	say("New orders have the field currency.")
+	s.mu.Lock()
+	s.currency = "EUR"
+	s.mu.Unlock()
+	return s.appendOrders(1)
+}
 
-func (s *fileShop) check(ctx context.Context, _ map[string]row, brokers []string) error {
-	return checkTopic(ctx, s.history, 0, brokers)
+func (s *fileShop) readRows(context.Context) (want, got rows, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	want, got = rows{}, rows{}
+	for _, order := range s.orders {
+		order.Email, order.Phone = fmt.Sprintf("%x", sha256.Sum256([]byte(order.Email))), ""
+		want[fmt.Sprint("orders ", order.ID)] = fmt.Sprintf("%+v", order)
+	}
+	err = readLines(s.copyDir, func(line []byte) error {
+		var order fileOrder
+		err := json.Unmarshal(line, &order)
+		if order.ID != 0 { // Lines without values mark loads and schema changes.
+			got[fmt.Sprint("orders ", order.ID)] += fmt.Sprintf("%+v", order)
+		}
+		return err
+	})
+	return want, got, err
 }

@@ -25,7 +25,6 @@ const setUp = `CREATE USER ` + user + `@'127.0.0.1' IDENTIFIED BY '` + password 
 GRANT ALL ON *.* TO ` + user + `@'127.0.0.1';
 CREATE DATABASE shop CHARACTER SET utf8mb4;
 CREATE DATABASE shop_copy CHARACTER SET utf8mb4;
-CREATE DATABASE warehouse CHARACTER SET utf8mb4;
 `
 
 // server is a private MariaDB or MySQL process.
@@ -37,14 +36,13 @@ type server struct {
 }
 
 // startServer tries the server programs on PATH, and then an unpacked MariaDB. It returns nil if none starts.
-func startServer(ctx context.Context, o options) *server {
+func startServer(ctx context.Context, dir string) *server {
 	try := func(program string) *server {
-		s, err := launch(ctx, program, filepath.Join(o.dir, "database"))
+		s, err := launch(ctx, program, filepath.Join(dir, "database"))
 		if err != nil {
 			fmt.Printf("  %s does not start: %v\n", program, err)
 			return nil
 		}
-		fmt.Printf("  %s (%s) listens on port %d\n", s.product, program, s.port)
 		return s
 	}
 	for _, name := range []string{"mariadbd", "mysqld"} {
@@ -54,7 +52,7 @@ func startServer(ctx context.Context, o options) *server {
 			}
 		}
 	}
-	unpack := exec.CommandContext(ctx, o.unpack, "mariadb")
+	unpack := exec.CommandContext(ctx, "internal/dev/testkit/servers/unpack", "mariadb")
 	unpack.Stderr = os.Stderr
 	folder, err := unpack.Output()
 	if err != nil {
@@ -90,7 +88,8 @@ func launch(ctx context.Context, program, dir string) (*server, error) {
 	}
 
 	log := dir + ".log"
-	s.cmd = exec.CommandContext(ctx, program, append(common,
+	// After Ctrl-C, the shop's writers still finish their transactions. Only stop ends the server.
+	s.cmd = exec.Command(program, append(common,
 		"--bind-address=127.0.0.1", "--port="+strconv.Itoa(s.port), "--socket=socket", "--loose-mysqlx=OFF",
 		"--server-id=1", "--log-bin=binlog", "--loose-binlog-format=ROW", "--secure-file-priv="+dir,
 		"--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--init-file="+dir+".sql", "--log-error="+log,
@@ -125,7 +124,7 @@ func (s *server) open(database string) (*sql.DB, error) {
 }
 
 func (s *server) awaitLogin(ctx context.Context) error {
-	db, err := s.open("warehouse")
+	db, err := s.open("shop_copy")
 	if err != nil {
 		return err
 	}

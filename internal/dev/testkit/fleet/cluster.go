@@ -72,37 +72,6 @@ func (c Cluster) WaitCommitted(ctx context.Context, source string) error {
 	}
 }
 
-// Stages shows the lag of each connector.
-func (c Cluster) Stages(ctx context.Context) (string, error) {
-	names, err := c.Connectors(ctx)
-	if err != nil {
-		return "", err
-	}
-	var parts []string
-	for _, n := range names {
-		p, err := c.Progress(ctx, n)
-		if err != nil {
-			return "", err
-		}
-		var lag int64
-		for _, t := range p.Tasks {
-			if t.LagRecords > 0 {
-				lag += t.LagRecords
-			}
-		}
-		if p.Type == "source" {
-			phase := ""
-			if len(p.Tasks) > 0 {
-				phase = p.Tasks[0].Detail["phase"]
-			}
-			parts = append(parts, n+" "+phase)
-			continue
-		}
-		parts = append(parts, fmt.Sprintf("%s %d", n, lag))
-	}
-	return strings.Join(parts, " · "), nil
-}
-
 // Placement is which running tasks each node has; those of "" run nowhere.
 type Placement map[string][]string
 
