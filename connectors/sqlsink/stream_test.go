@@ -339,7 +339,7 @@ func TestStreamIntoConstraints(t *testing.T) {
 			f.wantFindings(2)
 			for typ, want := range map[string]int{"varchar(9)": 1, "varchar(9) COLLATE utf8mb4_bin": 2, "varbinary(9)": 2} {
 				folded.def.Dialect, folded.def.Columns[0].Type = "mysql", typ
-				f.describe(folded)
+				f.load(folded)
 				f.wantFindings(want)
 			}
 		}

@@ -157,6 +157,7 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	if err := t.followCollations(ctx, s, d.Table); err != nil {
 		return err
 	}
+	earlier := own.Hazards
 	own.relax, own.Hazards, own.Unique, own.Dialect = nil, nil, nil, def.Dialect
 	for _, index := range def.Indexes {
 		if index.Unique && !index.Primary && index.SQL == "" {
@@ -170,8 +171,28 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	if err == nil {
 		err = t.defineCascades(ctx, s, d)
 	}
+	if err == nil && !d.Created && d.Event.Kind != connectors.TableReloadBegun {
+		t.keepEffects(s, earlier)
+	}
 	own.Digest = digest
 	return err
+}
+
+// hazardEffects says why a copy may still be wrong after a hazard has gone.
+var hazardEffects = map[connectors.Code]string{
+	connectors.CodeTargetTrigger:      "a trigger has run for its rows",
+	connectors.CodeCollationFoldsKeys: "its key ignored case while rows were written",
+	connectors.CodeCascadeNotFollowed: "it has missed the changes of a foreign key",
+}
+
+// keepEffects marks a copy as wrong if one of its earlier hazards has gone without a reload.
+func (t *streamTarget) keepEffects(s *follow.State, earlier []connectors.Finding) {
+	for _, hazard := range earlier {
+		same := func(f connectors.Finding) bool { return f.Code == hazard.Code }
+		if why := hazardEffects[hazard.Code]; why != "" && !slices.ContainsFunc(detailsOf(s).Hazards, same) {
+			t.tx.copies.differ(s, why)
+		}
+	}
 }
 
 // defineCascades stores a table's unlogged foreign keys, and indexes their columns.

@@ -29,7 +29,7 @@ func (s *stream) recheckTriggers(ctx context.Context) error {
 		}
 		if len(triggers) == 0 {
 			own.Hazards = slices.DeleteFunc(own.Hazards, isTrigger)
-			s.copies.differ(state, "a trigger has run for its rows")
+			s.copies.differ(state, hazardEffects[connectors.CodeTargetTrigger])
 			maps.Copy(s.offsets.next, s.offsets.known) // storing them fences an old task
 		}
 	}
