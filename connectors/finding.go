@@ -18,6 +18,8 @@ type Finding struct {
 	Action Action `json:",omitempty"`
 	// Source is the source connector that ActionReload addresses. The worker sets it.
 	Source string `json:",omitempty"`
+	// Routine marks a plan's note that every such pipeline gets, and that needs no decision.
+	Routine bool `json:",omitempty"`
 }
 
 // Action is a fix that Millrace can do. Its command differs between plain connectors and pipelines,

@@ -99,18 +99,20 @@ func (c *conn) keyLossNotes(ctx context.Context, pub *publication) ([]connectors
 	case err != nil:
 		return nil, err
 	case !c.set.unpublishes(pub):
-		return []connectors.Finding{{Code: connectors.CodeNoKey, Message: risk + "until it has a key again", Fix: fix}}, nil
+		return []connectors.Finding{{
+			Code: connectors.CodeNoKey, Routine: true, Message: risk + "until it has a key again", Fix: fix,
+		}}, nil
 	case row[0] == "t":
 		return nil, nil
 	case c.set.guard && c.isSuperuser() && row[1] == "t":
 		return []connectors.Finding{{
-			Code: connectors.CodeNoKey,
+			Code: connectors.CodeNoKey, Routine: true,
 			Message: fmt.Sprintf("The source creates the event trigger millrace_guard, "+
 				"so that a table stays writable if it loses its key. %s=false prevents that", keyGuard),
 		}}, nil
 	}
 	return []connectors.Finding{{
-		Code: connectors.CodeNoKey,
+		Code: connectors.CodeNoKey, Routine: true,
 		Message: risk + "in that transaction, and until the running source has noticed it. " +
 			"For that, the source polls the catalog up to four times a second",
 		Fix: fix + "; or have a superuser create the event trigger in docs/guides/whole-databases.md once",

@@ -52,6 +52,7 @@ func (c *conn) uncopiedNotes(ctx context.Context, v *survey) (notes []connectors
 			Code:    connectors.CodeLogIncomplete,
 			Message: "While a table is copied, PostgreSQL rejects ALTER TABLE … SET UNLOGGED for it",
 			Fix:     "before such a migration, remove the table from the pipeline",
+			Routine: true,
 		})
 	}
 	row, err := c.one(ctx, "SELECT EXISTS (SELECT FROM pg_largeobject_metadata)")

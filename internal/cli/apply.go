@@ -224,7 +224,9 @@ func showPlan(w io.Writer, steps []step) {
 			showLoads(w, s.plan)
 			showPlannedCalls(w, s.plan.Calls)
 		}
-		showPipelineProblems(w, s.Problems)
+		for _, severity := range []string{api.SeverityError, api.SeverityWarning, api.SeverityNote} {
+			showPipelineProblems(w, foldNotes(withSeverity(withoutRoutine(s.Problems), severity)))
+		}
 	}
 	say(
 		w, "%d to create, %d to change, %d to delete, %d unchanged\n", count["create"], count["change"]+count[api.PlanReload],

@@ -174,7 +174,7 @@ func readPipeline(stdin io.Reader, file string) (spec api.PipelineSpec, err erro
 
 func pipelinePlanCommand(c *client) *cobra.Command {
 	var flags specFlags
-	var columns bool
+	var detail planDetail
 	cmd := &cobra.Command{
 		Use: "plan [NAME]", Args: cobra.MaximumNArgs(1),
 		Short: "Check a pipeline, and show its tables, types and problems; nothing changes",
@@ -187,12 +187,14 @@ func pipelinePlanCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			err = c.show(cmd, plan, func(w io.Writer) { showPipelinePlan(w, plan, columns) })
+			err = c.show(cmd, plan, func(w io.Writer) { showPipelinePlan(w, plan, detail) })
 			return cmp.Or(err, pipeline.Refusal(plan))
 		},
 	}
 	flags.add(cmd)
-	cmd.Flags().BoolVar(&columns, "columns", false, "Show the type of each column, instead of each changed type once.")
+	cmd.Flags().BoolVar(&detail.columns, "columns", false,
+		"Show the type of each column, instead of each changed type once.")
+	cmd.Flags().BoolVar(&detail.notes, "notes", false, "Show routine and repeated notes too.")
 	return cmd
 }
 
@@ -248,7 +250,7 @@ func (c *client) reviewPlan(cmd *cobra.Command, spec api.PipelineSpec, ask bool)
 		return nil, fault.New(fault.Conflict, "pipeline %s already exists; to change it, use millrace apply", spec.Name)
 	}
 	if !c.json {
-		err = c.show(cmd, nil, func(w io.Writer) { showPipelinePlan(w, plan, false) })
+		err = c.show(cmd, nil, func(w io.Writer) { showPipelinePlan(w, plan, planDetail{}) })
 	}
 	if err = cmp.Or(err, pipeline.Refusal(plan)); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/millrace/millrace/internal/api"
 )
@@ -23,14 +24,47 @@ func qualifier[T any](rows []T, part func(T) string) func(row T, text string) st
 	}
 }
 
-// showPipelinePlan prints all of a plan except its errors, with which the command fails.
-func showPipelinePlan(w io.Writer, plan *api.PipelinePlan, columns bool) {
+// planDetail selects the parts of a plan that are folded away by default.
+type planDetail struct{ columns, notes bool }
+
+// showPipelinePlan prints all of a plan except its errors, with which the command fails. Warnings
+// come first. A plan with errors omits its tables, so that they do not bury the errors.
+func showPipelinePlan(w io.Writer, plan *api.PipelinePlan, detail planDetail) {
+	warnings, notes := withSeverity(plan.Problems, api.SeverityWarning), withSeverity(plan.Problems, api.SeverityNote)
+	showPipelineProblems(w, warnings)
+	if len(warnings) > 0 {
+		say(w, "\n")
+	}
 	showChanges(w, plan.Changes)
 	showLoads(w, plan)
-	showPlannedCalls(w, plan.Calls)
-	// An error says why no target has a plan.
+	isRefused := len(withSeverity(plan.Problems, api.SeverityError)) > 0
+	if !isRefused || detail.columns {
+		showPlannedCalls(w, plan.Calls)
+		showPlannedTables(w, plan, detail.columns)
+	}
+	hidden := 0
+	if !detail.notes {
+		specific := withoutRoutine(notes)
+		notes, hidden = specific, len(notes)-len(specific)
+	}
+	if !detail.notes && !detail.columns {
+		notes = foldNotes(notes)
+	}
+	showPipelineProblems(w, notes)
+	if isRefused {
+		return
+	}
+	if hidden > 0 {
+		say(w, "%s hidden (plan --notes)\n", english.Plural(hidden, "routine note is", "routine notes are"))
+	}
+	if len(warnings) > 0 { // many tables push them off the screen
+		say(w, "The plan has %s, at its top.\n", english.Plural(len(warnings), "warning", ""))
+	}
+}
+
+// showPlannedTables prints the tables, types and losses of a plan in which a target gets a table.
+func showPlannedTables(w io.Writer, plan *api.PipelinePlan, columns bool) {
 	if !slices.ContainsFunc(plan.Tables, func(t api.PlannedTable) bool { return len(t.Copies) > 0 }) {
-		showPipelineProblems(w, withoutErrors(plan.Problems))
 		return
 	}
 	say(w, "TABLE\tROWS (ABOUT)\tSIZE\tCOPY\n")
@@ -79,15 +113,10 @@ func showPipelinePlan(w io.Writer, plan *api.PipelinePlan, columns bool) {
 			say(w, "first query: %s\n", withTarget(c, c.Query))
 		}
 	}
-	problems := withoutErrors(plan.Problems)
-	if !columns {
-		problems = foldNotes(problems)
-	}
-	showPipelineProblems(w, problems)
 }
 
 // foldNotes keeps the first notes of a kind that concerns many tables, and names only the tables of
-// the others. They would hide the warnings.
+// the others.
 func foldNotes(problems []api.PipelineProblem) (shown []api.PipelineProblem) {
 	const most = 5
 	kindOf := func(p api.PipelineProblem) [2]string { return [2]string{p.Part, p.Code} }
@@ -103,7 +132,7 @@ func foldNotes(problems []api.PipelineProblem) (shown []api.PipelineProblem) {
 			if seen[kindOf(p)]++; seen[kindOf(p)] > most+1 {
 				continue
 			} else if seen[kindOf(p)] > most {
-				p.Fix, p.Message = "", saying("%d more such notes (plan --columns) concern %s", len(all)-most,
+				p.Fix, p.Message = "", saying("%d more such notes (plan --notes) concern %s", len(all)-most,
 					strings.Join(all[most:], ", "))
 			}
 		}
@@ -149,9 +178,12 @@ func showLosses(w io.Writer, columnsByLoss map[string][]string, all bool) {
 	}
 }
 
-func withoutErrors(problems []api.PipelineProblem) []api.PipelineProblem {
-	isError := func(p api.PipelineProblem) bool { return p.Severity == api.SeverityError }
-	return slices.DeleteFunc(slices.Clone(problems), isError)
+func withSeverity(problems []api.PipelineProblem, severity string) []api.PipelineProblem {
+	return slices.DeleteFunc(slices.Clone(problems), func(p api.PipelineProblem) bool { return p.Severity != severity })
+}
+
+func withoutRoutine(problems []api.PipelineProblem) []api.PipelineProblem {
+	return slices.DeleteFunc(slices.Clone(problems), func(p api.PipelineProblem) bool { return p.Routine })
 }
 
 func showPipelineProblems(w io.Writer, problems []api.PipelineProblem) {

@@ -81,7 +81,7 @@ func (p *planner) checkQueueing(f hostedFunction) {
 		return
 	}
 	if f.mayQueue() {
-		p.note(f.label, "While the step is slow, a table's changes queue in Kafka, and the other tables continue. "+
+		p.noteRoutine(f.label, "While the step is slow, a table's changes queue in Kafka, and the other tables continue. "+
 			"The table is outside whole transactions meanwhile. To prevent that, set on_slow: wait.")
 		return
 	}
@@ -111,7 +111,7 @@ func (p *planner) noteLaterCalls() {
 			message += " If the function is declared deterministic, each comparison calls it for all rows too; " +
 				"verify.every sets how often. It then also gets each changed row again, for the check of its key."
 		}
-		p.note(step.Label, message)
+		p.noteRoutine(step.Label, message)
 	}
 }
 
@@ -131,6 +131,13 @@ func (s *Service) notePolledTables(p *planner) {
 				"whenever they change or the source restarts.")
 		}
 	}
+}
+
+// noteRoutine adds a note that every pipeline with such a part gets.
+func (p *planner) noteRoutine(part, message string) {
+	p.out.Problems = append(p.out.Problems, api.PipelineProblem{
+		Severity: api.SeverityNote, Part: part, Message: message, Routine: true,
+	})
 }
 
 func (p *planner) note(part, message string) {

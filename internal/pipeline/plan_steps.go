@@ -180,10 +180,11 @@ func (s *Service) noteCreatedTables(p *planner) {
 		}
 	}
 	message := "A function can make further tables, which the plan cannot list or check in advance."
-	if len(made) > 0 {
-		message += " So far, functions have made " + enumerate(made) + "."
+	if len(made) == 0 {
+		p.noteRoutine(steps[at].Label, message)
+		return
 	}
-	p.note(steps[at].Label, message)
+	p.note(steps[at].Label, message+" So far, functions have made "+enumerate(made)+".")
 }
 
 // checkPastRows warns of targets that keep the values which a new or changed step masks or removes.

@@ -144,7 +144,7 @@ func TestOwnSchemaWithinPostgres(t *testing.T) {
 	check(t, err)
 	execute(t, source.db, string(schema))
 	m, plan := startMove(t, source, target)
-	expectTexts(t, plan, "SET UNLOGGED")
+	expectTexts(t, plan, "hidden (plan --notes)")
 	if strings.Contains(plan, "TARGET TYPE") || strings.Contains(plan, "lossy") {
 		t.Errorf("the plan shows other types than the source's: %s", plan)
 	}

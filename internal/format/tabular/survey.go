@@ -230,6 +230,7 @@ func (t *task) notesOn(table *table, unsampled bool) (notes []connectors.Finding
 	case unsampled:
 		add(connectors.CodeTypesInferred, declare, "%sgets its undeclared columns from later records. The plan has "+
 			"found none that it can read without consuming it.", key)
+		notes[0].Routine = true
 	case len(inferred) > 0 && !table.Events:
 		add(connectors.CodeTypesInferred, declare, "%shas these inferred types, which later values can widen: %s.", key,
 			strings.Join(inferred, ", "))

@@ -31,7 +31,8 @@ func TestEveryTableField(t *testing.T) {
 		s := &want.Surveyed
 		s.PartialOldRows, s.OldRowsFix, s.Unsampled, s.NoReload = false, "", false, false
 		for i := range want.Plan.Findings {
-			want.Plan.Findings[i].Source = "" // only the worker sets it
+			want.Plan.Findings[i].Source = ""     // only the worker sets it
+			want.Plan.Findings[i].Routine = false // only notes have it
 		}
 		want.Sample.Value = &record.ChangeEvent{Table: want.Surveyed.Table, After: record.Row{record.Int(1)}}
 
