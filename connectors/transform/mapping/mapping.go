@@ -133,21 +133,21 @@ func checkAt(env *cel.Env, text string, place func(common.Location) (line, colum
 	if issues.Err() == nil {
 		return checked, nil
 	}
-	for _, e := range issues.Errors() {
-		if cause := lookalike(text, e.Location); cause != "" { // the other errors follow from it
-			line, column := place(e.Location)
-			return nil, fmt.Errorf("line %d, column %d: %s", line, column, cause)
-		}
-	}
-	return nil, explain(env, issues, place)
+	return nil, explain(env, text, issues, place)
 }
 
 // libraries are what CEL offers to enable: its users can't.
 var libraries = regexp.MustCompile(` \(did you mean '[^']*'\?, enable with .*\)`)
 
-func explain(env *cel.Env, issues *cel.Issues, place func(common.Location) (line, column int)) error {
-	var out []string
+func explain(env *cel.Env, text string, issues *cel.Issues, place func(common.Location) (line, column int)) error {
 	for _, e := range issues.Errors() {
+		if cause := lookalike(text, e.Location); cause != "" { // the other errors follow from it
+			line, column := place(e.Location)
+			return fmt.Errorf("line %d, column %d: %s", line, column, cause)
+		}
+	}
+	var out []string
+	for _, e := range sqlHabitIssues(text, issues).Errors() {
 		m := libraries.ReplaceAllString(strings.TrimSuffix(e.Message, " (in container '')"), "")
 		if strings.Contains(m, "'_?_:_'") {
 			m += "; both results of the operator ? : must have the same type, or one of them must be keep, drop or dyn(…)"

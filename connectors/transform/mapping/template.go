@@ -241,7 +241,7 @@ func (t *translation) try(at int, text string) error {
 // expression adds what an action has in it, between what we make of the action.
 func (t *translation) expression(before string, at int, text, after string) error {
 	if _, issues := t.env.Parse(text); issues.Err() != nil {
-		return explain(t.env, issues, func(l common.Location) (int, int) {
+		return explain(t.env, text, issues, func(l common.Location) (int, int) {
 			return t.position(at, common.NewLocation(l.Line(), max(l.Column(), 0)))
 		})
 	}
