@@ -16,6 +16,7 @@ func (p *planner) checkCondition(t target, rows [][]mapping.Column) {
 		return
 	}
 	p.checkReads(t, rows, "The condition", "when", mapping.ReadsOf(t.When))
+	typePlanner{p, rows}.checkCondition(t)
 	for _, i := range p.tablesFor(t) {
 		p.checkLiterals(t, i, rows[i])
 	}

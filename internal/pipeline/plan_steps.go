@@ -49,6 +49,9 @@ func (p *planner) trySteps(ctx context.Context, steps []Step, rows [][]mapping.C
 		p.checkMappingInput(step)
 		var problems []string
 		m, err := mapping.Compile(step.Mapping, sampleCostMax)
+		if err == nil && m.OnRows() {
+			typePlanner{p, rows}.checkMapping(step)
+		}
 		switch {
 		case step.Keys[keyJoinTable] != "" || step.Keys[keySumTable] != "":
 			problems = p.tryOperator(step, rows)

@@ -1,0 +1,59 @@
+package pipeline
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+	"github.com/millrace/millrace/internal/api"
+)
+
+func TestPlanChecksTypesOfExpressions(t *testing.T) {
+	t.Parallel()
+	const hash = `row.with({"h": sha256(row.n)})`
+	table := connectors.SurveyedTable{
+		Definition: &connectors.TableDefinition{Dialect: "mysql"},
+		Table: &record.Table{Database: "shop", Name: "t", Columns: []record.Column{
+			{Name: "n", Type: "int", Family: record.FamilyInt}, {Name: "email", Family: record.FamilyText},
+			{Name: "price", Type: "money", Family: record.FamilyDecimal},
+		}},
+	}
+	for _, c := range []struct {
+		mappings, want string
+		isRunning      bool
+	}{
+		{hash, "error", false},
+		{hash, "warning", true},
+		{`row.n > 0; row.without("email");` + hash, "error", false},
+		{`row.change("email", sha256(row.n))`, "error", false},
+		{`row.n > 5 ? ` + hash + ` : row`, "warning", false},
+		{`row.n == "1"`, "warning", false},
+		{`table == "other" ? ` + hash + ` : row`, "", false},
+		{`row.change("price", sha256(row.price))`, "", false},
+		{`table != "t";` + hash, "", false},
+		{`row.change("n", string(row.n));` + hash, "", false},
+		{`row.rename("email", "n");` + hash, "", false},
+	} {
+		spec := mustParse(t, minimal)
+		for text := range strings.SplitSeq(c.mappings, ";") {
+			spec.Steps = append(spec.Steps, api.PipelineStep{Mapping: text})
+		}
+		p := planner{
+			change:   &change{definition: defined(t, spec), old: &Pipeline{}, next: expanded(t, spec)},
+			out:      &api.PipelinePlan{Tables: []api.PlannedTable{{Source: "source", Table: "shop.t"}}},
+			surveyed: []connectors.SurveyedTable{table},
+		}
+		if c.isRunning {
+			p.old = p.next
+		}
+		p.checkSteps(t.Context())
+		var severities []string
+		for _, problem := range p.out.Problems {
+			severities = append(severities, problem.Severity)
+		}
+		if strings.Join(severities, " ") != c.want {
+			t.Errorf("%+v: %v", c, p.out.Problems)
+		}
+	}
+}
