@@ -29,7 +29,7 @@ func newPipelineVerifyCommand(c *client) *cobra.Command {
 	cmd.Short = "Compare the tables of a pipeline with their copies"
 	cmd.Long = `Compare all rows of a pipeline's tables with their copies, while both change. The rows
 pass through the pipeline's steps first. The leader reads the databases, so this machine needs
-no access to them. Exit code: 0 only if everything was compared and is equal, otherwise 1.`
+no access to them. Exit code: 0 if all copies except files are proven equal, otherwise 1.`
 	cmd.Flags().BoolVar(&in.Repair, "repair", false, "Repair the rows that differ, and compare the tables again.")
 	return cmd
 }

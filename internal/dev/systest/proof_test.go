@@ -95,7 +95,7 @@ func TestProofOfShardsAndShapes(t *testing.T) {
 		},
 	})
 	src.exec(ctx, t, "DELETE FROM orders_1 WHERE id=1", "UPDATE orders_2 SET v='c'")
-	p.expect(1, "verify", "not compared: 1 missing", "2 of 6 tables were not compared")
+	p.expect(1, "verify", "may explain this difference: 1 missing", "2 of 6 tables were not compared")
 	p.expect(0, "verify --except filtered.*", "4 of 6 tables are equal")
 	p.expect(2, "cutover", "has no mirror")
 	soft.exec(ctx, t, "UPDATE orders SET v='edited' WHERE v='b'")

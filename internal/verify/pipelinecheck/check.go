@@ -227,7 +227,7 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 		r.out.Tables = append(r.out.Tables, proof)
 		if r.in.Prepare && results[p.id].holds() {
 			counts[api.ProofEqual]++
-		} else if !r.omits(p.id.table) && !errors.Is(p.err, errNoTables) {
+		} else if !r.omits(p.id.table) && !errors.Is(p.err, errNoTables) && !p.sink.AsTarget().Log {
 			counts[proof.Result]++
 		}
 	}

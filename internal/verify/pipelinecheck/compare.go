@@ -261,24 +261,44 @@ func (s *session) qualify(a *attempt, halted error, c derive.Comparison, skipped
 	isBehind := progress.State != "" && progress.State != api.TableStreaming && !s.isStalled(a.pair.id)
 	switch {
 	case cmp.Or(halted, held(progress)) != nil:
-		a.unknown(a.Reason + ", but " + cmp.Or(halted, held(progress)).Error())
+		a.unknown(mayExplain(cmp.Or(halted, held(progress)).Error(), a.Reason))
 		a.cause = causeBusy
 	case a.structural && isBehind:
 		a.Result, a.Reason, a.cause = api.ProofUnknown, "the table is "+string(progress.State), causeBusy
 	case a.waits:
-		a.unknown(a.Reason + ", but changes of the table wait for a step")
+		a.unknown(mayExplain("changes of the table wait for a step", a.Reason))
 		a.cause = causeBusy
 	case c.Doubt != "":
-		a.unknown(a.Reason + ", but " + c.Doubt)
+		a.unknown(mayExplain(c.Doubt, a.Reason))
 	case skipped != "":
 		a.Result, a.Keys = api.ProofUnknown, nil // the step may mask the keys
-		if a.Reason += ", but " + s.explain(errors.New(skipped)); c.Report.Missing > 0 {
-			a.Reason += "; rows are lost unless a step filters them or changes their keys. If one does, add " +
-				table + ".* to verify.except"
-		} else {
-			a.Reason += "; if a step causes that, list the columns that it changes in verify.except"
+		a.Reason = describeSkipped(s.explain(errors.New(skipped)), a.Reason, table, c.Report)
+	}
+}
+
+// mayExplain puts the cause of an unknown result first, because the status shows only its start.
+func mayExplain(cause, difference string) string {
+	return cause + ", which may explain this difference: " + difference
+}
+
+// describeSkipped explains a difference behind a step that the comparison has not run.
+func describeSkipped(skipped, difference, table string, r *verify.Report) string {
+	if r.Missing > 0 {
+		return mayExplain(skipped, difference) + "; rows are lost unless a step filters them or changes their keys. " +
+			"If one does, add " + table + ".* to verify.except"
+	}
+	var columns []string
+	for _, d := range r.Differences {
+		for _, c := range d.Columns {
+			columns = append(columns, table+"."+c.Column)
 		}
 	}
+	if r.Extra > 0 || len(columns) == 0 {
+		return mayExplain(skipped, difference) + "; list the columns that a step changes in verify.except"
+	}
+	slices.Sort(columns)
+	return skipped + ", so the comparison cannot predict its results. If it changes " +
+		strings.Join(slices.Compact(columns), ",") + " on purpose, add that to --except or verify.except"
 }
 
 // run reads both tables. With halted, it does not wait for changes.

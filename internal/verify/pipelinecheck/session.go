@@ -144,6 +144,8 @@ func (e *end) connect(ctx context.Context) (err error) {
 	}
 	if e.AsSource().Records { // only a preview reads it
 		plugin = tabular.Adapt(plugin, resolved)
+	} else if e.AsTarget().Log {
+		return fmt.Errorf("a log of changes in files %w", errIncomparable)
 	} else if !pairing.Comparable(plugin) {
 		return fmt.Errorf("a %s of class %s %w", e.Role, class, errIncomparable)
 	}
