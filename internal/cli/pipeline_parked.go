@@ -42,9 +42,11 @@ func parkedActionCommand(c *client, action, short string) *cobra.Command {
 			}
 			return c.show(cmd, done, func(w io.Writer) {
 				if action == "skip" {
-					say(w, "changes that fail again are discarded, and never reach their target; the status records the skip\n")
+					say(w, "the skip has begun: changes that fail once more are discarded, and never reach their target\n")
+				} else {
+					say(w, "the retry has begun\n")
 				}
-				say(w, "the retry has begun; millrace pipeline parked list shows what remains\n")
+				say(w, "millrace pipeline parked list %s shows what remains\n", args[0])
 			})
 		},
 	}
