@@ -320,6 +320,23 @@ func (c *catalog) identify(t *table, id string, next int64) {
 	}
 }
 
+// isLoadedResult reports whether a result of a join or sum counts as a row of its table's load.
+// A first load updates a sum many times, so only the insert counts. A reload repeats each result
+// as an update.
+func isLoadedResult(t *table, m *kafka.Fetched, r *record.Record) bool {
+	inLoad := m.Offset >= t.Begun && (t.Begun > t.Ended || m.Offset < t.Ended)
+	if !inLoad {
+		return false
+	}
+	origin := tableevent.OriginOf(m.Headers)
+	if e, ok := r.Value.(*record.ChangeEvent); ok {
+		if e.Op == record.OpDelete || e.Op == record.OpUpdate && origin == tableevent.OriginLoad {
+			return false
+		}
+	}
+	return origin != tableevent.OriginLog
+}
+
 // count adds records that the target has taken to the counters of their tables. from has the message of each.
 func (c *catalog) count(records []record.Record, from []kafka.Fetched) {
 	var touched *table
@@ -338,7 +355,7 @@ func (c *catalog) count(records []record.Record, from []kafka.Fetched) {
 		} else if t.Topic != "" && (records[first].Topic != t.Topic || records[i-1].Topic != t.Topic) {
 			t.Scattered = true
 		}
-		if !tableevent.Has(m.Headers, tableevent.SnapshotHeader) {
+		if !tableevent.Has(m.Headers, tableevent.SnapshotHeader) && !isLoadedResult(t, m, &records[first]) {
 			t.Changes += int64(n)
 		} else if m.Offset >= t.Begun {
 			t.Rows += int64(n)
