@@ -28,12 +28,12 @@ func (*task) PlanTargets(
 		return nil, err
 	}
 	var denied error
-	partial := map[string]bool{}
+	partial, dates := map[string]bool{}, follow.OddDatesByTopic(surveyed)
 	for _, s := range surveyed {
 		partial[s.Topic] = s.PartialOldRows
 	}
 	plan := func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
-		err := t.planner.planTarget(ctx, p, topic, src, partial[topic])
+		err := t.planner.planTarget(ctx, p, topic, src, partial[topic], dates[topic])
 		if err == nil && !p.Exists {
 			err = t.planner.checkCreate(ctx, p.Name)
 			denied = cmp.Or(denied, err)
@@ -81,6 +81,7 @@ func unsuitable(err error) error { return connectors.WithCode(err, connectors.Co
 
 func (tp *targetPlanner) planTarget(
 	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, partialOldRows bool,
+	dates follow.OddDates,
 ) (err error) {
 	p.Name = tp.router.plannedName(topic, src)
 	p.Query = tp.firstQuery(p.Name)
@@ -105,7 +106,7 @@ func (tp *targetPlanner) planTarget(
 	steps := tp.designer.plan(tgt, src)
 	for i, s := range steps {
 		inKey := !tp.cfg.mode.insert && slices.Contains(src.Key, i)
-		p.Columns = append(p.Columns, tp.planColumn(tgt, src, s, inKey, converts))
+		p.Columns = append(p.Columns, tp.planColumn(tgt, src, s, inKey, converts, dates))
 	}
 	if !b.designed {
 		if err := tp.checkChoices(ctx, src, p.Columns); err != nil {
@@ -133,7 +134,7 @@ func (tp *targetPlanner) planTarget(
 // planColumn returns the type that a column has after the load. converts says that the sink gives
 // the existing table its own types.
 func (tp *targetPlanner) planColumn(
-	tgt *target, src *record.Table, s tables.Step[string], inKey, converts bool,
+	tgt *target, src *record.Table, s tables.Step[string], inKey, converts bool, dates follow.OddDates,
 ) connectors.ColumnPlan {
 	c := connectors.ColumnPlan{Name: s.Column.Name, SourceType: s.Column.Type, TargetType: s.Type}
 	own, err := tp.designer.typeOf(src, s.Column, inKey)
@@ -152,7 +153,7 @@ func (tp *targetPlanner) planColumn(
 		return c
 	case tables.Refuse:
 	}
-	losses := []string{tp.lossOf(c.TargetType, inKey)}
+	losses := []string{tp.lossOf(c.TargetType, inKey, dates)}
 	if s.Column.Nullable && !inKey && c.TargetType != "" && c.TargetType != nullable(c.TargetType) {
 		if losses = append(losses, "null is an error"); tp.cfg.options.nullDefault {
 			losses[1] = "null becomes the type's default"
@@ -177,7 +178,7 @@ func (tp *targetPlanner) checkEngine(b *blueprint) error {
 }
 
 // lossOf names the values that a column cannot store.
-func (tp *targetPlanner) lossOf(typ string, inKey bool) string {
+func (tp *targetPlanner) lossOf(typ string, inKey bool, dates follow.OddDates) string {
 	outside := "dates before 1900 or after 2299 are errors"
 	switch to := parseType(typ); {
 	case !tp.cfg.options.farTimes:
@@ -187,10 +188,12 @@ func (tp *targetPlanner) lossOf(typ string, inKey bool) string {
 		outside = "a date before 1900 or after 2299 makes the column DateTime64"
 	}
 	switch {
-	case strings.Contains(typ, "Nullable(Date") && tp.cfg.options.zeroNull:
+	case strings.Contains(typ, "Date") && dates == "":
+		return outside
+	case strings.Contains(typ, "Nullable(Date") && dates == follow.ZeroDates && tp.cfg.options.zeroNull:
 		return "zero dates become null; " + outside
 	case strings.Contains(typ, "Date"):
-		return "zero dates are errors; " + outside
+		return string(dates) + " are errors; " + outside
 	case strings.Contains(typ, "Decimal(76, 38)"):
 		return "NaN, and more than 38 digits before or after the point, are errors"
 	}

@@ -131,6 +131,7 @@ func (*task) PlanTargets(
 	if err != nil {
 		return nil, err
 	}
+	dates := follow.OddDatesByTopic(surveyed)
 	plan := func(_ context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
 		p.Name = s.layout.tableDir(src, topic)
 		p.Query = s.firstQuery(p.Name, src, tables.FollowingOf(config))
@@ -138,7 +139,7 @@ func (*task) PlanTargets(
 			c, typ := &src.Columns[i], s.typeOf(src, i)
 			p.Columns = append(p.Columns, connectors.ColumnPlan{
 				Name: c.Name, SourceType: c.Type, TargetType: string(typ.Kind),
-				Loss: cmp.Or(follow.ZeroDateLoss(c, s.zeroNull), s.queryLoss(src, i)),
+				Loss: cmp.Or(dates[topic].Loss(c, s.zeroNull), s.queryLoss(src, i)),
 			})
 			if slices.ContainsFunc(s.extras, func(e column) bool { return e.Name == c.Name }) {
 				err = errors.New("column " + c.Name + " has the name of a column that the sink adds: change " + AddPrefix)

@@ -378,7 +378,11 @@ func (*task) PlanTargets(
 	if err := t.Open(ctx, connectors.TaskContext{Config: config, Logger: slog.New(slog.DiscardHandler)}); err != nil {
 		return nil, err
 	}
-	plans, err := follow.PlanTargets(ctx, config, surveyed, t.planTarget)
+	dates := follow.OddDatesByTopic(surveyed)
+	plan := func(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) error {
+		return t.planTarget(ctx, p, topic, src, dates[topic])
+	}
+	plans, err := follow.PlanTargets(ctx, config, surveyed, plan)
 	follow.PlanOwners(ctx, t, config, plans)
 	return plans, err
 }
@@ -386,7 +390,9 @@ func (*task) PlanTargets(
 // metadataFields are names that no document may contain.
 var metadataFields = []string{"_index", "_source", "_routing", "_version", "_seq_no", "_ignored", "_field_names"}
 
-func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table) (err error) {
+func (t *task) planTarget(
+	ctx context.Context, p *connectors.TargetPlan, topic string, src *record.Table, dates follow.OddDates,
+) (err error) {
 	if p.Name, err = t.indexName(src, topic); err != nil {
 		return err
 	}
@@ -397,7 +403,7 @@ func (t *task) planTarget(ctx context.Context, p *connectors.TargetPlan, topic s
 	for i := range src.Columns {
 		from := &src.Columns[i]
 		c := connectors.ColumnPlan{
-			Name: from.Name, SourceType: from.Type, TargetType: "dynamic", Loss: follow.ZeroDateLoss(from, true),
+			Name: from.Name, SourceType: from.Type, TargetType: "dynamic", Loss: dates.Loss(from, true),
 		}
 		have, want := x.fields[from.Name], t.fieldFor(from)
 		if x.own && t.follower.Retype && have != nil && want != nil && slices.Contains(ownTypes, have["type"]) {
