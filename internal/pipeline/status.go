@@ -55,6 +55,10 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 		sup.Read(func(copies *control.Pipeline) { sweep = sweepNotes(p, copies) })
 	}
 	o := s.observe(p)
+	for member, report := range o.reports {
+		report.Problems = withoutRepeatedRefusal(report.Problems)
+		o.reports[member] = report
+	}
 	status, b := o.status(), s.boardOf(name)
 	status.Functions = o.functionLoads()
 	if s.Comparisons != nil {
