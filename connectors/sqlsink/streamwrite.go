@@ -176,6 +176,9 @@ func (s *streamWriter) writeTable(ctx context.Context, p *pending) error {
 		} else if s.choices.installed != nil {
 			fix = "correct the rows at the source and reload the table, or change the index or collation in the target"
 		}
+		if !s.db.ForeignKey(clash) { // the sink does not know the pipeline's steps
+			fix = "if a step masks a unique column, keep its values distinct, as sha256 does. Otherwise " + fix
+		}
 		err = fmt.Errorf("%s: %s", clash.Err.Error(), fix) // in commit order, waiting cannot help
 	}
 	if err == nil && len(guilty) > 0 {
