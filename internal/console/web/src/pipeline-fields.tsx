@@ -300,6 +300,7 @@ export function TargetFields(form: Form): JSX.Element {
 
 function FunctionFields({ spec, edit }: { spec: TargetSpec; edit: (more: TargetSpec) => void }): JSX.Element {
   const origins = spec.origins ?? ['log']
+  const loads = origins.includes('load')
   const setLoad = (on: boolean): void => {
     const next = on ? [...origins, 'load'] : origins.filter((origin) => origin !== 'load')
     edit({ origins: next.some((origin) => origin !== 'log') ? next : undefined })
@@ -308,7 +309,7 @@ function FunctionFields({ spec, edit }: { spec: TargetSpec; edit: (more: TargetS
     <>
       <FunctionPicker value={spec.function ?? ''} set={(name) => edit({ function: name })} />
       <label>
-        <input type="checkbox" checked={origins.includes('load')} onChange={(e) => setLoad(e.currentTarget.checked)} />{' '}
+        <input type="checkbox" checked={loads} onChange={(e) => setLoad(e.currentTarget.checked)} />{' '}
         {formTexts.value.existingRows}
       </label>
     </>

@@ -77,7 +77,7 @@ function Copies({ plan }: { plan: Plan }): JSX.Element | null {
       rows={shown}
       id={(x) => `${x.source} ${x.table} ${x.copy.target}`}
       columns={[
-        { name: t.table, long: true, show: (x) => x.table },
+        { name: t.table, wide: true, show: (x) => x.table },
         { name: t.rows, number: true, show: (x) => (x.rows < 0 ? '?' : number(x.rows)) },
         {
           name: t.size,

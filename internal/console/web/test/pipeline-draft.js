@@ -87,7 +87,7 @@ const plain = (value) => JSON.parse(JSON.stringify(value))
 const storedDraft = (...sources) => draftOf({ sources, targets: [] }, { sources: [], targets: [] })
 
 test('the fields of files and mail survive their URL', () => {
-  const pieces = ['a', '@', ':', '/', '?', '&', '=', '#', '+', '%41', '%', ' ', '订', '*', '${file:/a@b:c}', '{{row.id}}']
+  const pieces = [...'a@:/?&=#+% 订*', '%41', '${file:/a@b:c}', '{{row.id}}']
   for (const text of pieces.flatMap((a) => pieces.map((b) => `x${a}${b}x`))) {
     const login = { host: 'h', user: text, password: text }
     for (const address of [

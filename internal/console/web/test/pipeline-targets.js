@@ -62,8 +62,11 @@ test('a pipeline gets a new function, mail and files as its targets', async (t) 
   await inspect('mail-and-files')
   await click('Next')
   await page.getByRole('heading', { name: /^Should rows change/ }).waitFor()
-  await click('Next')
+  const [plan] = await Promise.all([page.waitForResponse(/pipeline-plans$/), click('Next')])
   await page.getByRole('button', { name: 'Start the pipeline' }).waitFor()
+  for (const { message, routine } of (await plan.json()).problems) {
+    assert.equal(await page.getByText(message).first().isVisible(), !routine, message)
+  }
   await inspect('targets-plan')
   await click('Start the pipeline')
   await page.getByRole('link', { name: 'Edit: Targets' }).waitFor()
