@@ -51,8 +51,9 @@ function titleOf({ problems }: ProblemGroup): string {
   const t = texts.value.pipeline
   const tables = tablesOf(problems).length
   const parts = distinct(problems.map((p) => p.part)).join(texts.value.comma)
-  const count = tables > 0 ? t.tableCount(number(tables)) : texts.value.problems(problems.length)
-  return [t.problems.kinds[problems[0].code ?? ''], count, parts].filter(Boolean).join(' · ')
+  const kind = t.problems.kinds[problems[0].code ?? '']
+  const count = tables > 0 ? t.tableCount(number(tables)) : !kind && texts.value.problems(problems.length)
+  return [kind, count, parts].filter(Boolean).join(' · ')
 }
 
 function Group({ group, status }: { group: ProblemGroup; status: Status }): JSX.Element {

@@ -97,7 +97,12 @@ export function tableQuestion(
   return {
     title: `${t.actions[action]} ${tables.length === 1 ? tables[0] : t.tableCount(number(tables.length))}`,
     text: action === 'reload' ? t.reloadText : removeText,
-    detail: <Effects status={status} tables={action === 'reload' ? tables : []} problems={problems} />,
+    detail: (
+      <>
+        {action === 'reload' && problems.length > 0 && <p class="notice">{t.problems.causeFirst}</p>}
+        <Effects status={status} tables={action === 'reload' ? tables : []} problems={problems} />
+      </>
+    ),
     action: t.actions[action],
     danger: true,
     run: async () => {

@@ -30,7 +30,8 @@ export const resultRank = (result: string): number => ['different', 'unknown', '
 /** stateRank moves only problems up. Otherwise a pause would put another table's buttons under the pointer. */
 export function stateRank({ proof, state }: PipelineTable): number {
   if (proof?.result === 'different') return 0
-  return ['suspended', 'degraded'].includes(state) ? 1 : 2
+  if (state === 'suspended') return 1
+  return state === 'degraded' ? 2 : 3
 }
 
 /** gridOf sorts the rows by their worst cell, and then by name. */

@@ -9,6 +9,7 @@ export const actionsEn = {
     details: 'Details',
     advice: 'Advice and commands',
     where: 'Where',
+    causeFirst: 'Correct the cause first. A suspended table then often continues without a reload.',
     resetText:
       'Correct the cause first. Millrace reads all tables again, and deletes or overwrites the rows of the copies ' +
       'that differ from the source.',
@@ -24,6 +25,7 @@ export const actionsEn = {
       'row-rejected': 'Row rejected',
       'connector-paused': 'Paused',
       'task-failed': 'Failed',
+      'more-findings': 'List incomplete',
     } as Record<string, string>,
   },
   remedies: {
@@ -82,6 +84,7 @@ export const actionsZh: typeof actionsEn = {
     details: '详情',
     advice: '建议与命令',
     where: '位置',
+    causeFirst: '请先排除原因。之后，挂起的表通常无需重新加载即可继续。',
     resetText: '请先排除原因。Millrace 将重新读取所有表，并删除或覆盖副本中与源不一致的行。',
     kinds: {
       'repair-unconfirmed': '等待您决定',
@@ -95,6 +98,7 @@ export const actionsZh: typeof actionsEn = {
       'row-rejected': '有行被拒绝',
       'connector-paused': '已暂停',
       'task-failed': '失败',
+      'more-findings': '列表不完整',
     },
   },
   remedies: {

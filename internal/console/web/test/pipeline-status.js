@@ -76,8 +76,9 @@ test('only problems move a row, and each source has its own', () => {
     { source: 'eu', table: 't10', state: 'paused' },
     { source: 'us', table: 't2', state: 'streaming' },
     { source: 'eu', table: 't2', state: 'streaming' },
+    { source: 'eu', table: 'x', state: 'degraded' },
     { source: 'eu', table: 'y', state: 'suspended' },
     { source: 'eu', table: 'z', state: 'degraded', proof: { result: 'different' } },
   ]
-  assert.deepEqual(titles(gridOf(cells, stateRank)), ['eu: z', 'eu: y', 'eu: t2', 'us: t2', 'eu: t10'])
+  assert.deepEqual(titles(gridOf(cells, stateRank)), ['eu: z', 'eu: y', 'eu: x', 'eu: t2', 'us: t2', 'eu: t10'])
 })
