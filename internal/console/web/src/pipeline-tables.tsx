@@ -76,8 +76,8 @@ export function Tables(p: { status: Status; spec?: PipelineSpec; changed: () => 
     const paused = p.spec?.paused?.includes(table)
     return (
       <>
-        {copied && button('compare')} {(copied || paused) && button(paused ? 'resume' : 'pause')} {button('reload')}{' '}
-        {button('remove')}
+        {copied && button('compare')} {(copied || paused) && button(paused ? 'resume' : 'pause')}{' '}
+        {button('reload')} {button('remove')}
       </>
     )
   }
