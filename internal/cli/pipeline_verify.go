@@ -158,8 +158,11 @@ func partName(connector string) string {
 // printProofs prints the results of tables. Without all, it only counts those that are completely equal.
 func printProofs(w io.Writer, tables []api.TableProof, all bool) {
 	head, equal, rows := "SOURCE\tTABLE\tTARGET\tROWS\tRESULT\n", 0, int64(0)
-	limited := 0
+	limited, noun := 0, "tables"
 	for _, t := range tables {
+		if t.Sink != tables[0].Sink {
+			noun = "copies"
+		}
 		if rows += t.Rows; t.Result == api.ProofEqual {
 			equal++
 		}
@@ -195,10 +198,11 @@ func printProofs(w io.Writer, tables []api.TableProof, all bool) {
 		}
 	}
 	if len(tables) > 0 {
-		say(w, "%d of %d tables are equal; compared %d rows\n", equal, len(tables), rows)
+		say(w, "%d of %d %s are equal; compared %d rows\n", equal, len(tables), noun, rows)
 	}
 	if limited > 0 {
-		say(w, "In %d tables, only the rows that the source has changed since the preparation were compared\n", limited)
+		say(w, "In %d %s, only the rows that the source has changed since the preparation were compared\n",
+			limited, noun)
 	}
 }
 

@@ -154,7 +154,7 @@ func TestMongoDB(t *testing.T) {
 	d.requireEqual()
 
 	const collections = 7 // files are not compared
-	d.prints(fmt.Sprintf("%d of %d tables are equal", collections*(len(targets)-1), collections*len(targets)),
+	d.prints(fmt.Sprintf("%d of %d copies are equal", collections*(len(targets)-1), collections*len(targets)),
 		"verify", "shop")
 	execute(t, targets[1].sql.db, "UPDATE again SET doc='{}' WHERE _id='3'")
 	d.prints("changed _id=3 (doc)", "verify", "shop", "again")

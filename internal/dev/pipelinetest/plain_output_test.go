@@ -30,5 +30,5 @@ func TestOutputOfHealthyPipeline(t *testing.T) {
 	n.applyFile(right)
 	n.awaitShop()
 	n.awaitStatus("shop", "orders db: streaming 3 ", "totals db: streaming 2 ")
-	expectTexts(t, string(output(t, n.pipeline("verify", "shop"))), "3 of 6 tables are equal")
+	expectTexts(t, string(output(t, n.pipeline("verify", "shop"))), "3 of 6 copies are equal")
 }

@@ -92,7 +92,7 @@ func TestPipelineKeepsBalances(t *testing.T) {
 	await(15)
 	stop()
 	load.Wait()
-	p.expect(0, "verify", "8 of 8 tables are equal")
+	p.expect(0, "verify", "8 of 8 copies are equal")
 }
 
 // A transaction larger than the node's memory becomes visible at once, in both of its tables.

@@ -95,8 +95,8 @@ func TestProofOfShardsAndShapes(t *testing.T) {
 		},
 	})
 	src.exec(ctx, t, "DELETE FROM orders_1 WHERE id=1", "UPDATE orders_2 SET v='c'")
-	p.expect(1, "verify", "may explain this difference: 1 missing", "2 of 6 tables were not compared")
-	p.expect(0, "verify --except filtered.*", "4 of 6 tables are equal")
+	p.expect(1, "verify", "may explain this difference: 1 missing", "1 of 3 tables were not compared")
+	p.expect(0, "verify --except filtered.*", "4 of 6 copies are equal")
 	p.expect(2, "cutover", "has no mirror")
 	soft.exec(ctx, t, "UPDATE orders SET v='edited' WHERE v='b'")
 	soft.answers(t, "SELECT string_agg(v, '' ORDER BY v) FROM orders", "abcc") // the background repair
@@ -200,7 +200,7 @@ func TestProofOfWarehouses(t *testing.T) {
 					house.User, house.Password, house.Addr, house.Name)},
 			}})
 			src.exec(ctx, t, "DELETE FROM things WHERE id=4")
-			p.expect(0, "verify", "4 of 4 tables are equal; compared 10 rows")
+			p.expect(0, "verify", "4 of 4 copies are equal; compared 10 rows")
 			if kind != "mysql" {
 				return
 			}
@@ -208,7 +208,7 @@ func TestProofOfWarehouses(t *testing.T) {
 			src.exec(ctx, t, "SET sql_log_bin=0", "UPDATE things SET "+strings.Join(change, ",")+" WHERE id=1",
 				"DELETE FROM bag LIMIT 1", "SET sql_log_bin=1")
 			all := " 3 different: 0 missing, 0 extra, 1 changed (" + strings.Join(names, ", ") + ")"
-			p.expect(1, "verify", "lake"+all, "house"+all, "4 of 4 tables differ")
+			p.expect(1, "verify", "lake"+all, "house"+all, "2 of 2 tables differ")
 			p.expect(0, "verify --repair")
 		})
 	}

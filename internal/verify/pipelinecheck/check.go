@@ -215,7 +215,7 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 		err = r.repairAll(ctx, pairs, keep)
 	}
 	pairs = r.withoutHelpers(pairs)
-	counts := map[string]int{}
+	counts := tally{}
 	for _, p := range pairs {
 		proof := results[p.id].TableProof
 		if proof.Result == "" {
@@ -226,21 +226,15 @@ func (r *checkRun) compareAll(ctx context.Context, pairs []*pair) (err error) {
 		}
 		r.out.Tables = append(r.out.Tables, proof)
 		if r.in.Prepare && results[p.id].holds() {
-			counts[api.ProofEqual]++
+			counts.add(p.id, api.ProofEqual)
 		} else if !r.omits(p.id.table) && !errors.Is(p.err, errNoTables) && !p.sink.AsTarget().Log {
-			counts[proof.Result]++
+			counts.add(p.id, proof.Result)
 		}
 	}
 	if len(counts) == 0 {
 		return cmp.Or(err, errors.New("the pipeline has no tables to compare"))
 	}
-	if n := counts[api.ProofDifferent]; n > 0 {
-		err = errors.Join(err, fmt.Errorf("%d of %d tables differ", n, len(pairs)))
-	}
-	if n := counts[api.ProofPartial] + counts[api.ProofUnknown]; n > 0 {
-		err = errors.Join(err, fmt.Errorf("%d of %d tables were not compared completely", n, len(pairs)))
-	}
-	return err
+	return errors.Join(err, counts.failure())
 }
 
 // isFull reports whether a result counts for the status. Neither further exceptions nor a few equal rows
