@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/internal/cdc/rowstate"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/internal/network/backoff"
 )
@@ -43,47 +44,18 @@ type Announcer[K Name] struct {
 	Refresh func(context.Context) error
 }
 
-// announcer is the state of table events that is not part of the offset.
-type announcer[K Name, P any] struct {
+// announcer has the settings and stores that all work on table events shares. Announce sets its
+// fields before any goroutine starts. The stream's goroutine owns the contents of told and rows.
+type announcer[K Name] struct {
 	Announcer[K]
+	// isOn is false without table events. All other fields are zero then.
+	isOn bool
 	// inPipeline is cdc.InPipeline, and showGap is TaskContext.ReportGap.
 	inPipeline bool
 	showGap    func(connectors.Gap)
-
-	wake  chan struct{} // has room for one
-	syncs *cdc.Syncs
-	// repairs wait for the goroutine that answers syncs.
-	repairs chan *connectors.RepairRequest
-
-	// Owned by the stream's goroutine from here on.
-	told *directory
-	due  []*dueCall[P]
-	// epochs grow when a description discards the chunks of a table.
-	epochs map[K]uint64
-	// begun are the announced reloads that no reader has started. A restart begins them again.
-	begun map[string]begun
-	// unseen are the tables that a new sink may not know, until their first event.
-	unseen map[K]bool
-	// streamed has the tables whose reloads must begin again, and provisional the IDs of such reloads
-	// until their first event has passed extend. See keylessreload.go.
-	streamed    map[K]bool
-	provisional map[string]bool
-	// omitted belongs to MarkOmission.
-	omitted omittedTables[K]
-	// cascadeMarks may be nil.
-	cascadeMarks *CascadeMarks[K]
-	// took is the duration of each table's last read.
-	took map[string]time.Duration
-	// extended, numbers and deleted belong to extend.
-	extended map[*record.Table]*record.Table
-	numbers  map[K]int64
-	deleted  int64
-	// showsGap means that the finding of a gap may be shown.
-	showsGap bool
+	told       *directory
 	// rows is nil unless the source completes changes.
-	rows *completer
-	// staleChanged means that the findings of stale tables are out of date.
-	staleChanged bool
+	rows *rowstate.Store
 }
 
 // dueCall runs between two transactions, when the stream has reached a position.
@@ -102,37 +74,36 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 	if err != nil {
 		return err
 	}
-	n.announcer = &announcer[K, P]{
-		Announcer: a, wake: make(chan struct{}, 1), syncs: cdc.NewSyncs(), told: told, epochs: map[K]uint64{},
-		begun: map[string]begun{}, took: map[string]time.Duration{}, extended: map[*record.Table]*record.Table{},
-		numbers: map[K]int64{}, unseen: map[K]bool{}, staleChanged: true,
-		streamed: map[K]bool{}, provisional: map[string]bool{},
-		repairs: make(chan *connectors.RepairRequest, repairsMax), inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
+	*n.announcer = announcer[K]{
+		Announcer: a, isOn: true, told: told, inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
 	}
+	n.staleChanged = true
 	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
 	return n.openState(ctx, tc)
 }
 
 // Announces reports whether table events are on. n may be nil.
-func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer != nil }
+func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer.isOn }
 
 // epoch grows whenever the chunks of a table must be discarded.
 func (n *Snapshot[K, P, T]) epoch(id K) uint64 {
-	if n.announcer == nil {
-		return n.log.Epoch(id)
-	}
-	return n.log.Epoch(id) + n.announcer.epochs[id]
+	return n.log.Epoch(id) + n.epochs[id]
 }
 
 // Altered has a table described, because it is new or its definition may have changed. Called on the stream's
 // goroutine.
-func (n *Snapshot[K, P, T]) Altered(id K) { n.owe(id, false) }
+func (n *Snapshot[K, P, T]) Altered(id K) {
+	if n == nil {
+		return
+	}
+	n.owe(id, false)
+}
 
 func (n *Snapshot[K, P, T]) owe(id K, force bool) {
-	if n.Announces() {
+	if n.announcer.isOn {
 		old := n.at.Events.owed[id.String()]
 		n.at.Events.owed[id.String()] = &owed{force: force || old != nil && old.force}
-		notify(n.announcer.wake)
+		notify(n.added)
 	}
 }
 
@@ -150,7 +121,7 @@ func (n *Snapshot[K, P, T]) keepAnnouncing(ctx context.Context) error {
 			return err
 		}
 		select {
-		case <-n.announcer.wake:
+		case <-n.added:
 		case <-backoff.Tick(announceEvery):
 		case <-ctx.Done():
 			return ctx.Err()
@@ -167,9 +138,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 		n.reportGap()
 		n.startRepeats(time.Time{})
 		n.requestKeys()
-		if n.announcer.staleChanged {
-			n.publishStale()
-		}
+		n.publishIfChanged()
 		ids, isListed = n.owedTables(), n.at.Events.listed
 	}); err != nil {
 		return err
@@ -241,8 +210,13 @@ func (n *Snapshot[K, P, T]) nameIsFree(l *lookup[K, T]) bool {
 	return l.Table == nil || holder == nil || holder.Handle == l.Handle
 }
 
+// logEnder is the part of a Conn that finds the end of the log.
+type logEnder[P any] interface {
+	End(ctx context.Context) (P, error)
+}
+
 // atLogEnd runs f on the stream's goroutine when the stream has passed the present end of the log.
-func (n *Snapshot[K, P, T]) atLogEnd(ctx context.Context, c Conn[K, P, T], f func()) error {
+func (n *Snapshot[K, P, T]) atLogEnd(ctx context.Context, c logEnder[P], f func()) error {
 	at, err := c.End(ctx)
 	if err != nil {
 		return err
@@ -264,7 +238,7 @@ func (n *Snapshot[K, P, T]) after(ctx context.Context, at P, f func()) error {
 			f()
 		}
 	}}
-	if err := n.Do(ctx, func() { n.announcer.due = append(n.announcer.due, call) }); err != nil {
+	if err := n.Do(ctx, func() { n.due = append(n.due, call) }); err != nil {
 		return err
 	}
 	select {
@@ -277,16 +251,15 @@ func (n *Snapshot[K, P, T]) after(ctx context.Context, at P, f func()) error {
 // emitDue runs the calls whose position the stream has reached. The stream is between two transactions.
 func (n *Snapshot[K, P, T]) emitDue(ctx context.Context) error {
 	for n.hasDue() {
-		a := n.announcer
-		at := slices.IndexFunc(a.due, func(c *dueCall[P]) bool { return n.log.Reached().Compare(c.at) >= 0 })
+		at := slices.IndexFunc(n.due, func(c *dueCall[P]) bool { return n.log.Reached().Compare(c.at) >= 0 })
 		if at < 0 {
 			return nil
 		}
 		if err := n.log.Flush(ctx, false); err != nil { // earlier records may request reloads
 			return err
 		}
-		call := a.due[at]
-		a.due = slices.Delete(a.due, at, at+1)
+		call := n.due[at]
+		n.due = slices.Delete(n.due, at, at+1)
 		call.run()
 		err := n.log.Flush(ctx, false)
 		if close(call.done); err != nil {
@@ -296,4 +269,17 @@ func (n *Snapshot[K, P, T]) emitDue(ctx context.Context) error {
 	return nil
 }
 
-func (n *Snapshot[K, P, T]) hasDue() bool { return n.announcer != nil && len(n.announcer.due) > 0 }
+func (n *Snapshot[K, P, T]) hasDue() bool { return len(n.due) > 0 }
+
+// version counts the changes of descriptions. Any goroutine may call it.
+func (a *announcer[K]) version() uint64 { return a.told.version.Load() }
+
+// oweUnseen has a table described again, before its next change, because a sink may not know it.
+func (n *Snapshot[K, P, T]) oweUnseen(id K) {
+	n.unseen[id] = true
+	n.owe(id, true)
+}
+
+func (n *Snapshot[K, P, T]) isUnseen(id K) bool { return n.unseen[id] }
+
+func (n *Snapshot[K, P, T]) markSeen(id K) { delete(n.unseen, id) }

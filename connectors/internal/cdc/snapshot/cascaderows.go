@@ -79,7 +79,7 @@ func (r *cascadeRun[K, P, T]) follow(ctx context.Context, parent rowChange[K]) e
 		}
 		if !exact {
 			r.n.DoubtCascades(child)
-			r.n.announcer.cascadeMarks.markTree(child)
+			r.n.cascadeMarks.markTree(child)
 		}
 	}
 	return nil
@@ -156,7 +156,7 @@ func (r *cascadeRun[K, P, T]) changeChildren(
 	}
 	if search.Partial {
 		n.missUnread(id, by, search, old, next)
-		n.announcer.cascadeMarks.markTree(id)
+		n.cascadeMarks.markTree(id)
 	}
 	for page := search.Next(cascadePage); len(page) > 0 && search.Exact(); page = search.Next(cascadePage) {
 		if exact, err := r.changePage(ctx, rowChange[K]{id: id, shape: shape}, search, page, next); !exact {
@@ -173,7 +173,7 @@ func (n *Snapshot[K, P, T]) missUnread(id K, by *Cascade, search *rowstate.Searc
 	for i := range all.Key {
 		all.Key[i] = i
 	}
-	for _, w := range n.windows[id] {
+	for _, w := range n.windowsOf(id) {
 		w.orphan(by, string(appendKey(nil, &all, old)))
 		w.spoiled = w.spoiled || search.Collates()
 	}
@@ -244,7 +244,7 @@ func (r *cascadeRun[K, P, T]) read(
 func (r *cascadeRun[K, P, T]) write(ctx context.Context, c rowChange[K], present map[string]record.Row) error {
 	n := r.n
 	n.ParentRowChanged(c.id, c.shape, c.before, c.after, c.after == nil)
-	n.announcer.cascadeMarks.RowChanged(c.id, c.shape, c.before, c.after)
+	n.cascadeMarks.RowChanged(c.id, c.shape, c.before, c.after)
 	if err := r.follow(ctx, c); err != nil {
 		return err
 	}
@@ -261,7 +261,7 @@ func (r *cascadeRun[K, P, T]) write(ctx context.Context, c rowChange[K], present
 	}
 	// A later change has deleted the row or changed its key. The sinks get the row's final state
 	// from that change.
-	n.announcer.cascadeMarks.markTable(c.id)
+	n.cascadeMarks.markTable(c.id)
 	references := n.followReferences(n.announcer.Batch())
 	n.Touch(c.id, c.shape, c.after)
 	if bytes.Equal(key, appendKey(nil, c.shape, c.before)) {

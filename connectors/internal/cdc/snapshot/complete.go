@@ -2,13 +2,13 @@ package snapshot
 
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/internal/cdc/rowstate"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // With cdc.Options.Complete, package rowstate follows the source's records. Each load or reload of
@@ -22,16 +22,6 @@ const (
 	// silentPause is the least time between two silent reads of a table.
 	silentPause = time.Minute
 )
-
-// completer is the announcer's part for complete changes. It is nil if the task has no state.
-type completer struct {
-	*rowstate.Store
-	// checked is the sum of the directory's version and the references' changes when no table needed a
-	// read.
-	checked uint64
-	// asked is the time of each table's last silent read.
-	asked map[string]time.Time
-}
 
 // openState restores the state if the config needs one.
 func (n *Snapshot[K, P, T]) openState(ctx context.Context, tc connectors.SourceContext) error {
@@ -47,8 +37,7 @@ func (n *Snapshot[K, P, T]) openState(ctx context.Context, tc connectors.SourceC
 	if err != nil {
 		return err
 	}
-	store := rowstate.Open(state, version, a.told.planOf)
-	a.rows = &completer{Store: store, checked: math.MaxUint64, asked: map[string]time.Time{}}
+	a.rows = rowstate.Open(state, version, a.told.planOf)
 	n.at.Events.state = version
 	return nil
 }
@@ -80,7 +69,7 @@ func (d *directory) planOf(name string) (p rowstate.Plan) {
 
 // keepsRows reports whether the state needs the rows of a table.
 func (n *Snapshot[K, P, T]) keepsRows(id K) bool {
-	return n.announcer != nil && n.announcer.rows != nil && len(n.announcer.told.planOf(id.String()).Keys) > 0
+	return n.announcer.isOn && n.announcer.rows != nil && len(n.announcer.told.planOf(id.String()).Keys) > 0
 }
 
 // followReferences brings the references up to the end of a batch.
@@ -140,7 +129,7 @@ func (n *Snapshot[K, P, T]) completeBatch(b *cdc.Batch) error {
 // frees the references that no cascade needs.
 func (n *Snapshot[K, P, T]) requestKeys() {
 	a := n.announcer
-	if a.rows == nil || n.Only || a.rows.checked == n.Version()+a.rows.References.Changes() {
+	if a.rows == nil || n.Only || n.checked == a.version()+a.rows.References.Changes() {
 		return
 	}
 	references, needed, waiting := n.followReferences(a.Batch()), map[string]bool{}, false
@@ -150,8 +139,8 @@ func (n *Snapshot[K, P, T]) requestKeys() {
 			continue
 		}
 		waiting = true
-		if !n.Reading(id) && !n.lacksChanges(name) && time.Since(a.rows.asked[name]) >= silentPause {
-			a.rows.asked[name] = time.Now()
+		if !n.Reading(id) && !n.lacksChanges(name) && time.Since(n.asked[name]) >= silentPause {
+			n.asked[name] = time.Now()
 			n.Logger.Info("the connector reads the keys of a table, so that it can write its cascades", "table", id)
 			n.Ask(id, keysOnly)
 		}
@@ -162,7 +151,7 @@ func (n *Snapshot[K, P, T]) requestKeys() {
 		}
 	}
 	if !waiting {
-		a.rows.checked = n.Version() + references.Changes()
+		n.checked = a.version() + references.Changes()
 	}
 }
 
@@ -172,15 +161,20 @@ func (n *Snapshot[K, P, T]) prepareKeys(r *reading[K, T], resumed bool) {
 	if !n.keepsRows(r.id) {
 		return
 	}
-	if r.shared = false; r.where == keysOnly && !resumed && n.passes[r.id] == r.pass {
-		a := n.announcer
-		n.followReferences(a.Batch()).Begin(a.told.byName[r.id.String()].Definition.ID, r.Shape)
+	if r.shared = false; r.where == keysOnly && !resumed && n.isCurrentPass(r.id, r.pass) {
+		n.beginReferences(r.id, r.Shape)
 	}
+}
+
+// beginReferences starts to build the references of a table from a silent read.
+func (n *Snapshot[K, P, T]) beginReferences(id K, shape *record.Table) {
+	a := n.announcer
+	n.followReferences(a.Batch()).Begin(a.told.byName[id.String()].Definition.ID, shape)
 }
 
 // absorbKeys takes the rows out of the chunk of a silent read.
 func (n *Snapshot[K, P, T]) absorbKeys(c *chunk[K, P]) {
-	if n.announcer != nil && n.announcer.rows != nil {
+	if n.announcer.isOn && n.announcer.rows != nil {
 		if references := n.followReferences(c.batch); c.ends() {
 			references.End(c.id.String())
 		}

@@ -31,7 +31,7 @@ type Description struct {
 // The methods in this file are called on the stream's goroutine, and only with table events.
 
 // layout returns a digest of the columns and key of a table.
-func (a *announcer[K, P]) layout(t *record.Table) string {
+func (a *announcer[K]) layout(t *record.Table) string {
 	parts := []string{t.Database, t.Name, fmt.Sprint(t.RecordKey())}
 	for i := range t.Columns {
 		if parts = append(parts, t.Columns[i].Name); !a.LogsDDL { // statements and catalog may spell a type differently
@@ -42,7 +42,7 @@ func (a *announcer[K, P]) layout(t *record.Table) string {
 }
 
 // describes reports whether the last description of a table fits records of the given shape.
-func (a *announcer[K, P]) describes(handle string, t *record.Table) bool {
+func (a *announcer[K]) describes(handle string, t *record.Table) bool {
 	e := a.told.byHandle[handle]
 	if e != nil && e.admitted != t && !e.Unread && e.Layout == a.layout(t) {
 		e.admitted = t
@@ -53,7 +53,7 @@ func (a *announcer[K, P]) describes(handle string, t *record.Table) bool {
 // NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
 func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
 	a := n.announcer
-	return (!a.describes(handle, t) || a.unseen[id]) && (a.told.byHandle[handle] != nil || !n.awaitsLoad(id))
+	return (!a.describes(handle, t) || n.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.awaitsLoad(id))
 }
 
 // Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
@@ -74,7 +74,7 @@ func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
 
 // DescribeNow adds a description from the log to the stream's batch. The catalog completes it later.
 func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) {
-	if d.Logged = true; n.announcer.unseen[id] && n.announcer.describes(d.Handle, d.Shape) {
+	if d.Logged = true; n.isUnseen(id) && n.announcer.describes(d.Handle, d.Shape) {
 		n.tell(id, &d, false, true) // the stored definition is more complete than that of the log
 		return
 	}
@@ -107,7 +107,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 		cause = cmp.Or(cause, e.alteredRows(d, &next, a.Options))
 	}
 	if known && layout != e.Layout {
-		a.epochs[id]++ // chunks of the old shape must not follow
+		n.raiseEpoch(id) // chunks of the old shape must not follow
 	}
 	if !d.Logged && !reflect.DeepEqual(e.Cascades, d.Cascades) {
 		continues := slices.EqualFunc(e.Cascades, d.Cascades, Cascade.continues)
@@ -143,10 +143,10 @@ func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
 	switch reload, sinks := n.reloadOf(id.String()); {
 	case n.awaitsLoad(id) && (reload == "" || anew):
 		n.announceReload(id, d)
-	case needed || n.announcer.unseen[id]:
+	case needed || n.isUnseen(id):
 		n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
 	}
-	delete(n.announcer.unseen, id)
+	n.markSeen(id)
 }
 
 // claimName returns the entry of a table, under the table's present name. Another table of that name loses it. cause
@@ -200,12 +200,9 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	a, name := n.announcer, e.table()
 	id := a.ID(e.Schema, e.Name)
-	a.epochs[id]++
+	n.raiseEpoch(id)
 	delete(a.told.byName, name)
-	delete(a.begun, name)
-	delete(a.took, name)
-	delete(n.at.Events.reloads, name)
-	delete(n.at.Events.repeats, name)
+	n.forgetName(name)
 	if n.clearStale(name); n.Reading(id) { // another table may get the name
 		n.Anew(id)
 	}
@@ -259,8 +256,8 @@ func (n *Snapshot[K, P, T]) Drop(handle string) {
 	}
 }
 
-// Version counts the changes of descriptions. It is the only method here that any goroutine may call.
-func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.told.version.Load() }
+// Version counts the changes of descriptions. Any goroutine may call it.
+func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.version() }
 
 // Described returns the names of the tables whose description has not changed since a Version, by their handles.
 func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {

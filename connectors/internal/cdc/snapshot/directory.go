@@ -114,6 +114,9 @@ func (d *directory) changed(e *entry) {
 // Finish adds the connector's own columns to a batch, and returns the notes to store with it. The stream calls it once
 // for each batch, before it encodes the offset. Records wait here for the rows that helpers are writing.
 func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []connectors.Offset, err error) {
+	if n == nil {
+		return nil, nil
+	}
 	if notes, err = n.meetHelpers(ctx, b); err != nil || !n.Announces() {
 		return notes, err
 	}
@@ -121,7 +124,15 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 		return nil, err
 	}
 	n.markJump(b)
-	d := n.announcer.told
+	if notes, err = n.announcer.told.appendNotes(notes); err != nil {
+		return nil, err
+	}
+	n.at.Events.pages = len(n.announcer.told.pages)
+	return notes, nil
+}
+
+// appendNotes appends the pages that have changed since the last call.
+func (d *directory) appendNotes(notes []connectors.Offset) ([]connectors.Offset, error) {
 	for page := range d.dirty {
 		note, err := cdc.EncodeNote(d.pages[page])
 		if err != nil {
@@ -130,7 +141,6 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 		notes = append(notes, connectors.Offset{Partition: pagePartition(page), Position: note})
 	}
 	clear(d.dirty)
-	n.at.Events.pages = len(d.pages)
 	return notes, nil
 }
 

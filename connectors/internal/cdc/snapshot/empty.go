@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -11,27 +12,27 @@ const emptyMax = 20
 
 // noteEmpty remembers a table in which the initial snapshot has found no row, if no sink will hear of it.
 func (n *Snapshot[K, P, T]) noteEmpty(id K, topic string) {
-	if n.announcer == nil && n.at.Active && len(n.empty) < emptyMax {
+	if !n.announcer.isOn && n.at.Active && len(n.empty) < emptyMax {
 		n.empty[id] = topic
 	}
 }
 
-// forgetEmpty notes that a table has a row, or is gone. n may be nil.
+// forgetEmpty notes that a table has a row, or is gone.
 func (n *Snapshot[K, P, T]) forgetEmpty(id K) {
-	if n != nil && len(n.empty) > 0 {
+	if len(n.empty) > 0 {
 		delete(n.empty, id)
 	}
 }
 
 // reportEmpty is no finding: an empty table is a problem only if a sink copies it, which the coordinator knows.
 func (n *Snapshot[K, P, T]) reportEmpty(out map[string]string) {
-	if len(n.empty) > 0 && n.announcer == nil {
+	if len(n.empty) > 0 && !n.announcer.isOn {
 		out["snapshot_empty_topics"] = strings.Join(slices.Sorted(maps.Values(n.empty)), ",")
 	}
 }
 
 func (n *Snapshot[K, P, T]) encodeEmpty() map[string]any {
-	if len(n.empty) == 0 || n.announcer != nil {
+	if len(n.empty) == 0 || n.announcer.isOn {
 		return nil
 	}
 	out := map[string]any{}
@@ -39,4 +40,11 @@ func (n *Snapshot[K, P, T]) encodeEmpty() map[string]any {
 		out[id.String()] = topic
 	}
 	return out
+}
+
+// restoreEmpty reads the empty tables of the stored offset.
+func (n *Snapshot[K, P, T]) restoreEmpty() {
+	for name, topic := range n.at.Empty {
+		n.empty[n.log.Named(name)] = fmt.Sprint(topic)
+	}
 }

@@ -23,7 +23,7 @@ func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
 	for _, r := range b.Records {
 		keep, err := true, error(nil)
 		if e, ok := r.Value.(*connectors.TableEvent); ok {
-			err = n.announcer.extendEvent(e)
+			err = n.extendEvent(e)
 		} else if key, ok := r.Key.(*record.KeyRow); ok {
 			keep, err = n.extendRow(b, &r, key)
 		}
@@ -39,15 +39,16 @@ func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
 	return nil
 }
 
-func (a *announcer[K, P]) extendEvent(e *connectors.TableEvent) (err error) {
+func (n *Snapshot[K, P, T]) extendEvent(e *connectors.TableEvent) (err error) {
+	a := n.announcer
 	if a.rows != nil {
-		a.followNumbers(*e)
+		n.followNumbers(*e)
 	}
 	if e.Table == nil || e.Kind == connectors.TableDropped {
 		return nil
 	}
 	if e.Kind != connectors.TableDescribed {
-		delete(a.numbers, a.ID(e.Table.Database, e.Table.Name))
+		delete(n.numbers, a.ID(e.Table.Database, e.Table.Name))
 	}
 	e.Definition = a.Options.Extension.Definition(e.Table, e.Definition)
 	e.Table, err = a.Options.Extension.Table(e.Table)
@@ -73,15 +74,15 @@ func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 	if len(added) == 0 {
 		return true, nil
 	}
-	if a.extended[t] == nil {
-		if len(a.extended) >= extendedMax {
-			clear(a.extended)
+	if n.extended[t] == nil {
+		if len(n.extended) >= extendedMax {
+			clear(n.extended)
 		}
-		if a.extended[t], err = x.Table(t); err != nil {
+		if n.extended[t], err = x.Table(t); err != nil {
 			return false, err
 		}
 	}
-	addColumns(b, r, a.extended[t], added)
+	addColumns(b, r, n.extended[t], added)
 	return true, nil
 }
 
@@ -91,18 +92,18 @@ func (n *Snapshot[K, P, T]) numberOf(t *record.Table, change *record.ChangeEvent
 	keeps := a.rows != nil && a.Options.KeepsNumbers
 	switch {
 	case change == nil:
-		return a.deleted, a.deleted != 0
+		return n.deleted, n.deleted != 0
 	case change.Op == record.OpRead:
 		id := a.ID(t.Database, t.Name)
-		a.numbers[id]++
-		number = a.numbers[id]
+		n.numbers[id]++
+		number = n.numbers[id]
 	case change.Op == record.OpCreate:
 		n.at.Events.inserts++
 		number = firstInsert + n.at.Events.inserts
 	case keeps:
 		number, _ = a.rows.Numbers.Take(t, change.Before)
 	}
-	if a.deleted = number; keeps && number != 0 {
+	if n.deleted = number; keeps && number != 0 {
 		a.rows.Numbers.Add(t, change.After, number)
 	}
 	return number, number != 0

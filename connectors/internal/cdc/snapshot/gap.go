@@ -59,7 +59,7 @@ func (n *Snapshot[K, P, T]) resumeGap() {
 			n.at.Events.terms.markGap(id.String(), false)
 		}
 	}
-	a.showsGap = true
+	n.showsGap = true
 	n.reportGap()
 }
 
@@ -86,11 +86,10 @@ func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
 			if e.Keyless {
 				n.reloadForGap(id, sinks, true)
 			}
-			a.unseen[id] = true
-			n.owe(id, true)
+			n.oweUnseen(id)
 		}
 	}
-	a.showsGap = true
+	n.showsGap = true
 	n.reportGap()
 }
 
@@ -107,7 +106,7 @@ func (n *Snapshot[K, P, T]) reloadForGap(id K, sinks string, requested bool) {
 // reportGap shows the gap. Its finding stays until the reloads for it have ended too.
 func (n *Snapshot[K, P, T]) reportGap() {
 	a, g := n.announcer, n.at.Events.gap
-	if !a.showsGap {
+	if !n.showsGap {
 		return
 	}
 	a.showGap(connectors.Gap{ID: g.id, LostLog: g.isLostLog(), For: g.sinks})
@@ -115,7 +114,7 @@ func (n *Snapshot[K, P, T]) reportGap() {
 	for _, t := range n.at.Events.terms {
 		lost, requested = lost || t.LostLog, requested || t.Repair
 	}
-	a.showsGap = lost || requested
+	n.showsGap = lost || requested
 	if n.Findings != nil {
 		n.Findings(checkGap, cdc.GapFindings(lost, requested)...)
 	}
@@ -124,7 +123,7 @@ func (n *Snapshot[K, P, T]) reportGap() {
 // closeGap takes a contract.CloseGapSignal. One offset has both its reloads and the end of the gap.
 func (n *Snapshot[K, P, T]) closeGap(data string) error {
 	var openID string
-	if n.announcer != nil {
+	if n.announcer.isOn {
 		openID = n.at.Events.gap.id
 	}
 	request, err := cdc.ParseCloseGap(data, openID)

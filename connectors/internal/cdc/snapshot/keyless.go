@@ -16,12 +16,13 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 	if !r.Polled {
 		if at, err = n.standAt(ctx, r, func() {
 			if !r.onDemand { // else its changes have been streamed all along
-				n.drop[r.id] = true
+				n.dropChanges(r.id)
 			}
 		}, func() (P, error) { return c.Freeze(ctx, r.Of) }); err != nil {
 			return err
 		}
-		if err := n.Do(ctx, func() { n.restartStreamedReload(r) }); err != nil {
+		restart := func() { n.restartStreamedReload(r.id, r.pass, &r.Description) }
+		if err := n.Do(ctx, restart); err != nil {
 			return err
 		}
 	}
@@ -29,7 +30,7 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 	emit := func(last bool) error {
 		full := b
 		b = cdc.NewBatch()
-		if n.announcer == nil || last { // without a reload, a second read would double the rows
+		if !n.announcer.isOn || last { // without a reload, a second read would double the rows
 			return n.emitRows(ctx, r, full, last)
 		}
 		return closeIfStalled(c.Close, StallMax, func() error { return n.emitRows(ctx, r, full, last) })
@@ -39,7 +40,8 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 			return err
 		}
 	}
-	if _, err := c.Rows(ctx, r.Of, Span{Where: r.where, OnDemand: r.onDemand, limit: n.ChunkRows}, at, func() (*cdc.Batch, error) {
+	span := Span{Where: r.where, OnDemand: r.onDemand, limit: n.ChunkRows}
+	if _, err := c.Rows(ctx, r.Of, span, at, func() (*cdc.Batch, error) {
 		if len(b.Records) >= n.ChunkRows || b.Size >= ChunkBytes {
 			if err := emit(false); err != nil {
 				return nil, err
@@ -91,14 +93,13 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 		if err = n.settle(ctx); err != nil { // Send must not fail after the progress has moved
 			return
 		}
-		if n.announcer != nil && (n.passes[r.id] != r.pass || n.epoch(r.id) != r.epoch || ctx.Err() != nil) {
+		if n.announcer.isOn && (!n.isCurrentPass(r.id, r.pass) || n.epoch(r.id) != r.epoch || ctx.Err() != nil) {
 			err = ErrOutdated
 			return
 		}
-		n.rows.Add(int64(len(b.Records)))
-		n.chunks++
+		n.countChunk(len(b.Records))
 		n.Told(r.id)
-		if r.Polled && n.announcer != nil && n.announcer.rows != nil { // no change will ask for its numbers
+		if r.Polled && n.announcer.isOn && n.announcer.rows != nil { // no change will ask for its numbers
 			n.announcer.rows.Numbers.Forget(r.id.String())
 		}
 		n.noteOrigin(r.id, b, last)
@@ -119,7 +120,7 @@ func (n *Snapshot[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *readi
 	if _, err := n.standAt(ctx, r, func() {}, func() (P, error) { return c.End(ctx) }); err != nil {
 		return err
 	}
-	err := n.Do(ctx, func() { n.hold = false; delete(n.drop, r.id) })
+	err := n.Do(ctx, func() { n.resume(); n.admitChanges(r.id) })
 	r.holds = err != nil
 	return err
 }
@@ -134,7 +135,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 		return at, err
 	}
 	reached := make(chan struct{})
-	if err := n.Do(ctx, func() { n.hold, n.holdAt, n.held = false, &at, reached }); err != nil {
+	if err := n.Do(ctx, func() { n.resumeUntil(at, reached) }); err != nil {
 		return at, err
 	}
 	select {
@@ -172,4 +173,24 @@ func (n *Snapshot[K, P, T]) stand(ctx context.Context, f func()) error {
 		}
 	}
 	return nil
+}
+
+func (n *Snapshot[K, P, T]) resume() { n.hold = false }
+
+// resumeUntil lets the stream continue up to a position. reached is closed when it stands there.
+func (n *Snapshot[K, P, T]) resumeUntil(at P, reached chan struct{}) {
+	n.hold, n.holdAt, n.held = false, &at, reached
+}
+
+// cancelHold lets the stream continue, also past the position of resumeUntil.
+func (n *Snapshot[K, P, T]) cancelHold() { n.hold, n.holdAt = false, nil }
+
+// holdsAt reports whether HoldFor would stop the stream at a position.
+func (n *Snapshot[K, P, T]) holdsAt(at P) bool {
+	return n.hold || n.holdAt != nil && at.Compare(*n.holdAt) >= 0
+}
+
+// holdsAfter reports whether a reader waits for the stream at a later position.
+func (n *Snapshot[K, P, T]) holdsAfter(at P) bool {
+	return n.holdAt != nil && at.Compare(*n.holdAt) < 0
 }

@@ -20,34 +20,34 @@ func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
 	if !hasNumbers || !n.isReadOnRequest(id) || !a.told.byName[name].Keyless {
 		return false
 	}
-	a.streamed[id] = true
+	n.streamed[id] = true
 	return true
 }
 
 // restartStreamedReload gives a running reload a new beginning, so that copies remove the rows of the
 // changes since the first one. The stream must stand at the position of the read.
-func (n *Snapshot[K, P, T]) restartStreamedReload(r *reading[K, T]) {
-	a, name := n.announcer, r.id.String()
-	if a == nil || !a.streamed[r.id] || n.passes[r.id] != r.pass {
+func (n *Snapshot[K, P, T]) restartStreamedReload(id K, p *pass, d *Description) {
+	a, name := n.announcer, id.String()
+	if !a.isOn || !n.streamed[id] || !n.isCurrentPass(id, p) {
 		return
 	}
 	running, isRunning := n.at.Events.reloads[name]
 	if !isRunning {
 		return
 	}
-	delete(a.streamed, r.id)
+	delete(n.streamed, id)
 	running.id = rand.Text()
 	n.at.Events.reloads[name] = running
-	n.addEvent(r.id, &r.Description, connectors.TableEvent{
+	n.addEvent(id, d, connectors.TableEvent{
 		Kind: connectors.TableReloadBegun, Reload: running.id, For: running.sinks,
 	})
 }
 
 // followNumbers applies an event to the rows' numbers. A provisional beginning of a reload keeps them.
-func (a *announcer[K, P]) followNumbers(e connectors.TableEvent) {
-	if e.Kind == connectors.TableReloadBegun && a.provisional[e.Reload] {
-		delete(a.provisional, e.Reload)
+func (n *Snapshot[K, P, T]) followNumbers(e connectors.TableEvent) {
+	if e.Kind == connectors.TableReloadBegun && n.provisional[e.Reload] {
+		delete(n.provisional, e.Reload)
 		e.Kind = connectors.TableDescribed
 	}
-	a.rows.Numbers.Follow(&e)
+	n.announcer.rows.Numbers.Follow(&e)
 }

@@ -46,8 +46,8 @@ func (n *Snapshot[K, P, T]) lookUp(
 	if err := n.Do(ctx, func() {
 		for i, id := range ids {
 			list[i] = &lookup[K, T]{id: id, partial: partial, epoch: n.epoch(id), time: time.Now()}
-			if n.announcer != nil {
-				list[i].version, list[i].owed = n.Version(), n.at.Events.owed[id.String()]
+			if n.announcer.isOn {
+				list[i].version, list[i].owed = n.announcer.version(), n.at.Events.owed[id.String()]
 			}
 		}
 	}); err != nil {
@@ -79,7 +79,7 @@ func readCatalog[K Name, P, T any](
 
 // current reports whether the stream has seen no change of a table since its lookup.
 func (n *Snapshot[K, P, T]) current(l *lookup[K, T]) bool {
-	if n.announcer != nil && l.Table != nil {
+	if n.announcer.isOn && l.Table != nil {
 		for _, e := range []*entry{n.announcer.told.byHandle[l.Handle], n.announcer.told.byName[l.id.String()]} {
 			if e != nil && e.version > l.version {
 				return false
@@ -95,7 +95,7 @@ func (n *Snapshot[K, P, T]) lookAhead(ctx context.Context, ids []K) []*lookup[K,
 	if len(ids) > few {
 		if c, err := n.dial(ctx); err == nil {
 			defer c.Close()
-			if list, err := n.lookUp(ctx, c, ids, n.announcer != nil); err == nil {
+			if list, err := n.lookUp(ctx, c, ids, n.announcer.isOn); err == nil {
 				return list
 			}
 		}
@@ -115,7 +115,7 @@ func (n *Snapshot[K, P, T]) lookUpOne(
 	}); err != nil || usable {
 		return ahead, err
 	}
-	list, err := n.lookUp(ctx, c, []K{id}, partial || n.announcer != nil) // the lookup may become a description
+	list, err := n.lookUp(ctx, c, []K{id}, partial || n.announcer.isOn) // the lookup may become a description
 	if err != nil {
 		return nil, err
 	}

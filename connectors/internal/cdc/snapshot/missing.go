@@ -40,7 +40,7 @@ func (n *Snapshot[K, P, T]) replaceMissing(e *entry) {
 // missing returns the missing tables that the config still selects, in the order of their names.
 func (n *Snapshot[K, P, T]) missing() []K {
 	a := n.announcer
-	if a == nil {
+	if !a.isOn {
 		return nil
 	}
 	missing := map[K]Listed{}

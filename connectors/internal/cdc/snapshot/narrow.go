@@ -21,7 +21,7 @@ func isRequested(cause string) bool { return cause == causeRequested || cause ==
 // has both the reloads and the ID of the last request.
 func (n *Snapshot[K, P, T]) ServeRequests() {
 	a := n.announcer
-	if a == nil {
+	if !a.isOn {
 		return
 	}
 	if n.resumeGap(); len(a.Options.Reloads) == 0 {
@@ -42,8 +42,7 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 		}
 		// An earlier task may have stored the reload, and crashed before its first event.
 		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.awaitsLoad(id)) {
-			a.unseen[id] = true
-			n.owe(id, true)
+			n.oweUnseen(id)
 		}
 	}
 }
@@ -87,7 +86,7 @@ func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 		sinks = cdc.JoinSinks(sinks, others)
 	}
 	n.forgetReload(id)
-	a.epochs[id]++
+	n.raiseEpoch(id)
 	if n.Reread(id, cause); n.request(id) != nil {
 		n.request(id).For = sinks
 	}
@@ -103,8 +102,8 @@ func (n *Snapshot[K, P, T]) sinksOf(id K) string {
 
 // widenUnkeyed makes the read of a table without a usable key one for all sinks. Such a read
 // replaces changes that the stream leaves out, or that the log lacks.
-func (n *Snapshot[K, P, T]) widenUnkeyed(id K, t *Table[T]) {
-	if t != nil && t.Key == 0 && n.sinksOf(id) != "" {
+func (n *Snapshot[K, P, T]) widenUnkeyed(id K) {
+	if n.sinksOf(id) != "" {
 		n.request(id).For = ""
 		n.voidReload(id.String())
 	}

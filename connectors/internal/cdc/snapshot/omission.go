@@ -22,13 +22,13 @@ func omissionRecord(o contract.Omission) record.Record {
 
 // MarksOmissions reports whether the stream must call MarkOmission. n may be nil.
 func (n *Snapshot[K, P, T]) MarksOmissions() bool {
-	return n.Announces() && n.announcer.Options.MarksOmissions
+	return n != nil && n.announcer.isOn && n.announcer.Options.MarksOmissions
 }
 
 // MarkOmission notes in the stream's batch that a transaction may lack changes of a table, which
 // only a load or reload covers.
 func (n *Snapshot[K, P, T]) MarkOmission(id K, transaction string) {
-	marked, b := &n.announcer.omitted, n.announcer.Batch()
+	marked, b := &n.omitted, n.announcer.Batch()
 	if marked.transaction != transaction {
 		*marked = omittedTables[K]{transaction: transaction}
 	}

@@ -2,16 +2,14 @@ package snapshot
 
 import (
 	"testing"
-	"time"
 
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 func TestJumpIsMarkedOnce(t *testing.T) {
-	type anyName = time.Month
 	for want, events := range []*Events{newEvents(), newEvents().Doubted()} {
-		n, b := &Snapshot[anyName, time.Time, int]{announcer: &announcer[anyName, time.Time]{}}, cdc.NewBatch()
-		n.at.Events, n.announcer.Options = events, &cdc.Options{MarksOmissions: true}
+		n, b := New[name, place, name](Options{}, &server{}, Stored{Events: events}, nil), cdc.NewBatch()
+		n.announcer.isOn, n.announcer.Options = true, &cdc.Options{MarksOmissions: true}
 		n.markJump(b)
 		n.markJump(b)
 		if len(b.Records) != want {

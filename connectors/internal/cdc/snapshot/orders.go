@@ -10,7 +10,7 @@ import (
 
 // takeOrders takes a contract.OrdersSignal. Any goroutine may call it.
 func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
-	if n.announcer == nil {
+	if !n.announcer.isOn {
 		return cdc.ErrNoOrders
 	}
 	orders, err := cdc.ParseReloadRequests(data)

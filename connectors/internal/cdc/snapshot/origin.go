@@ -15,7 +15,7 @@ func (n *Snapshot[K, P, T]) awaitsFirstLoad(id K) bool {
 
 // loadedBefore reports whether the rows that are read of a table are those of a reload.
 func (n *Snapshot[K, P, T]) loadedBefore(id K) bool {
-	if n.announcer == nil {
+	if !n.announcer.isOn {
 		return !n.planned(id)
 	}
 	e := n.announcer.told.byName[id.String()]
@@ -27,7 +27,7 @@ func (n *Snapshot[K, P, T]) loadedBefore(id K) bool {
 func (n *Snapshot[K, P, T]) noteOrigin(id K, b *cdc.Batch, last bool) {
 	if n.loadedBefore(id) {
 		markReload(b)
-	} else if a := n.announcer; last && a != nil && a.told.byName[id.String()] != nil {
+	} else if a := n.announcer; last && a.isOn && a.told.byName[id.String()] != nil {
 		e := a.told.byName[id.String()]
 		e.Unloaded, a.told.dirty[e.page] = false, true
 	}

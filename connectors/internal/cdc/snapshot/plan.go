@@ -2,8 +2,10 @@ package snapshot
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 )
 
 // Listed is a table of the initial snapshot.
@@ -31,7 +33,7 @@ func (n *Snapshot[K, P, T]) Plan(tables map[K]Listed) {
 			continue
 		}
 		n.todo = append(n.todo, id)
-		if t.Keyless && (n.announcer == nil || n.announcer.Options.ReadsPart(name)) { // otherwise Omits decides
+		if t.Keyless && (!n.announcer.isOn || n.announcer.Options.ReadsPart(name)) { // otherwise Omits decides
 			n.drop[id] = true
 		}
 	}
@@ -62,12 +64,17 @@ func (n *Snapshot[K, P, T]) Describe() Stored {
 		return Stored{}
 	}
 	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale, Empty: n.encodeEmpty()}
-	if n.announcer != nil {
+	if n.announcer.isOn {
 		p.Events = n.at.Events
 	}
-	if !n.at.Active {
-		return p
+	if n.at.Active {
+		n.describeInitial(&p)
 	}
+	return p
+}
+
+// describeInitial adds the progress of the running initial snapshot to an offset.
+func (n *Snapshot[K, P, T]) describeInitial(p *Stored) {
 	p.Active, p.Completed, p.Tables = true, false, map[string]Progress{}
 	for i := 0; i < len(n.tables); i++ {
 		end := i
@@ -83,5 +90,35 @@ func (n *Snapshot[K, P, T]) Describe() Stored {
 			p.Tables[n.tables[i].String()] = n.progress[i]
 		}
 	}
-	return p
+}
+
+func (n *Snapshot[K, P, T]) reportProgress(out map[string]string) {
+	if n.chunks > 0 || n.at.Active {
+		out["snapshot_rows"] = strconv.FormatInt(n.rows.Load(), 10)
+		out["snapshot_chunks"] = strconv.FormatInt(n.chunks, 10)
+	}
+	if !n.at.Active {
+		return
+	}
+	done := 0
+	for i := range n.progress {
+		if n.progress[i].Done {
+			done++
+		}
+	}
+	out["phase"] = "snapshot"
+	out["snapshot_tables"] = fmt.Sprintf("%d/%d", done, len(n.tables))
+	out["snapshot_rows_estimated"] = strconv.FormatInt(max(n.estimates, n.rows.Load()), 10)
+}
+
+// dropChanges makes the stream leave out the changes of a table until its read has ended.
+func (n *Snapshot[K, P, T]) dropChanges(id K) { n.drop[id] = true }
+
+func (n *Snapshot[K, P, T]) admitChanges(id K) { delete(n.drop, id) }
+
+func (n *Snapshot[K, P, T]) countRows(rows int) { n.rows.Add(int64(rows)) }
+
+func (n *Snapshot[K, P, T]) countChunk(rows int) {
+	n.countRows(rows)
+	n.chunks++
 }

@@ -90,12 +90,12 @@ var (
 
 // Run makes the initial snapshot, or what is left of it, and then reads tables on demand until ctx ends. Where it is to be the Only one, it ends with cdc.ErrComplete.
 func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
-	if n.announcer != nil { // all tables are described before the first one is read
+	if n.announcer.isOn { // all tables are described before the first one is read
 		if err := n.announceOwed(ctx); err != nil {
 			return err
 		}
 	}
-	if n.announcer == nil || n.Only {
+	if !n.announcer.isOn || n.Only {
 		return n.run(ctx)
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -151,7 +151,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 		return err
 	}
 	n.hangUp()
-	if n.announcer != nil && n.Only { // a task does nothing after the offset of a complete snapshot
+	if n.announcer.isOn && n.Only { // a task does nothing after the offset of a complete snapshot
 		if err := n.announceOwed(ctx); err != nil {
 			return err
 		}
@@ -261,10 +261,11 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 		case attempt < reconnects && (connectors.IsRetriable(err) || errors.Is(err, ErrChanged)):
 		case where != "" && !connectors.IsRetriable(err):
 			// The request is stored: it would fail the task at each start, and no signal that takes it back could reach it.
-			n.Logger.Error("the connector cannot read the data that a signal has requested, and drops the request", "table", id, "condition", where, "err", err)
+			n.Logger.Error("the connector cannot read the data that a signal has requested, and drops the request",
+				"table", id, "condition", where, "err", err)
 			return n.Do(ctx, func() {
 				n.forget(id)
-				delete(n.at.Requests, id.String())
+				n.dropRequest(id)
 			})
 		default:
 			return err
@@ -304,20 +305,16 @@ var errStopped = errors.New("the read was stopped")
 
 // attempt reads a table once. It keeps the connection for the next table, because a login costs more than a small one.
 func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahead *lookup[K, T]) (err error) {
-	var c Conn[K, P, T]
-	select {
-	case c = <-n.spare:
-	default:
-		if c, err = n.dial(ctx); err != nil {
-			return err
-		}
+	c, err := n.takeSpare(ctx)
+	if err != nil {
+		return err
 	}
 	l, err := n.lookUpOne(ctx, c, id, ahead)
 	if err == nil {
 		err = n.table(ctx, c, l, how)
 	}
 	if err == nil {
-		n.spare <- c
+		n.keepSpare(c)
 		return nil
 	}
 	if c.Close(); errors.Is(err, errStopped) {
@@ -348,16 +345,19 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			if stopped = req == nil; stopped { // meanwhile
 				return
 			}
-			replaces := n.announcer != nil && !n.announcer.Options.ReadsPart(id.String())
+			replaces := n.announcer.isOn && !n.announcer.Options.ReadsPart(id.String())
 			if stopped = !replaces && req.Cause != "" && t != nil && t.Key == 0 && !t.Identified; stopped {
-				delete(n.at.Requests, id.String())
+				n.dropRequest(id)
 				n.Unread(id, req.Cause+", and has no key, so a second snapshot would double its rows")
 				return
 			}
-			n.widenUnkeyed(id, t)
+			if t != nil && t.Key == 0 {
+				n.widenUnkeyed(id)
+			}
 			req.cancel, r.where, r.onDemand = cancel, req.Where, true
 		}
-		n.passes[id], dropping = r.pass, n.drop[id]
+		n.beginPass(id, r.pass)
+		dropping = n.Dropping(id)
 		from = n.resumeAt(id, t)
 	}); err != nil || stopped {
 		return err
@@ -381,7 +381,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 		}
 	}
 	if r.holds { // The stream must go on whatever has happened, a signal that has ended tableCtx too.
-		if derr := n.Do(ctx, func() { n.hold, n.holdAt = false, nil }); derr != nil {
+		if derr := n.Do(ctx, n.cancelHold); derr != nil {
 			return derr
 		}
 	}
@@ -416,7 +416,7 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 		return err
 	}
 	n.Logger.Warn("the snapshot skips a table that no longer exists", "table", r.id)
-	if n.announcer == nil {
+	if !n.announcer.isOn {
 		return nil
 	}
 	return n.Do(ctx, func() {
@@ -449,8 +449,8 @@ func (n *Snapshot[K, P, T]) hand(ctx context.Context, k *chunk[K, P]) error {
 
 // forget drops what an earlier pass over a table has left.
 func (n *Snapshot[K, P, T]) forget(id K) {
-	delete(n.windows, id)
-	delete(n.passes, id)
+	n.closeWindows(id)
+	n.dropPass(id)
 	kept := n.ready[:0]
 	for _, c := range n.ready {
 		if c.id == id {
@@ -461,4 +461,37 @@ func (n *Snapshot[K, P, T]) forget(id K) {
 	}
 	clear(n.ready[len(kept):])
 	n.ready = kept
+}
+
+// newPool returns a pool for withConn, whose connections are opened at their first use.
+func newPool[K Name, P, T any](size int) chan Conn[K, P, T] {
+	pool := make(chan Conn[K, P, T], size)
+	for range size {
+		pool <- nil
+	}
+	return pool
+}
+
+// growPools prepares the pools for a snapshot that several tasks share. It is called before Run.
+func (n *Snapshot[K, P, T]) growPools(tasks int) {
+	n.spare, n.asker = make(chan Conn[K, P, T], n.Threads*tasks), newPool[K, P, T](1)
+}
+
+// takeSpare returns the connection of an earlier table, or a new one.
+func (n *Snapshot[K, P, T]) takeSpare(ctx context.Context) (Conn[K, P, T], error) {
+	select {
+	case c := <-n.spare:
+		return c, nil
+	default:
+		return n.dial(ctx)
+	}
+}
+
+func (n *Snapshot[K, P, T]) keepSpare(c Conn[K, P, T]) { n.spare <- c }
+
+// closeAsker closes the connection for the helpers' chunks. Its pool cannot be used afterwards.
+func (n *Snapshot[K, P, T]) closeAsker() {
+	if c := <-n.asker; c != nil {
+		c.Close()
+	}
 }

@@ -30,7 +30,7 @@ type begun struct {
 // the copies. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Replace(id K, cause string) {
 	n.Leftovers(id, cause)
-	if n.announcer != nil && n.announcer.Options.ReadsNew() {
+	if n.announcer.isOn && n.announcer.Options.ReadsNew() {
 		n.Reload(id, cause)
 	}
 }
@@ -41,7 +41,7 @@ func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
 	switch {
 	case n.expected(id):
 	case n.announcer.Options.ReadsNew() || n.Reading(id):
-		n.announcer.epochs[id]++
+		n.raiseEpoch(id)
 		n.Reread(id, cause)
 	default:
 		n.Unread(id, cause+", and "+cdc.KeyNewTables+" or "+cdc.KeySnapshotMode+" forbids a snapshot")
@@ -94,7 +94,7 @@ func (n *Snapshot[K, P, T]) awaitsLoad(id K) bool {
 
 // reloadOf returns the ID of a table's reload in progress, or "", and the For of its events.
 func (n *Snapshot[K, P, T]) reloadOf(name string) (id, sinks string) {
-	if b, ok := n.announcer.begun[name]; ok {
+	if b, ok := n.begun[name]; ok {
 		return b.id, b.sinks
 	}
 	return n.at.Events.reloads[name].id, n.at.Events.reloads[name].sinks
@@ -106,24 +106,24 @@ func (n *Snapshot[K, P, T]) forgetReload(id K) {
 		n.Leftovers(id, cause)
 	}
 	delete(n.at.Events.reloads, id.String())
-	delete(n.announcer.begun, id.String())
+	delete(n.begun, id.String())
 }
 
 func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
 	n.forgetReload(id)
 	b := begun{id: rand.Text(), sinks: n.sinksOf(id)}
-	n.announcer.begun[id.String()] = b
+	n.begun[id.String()] = b
 	if n.streamsUntilRead(id) {
-		n.announcer.provisional[b.id] = true
+		n.provisional[b.id] = true
 	}
-	delete(n.announcer.unseen, id)
+	n.markSeen(id)
 	n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id, For: b.sinks})
 }
 
 // voidReload keeps a reader from using the reload that was announced for a table.
 func (n *Snapshot[K, P, T]) voidReload(name string) {
-	if a := n.announcer; a != nil && a.begun[name].id != "" {
-		a.begun[name] = begun{id: a.begun[name].id, sinks: a.begun[name].sinks, void: true}
+	if n.begun[name].id != "" {
+		n.begun[name] = begun{id: n.begun[name].id, sinks: n.begun[name].sinks, void: true}
 	}
 }
 
@@ -131,12 +131,12 @@ func (n *Snapshot[K, P, T]) voidReload(name string) {
 // resumed means that the pass does not start at the first row.
 func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r *reading[K, T], resumed bool) error {
 	a, name := n.announcer, r.id.String()
-	if a == nil || r.Table == nil {
+	if !a.isOn || r.Table == nil {
 		return nil
 	}
 	whole, started := r.where == "" && !a.Options.ReadsPart(name), false
-	valid := func() bool { return n.passes[r.id] == r.pass && n.epoch(r.id) == r.epoch }
-	announced := func() bool { return !whole || resumed || a.begun[name].id != "" && !a.begun[name].void }
+	valid := func() bool { return n.isCurrentPass(r.id, r.pass) && n.epoch(r.id) == r.epoch }
+	announced := func() bool { return !whole || resumed || n.isAnnounced(name) }
 	start := func() {
 		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
 			return
@@ -144,18 +144,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 		if r.pass.reloads, r.pass.began = &r.Description, time.Now(); resumed {
 			return
 		}
-		next := reload{id: a.begun[name].id, sinks: a.begun[name].sinks}
-		if next.sinks == "" { // otherwise some copies stay as they are
-			next.cause = n.at.Stale[name].Cause
-			if _, waits := n.at.Events.repeats[name]; waits {
-				n.at.Events.terms.askForAll(name)
-			}
-			delete(n.at.Events.repeats, name)
-			n.clearStale(name)
-		}
-		n.at.Events.reloads[name] = next
-		delete(a.begun, name)
-		n.advance(r.id, Progress{}) // earlier chunks, in another order of the key, do not count for this reload
+		n.startReload(r.id)
 	}
 	if err := n.Do(ctx, start); err != nil || started {
 		return err
@@ -175,13 +164,43 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 	return err
 }
 
+// isAnnounced reports whether a table has an announced reload that a reader may start.
+func (n *Snapshot[K, P, T]) isAnnounced(name string) bool {
+	return n.begun[name].id != "" && !n.begun[name].void
+}
+
+// startReload moves the announced reload of a table into the offset, so a restart continues it.
+func (n *Snapshot[K, P, T]) startReload(id K) {
+	name := id.String()
+	next := reload{id: n.begun[name].id, sinks: n.begun[name].sinks}
+	if next.sinks == "" { // otherwise some copies stay as they are
+		next.cause = n.at.Stale[name].Cause
+		if _, waits := n.at.Events.repeats[name]; waits {
+			n.at.Events.terms.askForAll(name)
+		}
+		delete(n.at.Events.repeats, name)
+		n.clearStale(name)
+	}
+	n.at.Events.reloads[name] = next
+	delete(n.begun, name)
+	n.advance(id, Progress{}) // earlier chunks, in another order of the key, do not count for this reload
+}
+
+// forgetName forgets all reloads under a name that its table has lost.
+func (n *Snapshot[K, P, T]) forgetName(name string) {
+	delete(n.begun, name)
+	delete(n.took, name)
+	delete(n.at.Events.reloads, name)
+	delete(n.at.Events.repeats, name)
+}
+
 // endPass adds the end of a reload to the last batch of a pass.
 func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
-	if n.passes[id] != p {
+	if !n.isCurrentPass(id, p) {
 		return
 	}
-	delete(n.passes, id)
-	if n.announcer == nil {
+	n.dropPass(id)
+	if !n.announcer.isOn {
 		return
 	}
 	name := id.String()
@@ -191,7 +210,7 @@ func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
 		return
 	}
 	delete(n.at.Events.reloads, name)
-	n.announcer.took[name] = time.Since(p.began)
+	n.took[name] = time.Since(p.began)
 	b.Records = append(b.Records, n.event(p.reloads, n.at.Events.withTerms(name, connectors.TableEvent{
 		Kind: connectors.TableReloadEnded, Reload: r.id, Cause: r.cause, For: r.sinks,
 	})))
@@ -201,7 +220,7 @@ func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
 // abandonReloads gives up the reloads of tables that are no longer read, as after a signal has stopped the snapshot.
 // A description without the reload's id tells the sinks.
 func (n *Snapshot[K, P, T]) abandonReloads() {
-	reloads, begun := n.at.Events.reloads, n.announcer.begun
+	reloads, begun := n.at.Events.reloads, n.begun
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(reloads)), maps.Keys(begun)) {
 		id := n.log.Named(name)
 		if n.Reading(id) {
@@ -249,7 +268,7 @@ func (n *Snapshot[K, P, T]) Repeat(id K, cause string) {
 // startRepeats requests the repeated reloads whose pause is over, and those with a change from before urgent.
 func (n *Snapshot[K, P, T]) startRepeats(urgent time.Time) {
 	for name, r := range n.at.Events.repeats {
-		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.announcer.took[name])
+		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.took[name])
 		if n.Reading(id) || r.since.After(urgent) && time.Since(r.since) < pause {
 			continue
 		}

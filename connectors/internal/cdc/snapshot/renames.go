@@ -13,7 +13,7 @@ const formerHeader = "millrace.former"
 
 // formerNames returns the headers for the event of a description, or nil if the description renames nothing. It must
 // be called before the table's entry changes.
-func (a *announcer[K, P]) formerNames(d *Description) []record.Header {
+func (a *announcer[K]) formerNames(d *Description) []record.Header {
 	e := a.told.byHandle[d.Handle]
 	if e != nil && e.Name == "" {
 		e = e.Former

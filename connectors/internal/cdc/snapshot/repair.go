@@ -31,7 +31,7 @@ type KeyReader[T any] interface {
 // requestRepair takes a connectors.RepairSignal. Any goroutine may call it.
 func (n *Snapshot[K, P, T]) requestRepair(data string) error {
 	a := n.announcer
-	if a == nil || n.Only || !a.Options.Shape.Stream {
+	if !a.isOn || n.Only || !a.Options.Shape.Stream {
 		return errors.New("the signal repair needs the same config as the signal sync")
 	}
 	r, err := parseRepair(data)
@@ -42,7 +42,7 @@ func (n *Snapshot[K, P, T]) requestRepair(data string) error {
 		r.Deletes = 0
 	}
 	select {
-	case a.repairs <- r:
+	case n.repairs <- r:
 		return nil
 	default:
 		return fmt.Errorf("%d repairs are waiting already; send the signal sync, and wait for its answer", repairsMax)
@@ -64,8 +64,7 @@ func parseRepair(data string) (*connectors.RepairRequest, error) {
 
 // repair serves a request. It only logs a failure, because the sender compares the table again.
 func (n *Snapshot[K, P, T]) repair(ctx context.Context, r *connectors.RepairRequest) {
-	pool := make(chan Conn[K, P, T], 1)
-	pool <- nil
+	pool := newPool[K, P, T](1)
 	defer func() {
 		if c := <-pool; c != nil {
 			c.Close()
@@ -111,7 +110,10 @@ func (n *Snapshot[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r 
 		k.batch.Add(l.Topic, l.Shape, record.OpDelete, key, nil, source)
 	}
 	var emitted string
-	if err := n.Do(ctx, func() { n.windows[k.id], emitted = append(n.windows[k.id], k), n.log.Emitted() }); err != nil {
+	if err := n.Do(ctx, func() {
+		n.openWindow(k)
+		emitted = n.log.Emitted()
+	}); err != nil {
 		return err
 	}
 	defer func() { _ = n.Do(ctx, func() { n.closeWindow(k) }) }() // it fails only when the task ends
@@ -166,8 +168,8 @@ func keyNames(t *record.Table) (names []string) {
 // emitRepair hands on the records of a chunk that the log has not overtaken.
 func (n *Snapshot[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
-	if !slices.Contains(n.windows[k.id], k) || k.spoiled || !n.isIdle(k.id) || !n.current(l) ||
-		!a.describes(l.Handle, l.Shape) || a.unseen[k.id] {
+	if !slices.Contains(n.windowsOf(k.id), k) || k.spoiled || !n.isIdle(k.id) || !n.current(l) ||
+		!a.describes(l.Handle, l.Shape) || n.isUnseen(k.id) {
 		return ErrOutdated
 	}
 	b := k.batch

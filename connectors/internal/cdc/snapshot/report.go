@@ -10,7 +10,7 @@ import (
 
 // reportRepeats lists the tables that wait for a repeated reload, and those whose ordinary changes cause one.
 func (n *Snapshot[K, P, T]) reportRepeats(out map[string]string) {
-	if n.announcer == nil {
+	if !n.announcer.isOn {
 		return
 	}
 	n.Mark.Report(out, connectors.MarkReloadWaiting, slices.Sorted(maps.Keys(n.at.Events.repeats)))

@@ -46,8 +46,7 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 	}
 	if tc.Tasks > 1 {
 		n.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
-		n.spare, n.asker = make(chan Conn[K, P, T], n.Threads*tc.Tasks), make(chan Conn[K, P, T], 1)
-		n.asker <- nil
+		n.growPools(tc.Tasks)
 	}
 	return n.at.takeOver(ctx, tc.Peers)
 }
@@ -58,11 +57,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 		return n.read(ctx, n.todo, n.Threads)
 	}
 	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.roster.helpers)-1)
-	defer func() {
-		if c := <-n.asker; c != nil {
-			c.Close()
-		}
-	}()
+	defer n.closeAsker()
 	g, reading := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
@@ -139,7 +134,8 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 	o, from := r.order, *new(P)
 	o.Lo, o.Hi, o.Limit = sp.Lo, sp.Hi, sp.limit
 	if err := n.Do(ctx, func() {
-		n.windows[r.id], from = append(n.windows[r.id], k), n.log.Reached()
+		n.openWindow(k)
+		from = n.log.Reached()
 		o.Reload = n.loadedBefore(r.id)
 		k.remote = &remote{ticket: n.roster.open(task, &o), lo: sp.Lo}
 	}); err != nil {
@@ -246,7 +242,7 @@ func (n *Snapshot[K, P, T]) reap() {
 			return false
 		}
 		if p := n.of(k.id); t.written && slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
-			n.rows.Add(int64(k.remote.rows))
+			n.countRows(k.remote.rows)
 			n.advance(k.id, p.without(t.ID))
 		}
 		return true
@@ -266,9 +262,9 @@ func (n *Snapshot[K, P, T]) settle(ctx context.Context) error {
 	return nil
 }
 
-// meetHelpers keeps changes and events behind the granted rows, and returns the post for a batch. n may be nil.
+// meetHelpers keeps changes and events behind the granted rows, and returns the post for a batch.
 func (n *Snapshot[K, P, T]) meetHelpers(ctx context.Context, b *cdc.Batch) ([]connectors.Offset, error) {
-	if n == nil || n.roster == nil {
+	if n.roster == nil {
 		return nil, nil
 	}
 	if len(b.Records) > 0 && !n.sendsChunk {
@@ -282,4 +278,12 @@ func (n *Snapshot[K, P, T]) meetHelpers(ctx context.Context, b *cdc.Batch) ([]co
 	}
 	note, err := p.note(0)
 	return []connectors.Offset{note}, err
+}
+
+// sendChunk hands on the batch of a chunk. Unlike changes, its rows do not wait for grants.
+func (n *Snapshot[K, P, T]) sendChunk(ctx context.Context, b *cdc.Batch) error {
+	n.sendsChunk = true
+	err := n.log.Send(ctx, b)
+	n.sendsChunk = false
+	return err
 }

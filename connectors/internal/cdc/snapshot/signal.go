@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -41,7 +42,8 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) {
 		return
 	}
 	if err := n.take(string(row[1].B), string(row[2].B)); err != nil {
-		n.Logger.Warn("the connector ignores an invalid signal", "id", string(row[0].B), "type", string(row[1].B), "err", err)
+		n.Logger.Warn("the connector ignores an invalid signal",
+			"id", string(row[0].B), "type", string(row[1].B), "err", err)
 	}
 }
 
@@ -60,9 +62,9 @@ func (n *Snapshot[K, P, T]) take(kind, data string) error {
 	case "stop-snapshot":
 		n.stop(func(name string) bool { return sig.All() || sig.Names(name) })
 	case "pause-snapshot":
-		n.paused = true
+		n.setPaused(true)
 	case "resume-snapshot":
-		n.paused = false
+		n.setPaused(false)
 	case "log":
 		n.Logger.Info("signal", "message", sig.Message)
 		return nil
@@ -84,13 +86,13 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 	slices.SortFunc(found, func(a, b K) int { return strings.Compare(a.String(), b.String()) })
 	for _, id := range found {
 		where := sig.Where(id.String())
-		if a := n.announcer; a != nil && a.told.byName[id.String()] != nil && a.told.byName[id.String()].Keyless {
+		if a := n.announcer; a.isOn && a.told.byName[id.String()] != nil && a.told.byName[id.String()].Keyless {
 			where = "" // without a key, only all rows can replace those of the copies
 		}
-		if sig.Where(id.String()) == "" && n.announcer != nil {
+		if sig.Where(id.String()) == "" && n.announcer.isOn {
 			n.at.Events.terms.confirm(id.String(), sig.For)
 		}
-		if where == "" && sig.For != "" && n.announcer != nil {
+		if where == "" && sig.For != "" && n.announcer.isOn {
 			n.askFor(id, connectors.ReloadRequest{For: sig.For}, "")
 			continue
 		}
@@ -116,7 +118,7 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 	name := id.String()
 	n.voidReload(name)
-	if e := n.at.Events; n.announcer != nil && where == "" {
+	if e := n.at.Events; n.announcer.isOn && where == "" {
 		e.terms.askForAll(name)
 		if e.doubted || e.gap.id != "" {
 			e.terms.limit(name)
@@ -129,7 +131,7 @@ func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 		return
 	}
 	if r := n.at.Requests[name]; r != nil && r.cancel != nil {
-		delete(n.passes, id) // its waiting chunks must not count as progress of the new request
+		n.dropPass(id) // its waiting chunks must not count as progress of the new request
 	}
 	n.put(name, &Request{Where: where})
 	n.Altered(id) // the sinks hear of the reload before a reader is free
@@ -204,7 +206,7 @@ func (n *Snapshot[K, P, T]) put(name string, r *Request) {
 // Moved has what was not read of a table yet read by its new name. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Moved(from, to K) {
 	name := from.String()
-	if n.announcer != nil {
+	if n.announcer.isOn {
 		n.at.Events.terms.rename(name, to.String())
 	}
 	if r := n.at.Requests[name]; r != nil {
@@ -229,3 +231,17 @@ func (n *Snapshot[K, P, T]) stop(match func(table string) bool) {
 		}
 	}
 }
+
+func (n *Snapshot[K, P, T]) reportRequests(out map[string]string) {
+	if len(n.at.Requests) > 0 {
+		out["snapshot_requested"] = strings.Join(slices.Sorted(maps.Keys(n.at.Requests)), ",")
+		if n.paused {
+			out["snapshot_paused"] = "true"
+		}
+	}
+}
+
+// dropRequest removes a request that its reader cannot serve.
+func (n *Snapshot[K, P, T]) dropRequest(id K) { delete(n.at.Requests, id.String()) }
+
+func (n *Snapshot[K, P, T]) setPaused(paused bool) { n.paused = paused }

@@ -7,11 +7,8 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"maps"
 	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -51,6 +48,12 @@ type Log[K Name, P Place[P]] interface {
 	Send(ctx context.Context, b *cdc.Batch) error
 }
 
+// tableNames is the part of a Log that names tables.
+type tableNames[K Name] interface {
+	Named(name string) K
+	Captured() iter.Seq[K]
+}
+
 // Options of a Snapshot.
 type Options struct {
 	// Threads is how many tables, and parts of one, are read at a time; ChunkRows how many rows a part has at the most.
@@ -71,71 +74,95 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	// Calls are for the stream's goroutine, which must run each, and Emit after it.
 	Calls chan func()
 	log   Log[K, P]
-	dial  func(context.Context) (Conn[K, P, T], error)
-	todo  []K // of the initial snapshot
-	first bool
+	pace  cdc.Pace
+	// at is the state for the next offset. The parts share it on the stream's goroutine. Its Tables
+	// also has the tables of Through and Runs.
+	at        *Stored
+	announcer *announcer[K]
+
+	due []*dueCall[P]
+	// hold, if set, stops the stream at a transaction boundary: it takes functions only.
+	hold bool
+	// holdAt asks for a hold at the first boundary that is not before it; held is closed then.
+	holdAt *P
+	held   chan struct{}
+	dial   func(context.Context) (Conn[K, P, T], error)
 	// idle holds the readers' connections; each reader takes one, nil where there is none yet.
 	idle chan Conn[K, P, T]
 	// spare holds connections that have looked a table up, for the next table.
 	spare chan Conn[K, P, T]
-	pace  cdc.Pace
-	// ahead bounds the chunks that are being read or wait to be emitted.
-	ahead *semaphore.Weighted
-	wake  chan struct{} // has room for one: there are new requests
-	rows  atomic.Int64
-	// announcer is nil without table events.
-	announcer *announcer[K, P]
-	// roster is nil without helpers. literal matches the keys that they report.
-	roster  *roster
-	literal *regexp.Regexp
-	// asker is like idle, with one connection for the short queries that a helper's chunk waits for.
+	// asker is like idle, with one connection for the short queries that a helper's chunk waits
+	// for.
 	asker chan Conn[K, P, T]
-
-	// Owned by the stream's goroutine from here on. at has no Through: Tables has them all.
-	at     Stored
-	tables []K // all tables of the initial snapshot, sorted
+	// tables are all tables of the initial snapshot, sorted, and todo those that this task must
+	// read.
+	tables []K
+	todo   []K
 	// index has the positions in tables, and progress is at.Tables in that order.
 	index    map[K]int
 	progress []Progress
-	paused   bool
-	windows  map[K][]*chunk[K, P] // those that are being read or wait
-	passes   map[K]*pass
-	ready    []*chunk[K, P]
-	// drop holds tables without a key that are not read yet: their changes until then are in what will be read.
-	drop map[K]bool
-	// hold, if set, stops the stream at a transaction boundary: it takes functions only.
-	hold bool
-	// holdAt asks for a hold at the first boundary that is not before it; held is closed then.
-	holdAt    *P
-	held      chan struct{}
+	// drop holds the unread tables without a key. Their reads contain their changes until then.
+	drop      map[K]bool
+	rows      atomic.Int64
 	chunks    int64
 	estimates int64
-	empty     map[K]string // see noteEmpty
-	// granted are the chunks whose outcome is not in the progress yet. sendsChunk is set while a chunk is handed on.
-	granted    []*chunk[K, P]
+	// empty has the topic of each such table.
+	empty map[K]string
+	// windows are the chunks that are being read, or wait for the stream.
+	windows map[K][]*chunk[K, P]
+	passes  map[K]*pass
+	// epochs grow when a description or a reload discards the chunks of a table.
+	epochs map[K]uint64
+	// staleChanged means that the findings are out of date.
+	staleChanged bool
+	// added has room for one signal that another table is owed.
+	added chan struct{}
+	// unseen are the tables that a new sink may not know, until their first event.
+	unseen map[K]bool
+	// begun are the announced reloads that no reader has started. A restart begins them again.
+	begun map[string]begun
+	// streamed has the tables whose reloads must begin again, and provisional the IDs of such
+	// reloads until their first event has passed extend. See keylessreload.go.
+	streamed    map[K]bool
+	provisional map[string]bool
+	// took is the duration of each table's last read.
+	took map[string]time.Duration
+	// wake has room for one signal that there are new requests.
+	wake   chan struct{}
+	paused bool
+	// checked is the sum of the directory's version and the references' changes when no table
+	// needed a read.
+	checked uint64
+	// asked is the time of each table's last silent read.
+	asked   map[string]time.Time
+	omitted omittedTables[K]
+	// extended caches the shapes with the added columns.
+	extended map[*record.Table]*record.Table
+	// numbers has the last number of each table's read.
+	numbers map[K]int64
+	// deleted is the number of the last change's row, which a tombstone after it needs.
+	deleted int64
+	// cascadeMarks may be nil.
+	cascadeMarks *CascadeMarks[K]
+	// showsGap means that the finding of a gap may be shown.
+	showsGap bool
+	// roster is nil without helpers. Share sets it.
+	roster *roster
+	// granted are the chunks whose outcome is not in the progress yet.
+	granted []*chunk[K, P]
+	// sendsChunk is set while a chunk is handed on.
 	sendsChunk bool
-}
-
-// New makes one that goes on from a stored place. dial opens a connection for a reader.
-func New[K Name, P Place[P], T any](o Options, log Log[K, P], at Stored, dial func(context.Context) (Conn[K, P, T], error)) *Snapshot[K, P, T] {
-	n := &Snapshot[K, P, T]{
-		Options: o, Calls: make(chan func()), log: log, dial: dial, first: at.Active, idle: make(chan Conn[K, P, T], o.Threads), ahead: semaphore.NewWeighted(int64(2 * o.Threads)),
-		wake: make(chan struct{}, 1), at: at, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{}, drop: map[K]bool{},
-	}
-	n.empty = map[K]string{}
-	for name, topic := range at.Empty {
-		n.empty[log.Named(name)] = fmt.Sprint(topic)
-	}
-	n.spare = make(chan Conn[K, P, T], o.Threads)
-	if o.RowsPerSecond > 0 {
-		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
-		n.pace = cdc.NewPace(o.RowsPerSecond)
-	}
-	for range o.Threads {
-		n.idle <- nil
-	}
-	n.reportStale()
-	return n
+	// ready are the chunks that were read, and wait for the stream.
+	ready []*chunk[K, P]
+	// repairs wait for the goroutine that answers syncs.
+	repairs chan *connectors.RepairRequest
+	syncs   *cdc.Syncs
+	// ahead bounds the chunks that are being read or wait to be emitted.
+	ahead *semaphore.Weighted
+	// literal matches the keys that helpers report. Share sets it.
+	literal *regexp.Regexp
+	// first means that the task has started during the initial snapshot.
+	first bool
 }
 
 // Do runs f on the stream's goroutine and waits for it. Once f has begun it is waited for even when ctx ends, since f writes what the
@@ -179,11 +206,13 @@ type chunk[K Name, P any] struct {
 	cut           bool // it has grown too big: what is behind after follows under the same number
 	last          bool
 	onDemand      bool
-	silent        bool      // its rows go only into the state
-	extra         int       // records that are no rows
-	gap           bool      // it begins the table's first gap
-	remote        *remote   // nil: its rows are in batch
-	result        chan bool // true: emitted; false: the table's shape changed meanwhile, or too much of it, read it again
+	silent        bool    // its rows go only into the state
+	extra         int     // records that are no rows
+	gap           bool    // it begins the table's first gap
+	remote        *remote // nil: its rows are in batch
+	// result receives true when the chunk is emitted, and false if it must be read again, because the
+	// shape of its table or too many rows have changed.
+	result chan bool
 }
 
 // Dropping reports whether a table's changes are in rows that are still to be read.
@@ -199,8 +228,11 @@ func (n *Snapshot[K, P, T]) Reading(id K) bool {
 
 // Touch notes that the stream emits a change of a row: a chunk that is under way must not emit an older state after it (I4).
 func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
+	if n == nil {
+		return
+	}
 	n.forgetEmpty(id)
-	if n == nil || len(n.windows) == 0 {
+	if len(n.windows) == 0 {
 		return
 	}
 	if ws := n.windows[id]; len(ws) > 0 {
@@ -213,8 +245,11 @@ func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
 
 // TouchPart is Touch for what a row is now, as far as the log tells. Where columns are absent, nobody else may have them: the chunk's row is emitted, with the newer values in it.
 func (n *Snapshot[K, P, T]) TouchPart(id K, t *record.Table, row record.Row) {
+	if n == nil {
+		return
+	}
 	n.forgetEmpty(id)
-	if n == nil || len(n.windows[id]) == 0 {
+	if len(n.windows[id]) == 0 {
 		return
 	}
 	if !slices.ContainsFunc(row, func(d record.Datum) bool { return d.Kind == record.KindAbsent }) {
@@ -362,30 +397,10 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 	if n == nil {
 		return
 	}
-	if len(n.at.Requests) > 0 {
-		out["snapshot_requested"] = strings.Join(slices.Sorted(maps.Keys(n.at.Requests)), ",")
-		if n.paused {
-			out["snapshot_paused"] = "true"
-		}
-	}
+	n.reportRequests(out)
 	n.reportEmpty(out)
 	n.reportRepeats(out)
-	if n.chunks > 0 || n.at.Active {
-		out["snapshot_rows"] = strconv.FormatInt(n.rows.Load(), 10)
-		out["snapshot_chunks"] = strconv.FormatInt(n.chunks, 10)
-	}
-	if !n.at.Active {
-		return
-	}
-	done := 0
-	for i := range n.progress {
-		if n.progress[i].Done {
-			done++
-		}
-	}
-	out["phase"] = "snapshot"
-	out["snapshot_tables"] = fmt.Sprintf("%d/%d", done, len(n.tables))
-	out["snapshot_rows_estimated"] = strconv.FormatInt(max(n.estimates, n.rows.Load()), 10)
+	n.reportProgress(out)
 }
 
 // Emit emits the chunks that the stream has caught up with. The stream calls it whenever it has moved; it acts between transactions only.
@@ -401,7 +416,7 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 		again = false
 		for i := 0; i < len(n.ready); i++ {
 			c := n.ready[i]
-			if n.log.Reached().Compare(c.at) < 0 || c.pass != n.passes[c.id] || c.seq != c.pass.next ||
+			if n.log.Reached().Compare(c.at) < 0 || !n.isCurrentPass(c.id, c.pass) || c.seq != c.pass.next ||
 				c.ends() && n.hasGrants(c.id) {
 				continue
 			}
@@ -422,7 +437,7 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 		}
 	}
 	at := n.log.Reached()
-	holds := n.hold || n.holdAt != nil && at.Compare(*n.holdAt) >= 0
+	holds := n.holdsAt(at)
 	if err := n.HoldFor(ctx, at); err != nil || !holds {
 		return err
 	}
@@ -438,7 +453,7 @@ func (n *Snapshot[K, P, T]) Waits() bool {
 		return true
 	}
 	at := n.log.Reached()
-	return n.holdAt != nil && at.Compare(*n.holdAt) < 0 || slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
+	return n.holdsAfter(at) || slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
 }
 
 // HoldFor stands still where a table without a key is to be read before anything from place on is handled. The stream calls it between transactions.
@@ -492,11 +507,10 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 	if c.ends() && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 && len(was.After) == 0 {
 		n.noteEmpty(c.id, c.pass.topic)
 	} else {
-		delete(n.empty, c.id)
+		n.forgetEmpty(c.id)
 	}
 	c.dropTouched()
-	n.rows.Add(int64(len(c.batch.Records) - c.extra))
-	n.chunks++
+	n.countChunk(len(c.batch.Records) - c.extra)
 	n.noteOrigin(c.id, c.batch, c.ends() && c.pass.topic != "")
 	n.advance(c.id, c.progress(was))
 	if !c.cut {
@@ -508,9 +522,7 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 	if c.silent {
 		n.absorbKeys(c)
 	}
-	n.sendsChunk = true
-	err := n.log.Send(ctx, c.batch)
-	if n.sendsChunk = false; err != nil {
+	if err := n.sendChunk(ctx, c.batch); err != nil {
 		return err
 	}
 	c.result <- true
@@ -538,3 +550,21 @@ func (c *chunk[K, P]) progress(p Progress) Progress {
 	p.Order, p.Done = c.order, c.ends()
 	return p
 }
+
+// openWindow starts noting changes for a chunk. It must precede the chunk's read.
+func (n *Snapshot[K, P, T]) openWindow(c *chunk[K, P]) { n.windows[c.id] = append(n.windows[c.id], c) }
+
+// windowsOf returns the chunks of a table that note its changes.
+func (n *Snapshot[K, P, T]) windowsOf(id K) []*chunk[K, P] { return n.windows[id] }
+
+func (n *Snapshot[K, P, T]) closeWindows(id K) { delete(n.windows, id) }
+
+// beginPass makes p the only pass over a table whose chunks may be emitted.
+func (n *Snapshot[K, P, T]) beginPass(id K, p *pass) { n.passes[id] = p }
+
+func (n *Snapshot[K, P, T]) isCurrentPass(id K, p *pass) bool { return n.passes[id] == p }
+
+func (n *Snapshot[K, P, T]) dropPass(id K) { delete(n.passes, id) }
+
+// raiseEpoch discards the chunks and lookups of a table.
+func (n *Snapshot[K, P, T]) raiseEpoch(id K) { n.epochs[id]++ }

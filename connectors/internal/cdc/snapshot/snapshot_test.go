@@ -482,12 +482,13 @@ func TestTouchPart(t *testing.T) {
 		return out
 	}
 	for _, many := range []bool{false, true} {
-		c := &chunk[name, place]{touched: map[string]record.Row{}, batch: cdc.NewBatch()}
+		c := &chunk[name, place]{id: "d.a", touched: map[string]record.Row{}, batch: cdc.NewBatch()}
 		for id := range int64(7) {
 			c.batch.Add("t", shape, record.OpRead, nil, row(id, 10, 20), &record.Source{})
 		}
 		c.read.Store(true)
-		n := &Snapshot[name, place, name]{windows: map[name][]*chunk[name, place]{"d.a": {c}}}
+		n := New[name, place, name](Options{}, &server{}, Begin(false), nil)
+		n.openWindow(c)
 		n.TouchPart("d.a", shape, row(1, 11, 0))
 		n.TouchPart("d.a", shape, row(2, 11, 0))
 		n.TouchPart("d.a", shape, row(4, 11, 21))
@@ -519,7 +520,7 @@ func TestTouchPart(t *testing.T) {
 func TestEndBeforeATable(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	n := &Snapshot[name, place, name]{Options: Options{Threads: 1}}
+	n := New[name, place, name](Options{Threads: 1}, &server{}, Begin(false), nil)
 	if err := n.read(ctx, []name{"d.a"}, 1); !errors.Is(err, context.Canceled) {
 		t.Fatalf("%v, although the table is not read", err)
 	}

@@ -143,7 +143,8 @@ func (n *Snapshot[K, P, T]) chunk(
 	k = newChunk[K, P](r, sp)
 	var emitted string
 	if err := n.Do(ctx, func() {
-		n.windows[r.id], emitted = append(n.windows[r.id], k), n.log.Emitted()
+		n.openWindow(k)
+		emitted = n.log.Emitted()
 	}); err != nil {
 		return nil, err
 	}

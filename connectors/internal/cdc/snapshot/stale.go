@@ -103,17 +103,22 @@ func (n *Snapshot[K, P, T]) clearStale(name string) {
 
 // reportStale updates the findings. With table events it does so later, because most causes start a reload.
 func (n *Snapshot[K, P, T]) reportStale() {
-	if n.announcer != nil && !n.Only {
-		n.announcer.staleChanged = true
+	if n.announcer.isOn && !n.Only {
+		n.staleChanged = true
 	} else {
 		n.publishStale()
 	}
 }
 
-func (n *Snapshot[K, P, T]) publishStale() {
-	if n.announcer != nil {
-		n.announcer.staleChanged = false
+// publishIfChanged publishes the findings that reportStale has delayed.
+func (n *Snapshot[K, P, T]) publishIfChanged() {
+	if n.staleChanged {
+		n.publishStale()
 	}
+}
+
+func (n *Snapshot[K, P, T]) publishStale() {
+	n.staleChanged = false
 	if n.Findings == nil {
 		return
 	}
@@ -122,7 +127,7 @@ func (n *Snapshot[K, P, T]) publishStale() {
 		findings = append(findings, cdc.MissingFinding(id.String()))
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.at.Stale)) {
-		if id := n.log.Named(name); n.announcer == nil || !n.awaitsLoad(id) || n.sinksOf(id) != "" {
+		if id := n.log.Named(name); !n.announcer.isOn || !n.awaitsLoad(id) || n.sinksOf(id) != "" {
 			findings = append(findings, n.finding(name, n.at.Stale[name]))
 		}
 	}
@@ -139,13 +144,13 @@ func (n *Snapshot[K, P, T]) finding(name string, s Stale) connectors.Finding {
 		f.Message = fmt.Sprintf("table %s %s: its copies may differ from it", name, s.Cause)
 		f.Code, f.Fix = connectors.CodeCopyDiffers, "empty the copies of the table"
 	}
-	if n.announcer != nil && n.announcer.Options.Shape.Stream { // the reload removes the extra rows
+	if n.announcer.isOn && n.announcer.Options.Shape.Stream { // the reload removes the extra rows
 		f.Fix = ""
 	}
 	if !s.Unread && s.Cause == causeTruncated {
 		f.Fix = strings.TrimSuffix("set "+cdc.KeySkipped+"=none to deliver later truncations; "+f.Fix, "; ")
 	}
-	if n.announcer == nil && !s.Unread {
+	if !n.announcer.isOn && !s.Unread {
 		f.Fix += " (with " + connectors.TableEventsKey + "=true, a reload also removes the rows from sql sinks)"
 	}
 	return f

@@ -16,10 +16,10 @@ const syncEvery = 50 * time.Millisecond
 // requestSync takes a connectors.SyncSignal.
 func (n *Snapshot[K, P, T]) requestSync(data string) error {
 	a := n.announcer
-	if a == nil || n.Only || !a.Options.Shape.Stream {
+	if !a.isOn || n.Only || !a.Options.Shape.Stream {
 		return cdc.ErrNoSync
 	}
-	return a.syncs.Signal(data)
+	return n.syncs.Signal(data)
 }
 
 // answerSyncs serves repairs, and emits StreamSynced events after them, until ctx ends.
@@ -28,24 +28,24 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 	var order uint64 // of the answered token
 	for answered := int64(0); ; {
 		select {
-		case <-a.syncs.Ready:
-		case r := <-a.repairs:
+		case <-n.syncs.Ready:
+		case r := <-n.repairs:
 			n.repair(ctx, r)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		token := a.syncs.Take()
+		token := n.syncs.Take()
 		if token == 0 {
 			continue
 		}
-		for range len(a.repairs) {
-			n.repair(ctx, <-a.repairs)
+		for range len(n.repairs) {
+			n.repair(ctx, <-n.repairs)
 		}
 		if token != answered { // a repeated signal needs only another event
 			ended, err := n.awaitChanges(ctx)
 			if err != nil && ctx.Err() == nil {
 				n.Logger.Warn("the connector cannot answer the signal sync yet, and tries again", "err", err)
-				a.syncs.Add(token)
+				n.syncs.Add(token)
 				_ = backoff.Sleep(ctx, retryPause) // the loop ends with ctx
 				continue
 			}
@@ -54,9 +54,7 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 		answered = token
 		if err := n.between(ctx, func() {
 			n.reportGap()
-			if a.staleChanged {
-				n.publishStale()
-			}
+			n.publishIfChanged()
 			e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: token, Order: order, Gap: n.at.Events.gap.id}
 			b := a.Batch()
 			b.Records = append(b.Records, cdc.EventRecord(a.Options.Prefix, e))

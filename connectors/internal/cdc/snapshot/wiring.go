@@ -1,0 +1,50 @@
+package snapshot
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+// New makes one that goes on from a stored place. dial opens a connection for a reader.
+func New[K Name, P Place[P], T any](
+	o Options, log Log[K, P], at Stored, dial func(context.Context) (Conn[K, P, T], error),
+) *Snapshot[K, P, T] {
+	n := &Snapshot[K, P, T]{Options: o, Calls: make(chan func()), log: log, at: &at, announcer: &announcer[K]{}}
+	if o.RowsPerSecond > 0 {
+		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
+		n.pace = cdc.NewPace(o.RowsPerSecond)
+	}
+	n.dial = dial
+	n.idle = newPool[K, P, T](n.Threads)
+	n.spare = make(chan Conn[K, P, T], n.Threads)
+	n.drop = map[K]bool{}
+	n.empty = map[K]string{}
+	n.windows = map[K][]*chunk[K, P]{}
+	n.passes = map[K]*pass{}
+	n.epochs = map[K]uint64{}
+	n.added = make(chan struct{}, 1)
+	n.unseen = map[K]bool{}
+	n.begun = map[string]begun{}
+	n.streamed = map[K]bool{}
+	n.provisional = map[string]bool{}
+	n.took = map[string]time.Duration{}
+	n.wake = make(chan struct{}, 1)
+	n.checked = math.MaxUint64
+	n.asked = map[string]time.Time{}
+	n.extended = map[*record.Table]*record.Table{}
+	n.numbers = map[K]int64{}
+	n.repairs = make(chan *connectors.RepairRequest, repairsMax)
+	n.syncs = cdc.NewSyncs()
+	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
+	n.first = n.at.Active
+	n.restoreEmpty()
+	n.reportStale()
+	return n
+}
