@@ -58,13 +58,6 @@ type announcer[K Name] struct {
 	rows *rowstate.Store
 }
 
-// dueCall runs between two transactions, when the stream has reached a position.
-type dueCall[P any] struct {
-	at   P
-	run  func()
-	done chan struct{}
-}
-
 // Announce turns table events on. It is called before Plan and Run, and before any table is requested.
 func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceContext, a Announcer[K]) error {
 	if n.at.Events == nil {
@@ -133,7 +126,7 @@ func (n *Snapshot[K, P, T]) keepAnnouncing(ctx context.Context) error {
 func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 	var ids []K
 	var isListed bool
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		n.abandonReloads()
 		n.reportGap()
 		n.startRepeats(time.Time{})
@@ -154,7 +147,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 			return backoff.Sleep(ctx, retryPause)
 		}
 	}
-	return n.Do(ctx, func() { n.at.Events.listed = true })
+	return n.stream.Do(ctx, func() { n.at.Events.listed = true })
 }
 
 func (n *Snapshot[K, P, T]) owedTables() (ids []K) {
@@ -185,7 +178,7 @@ func (n *Snapshot[K, P, T]) announce(ctx context.Context, ids []K) error {
 	if err != nil {
 		return err
 	}
-	return n.atLogEnd(ctx, c, func() {
+	return n.stream.atLogEnd(ctx, c, func() {
 		owed := n.at.Events.owed
 		list = slices.DeleteFunc(list, func(l *lookup[K, T]) bool {
 			return l.owed == nil || owed[l.id.String()] != l.owed || !n.current(l)
@@ -209,67 +202,6 @@ func (n *Snapshot[K, P, T]) nameIsFree(l *lookup[K, T]) bool {
 	holder := n.announcer.told.byName[l.id.String()]
 	return l.Table == nil || holder == nil || holder.Handle == l.Handle
 }
-
-// logEnder is the part of a Conn that finds the end of the log.
-type logEnder[P any] interface {
-	End(ctx context.Context) (P, error)
-}
-
-// atLogEnd runs f on the stream's goroutine when the stream has passed the present end of the log.
-func (n *Snapshot[K, P, T]) atLogEnd(ctx context.Context, c logEnder[P], f func()) error {
-	at, err := c.End(ctx)
-	if err != nil {
-		return err
-	}
-	return n.after(ctx, at, f)
-}
-
-// between runs f on the stream's goroutine between two transactions.
-func (n *Snapshot[K, P, T]) between(ctx context.Context, f func()) error {
-	var start P
-	return n.after(ctx, start, f)
-}
-
-// after runs f on the stream's goroutine when the stream has passed a position. It returns when f's records were
-// handed on. After an error, f may still be running.
-func (n *Snapshot[K, P, T]) after(ctx context.Context, at P, f func()) error {
-	call := &dueCall[P]{at: at, done: make(chan struct{}), run: func() {
-		if ctx.Err() == nil {
-			f()
-		}
-	}}
-	if err := n.Do(ctx, func() { n.due = append(n.due, call) }); err != nil {
-		return err
-	}
-	select {
-	case <-call.done:
-	case <-ctx.Done():
-	}
-	return ctx.Err()
-}
-
-// emitDue runs the calls whose position the stream has reached. The stream is between two transactions.
-func (n *Snapshot[K, P, T]) emitDue(ctx context.Context) error {
-	for n.hasDue() {
-		at := slices.IndexFunc(n.due, func(c *dueCall[P]) bool { return n.log.Reached().Compare(c.at) >= 0 })
-		if at < 0 {
-			return nil
-		}
-		if err := n.log.Flush(ctx, false); err != nil { // earlier records may request reloads
-			return err
-		}
-		call := n.due[at]
-		n.due = slices.Delete(n.due, at, at+1)
-		call.run()
-		err := n.log.Flush(ctx, false)
-		if close(call.done); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (n *Snapshot[K, P, T]) hasDue() bool { return len(n.due) > 0 }
 
 // version counts the changes of descriptions. Any goroutine may call it.
 func (a *announcer[K]) version() uint64 { return a.told.version.Load() }

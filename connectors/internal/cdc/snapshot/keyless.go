@@ -22,7 +22,7 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 			return err
 		}
 		restart := func() { n.restartStreamedReload(r.id, r.pass, &r.Description) }
-		if err := n.Do(ctx, restart); err != nil {
+		if err := n.stream.Do(ctx, restart); err != nil {
 			return err
 		}
 	}
@@ -75,9 +75,9 @@ func closeIfStalled(hangUp func(), limit time.Duration, f func() error) error {
 
 // emitRows hands on rows of a table that is read with one query.
 func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *cdc.Batch, last bool) error {
-	do := n.Do
+	do := n.stream.Do
 	if r.Polled { // the stream does not stand still
-		do = n.between
+		do = n.stream.between
 		if err := n.pace.Wait(ctx, len(b.Records)); err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (n *Snapshot[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *readi
 	if _, err := n.standAt(ctx, r, func() {}, func() (P, error) { return c.End(ctx) }); err != nil {
 		return err
 	}
-	err := n.Do(ctx, func() { n.resume(); n.admitChanges(r.id) })
+	err := n.stream.Do(ctx, func() { n.resume(); n.admitChanges(r.id) })
 	r.holds = err != nil
 	return err
 }
@@ -135,7 +135,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 		return at, err
 	}
 	reached := make(chan struct{})
-	if err := n.Do(ctx, func() { n.resumeUntil(at, reached) }); err != nil {
+	if err := n.stream.Do(ctx, func() { n.resumeUntil(at, reached) }); err != nil {
 		return at, err
 	}
 	select {
@@ -143,7 +143,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 	case <-ctx.Done():
 		return at, ctx.Err()
 	}
-	if derr := n.Do(ctx, func() {
+	if derr := n.stream.Do(ctx, func() {
 		if n.epoch(r.id) != r.epoch {
 			err = ErrOutdated
 		}
@@ -156,7 +156,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 // stand has the stream stand still at the next moment outside of a transaction, and runs f there.
 func (n *Snapshot[K, P, T]) stand(ctx context.Context, f func()) error {
 	for held := false; !held; {
-		if err := n.Do(ctx, func() {
+		if err := n.stream.Do(ctx, func() {
 			if held = !n.log.InTxn() && !n.hold && n.holdAt == nil; held {
 				n.hold = true
 				f()

@@ -43,7 +43,7 @@ func (n *Snapshot[K, P, T]) lookUp(
 	ctx context.Context, c Conn[K, P, T], ids []K, partial bool,
 ) ([]*lookup[K, T], error) {
 	list := make([]*lookup[K, T], len(ids))
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		for i, id := range ids {
 			list[i] = &lookup[K, T]{id: id, partial: partial, epoch: n.epoch(id), time: time.Now()}
 			if n.announcer.isOn {
@@ -108,7 +108,7 @@ func (n *Snapshot[K, P, T]) lookUpOne(
 	ctx context.Context, c Conn[K, P, T], id K, ahead *lookup[K, T],
 ) (*lookup[K, T], error) {
 	var partial, usable bool
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		req := n.request(id)
 		partial = len(n.of(id).After) > 0 || req != nil && req.Where != ""
 		usable = ahead != nil && ahead.Table != nil && !partial && time.Since(ahead.time) < lookupAge && n.current(ahead)

@@ -17,7 +17,7 @@ func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
 	if err != nil {
 		return err
 	}
-	err = n.Do(ctx, func() {
+	err = n.stream.Do(ctx, func() {
 		orders, n.at.Events.ordered = orders.After(n.at.Events.ordered)
 		n.serveOrders(orders)
 		n.dropMissing(orders)
@@ -26,7 +26,7 @@ func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
 		return err
 	}
 	n.Logger.Info("the connector reloads tables for its pipeline", "orders", len(orders))
-	return n.save(ctx)
+	return n.stream.save(ctx)
 }
 
 func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {

@@ -130,7 +130,7 @@ func (n *Snapshot[K, P, T]) run(ctx context.Context) error {
 // requested reads the tables that are asked for now.
 func (n *Snapshot[K, P, T]) requested(ctx context.Context) error {
 	var todo []K
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		for name, r := range n.at.Requests {
 			if !r.Expected {
 				todo = append(todo, n.log.Named(name))
@@ -143,7 +143,7 @@ func (n *Snapshot[K, P, T]) requested(ctx context.Context) error {
 		return err
 	}
 	n.hangUp()
-	return n.save(ctx)
+	return n.stream.save(ctx)
 }
 
 func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
@@ -157,10 +157,10 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 		}
 	}
 	n.Logger.Info("initial snapshot is complete", "tables", len(n.tables), "rows", n.rows.Load())
-	if err := n.Do(ctx, n.at.complete); err != nil {
+	if err := n.stream.Do(ctx, n.at.complete); err != nil {
 		return err
 	}
-	return n.save(ctx)
+	return n.stream.save(ctx)
 }
 
 // end has the stream stand still for good, behind an offset that says so.
@@ -187,19 +187,6 @@ func (n *Snapshot[K, P, T]) hangUp() {
 		}
 		n.idle <- nil
 	}
-}
-
-// save has the position written even if no row comes.
-func (n *Snapshot[K, P, T]) save(ctx context.Context) error {
-	var err error
-	if derr := n.Do(ctx, func() {
-		if !n.log.InTxn() {
-			err = n.log.Flush(ctx, true)
-		}
-	}); derr != nil {
-		return derr
-	}
-	return err
 }
 
 // read reads tables, so many at a time, and returns when all of them were handed on.
@@ -241,7 +228,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 			return err
 		}
 		var now, where string
-		if derr := n.Do(ctx, func() {
+		if derr := n.stream.Do(ctx, func() {
 			now = strings.Join(n.of(id).After, ",")
 			if r := n.request(id); r != nil {
 				where = r.Where
@@ -263,7 +250,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 			// The request is stored: it would fail the task at each start, and no signal that takes it back could reach it.
 			n.Logger.Error("the connector cannot read the data that a signal has requested, and drops the request",
 				"table", id, "condition", where, "err", err)
-			return n.Do(ctx, func() {
+			return n.stream.Do(ctx, func() {
 				n.forget(id)
 				n.dropRequest(id)
 			})
@@ -318,7 +305,7 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahe
 		return nil
 	}
 	if c.Close(); errors.Is(err, errStopped) {
-		return n.Do(ctx, func() { n.forget(id) })
+		return n.stream.Do(ctx, func() { n.forget(id) })
 	}
 	return err
 }
@@ -338,7 +325,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 	var stopped, dropping bool
 	tableCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		n.forget(id)
 		req := n.request(id)
 		if !n.at.Active || n.at.Tables[id.String()].Done {
@@ -374,14 +361,14 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			err = n.admit(tableCtx, c, r)
 		}
 		if err == nil && (r.shared || r.where == keysOnly) {
-			err = n.Do(tableCtx, func() { n.prepareKeys(r, len(from.After) > 0) })
+			err = n.stream.Do(tableCtx, func() { n.prepareKeys(r, len(from.After) > 0) })
 		}
 		if err == nil {
 			err = n.spans(tableCtx, c, r, from)
 		}
 	}
 	if r.holds { // The stream must go on whatever has happened, a signal that has ended tableCtx too.
-		if derr := n.Do(ctx, n.cancelHold); derr != nil {
+		if derr := n.stream.Do(ctx, n.cancelHold); derr != nil {
 			return derr
 		}
 	}
@@ -419,7 +406,7 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 	if !n.announcer.isOn {
 		return nil
 	}
-	return n.Do(ctx, func() {
+	return n.stream.Do(ctx, func() {
 		delete(n.at.Events.reloads, r.id.String())
 		n.clearStale(r.id.String()) // no signal could withdraw the finding
 		if e := n.announcer.told.byName[r.id.String()]; e != nil {
@@ -431,7 +418,7 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 
 // hand gives a chunk to the stream, and waits until it is emitted.
 func (n *Snapshot[K, P, T]) hand(ctx context.Context, k *chunk[K, P]) error {
-	if err := n.Do(ctx, func() { n.ready = append(n.ready, k) }); err != nil {
+	if err := n.stream.Do(ctx, func() { n.ready = append(n.ready, k) }); err != nil {
 		return err
 	}
 	select {

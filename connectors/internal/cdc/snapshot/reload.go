@@ -146,10 +146,10 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 		}
 		n.startReload(r.id)
 	}
-	if err := n.Do(ctx, start); err != nil || started {
+	if err := n.stream.Do(ctx, start); err != nil || started {
 		return err
 	}
-	err := n.atLogEnd(ctx, c, func() {
+	err := n.stream.atLogEnd(ctx, c, func() {
 		if valid() && n.current(r.lookup) {
 			n.describe(r.id, &r.Description, false)
 		}

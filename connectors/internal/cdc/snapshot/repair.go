@@ -110,13 +110,13 @@ func (n *Snapshot[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r 
 		k.batch.Add(l.Topic, l.Shape, record.OpDelete, key, nil, source)
 	}
 	var emitted string
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		n.openWindow(k)
 		emitted = n.log.Emitted()
 	}); err != nil {
 		return err
 	}
-	defer func() { _ = n.Do(ctx, func() { n.closeWindow(k) }) }() // it fails only when the task ends
+	defer func() { _ = n.stream.Do(ctx, func() { n.closeWindow(k) }) }() // it fails only when the task ends
 	from, err := c.See(ctx, emitted)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (n *Snapshot[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r 
 		return err
 	}
 	var failed error
-	if err := n.atLogEnd(ctx, c, func() { failed = n.emitRepair(ctx, l, k, r.For) }); err != nil {
+	if err := n.stream.atLogEnd(ctx, c, func() { failed = n.emitRepair(ctx, l, k, r.For) }); err != nil {
 		return err
 	}
 	return failed
@@ -137,7 +137,7 @@ func (n *Snapshot[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], tab
 	for {
 		var id K
 		var idle bool
-		if err := n.Do(ctx, func() { id = n.log.Named(table); idle = n.isIdle(id) }); err != nil {
+		if err := n.stream.Do(ctx, func() { id = n.log.Named(table); idle = n.isIdle(id) }); err != nil {
 			return nil, err
 		}
 		if idle {

@@ -65,7 +65,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 		if err := n.read(reading, n.todo, cap(n.spare)); err != nil {
 			return err
 		}
-		if derr := n.Do(reading, func() { err = n.settle(reading) }); derr != nil || err != nil {
+		if derr := n.stream.Do(reading, func() { err = n.settle(reading) }); derr != nil || err != nil {
 			return errors.Join(derr, err)
 		}
 		return errDone
@@ -133,7 +133,7 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 	k = newChunk[K, P](r, sp)
 	o, from := r.order, *new(P)
 	o.Lo, o.Hi, o.Limit = sp.Lo, sp.Hi, sp.limit
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		n.openWindow(k)
 		from = n.log.Reached()
 		o.Reload = n.loadedBefore(r.id)
@@ -183,7 +183,7 @@ func (n *Snapshot[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) erro
 	if !k.remote.ticket.written {
 		return errHelperGone
 	}
-	return n.Do(ctx, n.reap)
+	return n.stream.Do(ctx, n.reap)
 }
 
 // abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps are final.
@@ -191,7 +191,7 @@ func (n *Snapshot[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
 	if n.roster == nil {
 		return nil
 	}
-	derr := n.Do(ctx, func() {
+	derr := n.stream.Do(ctx, func() {
 		if n.forget(id); n.hasGrants(id) {
 			err = n.settle(ctx)
 		}

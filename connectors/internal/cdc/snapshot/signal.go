@@ -24,7 +24,7 @@ func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error
 		return n.takeOrders(ctx, data)
 	}
 	var err error
-	derr := n.Do(ctx, func() {
+	derr := n.stream.Do(ctx, func() {
 		if err = n.take(kind, data); err == nil && !n.log.InTxn() {
 			err = n.log.Flush(ctx, true) // so that it outlives a restart
 		}

@@ -80,7 +80,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	at        *Stored
 	announcer *announcer[K]
 
-	due []*dueCall[P]
+	// These parts connect the goroutines.
+	stream *streamCalls[K, P] // runs functions on the stream's goroutine
+
 	// hold, if set, stops the stream at a transaction boundary: it takes functions only.
 	hold bool
 	// holdAt asks for a hold at the first boundary that is not before it; held is closed then.
@@ -163,19 +165,6 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	literal *regexp.Regexp
 	// first means that the task has started during the initial snapshot.
 	first bool
-}
-
-// Do runs f on the stream's goroutine and waits for it. Once f has begun it is waited for even when ctx ends, since f writes what the
-// caller reads; so what f waits for must end with ctx.
-func (n *Snapshot[K, P, T]) Do(ctx context.Context, f func()) error {
-	done := make(chan struct{})
-	select {
-	case n.Calls <- func() { f(); close(done) }:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	<-done
-	return nil
 }
 
 // pass is one attempt at reading a table; next is the number of the chunk that is to be emitted next.
@@ -408,7 +397,7 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 	if n == nil || n.log.InTxn() {
 		return nil
 	}
-	if err := n.emitDue(ctx); err != nil {
+	if err := n.stream.emitDue(ctx); err != nil {
 		return err
 	}
 	n.reap()
@@ -449,7 +438,7 @@ func (n *Snapshot[K, P, T]) Waits() bool {
 	if n == nil {
 		return false
 	}
-	if n.hasDue() {
+	if n.stream.hasDue() {
 		return true
 	}
 	at := n.log.Reached()

@@ -77,7 +77,7 @@ func (n *Snapshot[K, P, T]) assign(
 func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) error {
 	for onDemand {
 		var paused bool
-		if err := n.Do(ctx, func() { paused = n.paused }); err != nil || !paused {
+		if err := n.stream.Do(ctx, func() { paused = n.paused }); err != nil || !paused {
 			return err
 		}
 		select {
@@ -142,7 +142,7 @@ func (n *Snapshot[K, P, T]) chunk(
 ) (k *chunk[K, P], err error) {
 	k = newChunk[K, P](r, sp)
 	var emitted string
-	if err := n.Do(ctx, func() {
+	if err := n.stream.Do(ctx, func() {
 		n.openWindow(k)
 		emitted = n.log.Emitted()
 	}); err != nil {

@@ -52,7 +52,7 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 			order = ended
 		}
 		answered = token
-		if err := n.between(ctx, func() {
+		if err := n.stream.between(ctx, func() {
 			n.reportGap()
 			n.publishIfChanged()
 			e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: token, Order: order, Gap: n.at.Events.gap.id}
@@ -83,7 +83,7 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 	var reached time.Time
 	var order uint64
 	for settled := false; ; {
-		if err := n.after(ctx, end, func() {
+		if err := n.stream.after(ctx, end, func() {
 			if e := n.at.Events; !e.listed || len(e.owed) > 0 { // descriptions can request reloads
 				return
 			}

@@ -44,6 +44,7 @@ func New[K Name, P Place[P], T any](
 	n.syncs = cdc.NewSyncs()
 	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
 	n.first = n.at.Active
+	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
 	n.restoreEmpty()
 	n.reportStale()
 	return n
