@@ -120,14 +120,14 @@ func (n *Snapshot[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *readi
 	if _, err := n.standAt(ctx, r, func() {}, func() (P, error) { return c.End(ctx) }); err != nil {
 		return err
 	}
-	err := n.stream.Do(ctx, func() { n.resume(); n.admitChanges(r.id) })
+	err := n.stream.Do(ctx, func() { n.holder.resume(); n.admitChanges(r.id) })
 	r.holds = err != nil
 	return err
 }
 
 // standAt has the stream stand still for f and place, and then at the place of the log that this returns, where the table must still be what it was looked up as.
 func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f func(), place func() (P, error)) (at P, err error) {
-	if err := n.stand(ctx, f); err != nil {
+	if err := n.holder.stand(ctx, f); err != nil {
 		return at, err
 	}
 	r.holds = true // from here the stream waits for us, until our caller lets it go on
@@ -135,7 +135,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 		return at, err
 	}
 	reached := make(chan struct{})
-	if err := n.stream.Do(ctx, func() { n.resumeUntil(at, reached) }); err != nil {
+	if err := n.stream.Do(ctx, func() { n.holder.resumeUntil(at, reached) }); err != nil {
 		return at, err
 	}
 	select {
@@ -151,46 +151,4 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 		return at, derr
 	}
 	return at, err
-}
-
-// stand has the stream stand still at the next moment outside of a transaction, and runs f there.
-func (n *Snapshot[K, P, T]) stand(ctx context.Context, f func()) error {
-	for held := false; !held; {
-		if err := n.stream.Do(ctx, func() {
-			if held = !n.log.InTxn() && !n.hold && n.holdAt == nil; held {
-				n.hold = true
-				f()
-			}
-		}); err != nil {
-			return err
-		}
-		if !held {
-			select {
-			case <-time.After(2 * time.Millisecond):
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-	}
-	return nil
-}
-
-func (n *Snapshot[K, P, T]) resume() { n.hold = false }
-
-// resumeUntil lets the stream continue up to a position. reached is closed when it stands there.
-func (n *Snapshot[K, P, T]) resumeUntil(at P, reached chan struct{}) {
-	n.hold, n.holdAt, n.held = false, &at, reached
-}
-
-// cancelHold lets the stream continue, also past the position of resumeUntil.
-func (n *Snapshot[K, P, T]) cancelHold() { n.hold, n.holdAt = false, nil }
-
-// holdsAt reports whether HoldFor would stop the stream at a position.
-func (n *Snapshot[K, P, T]) holdsAt(at P) bool {
-	return n.hold || n.holdAt != nil && at.Compare(*n.holdAt) >= 0
-}
-
-// holdsAfter reports whether a reader waits for the stream at a later position.
-func (n *Snapshot[K, P, T]) holdsAfter(at P) bool {
-	return n.holdAt != nil && at.Compare(*n.holdAt) < 0
 }

@@ -166,7 +166,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 // end has the stream stand still for good, behind an offset that says so.
 func (n *Snapshot[K, P, T]) end(ctx context.Context) error {
 	var err error
-	if derr := n.stand(ctx, func() { err = n.log.Flush(ctx, true) }); derr != nil {
+	if derr := n.holder.stand(ctx, func() { err = n.log.Flush(ctx, true) }); derr != nil {
 		return derr
 	}
 	if err != nil {
@@ -368,7 +368,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 		}
 	}
 	if r.holds { // The stream must go on whatever has happened, a signal that has ended tableCtx too.
-		if derr := n.stream.Do(ctx, n.cancelHold); derr != nil {
+		if derr := n.stream.Do(ctx, n.holder.cancelHold); derr != nil {
 			return derr
 		}
 	}

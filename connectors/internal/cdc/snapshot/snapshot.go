@@ -82,13 +82,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 
 	// These parts connect the goroutines.
 	stream *streamCalls[K, P] // runs functions on the stream's goroutine
+	holder *streamHold[K, P]  // stops the stream for a reader
 
-	// hold, if set, stops the stream at a transaction boundary: it takes functions only.
-	hold bool
-	// holdAt asks for a hold at the first boundary that is not before it; held is closed then.
-	holdAt *P
-	held   chan struct{}
-	dial   func(context.Context) (Conn[K, P, T], error)
+	dial func(context.Context) (Conn[K, P, T], error)
 	// idle holds the readers' connections; each reader takes one, nil where there is none yet.
 	idle chan Conn[K, P, T]
 	// spare holds connections that have looked a table up, for the next table.
@@ -426,8 +422,8 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 		}
 	}
 	at := n.log.Reached()
-	holds := n.holdsAt(at)
-	if err := n.HoldFor(ctx, at); err != nil || !holds {
+	holds := n.holder.holdsAt(at)
+	if err := n.holder.HoldFor(ctx, at); err != nil || !holds {
 		return err
 	}
 	return n.Emit(ctx) // what was read meanwhile
@@ -442,33 +438,7 @@ func (n *Snapshot[K, P, T]) Waits() bool {
 		return true
 	}
 	at := n.log.Reached()
-	return n.holdsAfter(at) || slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
-}
-
-// HoldFor stands still where a table without a key is to be read before anything from place on is handled. The stream calls it between transactions.
-func (n *Snapshot[K, P, T]) HoldFor(ctx context.Context, place P) error {
-	if n == nil {
-		return nil
-	}
-	if n.holdAt != nil && place.Compare(*n.holdAt) >= 0 {
-		if err := n.log.Flush(ctx, false); err != nil {
-			return err
-		}
-		n.hold, n.holdAt = true, nil
-		close(n.held)
-	}
-	for n.hold {
-		select {
-		case f := <-n.Calls:
-			f()
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		if n.holdAt != nil {
-			return n.HoldFor(ctx, place)
-		}
-	}
-	return nil
+	return n.holder.holdsAfter(at) || slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
 }
 
 // closeWindow stops noting changes for a chunk.

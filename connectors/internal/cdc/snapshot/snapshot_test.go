@@ -280,11 +280,11 @@ func TestStopKeyless(t *testing.T) {
 		if err := n.Signal(t.Context(), "execute-snapshot", `{"data-collections":["d.a"]}`); err != nil {
 			t.Fatal(err)
 		}
-		until(t, n, "the stream stands still", func() bool { return n.hold })
+		until(t, n, "the stream stands still", func() bool { return n.holder.hold })
 		if err := n.Signal(t.Context(), "stop-snapshot", ""); err != nil {
 			t.Fatal(err)
 		}
-		until(t, n, "the stream goes on", func() bool { return !n.hold })
+		until(t, n, "the stream goes on", func() bool { return !n.holder.hold })
 	}
 }
 
@@ -342,7 +342,7 @@ func TestOnly(t *testing.T) {
 	at.Requests["d.b"] = &Request{}
 	s := &server{tables: map[name]*table{"d.a": {rows: 5, key: 1}, "d.b": {rows: 15, key: 1}}}
 	n := beginWith(t, Options{Only: true}, s, at, map[name]Listed{"d.a": {}})
-	until(t, n, "the end", func() bool { return n.hold })
+	until(t, n, "the end", func() bool { return n.holder.hold })
 	if err := n.Do(t.Context(), func() {
 		if len(s.read["d.a"]) != 5 || len(s.read["d.b"]) != 15 {
 			t.Errorf("read: %v", s.read)
@@ -411,7 +411,7 @@ func TestAltered(t *testing.T) {
 		}
 		if key == 0 {
 			until(t, n, "the reader has its place", func() bool {
-				if n.holdAt == nil {
+				if n.holder.holdAt == nil {
 					return false
 				}
 				alter()
@@ -446,7 +446,7 @@ func TestKeyComesLate(t *testing.T) {
 	}
 	n = begin(t, s, Begin(true), map[name]Listed{"d.a": {Keyless: true}})
 	close(began)
-	until(t, n, "the reader waits for the stream", func() bool { return n.holdAt != nil && n.Dropping("d.a") })
+	until(t, n, "the reader waits for the stream", func() bool { return n.holder.holdAt != nil && n.Dropping("d.a") })
 	if err := n.Do(t.Context(), func() { s.behind = false }); err != nil {
 		t.Fatal(err)
 	}

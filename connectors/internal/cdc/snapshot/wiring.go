@@ -45,6 +45,7 @@ func New[K Name, P Place[P], T any](
 	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
 	n.first = n.at.Active
 	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
+	n.holder = &streamHold[K, P]{calls: n.Calls, log: n.log, stream: n.stream}
 	n.restoreEmpty()
 	n.reportStale()
 	return n
