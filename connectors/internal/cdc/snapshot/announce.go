@@ -169,7 +169,7 @@ func (n *Snapshot[K, P, T]) owedTables() (ids []K) {
 
 // announce looks tables up and emits their events. Tables that have changed meanwhile stay owed.
 func (n *Snapshot[K, P, T]) announce(ctx context.Context, ids []K) error {
-	c, err := n.dial(ctx)
+	c, err := n.conns.dial(ctx)
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func (n *Snapshot[K, P, T]) current(l *lookup[K, T]) bool {
 func (n *Snapshot[K, P, T]) lookAhead(ctx context.Context, ids []K) []*lookup[K, T] {
 	const few = 8
 	if len(ids) > few {
-		if c, err := n.dial(ctx); err == nil {
+		if c, err := n.conns.dial(ctx); err == nil {
 			defer c.Close()
 			if list, err := n.lookUp(ctx, c, ids, n.announcer.isOn); err == nil {
 				return list

@@ -106,7 +106,7 @@ func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 }
 
 func (n *Snapshot[K, P, T]) run(ctx context.Context) error {
-	defer n.hangUp()
+	defer n.conns.hangUp()
 	if n.first {
 		if err := n.initial(ctx); err != nil {
 			return err
@@ -142,7 +142,7 @@ func (n *Snapshot[K, P, T]) requested(ctx context.Context) error {
 	if err := n.read(ctx, todo, n.Threads); err != nil {
 		return err
 	}
-	n.hangUp()
+	n.conns.hangUp()
 	return n.stream.save(ctx)
 }
 
@@ -150,7 +150,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 	if err := n.readShared(ctx); err != nil {
 		return err
 	}
-	n.hangUp()
+	n.conns.hangUp()
 	if n.announcer.isOn && n.Only { // a task does nothing after the offset of a complete snapshot
 		if err := n.announceOwed(ctx); err != nil {
 			return err
@@ -174,19 +174,6 @@ func (n *Snapshot[K, P, T]) end(ctx context.Context) error {
 	}
 	n.Logger.Info("the task is done: snapshot.mode=initial_only reads only the initial snapshot")
 	return cdc.ErrComplete
-}
-
-// hangUp closes the readers' connections. No reader may be at work.
-func (n *Snapshot[K, P, T]) hangUp() {
-	for len(n.spare) > 0 {
-		(<-n.spare).Close()
-	}
-	for range n.Threads {
-		if c := <-n.idle; c != nil {
-			c.Close()
-		}
-		n.idle <- nil
-	}
 }
 
 // read reads tables, so many at a time, and returns when all of them were handed on.
@@ -292,7 +279,7 @@ var errStopped = errors.New("the read was stopped")
 
 // attempt reads a table once. It keeps the connection for the next table, because a login costs more than a small one.
 func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahead *lookup[K, T]) (err error) {
-	c, err := n.takeSpare(ctx)
+	c, err := n.conns.takeSpare(ctx)
 	if err != nil {
 		return err
 	}
@@ -301,7 +288,7 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahe
 		err = n.table(ctx, c, l, how)
 	}
 	if err == nil {
-		n.keepSpare(c)
+		n.conns.keepSpare(c)
 		return nil
 	}
 	if c.Close(); errors.Is(err, errStopped) {
@@ -448,37 +435,4 @@ func (n *Snapshot[K, P, T]) forget(id K) {
 	}
 	clear(n.ready[len(kept):])
 	n.ready = kept
-}
-
-// newPool returns a pool for withConn, whose connections are opened at their first use.
-func newPool[K Name, P, T any](size int) chan Conn[K, P, T] {
-	pool := make(chan Conn[K, P, T], size)
-	for range size {
-		pool <- nil
-	}
-	return pool
-}
-
-// growPools prepares the pools for a snapshot that several tasks share. It is called before Run.
-func (n *Snapshot[K, P, T]) growPools(tasks int) {
-	n.spare, n.asker = make(chan Conn[K, P, T], n.Threads*tasks), newPool[K, P, T](1)
-}
-
-// takeSpare returns the connection of an earlier table, or a new one.
-func (n *Snapshot[K, P, T]) takeSpare(ctx context.Context) (Conn[K, P, T], error) {
-	select {
-	case c := <-n.spare:
-		return c, nil
-	default:
-		return n.dial(ctx)
-	}
-}
-
-func (n *Snapshot[K, P, T]) keepSpare(c Conn[K, P, T]) { n.spare <- c }
-
-// closeAsker closes the connection for the helpers' chunks. Its pool cannot be used afterwards.
-func (n *Snapshot[K, P, T]) closeAsker() {
-	if c := <-n.asker; c != nil {
-		c.Close()
-	}
 }

@@ -73,7 +73,7 @@ func (n *Snapshot[K, P, T]) repair(ctx context.Context, r *connectors.RepairRequ
 	for size, attempt := len(r.Keys), 0; len(r.Keys) > 0 && ctx.Err() == nil; {
 		part := *r
 		part.Keys = r.Keys[:min(size, len(r.Keys))]
-		err := n.withConn(ctx, pool, func(c *Conn[K, P, T]) error { return n.repairChunk(ctx, *c, &part) })
+		err := n.conns.withConn(ctx, pool, func(c *Conn[K, P, T]) error { return n.repairChunk(ctx, *c, &part) })
 		passes := connectors.IsRetriable(err) || errors.Is(err, ErrOutdated) || errors.Is(err, ErrChanged)
 		switch {
 		case err == nil:

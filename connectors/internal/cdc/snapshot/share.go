@@ -46,7 +46,7 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 	}
 	if tc.Tasks > 1 {
 		n.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
-		n.growPools(tc.Tasks)
+		n.conns.growPools(tc.Tasks)
 	}
 	return n.at.takeOver(ctx, tc.Peers)
 }
@@ -57,12 +57,12 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 		return n.read(ctx, n.todo, n.Threads)
 	}
 	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.roster.helpers)-1)
-	defer n.closeAsker()
+	defer n.conns.closeAsker()
 	g, reading := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
 	g.Go(cdc.Guard(func() (err error) {
-		if err := n.read(reading, n.todo, cap(n.spare)); err != nil {
+		if err := n.read(reading, n.todo, cap(n.conns.spare)); err != nil {
 			return err
 		}
 		if derr := n.stream.Do(reading, func() { err = n.settle(reading) }); derr != nil || err != nil {
@@ -161,7 +161,7 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 	}
 	r.learn(result.Rows, result.Bytes)
 	complete := func(c *Conn[K, P, T]) error { return n.complete(ctx, *c, r, sp, from, k) }
-	if err := n.withConn(ctx, n.asker, complete); err != nil {
+	if err := n.conns.withConn(ctx, n.conns.asker, complete); err != nil {
 		return nil, false, err
 	}
 	return k, result.Cut, n.handRemote(ctx, k)

@@ -81,17 +81,10 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	announcer *announcer[K]
 
 	// These parts connect the goroutines.
-	stream *streamCalls[K, P] // runs functions on the stream's goroutine
-	holder *streamHold[K, P]  // stops the stream for a reader
+	stream *streamCalls[K, P]  // runs functions on the stream's goroutine
+	holder *streamHold[K, P]   // stops the stream for a reader
+	conns  *connPools[K, P, T] // keeps the readers' connections
 
-	dial func(context.Context) (Conn[K, P, T], error)
-	// idle holds the readers' connections; each reader takes one, nil where there is none yet.
-	idle chan Conn[K, P, T]
-	// spare holds connections that have looked a table up, for the next table.
-	spare chan Conn[K, P, T]
-	// asker is like idle, with one connection for the short queries that a helper's chunk waits
-	// for.
-	asker chan Conn[K, P, T]
 	// tables are all tables of the initial snapshot, sorted, and todo those that this task must
 	// read.
 	tables []K

@@ -93,7 +93,7 @@ func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) erro
 func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span) error {
 	for {
 		var k *chunk[K, P]
-		if err := n.withConn(ctx, n.idle, func(c *Conn[K, P, T]) (err error) {
+		if err := n.conns.withConn(ctx, n.conns.idle, func(c *Conn[K, P, T]) (err error) {
 			k, err = n.chunk(ctx, c, r, sp)
 			return err
 		}); err != nil {
@@ -110,30 +110,6 @@ func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span)
 		}
 		sp.Lo = k.after
 	}
-}
-
-// withConn lends a connection of a pool to f, which may replace it. It is closed after an error.
-func (n *Snapshot[K, P, T]) withConn(
-	ctx context.Context, pool chan Conn[K, P, T], f func(*Conn[K, P, T]) error,
-) (err error) {
-	var c Conn[K, P, T]
-	select {
-	case c = <-pool:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	if c == nil {
-		c, err = n.dial(ctx)
-	}
-	if err == nil {
-		err = f(&c)
-	}
-	if err != nil && c != nil {
-		c.Close()
-		c = nil
-	}
-	pool <- c
-	return err
 }
 
 // chunk reads a span, or as much of it as a chunk may hold.
@@ -156,7 +132,7 @@ func (n *Snapshot[K, P, T]) chunk(
 	if errors.Is(err, errCut) { // the rest of the answer is still in the connection
 		k.cut, k.after = true, last
 		(*c).Close()
-		*c, err = n.dial(ctx)
+		*c, err = n.conns.dial(ctx)
 	}
 	if err != nil {
 		return nil, err

@@ -72,7 +72,7 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 			return 0, err
 		}
 	}
-	c, err := n.dial(ctx)
+	c, err := n.conns.dial(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -21,9 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.dial = dial
-	n.idle = newPool[K, P, T](n.Threads)
-	n.spare = make(chan Conn[K, P, T], n.Threads)
 	n.drop = map[K]bool{}
 	n.empty = map[K]string{}
 	n.windows = map[K][]*chunk[K, P]{}
@@ -46,6 +43,9 @@ func New[K Name, P Place[P], T any](
 	n.first = n.at.Active
 	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
 	n.holder = &streamHold[K, P]{calls: n.Calls, log: n.log, stream: n.stream}
+	n.conns = &connPools[K, P, T]{
+		threads: n.Threads, dial: dial, idle: newPool[K, P, T](n.Threads), spare: make(chan Conn[K, P, T], n.Threads),
+	}
 	n.restoreEmpty()
 	n.reportStale()
 	return n
