@@ -13,3 +13,16 @@ func (n *Snapshot[K, P, T]) HoldFor(ctx context.Context, place P) error {
 	}
 	return n.holder.HoldFor(ctx, place)
 }
+
+// Plan says what the initial snapshot reads. It is called before Run and Emit.
+func (n *Snapshot[K, P, T]) Plan(tables map[K]Listed) { n.loads.Plan(tables) }
+
+// Dropping reports whether a table's changes are in rows that are still to be read.
+func (n *Snapshot[K, P, T]) Dropping(id K) bool { return n != nil && n.loads.Dropping(id) }
+
+// Reading reports whether rows of a table may not have been emitted yet, or are being read again.
+func (n *Snapshot[K, P, T]) Reading(id K) bool { return n != nil && n.loads.Reading(id) }
+
+// Withholds reports whether a stored request will read the whole table, and nothing of it was delivered yet. The stream
+// may then leave out changes of a table without a key: the read contains them. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Withholds(id K) bool { return n != nil && n.loads.Withholds(id) }

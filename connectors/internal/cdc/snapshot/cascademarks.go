@@ -46,7 +46,7 @@ func (n *Snapshot[K, P, T]) undescribed() (ids []K) {
 	for id := range n.log.Captured() {
 		name := id.String()
 		isOmitted := n.announcer.Omits != nil && n.announcer.Omits(id)
-		if !isOmitted && (n.announcer.told.byName[name] == nil || n.lacksChanges(name)) {
+		if !isOmitted && (n.announcer.told.byName[name] == nil || n.loads.lacksChanges(name)) {
 			ids = append(ids, id)
 		}
 	}

@@ -144,14 +144,14 @@ func (r *cascadeRun[K, P, T]) changeChildren(
 	}
 	shape := r.writer.ChildShape(id)
 	references := n.followReferences(n.announcer.Batch())
-	if n.lacksChanges(id.String()) {
+	if n.loads.lacksChanges(id.String()) {
 		references.Doubt(id.String())
 	}
-	if shape == nil || n.awaitsRepair(id.String()) {
+	if shape == nil || n.loads.awaitsRepair(id.String()) {
 		return false, nil
 	}
 	search := references.Search(shape, by.Key.Columns, old)
-	if search == nil || search.Partial && !n.Reading(id) {
+	if search == nil || search.Partial && !n.loads.Reading(id) {
 		return false, nil
 	}
 	if search.Partial {

@@ -81,26 +81,11 @@ func (n *Snapshot[K, P, T]) followReferences(b *cdc.Batch) *rowstate.References 
 	return references
 }
 
-// lacksChanges reports whether the source knows that the log lacks changes of a table, which no
-// finished reload has covered yet.
-func (n *Snapshot[K, P, T]) lacksChanges(name string) bool {
-	r := n.at.Requests[name]
-	return n.awaitsRepair(name) || r != nil && (r.New || r.Expected || r.Cause != "" && !isRequested(r.Cause))
-}
-
-// awaitsRepair reports whether the log lacks changes of a table that not even a running reload
-// covers.
-func (n *Snapshot[K, P, T]) awaitsRepair(name string) bool {
-	_, repeated := n.at.Events.repeats[name]
-	_, stale := n.at.Stale[name]
-	return repeated || stale
-}
-
 // doubtReferences discards the references that miss changes.
 func (n *Snapshot[K, P, T]) doubtReferences() {
 	references := n.announcer.rows.References
 	for name := range n.at.Requests {
-		if n.lacksChanges(name) {
+		if n.loads.lacksChanges(name) {
 			references.Doubt(name)
 		}
 	}
@@ -139,7 +124,7 @@ func (n *Snapshot[K, P, T]) requestKeys() {
 			continue
 		}
 		waiting = true
-		if !n.Reading(id) && !n.lacksChanges(name) && time.Since(n.asked[name]) >= silentPause {
+		if !n.loads.Reading(id) && !n.loads.lacksChanges(name) && time.Since(n.asked[name]) >= silentPause {
 			n.asked[name] = time.Now()
 			n.Logger.Info("the connector reads the keys of a table, so that it can write its cascades", "table", id)
 			n.Ask(id, keysOnly)

@@ -53,14 +53,14 @@ func (a *announcer[K]) describes(handle string, t *record.Table) bool {
 // NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
 func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
 	a := n.announcer
-	return (!a.describes(handle, t) || n.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.awaitsLoad(id))
+	return (!a.describes(handle, t) || n.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id))
 }
 
 // Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
 // is the case before a table's first description, and while a table without a key waits for a snapshot that
 // the log cannot replace.
 func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
-	if len(t.RecordKey()) > 0 && n.announcer.told.byHandle[handle] != nil || !n.awaitsLoad(id) {
+	if len(t.RecordKey()) > 0 && n.announcer.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id) {
 		return false
 	}
 	if n.announcer.told.byHandle[handle] != nil && n.streamsUntilRead(id) {
@@ -88,12 +88,12 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	former := a.formerNames(d)
 	e, cause := n.claimName(id, d)
 	known, last := e.Definition.Dialect != "", e.LastColumn
-	if !known && n.at.Events.gap.requested && len(d.Shape.RecordKey()) == 0 && !n.Reading(id) {
+	if !known && n.at.Events.gap.requested && len(d.Shape.RecordKey()) == 0 && !n.loads.Reading(id) {
 		cause = cmp.Or(cause, causeUnequal) // see serveRepair
 		n.at.Events.terms.markGap(id.String(), true)
 	}
 	if !known {
-		e.Unloaded = cause == "" && n.awaitsFirstLoad(id)
+		e.Unloaded = cause == "" && n.loads.awaitsFirstLoad(id)
 	}
 	next, layout := e.define(d), a.layout(d.Shape)
 	key := a.Options.Extension.KeyIDs(d.Shape, &next)
@@ -130,7 +130,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	if e.Former = nil; former != nil {
 		records[len(records)-1].Headers = former
 	}
-	if !known && news && cause == "" && !n.planned(id) {
+	if !known && news && cause == "" && !n.loads.planned(id) {
 		if event, ok := records[len(records)-1].Value.(*connectors.TableEvent); ok {
 			event.New = true
 		}
@@ -141,7 +141,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 // the table's description, if that is needed.
 func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
 	switch reload, sinks := n.reloadOf(id.String()); {
-	case n.awaitsLoad(id) && (reload == "" || anew):
+	case n.loads.awaitsLoad(id) && (reload == "" || anew):
 		n.announceReload(id, d)
 	case needed || n.isUnseen(id):
 		n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
@@ -179,7 +179,7 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 		// A new connector for the same source must find the existing copies, so the first ID of a table is not random.
 		if e = a.told.add(d.Handle); !a.LogsDDL {
 			e.Definition.ID = digest(d.Handle)
-		} else if n.planned(id) && !n.at.Events.listed && holder == nil {
+		} else if n.loads.planned(id) && !n.at.Events.listed && holder == nil {
 			e.Definition.ID = digest(d.Handle, a.layout(d.Shape)) // the columns' IDs depend on their order
 		}
 	case e.Name == "":
@@ -203,7 +203,7 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	n.raiseEpoch(id)
 	delete(a.told.byName, name)
 	n.forgetName(name)
-	if n.clearStale(name); n.Reading(id) { // another table may get the name
+	if n.clearStale(name); n.loads.Reading(id) { // another table may get the name
 		n.Anew(id)
 	}
 }

@@ -54,7 +54,7 @@ func (p *Stored) AfterLostLog(o *cdc.Options) (next Stored, ok bool) {
 func (n *Snapshot[K, P, T]) resumeGap() {
 	a, g := n.announcer, n.at.Events.gap
 	for _, id := range n.announced() {
-		if g.isLostLog() && a.told.byName[id.String()] == nil && !n.Reading(id) {
+		if g.isLostLog() && a.told.byName[id.String()] == nil && !n.loads.Reading(id) {
 			n.Reload(id, causeLostLog)
 			n.at.Events.terms.markGap(id.String(), false)
 		}

@@ -16,7 +16,7 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 	if !r.Polled {
 		if at, err = n.standAt(ctx, r, func() {
 			if !r.onDemand { // else its changes have been streamed all along
-				n.dropChanges(r.id)
+				n.loads.dropChanges(r.id)
 			}
 		}, func() (P, error) { return c.Freeze(ctx, r.Of) }); err != nil {
 			return err
@@ -97,14 +97,14 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 			err = ErrOutdated
 			return
 		}
-		n.countChunk(len(b.Records))
+		n.loads.countChunk(len(b.Records))
 		n.Told(r.id)
 		if r.Polled && n.announcer.isOn && n.announcer.rows != nil { // no change will ask for its numbers
 			n.announcer.rows.Numbers.Forget(r.id.String())
 		}
-		n.noteOrigin(r.id, b, last)
+		n.loads.noteOrigin(r.id, b, last)
 		if last {
-			n.advance(r.id, Progress{Done: true})
+			n.loads.advance(r.id, Progress{Done: true})
 			n.endPass(r.id, r.pass, b)
 		}
 		err = n.log.Send(ctx, b)
@@ -120,7 +120,7 @@ func (n *Snapshot[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *readi
 	if _, err := n.standAt(ctx, r, func() {}, func() (P, error) { return c.End(ctx) }); err != nil {
 		return err
 	}
-	err := n.stream.Do(ctx, func() { n.holder.resume(); n.admitChanges(r.id) })
+	err := n.stream.Do(ctx, func() { n.holder.resume(); n.loads.admitChanges(r.id) })
 	r.holds = err != nil
 	return err
 }

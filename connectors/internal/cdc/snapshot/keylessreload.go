@@ -17,7 +17,7 @@ import (
 func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
 	a, name := n.announcer, id.String()
 	hasNumbers := a.rows != nil && a.Options.KeepsNumbers
-	if !hasNumbers || !n.isReadOnRequest(id) || !a.told.byName[name].Keyless {
+	if !hasNumbers || !n.loads.isReadOnRequest(id) || !a.told.byName[name].Keyless {
 		return false
 	}
 	n.streamed[id] = true

@@ -109,8 +109,8 @@ func (n *Snapshot[K, P, T]) lookUpOne(
 ) (*lookup[K, T], error) {
 	var partial, usable bool
 	if err := n.stream.Do(ctx, func() {
-		req := n.request(id)
-		partial = len(n.of(id).After) > 0 || req != nil && req.Where != ""
+		req := n.loads.request(id)
+		partial = len(n.loads.of(id).After) > 0 || req != nil && req.Where != ""
 		usable = ahead != nil && ahead.Table != nil && !partial && time.Since(ahead.time) < lookupAge && n.current(ahead)
 	}); err != nil || usable {
 		return ahead, err

@@ -41,7 +41,7 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 			}
 		}
 		// An earlier task may have stored the reload, and crashed before its first event.
-		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.awaitsLoad(id)) {
+		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.loads.awaitsLoad(id)) {
 			n.oweUnseen(id)
 		}
 	}
@@ -52,8 +52,8 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 func (n *Snapshot[K, P, T]) askFor(id K, request connectors.ReloadRequest, cause string) {
 	name, e := id.String(), n.at.Events
 	terms := e.terms[name].With(request)
-	if r := n.at.Requests[name]; n.planned(id) || r != nil && r.Where == "" {
-		terms.Asked = cdc.JoinSinks(request.For, cmp.Or(terms.Asked, n.sinksOf(id)))
+	if r := n.at.Requests[name]; n.loads.planned(id) || r != nil && r.Where == "" {
+		terms.Asked = cdc.JoinSinks(request.For, cmp.Or(terms.Asked, n.loads.sinksOf(id)))
 	} else {
 		terms.Asked = request.For
 	}
@@ -67,18 +67,18 @@ func (n *Snapshot[K, P, T]) askFor(id K, request connectors.ReloadRequest, cause
 // rereadFor is askFor without the terms.
 func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 	name, a := id.String(), n.announcer
-	if n.expected(id) { // it is read for all sinks as soon as it can be
+	if n.loads.expected(id) { // it is read for all sinks as soon as it can be
 		return
 	}
 	// A table without a key withholds its changes until its read. An unknown one needs its first load.
-	if e := a.told.byName[name]; e == nil || e.Keyless || e.Unread || n.planned(id) || a.Options.ReadsPart(name) {
+	if e := a.told.byName[name]; e == nil || e.Keyless || e.Unread || n.loads.planned(id) || a.Options.ReadsPart(name) {
 		sinks = ""
 	}
-	if r := n.request(id); r != nil && r.Where != keysOnly {
+	if r := n.loads.request(id); r != nil && r.Where != keysOnly {
 		if sinks = cdc.JoinSinks(sinks, r.For); r.Cause != "" {
 			cause = r.Cause
 		}
-		if n.planned(id) { // Ask keeps the request then
+		if n.loads.planned(id) { // Ask keeps the request then
 			r.Progress, r.Where = Progress{}, ""
 		}
 	}
@@ -87,24 +87,16 @@ func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 	}
 	n.forgetReload(id)
 	n.raiseEpoch(id)
-	if n.Reread(id, cause); n.request(id) != nil {
-		n.request(id).For = sinks
+	if n.Reread(id, cause); n.loads.request(id) != nil {
+		n.loads.request(id).For = sinks
 	}
-}
-
-// sinksOf returns the For of a table's request.
-func (n *Snapshot[K, P, T]) sinksOf(id K) string {
-	if r := n.request(id); r != nil {
-		return r.For
-	}
-	return ""
 }
 
 // widenUnkeyed makes the read of a table without a usable key one for all sinks. Such a read
 // replaces changes that the stream leaves out, or that the log lacks.
 func (n *Snapshot[K, P, T]) widenUnkeyed(id K) {
-	if n.sinksOf(id) != "" {
-		n.request(id).For = ""
+	if n.loads.sinksOf(id) != "" {
+		n.loads.request(id).For = ""
 		n.voidReload(id.String())
 	}
 }

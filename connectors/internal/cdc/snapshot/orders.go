@@ -54,7 +54,7 @@ func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 // stream's goroutine, and only with table events.
 func (n *Snapshot[K, P, T]) Limit(id K) (isNew bool) {
 	terms, name := n.at.Events.terms, id.String()
-	if !n.announcer.inPipeline || !n.loadedBefore(id) || terms[name] == terms[name].Limit() {
+	if !n.announcer.inPipeline || !n.loads.loadedBefore(id) || terms[name] == terms[name].Limit() {
 		return false
 	}
 	terms.limit(name)

@@ -9,12 +9,12 @@ import (
 
 // awaitsFirstLoad reports whether the sinks have never had the rows of a table that gets its first
 // description. A source that starts with reload requests takes the place of an earlier one.
-func (n *Snapshot[K, P, T]) awaitsFirstLoad(id K) bool {
+func (n *loadProgress[K]) awaitsFirstLoad(id K) bool {
 	return n.awaitsLoad(id) && (!n.planned(id) || len(n.announcer.Options.Reloads) == 0)
 }
 
 // loadedBefore reports whether the rows that are read of a table are those of a reload.
-func (n *Snapshot[K, P, T]) loadedBefore(id K) bool {
+func (n *loadProgress[K]) loadedBefore(id K) bool {
 	if !n.announcer.isOn {
 		return !n.planned(id)
 	}
@@ -24,7 +24,7 @@ func (n *Snapshot[K, P, T]) loadedBefore(id K) bool {
 
 // noteOrigin marks the rows of a reload in a batch that was read. With last, it ends the table's
 // first load.
-func (n *Snapshot[K, P, T]) noteOrigin(id K, b *cdc.Batch, last bool) {
+func (n *loadProgress[K]) noteOrigin(id K, b *cdc.Batch, last bool) {
 	if n.loadedBefore(id) {
 		markReload(b)
 	} else if a := n.announcer; last && a.isOn && a.told.byName[id.String()] != nil {

@@ -156,7 +156,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 			return err
 		}
 	}
-	n.Logger.Info("initial snapshot is complete", "tables", len(n.tables), "rows", n.rows.Load())
+	n.Logger.Info("initial snapshot is complete", "tables", len(n.loads.tables), "rows", n.loads.rows.Load())
 	if err := n.stream.Do(ctx, n.at.complete); err != nil {
 		return err
 	}
@@ -216,8 +216,8 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 		}
 		var now, where string
 		if derr := n.stream.Do(ctx, func() {
-			now = strings.Join(n.of(id).After, ",")
-			if r := n.request(id); r != nil {
+			now = strings.Join(n.loads.of(id).After, ",")
+			if r := n.loads.request(id); r != nil {
 				where = r.Where
 			}
 		}); derr != nil {
@@ -314,7 +314,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 	defer cancel()
 	if err := n.stream.Do(ctx, func() {
 		n.forget(id)
-		req := n.request(id)
+		req := n.loads.request(id)
 		if !n.at.Active || n.at.Tables[id.String()].Done {
 			if stopped = req == nil; stopped { // meanwhile
 				return
@@ -331,7 +331,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			req.cancel, r.where, r.onDemand = cancel, req.Where, true
 		}
 		n.beginPass(id, r.pass)
-		dropping = n.Dropping(id)
+		dropping = n.loads.Dropping(id)
 		from = n.resumeAt(id, t)
 	}); err != nil || stopped {
 		return err
@@ -367,13 +367,13 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 
 // resumeAt returns the progress of a table, or none if the table is gone or has another key now.
 func (n *Snapshot[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
-	p := n.of(id)
+	p := n.loads.of(id)
 	if t != nil && len(p.After) == t.Key && (p.Order == "" || p.Order == t.Order) {
 		return p
 	}
 	if len(p.Gaps) > 0 {
 		p.Gaps = nil
-		n.advance(id, p)
+		n.loads.advance(id, p)
 	}
 	return Progress{}
 }

@@ -39,8 +39,8 @@ func (n *Snapshot[K, P, T]) Replace(id K, cause string) {
 // "table t …". Called on the stream's goroutine, and only with table events.
 func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
 	switch {
-	case n.expected(id):
-	case n.announcer.Options.ReadsNew() || n.Reading(id):
+	case n.loads.expected(id):
+	case n.announcer.Options.ReadsNew() || n.loads.Reading(id):
 		n.raiseEpoch(id)
 		n.Reread(id, cause)
 	default:
@@ -55,12 +55,12 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) boo
 	if !a.Options.Shape.Stream || !a.Options.SkipTruncate || a.Options.ReadsPart(id.String()) {
 		return false
 	}
-	if !a.describes(d.Handle, d.Shape) || n.Reading(id) && !n.isReadOnRequest(id) {
+	if !a.describes(d.Handle, d.Shape) || n.loads.Reading(id) && !n.loads.isReadOnRequest(id) {
 		return false
 	}
-	if n.Reading(id) { // the sinks abandon that reload at the truncation, so it begins again
+	if n.loads.Reading(id) { // the sinks abandon that reload at the truncation, so it begins again
 		terms := n.at.Events.terms[id.String()]
-		n.rereadFor(id, n.sinksOf(id), "")
+		n.rereadFor(id, n.loads.sinksOf(id), "")
 		n.at.Events.terms.set(id.String(), terms)
 	}
 	reload := rand.Text()
@@ -73,23 +73,6 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) boo
 		b.Records = append(b.Records, n.event(&d, e))
 	}
 	return true
-}
-
-// isReadOnRequest reports whether a table is reloaded although the log has all its changes.
-func (n *Snapshot[K, P, T]) isReadOnRequest(id K) bool {
-	r := n.request(id)
-	isReload := r != nil && r.Where == "" && n.loadedBefore(id)
-	return isReload && !n.planned(id) && !n.lacksChanges(id.String())
-}
-
-// awaitsLoad reports whether all rows of a table will be read, and no chunk with a key was emitted yet.
-func (n *Snapshot[K, P, T]) awaitsLoad(id K) bool {
-	if !n.Reading(id) {
-		return false
-	}
-	r := n.at.Requests[id.String()]
-	unread := len(n.of(id).After) == 0 || n.expected(id)
-	return (r == nil || r.Where == "") && unread && !n.announcer.Options.ReadsPart(id.String())
 }
 
 // reloadOf returns the ID of a table's reload in progress, or "", and the For of its events.
@@ -111,7 +94,7 @@ func (n *Snapshot[K, P, T]) forgetReload(id K) {
 
 func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
 	n.forgetReload(id)
-	b := begun{id: rand.Text(), sinks: n.sinksOf(id)}
+	b := begun{id: rand.Text(), sinks: n.loads.sinksOf(id)}
 	n.begun[id.String()] = b
 	if n.streamsUntilRead(id) {
 		n.provisional[b.id] = true
@@ -183,7 +166,7 @@ func (n *Snapshot[K, P, T]) startReload(id K) {
 	}
 	n.at.Events.reloads[name] = next
 	delete(n.begun, name)
-	n.advance(id, Progress{}) // earlier chunks, in another order of the key, do not count for this reload
+	n.loads.advance(id, Progress{}) // earlier chunks, in another order of the key, do not count for this reload
 }
 
 // forgetName forgets all reloads under a name that its table has lost.
@@ -223,7 +206,7 @@ func (n *Snapshot[K, P, T]) abandonReloads() {
 	reloads, begun := n.at.Events.reloads, n.begun
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(reloads)), maps.Keys(begun)) {
 		id := n.log.Named(name)
-		if n.Reading(id) {
+		if n.loads.Reading(id) {
 			continue
 		}
 		n.reportStale()
@@ -235,7 +218,7 @@ func (n *Snapshot[K, P, T]) abandonReloads() {
 		n.owe(id, true)
 	}
 	for name := range n.at.Events.terms {
-		if _, waits := n.at.Events.repeats[name]; !waits && !n.Reading(n.log.Named(name)) {
+		if _, waits := n.at.Events.repeats[name]; !waits && !n.loads.Reading(n.log.Named(name)) {
 			delete(n.at.Events.terms, name)
 		}
 	}
@@ -269,12 +252,12 @@ func (n *Snapshot[K, P, T]) Repeat(id K, cause string) {
 func (n *Snapshot[K, P, T]) startRepeats(urgent time.Time) {
 	for name, r := range n.at.Events.repeats {
 		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.took[name])
-		if n.Reading(id) || r.since.After(urgent) && time.Since(r.since) < pause {
+		if n.loads.Reading(id) || r.since.After(urgent) && time.Since(r.since) < pause {
 			continue
 		}
 		delete(n.at.Events.repeats, name)
 		n.Replace(id, r.cause)
-		if req := n.request(id); req != nil {
+		if req := n.loads.request(id); req != nil {
 			req.since = r.since
 		}
 	}

@@ -151,7 +151,7 @@ func (n *Snapshot[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], tab
 
 func (n *Snapshot[K, P, T]) isIdle(id K) bool {
 	reload, _ := n.reloadOf(id.String())
-	return reload == "" && !n.Reading(id)
+	return reload == "" && !n.loads.Reading(id)
 }
 
 // keyNames returns the columns of a table's key, or nil if its records have another one.

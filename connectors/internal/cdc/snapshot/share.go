@@ -54,7 +54,7 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 // readShared reads the tables of the initial snapshot.
 func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 	if n.roster == nil {
-		return n.read(ctx, n.todo, n.Threads)
+		return n.read(ctx, n.loads.todo, n.Threads)
 	}
 	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.roster.helpers)-1)
 	defer n.conns.closeAsker()
@@ -62,7 +62,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
 	g.Go(cdc.Guard(func() (err error) {
-		if err := n.read(reading, n.todo, cap(n.conns.spare)); err != nil {
+		if err := n.read(reading, n.loads.todo, cap(n.conns.spare)); err != nil {
 			return err
 		}
 		if derr := n.stream.Do(reading, func() { err = n.settle(reading) }); derr != nil || err != nil {
@@ -136,7 +136,7 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 	if err := n.stream.Do(ctx, func() {
 		n.openWindow(k)
 		from = n.log.Reached()
-		o.Reload = n.loadedBefore(r.id)
+		o.Reload = n.loads.loadedBefore(r.id)
 		k.remote = &remote{ticket: n.roster.open(task, &o), lo: sp.Lo}
 	}); err != nil {
 		return nil, false, err
@@ -241,9 +241,9 @@ func (n *Snapshot[K, P, T]) reap() {
 		if !t.isClosed() {
 			return false
 		}
-		if p := n.of(k.id); t.written && slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
-			n.countRows(k.remote.rows)
-			n.advance(k.id, p.without(t.ID))
+		if p := n.loads.of(k.id); t.written && slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
+			n.loads.countRows(k.remote.rows)
+			n.loads.advance(k.id, p.without(t.ID))
 		}
 		return true
 	})

@@ -100,8 +100,8 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 			n.clearStale(id.String())
 		}
 		// A condition must not narrow a read that the connector needs.
-		switch r := n.request(id); {
-		case n.expected(id): // it is read whole anyway
+		switch r := n.loads.request(id); {
+		case n.loads.expected(id): // it is read whole anyway
 		case r != nil && r.New:
 			n.Join(id)
 		case r != nil && (r.Cause != "" || r.For != "") && where != "":
@@ -124,8 +124,8 @@ func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 			e.terms.limit(name)
 		}
 	}
-	if n.planned(id) {
-		if n.expected(id) {
+	if n.loads.planned(id) {
+		if n.loads.expected(id) {
 			delete(n.at.Requests, name)
 		}
 		return
@@ -141,7 +141,7 @@ func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 // Join is Ask for a table of which nothing was delivered yet. Called on the stream's goroutine, or before Run.
 func (n *Snapshot[K, P, T]) Join(id K) {
 	n.Ask(id, "")
-	if r := n.request(id); r != nil {
+	if r := n.loads.request(id); r != nil {
 		r.New = true
 	}
 }
@@ -151,7 +151,7 @@ func (n *Snapshot[K, P, T]) Told(id K) {
 	if n == nil || len(n.at.Requests) == 0 {
 		return
 	}
-	if r := n.request(id); r != nil {
+	if r := n.loads.request(id); r != nil {
 		r.New = false
 	}
 }
@@ -162,7 +162,7 @@ func (n *Snapshot[K, P, T]) Postpone(id K) bool {
 	if n == nil {
 		return false
 	}
-	r := n.request(id)
+	r := n.loads.request(id)
 	if r == nil || !r.New || len(r.After) > 0 {
 		return false
 	}
@@ -172,15 +172,15 @@ func (n *Snapshot[K, P, T]) Postpone(id K) bool {
 
 // Anew asks for all rows of a table whose shape has just changed, also those that the initial snapshot has behind it. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Anew(id K) {
-	if n.planned(id) {
-		n.setProgress(id, Progress{})
+	if n.loads.planned(id) {
+		n.loads.setProgress(id, Progress{})
 	}
 	n.Ask(id, "")
 }
 
 // Expect notes a table that Ask will be called for later, so that no restart forgets it. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Expect(id K) {
-	if !n.expected(id) {
+	if !n.loads.expected(id) {
 		n.put(id.String(), &Request{Expected: true})
 	}
 }

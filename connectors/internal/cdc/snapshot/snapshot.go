@@ -85,18 +85,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	holder *streamHold[K, P]   // stops the stream for a reader
 	conns  *connPools[K, P, T] // keeps the readers' connections
 
-	// tables are all tables of the initial snapshot, sorted, and todo those that this task must
-	// read.
-	tables []K
-	todo   []K
-	// index has the positions in tables, and progress is at.Tables in that order.
-	index    map[K]int
-	progress []Progress
-	// drop holds the unread tables without a key. Their reads contain their changes until then.
-	drop      map[K]bool
-	rows      atomic.Int64
-	chunks    int64
-	estimates int64
+	// The stream's goroutine owns the state of these parts.
+	loads *loadProgress[K] // knows how far each table is read
+
 	// empty has the topic of each such table.
 	empty map[K]string
 	// windows are the chunks that are being read, or wait for the stream.
@@ -191,17 +182,6 @@ type chunk[K Name, P any] struct {
 	// result receives true when the chunk is emitted, and false if it must be read again, because the
 	// shape of its table or too many rows have changed.
 	result chan bool
-}
-
-// Dropping reports whether a table's changes are in rows that are still to be read.
-func (n *Snapshot[K, P, T]) Dropping(id K) bool { return n != nil && n.drop[id] }
-
-// Reading reports whether rows of a table may not have been emitted yet, or are being read again.
-func (n *Snapshot[K, P, T]) Reading(id K) bool {
-	if n == nil {
-		return false
-	}
-	return n.planned(id) || len(n.at.Requests) > 0 && n.at.Requests[id.String()] != nil
 }
 
 // Touch notes that the stream emits a change of a row: a chunk that is under way must not emit an older state after it (I4).
@@ -332,44 +312,6 @@ func appendKey(out []byte, t *record.Table, row record.Row) []byte {
 	return out
 }
 
-// request is what is asked of a table, once it can be read; nil: nothing.
-func (n *Snapshot[K, P, T]) request(id K) *Request {
-	if r := n.at.Requests[id.String()]; r != nil && !r.Expected {
-		return r
-	}
-	return nil
-}
-
-func (n *Snapshot[K, P, T]) expected(id K) bool {
-	r := n.at.Requests[id.String()]
-	return r != nil && r.Expected
-}
-
-// of is how far the read of a table is.
-func (n *Snapshot[K, P, T]) of(id K) Progress {
-	if r := n.request(id); r != nil {
-		return r.Progress
-	}
-	return n.at.Tables[id.String()]
-}
-
-// advance notes how far the read of a table is.
-func (n *Snapshot[K, P, T]) advance(id K, to Progress) {
-	name := id.String()
-	if to.Done {
-		delete(n.drop, id)
-	}
-	if r := n.request(id); r != nil {
-		if r.Progress = to; to.Done {
-			delete(n.at.Requests, name)
-		}
-		if !n.at.Active { // else the initial snapshot has come to it first, after a restart
-			return
-		}
-	}
-	n.setProgress(id, to)
-}
-
 // Report adds what people want to know.
 func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 	if n == nil {
@@ -378,7 +320,7 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 	n.reportRequests(out)
 	n.reportEmpty(out)
 	n.reportRepeats(out)
-	n.reportProgress(out)
+	n.loads.reportProgress(out)
 }
 
 // Emit emits the chunks that the stream has caught up with. The stream calls it whenever it has moved; it acts between transactions only.
@@ -449,8 +391,8 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		return err
 	}
 	c.spoiled = c.spoiled || c.hasOrphans()
-	was := n.of(c.id)
-	if c.epoch != n.epoch(c.id) || c.spoiled || c.onDemand && n.request(c.id) == nil ||
+	was := n.loads.of(c.id)
+	if c.epoch != n.epoch(c.id) || c.spoiled || c.onDemand && n.loads.request(c.id) == nil ||
 		c.ends() && len(was.Gaps) > 0 || c.gap && len(was.Gaps) == 0 || c.remote != nil && !n.grant(c) {
 		c.batch.Release()
 		c.result <- false
@@ -462,9 +404,9 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		n.forgetEmpty(c.id)
 	}
 	c.dropTouched()
-	n.countChunk(len(c.batch.Records) - c.extra)
-	n.noteOrigin(c.id, c.batch, c.ends() && c.pass.topic != "")
-	n.advance(c.id, c.progress(was))
+	n.loads.countChunk(len(c.batch.Records) - c.extra)
+	n.loads.noteOrigin(c.id, c.batch, c.ends() && c.pass.topic != "")
+	n.loads.advance(c.id, c.progress(was))
 	if !c.cut {
 		c.pass.next++
 	}

@@ -29,12 +29,12 @@ const causeTruncated = "was truncated, and " + cdc.KeySkipped + " contains t, so
 // Without table events, a table whose records have no key becomes a finding instead: copies would have each row twice.
 // The caller must also raise the table's epoch. Called on the stream's goroutine, or before Run.
 func (n *Snapshot[K, P, T]) Reread(id K, cause string) {
-	if r := n.request(id); r != nil && r.New && len(r.After) == 0 {
+	if r := n.loads.request(id); r != nil && r.New && len(r.After) == 0 {
 		n.Join(id)
 		return
 	}
 	n.Anew(id)
-	if r := n.request(id); r != nil {
+	if r := n.loads.request(id); r != nil {
 		r.Cause = cause
 	}
 }
@@ -67,16 +67,6 @@ func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
 func (n *Snapshot[K, P, T]) Dropped(id K) {
 	n.forgetEmpty(id)
 	n.clearStale(id.String())
-}
-
-// Withholds reports whether a stored request will read the whole table, and nothing of it was delivered yet. The stream
-// may then leave out changes of a table without a key: the read contains them. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Withholds(id K) bool {
-	if n == nil || len(n.at.Requests) == 0 {
-		return false
-	}
-	r := n.at.Requests[id.String()]
-	return r != nil && (r.Expected || r.New)
 }
 
 func (n *Snapshot[K, P, T]) markStale(name string, s Stale) {
@@ -127,7 +117,7 @@ func (n *Snapshot[K, P, T]) publishStale() {
 		findings = append(findings, cdc.MissingFinding(id.String()))
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.at.Stale)) {
-		if id := n.log.Named(name); !n.announcer.isOn || !n.awaitsLoad(id) || n.sinksOf(id) != "" {
+		if id := n.log.Named(name); !n.announcer.isOn || !n.loads.awaitsLoad(id) || n.loads.sinksOf(id) != "" {
 			findings = append(findings, n.finding(name, n.at.Stale[name]))
 		}
 	}

@@ -90,7 +90,7 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 			reached = cmp.Or(reached, time.Now())
 			n.startRepeats(reached)
 			n.requestKeys()
-			settled, order = !n.owesReload(reached), n.at.Events.ordered
+			settled, order = !n.loads.owesReload(reached), n.at.Events.ordered
 		}); err != nil {
 			return 0, err
 		}
@@ -101,20 +101,4 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 			return 0, err
 		}
 	}
-}
-
-// owesReload reports whether a read is unfinished. It ignores repeated reloads for changes after the given time, which
-// never stop under constant writes.
-func (n *Snapshot[K, P, T]) owesReload(until time.Time) bool {
-	for _, r := range n.at.Requests {
-		if !r.since.After(until) {
-			return true
-		}
-	}
-	for _, r := range n.at.Events.repeats {
-		if !r.since.After(until) {
-			return true
-		}
-	}
-	return n.at.Active
 }

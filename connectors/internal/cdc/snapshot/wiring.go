@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.drop = map[K]bool{}
 	n.empty = map[K]string{}
 	n.windows = map[K][]*chunk[K, P]{}
 	n.passes = map[K]*pass{}
@@ -46,7 +45,13 @@ func New[K Name, P Place[P], T any](
 	n.conns = &connPools[K, P, T]{
 		threads: n.Threads, dial: dial, idle: newPool[K, P, T](n.Threads), spare: make(chan Conn[K, P, T], n.Threads),
 	}
+	n.wireState()
 	n.restoreEmpty()
 	n.reportStale()
 	return n
+}
+
+// wireState creates the parts that track reads and reloads.
+func (n *Snapshot[K, P, T]) wireState() {
+	n.loads = &loadProgress[K]{at: n.at, announcer: n.announcer, drop: map[K]bool{}}
 }
