@@ -85,7 +85,7 @@ func (n *Snapshot[K, P, T]) Describe() Stored {
 	if n == nil {
 		return Stored{}
 	}
-	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale, Empty: n.encodeEmpty()}
+	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale, Empty: n.empties.encodeEmpty()}
 	if n.announcer.isOn {
 		p.Events = n.at.Events
 	}

@@ -86,10 +86,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	conns  *connPools[K, P, T] // keeps the readers' connections
 
 	// The stream's goroutine owns the state of these parts.
-	loads *loadProgress[K] // knows how far each table is read
+	loads   *loadProgress[K] // knows how far each table is read
+	empties *emptyTables[K]  // remembers tables without rows
 
-	// empty has the topic of each such table.
-	empty map[K]string
 	// windows are the chunks that are being read, or wait for the stream.
 	windows map[K][]*chunk[K, P]
 	passes  map[K]*pass
@@ -189,7 +188,7 @@ func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
 	if n == nil {
 		return
 	}
-	n.forgetEmpty(id)
+	n.empties.forgetEmpty(id)
 	if len(n.windows) == 0 {
 		return
 	}
@@ -206,7 +205,7 @@ func (n *Snapshot[K, P, T]) TouchPart(id K, t *record.Table, row record.Row) {
 	if n == nil {
 		return
 	}
-	n.forgetEmpty(id)
+	n.empties.forgetEmpty(id)
 	if len(n.windows[id]) == 0 {
 		return
 	}
@@ -318,7 +317,7 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 		return
 	}
 	n.reportRequests(out)
-	n.reportEmpty(out)
+	n.empties.reportEmpty(out)
 	n.reportRepeats(out)
 	n.loads.reportProgress(out)
 }
@@ -399,9 +398,9 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		return nil
 	}
 	if c.ends() && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 && len(was.After) == 0 {
-		n.noteEmpty(c.id, c.pass.topic)
+		n.empties.noteEmpty(c.id, c.pass.topic)
 	} else {
-		n.forgetEmpty(c.id)
+		n.empties.forgetEmpty(c.id)
 	}
 	c.dropTouched()
 	n.loads.countChunk(len(c.batch.Records) - c.extra)

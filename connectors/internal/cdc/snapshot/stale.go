@@ -65,7 +65,7 @@ func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
 
 // Dropped withdraws the finding of a table that is no longer captured. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Dropped(id K) {
-	n.forgetEmpty(id)
+	n.empties.forgetEmpty(id)
 	n.clearStale(id.String())
 }
 

@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.empty = map[K]string{}
 	n.windows = map[K][]*chunk[K, P]{}
 	n.passes = map[K]*pass{}
 	n.epochs = map[K]uint64{}
@@ -46,7 +45,7 @@ func New[K Name, P Place[P], T any](
 		threads: n.Threads, dial: dial, idle: newPool[K, P, T](n.Threads), spare: make(chan Conn[K, P, T], n.Threads),
 	}
 	n.wireState()
-	n.restoreEmpty()
+	n.empties.restoreEmpty()
 	n.reportStale()
 	return n
 }
@@ -54,4 +53,5 @@ func New[K Name, P Place[P], T any](
 // wireState creates the parts that track reads and reloads.
 func (n *Snapshot[K, P, T]) wireState() {
 	n.loads = &loadProgress[K]{at: n.at, announcer: n.announcer, drop: map[K]bool{}}
+	n.empties = &emptyTables[K]{log: n.log, at: n.at, announcer: n.announcer, empty: map[K]string{}}
 }
