@@ -78,11 +78,6 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 // Announces reports whether table events are on. n may be nil.
 func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer.isOn }
 
-// epoch grows whenever the chunks of a table must be discarded.
-func (n *Snapshot[K, P, T]) epoch(id K) uint64 {
-	return n.log.Epoch(id) + n.epochs[id]
-}
-
 // Altered has a table described, because it is new or its definition may have changed. Called on the stream's
 // goroutine.
 func (n *Snapshot[K, P, T]) Altered(id K) {

@@ -1,6 +1,10 @@
 package snapshot
 
-import "context"
+import (
+	"context"
+
+	"github.com/millrace/millrace/connectors/record"
+)
 
 // Do runs f on the stream's goroutine and waits for it. Once f has begun it is waited for even when ctx ends, since f writes what the
 // caller reads; so what f waits for must end with ctx.
@@ -26,3 +30,17 @@ func (n *Snapshot[K, P, T]) Reading(id K) bool { return n != nil && n.loads.Read
 // Withholds reports whether a stored request will read the whole table, and nothing of it was delivered yet. The stream
 // may then leave out changes of a table without a key: the read contains them. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Withholds(id K) bool { return n != nil && n.loads.Withholds(id) }
+
+// Touch notes that the stream emits a change of a row: a chunk that is under way must not emit an older state after it (I4).
+func (n *Snapshot[K, P, T]) Touch(id K, t *record.Table, row record.Row) {
+	if n != nil {
+		n.inFlight.Touch(id, t, row)
+	}
+}
+
+// TouchPart is Touch for what a row is now, as far as the log tells. Where columns are absent, nobody else may have them: the chunk's row is emitted, with the newer values in it.
+func (n *Snapshot[K, P, T]) TouchPart(id K, t *record.Table, row record.Row) {
+	if n != nil {
+		n.inFlight.TouchPart(id, t, row)
+	}
+}

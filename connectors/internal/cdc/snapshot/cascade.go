@@ -138,7 +138,7 @@ func (n *Snapshot[K, P, T]) ParentRowChanged(
 		case !literal || !known || !e.Described || !n.isIndexed(id, t, e.Key.ParentColumns):
 			n.DoubtCascades(child)
 		default:
-			for _, w := range n.windowsOf(child) {
+			for _, w := range n.inFlight.windowsOf(child) {
 				w.orphan(e.Cascade, old)
 			}
 			n.checkDescendants(child, map[K]bool{})
@@ -168,7 +168,7 @@ func (n *Snapshot[K, P, T]) checkDescendants(id K, seen map[K]bool) {
 	_, outdated := n.at.Events.repeats[id.String()]
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
 		switch child := n.announcer.ID(e.child.Schema, e.child.Name); {
-		case !e.Described || outdated || n.loads.Reading(id) || len(n.windowsOf(child)) > 0:
+		case !e.Described || outdated || n.loads.Reading(id) || len(n.inFlight.windowsOf(child)) > 0:
 			n.DoubtCascades(child)
 		case !seen[child]:
 			n.checkDescendants(child, seen)

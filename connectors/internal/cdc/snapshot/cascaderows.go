@@ -173,7 +173,7 @@ func (n *Snapshot[K, P, T]) missUnread(id K, by *Cascade, search *rowstate.Searc
 	for i := range all.Key {
 		all.Key[i] = i
 	}
-	for _, w := range n.windowsOf(id) {
+	for _, w := range n.inFlight.windowsOf(id) {
 		w.orphan(by, string(appendKey(nil, &all, old)))
 		w.spoiled = w.spoiled || search.Collates()
 	}
@@ -263,7 +263,7 @@ func (r *cascadeRun[K, P, T]) write(ctx context.Context, c rowChange[K], present
 	// from that change.
 	n.cascadeMarks.markTable(c.id)
 	references := n.followReferences(n.announcer.Batch())
-	n.Touch(c.id, c.shape, c.after)
+	n.inFlight.Touch(c.id, c.shape, c.after)
 	if bytes.Equal(key, appendKey(nil, c.shape, c.before)) {
 		references.Change(c.shape, c.before, c.after)
 		return nil

@@ -146,7 +146,7 @@ func (n *Snapshot[K, P, T]) prepareKeys(r *reading[K, T], resumed bool) {
 	if !n.keepsRows(r.id) {
 		return
 	}
-	if r.shared = false; r.where == keysOnly && !resumed && n.isCurrentPass(r.id, r.pass) {
+	if r.shared = false; r.where == keysOnly && !resumed && n.inFlight.isCurrentPass(r.id, r.pass) {
 		n.beginReferences(r.id, r.Shape)
 	}
 }

@@ -107,7 +107,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 		cause = cmp.Or(cause, e.alteredRows(d, &next, a.Options))
 	}
 	if known && layout != e.Layout {
-		n.raiseEpoch(id) // chunks of the old shape must not follow
+		n.inFlight.raiseEpoch(id) // chunks of the old shape must not follow
 	}
 	if !d.Logged && !reflect.DeepEqual(e.Cascades, d.Cascades) {
 		continues := slices.EqualFunc(e.Cascades, d.Cascades, Cascade.continues)
@@ -200,7 +200,7 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	a, name := n.announcer, e.table()
 	id := a.ID(e.Schema, e.Name)
-	n.raiseEpoch(id)
+	n.inFlight.raiseEpoch(id)
 	delete(a.told.byName, name)
 	n.forgetName(name)
 	if n.clearStale(name); n.loads.Reading(id) { // another table may get the name

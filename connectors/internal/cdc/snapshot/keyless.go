@@ -93,7 +93,7 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 		if err = n.settle(ctx); err != nil { // Send must not fail after the progress has moved
 			return
 		}
-		if n.announcer.isOn && (!n.isCurrentPass(r.id, r.pass) || n.epoch(r.id) != r.epoch || ctx.Err() != nil) {
+		if n.announcer.isOn && (!n.inFlight.isCurrentPass(r.id, r.pass) || n.inFlight.epoch(r.id) != r.epoch || ctx.Err() != nil) {
 			err = ErrOutdated
 			return
 		}
@@ -144,7 +144,7 @@ func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f fun
 		return at, ctx.Err()
 	}
 	if derr := n.stream.Do(ctx, func() {
-		if n.epoch(r.id) != r.epoch {
+		if n.inFlight.epoch(r.id) != r.epoch {
 			err = ErrOutdated
 		}
 	}); derr != nil {

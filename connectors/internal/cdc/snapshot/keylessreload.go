@@ -28,7 +28,7 @@ func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
 // changes since the first one. The stream must stand at the position of the read.
 func (n *Snapshot[K, P, T]) restartStreamedReload(id K, p *pass, d *Description) {
 	a, name := n.announcer, id.String()
-	if !a.isOn || !n.streamed[id] || !n.isCurrentPass(id, p) {
+	if !a.isOn || !n.streamed[id] || !n.inFlight.isCurrentPass(id, p) {
 		return
 	}
 	running, isRunning := n.at.Events.reloads[name]

@@ -45,7 +45,7 @@ func (n *Snapshot[K, P, T]) lookUp(
 	list := make([]*lookup[K, T], len(ids))
 	if err := n.stream.Do(ctx, func() {
 		for i, id := range ids {
-			list[i] = &lookup[K, T]{id: id, partial: partial, epoch: n.epoch(id), time: time.Now()}
+			list[i] = &lookup[K, T]{id: id, partial: partial, epoch: n.inFlight.epoch(id), time: time.Now()}
 			if n.announcer.isOn {
 				list[i].version, list[i].owed = n.announcer.version(), n.at.Events.owed[id.String()]
 			}
@@ -86,7 +86,7 @@ func (n *Snapshot[K, P, T]) current(l *lookup[K, T]) bool {
 			}
 		}
 	}
-	return n.epoch(l.id) == l.epoch
+	return n.inFlight.epoch(l.id) == l.epoch
 }
 
 // lookAhead looks up the next tables of a snapshot together. After an error, each reader looks up its own table.

@@ -86,7 +86,7 @@ func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 		sinks = cdc.JoinSinks(sinks, others)
 	}
 	n.forgetReload(id)
-	n.raiseEpoch(id)
+	n.inFlight.raiseEpoch(id)
 	if n.Reread(id, cause); n.loads.request(id) != nil {
 		n.loads.request(id).For = sinks
 	}

@@ -330,7 +330,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			}
 			req.cancel, r.where, r.onDemand = cancel, req.Where, true
 		}
-		n.beginPass(id, r.pass)
+		n.inFlight.beginPass(id, r.pass)
 		dropping = n.loads.Dropping(id)
 		from = n.resumeAt(id, t)
 	}); err != nil || stopped {
@@ -423,8 +423,8 @@ func (n *Snapshot[K, P, T]) hand(ctx context.Context, k *chunk[K, P]) error {
 
 // forget drops what an earlier pass over a table has left.
 func (n *Snapshot[K, P, T]) forget(id K) {
-	n.closeWindows(id)
-	n.dropPass(id)
+	n.inFlight.closeWindows(id)
+	n.inFlight.dropPass(id)
 	kept := n.ready[:0]
 	for _, c := range n.ready {
 		if c.id == id {

@@ -41,7 +41,7 @@ func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
 	switch {
 	case n.loads.expected(id):
 	case n.announcer.Options.ReadsNew() || n.loads.Reading(id):
-		n.raiseEpoch(id)
+		n.inFlight.raiseEpoch(id)
 		n.Reread(id, cause)
 	default:
 		n.Unread(id, cause+", and "+cdc.KeyNewTables+" or "+cdc.KeySnapshotMode+" forbids a snapshot")
@@ -118,7 +118,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 		return nil
 	}
 	whole, started := r.where == "" && !a.Options.ReadsPart(name), false
-	valid := func() bool { return n.isCurrentPass(r.id, r.pass) && n.epoch(r.id) == r.epoch }
+	valid := func() bool { return n.inFlight.isCurrentPass(r.id, r.pass) && n.inFlight.epoch(r.id) == r.epoch }
 	announced := func() bool { return !whole || resumed || n.isAnnounced(name) }
 	start := func() {
 		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
@@ -179,10 +179,10 @@ func (n *Snapshot[K, P, T]) forgetName(name string) {
 
 // endPass adds the end of a reload to the last batch of a pass.
 func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
-	if !n.isCurrentPass(id, p) {
+	if !n.inFlight.isCurrentPass(id, p) {
 		return
 	}
-	n.dropPass(id)
+	n.inFlight.dropPass(id)
 	if !n.announcer.isOn {
 		return
 	}

@@ -111,12 +111,12 @@ func (n *Snapshot[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r 
 	}
 	var emitted string
 	if err := n.stream.Do(ctx, func() {
-		n.openWindow(k)
+		n.inFlight.openWindow(k)
 		emitted = n.log.Emitted()
 	}); err != nil {
 		return err
 	}
-	defer func() { _ = n.stream.Do(ctx, func() { n.closeWindow(k) }) }() // it fails only when the task ends
+	defer func() { _ = n.stream.Do(ctx, func() { n.inFlight.closeWindow(k) }) }() // it fails only when the task ends
 	from, err := c.See(ctx, emitted)
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func keyNames(t *record.Table) (names []string) {
 // emitRepair hands on the records of a chunk that the log has not overtaken.
 func (n *Snapshot[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
-	if !slices.Contains(n.windowsOf(k.id), k) || k.spoiled || !n.isIdle(k.id) || !n.current(l) ||
+	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.isIdle(k.id) || !n.current(l) ||
 		!a.describes(l.Handle, l.Shape) || n.isUnseen(k.id) {
 		return ErrOutdated
 	}

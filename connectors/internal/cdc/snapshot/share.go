@@ -134,7 +134,7 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 	o, from := r.order, *new(P)
 	o.Lo, o.Hi, o.Limit = sp.Lo, sp.Hi, sp.limit
 	if err := n.stream.Do(ctx, func() {
-		n.openWindow(k)
+		n.inFlight.openWindow(k)
 		from = n.log.Reached()
 		o.Reload = n.loads.loadedBefore(r.id)
 		k.remote = &remote{ticket: n.roster.open(task, &o), lo: sp.Lo}

@@ -131,7 +131,7 @@ func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 		return
 	}
 	if r := n.at.Requests[name]; r != nil && r.cancel != nil {
-		n.dropPass(id) // its waiting chunks must not count as progress of the new request
+		n.inFlight.dropPass(id) // its waiting chunks must not count as progress of the new request
 	}
 	n.put(name, &Request{Where: where})
 	n.Altered(id) // the sinks hear of the reload before a reader is free

@@ -212,7 +212,7 @@ func touch(n *Snapshot[name, place, name], id name, first, rows int) (most int) 
 	for i := range rows {
 		n.Touch(id, shape, record.Row{record.Int(int64(first + i))})
 	}
-	for _, w := range n.windows[id] {
+	for _, w := range n.inFlight.windows[id] {
 		most = max(most, len(w.touched), len(w.left))
 	}
 	return most
@@ -294,11 +294,11 @@ func TestStopForgets(t *testing.T) {
 	if err := n.Signal(t.Context(), "execute-snapshot", `{"data-collections":["d.a"]}`); err != nil {
 		t.Fatal(err)
 	}
-	until(t, n, "a chunk is registered", func() bool { return len(n.windows) > 0 })
+	until(t, n, "a chunk is registered", func() bool { return len(n.inFlight.windows) > 0 })
 	if err := n.Signal(t.Context(), "stop-snapshot", ""); err != nil {
 		t.Fatal(err)
 	}
-	until(t, n, "the chunk is forgotten", func() bool { return len(n.windows) == 0 })
+	until(t, n, "the chunk is forgotten", func() bool { return len(n.inFlight.windows) == 0 })
 }
 
 // A condition that the server can't read ends what was asked for and not the task: the request is stored, and would end each task after it too.
@@ -488,7 +488,7 @@ func TestTouchPart(t *testing.T) {
 		}
 		c.read.Store(true)
 		n := New[name, place, name](Options{}, &server{}, Begin(false), nil)
-		n.openWindow(c)
+		n.inFlight.openWindow(c)
 		n.TouchPart("d.a", shape, row(1, 11, 0))
 		n.TouchPart("d.a", shape, row(2, 11, 0))
 		n.TouchPart("d.a", shape, row(4, 11, 21))

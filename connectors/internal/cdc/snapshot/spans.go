@@ -119,7 +119,7 @@ func (n *Snapshot[K, P, T]) chunk(
 	k = newChunk[K, P](r, sp)
 	var emitted string
 	if err := n.stream.Do(ctx, func() {
-		n.openWindow(k)
+		n.inFlight.openWindow(k)
 		emitted = n.log.Emitted()
 	}); err != nil {
 		return nil, err

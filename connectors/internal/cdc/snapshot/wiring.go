@@ -21,9 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.windows = map[K][]*chunk[K, P]{}
-	n.passes = map[K]*pass{}
-	n.epochs = map[K]uint64{}
 	n.added = make(chan struct{}, 1)
 	n.unseen = map[K]bool{}
 	n.begun = map[string]begun{}
@@ -54,4 +51,8 @@ func New[K Name, P Place[P], T any](
 func (n *Snapshot[K, P, T]) wireState() {
 	n.loads = &loadProgress[K]{at: n.at, announcer: n.announcer, drop: map[K]bool{}}
 	n.empties = &emptyTables[K]{log: n.log, at: n.at, announcer: n.announcer, empty: map[K]string{}}
+	n.inFlight = &openChunks[K, P]{
+		log: n.log, empties: n.empties, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{},
+		epochs: map[K]uint64{},
+	}
 }
