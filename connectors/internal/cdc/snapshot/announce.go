@@ -70,7 +70,7 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 	*n.announcer = announcer[K]{
 		Announcer: a, isOn: true, told: told, inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
 	}
-	n.staleChanged = true
+	n.stale.staleChanged = true
 	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
 	return n.openState(ctx, tc)
 }
@@ -126,7 +126,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 		n.reportGap()
 		n.startRepeats(time.Time{})
 		n.requestKeys()
-		n.publishIfChanged()
+		n.stale.publishIfChanged()
 		ids, isListed = n.owedTables(), n.at.Events.listed
 	}); err != nil {
 		return err

@@ -44,3 +44,11 @@ func (n *Snapshot[K, P, T]) TouchPart(id K, t *record.Table, row record.Row) {
 		n.inFlight.TouchPart(id, t, row)
 	}
 }
+
+// Leftovers reports that the copies of a table may keep rows that the table no longer has. cause completes the sentence
+// "table t …". Called on the stream's goroutine, or before Run.
+func (n *Snapshot[K, P, T]) Leftovers(id K, cause string) { n.stale.Leftovers(id, cause) }
+
+// Unread reports that the copies of a table may lack rows or values, and that the connector does not read the table
+// again. cause completes the sentence "table t …". Called on the stream's goroutine, or before Run.
+func (n *Snapshot[K, P, T]) Unread(id K, cause string) { n.stale.Unread(id, cause) }

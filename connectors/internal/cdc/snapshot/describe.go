@@ -203,7 +203,7 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	n.inFlight.raiseEpoch(id)
 	delete(a.told.byName, name)
 	n.forgetName(name)
-	if n.clearStale(name); n.loads.Reading(id) { // another table may get the name
+	if n.stale.clearStale(name); n.loads.Reading(id) { // another table may get the name
 		n.Anew(id)
 	}
 }

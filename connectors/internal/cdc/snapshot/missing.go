@@ -25,7 +25,7 @@ func (n *Snapshot[K, P, T]) Vanished(handle string) {
 	a.told.byHandle[e.Handle] = e
 	e.Missing, e.Unread, e.Keyless, e.Cascades = true, true, false, nil
 	a.told.changed(e)
-	n.clearStale(e.table())
+	n.stale.clearStale(e.table())
 }
 
 // replaceMissing frees the name of a missing table. The entry stays, so that no table gets its ID.
@@ -34,33 +34,15 @@ func (n *Snapshot[K, P, T]) replaceMissing(e *entry) {
 	n.releaseName(e)
 	*e = entry{Handle: e.Handle, Missing: true, page: e.page}
 	n.announcer.told.changed(e)
-	n.reportStale()
-}
-
-// missing returns the missing tables that the config still selects, in the order of their names.
-func (n *Snapshot[K, P, T]) missing() []K {
-	a := n.announcer
-	if !a.isOn {
-		return nil
-	}
-	missing := map[K]Listed{}
-	for _, e := range a.told.byName {
-		if id := a.ID(e.Schema, e.Name); e.Missing && a.Selects(id) {
-			missing[id] = Listed{}
-		}
-	}
-	for id := range n.log.Captured() {
-		delete(missing, id) // its description follows
-	}
-	return sortedNames(missing)
+	n.stale.reportStale()
 }
 
 // dropMissing announces the drops that orders confirm.
 func (n *Snapshot[K, P, T]) dropMissing(orders cdc.ReloadRequests) {
-	for _, id := range n.missing() {
+	for _, id := range n.stale.missing() {
 		if orders.ConfirmsDrop(id.String()) {
 			n.dropEntry(n.announcer.told.byName[id.String()], "")
-			n.reportStale()
+			n.stale.reportStale()
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 				n.at.Events.terms.confirm(name, order.For)
 			}
 			if byUser && order.For == "" {
-				n.clearStale(name)
+				n.stale.clearStale(name)
 			}
 		}
 	}

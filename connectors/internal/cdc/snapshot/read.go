@@ -322,7 +322,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			replaces := n.announcer.isOn && !n.announcer.Options.ReadsPart(id.String())
 			if stopped = !replaces && req.Cause != "" && t != nil && t.Key == 0 && !t.Identified; stopped {
 				n.dropRequest(id)
-				n.Unread(id, req.Cause+", and has no key, so a second snapshot would double its rows")
+				n.stale.Unread(id, req.Cause+", and has no key, so a second snapshot would double its rows")
 				return
 			}
 			if t != nil && t.Key == 0 {
@@ -395,7 +395,7 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 	}
 	return n.stream.Do(ctx, func() {
 		delete(n.at.Events.reloads, r.id.String())
-		n.clearStale(r.id.String()) // no signal could withdraw the finding
+		n.stale.clearStale(r.id.String()) // no signal could withdraw the finding
 		if e := n.announcer.told.byName[r.id.String()]; e != nil {
 			e.Unread = true
 			n.announcer.told.changed(e)

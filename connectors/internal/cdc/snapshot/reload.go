@@ -29,7 +29,7 @@ type begun struct {
 // Replace is Leftovers. If the source announces tables, it also reloads the table, which removes the extra rows from
 // the copies. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Replace(id K, cause string) {
-	n.Leftovers(id, cause)
+	n.stale.Leftovers(id, cause)
 	if n.announcer.isOn && n.announcer.Options.ReadsNew() {
 		n.Reload(id, cause)
 	}
@@ -44,7 +44,7 @@ func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
 		n.inFlight.raiseEpoch(id)
 		n.Reread(id, cause)
 	default:
-		n.Unread(id, cause+", and "+cdc.KeyNewTables+" or "+cdc.KeySnapshotMode+" forbids a snapshot")
+		n.stale.Unread(id, cause+", and "+cdc.KeyNewTables+" or "+cdc.KeySnapshotMode+" forbids a snapshot")
 	}
 }
 
@@ -64,7 +64,7 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) boo
 		n.at.Events.terms.set(id.String(), terms)
 	}
 	reload := rand.Text()
-	n.clearStale(id.String())
+	n.stale.clearStale(id.String())
 	b := a.Batch()
 	for _, e := range []connectors.TableEvent{
 		{Kind: connectors.TableReloadBegun, Transaction: transaction}, {Kind: connectors.TableReloadEnded},
@@ -86,7 +86,7 @@ func (n *Snapshot[K, P, T]) reloadOf(name string) (id, sinks string) {
 // forgetReload gives up a table's reload in progress. The sinks abandon it at the next event.
 func (n *Snapshot[K, P, T]) forgetReload(id K) {
 	if cause := n.at.Events.reloads[id.String()].cause; cause != "" {
-		n.Leftovers(id, cause)
+		n.stale.Leftovers(id, cause)
 	}
 	delete(n.at.Events.reloads, id.String())
 	delete(n.begun, id.String())
@@ -162,7 +162,7 @@ func (n *Snapshot[K, P, T]) startReload(id K) {
 			n.at.Events.terms.askForAll(name)
 		}
 		delete(n.at.Events.repeats, name)
-		n.clearStale(name)
+		n.stale.clearStale(name)
 	}
 	n.at.Events.reloads[name] = next
 	delete(n.begun, name)
@@ -187,7 +187,7 @@ func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
 		return
 	}
 	name := id.String()
-	n.reportStale()
+	n.stale.reportStale()
 	r, begun := n.at.Events.reloads[name]
 	if !begun || p.reloads == nil {
 		return
@@ -209,9 +209,9 @@ func (n *Snapshot[K, P, T]) abandonReloads() {
 		if n.loads.Reading(id) {
 			continue
 		}
-		n.reportStale()
+		n.stale.reportStale()
 		if cause := reloads[name].cause; cause != "" {
-			n.Unread(id, cause+", and its snapshot did not finish")
+			n.stale.Unread(id, cause+", and its snapshot did not finish")
 		}
 		delete(reloads, name)
 		delete(begun, name)

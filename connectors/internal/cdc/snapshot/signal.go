@@ -97,7 +97,7 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 			continue
 		}
 		if where == "" {
-			n.clearStale(id.String())
+			n.stale.clearStale(id.String())
 		}
 		// A condition must not narrow a read that the connector needs.
 		switch r := n.loads.request(id); {
@@ -224,9 +224,9 @@ func (n *Snapshot[K, P, T]) stop(match func(table string) bool) {
 				r.cancel()
 			}
 			delete(n.at.Requests, name)
-			n.reportStale()
+			n.stale.reportStale()
 			if r.Cause != "" {
-				n.markStale(name, Stale{Cause: r.Cause + ", and a signal stopped its snapshot", Unread: true})
+				n.stale.markStale(name, Stale{Cause: r.Cause + ", and a signal stopped its snapshot", Unread: true})
 			}
 		}
 	}

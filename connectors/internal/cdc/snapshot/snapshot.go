@@ -86,9 +86,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	loads    *loadProgress[K]  // knows how far each table is read
 	empties  *emptyTables[K]   // remembers tables without rows
 	inFlight *openChunks[K, P] // applies changes to unsent chunks
+	stale    *staleTables[K]   // reports copies that may differ
 
-	// staleChanged means that the findings are out of date.
-	staleChanged bool
 	// added has room for one signal that another table is owed.
 	added chan struct{}
 	// unseen are the tables that a new sink may not know, until their first event.

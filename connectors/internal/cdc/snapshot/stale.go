@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -39,15 +40,28 @@ func (n *Snapshot[K, P, T]) Reread(id K, cause string) {
 	}
 }
 
-// Leftovers reports that the copies of a table may keep rows that the table no longer has. cause completes the sentence
-// "table t …". Called on the stream's goroutine, or before Run.
-func (n *Snapshot[K, P, T]) Leftovers(id K, cause string) {
+// staleTables keeps Stored.Stale, and reports stale and missing tables as findings. It belongs to
+// the stream's goroutine.
+type staleTables[K Name] struct {
+	log         tableNames[K]
+	logger      *slog.Logger
+	only        bool
+	setFindings func(check string, findings ...connectors.Finding)
+	at          *Stored
+	announcer   *announcer[K]
+	loads       *loadProgress[K]
+
+	// staleChanged means that the findings are out of date.
+	staleChanged bool
+}
+
+// Leftovers implements Snapshot.Leftovers.
+func (n *staleTables[K]) Leftovers(id K, cause string) {
 	n.markStale(id.String(), Stale{Cause: cause})
 }
 
-// Unread reports that the copies of a table may lack rows or values, and that the connector does not read the table
-// again. cause completes the sentence "table t …". Called on the stream's goroutine, or before Run.
-func (n *Snapshot[K, P, T]) Unread(id K, cause string) {
+// Unread implements Snapshot.Unread.
+func (n *staleTables[K]) Unread(id K, cause string) {
 	n.markStale(id.String(), Stale{Cause: cause, Unread: true})
 }
 
@@ -66,10 +80,10 @@ func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
 // Dropped withdraws the finding of a table that is no longer captured. Called on the stream's goroutine.
 func (n *Snapshot[K, P, T]) Dropped(id K) {
 	n.empties.forgetEmpty(id)
-	n.clearStale(id.String())
+	n.stale.clearStale(id.String())
 }
 
-func (n *Snapshot[K, P, T]) markStale(name string, s Stale) {
+func (n *staleTables[K]) markStale(name string, s Stale) {
 	if old, ok := n.at.Stale[name]; ok && (old.Unread || !s.Unread) {
 		return // the earlier finding has the same fix, or a wider one
 	}
@@ -77,14 +91,14 @@ func (n *Snapshot[K, P, T]) markStale(name string, s Stale) {
 		n.at.Stale = map[string]Stale{}
 	}
 	n.at.Stale[name] = s
-	if n.Findings == nil {
+	if n.setFindings == nil {
 		f := n.finding(name, s)
-		n.Logger.Warn("copies of a table may differ from it", "problem", f.Message, "fix", f.Fix)
+		n.logger.Warn("copies of a table may differ from it", "problem", f.Message, "fix", f.Fix)
 	}
 	n.reportStale()
 }
 
-func (n *Snapshot[K, P, T]) clearStale(name string) {
+func (n *staleTables[K]) clearStale(name string) {
 	if _, ok := n.at.Stale[name]; ok {
 		delete(n.at.Stale, name)
 		n.reportStale()
@@ -92,8 +106,8 @@ func (n *Snapshot[K, P, T]) clearStale(name string) {
 }
 
 // reportStale updates the findings. With table events it does so later, because most causes start a reload.
-func (n *Snapshot[K, P, T]) reportStale() {
-	if n.announcer.isOn && !n.Only {
+func (n *staleTables[K]) reportStale() {
+	if n.announcer.isOn && !n.only {
 		n.staleChanged = true
 	} else {
 		n.publishStale()
@@ -101,15 +115,15 @@ func (n *Snapshot[K, P, T]) reportStale() {
 }
 
 // publishIfChanged publishes the findings that reportStale has delayed.
-func (n *Snapshot[K, P, T]) publishIfChanged() {
+func (n *staleTables[K]) publishIfChanged() {
 	if n.staleChanged {
 		n.publishStale()
 	}
 }
 
-func (n *Snapshot[K, P, T]) publishStale() {
+func (n *staleTables[K]) publishStale() {
 	n.staleChanged = false
-	if n.Findings == nil {
+	if n.setFindings == nil {
 		return
 	}
 	var findings []connectors.Finding
@@ -121,10 +135,10 @@ func (n *Snapshot[K, P, T]) publishStale() {
 			findings = append(findings, n.finding(name, n.at.Stale[name]))
 		}
 	}
-	n.Findings(checkCopies, findings...)
+	n.setFindings(checkCopies, findings...)
 }
 
-func (n *Snapshot[K, P, T]) finding(name string, s Stale) connectors.Finding {
+func (n *staleTables[K]) finding(name string, s Stale) connectors.Finding {
 	f := connectors.Finding{
 		Code: connectors.CodeStaleRows, Action: connectors.ActionReload, Table: name,
 		Message: fmt.Sprintf("table %s %s: its copies may keep rows that the source no longer has", name, s.Cause),
@@ -168,4 +182,22 @@ func decodeStale(v any) map[string]Stale {
 		out[name] = s
 	}
 	return out
+}
+
+// missing returns the missing tables that the config still selects, in the order of their names.
+func (n *staleTables[K]) missing() []K {
+	a := n.announcer
+	if !a.isOn {
+		return nil
+	}
+	missing := map[K]Listed{}
+	for _, e := range a.told.byName {
+		if id := a.ID(e.Schema, e.Name); e.Missing && a.Selects(id) {
+			missing[id] = Listed{}
+		}
+	}
+	for id := range n.log.Captured() {
+		delete(missing, id) // its description follows
+	}
+	return sortedNames(missing)
 }

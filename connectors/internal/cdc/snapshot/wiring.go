@@ -43,7 +43,7 @@ func New[K Name, P Place[P], T any](
 	}
 	n.wireState()
 	n.empties.restoreEmpty()
-	n.reportStale()
+	n.stale.reportStale()
 	return n
 }
 
@@ -54,5 +54,9 @@ func (n *Snapshot[K, P, T]) wireState() {
 	n.inFlight = &openChunks[K, P]{
 		log: n.log, empties: n.empties, windows: map[K][]*chunk[K, P]{}, passes: map[K]*pass{},
 		epochs: map[K]uint64{},
+	}
+	n.stale = &staleTables[K]{
+		log: n.log, logger: n.Logger, only: n.Only, setFindings: n.Findings, at: n.at, announcer: n.announcer,
+		loads: n.loads,
 	}
 }
