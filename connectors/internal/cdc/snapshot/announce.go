@@ -2,7 +2,6 @@ package snapshot
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -78,23 +77,6 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 // Announces reports whether table events are on. n may be nil.
 func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer.isOn }
 
-// Altered has a table described, because it is new or its definition may have changed. Called on the stream's
-// goroutine.
-func (n *Snapshot[K, P, T]) Altered(id K) {
-	if n == nil {
-		return
-	}
-	n.owe(id, false)
-}
-
-func (n *Snapshot[K, P, T]) owe(id K, force bool) {
-	if n.announcer.isOn {
-		old := n.at.Events.owed[id.String()]
-		n.at.Events.owed[id.String()] = &owed{force: force || old != nil && old.force}
-		notify(n.added)
-	}
-}
-
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -109,7 +91,7 @@ func (n *Snapshot[K, P, T]) keepAnnouncing(ctx context.Context) error {
 			return err
 		}
 		select {
-		case <-n.added:
+		case <-n.owed.added:
 		case <-backoff.Tick(announceEvery):
 		case <-ctx.Done():
 			return ctx.Err()
@@ -127,7 +109,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 		n.startRepeats(time.Time{})
 		n.requestKeys()
 		n.stale.publishIfChanged()
-		ids, isListed = n.owedTables(), n.at.Events.listed
+		ids, isListed = n.owed.owedTables(), n.at.Events.listed
 	}); err != nil {
 		return err
 	}
@@ -143,23 +125,6 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 		}
 	}
 	return n.stream.Do(ctx, func() { n.at.Events.listed = true })
-}
-
-func (n *Snapshot[K, P, T]) owedTables() (ids []K) {
-	e := n.at.Events
-	if !e.listed {
-		for id := range n.log.Captured() {
-			n.Altered(id)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(e.owed)) {
-		if id := n.log.Named(name); n.announcer.Omits != nil && n.announcer.Omits(id) {
-			delete(e.owed, name)
-		} else {
-			ids = append(ids, id)
-		}
-	}
-	return ids
 }
 
 // announce looks tables up and emits their events. Tables that have changed meanwhile stay owed.
@@ -200,13 +165,3 @@ func (n *Snapshot[K, P, T]) nameIsFree(l *lookup[K, T]) bool {
 
 // version counts the changes of descriptions. Any goroutine may call it.
 func (a *announcer[K]) version() uint64 { return a.told.version.Load() }
-
-// oweUnseen has a table described again, before its next change, because a sink may not know it.
-func (n *Snapshot[K, P, T]) oweUnseen(id K) {
-	n.unseen[id] = true
-	n.owe(id, true)
-}
-
-func (n *Snapshot[K, P, T]) isUnseen(id K) bool { return n.unseen[id] }
-
-func (n *Snapshot[K, P, T]) markSeen(id K) { delete(n.unseen, id) }

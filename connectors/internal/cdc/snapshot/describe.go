@@ -53,7 +53,7 @@ func (a *announcer[K]) describes(handle string, t *record.Table) bool {
 // NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
 func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
 	a := n.announcer
-	return (!a.describes(handle, t) || n.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id))
+	return (!a.describes(handle, t) || n.owed.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id))
 }
 
 // Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
@@ -74,12 +74,12 @@ func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
 
 // DescribeNow adds a description from the log to the stream's batch. The catalog completes it later.
 func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) {
-	if d.Logged = true; n.isUnseen(id) && n.announcer.describes(d.Handle, d.Shape) {
+	if d.Logged = true; n.owed.isUnseen(id) && n.announcer.describes(d.Handle, d.Shape) {
 		n.tell(id, &d, false, true) // the stored definition is more complete than that of the log
 		return
 	}
 	n.describe(id, &d, false)
-	n.Altered(id)
+	n.owed.Altered(id)
 }
 
 // describe emits a description if it has news, or with force. It requests the reloads that the news need.
@@ -143,10 +143,10 @@ func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
 	switch reload, sinks := n.reloadOf(id.String()); {
 	case n.loads.awaitsLoad(id) && (reload == "" || anew):
 		n.announceReload(id, d)
-	case needed || n.isUnseen(id):
+	case needed || n.owed.isUnseen(id):
 		n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
 	}
-	n.markSeen(id)
+	n.owed.markSeen(id)
 }
 
 // claimName returns the entry of a table, under the table's present name. Another table of that name loses it. cause

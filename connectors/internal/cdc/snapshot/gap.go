@@ -86,7 +86,7 @@ func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
 			if e.Keyless {
 				n.reloadForGap(id, sinks, true)
 			}
-			n.oweUnseen(id)
+			n.owed.oweUnseen(id)
 		}
 	}
 	n.showsGap = true

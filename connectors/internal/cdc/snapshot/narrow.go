@@ -42,7 +42,7 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 		}
 		// An earlier task may have stored the reload, and crashed before its first event.
 		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.loads.awaitsLoad(id)) {
-			n.oweUnseen(id)
+			n.owed.oweUnseen(id)
 		}
 	}
 }

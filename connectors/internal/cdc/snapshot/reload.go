@@ -99,7 +99,7 @@ func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
 	if n.streamsUntilRead(id) {
 		n.provisional[b.id] = true
 	}
-	n.markSeen(id)
+	n.owed.markSeen(id)
 	n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableReloadBegun, Reload: b.id, For: b.sinks})
 }
 
@@ -215,7 +215,7 @@ func (n *Snapshot[K, P, T]) abandonReloads() {
 		}
 		delete(reloads, name)
 		delete(begun, name)
-		n.owe(id, true)
+		n.owed.owe(id, true)
 	}
 	for name := range n.at.Events.terms {
 		if _, waits := n.at.Events.repeats[name]; !waits && !n.loads.Reading(n.log.Named(name)) {

@@ -169,7 +169,7 @@ func keyNames(t *record.Table) (names []string) {
 func (n *Snapshot[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
 	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.isIdle(k.id) || !n.current(l) ||
-		!a.describes(l.Handle, l.Shape) || n.isUnseen(k.id) {
+		!a.describes(l.Handle, l.Shape) || n.owed.isUnseen(k.id) {
 		return ErrOutdated
 	}
 	b := k.batch

@@ -134,7 +134,7 @@ func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 		n.inFlight.dropPass(id) // its waiting chunks must not count as progress of the new request
 	}
 	n.put(name, &Request{Where: where})
-	n.Altered(id) // the sinks hear of the reload before a reader is free
+	n.owed.Altered(id) // the sinks hear of the reload before a reader is free
 	notify(n.wake)
 }
 

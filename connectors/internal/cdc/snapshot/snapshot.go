@@ -83,15 +83,12 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	conns  *connPools[K, P, T] // keeps the readers' connections
 
 	// The stream's goroutine owns the state of these parts.
-	loads    *loadProgress[K]  // knows how far each table is read
-	empties  *emptyTables[K]   // remembers tables without rows
-	inFlight *openChunks[K, P] // applies changes to unsent chunks
-	stale    *staleTables[K]   // reports copies that may differ
+	loads    *loadProgress[K]     // knows how far each table is read
+	empties  *emptyTables[K]      // remembers tables without rows
+	inFlight *openChunks[K, P]    // applies changes to unsent chunks
+	stale    *staleTables[K]      // reports copies that may differ
+	owed     *owedDescriptions[K] // lists the tables to describe
 
-	// added has room for one signal that another table is owed.
-	added chan struct{}
-	// unseen are the tables that a new sink may not know, until their first event.
-	unseen map[K]bool
 	// begun are the announced reloads that no reader has started. A restart begins them again.
 	begun map[string]begun
 	// streamed has the tables whose reloads must begin again, and provisional the IDs of such

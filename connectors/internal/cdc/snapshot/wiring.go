@@ -21,8 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.added = make(chan struct{}, 1)
-	n.unseen = map[K]bool{}
 	n.begun = map[string]begun{}
 	n.streamed = map[K]bool{}
 	n.provisional = map[string]bool{}
@@ -58,5 +56,8 @@ func (n *Snapshot[K, P, T]) wireState() {
 	n.stale = &staleTables[K]{
 		log: n.log, logger: n.Logger, only: n.Only, setFindings: n.Findings, at: n.at, announcer: n.announcer,
 		loads: n.loads,
+	}
+	n.owed = &owedDescriptions[K]{
+		log: n.log, at: n.at, announcer: n.announcer, added: make(chan struct{}, 1), unseen: map[K]bool{},
 	}
 }
