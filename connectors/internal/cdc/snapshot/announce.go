@@ -104,7 +104,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 	var ids []K
 	var isListed bool
 	if err := n.stream.Do(ctx, func() {
-		n.abandonReloads()
+		n.reloads.abandonReloads()
 		n.reportGap()
 		n.startRepeats(time.Time{})
 		n.requestKeys()

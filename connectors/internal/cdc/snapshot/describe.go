@@ -63,7 +63,7 @@ func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
 	if len(t.RecordKey()) > 0 && n.announcer.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id) {
 		return false
 	}
-	if n.announcer.told.byHandle[handle] != nil && n.streamsUntilRead(id) {
+	if n.announcer.told.byHandle[handle] != nil && n.reloads.streamsUntilRead(id) {
 		return false
 	}
 	if r := n.at.Requests[id.String()]; r != nil { // a stopped snapshot must become a finding
@@ -140,11 +140,11 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 // tell begins the reload that a table awaits; with anew, also if one has begun. Otherwise it emits
 // the table's description, if that is needed.
 func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
-	switch reload, sinks := n.reloadOf(id.String()); {
+	switch reload, sinks := n.reloads.reloadOf(id.String()); {
 	case n.loads.awaitsLoad(id) && (reload == "" || anew):
-		n.announceReload(id, d)
+		n.reloads.announceReload(id, d)
 	case needed || n.owed.isUnseen(id):
-		n.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
+		n.reloads.addEvent(id, d, connectors.TableEvent{Kind: connectors.TableDescribed, Reload: reload, For: sinks})
 	}
 	n.owed.markSeen(id)
 }
@@ -202,7 +202,7 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	id := a.ID(e.Schema, e.Name)
 	n.inFlight.raiseEpoch(id)
 	delete(a.told.byName, name)
-	n.forgetName(name)
+	n.reloads.forgetName(name)
 	if n.stale.clearStale(name); n.loads.Reading(id) { // another table may get the name
 		n.Anew(id)
 	}
@@ -235,17 +235,6 @@ func (n *Snapshot[K, P, T]) dropEntry(e *entry, cause string) {
 	b.Records = append(b.Records, cdc.EventRecord(a.Options.Shape.Topic(a.Options.Prefix, e.Schema, e.Name), drop))
 	*e = entry{Handle: e.Handle, Missing: e.Missing, Former: new(*e), page: e.page}
 	a.told.changed(e)
-}
-
-// event completes an event of a described table.
-func (n *Snapshot[K, P, T]) event(d *Description, e connectors.TableEvent) record.Record {
-	e.Table, e.Definition = d.Shape, new(n.announcer.told.byHandle[d.Handle].Definition)
-	return cdc.EventRecord(d.Topic, e)
-}
-
-func (n *Snapshot[K, P, T]) addEvent(id K, d *Description, e connectors.TableEvent) {
-	b := n.announcer.Batch()
-	b.Records = append(b.Records, n.event(d, n.at.Events.withTerms(id.String(), e)))
 }
 
 // Drop announces that the table with a handle no longer exists.

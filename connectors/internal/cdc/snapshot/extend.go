@@ -42,7 +42,7 @@ func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
 func (n *Snapshot[K, P, T]) extendEvent(e *connectors.TableEvent) (err error) {
 	a := n.announcer
 	if a.rows != nil {
-		n.followNumbers(*e)
+		n.reloads.followNumbers(*e)
 	}
 	if e.Table == nil || e.Kind == connectors.TableDropped {
 		return nil

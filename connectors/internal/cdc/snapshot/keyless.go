@@ -21,7 +21,7 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 		}, func() (P, error) { return c.Freeze(ctx, r.Of) }); err != nil {
 			return err
 		}
-		restart := func() { n.restartStreamedReload(r.id, r.pass, &r.Description) }
+		restart := func() { n.reloads.restartStreamedReload(r.id, r.pass, &r.Description) }
 		if err := n.stream.Do(ctx, restart); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 		n.loads.noteOrigin(r.id, b, last)
 		if last {
 			n.loads.advance(r.id, Progress{Done: true})
-			n.endPass(r.id, r.pass, b)
+			n.reloads.endPass(r.id, r.pass, b)
 		}
 		err = n.log.Send(ctx, b)
 	}); derr != nil {

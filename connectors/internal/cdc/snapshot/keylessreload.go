@@ -14,7 +14,7 @@ import (
 
 // streamsUntilRead reports whether the changes of a table without a key continue while it awaits a
 // reload. If so, it notes that the reload must begin again.
-func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
+func (n *reloadEvents[K, P]) streamsUntilRead(id K) bool {
 	a, name := n.announcer, id.String()
 	hasNumbers := a.rows != nil && a.Options.KeepsNumbers
 	if !hasNumbers || !n.loads.isReadOnRequest(id) || !a.told.byName[name].Keyless {
@@ -26,7 +26,7 @@ func (n *Snapshot[K, P, T]) streamsUntilRead(id K) bool {
 
 // restartStreamedReload gives a running reload a new beginning, so that copies remove the rows of the
 // changes since the first one. The stream must stand at the position of the read.
-func (n *Snapshot[K, P, T]) restartStreamedReload(id K, p *pass, d *Description) {
+func (n *reloadEvents[K, P]) restartStreamedReload(id K, p *pass, d *Description) {
 	a, name := n.announcer, id.String()
 	if !a.isOn || !n.streamed[id] || !n.inFlight.isCurrentPass(id, p) {
 		return
@@ -44,7 +44,7 @@ func (n *Snapshot[K, P, T]) restartStreamedReload(id K, p *pass, d *Description)
 }
 
 // followNumbers applies an event to the rows' numbers. A provisional beginning of a reload keeps them.
-func (n *Snapshot[K, P, T]) followNumbers(e connectors.TableEvent) {
+func (n *reloadEvents[K, P]) followNumbers(e connectors.TableEvent) {
 	if e.Kind == connectors.TableReloadBegun && n.provisional[e.Reload] {
 		delete(n.provisional, e.Reload)
 		e.Kind = connectors.TableDescribed

@@ -82,10 +82,10 @@ func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 			r.Progress, r.Where = Progress{}, ""
 		}
 	}
-	if reload, others := n.reloadOf(name); reload != "" {
+	if reload, others := n.reloads.reloadOf(name); reload != "" {
 		sinks = cdc.JoinSinks(sinks, others)
 	}
-	n.forgetReload(id)
+	n.reloads.forgetReload(id)
 	n.inFlight.raiseEpoch(id)
 	if n.Reread(id, cause); n.loads.request(id) != nil {
 		n.loads.request(id).For = sinks
@@ -97,6 +97,6 @@ func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 func (n *Snapshot[K, P, T]) widenUnkeyed(id K) {
 	if n.loads.sinksOf(id) != "" {
 		n.loads.request(id).For = ""
-		n.voidReload(id.String())
+		n.reloads.voidReload(id.String())
 	}
 }

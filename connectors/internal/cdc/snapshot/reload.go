@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
+	"github.com/millrace/millrace/connectors/record"
 )
 
 // A reload is a read of all rows of a table, between the events TableReloadBegun and TableReloadEnded. The first event
@@ -70,13 +71,34 @@ func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) boo
 		{Kind: connectors.TableReloadBegun, Transaction: transaction}, {Kind: connectors.TableReloadEnded},
 	} {
 		e.Reload, e.Cause = reload, "was truncated"
-		b.Records = append(b.Records, n.event(&d, e))
+		b.Records = append(b.Records, n.reloads.event(&d, e))
 	}
 	return true
 }
 
+// reloadEvents tracks each reload from its first event to its last one. It belongs to the stream's
+// goroutine.
+type reloadEvents[K Name, P Place[P]] struct {
+	log       tableNames[K]
+	at        *Stored
+	announcer *announcer[K]
+	loads     *loadProgress[K]
+	inFlight  *openChunks[K, P]
+	stale     *staleTables[K]
+	owed      *owedDescriptions[K]
+
+	// begun are the announced reloads that no reader has started. A restart begins them again.
+	begun map[string]begun
+	// streamed has the tables whose reloads must begin again, and provisional the IDs of such
+	// reloads until their first event has passed extend. See keylessreload.go.
+	streamed    map[K]bool
+	provisional map[string]bool
+	// took is the duration of each table's last read.
+	took map[string]time.Duration
+}
+
 // reloadOf returns the ID of a table's reload in progress, or "", and the For of its events.
-func (n *Snapshot[K, P, T]) reloadOf(name string) (id, sinks string) {
+func (n *reloadEvents[K, P]) reloadOf(name string) (id, sinks string) {
 	if b, ok := n.begun[name]; ok {
 		return b.id, b.sinks
 	}
@@ -84,7 +106,7 @@ func (n *Snapshot[K, P, T]) reloadOf(name string) (id, sinks string) {
 }
 
 // forgetReload gives up a table's reload in progress. The sinks abandon it at the next event.
-func (n *Snapshot[K, P, T]) forgetReload(id K) {
+func (n *reloadEvents[K, P]) forgetReload(id K) {
 	if cause := n.at.Events.reloads[id.String()].cause; cause != "" {
 		n.stale.Leftovers(id, cause)
 	}
@@ -92,7 +114,7 @@ func (n *Snapshot[K, P, T]) forgetReload(id K) {
 	delete(n.begun, id.String())
 }
 
-func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
+func (n *reloadEvents[K, P]) announceReload(id K, d *Description) {
 	n.forgetReload(id)
 	b := begun{id: rand.Text(), sinks: n.loads.sinksOf(id)}
 	n.begun[id.String()] = b
@@ -104,7 +126,7 @@ func (n *Snapshot[K, P, T]) announceReload(id K, d *Description) {
 }
 
 // voidReload keeps a reader from using the reload that was announced for a table.
-func (n *Snapshot[K, P, T]) voidReload(name string) {
+func (n *reloadEvents[K, P]) voidReload(name string) {
 	if n.begun[name].id != "" {
 		n.begun[name] = begun{id: n.begun[name].id, sinks: n.begun[name].sinks, void: true}
 	}
@@ -119,7 +141,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 	}
 	whole, started := r.where == "" && !a.Options.ReadsPart(name), false
 	valid := func() bool { return n.inFlight.isCurrentPass(r.id, r.pass) && n.inFlight.epoch(r.id) == r.epoch }
-	announced := func() bool { return !whole || resumed || n.isAnnounced(name) }
+	announced := func() bool { return !whole || resumed || n.reloads.isAnnounced(name) }
 	start := func() {
 		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
 			return
@@ -127,7 +149,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 		if r.pass.reloads, r.pass.began = &r.Description, time.Now(); resumed {
 			return
 		}
-		n.startReload(r.id)
+		n.reloads.startReload(r.id)
 	}
 	if err := n.stream.Do(ctx, start); err != nil || started {
 		return err
@@ -137,7 +159,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 			n.describe(r.id, &r.Description, false)
 		}
 		if valid() && !announced() && a.describes(r.Handle, r.Shape) {
-			n.announceReload(r.id, &r.Description)
+			n.reloads.announceReload(r.id, &r.Description)
 		}
 		start()
 	})
@@ -148,12 +170,12 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 }
 
 // isAnnounced reports whether a table has an announced reload that a reader may start.
-func (n *Snapshot[K, P, T]) isAnnounced(name string) bool {
+func (n *reloadEvents[K, P]) isAnnounced(name string) bool {
 	return n.begun[name].id != "" && !n.begun[name].void
 }
 
 // startReload moves the announced reload of a table into the offset, so a restart continues it.
-func (n *Snapshot[K, P, T]) startReload(id K) {
+func (n *reloadEvents[K, P]) startReload(id K) {
 	name := id.String()
 	next := reload{id: n.begun[name].id, sinks: n.begun[name].sinks}
 	if next.sinks == "" { // otherwise some copies stay as they are
@@ -170,7 +192,7 @@ func (n *Snapshot[K, P, T]) startReload(id K) {
 }
 
 // forgetName forgets all reloads under a name that its table has lost.
-func (n *Snapshot[K, P, T]) forgetName(name string) {
+func (n *reloadEvents[K, P]) forgetName(name string) {
 	delete(n.begun, name)
 	delete(n.took, name)
 	delete(n.at.Events.reloads, name)
@@ -178,7 +200,7 @@ func (n *Snapshot[K, P, T]) forgetName(name string) {
 }
 
 // endPass adds the end of a reload to the last batch of a pass.
-func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
+func (n *reloadEvents[K, P]) endPass(id K, p *pass, b *cdc.Batch) {
 	if !n.inFlight.isCurrentPass(id, p) {
 		return
 	}
@@ -202,7 +224,7 @@ func (n *Snapshot[K, P, T]) endPass(id K, p *pass, b *cdc.Batch) {
 
 // abandonReloads gives up the reloads of tables that are no longer read, as after a signal has stopped the snapshot.
 // A description without the reload's id tells the sinks.
-func (n *Snapshot[K, P, T]) abandonReloads() {
+func (n *reloadEvents[K, P]) abandonReloads() {
 	reloads, begun := n.at.Events.reloads, n.begun
 	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(reloads)), maps.Keys(begun)) {
 		id := n.log.Named(name)
@@ -242,7 +264,7 @@ type repeat struct {
 // it lets a running read finish. Called on the stream's goroutine, and only with table events.
 func (n *Snapshot[K, P, T]) Repeat(id K, cause string) {
 	name := id.String()
-	n.voidReload(name)
+	n.reloads.voidReload(name)
 	if _, waits := n.at.Events.repeats[name]; !waits {
 		n.at.Events.repeats[name] = repeat{cause: cause, since: time.Now()}
 	}
@@ -251,7 +273,7 @@ func (n *Snapshot[K, P, T]) Repeat(id K, cause string) {
 // startRepeats requests the repeated reloads whose pause is over, and those with a change from before urgent.
 func (n *Snapshot[K, P, T]) startRepeats(urgent time.Time) {
 	for name, r := range n.at.Events.repeats {
-		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.took[name])
+		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.reloads.took[name])
 		if n.loads.Reading(id) || r.since.After(urgent) && time.Since(r.since) < pause {
 			continue
 		}
@@ -261,4 +283,20 @@ func (n *Snapshot[K, P, T]) startRepeats(urgent time.Time) {
 			req.since = r.since
 		}
 	}
+}
+
+func (n *reloadEvents[K, P]) isIdle(id K) bool {
+	reload, _ := n.reloadOf(id.String())
+	return reload == "" && !n.loads.Reading(id)
+}
+
+// event completes an event of a described table.
+func (n *reloadEvents[K, P]) event(d *Description, e connectors.TableEvent) record.Record {
+	e.Table, e.Definition = d.Shape, new(n.announcer.told.byHandle[d.Handle].Definition)
+	return cdc.EventRecord(d.Topic, e)
+}
+
+func (n *reloadEvents[K, P]) addEvent(id K, d *Description, e connectors.TableEvent) {
+	b := n.announcer.Batch()
+	b.Records = append(b.Records, n.event(d, n.at.Events.withTerms(id.String(), e)))
 }

@@ -137,7 +137,7 @@ func (n *Snapshot[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], tab
 	for {
 		var id K
 		var idle bool
-		if err := n.stream.Do(ctx, func() { id = n.log.Named(table); idle = n.isIdle(id) }); err != nil {
+		if err := n.stream.Do(ctx, func() { id = n.log.Named(table); idle = n.reloads.isIdle(id) }); err != nil {
 			return nil, err
 		}
 		if idle {
@@ -147,11 +147,6 @@ func (n *Snapshot[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], tab
 			return nil, err
 		}
 	}
-}
-
-func (n *Snapshot[K, P, T]) isIdle(id K) bool {
-	reload, _ := n.reloadOf(id.String())
-	return reload == "" && !n.loads.Reading(id)
 }
 
 // keyNames returns the columns of a table's key, or nil if its records have another one.
@@ -168,7 +163,7 @@ func keyNames(t *record.Table) (names []string) {
 // emitRepair hands on the records of a chunk that the log has not overtaken.
 func (n *Snapshot[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
-	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.isIdle(k.id) || !n.current(l) ||
+	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) || !n.current(l) ||
 		!a.describes(l.Handle, l.Shape) || n.owed.isUnseen(k.id) {
 		return ErrOutdated
 	}

@@ -117,7 +117,7 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 // Ask adds a table to those that are read on demand. One that the initial snapshot has not finished is read anyway. Called on the stream's goroutine, or before Run.
 func (n *Snapshot[K, P, T]) Ask(id K, where string) {
 	name := id.String()
-	n.voidReload(name)
+	n.reloads.voidReload(name)
 	if e := n.at.Events; n.announcer.isOn && where == "" {
 		e.terms.askForAll(name)
 		if e.doubted || e.gap.id != "" {

@@ -88,15 +88,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	inFlight *openChunks[K, P]    // applies changes to unsent chunks
 	stale    *staleTables[K]      // reports copies that may differ
 	owed     *owedDescriptions[K] // lists the tables to describe
+	reloads  *reloadEvents[K, P]  // begins and ends reloads
 
-	// begun are the announced reloads that no reader has started. A restart begins them again.
-	begun map[string]begun
-	// streamed has the tables whose reloads must begin again, and provisional the IDs of such
-	// reloads until their first event has passed extend. See keylessreload.go.
-	streamed    map[K]bool
-	provisional map[string]bool
-	// took is the duration of each table's last read.
-	took map[string]time.Duration
 	// wake has room for one signal that there are new requests.
 	wake   chan struct{}
 	paused bool
@@ -226,7 +219,7 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		c.pass.next++
 	}
 	if c.ends() {
-		n.endPass(c.id, c.pass, c.batch)
+		n.reloads.endPass(c.id, c.pass, c.batch)
 	}
 	if c.silent {
 		n.absorbKeys(c)

@@ -21,10 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.begun = map[string]begun{}
-	n.streamed = map[K]bool{}
-	n.provisional = map[string]bool{}
-	n.took = map[string]time.Duration{}
 	n.wake = make(chan struct{}, 1)
 	n.checked = math.MaxUint64
 	n.asked = map[string]time.Time{}
@@ -59,5 +55,10 @@ func (n *Snapshot[K, P, T]) wireState() {
 	}
 	n.owed = &owedDescriptions[K]{
 		log: n.log, at: n.at, announcer: n.announcer, added: make(chan struct{}, 1), unseen: map[K]bool{},
+	}
+	n.reloads = &reloadEvents[K, P]{
+		log: n.log, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight, stale: n.stale,
+		owed: n.owed, begun: map[string]begun{}, streamed: map[K]bool{}, provisional: map[string]bool{},
+		took: map[string]time.Duration{},
 	}
 }
