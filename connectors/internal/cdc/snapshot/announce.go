@@ -106,7 +106,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 	if err := n.stream.Do(ctx, func() {
 		n.reloads.abandonReloads()
 		n.reportGap()
-		n.startRepeats(time.Time{})
+		n.requests.startRepeats(time.Time{})
 		n.requestKeys()
 		n.stale.publishIfChanged()
 		ids, isListed = n.owed.owedTables(), n.at.Events.listed

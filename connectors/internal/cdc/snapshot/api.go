@@ -52,3 +52,60 @@ func (n *Snapshot[K, P, T]) Leftovers(id K, cause string) { n.stale.Leftovers(id
 // Unread reports that the copies of a table may lack rows or values, and that the connector does not read the table
 // again. cause completes the sentence "table t …". Called on the stream's goroutine, or before Run.
 func (n *Snapshot[K, P, T]) Unread(id K, cause string) { n.stale.Unread(id, cause) }
+
+// Ask adds a table to those that are read on demand. One that the initial snapshot has not finished is read anyway. Called on the stream's goroutine, or before Run.
+func (n *Snapshot[K, P, T]) Ask(id K, where string) { n.requests.Ask(id, where) }
+
+// Join is Ask for a table of which nothing was delivered yet. Called on the stream's goroutine, or before Run.
+func (n *Snapshot[K, P, T]) Join(id K) { n.requests.Join(id) }
+
+// Told notes that the stream delivers changes of a table. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Told(id K) {
+	if n != nil {
+		n.requests.Told(id)
+	}
+}
+
+// Postpone has a table that has joined read from now on, and reports whether its changes up to now can be left out:
+// nothing of it was delivered yet. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Postpone(id K) bool { return n != nil && n.requests.Postpone(id) }
+
+// Anew asks for all rows of a table whose shape has just changed, also those that the initial snapshot has behind it. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Anew(id K) { n.requests.Anew(id) }
+
+// Expect notes a table that Ask will be called for later, so that no restart forgets it. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Expect(id K) { n.requests.Expect(id) }
+
+// Expected are the tables that Ask has not been called for yet. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Expected() []K { return n.requests.Expected() }
+
+// Moved has what was not read of a table yet read by its new name. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Moved(from, to K) { n.requests.Moved(from, to) }
+
+// Reread reads a table again, because the log lacks changes of its rows. cause completes the sentence "table t …".
+// Without table events, a table whose records have no key becomes a finding instead: copies would have each row twice.
+// The caller must also raise the table's epoch. Called on the stream's goroutine, or before Run.
+func (n *Snapshot[K, P, T]) Reread(id K, cause string) { n.requests.Reread(id, cause) }
+
+// Reload reads a table again, or reports a finding if the config forbids that. cause completes the sentence
+// "table t …". Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Reload(id K, cause string) { n.requests.Reload(id, cause) }
+
+// Replace is Leftovers. If the source announces tables, it also reloads the table, which removes the extra rows from
+// the copies. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Replace(id K, cause string) { n.requests.Replace(id, cause) }
+
+// Emptied announces a truncation as a reload without rows, and reports whether it could. That needs no read, and keeps
+// the truncation in its transaction. Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) bool {
+	return n.requests.Emptied(id, d, transaction)
+}
+
+// Limit keeps a table's reload from removing many rows of a pipeline's copies. If the limit is new, a
+// running read must begin again, because sinks prepare for it at the first event. Called on the
+// stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Limit(id K) (isNew bool) { return n.requests.Limit(id) }
+
+// Repeat reloads a table after a pause, for changes that the log lacks and that may come all the time. Unlike Reload,
+// it lets a running read finish. Called on the stream's goroutine, and only with table events.
+func (n *Snapshot[K, P, T]) Repeat(id K, cause string) { n.requests.Repeat(id, cause) }

@@ -97,7 +97,7 @@ func (n *Snapshot[K, P, T]) HasCascades(id K) bool {
 func (n *Snapshot[K, P, T]) DoubtCascades(id K) {
 	tables := []K{id}
 	for i := 0; i < len(tables); i++ {
-		n.Repeat(tables[i], causeCascade)
+		n.requests.Repeat(tables[i], causeCascade)
 		for _, child := range n.Children(tables[i]) {
 			if !slices.Contains(tables, child) {
 				tables = append(tables, child)

@@ -127,7 +127,7 @@ func (n *Snapshot[K, P, T]) requestKeys() {
 		if !n.loads.Reading(id) && !n.loads.lacksChanges(name) && time.Since(n.asked[name]) >= silentPause {
 			n.asked[name] = time.Now()
 			n.Logger.Info("the connector reads the keys of a table, so that it can write its cascades", "table", id)
-			n.Ask(id, keysOnly)
+			n.requests.Ask(id, keysOnly)
 		}
 	}
 	for _, name := range references.Tables() {

@@ -123,7 +123,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 		a.told.changed(e)
 	}
 	if cause != "" {
-		n.Reload(id, cause)
+		n.requests.Reload(id, cause)
 	}
 	n.tell(id, d, cause != "" || !known, news || force || former != nil)
 	records := a.Batch().Records
@@ -204,7 +204,7 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 	delete(a.told.byName, name)
 	n.reloads.forgetName(name)
 	if n.stale.clearStale(name); n.loads.Reading(id) { // another table may get the name
-		n.Anew(id)
+		n.requests.Anew(id)
 	}
 }
 

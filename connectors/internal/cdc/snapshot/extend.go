@@ -62,7 +62,7 @@ func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 	if x.Numbered(t) {
 		number, known := n.numberOf(t, change)
 		if !known {
-			n.Repeat(a.ID(t.Database, t.Name), "has no key, and has updated or deleted rows")
+			n.requests.Repeat(a.ID(t.Database, t.Name), "has no key, and has updated or deleted rows")
 			if change == nil || !n.MarksOmissions() {
 				return false, nil
 			}

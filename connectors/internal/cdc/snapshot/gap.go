@@ -55,7 +55,7 @@ func (n *Snapshot[K, P, T]) resumeGap() {
 	a, g := n.announcer, n.at.Events.gap
 	for _, id := range n.announced() {
 		if g.isLostLog() && a.told.byName[id.String()] == nil && !n.loads.Reading(id) {
-			n.Reload(id, causeLostLog)
+			n.requests.Reload(id, causeLostLog)
 			n.at.Events.terms.markGap(id.String(), false)
 		}
 	}
@@ -96,9 +96,9 @@ func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
 // reloadForGap reads a table instead of comparing it. sinks applies only to a requested gap.
 func (n *Snapshot[K, P, T]) reloadForGap(id K, sinks string, requested bool) {
 	if requested {
-		n.askFor(id, connectors.ReloadRequest{For: sinks}, causeUnequal)
+		n.requests.askFor(id, connectors.ReloadRequest{For: sinks}, causeUnequal)
 	} else {
-		n.Replace(id, causeLostLog)
+		n.requests.Replace(id, causeLostLog)
 	}
 	n.at.Events.terms.markGap(id.String(), requested)
 }

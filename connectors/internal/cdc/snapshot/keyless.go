@@ -98,7 +98,7 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 			return
 		}
 		n.loads.countChunk(len(b.Records))
-		n.Told(r.id)
+		n.requests.Told(r.id)
 		if r.Polled && n.announcer.isOn && n.announcer.rows != nil { // no change will ask for its numbers
 			n.announcer.rows.Numbers.Forget(r.id.String())
 		}

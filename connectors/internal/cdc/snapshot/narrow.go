@@ -37,7 +37,7 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 		requests := open.For(id.String())
 		if a.Options.SnapshotMode != "no_data" {
 			for _, r := range requests {
-				n.askFor(id, r, causeRequested)
+				n.requests.askFor(id, r, causeRequested)
 			}
 		}
 		// An earlier task may have stored the reload, and crashed before its first event.
@@ -49,7 +49,7 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 
 // askFor begins a new reload of a table for the sinks of a request, and for those of a reload that it
 // replaces. cause is that of the Request, and may be empty.
-func (n *Snapshot[K, P, T]) askFor(id K, request connectors.ReloadRequest, cause string) {
+func (n *readRequests[K, P]) askFor(id K, request connectors.ReloadRequest, cause string) {
 	name, e := id.String(), n.at.Events
 	terms := e.terms[name].With(request)
 	if r := n.at.Requests[name]; n.loads.planned(id) || r != nil && r.Where == "" {
@@ -65,7 +65,7 @@ func (n *Snapshot[K, P, T]) askFor(id K, request connectors.ReloadRequest, cause
 }
 
 // rereadFor is askFor without the terms.
-func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
+func (n *readRequests[K, P]) rereadFor(id K, sinks, cause string) {
 	name, a := id.String(), n.announcer
 	if n.loads.expected(id) { // it is read for all sinks as soon as it can be
 		return
@@ -94,7 +94,7 @@ func (n *Snapshot[K, P, T]) rereadFor(id K, sinks, cause string) {
 
 // widenUnkeyed makes the read of a table without a usable key one for all sinks. Such a read
 // replaces changes that the stream leaves out, or that the log lacks.
-func (n *Snapshot[K, P, T]) widenUnkeyed(id K) {
+func (n *readRequests[K, P]) widenUnkeyed(id K) {
 	if n.loads.sinksOf(id) != "" {
 		n.loads.request(id).For = ""
 		n.reloads.voidReload(id.String())

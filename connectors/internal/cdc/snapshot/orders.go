@@ -38,7 +38,7 @@ func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 			if omits := n.announcer.Omits; omits != nil && omits(id) && !namedByUser {
 				continue
 			}
-			n.askFor(id, order, causeRequested)
+			n.requests.askFor(id, order, causeRequested)
 			if byUser {
 				n.at.Events.terms.confirm(name, order.For)
 			}
@@ -47,18 +47,6 @@ func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 			}
 		}
 	}
-}
-
-// Limit keeps a table's reload from removing many rows of a pipeline's copies. If the limit is new, a
-// running read must begin again, because sinks prepare for it at the first event. Called on the
-// stream's goroutine, and only with table events.
-func (n *Snapshot[K, P, T]) Limit(id K) (isNew bool) {
-	terms, name := n.at.Events.terms, id.String()
-	if !n.announcer.inPipeline || !n.loads.loadedBefore(id) || terms[name] == terms[name].Limit() {
-		return false
-	}
-	terms.limit(name)
-	return true
 }
 
 // reloadTerms has the terms of the pending reloads by table name, unless they are zero. They outlast

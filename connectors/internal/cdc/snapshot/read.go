@@ -120,7 +120,7 @@ func (n *Snapshot[K, P, T]) run(ctx context.Context) error {
 			return n.end(ctx)
 		}
 		select {
-		case <-n.wake:
+		case <-n.requests.wake:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -239,7 +239,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 				"table", id, "condition", where, "err", err)
 			return n.stream.Do(ctx, func() {
 				n.forget(id)
-				n.dropRequest(id)
+				n.requests.dropRequest(id)
 			})
 		default:
 			return err
@@ -321,12 +321,12 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			}
 			replaces := n.announcer.isOn && !n.announcer.Options.ReadsPart(id.String())
 			if stopped = !replaces && req.Cause != "" && t != nil && t.Key == 0 && !t.Identified; stopped {
-				n.dropRequest(id)
+				n.requests.dropRequest(id)
 				n.stale.Unread(id, req.Cause+", and has no key, so a second snapshot would double its rows")
 				return
 			}
 			if t != nil && t.Key == 0 {
-				n.widenUnkeyed(id)
+				n.requests.widenUnkeyed(id)
 			}
 			req.cancel, r.where, r.onDemand = cancel, req.Where, true
 		}

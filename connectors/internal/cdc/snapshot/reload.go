@@ -27,55 +27,6 @@ type begun struct {
 	void bool
 }
 
-// Replace is Leftovers. If the source announces tables, it also reloads the table, which removes the extra rows from
-// the copies. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Replace(id K, cause string) {
-	n.stale.Leftovers(id, cause)
-	if n.announcer.isOn && n.announcer.Options.ReadsNew() {
-		n.Reload(id, cause)
-	}
-}
-
-// Reload reads a table again, or reports a finding if the config forbids that. cause completes the sentence
-// "table t …". Called on the stream's goroutine, and only with table events.
-func (n *Snapshot[K, P, T]) Reload(id K, cause string) {
-	switch {
-	case n.loads.expected(id):
-	case n.announcer.Options.ReadsNew() || n.loads.Reading(id):
-		n.inFlight.raiseEpoch(id)
-		n.Reread(id, cause)
-	default:
-		n.stale.Unread(id, cause+", and "+cdc.KeyNewTables+" or "+cdc.KeySnapshotMode+" forbids a snapshot")
-	}
-}
-
-// Emptied announces a truncation as a reload without rows, and reports whether it could. That needs no read, and keeps
-// the truncation in its transaction. Called on the stream's goroutine, and only with table events.
-func (n *Snapshot[K, P, T]) Emptied(id K, d Description, transaction string) bool {
-	a := n.announcer
-	if !a.Options.Shape.Stream || !a.Options.SkipTruncate || a.Options.ReadsPart(id.String()) {
-		return false
-	}
-	if !a.describes(d.Handle, d.Shape) || n.loads.Reading(id) && !n.loads.isReadOnRequest(id) {
-		return false
-	}
-	if n.loads.Reading(id) { // the sinks abandon that reload at the truncation, so it begins again
-		terms := n.at.Events.terms[id.String()]
-		n.rereadFor(id, n.loads.sinksOf(id), "")
-		n.at.Events.terms.set(id.String(), terms)
-	}
-	reload := rand.Text()
-	n.stale.clearStale(id.String())
-	b := a.Batch()
-	for _, e := range []connectors.TableEvent{
-		{Kind: connectors.TableReloadBegun, Transaction: transaction}, {Kind: connectors.TableReloadEnded},
-	} {
-		e.Reload, e.Cause = reload, "was truncated"
-		b.Records = append(b.Records, n.reloads.event(&d, e))
-	}
-	return true
-}
-
 // reloadEvents tracks each reload from its first event to its last one. It belongs to the stream's
 // goroutine.
 type reloadEvents[K Name, P Place[P]] struct {
@@ -242,45 +193,6 @@ func (n *reloadEvents[K, P]) abandonReloads() {
 	for name := range n.at.Events.terms {
 		if _, waits := n.at.Events.repeats[name]; !waits && !n.loads.Reading(n.log.Named(name)) {
 			delete(n.at.Events.terms, name)
-		}
-	}
-}
-
-const (
-	// repeatPause is the shortest delay of a repeated reload.
-	repeatPause = time.Second
-	// repeatShare limits the load: a table's repeated reloads take about one part in so many of the time.
-	repeatShare = 10
-)
-
-// repeat is a reload that waits for further changes of its table.
-type repeat struct {
-	cause string
-	// since is the time of the first change.
-	since time.Time
-}
-
-// Repeat reloads a table after a pause, for changes that the log lacks and that may come all the time. Unlike Reload,
-// it lets a running read finish. Called on the stream's goroutine, and only with table events.
-func (n *Snapshot[K, P, T]) Repeat(id K, cause string) {
-	name := id.String()
-	n.reloads.voidReload(name)
-	if _, waits := n.at.Events.repeats[name]; !waits {
-		n.at.Events.repeats[name] = repeat{cause: cause, since: time.Now()}
-	}
-}
-
-// startRepeats requests the repeated reloads whose pause is over, and those with a change from before urgent.
-func (n *Snapshot[K, P, T]) startRepeats(urgent time.Time) {
-	for name, r := range n.at.Events.repeats {
-		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.reloads.took[name])
-		if n.loads.Reading(id) || r.since.After(urgent) && time.Since(r.since) < pause {
-			continue
-		}
-		delete(n.at.Events.repeats, name)
-		n.Replace(id, r.cause)
-		if req := n.loads.request(id); req != nil {
-			req.since = r.since
 		}
 	}
 }

@@ -9,13 +9,13 @@ import (
 )
 
 // reportRepeats lists the tables that wait for a repeated reload, and those whose ordinary changes cause one.
-func (n *Snapshot[K, P, T]) reportRepeats(out map[string]string) {
+func (n *readRequests[K, P]) reportRepeats(out map[string]string) {
 	if !n.announcer.isOn {
 		return
 	}
-	n.Mark.Report(out, connectors.MarkReloadWaiting, slices.Sorted(maps.Keys(n.at.Events.repeats)))
+	n.mark.Report(out, connectors.MarkReloadWaiting, slices.Sorted(maps.Keys(n.at.Events.repeats)))
 	a := n.announcer
-	n.Mark.Report(out, connectors.MarkReloaded, a.told.reloaded(a.Options, a.rows != nil))
+	n.mark.Report(out, connectors.MarkReloaded, a.told.reloaded(a.Options, a.rows != nil))
 }
 
 // reloaded returns the tables whose rows have numbers that the source forgets, and all tables below

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -60,11 +59,11 @@ func (n *Snapshot[K, P, T]) take(kind, data string) error {
 	case "execute-snapshot":
 		return n.execute(sig)
 	case "stop-snapshot":
-		n.stop(func(name string) bool { return sig.All() || sig.Names(name) })
+		n.requests.stop(func(name string) bool { return sig.All() || sig.Names(name) })
 	case "pause-snapshot":
-		n.setPaused(true)
+		n.requests.setPaused(true)
 	case "resume-snapshot":
-		n.setPaused(false)
+		n.requests.setPaused(false)
 	case "log":
 		n.Logger.Info("signal", "message", sig.Message)
 		return nil
@@ -93,7 +92,7 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 			n.at.Events.terms.confirm(id.String(), sig.For)
 		}
 		if where == "" && sig.For != "" && n.announcer.isOn {
-			n.askFor(id, connectors.ReloadRequest{For: sig.For}, "")
+			n.requests.askFor(id, connectors.ReloadRequest{For: sig.For}, "")
 			continue
 		}
 		if where == "" {
@@ -103,145 +102,13 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 		switch r := n.loads.request(id); {
 		case n.loads.expected(id): // it is read whole anyway
 		case r != nil && r.New:
-			n.Join(id)
+			n.requests.Join(id)
 		case r != nil && (r.Cause != "" || r.For != "") && where != "":
-			n.Reread(id, r.Cause)
+			n.requests.Reread(id, r.Cause)
 		default:
-			n.Ask(id, where)
+			n.requests.Ask(id, where)
 		}
 	}
 	n.Logger.Info("started a new snapshot of tables", "tables", found)
 	return nil
 }
-
-// Ask adds a table to those that are read on demand. One that the initial snapshot has not finished is read anyway. Called on the stream's goroutine, or before Run.
-func (n *Snapshot[K, P, T]) Ask(id K, where string) {
-	name := id.String()
-	n.reloads.voidReload(name)
-	if e := n.at.Events; n.announcer.isOn && where == "" {
-		e.terms.askForAll(name)
-		if e.doubted || e.gap.id != "" {
-			e.terms.limit(name)
-		}
-	}
-	if n.loads.planned(id) {
-		if n.loads.expected(id) {
-			delete(n.at.Requests, name)
-		}
-		return
-	}
-	if r := n.at.Requests[name]; r != nil && r.cancel != nil {
-		n.inFlight.dropPass(id) // its waiting chunks must not count as progress of the new request
-	}
-	n.put(name, &Request{Where: where})
-	n.owed.Altered(id) // the sinks hear of the reload before a reader is free
-	notify(n.wake)
-}
-
-// Join is Ask for a table of which nothing was delivered yet. Called on the stream's goroutine, or before Run.
-func (n *Snapshot[K, P, T]) Join(id K) {
-	n.Ask(id, "")
-	if r := n.loads.request(id); r != nil {
-		r.New = true
-	}
-}
-
-// Told notes that the stream delivers changes of a table. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Told(id K) {
-	if n == nil || len(n.at.Requests) == 0 {
-		return
-	}
-	if r := n.loads.request(id); r != nil {
-		r.New = false
-	}
-}
-
-// Postpone has a table that has joined read from now on, and reports whether its changes up to now can be left out:
-// nothing of it was delivered yet. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Postpone(id K) bool {
-	if n == nil {
-		return false
-	}
-	r := n.loads.request(id)
-	if r == nil || !r.New || len(r.After) > 0 {
-		return false
-	}
-	n.Join(id)
-	return true
-}
-
-// Anew asks for all rows of a table whose shape has just changed, also those that the initial snapshot has behind it. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Anew(id K) {
-	if n.loads.planned(id) {
-		n.loads.setProgress(id, Progress{})
-	}
-	n.Ask(id, "")
-}
-
-// Expect notes a table that Ask will be called for later, so that no restart forgets it. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Expect(id K) {
-	if !n.loads.expected(id) {
-		n.put(id.String(), &Request{Expected: true})
-	}
-}
-
-// Expected are the tables that Ask has not been called for yet. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Expected() []K {
-	var out []K
-	for name, r := range n.at.Requests {
-		if r.Expected {
-			out = append(out, n.log.Named(name))
-		}
-	}
-	return out
-}
-
-func (n *Snapshot[K, P, T]) put(name string, r *Request) {
-	if old := n.at.Requests[name]; old != nil && old.cancel != nil {
-		old.cancel() // it begins anew
-	}
-	n.at.Requests[name] = r
-}
-
-// Moved has what was not read of a table yet read by its new name. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Moved(from, to K) {
-	name := from.String()
-	if n.announcer.isOn {
-		n.at.Events.terms.rename(name, to.String())
-	}
-	if r := n.at.Requests[name]; r != nil {
-		n.Ask(to, r.Where)
-	} else if n.at.Active && name > n.at.Through && !n.at.Tables[name].Done {
-		n.Ask(to, "")
-	}
-}
-
-// stop takes tables off those that are read on demand.
-func (n *Snapshot[K, P, T]) stop(match func(table string) bool) {
-	for name, r := range n.at.Requests {
-		if match(name) {
-			if r.cancel != nil {
-				r.cancel()
-			}
-			delete(n.at.Requests, name)
-			n.stale.reportStale()
-			if r.Cause != "" {
-				n.stale.markStale(name, Stale{Cause: r.Cause + ", and a signal stopped its snapshot", Unread: true})
-			}
-		}
-	}
-}
-
-func (n *Snapshot[K, P, T]) reportRequests(out map[string]string) {
-	if len(n.at.Requests) > 0 {
-		out["snapshot_requested"] = strings.Join(slices.Sorted(maps.Keys(n.at.Requests)), ",")
-		if n.paused {
-			out["snapshot_paused"] = "true"
-		}
-	}
-}
-
-// dropRequest removes a request that its reader cannot serve.
-func (n *Snapshot[K, P, T]) dropRequest(id K) { delete(n.at.Requests, id.String()) }
-
-func (n *Snapshot[K, P, T]) setPaused(paused bool) { n.paused = paused }

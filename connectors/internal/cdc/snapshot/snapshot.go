@@ -89,10 +89,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	stale    *staleTables[K]      // reports copies that may differ
 	owed     *owedDescriptions[K] // lists the tables to describe
 	reloads  *reloadEvents[K, P]  // begins and ends reloads
+	requests *readRequests[K, P]  // decides which tables are read again
 
-	// wake has room for one signal that there are new requests.
-	wake   chan struct{}
-	paused bool
 	// checked is the sum of the directory's version and the references' changes when no table
 	// needed a read.
 	checked uint64
@@ -133,9 +131,9 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 	if n == nil {
 		return
 	}
-	n.reportRequests(out)
+	n.requests.reportRequests(out)
 	n.empties.reportEmpty(out)
-	n.reportRepeats(out)
+	n.requests.reportRepeats(out)
 	n.loads.reportProgress(out)
 }
 

@@ -77,7 +77,7 @@ func (n *Snapshot[K, P, T]) assign(
 func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) error {
 	for onDemand {
 		var paused bool
-		if err := n.stream.Do(ctx, func() { paused = n.paused }); err != nil || !paused {
+		if err := n.stream.Do(ctx, func() { paused = n.requests.paused }); err != nil || !paused {
 			return err
 		}
 		select {

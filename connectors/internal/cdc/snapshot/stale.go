@@ -26,20 +26,6 @@ type Stale struct {
 
 const causeTruncated = "was truncated, and " + cdc.KeySkipped + " contains t, so the connector skipped the event"
 
-// Reread reads a table again, because the log lacks changes of its rows. cause completes the sentence "table t …".
-// Without table events, a table whose records have no key becomes a finding instead: copies would have each row twice.
-// The caller must also raise the table's epoch. Called on the stream's goroutine, or before Run.
-func (n *Snapshot[K, P, T]) Reread(id K, cause string) {
-	if r := n.loads.request(id); r != nil && r.New && len(r.After) == 0 {
-		n.Join(id)
-		return
-	}
-	n.Anew(id)
-	if r := n.loads.request(id); r != nil {
-		r.Cause = cause
-	}
-}
-
 // staleTables keeps Stored.Stale, and reports stale and missing tables as findings. It belongs to
 // the stream's goroutine.
 type staleTables[K Name] struct {
@@ -71,7 +57,7 @@ func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
 	switch {
 	case n == nil:
 	case skipped:
-		n.Replace(id, causeTruncated)
+		n.requests.Replace(id, causeTruncated)
 	default:
 		n.Dropped(id)
 	}

@@ -88,7 +88,7 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 				return
 			}
 			reached = cmp.Or(reached, time.Now())
-			n.startRepeats(reached)
+			n.requests.startRepeats(reached)
 			n.requestKeys()
 			settled, order = !n.loads.owesReload(reached), n.at.Events.ordered
 		}); err != nil {

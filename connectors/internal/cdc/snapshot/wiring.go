@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.wake = make(chan struct{}, 1)
 	n.checked = math.MaxUint64
 	n.asked = map[string]time.Time{}
 	n.extended = map[*record.Table]*record.Table{}
@@ -60,5 +59,9 @@ func (n *Snapshot[K, P, T]) wireState() {
 		log: n.log, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight, stale: n.stale,
 		owed: n.owed, begun: map[string]begun{}, streamed: map[K]bool{}, provisional: map[string]bool{},
 		took: map[string]time.Duration{},
+	}
+	n.requests = &readRequests[K, P]{
+		log: n.log, mark: n.Mark, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight,
+		stale: n.stale, owed: n.owed, reloads: n.reloads, wake: make(chan struct{}, 1),
 	}
 }
