@@ -71,7 +71,7 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 	}
 	n.stale.staleChanged = true
 	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
-	return n.openState(ctx, tc)
+	return n.references.openState(ctx, tc)
 }
 
 // Announces reports whether table events are on. n may be nil.
@@ -107,7 +107,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 		n.reloads.abandonReloads()
 		n.reportGap()
 		n.requests.startRepeats(time.Time{})
-		n.requestKeys()
+		n.references.requestKeys()
 		n.stale.publishIfChanged()
 		ids, isListed = n.owed.owedTables(), n.at.Events.listed
 	}); err != nil {

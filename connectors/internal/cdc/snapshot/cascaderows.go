@@ -143,7 +143,7 @@ func (r *cascadeRun[K, P, T]) changeChildren(
 		return false, nil
 	}
 	shape := r.writer.ChildShape(id)
-	references := n.followReferences(n.announcer.Batch())
+	references := n.references.followReferences(n.announcer.Batch())
 	if n.loads.lacksChanges(id.String()) {
 		references.Doubt(id.String())
 	}
@@ -248,7 +248,7 @@ func (r *cascadeRun[K, P, T]) write(ctx context.Context, c rowChange[K], present
 	if err := r.follow(ctx, c); err != nil {
 		return err
 	}
-	defer func() { n.followReferences(n.announcer.Batch()) }()
+	defer func() { n.references.followReferences(n.announcer.Batch()) }()
 	if c.after == nil {
 		return r.writer.WriteChild(ctx, c.id, c.before, nil)
 	}
@@ -262,7 +262,7 @@ func (r *cascadeRun[K, P, T]) write(ctx context.Context, c rowChange[K], present
 	// A later change has deleted the row or changed its key. The sinks get the row's final state
 	// from that change.
 	n.cascadeMarks.markTable(c.id)
-	references := n.followReferences(n.announcer.Batch())
+	references := n.references.followReferences(n.announcer.Batch())
 	n.inFlight.Touch(c.id, c.shape, c.after)
 	if bytes.Equal(key, appendKey(nil, c.shape, c.before)) {
 		references.Change(c.shape, c.before, c.after)

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"regexp"
 	"slices"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -83,19 +82,15 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	conns  *connPools[K, P, T] // keeps the readers' connections
 
 	// The stream's goroutine owns the state of these parts.
-	loads    *loadProgress[K]     // knows how far each table is read
-	empties  *emptyTables[K]      // remembers tables without rows
-	inFlight *openChunks[K, P]    // applies changes to unsent chunks
-	stale    *staleTables[K]      // reports copies that may differ
-	owed     *owedDescriptions[K] // lists the tables to describe
-	reloads  *reloadEvents[K, P]  // begins and ends reloads
-	requests *readRequests[K, P]  // decides which tables are read again
+	loads      *loadProgress[K]       // knows how far each table is read
+	empties    *emptyTables[K]        // remembers tables without rows
+	inFlight   *openChunks[K, P]      // applies changes to unsent chunks
+	stale      *staleTables[K]        // reports copies that may differ
+	owed       *owedDescriptions[K]   // lists the tables to describe
+	reloads    *reloadEvents[K, P]    // begins and ends reloads
+	requests   *readRequests[K, P]    // decides which tables are read again
+	references *referenceKeeper[K, P] // stores the foreign keys of rows
 
-	// checked is the sum of the directory's version and the references' changes when no table
-	// needed a read.
-	checked uint64
-	// asked is the time of each table's last silent read.
-	asked   map[string]time.Time
 	omitted omittedTables[K]
 	// extended caches the shapes with the added columns.
 	extended map[*record.Table]*record.Table
@@ -220,7 +215,7 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 		n.reloads.endPass(c.id, c.pass, c.batch)
 	}
 	if c.silent {
-		n.absorbKeys(c)
+		n.references.absorbKeys(c)
 	}
 	if err := n.sendChunk(ctx, c.batch); err != nil {
 		return err

@@ -89,7 +89,7 @@ func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 			}
 			reached = cmp.Or(reached, time.Now())
 			n.requests.startRepeats(reached)
-			n.requestKeys()
+			n.references.requestKeys()
 			settled, order = !n.loads.owesReload(reached), n.at.Events.ordered
 		}); err != nil {
 			return 0, err

@@ -21,8 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.checked = math.MaxUint64
-	n.asked = map[string]time.Time{}
 	n.extended = map[*record.Table]*record.Table{}
 	n.numbers = map[K]int64{}
 	n.repairs = make(chan *connectors.RepairRequest, repairsMax)
@@ -35,6 +33,7 @@ func New[K Name, P Place[P], T any](
 		threads: n.Threads, dial: dial, idle: newPool[K, P, T](n.Threads), spare: make(chan Conn[K, P, T], n.Threads),
 	}
 	n.wireState()
+	n.wireStream()
 	n.empties.restoreEmpty()
 	n.stale.reportStale()
 	return n
@@ -63,5 +62,13 @@ func (n *Snapshot[K, P, T]) wireState() {
 	n.requests = &readRequests[K, P]{
 		log: n.log, mark: n.Mark, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight,
 		stale: n.stale, owed: n.owed, reloads: n.reloads, wake: make(chan struct{}, 1),
+	}
+}
+
+// wireStream creates the parts that add to the stream's records.
+func (n *Snapshot[K, P, T]) wireStream() {
+	n.references = &referenceKeeper[K, P]{
+		log: n.log, logger: n.Logger, only: n.Only, at: n.at, announcer: n.announcer, loads: n.loads,
+		requests: n.requests, checked: math.MaxUint64, asked: map[string]time.Time{},
 	}
 }

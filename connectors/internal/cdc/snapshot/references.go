@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -23,14 +24,32 @@ const (
 	silentPause = time.Minute
 )
 
+// referenceKeeper keeps the stored references of child rows up to date, and requests the reads that
+// build them.
+type referenceKeeper[K Name, P Place[P]] struct {
+	log       tableNames[K]
+	logger    *slog.Logger
+	only      bool
+	at        *Stored
+	announcer *announcer[K]
+	loads     *loadProgress[K]
+	requests  *readRequests[K, P]
+
+	// checked is the sum of the directory's version and the references' changes when no table
+	// needed a read.
+	checked uint64
+	// asked is the time of each table's last silent read.
+	asked map[string]time.Time
+}
+
 // openState restores the state if the config needs one.
-func (n *Snapshot[K, P, T]) openState(ctx context.Context, tc connectors.SourceContext) error {
+func (n *referenceKeeper[K, P]) openState(ctx context.Context, tc connectors.SourceContext) error {
 	a, version := n.announcer, n.at.Events.state
 	if n.at.Events.state = ""; !a.Options.Complete { // the state misses all changes from here on
 		return nil
 	}
 	if tc.State == nil {
-		n.Logger.Warn("without Kafka's transactions, cascades and changes of tables without a key cause reloads")
+		n.logger.Warn("without Kafka's transactions, cascades and changes of tables without a key cause reloads")
 		return nil
 	}
 	state, err := tc.State(ctx)
@@ -68,12 +87,12 @@ func (d *directory) planOf(name string) (p rowstate.Plan) {
 }
 
 // keepsRows reports whether the state needs the rows of a table.
-func (n *Snapshot[K, P, T]) keepsRows(id K) bool {
+func (n *referenceKeeper[K, P]) keepsRows(id K) bool {
 	return n.announcer.isOn && n.announcer.rows != nil && len(n.announcer.told.planOf(id.String()).Keys) > 0
 }
 
 // followReferences brings the references up to the end of a batch.
-func (n *Snapshot[K, P, T]) followReferences(b *cdc.Batch) *rowstate.References {
+func (n *referenceKeeper[K, P]) followReferences(b *cdc.Batch) *rowstate.References {
 	references := n.announcer.rows.References
 	for ; b.Followed < len(b.Records); b.Followed++ {
 		references.Follow(&b.Records[b.Followed])
@@ -82,7 +101,7 @@ func (n *Snapshot[K, P, T]) followReferences(b *cdc.Batch) *rowstate.References 
 }
 
 // doubtReferences discards the references that miss changes.
-func (n *Snapshot[K, P, T]) doubtReferences() {
+func (n *referenceKeeper[K, P]) doubtReferences() {
 	references := n.announcer.rows.References
 	for name := range n.at.Requests {
 		if n.loads.lacksChanges(name) {
@@ -103,8 +122,8 @@ func (n *Snapshot[K, P, T]) completeBatch(b *cdc.Batch) error {
 	if rows == nil {
 		return n.extend(b)
 	}
-	n.followReferences(b)
-	n.doubtReferences()
+	n.references.followReferences(b)
+	n.references.doubtReferences()
 	err := n.extend(b)
 	b.State, n.at.Events.state = rows.Commit()
 	return err
@@ -112,9 +131,9 @@ func (n *Snapshot[K, P, T]) completeBatch(b *cdc.Batch) error {
 
 // requestKeys requests silent reads of the child tables whose references are not stored yet, and
 // frees the references that no cascade needs.
-func (n *Snapshot[K, P, T]) requestKeys() {
+func (n *referenceKeeper[K, P]) requestKeys() {
 	a := n.announcer
-	if a.rows == nil || n.Only || n.checked == a.version()+a.rows.References.Changes() {
+	if a.rows == nil || n.only || n.checked == a.version()+a.rows.References.Changes() {
 		return
 	}
 	references, needed, waiting := n.followReferences(a.Batch()), map[string]bool{}, false
@@ -126,7 +145,7 @@ func (n *Snapshot[K, P, T]) requestKeys() {
 		waiting = true
 		if !n.loads.Reading(id) && !n.loads.lacksChanges(name) && time.Since(n.asked[name]) >= silentPause {
 			n.asked[name] = time.Now()
-			n.Logger.Info("the connector reads the keys of a table, so that it can write its cascades", "table", id)
+			n.logger.Info("the connector reads the keys of a table, so that it can write its cascades", "table", id)
 			n.requests.Ask(id, keysOnly)
 		}
 	}
@@ -143,22 +162,22 @@ func (n *Snapshot[K, P, T]) requestKeys() {
 // prepareKeys prepares a read for the references. They never see the rows that helpers write.
 // resumed means that the read does not start at the first row.
 func (n *Snapshot[K, P, T]) prepareKeys(r *reading[K, T], resumed bool) {
-	if !n.keepsRows(r.id) {
+	if !n.references.keepsRows(r.id) {
 		return
 	}
 	if r.shared = false; r.where == keysOnly && !resumed && n.inFlight.isCurrentPass(r.id, r.pass) {
-		n.beginReferences(r.id, r.Shape)
+		n.references.beginReferences(r.id, r.Shape)
 	}
 }
 
 // beginReferences starts to build the references of a table from a silent read.
-func (n *Snapshot[K, P, T]) beginReferences(id K, shape *record.Table) {
+func (n *referenceKeeper[K, P]) beginReferences(id K, shape *record.Table) {
 	a := n.announcer
 	n.followReferences(a.Batch()).Begin(a.told.byName[id.String()].Definition.ID, shape)
 }
 
 // absorbKeys takes the rows out of the chunk of a silent read.
-func (n *Snapshot[K, P, T]) absorbKeys(c *chunk[K, P]) {
+func (n *referenceKeeper[K, P]) absorbKeys(c *chunk[K, P]) {
 	if n.announcer.isOn && n.announcer.rows != nil {
 		if references := n.followReferences(c.batch); c.ends() {
 			references.End(c.id.String())
