@@ -30,13 +30,13 @@ type childKey[K Name] struct {
 // MarkCascades turns the marks on, or returns nil if no target needs them. transaction returns the
 // id of the stream's transaction. It is called once, after Announce.
 func (n *Snapshot[K, P, T]) MarkCascades(transaction func() string) *CascadeMarks[K] {
-	if n == nil || !n.MarksOmissions() {
+	if n == nil || !n.omissions.MarksOmissions() {
 		return nil
 	}
 	a := n.announcer
 	n.cascadeMarks = &CascadeMarks[K]{
 		told: a.told, id: a.ID, undescribed: n.undescribed, declared: map[K][]connectors.ForeignKey{},
-		omit: func(id K) { n.MarkOmission(id, transaction()) },
+		omit: func(id K) { n.omissions.MarkOmission(id, transaction()) },
 	}
 	return n.cascadeMarks
 }

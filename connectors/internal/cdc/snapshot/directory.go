@@ -123,7 +123,7 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 	if err := n.completeBatch(b); err != nil {
 		return nil, err
 	}
-	n.markJump(b)
+	n.omissions.markJump(b)
 	if notes, err = n.announcer.told.appendNotes(notes); err != nil {
 		return nil, err
 	}

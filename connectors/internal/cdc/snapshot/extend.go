@@ -63,7 +63,7 @@ func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 		number, known := n.numberOf(t, change)
 		if !known {
 			n.requests.Repeat(a.ID(t.Database, t.Name), "has no key, and has updated or deleted rows")
-			if change == nil || !n.MarksOmissions() {
+			if change == nil || !n.omissions.MarksOmissions() {
 				return false, nil
 			}
 			*r = unnumbered(change)

@@ -20,14 +20,21 @@ func omissionRecord(o contract.Omission) record.Record {
 	return record.Record{Partition: record.AnyPartition, Value: &o}
 }
 
-// MarksOmissions reports whether the stream must call MarkOmission. n may be nil.
-func (n *Snapshot[K, P, T]) MarksOmissions() bool {
-	return n != nil && n.announcer.isOn && n.announcer.Options.MarksOmissions
+// omissionMarks marks the transactions and the parts of the log whose changes the stream lacks.
+type omissionMarks[K Name] struct {
+	at        *Stored
+	announcer *announcer[K]
+
+	omitted omittedTables[K]
 }
 
-// MarkOmission notes in the stream's batch that a transaction may lack changes of a table, which
-// only a load or reload covers.
-func (n *Snapshot[K, P, T]) MarkOmission(id K, transaction string) {
+// MarksOmissions implements Snapshot.MarksOmissions.
+func (n *omissionMarks[K]) MarksOmissions() bool {
+	return n.announcer.isOn && n.announcer.Options.MarksOmissions
+}
+
+// MarkOmission implements Snapshot.MarkOmission.
+func (n *omissionMarks[K]) MarkOmission(id K, transaction string) {
 	marked, b := &n.omitted, n.announcer.Batch()
 	if marked.transaction != transaction {
 		*marked = omittedTables[K]{transaction: transaction}
@@ -41,7 +48,7 @@ func (n *Snapshot[K, P, T]) MarkOmission(id K, transaction string) {
 }
 
 // markJump begins the first batch after a jump in the log with an omission.
-func (n *Snapshot[K, P, T]) markJump(b *cdc.Batch) {
+func (n *omissionMarks[K]) markJump(b *cdc.Batch) {
 	if n.at.Events.hasJumped && n.MarksOmissions() {
 		n.at.Events.hasJumped = false
 		b.Records = slices.Insert(b.Records, 0, omissionRecord(contract.Omission{}))

@@ -90,8 +90,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	reloads    *reloadEvents[K, P]    // begins and ends reloads
 	requests   *readRequests[K, P]    // decides which tables are read again
 	references *referenceKeeper[K, P] // stores the foreign keys of rows
+	omissions  *omissionMarks[K]      // marks incomplete transactions
 
-	omitted omittedTables[K]
 	// extended caches the shapes with the added columns.
 	extended map[*record.Table]*record.Table
 	// numbers has the last number of each table's read.

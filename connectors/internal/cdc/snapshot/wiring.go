@@ -71,4 +71,5 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		log: n.log, logger: n.Logger, only: n.Only, at: n.at, announcer: n.announcer, loads: n.loads,
 		requests: n.requests, checked: math.MaxUint64, asked: map[string]time.Time{},
 	}
+	n.omissions = &omissionMarks[K]{at: n.at, announcer: n.announcer}
 }
