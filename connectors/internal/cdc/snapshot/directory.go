@@ -120,7 +120,7 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 	if notes, err = n.meetHelpers(ctx, b); err != nil || !n.Announces() {
 		return notes, err
 	}
-	if err := n.completeBatch(b); err != nil {
+	if err := n.extender.completeBatch(b); err != nil {
 		return nil, err
 	}
 	n.omissions.markJump(b)

@@ -13,9 +13,27 @@ const (
 	extendedMax = 20000
 )
 
+// rowExtender adds the connector's own columns to records: the shard, and the number of a row
+// without a key. It belongs to the stream's goroutine.
+type rowExtender[K Name, P Place[P]] struct {
+	at         *Stored
+	announcer  *announcer[K]
+	reloads    *reloadEvents[K, P]
+	requests   *readRequests[K, P]
+	references *referenceKeeper[K, P]
+	omissions  *omissionMarks[K]
+
+	// extended caches the shapes with the added columns.
+	extended map[*record.Table]*record.Table
+	// numbers has the last number of each table's read.
+	numbers map[K]int64
+	// deleted is the number of the last change's row, which a tombstone after it needs.
+	deleted int64
+}
+
 // extend adds the columns of cdc.Extension to the records of a batch. It replaces the update or
 // delete of a numbered row by a reload, unless the state has the row's number.
-func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
+func (n *rowExtender[K, P]) extend(b *cdc.Batch) error {
 	if n.announcer.Options.Extension == (cdc.Extension{}) {
 		return nil
 	}
@@ -39,7 +57,7 @@ func (n *Snapshot[K, P, T]) extend(b *cdc.Batch) error {
 	return nil
 }
 
-func (n *Snapshot[K, P, T]) extendEvent(e *connectors.TableEvent) (err error) {
+func (n *rowExtender[K, P]) extendEvent(e *connectors.TableEvent) (err error) {
 	a := n.announcer
 	if a.rows != nil {
 		n.reloads.followNumbers(*e)
@@ -55,7 +73,7 @@ func (n *Snapshot[K, P, T]) extendEvent(e *connectors.TableEvent) (err error) {
 	return err
 }
 
-func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *record.KeyRow) (keep bool, err error) {
+func (n *rowExtender[K, P]) extendRow(b *cdc.Batch, r *record.Record, key *record.KeyRow) (keep bool, err error) {
 	a, x, t := n.announcer, n.announcer.Options.Extension, key.Table
 	change, _ := r.Value.(*record.ChangeEvent) // nil for a tombstone
 	added := shardOf(x, b, r)
@@ -87,7 +105,7 @@ func (n *Snapshot[K, P, T]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 }
 
 // numberOf returns the number of a change's row. change is nil for the tombstone after a delete.
-func (n *Snapshot[K, P, T]) numberOf(t *record.Table, change *record.ChangeEvent) (number int64, known bool) {
+func (n *rowExtender[K, P]) numberOf(t *record.Table, change *record.ChangeEvent) (number int64, known bool) {
 	a := n.announcer
 	keeps := a.rows != nil && a.Options.KeepsNumbers
 	switch {
@@ -131,4 +149,17 @@ func addColumns(b *cdc.Batch, r *record.Record, t *record.Table, added record.Ro
 	if change, ok := r.Value.(*record.ChangeEvent); ok {
 		change.Table, change.Before, change.After = t, extend(change.Before), extend(change.After)
 	}
+}
+
+// completeBatch adds the connector's own columns and the state's entries to a batch.
+func (n *rowExtender[K, P]) completeBatch(b *cdc.Batch) error {
+	rows := n.announcer.rows
+	if rows == nil {
+		return n.extend(b)
+	}
+	n.references.followReferences(b)
+	n.references.doubtReferences()
+	err := n.extend(b)
+	b.State, n.at.Events.state = rows.Commit()
+	return err
 }

@@ -116,19 +116,6 @@ func (n *referenceKeeper[K, P]) doubtReferences() {
 	}
 }
 
-// completeBatch adds the connector's own columns and the state's entries to a batch.
-func (n *Snapshot[K, P, T]) completeBatch(b *cdc.Batch) error {
-	rows := n.announcer.rows
-	if rows == nil {
-		return n.extend(b)
-	}
-	n.references.followReferences(b)
-	n.references.doubtReferences()
-	err := n.extend(b)
-	b.State, n.at.Events.state = rows.Commit()
-	return err
-}
-
 // requestKeys requests silent reads of the child tables whose references are not stored yet, and
 // frees the references that no cascade needs.
 func (n *referenceKeeper[K, P]) requestKeys() {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
-	"github.com/millrace/millrace/connectors/record"
 )
 
 // Name names a table. String is what offsets and signals have.
@@ -91,13 +90,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	requests   *readRequests[K, P]    // decides which tables are read again
 	references *referenceKeeper[K, P] // stores the foreign keys of rows
 	omissions  *omissionMarks[K]      // marks incomplete transactions
+	extender   *rowExtender[K, P]     // adds row numbers and shards
 
-	// extended caches the shapes with the added columns.
-	extended map[*record.Table]*record.Table
-	// numbers has the last number of each table's read.
-	numbers map[K]int64
-	// deleted is the number of the last change's row, which a tombstone after it needs.
-	deleted int64
 	// cascadeMarks may be nil.
 	cascadeMarks *CascadeMarks[K]
 	// showsGap means that the finding of a gap may be shown.

@@ -21,8 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.extended = map[*record.Table]*record.Table{}
-	n.numbers = map[K]int64{}
 	n.repairs = make(chan *connectors.RepairRequest, repairsMax)
 	n.syncs = cdc.NewSyncs()
 	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
@@ -72,4 +70,8 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		requests: n.requests, checked: math.MaxUint64, asked: map[string]time.Time{},
 	}
 	n.omissions = &omissionMarks[K]{at: n.at, announcer: n.announcer}
+	n.extender = &rowExtender[K, P]{
+		at: n.at, announcer: n.announcer, reloads: n.reloads, requests: n.requests, references: n.references,
+		omissions: n.omissions, extended: map[*record.Table]*record.Table{}, numbers: map[K]int64{},
+	}
 }
