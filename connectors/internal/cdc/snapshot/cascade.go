@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -71,30 +72,47 @@ func (d *directory) childrenOf(parent string) []edge {
 	return d.children[parent]
 }
 
-// Children returns the tables that changes of a table cascade to directly.
-func (n *Snapshot[K, P, T]) Children(id K) (out []K) {
+// cascadeFollower handles the cascades that the log lacks. It leaves each to the sinks, writes its
+// rows, or reloads the child table.
+type cascadeFollower[K Name, P Place[P]] struct {
+	log        tableNames[K]
+	logger     *slog.Logger
+	at         *Stored
+	announcer  *announcer[K]
+	loads      *loadProgress[K]
+	inFlight   *openChunks[K, P]
+	requests   *readRequests[K, P]
+	references *referenceKeeper[K, P]
+	omissions  *omissionMarks[K]
+
+	// cascadeMarks may be nil.
+	cascadeMarks *CascadeMarks[K]
+}
+
+// Children implements Snapshot.Children.
+func (n *cascadeFollower[K, P]) Children(id K) (out []K) {
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
 		out = append(out, n.announcer.ID(e.child.Schema, e.child.Name))
 	}
 	return out
 }
 
-// ReferredColumns returns the columns of a table that the cascades of its children refer to.
-func (n *Snapshot[K, P, T]) ReferredColumns(id K) (names []string) {
+// ReferredColumns implements Snapshot.ReferredColumns.
+func (n *cascadeFollower[K, P]) ReferredColumns(id K) (names []string) {
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
 		names = append(names, e.Key.ParentColumns...)
 	}
 	return names
 }
 
-// HasCascades reports whether other tables cascade to a table.
-func (n *Snapshot[K, P, T]) HasCascades(id K) bool {
+// HasCascades implements Snapshot.HasCascades.
+func (n *cascadeFollower[K, P]) HasCascades(id K) bool {
 	e := n.announcer.told.byName[id.String()]
 	return e != nil && len(e.Cascades) > 0
 }
 
-// DoubtCascades reloads a table whose copies may have missed a cascade, and the tables that it cascades to.
-func (n *Snapshot[K, P, T]) DoubtCascades(id K) {
+// DoubtCascades implements Snapshot.DoubtCascades.
+func (n *cascadeFollower[K, P]) DoubtCascades(id K) {
 	tables := []K{id}
 	for i := 0; i < len(tables); i++ {
 		n.requests.Repeat(tables[i], causeCascade)
@@ -106,8 +124,8 @@ func (n *Snapshot[K, P, T]) DoubtCascades(id K) {
 	}
 }
 
-// ParentChanged reloads the children of a table whose deletes or updates the sinks do not get.
-func (n *Snapshot[K, P, T]) ParentChanged(id K, op record.Op) {
+// ParentChanged implements Snapshot.ParentChanged.
+func (n *cascadeFollower[K, P]) ParentChanged(id K, op record.Op) {
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
 		if e.follows(op) {
 			n.DoubtCascades(n.announcer.ID(e.child.Schema, e.child.Name))
@@ -115,10 +133,8 @@ func (n *Snapshot[K, P, T]) ParentChanged(id K, op record.Op) {
 	}
 }
 
-// ParentRowChanged reloads the children for which the sinks cannot repeat the cascades of a change. after is nil for
-// a delete. literal means that the source has run its cascades, and that the sinks get the change as one record.
-// It reports whether the change also needs WriteCascades.
-func (n *Snapshot[K, P, T]) ParentRowChanged(
+// ParentRowChanged implements Snapshot.ParentRowChanged.
+func (n *cascadeFollower[K, P]) ParentRowChanged(
 	id K, t *record.Table, before, after record.Row, literal bool,
 ) (written bool) {
 	for _, e := range n.announcer.told.childrenOf(id.String()) {
@@ -149,7 +165,7 @@ func (n *Snapshot[K, P, T]) ParentRowChanged(
 
 // isIndexed reports whether an index of a table begins with the columns. MariaDB can replace a primary key that a
 // foreign key refers to. It then keeps the foreign key, but may not run its cascades.
-func (n *Snapshot[K, P, T]) isIndexed(id K, t *record.Table, columns []string) bool {
+func (n *cascadeFollower[K, P]) isIndexed(id K, t *record.Table, columns []string) bool {
 	count := len(columns)
 	isColumn := func(at int, name string) bool { return strings.EqualFold(t.Columns[at].Name, name) }
 	if len(t.Key) >= count && slices.EqualFunc(t.Key[:count], columns, isColumn) {
@@ -163,7 +179,7 @@ func (n *Snapshot[K, P, T]) isIndexed(id K, t *record.Table, columns []string) b
 
 // checkDescendants follows a cascade that the sinks run on a table. They can take it further only through complete
 // copies, and it misses the rows that are on their way in a chunk.
-func (n *Snapshot[K, P, T]) checkDescendants(id K, seen map[K]bool) {
+func (n *cascadeFollower[K, P]) checkDescendants(id K, seen map[K]bool) {
 	seen[id] = true
 	_, outdated := n.at.Events.repeats[id.String()]
 	for _, e := range n.announcer.told.childrenOf(id.String()) {

@@ -27,10 +27,9 @@ type childKey[K Name] struct {
 	child K
 }
 
-// MarkCascades turns the marks on, or returns nil if no target needs them. transaction returns the
-// id of the stream's transaction. It is called once, after Announce.
-func (n *Snapshot[K, P, T]) MarkCascades(transaction func() string) *CascadeMarks[K] {
-	if n == nil || !n.omissions.MarksOmissions() {
+// MarkCascades implements Snapshot.MarkCascades.
+func (n *cascadeFollower[K, P]) MarkCascades(transaction func() string) *CascadeMarks[K] {
+	if !n.omissions.MarksOmissions() {
 		return nil
 	}
 	a := n.announcer
@@ -42,7 +41,7 @@ func (n *Snapshot[K, P, T]) MarkCascades(transaction func() string) *CascadeMark
 }
 
 // undescribed returns the tables that may have cascades which the directory lacks.
-func (n *Snapshot[K, P, T]) undescribed() (ids []K) {
+func (n *cascadeFollower[K, P]) undescribed() (ids []K) {
 	for id := range n.log.Captured() {
 		name := id.String()
 		isOmitted := n.announcer.Omits != nil && n.announcer.Omits(id)

@@ -44,24 +44,22 @@ type rowChange[K Name] struct {
 }
 
 // cascadeRun follows the cascades of one change from the log.
-type cascadeRun[K Name, P Place[P], T any] struct {
-	n      *Snapshot[K, P, T]
+type cascadeRun[K Name, P Place[P]] struct {
+	n      *cascadeFollower[K, P]
 	writer CascadeWriter[K]
 	// path leads from that change to the present one. A cycle of rows ends at a row of the path.
 	path []rowChange[K]
 }
 
-// WriteCascades emits the changes that written cascades make of a change, or reloads the children
-// for which it cannot. after is nil for a delete. Called on the stream's goroutine, and only with
-// table events.
-func (n *Snapshot[K, P, T]) WriteCascades(
+// WriteCascades implements Snapshot.WriteCascades.
+func (n *cascadeFollower[K, P]) WriteCascades(
 	ctx context.Context, w CascadeWriter[K], id K, t *record.Table, before, after record.Row,
 ) error {
-	run := cascadeRun[K, P, T]{n: n, writer: w}
+	run := cascadeRun[K, P]{n: n, writer: w}
 	return run.follow(ctx, rowChange[K]{id, t, before, after})
 }
 
-func (r *cascadeRun[K, P, T]) follow(ctx context.Context, parent rowChange[K]) error {
+func (r *cascadeRun[K, P]) follow(ctx context.Context, parent rowChange[K]) error {
 	for _, e := range r.n.announcer.told.childrenOf(parent.id.String()) {
 		if !e.Written || !e.fires(parent.shape, parent.before, parent.after) {
 			continue
@@ -135,7 +133,7 @@ func isPlain(values record.Row) bool {
 
 // changeChildren gives the rows with old values in a foreign key the next ones, or deletes them. It
 // reports whether it could tell these rows.
-func (r *cascadeRun[K, P, T]) changeChildren(
+func (r *cascadeRun[K, P]) changeChildren(
 	ctx context.Context, id K, by *Cascade, old, next record.Row,
 ) (exact bool, err error) {
 	n := r.n
@@ -168,7 +166,7 @@ func (r *cascadeRun[K, P, T]) changeChildren(
 
 // missUnread handles the children that a running load has not emitted. They must not follow in an
 // older state, and their own children cannot be found.
-func (n *Snapshot[K, P, T]) missUnread(id K, by *Cascade, search *rowstate.Search, old, next record.Row) {
+func (n *cascadeFollower[K, P]) missUnread(id K, by *Cascade, search *rowstate.Search, old, next record.Row) {
 	all := record.Table{Key: make([]int, len(old))}
 	for i := range all.Key {
 		all.Key[i] = i
@@ -187,7 +185,7 @@ func (n *Snapshot[K, P, T]) missUnread(id K, by *Cascade, search *rowstate.Searc
 }
 
 // changePage changes the rows of some entries. c has their table.
-func (r *cascadeRun[K, P, T]) changePage(
+func (r *cascadeRun[K, P]) changePage(
 	ctx context.Context, c rowChange[K], search *rowstate.Search, page []string, next record.Row,
 ) (exact bool, err error) {
 	find := func(entry string) bool {
@@ -214,14 +212,14 @@ func (r *cascadeRun[K, P, T]) changePage(
 	return exact && err == nil, err
 }
 
-func (r *cascadeRun[K, P, T]) isOnPath(c *rowChange[K]) bool {
+func (r *cascadeRun[K, P]) isOnPath(c *rowChange[K]) bool {
 	return slices.ContainsFunc(r.path, func(p rowChange[K]) bool {
 		return p.id == c.id && bytes.Equal(appendKey(nil, p.shape, p.before), appendKey(nil, c.shape, c.before))
 	})
 }
 
 // read returns the present rows with some keys, by key. ok is false if the table cannot be read.
-func (r *cascadeRun[K, P, T]) read(
+func (r *cascadeRun[K, P]) read(
 	ctx context.Context, c *rowChange[K], keys []record.Row,
 ) (present map[string]record.Row, ok bool, err error) {
 	if len(keys) == 0 {
@@ -229,7 +227,7 @@ func (r *cascadeRun[K, P, T]) read(
 	}
 	rows, err := r.writer.ReadChildren(ctx, c.id, keys)
 	if err != nil && ctx.Err() == nil && !connectors.IsRetriable(err) {
-		r.n.Logger.Info("the connector cannot read the rows that a cascade has updated", "table", c.id, "err", err)
+		r.n.logger.Info("the connector cannot read the rows that a cascade has updated", "table", c.id, "err", err)
 		return nil, false, nil
 	}
 	present = make(map[string]record.Row, len(rows))
@@ -241,7 +239,7 @@ func (r *cascadeRun[K, P, T]) read(
 
 // write emits the change of a child, after those of its own children. An update takes the columns
 // that the references lack from the present row.
-func (r *cascadeRun[K, P, T]) write(ctx context.Context, c rowChange[K], present map[string]record.Row) error {
+func (r *cascadeRun[K, P]) write(ctx context.Context, c rowChange[K], present map[string]record.Row) error {
 	n := r.n
 	n.ParentRowChanged(c.id, c.shape, c.before, c.after, c.after == nil)
 	n.cascadeMarks.RowChanged(c.id, c.shape, c.before, c.after)

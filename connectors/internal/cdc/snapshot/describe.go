@@ -112,7 +112,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 	if !d.Logged && !reflect.DeepEqual(e.Cascades, d.Cascades) {
 		continues := slices.EqualFunc(e.Cascades, d.Cascades, Cascade.continues)
 		if e.Cascades = d.Cascades; known && !continues {
-			n.DoubtCascades(id)
+			n.cascades.DoubtCascades(id)
 		}
 		a.told.changed(e)
 	}

@@ -91,9 +91,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	references *referenceKeeper[K, P] // stores the foreign keys of rows
 	omissions  *omissionMarks[K]      // marks incomplete transactions
 	extender   *rowExtender[K, P]     // adds row numbers and shards
+	cascades   *cascadeFollower[K, P] // follows foreign key cascades
 
-	// cascadeMarks may be nil.
-	cascadeMarks *CascadeMarks[K]
 	// showsGap means that the finding of a gap may be shown.
 	showsGap bool
 	// roster is nil without helpers. Share sets it.

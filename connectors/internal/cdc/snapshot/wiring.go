@@ -74,4 +74,8 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		at: n.at, announcer: n.announcer, reloads: n.reloads, requests: n.requests, references: n.references,
 		omissions: n.omissions, extended: map[*record.Table]*record.Table{}, numbers: map[K]int64{},
 	}
+	n.cascades = &cascadeFollower[K, P]{
+		log: n.log, logger: n.Logger, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight,
+		requests: n.requests, references: n.references, omissions: n.omissions,
+	}
 }
