@@ -152,7 +152,7 @@ func (n *Snapshot[K, P, T]) announce(ctx context.Context, ids []K) error {
 			if l.err != nil { // the source's checks and its snapshot report the cause
 				n.Logger.Warn("the connector cannot describe a table", "table", l.id, "err", l.err)
 			} else if l.Table != nil {
-				n.describe(l.id, &l.Description, l.owed.force)
+				n.describer.describe(l.id, &l.Description, l.owed.force)
 			}
 		}
 	})

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/record"
 )
 
@@ -66,3 +67,47 @@ func (n *Snapshot[K, P, T]) MarkCascades(transaction func() string) *CascadeMark
 	}
 	return n.cascades.MarkCascades(transaction)
 }
+
+// NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
+func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
+	return n.describer.NeedsDescription(id, handle, t)
+}
+
+// Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
+// is the case before a table's first description, and while a table without a key waits for a snapshot that
+// the log cannot replace.
+func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
+	return n.describer.Omits(id, handle, t)
+}
+
+// DescribeNow adds a description from the log to the stream's batch. The catalog completes it later.
+func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) { n.describer.DescribeNow(id, d) }
+
+// Drop announces that the table with a handle no longer exists.
+func (n *Snapshot[K, P, T]) Drop(handle string) { n.describer.Drop(handle) }
+
+// Described returns the names of the tables whose description has not changed since a Version, by their handles.
+func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
+	return n.describer.Described(version)
+}
+
+// Knows reports whether the sinks know a table under the given name, and no reader has missed it.
+func (n *Snapshot[K, P, T]) Knows(id K, handle string) bool { return n.describer.Knows(id, handle) }
+
+// Columns returns the described columns of a table, which the caller must not modify, and the highest ID so far.
+func (n *Snapshot[K, P, T]) Columns(handle string) (columns []connectors.ColumnDefinition, last int) {
+	return n.describer.Columns(handle)
+}
+
+// Rehandle gives a table another handle. Its next description tells the sinks its new name.
+func (n *Snapshot[K, P, T]) Rehandle(from, to string) { n.describer.Rehandle(from, to) }
+
+// RenameColumns notes a statement that may have changed a table's columns. rename returns the new name of a column, or
+// "" if the statement has dropped it. The table needs a description before its next change.
+func (n *Snapshot[K, P, T]) RenameColumns(handle string, rename func(string) string) {
+	n.describer.RenameColumns(handle, rename)
+}
+
+// Vanished notes that a described table is absent when a task starts at the end of the log. It is
+// called before Run.
+func (n *Snapshot[K, P, T]) Vanished(handle string) { n.describer.Vanished(handle) }

@@ -50,16 +50,28 @@ func (a *announcer[K]) describes(handle string, t *record.Table) bool {
 	return e != nil && e.admitted == t
 }
 
-// NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
-func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
+// tableDescriber compares descriptions with the directory, updates it, and emits the events and
+// requests the reloads that the differences need.
+type tableDescriber[K Name, P Place[P]] struct {
+	at        *Stored
+	announcer *announcer[K]
+	loads     *loadProgress[K]
+	inFlight  *openChunks[K, P]
+	stale     *staleTables[K]
+	owed      *owedDescriptions[K]
+	reloads   *reloadEvents[K, P]
+	requests  *readRequests[K, P]
+	cascades  *cascadeFollower[K, P]
+}
+
+// NeedsDescription implements Snapshot.NeedsDescription.
+func (n *tableDescriber[K, P]) NeedsDescription(id K, handle string, t *record.Table) bool {
 	a := n.announcer
 	return (!a.describes(handle, t) || n.owed.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id))
 }
 
-// Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
-// is the case before a table's first description, and while a table without a key waits for a snapshot that
-// the log cannot replace.
-func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
+// Omits implements Snapshot.Omits.
+func (n *tableDescriber[K, P]) Omits(id K, handle string, t *record.Table) bool {
 	if len(t.RecordKey()) > 0 && n.announcer.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id) {
 		return false
 	}
@@ -72,8 +84,8 @@ func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
 	return true
 }
 
-// DescribeNow adds a description from the log to the stream's batch. The catalog completes it later.
-func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) {
+// DescribeNow implements Snapshot.DescribeNow.
+func (n *tableDescriber[K, P]) DescribeNow(id K, d Description) {
 	if d.Logged = true; n.owed.isUnseen(id) && n.announcer.describes(d.Handle, d.Shape) {
 		n.tell(id, &d, false, true) // the stored definition is more complete than that of the log
 		return
@@ -83,7 +95,7 @@ func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) {
 }
 
 // describe emits a description if it has news, or with force. It requests the reloads that the news need.
-func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
+func (n *tableDescriber[K, P]) describe(id K, d *Description, force bool) {
 	a := n.announcer
 	former := a.formerNames(d)
 	e, cause := n.claimName(id, d)
@@ -139,7 +151,7 @@ func (n *Snapshot[K, P, T]) describe(id K, d *Description, force bool) {
 
 // tell begins the reload that a table awaits; with anew, also if one has begun. Otherwise it emits
 // the table's description, if that is needed.
-func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
+func (n *tableDescriber[K, P]) tell(id K, d *Description, anew, needed bool) {
 	switch reload, sinks := n.reloads.reloadOf(id.String()); {
 	case n.loads.awaitsLoad(id) && (reload == "" || anew):
 		n.reloads.announceReload(id, d)
@@ -151,7 +163,7 @@ func (n *Snapshot[K, P, T]) tell(id K, d *Description, anew, needed bool) {
 
 // claimName returns the entry of a table, under the table's present name. Another table of that name loses it. cause
 // is set if the table must be reloaded.
-func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause string) {
+func (n *tableDescriber[K, P]) claimName(id K, d *Description) (e *entry, cause string) {
 	a := n.announcer
 	e, holder := a.told.byHandle[d.Handle], a.told.byName[id.String()]
 	if e != nil && e == holder {
@@ -197,7 +209,7 @@ func (n *Snapshot[K, P, T]) claimName(id K, d *Description) (e *entry, cause str
 }
 
 // releaseName ends the reload that runs under an entry's name.
-func (n *Snapshot[K, P, T]) releaseName(e *entry) {
+func (n *tableDescriber[K, P]) releaseName(e *entry) {
 	a, name := n.announcer, e.table()
 	id := a.ID(e.Schema, e.Name)
 	n.inFlight.raiseEpoch(id)
@@ -210,7 +222,7 @@ func (n *Snapshot[K, P, T]) releaseName(e *entry) {
 
 // displace takes an entry's name without an event. The table may have a new name that is not known yet, as in a swap.
 // It keeps its ID, so sinks set its rows aside, and find them again under that name.
-func (n *Snapshot[K, P, T]) displace(e *entry) {
+func (n *tableDescriber[K, P]) displace(e *entry) {
 	n.releaseName(e)
 	e.Former = new(*e)
 	e.Schema, e.Name, e.Layout, e.Cascades = "", "", "", nil
@@ -219,7 +231,7 @@ func (n *Snapshot[K, P, T]) displace(e *entry) {
 
 // dropEntry tells the sinks that a table is gone, and leaves an entry without a name. cause is set only if its rows
 // are loaded again under another name.
-func (n *Snapshot[K, P, T]) dropEntry(e *entry, cause string) {
+func (n *tableDescriber[K, P]) dropEntry(e *entry, cause string) {
 	if e.Name == "" {
 		return
 	}
@@ -237,8 +249,8 @@ func (n *Snapshot[K, P, T]) dropEntry(e *entry, cause string) {
 	a.told.changed(e)
 }
 
-// Drop announces that the table with a handle no longer exists.
-func (n *Snapshot[K, P, T]) Drop(handle string) {
+// Drop implements Snapshot.Drop.
+func (n *tableDescriber[K, P]) Drop(handle string) {
 	if e := n.announcer.told.byHandle[handle]; e != nil {
 		n.dropEntry(e, "")
 		n.announcer.told.remove(e)
@@ -248,8 +260,8 @@ func (n *Snapshot[K, P, T]) Drop(handle string) {
 // Version counts the changes of descriptions. Any goroutine may call it.
 func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.version() }
 
-// Described returns the names of the tables whose description has not changed since a Version, by their handles.
-func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
+// Described implements Snapshot.Described.
+func (n *tableDescriber[K, P]) Described(version uint64) map[string]K {
 	out := make(map[string]K, len(n.announcer.told.byHandle))
 	for handle, e := range n.announcer.told.byHandle {
 		if e.version <= version && !e.Missing {
@@ -259,22 +271,22 @@ func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
 	return out
 }
 
-// Knows reports whether the sinks know a table under the given name, and no reader has missed it.
-func (n *Snapshot[K, P, T]) Knows(id K, handle string) bool {
+// Knows implements Snapshot.Knows.
+func (n *tableDescriber[K, P]) Knows(id K, handle string) bool {
 	e := n.announcer.told.byHandle[handle]
 	return e != nil && !e.Unread && n.announcer.ID(e.Schema, e.Name) == id
 }
 
-// Columns returns the described columns of a table, which the caller must not modify, and the highest ID so far.
-func (n *Snapshot[K, P, T]) Columns(handle string) (columns []connectors.ColumnDefinition, last int) {
+// Columns implements Snapshot.Columns.
+func (n *tableDescriber[K, P]) Columns(handle string) (columns []connectors.ColumnDefinition, last int) {
 	if e := n.announcer.told.byHandle[handle]; e != nil {
 		return e.Definition.Columns, e.LastColumn
 	}
 	return nil, 0
 }
 
-// Rehandle gives a table another handle. Its next description tells the sinks its new name.
-func (n *Snapshot[K, P, T]) Rehandle(from, to string) {
+// Rehandle implements Snapshot.Rehandle.
+func (n *tableDescriber[K, P]) Rehandle(from, to string) {
 	n.Drop(to)
 	d := n.announcer.told
 	if e := d.byHandle[from]; e != nil {
@@ -284,9 +296,8 @@ func (n *Snapshot[K, P, T]) Rehandle(from, to string) {
 	}
 }
 
-// RenameColumns notes a statement that may have changed a table's columns. rename returns the new name of a column, or
-// "" if the statement has dropped it. The table needs a description before its next change.
-func (n *Snapshot[K, P, T]) RenameColumns(handle string, rename func(string) string) {
+// RenameColumns implements Snapshot.RenameColumns.
+func (n *tableDescriber[K, P]) RenameColumns(handle string, rename func(string) string) {
 	e := n.announcer.told.byHandle[handle]
 	if e == nil {
 		return

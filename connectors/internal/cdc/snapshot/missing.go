@@ -9,9 +9,8 @@ import "github.com/millrace/millrace/connectors/internal/cdc"
 // missingPrefix precedes the former handle of a missing table.
 const missingPrefix = "missing "
 
-// Vanished notes that a described table is absent when a task starts at the end of the log. It is
-// called before Run.
-func (n *Snapshot[K, P, T]) Vanished(handle string) {
+// Vanished implements Snapshot.Vanished.
+func (n *tableDescriber[K, P]) Vanished(handle string) {
 	a := n.announcer
 	e := a.told.byHandle[handle]
 	if !a.inPipeline || e == nil || e.Name == "" {
@@ -29,7 +28,7 @@ func (n *Snapshot[K, P, T]) Vanished(handle string) {
 }
 
 // replaceMissing frees the name of a missing table. The entry stays, so that no table gets its ID.
-func (n *Snapshot[K, P, T]) replaceMissing(e *entry) {
+func (n *tableDescriber[K, P]) replaceMissing(e *entry) {
 	n.at.Events.terms.limit(e.table())
 	n.releaseName(e)
 	*e = entry{Handle: e.Handle, Missing: true, page: e.page}
@@ -38,7 +37,7 @@ func (n *Snapshot[K, P, T]) replaceMissing(e *entry) {
 }
 
 // dropMissing announces the drops that orders confirm.
-func (n *Snapshot[K, P, T]) dropMissing(orders cdc.ReloadRequests) {
+func (n *tableDescriber[K, P]) dropMissing(orders cdc.ReloadRequests) {
 	for _, id := range n.stale.missing() {
 		if orders.ConfirmsDrop(id.String()) {
 			n.dropEntry(n.announcer.told.byName[id.String()], "")

@@ -20,7 +20,7 @@ func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
 	err = n.stream.Do(ctx, func() {
 		orders, n.at.Events.ordered = orders.After(n.at.Events.ordered)
 		n.serveOrders(orders)
-		n.dropMissing(orders)
+		n.describer.dropMissing(orders)
 	})
 	if err != nil || len(orders) == 0 {
 		return err

@@ -107,7 +107,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 	}
 	err := n.stream.atLogEnd(ctx, c, func() {
 		if valid() && n.current(r.lookup) {
-			n.describe(r.id, &r.Description, false)
+			n.describer.describe(r.id, &r.Description, false)
 		}
 		if valid() && !announced() && a.describes(r.Handle, r.Shape) {
 			n.reloads.announceReload(r.id, &r.Description)

@@ -92,6 +92,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	omissions  *omissionMarks[K]      // marks incomplete transactions
 	extender   *rowExtender[K, P]     // adds row numbers and shards
 	cascades   *cascadeFollower[K, P] // follows foreign key cascades
+	describer  *tableDescriber[K, P]  // emits descriptions and drops
 
 	// showsGap means that the finding of a gap may be shown.
 	showsGap bool

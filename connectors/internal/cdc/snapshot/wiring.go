@@ -78,4 +78,8 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		log: n.log, logger: n.Logger, at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight,
 		requests: n.requests, references: n.references, omissions: n.omissions,
 	}
+	n.describer = &tableDescriber[K, P]{
+		at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight, stale: n.stale, owed: n.owed,
+		reloads: n.reloads, requests: n.requests, cascades: n.cascades,
+	}
 }
