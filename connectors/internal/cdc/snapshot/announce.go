@@ -105,7 +105,7 @@ func (n *Snapshot[K, P, T]) announceOwed(ctx context.Context) error {
 	var isListed bool
 	if err := n.stream.Do(ctx, func() {
 		n.reloads.abandonReloads()
-		n.reportGap()
+		n.gaps.reportGap()
 		n.requests.startRepeats(time.Time{})
 		n.references.requestKeys()
 		n.stale.publishIfChanged()

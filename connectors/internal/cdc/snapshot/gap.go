@@ -50,8 +50,22 @@ func (p *Stored) AfterLostLog(o *cdc.Options) (next Stored, ok bool) {
 	return next, true
 }
 
+// gapTracker opens, reports and closes the gap in Events. It belongs to the stream's goroutine.
+type gapTracker[K Name, P Place[P]] struct {
+	log         tableNames[K]
+	setFindings func(check string, findings ...connectors.Finding)
+	at          *Stored
+	announcer   *announcer[K]
+	loads       *loadProgress[K]
+	owed        *owedDescriptions[K]
+	requests    *readRequests[K, P]
+
+	// showsGap means that the finding of a gap may be shown.
+	showsGap bool
+}
+
 // resumeGap loads the tables that no sink knows, if a task starts after a lost log.
-func (n *Snapshot[K, P, T]) resumeGap() {
+func (n *gapTracker[K, P]) resumeGap() {
 	a, g := n.announcer, n.at.Events.gap
 	for _, id := range n.announced() {
 		if g.isLostLog() && a.told.byName[id.String()] == nil && !n.loads.Reading(id) {
@@ -64,7 +78,7 @@ func (n *Snapshot[K, P, T]) resumeGap() {
 }
 
 // announced returns the captured tables that the stream does not leave out.
-func (n *Snapshot[K, P, T]) announced() (ids []K) {
+func (n *gapTracker[K, P]) announced() (ids []K) {
 	for id := range n.log.Captured() {
 		if omits := n.announcer.Omits; omits == nil || !omits(id) {
 			ids = append(ids, id)
@@ -75,7 +89,7 @@ func (n *Snapshot[K, P, T]) announced() (ids []K) {
 
 // serveRepair describes all tables again, and opens a gap for some sinks. Tables without a key are
 // read instead, because no comparison sees the numbers that stand for their keys.
-func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
+func (n *gapTracker[K, P]) serveRepair(sinks string) {
 	a, g := n.announcer, &n.at.Events.gap
 	if g.id == "" {
 		*g = gap{requested: true, sinks: sinks}
@@ -94,7 +108,7 @@ func (n *Snapshot[K, P, T]) serveRepair(sinks string) {
 }
 
 // reloadForGap reads a table instead of comparing it. sinks applies only to a requested gap.
-func (n *Snapshot[K, P, T]) reloadForGap(id K, sinks string, requested bool) {
+func (n *gapTracker[K, P]) reloadForGap(id K, sinks string, requested bool) {
 	if requested {
 		n.requests.askFor(id, connectors.ReloadRequest{For: sinks}, causeUnequal)
 	} else {
@@ -104,7 +118,7 @@ func (n *Snapshot[K, P, T]) reloadForGap(id K, sinks string, requested bool) {
 }
 
 // reportGap shows the gap. Its finding stays until the reloads for it have ended too.
-func (n *Snapshot[K, P, T]) reportGap() {
+func (n *gapTracker[K, P]) reportGap() {
 	a, g := n.announcer, n.at.Events.gap
 	if !n.showsGap {
 		return
@@ -115,13 +129,13 @@ func (n *Snapshot[K, P, T]) reportGap() {
 		lost, requested = lost || t.LostLog, requested || t.Repair
 	}
 	n.showsGap = lost || requested
-	if n.Findings != nil {
-		n.Findings(checkGap, cdc.GapFindings(lost, requested)...)
+	if n.setFindings != nil {
+		n.setFindings(checkGap, cdc.GapFindings(lost, requested)...)
 	}
 }
 
 // closeGap takes a contract.CloseGapSignal. One offset has both its reloads and the end of the gap.
-func (n *Snapshot[K, P, T]) closeGap(data string) error {
+func (n *gapTracker[K, P]) closeGap(data string) error {
 	var openID string
 	if n.announcer.isOn {
 		openID = n.at.Events.gap.id

@@ -24,16 +24,16 @@ func (n *Snapshot[K, P, T]) ServeRequests() {
 	if !a.isOn {
 		return
 	}
-	if n.resumeGap(); len(a.Options.Reloads) == 0 {
+	if n.gaps.resumeGap(); len(a.Options.Reloads) == 0 {
 		return
 	}
 	var open cdc.ReloadRequests
 	open, n.at.Events.served = a.Options.Reloads.After(n.at.Events.served)
 	if loads, sinks, repairs := open.Split(); repairs && a.Options.ComparesGaps && !n.at.Active {
 		open = loads
-		n.serveRepair(sinks)
+		n.gaps.serveRepair(sinks)
 	}
-	for _, id := range n.announced() {
+	for _, id := range n.gaps.announced() {
 		requests := open.For(id.String())
 		if a.Options.SnapshotMode != "no_data" {
 			for _, r := range requests {

@@ -49,7 +49,7 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) {
 // take does what a signal says, or says why it can't.
 func (n *Snapshot[K, P, T]) take(kind, data string) error {
 	if kind == contract.CloseGapSignal {
-		return n.closeGap(data)
+		return n.gaps.closeGap(data)
 	}
 	sig, err := cdc.ParseSignal(kind, data)
 	if err != nil {

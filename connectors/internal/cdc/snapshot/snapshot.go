@@ -93,9 +93,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	extender   *rowExtender[K, P]     // adds row numbers and shards
 	cascades   *cascadeFollower[K, P] // follows foreign key cascades
 	describer  *tableDescriber[K, P]  // emits descriptions and drops
+	gaps       *gapTracker[K, P]      // tracks a lost part of the log
 
-	// showsGap means that the finding of a gap may be shown.
-	showsGap bool
 	// roster is nil without helpers. Share sets it.
 	roster *roster
 	// granted are the chunks whose outcome is not in the progress yet.

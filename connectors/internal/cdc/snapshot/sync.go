@@ -53,7 +53,7 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 		}
 		answered = token
 		if err := n.stream.between(ctx, func() {
-			n.reportGap()
+			n.gaps.reportGap()
 			n.stale.publishIfChanged()
 			e := connectors.TableEvent{Kind: connectors.StreamSynced, Token: token, Order: order, Gap: n.at.Events.gap.id}
 			b := a.Batch()

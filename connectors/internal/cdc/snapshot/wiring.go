@@ -82,4 +82,8 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		at: n.at, announcer: n.announcer, loads: n.loads, inFlight: n.inFlight, stale: n.stale, owed: n.owed,
 		reloads: n.reloads, requests: n.requests, cascades: n.cascades,
 	}
+	n.gaps = &gapTracker[K, P]{
+		log: n.log, setFindings: n.Findings, at: n.at, announcer: n.announcer, loads: n.loads, owed: n.owed,
+		requests: n.requests,
+	}
 }
