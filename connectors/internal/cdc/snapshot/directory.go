@@ -117,7 +117,7 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 	if n == nil {
 		return nil, nil
 	}
-	if notes, err = n.meetHelpers(ctx, b); err != nil || !n.Announces() {
+	if notes, err = n.grants.meetHelpers(ctx, b); err != nil || !n.Announces() {
 		return notes, err
 	}
 	if err := n.extender.completeBatch(b); err != nil {

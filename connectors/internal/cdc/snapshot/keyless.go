@@ -90,7 +90,7 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 		if err = n.log.Flush(ctx, false); err != nil {
 			return
 		}
-		if err = n.settle(ctx); err != nil { // Send must not fail after the progress has moved
+		if err = n.grants.settle(ctx); err != nil { // Send must not fail after the progress has moved
 			return
 		}
 		if n.announcer.isOn && (!n.inFlight.isCurrentPass(r.id, r.pass) || n.inFlight.epoch(r.id) != r.epoch || ctx.Err() != nil) {

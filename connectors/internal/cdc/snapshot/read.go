@@ -203,7 +203,7 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K, parallel int) 
 // patiently reads a table, again and again while the errors are such as pass, and while there is progress.
 func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K, T]) error {
 	var before string
-	how := approach{rows: n.ChunkRows, shared: n.roster != nil}
+	how := approach{rows: n.ChunkRows, shared: n.grants.roster != nil}
 	for attempt := 0; ; attempt++ {
 		err := n.attempt(ctx, id, how, ahead)
 		ahead = nil

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -45,7 +44,7 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 		return nil
 	}
 	if tc.Tasks > 1 {
-		n.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
+		n.grants.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
 		n.conns.growPools(tc.Tasks)
 	}
 	return n.at.takeOver(ctx, tc.Peers)
@@ -53,19 +52,19 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 
 // readShared reads the tables of the initial snapshot.
 func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
-	if n.roster == nil {
+	if n.grants.roster == nil {
 		return n.read(ctx, n.loads.todo, n.Threads)
 	}
-	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.roster.helpers)-1)
+	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.grants.roster.helpers)-1)
 	defer n.conns.closeAsker()
 	g, reading := errgroup.WithContext(ctx)
-	g.Go(cdc.Guard(func() error { return n.roster.watch(reading) }))
+	g.Go(cdc.Guard(func() error { return n.grants.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
 	g.Go(cdc.Guard(func() (err error) {
 		if err := n.read(reading, n.loads.todo, cap(n.conns.spare)); err != nil {
 			return err
 		}
-		if derr := n.stream.Do(reading, func() { err = n.settle(reading) }); derr != nil || err != nil {
+		if derr := n.stream.Do(reading, func() { err = n.grants.settle(reading) }); derr != nil || err != nil {
 			return errors.Join(derr, err)
 		}
 		return errDone
@@ -79,7 +78,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 // reserve waits for a free slot, and returns its task. Helpers come first, because task 0 also follows the log.
 func (n *Snapshot[K, P, T]) reserve(ctx context.Context, shared bool) (int, error) {
 	for shared {
-		task, again := n.roster.take()
+		task, again := n.grants.roster.take()
 		if task > 0 || n.ahead.TryAcquire(1) {
 			return task, nil
 		}
@@ -96,8 +95,8 @@ func (n *Snapshot[K, P, T]) release(task int) {
 	if task == 0 {
 		n.ahead.Release(1)
 	}
-	if n.roster != nil {
-		n.roster.release(task)
+	if n.grants.roster != nil {
+		n.grants.roster.release(task)
 	}
 }
 
@@ -137,12 +136,12 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 		n.inFlight.openWindow(k)
 		from = n.log.Reached()
 		o.Reload = n.loads.loadedBefore(r.id)
-		k.remote = &remote{ticket: n.roster.open(task, &o), lo: sp.Lo}
+		k.remote = &remote{ticket: n.grants.roster.open(task, &o), lo: sp.Lo}
 	}); err != nil {
 		return nil, false, err
 	}
 	t := k.remote.ticket
-	defer n.roster.withdraw(t)
+	defer n.grants.roster.withdraw(t)
 	var result readPost
 	select {
 	case result = <-t.result:
@@ -183,107 +182,18 @@ func (n *Snapshot[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) erro
 	if !k.remote.ticket.written {
 		return errHelperGone
 	}
-	return n.stream.Do(ctx, n.reap)
+	return n.stream.Do(ctx, n.grants.reap)
 }
 
 // abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps are final.
 func (n *Snapshot[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
-	if n.roster == nil {
+	if n.grants.roster == nil {
 		return nil
 	}
 	derr := n.stream.Do(ctx, func() {
-		if n.forget(id); n.hasGrants(id) {
-			err = n.settle(ctx)
+		if n.forget(id); n.grants.hasGrants(id) {
+			err = n.grants.settle(ctx)
 		}
 	})
 	return errors.Join(derr, err)
-}
-
-// The methods below are called on the stream's goroutine.
-
-// grant lets a helper write a chunk, and reports whether it could. A grant can only name rows to leave out: it carries
-// neither parts of rows nor cascades.
-func (n *Snapshot[K, P, T]) grant(k *chunk[K, P]) bool {
-	var skip []byte
-	k.remote.crowded = len(k.orphans) > 0
-	for key, part := range k.touched {
-		d := digestKey([]byte(key))
-		skip, k.remote.crowded = append(skip, d[:]...), k.remote.crowded || part != nil
-	}
-	if k.remote.crowded {
-		return false
-	}
-	if !n.roster.grant(k.remote.ticket, skip) {
-		k.remote.crowded = !k.remote.ticket.isClosed()
-		return false
-	}
-	n.granted = append(n.granted, k)
-	return true
-}
-
-func (t *ticket) isClosed() bool {
-	select {
-	case <-t.closed:
-		return true
-	default:
-		return false
-	}
-}
-
-func (n *Snapshot[K, P, T]) hasGrants(id K) bool {
-	return slices.ContainsFunc(n.granted, func(k *chunk[K, P]) bool { return k.id == id })
-}
-
-// reap removes the gaps that helpers have written.
-func (n *Snapshot[K, P, T]) reap() {
-	n.granted = slices.DeleteFunc(n.granted, func(k *chunk[K, P]) bool {
-		t := k.remote.ticket
-		if !t.isClosed() {
-			return false
-		}
-		if p := n.loads.of(k.id); t.written && slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
-			n.loads.countRows(k.remote.rows)
-			n.loads.advance(k.id, p.without(t.ID))
-		}
-		return true
-	})
-}
-
-// settle waits for the outcome of all grants.
-func (n *Snapshot[K, P, T]) settle(ctx context.Context) error {
-	for _, k := range n.granted {
-		select {
-		case <-k.remote.ticket.closed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	n.reap()
-	return nil
-}
-
-// meetHelpers keeps changes and events behind the granted rows, and returns the post for a batch.
-func (n *Snapshot[K, P, T]) meetHelpers(ctx context.Context, b *cdc.Batch) ([]connectors.Offset, error) {
-	if n.roster == nil {
-		return nil, nil
-	}
-	if len(b.Records) > 0 && !n.sendsChunk {
-		if err := n.settle(ctx); err != nil {
-			return nil, err
-		}
-	}
-	p := n.roster.nextPost(n.log.Emitted)
-	if p == nil {
-		return nil, nil
-	}
-	note, err := p.note(0)
-	return []connectors.Offset{note}, err
-}
-
-// sendChunk hands on the batch of a chunk. Unlike changes, its rows do not wait for grants.
-func (n *Snapshot[K, P, T]) sendChunk(ctx context.Context, b *cdc.Batch) error {
-	n.sendsChunk = true
-	err := n.log.Send(ctx, b)
-	n.sendsChunk = false
-	return err
 }

@@ -94,13 +94,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	cascades   *cascadeFollower[K, P] // follows foreign key cascades
 	describer  *tableDescriber[K, P]  // emits descriptions and drops
 	gaps       *gapTracker[K, P]      // tracks a lost part of the log
+	grants     *helperGrants[K, P]    // orders the writes of helpers
 
-	// roster is nil without helpers. Share sets it.
-	roster *roster
-	// granted are the chunks whose outcome is not in the progress yet.
-	granted []*chunk[K, P]
-	// sendsChunk is set while a chunk is handed on.
-	sendsChunk bool
 	// ready are the chunks that were read, and wait for the stream.
 	ready []*chunk[K, P]
 	// repairs wait for the goroutine that answers syncs.
@@ -133,13 +128,13 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 	if err := n.stream.emitDue(ctx); err != nil {
 		return err
 	}
-	n.reap()
+	n.grants.reap()
 	for again := true; again; { // one chunk may make way for another that is earlier in the list
 		again = false
 		for i := 0; i < len(n.ready); i++ {
 			c := n.ready[i]
 			if n.log.Reached().Compare(c.at) < 0 || !n.inFlight.isCurrentPass(c.id, c.pass) || c.seq != c.pass.next ||
-				c.ends() && n.hasGrants(c.id) {
+				c.ends() && n.grants.hasGrants(c.id) {
 				continue
 			}
 			n.ready = slices.Delete(n.ready, i, i+1)
@@ -150,7 +145,7 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 			}
 		}
 	}
-	if n.roster.isDue() {
+	if n.grants.roster.isDue() {
 		if err := n.log.Flush(ctx, false); err != nil { // the post has the position after these records
 			return err
 		}
@@ -187,7 +182,7 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 	c.spoiled = c.spoiled || c.hasOrphans()
 	was := n.loads.of(c.id)
 	if c.epoch != n.inFlight.epoch(c.id) || c.spoiled || c.onDemand && n.loads.request(c.id) == nil ||
-		c.ends() && len(was.Gaps) > 0 || c.gap && len(was.Gaps) == 0 || c.remote != nil && !n.grant(c) {
+		c.ends() && len(was.Gaps) > 0 || c.gap && len(was.Gaps) == 0 || c.remote != nil && !n.grants.grant(c) {
 		c.batch.Release()
 		c.result <- false
 		return nil
@@ -210,7 +205,7 @@ func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
 	if c.silent {
 		n.references.absorbKeys(c)
 	}
-	if err := n.sendChunk(ctx, c.batch); err != nil {
+	if err := n.grants.sendChunk(ctx, c.batch); err != nil {
 		return err
 	}
 	c.result <- true

@@ -86,4 +86,5 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		log: n.log, setFindings: n.Findings, at: n.at, announcer: n.announcer, loads: n.loads, owed: n.owed,
 		requests: n.requests,
 	}
+	n.grants = &helperGrants[K, P]{log: n.log, loads: n.loads}
 }
