@@ -109,3 +109,14 @@ func (n *Snapshot[K, P, T]) Limit(id K) (isNew bool) { return n.requests.Limit(i
 // Repeat reloads a table after a pause, for changes that the log lacks and that may come all the time. Unlike Reload,
 // it lets a running read finish. Called on the stream's goroutine, and only with table events.
 func (n *Snapshot[K, P, T]) Repeat(id K, cause string) { n.requests.Repeat(id, cause) }
+
+// Emit emits the chunks that the stream has caught up with. The stream calls it whenever it has moved; it acts between transactions only.
+func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
+	if n == nil {
+		return nil
+	}
+	return n.emitter.Emit(ctx)
+}
+
+// Waits reports whether something waits for the stream to get further.
+func (n *Snapshot[K, P, T]) Waits() bool { return n != nil && n.emitter.Waits() }

@@ -238,7 +238,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 			n.Logger.Error("the connector cannot read the data that a signal has requested, and drops the request",
 				"table", id, "condition", where, "err", err)
 			return n.stream.Do(ctx, func() {
-				n.forget(id)
+				n.emitter.forget(id)
 				n.requests.dropRequest(id)
 			})
 		default:
@@ -292,7 +292,7 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahe
 		return nil
 	}
 	if c.Close(); errors.Is(err, errStopped) {
-		return n.stream.Do(ctx, func() { n.forget(id) })
+		return n.stream.Do(ctx, func() { n.emitter.forget(id) })
 	}
 	return err
 }
@@ -313,7 +313,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 	tableCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if err := n.stream.Do(ctx, func() {
-		n.forget(id)
+		n.emitter.forget(id)
 		req := n.loads.request(id)
 		if !n.at.Active || n.at.Tables[id.String()].Done {
 			if stopped = req == nil; stopped { // meanwhile
@@ -386,7 +386,7 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 	if k.at, err = c.End(ctx); err != nil {
 		return err
 	}
-	if err := n.hand(ctx, k); err != nil {
+	if err := n.emitter.hand(ctx, k); err != nil {
 		return err
 	}
 	n.Logger.Warn("the snapshot skips a table that no longer exists", "table", r.id)
@@ -401,38 +401,4 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 			n.announcer.told.changed(e)
 		}
 	})
-}
-
-// hand gives a chunk to the stream, and waits until it is emitted.
-func (n *Snapshot[K, P, T]) hand(ctx context.Context, k *chunk[K, P]) error {
-	if err := n.stream.Do(ctx, func() { n.ready = append(n.ready, k) }); err != nil {
-		return err
-	}
-	select {
-	case ok := <-k.result:
-		if !ok && k.spoiled {
-			return errSpoiled
-		} else if !ok {
-			return ErrOutdated
-		}
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// forget drops what an earlier pass over a table has left.
-func (n *Snapshot[K, P, T]) forget(id K) {
-	n.inFlight.closeWindows(id)
-	n.inFlight.dropPass(id)
-	kept := n.ready[:0]
-	for _, c := range n.ready {
-		if c.id == id {
-			c.batch.Release()
-		} else {
-			kept = append(kept, c)
-		}
-	}
-	clear(n.ready[len(kept):])
-	n.ready = kept
 }

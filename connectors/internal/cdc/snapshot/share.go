@@ -168,7 +168,7 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 
 // handRemote is hand for the chunk of a helper. It returns when the helper has written the rows.
 func (n *Snapshot[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) error {
-	if err := n.hand(ctx, k); err != nil {
+	if err := n.emitter.hand(ctx, k); err != nil {
 		if ctx.Err() == nil && k.remote.crowded {
 			return fmt.Errorf("%w: its changes cannot be passed on", errUnshared)
 		}
@@ -191,7 +191,7 @@ func (n *Snapshot[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
 		return nil
 	}
 	derr := n.stream.Do(ctx, func() {
-		if n.forget(id); n.grants.hasGrants(id) {
+		if n.emitter.forget(id); n.grants.hasGrants(id) {
 			err = n.grants.settle(ctx)
 		}
 	})

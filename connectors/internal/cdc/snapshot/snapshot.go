@@ -6,7 +6,6 @@ import (
 	"iter"
 	"log/slog"
 	"regexp"
-	"slices"
 
 	"golang.org/x/sync/semaphore"
 
@@ -95,9 +94,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	describer  *tableDescriber[K, P]  // emits descriptions and drops
 	gaps       *gapTracker[K, P]      // tracks a lost part of the log
 	grants     *helperGrants[K, P]    // orders the writes of helpers
+	emitter    *chunkEmitter[K, P]    // emits chunks in order
 
-	// ready are the chunks that were read, and wait for the stream.
-	ready []*chunk[K, P]
 	// repairs wait for the goroutine that answers syncs.
 	repairs chan *connectors.RepairRequest
 	syncs   *cdc.Syncs
@@ -118,96 +116,4 @@ func (n *Snapshot[K, P, T]) Report(out map[string]string) {
 	n.empties.reportEmpty(out)
 	n.requests.reportRepeats(out)
 	n.loads.reportProgress(out)
-}
-
-// Emit emits the chunks that the stream has caught up with. The stream calls it whenever it has moved; it acts between transactions only.
-func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
-	if n == nil || n.log.InTxn() {
-		return nil
-	}
-	if err := n.stream.emitDue(ctx); err != nil {
-		return err
-	}
-	n.grants.reap()
-	for again := true; again; { // one chunk may make way for another that is earlier in the list
-		again = false
-		for i := 0; i < len(n.ready); i++ {
-			c := n.ready[i]
-			if n.log.Reached().Compare(c.at) < 0 || !n.inFlight.isCurrentPass(c.id, c.pass) || c.seq != c.pass.next ||
-				c.ends() && n.grants.hasGrants(c.id) {
-				continue
-			}
-			n.ready = slices.Delete(n.ready, i, i+1)
-			i--
-			again = true
-			if err := n.emit(ctx, c); err != nil {
-				return err
-			}
-		}
-	}
-	if n.grants.roster.isDue() {
-		if err := n.log.Flush(ctx, false); err != nil { // the post has the position after these records
-			return err
-		}
-		if err := n.log.Send(ctx, cdc.NewBatch()); err != nil {
-			return err
-		}
-	}
-	at := n.log.Reached()
-	holds := n.holder.holdsAt(at)
-	if err := n.holder.HoldFor(ctx, at); err != nil || !holds {
-		return err
-	}
-	return n.Emit(ctx) // what was read meanwhile
-}
-
-// Waits reports whether something waits for the stream to get further.
-func (n *Snapshot[K, P, T]) Waits() bool {
-	if n == nil {
-		return false
-	}
-	if n.stream.hasDue() {
-		return true
-	}
-	at := n.log.Reached()
-	return n.holder.holdsAfter(at) || slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
-}
-
-func (n *Snapshot[K, P, T]) emit(ctx context.Context, c *chunk[K, P]) error {
-	n.inFlight.closeWindow(c)
-	if err := n.log.Flush(ctx, false); err != nil { // it can request a reload
-		c.result <- false
-		return err
-	}
-	c.spoiled = c.spoiled || c.hasOrphans()
-	was := n.loads.of(c.id)
-	if c.epoch != n.inFlight.epoch(c.id) || c.spoiled || c.onDemand && n.loads.request(c.id) == nil ||
-		c.ends() && len(was.Gaps) > 0 || c.gap && len(was.Gaps) == 0 || c.remote != nil && !n.grants.grant(c) {
-		c.batch.Release()
-		c.result <- false
-		return nil
-	}
-	if c.ends() && c.pass.topic != "" && len(c.batch.Records) == c.extra && len(c.touched) == 0 && len(was.After) == 0 {
-		n.empties.noteEmpty(c.id, c.pass.topic)
-	} else {
-		n.empties.forgetEmpty(c.id)
-	}
-	c.dropTouched()
-	n.loads.countChunk(len(c.batch.Records) - c.extra)
-	n.loads.noteOrigin(c.id, c.batch, c.ends() && c.pass.topic != "")
-	n.loads.advance(c.id, c.progress(was))
-	if !c.cut {
-		c.pass.next++
-	}
-	if c.ends() {
-		n.reloads.endPass(c.id, c.pass, c.batch)
-	}
-	if c.silent {
-		n.references.absorbKeys(c)
-	}
-	if err := n.grants.sendChunk(ctx, c.batch); err != nil {
-		return err
-	}
-	c.result <- true
-	return nil
 }

@@ -222,7 +222,7 @@ func touch(n *Snapshot[name, place, name], id name, first, rows int) (most int) 
 func TestManyChanges(t *testing.T) {
 	s := &server{tables: map[name]*table{"d.a": {rows: 5, key: 1}}, end: 5, behind: true}
 	n := begin(t, s, Begin(true), map[name]Listed{"d.a": {}})
-	until(t, n, "the chunk waits", func() bool { return len(n.ready) > 0 })
+	until(t, n, "the chunk waits", func() bool { return len(n.emitter.ready) > 0 })
 	if err := n.Do(t.Context(), func() {
 		touch(n, "d.a", 2, 1)
 		touch(n, "d.a", 1000, touchedMost)
@@ -317,7 +317,7 @@ func TestBadCondition(t *testing.T) {
 func TestMoved(t *testing.T) {
 	s := &server{tables: map[name]*table{"d.new": {rows: 15, key: 1}}, end: 5, behind: true}
 	n := begin(t, s, Begin(true), map[name]Listed{"d.old": {}})
-	until(t, n, "the reader waits at the end of the log", func() bool { return len(n.ready) > 0 })
+	until(t, n, "the reader waits at the end of the log", func() bool { return len(n.emitter.ready) > 0 })
 	if err := n.Do(t.Context(), func() {
 		s.epochs["d.old"]++
 		s.epochs["d.new"]++

@@ -102,7 +102,7 @@ func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span)
 		rows := len(k.batch.Records)
 		r.learn(rows, k.batch.Size)
 		k.read.Store(true)
-		if err := n.hand(ctx, k); err != nil {
+		if err := n.emitter.hand(ctx, k); err != nil {
 			return err
 		}
 		if err := n.pace.Wait(ctx, rows); err != nil || !k.cut {

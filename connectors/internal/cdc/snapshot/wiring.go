@@ -87,4 +87,8 @@ func (n *Snapshot[K, P, T]) wireStream() {
 		requests: n.requests,
 	}
 	n.grants = &helperGrants[K, P]{log: n.log, loads: n.loads}
+	n.emitter = &chunkEmitter[K, P]{
+		log: n.log, stream: n.stream, holder: n.holder, loads: n.loads, empties: n.empties, inFlight: n.inFlight,
+		reloads: n.reloads, references: n.references, grants: n.grants,
+	}
 }
