@@ -134,14 +134,14 @@ func (n *Snapshot[K, P, T]) announce(ctx context.Context, ids []K) error {
 		return err
 	}
 	defer c.Close()
-	list, err := n.lookUp(ctx, c, ids, true)
+	list, err := n.catalog.lookUp(ctx, c, ids, true)
 	if err != nil {
 		return err
 	}
 	return n.stream.atLogEnd(ctx, c, func() {
 		owed := n.at.Events.owed
 		list = slices.DeleteFunc(list, func(l *lookup[K, T]) bool {
-			return l.owed == nil || owed[l.id.String()] != l.owed || !n.current(l)
+			return l.owed == nil || owed[l.id.String()] != l.owed || !n.catalog.current(l)
 		})
 		for len(list) > 0 {
 			// A table that gives up its name must come before the table that takes it.

@@ -38,8 +38,19 @@ type lookup[K Name, T any] struct {
 	time           time.Time
 }
 
+// catalogReader looks tables up, and tells whether a lookup is still true. Only current runs on the
+// stream's goroutine.
+type catalogReader[K Name, P Place[P], T any] struct {
+	at        *Stored
+	announcer *announcer[K]
+	stream    *streamCalls[K, P]
+	conns     *connPools[K, P, T]
+	loads     *loadProgress[K]
+	inFlight  *openChunks[K, P]
+}
+
 // lookUp reads tables from the catalog. partial is that of Conn.Table.
-func (n *Snapshot[K, P, T]) lookUp(
+func (n *catalogReader[K, P, T]) lookUp(
 	ctx context.Context, c Conn[K, P, T], ids []K, partial bool,
 ) ([]*lookup[K, T], error) {
 	list := make([]*lookup[K, T], len(ids))
@@ -78,7 +89,7 @@ func readCatalog[K Name, P, T any](
 }
 
 // current reports whether the stream has seen no change of a table since its lookup.
-func (n *Snapshot[K, P, T]) current(l *lookup[K, T]) bool {
+func (n *catalogReader[K, P, T]) current(l *lookup[K, T]) bool {
 	if n.announcer.isOn && l.Table != nil {
 		for _, e := range []*entry{n.announcer.told.byHandle[l.Handle], n.announcer.told.byName[l.id.String()]} {
 			if e != nil && e.version > l.version {
@@ -90,7 +101,7 @@ func (n *Snapshot[K, P, T]) current(l *lookup[K, T]) bool {
 }
 
 // lookAhead looks up the next tables of a snapshot together. After an error, each reader looks up its own table.
-func (n *Snapshot[K, P, T]) lookAhead(ctx context.Context, ids []K) []*lookup[K, T] {
+func (n *catalogReader[K, P, T]) lookAhead(ctx context.Context, ids []K) []*lookup[K, T] {
 	const few = 8
 	if len(ids) > few {
 		if c, err := n.conns.dial(ctx); err == nil {
@@ -104,7 +115,7 @@ func (n *Snapshot[K, P, T]) lookAhead(ctx context.Context, ids []K) []*lookup[K,
 }
 
 // lookUpOne returns the table that a reader is about to read. ahead is an earlier lookup, or nil.
-func (n *Snapshot[K, P, T]) lookUpOne(
+func (n *catalogReader[K, P, T]) lookUpOne(
 	ctx context.Context, c Conn[K, P, T], id K, ahead *lookup[K, T],
 ) (*lookup[K, T], error) {
 	var partial, usable bool

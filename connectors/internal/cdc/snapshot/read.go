@@ -186,7 +186,7 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K, parallel int) 
 			return cmp.Or(g.Wait(), ctx.Err())
 		}
 		if len(ahead) == 0 || ahead[0] != nil && time.Since(ahead[0].time) >= lookupAge {
-			ahead = n.lookAhead(ctx, tables[i:min(i+lookupTables, len(tables))])
+			ahead = n.catalog.lookAhead(ctx, tables[i:min(i+lookupTables, len(tables))])
 		}
 		l := ahead[0]
 		ahead = ahead[1:]
@@ -283,7 +283,7 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahe
 	if err != nil {
 		return err
 	}
-	l, err := n.lookUpOne(ctx, c, id, ahead)
+	l, err := n.catalog.lookUpOne(ctx, c, id, ahead)
 	if err == nil {
 		err = n.table(ctx, c, l, how)
 	}

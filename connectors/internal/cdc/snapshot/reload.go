@@ -106,7 +106,7 @@ func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r 
 		return err
 	}
 	err := n.stream.atLogEnd(ctx, c, func() {
-		if valid() && n.current(r.lookup) {
+		if valid() && n.catalog.current(r.lookup) {
 			n.describer.describe(r.id, &r.Description, false)
 		}
 		if valid() && !announced() && a.describes(r.Handle, r.Shape) {

@@ -141,7 +141,7 @@ func (n *Snapshot[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], tab
 			return nil, err
 		}
 		if idle {
-			return n.lookUpOne(ctx, c, id, nil)
+			return n.catalog.lookUpOne(ctx, c, id, nil)
 		}
 		if err := backoff.Sleep(ctx, syncEvery); err != nil {
 			return nil, err
@@ -163,7 +163,7 @@ func keyNames(t *record.Table) (names []string) {
 // emitRepair hands on the records of a chunk that the log has not overtaken.
 func (n *Snapshot[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
-	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) || !n.current(l) ||
+	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) || !n.catalog.current(l) ||
 		!a.describes(l.Handle, l.Shape) || n.owed.isUnseen(k.id) {
 		return ErrOutdated
 	}

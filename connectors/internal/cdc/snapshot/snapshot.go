@@ -96,6 +96,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	grants     *helperGrants[K, P]    // orders the writes of helpers
 	emitter    *chunkEmitter[K, P]    // emits chunks in order
 
+	// These parts work on other goroutines, and use the parts above through stream.
+	catalog *catalogReader[K, P, T] // looks tables up
+
 	// repairs wait for the goroutine that answers syncs.
 	repairs chan *connectors.RepairRequest
 	syncs   *cdc.Syncs

@@ -32,6 +32,7 @@ func New[K Name, P Place[P], T any](
 	}
 	n.wireState()
 	n.wireStream()
+	n.wireEvents()
 	n.empties.restoreEmpty()
 	n.stale.reportStale()
 	return n
@@ -90,5 +91,12 @@ func (n *Snapshot[K, P, T]) wireStream() {
 	n.emitter = &chunkEmitter[K, P]{
 		log: n.log, stream: n.stream, holder: n.holder, loads: n.loads, empties: n.empties, inFlight: n.inFlight,
 		reloads: n.reloads, references: n.references, grants: n.grants,
+	}
+}
+
+// wireEvents creates the parts that describe tables and answer signals.
+func (n *Snapshot[K, P, T]) wireEvents() {
+	n.catalog = &catalogReader[K, P, T]{
+		at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns, loads: n.loads, inFlight: n.inFlight,
 	}
 }
