@@ -91,7 +91,7 @@ var (
 // Run makes the initial snapshot, or what is left of it, and then reads tables on demand until ctx ends. Where it is to be the Only one, it ends with cdc.ErrComplete.
 func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 	if n.announcer.isOn { // all tables are described before the first one is read
-		if err := n.announceOwed(ctx); err != nil {
+		if err := n.announcements.announceOwed(ctx); err != nil {
 			return err
 		}
 	}
@@ -100,7 +100,7 @@ func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.run(ctx) }))
-	g.Go(cdc.Guard(func() error { return n.keepAnnouncing(ctx) }))
+	g.Go(cdc.Guard(func() error { return n.announcements.keepAnnouncing(ctx) }))
 	g.Go(cdc.Guard(func() error { return n.answerSyncs(ctx) }))
 	return g.Wait()
 }
@@ -152,7 +152,7 @@ func (n *Snapshot[K, P, T]) initial(ctx context.Context) error {
 	}
 	n.conns.hangUp()
 	if n.announcer.isOn && n.Only { // a task does nothing after the offset of a complete snapshot
-		if err := n.announceOwed(ctx); err != nil {
+		if err := n.announcements.announceOwed(ctx); err != nil {
 			return err
 		}
 	}

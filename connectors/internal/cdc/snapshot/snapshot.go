@@ -97,7 +97,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	emitter    *chunkEmitter[K, P]    // emits chunks in order
 
 	// These parts work on other goroutines, and use the parts above through stream.
-	catalog *catalogReader[K, P, T] // looks tables up
+	catalog       *catalogReader[K, P, T] // looks tables up
+	announcements *announceLoop[K, P, T]  // describes the owed tables
 
 	// repairs wait for the goroutine that answers syncs.
 	repairs chan *connectors.RepairRequest

@@ -99,4 +99,9 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 	n.catalog = &catalogReader[K, P, T]{
 		at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns, loads: n.loads, inFlight: n.inFlight,
 	}
+	n.announcements = &announceLoop[K, P, T]{
+		logger: n.Logger, at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns, stale: n.stale,
+		owed: n.owed, reloads: n.reloads, requests: n.requests, references: n.references, describer: n.describer,
+		gaps: n.gaps, catalog: n.catalog,
+	}
 }
