@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -28,10 +29,28 @@ type KeyReader[T any] interface {
 	Keys(ctx context.Context, t T, keys [][][]byte, b *cdc.Batch) (rows []record.Row, where string, err error)
 }
 
+// rowRepairer queues repairs, and serves them on the goroutine of syncResponder.
+type rowRepairer[K Name, P Place[P], T any] struct {
+	log       Log[K, P]
+	logger    *slog.Logger
+	only      bool
+	pace      cdc.Pace
+	announcer *announcer[K]
+	stream    *streamCalls[K, P]
+	conns     *connPools[K, P, T]
+	inFlight  *openChunks[K, P]
+	owed      *owedDescriptions[K]
+	reloads   *reloadEvents[K, P]
+	catalog   *catalogReader[K, P, T]
+
+	// repairs wait for the goroutine that answers syncs.
+	repairs chan *connectors.RepairRequest
+}
+
 // requestRepair takes a connectors.RepairSignal. Any goroutine may call it.
-func (n *Snapshot[K, P, T]) requestRepair(data string) error {
+func (n *rowRepairer[K, P, T]) requestRepair(data string) error {
 	a := n.announcer
-	if !a.isOn || n.Only || !a.Options.Shape.Stream {
+	if !a.isOn || n.only || !a.Options.Shape.Stream {
 		return errors.New("the signal repair needs the same config as the signal sync")
 	}
 	r, err := parseRepair(data)
@@ -63,7 +82,7 @@ func parseRepair(data string) (*connectors.RepairRequest, error) {
 }
 
 // repair serves a request. It only logs a failure, because the sender compares the table again.
-func (n *Snapshot[K, P, T]) repair(ctx context.Context, r *connectors.RepairRequest) {
+func (n *rowRepairer[K, P, T]) repair(ctx context.Context, r *connectors.RepairRequest) {
 	pool := newPool[K, P, T](1)
 	defer func() {
 		if c := <-pool; c != nil {
@@ -85,13 +104,13 @@ func (n *Snapshot[K, P, T]) repair(ctx context.Context, r *connectors.RepairRequ
 			_ = cdc.Backoff(ctx, attempt)
 			attempt++
 		default:
-			n.Logger.Warn("the connector cannot repair rows of a table", "table", r.Table, "err", err)
+			n.logger.Warn("the connector cannot repair rows of a table", "table", r.Table, "err", err)
 			return
 		}
 	}
 }
 
-func (n *Snapshot[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r *connectors.RepairRequest) error {
+func (n *rowRepairer[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r *connectors.RepairRequest) error {
 	l, err := n.lookUpIdle(ctx, c, r.Table)
 	if err != nil {
 		return err
@@ -133,7 +152,7 @@ func (n *Snapshot[K, P, T]) repairChunk(ctx context.Context, c Conn[K, P, T], r 
 }
 
 // lookUpIdle looks a table up as soon as no reload reads it, whose rows some sinks may skip.
-func (n *Snapshot[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], table string) (*lookup[K, T], error) {
+func (n *rowRepairer[K, P, T]) lookUpIdle(ctx context.Context, c Conn[K, P, T], table string) (*lookup[K, T], error) {
 	for {
 		var id K
 		var idle bool
@@ -161,7 +180,7 @@ func keyNames(t *record.Table) (names []string) {
 }
 
 // emitRepair hands on the records of a chunk that the log has not overtaken.
-func (n *Snapshot[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
+func (n *rowRepairer[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
 	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) || !n.catalog.current(l) ||
 		!a.describes(l.Handle, l.Shape) || n.owed.isUnseen(k.id) {

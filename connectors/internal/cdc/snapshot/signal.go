@@ -18,7 +18,7 @@ func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error
 	case connectors.SyncSignal:
 		return n.requestSync(data)
 	case connectors.RepairSignal:
-		return n.requestRepair(data)
+		return n.repairer.requestRepair(data)
 	case contract.OrdersSignal:
 		return n.takeOrders(ctx, data)
 	}

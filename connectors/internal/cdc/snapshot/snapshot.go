@@ -99,10 +99,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	// These parts work on other goroutines, and use the parts above through stream.
 	catalog       *catalogReader[K, P, T] // looks tables up
 	announcements *announceLoop[K, P, T]  // describes the owed tables
+	repairer      *rowRepairer[K, P, T]   // reads rows by their keys
 
-	// repairs wait for the goroutine that answers syncs.
-	repairs chan *connectors.RepairRequest
-	syncs   *cdc.Syncs
+	syncs *cdc.Syncs
 	// ahead bounds the chunks that are being read or wait to be emitted.
 	ahead *semaphore.Weighted
 	// literal matches the keys that helpers report. Share sets it.

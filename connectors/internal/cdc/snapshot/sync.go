@@ -29,8 +29,8 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 	for answered := int64(0); ; {
 		select {
 		case <-n.syncs.Ready:
-		case r := <-n.repairs:
-			n.repair(ctx, r)
+		case r := <-n.repairer.repairs:
+			n.repairer.repair(ctx, r)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -38,8 +38,8 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 		if token == 0 {
 			continue
 		}
-		for range len(n.repairs) {
-			n.repair(ctx, <-n.repairs)
+		for range len(n.repairer.repairs) {
+			n.repairer.repair(ctx, <-n.repairer.repairs)
 		}
 		if token != answered { // a repeated signal needs only another event
 			ended, err := n.awaitChanges(ctx)

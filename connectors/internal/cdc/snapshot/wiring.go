@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.repairs = make(chan *connectors.RepairRequest, repairsMax)
 	n.syncs = cdc.NewSyncs()
 	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
 	n.first = n.at.Active
@@ -103,5 +102,10 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 		logger: n.Logger, at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns, stale: n.stale,
 		owed: n.owed, reloads: n.reloads, requests: n.requests, references: n.references, describer: n.describer,
 		gaps: n.gaps, catalog: n.catalog,
+	}
+	n.repairer = &rowRepairer[K, P, T]{
+		log: n.log, logger: n.Logger, only: n.Only, pace: n.pace, announcer: n.announcer, stream: n.stream,
+		conns: n.conns, inFlight: n.inFlight, owed: n.owed, reloads: n.reloads, catalog: n.catalog,
+		repairs: make(chan *connectors.RepairRequest, repairsMax),
 	}
 }
