@@ -101,7 +101,7 @@ func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(cdc.Guard(func() error { return n.run(ctx) }))
 	g.Go(cdc.Guard(func() error { return n.announcements.keepAnnouncing(ctx) }))
-	g.Go(cdc.Guard(func() error { return n.answerSyncs(ctx) }))
+	g.Go(cdc.Guard(func() error { return n.syncer.answerSyncs(ctx) }))
 	return g.Wait()
 }
 

@@ -16,7 +16,7 @@ import (
 func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error {
 	switch kind {
 	case connectors.SyncSignal:
-		return n.requestSync(data)
+		return n.syncer.requestSync(data)
 	case connectors.RepairSignal:
 		return n.repairer.requestRepair(data)
 	case contract.OrdersSignal:

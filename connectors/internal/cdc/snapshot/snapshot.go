@@ -100,8 +100,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	catalog       *catalogReader[K, P, T] // looks tables up
 	announcements *announceLoop[K, P, T]  // describes the owed tables
 	repairer      *rowRepairer[K, P, T]   // reads rows by their keys
+	syncer        *syncResponder[K, P, T] // answers the signal sync
 
-	syncs *cdc.Syncs
 	// ahead bounds the chunks that are being read or wait to be emitted.
 	ahead *semaphore.Weighted
 	// literal matches the keys that helpers report. Share sets it.

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"cmp"
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/millrace/millrace/connectors"
@@ -13,17 +14,36 @@ import (
 // syncEvery is the pause between two looks at the reloads that a sync waits for.
 const syncEvery = 50 * time.Millisecond
 
+// syncResponder answers a sync when all earlier changes, repairs and reloads are emitted. It runs
+// on its own goroutine, and any goroutine may call requestSync.
+type syncResponder[K Name, P Place[P], T any] struct {
+	logger     *slog.Logger
+	only       bool
+	at         *Stored
+	announcer  *announcer[K]
+	stream     *streamCalls[K, P]
+	conns      *connPools[K, P, T]
+	loads      *loadProgress[K]
+	stale      *staleTables[K]
+	requests   *readRequests[K, P]
+	references *referenceKeeper[K, P]
+	gaps       *gapTracker[K, P]
+	repairer   *rowRepairer[K, P, T]
+
+	syncs *cdc.Syncs
+}
+
 // requestSync takes a connectors.SyncSignal.
-func (n *Snapshot[K, P, T]) requestSync(data string) error {
+func (n *syncResponder[K, P, T]) requestSync(data string) error {
 	a := n.announcer
-	if !a.isOn || n.Only || !a.Options.Shape.Stream {
+	if !a.isOn || n.only || !a.Options.Shape.Stream {
 		return cdc.ErrNoSync
 	}
 	return n.syncs.Signal(data)
 }
 
 // answerSyncs serves repairs, and emits StreamSynced events after them, until ctx ends.
-func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
+func (n *syncResponder[K, P, T]) answerSyncs(ctx context.Context) error {
 	a := n.announcer
 	var order uint64 // of the answered token
 	for answered := int64(0); ; {
@@ -44,7 +64,7 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 		if token != answered { // a repeated signal needs only another event
 			ended, err := n.awaitChanges(ctx)
 			if err != nil && ctx.Err() == nil {
-				n.Logger.Warn("the connector cannot answer the signal sync yet, and tries again", "err", err)
+				n.logger.Warn("the connector cannot answer the signal sync yet, and tries again", "err", err)
 				n.syncs.Add(token)
 				_ = backoff.Sleep(ctx, retryPause) // the loop ends with ctx
 				continue
@@ -66,7 +86,7 @@ func (n *Snapshot[K, P, T]) answerSyncs(ctx context.Context) error {
 
 // awaitChanges returns when the stream has emitted all changes up to now, and the reloads that
 // they need. It returns the ID of the last order among these.
-func (n *Snapshot[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
+func (n *syncResponder[K, P, T]) awaitChanges(ctx context.Context) (uint64, error) {
 	if refresh := n.announcer.Refresh; refresh != nil {
 		if err := refresh(ctx); err != nil {
 			return 0, err

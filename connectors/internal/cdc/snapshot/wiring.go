@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.syncs = cdc.NewSyncs()
 	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
 	n.first = n.at.Active
 	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
@@ -107,5 +106,10 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 		log: n.log, logger: n.Logger, only: n.Only, pace: n.pace, announcer: n.announcer, stream: n.stream,
 		conns: n.conns, inFlight: n.inFlight, owed: n.owed, reloads: n.reloads, catalog: n.catalog,
 		repairs: make(chan *connectors.RepairRequest, repairsMax),
+	}
+	n.syncer = &syncResponder[K, P, T]{
+		logger: n.Logger, only: n.Only, at: n.at, announcer: n.announcer, stream: n.stream, conns: n.conns,
+		loads: n.loads, stale: n.stale, requests: n.requests, references: n.references, gaps: n.gaps,
+		repairer: n.repairer, syncs: cdc.NewSyncs(),
 	}
 }
