@@ -120,3 +120,16 @@ func (n *Snapshot[K, P, T]) Emit(ctx context.Context) error {
 
 // Waits reports whether something waits for the stream to get further.
 func (n *Snapshot[K, P, T]) Waits() bool { return n != nil && n.emitter.Waits() }
+
+// Signal takes Debezium's signals, as connectors.Signaler has it: execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot, log.
+func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error {
+	return n.signals.Signal(ctx, kind, data)
+}
+
+// SignalRow takes a row that was inserted into a signal table: id, type, data. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) { n.signals.SignalRow(table, row) }
+
+// ServeRequests requests the reloads of cdc.Options.Reloads that the offset does not know yet, and
+// those after a lost log. It is called last before Run, also without table events. The next offset
+// has both the reloads and the ID of the last request.
+func (n *Snapshot[K, P, T]) ServeRequests() { n.signals.ServeRequests() }

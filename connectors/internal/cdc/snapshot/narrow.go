@@ -16,37 +16,6 @@ const causeRequested = "has a requested reload"
 // isRequested reports whether a read with a cause serves a sink, and not a lack in the log.
 func isRequested(cause string) bool { return cause == causeRequested || cause == causeUnequal }
 
-// ServeRequests requests the reloads of cdc.Options.Reloads that the offset does not know yet, and
-// those after a lost log. It is called last before Run, also without table events. The next offset
-// has both the reloads and the ID of the last request.
-func (n *Snapshot[K, P, T]) ServeRequests() {
-	a := n.announcer
-	if !a.isOn {
-		return
-	}
-	if n.gaps.resumeGap(); len(a.Options.Reloads) == 0 {
-		return
-	}
-	var open cdc.ReloadRequests
-	open, n.at.Events.served = a.Options.Reloads.After(n.at.Events.served)
-	if loads, sinks, repairs := open.Split(); repairs && a.Options.ComparesGaps && !n.at.Active {
-		open = loads
-		n.gaps.serveRepair(sinks)
-	}
-	for _, id := range n.gaps.announced() {
-		requests := open.For(id.String())
-		if a.Options.SnapshotMode != "no_data" {
-			for _, r := range requests {
-				n.requests.askFor(id, r, causeRequested)
-			}
-		}
-		// An earlier task may have stored the reload, and crashed before its first event.
-		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.loads.awaitsLoad(id)) {
-			n.owed.oweUnseen(id)
-		}
-	}
-}
-
 // askFor begins a new reload of a table for the sinks of a request, and for those of a reload that it
 // replaces. cause is that of the Request, and may be empty.
 func (n *readRequests[K, P]) askFor(id K, request connectors.ReloadRequest, cause string) {

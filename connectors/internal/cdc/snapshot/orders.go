@@ -9,7 +9,7 @@ import (
 )
 
 // takeOrders takes a contract.OrdersSignal. Any goroutine may call it.
-func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
+func (n *signalHandler[K, P, T]) takeOrders(ctx context.Context, data string) error {
 	if !n.announcer.isOn {
 		return cdc.ErrNoOrders
 	}
@@ -25,11 +25,11 @@ func (n *Snapshot[K, P, T]) takeOrders(ctx context.Context, data string) error {
 	if err != nil || len(orders) == 0 {
 		return err
 	}
-	n.Logger.Info("the connector reloads tables for its pipeline", "orders", len(orders))
+	n.logger.Info("the connector reloads tables for its pipeline", "orders", len(orders))
 	return n.stream.save(ctx)
 }
 
-func (n *Snapshot[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
+func (n *signalHandler[K, P, T]) serveOrders(orders cdc.ReloadRequests) {
 	for id := range n.log.Captured() {
 		name := id.String()
 		for _, order := range orders.For(name) {
@@ -97,4 +97,33 @@ func (e *Events) withTerms(name string, event connectors.TableEvent) connectors.
 	}
 	t.Apply(&event)
 	return event
+}
+
+// ServeRequests implements Snapshot.ServeRequests.
+func (n *signalHandler[K, P, T]) ServeRequests() {
+	a := n.announcer
+	if !a.isOn {
+		return
+	}
+	if n.gaps.resumeGap(); len(a.Options.Reloads) == 0 {
+		return
+	}
+	var open cdc.ReloadRequests
+	open, n.at.Events.served = a.Options.Reloads.After(n.at.Events.served)
+	if loads, sinks, repairs := open.Split(); repairs && a.Options.ComparesGaps && !n.at.Active {
+		open = loads
+		n.gaps.serveRepair(sinks)
+	}
+	for _, id := range n.gaps.announced() {
+		requests := open.For(id.String())
+		if a.Options.SnapshotMode != "no_data" {
+			for _, r := range requests {
+				n.requests.askFor(id, r, causeRequested)
+			}
+		}
+		// An earlier task may have stored the reload, and crashed before its first event.
+		if a.told.byName[id.String()] != nil && (len(requests) > 0 || n.loads.awaitsLoad(id)) {
+			n.owed.oweUnseen(id)
+		}
+	}
 }

@@ -3,6 +3,7 @@ package snapshot
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -12,8 +13,26 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 )
 
-// Signal takes Debezium's signals, as connectors.Signaler has it: execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot, log.
-func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error {
+// signalHandler turns signals, orders and the config's reload requests into requests for reads. Any
+// goroutine may call Signal, which passes the work to the stream's goroutine.
+type signalHandler[K Name, P Place[P], T any] struct {
+	log       Log[K, P]
+	logger    *slog.Logger
+	at        *Stored
+	announcer *announcer[K]
+	stream    *streamCalls[K, P]
+	loads     *loadProgress[K]
+	stale     *staleTables[K]
+	owed      *owedDescriptions[K]
+	requests  *readRequests[K, P]
+	describer *tableDescriber[K, P]
+	gaps      *gapTracker[K, P]
+	repairer  *rowRepairer[K, P, T]
+	syncer    *syncResponder[K, P, T]
+}
+
+// Signal implements Snapshot.Signal.
+func (n *signalHandler[K, P, T]) Signal(ctx context.Context, kind, data string) error {
 	switch kind {
 	case connectors.SyncSignal:
 		return n.syncer.requestSync(data)
@@ -34,20 +53,20 @@ func (n *Snapshot[K, P, T]) Signal(ctx context.Context, kind, data string) error
 	return err
 }
 
-// SignalRow takes a row that was inserted into a signal table: id, type, data. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) {
+// SignalRow implements Snapshot.SignalRow.
+func (n *signalHandler[K, P, T]) SignalRow(table K, row record.Row) {
 	if len(row) < 3 {
-		n.Logger.Warn("the signal table must have three columns: id, type, data", "table", table)
+		n.logger.Warn("the signal table must have three columns: id, type, data", "table", table)
 		return
 	}
 	if err := n.take(string(row[1].B), string(row[2].B)); err != nil {
-		n.Logger.Warn("the connector ignores an invalid signal",
+		n.logger.Warn("the connector ignores an invalid signal",
 			"id", string(row[0].B), "type", string(row[1].B), "err", err)
 	}
 }
 
 // take does what a signal says, or says why it can't.
-func (n *Snapshot[K, P, T]) take(kind, data string) error {
+func (n *signalHandler[K, P, T]) take(kind, data string) error {
 	if kind == contract.CloseGapSignal {
 		return n.gaps.closeGap(data)
 	}
@@ -65,14 +84,14 @@ func (n *Snapshot[K, P, T]) take(kind, data string) error {
 	case "resume-snapshot":
 		n.requests.setPaused(false)
 	case "log":
-		n.Logger.Info("signal", "message", sig.Message)
+		n.logger.Info("signal", "message", sig.Message)
 		return nil
 	}
-	n.Logger.Info("received a signal", "type", kind, "data", data)
+	n.logger.Info("received a signal", "type", kind, "data", data)
 	return nil
 }
 
-func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
+func (n *signalHandler[K, P, T]) execute(sig *cdc.Signal) error {
 	var found []K
 	for id := range n.log.Captured() {
 		if sig.Names(id.String()) {
@@ -109,6 +128,6 @@ func (n *Snapshot[K, P, T]) execute(sig *cdc.Signal) error {
 			n.requests.Ask(id, where)
 		}
 	}
-	n.Logger.Info("started a new snapshot of tables", "tables", found)
+	n.logger.Info("started a new snapshot of tables", "tables", found)
 	return nil
 }

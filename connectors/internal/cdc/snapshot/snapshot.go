@@ -101,6 +101,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	announcements *announceLoop[K, P, T]  // describes the owed tables
 	repairer      *rowRepairer[K, P, T]   // reads rows by their keys
 	syncer        *syncResponder[K, P, T] // answers the signal sync
+	signals       *signalHandler[K, P, T] // takes signals and orders
 
 	// ahead bounds the chunks that are being read or wait to be emitted.
 	ahead *semaphore.Weighted

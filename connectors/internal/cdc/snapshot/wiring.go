@@ -112,4 +112,9 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 		loads: n.loads, stale: n.stale, requests: n.requests, references: n.references, gaps: n.gaps,
 		repairer: n.repairer, syncs: cdc.NewSyncs(),
 	}
+	n.signals = &signalHandler[K, P, T]{
+		log: n.log, logger: n.Logger, at: n.at, announcer: n.announcer, stream: n.stream, loads: n.loads,
+		stale: n.stale, owed: n.owed, requests: n.requests, describer: n.describer, gaps: n.gaps,
+		repairer: n.repairer, syncer: n.syncer,
+	}
 }
