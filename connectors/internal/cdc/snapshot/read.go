@@ -351,7 +351,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 			err = n.stream.Do(tableCtx, func() { n.prepareKeys(r, len(from.After) > 0) })
 		}
 		if err == nil {
-			err = n.spans(tableCtx, c, r, from)
+			err = n.keyed.spans(tableCtx, c, r, from)
 		}
 	}
 	if r.holds { // The stream must go on whatever has happened, a signal that has ended tableCtx too.

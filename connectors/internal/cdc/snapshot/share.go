@@ -44,7 +44,7 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 		return nil
 	}
 	if tc.Tasks > 1 {
-		n.grants.roster, n.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
+		n.grants.roster, n.keyed.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
 		n.conns.growPools(tc.Tasks)
 	}
 	return n.at.takeOver(ctx, tc.Peers)
@@ -76,7 +76,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 }
 
 // reserve waits for a free slot, and returns its task. Helpers come first, because task 0 also follows the log.
-func (n *Snapshot[K, P, T]) reserve(ctx context.Context, shared bool) (int, error) {
+func (n *spanReader[K, P, T]) reserve(ctx context.Context, shared bool) (int, error) {
 	for shared {
 		task, again := n.grants.roster.take()
 		if task > 0 || n.ahead.TryAcquire(1) {
@@ -91,7 +91,7 @@ func (n *Snapshot[K, P, T]) reserve(ctx context.Context, shared bool) (int, erro
 	return 0, n.ahead.Acquire(ctx, 1)
 }
 
-func (n *Snapshot[K, P, T]) release(task int) {
+func (n *spanReader[K, P, T]) release(task int) {
 	if task == 0 {
 		n.ahead.Release(1)
 	}
@@ -110,7 +110,7 @@ func (r *reading[K, T]) prepareOrders() (err error) {
 
 // delegate has a helper read a span. In a table's last span, task 0 then reads the rows after the helper's last one,
 // of which there are usually none. So the chunk that ends a table is never granted.
-func (n *Snapshot[K, P, T]) delegate(ctx context.Context, r *reading[K, T], sp Span, task int) error {
+func (n *spanReader[K, P, T]) delegate(ctx context.Context, r *reading[K, T], sp Span, task int) error {
 	for {
 		k, cut, err := n.remoteChunk(ctx, r, sp, task)
 		if err != nil {
@@ -126,7 +126,7 @@ func (n *Snapshot[K, P, T]) delegate(ctx context.Context, r *reading[K, T], sp S
 }
 
 // remoteChunk has a helper read and write one chunk. cut means that the helper has left rows of the span.
-func (n *Snapshot[K, P, T]) remoteChunk(
+func (n *spanReader[K, P, T]) remoteChunk(
 	ctx context.Context, r *reading[K, T], sp Span, task int,
 ) (k *chunk[K, P], cut bool, err error) {
 	k = newChunk[K, P](r, sp)
@@ -167,7 +167,7 @@ func (n *Snapshot[K, P, T]) remoteChunk(
 }
 
 // handRemote is hand for the chunk of a helper. It returns when the helper has written the rows.
-func (n *Snapshot[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) error {
+func (n *spanReader[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) error {
 	if err := n.emitter.hand(ctx, k); err != nil {
 		if ctx.Err() == nil && k.remote.crowded {
 			return fmt.Errorf("%w: its changes cannot be passed on", errUnshared)

@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
-	"regexp"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -102,11 +99,8 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	repairer      *rowRepairer[K, P, T]   // reads rows by their keys
 	syncer        *syncResponder[K, P, T] // answers the signal sync
 	signals       *signalHandler[K, P, T] // takes signals and orders
+	keyed         *spanReader[K, P, T]    // reads a table with a key
 
-	// ahead bounds the chunks that are being read or wait to be emitted.
-	ahead *semaphore.Weighted
-	// literal matches the keys that helpers report. Share sets it.
-	literal *regexp.Regexp
 	// first means that the task has started during the initial snapshot.
 	first bool
 }

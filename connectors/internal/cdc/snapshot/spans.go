@@ -3,17 +3,39 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"regexp"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/millrace/millrace/connectors/internal/cdc"
 	"github.com/millrace/millrace/connectors/record"
 )
 
+// spanReader reads a table with a key in parallel spans, and passes some of them to helpers
+// (share.go). It is safe for concurrent use.
+type spanReader[K Name, P Place[P], T any] struct {
+	log       Log[K, P]
+	chunkRows int
+	pace      cdc.Pace
+	stream    *streamCalls[K, P]
+	conns     *connPools[K, P, T]
+	loads     *loadProgress[K]
+	inFlight  *openChunks[K, P]
+	requests  *readRequests[K, P]
+	grants    *helperGrants[K, P]
+	emitter   *chunkEmitter[K, P]
+
+	// ahead bounds the chunks that are being read or wait to be emitted.
+	ahead *semaphore.Weighted
+	// literal matches the keys that helpers report. Share sets it.
+	literal *regexp.Regexp
+}
+
 // spans reads the gaps of a table, and then walks along its key on c. Each span may have twice as many rows as the one
 // before it, up to ChunkRows.
-func (n *Snapshot[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *reading[K, T], from Progress) error {
+func (n *spanReader[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *reading[K, T], from Progress) error {
 	if err := r.prepareOrders(); err != nil {
 		return err
 	}
@@ -41,7 +63,7 @@ func (n *Snapshot[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *readi
 			if sp.Hi == nil {
 				return nil
 			}
-			if rows = min(2*rows, n.ChunkRows); !sp.gap {
+			if rows = min(2*rows, n.chunkRows); !sp.gap {
 				lo = sp.Hi
 			}
 		}
@@ -50,7 +72,7 @@ func (n *Snapshot[K, P, T]) spans(ctx context.Context, c Conn[K, P, T], r *readi
 }
 
 // assign reserves a slot for a span of at most so many rows, and finds the span's end. It returns the slot's task.
-func (n *Snapshot[K, P, T]) assign(
+func (n *spanReader[K, P, T]) assign(
 	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp *Span, rows int,
 ) (task int, err error) {
 	if task, err = n.reserve(ctx, r.shared && !sp.gap); err != nil {
@@ -74,7 +96,7 @@ func (n *Snapshot[K, P, T]) assign(
 	return task, nil
 }
 
-func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) error {
+func (n *spanReader[K, P, T]) whilePaused(ctx context.Context, onDemand bool) error {
 	for onDemand {
 		var paused bool
 		if err := n.stream.Do(ctx, func() { paused = n.requests.paused }); err != nil || !paused {
@@ -90,7 +112,7 @@ func (n *Snapshot[K, P, T]) whilePaused(ctx context.Context, onDemand bool) erro
 }
 
 // span reads one span, in as many chunks as its bytes need, and waits until they are emitted.
-func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span) error {
+func (n *spanReader[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span) error {
 	for {
 		var k *chunk[K, P]
 		if err := n.conns.withConn(ctx, n.conns.idle, func(c *Conn[K, P, T]) (err error) {
@@ -113,7 +135,7 @@ func (n *Snapshot[K, P, T]) span(ctx context.Context, r *reading[K, T], sp Span)
 }
 
 // chunk reads a span, or as much of it as a chunk may hold.
-func (n *Snapshot[K, P, T]) chunk(
+func (n *spanReader[K, P, T]) chunk(
 	ctx context.Context, c *Conn[K, P, T], r *reading[K, T], sp Span,
 ) (k *chunk[K, P], err error) {
 	k = newChunk[K, P](r, sp)
@@ -161,7 +183,7 @@ func fill[K Name, P, T any](
 }
 
 // complete gives a chunk that was read its position in the log. The first chunk of a table also gets Conn.Create.
-func (n *Snapshot[K, P, T]) complete(
+func (n *spanReader[K, P, T]) complete(
 	ctx context.Context, c Conn[K, P, T], r *reading[K, T], sp Span, from P, k *chunk[K, P],
 ) (err error) {
 	if k.at, err = c.End(ctx); err != nil || len(sp.Lo) > 0 || r.onDemand || sp.gap {

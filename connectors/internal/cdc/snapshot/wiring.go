@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.ahead = semaphore.NewWeighted(int64(2 * n.Threads))
 	n.first = n.at.Active
 	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
 	n.holder = &streamHold[K, P]{calls: n.Calls, log: n.log, stream: n.stream}
@@ -31,6 +30,7 @@ func New[K Name, P Place[P], T any](
 	n.wireState()
 	n.wireStream()
 	n.wireEvents()
+	n.wireReaders()
 	n.empties.restoreEmpty()
 	n.stale.reportStale()
 	return n
@@ -116,5 +116,14 @@ func (n *Snapshot[K, P, T]) wireEvents() {
 		log: n.log, logger: n.Logger, at: n.at, announcer: n.announcer, stream: n.stream, loads: n.loads,
 		stale: n.stale, owed: n.owed, requests: n.requests, describer: n.describer, gaps: n.gaps,
 		repairer: n.repairer, syncer: n.syncer,
+	}
+}
+
+// wireReaders creates the parts that read tables.
+func (n *Snapshot[K, P, T]) wireReaders() {
+	n.keyed = &spanReader[K, P, T]{
+		log: n.log, chunkRows: n.ChunkRows, pace: n.pace, stream: n.stream, conns: n.conns, loads: n.loads,
+		inFlight: n.inFlight, requests: n.requests, grants: n.grants, emitter: n.emitter,
+		ahead: semaphore.NewWeighted(int64(2 * n.Threads)),
 	}
 }
