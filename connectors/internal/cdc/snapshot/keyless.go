@@ -8,10 +8,25 @@ import (
 	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
+// keylessReader reads a table without a key in one query. It is safe for concurrent use.
+type keylessReader[K Name, P Place[P], T any] struct {
+	log       Log[K, P]
+	chunkRows int
+	pace      cdc.Pace
+	announcer *announcer[K]
+	stream    *streamCalls[K, P]
+	holder    *streamHold[K, P]
+	loads     *loadProgress[K]
+	inFlight  *openChunks[K, P]
+	reloads   *reloadEvents[K, P]
+	requests  *readRequests[K, P]
+	grants    *helperGrants[K, P]
+}
+
 // keyless reads a table without a primary key. Its rows can't be told apart, so none can be left out for having changed: the stream
 // drops the table's changes up to the place of the read, stands still there, and lets the rows through. A restart in the middle reads
 // the table again (at least once).
-func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) (err error) {
+func (n *keylessReader[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) (err error) {
 	var at P
 	if !r.Polled {
 		if at, err = n.standAt(ctx, r, func() {
@@ -40,9 +55,9 @@ func (n *Snapshot[K, P, T]) keyless(ctx context.Context, c Conn[K, P, T], r *rea
 			return err
 		}
 	}
-	span := Span{Where: r.where, OnDemand: r.onDemand, limit: n.ChunkRows}
+	span := Span{Where: r.where, OnDemand: r.onDemand, limit: n.chunkRows}
 	if _, err := c.Rows(ctx, r.Of, span, at, func() (*cdc.Batch, error) {
-		if len(b.Records) >= n.ChunkRows || b.Size >= ChunkBytes {
+		if len(b.Records) >= n.chunkRows || b.Size >= ChunkBytes {
 			if err := emit(false); err != nil {
 				return nil, err
 			}
@@ -74,7 +89,7 @@ func closeIfStalled(hangUp func(), limit time.Duration, f func() error) error {
 }
 
 // emitRows hands on rows of a table that is read with one query.
-func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *cdc.Batch, last bool) error {
+func (n *keylessReader[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *cdc.Batch, last bool) error {
 	do := n.stream.Do
 	if r.Polled { // the stream does not stand still
 		do = n.stream.between
@@ -116,7 +131,7 @@ func (n *Snapshot[K, P, T]) emitRows(ctx context.Context, r *reading[K, T], b *c
 
 // admit lets the changes of a table through again that had no key when the snapshot was planned, and has one now: its chunks tell which rows were touched. It does so behind all
 // that was logged of the table without its key.
-func (n *Snapshot[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
+func (n *keylessReader[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
 	if _, err := n.standAt(ctx, r, func() {}, func() (P, error) { return c.End(ctx) }); err != nil {
 		return err
 	}
@@ -126,7 +141,7 @@ func (n *Snapshot[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *readi
 }
 
 // standAt has the stream stand still for f and place, and then at the place of the log that this returns, where the table must still be what it was looked up as.
-func (n *Snapshot[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f func(), place func() (P, error)) (at P, err error) {
+func (n *keylessReader[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f func(), place func() (P, error)) (at P, err error) {
 	if err := n.holder.stand(ctx, f); err != nil {
 		return at, err
 	}

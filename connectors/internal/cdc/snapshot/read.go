@@ -341,11 +341,11 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 	case t == nil:
 		err = n.gone(tableCtx, c, r)
 	case t.Key == 0:
-		err = n.keyless(tableCtx, c, r)
+		err = n.unkeyed.keyless(tableCtx, c, r)
 	default:
 		r.size.Store(max(1, t.RowBytes))
 		if dropping {
-			err = n.admit(tableCtx, c, r)
+			err = n.unkeyed.admit(tableCtx, c, r)
 		}
 		if err == nil && (r.shared || r.where == keysOnly) {
 			err = n.stream.Do(tableCtx, func() { n.prepareKeys(r, len(from.After) > 0) })

@@ -100,6 +100,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	syncer        *syncResponder[K, P, T] // answers the signal sync
 	signals       *signalHandler[K, P, T] // takes signals and orders
 	keyed         *spanReader[K, P, T]    // reads a table with a key
+	unkeyed       *keylessReader[K, P, T] // reads a table without a key
 
 	// first means that the task has started during the initial snapshot.
 	first bool

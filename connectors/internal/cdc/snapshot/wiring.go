@@ -126,4 +126,8 @@ func (n *Snapshot[K, P, T]) wireReaders() {
 		inFlight: n.inFlight, requests: n.requests, grants: n.grants, emitter: n.emitter,
 		ahead: semaphore.NewWeighted(int64(2 * n.Threads)),
 	}
+	n.unkeyed = &keylessReader[K, P, T]{
+		log: n.log, chunkRows: n.ChunkRows, pace: n.pace, announcer: n.announcer, stream: n.stream, holder: n.holder,
+		loads: n.loads, inFlight: n.inFlight, reloads: n.reloads, requests: n.requests, grants: n.grants,
+	}
 }
