@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -139,7 +140,7 @@ func (n *Snapshot[K, P, T]) requested(ctx context.Context) error {
 	}); err != nil || len(todo) == 0 {
 		return err
 	}
-	if err := n.read(ctx, todo, n.Threads); err != nil {
+	if err := n.reader.read(ctx, todo, n.Threads); err != nil {
 		return err
 	}
 	n.conns.hangUp()
@@ -176,8 +177,32 @@ func (n *Snapshot[K, P, T]) end(ctx context.Context) error {
 	return cdc.ErrComplete
 }
 
+// tableReader prepares each pass over a table, chooses its reader, and retries after errors. Each
+// table has its own goroutine. Only resumeAt and prepareKeys run on the stream's goroutine.
+type tableReader[K Name, P Place[P], T any] struct {
+	logger     *slog.Logger
+	chunkRows  int
+	at         *Stored
+	announcer  *announcer[K]
+	stream     *streamCalls[K, P]
+	holder     *streamHold[K, P]
+	conns      *connPools[K, P, T]
+	loads      *loadProgress[K]
+	inFlight   *openChunks[K, P]
+	stale      *staleTables[K]
+	reloads    *reloadEvents[K, P]
+	requests   *readRequests[K, P]
+	references *referenceKeeper[K, P]
+	describer  *tableDescriber[K, P]
+	grants     *helperGrants[K, P]
+	emitter    *chunkEmitter[K, P]
+	catalog    *catalogReader[K, P, T]
+	keyed      *spanReader[K, P, T]
+	unkeyed    *keylessReader[K, P, T]
+}
+
 // read reads tables, so many at a time, and returns when all of them were handed on.
-func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K, parallel int) error {
+func (n *tableReader[K, P, T]) read(ctx context.Context, tables []K, parallel int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallel)
 	var ahead []*lookup[K, T]
@@ -201,14 +226,14 @@ func (n *Snapshot[K, P, T]) read(ctx context.Context, tables []K, parallel int) 
 }
 
 // patiently reads a table, again and again while the errors are such as pass, and while there is progress.
-func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K, T]) error {
+func (n *tableReader[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K, T]) error {
 	var before string
-	how := approach{rows: n.ChunkRows, shared: n.grants.roster != nil}
+	how := approach{rows: n.chunkRows, shared: n.grants.roster != nil}
 	for attempt := 0; ; attempt++ {
 		err := n.attempt(ctx, id, how, ahead)
 		ahead = nil
 		if how.shared && errors.Is(err, errUnshared) {
-			n.Logger.Info("task 0 reads the rest of a table alone", "table", id, "reason", err)
+			n.logger.Info("task 0 reads the rest of a table alone", "table", id, "reason", err)
 			how.shared = false
 		}
 		if err == nil || ctx.Err() != nil {
@@ -224,7 +249,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 			return derr
 		}
 		if now != before {
-			attempt, before, how.rows = 0, now, n.ChunkRows
+			attempt, before, how.rows = 0, now, n.chunkRows
 		}
 		if errors.Is(err, errSpoiled) {
 			how.rows = max(1, how.rows/8) // less is read sooner
@@ -235,7 +260,7 @@ func (n *Snapshot[K, P, T]) patiently(ctx context.Context, id K, ahead *lookup[K
 		case attempt < reconnects && (connectors.IsRetriable(err) || errors.Is(err, ErrChanged)):
 		case where != "" && !connectors.IsRetriable(err):
 			// The request is stored: it would fail the task at each start, and no signal that takes it back could reach it.
-			n.Logger.Error("the connector cannot read the data that a signal has requested, and drops the request",
+			n.logger.Error("the connector cannot read the data that a signal has requested, and drops the request",
 				"table", id, "condition", where, "err", err)
 			return n.stream.Do(ctx, func() {
 				n.emitter.forget(id)
@@ -278,7 +303,7 @@ type reading[K Name, T any] struct {
 var errStopped = errors.New("the read was stopped")
 
 // attempt reads a table once. It keeps the connection for the next table, because a login costs more than a small one.
-func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahead *lookup[K, T]) (err error) {
+func (n *tableReader[K, P, T]) attempt(ctx context.Context, id K, how approach, ahead *lookup[K, T]) (err error) {
 	c, err := n.conns.takeSpare(ctx)
 	if err != nil {
 		return err
@@ -299,7 +324,7 @@ func (n *Snapshot[K, P, T]) attempt(ctx context.Context, id K, how approach, ahe
 
 // table reads one table in spans of its key. They are read in parallel and emitted in order, so that one key gives the
 // progress.
-func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], how approach) (err error) {
+func (n *tableReader[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *lookup[K, T], how approach) (err error) {
 	id, t := l.id, l.Table
 	if err := n.abandonPass(ctx, id); err != nil {
 		return err
@@ -366,7 +391,7 @@ func (n *Snapshot[K, P, T]) table(ctx context.Context, c Conn[K, P, T], l *looku
 }
 
 // resumeAt returns the progress of a table, or none if the table is gone or has another key now.
-func (n *Snapshot[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
+func (n *tableReader[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
 	p := n.loads.of(id)
 	if t != nil && len(p.After) == t.Key && (p.Order == "" || p.Order == t.Order) {
 		return p
@@ -380,7 +405,7 @@ func (n *Snapshot[K, P, T]) resumeAt(id K, t *Table[T]) Progress {
 
 // gone ends the read of a table that is not there any more, when the stream has come to where it went: had it got another name there, what is left to
 // read is under that (Moved).
-func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
+func (n *tableReader[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *reading[K, T]) error {
 	k := &chunk[K, P]{id: r.id, pass: r.pass, epoch: r.epoch, batch: cdc.NewBatch(), last: true, onDemand: r.onDemand, result: make(chan bool, 1)}
 	var err error
 	if k.at, err = c.End(ctx); err != nil {
@@ -389,7 +414,7 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 	if err := n.emitter.hand(ctx, k); err != nil {
 		return err
 	}
-	n.Logger.Warn("the snapshot skips a table that no longer exists", "table", r.id)
+	n.logger.Warn("the snapshot skips a table that no longer exists", "table", r.id)
 	if !n.announcer.isOn {
 		return nil
 	}
@@ -401,4 +426,65 @@ func (n *Snapshot[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *readin
 			n.announcer.told.changed(e)
 		}
 	})
+}
+
+// abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps are final.
+func (n *tableReader[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
+	if n.grants.roster == nil {
+		return nil
+	}
+	derr := n.stream.Do(ctx, func() {
+		if n.emitter.forget(id); n.grants.hasGrants(id) {
+			err = n.grants.settle(ctx)
+		}
+	})
+	return errors.Join(derr, err)
+}
+
+// beginReload describes the table of a pass if necessary. If the pass reads all rows, it begins or continues a reload.
+// resumed means that the pass does not start at the first row.
+func (n *tableReader[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r *reading[K, T], resumed bool) error {
+	a, name := n.announcer, r.id.String()
+	if !a.isOn || r.Table == nil {
+		return nil
+	}
+	whole, started := r.where == "" && !a.Options.ReadsPart(name), false
+	valid := func() bool { return n.inFlight.isCurrentPass(r.id, r.pass) && n.inFlight.epoch(r.id) == r.epoch }
+	announced := func() bool { return !whole || resumed || n.reloads.isAnnounced(name) }
+	start := func() {
+		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
+			return
+		}
+		if r.pass.reloads, r.pass.began = &r.Description, time.Now(); resumed {
+			return
+		}
+		n.reloads.startReload(r.id)
+	}
+	if err := n.stream.Do(ctx, start); err != nil || started {
+		return err
+	}
+	err := n.stream.atLogEnd(ctx, c, func() {
+		if valid() && n.catalog.current(r.lookup) {
+			n.describer.describe(r.id, &r.Description, false)
+		}
+		if valid() && !announced() && a.describes(r.Handle, r.Shape) {
+			n.reloads.announceReload(r.id, &r.Description)
+		}
+		start()
+	})
+	if err == nil && !started {
+		return ErrOutdated
+	}
+	return err
+}
+
+// prepareKeys prepares a read for the references. They never see the rows that helpers write.
+// resumed means that the read does not start at the first row.
+func (n *tableReader[K, P, T]) prepareKeys(r *reading[K, T], resumed bool) {
+	if !n.references.keepsRows(r.id) {
+		return
+	}
+	if r.shared = false; r.where == keysOnly && !resumed && n.inFlight.isCurrentPass(r.id, r.pass) {
+		n.references.beginReferences(r.id, r.Shape)
+	}
 }

@@ -146,17 +146,6 @@ func (n *referenceKeeper[K, P]) requestKeys() {
 	}
 }
 
-// prepareKeys prepares a read for the references. They never see the rows that helpers write.
-// resumed means that the read does not start at the first row.
-func (n *Snapshot[K, P, T]) prepareKeys(r *reading[K, T], resumed bool) {
-	if !n.references.keepsRows(r.id) {
-		return
-	}
-	if r.shared = false; r.where == keysOnly && !resumed && n.inFlight.isCurrentPass(r.id, r.pass) {
-		n.references.beginReferences(r.id, r.Shape)
-	}
-}
-
 // beginReferences starts to build the references of a table from a silent read.
 func (n *referenceKeeper[K, P]) beginReferences(id K, shape *record.Table) {
 	a := n.announcer

@@ -1,7 +1,6 @@
 package snapshot
 
 import (
-	"context"
 	"crypto/rand"
 	"maps"
 	"slices"
@@ -81,43 +80,6 @@ func (n *reloadEvents[K, P]) voidReload(name string) {
 	if n.begun[name].id != "" {
 		n.begun[name] = begun{id: n.begun[name].id, sinks: n.begun[name].sinks, void: true}
 	}
-}
-
-// beginReload describes the table of a pass if necessary. If the pass reads all rows, it begins or continues a reload.
-// resumed means that the pass does not start at the first row.
-func (n *Snapshot[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r *reading[K, T], resumed bool) error {
-	a, name := n.announcer, r.id.String()
-	if !a.isOn || r.Table == nil {
-		return nil
-	}
-	whole, started := r.where == "" && !a.Options.ReadsPart(name), false
-	valid := func() bool { return n.inFlight.isCurrentPass(r.id, r.pass) && n.inFlight.epoch(r.id) == r.epoch }
-	announced := func() bool { return !whole || resumed || n.reloads.isAnnounced(name) }
-	start := func() {
-		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
-			return
-		}
-		if r.pass.reloads, r.pass.began = &r.Description, time.Now(); resumed {
-			return
-		}
-		n.reloads.startReload(r.id)
-	}
-	if err := n.stream.Do(ctx, start); err != nil || started {
-		return err
-	}
-	err := n.stream.atLogEnd(ctx, c, func() {
-		if valid() && n.catalog.current(r.lookup) {
-			n.describer.describe(r.id, &r.Description, false)
-		}
-		if valid() && !announced() && a.describes(r.Handle, r.Shape) {
-			n.reloads.announceReload(r.id, &r.Description)
-		}
-		start()
-	})
-	if err == nil && !started {
-		return ErrOutdated
-	}
-	return err
 }
 
 // isAnnounced reports whether a table has an announced reload that a reader may start.

@@ -53,7 +53,7 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 // readShared reads the tables of the initial snapshot.
 func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 	if n.grants.roster == nil {
-		return n.read(ctx, n.loads.todo, n.Threads)
+		return n.reader.read(ctx, n.loads.todo, n.Threads)
 	}
 	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.grants.roster.helpers)-1)
 	defer n.conns.closeAsker()
@@ -61,7 +61,7 @@ func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
 	g.Go(cdc.Guard(func() error { return n.grants.roster.watch(reading) }))
 	errDone := errors.New("all tables are read")
 	g.Go(cdc.Guard(func() (err error) {
-		if err := n.read(reading, n.loads.todo, cap(n.conns.spare)); err != nil {
+		if err := n.reader.read(reading, n.loads.todo, cap(n.conns.spare)); err != nil {
 			return err
 		}
 		if derr := n.stream.Do(reading, func() { err = n.grants.settle(reading) }); derr != nil || err != nil {
@@ -183,17 +183,4 @@ func (n *spanReader[K, P, T]) handRemote(ctx context.Context, k *chunk[K, P]) er
 		return errHelperGone
 	}
 	return n.stream.Do(ctx, n.grants.reap)
-}
-
-// abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps are final.
-func (n *Snapshot[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
-	if n.grants.roster == nil {
-		return nil
-	}
-	derr := n.stream.Do(ctx, func() {
-		if n.emitter.forget(id); n.grants.hasGrants(id) {
-			err = n.grants.settle(ctx)
-		}
-	})
-	return errors.Join(derr, err)
 }

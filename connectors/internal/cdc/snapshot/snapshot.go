@@ -101,6 +101,7 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	signals       *signalHandler[K, P, T] // takes signals and orders
 	keyed         *spanReader[K, P, T]    // reads a table with a key
 	unkeyed       *keylessReader[K, P, T] // reads a table without a key
+	reader        *tableReader[K, P, T]   // prepares and retries a table's read
 
 	// first means that the task has started during the initial snapshot.
 	first bool

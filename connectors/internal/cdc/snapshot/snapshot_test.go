@@ -521,7 +521,7 @@ func TestEndBeforeATable(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	n := New[name, place, name](Options{Threads: 1}, &server{}, Begin(false), nil)
-	if err := n.read(ctx, []name{"d.a"}, 1); !errors.Is(err, context.Canceled) {
+	if err := n.reader.read(ctx, []name{"d.a"}, 1); !errors.Is(err, context.Canceled) {
 		t.Fatalf("%v, although the table is not read", err)
 	}
 }

@@ -130,4 +130,10 @@ func (n *Snapshot[K, P, T]) wireReaders() {
 		log: n.log, chunkRows: n.ChunkRows, pace: n.pace, announcer: n.announcer, stream: n.stream, holder: n.holder,
 		loads: n.loads, inFlight: n.inFlight, reloads: n.reloads, requests: n.requests, grants: n.grants,
 	}
+	n.reader = &tableReader[K, P, T]{
+		logger: n.Logger, chunkRows: n.ChunkRows, at: n.at, announcer: n.announcer, stream: n.stream,
+		holder: n.holder, conns: n.conns, loads: n.loads, inFlight: n.inFlight, stale: n.stale, reloads: n.reloads,
+		requests: n.requests, references: n.references, describer: n.describer, grants: n.grants, emitter: n.emitter,
+		catalog: n.catalog, keyed: n.keyed, unkeyed: n.unkeyed,
+	}
 }
