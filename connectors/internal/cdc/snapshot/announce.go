@@ -43,26 +43,6 @@ type announcer[K Name] struct {
 	rows *rowstate.Store
 }
 
-// Announce turns table events on. It is called before Plan and Run, and before any table is requested.
-func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceContext, a Announcer[K]) error {
-	if n.at.Events == nil {
-		n.at.Events = newEvents()
-	}
-	told, err := loadDirectory(ctx, tc, n.at.Events.pages)
-	if err != nil {
-		return err
-	}
-	*n.announcer = announcer[K]{
-		Announcer: a, isOn: true, told: told, inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
-	}
-	n.stale.staleChanged = true
-	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
-	return n.references.openState(ctx, tc)
-}
-
-// Announces reports whether table events are on. n may be nil.
-func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer.isOn }
-
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -133,3 +133,21 @@ func (n *Snapshot[K, P, T]) SignalRow(table K, row record.Row) { n.signals.Signa
 // those after a lost log. It is called last before Run, also without table events. The next offset
 // has both the reloads and the ID of the last request.
 func (n *Snapshot[K, P, T]) ServeRequests() { n.signals.ServeRequests() }
+
+// Truncated notes a truncation in the log. A skipped one leaves old rows in the copies; a delivered one makes them
+// equal to the table. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
+	switch {
+	case n == nil:
+	case skipped:
+		n.requests.Replace(id, causeTruncated)
+	default:
+		n.Dropped(id)
+	}
+}
+
+// Dropped withdraws the finding of a table that is no longer captured. Called on the stream's goroutine.
+func (n *Snapshot[K, P, T]) Dropped(id K) {
+	n.empties.forgetEmpty(id)
+	n.stale.clearStale(id.String())
+}

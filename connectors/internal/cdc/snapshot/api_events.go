@@ -111,3 +111,9 @@ func (n *Snapshot[K, P, T]) RenameColumns(handle string, rename func(string) str
 // Vanished notes that a described table is absent when a task starts at the end of the log. It is
 // called before Run.
 func (n *Snapshot[K, P, T]) Vanished(handle string) { n.describer.Vanished(handle) }
+
+// Announces reports whether table events are on. n may be nil.
+func (n *Snapshot[K, P, T]) Announces() bool { return n != nil && n.announcer.isOn }
+
+// Version counts the changes of descriptions. Any goroutine may call it.
+func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.version() }

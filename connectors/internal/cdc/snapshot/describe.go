@@ -257,9 +257,6 @@ func (n *tableDescriber[K, P]) Drop(handle string) {
 	}
 }
 
-// Version counts the changes of descriptions. Any goroutine may call it.
-func (n *Snapshot[K, P, T]) Version() uint64 { return n.announcer.version() }
-
 // Described implements Snapshot.Described.
 func (n *tableDescriber[K, P]) Described(version uint64) map[string]K {
 	out := make(map[string]K, len(n.announcer.told.byHandle))

@@ -111,26 +111,6 @@ func (d *directory) changed(e *entry) {
 	e.version, e.admitted, d.dirty[e.page], d.children = d.version.Add(1), nil, true, nil
 }
 
-// Finish adds the connector's own columns to a batch, and returns the notes to store with it. The stream calls it once
-// for each batch, before it encodes the offset. Records wait here for the rows that helpers are writing.
-func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []connectors.Offset, err error) {
-	if n == nil {
-		return nil, nil
-	}
-	if notes, err = n.grants.meetHelpers(ctx, b); err != nil || !n.Announces() {
-		return notes, err
-	}
-	if err := n.extender.completeBatch(b); err != nil {
-		return nil, err
-	}
-	n.omissions.markJump(b)
-	if notes, err = n.announcer.told.appendNotes(notes); err != nil {
-		return nil, err
-	}
-	n.at.Events.pages = len(n.announcer.told.pages)
-	return notes, nil
-}
-
 // appendNotes appends the pages that have changed since the last call.
 func (d *directory) appendNotes(notes []connectors.Offset) ([]connectors.Offset, error) {
 	for page := range d.dirty {

@@ -80,21 +80,6 @@ func (n *loadProgress[K]) setProgress(id K, p Progress) {
 // runMin is the length from which an offset stores a range of finished tables instead of their names.
 const runMin = 8
 
-// Describe returns the snapshot's part of the next offset. Its size does not grow with the number of finished tables.
-func (n *Snapshot[K, P, T]) Describe() Stored {
-	if n == nil {
-		return Stored{}
-	}
-	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale, Empty: n.empties.encodeEmpty()}
-	if n.announcer.isOn {
-		p.Events = n.at.Events
-	}
-	if n.at.Active {
-		n.loads.describeInitial(&p)
-	}
-	return p
-}
-
 // describeInitial adds the progress of the running initial snapshot to an offset.
 func (n *loadProgress[K]) describeInitial(p *Stored) {
 	p.Active, p.Completed, p.Tables = true, false, map[string]Progress{}

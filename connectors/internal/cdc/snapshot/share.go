@@ -3,14 +3,7 @@ package snapshot
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"regexp"
-
-	"golang.org/x/sync/errgroup"
-
-	"github.com/millrace/millrace/connectors"
-	"github.com/millrace/millrace/connectors/internal/cdc"
 )
 
 const (
@@ -35,44 +28,6 @@ type remote struct {
 	rows int
 	// crowded means that the changes since the order do not fit into a grant.
 	crowded bool
-}
-
-// Share lets the other tasks help with the initial snapshot. literal matches the keys that statements may contain. It
-// is called before Plan, also by a single task, whose predecessor may have had helpers.
-func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceContext, literal *regexp.Regexp) error {
-	if tc.Peers == nil || !n.at.Active {
-		return nil
-	}
-	if tc.Tasks > 1 {
-		n.grants.roster, n.keyed.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
-		n.conns.growPools(tc.Tasks)
-	}
-	return n.at.takeOver(ctx, tc.Peers)
-}
-
-// readShared reads the tables of the initial snapshot.
-func (n *Snapshot[K, P, T]) readShared(ctx context.Context) error {
-	if n.grants.roster == nil {
-		return n.reader.read(ctx, n.loads.todo, n.Threads)
-	}
-	n.Logger.Info("the other tasks help with the initial snapshot", "helpers", len(n.grants.roster.helpers)-1)
-	defer n.conns.closeAsker()
-	g, reading := errgroup.WithContext(ctx)
-	g.Go(cdc.Guard(func() error { return n.grants.roster.watch(reading) }))
-	errDone := errors.New("all tables are read")
-	g.Go(cdc.Guard(func() (err error) {
-		if err := n.reader.read(reading, n.loads.todo, cap(n.conns.spare)); err != nil {
-			return err
-		}
-		if derr := n.stream.Do(reading, func() { err = n.grants.settle(reading) }); derr != nil || err != nil {
-			return errors.Join(derr, err)
-		}
-		return errDone
-	}))
-	if err := g.Wait(); !errors.Is(err, errDone) {
-		return err
-	}
-	return nil
 }
 
 // reserve waits for a free slot, and returns its task. Helpers come first, because task 0 also follows the log.

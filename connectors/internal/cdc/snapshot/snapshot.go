@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"regexp"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/internal/cdc"
@@ -102,9 +105,89 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	keyed         *spanReader[K, P, T]    // reads a table with a key
 	unkeyed       *keylessReader[K, P, T] // reads a table without a key
 	reader        *tableReader[K, P, T]   // prepares and retries a table's read
+	loop          *readLoop[K, P, T]      // reads planned and requested tables
+}
 
-	// first means that the task has started during the initial snapshot.
-	first bool
+// Share lets the other tasks help with the initial snapshot. literal matches the keys that statements may contain. It
+// is called before Plan, also by a single task, whose predecessor may have had helpers.
+func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceContext, literal *regexp.Regexp) error {
+	if tc.Peers == nil || !n.at.Active {
+		return nil
+	}
+	if tc.Tasks > 1 {
+		n.grants.roster, n.keyed.literal = newRoster(tc.Peers, n.Logger, tc.Tasks, helperSlots*n.Threads), literal
+		n.conns.growPools(tc.Tasks)
+	}
+	return n.at.takeOver(ctx, tc.Peers)
+}
+
+// Announce turns table events on. It is called before Plan and Run, and before any table is requested.
+func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceContext, a Announcer[K]) error {
+	if n.at.Events == nil {
+		n.at.Events = newEvents()
+	}
+	told, err := loadDirectory(ctx, tc, n.at.Events.pages)
+	if err != nil {
+		return err
+	}
+	*n.announcer = announcer[K]{
+		Announcer: a, isOn: true, told: told, inPipeline: cdc.InPipeline(tc), showGap: tc.ReportGap,
+	}
+	n.stale.staleChanged = true
+	n.at.Events.doubted = n.at.Events.doubted && n.announcer.inPipeline
+	return n.references.openState(ctx, tc)
+}
+
+// Run makes the initial snapshot, or what is left of it, and then reads tables on demand until ctx ends. Where it is to be the Only one, it ends with cdc.ErrComplete.
+func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
+	if n.announcer.isOn { // all tables are described before the first one is read
+		if err := n.announcements.announceOwed(ctx); err != nil {
+			return err
+		}
+	}
+	if !n.announcer.isOn || n.Only {
+		return n.loop.run(ctx)
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(cdc.Guard(func() error { return n.loop.run(ctx) }))
+	g.Go(cdc.Guard(func() error { return n.announcements.keepAnnouncing(ctx) }))
+	g.Go(cdc.Guard(func() error { return n.syncer.answerSyncs(ctx) }))
+	return g.Wait()
+}
+
+// Finish adds the connector's own columns to a batch, and returns the notes to store with it. The stream calls it once
+// for each batch, before it encodes the offset. Records wait here for the rows that helpers are writing.
+func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []connectors.Offset, err error) {
+	if n == nil {
+		return nil, nil
+	}
+	if notes, err = n.grants.meetHelpers(ctx, b); err != nil || !n.Announces() {
+		return notes, err
+	}
+	if err := n.extender.completeBatch(b); err != nil {
+		return nil, err
+	}
+	n.omissions.markJump(b)
+	if notes, err = n.announcer.told.appendNotes(notes); err != nil {
+		return nil, err
+	}
+	n.at.Events.pages = len(n.announcer.told.pages)
+	return notes, nil
+}
+
+// Describe returns the snapshot's part of the next offset. Its size does not grow with the number of finished tables.
+func (n *Snapshot[K, P, T]) Describe() Stored {
+	if n == nil {
+		return Stored{}
+	}
+	p := Stored{Requests: n.at.Requests, Completed: n.at.Completed, Stale: n.at.Stale, Empty: n.empties.encodeEmpty()}
+	if n.announcer.isOn {
+		p.Events = n.at.Events
+	}
+	if n.at.Active {
+		n.loads.describeInitial(&p)
+	}
+	return p
 }
 
 // Report adds what people want to know.

@@ -51,24 +51,6 @@ func (n *staleTables[K]) Unread(id K, cause string) {
 	n.markStale(id.String(), Stale{Cause: cause, Unread: true})
 }
 
-// Truncated notes a truncation in the log. A skipped one leaves old rows in the copies; a delivered one makes them
-// equal to the table. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Truncated(id K, skipped bool) {
-	switch {
-	case n == nil:
-	case skipped:
-		n.requests.Replace(id, causeTruncated)
-	default:
-		n.Dropped(id)
-	}
-}
-
-// Dropped withdraws the finding of a table that is no longer captured. Called on the stream's goroutine.
-func (n *Snapshot[K, P, T]) Dropped(id K) {
-	n.empties.forgetEmpty(id)
-	n.stale.clearStale(id.String())
-}
-
 func (n *staleTables[K]) markStale(name string, s Stale) {
 	if old, ok := n.at.Stale[name]; ok && (old.Unread || !s.Unread) {
 		return // the earlier finding has the same fix, or a wider one

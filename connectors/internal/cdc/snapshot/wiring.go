@@ -21,7 +21,6 @@ func New[K Name, P Place[P], T any](
 		n.ChunkRows = min(n.ChunkRows, o.RowsPerSecond)
 		n.pace = cdc.NewPace(o.RowsPerSecond)
 	}
-	n.first = n.at.Active
 	n.stream = &streamCalls[K, P]{calls: n.Calls, log: n.log}
 	n.holder = &streamHold[K, P]{calls: n.Calls, log: n.log, stream: n.stream}
 	n.conns = &connPools[K, P, T]{
@@ -135,5 +134,10 @@ func (n *Snapshot[K, P, T]) wireReaders() {
 		holder: n.holder, conns: n.conns, loads: n.loads, inFlight: n.inFlight, stale: n.stale, reloads: n.reloads,
 		requests: n.requests, references: n.references, describer: n.describer, grants: n.grants, emitter: n.emitter,
 		catalog: n.catalog, keyed: n.keyed, unkeyed: n.unkeyed,
+	}
+	n.loop = &readLoop[K, P, T]{
+		log: n.log, logger: n.Logger, threads: n.Threads, only: n.Only, at: n.at, announcer: n.announcer,
+		stream: n.stream, holder: n.holder, conns: n.conns, loads: n.loads, requests: n.requests, grants: n.grants,
+		announcements: n.announcements, reader: n.reader, first: n.at.Active,
 	}
 }
