@@ -9,9 +9,10 @@ import (
 	"github.com/millrace/millrace/internal/network/backoff"
 )
 
-// A description from the catalog reaches the stream as a chunk does. The announcer reads the catalog and then the end
-// of the log. The stream emits the description when it has passed that position, unless the table has changed
-// meanwhile. So a description is true at its position, however far the stream is behind.
+// A description from the catalog reaches the stream as a chunk does. The announcer reads the
+// catalog and then the end of the log. The stream emits the description when it has passed that
+// position, unless the table has changed meanwhile. So a description is true at its position,
+// however far the stream is behind.
 
 const (
 	// announceEvery is the pause between two searches for abandoned and repeated reloads.

@@ -7,8 +7,12 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
-// Altered has a table described, because it is new or its definition may have changed. Called on the stream's
-// goroutine.
+// The methods in this file pass the calls about table events to the parts of a Snapshot. They are
+// called on the stream's goroutine, unless they say otherwise. Only Announces, Altered,
+// MarksOmissions and MarkCascades may be called without table events.
+
+// Altered has a table described, because it is new or its definition may have changed. Called on
+// the stream's goroutine.
 func (n *Snapshot[K, P, T]) Altered(id K) {
 	if n != nil {
 		n.owed.Altered(id)
@@ -35,15 +39,16 @@ func (n *Snapshot[K, P, T]) ReferredColumns(id K) (names []string) {
 // HasCascades reports whether other tables cascade to a table.
 func (n *Snapshot[K, P, T]) HasCascades(id K) bool { return n.cascades.HasCascades(id) }
 
-// DoubtCascades reloads a table whose copies may have missed a cascade, and the tables that it cascades to.
+// DoubtCascades reloads a table whose copies may have missed a cascade, and the tables that it
+// cascades to.
 func (n *Snapshot[K, P, T]) DoubtCascades(id K) { n.cascades.DoubtCascades(id) }
 
 // ParentChanged reloads the children of a table whose deletes or updates the sinks do not get.
 func (n *Snapshot[K, P, T]) ParentChanged(id K, op record.Op) { n.cascades.ParentChanged(id, op) }
 
-// ParentRowChanged reloads the children for which the sinks cannot repeat the cascades of a change. after is nil for
-// a delete. literal means that the source has run its cascades, and that the sinks get the change as one record.
-// It reports whether the change also needs WriteCascades.
+// ParentRowChanged reloads the children for which the sinks cannot repeat the cascades of a change.
+// after is nil for a delete. literal means that the source has run its cascades, and that the sinks
+// get the change as one record. It reports whether the change also needs WriteCascades.
 func (n *Snapshot[K, P, T]) ParentRowChanged(
 	id K, t *record.Table, before, after record.Row, literal bool,
 ) (written bool) {
@@ -68,25 +73,28 @@ func (n *Snapshot[K, P, T]) MarkCascades(transaction func() string) *CascadeMark
 	return n.cascades.MarkCascades(transaction)
 }
 
-// NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the given shape.
+// NeedsDescription reports whether the stream must call DescribeNow before it emits a change of the
+// given shape.
 func (n *Snapshot[K, P, T]) NeedsDescription(id K, handle string, t *record.Table) bool {
 	return n.describer.NeedsDescription(id, handle, t)
 }
 
-// Omits reports whether the stream must leave out a change, because a snapshot that is still to come contains it. That
-// is the case before a table's first description, and while a table without a key waits for a snapshot that
-// the log cannot replace.
+// Omits reports whether the stream must leave out a change, because a snapshot that is still to
+// come contains it. That is the case before a table's first description, and while a table without
+// a key waits for a snapshot that the log cannot replace.
 func (n *Snapshot[K, P, T]) Omits(id K, handle string, t *record.Table) bool {
 	return n.describer.Omits(id, handle, t)
 }
 
-// DescribeNow adds a description from the log to the stream's batch. The catalog completes it later.
+// DescribeNow adds a description from the log to the stream's batch. The catalog completes it
+// later.
 func (n *Snapshot[K, P, T]) DescribeNow(id K, d Description) { n.describer.DescribeNow(id, d) }
 
 // Drop announces that the table with a handle no longer exists.
 func (n *Snapshot[K, P, T]) Drop(handle string) { n.describer.Drop(handle) }
 
-// Described returns the names of the tables whose description has not changed since a Version, by their handles.
+// Described returns the names of the tables whose description has not changed since a Version, by
+// their handles.
 func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
 	return n.describer.Described(version)
 }
@@ -94,7 +102,8 @@ func (n *Snapshot[K, P, T]) Described(version uint64) map[string]K {
 // Knows reports whether the sinks know a table under the given name, and no reader has missed it.
 func (n *Snapshot[K, P, T]) Knows(id K, handle string) bool { return n.describer.Knows(id, handle) }
 
-// Columns returns the described columns of a table, which the caller must not modify, and the highest ID so far.
+// Columns returns the described columns of a table, which the caller must not modify, and the
+// highest ID so far.
 func (n *Snapshot[K, P, T]) Columns(handle string) (columns []connectors.ColumnDefinition, last int) {
 	return n.describer.Columns(handle)
 }
@@ -102,8 +111,9 @@ func (n *Snapshot[K, P, T]) Columns(handle string) (columns []connectors.ColumnD
 // Rehandle gives a table another handle. Its next description tells the sinks its new name.
 func (n *Snapshot[K, P, T]) Rehandle(from, to string) { n.describer.Rehandle(from, to) }
 
-// RenameColumns notes a statement that may have changed a table's columns. rename returns the new name of a column, or
-// "" if the statement has dropped it. The table needs a description before its next change.
+// RenameColumns notes a statement that may have changed a table's columns. rename returns the new
+// name of a column, or "" if the statement has dropped it. The table needs a description before its
+// next change.
 func (n *Snapshot[K, P, T]) RenameColumns(handle string, rename func(string) string) {
 	n.describer.RenameColumns(handle, rename)
 }

@@ -66,8 +66,8 @@ func (n *streamCalls[K, P]) between(ctx context.Context, f func()) error {
 	return n.after(ctx, start, f)
 }
 
-// after runs f on the stream's goroutine when the stream has passed a position. It returns when f's records were
-// handed on. After an error, f may still be running.
+// after runs f on the stream's goroutine when the stream has passed a position. It returns when f's
+// records were handed on. After an error, f may still be running.
 func (n *streamCalls[K, P]) after(ctx context.Context, at P, f func()) error {
 	call := &dueCall[P]{at: at, done: make(chan struct{}), run: func() {
 		if ctx.Err() == nil {
@@ -84,7 +84,8 @@ func (n *streamCalls[K, P]) after(ctx context.Context, at P, f func()) error {
 	return ctx.Err()
 }
 
-// emitDue runs the calls whose position the stream has reached. The stream is between two transactions.
+// emitDue runs the calls whose position the stream has reached. The stream is between two
+// transactions.
 func (n *streamCalls[K, P]) emitDue(ctx context.Context) error {
 	for n.hasDue() {
 		at := slices.IndexFunc(n.due, func(c *dueCall[P]) bool { return n.log.Reached().Compare(c.at) >= 0 })

@@ -88,7 +88,8 @@ func (n *openChunks[K, P]) TouchPart(id K, t *record.Table, row record.Row) {
 	}
 }
 
-// pass is one attempt at reading a table; next is the number of the chunk that is to be emitted next.
+// pass is one attempt at reading a table; next is the number of the chunk that is to be emitted
+// next.
 type pass struct {
 	next    int
 	topic   string       // empty: the table was not found
@@ -103,8 +104,10 @@ type chunk[K Name, P any] struct {
 	seq   int
 	epoch uint64
 	batch *cdc.Batch
-	// touched has the keys of all rows that have changed since, each with what is known of it where the log did not tell the whole row. When they get too many (touchedMost,
-	// toldMost), left takes their place, with the chunk's own rows that are still to be emitted; where the chunk is not read yet, it is spoiled instead.
+	// touched has the keys of all rows that have changed since, each with what is known of it where
+	// the log did not tell the whole row. When they get too many (touchedMost, toldMost), left
+	// takes their place, with the chunk's own rows that are still to be emitted; where the chunk is
+	// not read yet, it is spoiled instead.
 	touched, left map[string]record.Row
 	told          int         // bytes of the rows in touched
 	read          atomic.Bool // the batch has all rows, and the reader leaves it alone
@@ -120,8 +123,8 @@ type chunk[K Name, P any] struct {
 	extra         int     // records that are no rows
 	gap           bool    // it begins the table's first gap
 	remote        *remote // nil: its rows are in batch
-	// result receives true when the chunk is emitted, and false if it must be read again, because the
-	// shape of its table or too many rows have changed.
+	// result receives true when the chunk is emitted, and false if it must be read again, because
+	// the shape of its table or too many rows have changed.
 	result chan bool
 }
 
@@ -131,7 +134,8 @@ const (
 	toldMost    = 4 * ChunkBytes
 )
 
-// touch notes a change of a row. told is what the row is now, where columns are absent; nil: the chunk's row is not wanted any more.
+// touch notes a change of a row. told is what the row is now, where columns are absent; nil: the
+// chunk's row is not wanted any more.
 func (c *chunk[K, P]) touch(key string, told record.Row) {
 	switch {
 	case c.spoiled:
@@ -152,7 +156,8 @@ func (c *chunk[K, P]) touch(key string, told record.Row) {
 		if len(c.touched) < touchedMost && c.told < toldMost {
 			return
 		}
-		if c.spoiled = !c.read.Load(); !c.spoiled {
+		c.spoiled = !c.read.Load()
+		if !c.spoiled {
 			c.dropTouched()
 			c.left = map[string]record.Row{}
 			for _, r := range c.batch.Records {
@@ -165,7 +170,8 @@ func (c *chunk[K, P]) touch(key string, told record.Row) {
 	}
 }
 
-// renew puts the values that are told into a row. It reports false where there are none, or where they are another shape's.
+// renew puts the values that are told into a row. It reports false where there are none, or where
+// they are another shape's.
 func renew(row, told record.Row) bool {
 	if told == nil || len(row) != len(told) {
 		return false
@@ -178,7 +184,8 @@ func renew(row, told record.Row) bool {
 	return true
 }
 
-// dropTouched takes the rows out of the chunk that have changed since it was read, or makes them as new: what the stream has emitted of them is newer.
+// dropTouched takes the rows out of the chunk that have changed since it was read, or makes them as
+// new: what the stream has emitted of them is newer.
 func (c *chunk[K, P]) dropTouched() {
 	if len(c.touched) == 0 && c.left == nil {
 		return

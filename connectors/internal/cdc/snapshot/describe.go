@@ -67,7 +67,8 @@ type tableDescriber[K Name, P Place[P]] struct {
 // NeedsDescription implements Snapshot.NeedsDescription.
 func (n *tableDescriber[K, P]) NeedsDescription(id K, handle string, t *record.Table) bool {
 	a := n.announcer
-	return (!a.describes(handle, t) || n.owed.isUnseen(id)) && (a.told.byHandle[handle] != nil || !n.loads.awaitsLoad(id))
+	return (!a.describes(handle, t) || n.owed.isUnseen(id)) && (a.told.byHandle[handle] != nil ||
+		!n.loads.awaitsLoad(id))
 }
 
 // Omits implements Snapshot.Omits.
@@ -86,7 +87,8 @@ func (n *tableDescriber[K, P]) Omits(id K, handle string, t *record.Table) bool 
 
 // DescribeNow implements Snapshot.DescribeNow.
 func (n *tableDescriber[K, P]) DescribeNow(id K, d Description) {
-	if d.Logged = true; n.owed.isUnseen(id) && n.announcer.describes(d.Handle, d.Shape) {
+	d.Logged = true
+	if n.owed.isUnseen(id) && n.announcer.describes(d.Handle, d.Shape) {
 		n.tell(id, &d, false, true) // the stored definition is more complete than that of the log
 		return
 	}

@@ -8,9 +8,13 @@
 // the chunk, or emitted with the newer values where the log does not tell whole rows. Where very many change, only the chunk's own are noted any more, or it is read again. So no row goes back to an older state, nothing is locked, and a restart goes on behind the last chunk that was emitted (Stored). The rows of a table without a key can't be
 // told apart: the stream drops the table's changes up to the place of its read, stands still there, and lets the rows through (at least once).
 //
-// With table events, directory.go stores what the sinks know of each table. Descriptions come from the log, before a
-// row of another shape (describe.go), or from the catalog (announce.go). IDs let sinks keep their structure, but rows
-// never depend on them: each rename and each doubt also reloads the table (reload.go, cascade.go).
+// With table events, directory.go stores what the sinks know of each table. Descriptions come from
+// the log, before a row of another shape (describe.go), or from the catalog (announceloop.go). IDs
+// let sinks keep their structure, but rows never depend on them: each rename and each doubt also
+// reloads the table (reload.go, cascade.go).
+//
+// Snapshot only passes calls to its parts, one type for each job. Its fields list them, and each
+// part uses only parts that come earlier in that list (wiring.go).
 //
 // With several tasks, helpers read and write chunks too; helpernotes.go has the protocol.
 //

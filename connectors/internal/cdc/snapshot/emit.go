@@ -89,7 +89,8 @@ func (n *chunkEmitter[K, P]) Waits() bool {
 		return true
 	}
 	at := n.log.Reached()
-	return n.holder.holdsAfter(at) || slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
+	return n.holder.holdsAfter(at) ||
+		slices.ContainsFunc(n.ready, func(c *chunk[K, P]) bool { return at.Compare(c.at) < 0 })
 }
 
 func (n *chunkEmitter[K, P]) emit(ctx context.Context, c *chunk[K, P]) error {

@@ -96,7 +96,8 @@ func (n *rowExtender[K, P]) extendRow(b *cdc.Batch, r *record.Record, key *recor
 		if len(n.extended) >= extendedMax {
 			clear(n.extended)
 		}
-		if n.extended[t], err = x.Table(t); err != nil {
+		n.extended[t], err = x.Table(t)
+		if err != nil {
 			return false, err
 		}
 	}
@@ -121,7 +122,8 @@ func (n *rowExtender[K, P]) numberOf(t *record.Table, change *record.ChangeEvent
 	case keeps:
 		number, _ = a.rows.Numbers.Take(t, change.Before)
 	}
-	if n.deleted = number; keeps && number != 0 {
+	n.deleted = number
+	if keeps && number != 0 {
 		a.rows.Numbers.Add(t, change.After, number)
 	}
 	return number, number != 0

@@ -22,8 +22,8 @@ type helperGrants[K Name, P Place[P]] struct {
 	sendsChunk bool
 }
 
-// grant lets a helper write a chunk, and reports whether it could. A grant can only name rows to leave out: it carries
-// neither parts of rows nor cascades.
+// grant lets a helper write a chunk, and reports whether it could. A grant can only name rows to
+// leave out: it carries neither parts of rows nor cascades.
 func (n *helperGrants[K, P]) grant(k *chunk[K, P]) bool {
 	var skip []byte
 	k.remote.crowded = len(k.orphans) > 0
@@ -62,7 +62,8 @@ func (n *helperGrants[K, P]) reap() {
 		if !t.isClosed() {
 			return false
 		}
-		if p := n.loads.of(k.id); t.written && slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
+		if p := n.loads.of(k.id); t.written &&
+			slices.ContainsFunc(p.Gaps, func(g Gap) bool { return g.Ticket == t.ID }) {
 			n.loads.countRows(k.remote.rows)
 			n.loads.advance(k.id, p.without(t.ID))
 		}

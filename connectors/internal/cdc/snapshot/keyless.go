@@ -108,7 +108,8 @@ func (n *keylessReader[K, P, T]) emitRows(ctx context.Context, r *reading[K, T],
 		if err = n.grants.settle(ctx); err != nil { // Send must not fail after the progress has moved
 			return
 		}
-		if n.announcer.isOn && (!n.inFlight.isCurrentPass(r.id, r.pass) || n.inFlight.epoch(r.id) != r.epoch || ctx.Err() != nil) {
+		if n.announcer.isOn && (!n.inFlight.isCurrentPass(r.id, r.pass) || n.inFlight.epoch(r.id) != r.epoch ||
+			ctx.Err() != nil) {
 			err = ErrOutdated
 			return
 		}
@@ -141,7 +142,9 @@ func (n *keylessReader[K, P, T]) admit(ctx context.Context, c Conn[K, P, T], r *
 }
 
 // standAt has the stream stand still for f and place, and then at the place of the log that this returns, where the table must still be what it was looked up as.
-func (n *keylessReader[K, P, T]) standAt(ctx context.Context, r *reading[K, T], f func(), place func() (P, error)) (at P, err error) {
+func (n *keylessReader[K, P, T]) standAt(
+	ctx context.Context, r *reading[K, T], f func(), place func() (P, error),
+) (at P, err error) {
 	if err := n.holder.stand(ctx, f); err != nil {
 		return at, err
 	}

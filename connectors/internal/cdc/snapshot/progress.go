@@ -158,7 +158,8 @@ func (n *loadProgress[K]) advance(id K, to Progress) {
 		delete(n.drop, id)
 	}
 	if r := n.request(id); r != nil {
-		if r.Progress = to; to.Done {
+		r.Progress = to
+		if to.Done {
 			delete(n.at.Requests, name)
 		}
 		if !n.at.Active { // else the initial snapshot has come to it first, after a restart
@@ -185,7 +186,8 @@ func (n *loadProgress[K]) Withholds(id K) bool {
 	return r != nil && (r.Expected || r.New)
 }
 
-// awaitsLoad reports whether all rows of a table will be read, and no chunk with a key was emitted yet.
+// awaitsLoad reports whether all rows of a table will be read, and no chunk with a key was emitted
+// yet.
 func (n *loadProgress[K]) awaitsLoad(id K) bool {
 	if !n.Reading(id) {
 		return false
@@ -225,8 +227,8 @@ func (n *loadProgress[K]) awaitsRepair(name string) bool {
 	return repeated || stale
 }
 
-// owesReload reports whether a read is unfinished. It ignores repeated reloads for changes after the given time, which
-// never stop under constant writes.
+// owesReload reports whether a read is unfinished. It ignores repeated reloads for changes after
+// the given time, which never stop under constant writes.
 func (n *loadProgress[K]) owesReload(until time.Time) bool {
 	for _, r := range n.at.Requests {
 		if !r.since.After(until) {

@@ -340,7 +340,8 @@ func (n *tableReader[K, P, T]) gone(ctx context.Context, c Conn[K, P, T], r *rea
 	})
 }
 
-// abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps are final.
+// abandonPass ends an earlier pass over a table, and waits for its grants, so that the table's gaps
+// are final.
 func (n *tableReader[K, P, T]) abandonPass(ctx context.Context, id K) (err error) {
 	if n.grants.roster == nil {
 		return nil
@@ -353,8 +354,8 @@ func (n *tableReader[K, P, T]) abandonPass(ctx context.Context, id K) (err error
 	return errors.Join(derr, err)
 }
 
-// beginReload describes the table of a pass if necessary. If the pass reads all rows, it begins or continues a reload.
-// resumed means that the pass does not start at the first row.
+// beginReload describes the table of a pass if necessary. If the pass reads all rows, it begins or
+// continues a reload. resumed means that the pass does not start at the first row.
 func (n *tableReader[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T], r *reading[K, T], resumed bool) error {
 	a, name := n.announcer, r.id.String()
 	if !a.isOn || r.Table == nil {
@@ -367,7 +368,8 @@ func (n *tableReader[K, P, T]) beginReload(ctx context.Context, c Conn[K, P, T],
 		if started = valid() && announced() && a.describes(r.Handle, r.Shape); !started || !whole {
 			return
 		}
-		if r.pass.reloads, r.pass.began = &r.Description, time.Now(); resumed {
+		r.pass.reloads, r.pass.began = &r.Description, time.Now()
+		if resumed {
 			return
 		}
 		n.reloads.startReload(r.id)
@@ -396,7 +398,8 @@ func (n *tableReader[K, P, T]) prepareKeys(r *reading[K, T], resumed bool) {
 	if !n.references.keepsRows(r.id) {
 		return
 	}
-	if r.shared = false; r.where == keysOnly && !resumed && n.inFlight.isCurrentPass(r.id, r.pass) {
+	r.shared = false
+	if r.where == keysOnly && !resumed && n.inFlight.isCurrentPass(r.id, r.pass) {
 		n.references.beginReferences(r.id, r.Shape)
 	}
 }

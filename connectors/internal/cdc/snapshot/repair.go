@@ -182,7 +182,8 @@ func keyNames(t *record.Table) (names []string) {
 // emitRepair hands on the records of a chunk that the log has not overtaken.
 func (n *rowRepairer[K, P, T]) emitRepair(ctx context.Context, l *lookup[K, T], k *chunk[K, P], sinks string) error {
 	a := n.announcer
-	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) || !n.catalog.current(l) ||
+	if !slices.Contains(n.inFlight.windowsOf(k.id), k) || k.spoiled || !n.reloads.isIdle(k.id) ||
+		!n.catalog.current(l) ||
 		!a.describes(l.Handle, l.Shape) || n.owed.isUnseen(k.id) {
 		return ErrOutdated
 	}

@@ -228,7 +228,8 @@ func (n *readRequests[K, P]) reportRequests(out map[string]string) {
 const (
 	// repeatPause is the shortest delay of a repeated reload.
 	repeatPause = time.Second
-	// repeatShare limits the load: a table's repeated reloads take about one part in so many of the time.
+	// repeatShare limits the load: a table's repeated reloads take about one part in so many of the
+	// time.
 	repeatShare = 10
 )
 
@@ -248,7 +249,8 @@ func (n *readRequests[K, P]) Repeat(id K, cause string) {
 	}
 }
 
-// startRepeats requests the repeated reloads whose pause is over, and those with a change from before urgent.
+// startRepeats requests the repeated reloads whose pause is over, and those with a change from
+// before urgent.
 func (n *readRequests[K, P]) startRepeats(urgent time.Time) {
 	for name, r := range n.at.Events.repeats {
 		id, pause := n.log.Named(name), max(repeatPause, repeatShare*n.reloads.took[name])

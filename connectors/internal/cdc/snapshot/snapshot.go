@@ -108,8 +108,9 @@ type Snapshot[K Name, P Place[P], T any] struct {
 	loop          *readLoop[K, P, T]      // reads planned and requested tables
 }
 
-// Share lets the other tasks help with the initial snapshot. literal matches the keys that statements may contain. It
-// is called before Plan, also by a single task, whose predecessor may have had helpers.
+// Share lets the other tasks help with the initial snapshot. literal matches the keys that
+// statements may contain. It is called before Plan, also by a single task, whose predecessor may
+// have had helpers.
 func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceContext, literal *regexp.Regexp) error {
 	if tc.Peers == nil || !n.at.Active {
 		return nil
@@ -121,7 +122,8 @@ func (n *Snapshot[K, P, T]) Share(ctx context.Context, tc connectors.SourceConte
 	return n.at.takeOver(ctx, tc.Peers)
 }
 
-// Announce turns table events on. It is called before Plan and Run, and before any table is requested.
+// Announce turns table events on. It is called before Plan and Run, and before any table is
+// requested.
 func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceContext, a Announcer[K]) error {
 	if n.at.Events == nil {
 		n.at.Events = newEvents()
@@ -138,7 +140,8 @@ func (n *Snapshot[K, P, T]) Announce(ctx context.Context, tc connectors.SourceCo
 	return n.references.openState(ctx, tc)
 }
 
-// Run makes the initial snapshot, or what is left of it, and then reads tables on demand until ctx ends. Where it is to be the Only one, it ends with cdc.ErrComplete.
+// Run makes the initial snapshot, or what is left of it, and then reads tables on demand until ctx
+// ends. Where it is to be the Only one, it ends with cdc.ErrComplete.
 func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 	if n.announcer.isOn { // all tables are described before the first one is read
 		if err := n.announcements.announceOwed(ctx); err != nil {
@@ -155,8 +158,9 @@ func (n *Snapshot[K, P, T]) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Finish adds the connector's own columns to a batch, and returns the notes to store with it. The stream calls it once
-// for each batch, before it encodes the offset. Records wait here for the rows that helpers are writing.
+// Finish adds the connector's own columns to a batch, and returns the notes to store with it. The
+// stream calls it once for each batch, before it encodes the offset. Records wait here for the rows
+// that helpers are writing.
 func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []connectors.Offset, err error) {
 	if n == nil {
 		return nil, nil
@@ -175,7 +179,8 @@ func (n *Snapshot[K, P, T]) Finish(ctx context.Context, b *cdc.Batch) (notes []c
 	return notes, nil
 }
 
-// Describe returns the snapshot's part of the next offset. Its size does not grow with the number of finished tables.
+// Describe returns the snapshot's part of the next offset. Its size does not grow with the number
+// of finished tables.
 func (n *Snapshot[K, P, T]) Describe() Stored {
 	if n == nil {
 		return Stored{}
