@@ -1,6 +1,10 @@
 package sqlsink
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+)
 
 // A fix of the target does not correct the rows that were written before it. A description of the
 // table, as after any DDL, must not end the finding.
@@ -14,6 +18,9 @@ func TestRemovedHazardNeedsReload(t *testing.T) {
 			f.load(a, a.insert("a"), a.insert("A"))
 			f.wantFindings(1)
 			s.exec(t, fix)
+			if s.kind == "mysql" { // the description then stops a reload
+				f.event(connectors.TableReloadBegun, a, "stopped")
+			}
 			f.describe(a)
 			f.wantFindings(1)
 			f.load(a, a.insert("a"), a.insert("A"))

@@ -171,7 +171,7 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 	if err == nil {
 		err = t.defineCascades(ctx, s, d)
 	}
-	if err == nil && !d.Created && d.Event.Kind != connectors.TableReloadBegun {
+	if err == nil && !d.Created {
 		t.keepEffects(s, earlier)
 	}
 	own.Digest = digest
@@ -181,11 +181,12 @@ func (t *streamTarget) Describe(ctx context.Context, s *follow.State, d follow.D
 // hazardEffects says why a copy may still be wrong after a hazard has gone.
 var hazardEffects = map[connectors.Code]string{
 	connectors.CodeTargetTrigger:      "a trigger has run for its rows",
-	connectors.CodeCollationFoldsKeys: "its key ignored case while rows were written",
-	connectors.CodeCascadeNotFollowed: "it has missed the changes of a foreign key",
+	connectors.CodeCollationFoldsKeys: "its key has ignored case",
+	connectors.CodeCascadeNotFollowed: "it has not followed the changes of a foreign key",
 }
 
-// keepEffects marks a copy as wrong if one of its earlier hazards has gone without a reload.
+// keepEffects marks a copy as wrong if one of its earlier hazards has gone. Only a complete
+// reload removes the mark.
 func (t *streamTarget) keepEffects(s *follow.State, earlier []connectors.Finding) {
 	for _, hazard := range earlier {
 		same := func(f connectors.Finding) bool { return f.Code == hazard.Code }
