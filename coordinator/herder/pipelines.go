@@ -233,7 +233,7 @@ func (c pipelineCluster) propose(ctx context.Context, name string, command *comm
 func (c pipelineCluster) Check(ctx context.Context, given map[string]string) []configdef.Problem {
 	class := given[config.ConnectorClass]
 	if _, installed := connectors.Lookup(class); !installed {
-		return []configdef.Problem{{Message: config.HowToInstall(class)}}
+		return []configdef.Problem{{Message: "The class " + class + " is not installed. " + config.HowToInstall(class)}}
 	}
 	p, err := requested(given)
 	if err != nil {

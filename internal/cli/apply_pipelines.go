@@ -34,7 +34,7 @@ func splitFiles(files []string) (pipelines, connectors []string) {
 func (c *client) planPipelines(ctx context.Context, files []string) (steps []step, bad []problem, err error) {
 	owner := map[string]string{}
 	for _, file := range files {
-		spec, err := readPipeline(nil, file)
+		spec, text, err := readPipeline(nil, file)
 		if err == nil && owner[spec.Name] != "" {
 			err = fmt.Errorf("%s and %s both define %s", owner[spec.Name], file, spec.Name)
 		}
@@ -43,7 +43,7 @@ func (c *client) planPipelines(ctx context.Context, files []string) (steps []ste
 			continue
 		}
 		owner[spec.Name] = file
-		plan, err := c.api().PlanPipeline(ctx, spec)
+		plan, err := c.planWithLines(ctx, spec, text)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", file, err)
 		}

@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -26,6 +27,8 @@ type specFlags struct {
 	from, to, tables, exclude  []string
 	functions, types, takeOver []string
 	replace, adopt             bool
+	// text is the content of the file, after spec has read it.
+	text []byte
 }
 
 func (f *specFlags) add(cmd *cobra.Command) {
@@ -80,7 +83,8 @@ func describeSystems(systems *api.PipelineSystems) string {
 
 func (f *specFlags) spec(stdin io.Reader, args []string) (spec api.PipelineSpec, err error) {
 	if f.file != "" {
-		if spec, err = readPipeline(stdin, f.file); len(args) > 0 {
+		spec, f.text, err = readPipeline(stdin, f.file)
+		if len(args) > 0 {
 			spec.Name = args[0]
 		}
 		return spec, err
@@ -153,23 +157,32 @@ func (f *specFlags) typesByKey() map[string]string {
 	return types
 }
 
-func readPipeline(stdin io.Reader, file string) (spec api.PipelineSpec, err error) {
+func readPipeline(stdin io.Reader, file string) (spec api.PipelineSpec, text []byte, err error) {
 	if file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
-			return spec, fault.New(fault.Invalid, "cannot read the pipeline: %v", err)
+			return spec, nil, fault.New(fault.Invalid, "cannot read the pipeline: %v", err)
 		}
 		defer f.Close()
 		stdin = f
 	}
-	text, err := io.ReadAll(io.LimitReader(stdin, pipeline.FileBytesMax+1))
+	text, err = io.ReadAll(io.LimitReader(stdin, pipeline.FileBytesMax+1))
 	if err == nil {
 		spec, err = pipeline.ParseFile(text)
 	}
 	if err != nil {
-		return spec, fault.New(fault.Invalid, "%s: %v", file, err)
+		return spec, nil, fault.New(fault.Invalid, "%s: %v", file, err)
 	}
-	return spec, nil
+	return spec, text, nil
+}
+
+// planWithLines returns a plan whose problems name their lines. text is the spec's file, or nil.
+func (c *client) planWithLines(ctx context.Context, spec api.PipelineSpec, text []byte) (*api.PipelinePlan, error) {
+	plan, err := c.api().PlanPipeline(ctx, spec)
+	if err == nil {
+		pipeline.AddLines(plan, text)
+	}
+	return plan, err
 }
 
 func pipelinePlanCommand(c *client) *cobra.Command {
@@ -183,7 +196,7 @@ func pipelinePlanCommand(c *client) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			plan, err := c.api().PlanPipeline(cmd.Context(), spec)
+			plan, err := c.planWithLines(cmd.Context(), spec, flags.text)
 			if err != nil {
 				return err
 			}
@@ -214,7 +227,7 @@ func pipelineCreateCommand(c *client) *cobra.Command {
 			}
 			attended := isTerminal(cmd.OutOrStdout()) && !c.json
 			ask := attended && !yes && !flags.replace && !flags.adopt && isTerminal(cmd.InOrStdin())
-			plan, err := c.reviewPlan(cmd, spec, ask)
+			plan, err := c.reviewPlan(cmd, spec, flags.text, ask)
 			if err != nil {
 				return err
 			}
@@ -241,8 +254,10 @@ func isTerminal(stream any) bool {
 }
 
 // reviewPlan shows the plan of a new pipeline. It fails if the plan has errors, or if the user declines it.
-func (c *client) reviewPlan(cmd *cobra.Command, spec api.PipelineSpec, ask bool) (*api.PipelinePlan, error) {
-	plan, err := c.api().PlanPipeline(cmd.Context(), spec)
+func (c *client) reviewPlan(
+	cmd *cobra.Command, spec api.PipelineSpec, text []byte, ask bool,
+) (*api.PipelinePlan, error) {
+	plan, err := c.planWithLines(cmd.Context(), spec, text)
 	if err != nil {
 		return nil, err
 	}

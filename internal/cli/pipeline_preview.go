@@ -28,7 +28,7 @@ fails for a row.`,
 			if file == "" {
 				in.Pipeline, args = args[0], args[1:]
 			} else {
-				spec, err := readPipeline(cmd.InOrStdin(), file)
+				spec, _, err := readPipeline(cmd.InOrStdin(), file)
 				if err != nil {
 					return err
 				}

@@ -138,9 +138,7 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		}
 		problems := s.cluster.Check(ctx, m.Config)
 		for _, problem := range problems {
-			p.add(api.SeverityError, m.Part, connectors.Finding{
-				Code: connectors.CodeInvalidConfig, Message: m.withoutURLKey(problem),
-			})
+			p.out.Problems = append(p.out.Problems, p.wordingOf(m).describeRefusal(problem))
 		}
 		p.addRemarks(m, len(problems) > 0)
 		var err error
@@ -196,16 +194,8 @@ func (s *Service) plan(ctx context.Context, c *change) *api.PipelinePlan {
 		s.checkReaders(p)
 	}
 	p.addOwned()
-	p.out.Problems = slices.Compact(p.out.Problems)
+	p.rewriteProblems()
 	return p.out
-}
-
-// withoutURLKey returns a problem's message. It drops the name of a key that the user knows only as a part of a URL.
-func (m Member) withoutURLKey(problem configdef.Problem) string {
-	if problem.Cause != "" && slices.Contains(m.endpoint().URLKeys, problem.Key) {
-		return problem.Cause
-	}
-	return problem.Message
 }
 
 func (p *planner) add(severity, part string, findings ...connectors.Finding) {
@@ -398,22 +388,24 @@ func enumerate(names []string) string {
 // checkPatterns reports patterns that match no table. For a step that is an error, because a misspelled name would let
 // the table pass unmasked.
 func (p *planner) checkPatterns() {
-	check := func(severity, field string, patterns ...string) {
-		for _, pattern := range patterns {
+	fields := fieldsOfParts(p.spec)
+	check := func(severity, part, field string, patterns ...string) {
+		for i, pattern := range patterns {
 			matches := matcher(pattern)
 			if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return matches(t.Table) }) {
 				fix := "Check its spelling and case. Patterns are table or schema.table, and * is the only wildcard."
 				namesContext := func(s source) bool { return s.contextTable() != "" && matches(s.contextTable()) }
-				if field == "steps" && slices.ContainsFunc(p.sources, namesContext) {
+				if part == "steps" && slices.ContainsFunc(p.sources, namesContext) {
 					fix = "The context passes no step. Remove the pattern, and list the columns in the source's context.exclude."
 				}
-				p.add(severity, field, connectors.Finding{
+				p.add(severity, part, connectors.Finding{
 					Code: connectors.CodeNoMatch, Message: fmt.Sprintf("No copied table matches %q.", pattern), Fix: fix,
 				})
+				p.out.Problems[len(p.out.Problems)-1].Field = item(field, i)
 			}
 		}
 	}
-	check(api.SeverityWarning, "tables", p.spec.Tables...)
+	check(api.SeverityWarning, "tables", "tables", p.spec.Tables...)
 	for _, table := range p.spec.Paused {
 		if !slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool { return t.Table == table }) {
 			p.add(api.SeverityWarning, "paused", connectors.Finding{
@@ -422,14 +414,14 @@ func (p *planner) checkPatterns() {
 			})
 		}
 	}
-	for _, r := range p.spec.Routes {
-		check(api.SeverityWarning, "routes", r.From)
+	for i, r := range p.spec.Routes {
+		check(api.SeverityWarning, "routes", item("routes", i)+".from", r.From)
 	}
 	for _, step := range everyStep(p.spec) {
-		check(p.stepSeverity(), "steps", step.Tables...)
+		check(p.stepSeverity(), "steps", fields[step.Label]+".tables", step.Tables...)
 	}
 	for _, t := range p.targets {
-		check(api.SeverityWarning, t.Name, t.Tables...)
+		check(api.SeverityWarning, t.Name, fields[t.Name]+".tables", t.Tables...)
 		p.checkTypeMatches(t)
 		p.checkLayoutMatches(t)
 	}

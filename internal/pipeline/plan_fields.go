@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
 )
 
@@ -53,7 +54,7 @@ func (p *planner) wordingOf(m Member) wording {
 }
 
 // rewriteProblems puts the problems that have no field yet into the file's words. Errors get the field
-// of their part.
+// of their part. It also removes repeated problems.
 func (p *planner) rewriteProblems() {
 	fields := fieldsOfParts(p.spec)
 	for i, problem := range p.out.Problems {
@@ -68,6 +69,12 @@ func (p *planner) rewriteProblems() {
 		}
 		p.out.Problems[i] = problem
 	}
+	p.out.Problems = slices.CompactFunc(p.out.Problems, func(a, b api.PipelineProblem) bool {
+		if a.Code == string(connectors.CodeInvalidConfig) { // a check repeats its message for each of its keys
+			a.Field = b.Field
+		}
+		return a == b
+	})
 }
 
 // AddLines begins the message of each problem that has a field with its line in the pipeline's file.

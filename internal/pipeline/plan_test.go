@@ -2,7 +2,6 @@ package pipeline
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -143,15 +142,6 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		p.addSums()
 		if p.checkSteps(t.Context()); !strings.Contains(fmt.Sprint(p.out.Problems), want) {
 			t.Errorf("%s: %v, want %s", text, p.out.Problems, want)
-		}
-	}
-}
-
-func TestPlanHidesKeysOfAllURLsOfAClass(t *testing.T) {
-	t.Parallel()
-	for _, e := range connectors.Endpoints() {
-		if first := connectors.EndpointOf(e.Class); e.Kind() == first.Kind() && !slices.Equal(e.URLKeys, first.URLKeys) {
-			t.Errorf("%s has the URLKeys %v, but the plan uses %v", e.Example, e.URLKeys, first.URLKeys)
 		}
 	}
 }

@@ -63,3 +63,8 @@ func (p *Pipeline) nameStep(m Member, message string) string {
 	}
 	return label + ": " + message
 }
+
+// Reword returns an error's text from one of the members with the file's names for its keys.
+func (p *Pipeline) Reword(m Member, text string) string {
+	return newWording(p.Spec, m, func(name string) bool { return slices.Contains(p.Spec.Tables, name) }).rewrite(text)
+}

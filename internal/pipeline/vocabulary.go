@@ -131,6 +131,10 @@ func (v *vocabulary) addURLParts(a *address) {
 	}
 	const marker = "marked0"
 	location := connectors.Address{Scheme: a.Scheme, Host: marker + "host", Port: marker + "port", Path: marker + "path"}
+	location.Params = settings{}
+	for _, p := range a.endpoint.Params {
+		location.Params[p.Names] = marker + "?" + p.Names
+	}
 	login := connectors.Address{Scheme: a.Scheme, User: marker + "user", Password: marker + "password"}
 	for _, probe := range []*connectors.Address{&location, &login} {
 		var keys settings
@@ -140,10 +144,14 @@ func (v *vocabulary) addURLParts(a *address) {
 			keys = a.endpoint.Target.Config(connectors.TargetRequest{Address: probe})
 		}
 		for key, value := range keys {
-			if part, ok := strings.CutPrefix(value, marker); ok && !strings.Contains(part, marker) {
-				v.terms[key] = term{termURL, v.path + ".url", part}
-			} else if strings.Contains(value, marker) {
+			switch part, begins := strings.CutPrefix(value, marker); {
+			case !strings.Contains(value, marker):
+			case !begins || strings.Contains(part, marker):
 				v.terms[key] = term{kind: termURL, field: v.path + ".url"}
+			case strings.HasPrefix(part, "?"):
+				v.terms[key] = term{termParam, v.path + ".url", part[1:]}
+			default:
+				v.terms[key] = term{termURL, v.path + ".url", part}
 			}
 		}
 	}

@@ -54,6 +54,11 @@ var rephrasings = []string{
 	"in the other cluster, or set consumer.override.group.id", "in the other cluster",
 	"set consumer.override.group.id", "give the pipeline another name",
 	"rabbitmq.queue ", "queue ",
+	"Must configure one of transform.mapping, function.name, function.command or function.address",
+	"A step needs one of mapping, function, join and sum",
+	"set ssl=false, or", "use clickhouse+http:// in the URL, or",
+	"8443 with ssl=true", "8443 with clickhouse+https://",
+	`": check username and password`, `": check the URL's user and password`,
 }
 
 var (
@@ -62,6 +67,7 @@ var (
 	polisher = strings.NewReplacer(
 		"the URL's user and the URL's password", "the URL's user and password",
 		"the URL's user, the URL's password", "the URL's user and password",
+		"channel=mail needs the URL's", "Mail needs the URL's",
 		"${database} to the pipeline's key routes", "a route with ${schema}",
 		"${database} or ${topic} in the pipeline's key routes", "a route",
 	)
@@ -138,13 +144,23 @@ func (t term) describe(value string) string {
 	return t.field
 }
 
+// The ends of a clause that already says where a key belongs, or that is about another connector.
+var (
+	endsInConfig = regexp.MustCompile(`^[^,;\n]*'s config`)
+	endsInSource = regexp.MustCompile(`^[^,;\n]* in the source\b|^ there`)
+)
+
 // placeKeys says where the file takes the keys that a text names, and that have no field. It returns
 // "" if there are none.
 func (w wording) placeKeys(text string) string {
 	var sentences []string
 	keys := map[string][]string{}
 	for _, m := range findMentions(text) {
-		if t := w.vocabulary().lookUp(m.key); t.kind == termConfig && !w.isTable(m.key) {
+		switch t := w.vocabulary().lookUp(m.key); {
+		case endsInConfig.MatchString(text[m.end:]):
+		case m.value != "" && endsInSource.MatchString(text[m.end:]):
+			keys["the source's config"] = append(keys["the source's config"], m.key)
+		case t.kind == termConfig && !w.isTable(m.key):
 			parent := strings.TrimSuffix(t.field, "."+m.key)
 			keys[parent] = append(keys[parent], m.key)
 		}

@@ -105,13 +105,12 @@ func TestMessagesUseKeysOfFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found = slices.DeleteFunc(found, func(m messages.Message) bool {
-		return !dottedName.MatchString(m.Text) || m.File == "internal/pipeline/wording.go"
-	})
+	found = slices.DeleteFunc(found, func(m messages.Message) bool { return m.File == "internal/pipeline/wording.go" })
 	byPackage, rewritten := allWordings(t), map[string]bool{}
 	all := slices.Concat(slices.Collect(maps.Values(byPackage))...)
 	for _, m := range found {
-		if slices.ContainsFunc(outsidePipelines, func(part string) bool { return strings.Contains(m.File+m.Text, part) }) {
+		has := func(part string) bool { return strings.Contains(m.File+m.Text, part) }
+		if !dottedName.MatchString(m.Text) || slices.ContainsFunc(outsidePipelines, has) {
 			continue
 		}
 		wordings := byPackage[strings.Split(m.File, "/")[1]]
@@ -186,6 +185,23 @@ func TestRefusalsNameFieldAndLine(t *testing.T) {
 		AddLines(plan, []byte(fileWithSteps))
 		if got := plan.Problems[0].Message; got != c.want {
 			t.Errorf("%s: %q, want %q", c.key, got, c.want)
+		}
+	}
+}
+
+func TestAdvicePlacesKeysWithoutField(t *testing.T) {
+	t.Parallel()
+	spec := mustParse(t, fileWithSteps)
+	w := newWording(spec, expanded(t, spec).connectorOf("copy"), noTables)
+	for fix, want := range map[string]string{
+		"set rounding.enabled=true":                   "takes rounding.enabled under targets[0].config.",
+		"set toast.mode=read in the source":           "takes toast.mode under the source's config.",
+		"raise function.instances.min":                "takes function.instances.min under targets[0].steps[0].config.",
+		"set drop.enabled=true":                       "set on_drop: drop",
+		"set rounding.enabled in the target's config": "in the target's config",
+	} {
+		if got := w.rewriteProblem(api.PipelineProblem{Fix: fix}).Fix; !strings.HasSuffix(got, want) {
+			t.Errorf("%q became %q, want the end %q", fix, got, want)
 		}
 	}
 }

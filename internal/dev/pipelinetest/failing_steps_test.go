@@ -51,7 +51,7 @@ func TestFailingSteps(t *testing.T) {
 	awaitRows(t, tg.sql, "SELECT id, age FROM people UNION ALL SELECT id, age FROM pets UNION ALL SELECT id, age FROM toys",
 		"1 1", "2 2", "2 21")
 	n.awaitStatus("p", "row id=2 of table public.pets", "public.pets copy: suspended", "row id=1 of table public.orders",
-		"the service is down", "public.orders copy: streaming")
+		"the service is down", "The function fails on", "public.orders copy: streaming")
 	n.Kill()
 	n.start()
 	n.awaitStatus("p", "public.orders ship: suspended", "millrace pipeline parked skip --target ship p public.orders")

@@ -46,6 +46,7 @@ func (n node) awaitStatus(pipeline string, texts ...string) {
 	n.t.Helper()
 	testkit.Eventually(n.t, time.Minute, "the status", func() error {
 		status, _ := n.pipeline("status", pipeline).CombinedOutput()
+		checkWording(n.t, string(status))
 		for _, text := range texts {
 			if !strings.Contains(strings.Join(strings.Fields(string(status)), " "), text) {
 				return fmt.Errorf("it lacks %q:\n%s", text, status)

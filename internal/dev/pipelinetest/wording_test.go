@@ -2,7 +2,9 @@ package pipelinetest
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -20,5 +22,29 @@ func checkWording(t *testing.T, answer any) {
 	check(t, err)
 	if at := connectorWords.FindIndex(text); at != nil {
 		t.Errorf("a pipeline's user reads %q in: %.400s", text[at[0]:at[1]], text[max(at[0]-200, 0):])
+	}
+}
+
+func TestPlanNamesKeysAndLines(t *testing.T) {
+	t.Parallel()
+	source := sourceServer(t, "postgres")(t)
+	tg, n := newTarget(t, "postgres", source), startNode(t)
+	execute(t, source.db, "CREATE TABLE t (id int PRIMARY KEY, v text)")
+	for lines, want := range map[string]string{
+		"- {name: billing, function: bil}":               "line 5: Invalid value bil for targets[1].function: no function",
+		"  config:\n    batch.size: many":                "line 6: Invalid value many for targets[0].config.batch.size",
+		"  config: {table.shap: history}":                "table.shap. Did you mean targets[0].shape?",
+		"steps:\n- mapping: row\n- function: msk":        "line 7: Invalid value msk for steps[1].function",
+		"steps:\n- mapping: row\n  tables: [u]":          `line 7: No copied table matches "u"`,
+		"steps:\n- mapping: row\n- mapping: row.w == ''": "line 7: ",
+	} {
+		plan := n.pipeline("plan", "-f", "-")
+		plan.Stdin = strings.NewReader(
+			fmt.Sprintf("pipeline: p\nsources: [{url: %q}]\ntargets:\n- url: %q\n%s\n", source.url(), tg.url, lines))
+		out, err := plan.CombinedOutput()
+		checkWording(t, string(out))
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s\nwant an error with %q:\n%s", lines, want, out)
+		}
 	}
 }

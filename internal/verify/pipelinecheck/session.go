@@ -123,11 +123,17 @@ func (s *session) controller() controller { return controller{s.cluster.leader} 
 
 func (s *session) announce(step string) { s.step(func() string { return step }) }
 
-// explain returns the text of an error without the values of secret references.
+// explain returns the text of an error without the values of secret references. The error of a
+// connection gets the keys of the pipeline's file.
 func (s *session) explain(err error) string {
 	text := err.Error()
 	for _, e := range s.ends {
 		text = config.NewRedactor(e.Config).Text(text)
+	}
+	for _, e := range s.ends {
+		if errors.Is(err, e.err) {
+			text = s.pipeline.Reword(e.Member, text)
+		}
 	}
 	return text
 }
