@@ -13,7 +13,8 @@ import (
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
 
-// findingsMax bounds the findings in a status (I8). The log has all of them.
+// findingsMax bounds the findings in a status (I8). Beyond it, only the first finding of each table
+// and code is shown, because the table's state depends on that. The log has all findings.
 const findingsMax = 100
 
 // Advise sets how the commands in fixes are worded.
@@ -90,11 +91,20 @@ func (p *Progress) setFindings(log *slog.Logger, check string, findings []connec
 
 // shownFindings returns the findings of all checks, in the order of the checks' names. The caller holds mu.
 func (p *Progress) shownFindings() (list []*clusterv1.Finding) {
-	total := 0
+	type subject struct {
+		table string
+		code  connectors.Code
+	}
+	total, shown := 0, map[subject]bool{}
 	for _, check := range slices.Sorted(maps.Keys(p.findings)) {
 		all := p.findings[check]
 		total += len(all)
-		for _, f := range all[:min(len(all), findingsMax-len(list))] {
+		for _, f := range all {
+			about := subject{f.Table, f.Code}
+			if len(list) >= findingsMax && shown[about] {
+				continue
+			}
+			shown[about] = true
 			list = append(list, &clusterv1.Finding{
 				Table: valid(f.Table), Message: valid(f.Message), Fix: valid(p.fix(f)),
 				Code: valid(string(f.Code)), Action: valid(string(f.Action)),

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"log/slog"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -45,5 +46,21 @@ func TestDelayAfterIdleTime(t *testing.T) {
 	p.Lag(0)
 	if p.Lag(1); p.Message().LagMs >= hour {
 		t.Errorf("a task that was idle: %d ms", p.Message().LagMs)
+	}
+}
+
+// The leader would show a table as streaming if the bound hid all its findings.
+func TestEachTableKeepsAFinding(t *testing.T) {
+	t.Parallel()
+	const tables = 2 * findingsMax
+	var found []connectors.Finding
+	for i := range 2 * tables {
+		found = append(found, connectors.Finding{Table: strconv.Itoa(i % tables), Code: connectors.CodeRowsParked})
+	}
+	p := NewProgress()
+	p.setFindings(slog.New(slog.DiscardHandler), "parked", found)
+	shown := p.Message().Findings
+	if len(shown) != tables+1 || shown[tables-1].Table != strconv.Itoa(tables-1) {
+		t.Errorf("%d findings, want one for each of %d tables and the count of the others", len(shown), tables)
 	}
 }

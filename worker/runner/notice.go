@@ -87,7 +87,7 @@ func (p *Progress) Notice(text string) {
 // It repeats the findings, for leaders and clients that know only this detail.
 func (p *Progress) details(findings []*clusterv1.Finding) map[string]string {
 	notices := slices.Clone(p.notices)
-	for _, f := range findings {
+	for _, f := range findings[:min(len(findings), findingsMax)] {
 		notices = append(notices, f.Message+"; "+f.Fix)
 	}
 	if len(notices)+len(p.discards) == 0 {
