@@ -22,7 +22,7 @@ func TestOutputOfHealthyPipeline(t *testing.T) {
 	n.prints("sha256(…) does not take column id (an integer)", "plan", "-f", file("row.id"))
 	right := file("string(row.id)")
 	plan := string(output(t, n.pipeline("plan", "-f", right)))
-	if strings.Contains(plan, "UNLOGGED") || strings.Contains(plan, "zero dates") {
+	if strings.Contains(plan, "note:") || strings.Contains(plan, "zero dates") {
 		t.Errorf("the plan has needless lines:\n%s", plan)
 	}
 	n.prints("SET UNLOGGED", "plan", "-f", right, "--notes")

@@ -48,7 +48,7 @@ func alteredNotes(tables []string, o *cdc.Options) []connectors.Finding {
 		list += fmt.Sprintf(" and %d more", len(tables)-named)
 	}
 	return []connectors.Finding{{
-		Code: connectors.CodeTableReloaded,
+		Code: connectors.CodeTableReloaded, Routine: true,
 		Message: "These tables are reloaded when a column is dropped, retyped, or added with a default, because a step " +
 			"or target needs the changed rows: " + list,
 		Fix: "limit such steps and targets to the tables that need them",
