@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -83,11 +84,13 @@ func failover(ctx context.Context, e *env, o options) error {
 			all[key] = append(all[key], took.Seconds())
 		}
 	}
-	for key, took := range all {
-		slices.Sort(took)
-		fmt.Fprintf(os.Stdout, "%s: p50 %.2f s, shortest %.2f s, longest %.2f s of %d\n", key, took[len(took)/2], took[0], took[len(took)-1], len(took))
+	var table strings.Builder
+	table.WriteString("| system and killed worker | kills | pause, s |\n|---|---|---|\n")
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		slices.Sort(all[key])
+		fmt.Fprintf(&table, "| %s | %d | %s |\n", key, len(all[key]), spread(all[key]))
 	}
-	return nil
+	return show(o, "failover", heading(ctx)+table.String())
 }
 
 // kill starts a group, kills the worker of one of its tasks, and returns the time from then until a change that was written later is in the
