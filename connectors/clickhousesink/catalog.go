@@ -51,6 +51,9 @@ func (cat *tableCatalog) target(ctx context.Context, name string, src *record.Ta
 		if err := cat.follower.CheckAddition(name, ""); err != nil {
 			return nil, err
 		}
+		if err := cat.checkInterruptedSwap(ctx, name); err != nil {
+			return nil, err
+		}
 		q, err := cat.designer.createSQL(name, src)
 		if err != nil {
 			return nil, err
@@ -68,6 +71,19 @@ func (cat *tableCatalog) target(ctx context.Context, name string, src *record.Ta
 	}
 	cat.targets[name] = tgt
 	return tgt, nil
+}
+
+// checkInterruptedSwap returns an error if a missing table may have its rows in a working copy. A
+// RENAME of two tables is not atomic. The sink does not undo it, because the working copy can also
+// be an outdated one that it could not drop.
+func (cat *tableCatalog) checkInterruptedSwap(ctx context.Context, table string) error {
+	aside := scratchPrefix("old", table)
+	rows, err := cat.db.query(ctx, "SELECT ''"+fromTables(aside))
+	if err != nil || len(rows) == 0 {
+		return err
+	}
+	return connectors.Retriable(fmt.Errorf("table %s is missing, and an interrupted rebuild has left its rows in %s: "+
+		"run RENAME TABLE %[2]s TO %[3]s, or drop %[2]s if the table was removed on purpose", table, aside, quote(table)))
 }
 
 // read reads the table's columns; none: there is no such table. What is known of them stays when

@@ -47,8 +47,11 @@ var _ interface {
 // Inspect implements follow.Target. It also drops the working copies that a crash has left.
 func (ed *tableEditor) Inspect(ctx context.Context, table string) (follow.Copy, error) {
 	tgt, err := ed.catalog.reread(ctx, table)
-	if err != nil || len(tgt.names) == 0 {
+	if err != nil {
 		return follow.Copy{}, err
+	}
+	if len(tgt.names) == 0 {
+		return follow.Copy{}, ed.catalog.checkInterruptedSwap(ctx, table)
 	}
 	b, err := ed.catalog.blueprintOf(ctx, tgt)
 	if err == nil && !b.designed {

@@ -1,6 +1,43 @@
 package clickhousesink
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/record"
+)
+
+func TestInterruptedSwapLosesNoRows(t *testing.T) {
+	b, src, wide := newBench(t, true), shop("t", "id int"), shop("t", "id bigint")
+	b.startStream()
+	b.follow(connectors.TableDescribed, "", src)
+	b.add(src, 1)
+	b.db.server = unsteady{b.db.server, func(q string) int {
+		if !strings.HasPrefix(q, "RENAME") {
+			return 1
+		}
+		firstHalf, _, _ := strings.Cut(q, ",")
+		b.sql(firstHalf)
+		return 0
+	}}
+	e := connectors.TableEvent{Kind: connectors.TableDescribed, Name: "shop.t", Origin: "t", Stream: true, Partitions: 1}
+	row := event(wide, record.OpCreate, record.Int(2))
+	for attempt := range 2 {
+		_, err := b.FollowTable(t.Context(), e, &record.Record{Topic: "t", Offset: b.offset + 1, Value: row})
+		if !connectors.IsRetriable(err) {
+			t.Fatalf("attempt %d: got %v", attempt, err)
+		}
+		b.startStream()
+	}
+	if put(t, b.admin.sink(t, connectors.TaskContext{}), 1, 0, row) == nil {
+		t.Fatal("another task has created the table again")
+	}
+	b.sql("RENAME TABLE " + scratchPrefix("old", "t") + " TO t")
+	b.follow(connectors.TableDescribed, "", wide)
+	b.expect("SELECT id, toTypeName(id) FROM t", "1\tInt64")
+	b.expect("SHOW TABLES", "millrace_versions t")
+}
 
 func TestSwapperDropsOnlyTheReplacedVersion(t *testing.T) {
 	bothServers(t, func(t *testing.T, b *bench) {
