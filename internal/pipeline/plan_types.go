@@ -27,10 +27,11 @@ func (c typePlanner) checkMapping(step Step) {
 	route := (&Pipeline{Spec: p.spec}).Route("", step.owner)
 	earlier := route[:slices.IndexFunc(route, func(s Step) bool { return s.Label == step.Label })]
 	isNew := !slices.ContainsFunc(everyStep(p.old.Spec), func(old Step) bool { return sameEffect(old, step) })
+	check, effects := mapping.NewTypeCheck(step.Mapping), effectsOf(earlier)
 	var found mismatchList
 	for _, i := range p.tablesThrough(step) {
 		isInferred := c.sourceOf(i).AsSource().Records
-		for _, m := range mapping.Mismatches(step.Mapping, c.examples(i, step.Mapping, earlier)) {
+		for _, m := range check.Mismatches(c.examples(i, step.Mapping, effects)) {
 			m.Fails = m.Fails && isNew && !isInferred // later records can widen a type
 			if !isInferred || !m.Compares {           // the source checks comparisons itself
 				found.add(m, p.out.Tables[i].Table)
@@ -42,12 +43,13 @@ func (c typePlanner) checkMapping(step Step) {
 
 // checkCondition warns of the calls in a target's when that would select no change.
 func (c typePlanner) checkCondition(t target) {
+	check, effects := mapping.NewTypeCheck(t.When), effectsOf((&Pipeline{Spec: c.plan.spec}).Route("", t.Name))
 	var found mismatchList
 	for _, i := range c.plan.tablesFor(t) {
-		examples := c.examples(i, t.When, (&Pipeline{Spec: c.plan.spec}).Route("", t.Name))
+		examples := c.examples(i, t.When, effects)
 		// A condition reads JSON, which lacks the other types.
 		maps.DeleteFunc(examples, func(name string, _ any) bool { return c.plan.kindOf(i, c.rows[i], name) == "" })
-		for _, m := range mapping.Mismatches(t.When, examples) {
+		for _, m := range check.Mismatches(examples) {
 			m.Fails = false
 			if !m.Compares { // checkLiterals reports these
 				found.add(m, c.plan.out.Tables[i].Table)
@@ -76,7 +78,7 @@ func (c typePlanner) sourceOf(table int) Member {
 
 // examples returns a value for each column of a table that reaches an expression. The value is nil
 // if the column's type is uncertain there.
-func (c typePlanner) examples(table int, expression string, earlier []Step) map[string]any {
+func (c typePlanner) examples(table int, expression string, earlier []mappingEffect) map[string]any {
 	p, surveyed := c.plan, c.plan.surveyed[table]
 	hasTypes := surveyed.Definition != nil && surveyed.Definition.Dialect != "" || c.sourceOf(table).AsSource().Records
 	isRetyped := slices.ContainsFunc(p.sources, func(s source) bool { return mayRetype(s.Config) }) ||
@@ -90,25 +92,44 @@ func (c typePlanner) examples(table int, expression string, earlier []Step) map[
 			examples[column.Name] = exampleOfColumn(&column)
 		}
 	}
-	for _, step := range earlier {
-		if step.Mapping == "" || !step.Applies(p.out.Tables[table].Table) {
+	for _, effect := range earlier {
+		if !effect.step.Applies(p.out.Tables[table].Table) {
 			continue
 		}
-		if branchesByType.MatchString(step.Mapping) { // it may drop the whole table
+		if !effect.known {
 			return nil
 		}
-		if m, err := mapping.Compile(step.Mapping, sampleCostMax); err == nil && m.IsFilter() {
-			continue
-		}
-		changed, known := mapping.ChangedColumns(step.Mapping)
-		if !known {
-			return nil
-		}
-		for _, name := range changed {
+		for _, name := range effect.changed {
 			delete(examples, name)
 		}
 	}
 	return examples
+}
+
+// mappingEffect has the columns that a mapping changes, if they are known.
+type mappingEffect struct {
+	step    Step
+	changed []string
+	known   bool
+}
+
+// effectsOf analyzes the mappings among steps, once for all tables.
+func effectsOf(steps []Step) (effects []mappingEffect) {
+	for _, step := range steps {
+		if step.Mapping == "" {
+			continue
+		}
+		effect := mappingEffect{step: step}
+		switch m, err := mapping.Compile(step.Mapping, sampleCostMax); {
+		case branchesByType.MatchString(step.Mapping): // it may drop a whole table
+		case err == nil && m.IsFilter():
+			effect.known = true
+		default:
+			effect.changed, effect.known = mapping.ChangedColumns(step.Mapping)
+		}
+		effects = append(effects, effect)
+	}
+	return effects
 }
 
 // mayRetype reports whether a source's config can give steps other types than the tables have.

@@ -22,17 +22,29 @@ type Mismatch struct {
 	Compares bool
 }
 
-// Mismatches checks an expression on rows against the types of columns. examples has a Column.Value
-// of each column whose type is known. The compiler cannot do that, because one expression serves
-// many tables.
-func Mismatches(text string, examples map[string]any) []Mismatch {
+// TypeCheck checks an expression on rows against the types of columns. The compiler cannot do that,
+// because one expression serves many tables.
+type TypeCheck struct {
+	root      ast.Expr
+	functions map[string]*decls.FunctionDecl
+}
+
+// NewTypeCheck parses an expression. The check of an invalid one finds nothing.
+func NewTypeCheck(text string) TypeCheck {
 	env, err := rowLanguage()
-	root := parseText(text)
-	if err != nil || root == nil {
+	if err != nil {
+		return TypeCheck{}
+	}
+	return TypeCheck{parseText(text), env.Functions()}
+}
+
+// Mismatches checks one table. examples has a Column.Value of each column whose type is known.
+func (t TypeCheck) Mismatches(examples map[string]any) []Mismatch {
+	if t.root == nil {
 		return nil
 	}
-	c := typeChecker{functions: env.Functions(), examples: examples}
-	c.infer(root, true)
+	c := typeChecker{functions: t.functions, examples: examples}
+	c.infer(t.root, true)
 	return c.found
 }
 

@@ -27,7 +27,7 @@ func TestMismatchesAgreeWithEvaluation(t *testing.T) {
 			}
 			for _, value := range []any{true, int64(2), 2.5, "2", []byte("2"), time.Unix(2, 0)} {
 				_, _, err := m.ApplyRow(t.Context(), &Change{Row: []Column{{Name: "x", Value: value}}})
-				mismatches := Mismatches(text, map[string]any{"x": value})
+				mismatches := NewTypeCheck(text).Mismatches(map[string]any{"x": value})
 				fails := slices.ContainsFunc(mismatches, func(m Mismatch) bool { return m.Fails })
 				if fails != (err != nil) && (fails || isComplete) {
 					t.Errorf("%s with %T: the check finds %v, and the evaluation %v", text, value, mismatches, err)
@@ -35,4 +35,24 @@ func TestMismatchesAgreeWithEvaluation(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The leader checks users' expressions, so neither the advice on SQL nor the type check may panic.
+func FuzzCheckExpression(f *testing.F) {
+	for _, seed := range []string{
+		`row.change("x", sha256(row.x))`, "row.é = 'a' AND\nrow.x NOT IN (1, 2)", `[row.x].map(row, -row.?x)`,
+		`change()`, `row.change(1, 2, 3)`, `f()`, `{1: row["x"] % 2.5}`, "\xff IS NULL",
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if _, err := Compile(text, 1000); err != nil && err.Error() == "" {
+			t.Errorf("%q is refused without a cause", text)
+		}
+		for _, m := range NewTypeCheck(text).Mismatches(map[string]any{"x": int64(1)}) {
+			if m.Cause == "" || m.Fix == "" {
+				t.Errorf("%q gives %+v", text, m)
+			}
+		}
+	})
 }
