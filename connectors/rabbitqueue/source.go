@@ -135,7 +135,7 @@ func (s *source) Open(ctx context.Context, tc connectors.SourceContext) error {
 		return err
 	}
 	if s.messages, err = s.link.ch.Consume(s.name, s.consumer, false, !s.stream, false, false, from); err != nil {
-		return fmt.Errorf("%s %s: %w", Queue, s.name, explain(err))
+		return fmt.Errorf("queue %s: %w", s.name, explain(err))
 	}
 	return nil
 }
@@ -150,9 +150,9 @@ func (s *source) alone() error {
 	q, err := s.link.ch.QueueDeclarePassive(s.name, true, false, false, false, nil)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%s %s: %w", Queue, s.name, explain(err))
+		return fmt.Errorf("queue %s: %w", s.name, explain(err))
 	case q.Consumers > 0:
-		return connectors.Retriable(fmt.Errorf("%s %s: %w", Queue, s.name, errOtherConsumer))
+		return connectors.Retriable(fmt.Errorf("queue %s: %w", s.name, errOtherConsumer))
 	}
 	return nil
 }
@@ -209,11 +209,11 @@ func (s *source) find(place int64) (int64, error) {
 	}
 	from, err := ch.Consume(s.name, "", false, false, false, false, amqp.Table{"x-stream-offset": place})
 	if err != nil {
-		return 0, fmt.Errorf("%s %s: %w", Queue, s.name, explain(err))
+		return 0, fmt.Errorf("queue %s: %w", s.name, explain(err))
 	}
 	first, err := ch.Consume(s.name, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
 	if err != nil {
-		return 0, fmt.Errorf("%s %s: %w", Queue, s.name, explain(err))
+		return 0, fmt.Errorf("queue %s: %w", s.name, explain(err))
 	}
 	has := false
 	limit := time.NewTimer(s.silence)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/internal/api"
@@ -46,23 +47,35 @@ func (p *Pipeline) connectorOf(part string) Member {
 }
 
 func (p *planner) wordingOf(m Member) wording {
-	return newWording(p.spec, m, func(name string) bool {
-		return slices.Contains(p.spec.Tables, name) || slices.ContainsFunc(p.out.Tables, func(t api.PlannedTable) bool {
-			return t.Table == name || slices.ContainsFunc(t.Copies, func(c api.PlannedCopy) bool { return c.Name == name })
-		})
+	tables := sync.OnceValue(func() map[string]bool {
+		names := map[string]bool{}
+		for _, name := range p.spec.Tables {
+			names[name] = true
+		}
+		for _, t := range p.out.Tables {
+			names[t.Table] = true
+			for _, c := range t.Copies {
+				names[c.Name] = true
+			}
+		}
+		return names
 	})
+	return newWording(p.spec, m, func(name string) bool { return tables()[name] })
 }
 
 // rewriteProblems puts the problems that have no field yet into the file's words. Errors get the field
 // of their part. It also removes repeated problems.
 func (p *planner) rewriteProblems() {
-	fields := fieldsOfParts(p.spec)
+	fields, wordings := fieldsOfParts(p.spec), map[string]wording{}
+	for _, m := range p.next.Members {
+		wordings[m.Name] = p.wordingOf(m)
+	}
 	for i, problem := range p.out.Problems {
 		if problem.Field != "" {
 			continue
 		}
 		if m := p.next.connectorOf(problem.Part); m.Name != "" {
-			problem = p.wordingOf(m).rewriteProblem(problem)
+			problem = wordings[m.Name].rewriteProblem(problem)
 		}
 		if problem.Severity == api.SeverityError {
 			problem.Field = fields[problem.Part]

@@ -22,13 +22,18 @@ type observation struct {
 	// copies has the states of the copies that are wrong, or that keep rows. It is nil until a new
 	// leader has read them.
 	copies map[control.ID]control.Copy
+	// wordings has the wording of each member, by its name.
+	wordings map[string]wording
 }
 
 // copyID identifies the copy of a table by its two connectors.
 type copyID struct{ source, sink, table string }
 
 func (s *Service) observe(p *Pipeline) observation {
-	o := observation{p, map[string]Report{}, map[copyID]*api.TableProof{}, s.boardOf(p.Spec.Name).states()}
+	o := observation{
+		Pipeline: p, reports: map[string]Report{}, proofs: map[copyID]*api.TableProof{},
+		copies: s.boardOf(p.Spec.Name).states(),
+	}
 	if s.Proofs != nil {
 		for _, proof := range s.Proofs(p.Spec.Name) {
 			o.proofs[copyID{proof.Source, proof.Sink, proof.Table}] = &proof
@@ -37,9 +42,7 @@ func (s *Service) observe(p *Pipeline) observation {
 	for _, m := range p.Members {
 		o.reports[m.Name] = s.cluster.Report(m.Name)
 	}
-	for _, proof := range o.proofs {
-		proof.Reason = o.rewriteReason(*proof)
-	}
+	o.wordings = newWordings(p, o.reports)
 	return o
 }
 
@@ -126,10 +129,14 @@ func selection(spec api.PipelineSpec) func(table string) bool {
 func (o observation) tables() []api.PipelineTable {
 	tables, selected := []api.PipelineTable{}, selection(o.Spec)
 	for _, m := range o.With(api.RoleTarget) {
+		quoted := tablesQuotingUser(o.reports[m.Name].Problems)
 		for _, task := range o.reports[m.Name].Tasks {
 			for _, t := range task.Tables {
 				if !selected(t.Table) {
 					continue
+				}
+				if t.Cause != "" && !quoted[t.Table] {
+					t.Cause = o.wordingOf(m).rewrite(t.Cause)
 				}
 				if sources := o.With(api.RoleSource); t.Source == "" && len(sources) == 1 { // the sink has had no event of it
 					t.Source = sources[0].Name
@@ -145,7 +152,7 @@ func (o observation) tables() []api.PipelineTable {
 				whole := t.State == api.TableStreaming && m.AsTarget().Transactions &&
 					!o.isReloaded(t) && !o.member(t.Source).readsLaterVersions() && !o.member(t.Source).AsSource().Records
 				tables = append(tables, api.PipelineTable{
-					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: o.causeOf(t, m),
+					Source: o.member(t.Source).Part, Target: m.Part, Table: t.Table, State: t.State, Cause: t.Cause,
 					RowsLoaded: t.RowsLoaded, Changes: t.Changes, LagMS: lag, Queued: queued,
 					Proof:             o.proofOf(t, m),
 					WholeTransactions: whole && queued == 0, ReloadedUnixMS: t.ReloadedUnixMS,
@@ -162,7 +169,7 @@ func (o observation) tables() []api.PipelineTable {
 // proofOf returns the latest comparison of a sink's table, or nil if there has been none yet.
 func (o observation) proofOf(t api.TableProgress, sink Member) *api.TableProof {
 	if !sink.AsTarget().Events {
-		return o.proofs[copyID{t.Source, sink.Name, t.Table}]
+		return o.rewriteProof(o.proofs[copyID{t.Source, sink.Name, t.Table}])
 	}
 	return &api.TableProof{
 		Source: t.Source, Sink: sink.Name, Table: t.Table, Result: api.ProofUnknown,

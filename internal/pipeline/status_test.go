@@ -83,7 +83,7 @@ func TestStatusAndSync(t *testing.T) {
 		c.spoil(&s)
 		s.sink.Tasks[0].Markers = map[string]api.Marker{source: s.marker}
 		copies := map[control.ID]control.Copy{id: s.copy}
-		o := observation{s.Pipeline, map[string]Report{source: s.source, sink: s.sink}, nil, copies}
+		o := observation{Pipeline: s.Pipeline, reports: map[string]Report{source: s.source, sink: s.sink}, copies: copies}
 		status, outcome := o.status(), "waits"
 		switch sync := o.sync(7, control.Barrier{Token: 7, Level: control.CopiesRight}.Check(o.streams(), copies)); {
 		case sync.Done:

@@ -3,32 +3,52 @@ package pipeline
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
-func (o observation) wordingOf(m Member) wording { return newWording(o.Spec, m, o.hasTable) }
+// newWordings returns the wording of each member. All messages of a status share them, because
+// each of thousands of tables can have a problem.
+func newWordings(p *Pipeline, reports map[string]Report) map[string]wording {
+	tables := sync.OnceValue(func() map[string]bool { return reportedTableSet(reports) })
+	wordings := map[string]wording{}
+	for _, m := range p.Members {
+		wordings[m.Name] = newWording(p.Spec, m, func(name string) bool { return tables()[name] })
+	}
+	return wordings
+}
 
-// hasTable reports whether a task has reported a schema.table.
-func (o observation) hasTable(name string) bool {
-	for _, report := range o.reports {
+func reportedTableSet(reports map[string]Report) map[string]bool {
+	tables := map[string]bool{}
+	for _, report := range reports {
 		for _, task := range report.Tasks {
-			if slices.ContainsFunc(task.Tables, func(t api.TableProgress) bool { return t.Table == name }) {
-				return true
+			for _, t := range task.Tables {
+				tables[t.Table] = true
 			}
 		}
 	}
-	return false
+	return tables
 }
 
-// causeOf returns the cause of a table's state in a sink, in the file's words.
-func (o observation) causeOf(t api.TableProgress, sink Member) string {
-	isQuoted := func(p health.Problem) bool { return p.Table == t.Table && quotesUser(p.Code) }
-	if t.Cause == "" || slices.ContainsFunc(o.reports[sink.Name].Problems, isQuoted) {
-		return t.Cause
+// wordingOf also accepts the zero Member, for a message about the whole pipeline.
+func (o observation) wordingOf(m Member) wording {
+	if w, ok := o.wordings[m.Name]; ok {
+		return w
 	}
-	return o.wordingOf(sink).rewrite(t.Cause)
+	return newWording(o.Spec, m, func(string) bool { return false })
+}
+
+// tablesQuotingUser returns the tables whose problems quote the user's function or service.
+func tablesQuotingUser(problems []health.Problem) map[string]bool {
+	tables := map[string]bool{}
+	for _, p := range problems {
+		if quotesUser(p.Code) {
+			tables[p.Table] = true
+		}
+	}
+	return tables
 }
 
 // rewriteWarnings returns the warnings of chores in the file's words.
@@ -39,13 +59,17 @@ func (o observation) rewriteWarnings(warnings []api.PipelineProblem) (rewritten 
 	return rewritten
 }
 
-// rewriteReason returns the reason of a comparison, which can quote the source and the sink, in the
-// file's words.
-func (o observation) rewriteReason(proof api.TableProof) string {
-	if proof.Reason == "" {
-		return ""
+// rewriteProof returns a comparison with its reason in the file's words. The reason can name keys
+// of both the source and the sink.
+func (o observation) rewriteProof(proof *api.TableProof) *api.TableProof {
+	if proof == nil || proof.Reason == "" {
+		return proof
 	}
-	return o.wordingOf(o.member(proof.Sink)).rewrite(o.wordingOf(o.member(proof.Source)).rewrite(proof.Reason))
+	rewritten := *proof
+	for _, name := range []string{proof.Source, proof.Sink} {
+		rewritten.Reason = o.wordingOf(o.member(name)).rewrite(rewritten.Reason)
+	}
+	return &rewritten
 }
 
 // nameStep names the step in a message of its own connector, which knows it only as "the step".

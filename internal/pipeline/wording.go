@@ -53,7 +53,6 @@ var rephrasings = []string{
 	"remove this key or stream.topic", "remove this key",
 	"in the other cluster, or set consumer.override.group.id", "in the other cluster",
 	"set consumer.override.group.id", "give the pipeline another name",
-	"rabbitmq.queue ", "queue ",
 	"Must configure one of transform.mapping, function.name, function.command or function.address",
 	"A step needs one of mapping, function, join and sum",
 	"set ssl=false, or", "use clickhouse+http:// in the URL, or",

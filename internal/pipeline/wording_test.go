@@ -16,6 +16,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/dev/testkit"
 	"github.com/millrace/millrace/internal/dev/testkit/messages"
+	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
 const fileWithSteps = `pipeline: p
@@ -218,10 +219,47 @@ func TestWordingKeepsTextOfUsers(t *testing.T) {
 		{Message: "Key (name)=(database.user) exists. Failing row contains (database.user, in topic.prefix)."},
 		{Message: "cannot read in /etc/database.user or my.database.user or database.username"},
 		{Message: "Step 1 fails on table t: check database.user", Code: string(connectors.CodeStepFails)},
+		{Fix: "millrace pipeline confirm p rabbitmq.queue --target copy", Table: "rabbitmq.queue"},
 		{Fix: "check database.password"}, // the file has this key
 	} {
 		if got := w.rewriteProblem(p); got != p {
 			t.Errorf("%+v became %+v", p, got)
 		}
+	}
+}
+
+// Messages quote the values of rows, so they can contain any text.
+func FuzzFindMentions(f *testing.F) {
+	f.Add(`set a.b=c.d, e.f or "in g.h" (i.j)`)
+	f.Add("a.b: Key (x)=(in c.d) '\xff")
+	f.Fuzz(func(t *testing.T, text string) {
+		end := 0
+		for _, m := range findMentions(text) {
+			if m.start < end || text[m.start:m.end] != strings.TrimSuffix(m.key+"="+m.value, "=") {
+				t.Fatalf("%q has no mention %+v after byte %d", text, m, end)
+			}
+			end = m.end
+		}
+	})
+}
+
+func TestStatusRewordsManyTables(t *testing.T) {
+	t.Parallel()
+	const tables, advice = 10000, "The copy stays: set drop.enabled=true"
+	p := expanded(t, mustParse(t, fileWithSteps))
+	report := Report{Tasks: make([]api.TaskProgress, 1)}
+	for i := range tables {
+		name := fmt.Sprint("public.t", i)
+		report.Tasks[0].Tables = append(report.Tasks[0].Tables, api.TableProgress{Table: name, Cause: advice})
+		report.Problems = append(report.Problems, health.Problem{Table: name, Message: advice})
+	}
+	report.Problems[0].Code = connectors.CodeStepFails
+	reports := map[string]Report{p.connectorOf("copy").Name: report}
+	status := observation{Pipeline: p, reports: reports, wordings: newWordings(p, reports)}.status()
+	if got := status.Tables[0].Cause; got != advice {
+		t.Errorf("a function's error became %q", got)
+	}
+	if got := status.Tables[tables-1].Cause; !strings.HasSuffix(got, "set on_drop: drop") {
+		t.Errorf("a sink's advice became %q", got)
 	}
 }
