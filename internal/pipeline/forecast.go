@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/millrace/millrace/connectors"
 	"github.com/millrace/millrace/connectors/transform/mapping"
@@ -178,8 +179,8 @@ func describeCalls(c api.PlannedCalls) string {
 	default:
 		again = ", " + humanize.Comma(c.Again) + " of them again"
 	}
-	text := fmt.Sprintf("%s gets %s %s rows%s, from %s.",
-		function, bound, humanize.Comma(c.Rows), again, enumerate(c.Tables))
+	text := fmt.Sprintf("%s gets %s %s%s, from %s.",
+		function, bound, english.Plural(int(c.Rows), "row", ""), again, enumerate(c.Tables))
 	if len(c.Uncounted) > 0 {
 		text += " That number lacks the rows of " + enumerate(c.Uncounted) + ", for which the source has no estimate."
 	}

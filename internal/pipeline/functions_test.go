@@ -167,3 +167,10 @@ func TestQueueDelaysOnlyItsTables(t *testing.T) {
 		t.Errorf("a step that holds the source has the note %q", o.holdNote(f))
 	}
 }
+
+func TestForecastOfOneRow(t *testing.T) {
+	t.Parallel()
+	if got := describeCalls(api.PlannedCalls{Rows: 1, Tables: []string{"t"}}); !strings.Contains(got, "about 1 row,") {
+		t.Error(got)
+	}
+}
