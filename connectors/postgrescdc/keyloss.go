@@ -99,14 +99,12 @@ func (c *conn) keyLossNotes(ctx context.Context, pub *publication) ([]connectors
 	case err != nil:
 		return nil, err
 	case !c.set.unpublishes(pub):
-		return []connectors.Finding{{
-			Code: connectors.CodeNoKey, Routine: true, Message: risk + "until it has a key again", Fix: fix,
-		}}, nil
+		return []connectors.Finding{{Code: connectors.CodeNoKey, Message: risk + "until it has a key again", Fix: fix}}, nil
 	case row[0] == "t":
 		return nil, nil
 	case c.set.guard && c.isSuperuser() && row[1] == "t":
 		return []connectors.Finding{{
-			Code: connectors.CodeNoKey, Routine: true,
+			Code: connectors.CodeNoKey,
 			Message: fmt.Sprintf("The source creates the event trigger millrace_guard, "+
 				"so that a table stays writable if it loses its key. %s=false prevents that", keyGuard),
 		}}, nil

@@ -30,7 +30,7 @@ func (p *planner) checkDocuments(t target, columns []copiedColumn) {
 	}
 	if len(names) > 0 {
 		p.add(api.SeverityNote, t.Name, connectors.Finding{
-			Code: connectors.CodeAnswersDiffer, Routine: true,
+			Code: connectors.CodeAnswersDiffer,
 			Message: "MongoDB's dates, decimals and ids are objects of extended JSON, so plain filters miss them in " +
 				enumerateColumns(names) + ".",
 			Fix: "Cast the members $numberDecimal, $oid and $date. A date before 1970 or after 9999 has its " +
