@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
 	clusterv1 "github.com/millrace/millrace/proto/cluster/v1"
 )
@@ -114,7 +115,8 @@ func (p *Progress) shownFindings() (list []*clusterv1.Finding) {
 	if total > len(list) {
 		list = append(list, &clusterv1.Finding{
 			Code:    string(connectors.CodeMoreFindings),
-			Message: fmt.Sprintf("the task has %d more findings", total-len(list)), Fix: "see millrace connector logs",
+			Message: fmt.Sprintf("the task has %d more findings", total-len(list)),
+			Fix:     "see " + shell.Command("millrace connector logs", p.advisor.Connector),
 		})
 	}
 	return list

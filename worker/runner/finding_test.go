@@ -58,9 +58,13 @@ func TestEachTableKeepsAFinding(t *testing.T) {
 		found = append(found, connectors.Finding{Table: strconv.Itoa(i % tables), Code: connectors.CodeRowsParked})
 	}
 	p := NewProgress()
+	p.advisor.Connector = "copy"
 	p.setFindings(slog.New(slog.DiscardHandler), "parked", found)
 	shown := p.Message().Findings
 	if len(shown) != tables+1 || shown[tables-1].Table != strconv.Itoa(tables-1) {
 		t.Errorf("%d findings, want one for each of %d tables and the count of the others", len(shown), tables)
+	}
+	if fix := shown[len(shown)-1].Fix; fix != "see millrace connector logs copy" {
+		t.Errorf("the advice is %q", fix)
 	}
 }

@@ -215,6 +215,7 @@ func (l *loop) suspend(ctx context.Context, t *table, m *kafka.Fetched, cause er
 	h.Code, _ = connectors.CodeOf(cause)
 	if text := l.causeText(cause); text != h.Cause || m.Offset != h.Failed {
 		h.Cause, h.Row, h.Failed, h.SinceMS = text, rowOf(cause), m.Offset, m.TimestampMS
+		l.Logger.Info("a table is suspended", "table", t.Name, "topic", m.Topic, "offset", m.Offset)
 		l.tables.touch(t)
 		l.tables.urgent = true
 	}

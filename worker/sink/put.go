@@ -381,7 +381,8 @@ func (l *loop) reject(ctx context.Context, m *kafka.Fetched, nth int32, stage st
 		l.noteSkip(l.tables.tableOf(m).Name, cause)
 		return nil
 	case l.suspendsAt(m):
-		if code, _ := connectors.CodeOf(cause); code != connectors.CodeStepFails { // a step names the row
+		// A step names the row, and the user of a pipeline does not know its topics.
+		if code, _ := connectors.CodeOf(cause); code != connectors.CodeStepFails && l.Pipeline == "" {
 			cause = fmt.Errorf("record %v@%d: %w", partitionOf(m), m.Offset, cause)
 		}
 		return l.suspend(ctx, l.tables.tableOf(m), m, cause)

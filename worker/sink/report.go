@@ -140,6 +140,10 @@ func (c *catalog) findingOf(t *table, h *hold) connectors.Finding {
 	} else if h.lost && c.Pipeline != "" {
 		f.Table, f.Fix, f.Action = "", "", connectors.ActionReset
 	}
-	f.Message = fmt.Sprintf("The sink has suspended %s: %s", what, cause)
+	who := "sink"
+	if c.Pipeline != "" {
+		who = "target"
+	}
+	f.Message = fmt.Sprintf("The %s has suspended %s: %s", who, what, cause)
 	return f
 }

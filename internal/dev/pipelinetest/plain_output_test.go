@@ -32,3 +32,25 @@ func TestOutputOfHealthyPipeline(t *testing.T) {
 	n.awaitStatus("shop", "orders db: streaming 3 ", "totals db: streaming 2 ")
 	expectTexts(t, string(output(t, n.pipeline("verify", "shop"))), "3 of 6 copies are equal")
 }
+
+func TestPlanShowsEventTriggerInSource(t *testing.T) {
+	t.Parallel()
+	source, n := postgresDatabase(t, "SUPERUSER"), startNode(t)
+	execute(t, source.db, "CREATE TABLE users (id int PRIMARY KEY)")
+	file := writeShopFile(t, `sources: [{url: %q}], targets: [{url: "file://%s"}]`, source.url(), t.TempDir())
+	n.prints("creates the event trigger millrace_guard", "plan", "-f", file)
+}
+
+func TestSuspendedTableNamesNoTopic(t *testing.T) {
+	t.Parallel()
+	source, copies, n := postgresDatabase(t, "REPLICATION"), postgresDatabase(t, ""), startNode(t)
+	execute(t, source.db, "CREATE TABLE users (id int PRIMARY KEY); INSERT INTO users VALUES (1)")
+	n.applyFile(writeShopFile(t, `sources: [{url: %q}], targets: [{url: %q}]`, source.url(), copies.url()))
+	n.awaitShop()
+	execute(t, copies.db, "ALTER TABLE users ADD CHECK (id < 2)")
+	execute(t, source.db, "INSERT INTO users VALUES (2)")
+	n.awaitStatus("shop", "The target has suspended table public.users")
+	if status, err := n.pipeline("status", "shop").CombinedOutput(); strings.Contains(string(status), "millrace.shop.") {
+		t.Errorf("the status names a topic: %v\n%s", err, status)
+	}
+}
