@@ -17,7 +17,6 @@ export const pipelineEn = {
   firstText: 'A pipeline loads all tables into a target, follows their changes, and checks that the copy is equal.',
   stages: { source: 'Source', tables: 'Tables', steps: 'Steps', target: 'Targets', plan: 'Plan' },
   questions: {
-    source: 'Which database do you want to copy?',
     tables: 'Which tables do you need?',
     steps: 'Should rows change on the way? This is optional.',
     target: 'Where should the rows go?',
@@ -73,7 +72,6 @@ export const pipelineEn = {
   textHint: 'Example: Order {{row.id}} is {{row.status}}',
   otherSystem: (other: string, chosen: string, example: string) =>
     `This address is for the system “${other}”. For “${chosen}”, write it like ${example}`,
-  deployFirst: 'No function is deployed. Run millrace function deploy NAME --max auto, and reload this page.',
   stepKinds: {
     mask: 'Mask a text column',
     omit: 'Leave out a column',
@@ -273,7 +271,6 @@ export const pipelineZh: typeof pipelineEn = {
   firstText: '管道把所有表加载到目标，持续同步变更，并校验副本是否一致。',
   stages: { source: '源', tables: '表', steps: '处理步骤', target: '目标', plan: '计划' },
   questions: {
-    source: '要复制哪个数据库？',
     tables: '需要哪些表？',
     steps: '是否在途中处理数据？此步可跳过。',
     target: '数据写到哪里？',
@@ -324,7 +321,6 @@ export const pipelineZh: typeof pipelineEn = {
   text: '消息内容（可选）',
   textHint: '示例：订单 {{row.id}} 的状态为 {{row.status}}',
   otherSystem: (other, chosen, example) => `此地址属于系统“${other}”。“${chosen}”的地址应写作 ${example}`,
-  deployFirst: '尚未部署函数。请运行 millrace function deploy NAME --max auto，然后刷新页面。',
   stepKinds: {
     mask: '脱敏文本列',
     omit: '去掉一列',
