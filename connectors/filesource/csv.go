@@ -266,8 +266,8 @@ func (c *csvRows) of(at string, line []byte, values []any) (any, error) {
 		return nil, nil
 	}
 	if len(values) < columns {
-		return nil, fmt.Errorf("the row has %d values instead of %d: %q",
-			len(values), columns, line[:min(len(line), 40)])
+		return nil, fmt.Errorf("the row has %d values instead of %d: correct the row, or deliver the whole file again",
+			len(values), columns)
 	}
 	if name, _ := values[0].(string); columns > 1 && totals[strings.ToLower(name)] {
 		c.total(at, name)

@@ -129,14 +129,16 @@ func (d decoder) row(text []byte) ([]byte, error) {
 		for r, n := utf8.DecodeRune(text); r != utf8.RuneError || n > 1; r, n = utf8.DecodeRune(text[at:]) {
 			at += n
 		}
-		return nil, fmt.Errorf("byte 0x%X in %q is not valid UTF-8: set %s to the file's encoding, such as windows-1252 or gb18030", text[at], around(text, at), Encoding)
+		// The errors quote no text, because a step may mask it.
+		return nil, fmt.Errorf("byte 0x%X at position %d is not valid UTF-8: set %s to the file's encoding, such as "+
+			"windows-1252 or gb18030, or save the whole file as UTF-8", text[at], at+1, Encoding)
 	}
 	out, err := d.page.Bytes(text)
 	if err != nil {
 		return nil, err
 	}
 	if at := bytes.IndexRune(out, utf8.RuneError); at >= 0 {
-		return nil, fmt.Errorf("%q has a byte that is not valid in %s=%s", around(out, at), Encoding, d.name)
+		return nil, fmt.Errorf("character %d is not valid in %s=%s", utf8.RuneCount(out[:at])+1, Encoding, d.name)
 	}
 	return out, nil
 }

@@ -73,6 +73,10 @@ func (s *source) encodingOf(head []byte) string {
 
 // openNew opens a file at its beginning, and finds the form of its text.
 func (j *job) openNew(quotes bool) (*text, *form, error) {
+	isUTF8, err := j.isUnmarkedUTF8()
+	if err != nil {
+		return nil, nil, err
+	}
 	f := &form{}
 	t, err := j.openText(0, f)
 	if err != nil {
@@ -96,6 +100,9 @@ func (j *job) openNew(quotes bool) (*text, *form, error) {
 	if err != nil {
 		t.close()
 		return nil, nil, err
+	}
+	if isUTF8 && f.Encoding == "" {
+		f.Encoding = utf8Text
 	}
 	t.cr, t.line = f.CR, 1
 	return t, f, nil

@@ -185,7 +185,7 @@ func TestInDoubt(t *testing.T) {
 	for name, c := range map[string]struct{ text, says string }{
 		"a code page": {
 			encoded(t, charmap.Windows1252, people),
-			`line 2: byte 0xF6 in "1,Ada,K\xf6ln,12.50" is not valid UTF-8: set file.encoding`,
+			`line 2: byte 0xF6 at position 8 is not valid UTF-8: set file.encoding`,
 		},
 		"two separators": {"day;price, EUR\n01.01.;12,50\n02.01.;13,50\n", `',' or ';'`},
 		"no header":      {rows, `line 1 has "1" instead of a column name: if the file has no header, set csv.columns`},
@@ -200,7 +200,7 @@ func TestInDoubt(t *testing.T) {
 		"a title or names":     {"name\nAda,Ulm\nBob,Bonn\n", `line 1 has one value, "name", but line 2 has 2`},
 		"values without names": {"id,name\n1,Ada\n2,Bob,Ulm\n", `line 3: the row has 3 values, but the file has only 2 columns: the value "Ulm" has no column`},
 		"backslashes":          {"id,name\n1,\"a \\\"b\\\" c\"\n", `set csv.escape=\`},
-		"too few":              {"id,name\n1,Ada\n2\n", `line 3: the row has 1 values instead of 2: "2"`},
+		"too few":              {"id,name\n1,Ada\n2\n", `line 3: the row has 1 values instead of 2: correct the row`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
