@@ -79,6 +79,8 @@ type columnValues struct {
 	choice
 	// undecided is true if a value has no reading.
 	undecided bool
+	// rounded is true if a value such as 4.00012E+15 stays text.
+	rounded bool
 }
 
 type cell struct {

@@ -38,6 +38,8 @@ const (
 	remarkWidened remark = "widened"
 	// remarkText means that a column of text has numbers or dates.
 	remarkText remark = "text"
+	// remarkRounded means that a column of text has numbers that a spreadsheet has rounded.
+	remarkRounded remark = "rounded"
 	// remarkMixed means that deliveries have different conventions.
 	remarkMixed remark = "mixed"
 	// remarkUnproven means that an older column reads 1.200 as 1.2 without a proof.
@@ -78,6 +80,8 @@ func (l *layout) editHabit(name string, edit func(*habit)) bool {
 func (c *columnValues) learn(d *delivery) {
 	h := &c.habit
 	switch {
+	case c.rounded:
+		h.remark(remarkRounded, d.file)
 	case c.reviewed:
 		c.review(d)
 	case c.undecided && c.typ == "":

@@ -62,6 +62,7 @@ func (in interpreter) excludeLists() {
 }
 
 func (in interpreter) interpretColumn(c *columnValues) error {
+	c.checkRounded()
 	c.cells = slices.DeleteFunc(c.cells, func(v cell) bool { return !c.takes(v) })
 	if at := slices.IndexFunc(c.cells, func(v cell) bool { return v.form.IsAmbiguous() }); at >= 0 && !c.becomesText() {
 		if err := in.choose(c, c.cells[at].form.Kind); err != nil {

@@ -60,6 +60,19 @@ var spellings = map[string]struct {
 	"a bad value among the first": {
 		files: []string{"id,v,w\n1,#REF!,1e-05\n2,5,0.5\n"}, want: "1|#REF!|0.00001\n2|5|0.5", note: "file 0.csv, line 2",
 	},
+	"a spreadsheet has rounded an integer": {
+		files: []string{"id;v\n1;4000123412341001\n", "id;v\n1;4,00012E+15\n"},
+		want:  "1|4000123412341001\n" + waiting + `file 1.csv, line 2: the value "4,00012E+15" of column v lacks…`,
+	},
+	"a rounded declared integer": {
+		keys: []string{"table.columns.v=bigint"}, files: []string{"id,v\n1,4.00012E+15\n"},
+		want: `refused: a record of public.t cannot become a row: file 0.csv, line 2: the value "4.00012E+15"…`,
+	},
+	"exact exponents": {
+		keys:  []string{"table.columns.v=bigint"},
+		files: []string{"id,v\n1,1E+05\n2,1.23456789012E+11\n"}, want: "1|100000\n2|123456789012",
+	},
+	"a rounded new column": {files: []string{"id,v\n1,4.00012E+15\n"}, want: "1|4.00012E+15", note: "spreadsheet"},
 	"text under a step": {
 		keys: []string{filterOnV}, files: []string{"id,v\n1,5\n", "id,v\n2,five\n"},
 		want: "1|5\n" + waiting + `file 1.csv, line 2: the value "five" would change column v…`,

@@ -57,6 +57,9 @@ func (t *table) remarkOn(c column, reloads bool) connectors.Finding {
 		fix = "If the value is wrong, correct it. " + fix
 	case remarkText:
 		fact, fix = "is text, but its values look like another type", t.typeFix(c.Name, reloads)
+	case remarkRounded:
+		fact = "has had values such as 1.23457E+15, which a spreadsheet may have rounded"
+		fix = "Export the file again with all digits. " + t.typeFix(c.Name, reloads)
 	case remarkMixed:
 		fact = "has had more than one " + subjectOf(kind)
 		fix = "A value such as " + example + " now waits unless its file shows the reading."

@@ -126,6 +126,9 @@ func (t *task) addRows(b *connectors.Batch, a *admitted, l *load) error {
 	for i := range events {
 		e := &events[i]
 		e.Source = a.source
+		if t.sampling {
+			t.repeats.observe(table, e, a.from)
+		}
 		if t.differ != nil && e.After != nil {
 			t.differ.addRow(b, table, e, a.fields)
 			continue

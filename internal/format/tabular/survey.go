@@ -158,6 +158,17 @@ func (t *task) surveySample(ctx context.Context, survey *connectors.Survey) erro
 		})
 		return nil
 	}
+	if _, readsFiles := t.plugin.NewSource().(contract.FileScanner); readsFiles && !t.idle && len(records) == 0 {
+		survey.Notes = append(survey.Notes, connectors.Finding{
+			Code: connectors.CodeNoMatch, Message: "The plan has found no file with records.",
+			Fix: "If the files exist already, check the path and its pattern. The case of names matters.",
+		})
+	}
+	if t.complete != "" {
+		survey.Findings = append(survey.Findings, t.repeats.found...)
+	} else { // the file may be a log of changes
+		survey.Notes = append(survey.Notes, t.repeats.found...)
+	}
 	if waiting := firstRefusal(records, true); waiting != nil {
 		survey.Findings = append(survey.Findings, connectors.Finding{
 			Code: connectors.CodeTypesInferred, Message: fmt.Sprintf("The source needs a decision, because %v.", waiting),

@@ -73,6 +73,7 @@ type task struct {
 	deferrals deferrals
 	// sampling is true for the task of a plan, which goes on behind a record that would wait.
 	sampling bool
+	repeats  repeatFinder
 
 	state state
 	// unsaved is true if the next batch must store the state.
