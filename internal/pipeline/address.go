@@ -74,7 +74,8 @@ func parseAddress(text string, kind connectors.Kind) (*address, error) {
 		scheme = strings.ReplaceAll(nested, ":", "+") // as in jdbc:system:https
 	}
 	if scheme = strings.ToLower(scheme); rest == "" || !schemeForm.MatchString(scheme) {
-		return nil, errors.New("the URL must have the form scheme://user:password@host:port/database")
+		return nil, errors.New("the URL must have the form scheme://user:password@host:port/database, " +
+			"or file:///absolute/path for files")
 	}
 	a, err := addressFor(scheme, kind)
 	if err != nil {

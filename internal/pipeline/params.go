@@ -26,6 +26,11 @@ type remark struct {
 // securityParam matches the names of parameters that may ask for more security.
 var securityParam = regexp.MustCompile(`(?i)ssl|tls|crypt|cert|trust|verif|secur|auth|gss|krb|kerb|bind|peer|cipher`)
 
+// tableParams maps the keys of a source of records to their parameters.
+var tableParams = map[string]string{
+	"table": connectors.TableNameKey, "key": connectors.TableKeyKey, "complete": "table.complete",
+}
+
 // param finds the description of a parameter.
 func (a *address) param(name string) (connectors.Param, bool) {
 	for _, p := range a.endpoint.Params {
@@ -101,7 +106,9 @@ func (a *address) unknownParam(name string) (connectors.Param, error) {
 	r := remark{Finding: connectors.Finding{
 		Code: connectors.CodeNoEffect, Message: fmt.Sprintf("The parameter %s is unknown, and has no effect.", name),
 	}}
-	if near != "" {
+	if s := a.endpoint.Source; s != nil && s.Records && tableParams[name] != "" {
+		r.Fix = fmt.Sprintf("Did you mean %s?", tableParams[name])
+	} else if near != "" {
 		r.Fix = fmt.Sprintf("Did you mean %s?", near)
 	}
 	switch {

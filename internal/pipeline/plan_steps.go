@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/connectors/configdef"
 	"github.com/millrace/millrace/connectors/record"
 	"github.com/millrace/millrace/connectors/transform/mapping"
 	"github.com/millrace/millrace/internal/api"
@@ -112,9 +113,22 @@ func (p *planner) tryMapping(ctx context.Context, step Step, m *mapping.Mapping,
 		problems = append(problems, fmt.Sprintf("The step fails for %s: %s.", enumerate(failed[cause]), cause))
 	}
 	if len(unused) > 0 && len(step.Tables) == 0 {
-		problems = append(problems, fmt.Sprintf("The step masks %s, but no table has such a column.", enumerate(unused)))
+		problems = append(problems, fmt.Sprintf("The step masks %s, but no table has such a column.", enumerate(unused))+
+			suggestColumn(unused[0], rows))
 	}
 	return problems
+}
+
+// suggestColumn returns a sentence that names a similar column, or "".
+func suggestColumn(name string, rows [][]mapping.Column) string {
+	var names []string
+	for _, c := range slices.Concat(rows...) {
+		names = append(names, c.Name)
+	}
+	if near := configdef.Nearest(name, names); near != "" && near != name {
+		return fmt.Sprintf(" Did you mean %s?", near)
+	}
+	return ""
 }
 
 func hasColumn(row []mapping.Column, name string) bool {

@@ -108,6 +108,8 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		"steps: [{sum: {table: orders, by: [total]}}, {mapping: 'row.id > 0'}]":      "shop.totals: there is no column id",
 		"steps: [{mapping: 'row.without(\"x\")'}, {sum: {table: orders, by: [id]}}]": "no table has such a column",
 
+		`steps: [{mapping: 'row.without("Total")'}]`: "Did you mean total?",
+
 		chat + "{{row.totl}}'}":               "text names the column totl, which none",
 		chat + "a&subject={{after.totl}}'}":   "subject names the column totl",
 		chat + "{{row.id}} {{transaction}}'}": "[]",

@@ -12,6 +12,8 @@ func TestLookalikesAreNamed(t *testing.T) {
 		"'ü' == 'a' ||\n row.a\u00a0== 1": "line 2, column 7: this is a no-break space (U+00A0)",
 		"row.without(‘phone’)":            "line 1, column 13: ‘ is a typographic quote (U+2018)",
 		"row.without（'a')":                "replace it with (",
+		"row.E-Mail == ''":                `write row["E-Mail"]`,
+		"row.Customer ID > 1":             `write row["Customer ID"]`,
 		"row.a –1 > 0":                    "typographic dash",
 		"row.a\u200b == 1":                "invisible character",
 		"row.a == '\u00a0' && nix":        "undeclared reference to 'nix'",

@@ -159,7 +159,7 @@ func explain(env *cel.Env, text string, issues *cel.Issues, place func(common.Lo
 		line, column := place(e.Location)
 		out = append(out, fmt.Sprintf("line %d, column %d: %s", line, column, m))
 	}
-	return errors.New(strings.Join(slices.Compact(out), "; "))
+	return errors.New(strings.Join(slices.Compact(out), "; ") + bracketHint(text, issues))
 }
 
 func program(env *cel.Env, checked *cel.Ast, costMax uint64, more ...cel.ProgramOption) (cel.Program, error) {
