@@ -401,6 +401,7 @@ func (d *differ) endRound(b *connectors.Batch, removes bool) (err error) {
 	if d.token > t.answered && len(t.state.Reloads) == 0 {
 		t.answer(b, d.token)
 	}
+	t.waiter.delivered = true
 	d.phase, d.token, d.askedMS = resting, 0, 0
 	d.due = time.Now().Add(max(d.fetcher.reader.Interval(), time.Since(d.began)))
 	return err

@@ -31,6 +31,8 @@ type waiter struct {
 	// cause is the stored text of the error, and opened is the task's start.
 	cause  string
 	opened time.Time
+	// delivered is true once the task has read a whole delivery.
+	delivered bool
 	// err ends the task once stored is closed.
 	err    error
 	stored chan struct{}
@@ -65,7 +67,7 @@ func (w *waiter) step(ctx context.Context, step func(context.Context) (*connecto
 		notes := []connectors.Offset{note(waitNote, err.Error())}
 		return &connectors.Batch{Notes: notes, Durable: func() { close(w.stored) }}, nil
 	case w.cause == "" || err != nil:
-	case b != nil && b.Drained || time.Since(w.opened) > retryTimeMax:
+	case w.delivered || b != nil && b.Drained || time.Since(w.opened) > retryTimeMax:
 		if b == nil {
 			b = &connectors.Batch{}
 		}

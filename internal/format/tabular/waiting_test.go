@@ -9,6 +9,19 @@ import (
 	"github.com/millrace/millrace/connectors/record"
 )
 
+func TestCorrectedDeliveryEndsTheWait(t *testing.T) {
+	t.Parallel()
+	f := newFolder(t)
+	for _, value := range []string{"1.200", "1200"} {
+		f.write("a.csv", "id;v\n1;"+value+"\n")
+		f.restart("table.key=id", "table.complete=newest")
+		f.sync()
+		if cause := f.task.waiter.cause; cause != "" {
+			t.Errorf("after %s, the status still says: %s", value, cause)
+		}
+	}
+}
+
 func TestDeferredRequestIsAFinding(t *testing.T) {
 	t.Parallel()
 	var tc connectors.SourceContext
