@@ -52,6 +52,22 @@ func (b *Backlog) Did(n int) {
 	b.report()
 }
 
+// Unfetched returns the number of records after a consumer's positions, or 0 if it is unknown. Unlike
+// Lag, it includes the records that WatchLag has seen since the last fetch.
+func (b *Backlog) Unfetched(positions map[kafka.TopicPartition]kafka.Position) int64 {
+	lag := Lag(positions)
+	if lag < 0 || len(positions) == 0 {
+		return 0
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	rest := b.end
+	for _, p := range positions {
+		rest -= p.Next
+	}
+	return max(lag, rest)
+}
+
 func (b *Backlog) moveTo(positions map[kafka.TopicPartition]kafka.Position) {
 	b.next = 0
 	for _, p := range positions {

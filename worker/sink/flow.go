@@ -231,7 +231,7 @@ func (f *flow) runSteps(ctx context.Context, wait time.Duration) (worked bool, e
 		return false, nil
 	}
 	if l.function != nil {
-		unread := int64(f.read.more) + max(0, runner.Lag(f.read.passed))
+		unread := int64(f.read.more) + l.backlog.Unfetched(f.read.passed)
 		l.function.Expect(unread + int64(len(q.msgs)-q.cursor) + l.heldFlow.backlog())
 	}
 	started, err := l.feed(ctx, q, callLimits{})

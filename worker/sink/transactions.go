@@ -13,7 +13,6 @@ import (
 	"github.com/millrace/millrace/internal/verify/contract"
 	"github.com/millrace/millrace/worker/deadletter"
 	"github.com/millrace/millrace/worker/pipe"
-	"github.com/millrace/millrace/worker/runner"
 )
 
 // lookBack is the number of offsets before its start in which a task looks for an open transaction.
@@ -280,7 +279,7 @@ func (f *transactionFlow) startCalls(ctx context.Context) error {
 		l.function.Expect(int64(f.queue.Unstarted()))
 		return nil
 	}
-	l.function.Expect(int64(f.queue.Unstarted()+f.read.more) + max(0, runner.Lag(f.read.passed)))
+	l.function.Expect(int64(f.queue.Unstarted()+f.read.more) + l.backlog.Unfetched(f.read.passed))
 	if err := l.Throttle.Wait(ctx, l.Live, len(next)); err != nil {
 		return err
 	}
