@@ -30,6 +30,7 @@ func (h *Herder) taskLoad(c *state.Connector, u unit) *api.FunctionLoad {
 	if load == nil || u.state == "UNASSIGNED" {
 		return nil
 	}
+	load.SuspendedTables = workload.SuspendedTables(u.s.GetProgress())
 	keys, _ := workload.FunctionKeys(c.Config)
 	settings := workload.Settings{Own: keys, Scale: h.functionScale(keys[state.FunctionKey])}
 	load.Cause, load.Fix = workload.Explain(*load, settings)

@@ -59,7 +59,8 @@ func (h *Herder) noFunction(p *connectors.Plugin, given map[string]string) []con
 	if near := configdef.Nearest(name, names); near != "" {
 		msg += fmt.Sprintf(" Did you mean %q?", near)
 	}
-	return []configdef.Problem{{Key: key, Value: name, Message: msg + " To deploy one, run millrace function deploy."}}
+	msg += " To deploy one, run millrace function deploy NAME --dir FOLDER."
+	return []configdef.Problem{{Key: key, Value: name, Message: msg}}
 }
 
 // refused is what the state's refusal of a config means to who sent it.

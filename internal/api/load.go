@@ -4,6 +4,8 @@ package api
 type FunctionLoad struct {
 	// Backlog counts the unfinished changes, in memory and in Kafka.
 	Backlog int64 `json:"backlog"`
+	// SuspendedTables wait behind a failure in a target. Backlog does not count their changes.
+	SuspendedTables []string `json:"suspended_tables,omitempty"`
 	// CallsInFlight counts the changes that the function is handling.
 	CallsInFlight int `json:"calls_in_flight"`
 	// Instances has the number of instances by the id of their worker.

@@ -209,6 +209,9 @@ func (d *deployment) complete(cmd *cobra.Command, c *client, name string, in *ap
 		code, err = d.pack(cmd)
 	case d.dir != "" && d.command == "":
 		code, err = d.build(cmd, c, in.Settings)
+	case base == nil && command == "" && in.Settings["function.address"] == "":
+		err = fault.New(fault.Invalid, "the first version of function %s needs code: add --dir with the project's "+
+			"folder, or --file, --command or --address", name)
 	}
 	if err != nil {
 		return nil, err
@@ -312,6 +315,8 @@ func functionState(f *api.Function) string {
 		return "unused"
 	case bad > 0:
 		return fmt.Sprintf("FAILS in %d of %d tasks", bad, len(f.Tasks))
+	case f.Load != nil && len(f.Load.SuspendedTables) > 0:
+		return fmt.Sprintf("runs in %d of %d tasks, but tables are suspended", works, len(f.Tasks))
 	}
 	return fmt.Sprintf("works in %d of %d tasks", works, len(f.Tasks))
 }
@@ -345,7 +350,11 @@ func (c *client) showFunction(cmd *cobra.Command, f *api.Function) error {
 		}
 		showShadow(w, f)
 		showCanary(w, f)
-		showFunctionLoad(w, "load", f.Load)
+		showFunctionLoad(w, "load", f.Load, true)
+		if f.Load != nil && len(f.Load.SuspendedTables) > 0 {
+			say(w, "  suspended: %s; millrace pipeline status PIPELINE shows the cause\n",
+				strings.Join(f.Load.SuspendedTables, ", "))
+		}
 		if len(f.Tasks) == 0 {
 			return
 		}

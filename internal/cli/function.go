@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -38,39 +39,13 @@ func functionUsageCommand(c *client) *cobra.Command {
 		Long: "Show the resources that functions have used since their tasks started: calls, records,\n" +
 			"bytes, time in calls, memory multiplied by time, errors and starts. The counts of a task\n" +
 			"start at zero when it moves or restarts; the metrics millrace_function_* keep the history.\n" +
-			"A task's counts include reloads, repairs, shadows and canaries. Without NAME, further lines count\n" +
-			"the calls of comparisons, previews and trials, since the leader started.",
+			"A task's counts include reloads, repairs, shadows and canaries. Further lines count\n" +
+			"the calls of comparisons, previews and trials, since the leader started.\n\n" +
+			"NAME is a function, a pipeline or a connector.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			named := len(args) > 0
-			if !named {
-				all, err := c.api().Expanded(cmd.Context())
-				if err != nil {
-					return err
-				}
-				for _, name := range slices.Sorted(maps.Keys(all)) {
-					if i := all[name].Info; i != nil && runsFunction(i.Config) {
-						args = append(args, name)
-					}
-				}
-			}
-			list := []functionUsage{}
-			for _, name := range args {
-				p, err := c.api().Progress(cmd.Context(), name)
-				if err != nil {
-					return err
-				}
-				if u, used := sumUsage(p); used {
-					list = append(list, u)
-				} else if named {
-					return fault.New(fault.Invalid, "connector %s has not run a function since its tasks started", name)
-				}
-			}
-			if !named {
-				functions, err := c.api().Functions(cmd.Context())
-				if err != nil {
-					return err
-				}
-				list = append(list, usageOutsideTasks(functions)...)
+			list, err := c.usageOf(cmd.Context(), args)
+			if err != nil {
+				return err
 			}
 			return c.show(cmd, list, func(w io.Writer) {
 				fmt.Fprintln(w, "CONNECTOR\tFUNCTION\tVERSION\tINSTANCES\tCALLS\tRECORDS IN\tOUT\tMB IN\tOUT\tBUSY S\tCPU S\tGB S\tERRORS\tCRASHES\tCOLD STARTS\tRESTARTS")
@@ -87,6 +62,75 @@ func functionUsageCommand(c *client) *cobra.Command {
 			})
 		},
 	}
+}
+
+// usageOf returns the usage of the named functions, pipelines and connectors, or all without names.
+func (c *client) usageOf(ctx context.Context, names []string) ([]functionUsage, error) {
+	functions, err := c.api().Functions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var connectors []string
+	if len(names) == 0 {
+		if connectors, err = c.connectorsWithFunctions(ctx); err != nil {
+			return nil, err
+		}
+	} else {
+		functions = slices.DeleteFunc(functions, func(f api.Function) bool { return !slices.Contains(names, f.Name) })
+	}
+	for _, name := range names {
+		more, err := c.connectorsBehind(ctx, name, functions)
+		if err != nil {
+			return nil, err
+		}
+		connectors = append(connectors, more...)
+	}
+	slices.Sort(connectors)
+	list := []functionUsage{}
+	for _, name := range slices.Compact(connectors) {
+		p, err := c.api().Progress(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if u, used := sumUsage(p); used {
+			list = append(list, u)
+		} else if slices.Contains(names, name) {
+			return nil, fault.New(fault.Invalid, "connector %s has not run a function since its tasks started", name)
+		}
+	}
+	return append(list, usageOutsideTasks(functions)...), nil
+}
+
+func (c *client) connectorsWithFunctions(ctx context.Context) (names []string, err error) {
+	all, err := c.api().Expanded(ctx)
+	for name := range all {
+		if info := all[name].Info; info != nil && runsFunction(info.Config) {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+// connectorsBehind resolves the name of a connector, a function or a pipeline, in this order.
+func (c *client) connectorsBehind(ctx context.Context, name string, functions []api.Function) ([]string, error) {
+	if _, err := c.api().Progress(ctx, name); err == nil || fault.KindOf(err) != fault.NotFound {
+		return []string{name}, err
+	}
+	if i := slices.IndexFunc(functions, func(f api.Function) bool { return f.Name == name }); i >= 0 {
+		return functions[i].Connectors, nil
+	}
+	p, err := c.api().Pipeline(ctx, name)
+	if err != nil {
+		if fault.KindOf(err) == fault.NotFound {
+			err = fault.New(fault.NotFound, "no function, pipeline or connector is named %s; see millrace function list", name)
+		}
+		return nil, err
+	}
+	var names []string
+	for _, member := range p.Connectors {
+		names = append(names, member.Name)
+	}
+	return names, nil
 }
 
 func usageOutsideTasks(functions []api.Function) (list []functionUsage) {

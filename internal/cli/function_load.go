@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/millrace/millrace/internal/api"
 )
@@ -27,7 +29,7 @@ func describeScale(s *api.FunctionScale) string {
 }
 
 // showFunctionLoad prints the work of a function after a title. load may be nil.
-func showFunctionLoad(w io.Writer, title string, load *api.FunctionLoad) {
+func showFunctionLoad(w io.Writer, title string, load *api.FunctionLoad, isDeployed bool) {
 	if load == nil {
 		return
 	}
@@ -35,9 +37,13 @@ func showFunctionLoad(w io.Writer, title string, load *api.FunctionLoad) {
 	for _, worker := range slices.Sorted(maps.Keys(load.Instances)) {
 		instances = append(instances, fmt.Sprintf("%d on %s", load.Instances[worker], worker))
 	}
-	line := fmt.Sprintf("backlog %s, calls in flight %d", humanize.Comma(load.Backlog), load.CallsInFlight)
-	if len(instances) > 0 {
-		line += ", instances " + strings.Join(instances, ", ")
+	backlog := humanize.Comma(load.Backlog)
+	if n := len(load.SuspendedTables); n > 0 {
+		backlog += " plus the changes of " + english.Plural(n, "suspended table", "")
+	}
+	line := fmt.Sprintf("backlog %s, calls in flight %d", backlog, load.CallsInFlight)
+	if isDeployed || len(instances) > 0 { // an HTTP target has no instances
+		line += ", instances " + cmp.Or(strings.Join(instances, ", "), "0")
 	}
 	say(w, "%s: %s\n", title, line)
 	if load.Cause != "" {
@@ -54,7 +60,7 @@ func showPipelineFunctions(w io.Writer, functions []api.PipelineFunction) {
 		if f.Function != "" {
 			title = "function " + f.Function + " (" + f.Step + ")"
 		}
-		showFunctionLoad(w, title, &f.Load)
+		showFunctionLoad(w, title, &f.Load, f.Function != "")
 	}
 }
 

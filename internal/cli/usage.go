@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,15 @@ func execute(ctx context.Context, root *cobra.Command) error {
 			cmd.RunE = func(cmd *cobra.Command, args []string) error {
 				started = true
 				return run(cmd, args)
+			}
+		}
+		if validate := cmd.Args; validate != nil {
+			cmd.Args = func(cmd *cobra.Command, args []string) error {
+				err := validate(cmd, args)
+				if _, wanted, ok := strings.Cut(cmd.Use, " "); ok && err != nil && len(args) == 0 {
+					return fmt.Errorf("%s needs %s", cmd.Name(), wanted)
+				}
+				return err
 			}
 		}
 		if cmd.Name() == "help" {

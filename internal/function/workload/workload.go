@@ -4,6 +4,7 @@ package workload
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -62,6 +63,16 @@ func Of(reported *clusterv1.FunctionLoad, worker string) *api.FunctionLoad {
 	return load
 }
 
+// SuspendedTables returns the names of a sink's tables that wait behind a failure.
+func SuspendedTables(p *clusterv1.Progress) (names []string) {
+	for _, t := range p.GetStreams().GetTables() {
+		if api.TableState(t.State) == api.TableSuspended {
+			names = append(names, t.Table)
+		}
+	}
+	return names
+}
+
 // Sum adds the loads of tasks, and returns nil if none has one. The result has the limit that delays
 // the largest backlog.
 func Sum(tasks []api.TaskProgress) (sum *api.FunctionLoad) {
@@ -75,6 +86,9 @@ func Sum(tasks []api.TaskProgress) (sum *api.FunctionLoad) {
 			sum = &api.FunctionLoad{Instances: map[string]int{}}
 		}
 		sum.Backlog += load.Backlog
+		suspended := slices.Concat(sum.SuspendedTables, load.SuspendedTables)
+		slices.Sort(suspended)
+		sum.SuspendedTables = slices.Compact(suspended)
 		sum.CallsInFlight += load.CallsInFlight
 		sum.InstancesWanted += load.InstancesWanted
 		sum.Concurrency = max(sum.Concurrency, load.Concurrency)
