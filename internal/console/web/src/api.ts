@@ -294,6 +294,7 @@ export interface ConfigInfos {
 
 export interface FunctionLoad {
   backlog: number
+  suspended_tables?: string[]
   calls_in_flight: number
   instances: Record<string, number>
   cause?: string

@@ -74,10 +74,12 @@ export function Loads(p: { title: string; rows: Row[]; scaleOf?: (row: Row) => C
   const { title, rows, scaleOf } = p
   const t = texts.value.pipeline.load
   const label = (x: Row): string => [x.function, x.step].filter(Boolean).join(' · ')
-  const instances = ({ load }: Row): string =>
+  const instances = ({ load, function: name }: Row): string =>
     Object.entries(load.instances)
       .map(([worker, count]) => t.onWorker(count, worker))
-      .join(texts.value.comma) || '–'
+      .join(texts.value.comma) || (name ? '0' : '–')
+  const backlog = ({ load }: Row): string =>
+    number(load.backlog) + (load.suspended_tables ? ` + ${texts.value.suspendedTables}` : '')
   return (
     <section>
       <h2>{title}</h2>
@@ -90,7 +92,7 @@ export function Loads(p: { title: string; rows: Row[]; scaleOf?: (row: Row) => C
             name: texts.value.name,
             show: (x) => (x.function && x.step ? <a href={to(['functions', x.function])}>{label(x)}</a> : label(x)),
           },
-          { name: t.backlog, number: true, show: (x) => number(x.load.backlog) },
+          { name: t.backlog, number: true, show: backlog },
           { name: t.inFlight, number: true, show: (x) => number(x.load.calls_in_flight) },
           { name: texts.value.instances, wide: true, show: instances },
           ...(scaleOf ? [{ name: t.scale, wide: true, show: scaleOf }] : []),

@@ -362,7 +362,7 @@ function Usage({ connectors }: { connectors: string[] }): JSX.Element {
 }
 
 const usages: {
-  name: 'instances' | 'records' | 'errorsWord' | 'busy' | 'processor'
+  name: 'instances' | 'records' | 'errorsWord' | 'busy' | 'processor' | 'memoryTime' | 'coldStarts'
   of: (u: FunctionUsage) => number
   show: (n: number) => string
 }[] = [
@@ -371,6 +371,8 @@ const usages: {
   { name: 'errorsWord', of: (u) => u.record_errors, show: number },
   { name: 'busy', of: (u) => u.busy_seconds * 1000, show: duration },
   { name: 'processor', of: (u) => u.cpu_seconds * 1000, show: duration },
+  { name: 'memoryTime', of: (u) => u.gigabyte_seconds, show: (n) => n.toFixed(2) },
+  { name: 'coldStarts', of: (u) => u.cold_starts, show: number },
 ]
 
 function FunctionLogs({ f }: { f: Fn }): JSX.Element {

@@ -18,6 +18,10 @@ export const flawed = (c: Brief): boolean => c.state === 'RUNNING' && Boolean(c.
 
 export const badgeOf = (c: Brief): string => (flawed(c) ? 'FLAWED' : c.state)
 
+/** judgedBy drops the findings of running connectors if their pipeline counts none as a problem. */
+export const judgedBy = (status: { problems: unknown[] }, connectors: Brief[]): Brief[] =>
+  connectors.map((c) => (flawed(c) && status.problems.length === 0 ? { ...c, problem: '' } : c))
+
 /** partOf returns the source or target of a pipeline's connector, whose name is PIPELINE.PART.ID. */
 export const partOf = (connector: string): string => connector.split('.').slice(1, -1).join(' ')
 

@@ -575,5 +575,8 @@ export const en = {
   errorsWord: 'Failed',
   busy: 'Busy',
   processor: 'Processor',
+  memoryTime: 'Memory (GB·s)',
+  coldStarts: 'Cold starts',
+  suspendedTables: 'suspended tables',
   noFunctionLogs: 'The function has no log lines yet.',
 }

@@ -515,5 +515,8 @@ export const zh: typeof en = {
   errorsWord: '失败',
   busy: '处理耗时',
   processor: 'CPU 时间',
+  memoryTime: '内存（GB·秒）',
+  coldStarts: '冷启动',
+  suspendedTables: '已挂起的表',
   noFunctionLogs: '函数还没有日志。',
 }

@@ -82,3 +82,10 @@ test('only problems move a row, and each source has its own', () => {
   ]
   assert.deepEqual(titles(gridOf(cells, stateRank)), ['eu: z', 'eu: y', 'eu: x', 'eu: t2', 'us: t2', 'eu: t10'])
 })
+
+test('a finding that the pipeline only notes is no problem of its target', async () => {
+  const { badgeOf, judgedBy } = await load('pipelines.ts')
+  const target = { state: 'RUNNING', problem: 'An update lacks old values' }
+  assert.deepEqual(judgedBy({ problems: [] }, [target]).map(badgeOf), ['RUNNING'])
+  assert.deepEqual(judgedBy({ problems: [{}] }, [target]).map(badgeOf), ['FLAWED'])
+})

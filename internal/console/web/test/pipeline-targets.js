@@ -85,6 +85,14 @@ test('a pipeline gets a new function, mail and files as its targets', async (t) 
   await page.getByLabel('Recipients').fill(mail.Recipients)
   await click('Show the plan')
   await page.getByText('Nothing has changed.', { exact: true }).waitFor()
+
+  // The function's page shows its metering, and a function without instances says so.
+  const load = { backlog: 0, calls_in_flight: 0, instances: {}, suspended_tables: ['orders'] }
+  const json = [{ ...(await ask('GET', '/millrace/v1/functions/ship')), load }]
+  await page.route('**/v1/functions', (route) => route.fulfill({ json }))
+  await page.evaluate(() => (location.hash = '#/functions/ship'))
+  await page.getByRole('row', { name: 'ship 0 + suspended tables 0 0' }).waitFor()
+  for (const name of ['Memory (GB·s)', 'Cold starts']) await page.getByRole('columnheader', { name }).waitFor()
 })
 
 test('the form in Chinese waits for the first file, and takes its encoding', async (t) => {
