@@ -178,8 +178,8 @@ times: ## packages that took 5 s or more in the last test run, with wall time an
 
 # Each version gets its own servers, which stop at the end.
 VERSIONS ?= mysql=8.0 mysql=8.4 postgres=17 postgres=18 mongo=7.0 mongo=8.3
-mysql_TESTS    := ./connectors/mysqlcdc ./connectors/sqlsink ./internal/dev/fuzzsql
-postgres_TESTS := ./connectors/postgrescdc ./connectors/sqlsink ./internal/dev/fuzzsql
+mysql_TESTS    := ./connectors/mysqlcdc ./connectors/sqlsink/... ./internal/dev/fuzzsql
+postgres_TESTS := ./connectors/postgrescdc ./connectors/sqlsink/... ./internal/dev/fuzzsql
 mongo_TESTS    := ./connectors/mongocdc ./connectors/mongosink
 .PHONY: test-versions
 test-versions: ## the connectors' tests on other versions of the databases: make test-versions VERSIONS='mysql=8.0 postgres=18'
