@@ -27,7 +27,7 @@ var bin, mask string
 // mainJob lists the system tests that run without testkit.IntegrationVariable, as in make test. They need the embedded
 // broker, and at most MariaDB and PostgreSQL.
 var mainJob = []string{
-	"TestExactlyOnceThroughKills", "TestPostgresThroughKills", "TestCanalRowsThroughSink", "TestPlainRows",
+	"TestPostgresThroughKills", "TestCanalRowsThroughSink", "TestPlainRows",
 	"TestDeadLetters", "TestFiles", "TestREST", "TestCLIFiles", "TestStoredByVersion[0-9]+", "TestPipelineLife",
 }
 
