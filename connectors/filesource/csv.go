@@ -254,8 +254,8 @@ func (c *csvRows) of(at string, line []byte, values []any) (any, error) {
 	for i, v := range values {
 		text, _ := v.(string)
 		if v != nil && i >= columns {
-			return nil, fmt.Errorf("the row has %d values, but the file has only %d columns: the value %q has no column (%s can name all columns)",
-				len(values), columns, text, Columns)
+			return nil, fmt.Errorf("the row has %d values, but the file has only %d columns: "+
+				"value %d has no column (%s can name all columns)", len(values), columns, i+1, Columns)
 		}
 		empty = empty && (v == nil || columns > 1 && len(values) == 1 && strings.TrimSpace(text) == "")
 		if c.comma && text != "" {

@@ -142,6 +142,3 @@ func (d decoder) row(text []byte) ([]byte, error) {
 	}
 	return out, nil
 }
-
-// around is what a message shows of a text.
-func around(text []byte, at int) []byte { return text[max(0, at-15):min(len(text), at+15)] }

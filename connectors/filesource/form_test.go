@@ -188,17 +188,17 @@ func TestInDoubt(t *testing.T) {
 			`line 2: byte 0xF6 at position 8 is not valid UTF-8: set file.encoding`,
 		},
 		"two separators": {"day;price, EUR\n01.01.;12,50\n02.01.;13,50\n", `',' or ';'`},
-		"no header":      {rows, `line 1 has "1" instead of a column name: if the file has no header, set csv.columns`},
+		"no header":      {rows, `a number or date instead of a column name: if the file has no header, set csv.columns`},
 		"two lines of names": {
 			"person,,order,\nid,name,price,day\n" + rows,
-			`line 2 has "id" where the lines below have numbers or dates, such as "1". If it is the header, set csv.skip.lines=1`,
+			`line 2 has no number or date in column 1, unlike the lines below. If it is the header, set csv.skip.lines=1`,
 		},
 		"units": {
 			"id,name,price,day\n,,EUR,\n" + rows,
-			`line 2 has "EUR" where the lines below have numbers or dates, such as "12.50"`,
+			`line 2 has no number or date in column 3`,
 		},
-		"a title or names":     {"name\nAda,Ulm\nBob,Bonn\n", `line 1 has one value, "name", but line 2 has 2`},
-		"values without names": {"id,name\n1,Ada\n2,Bob,Ulm\n", `line 3: the row has 3 values, but the file has only 2 columns: the value "Ulm" has no column`},
+		"a title or names":     {"name\nAda,Ulm\nBob,Bonn\n", `line 1 has one value, but line 2 has 2`},
+		"values without names": {"id,name\n1,Ada\n2,Bob,Ulm\n", `line 3: the row has 3 values, but the file has only 2`},
 		"backslashes":          {"id,name\n1,\"a \\\"b\\\" c\"\n", `set csv.escape=\`},
 		"too few":              {"id,name\n1,Ada\n2\n", `line 3: the row has 1 values instead of 2: correct the row`},
 	} {
@@ -214,6 +214,28 @@ func TestInDoubt(t *testing.T) {
 				t.Errorf("%v\nwant  %s", err, c.says)
 			}
 		})
+	}
+}
+
+// A step may mask the text of a row, so errors name its place.
+func TestErrorsQuoteNoRows(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ file, text, place string }{
+		{"a.csv", "id,name\n1,Ada\n2,Bob,4711\n", "value 3 has no column"},
+		{"a.csv", "4711,Ada\n4712,Bob\n", "line 1"},
+		{"a.csv", "4711\nAda,Ulm\nBob,Bonn\n", "line 1"},
+		{"a.csv", "pin,n\nx4711,y\n4711,1\n4711,2\n", "column 1"},
+		{"a.jsonl", "{}\n{\"pin\":4711,}\n", "line 2: byte 13"},
+	} {
+		var message string
+		for _, v := range all(t, c.file, c.text, 100) {
+			if bad, ok := v.(*record.Unreadable); ok {
+				message += bad.Err.Error()
+			}
+		}
+		if !strings.Contains(message, c.place) || strings.Contains(message, "4711") {
+			t.Errorf("%q: got %q, want %q and no value", c.text, message, c.place)
+		}
 	}
 }
 

@@ -132,8 +132,9 @@ func (j *job) headerOf(rows []sampled, above int64) (int, error) {
 		apart := strings.HasPrefix(rows[title].text(0), "#") || len(typed(rows, head)) > 0 ||
 			slices.ContainsFunc(rows[title:head], func(r sampled) bool { return r.filled == 0 })
 		if !apart || slices.ContainsFunc(rows[head].values, isMeasured) {
-			return 0, fmt.Errorf("line %d has one value, %q, but line %d has %d. If the column names are in line %d, set %s=%d; if the file has no header, set %s",
-				at(title), rows[title].text(0), at(head), rows[head].filled, at(head), SkipLines, at(head)-1, Columns)
+			return 0, fmt.Errorf("line %d has one value, but line %d has %d. If the column names are in line %d, "+
+				"set %s=%d; if the file has no header, set %s",
+				at(title), at(head), rows[head].filled, at(head), SkipLines, at(head)-1, Columns)
 		}
 	}
 	first := filled(rows, head+1)
@@ -142,12 +143,14 @@ func (j *job) headerOf(rows []sampled, above int64) (int, error) {
 	}
 	name := rows[head].text(0)
 	if isMeasured(name) && isMeasured(rows[first].text(0)) && slices.ContainsFunc(rows[head].values, notYear) {
-		return 0, fmt.Errorf("line %d has %q instead of a column name: if the file has no header, set %s; if this line is the header, set %s=%d", at(head), name, Columns, SkipLines, at(head)-1)
+		return 0, fmt.Errorf("line %d begins with a number or date instead of a column name: if the file has no "+
+			"header, set %s; if this line is the header, set %s=%d", at(head), Columns, SkipLines, at(head)-1)
 	}
 	if columns := typed(rows, first); len(columns) > 1 {
 		i := columns[max(0, slices.IndexFunc(columns, func(i int) bool { return rows[first].text(i) != "" }))]
-		return 0, fmt.Errorf("cannot find the header: line %d has %q where the lines below have numbers or dates, such as %q. If it is the header, set %s=%d; if it is a row, set %s=%d; if it holds units, delete it",
-			at(first), rows[first].text(i), rows[filled(rows, first+1)].text(i), SkipLines, at(first)-1, SkipLines, at(head)-1)
+		return 0, fmt.Errorf("cannot find the header: line %d has no number or date in column %d, unlike the lines "+
+			"below. If it is the header, set %s=%d; if it is a row, set %s=%d; if it holds units, delete it",
+			at(first), i+1, SkipLines, at(first)-1, SkipLines, at(head)-1)
 	}
 	return head, nil
 }

@@ -134,5 +134,5 @@ func notJSON(line []byte) error {
 	if bad := (*json.SyntaxError)(nil); errors.As(err, &bad) {
 		at = int(bad.Offset)
 	}
-	return fmt.Errorf("%q is not part of a JSON value (each line must be one value): %w", around(line, at), err)
+	return fmt.Errorf("byte %d is not part of a JSON value (each line must be one value): %w", at, err)
 }
