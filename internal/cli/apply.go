@@ -17,6 +17,7 @@ import (
 	"github.com/millrace/millrace/internal/api"
 	"github.com/millrace/millrace/internal/api/fault"
 	"github.com/millrace/millrace/internal/config"
+	"github.com/millrace/millrace/internal/format/shell"
 )
 
 // step is what apply does with one connector or pipeline.
@@ -39,7 +40,13 @@ func newApplyCommand(c *client) *cobra.Command {
 	var path string
 	var dry, prune bool
 	cmd := &cobra.Command{
-		Use: "apply -f DIR|FILE", Short: "Make pipelines and connectors match files", Args: cobra.NoArgs,
+		Use: "apply -f DIR|FILE", Short: "Make pipelines and connectors match files",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return fmt.Errorf("apply takes one file or directory, after -f: millrace apply -f %s", shell.Word(args[0]))
+			}
+			return nil
+		},
 		Long: "Create, change and delete pipelines and connectors so that they match files: *.yaml,\n*.json and *.properties, with one pipeline or connector in each file.\nThe command shows each changed key, without secrets. It validates all configs before it\nchanges the first one. initial_state only applies when a connector is created.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			steps, bad, err := c.planFiles(cmd.Context(), path, prune)

@@ -65,6 +65,9 @@ func schemesOf(systems []api.PipelineSystem) string {
 	var schemes []string
 	for _, s := range systems {
 		schemes = append(schemes, s.Scheme+"://")
+		if slices.Contains(s.Aliases, "file") { // users cannot guess it from s3://
+			schemes = append(schemes, "file://")
+		}
 	}
 	return strings.Join(schemes, ", ")
 }

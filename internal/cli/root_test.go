@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/millrace/millrace/internal/api"
 )
 
 // A login in the environment's address is used, and shown by no help.
@@ -101,5 +103,17 @@ func TestUsageErrorsExitWith2(t *testing.T) {
 	}
 	if code, out := run("health --json"); code != 5 || !strings.Contains(out, `"ready": false`) {
 		t.Errorf("health: exit code %d: %s", code, out)
+	}
+}
+
+func TestHintsAboutFiles(t *testing.T) {
+	t.Parallel()
+	var out strings.Builder
+	code := Main([]string{"apply", "p.yaml"}, nil, &out, &out)
+	if code != 2 || !strings.Contains(out.String(), "millrace apply -f p.yaml") {
+		t.Errorf("exit code %d: %s", code, &out)
+	}
+	if got := schemesOf([]api.PipelineSystem{{Scheme: "s3", Aliases: []string{"s3a", "file"}}}); got != "s3://, file://" {
+		t.Errorf("the schemes are %s", got)
 	}
 }

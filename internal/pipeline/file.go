@@ -50,7 +50,19 @@ func IsFile(text []byte) bool {
 }
 
 // ParseFile reads and validates a spec in YAML or JSON. Its errors name the line, and quote no secrets.
-func ParseFile(text []byte) (spec api.PipelineSpec, err error) {
+func ParseFile(text []byte) (api.PipelineSpec, error) {
+	spec, err := parseSpec(text)
+	if at := noBreakSpace.FindIndex(text); err != nil && at != nil {
+		err = fmt.Errorf("%w; line %d has a no-break space (U+00A0): replace it with an ordinary space",
+			err, 1+bytes.Count(text[:at[0]], []byte("\n")))
+	}
+	return spec, err
+}
+
+// noBreakSpace matches that character in the indentation or after a key. Text from web pages has it.
+var noBreakSpace = regexp.MustCompile(`(?m)^(?:[ -]*[\w.]*|[^#\n]*\w: *)\x{a0}`)
+
+func parseSpec(text []byte) (spec api.PipelineSpec, err error) {
 	root, err := parseDocument(text)
 	if err != nil {
 		return spec, err

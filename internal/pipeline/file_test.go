@@ -40,6 +40,10 @@ func TestBadFilesNameTheLine(t *testing.T) {
 	t.Parallel()
 	for _, c := range [][2]string{
 		{"", "the file is empty"},
+		{edited("pipeline: ", "pipeline:\u00a0"), "line 1 has a no-break space"},
+		{edited("url: mysql", "url:\u00a0mysql"), "line 3 has a no-break space"},
+		{edited("targets:", "targets\u00a0:"), "line 4 has a no-break space"},
+		{edited("  - url: post", "\u00a0 - url: post"), "line 5 has a no-break space"},
 		{minimal + "---\n" + minimal, "line 6: a second document"},
 		{minimal + "pipeline: again", "line 6: mapping key"},
 		{edited("sources", "source"), "line 2: source: unknown key; did you mean sources?"},

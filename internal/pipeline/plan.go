@@ -205,7 +205,8 @@ func (p *planner) add(severity, part string, findings ...connectors.Finding) {
 		}
 		p.out.Problems = append(p.out.Problems, api.PipelineProblem{
 			Severity: severity, Code: string(f.Code), Action: string(f.Action), Part: part, Table: f.Table,
-			Message: f.Message, Fix: health.Advisor{Pipeline: p.spec.Name}.Fix(f), Routine: f.Routine,
+			Message: tabular.NamePipeline(f.Message, p.spec.Name), Routine: f.Routine,
+			Fix: health.Advisor{Pipeline: p.spec.Name}.Fix(f),
 		})
 	}
 }

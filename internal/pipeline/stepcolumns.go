@@ -158,7 +158,7 @@ func (o observation) recordNotes(m Member) (notes []string) {
 		for _, key := range slices.Sorted(maps.Keys(task.Detail)) {
 			if strings.HasPrefix(key, tabular.NotePrefix) {
 				for note := range strings.SplitSeq(task.Detail[key], "\n") {
-					notes = append(notes, m.Part+": "+note)
+					notes = append(notes, m.Part+": "+tabular.NamePipeline(note, o.Spec.Name))
 				}
 			}
 		}
