@@ -86,6 +86,11 @@ func addRecordKeys(c settings, s source, r connectors.SourceRequest) {
 // reloads returns a source's ability to read its records again.
 func (m Member) reloads() connectors.Reloads { return m.AsSource().ReloadsOf(m.Config) }
 
+// readsFiles reports whether a source reads files, of which nobody expects transactions.
+func (m Member) readsFiles() bool {
+	return slices.ContainsFunc(m.endpoint().Schemes, func(s connectors.Scheme) bool { return s.Local })
+}
+
 // checkRecordTables says which rows a change cannot load.
 func (p *planner) checkRecordTables() {
 	for _, m := range p.next.With(api.RoleSource) {
@@ -93,6 +98,7 @@ func (p *planner) checkRecordTables() {
 			continue
 		}
 		p.checkNewKey(m)
+		p.add(api.SeverityWarning, m.Part, p.forgottenTypes(m, p.out.Problems)...)
 		var unread, partly, replaced []string
 		for i, t := range p.out.Tables {
 			for j, c := range t.Copies {
@@ -161,6 +167,23 @@ func (p *planner) checkNewKey(m Member) {
 			})
 		}
 	}
+}
+
+// forgottenTypes returns a warning if a source that infers types gets a new connector. The earlier
+// types are stored with the old one. planned has the notes of the source's survey.
+func (c *change) forgottenTypes(source Member, planned []api.PipelineProblem) []connectors.Finding {
+	infers := slices.ContainsFunc(planned, func(p api.PipelineProblem) bool {
+		return p.Part == source.Part && p.Code == string(connectors.CodeTypesInferred)
+	})
+	if !infers || !c.isNew(source) || !c.old.End(source.Part).AsSource().Records {
+		return nil
+	}
+	return []connectors.Finding{{
+		Code: connectors.CodeTypesInferred,
+		Message: "The source forgets its inferred types, and infers them again from the records that it reads now. " +
+			"Values that the earlier types refused, such as numbers rounded by a spreadsheet, can then overwrite the copy.",
+		Fix: "To keep the present types, declare them under the source's columns.",
+	}}
 }
 
 func (p *planner) warnOfKeptRows(m Member, tables []string, format string) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/millrace/millrace/connectors"
+	"github.com/millrace/millrace/internal/api"
 )
 
 func withSource(url string) string { return edited("mysql://cdc:s3cret@db/shop", url) }
@@ -63,6 +64,29 @@ func TestBadRecordSourcesNameTheLine(t *testing.T) {
 	} {
 		if _, err := ParseFile([]byte(withSource(source))); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s\ngot %v, want %s", source, err, says)
+		}
+	}
+}
+
+func TestPlanWarnsOfForgottenTypes(t *testing.T) {
+	t.Parallel()
+	const source = "file:///in/*.csv\n    key: [id]"
+	const encoding = "\n    config: {file.encoding: windows-1252}"
+	inferred := []api.PipelineProblem{{Part: "source", Code: string(connectors.CodeTypesInferred)}}
+	for _, c := range []struct {
+		edit  string
+		notes []api.PipelineProblem
+		want  int
+	}{{encoding, inferred, 1}, {encoding, nil, 0}, {"", inferred, 0}} {
+		service := NewService(storedOnly{stored: healing(t, withSource(source))})
+		change, err := service.prepare(t.Context(), mustParse(t, withSource(source+c.edit)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := &planner{change: change, out: &api.PipelinePlan{Problems: c.notes}}
+		p.checkRecordTables()
+		if got := p.out.Problems[len(c.notes):]; len(got) != c.want {
+			t.Errorf("%+v: got the warnings %+v", c, got)
 		}
 	}
 }
