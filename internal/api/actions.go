@@ -4,6 +4,8 @@ package api
 type PipelineActions struct {
 	// Copies names the targets that keep tables. Users can pause these tables.
 	Copies []string `json:"copies,omitempty"`
+	// Incomparable names the sources whose tables cannot be compared with their copies.
+	Incomparable []string `json:"incomparable,omitempty"`
 	// Replay names the targets that accept a replay.
 	Replay []string `json:"replay,omitempty"`
 	// Cutover is true if the sources and at least one target support a cut-over.

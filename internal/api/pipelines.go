@@ -360,6 +360,8 @@ type PipelineProblem struct {
 	Keys string `json:"keys,omitempty"`
 	// Routine marks a plan's note that every such pipeline gets, and that needs no decision.
 	Routine bool `json:"routine,omitempty"`
+	// EndedTask is true if Message is the error of a failed task.
+	EndedTask bool `json:"ended_task,omitempty"`
 }
 
 // The actions of a plan. PlanReload replaces all connectors, which then load all tables again.

@@ -12,7 +12,7 @@ import (
 // cut-overs.
 func (s *Service) Actions(p *Pipeline) *api.PipelineActions {
 	o := s.observe(p)
-	out := &api.PipelineActions{Confirm: o.waitingRepairs()}
+	out := &api.PipelineActions{Confirm: o.waitingRepairs(), Incomparable: p.recordSources()}
 	for _, m := range o.With(api.RoleTarget) {
 		if !m.AsTarget().Events {
 			out.Copies = append(out.Copies, m.Part)

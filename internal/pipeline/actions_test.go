@@ -34,3 +34,17 @@ func TestWaitingRepairs(t *testing.T) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
+
+func TestFilesGetNoNotesOfDatabases(t *testing.T) {
+	t.Parallel()
+	id := control.ID{Source: "source", Target: "target", Table: "public.t"}
+	b := &board{recent: map[control.ID]control.Recent{id: {Uncheckable: true, LeftToSweep: "no key"}}}
+	for file, want := range map[string]bool{minimal: true, withSource("s3://bucket/t.csv"): false} {
+		o := observation{Pipeline: expanded(t, mustParse(t, file))}
+		tables := []api.PipelineTable{{Source: id.Source, Target: id.Target, Table: id.Table}}
+		b.showRecentChecks(tables, o.recordSources())
+		if notes, check := o.notes(tables), tables[0].RecentCheck; (len(notes) > 0) != want || (check != nil) != want {
+			t.Errorf("%sgot the notes %q and the check %+v", file, notes, check)
+		}
+	}
+}

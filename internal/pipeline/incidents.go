@@ -55,19 +55,55 @@ func (h *history) addTotals(target string, more totals) {
 	h.Totals[target] = totals{sum.Written + more.Written, sum.Deleted + more.Deleted, sum.Missed + more.Missed}
 }
 
-// update derives incidents from a status. A problem lasts while the status has its code and part.
+// incidentKey is equal for the occurrences of one incident.
+type incidentKey struct{ code, part, message string }
+
+// keyOfIncident includes the message if that names particular rows or files.
+func keyOfIncident(x api.Incident) incidentKey {
+	if x.Code == api.IncidentSkip || x.Code == string(connectors.CodeRecordUnfit) {
+		return incidentKey{x.Code, x.Part, storedMessage(x.Message)}
+	}
+	return incidentKey{code: x.Code, part: x.Part}
+}
+
+func storedMessage(message string) string {
+	return strings.ToValidUTF8(message[:min(len(message), incidentBytesMax)], "")
+}
+
+// incidentOf returns the incident of a problem. Between two failures, a source reports its unfit
+// record in other words. That finding belongs to the present failure, or else to the open incident.
+func (h *history) incidentOf(p api.PipelineProblem, all []api.PipelineProblem) api.Incident {
+	x := api.Incident{Code: cmp.Or(p.Code, api.IncidentFailure), Part: p.Part, Message: p.Message}
+	if p.Code != string(connectors.CodeRecordUnfit) || p.EndedTask {
+		return x
+	}
+	for _, other := range all {
+		if other.Code == x.Code && other.Part == x.Part && other.EndedTask {
+			x.Message = other.Message
+			return x
+		}
+	}
+	for _, old := range h.Incidents {
+		if old.Code == x.Code && old.Part == x.Part && old.EndedUnixMS == 0 {
+			x.Message = old.Message
+		}
+	}
+	return x
+}
+
+// update derives incidents from a status. An incident lasts while a problem has its key.
 func (h *history) update(spec api.PipelineSpec, status *api.PipelineStatus, now time.Time) {
-	present := map[[2]string]bool{}
+	present := map[incidentKey]bool{}
 	for _, p := range status.Problems {
-		code := cmp.Or(p.Code, api.IncidentFailure)
-		present[[2]string{code, p.Part}] = true
-		if h.add(api.Incident{Code: code, Part: p.Part, Message: p.Message}, p.Table, now) && losesChanges(p) {
+		x := h.incidentOf(p, status.Problems)
+		present[keyOfIncident(x)] = true
+		if h.add(x, p.Table, now) && losesChanges(p) {
 			h.addGaps(spec, p.Part, now)
 		}
 	}
 	for i := range h.Incidents {
 		// After a change of the leader, the tasks have not reported their problems yet.
-		if x := &h.Incidents[i]; x.EndedUnixMS == 0 && !present[[2]string{x.Code, x.Part}] &&
+		if x := &h.Incidents[i]; x.EndedUnixMS == 0 && !present[keyOfIncident(*x)] &&
 			status.State != api.PipelineStarting {
 			x.EndedUnixMS = now.UnixMilli()
 		}
@@ -202,12 +238,11 @@ func (h *history) note(code, part, table, message string, now time.Time) {
 	h.add(api.Incident{Code: code, Part: part, Message: message, EndedUnixMS: now.UnixMilli()}, table, now)
 }
 
-// add adds an incident, or joins it to a recent one of its code and part. It returns true if the
+// add adds an incident, or joins it to a recent one with the same key. It returns true if the
 // incident begins.
 func (h *history) add(x api.Incident, table string, now time.Time) (begins bool) {
 	at := slices.IndexFunc(h.Incidents, func(old api.Incident) bool {
-		namesOtherRows := x.Code == api.IncidentSkip && old.Message != x.Message
-		isAlike := old.Code == x.Code && old.Part == x.Part && !namesOtherRows
+		isAlike := keyOfIncident(old) == keyOfIncident(x)
 		return isAlike && (old.EndedUnixMS == 0 || now.Sub(time.UnixMilli(old.EndedUnixMS)) < incidentQuiet)
 	})
 	if begins = at < 0 || h.Incidents[at].EndedUnixMS > 0; at < 0 {
@@ -216,7 +251,7 @@ func (h *history) add(x api.Incident, table string, now time.Time) (begins bool)
 			h.Incidents = slices.Delete(h.Incidents, oldest, oldest+1)
 		}
 		x.BeganUnixMS = now.UnixMilli()
-		x.Message = strings.ToValidUTF8(x.Message[:min(len(x.Message), incidentBytesMax)], "")
+		x.Message = storedMessage(x.Message)
 		at, h.Incidents = len(h.Incidents), append(h.Incidents, x)
 	}
 	stored := &h.Incidents[at]

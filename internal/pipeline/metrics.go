@@ -47,7 +47,7 @@ func (s *Service) Collect(emit obs.Emit) {
 			asking[id.Target] += count(c.Phase == control.NeedsConfirmation)
 		}
 		b := s.boardOf(name)
-		b.showRecentChecks(status.Tables)
+		b.showRecentChecks(status.Tables, o.recordSources())
 		age, leftToSweep := sumUpRecentChecks(status.Tables)
 		emit(metricCheckAge, age.Seconds(), name)
 		emit(metricLeftToSweep, float64(leftToSweep), name)

@@ -56,7 +56,17 @@ func (p *Pipeline) Repairs() bool {
 
 // canReload reports whether all sources are databases. Kafka may have the only copy of other records.
 func (p *Pipeline) canReload() bool {
-	return !slices.ContainsFunc(p.With(api.RoleSource), func(m Member) bool { return m.AsSource().Records })
+	return len(p.recordSources()) == 0
+}
+
+// recordSources names the sources of records. Their tables cannot be compared.
+func (p *Pipeline) recordSources() (parts []string) {
+	for _, m := range p.With(api.RoleSource) {
+		if m.AsSource().Records {
+			parts = append(parts, m.Part)
+		}
+	}
+	return parts
 }
 
 // RefuseAfterCutover returns a conflict after a cut-over. It guards the requests that can overwrite the copies.

@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/millrace/millrace/internal/api"
@@ -9,9 +10,13 @@ import (
 )
 
 // showRecentChecks adds the state of the checks of changed keys to the tables of a status.
-func (b *board) showRecentChecks(tables []api.PipelineTable) {
+// It leaves out the incomparable sources, which no sweep covers either.
+func (b *board) showRecentChecks(tables []api.PipelineTable, incomparable []string) {
 	b.locked(func() {
 		for i, t := range tables {
+			if slices.Contains(incomparable, t.Source) {
+				continue
+			}
 			recent := b.recent[control.ID{Source: t.Source, Target: t.Target, Table: t.Table}]
 			tables[i].RecentCheck = describeRecent(recent, cmp.Or(t.Proof, &api.TableProof{}))
 		}

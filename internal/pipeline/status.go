@@ -76,7 +76,7 @@ func (s *Service) Status(name string) (*api.PipelineStatus, error) {
 			status.Notes = append(status.Notes, note)
 		}
 	}
-	b.showRecentChecks(status.Tables)
+	b.showRecentChecks(status.Tables, p.recordSources())
 	showWarnings(status, o.rewriteWarnings(b.allWarnings()))
 	status.Incidents = b.incidents()
 	for _, f := range s.heldBack(p) {
@@ -318,6 +318,7 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	return o.wordingOf(m).rewriteProblem(api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
 		Message: p.Message, Fix: limitToTarget(p.Fix, o.targetOf(m)), Keys: strings.Join(o.exampleKeys(m, p), "; "),
+		EndedTask: p.Kind == health.Failed,
 	})
 }
 
@@ -474,7 +475,7 @@ func (o observation) notes(tables []api.PipelineTable) []string {
 	for _, m := range o.With(api.RoleTarget) {
 		var outside []string
 		for _, t := range tables {
-			if t.Target == m.Part && !t.WholeTransactions {
+			if t.Target == m.Part && !t.WholeTransactions && !o.End(t.Source).readsFiles() {
 				outside = append(outside, t.Table)
 			}
 			if t.Target == m.Part && t.Proof != nil && len(t.Proof.Created) > 0 {

@@ -93,6 +93,7 @@ func (dialect) Loss(m sqldb.Mapping) string {
 		return "zero dates become NULL"
 	case dates:
 		return "zero dates are errors"
+	case text && m.NulBytes && m.Source == "": // rare in files and messages, and the status counts them
 	case text && m.NulBytes:
 		return "NUL bytes become U+FFFD"
 	case text:

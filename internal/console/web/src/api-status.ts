@@ -33,5 +33,11 @@ export interface Status extends PipelineStatus {
   problems: StatusProblem[]
   replays?: Replay[]
   /** actions is missing while the leader runs an earlier release. */
-  actions?: { copies?: string[]; replay?: string[]; cutover: boolean; confirm?: WaitingRepair[] }
+  actions?: {
+    copies?: string[]
+    incomparable?: string[]
+    replay?: string[]
+    cutover: boolean
+    confirm?: WaitingRepair[]
+  }
 }

@@ -73,6 +73,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
   const { name, spec, status } = view
   const connectors = [...(overview.value?.connectors.values() ?? [])].filter((c) => c.pipeline === name)
   const hasCopies = !status.actions || status.actions.copies
+  const hasOriginals = spec && spec.sources.length > (status.actions?.incomparable?.length ?? 0)
   const hasReplays = status.replays || (me.value.role === 'admin' && status.actions?.replay)
   const tabs: Record<string, JSX.Element> = {
     overview: (
@@ -89,7 +90,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
       </>
     ),
     incidents: <Incidents list={status.incidents ?? []} />,
-    ...(spec && hasCopies && { proof: <Checks status={status} /> }),
+    ...(hasOriginals && hasCopies && { proof: <Checks status={status} /> }),
     ...(hasReplays && { replay: <Replays status={status} /> }),
     ...(spec && {
       definition: (

@@ -73,10 +73,11 @@ export function Tables(p: { status: Status; spec?: PipelineSpec; changed: () => 
     )
     // A target of events can neither pause a table, nor be compared.
     const copied = [...cells.keys()].some(keepsCopies)
+    const comparable = [...cells.values()].some((x) => !actions?.incomparable?.includes(x.source))
     const paused = p.spec?.paused?.includes(table)
     return (
       <>
-        {copied && button('compare')} {(copied || paused) && button(paused ? 'resume' : 'pause')}{' '}
+        {copied && comparable && button('compare')} {(copied || paused) && button(paused ? 'resume' : 'pause')}{' '}
         {button('reload')} {button('remove')}
       </>
     )

@@ -70,6 +70,10 @@ test('a nightly CSV export reaches PostgreSQL through a mask', async (t) => {
   deliver('2024-05-02', ann, '3;cy@example.com;02/05/2024;1,00;01067')
   await arrives(copy, '3 *** 2024-05-02, 9007199254740993 *** 2024-02-01')
 
+  // Files cannot be compared.
+  await page.getByRole('button', { name: 'Reload public.members' }).waitFor()
+  assert.doesNotMatch(await page.locator('main').innerText(), /Compare\b|left to the sweep|whole transactions/)
+
   // An edit shows the same answers, and changes nothing by itself.
   await follow('Edit: Source')
   assert.equal(await page.getByLabel('Files to read').inputValue(), `${EXPORTS}/members-*.csv`)
