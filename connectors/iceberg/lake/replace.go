@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/apache/iceberg-go"
 	"github.com/apache/iceberg-go/catalog"
@@ -125,7 +128,39 @@ func (t *Table) Remove(ctx context.Context) error {
 	if err := t.checkRemovable(); err != nil {
 		return err
 	}
+	if t.cat.CatalogType() == catalog.Hadoop {
+		if err := t.removeOldMetadata(ctx); err != nil {
+			return fmt.Errorf("cannot remove the old metadata of table %s: %w", t.name, err)
+		}
+	}
 	return t.cat.DropTable(ctx, t.ident)
+}
+
+// removeOldMetadata keeps an interrupted drop from restoring an earlier state of the table, which a
+// repeated Rename would write over the complete copy. A Hadoop catalog deletes files in any order,
+// and takes the newest remaining metadata file for the table.
+func (t *Table) removeOldMetadata(ctx context.Context) error {
+	store, err := t.fs(ctx)
+	if err != nil {
+		return err
+	}
+	location := t.tbl.MetadataLocation()
+	folder := strings.TrimSuffix(location, "metadata/"+path.Base(location))
+	_, metadata, err := listFolder(ctx, store, folder, time.Time{})
+	if err != nil {
+		return err
+	}
+	current, err := t.cat.LoadTable(ctx, t.ident) // after the listing, so no listed file is newer
+	if err != nil {
+		return err
+	}
+	delete(metadata, path.Base(current.MetadataLocation()))
+	for _, file := range metadata {
+		if err := store.Remove(file); !onlyMissing(err) {
+			return err
+		}
+	}
+	return nil
 }
 
 // copyOf is the property with the UUID of the table that Copy has copied.
@@ -151,6 +186,10 @@ func (t *Table) Rename(ctx context.Context, to table.Identifier) error {
 		}
 	}
 	if err := t.Copy(ctx, to, func([]record.Datum) bool { return true }); err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%w; if an interrupted rename has left all rows in table %s, drop table %s",
+				err, strings.Join(to, "."), t.name)
+		}
 		return err
 	}
 	return t.Remove(ctx)

@@ -64,6 +64,7 @@ func testS3(t *testing.T, scheme string) {
 		}
 	}
 	s.check(t, want)
+	must(t, tbl.Remove(t.Context()))
 }
 
 func TestStoreProperties(t *testing.T) {
