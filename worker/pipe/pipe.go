@@ -317,9 +317,8 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			return l.Explain(err)
 		}
 		positions := l.consumer.Positions()
-		lag := runner.Lag(positions)
 		l.backlog.Took(positions, len(msgs))
-		l.crew.unread.Store(max(lag, 0) + int64(len(msgs)))
+		l.crew.unread.Store(l.backlog.Unfetched(positions) + int64(len(msgs)))
 		if late {
 			continue
 		}
@@ -354,8 +353,9 @@ func (l *loop) read(ctx context.Context, out chan<- *batch) error {
 			if err := l.enterGate(ctx, b); err != nil {
 				return err
 			}
-			l.crew.unread.Add(-int64(n))
-			l.submit(b, lag+int64(len(msgs)))
+			unread := l.backlog.Unfetched(positions) + int64(len(msgs))
+			l.crew.unread.Store(unread)
+			l.submit(b, unread)
 			select {
 			case out <- b:
 			case <-ctx.Done():

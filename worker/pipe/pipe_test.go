@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -310,4 +311,36 @@ func TestOffsetsAreRenewed(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestBacklogCountsUnfetchedRecords(t *testing.T) {
+	d, _ := bench(t)
+	d.Settings.MaxRecords = 1
+	write(t, d, true, make([]string, 10)...)
+	ctx, cancel := context.WithCancel(t.Context())
+	o, answer, ended := options, make(chan struct{}), make(chan error, 1)
+	o.Program = true
+	o.Plan.Open = func(context.Context) (Function, error) {
+		return inner{func(_ context.Context, in []kafka.Fetched) ([]Outcome, error) {
+			<-answer
+			return slices.Repeat([]Outcome{{Action: Keep}}, len(in)), nil
+		}, func() {}}, nil
+	}
+	go func() { ended <- Run(ctx, d, o) }()
+	defer func() { close(answer); cancel(); <-ended }()
+	await := func(what string, least int64, count func() int64) {
+		testkit.Eventually(t, 30*time.Second, what, func() error {
+			if n := count(); n < least {
+				return fmt.Errorf("got %d, want at least %d", n, least)
+			}
+			return nil
+		})
+	}
+	backlog := func() int64 { return d.Progress.Message().GetFunctionLoad().GetBacklog() }
+	await("the first fetch", 10, backlog)
+	write(t, d, true, make([]string, 100)...)
+	await("the lag", 110, func() int64 { return d.Progress.Message().GetLagRecords() })
+	answer <- struct{}{}
+	answer <- struct{}{}
+	await("the backlog", 100, backlog)
 }
