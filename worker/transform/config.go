@@ -256,7 +256,7 @@ func edition(f *clusterv1.Function, version *clusterv1.FunctionVersion, raw map[
 	for _, set := range more {
 		set(&o)
 	}
-	o.Files = files.of(version)
+	o.Files, o.version = files.of(version), version.Version
 	plan.Scale = withinShare(scaleOf(v, d), f.Share)
 	instances := placer{
 		opts: o, deps: d, tables: v.String(spec.Tables), version: version.Digest,

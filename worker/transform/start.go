@@ -67,7 +67,7 @@ func openSession(ctx context.Context, o *Options, proc Process, addr string) (*s
 		}
 		return nil, err
 	}
-	o.Logger.Info("function started", "function", s.name, "version", d.Version)
+	o.Logger.Info("function started", "function", s.name, "version", cmp.Or(o.version, d.Version))
 	return s, nil
 }
 

@@ -46,6 +46,8 @@ type Options struct {
 	Launch func(context.Context) (Process, error)
 	// Named: Usage knows the function's name and version from whoever deployed it.
 	Named bool
+	// version is the deployed version. It is empty for a plain command or address.
+	version string
 	// Config is the function's own.
 	Config                     map[string]string
 	StartTimeout, BatchTimeout time.Duration
