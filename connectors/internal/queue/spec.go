@@ -172,7 +172,14 @@ func Validate(ctx context.Context, spec *configdef.Spec, config map[string]strin
 	case errors.Is(err, ErrLogin):
 		key = User
 	}
-	return []configdef.Problem{{Key: key, Value: v.Given()[key], Message: fmt.Sprintf("Cannot use the server at %s with %s=%s: %s.", v.String(URL), key, v.Given()[key], strings.TrimRight(err.Error(), "."))}}
+	server := v.String(URL)
+	if key != URL {
+		server += " with " + key + "=" + v.Given()[key]
+	}
+	return []configdef.Problem{{
+		Key: key, Value: v.Given()[key],
+		Message: fmt.Sprintf("Cannot use the server at %s: %s.", server, strings.TrimRight(err.Error(), ".")),
+	}}
 }
 
 // KeyError is what is wrong with what a key names on the server.
