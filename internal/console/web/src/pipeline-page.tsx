@@ -14,7 +14,7 @@ import { ProblemList } from './pipeline-problems.tsx'
 import { Replays } from './pipeline-replay.tsx'
 import { Charts, Route } from './pipeline-route.tsx'
 import { Tables } from './pipeline-tables.tsx'
-import { judgedBy } from './pipelines.ts'
+import { judgedBy, withWaitingTables } from './pipelines.ts'
 import { route, to } from './route.ts'
 import { texts } from './texts.ts'
 
@@ -78,7 +78,7 @@ function Tabs(view: View & { changed: () => void }): JSX.Element {
   const tabs: Record<string, JSX.Element> = {
     overview: (
       <>
-        <Route name={name} spec={spec} connectors={judgedBy(status, connectors)} />
+        <Route name={name} spec={spec} connectors={withWaitingTables(status.tables, judgedBy(status, connectors))} />
         {status.functions && <PipelineFunctions rows={status.functions} />}
         <Tables {...view} />
         <Charts connectors={connectors} />

@@ -1,5 +1,6 @@
 // Which connectors hang together, and where each one is drawn. No part of the page is touched here.
 
+import type { PipelineTable } from './api-pipelines.ts'
 import type { Brief, Link, State } from './api.ts'
 
 /** Pipeline is a set of connectors that topics join, directly or over others. */
@@ -24,6 +25,15 @@ export const judgedBy = (status: { problems: unknown[] }, connectors: Brief[]): 
 
 /** partOf returns the source or target of a pipeline's connector, whose name is PIPELINE.PART.ID. */
 export const partOf = (connector: string): string => connector.split('.').slice(1, -1).join(' ')
+
+/** withWaitingTables gives a target the lag of its suspended tables. Its connector counts only the others. */
+export function withWaitingTables(tables: PipelineTable[], connectors: Brief[]): Brief[] {
+  const waiting = tables.filter((x) => x.state === 'suspended')
+  return connectors.map((c) => {
+    const lags = waiting.filter((x) => x.target === partOf(c.name)).map((x) => x.lag_ms)
+    return lags.length > 0 ? { ...c, lag_records: -1, lag_ms: Math.max(...lags) } : c
+  })
+}
 
 /** pipelines groups connectors that pass topics to each other: those with trouble first, then by name. */
 export function pipelines(connectors: Iterable<Brief>, links: Link[]): Pipeline[] {

@@ -89,3 +89,13 @@ test('a finding that the pipeline only notes is no problem of its target', async
   assert.deepEqual(judgedBy({ problems: [] }, [target]).map(badgeOf), ['RUNNING'])
   assert.deepEqual(judgedBy({ problems: [{}] }, [target]).map(badgeOf), ['FLAWED'])
 })
+
+test('a target has the lag of its suspended tables', async () => {
+  const { withWaitingTables } = await load('pipelines.ts')
+  const [dw, lake] = ['p.dw.1', 'p.lake.1'].map((name) => ({ name, lag_records: 0, lag_ms: 0 }))
+  const tables = [
+    { target: 'dw', state: 'suspended', lag_ms: 5000 },
+    { target: 'lake', state: 'streaming', lag_ms: 20 },
+  ]
+  assert.deepEqual(withWaitingTables(tables, [dw, lake]), [{ ...dw, lag_records: -1, lag_ms: 5000 }, lake])
+})
