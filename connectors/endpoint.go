@@ -124,6 +124,9 @@ type SourceEndpoint struct {
 	WholeQuotients bool
 	// ReadsLater reports whether a change can carry a later version of its row. Optional.
 	ReadsLater func(config map[string]string) bool
+	// OldRowsAdvice returns a sentence on how to log whole old rows of tables, given as schema.table.
+	// Optional.
+	OldRowsAdvice func(tables []string) string
 	// ObjectKeys identify the objects that the source keeps on its server, such as a replication
 	// slot. A new connector with the same values takes them over.
 	ObjectKeys []string

@@ -30,7 +30,7 @@ func init() {
 	e.UserKey, e.URLKeys = keyUser, []string{cdc.KeyHost, keyPort, keyUser, keyPassword, keyDatabase}
 	e.Managed = endpoint.SourceManaged("table", cdc.KeyHost, keyPort, keyDatabase)
 	e.Source = &connectors.SourceEndpoint{
-		PadsChar: true, WholeQuotients: true,
+		PadsChar: true, WholeQuotients: true, OldRowsAdvice: oldRowsAdvice,
 		Config: pipelineConfig, HomeSchema: "public", ObjectKeys: []string{keySlot, cdc.KeyHost, keyPort, keyDatabase},
 	}
 	e.TunnelKey = dbaccess.TunnelKey

@@ -34,7 +34,7 @@ func (c *conn) findPartialOldRows(
 	statements := map[tableID][]string{}
 	for _, r := range rows {
 		id := tableID{r[0], r[1]}
-		statements[id] = append(statements[id], "ALTER TABLE "+tableID{r[2], r[3]}.quoted()+" REPLICA IDENTITY FULL")
+		statements[id] = append(statements[id], fullIdentitySQL(tableID{r[2], r[3]}))
 	}
 	for i, id := range ids {
 		if t := &tables[i]; len(statements[id]) > 0 && !polled[id] {
@@ -42,4 +42,17 @@ func (c *conn) findPartialOldRows(
 		}
 	}
 	return err
+}
+
+func fullIdentitySQL(id tableID) string {
+	return "ALTER TABLE " + id.quoted() + " REPLICA IDENTITY FULL"
+}
+
+func oldRowsAdvice(tables []string) string {
+	var statements []string
+	for _, table := range tables {
+		schema, name, _ := strings.Cut(table, ".")
+		statements = append(statements, fullIdentitySQL(tableID{schema, name}))
+	}
+	return "PostgreSQL logs them after " + strings.Join(statements, "; ") + "; partitions need the same statement."
 }

@@ -116,10 +116,22 @@ func (o observation) oldValueNotes() (notes []string) {
 		}
 		if o.notesOldValues(m) {
 			notes = append(notes, m.Part+": Updates of "+enumerate(tables)+" have unknown old values. "+
-				mapping.UnknownOldFix+".")
+				o.oldRowsAdvice(tables)+mapping.UnknownOldFix+".")
 		}
 	}
 	return notes
+}
+
+// oldRowsAdvice returns a source's advice for the first few tables and a space, or "" if it has none.
+func (p *Pipeline) oldRowsAdvice(tables []string) string {
+	const tablesMax = 5
+	tables = slices.Compact(slices.Sorted(slices.Values(tables)))
+	for _, m := range p.With(api.RoleSource) {
+		if advise := m.AsSource().OldRowsAdvice; advise != nil {
+			return advise(tables[:min(len(tables), tablesMax)]) + " "
+		}
+	}
+	return ""
 }
 
 // oldRowUpgrade gives transform.old.rows and table.step.columns to a pipeline of an earlier release.
