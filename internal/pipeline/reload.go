@@ -184,10 +184,11 @@ func (p *Pipeline) skipped(m Member) []health.Problem {
 	if !slices.Contains(p.Skipped, m.Name) {
 		return nil
 	}
+	const predicate = "has skipped records at a user's request, so any copy may lack changes."
 	return []health.Problem{{
 		Connector: m.Name, Kind: health.Finding, Severity: health.Warning,
 		Code: connectors.CodeRecordsLost, Action: connectors.ActionReset,
-		Message: fmt.Sprintf("Connector %s was made to skip records, so any copy may lack changes.", m.Name),
-		Fix:     health.Advisor{Pipeline: p.Spec.Name}.Fix(connectors.Finding{Action: connectors.ActionReset}),
+		Message: p.subjectOf(m) + " " + predicate, Predicate: predicate,
+		Fix: health.Advisor{Pipeline: p.Spec.Name}.Fix(connectors.Finding{Action: connectors.ActionReset}),
 	}}
 }

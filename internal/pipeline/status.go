@@ -312,9 +312,10 @@ func (o observation) problemOf(m Member, p health.Problem) api.PipelineProblem {
 	if isPendingRepair(p) && o.isPaused() {
 		p.Fix = o.resumeCommand()
 	}
-	if m.Role == api.RoleStep {
-		p.Message = o.nameStep(m, p.Message)
+	if p.Code == connectors.CodeStepFails && p.Fix != "" { // a table that catches up needs no fix
+		p.Fix += o.functionAdvice(m)
 	}
+	p.Message = o.messageOf(m, p)
 	return o.wordingOf(m).rewriteProblem(api.PipelineProblem{
 		Severity: p.Severity, Code: string(p.Code), Action: string(p.Action), Part: m.Part, Table: p.Table,
 		Message: p.Message, Fix: limitToTarget(p.Fix, o.targetOf(m)), Keys: strings.Join(o.exampleKeys(m, p), "; "),
@@ -328,7 +329,7 @@ func (o observation) problems() []api.PipelineProblem {
 		if m.State != running && !o.isPaused() {
 			problems = append(problems, api.PipelineProblem{
 				Severity: api.SeverityWarning, Code: string(connectors.CodeConnectorPaused), Part: m.Part, Fix: o.resumeCommand(),
-				Message: fmt.Sprintf("Connector %s is paused or stopped.", m.Name),
+				Message: o.subjectOf(m) + " is paused or stopped.",
 			})
 		}
 		for _, p := range o.concerns(m) {

@@ -1,11 +1,13 @@
 package pipeline
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/millrace/millrace/internal/api"
+	"github.com/millrace/millrace/internal/format/shell"
 	"github.com/millrace/millrace/internal/telemetry/health"
 )
 
@@ -72,20 +74,51 @@ func (o observation) rewriteProof(proof *api.TableProof) *api.TableProof {
 	return &rewritten
 }
 
-// nameStep names the step in a message of its own connector, which knows it only as "the step".
-func (p *Pipeline) nameStep(m Member, message string) string {
+// subjectOf names a member at the start of a sentence.
+func (p *Pipeline) subjectOf(m Member) string {
+	switch {
+	case m.Role != api.RoleStep:
+		return "The " + m.Role
+	case m.stepAlias() == aliasFunction:
+		return "The function"
+	case m.stepAlias() == aliasSelect:
+		return "The condition in when"
+	}
 	label := p.stepLabel(m, "")
-	switch m.stepAlias() {
-	case aliasFunction:
-		label = "the function"
-	case aliasSelect:
-		label = "the condition in when"
+	return strings.ToUpper(label[:1]) + label[1:]
+}
+
+// messageOf names the member in a problem's message. Its connector knows only tasks and "the step".
+func (p *Pipeline) messageOf(m Member, problem health.Problem) string {
+	subject, message := p.subjectOf(m), problem.Message
+	if problem.Predicate != "" {
+		message = subject + " " + problem.Predicate
+		if problem.Task > 0 {
+			message = fmt.Sprintf("%s (task %d) %s", subject, problem.Task, problem.Predicate)
+		}
 	}
-	label = strings.ToUpper(label[:1]) + label[1:]
+	if m.Role != api.RoleStep {
+		return message
+	}
 	if before, after, ok := strings.Cut(message, "The step fails on "); ok {
-		return before + label + " fails on " + after
+		return before + subject + " fails on " + after
 	}
-	return label + ": " + message
+	if problem.Predicate != "" {
+		return message
+	}
+	return subject + ": " + message
+}
+
+// functionAdvice returns a further line for the fix of a failed step, or "" if the member runs no
+// deployed function. The failed step can also be a mapping in the same connector.
+func (p *Pipeline) functionAdvice(m Member) string {
+	f, _ := p.hostedBy(m)
+	name := f.Own[keyFunction]
+	if name == "" {
+		return ""
+	}
+	return "\nIf the function is the cause, see " + shell.Command("millrace function logs", name) +
+		", and deploy a corrected version with " + shell.Command("millrace function deploy", name) + " --dir DIR"
 }
 
 // Reword returns an error's text from one of the members with the file's names for its keys.

@@ -184,7 +184,7 @@ func (o observation) obstacle(tables []api.PipelineTable) (cause string, final b
 	for _, m := range o.Members {
 		if m.State != running {
 			// A change that replaces the connectors stops them for a moment.
-			return fmt.Sprintf("connector %s is paused or stopped; run %s", m.Name, o.resumeCommand()), m.State == paused
+			return m.Part + ": " + o.subjectOf(m) + " is paused or stopped; run " + o.resumeCommand(), m.State == paused
 		}
 		report := o.reports[m.Name]
 		for _, p := range o.concerns(m) {

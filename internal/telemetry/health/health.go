@@ -41,6 +41,9 @@ const (
 type Problem struct {
 	// ByLeader is true for a finding of the leader, such as a comparison's, and false for a task's own.
 	ByLeader bool `json:"-"`
+	// Predicate is Message without its subject, if that is the task or connector. A pipeline has other
+	// names for them.
+	Predicate string `json:"-"`
 
 	Connector string `json:"connector"`
 	// Task is -1 for a problem of the connector itself.
@@ -148,7 +151,7 @@ func (c Connector) judgeState(u Unit) []Problem {
 	default:
 		return nil
 	}
-	p.Message = u.subject() + " " + p.Message
+	p.Predicate, p.Message = p.Message, u.subject()+" "+p.Message
 	return []Problem{p}
 }
 
@@ -165,16 +168,17 @@ func (c Connector) judgeOutput(u Unit) (list []Problem) {
 	rejected := Problem{Kind: Rejected, Code: connectors.CodeRecordsRejected, Severity: Warning}
 	switch {
 	case progress.GetDeadLetters() > 0:
-		rejected.Message = fmt.Sprintf("%s has rejected %d records since it started, and sent them to the dead letter queue.",
-			u.subject(), progress.DeadLetters)
+		rejected.Predicate = fmt.Sprintf("has rejected %d records since it started, and sent them to the dead letter queue.",
+			progress.DeadLetters)
 		rejected.Fix = "See " + c.advisor().command("dlq show") + ", fix the cause, and replay the records." + clears
 	case c.Tolerates && progress.GetRecordErrors() > 0:
-		rejected.Message = fmt.Sprintf("%s has rejected and dropped %d records since it started (errors.tolerance=all).",
-			u.subject(), progress.RecordErrors)
+		rejected.Predicate = fmt.Sprintf("has rejected and dropped %d records since it started (errors.tolerance=all).",
+			progress.RecordErrors)
 		rejected.Fix = "Set errors.deadletterqueue.topic.name to keep such records, or errors.log.enable=true to log the causes." + clears
 	default:
 		return list
 	}
+	rejected.Message = u.subject() + " " + rejected.Predicate
 	if c.advisor().Pipeline != "" { // a replay would overwrite newer changes
 		rejected.Fix = "Correct the cause or the records at the source, and remove errors.tolerance from the pipeline's " +
 			"file. millrace apply then loads the tables again."
