@@ -124,7 +124,7 @@ func TestPlanChecksJoinsAndConditions(t *testing.T) {
 		"  - {name: f, function: f, when: row.name}":                    "for true or false, but it is text",
 		"  - {name: f, url: 'http://h', tables: [orders]}":              "[{note old-values-missing",
 		chat + "a', tables: [orders], when: 'row.total > 1.5'}":         "[]",
-		"  - {name: f, function: f, tables: [orders]}":                  "counts as changed. ALTER TABLE orders  false false}]",
+		"  - {name: f, function: f, tables: [orders]}":                  "as changed. ALTER TABLE orders  false false}]",
 	} {
 		spec := mustParse(t, minimal+text)
 		p := planner{

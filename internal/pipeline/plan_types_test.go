@@ -15,7 +15,8 @@ func TestPlanChecksTypesOfExpressions(t *testing.T) {
 	table := connectors.SurveyedTable{
 		Definition: &connectors.TableDefinition{Dialect: "mysql"},
 		Table: &record.Table{Database: "shop", Name: "t", Columns: []record.Column{
-			{Name: "n", Type: "int", Family: record.FamilyInt}, {Name: "email", Family: record.FamilyText},
+			{Name: "n", Type: "int", Family: record.FamilyInt},
+			{Name: "email", Family: record.FamilyText},
 			{Name: "price", Type: "money", Family: record.FamilyDecimal},
 		}},
 	}
